@@ -118,6 +118,10 @@ func (h *local[M]) resume(p parcel[M]) {
 
 // deliver takes care of an accepted message, or gives what it must wait in.
 func (h *local[M]) deliver(p parcel[M]) *late[M] {
+	if p.unread != nil {
+		h.s.r.dropUnread(p)
+		return nil
+	}
 	if h.inOrder(p) {
 		return nil
 	}

@@ -27,6 +27,7 @@ type parcel[M any] struct {
 	ticket  *ticket[M] // its sender keeps it, and this node has taken it
 	arrival *arrival   // its sender keeps it, and this node has not taken it yet
 	ask     *asked     // of another node, if it came from there just now
+	unread  *Unread    // in place of m, which could not be read
 	inOrder bool       // it has been put in order: see Type.Order
 }
 

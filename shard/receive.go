@@ -3,6 +3,7 @@ package shard
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -71,22 +72,21 @@ func (r *shell[M]) receiveMessage(from troupe.ID, s *slot[M], e envelope, messag
 	if r.loads != nil {
 		s.meter.bytes.Add(uint64(len(message)))
 	}
-	reason := DropMessage
-	var err error
-	if e.flags&flagCarried != 0 && e.sender == (troupe.ID{}) {
-		err = ErrEnvelope
-	} else if err = s.belongs(e.id); err != nil {
-		reason = DropDisagree
-	} else {
+	err := s.belongs(e.id)
+	if err == nil {
 		p.m, err = r.typ.Protocol.Decode(message, reply)
 	}
 	if err != nil {
-		r.reject(from, e, reason, err)
-		return
+		p.unread = &Unread{From: from, Message: slices.Clone(message), Err: err}
 	}
-	if e.flags&flagKept != 0 {
+	switch {
+	case e.flags&flagCarried != 0 && e.sender.IsZero():
+		r.reject(from, e, DropMessage, ErrEnvelope)
+	case e.flags&flagKept != 0:
 		s.arriveKept(from, e, p)
-	} else {
+	case p.unread != nil:
+		r.dropUnread(p)
+	default:
 		s.arrive(from, e, p)
 	}
 }
