@@ -2,6 +2,7 @@ package actor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"sync"
@@ -29,9 +30,18 @@ func Ask[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q) (R, err
 		return v, nil
 	}
 	if fate := FateOf(err); !answered || fate != Unknown { // from another node what was given up comes like an answer
-		err = &AskError{To: to.String(), Request: fmt.Sprintf("%T", q), Fate: fate, Err: err}
+		err = &AskError{To: to.String(), Request: fmt.Sprintf("%T", q), Fate: fate, Err: err, Waited: to.waited(err)}
 	}
 	return v, err
+}
+
+// waited is what the door says of an ask that has outlasted its context.
+func (r Ref[M]) waited(err error) string {
+	outlasted := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	if d, ok := r.door.(interface{ Explain(key string) string }); ok && outlasted {
+		return d.Explain(r.key)
+	}
+	return ""
 }
 
 // promise is the asker's end of local asks, one after another: a system reuses them, and an answer to a former ask is known by

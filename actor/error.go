@@ -74,13 +74,18 @@ type AskError struct {
 	Request string // the Go type of the request
 	Fate    Fate   // what is known of it
 	Err     error  // ErrNoReply, the context's error, the refusal, or why it was given up on its way
+	Waited  string // how things stood on its way when its context ended, in words; empty if its [Door] does not say
 }
 
 // SafeToRetry tells whether asking again cannot do it twice.
 func (e *AskError) SafeToRetry() bool { return e.Fate == NotHandled }
 
 func (e *AskError) Error() string {
-	return fmt.Sprintf("ask %s %s (%s): %v", e.To, e.Request, e.Fate, e.Err)
+	text := fmt.Sprintf("ask %s %s (%s): %v", e.To, e.Request, e.Fate, e.Err)
+	if e.Waited != "" {
+		text += " (" + e.Waited + ")"
+	}
+	return text
 }
 
 // Unwrap gives the cause.

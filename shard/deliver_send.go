@@ -26,6 +26,9 @@ type letter[M any] struct {
 	correlation uint64       // of an ask of this node; 0 otherwise
 }
 
+// asks tells whether it is an ask of this node.
+func (l *letter[M]) asks() bool { return l.correlation != 0 && l.frame[0] == frameMessage }
+
 // post keeps a message and sends it, for the first time. An error means that it was
 // not taken, and is not kept either.
 func (s *slot[M]) post(rt *route[M], l letter[M]) error {
@@ -36,8 +39,24 @@ func (s *slot[M]) post(rt *route[M], l letter[M]) error {
 		s.out.Undo()
 		return err
 	}
+	if l.asks() {
+		l.pending.OnEnd(func() { s.release(n) })
+	}
 	s.r.keepBeating()
 	return nil
+}
+
+// release lets go of an ask that has just ended, so that its place in the room is free.
+// It is called by whoever ends the ask, who may hold this lock or another slot's, and
+// so does not wait for it: tidy and beat find what it leaves.
+func (s *slot[M]) release(n uint64) {
+	if !s.mu.TryLock() {
+		return
+	}
+	defer s.mu.Unlock()
+	if s.out.Let(n) {
+		s.r.room.give()
+	}
 }
 
 // postNew is post of what a teller has just encoded behind head in frame.
@@ -110,8 +129,7 @@ func (s *slot[M]) tidy() {
 
 // ended tells whether a letter is an ask of this node that has ended.
 func (s *slot[M]) ended(k *window.Kept[letter[M]]) bool {
-	l := &k.Item
-	return l.correlation != 0 && l.frame[0] == frameMessage && !s.r.node.Awaits(l.correlation)
+	return k.Item.asks() && !s.r.node.Awaits(k.Item.correlation)
 }
 
 // resend sends again what the present home has to get again, before anything new;
@@ -207,7 +225,7 @@ func (s *slot[M]) letGo(k *window.Kept[letter[M]], why Drop, err error) {
 // stays tells whether a letter that was confirmed is kept all the same: an ask whose answer
 // is still to come. If the owner crashes before it is asked again.
 func (s *slot[M]) stays(k *window.Kept[letter[M]]) bool {
-	if k.Item.correlation != 0 && k.Item.frame[0] == frameMessage && s.r.node.Awaits(k.Item.correlation) {
+	if k.Item.asks() && s.r.node.Awaits(k.Item.correlation) {
 		return true
 	}
 	s.letGo(k, "", nil)
@@ -261,6 +279,7 @@ func (r *shell[M]) beat(now time.Time) {
 			r.beating.Store(true)
 		}
 	}
+	r.settled.call(math.MaxInt)
 }
 
 // beat looks after what is kept: it asks an owner that says nothing, and gives up what
@@ -281,9 +300,6 @@ func (s *slot[M]) beat(now time.Time) (kept bool) {
 	s.out.Overdue(now.Add(-s.r.typ.DeliverWithin), func(k *window.Kept[letter[M]]) {
 		s.letGo(k, DropUnconfirmed, ErrUnconfirmed)
 	})
-	if s.out.Waits() == 0 {
-		s.r.settled.call(math.MaxInt)
-	}
 	ask := s.out.Tick(now, s.r.typ.Retry/beats, s.r.typ.Retry)
 	if rt := s.direct.Load(); ask && rt != nil && rt.here == nil {
 		s.inquire(rt)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -467,5 +468,42 @@ func TestOwnerForgetsSendersThatHaveGone(t *testing.T) {
 		if len(l.of("#1")) != 10 || len(s.ins) > 2 {
 			t.Errorf("%d messages heard, and %d senders remembered, want 10 and the last", len(l.of("#1")), len(s.ins))
 		}
+	})
+}
+
+// An ask that has ended takes no room, though nothing follows it to its shard.
+func TestAnsweredAsksTakeNoRoom(t *testing.T) {
+	in(t, func(w *world) {
+		l := newEars()
+		dad, edge := w.start("dad"), w.start("edge")
+		joinOn(t, dad, l.declare(dad))
+		typ := l.declare(edge)
+		typ.Buffer = 4
+		e := joinOn(t, edge, typ)
+		for _, id := range ids(40) {
+			if _, err := ask(e, id, time.Minute); err != nil {
+				w.t.Fatalf("the only ask, of %s: %v", id, err)
+			}
+		}
+	})
+}
+
+// An ask whose time is over says what its shard waits for.
+func TestAskSaysWhatItWaitedFor(t *testing.T) {
+	in(t, func(w *world) {
+		l := newEars()
+		edge := w.start("edge")
+		e := joinOn(t, edge, l.declare(edge))
+		want := func(words string) {
+			t.Helper()
+			if _, err := ask(e, "#1", 10*time.Second); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), words) {
+				t.Errorf("ask: %v, want its deadline and %q", err, words)
+			}
+		}
+		want("home unknown")
+		dad := w.start("dad")
+		joinOn(t, dad, l.declare(dad))
+		tell(t, e, "#1", say{Work: 20 * time.Second})
+		want("lives on " + dad.id.String())
 	})
 }

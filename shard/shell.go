@@ -77,6 +77,15 @@ func (r *shell[M]) ref(id string) actor.Ref[M] { return actor.NewRef[M](r, id) }
 // Describe names an entity, as type/id.
 func (r *shell[M]) Describe(id string) string { return r.typ.Name + "/" + id }
 
+// Explain says how an entity's shard stands here, to an ask that has waited in vain.
+func (r *shell[M]) Explain(id string) string {
+	s, err := r.slotOf(id)
+	if err != nil {
+		return ""
+	}
+	return s.describe()
+}
+
 // Deliver is Tell. This is the whole way of a message to an entity that is active
 // here: a look at its type, a look for its id, and a push into its mailbox.
 func (r *shell[M]) Deliver(ctx context.Context, id string, m M) error {

@@ -103,15 +103,18 @@ func (o *Out[P]) Heard(progress bool) {
 	}
 }
 
-// Let lets go of one message.
-func (o *Out[P]) Let(n uint64) {
-	if i := o.find(n); i < len(o.kept) && o.kept[i].Number == n && !o.kept[i].gone {
-		if !o.kept[i].Handled {
-			o.waits--
-		}
-		o.drop(i)
-		o.cut()
+// Let lets go of one message, and tells whether it was kept until now.
+func (o *Out[P]) Let(n uint64) bool {
+	i := o.find(n)
+	if i == len(o.kept) || o.kept[i].Number != n || o.kept[i].gone {
+		return false
 	}
+	if !o.kept[i].Handled {
+		o.waits--
+	}
+	o.drop(i)
+	o.cut()
+	return true
 }
 
 // Release lets go of all that match.
