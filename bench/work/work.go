@@ -61,6 +61,7 @@ func All() []Work {
 		{"remote-tell-64-1", MessagesPerSecond, 1_000_000, 500, "two processes: 64 senders, one actor, 100 B"},
 		{"remote-ask-1", Nanoseconds, 20_000, 50, "two processes: one ask after the other, 100 B: p50"},
 		{"remote-ask-64", AsksPerSecond, 300_000, 200, "two processes: 64 askers, one actor, 100 B"},
+		{"remote-ask-64-spread", AsksPerSecond, 300_000, 200, "three processes: 64 askers in one, plain actors in the others, 100 B"},
 		{"sharded-ask-64", AsksPerSecond, 300_000, 200, "three processes: 64 askers in one, entities in the others, 100 B"},
 		{"sharded-ask-64-once", AsksPerSecond, 300_000, 200, "the same, delivered at most once"},
 		{"sharded-tell-64", MessagesPerSecond, 1_000_000, 500, "three processes: 64 senders in one, entities in the others, 100 B"},

@@ -28,6 +28,7 @@ func main() {
 			"remote-tell-64-1":     func(r *driver.Run) error { return remoteTell(r, work.Askers) },
 			"remote-ask-1":         func(r *driver.Run) error { return remoteAsk(r, 1) },
 			"remote-ask-64":        func(r *driver.Run) error { return remoteAsk(r, work.Askers) },
+			"remote-ask-64-spread": remoteAskSpread,
 			"sharded-ask-64":       func(r *driver.Run) error { return shardedAsk(r, shard.AtLeastOnce) },
 			"sharded-ask-64-once":  func(r *driver.Run) error { return shardedAsk(r, shard.AtMostOnce) },
 			"sharded-tell-64":      func(r *driver.Run) error { return shardedTell(r, shard.AtLeastOnce) },
@@ -35,8 +36,9 @@ func main() {
 			"sharded-tell-local":   shardedTellLocal,
 		},
 		Peers: map[string]func([]string) (string, error){
-			"counter": serveCounter,
-			"host":    hostEntities,
+			"counter":  serveCounter,
+			"counters": serveCounters,
+			"host":     hostEntities,
 		},
 	})
 }

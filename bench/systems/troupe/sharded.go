@@ -49,17 +49,22 @@ func hostEntities(seeds []string) (string, error) {
 	return n.ID().Address.String(), nil
 }
 
-// hosted starts the two other processes, in which all entities live: this one hosts
-// none.
-func hosted(r *driver.Run, d shard.Delivery) ([]actor.Ref[hit], error) {
-	one, err := r.Peer("host")
+// thirdOf starts two other processes, and this one's node in their cluster.
+func thirdOf(r *driver.Run, peer string) (*troupe.Node, error) {
+	one, err := r.Peer(peer)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := r.Peer("host", one.Address); err != nil {
+	if _, err := r.Peer(peer, one.Address); err != nil {
 		return nil, err
 	}
-	n, err := startNode(nil, one.Address)
+	return startNode(nil, one.Address)
+}
+
+// hosted starts the two other processes, in which all entities live: this one hosts
+// none.
+func hosted(r *driver.Run, d shard.Delivery) ([]actor.Ref[hit], error) {
+	n, err := thirdOf(r, "host")
 	if err != nil {
 		return nil, err
 	}
@@ -85,6 +90,10 @@ func shardedAsk(r *driver.Run, d shard.Delivery) error {
 	if err != nil {
 		return err
 	}
+	return askAtRandom(r, refs)
+}
+
+func askAtRandom(r *driver.Run, refs []actor.Ref[hit]) error {
 	ctx := context.Background()
 	body := make([]byte, work.Body)
 	draws := drawing()
