@@ -44,6 +44,9 @@ type ticket[M any] struct {
 
 // Handled is called by the entity's cell.
 func (t *ticket[M]) Handled() {
+	if t.ask != nil && t.ask.repeatable() && t.ask.reserved.Swap(false) {
+		return // its answer confirms it, and is kept already
+	}
 	if r := t.from.s.r; r.confirms.add(t) {
 		r.settle()
 	}
@@ -60,6 +63,9 @@ func ticketOf[M any](r actor.Receipt) *ticket[M] {
 }
 
 func (s *slot[M]) inbound(sender troupe.ID) *inbound[M] {
+	if from := s.lastIn; from != nil && from.sender == sender {
+		return from
+	}
 	from, ok := s.ins[sender]
 	if !ok {
 		if len(s.ins) >= s.r.members() { // so that a first message of each of many costs no look at all others
@@ -71,6 +77,7 @@ func (s *slot[M]) inbound(sender troupe.ID) *inbound[M] {
 		from = &inbound[M]{s: s, sender: sender, member: s.r.member(sender)}
 		s.ins[sender] = from
 	}
+	s.lastIn = from
 	return from
 }
 
@@ -81,7 +88,7 @@ func (s *slot[M]) forgetSenders() {
 		switch is := s.r.member(id); {
 		case is:
 			from.member = true
-		case from.member && from.in.Open() == uint64(len(from.answers)):
+		case from.member && from.in.Open() <= uint64(len(from.answers)):
 			delete(s.ins, id)
 		}
 	}
@@ -106,8 +113,12 @@ func (r *shell[M]) member(id troupe.ID) bool {
 	return ok
 }
 
-// ticket makes the ticket of a message. They are made many at a time.
+// ticket makes the ticket of a message. Those of tells are made many at a time; one of
+// an ask would keep the answers of all the others in memory.
 func (from *inbound[M]) ticket(a arrival, ask *asked) *ticket[M] {
+	if ask != nil && ask.asker == a.sender {
+		return &ticket[M]{from: from, ask: ask, number: a.number, repeat: a.repeat}
+	}
 	const many = 32
 	if len(from.spare) == 0 {
 		from.spare = make([]ticket[M], many)
@@ -115,9 +126,6 @@ func (from *inbound[M]) ticket(a arrival, ask *asked) *ticket[M] {
 	t := &from.spare[0]
 	from.spare = from.spare[1:]
 	*t = ticket[M]{from: from, number: a.number, repeat: a.repeat}
-	if ask != nil && ask.asker == a.sender {
-		t.ask = ask
-	}
 	return t
 }
 
@@ -184,7 +192,9 @@ func (h *local[M]) take(p parcel[M], a arrival) (ok bool) {
 		}
 	case window.New:
 		p.ticket = from.ticket(a, p.ask)
+		from.reserveAnswer(p.ticket)
 		if !h.admit(p) {
+			from.forgetAnswers(a.number, a.number+1)
 			from.in.Refuse(a.number)
 			h.s.r.counts.add(DropBack)
 			return false

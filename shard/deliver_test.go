@@ -507,3 +507,42 @@ func TestAskSaysWhatItWaitedFor(t *testing.T) {
 		want("lives on " + dad.id.String())
 	})
 }
+
+// An ask that takes long is not taken for handled when many others of its shard are
+// answered meanwhile, and the owner keeps no more of their answers than it may.
+func TestSlowAskAmongManyQuickOnes(t *testing.T) {
+	in(t, func(w *world) {
+		l := newEars()
+		dad, edge := w.start("dad"), w.start("edge")
+		oneShard := func(n *fakeNode) *Entities[msg] {
+			typ := l.declare(n)
+			typ.Shards = 1
+			return joinOn(t, n, typ)
+		}
+		onDad, e := oneShard(dad), oneShard(edge)
+		var asks sync.WaitGroup
+		askOf := func(id string) {
+			if _, err := ask(e, id, time.Hour); err != nil {
+				t.Errorf("ask of %s: %v", id, err)
+			}
+		}
+		tell(t, e, "slow", say{Work: time.Minute})
+		asks.Go(func() { askOf("slow") })
+		time.Sleep(5 * time.Second)
+		for range 3 * maxAnswers {
+			askOf("quick")
+		}
+		time.Sleep(10 * time.Second)
+		if n, _ := e.r.unconfirmed(); n != 2 {
+			t.Errorf("%d messages are unconfirmed, want the slow entity's two", n)
+		}
+		asks.Wait()
+		settled(t, e, time.Second)
+		s, _ := onDad.r.slotNumbered(0)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if from := s.inbound(edge.id); len(from.answers) > maxAnswers || from.in.Open() > maxAnswers {
+			t.Errorf("%d answers are kept and %d messages open, want %d at most", len(from.answers), from.in.Open(), maxAnswers)
+		}
+	})
+}

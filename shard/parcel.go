@@ -66,12 +66,15 @@ type asked struct {
 	payload  []byte // nil if it is not to be had again
 	failure  error
 	answered atomic.Bool
+	short    [16]byte // the memory of a payload that fits
+
+	reserved atomic.Bool // it is not handled yet, and has its place among the kept answers
 }
 
 // Reply implements wire.Replier.
 func (a *asked) Reply(payload []byte) error {
 	if a.kept && len(payload) <= maxAnswer {
-		a.payload = append(make([]byte, 0, len(payload)), payload...) // not nil
+		a.payload = append(a.short[:0], payload...) // not nil
 	}
 	a.answered.Store(true)
 	return a.node.Replier(a.asker, a.correlation).Reply(payload)
@@ -86,8 +89,8 @@ func (a *asked) Fail(err error) error {
 	return a.node.Replier(a.asker, a.correlation).Fail(err)
 }
 
-// repeatable tells whether the answer, which was given, can be given again.
-func (a *asked) repeatable() bool { return a.payload != nil || a.failure != nil }
+// repeatable tells whether the answer was given, and can be given again.
+func (a *asked) repeatable() bool { return a.answered.Load() && (a.payload != nil || a.failure != nil) }
 
 // repeat gives it again. A second one that arrives ends nothing.
 func (a *asked) repeat() {

@@ -242,10 +242,10 @@ func (s *slot[M]) tellRemote(ctx context.Context, rt *route[M], p parcel[M]) err
 	if err != nil {
 		return s.r.refuse(p.id, err)
 	}
-	var deadline time.Time
 	if pending != nil {
-		deadline, _ = pending.Deadline()
-		binary.BigEndian.PutUint64(frame[atRemaining:], uint64(remaining(deadline, time.Now()).Microseconds()))
+		if deadline, ok := pending.Deadline(); ok {
+			binary.BigEndian.PutUint64(frame[atRemaining:], uint64(remaining(deadline, time.Now()).Microseconds()))
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -41,9 +41,10 @@ type slot[M any] struct {
 	marked bool      // the last home was left gracefully: its successor knows what came to it
 
 	// For what is delivered at least once.
-	out   window.Out[letter[M]]              // what this node has sent
-	keeps func(*window.Kept[letter[M]]) bool // stays, made once
-	ins   map[troupe.ID]*inbound[M]          // what others have, to an owner here
+	out    window.Out[letter[M]]              // what this node has sent
+	keeps  func(*window.Kept[letter[M]]) bool // stays, made once
+	ins    map[troupe.ID]*inbound[M]          // what others have, to an owner here
+	lastIn *inbound[M]                        // the one of them that sent last; nil for none
 
 	observed troupe.ID // the home that the observer was told last; the loop's
 	meter    meter

@@ -180,7 +180,7 @@ func (s *slot[M]) notify() bool {
 		return false
 	}
 	if s.notice.kind == frameCarryDone {
-		s.ins = nil
+		s.ins, s.lastIn = nil, nil
 	}
 	s.notice = nil
 	return true
