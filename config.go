@@ -12,11 +12,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/discover"
 	"github.com/troupe-go/troupe/internal/gossip"
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
@@ -35,7 +37,8 @@ type Config struct {
 	// Listen is the host:port to bind; port 0 picks a free one. Default
 	// "127.0.0.1:0".
 	Listen string
-	// Advertise is the host:port that peers dial. Default: what was bound.
+	// Advertise is the host:port that peers dial; port 0 stands for the one that was
+	// bound. Default: what was bound.
 	Advertise string
 	// TLS secures links by certificates, read again while the node runs. Default:
 	// none; see [transport.TLS].
@@ -61,11 +64,12 @@ type Config struct {
 	// it; there is none for other contacts. With a Store it is not used.
 	RequiredContacts int
 	// Roles this node has: entity types and rules may ask for one. A role does
-	// not start with "dc-".
+	// not start with "dc-" and has no space or comma. At most 64, of 255 bytes each.
 	Roles []string
 	// DataCenter this node is in. Default "default".
 	DataCenter string
-	// AppVersion of the program, for roll-outs: up to three dotted numbers.
+	// AppVersion of the program, for roll-outs: up to three dotted numbers and
+	// perhaps a rest, as 1.2.3-rc1; see [placement.ParseVersion].
 	AppVersion string
 	// JoinAnyway lets this node in although settings differ that should agree in
 	// the cluster (downing, heartbeats and the like): for the time in which a
@@ -177,7 +181,7 @@ func (c Config) resolve() (settings, error) {
 	address("Listen", c.Listen, &s.listen)
 	if c.Advertise != "" {
 		address("Advertise", c.Advertise, &s.advertise)
-	} else if ip, err := netip.ParseAddr(s.listen.Host); err == nil && ip.IsUnspecified() {
+	} else if allInterfaces(s.listen) {
 		problem("Listen %s binds all interfaces: set Advertise to the host:port that peers can dial", c.Listen)
 	}
 	for _, seed := range c.Seeds {
@@ -185,7 +189,9 @@ func (c Config) resolve() (settings, error) {
 		address("Seeds", seed, &a)
 		s.seeds = append(s.seeds, a)
 	}
+	checkDialable("Seeds", c.Seeds, problem)
 	c.checkRoles(problem)
+	c.checkVersion(problem)
 	c.resolveContacts(&s, problem)
 	c.checkDowning(problem)
 	if c.LeaveWithin < time.Second {
@@ -200,19 +206,59 @@ func (c Config) resolve() (settings, error) {
 	return s, errors.Join(problems...)
 }
 
+func allInterfaces(a Address) bool {
+	ip, err := netip.ParseAddr(a.Host)
+	return err == nil && ip.IsUnspecified()
+}
+
+// checkDialable finds addresses that can be bound, but that no node is known by.
+func checkDialable(field string, addresses []string, problem func(format string, args ...any)) {
+	for _, text := range addresses {
+		if a, err := member.ParseAddress(text); err == nil && (a.Port == 0 || allInterfaces(a)) {
+			problem("%s: nobody can dial %s: use the host and port that the node advertises", field, text)
+		}
+	}
+}
+
+// checkVersion refuses what would be put in order as a text, where v1.10 is older
+// than v1.9: a roll-out would give new shards to the nodes that are about to go.
+func (c Config) checkVersion(problem func(format string, args ...any)) {
+	ordered := func(text string) bool {
+		_, err := placement.ParseVersion(text)
+		return err == nil && strings.IndexFunc(text, unicode.IsDigit) == 0
+	}
+	switch bare := strings.TrimPrefix(c.AppVersion, "v"); {
+	case c.AppVersion == "", ordered(c.AppVersion):
+	case ordered(bare):
+		problem("AppVersion %q does not begin with a number: write %q", c.AppVersion, bare)
+	default:
+		problem("AppVersion %q does not tell which of two is newer: use up to three numbers, such as 1.2.3 or 1.2.3-rc1", c.AppVersion)
+	}
+}
+
 // checkRoles checks the roles, and how many members there must be, also of a role.
 func (c Config) checkRoles(problem func(format string, args ...any)) {
-	for _, r := range c.Roles {
-		if r == "" || strings.HasPrefix(r, "dc-") {
-			problem("Roles: %q is not a role name (empty, or reserved by the prefix dc-)", r)
+	name := func(field, role string) {
+		switch {
+		case role == "", strings.HasPrefix(role, "dc-"):
+			problem("%s: %q is not a role name (empty, or reserved by the prefix dc-)", field, role)
+		case strings.ContainsFunc(role, unicode.IsSpace), strings.Contains(role, ","):
+			problem("%s: %q has a space or a comma: make an entry for each role, or use - or _", field, role)
 		}
+	}
+	for _, role := range c.Roles {
+		name("Roles", role)
+	}
+	if err := gossip.CheckSizes(c.Roles, c.DataCenter, c.AppVersion); err != nil {
+		problem("Roles, DataCenter, AppVersion: %w: use fewer or shorter ones", err)
 	}
 	if c.MinMembers < 0 {
 		problem("MinMembers is %d: use 1 or more", c.MinMembers)
 	}
 	for _, role := range slices.Sorted(maps.Keys(c.MinMembersOf)) {
-		if least := c.MinMembersOf[role]; least < 0 || role == "" {
-			problem("MinMembersOf[%q] is %d: name a role, and use 0 or more", role, least)
+		name("MinMembersOf", role)
+		if least := c.MinMembersOf[role]; least < 0 {
+			problem("MinMembersOf[%q] is %d: use 0 or more", role, least)
 		}
 	}
 }
@@ -248,6 +294,7 @@ func (c Config) resolveContacts(s *settings, problem func(format string, args ..
 	if c.Contacts != nil && len(c.Seeds) > 0 {
 		problem("Seeds and Contacts are both set: the first seed founds a cluster, contacts agree who does; use one of them")
 	}
+	checkDialable("Contacts", static, problem)
 	if isStatic && len(static) == 0 {
 		problem("Contacts is an empty list: name the nodes, or leave it out for a cluster of one")
 	}

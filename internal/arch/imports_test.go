@@ -41,7 +41,7 @@ var rules = []rule{
 	{at: "internal/lease", pure: true},
 	{at: "store", may: "internal/lease actor"},
 	{at: "store/storetest", may: "store"},
-	{at: "", may: "internal/member internal/seldom internal/phi internal/gossip internal/membership internal/wake sbr actor wire discover transport store"},
+	{at: "", may: "internal/member internal/seldom internal/phi internal/gossip internal/membership internal/wake sbr placement actor wire discover transport store"},
 
 	{at: "singleton/internal/owner", pure: true, may: "internal/member internal/margin"},
 	{at: "singleton", may: "internal/member internal/wake actor wire transport store . singleton/internal/owner"},

@@ -100,18 +100,26 @@ func (m *Machine) checkJoin(from member.ID, msg Join) error {
 	if from.Address == m.cfg.Self.Address {
 		return fmt.Errorf("%v claims the address of this node: give each its own", from)
 	}
-	if len(msg.Roles) > maxRoles {
-		return fmt.Errorf("%d roles are more than %d", len(msg.Roles), maxRoles)
-	}
-	for _, text := range append([]string{msg.DataCenter, msg.AppVersion}, msg.Roles...) {
-		if len(text) > maxText {
-			return fmt.Errorf("a role, data center or version of %d bytes is longer than %d", len(text), maxText)
-		}
+	if err := CheckSizes(msg.Roles, msg.DataCenter, msg.AppVersion); err != nil {
+		return err
 	}
 	if msg.DataCenter == "" || slices.Contains(msg.Roles, "") {
 		return fmt.Errorf("the data center %q or a role of %q has no name", msg.DataCenter, msg.Roles)
 	}
 	return checkNode(from)
+}
+
+// CheckSizes tells whether what a member says of itself fits into gossip.
+func CheckSizes(roles []string, dataCenter, version string) error {
+	if len(roles) > maxRoles {
+		return fmt.Errorf("%d roles are more than %d", len(roles), maxRoles)
+	}
+	for _, text := range append([]string{dataCenter, version}, roles...) {
+		if len(text) > maxText {
+			return fmt.Errorf("a role, data center or version of %d bytes is longer than %d", len(text), maxText)
+		}
+	}
+	return nil
 }
 
 // invite tells seeds that are not in this cluster that it exists. A seed that
