@@ -2,6 +2,7 @@ package troupe
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
@@ -19,10 +20,11 @@ import (
 // An actor may call it with its own Ctx: then it returns as soon as the leave has
 // begun, because the actor is among what must stop. [Node.Done] tells the end.
 func (n *Node) Leave(ctx context.Context) error {
-	if err := n.tell(ctx, gossip.Leave{Address: n.id.Address}); err != nil {
-		return fmt.Errorf("leave: %w", err)
-	}
+	err := n.tell(ctx, gossip.Leave{Address: n.id.Address}) // fails only when ctx has ended
 	if actor.Current(ctx) != nil {
+		if err != nil {
+			return fmt.Errorf("leave: %w", err)
+		}
 		return nil
 	}
 	select {
@@ -40,20 +42,24 @@ func (n *Node) Leave(ctx context.Context) error {
 // LeaveMember makes the member at an address leave gracefully. It returns when
 // this node has taken note; the rest happens by gossip.
 func (n *Node) LeaveMember(ctx context.Context, a Address) error {
-	return n.tell(ctx, gossip.Leave{Address: a})
+	return n.order(ctx, gossip.Leave{Address: a})
 }
 
 // Down declares the member at an address dead, by hand. It returns when this
 // node has taken note; the rest happens by gossip.
 func (n *Node) Down(ctx context.Context, a Address) error {
-	return n.tell(ctx, gossip.Down{Address: a})
+	return n.order(ctx, gossip.Down{Address: a})
 }
 
 // JoinThrough makes this node join the cluster of the node at an address, in
-// place of what its configuration says; its own address founds one. A node that
-// is a member stays what it is. It returns when this node has taken note.
+// place of what its configuration says; its own address founds one, unless a store
+// decides that. Settings are compared as at every join. A node that is a member
+// stays what it is. It returns when this node has taken note.
 func (n *Node) JoinThrough(ctx context.Context, a Address) error {
-	return n.tell(ctx, gossip.JoinAddress{Address: a})
+	if _, in := n.View().SelfMember(); !in && a == n.id.Address && n.cfg.Store != nil {
+		return errors.New("troupe: the store decides who founds the cluster: see that this node reaches it, or name a member")
+	}
+	return n.order(ctx, gossip.JoinSeeds{Seeds: []Address{a}})
 }
 
 // PrepareClusterShutdown announces that the whole cluster is about to stop: no
@@ -63,7 +69,18 @@ func (n *Node) JoinThrough(ctx context.Context, a Address) error {
 // back: to go on, start all nodes anew. It returns when this node has taken note; the
 // rest happens by gossip.
 func (n *Node) PrepareClusterShutdown(ctx context.Context) error {
-	return n.tell(ctx, gossip.PrepareShutdown{})
+	if _, in := n.View().SelfMember(); !in && !n.isEnding() {
+		return errors.New("troupe: this node is in no cluster yet: announce the shutdown at a member")
+	}
+	return n.order(ctx, gossip.PrepareShutdown{})
+}
+
+// order is tell for callers who must know when nobody is left to take note.
+func (n *Node) order(ctx context.Context, in gossip.Input) error {
+	if n.isEnding() {
+		return ErrEnding
+	}
+	return n.tell(ctx, in)
 }
 
 // tell hands an input to the owner goroutine; once the node is ending that is no error.
