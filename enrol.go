@@ -1,6 +1,7 @@
 package troupe
 
 import (
+	"cmp"
 	"context"
 	crand "crypto/rand"
 	"encoding/binary"
@@ -22,7 +23,8 @@ const (
 	enrolAgain = enrolledFor / 4
 	// vacantFor is how long nobody may be in the runner table before a cluster is
 	// founded: after an outage of the store all rows have run out, and members
-	// need a moment to be back.
+	// need a moment to be back. A store that knows nothing of the name is no
+	// exception: it may have lost its data, and members need as long to notice and end.
 	vacantFor = 2 * enrolAgain
 )
 
@@ -110,7 +112,7 @@ func (t *trouble) waits() []Wait {
 func (e *enrolment) enter(ctx context.Context) error {
 	rows, err := e.find(ctx)
 	if err == nil && rows == 0 {
-		err = e.tryWriting(ctx)
+		err = cmp.Or(e.askLapsed(ctx), e.tryWriting(ctx))
 	}
 	switch now := time.Now(); {
 	case err != nil || rows > 0:
@@ -119,6 +121,23 @@ func (e *enrolment) enter(ctx context.Context) error {
 		e.vacant = now
 	case now.Sub(e.vacant) >= vacantFor:
 		return e.found(ctx)
+	}
+	return err
+}
+
+// askLapsed asks those whose rows have run out whether they are members still: they
+// may have lost nothing but the store. The membership joins whoever says so. The
+// question is for that very incarnation and makes no contact of its address, so
+// that a stranger who has it by now neither lets this node in nor turns it away.
+func (e *enrolment) askLapsed(ctx context.Context) error {
+	try, cancel := context.WithTimeout(ctx, seekWithin)
+	defer cancel()
+	lapsed, err := e.store.Lapsed(try, e.row.Cluster)
+	question := gossip.InitJoin{Cluster: e.row.Cluster, Settings: e.n.cfg.agreement()}
+	for _, r := range lapsed {
+		if a, bad := member.ParseAddress(r.Address); bad == nil && a != e.n.id.Address {
+			e.n.sendMembership(gossip.Packet{To: ID{Address: a, UID: r.Incarnation}, Msg: question})
+		}
 	}
 	return err
 }

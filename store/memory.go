@@ -213,6 +213,28 @@ func (m *Memory) Live(ctx context.Context, cluster string) ([]LiveRunner, error)
 	return c.live(time.Now()), nil
 }
 
+// Lapsed implements [Runners].
+func (m *Memory) Lapsed(ctx context.Context, cluster string) ([]Runner, error) {
+	if err := ended(ctx); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	c := m.clusters[cluster]
+	if c == nil {
+		return nil, nil
+	}
+	var lapsed []Runner
+	now := time.Now()
+	for _, r := range c.runners {
+		if !now.Before(r.until) {
+			lapsed = append(lapsed, r.Runner)
+		}
+	}
+	slices.SortFunc(lapsed, func(a, b Runner) int { return cmp.Compare(a.Address, b.Address) })
+	return lapsed, nil
+}
+
 // cluster is the one that the runner belongs to.
 func (m *Memory) cluster(r Runner) (*founding, error) {
 	c := m.clusters[r.Cluster]

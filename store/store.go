@@ -115,4 +115,8 @@ type Runners interface {
 	// Live lists the runners of the cluster whose rows have not run out, by
 	// address, never from a copy that may be behind.
 	Live(ctx context.Context, cluster string) ([]LiveRunner, error)
+
+	// Lapsed lists the runners of the cluster whose rows have run out and are
+	// still there, by address. They have crashed, or go on without the store.
+	Lapsed(ctx context.Context, cluster string) ([]Runner, error)
 }

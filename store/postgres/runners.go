@@ -156,6 +156,24 @@ ORDER BY r.address COLLATE "C"`
 	return all, nil
 }
 
+// Lapsed implements [store.Runners].
+func (s *Store) Lapsed(ctx context.Context, cluster string) ([]store.Runner, error) {
+	const lapsed = `
+SELECT c.name, c.id, r.address, r.incarnation
+FROM runners r JOIN clusters c ON c.name = r.cluster
+WHERE c.name = $1 AND r.until <= clock()
+ORDER BY r.address COLLATE "C"`
+	rows, err := s.pool.Query(ctx, lapsed, cluster)
+	if err != nil {
+		return nil, unknown("list lapsed runners of", cluster, err)
+	}
+	all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[store.Runner])
+	if err != nil {
+		return nil, unknown("list lapsed runners of", cluster, err)
+	}
+	return all, nil
+}
+
 // sameCluster refuses a runner whose cluster has another id now, and locks the
 // cluster's row until the end of the transaction.
 func sameCluster(ctx context.Context, tx pgx.Tx, r store.Runner, lock string) error {

@@ -142,6 +142,32 @@ ORDER BY r.address`
 	return all, nil
 }
 
+// Lapsed implements [store.Runners].
+func (s *Store) Lapsed(ctx context.Context, cluster string) ([]store.Runner, error) {
+	const lapsed = `
+SELECT c.name, c.id, r.address, r.incarnation
+FROM runners r JOIN clusters c ON c.name = r.cluster
+WHERE c.name = ?1 AND (r.boot <> boot() OR r.until <= clock())
+ORDER BY r.address`
+	rows, err := s.db.QueryContext(ctx, lapsed, cluster)
+	if err != nil {
+		return nil, unknown("list lapsed runners of", cluster, err)
+	}
+	defer rows.Close()
+	var all []store.Runner
+	for rows.Next() {
+		var r store.Runner
+		if err := rows.Scan(&r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation); err != nil {
+			return nil, unknown("list lapsed runners of", cluster, err)
+		}
+		all = append(all, r)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, unknown("list lapsed runners of", cluster, err)
+	}
+	return all, nil
+}
+
 // sameCluster refuses a runner whose cluster has another id now.
 func sameCluster(ctx context.Context, tx *sql.Tx, r store.Runner) error {
 	var id string

@@ -171,6 +171,11 @@ func (f *Faulty) Live(ctx context.Context, cluster string) ([]store.LiveRunner, 
 	return read(ctx, f, f.runners, cluster, func(ctx context.Context) ([]store.LiveRunner, error) { return f.store.Live(ctx, cluster) })
 }
 
+// Lapsed implements [store.Runners].
+func (f *Faulty) Lapsed(ctx context.Context, cluster string) ([]store.Runner, error) {
+	return through(ctx, f, func(ctx context.Context) ([]store.Runner, error) { return f.store.Lapsed(ctx, cluster) })
+}
+
 // Claim implements [store.State].
 func (f *Faulty) Claim(ctx context.Context, t store.Tenure) error {
 	return none(ctx, f, func(ctx context.Context) error { return f.store.Claim(ctx, t) })

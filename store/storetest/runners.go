@@ -45,6 +45,14 @@ func live(t testing.TB, s store.Store, cluster string, want ...store.Runner) []s
 	return rows
 }
 
+// lapsed expects that the rows of these runners have run out.
+func lapsed(t testing.TB, s store.Store, cluster string, want ...store.Runner) {
+	t.Helper()
+	if got, err := s.Lapsed(wait(t), cluster); err != nil || !slices.Equal(got, want) {
+		t.Fatalf("Lapsed %q = %+v, %v; want %+v", cluster, got, err, want)
+	}
+}
+
 func testFounding(t *testing.T, w *world) {
 	a, b := w.open(), w.open()
 	live(t, a, "founding")
@@ -79,8 +87,12 @@ func testFoundingLapses(t *testing.T, w *world) {
 		}
 		found(t, a, "lapse", "third", "second")
 	}
+	lapsed(t, a, "lapse")
 	w.pass(2 * ttl)
+	lapsed(t, a, "lapse", r)
+	lapsed(t, a, "lapse elsewhere")
 	found(t, a, "lapse", "third", "third")
+	lapsed(t, a, "lapse")
 	refused(t, "Refresh when the cluster was founded anew", b.Refresh(wait(t), r, g, ttl), store.ErrOtherCluster)
 	live(t, b, "lapse")
 	r.ClusterID = "third"
