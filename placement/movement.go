@@ -16,6 +16,9 @@ import (
 // read: while a change is carried out, shard by shard and in any order, the
 // answer stays the same, from the first lock released to the last one taken.
 // So runners that read the locks at different moments want the same.
+//
+// While runners differ in their Version each keeps all it holds, and only those of
+// the newest get more: what went to an older one would have to move again.
 type LeastMovement struct{}
 
 // Name is "least-movement".
@@ -32,11 +35,20 @@ func (LeastMovement) Assign(g Group, runners []Runner, holders []member.Address)
 	if len(servers) == 0 {
 		return homes
 	}
-	m := newMarks(g.name(), servers, len(homes))
-	room := quotas(servers, len(homes), m.servers)
-	m.keep(homes, holders[:min(len(holders), len(homes))], servers, room)
-	m.fill(homes, servers, room)
+	holders = holders[:min(len(holders), len(homes))]
+	if fresh := newest(servers); len(fresh) < len(servers) {
+		return rollOut(g, servers, fresh, holders)
+	}
+	spread(g, homes, len(homes), servers, holders)
 	return homes
+}
+
+// spread divides the shards that have no home yet, which are so many, among servers.
+func spread(g Group, homes []member.Address, shards int, servers []server, holders []member.Address) {
+	m := newMarks(g.name(), servers, len(homes))
+	room := quotas(servers, shards, m.servers)
+	m.keep(homes, holders, servers, room)
+	m.fill(homes, servers, room)
 }
 
 // marks say how well a shard and a server fit. They hash the group's name, so

@@ -37,6 +37,9 @@ type Runner struct {
 	Weight float64
 	// Groups are the shard groups that it serves; none for [DefaultGroup].
 	Groups []string
+	// Version is that of its program, as [ParseVersion] reads it. It is empty for
+	// all when a roll-out has taken too long to be waited for.
+	Version string
 }
 
 // The bounds of a weight. A runner of the greatest has 12,800 points on the
@@ -86,6 +89,7 @@ type server struct {
 	address member.Address
 	key     string // host:port, where an IPv6 host has no brackets
 	weight  float64
+	version string
 }
 
 // servers are the runners that serve the group, in the order of their keys.
@@ -95,12 +99,12 @@ func (g Group) servers(runners []Runner) []server {
 	for _, r := range runners {
 		if r.serves(g.name()) {
 			servers = append(servers, server{
-				address: r.Address, key: r.Address.Host + ":" + strconv.Itoa(r.Address.Port), weight: r.weight(),
+				address: r.Address, key: r.Address.Host + ":" + strconv.Itoa(r.Address.Port), weight: r.weight(), version: r.Version,
 			})
 		}
 	}
 	slices.SortFunc(servers, func(a, b server) int {
-		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.weight, b.weight))
+		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.weight, b.weight), cmp.Compare(a.version, b.version))
 	})
 	return slices.CompactFunc(servers, func(a, b server) bool { return a.key == b.key })
 }

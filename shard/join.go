@@ -262,7 +262,7 @@ func (r *shell[M]) ring(ours agreement) *ring.Core {
 	return ring.New(r.self, ring.Settings{
 		Role: t.Role, Agree: ours.text, Shards: t.Shards, Exists: ours.exists, Always: r.always.shards(),
 		Group: t.Ring.Group, Groups: []string{t.Ring.Group}, Assign: t.Ring.Assign, Weight: t.Ring.Weight, Lazy: t.Ring.Lazy,
-		Poll: t.Ring.Poll, Retry: t.Retry, HandOffTimeout: t.HandOffTimeout,
+		Poll: t.Ring.Poll, Retry: t.Retry, HandOffTimeout: t.HandOffTimeout, RollOut: t.RollOut,
 	})
 }
 

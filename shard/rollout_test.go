@@ -32,6 +32,8 @@ type rollOut struct {
 	at    map[string]troupe.ID
 }
 
+const rollOutWithin = 3 * time.Minute
+
 func newRollOut(t *testing.T, ring bool) *rollOut {
 	r := &rollOut{t: t, rings: ring}
 	if ring {
@@ -94,7 +96,7 @@ func (r *rollOut) join(port int, role, version string) (*troupe.Node, *shard.Ent
 		r.t.Fatal(err)
 	}
 	typ := roomType(n, &notes{by: map[string][]int{}})
-	typ.Role, typ.Ring = "dad", r.ring()
+	typ.Role, typ.Ring, typ.RollOut = "dad", r.ring(), rollOutWithin
 	typ.Observe = func(e shard.Event) {
 		if e.Kind == shard.HomeLearned && e.Node == n.ID() {
 			r.mu.Lock()
@@ -193,6 +195,50 @@ func TestRollingRestartMovesTheFewestShards(t *testing.T) {
 			})
 		})
 	}
+}
+
+// When each new node is there before the old one leaves, no shard moves twice.
+func TestRollOutWithANodeToSpareMovesEachShardOnce(t *testing.T) {
+	withBoth(t, func(t *testing.T, r *rollOut) {
+		r.under(func() {
+			time.Sleep(time.Minute)
+			r.mu.Lock()
+			for s := range r.homes {
+				r.homes[s] = 1
+			}
+			r.mu.Unlock()
+			for i := len(r.hosts) - 1; i >= 0; i-- { // the seeds last
+				old := r.hosts[i]
+				r.hosts[i], _ = r.join(9003+i, "dad", "2.0")
+				time.Sleep(15 * time.Second)
+				if err := old.Leave(t.Context()); err != nil {
+					t.Errorf("leave: %v", err)
+				}
+			}
+			time.Sleep(30 * time.Second)
+		})
+		// Where the shards do not divide evenly, the odd ones may be another's in the end.
+		if total, most, on := r.moves(); total > len(r.homes)+len(r.homes)%len(r.hosts) {
+			t.Errorf("%d moves of %d shards, %d of one; in the end %v", total, len(r.homes), most, on)
+		}
+	})
+}
+
+// A roll-out that does not end keeps a node idle for Type.RollOut, and no longer.
+func TestRollOutThatStallsIsNotWaitedForForEver(t *testing.T) {
+	withBoth(t, func(t *testing.T, r *rollOut) {
+		r.under(func() { time.Sleep(30 * time.Second) })
+		n, rooms := r.join(9003, "dad", "2.0")
+		defer n.Kill()
+		time.Sleep(rollOutWithin - 10*time.Second)
+		if got := len(rooms.Region().Hosted()); got != 0 {
+			t.Errorf("%d shards were moved while versions are mixed, want none", got)
+		}
+		time.Sleep(2 * time.Minute)
+		if got, want := len(rooms.Region().Hosted()), len(r.homes)/4; got < want || got > want+1 {
+			t.Errorf("the new node has %d shards after RollOut, want its share, %d", got, want)
+		}
+	})
 }
 
 // UPG-02: nodes are replaced one at a time by ones that have a type more and another

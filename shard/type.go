@@ -136,7 +136,7 @@ type Type[M any] struct {
 	Overdue time.Duration
 	// RollOut is how long a roll-out may take. Until then nothing is spread anew
 	// between the nodes while they run different versions, and while nodes leave, are
-	// drained, or have just come or gone. Default 15 min.
+	// drained, or have just come or gone; a Ring goes by versions only. Default 15 min.
 	RollOut time.Duration
 
 	// Observe hears what happens to entities and shards on this node: see

@@ -16,7 +16,8 @@ type Core struct {
 	names []string     // of the shards, by number
 	view  *member.View // nil before the first
 
-	staying, going []byte // the notes of this node
+	note           Note   // of this node
+	staying, going []byte // as it is stored
 
 	over    bool // this node is down or removed: it owns nothing any more
 	leaving bool
@@ -42,10 +43,8 @@ type Core struct {
 // New makes the machine of a node. The zero fields of set get their defaults.
 func New(self member.ID, set Settings) *Core {
 	c := &Core{self: self, set: set.withDefaults(), link: link{term: 1}, shards: map[string]*shard{}}
-	note := Note{Node: self, Agree: set.Agree, Weight: set.Weight, Groups: set.Groups}
-	c.staying = note.Append(nil)
-	note.Leaving = true
-	c.going = note.Append(nil)
+	c.note = Note{Node: self, Agree: set.Agree, Weight: set.Weight, Groups: set.Groups}
+	c.write()
 	c.desk.giving, c.desk.taking = map[string]*shard{}, map[string]*shard{}
 	for n := range c.set.Shards {
 		c.names = append(c.names, nameOf(n))
@@ -155,6 +154,7 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 		c.over = true
 		return
 	}
+	c.runs(self.AppVersion)
 	if self.Status == member.Leaving || self.Status == member.Exiting {
 		c.leave(now)
 	}

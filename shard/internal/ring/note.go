@@ -17,6 +17,9 @@ type Note struct {
 	Weight  float64  // its Settings.Weight
 	Groups  []string // its Settings.Groups
 	Leaving bool     // it gives away what it has, and gets nothing more
+
+	Version   string // of its program
+	Impatient bool   // it has seen several versions for longer than a roll-out may take: they count for nobody
 }
 
 // ErrNote: the bytes are no note of this version. Such a seat is left out of the
@@ -42,10 +45,15 @@ func (n Note) Append(dst []byte) []byte {
 	for _, g := range n.Groups {
 		text(g)
 	}
-	if n.Leaving {
-		return append(dst, 1)
+	text(n.Version)
+	return append(dst, bit(n.Leaving), bit(n.Impatient))
+}
+
+func bit(on bool) byte {
+	if on {
+		return 1
 	}
-	return append(dst, 0)
+	return 0
 }
 
 // ParseNote reads what [Note.Append] writes, and nothing else.
@@ -60,16 +68,17 @@ func ParseNote(data []byte) (Note, error) {
 	for range r.length() {
 		n.Groups = append(n.Groups, r.text())
 	}
-	leaving := r.byte()
-	n.Leaving = leaving == 1
-	if r.bad || version != noteVersion || port > math.MaxUint16 || leaving > 1 || len(r.data) > 0 {
+	n.Version = r.text()
+	leaving, impatient := r.byte(), r.byte()
+	n.Leaving, n.Impatient = leaving == 1, impatient == 1
+	if r.bad || version != noteVersion || port > math.MaxUint16 || leaving > 1 || impatient > 1 || len(r.data) > 0 {
 		return Note{}, fmt.Errorf("%w: %.16x", ErrNote, data)
 	}
 	return n, nil
 }
 
 func (n Note) runner() placement.Runner {
-	return placement.Runner{Address: n.Node.Address, Weight: n.Weight, Groups: n.Groups}
+	return placement.Runner{Address: n.Node.Address, Weight: n.Weight, Groups: n.Groups, Version: n.Version}
 }
 
 // A reader takes fields off the front. Once bad, it reads only zeros.

@@ -14,6 +14,7 @@ func notes() []Note {
 	node := member.ID{Address: member.Address{Host: "fe80::1", Port: 65535}, UID: math.MaxInt64}
 	return []Note{
 		{},
+		{Node: node, Version: "1.2.3-M1", Impatient: true},
 		{Node: node, Agree: "300 shards", Weight: 2.5, Groups: []string{"default", "räume"}, Leaving: true},
 		{Node: member.ID{Address: node.Address, UID: -1}, Weight: math.Inf(1)},
 	}

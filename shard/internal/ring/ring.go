@@ -51,6 +51,7 @@ type Settings struct {
 	Retry          time.Duration // 2 s: what is not answered is asked again; an eighth of it is the finest step
 	AckTimeout     time.Duration // 5 s, at most HandOffTimeout: how long a hand-over waits for all nodes to acknowledge
 	HandOffTimeout time.Duration // 60 s: after so long a shard that has not stopped is reported as slow
+	RollOut        time.Duration // 15 min: how long the assignment is told of versions that differ
 }
 
 func (s Settings) withDefaults() Settings {
@@ -68,6 +69,7 @@ func (s Settings) withDefaults() Settings {
 	s.Poll = cmp.Or(s.Poll, time.Second)
 	s.Retry = cmp.Or(s.Retry, 2*time.Second)
 	s.HandOffTimeout = cmp.Or(s.HandOffTimeout, time.Minute)
+	s.RollOut = cmp.Or(s.RollOut, 15*time.Minute)
 	s.AckTimeout = min(cmp.Or(s.AckTimeout, 5*time.Second), s.HandOffTimeout)
 	return s
 }

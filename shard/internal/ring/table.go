@@ -17,6 +17,7 @@ type table struct {
 	asked  time.Time // what happened later it does not know
 	seats  []taken   // by token
 	misfit *Note     // of who decides what all must agree on, if this node does not
+	mixed  time.Time // since when the seats have had several versions; zero while they have one
 	homes  []member.ID
 }
 
@@ -75,6 +76,7 @@ func (c *Core) read(now time.Time, in Table) {
 	slices.SortFunc(c.table.seats, func(a, b taken) int { return cmp.Compare(a.token, b.token) })
 	c.agree(in.Locks)
 	c.compare(now, in.Locks)
+	c.timeRollOut(now)
 	c.assign()
 	c.pursue()
 	c.giveAway(now)
@@ -183,15 +185,19 @@ func (c *Core) void(now time.Time, s *shard) {
 func (c *Core) assign() {
 	index := map[member.Address]member.ID{}
 	var runners []placement.Runner
-	for _, s := range c.table.seats { // by token: of two at an address the newer one counts
+	impatient := slices.ContainsFunc(c.table.seats, func(s taken) bool { return s.Impatient })
+	for _, s := range slices.Backward(c.table.seats) { // by token: of two at an address the newer one counts
 		leaving := s.Leaving || s.Node == c.self && c.leaving
 		if leaving || c.table.misfit != nil || s.Agree != c.set.Agree {
 			continue
 		}
+		if impatient {
+			s.Version = ""
+		}
 		if _, ok := index[s.Node.Address]; !ok {
 			runners = append(runners, s.runner())
+			index[s.Node.Address] = s.Node
 		}
-		index[s.Node.Address] = s.Node
 	}
 	holders := make([]member.Address, len(c.names))
 	for n, name := range c.names {

@@ -13,6 +13,7 @@ import (
 type membership struct {
 	members     []member.Member
 	unreachable []member.ID
+	versions    bool // those who join have one of two
 	departed    []member.Departure
 	ages        int
 	changes     []func()
@@ -90,9 +91,13 @@ func (w *world) join(roles ...string) {
 	} else {
 		n.join()
 	}
+	version := ""
+	if w.views.versions && w.chance(0.5) {
+		version = "2"
+	}
 	w.change(func() {
 		w.views.members = append(w.views.members, member.Member{
-			ID: n.id, Status: member.Joining, UpNumber: member.NeverUp, Roles: roles, DataCenter: "dc",
+			ID: n.id, Status: member.Joining, UpNumber: member.NeverUp, Roles: roles, DataCenter: "dc", AppVersion: version,
 		})
 		w.note("%s joins %v", n.id.Host, roles)
 	})

@@ -123,6 +123,9 @@ func play(who authority, seed uint64, m mutant, tracing bool) *world {
 	if who == byCoordinator && w.chance(0.5) {
 		w.db, w.cfg.coordinator.Stored = newDatabase(w), true
 	}
+	if who == byRing && seed%3 == 0 { // a roll-out, which in some worlds takes too long
+		w.views.versions, w.cfg.ring.RollOut = true, time.Duration(1+seed%100)*time.Second
+	}
 	w.drawFaults()
 	if !w.ledger.strict && w.chance(0.5) {
 		w.cfg.region.MarkTimeout, w.cfg.region.CarryTimeout = 100*time.Millisecond, 100*time.Millisecond
