@@ -15,7 +15,7 @@ import (
 // An instance is the actor while it is on this node.
 type instance[M any] struct {
 	cell   *actor.Cell[M] // nil while there is none
-	inbox  []parcel       // what came from other nodes and did not fit into its mailbox
+	inbox  []parcel       // what the one before has left, and what came from other nodes and is not in its mailbox yet
 	ending bool           // it takes nothing new
 	told   bool           // it was told to stop, or to work off what it has
 	stopBy time.Time      // then it is stopped after the message in hand; zero when that was done
@@ -149,8 +149,7 @@ func (s *shell[M]) ended(term owner.Term, left []actor.Leftover[M], err error) {
 		}
 		older = append(older, p)
 	}
-	s.back = append(append(older, s.here.inbox...), s.back...)
-	s.here = instance[M]{}
+	s.here = instance[M]{inbox: append(older, s.here.inbox...)}
 	over := s.over
 	if over {
 		s.dropAll()

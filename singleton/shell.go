@@ -190,6 +190,9 @@ func gone(err error) bool {
 // flush sends on what waits, in order, as far as it goes. It tells whether it has to
 // be tried again soon.
 func (s *shell[M]) flush(now time.Time) (stuck bool) {
+	if h := &s.here; len(h.inbox) > 0 && h.cell == nil && s.route.Node != s.self { // no instance follows here
+		s.back, h.inbox = append(h.inbox, s.back...), nil
+	}
 	for _, queue := range [...]*[]parcel{&s.here.inbox, &s.back, &s.buffer} {
 		sent := 0
 		for sent < len(*queue) && !stuck {

@@ -270,3 +270,37 @@ func TestTellAfterTheEnd(t *testing.T) {
 		}
 	})
 }
+
+// What comes from another node while a failed instance rests is handled behind what
+// that had left: by the next one here, or by its successor if the node leaves.
+func TestMessagesThatMeetARestKeepTheirPlace(t *testing.T) {
+	for name, leaves := range map[string]bool{"restart": false, "leave": true} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, troupe.Config{}, func(w *world) {
+				w.work = 10 * time.Millisecond
+				all := w.cluster(2, singleton.Type[msg]{})
+				tell := func(messages ...msg) {
+					for _, m := range messages {
+						if err := all[1].Ref().Tell(w.t.Context(), m); err != nil {
+							t.Errorf("tell %v: %v", m, err)
+						}
+					}
+					time.Sleep(50 * time.Millisecond)
+				}
+				for range 6 { // the next rest is a long one
+					tell(fail{})
+					w.at(all[1], w.nodes[0], 10*time.Second)
+				}
+				tell(note{"x", 0}, fail{}, note{"x", 1})
+				tell(note{"x", 2})
+				if leaves {
+					if err := w.nodes[0].Leave(w.t.Context()); err != nil {
+						t.Errorf("leave: %v", err)
+					}
+				}
+				time.Sleep(20 * time.Second)
+				w.inOrder("x", 3)
+			})
+		})
+	}
+}
