@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"log/slog"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -24,11 +25,11 @@ func (h *local[M]) inOrder(p parcel[M]) (held bool) {
 	if r.typ.Order == nil || p.inOrder {
 		return false
 	}
-	key, ok := r.typ.Order(p.m)
+	key, ok := r.keyOf(p)
 	switch {
 	case !ok:
 		return false
-	case !r.room.take():
+	case !h.makeRoom(p.id):
 		r.counts.add(DropLate)
 		return false
 	}
@@ -51,6 +52,33 @@ func (h *local[M]) inOrder(p parcel[M]) (held bool) {
 		h.releaseInOrder(o, time.Now())
 	}
 	r.orderDue.by(r.since(until), r.control.posts.Signal)
+	return true
+}
+
+// keyOf asks for a message's key. One for which Order panics has none: it may come
+// from anywhere, and must not end this process and then those of the next owners.
+func (r *shell[M]) keyOf(p parcel[M]) (key int64, ok bool) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			r.counts.add(DropLate)
+			r.complain.warn("Type.Order panics; the message is handled at once", "order panics",
+				slog.String("to", r.Describe(p.id)), slog.Any("panic", cause))
+		}
+	}()
+	return r.typ.Order(p.m)
+}
+
+// makeRoom takes a place for one more message of an entity. If there is none, those
+// that are held go before their time, or it would overtake them.
+func (h *local[M]) makeRoom(id string) bool {
+	for !h.s.r.room.take() {
+		o := h.orders[id]
+		if o == nil || o.Len() == 0 {
+			return false
+		}
+		p, _ := o.Next(time.Now(), 0)
+		h.resume(p)
+	}
 	return true
 }
 

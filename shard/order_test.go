@@ -111,3 +111,40 @@ func TestHeldMessagesOutliveTheirOwner(t *testing.T) {
 		}
 	})
 }
+
+// A message for which there is no room to wait does not overtake those that do.
+func TestOrderHoldsWhenTheBufferIsFull(t *testing.T) {
+	in(t, func(w *world) {
+		l := newEars()
+		n := w.start("dad")
+		typ := l.ordered(n)
+		typ.Buffer = 3
+		e := joinOn(t, n, typ)
+		tell(t, e, "#1", say{From: "x"})
+		time.Sleep(5 * time.Second)
+		for n := 1; n <= 6; n++ {
+			tell(t, e, "#1", say{From: "x", N: n})
+		}
+		settled(t, e, time.Second)
+		time.Sleep(time.Second)
+		if got, want := numbersOf(l.of("#1")), []int{0, 1, 2, 3, 4, 5, 6}; !slices.Equal(got, want) {
+			t.Errorf("handled %v, want %v", got, want)
+		}
+	})
+}
+
+// A message for which Order panics has no key. It would else end its owner's process,
+// and, being sent again, that of each successor.
+func TestOrderThatPanicsEndsNoProcess(t *testing.T) {
+	in(t, func(w *world) {
+		l := newEars()
+		n := w.start("dad")
+		typ := l.declare(n)
+		typ.Order = func(msg) (int64, bool) { panic("no key") }
+		tell(t, joinOn(t, n, typ), "#1", say{From: "x", N: 1})
+		time.Sleep(5 * time.Second)
+		if got := numbersOf(l.of("#1")); !slices.Equal(got, []int{1}) {
+			t.Errorf("handled %v, want 1", got)
+		}
+	})
+}
