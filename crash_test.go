@@ -303,3 +303,29 @@ func TestIsolationIsChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestJoinerKnowsWhetherAllWhoWentHaveEnded(t *testing.T) {
+	for how, want := range map[string]bool{"stays": true, "leaves": true, "crashes": true, "is downed": false} {
+		inWorld(t, func(t *testing.T, w *world) {
+			nodes := w.startAll(3)
+			time.Sleep(5 * time.Second)
+			var err error
+			switch how {
+			case "leaves":
+				err = nodes[2].Leave(t.Context())
+			case "crashes":
+				nodes[2].Kill()
+			case "is downed":
+				err = nodes[0].Down(t.Context(), nodes[2].ID().Address)
+			}
+			time.Sleep(20 * time.Second)
+			joiner := w.start("n4")
+			if err := errors.Join(err, joiner.WhenUp(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+			if got := joiner.View().AllEnded; got != want {
+				t.Errorf("a member %s: AllEnded is %v for who joins later, want %v", how, got, want)
+			}
+		})
+	}
+}

@@ -70,7 +70,7 @@ func TestCrashIsRecoveredFrom(t *testing.T) {
 // killHost starts three nodes, kills one that hosts a chat to which the others
 // send ten messages a second, and tells when another answered for it.
 func killHost(t *testing.T, is func(v view, uri string) bool) (took time.Duration) {
-	nodes := startDefault(t)
+	nodes := startNodes(t, 3) // a cluster that has just begun gets no more time
 	v := viewOf(t, nodes[0])
 	i := slices.IndexFunc(nodes, func(p *process) bool { return is(v, "troupe://dadbot@"+p.listen) })
 	if i < 0 {

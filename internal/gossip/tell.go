@@ -17,6 +17,7 @@ func (m *Machine) tell() {
 	events := now.Diff(m.told)
 	view := now.View()
 	view.Departed = m.departedLately(events)
+	view.AllEnded = m.allEnded(view.Departed)
 	m.told, m.view = now, view
 	m.out.View = m.view
 	m.out.Events = events
@@ -24,6 +25,13 @@ func (m *Machine) tell() {
 		m.followRing(events)
 		m.cutReplaced()
 	}
+}
+
+// allEnded tells whether nobody who was removed may go on: by the tombstones, which
+// a joiner gets with its welcome, and by what this node has seen itself.
+func (m *Machine) allEnded(seen []member.Departure) bool {
+	return !slices.ContainsFunc(m.state.Tombstones, func(t Tombstone) bool { return t.End < member.Exited }) &&
+		!slices.ContainsFunc(seen, func(d member.Departure) bool { return d.End < member.Exited })
 }
 
 // departuresKept is how many members are remembered after their removal.

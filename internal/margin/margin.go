@@ -5,7 +5,8 @@
 // crash, gets no margin. One that was downed gets one, in which it notices what its
 // side has decided; one that was removed without a decision, because it fell silent as it
 // left, gets twice that, for it has still to come to one. A node that has not watched for long enough does not know
-// who was removed, and waits as if somebody had been.
+// when others were removed, and waits as if it had been just before it came, unless all
+// of them have ended.
 //
 // It is pure: time is an argument, and a [Watch] belongs to one goroutine.
 package margin
@@ -27,7 +28,9 @@ type Departure struct {
 type Watch struct {
 	of    func(members int) time.Duration
 	gone  []Departure
+	since time.Time // of the first view as a member
 	blind time.Time
+	ended bool // all who were ever removed, by the last view
 }
 
 // NewWatch begins with nothing. The margin depends on how many members the cluster
@@ -39,14 +42,15 @@ func (w *Watch) See(now time.Time, before, after *member.View) {
 	if before != nil {
 		w.remember(now, before, after)
 	}
-	// Who was removed just before the first view has left no trace; but there was nobody
+	// Who was removed just before the first view has left no time that counts here; but there was nobody
 	// before the first member of all, which gives itself the first rank.
 	switch self, ok := after.SelfMember(); {
 	case ok && self.UpNumber == 1:
-		w.blind = now
+		w.since, w.blind = now, now
 	case ok && w.blind.IsZero():
-		w.blind = now.Add(w.of(len(after.Members)))
+		w.since, w.blind = now, now.Add(w.of(len(after.Members)))
 	}
+	w.ended = after.AllEnded
 }
 
 func (w *Watch) remember(now time.Time, before, after *member.View) {
@@ -96,4 +100,9 @@ func (w *Watch) Until(id member.ID) time.Time {
 
 // BlindUntil is when this node has watched for long enough to know of everybody
 // who may still act; zero before it is a member.
-func (w *Watch) BlindUntil() time.Time { return w.blind }
+func (w *Watch) BlindUntil() time.Time {
+	if w.ended {
+		return w.since
+	}
+	return w.blind
+}

@@ -100,3 +100,17 @@ func TestBlindness(t *testing.T) {
 		}
 	}
 }
+
+func TestNobodyIsBlindWhileAllWhoWentHaveEnded(t *testing.T) {
+	w := NewWatch(func(int) time.Duration { return 7 * time.Second })
+	first := view(2, 1, 2, 3)
+	first.AllEnded = true
+	w.See(start, nil, first)
+	if got := w.BlindUntil(); got != start {
+		t.Errorf("when all have ended: blind until %v, want %v", got, start)
+	}
+	w.See(start.Add(time.Second), first, view(2, 1, 2, 3))
+	if got, want := w.BlindUntil(), start.Add(7*time.Second); got != want {
+		t.Errorf("after late news of one that may go on: blind until %v, want %v", got, want)
+	}
+}
