@@ -127,7 +127,11 @@ func (h *local[M]) deliver(p parcel[M]) *late[M] {
 	}
 	e, err := h.entity(p.id)
 	if err != nil {
-		h.s.r.drop(p, DropStart, err)
+		why := DropStart
+		if errors.Is(err, actor.ErrFull) {
+			why = DropFull
+		}
+		h.s.r.drop(p, why, err)
 		return nil
 	}
 	if l := e.late.Load(); l != nil {
@@ -150,6 +154,7 @@ func (h *local[M]) entity(id string) (*entity[M], error) {
 		e.used()
 		if e.state != life.Active {
 			h.called(e)
+			return e, e.swamped()
 		}
 		return e, nil
 	}
@@ -328,6 +333,8 @@ func (h *local[M]) remaining() (n int, some []string) {
 
 func (h *local[M]) describe() string {
 	text := fmt.Sprintf("; %d entities", len(h.entities))
+	text += h.those("rest after a failure", (*entity[M]).rests)
+	text += h.those("wait for their turn to start", (*entity[M]).expected)
 	if !h.await.IsZero() {
 		text += fmt.Sprintf("; %d messages held until %s has sent what it carries over", h.held.len(), h.await)
 	}
@@ -335,4 +342,18 @@ func (h *local[M]) describe() string {
 		text += "; waits for them to end"
 	}
 	return text
+}
+
+// those says how many entities do something, and names one; nothing if none does.
+func (h *local[M]) those(what string, does func(*entity[M]) bool) string {
+	n, one := 0, ""
+	for _, e := range h.entities {
+		if does(e) {
+			n, one = n+1, e.id
+		}
+	}
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; %d %s, such as %.80q", n, what, one)
 }

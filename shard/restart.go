@@ -2,11 +2,13 @@ package shard
 
 import (
 	"cmp"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/actor"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 )
 
@@ -22,13 +24,17 @@ type Backoff struct {
 	// begins with Min again. Default 30 s.
 	Max time.Duration
 	// Wakes has the next message end the rest. Default: messages wait for its end,
-	// within [Type.Buffer].
+	// within [Type.Buffer]; from the third failure in a row within a tenth of it, and
+	// further ones are refused, or dead letters if they were accepted before.
 	Wakes bool
 }
 
 const (
 	defaultMinRest = 100 * time.Millisecond
 	defaultMaxRest = 30 * time.Second
+
+	chronic      = 3  // failures in a row, from which an entity has only a part of Type.Buffer
+	chronicShare = 10 // one of so many
 )
 
 func (b Backoff) withDefaults() Backoff {
@@ -73,6 +79,13 @@ func (r *rests) hold(id string) bool {
 	defer r.mu.Unlock()
 	_, rests := r.of.Resting(id)
 	return rests
+}
+
+// failures is how often in a row an entity that rests has failed.
+func (r *rests) failures(id string) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.of.Failures(id)
 }
 
 // end ends an entity's rest before its time.
@@ -127,6 +140,21 @@ func (s *slot[M]) rested(id string) {
 // failed, or, if nobody had been waiting for it then, it came anew.
 func (e *entity[M]) rests() bool {
 	return e.state == life.WaitingForRestart || e.state == life.None && e.home.memory == nil
+}
+
+// swamped refuses one more message for an entity that keeps failing. It handles one
+// after each rest, so that what is told to it would take the room of all others, here
+// and at the nodes that keep it until it is confirmed.
+func (e *entity[M]) swamped() error {
+	if !e.rests() {
+		return nil
+	}
+	r := e.home.s.r
+	waiting := e.late.Load().wait.len()
+	if waiting <= r.typ.Buffer/chronicShare || r.rests.failures(e.id) < chronic {
+		return nil
+	}
+	return fmt.Errorf("it keeps failing, and %d messages wait for the end of its rest (a tenth of Type.Buffer): %w", waiting, actor.ErrFull)
 }
 
 // rest has an entity that failed be started again later, with what waits for it.

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -89,6 +90,35 @@ func TestMessageWakesFromRest(t *testing.T) {
 		time.Sleep(24 * time.Hour)
 		if got := l.starts1("#1"); got != 3 {
 			t.Errorf("%d incarnations, want 3", got)
+		}
+	})
+}
+
+// What is told to an entity that fails with each message does not take all the room
+// that its type has, neither where it lives nor where it is told.
+func TestFailingEntityDoesNotStarveItsType(t *testing.T) {
+	both(t, func(t *testing.T, w *world) {
+		l := newLedger(t)
+		var on []*Entities[msg]
+		for _, role := range []string{"dad", "edge"} {
+			n := w.start(role)
+			typ := l.declare(n)
+			typ.Role, typ.Shards, typ.Buffer = "dad", 1, 100
+			on = append(on, joinOn(t, n, typ))
+		}
+		time.Sleep(5 * time.Second)
+		for i := range 300 {
+			tell(t, on[1], "fails", say{From: "x", Fail: true})
+			if _, err := ask(on[1], "sound", time.Second); err != nil {
+				w.t.Fatalf("ask of its neighbour after %d messages: %v", i, err)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if got := on[0].Region().Drops()[DropFull]; got < 250 {
+			t.Errorf("%d messages are counted as dropped, want all that do not wait", got)
+		}
+		if why := on[0].Region().Why(t.Context(), "fails").String(); !strings.Contains(why, `1 rest after a failure, such as "fails"`) {
+			t.Errorf("why does not tell of the rest: %s", why)
 		}
 	})
 }

@@ -65,6 +65,14 @@ func (r *Rests[K]) Resting(k K) (until time.Time, ok bool) {
 	return e.until, true
 }
 
+// Failures is how often an entity has failed since it last began with Min.
+func (r *Rests[K]) Failures(k K) int {
+	if e := r.of[k]; e != nil {
+		return e.failures
+	}
+	return 0
+}
+
 // Due gives those whose rest is over now, by the time of its end.
 func (r *Rests[K]) Due(now time.Time) []K {
 	var rested []K
