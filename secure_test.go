@@ -99,6 +99,32 @@ func TestWhyALinkToASeedIsNotMade(t *testing.T) {
 	}
 }
 
+// The first seed comes back with other security than the cluster that lives on. It
+// founds one only when that has ended.
+func TestFirstSeedThatIsLockedOutFoundsNothing(t *testing.T) {
+	const secret, other = "what only the nodes know", "what somebody else knows"
+	with := func(secret transport.Secret) func(*troupe.Config) {
+		return func(c *troupe.Config) { c.Secret, c.Insecure = secret, secret == "" }
+	}
+	for _, tt := range []struct{ before, after transport.Secret }{{secret, other}, {secret, ""}, {"", secret}} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.seeds, w.change = append(w.seeds, "absent:2552"), with(tt.before)
+			nodes := w.startAll(2)
+			if err := nodes[0].Leave(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			w.change = with(tt.after)
+			again := []*troupe.Node{w.start("n1")}
+			time.Sleep(time.Minute)
+			if why := again[0].Why(); why.Status != 0 || !strings.Contains(why.String(), "founds none") {
+				t.Errorf("from %q to %q: %v want it outside, and to say why", string(tt.before), string(tt.after), why)
+			}
+			nodes[1].Kill()
+			w.sees(15*time.Second, again, again)
+		})
+	}
+}
+
 func TestStartRefusesBrokenLinkSettings(t *testing.T) {
 	for name, tt := range map[string]struct {
 		cfg  troupe.Config

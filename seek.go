@@ -30,7 +30,23 @@ func (n *Node) join() {
 		n.inputs <- gossip.JoinAddress{Address: n.id.Address}
 	default:
 		n.inputs <- gossip.JoinSeeds{Seeds: n.cfg.seeds}
+		n.seeker.start(n.mindSeeds)
 	}
+}
+
+// mindSeeds tells the membership which seeds are not absent, though they do not
+// answer. Where proxies stand in for nodes, to be hung up on says nothing.
+func (n *Node) mindSeeds(ctx context.Context) time.Duration {
+	if _, joined := n.View().SelfMember(); joined {
+		<-ctx.Done() // a node joins once in its life
+		return 0
+	}
+	for _, l := range n.Links().Links {
+		if l.Misfit || l.HungUp && !n.cfg.NoCrashDetection {
+			_ = n.tell(ctx, gossip.SeedLocked{Address: l.Peer.Address}) // fails only at the end
+		}
+	}
+	return n.cfg.Times.WithDefaults().JoinRetry / 4
 }
 
 // A seeker looks for nodes that are or should be in the cluster, as long as its

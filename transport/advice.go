@@ -29,6 +29,18 @@ func misfit(err error) bool {
 	}
 }
 
+// metMisfit tells whether an attempt has certainly met somebody, who cannot talk to
+// this node.
+func metMisfit(err error) bool {
+	return refusal(err) == RefusedVersion || misfit(err) && !hungUp(err) && !timedOut(err)
+}
+
+func hungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
+
+func timedOut(err error) bool {
+	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)
+}
+
 // alerted tells whether the peer ended TLS after this side took the handshake for
 // done, as it does with a certificate that it does not like.
 func alerted(err error) bool {
@@ -49,9 +61,9 @@ func advice(err error) string {
 		return "correct the name, or see why it cannot be looked up here"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "nobody listens there: start the node, or correct the address"
-	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
+	case timedOut(err):
 		return "see whether that host runs, and whether a firewall stands between"
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+	case hungUp(err):
 		return "if it lasts, see whether Config.TLS or Config.Secret is set there and not here"
 	default:
 		return ""

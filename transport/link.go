@@ -364,6 +364,9 @@ func (l *link) stats() LinkStats {
 	if l.lastErr != nil {
 		s.LastError, s.Advice = l.lastErr.Error(), advice(l.lastErr)
 	}
+	if l.state == linkDialing && l.failures > 0 {
+		s.Misfit, s.HungUp = metMisfit(l.lastErr), hungUp(l.lastErr)
+	}
 	l.mu.Unlock()
 	if closed(l.finishing) {
 		s.State = string(linkClosing)

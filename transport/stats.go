@@ -44,6 +44,8 @@ type LinkStats struct {
 	Failures  int       // attempts that failed since the link was last up for good
 	LastError string    // of the last attempt or break, empty if none
 	Advice    string    // what somebody can do about it, empty if that is not known
+	Misfit    bool      // the last attempt met a node with another secret, authority or protocol version
+	HungUp    bool      // the last attempt was ended without a word: only one side has TLS, or a proxy has nobody behind it
 }
 
 // A drop is why a frame that was taken did not go out.

@@ -58,6 +58,11 @@ type (
 		Text    string
 	}
 
+	// SeedLocked tells that somebody runs at an address who cannot be asked: it has
+	// another secret, say. It may be a member, so the first seed founds no cluster at
+	// the end of this round of questions.
+	SeedLocked struct{ Address member.Address }
+
 	// Void tells that this node's membership is void, for a reason outside the
 	// membership: it stops at once.
 	Void struct{ Text string }
@@ -121,6 +126,7 @@ func (JoinSeeds) gossipInput()       {}
 func (JoinContacts) gossipInput()    {}
 func (Found) gossipInput()           {}
 func (SeedRefused) gossipInput()     {}
+func (SeedLocked) gossipInput()      {}
 func (Void) gossipInput()            {}
 func (JoinAddress) gossipInput()     {}
 func (Leave) gossipInput()           {}

@@ -39,6 +39,7 @@ type seed struct {
 	nacked time.Time      // when it was no member
 	choice member.Address // whom it would let found then; zero: nobody
 	refuse string         // why it wants no link; empty: it has not said so
+	locked time.Time      // when it was last found to run and could not be asked
 }
 
 // maxSeeds bounds how many are asked.
@@ -164,7 +165,7 @@ func (m *Machine) phaseOver() {
 	case m.join.way == byAddress:
 		m.joinThrough(m.join.target, 0)
 	case m.phase == asking && m.refusedByAll():
-	case m.phase == asking && m.join.first:
+	case m.phase == asking && m.join.first && !m.lockedOut():
 		m.found(m.newClusterID(), 0)
 	default:
 		m.ask()
@@ -250,6 +251,19 @@ func (m *Machine) seedRefused(a member.Address, text string) {
 	if s := m.seedAt(a); s != nil && m.phase == asking {
 		s.refuse = text
 	}
+}
+
+func (m *Machine) seedLocked(a member.Address) {
+	if s := m.seedAt(a); s != nil {
+		s.locked = m.now
+	}
+}
+
+// lockedOut tells whether a seed ran lately, and could not say whether it is a member.
+func (m *Machine) lockedOut() bool {
+	return slices.ContainsFunc(m.join.seeds, func(s seed) bool {
+		return s.locked.After(s.nacked) && m.now.Sub(s.locked) < m.cfg.Times.SeedTimeout
+	})
 }
 
 // refusedByAll stops this node if no seed will ever talk to it: asked long

@@ -139,6 +139,8 @@ func (m *Machine) handle(in Input) {
 		m.foundAs(in.ID)
 	case SeedRefused:
 		m.seedRefused(in.Address, in.Text)
+	case SeedLocked:
+		m.seedLocked(in.Address)
 	case Void:
 		m.stop(Removed, "%s", in.Text)
 	case JoinAddress:

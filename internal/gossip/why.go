@@ -44,6 +44,9 @@ func (m *Machine) asks() member.Wait {
 		w.On = append(w.On, member.Holdup{Node: member.ID{Address: s.Address}, Why: s.answer()})
 	}
 	switch {
+	case m.join.first && m.lockedOut():
+		w.Why += "; it is the first of them, but founds none while another runs that it cannot talk to, and that may be a member"
+		w.Act = "give all seeds the same security of links, or stop those that differ"
 	case m.join.way == bySeeds && m.join.first:
 		w.Why += "; being the first of them it founds one if no other knows any"
 		w.Until = m.timers[phaseTimer]
