@@ -12,6 +12,10 @@ func writeMessage(w http.ResponseWriter, status int, text string) {
 	}{text})
 }
 
+// hint tells people what to send instead. It is a header, because tools compare the
+// texts of these answers and some refuse fields that they do not know.
+func hint(w http.ResponseWriter, text string) { w.Header().Set("Troupe-Hint", text) }
+
 // writeJSON leaves "<", ">" and "&" as they are: the answers are not HTML, and
 // tools compare texts.
 func writeJSON(w http.ResponseWriter, status int, v any) {

@@ -18,7 +18,10 @@ const (
 	changeWithin = 5 * time.Second
 )
 
-const notSupported = "Operation not supported"
+func notSupported(w http.ResponseWriter, operations string) {
+	hint(w, "send a form with operation="+operations)
+	writeMessage(w, http.StatusBadRequest, "Operation not supported")
+}
 
 func (h *handler) joinMember(w http.ResponseWriter, r *http.Request) {
 	form, ok := readForm(w, r)
@@ -54,7 +57,7 @@ func (h *handler) changeMember(w http.ResponseWriter, r *http.Request, sent stri
 	case "resume":
 		h.drainMember(w, r, m, false)
 	default:
-		writeMessage(w, http.StatusBadRequest, notSupported)
+		notSupported(w, "Leave, Down, Drain or Resume")
 	}
 }
 
@@ -70,7 +73,7 @@ func (h *handler) prepareShutdown(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if !strings.EqualFold(form("operation"), "prepare-for-full-shutdown") {
-		writeMessage(w, http.StatusBadRequest, notSupported)
+		notSupported(w, "prepare-for-full-shutdown")
 		return
 	}
 	h.change(w, r, "Preparing for full cluster shutdown", troupe.Address{}, func(ctx context.Context, _ troupe.Address) error {

@@ -237,3 +237,16 @@ func TestSeedNodes(t *testing.T) {
 		t.Errorf("seed-nodes of many = %+v, want 5 that are Up or Joining", doc.SeedNodes)
 	}
 }
+
+func TestRefusalsHintAtWhatToSend(t *testing.T) {
+	for _, tt := range []struct{ method, path, want string }{
+		{"GET", "/cluster/members/10.0.0.2:25520", "Sys@HOST:PORT"},
+		{"PUT", "/cluster/members/Sys@10.0.0.2:25520", "Leave, Down, Drain or Resume"},
+		{"PUT", "/cluster", "prepare-for-full-shutdown"},
+	} {
+		h, _ := handled(threeNodes(), nil, Options{Token: token})
+		if got := send(h, tt.method, tt.path, "operation=stop", "Bearer "+token).Header().Get("Troupe-Hint"); !strings.Contains(got, tt.want) {
+			t.Errorf("%s %s hints %q, want …%s…", tt.method, tt.path, got, tt.want)
+		}
+	}
+}

@@ -34,6 +34,10 @@
 // states give equal bytes: lists are sorted, and what is not known is absent,
 // never null. HEAD is answered like GET.
 //
+// An {address} is NAME@host:port, with the cluster's name, or the whole URI. Where
+// tools know the text of a refusal (no such member, no such operation), the header
+// Troupe-Hint tells what to send instead; curl -i shows it.
+//
 // # Who may change what
 //
 // Reading is open to everybody who reaches the port. A change needs the header

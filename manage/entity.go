@@ -50,7 +50,7 @@ func EntityWhyOf(n Namer, w shard.Why) EntityWhy {
 
 func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id string) {
 	if typeName == "" || id == "" {
-		writeMessage(w, http.StatusBadRequest, "Name both an entity: ?type=TYPE&id=ID")
+		writeMessage(w, http.StatusBadRequest, "Name both the type and the id of an entity: ?type=TYPE&id=ID")
 		return
 	}
 	region, ok := regionNamed(h.types.regions(), typeName)

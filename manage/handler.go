@@ -180,6 +180,7 @@ func (h *handler) member(w http.ResponseWriter, _ *http.Request, sent string) {
 func (h *handler) find(w http.ResponseWriter, sent string) (troupe.Member, bool) {
 	m, ok := find(h.node, h.node.View(), unescape(sent))
 	if !ok {
+		hint(w, "name a member of /cluster/members as "+h.node.Name()+"@HOST:PORT, or by its whole URI")
 		writeMessage(w, http.StatusNotFound, "Member ["+sent+"] not found")
 	}
 	return m, ok

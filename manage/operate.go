@@ -56,7 +56,7 @@ func (h *handler) changeShard(w http.ResponseWriter, r *http.Request, typeName, 
 	case "release":
 		writeOutcome(w, "Releasing shard "+name+" of "+typeName, region.Release(ctx, name))
 	default:
-		writeMessage(w, http.StatusBadRequest, notSupported)
+		notSupported(w, "Move (with to=ADDRESS) or Release")
 	}
 }
 
