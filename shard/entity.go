@@ -103,6 +103,7 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 	l := e.shut(true)
 	var q queue[M]
 	q.push(l.own.take()...)
+	had := len(left)
 	left = s.r.typ.withoutStop(left)
 	for _, m := range left {
 		q.push(parcel[M]{id: e.id, m: m.Message, ticket: ticketOf[M](m.Receipt)})
@@ -114,6 +115,9 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 		h.remove(e)
 		s.r.dropAll(&q, DropEnded, ErrEnded)
 	case h.ending:
+		if h.memory != nil && q.len() == 0 && s.r.typ.unprompted(reason, len(left) < had) {
+			h.erase(e.id)
+		}
 		h.remove(e)
 		s.carry.push(q.take()...)
 		h.finish()

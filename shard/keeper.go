@@ -116,7 +116,7 @@ func (k *keeper[M]) serve(h *local[M]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch m := h.memory; {
-	case s.here != h || h.ending: // another node's by now, or soon
+	case s.here != h || h.ending && !m.read: // another node's by now, or soon
 	case err != nil:
 		m.tries++
 		k.r.complain.warn("the store does not serve what is remembered; it is asked again", "remember",
@@ -125,6 +125,7 @@ func (k *keeper[M]) serve(h *local[M]) {
 	default:
 		h.proceed(errand)
 	}
+	h.finish() // if it has lingered for this
 }
 
 // pause has a shard wait before the store is asked again.
@@ -190,7 +191,7 @@ type errand struct {
 func (h *local[M]) errand() (*errand, bool) {
 	m := h.memory
 	switch {
-	case h.s.here != h || h.ending:
+	case h.s.here != h || h.ending && !m.read:
 		return nil, false
 	case !m.read:
 		return new(errand), true

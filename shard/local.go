@@ -158,7 +158,7 @@ func (h *local[M]) entity(id string) (*entity[M], error) {
 		}
 		return e, nil
 	}
-	if err := r.typ.memorable(id); err != nil { // told by a node that does not declare Remember
+	if err := r.typ.memorable(id, h.s.number); err != nil { // told by a node that does not declare Remember
 		return nil, err
 	}
 	e := &entity[M]{id: id, home: h}
@@ -303,7 +303,7 @@ func (h *local[M]) close() []*actor.Cell[M] {
 // finish lets go of the shard when its last entity has ended.
 func (h *local[M]) finish() {
 	s := h.s
-	if !h.ending || len(h.entities) > 0 || s.here != h {
+	if !h.ending || len(h.entities) > 0 || s.here != h || h.lingers() {
 		return
 	}
 	s.carry.push(h.unordered()...)

@@ -25,6 +25,9 @@ type memory struct {
 	kept  bool      // the keeper has it
 	since time.Time // of what the keeper does now
 	tries int       // of that which failed
+
+	struck int         // entities that have ended, and are still stored
+	linger *time.Timer // until the shard, which has ended here, waits for that no longer
 }
 
 // remember has an entity wait until it is stored that it starts.
@@ -57,8 +60,35 @@ func (h *local[M]) strike(e *entity[M], q queue[M]) {
 	e.become(life.Passivating)
 	e.become(life.RememberingStop)
 	e.late.Load().wait = q
-	h.memory.book.Stop(e.id)
+	h.erase(e.id)
+}
+
+// erase has an id taken out of the store.
+func (h *local[M]) erase(id string) {
+	h.memory.struck++
+	h.memory.book.Stop(id)
 	h.keep()
+}
+
+// lingerFor is how long a move waits for the store to forget who has ended.
+const lingerFor = time.Second
+
+// lingers tells whether a shard whose entities have all ended is kept a moment longer:
+// its next home would start those again that the store has not forgotten yet.
+func (h *local[M]) lingers() bool {
+	m := h.memory
+	if m == nil || m.struck <= 0 || m.tries > 0 || h.s.r.ended.Load() {
+		return false
+	}
+	if m.linger == nil {
+		m.linger = time.AfterFunc(lingerFor, func() {
+			h.s.mu.Lock()
+			defer h.s.mu.Unlock()
+			m.struck = 0
+			h.finish()
+		})
+	}
+	return true
 }
 
 // keep has the keeper look after the shard.
@@ -76,7 +106,7 @@ func (h *local[M]) recall() {
 	r := h.s.r
 	var strangers []string
 	for _, id := range h.memory.book.IDs() {
-		if r.typ.ShardOf(id, r.typ.Shards) != h.s.number {
+		if h.s.belongs(id) != nil {
 			strangers = append(strangers, id)
 			continue
 		}
@@ -122,6 +152,7 @@ func (h *local[M]) stored(w life.Write) {
 			h.start(e)
 		}
 	}
+	h.memory.struck -= len(w.Stopped)
 	for _, id := range w.Stopped {
 		if e := h.find(id); e != nil && e.state == life.RememberingStop {
 			e.become(life.None)

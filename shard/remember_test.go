@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -158,7 +161,8 @@ func TestSHD06ChangedShardFunctionWithRememberedEntities(t *testing.T) {
 func TestSHD08RecoveryFloodOfRememberedEntities(t *testing.T) {
 	storing(t, func(t *testing.T, next func() *world) {
 		w := next()
-		const entities, nodes, pool = 3000, 5, 10
+		const nodes, pool = 5, 10
+		entities := fieldSize(3000, 200_000)
 		connections := make(chan struct{}, pool)
 		open, most := 0, 0
 		l := newLedger(t)
@@ -186,6 +190,9 @@ func TestSHD08RecoveryFloodOfRememberedEntities(t *testing.T) {
 		}
 		for i := range entities {
 			tell(t, all[i%nodes], fmt.Sprint("#", i), say{From: "x", N: 1})
+			if i%1000 == 999 { // as many as the pool serves
+				time.Sleep(time.Second)
+			}
 		}
 		time.Sleep(time.Minute)
 		lost := map[string]bool{}
@@ -202,32 +209,7 @@ func TestSHD08RecoveryFloodOfRememberedEntities(t *testing.T) {
 			t.Fatalf("only %d entities live on the node that crashes", len(lost))
 		}
 		go members[0].crash(time.Second)
-		time.Sleep(3 * time.Second)
-		var wanted string
-		for id := range lost {
-			wanted = id
-		}
-		for round, worst := 0, time.Duration(0); ; round++ { // meanwhile
-			id := fmt.Sprint("#", round)
-			if lost[id] {
-				continue
-			}
-			began := time.Now()
-			if _, err := ask(all[1], id, time.Second); err != nil {
-				t.Errorf("ask of an active entity: %v", err)
-			}
-			worst = max(worst, time.Since(began))
-			if round > 200 {
-				if worst > 10*time.Millisecond {
-					t.Errorf("an active entity took %v to answer, 2 ms are usual", worst)
-				}
-				break
-			}
-			time.Sleep(time.Millisecond)
-		}
-		if _, err := ask(all[1], wanted, time.Second); err != nil {
-			t.Errorf("ask of an entity that has not been started yet: %v", err)
-		}
+		askDuringRecovery(t, l, all[1], entities, lost)
 		time.Sleep(time.Minute)
 		for id := range lost {
 			if got := l.starts1(id); got != 2 {
@@ -239,6 +221,43 @@ func TestSHD08RecoveryFloodOfRememberedEntities(t *testing.T) {
 		}
 		w.end() // with no connections left open
 	})
+}
+
+// askDuringRecovery asks from when the first of the lost entities has started again until
+// the last one has: those that were active all the time, and some that wait for their turn.
+func askDuringRecovery(t *testing.T, l *ledger, e *Entities[msg], entities int, lost map[string]bool) {
+	t.Helper()
+	missing := func() int {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return entities - len(l.alive)
+	}
+	end := time.Now().Add(time.Minute)
+	for missing() == len(lost) && time.Now().Before(end) {
+		time.Sleep(time.Millisecond)
+	}
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	for _, id := range slices.Collect(maps.Keys(lost))[:10] {
+		waiting.Go(func() {
+			if _, err := ask(e, id, time.Second); err != nil {
+				t.Errorf("ask of an entity that has not been started yet: %v", err)
+			}
+		})
+	}
+	asked := 0
+	for i := 0; missing() > 0 && time.Now().Before(end); i++ {
+		if id := fmt.Sprint("#", i%entities); !lost[id] {
+			asked++
+			if _, err := ask(e, id, 10*time.Millisecond); err != nil {
+				t.Errorf("ask of an active entity, for which 2 ms are usual: %v", err)
+			}
+			time.Sleep(time.Millisecond)
+		}
+	}
+	if asked < 100 || missing() > 0 {
+		t.Errorf("%d asks during the recovery, and %d of %d entities are missing; want at least 100, and none", asked, missing(), len(lost))
+	}
 }
 
 // SHD-09: a store that fails while entities are to be remembered costs time, and
@@ -359,6 +378,90 @@ func TestSHD18BothSidesOfAPartitionRemember(t *testing.T) {
 			if got := end.starts1(id); got != 1 {
 				t.Errorf("%s has started %d times at last, want once", id, got)
 			}
+		}
+	})
+}
+
+// An entity that stops itself while its shard moves is forgotten as any other: it
+// would live at the next home for ever. One that stops because it is told of the
+// move is not, and a store that hangs does not hold the move up.
+func TestEntityThatEndsDuringAMoveIsForgotten(t *testing.T) {
+	for name, tt := range map[string]struct {
+		stop  msg
+		loop  bool
+		fault storetest.Fault
+	}{"plain": {}, "told to stop": {stop: secret{}}, "loop": {loop: true}, "store hangs": {fault: storetest.Hang}} {
+		t.Run(name, func(t *testing.T) {
+			in(t, func(w *world) {
+				w.store = store.NewMemory()
+				l := newLedger(t)
+				declare := func(n *fakeNode) Type[msg] {
+					typ := l.remembering(n)
+					typ.Stop, typ.Start = tt.stop, obedient(typ.Start, tt.loop)
+					return typ
+				}
+				a := w.start()
+				e := joinOn(t, a, declare(a))
+				tell(t, e, "stays", say{From: "x"})
+				tell(t, e, "ends", say{From: "x"})
+				time.Sleep(10 * time.Second)
+				b := w.start()
+				joinOn(t, b, declare(b))
+				time.Sleep(10 * time.Second)
+				tell(t, e, "ends", say{From: "x", Work: time.Second, Last: true})
+				a.way.Set(tt.fault)
+				began := time.Now()
+				a.leave()
+				if took := time.Since(began); took > 4*time.Second {
+					t.Errorf("the leave took %v, want a second each for the work, the store and the removal", took)
+				}
+				time.Sleep(10 * time.Second)
+				if home, _ := l.home("stays"); home != b.id {
+					t.Errorf("the entity that was moved lives on %v, want %v", home, b.id)
+				}
+				if home, lives := l.home("ends"); lives && tt.fault == storetest.None {
+					t.Errorf("the entity that had stopped itself lives on %v", home)
+				}
+			})
+		})
+	}
+}
+
+// obedient makes entities that stop themselves when they hear a secret, or loops
+// that return nil when there are no more messages.
+func obedient(start actor.Start[msg], loop bool) actor.Start[msg] {
+	if loop {
+		return actor.Loop(func(in *actor.Inbox[msg]) error {
+			hear, err := start(in.Ctx)
+			for err == nil {
+				var m msg
+				if m, err = in.Next(context.Background()); err == nil {
+					err = hear(in.Ctx, m)
+				}
+			}
+			return nil
+		})
+	}
+	return func(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
+		hear, err := start(c)
+		return func(c *actor.Ctx[msg], m msg) error {
+			if _, last := m.(secret); last {
+				c.Stop()
+			}
+			return hear(c, m)
+		}, err
+	}
+}
+
+// Nobody looks for remembered entities in shards with negative numbers, so none is
+// taken there.
+func TestEntityOfANegativeShardIsNotRemembered(t *testing.T) {
+	storing(t, func(t *testing.T, next func() *world) {
+		n := next().start()
+		typ := newLedger(t).remembering(n)
+		typ.ShardOf = func(id string, shards int) int { return -len(id) % shards }
+		if err := joinOn(t, n, typ).Ref("#1").Tell(t.Context(), say{}); !errors.Is(err, ErrShardNumber) {
+			t.Errorf("tell: %v, want ErrShardNumber", err)
 		}
 	})
 }

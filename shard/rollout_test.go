@@ -304,3 +304,19 @@ func TestDrainBeforeALeaveMovesEachShardOnce(t *testing.T) {
 		})
 	})
 }
+
+// A node that has never sent anything to a shard finds its home too.
+func TestWhyOnANodeThatKnowsNoHome(t *testing.T) {
+	withBoth(t, func(t *testing.T, r *rollOut) {
+		r.under(func() { time.Sleep(30 * time.Second) })
+		n, rooms := r.join(9003, "edge", "1.0")
+		defer n.Kill()
+		time.Sleep(5 * time.Second)
+		for i := range 20 {
+			why := rooms.Region().Why(t.Context(), fmt.Sprint("#", i))
+			if want, _ := r.edge.Region().Home(why.Shard); why.Home != want {
+				t.Fatalf("want %v as the home: %s", want, why)
+			}
+		}
+	})
+}

@@ -165,10 +165,10 @@ func (r *shell[M]) slotOf(id string) (*slot[M], error) {
 	if id == "" {
 		return nil, ErrNoID
 	}
-	if err := r.typ.memorable(id); err != nil {
-		return nil, err
-	}
 	number, err := numberOf(r.typ.ShardOf, id, r.typ.Shards)
+	if err == nil {
+		err = r.typ.memorable(id, number)
+	}
 	if err != nil {
 		return nil, err
 	}

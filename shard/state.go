@@ -12,8 +12,9 @@ import (
 // A State is what an entity keeps in the node's store (troupe.Config.Store): bytes
 // under keys of its own, which only the owner of its shard can change. Each call
 // names the shard's epoch, and the first one of a tenure claims it. When the store
-// has heard of a newer owner every call ends with [store.ErrStaleEpoch], nothing
-// was written, and all entities of the shard are stopped here at once.
+// has heard of a newer owner the next write, and every call after it, ends with
+// [store.ErrStaleEpoch], nothing was written, and all entities of the shard are
+// stopped here at once.
 //
 // Calls wait for the database. An entity may make them in Start and in its
 // behavior, where only its own messages wait with it, and within [actor.Ctx.Go];

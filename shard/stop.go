@@ -23,6 +23,12 @@ func (t Type[M]) withoutStop(left []actor.Leftover[M]) []actor.Leftover[M] {
 	return slices.DeleteFunc(left, func(l actor.Leftover[M]) bool { return reflect.TypeOf(l.Message) == last })
 }
 
+// unprompted tells whether an entity of a shard that ends would certainly have ended
+// anyway. One that stops itself may do so for its stop message, unless it has left that.
+func (t Type[M]) unprompted(reason actor.StopReason, leftStop bool) bool {
+	return reason == actor.Passivated || reason == actor.Finished && (leftStop || !t.stops())
+}
+
 // drain has an entity end when it has worked off what it has.
 func (r *shell[M]) drain(c *actor.Cell[M]) {
 	if r.typ.stops() {

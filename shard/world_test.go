@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"flag"
 	"log/slog"
 	"maps"
 	"slices"
@@ -19,6 +20,16 @@ import (
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
+
+var fullSize = flag.Bool("full", false, "run the cases from the field at the sizes that they had there")
+
+// fieldSize is how large a case from the field is in this run.
+func fieldSize(usual, full int) int {
+	if *fullSize {
+		return full
+	}
+	return usual
+}
 
 // A world is a cluster without membership protocol and links: the test says who
 // is a member, all nodes see it at once, and frames of one lane arrive in order
