@@ -15,7 +15,7 @@ LINT_VERSION = v2.15.0
 LINT         = bin/golangci-lint-$(LINT_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-compare bench-quick chaos chaos-loss chaos-quick chaos-slow cover fmt fuzz kills lint moves mutants race run sbr-graphs scale schedules sim test tools vet
+.PHONY: help bench bench-compare bench-quick chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz kills lint moves mutants race run sbr-graphs scale schedules sim test tools vet
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
@@ -48,6 +48,9 @@ cover: ## test coverage by function, the sum last
 	@mkdir -p bin
 	$(GO) test -coverprofile bin/cover.out $(PACKAGES)
 	$(GO) tool cover -func bin/cover.out
+
+field: ## the sharding cases from the field that the tests run small, at full size
+	$(GO) test ./shard -run 'TestSHD(07|08|14)' -full -timeout 30m -v
 
 fmt: $(LINT) ## format everything: gofumpt and the order of imports
 	@for module in $(MODULES); do (cd $$module && $(CURDIR)/$(LINT) fmt ./...) || exit; done

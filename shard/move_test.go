@@ -189,7 +189,7 @@ func TestSHD01BufferedMessageWaitsForARetryTick(t *testing.T) {
 			t.Fatalf("%s lives on %v, want to tell it while it ends on %v", id, home, a.id)
 		}
 		tell(t, onB, id, say{From: "x", N: 7})
-		for range 400 {
+		for range 300 {
 			if len(l.of(id)) == 2 {
 				break
 			}

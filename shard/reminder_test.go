@@ -44,7 +44,7 @@ func (k *clock) hear(c *actor.Ctx[tallyMsg], m tallyMsg) error {
 // after the other each tick happens once.
 func TestSHD14TimersGoOnWhereTheEntityLives(t *testing.T) {
 	storing(t, func(t *testing.T, next func() *world) {
-		const clocks = 100
+		clocks := fieldSize(100, 1000)
 		var mu sync.Mutex
 		ticks := map[string][]int{}
 		heard := func(id string, tick int) {

@@ -206,7 +206,7 @@ func TestSHD07EntityStuckBetweenActiveAndPassive(t *testing.T) {
 		typ := l.declare(n)
 		typ.Idle = time.Second
 		e := joinOn(t, n, typ)
-		const rounds = 300
+		rounds := fieldSize(300, 100_000)
 		for i := 1; i <= rounds; i++ {
 			tell(t, e, "#1", say{From: "x", N: i})
 			if _, err := ask(e, "#1", time.Second); err != nil {
