@@ -45,6 +45,7 @@ func (w *world) nextChange() {
 		view := &member.View{
 			Self: n.id, DataCenter: "dc",
 			Members: slices.Clone(v.members), Unreachable: slices.Clone(v.unreachable), Departed: slices.Clone(v.departed),
+			AllEnded: !slices.ContainsFunc(v.departed, func(d member.Departure) bool { return d.End < member.Exited }),
 		}
 		late := w.upTo(w.faults.gossip)
 		if n.doomed { // nobody waits for it; the margin is for its sake
@@ -131,20 +132,25 @@ func (w *world) leave(n *node) {
 	w.after(time.Millisecond, exit)
 }
 
-// crash ends a node at once; the others find out.
+// crash ends a node at once; the others find out. Of every other node they can
+// confirm it, and then wait for no margin.
 func (w *world) crash(n *node) {
 	n.end("crashes")
-	w.bury(n)
+	if n.id.UID%2 == 1 {
+		w.bury(n, member.Crashed)
+	} else {
+		w.bury(n, member.Downed)
+	}
 }
 
 // mistake makes the others down a node that runs; it stops itself when it hears.
 func (w *world) mistake(n *node) {
 	n.doomed = true
 	w.note("%s is taken for dead", n.id.Host)
-	w.bury(n)
+	w.bury(n, member.Downed)
 }
 
-func (w *world) bury(n *node) {
+func (w *world) bury(n *node, end member.End) {
 	w.after(w.detect/4+w.upTo(w.detect), func() {
 		w.change(func() {
 			if w.isMember(n.id) {
@@ -154,7 +160,7 @@ func (w *world) bury(n *node) {
 		})
 		w.after(w.upTo(3*w.detect/2), func() {
 			w.change(func() { w.setStatus(n.id, member.Down) })
-			w.change(func() { w.remove(n.id, member.Downed) })
+			w.change(func() { w.remove(n.id, end) })
 		})
 	})
 }

@@ -90,6 +90,7 @@ func (w *simWorld) write(change func(v *member.View)) {
 	v := *w.last()
 	v.Members, v.Departed = slices.Clone(v.Members), slices.Clone(v.Departed)
 	change(&v)
+	v.AllEnded = !slices.ContainsFunc(v.Departed, func(d member.Departure) bool { return d.End < member.Exited })
 	slices.SortFunc(v.Members, func(a, b member.Member) int { return a.ID.Compare(b.ID) })
 	w.views = append(w.views, &v)
 }
