@@ -77,6 +77,10 @@ func TestSNG03DownedSideKeepsItsSingletonRunning(t *testing.T) {
 				t.Errorf("the instance runs on %s, which has ended", got)
 			}
 		}
+		// The others may not have removed the owner yet, and send a first ask there.
+		if _, err := w.ask(all[4], 30*time.Second); err != nil && !errors.Is(err, troupe.ErrPeerRemoved) {
+			t.Errorf("ask while the owner is removed: %v", err)
+		}
 		w.at(all[4], w.nodes[2], 30*time.Second) // that there are never two is seen when one starts
 	})
 }
