@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -331,8 +332,8 @@ func TestSHD12RestartMeetsAMessage(t *testing.T) {
 }
 
 // SHD-18: two halves of a cluster that do not know of each other remember the same
-// names. They never write for one shard at the same time, and when one of them is
-// gone, and an empty node has joined the other, all names are still there.
+// names. They never write for one shard at the same time, the loser is told, and when one
+// of them is gone, and an empty node has joined the other, all names are still there.
 func TestSHD18BothSidesOfAPartitionRemember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := store.NewMemory()
@@ -340,12 +341,19 @@ func TestSHD18BothSidesOfAPartitionRemember(t *testing.T) {
 		sides := [2]*world{newWorld(t), newWorld(t)}
 		var l [2]*ledger
 		var on [2]*Entities[msg]
+		var told atomic.Int32
 		for i, w := range sides {
 			w.store = s
 			l[i] = newLedger(t)
 			for range 2 {
 				n := w.start()
-				on[i] = joinOn(t, n, l[i].remembering(n))
+				typ := l[i].remembering(n)
+				typ.Observe = func(e Event) {
+					if e.Kind == TenureDenied {
+						told.Add(1)
+					}
+				}
+				on[i] = joinOn(t, n, typ)
 			}
 		}
 		for round := 1; round <= 3; round++ {
@@ -353,8 +361,12 @@ func TestSHD18BothSidesOfAPartitionRemember(t *testing.T) {
 				for _, id := range names {
 					tell(t, on[i], id, say{From: fmt.Sprint(i), N: round})
 				}
+				tell(t, on[i], fmt.Sprint("new", round), say{}) // both write for its shard
 				time.Sleep(20 * time.Second)
 			}
+		}
+		if told.Load() == 0 {
+			t.Error("both sides have written for the same shards, and none was told that it has lost one")
 		}
 		sides[0].end()
 		empty := sides[1].start()
