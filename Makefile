@@ -4,7 +4,7 @@
 GO       ?= go
 MODULES  = $$($(GO) list -m -f '{{.Dir}}')
 PACKAGES = $$($(GO) list -m -f '{{.Dir}}/...')
-FUZZ     ?= 30s
+FUZZ     ?= 1m
 SEEDS    ?= 2000
 KILLS    ?= 10
 DURATION ?= 10m
@@ -50,12 +50,12 @@ cover: ## test coverage by function, the sum last
 	$(GO) tool cover -func bin/cover.out
 
 field: ## the sharding cases from the field that the tests run small, at full size
-	$(GO) test ./shard -run 'TestSHD(07|08|14)' -full -timeout 30m -v
+	$(GO) test ./shard -run 'TestSHD(07|08|14|17)' -full -timeout 30m -v
 
 fmt: $(LINT) ## format everything: gofumpt and the order of imports
 	@for module in $(MODULES); do (cd $$module && $(CURDIR)/$(LINT) fmt ./...) || exit; done
 
-fuzz: ## fuzz each decoder for FUZZ (30s)
+fuzz: ## fuzz each decoder for FUZZ (1m)
 	.ci/fuzz $(FUZZ)
 
 kills: ## kill KILLS (10) busy nodes of DadBot, and say how soon others answer

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"sync/atomic"
 	"time"
 )
@@ -32,6 +33,8 @@ type owner[M any] struct {
 	self  Ref[M]
 	ended func(left []Leftover[M], reason StopReason, err error)
 	seen  atomic.Int64 // when the last message was taken, since the system's start
+
+	inHand reflect.Type // of the message; nil for none. The runner writes it, under mu
 }
 
 // own is what few actors need.

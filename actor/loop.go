@@ -106,6 +106,9 @@ func (in *Inbox[M]) poll(patient bool) (m M, ok bool, err error) {
 			continue
 		}
 		c.at = s
+		if c.owner != nil {
+			c.show(s)
+		}
 		return s.m, true, nil
 	}
 }

@@ -94,6 +94,9 @@ func (c *Cell[M]) begin() {
 	}
 	c.mu.Lock()
 	c.phase = next
+	if c.owner != nil {
+		c.owner.inHand = nil // what the incarnation before has failed at
+	}
 	c.mu.Unlock()
 	if next == looping {
 		go c.loopOn(c.own.loop)
@@ -157,6 +160,9 @@ const (
 func (c *Cell[M]) fetch() fetched {
 	c.mu.Lock()
 	k := c.box.take()
+	if c.owner != nil {
+		c.owner.took(k, c.sys)
+	}
 	switch {
 	case k != nil:
 		c.waiting -= k.told
@@ -165,9 +171,6 @@ func (c *Cell[M]) fetch() fetched {
 		}
 		c.mu.Unlock()
 		c.hand = k
-		if c.owner != nil {
-			c.owner.saw(c.sys)
-		}
 		return taken
 	case c.drainedLocked() || c.stopReason() != Running:
 		c.mu.Unlock()
@@ -220,6 +223,9 @@ func (c *Cell[M]) handle(budget int) int {
 			continue
 		}
 		c.at = s
+		if c.owner != nil {
+			c.show(s)
+		}
 		c.busy = true
 		err := c.behavior(c.ctx, s.m)
 		c.busy = false

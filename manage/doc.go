@@ -10,6 +10,7 @@
 //	GET    /cluster/shards             the entity types that were joined here
 //	GET    /cluster/shards/{type}      the shards of one type that live here
 //	GET    /cluster/shards/{type}/stats  those of all nodes, each of which is asked
+//	GET    /cluster/shards/{type}/slow   entities here that are at one message for ?over= (1s), and its type
 //	GET    /bootstrap/seed-nodes       whom a new node can join through
 //	GET    /ready                      may traffic come?
 //	GET    /alive                      should the process go on?

@@ -53,9 +53,8 @@ func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id
 		writeMessage(w, http.StatusBadRequest, "Name both the type and the id of an entity: ?type=TYPE&id=ID")
 		return
 	}
-	region, ok := regionNamed(h.types.regions(), typeName)
+	region, ok := h.region(w, typeName)
 	if !ok {
-		writeMessage(w, http.StatusNotFound, "Shard Region "+typeName+" is not started")
 		return
 	}
 	why := region.Why(r.Context(), id)

@@ -136,6 +136,8 @@ func (h *handler) routeShards(sent string) target {
 		return target{read: func(w http.ResponseWriter, _ *http.Request) { h.shards(w, sent) }}
 	case rest == "stats":
 		return target{read: func(w http.ResponseWriter, r *http.Request) { h.shardStats(w, r, unescape(typeName)) }}
+	case rest == "slow":
+		return target{read: func(w http.ResponseWriter, r *http.Request) { h.slowEntities(w, r, unescape(typeName)) }}
 	case rest == "" || strings.Contains(rest, "/"):
 		return target{}
 	}

@@ -76,6 +76,7 @@ type fakeRegion struct {
 	troubles   []shard.Trouble
 	stats      shard.ClusterStats
 	why        shard.Why
+	slow       []shard.Slow
 	told       []string
 	refuses    error
 }
@@ -83,6 +84,11 @@ type fakeRegion struct {
 func (r *fakeRegion) Troubles() []shard.Trouble                       { return r.troubles }
 func (r *fakeRegion) ClusterStats(context.Context) shard.ClusterStats { return r.stats }
 func (r *fakeRegion) Why(_ context.Context, id string) shard.Why      { r.why.ID = id; return r.why }
+
+func (r *fakeRegion) Slow(over time.Duration) ([]shard.Slow, int) {
+	r.told = append(r.told, "slow "+over.String())
+	return r.slow, len(r.slow)
+}
 
 func (r *fakeRegion) Move(_ context.Context, s string, to troupe.Address) error {
 	r.told = append(r.told, "move "+s+" "+to.String())

@@ -31,15 +31,23 @@ func typesOf(n *troupe.Node) types {
 	}
 }
 
+// region finds that of a type, or answers that there is none.
+func (h *handler) region(w http.ResponseWriter, typeName string) (shard.Region, bool) {
+	region, ok := regionNamed(h.types.regions(), typeName)
+	if !ok {
+		writeMessage(w, http.StatusNotFound, "Shard Region "+typeName+" is not started")
+	}
+	return region, ok
+}
+
 // changeShard moves or releases a shard.
 func (h *handler) changeShard(w http.ResponseWriter, r *http.Request, typeName, name string) {
 	form, ok := readForm(w, r)
 	if !ok {
 		return
 	}
-	region, ok := regionNamed(h.types.regions(), typeName)
+	region, ok := h.region(w, typeName)
 	if !ok {
-		writeMessage(w, http.StatusNotFound, "Shard Region "+typeName+" is not started")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)

@@ -73,6 +73,25 @@ func TestClusterShardsDocument(t *testing.T) {
 	}
 }
 
+func TestSHD17SlowEntitiesDocument(t *testing.T) {
+	since := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
+	dad := &fakeRegion{name: "Dad", slow: []shard.Slow{{ID: "#a", Shard: "3", Message: "dad.Say", Since: since}, {ID: "#b", Shard: "4", Since: since}}}
+	h := served(threeNodes(), []shard.Region{dad}, Options{})
+	const want = `{"count":2,"slowest":[{"id":"#a","shardId":"3","messageType":"dad.Say","since":"2026-11-30T12:00:00Z"},` +
+		`{"id":"#b","shardId":"4","since":"2026-11-30T12:00:00Z"}]}` + "\n"
+	if w := do(h, http.MethodGet, "/cluster/shards/Dad/slow"); w.Code != 200 || w.Body.String() != want {
+		t.Errorf("slow = %d\n got %s\nwant %s", w.Code, w.Body, want)
+	}
+	for path, status := range map[string]int{"Dad/slow?over=50ms": 200, "Dad/slow?over=5": 400, "Dad/slow?over=-1s": 400, "Mum/slow": 404} {
+		if w := do(h, http.MethodGet, "/cluster/shards/"+path); w.Code != status {
+			t.Errorf("GET %s = %d, want %d", path, w.Code, status)
+		}
+	}
+	if want := []string{"slow 1s", "slow 50ms"}; !slices.Equal(dad.told, want) {
+		t.Errorf("the region was asked %q, want %q", dad.told, want)
+	}
+}
+
 func TestWhyOfAnEntity(t *testing.T) {
 	since := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 	dad := &fakeRegion{name: "Dad", why: shard.Why{

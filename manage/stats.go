@@ -61,9 +61,8 @@ func regionNamed(regions []shard.Region, name string) (shard.Region, bool) {
 }
 
 func (h *handler) shardStats(w http.ResponseWriter, r *http.Request, typeName string) {
-	region, ok := regionNamed(h.types.regions(), typeName)
+	region, ok := h.region(w, typeName)
 	if !ok {
-		writeMessage(w, http.StatusNotFound, "Shard Region "+typeName+" is not started")
 		return
 	}
 	writeJSON(w, http.StatusOK, ClusterShardsOf(h.node, region.ClusterStats(r.Context())))

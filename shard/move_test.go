@@ -355,38 +355,47 @@ func TestSHD17CallsThatNeverComplete(t *testing.T) {
 		l := newLedger(t)
 		a, b := w.start(), w.start()
 		onA, onB := joinOn(t, a, l.declare(a)), joinOn(t, b, l.declare(b))
-		var wg sync.WaitGroup
 		const within = 150 * time.Millisecond
-		asking := func(e *Entities[msg]) {
-			for i := range 2000 {
-				wg.Go(func() {
-					time.Sleep(time.Duration(i) * time.Millisecond)
+		names := ids(50)
+		for range fieldSize(2, 50) {
+			time.Sleep(5 * time.Second)
+			var asks sync.WaitGroup
+			for i, id := range names { // asks stand behind these, about half of them for too long
+				tell(t, onB, id, say{Work: time.Duration(10+6*i) * time.Millisecond})
+			}
+			for i := range fieldSize(2000, 10000) {
+				asks.Go(func() {
+					time.Sleep(time.Duration(i) * time.Microsecond)
 					began := time.Now()
-					_, err := ask(e, fmt.Sprint("#", i%50), within)
+					_, err := ask([]*Entities[msg]{onA, onB}[i/len(names)%2], names[i%len(names)], within)
 					if took := time.Since(began); took > within+50*time.Millisecond {
 						t.Errorf("an ask took %v, allowed %v: %v", took, within, err)
 					}
 				})
 			}
+			time.Sleep(time.Millisecond)
+			c := w.start()
+			onC := joinOn(t, c, l.declare(c))
+			a.leave()
+			asks.Wait()
+			a, b, onA, onB = b, c, onB, onC
 		}
-		asking(onB)
-		asking(onA)
-		time.Sleep(500 * time.Millisecond)
-		c := w.start()
-		joinOn(t, c, l.declare(c))
-		time.Sleep(500 * time.Millisecond)
-		a.leave()
-		wg.Wait()
 		time.Sleep(5 * time.Second)
-		for _, n := range []*fakeNode{b, c} {
+		for _, id := range names {
+			if _, err := ask(onB, id, within); err != nil {
+				t.Errorf("%s is blocked: %v", id, err)
+			}
+		}
+		for n, e := range map[*fakeNode]*Entities[msg]{a: onA, b: onB} {
+			settled(t, e, time.Second)
 			n.mu.Lock()
 			if len(n.asks) != 0 {
 				t.Errorf("%d asks are still registered on %v", len(n.asks), n.id)
 			}
 			n.mu.Unlock()
-		}
-		if n := onB.Region().Waiting(); n != 0 {
-			t.Errorf("%d messages still wait: %v", n, onB.Region().Drops())
+			if n := e.Region().Waiting(); n != 0 {
+				t.Errorf("%d messages still wait: %v", n, e.Region().Drops())
+			}
 		}
 	})
 }

@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"slices"
+	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/placement"
@@ -38,6 +39,10 @@ type Region interface {
 	Why(ctx context.Context, id string) Why
 	// Troubles are the waits that have lasted for longer than they may.
 	Troubles() []Trouble
+	// Slow finds the entities here that have been at one message, or at their Start, for
+	// over or longer: the 100 slowest, longest first, and how many there are. It looks
+	// at every entity, and holds up none.
+	Slow(over time.Duration) (slowest []Slow, count int)
 	// Move has a shard handed over to the node at an address, where it stays until it
 	// is released: see [Entities.SetHome]. It returns when that has begun. An error
 	// says why it cannot be: [ErrUnfit], [ErrNoShard], [ErrUndecided].

@@ -75,7 +75,7 @@ func (r *shell[M]) account(shard string) account {
 	if !ok {
 		return account{State: fmt.Sprintf("there is no shard %q of %d here", shard, r.typ.Shards)}
 	}
-	a := account{State: s.describe()}
+	a := account{State: s.describe() + s.describeSlow(time.Now())}
 	a.Home, _ = regionOf[M]{r}.Home(shard)
 	ran := r.control.ask(func(now time.Time) {
 		for _, w := range r.control.misfit() {

@@ -1,0 +1,41 @@
+package manage
+
+import (
+	"cmp"
+	"net/http"
+	"time"
+
+	"github.com/troupe-go/troupe/shard"
+)
+
+// SlowEntities are those of one type, on this node, that have been at one thing for long.
+type SlowEntities struct {
+	Count   int          `json:"count"`   // also of those that are not listed
+	Slowest []SlowEntity `json:"slowest"` // at most 100, longest first
+}
+
+// SlowEntity is a [shard.Slow].
+type SlowEntity struct {
+	ID      string    `json:"id"`
+	Shard   string    `json:"shardId"`
+	Message string    `json:"messageType,omitempty"` // absent while it starts
+	Since   time.Time `json:"since"`
+}
+
+func (h *handler) slowEntities(w http.ResponseWriter, r *http.Request, typeName string) {
+	over, err := time.ParseDuration(cmp.Or(r.URL.Query().Get("over"), shard.SlowAfter.String()))
+	if err != nil || over < 0 {
+		writeMessage(w, http.StatusBadRequest, "over must be a time with its unit, such as 500ms or 10s")
+		return
+	}
+	region, ok := h.region(w, typeName)
+	if !ok {
+		return
+	}
+	slowest, count := region.Slow(over)
+	doc := SlowEntities{Count: count, Slowest: []SlowEntity{}}
+	for _, e := range slowest {
+		doc.Slowest = append(doc.Slowest, SlowEntity{ID: e.ID, Shard: e.Shard, Message: e.Message, Since: e.Since.UTC()})
+	}
+	writeJSON(w, http.StatusOK, doc)
+}
