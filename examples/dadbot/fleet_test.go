@@ -23,7 +23,7 @@ type fleet struct {
 	ports   []string // three of each node
 	seeds   string
 
-	moves  []span // in which nodes left
+	moves  []span // in which nodes came or left
 	kills  []span // after nodes were killed
 	killed map[string]time.Time
 }
@@ -49,17 +49,13 @@ func (h housing) String() string {
 const (
 	fleetDads = 3
 	maxDads   = 5
-	// eyesOpen is how long a coordinator must have watched the cluster to give out at
-	// once what a killed node hosted, and some more.
-	eyesOpen = 8 * time.Second
 	// aftermath is for how long after a kill delays are counted as its work.
 	aftermath = 6 * time.Second
-	// echo is for how long after a node has left its going may be felt.
+	// echo is for how long after a node has come or left that may be felt.
 	echo = 500 * time.Millisecond
 )
 
-// startFleet starts the nodes and the load, and waits until nothing stands in the
-// way of a quick recovery. storeURL is empty for none.
+// startFleet starts the nodes and the load. storeURL is empty for none.
 func startFleet(t *testing.T, h housing, storeURL string) *fleet {
 	t.Helper()
 	f := &fleet{t: t, house: h, dir: t.TempDir(), killed: make(map[string]time.Time)}
@@ -76,7 +72,6 @@ func startFleet(t *testing.T, h housing, storeURL string) *fleet {
 		f.edges = append(f.edges, f.add(maxDads+i, "-role", "edge"))
 	}
 	f.wantAll()
-	after(eyesOpen)
 	f.traffic = startTraffic(f.doors())
 	after(trafficRound) // each chat has its Dad
 	return f
@@ -154,6 +149,10 @@ func (f *fleet) welcome(p *process) {
 		f.traffic.open(p)
 	}
 	eventually(f.t, p.label()+" hosts Dads", func() error { return p.hosts() })
+	// Only the time around its first shards: a coordinator waits for its next round, and so much calm would hide the move.
+	from := time.Now().Add(-echo)
+	after(echo)
+	f.moves = append(f.moves, span{from, time.Now()})
 }
 
 // hosts is an error until shards live on the node.

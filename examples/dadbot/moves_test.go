@@ -36,7 +36,6 @@ var stories = []story{
 	{"kill -9 of each in turn", func(f *fleet) {
 		for i := range f.dads {
 			f.back(i, f.kill(i))
-			after(eyesOpen)
 		}
 	}},
 	{"scale-out to five and back", func(f *fleet) {
@@ -73,7 +72,7 @@ var housings = []struct {
 
 // The times that runs are held to.
 const (
-	movesWithin      = 150 * time.Millisecond // p99 of the delay while a node leaves
+	movesWithin      = 150 * time.Millisecond // p99 of the delay while shards move
 	recoverByLease   = 4 * time.Second        // the ring: its lease and a second
 	planWithin       = 100 * time.Millisecond // how late the load itself may be
 	answeredInMedian = 50 * time.Millisecond  // else the machine is busy with something else
@@ -150,7 +149,7 @@ func (f *fleet) wantInTime(o outcome) {
 		f.t.Errorf("the load was %v behind, and a message is heard after %v: this machine is too busy for these runs", late, percentile(o.calm, 50))
 	}
 	if p99 := percentile(o.moving, 99); p99 > movesWithin {
-		f.t.Errorf("while nodes left, the p99 of the delay was %v, want %v", p99, movesWithin)
+		f.t.Errorf("while shards moved, the p99 of the delay was %v, want %v", p99, movesWithin)
 	}
 	within := recoverWithin
 	if f.house.placement == "ring" {
@@ -199,7 +198,7 @@ all nodes, when the run is over:
 - **by two**: in two jokes, or to a chat with two Dads at a time. **told again**: in a second joke because the first was told within 100 ms of the kill of
   its teller, or of the loss of its node's seat, before it was confirmed that the messages are handled: at least once is not exactly once.
 - **out of order**: heard, or joked about, in another order than its sender's.
-- **delay**: from when a message is due until a Dad hears it. **Moving**: of what is said from the SIGTERM to a node until half a second after its end.
-  **After each kill**: the longest of what was said since.
+- **delay**: from when a message is due until a Dad hears it. **Moving**: of what is said from the SIGTERM to a node until half a second after its end,
+  and within half a second of when a node that has come hosts its first shards. **After each kill**: the longest of what was said since.
 
 `
