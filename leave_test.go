@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -355,6 +356,28 @@ func TestNobodyIsWarnedOfALeave(t *testing.T) {
 			if !strings.Contains(line, "level=INFO") {
 				t.Errorf("after each of five nodes was restarted in turn: %s", line)
 			}
+		}
+	})
+}
+
+// A leave waits for the leader's next turn, and for no luck in gossip: also right after
+// another one, when most rounds go to the node that has ended. One in some thousands
+// does need rounds.
+func TestLeavesInARowAreQuick(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		all := w.startAll(9)
+		time.Sleep(10 * time.Second)
+		var took []time.Duration
+		for _, i := range []int{8, 3, 0, 7, 1, 5, 6, 2} {
+			began := time.Now()
+			if err := all[i].Leave(context.Background()); err != nil {
+				t.Fatal(err)
+			}
+			took = append(took, time.Since(began))
+		}
+		slices.Sort(took)
+		if want := 1500 * time.Millisecond; took[len(took)-2] > want {
+			t.Errorf("leaves took %v, want all but one within %v", took, want)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
@@ -125,10 +126,27 @@ func (l *link) ready() bool {
 			idle.Reset(l.e.cfg.IdleTimeout)
 		}
 	}
+	return l.rest()
+}
+
+// rest waits out the pause after a failure; false ends the link. One that is to end
+// does not wait for an address where nobody listens: the end of its node would too.
+func (l *link) rest() bool {
 	l.mu.Lock()
-	failures := l.failures
+	failures, vacant := l.failures, errors.Is(l.lastErr, syscall.ECONNREFUSED)
 	l.mu.Unlock()
-	return pause(l.ctx, backoff(failures, l.e.cfg.MinBackoff, l.e.cfg.MaxBackoff, rand.Float64()))
+	d := backoff(failures, l.e.cfg.MinBackoff, l.e.cfg.MaxBackoff, rand.Float64())
+	if !vacant {
+		return pause(l.ctx, d)
+	}
+	select {
+	case <-time.After(d):
+		return true
+	case <-l.finishing:
+		return false
+	case <-l.ctx.Done():
+		return false
+	}
 }
 
 // backoff is the pause after a number of failures in a row: doubled with each,

@@ -229,8 +229,10 @@ func TestCloseIsBoundedByItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := NewMemory()
 		a := node(t, net, 1, &tape{})
+		silent := nodeID("10.0.0.2", 2552, 2)
+		net.Cut(a.Self().Address, silent.Address)
 		for i := range 5 {
-			sendNumber(t, a, nodeID("10.0.0.2", 2552, 2), i)
+			sendNumber(t, a, silent, i)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -243,6 +245,20 @@ func TestCloseIsBoundedByItsContext(t *testing.T) {
 		}
 		if n := a.Stats().Dropped["closed"]; n != 5 {
 			t.Errorf("Dropped[closed] = %d, want 5", n)
+		}
+	})
+}
+
+func TestCloseDoesNotWaitWhereNobodyListens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := node(t, NewMemory(), 1, &tape{})
+		sendNumber(t, a, nodeID("10.0.0.2", 2552, 2), 0)
+		start := time.Now()
+		if err := a.Close(t.Context()); err != nil {
+			t.Errorf("Close: %v", err)
+		}
+		if took, dropped := time.Since(start), a.Stats().Dropped["closed"]; took != 0 || dropped != 1 {
+			t.Errorf("Close took %v and dropped %d frames, want no time and 1", took, dropped)
 		}
 	})
 }

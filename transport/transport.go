@@ -96,8 +96,9 @@ type Endpoint interface {
 	// until ctx ends at the latest.
 	Probe(ctx context.Context, id member.ID) error
 
-	// Close stops taking frames, flushes what is queued until ctx ends, then
-	// closes everything, the listener last, and waits for all goroutines. With a
+	// Close stops taking frames, flushes what is queued until ctx ends (but for
+	// addresses where nobody listened at the last attempt), then closes everything,
+	// the listener last, and waits for all goroutines. With a
 	// ctx that is already over it ends at once and says goodbye to nobody, as a
 	// crash would. It must not be called from a Handler. Close may be called
 	// again and returns the same result; the error names what still runs when a

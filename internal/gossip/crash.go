@@ -93,7 +93,7 @@ func (m *Machine) hurry(before *State) {
 		return
 	}
 	switch {
-	case m.state.Version.count(m.cfg.Self) > before.Version.count(m.cfg.Self):
+	case m.changedSince(before):
 		m.sendStateToUnseen(hurryTo)
 	case len(m.state.Members) > hurryTo && m.state.Version.Compare(before.Version) != Same:
 		m.sendStateToUnseen(passOnTo)
@@ -107,6 +107,11 @@ func (m *Machine) hurry(before *State) {
 	default: // in a Step of its own, so that subscribers hear of the crash before the removal
 		m.timers.set(leaderTimer, m.now)
 	}
+}
+
+// changedSince tells whether this node has made a version of its own since a state.
+func (m *Machine) changedSince(before *State) bool {
+	return m.state.Version.count(m.cfg.Self) > before.Version.count(m.cfg.Self)
 }
 
 // sendStateToUnseen sends the state to so many members that have not seen it.

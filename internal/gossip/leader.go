@@ -79,7 +79,7 @@ func (m *Machine) moveOn(p Perspective) {
 	}
 	m.change(next)
 	p.State = m.state
-	for _, to := range p.ExitingTargets(exiting) {
+	for _, to := range ids(p.ExitingTargets(exiting)).union(exiting[:min(len(exiting), hurryTo)]) {
 		if p.validTarget(to) {
 			m.sendState(to)
 		}

@@ -58,6 +58,30 @@ func (m *Machine) startLeave(a member.Address) {
 	}
 }
 
+// canvass spares a leave the rounds of gossip: the first of the members that leave
+// shows each new version to all, and the leader that all have seen it. In a large
+// cluster that would be too much for one, and gossip does it, as it does when this fails.
+func (m *Machine) canvass(before *State) {
+	members := m.state.Members
+	if m.phase != joined || m.state == before || len(members) > hurryTo {
+		return
+	}
+	first := slices.IndexFunc(members, func(o member.Member) bool { return o.Status == member.Leaving })
+	if first < 0 || members[first].ID != m.cfg.Self {
+		return
+	}
+	was, _ := before.Member(m.cfg.Self)
+	sent := was.Status != member.Leaving && m.changedSince(before) // by startLeave
+	// A merge with an old state may keep the version, and still forgets who has seen it.
+	anew := m.state.Version.Compare(before.Version) != Same || len(m.state.Seen) < len(before.Seen)
+	switch s := m.summary(); {
+	case len(s.blocking) == 0 && s.validTarget(s.leader):
+		m.sendState(s.leader)
+	case anew && !sent:
+		m.sendStateToUnseen(hurryTo)
+	}
+}
+
 // downAt declares the member at an address dead.
 func (m *Machine) downAt(a member.Address) {
 	if there, ok := m.state.at(a); ok {

@@ -118,6 +118,7 @@ func (m *Machine) Step(now time.Time, in Input) Output {
 	}
 	m.mindSelf()
 	m.hurry(before)
+	m.canvass(before)
 	m.tell()
 	m.check(before)
 	if m.phase != stopped {
