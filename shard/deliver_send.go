@@ -23,11 +23,18 @@ type letter[M any] struct {
 	frame       []byte // as it goes to its home, but for what is filled in when it goes
 	m           M
 	pending     wire.Pending // nil for a tell
-	correlation uint64       // of an ask of this node; 0 otherwise
+	correlation uint64       // of an ask, as its own node knows it; 0 for a tell
 }
 
-// asks tells whether it is an ask of this node.
-func (l *letter[M]) asks() bool { return l.correlation != 0 && l.frame[0] == frameMessage }
+// asks tells whether a letter is an ask of this node, also one that others have passed
+// back to it: the owner confirms that, too, only by its answer.
+func (s *slot[M]) asks(l *letter[M]) bool {
+	if l.frame[0] != frameRelayed {
+		return l.correlation != 0
+	}
+	e, _, _ := openEnvelope(l.frame)
+	return e.node == s.r.self
+}
 
 // post keeps a message and sends it, for the first time. An error means that it was
 // not taken, and is not kept either.
@@ -39,7 +46,7 @@ func (s *slot[M]) post(rt *route[M], l letter[M]) error {
 		s.out.Undo()
 		return err
 	}
-	if l.asks() {
+	if s.asks(&l) {
 		l.pending.OnEnd(func() { s.release(n) })
 	}
 	s.r.keepBeating()
@@ -129,7 +136,7 @@ func (s *slot[M]) tidy() {
 
 // ended tells whether a letter is an ask of this node that has ended.
 func (s *slot[M]) ended(k *window.Kept[letter[M]]) bool {
-	return k.Item.asks() && !s.r.node.Awaits(k.Item.correlation)
+	return s.asks(&k.Item) && !s.r.node.Awaits(k.Item.correlation)
 }
 
 // resend sends again what the present home has to get again, before anything new;
@@ -225,7 +232,7 @@ func (s *slot[M]) letGo(k *window.Kept[letter[M]], why Drop, err error) {
 // stays tells whether a letter that was confirmed is kept all the same: an ask whose answer
 // is still to come. If the owner crashes before it is asked again.
 func (s *slot[M]) stays(k *window.Kept[letter[M]]) bool {
-	if k.Item.asks() && s.r.node.Awaits(k.Item.correlation) {
+	if s.asks(&k.Item) && s.r.node.Awaits(k.Item.correlation) {
 		return true
 	}
 	s.letGo(k, "", nil)

@@ -90,3 +90,32 @@ func TestRequestOutOfAMailboxKnowsItsAsker(t *testing.T) {
 		t.Errorf("sealed again: origin %v, want %v", p.origin, from)
 	}
 }
+
+// A request that entities pass on by way of the node that has asked is confirmed by
+// its answer there too.
+func TestRequestPassedOnByItsAskersNodeIsLetGo(t *testing.T) {
+	in(t, func(w *world) {
+		l := newEars()
+		dad, edge := w.start("dad"), w.start("edge")
+		passing := func(n *fakeNode, name, role string, next *Entities[msg]) *Entities[msg] {
+			typ := l.declare(n)
+			typ.Name, typ.Role = name, role
+			typ.Start = func(*actor.Ctx[msg]) (actor.Behavior[msg], error) {
+				return func(c *actor.Ctx[msg], m msg) error { return next.Ref(c.Name()).Tell(c, m) }, nil
+			}
+			return joinOn(t, n, typ)
+		}
+		chain := func(n *fakeNode) (first, last *Entities[msg]) {
+			last = joinOn(t, n, l.declare(n))
+			return passing(n, "first", "dad", passing(n, "second", "edge", last)), last
+		}
+		chain(dad)
+		first, last := chain(edge)
+		for range 3 {
+			if _, err := ask(first, "#1", time.Minute); err != nil {
+				t.Errorf("ask: %v", err)
+			}
+		}
+		settled(t, last, 10*time.Minute)
+	})
+}
