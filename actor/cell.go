@@ -275,7 +275,7 @@ func (c *Cell[M]) resting() bool {
 	return c.hand == nil && (c.own == nil || len(c.own.stash) == 0)
 }
 
-// IdleSince is about when the last message was taken out of the mailbox, or the cell was made. Only managed cells keep it.
+// IdleSince is about when the last message was taken out of the mailbox, or the cell was made or restarted. Only managed cells keep it.
 func (c *Cell[M]) IdleSince() time.Time {
 	if c.owner == nil {
 		return c.sys.start

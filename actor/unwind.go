@@ -88,6 +88,9 @@ func (c *Cell[M]) resume() {
 		c.leave(reason)
 		return
 	}
+	if c.owner != nil {
+		c.owner.saw(c.sys)
+	}
 	c.mu.Lock()
 	c.phase = starting
 	c.ctx = &Ctx[M]{cell: c}

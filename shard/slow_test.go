@@ -80,3 +80,25 @@ func TestSHD17HandlersThatRunLongAreListed(t *testing.T) {
 		time.Sleep(2 * time.Second)
 	})
 }
+
+// The wait for a restart is not put down to the Start that follows it.
+func TestRestartedEntityIsNotSlowForItsWait(t *testing.T) {
+	in(t, func(w *world) {
+		n := w.start()
+		typ := newLedger(t).declare(n)
+		start := typ.Start
+		typ.Options = []actor.Option{actor.Restart(1, actor.Backoff(5*time.Second, 5*time.Second))}
+		typ.Start = func(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
+			time.Sleep(SlowAfter / 4)
+			return start(c)
+		}
+		e := joinOn(t, n, typ)
+		tell(t, e, "#1", say{From: "x", Fail: true})
+		for range 200 {
+			time.Sleep(100 * time.Millisecond)
+			if slowest, count := e.Region().Slow(SlowAfter); count > 0 {
+				t.Errorf("listed for %v: %+v", time.Since(slowest[0].Since), slowest)
+			}
+		}
+	})
+}
