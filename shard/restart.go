@@ -24,8 +24,8 @@ type Backoff struct {
 	// begins with Min again. Default 30 s.
 	Max time.Duration
 	// Wakes has the next message end the rest. Default: messages wait for its end,
-	// within [Type.Buffer]; from the third failure in a row within a tenth of it, and
-	// further ones are refused, or dead letters if they were accepted before.
+	// within [Type.Buffer]; from the third rest since it began with Min within a tenth of
+	// it, and further ones are refused, or dead letters if they were accepted before.
 	Wakes bool
 }
 
