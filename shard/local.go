@@ -154,7 +154,9 @@ func (h *local[M]) entity(id string) (*entity[M], error) {
 		e.used()
 		if e.state != life.Active {
 			h.called(e)
-			return e, e.swamped()
+		}
+		if e.rests() {
+			return e, e.swamped(e.late.Load().wait.len())
 		}
 		return e, nil
 	}
@@ -333,8 +335,6 @@ func (h *local[M]) remaining() (n int, some []string) {
 
 func (h *local[M]) describe() string {
 	text := fmt.Sprintf("; %d entities", len(h.entities))
-	text += h.those("rest after a failure", (*entity[M]).rests)
-	text += h.those("wait for their turn to start", (*entity[M]).expected)
 	if !h.await.IsZero() {
 		text += fmt.Sprintf("; %d messages held until %s has sent what it carries over", h.held.len(), h.await)
 	}
@@ -342,6 +342,17 @@ func (h *local[M]) describe() string {
 		text += "; waits for them to end"
 	}
 	return text
+}
+
+// describeEntities tells of those that hold up messages. It looks at each, and so is
+// not for every ask that runs out of time.
+func (s *slot[M]) describeEntities() (text string) {
+	s.mu.Lock()
+	if h := s.here; h != nil {
+		text = h.those("rest after a failure", (*entity[M]).rests) + h.those("wait for their turn to start", (*entity[M]).expected)
+	}
+	s.mu.Unlock()
+	return text + s.describeSlow(time.Now())
 }
 
 // those says how many entities do something, and names one; nothing if none does.

@@ -24,8 +24,8 @@ type Backoff struct {
 	// begins with Min again. Default 30 s.
 	Max time.Duration
 	// Wakes has the next message end the rest. Default: messages wait for its end,
-	// within [Type.Buffer]; from the third rest since it began with Min within a tenth of
-	// it, and further ones are refused, or dead letters if they were accepted before.
+	// within [Type.Buffer]; when half of that is taken, an entity in its third rest or
+	// later has a tenth of it: more are refused, or dead letters if they were accepted.
 	Wakes bool
 }
 
@@ -33,7 +33,7 @@ const (
 	defaultMinRest = 100 * time.Millisecond
 	defaultMaxRest = 30 * time.Second
 
-	chronic      = 3  // failures in a row, from which an entity has only a part of Type.Buffer
+	chronic      = 3  // failures, from which an entity has only a part of a Type.Buffer that runs short
 	chronicShare = 10 // one of so many
 )
 
@@ -142,19 +142,29 @@ func (e *entity[M]) rests() bool {
 	return e.state == life.WaitingForRestart || e.state == life.None && e.home.memory == nil
 }
 
-// swamped refuses one more message for an entity that keeps failing. It handles one
-// after each rest, so that what is told to it would take the room of all others, here
-// and at the nodes that keep it until it is confirmed.
-func (e *entity[M]) swamped() error {
-	if !e.rests() {
+// swamped tells, by an error, that an entity which keeps failing cannot have so many
+// messages wait. It may handle only one after each rest, so that they would take the room
+// of all others, here and at the nodes that keep them until they are confirmed. While
+// there is room to spare nothing is given up.
+func (e *entity[M]) swamped(waiting int) error {
+	r := e.home.s.r
+	if waiting <= r.typ.Buffer/chronicShare || r.Waiting() <= r.typ.Buffer/2 || r.rests.failures(e.id) < chronic {
 		return nil
+	}
+	return fmt.Errorf("it keeps failing, %d messages wait for it, and half of Type.Buffer is taken: %w", waiting, actor.ErrFull)
+}
+
+// shed gives up the newest of what a swamped entity has left, until it is so no longer.
+func (e *entity[M]) shed(q *queue[M]) {
+	err := e.swamped(q.len())
+	if err == nil {
+		return
 	}
 	r := e.home.s.r
-	waiting := e.late.Load().wait.len()
-	if waiting <= r.typ.Buffer/chronicShare || r.rests.failures(e.id) < chronic {
-		return nil
-	}
-	return fmt.Errorf("it keeps failing, and %d messages wait for the end of its rest (a tenth of Type.Buffer): %w", waiting, actor.ErrFull)
+	all := q.take()
+	keep := min(len(all), max(r.typ.Buffer/chronicShare, len(all)-(r.Waiting()-r.typ.Buffer/2)))
+	q.push(all[:keep]...)
+	r.dropAll(&queue[M]{items: all[keep:]}, DropFull, err)
 }
 
 // rest has an entity that failed be started again later, with what waits for it.
@@ -173,6 +183,7 @@ func (h *local[M]) rest(e *entity[M], q queue[M]) {
 		h.remove(e)
 	case resting:
 		e.become(life.WaitingForRestart)
+		e.shed(&q)
 		e.late.Load().wait = q
 	default:
 		e.become(life.WaitingForRestart)

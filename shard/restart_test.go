@@ -114,11 +114,37 @@ func TestFailingEntityDoesNotStarveItsType(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		if got := on[0].Region().Drops()[DropFull]; got < 250 {
+		if got := on[0].Region().Drops()[DropFull]; got < 235 { // 50 wait, and it has failed at about 10
 			t.Errorf("%d messages are counted as dropped, want all that do not wait", got)
 		}
 		if why := on[0].Region().Why(t.Context(), "fails").String(); !strings.Contains(why, `1 rest after a failure, such as "fails"`) {
 			t.Errorf("why does not tell of the rest: %s", why)
 		}
 	})
+}
+
+// What waits for an entity that keeps failing is given up only as far as others need the room.
+func TestBacklogOfAFailingEntity(t *testing.T) {
+	for _, tt := range []struct{ told, heard int }{{45, 45}, {90, 50}} {
+		in(t, func(w *world) {
+			l := newLedger(t)
+			n := w.start()
+			typ := l.declare(n)
+			typ.Buffer = 100
+			e := joinOn(t, n, typ)
+			time.Sleep(5 * time.Second)
+			for range chronic {
+				tell(t, e, "a", say{Fail: true})
+			}
+			for i := range tt.told {
+				tell(t, e, "a", say{N: i})
+			}
+			time.Sleep(5 * time.Second)
+			heard, err := ask(e, "a", time.Second)
+			dropped := e.Region().Drops()[DropFull]
+			if len(heard) != tt.heard || heard[tt.heard-1] != tt.heard-1 || int(dropped) != tt.told-tt.heard || e.Region().Waiting() != 0 {
+				t.Errorf("of %d it has heard %v (%v), and %d were dropped; want the first %d", tt.told, heard, err, dropped, tt.heard)
+			}
+		})
+	}
 }

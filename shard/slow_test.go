@@ -13,11 +13,10 @@ import (
 // sleepers work for as long as they are told. The one named "starts" takes a
 // minute for that, and the one named "loops" is a Loop.
 func sleepers(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
-	work := func(_ *actor.Ctx[msg], m msg) error {
+	work := func(m msg) {
 		if m, ok := m.(say); ok {
 			time.Sleep(m.Work)
 		}
-		return nil
 	}
 	switch c.Name() {
 	case "starts":
@@ -29,11 +28,11 @@ func sleepers(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
 				if err != nil {
 					return err
 				}
-				_ = work(c, m)
+				work(m)
 			}
 		})(c)
 	}
-	return work, nil
+	return func(_ *actor.Ctx[msg], m msg) error { work(m); return nil }, nil
 }
 
 func TestSHD17HandlersThatRunLongAreListed(t *testing.T) {

@@ -75,7 +75,7 @@ func (r *shell[M]) account(shard string) account {
 	if !ok {
 		return account{State: fmt.Sprintf("there is no shard %q of %d here", shard, r.typ.Shards)}
 	}
-	a := account{State: s.describe() + s.describeSlow(time.Now())}
+	a := account{State: s.describe() + s.describeEntities()}
 	a.Home, _ = regionOf[M]{r}.Home(shard)
 	ran := r.control.ask(func(now time.Time) {
 		for _, w := range r.control.misfit() {
@@ -86,8 +86,11 @@ func (r *shell[M]) account(shard string) account {
 		}
 		a.Deciders = r.control.authority.deciders(shard)
 	})
-	if !ran {
+	switch {
+	case !ran:
 		a.State += "; this node has ended"
+	case a.Home.IsZero() && len(a.Waits) == 0:
+		a.State += "; this node asks for it when a message needs it"
 	}
 	return a
 }
