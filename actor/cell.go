@@ -12,20 +12,20 @@ import (
 // Cell is the handle on one local actor for packages that route: what a [Ref] is for users, plus the actor's life.
 // All its methods are safe everywhere and return at once.
 type Cell[M any] struct {
+	kind *kind[M]
+	box  mailbox[M] // guarded by mu
 	core
-	box mailbox[M] // guarded by mu
+
+	owner *owner[M] // nil for a spawned actor
 
 	// The runner's (see core).
 	hand     *chunk[M] // taken out of the mailbox, or unstashed; goes before it
 	at       *slot[M]  // the message in hand
 	behavior Behavior[M]
-	start    Start[M]
 	ctx      *Ctx[M] // of this incarnation
 	first    Ctx[M]  // of the first
+	start    Start[M]
 	own      *own[M] // nil until needed
-
-	kind  *kind[M]
-	owner *owner[M] // nil for a spawned actor
 }
 
 // owner is the routing package's part in its cell.

@@ -24,23 +24,13 @@ const (
 // At any time at most one goroutine is a cell's runner: the one that set queued, until it clears it. The runner
 // owns what the comments of Cell say; mu guards what others touch too. No two cells' mutexes are ever held together, and none
 // is held while calling out.
+//
+// The order of fields matters, here and in Cell: first what senders touch for each message, last what the runner does, and
+// more than a cache line of what is seldom used in between. Side by side they would take the line from each other all the time.
 type core struct {
-	mu     sync.Mutex
-	sys    *System
-	parent *core
-	impl   runner
-	name   string
-	queue  *core // next in the run queue; the scheduler's
-	kin    *kin  // nil for most
-
-	older, younger *core // siblings; the parent's mutex guards them
-
-	ending atomic.Uint32 // the StopReason once a stop was asked for; written under mu
-
-	waiting  int32      // messages in the mailbox
-	aside    int32      // Go functions that have not returned
-	reason   StopReason // why this incarnation ends; the runner's
-	busy     bool       // in the user's code; the runner's
+	mu       sync.Mutex
+	waiting  int32 // messages in the mailbox
+	aside    int32 // Go functions that have not returned
 	phase    phase
 	queued   bool // in the run queue, or running
 	closed   bool // takes no more messages
@@ -48,6 +38,19 @@ type core struct {
 	draining bool // stops when the mailbox is empty
 	named    bool // registered with its parent
 	child    bool // of an actor, and has never been in the run queue
+
+	sys    *System
+	queue  *core // next in the run queue; the scheduler's
+	impl   runner
+	parent *core
+	name   string
+	kin    *kin // nil for most
+
+	older, younger *core // siblings; the parent's mutex guards them
+
+	ending atomic.Uint32 // the StopReason once a stop was asked for; written under mu
+	reason StopReason    // why this incarnation ends; the runner's
+	busy   bool          // in the user's code; the runner's
 }
 
 // runner is the typed part of a cell as the scheduler and its relatives see it.
