@@ -72,7 +72,7 @@ mutants: ## plant faults in the cores of membership and sharding; storms must fi
 	$(GO) test ./internal/sim -run TestStormsFindPlants -mutants -v -timeout 60m
 	$(GO) test ./shard/internal/shardsim -run TestMutants -v -timeout 60m
 
-moves: ## rolling restarts, kills and scale-outs of real processes under load, all placements (half an hour); renews docs/moves.md
+moves: ## rolling restarts, kills and scale-outs of real processes under load, all placements (15 minutes); renews docs/moves.md
 	$(GO) test ./examples/dadbot -run TestMoves -moves -page ../../docs/moves.md -timeout 90m -v | grep -v '^=== '
 
 run: ## three nodes, one Dad: the scripted play
