@@ -71,6 +71,7 @@ func TestSHD11AlwaysOnWorkersNeedNoKeepAlives(t *testing.T) {
 func keepAlive(t *testing.T, w *world, nodes, shards int) {
 	t.Helper()
 	const workers, most = 1000, 50
+	w.queue = 1000 // 100 nodes have 10,000 lanes
 	all := make([]string, workers)
 	for i := range all {
 		all[i] = fmt.Sprintf("worker-%04d", i)

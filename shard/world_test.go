@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"log/slog"
@@ -38,6 +39,7 @@ type world struct {
 	t     *testing.T
 	log   *slog.Logger
 	delay time.Duration // of each frame
+	queue int           // how many frames a lane holds, 0 for 100,000; their memory is taken at once
 	store store.Store   // of all nodes; nil for none
 	ring  *Ring         // of the type, unless a coordinator has it
 
@@ -255,12 +257,16 @@ func (p *fakePort) Send(to troupe.ID, lane transport.Lane, frame []byte) error {
 	l := laneKey{to, p.name, lane}
 	ch, ok := n.links[l]
 	if !ok {
-		ch = make(chan sent, 100_000)
+		ch = make(chan sent, cmp.Or(n.w.queue, 100_000))
 		n.links[l] = ch
 		n.wg.Go(func() { n.carry(l, ch) })
 	}
-	ch <- sent{time.Now(), slices.Clone(frame)}
-	return nil
+	select {
+	case ch <- sent{time.Now(), slices.Clone(frame)}:
+		return nil
+	default:
+		return transport.ErrFull
+	}
 }
 
 // carry is one lane of one link.
