@@ -2,15 +2,11 @@ module github.com/troupe-go/troupe/chaos
 
 go 1.26.0
 
-replace (
-	github.com/troupe-go/troupe => ../
-	github.com/troupe-go/troupe/store/sqlite => ../store/sqlite
-)
+replace github.com/troupe-go/troupe => ../
 
 require (
 	github.com/google/uuid v1.6.0
 	github.com/troupe-go/troupe v0.0.0
-	github.com/troupe-go/troupe/store/sqlite v0.0.0
 	golang.org/x/sys v0.50.0
 )
 

@@ -14,10 +14,11 @@ type rule struct {
 	at   string // the folder; empty for the root package
 	pure bool   // see pure_test.go
 	may  string // the packages of this module that it may import, all of them above it
+	libs string // the modules that it may import in addition to libraries
 }
 
-// rules are all packages of the root module from left to right, here from top
-// to bottom: an import goes up only.
+// rules list the packages of the root module, except the examples. A package imports only
+// packages above it.
 var rules = []rule{
 	{at: "internal/member", pure: true},
 	{at: "internal/phi", pure: true, may: "internal/member"},
@@ -41,6 +42,9 @@ var rules = []rule{
 	{at: "internal/lease", pure: true},
 	{at: "store", may: "internal/lease actor"},
 	{at: "store/storetest", may: "store"},
+	{at: "store/sqlite", may: "store", libs: "github.com/ncruces/go-sqlite3 github.com/pressly/goose/v3 golang.org/x/sys"},
+	{at: "store/postgres", may: "store", libs: "github.com/jackc/pgx/v5 github.com/pressly/goose/v3"},
+	{at: "store/postgres/postgrestest", may: "store store/postgres", libs: "github.com/jackc/pgx/v5"},
 	{at: "", may: "internal/member internal/seldom internal/phi internal/gossip internal/membership internal/wake sbr placement actor wire discover transport store"},
 
 	{at: "singleton/internal/owner", pure: true, may: "internal/member internal/margin"},
@@ -67,7 +71,7 @@ var rules = []rule{
 	{at: "internal/arch"},
 }
 
-// libraries are the modules that the root module may depend on outside its tests.
+// libraries are the modules that any package may import.
 var libraries = []string{"github.com/fxamacker/cbor/v2", "github.com/google/uuid"}
 
 func ruleOf(at string) (rule, bool) {
@@ -80,6 +84,9 @@ func ruleOf(at string) (rule, bool) {
 
 func TestImportsGoLeft(t *testing.T) {
 	for _, s := range load(t, root(t), "") {
+		if strings.HasPrefix(s.at, "examples/") {
+			continue
+		}
 		r, ok := ruleOf(s.at)
 		if !ok {
 			t.Errorf("package %q has no place in the house: add it to the rules in internal/arch", s.at)
@@ -106,11 +113,18 @@ func badImports(r rule, imports []string) []error {
 			if !slices.Contains(may, own) {
 				errs = append(errs, fmt.Errorf("package %q imports %q: it may import %v", r.at, own, may))
 			}
-		case strings.Contains(first, ".") && !slices.Contains(libraries, p):
-			errs = append(errs, fmt.Errorf("package %q imports %s: heavy dependencies live in nested modules", r.at, p))
+		case strings.Contains(first, ".") && !r.allowsLibrary(p):
+			errs = append(errs, fmt.Errorf("package %q imports %s: add the module to the libs of its rule", r.at, p))
 		}
 	}
 	return errs
+}
+
+// allowsLibrary reports whether the imported package is in a module that the rule allows.
+func (r rule) allowsLibrary(imported string) bool {
+	return slices.ContainsFunc(append(strings.Fields(r.libs), libraries...), func(lib string) bool {
+		return strings.HasPrefix(imported+"/", lib+"/")
+	})
 }
 
 func TestRulesAreInOrder(t *testing.T) {
@@ -131,8 +145,8 @@ func TestRulesAreInOrder(t *testing.T) {
 	}
 }
 
-func TestNestedModulesUseThePublicPackages(t *testing.T) {
-	for _, dir := range nested(t) {
+func TestExamplesAndNestedModulesUseThePublicPackages(t *testing.T) {
+	for _, dir := range append(nested(t), "examples") {
 		for _, s := range load(t, root(t), dir) {
 			for _, p := range s.imports() {
 				if strings.HasPrefix(p, module+"/internal/") {
@@ -143,7 +157,7 @@ func TestNestedModulesUseThePublicPackages(t *testing.T) {
 	}
 }
 
-// TestEveryModuleIsInTheWorkspace keeps the README's test command, which runs
+// TestEveryModuleIsInTheWorkspace keeps `make integration`, which runs
 // the modules of go.work, from passing over one. The tools have no code.
 func TestEveryModuleIsInTheWorkspace(t *testing.T) {
 	top := root(t)
