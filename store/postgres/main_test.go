@@ -10,13 +10,15 @@ import (
 
 var shared *postgrestest.Server // of all tests, and set once, by TestMain
 
+var errShared error // why shared is nil
+
 func TestMain(m *testing.M) { os.Exit(withServer(m.Run)) }
 
 func withServer(run func() int) int {
 	s, err := postgrestest.Start()
 	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
+		errShared = err
+		return run()
 	}
 	defer func() {
 		if err := s.Close(); err != nil {

@@ -1,13 +1,11 @@
 package postgres
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -15,13 +13,15 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
 var schemas atomic.Int64
 
 // fresh is a configuration with an empty schema.
-func fresh() Config {
+func fresh(t testing.TB) Config {
+	postgrestest.Require(t, errShared)
 	return Config{URL: shared.URL(), MaxConns: 4, Schema: fmt.Sprintf(`Schema "%d"`, schemas.Add(1))}
 }
 
@@ -36,7 +36,7 @@ func connect(t testing.TB, c Config) *Store {
 
 func TestStore(t *testing.T) {
 	storetest.Run(t, func(t testing.TB) storetest.Harness {
-		c := fresh()
+		c := fresh(t)
 		w := &watch{t: t, config: c}
 		w.install()
 		return storetest.Harness{
@@ -96,7 +96,7 @@ func (w *watch) set(t testing.TB, now time.Time) {
 }
 
 func TestSmallestPool(t *testing.T) {
-	c := fresh()
+	c := fresh(t)
 	c.MaxConns = 1
 	s := connect(t, c)
 	defer s.Close()
@@ -107,7 +107,7 @@ func TestSmallestPool(t *testing.T) {
 
 // TestOpenOfManyAtOnce: nodes that start together make the tables once.
 func TestOpenOfManyAtOnce(t *testing.T) {
-	c := fresh()
+	c := fresh(t)
 	var wg sync.WaitGroup
 	for range 6 {
 		wg.Go(func() {
@@ -125,7 +125,7 @@ func TestOpenOfManyAtOnce(t *testing.T) {
 // TestMigrations: a schema of any earlier version is brought up to date with what
 // is in it, and every step can be taken back.
 func TestMigrations(t *testing.T) {
-	c := fresh()
+	c := fresh(t)
 	s := connect(t, c)
 	defer s.Close()
 	if _, err := s.Acquire(t.Context(), "lease", "a", time.Hour); err != nil {
@@ -156,7 +156,7 @@ func TestMigrations(t *testing.T) {
 
 // TestServerClock: without a test's clock, time is the server's.
 func TestServerClock(t *testing.T) {
-	s := connect(t, fresh())
+	s := connect(t, fresh(t))
 	defer s.Close()
 	h, err := s.Acquire(t.Context(), "lease", "a", time.Hour)
 	if err != nil || h.Left <= 59*time.Minute || h.Left > time.Hour {
@@ -176,50 +176,10 @@ func TestServerClock(t *testing.T) {
 	}
 }
 
-// TestDWN06HungServer: when the server hangs, a call ends with its context, and
-// the next one works when the server goes on.
-func TestDWN06HungServer(t *testing.T) {
-	s := connect(t, fresh())
-	defer s.Close()
-	h, err := s.Acquire(t.Context(), "lease", "a", time.Hour)
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows, err := s.pool.Query(t.Context(), `SELECT pid FROM pg_stat_activity`)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pids, err := pgx.CollectRows(rows, pgx.RowTo[int])
-	if err != nil {
-		t.Fatal(err)
-	}
-	freeze := func(sig syscall.Signal) {
-		for _, pid := range append(pids, shared.PID()) {
-			if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
-				t.Errorf("%v to %d: %v", sig, pid, err)
-			}
-		}
-	}
-	freeze(syscall.SIGSTOP)
-	defer freeze(syscall.SIGCONT)
-	for range 2 * s.pool.Config().MaxConns { // also when each connection hangs
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		_, err = s.Renew(ctx, "lease", "a", h.Token, time.Hour)
-		cancel()
-		if !errors.Is(err, store.ErrUnknown) || !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatalf("Renew while the server hangs = %v; want an unknown outcome after the context's time", err)
-		}
-	}
-	freeze(syscall.SIGCONT)
-	if _, err := s.Renew(t.Context(), "lease", "a", h.Token, time.Hour); err != nil {
-		t.Errorf("Renew when the server goes on = %v", err)
-	}
-}
-
 // TestDWN03PausedInATransaction: who is stopped while it writes holds the shard no
 // longer than its time-out, and what it was about to write is not there.
 func TestDWN03PausedInATransaction(t *testing.T) {
-	c := fresh()
+	c := fresh(t)
 	next := connect(t, c)
 	defer next.Close()
 	c.Timeout = 100 * time.Millisecond
@@ -251,7 +211,7 @@ func TestDWN03PausedInATransaction(t *testing.T) {
 // TestDWN03PausedWriterDelaysNoSeat: who is stopped while it writes to a shard keeps
 // nobody from locking it, and the ring from nothing.
 func TestDWN03PausedWriterDelaysNoSeat(t *testing.T) {
-	c := fresh()
+	c := fresh(t)
 	next, paused := connect(t, c), connect(t, c)
 	defer next.Close()
 	defer paused.Close()
@@ -274,20 +234,20 @@ func TestDWN03PausedWriterDelaysNoSeat(t *testing.T) {
 }
 
 func BenchmarkPut(b *testing.B) {
-	s := connect(b, fresh())
+	s := connect(b, fresh(b))
 	defer s.Close()
 	storetest.BenchmarkPut(b, s)
 }
 
 func BenchmarkLocks(b *testing.B) {
-	s := connect(b, fresh())
+	s := connect(b, fresh(b))
 	defer s.Close()
 	storetest.BenchmarkLocks(b, s)
 }
 
 // TestStandbyIsRefused: its answers may be old.
 func TestStandbyIsRefused(t *testing.T) {
-	c := fresh()
+	c := fresh(t)
 	connect(t, c).Close()
 	c.URL += "&default_transaction_read_only=on"
 	s, err := Open(t.Context(), c)

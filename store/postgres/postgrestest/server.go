@@ -1,239 +1,156 @@
-// Package postgrestest runs a PostgreSQL server of a test's own.
+// Package postgrestest runs private PostgreSQL and PgBouncer servers for tests.
+//
+// It uses the programs on PATH or in the usual package directories and never installs anything.
+// A server keeps its files in a temporary directory and listens only on a Unix socket there.
+// Under root it runs as the user postgres or nobody. Windows is not supported.
 package postgrestest
 
 import (
-	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
-	"os/exec"
-	"os/user"
 	"path/filepath"
-	"runtime"
-	"slices"
-	"strconv"
+	"sync"
 	"syscall"
-	"time"
-
-	"github.com/jackc/pgx/v5"
+	"testing"
 )
 
-// A Server is a private PostgreSQL in a temporary folder, reached by a socket
-// there. Its processes are children of one thread, which runs nothing else: the
-// kernel kills them when that thread ends, whatever happens to this process. All
-// methods may be called from any goroutine, outside of synctest bubbles too.
+// ErrUnavailable reports that a server program is not installed or cannot run on this system.
+var ErrUnavailable = errors.New("postgrestest: server unavailable (`make integration` provides it)")
+
+// A Server is a private PostgreSQL server with fsync off. Its methods may be called from any
+// goroutine, inside or outside a synctest bubble, provided it was started outside one.
 type Server struct {
-	dir    string
-	as     *syscall.Credential // nil for the one who runs the test
-	pid    int                 // 0 when it does not run
-	exited chan struct{}       // closed when it has ended
-	work   chan func() error
-	done   chan error
+	mu sync.Mutex
+	p  *process
 }
 
-// Start starts a server and waits until it answers. Without PostgreSQL on a machine
-// with Debian's packages it is installed first, which may take a minute.
+// New starts a server that is removed when the test ends. Errors are handled by [Require].
+func New(t testing.TB) *Server {
+	t.Helper()
+	s, err := Start()
+	Require(t, err)
+	closeAfter(t, s.Close)
+	return s
+}
+
+// Require ends the test unless err is nil. It skips the test for [ErrUnavailable], except when
+// the environment has CI=true, and fails it otherwise.
+func Require(t testing.TB, err error) {
+	t.Helper()
+	switch {
+	case err == nil:
+	case errors.Is(err, ErrUnavailable) && os.Getenv("CI") != "true":
+		t.Skip(err)
+	default:
+		t.Fatal(err)
+	}
+}
+
+func closeAfter(t testing.TB, f func() error) {
+	t.Cleanup(func() {
+		if err := f(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Start starts a server and waits until it accepts connections. The error wraps [ErrUnavailable]
+// if PostgreSQL is not installed.
 func Start() (*Server, error) {
-	s := &Server{work: make(chan func() error), done: make(chan error)}
-	go s.serve()
-	if err := s.do(s.create); err != nil {
-		return nil, errors.Join(fmt.Errorf("a PostgreSQL of our own: %w", err), s.Close())
+	return start("initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C")
+}
+
+// start creates a data directory with one of PostgreSQL's tools and starts a server on it.
+func start(tool string, args ...string) (*Server, error) {
+	p, err := newProcess("postgres")
+	if err != nil {
+		return nil, err
+	}
+	p.args = []string{
+		"-D", "data", "-k", p.dir, "-p", port, "-F", "-c", "listen_addresses=",
+		"-c", "max_connections=100", "-c", "shared_buffers=32MB", "-c", "autovacuum=off",
+		"-c", "dynamic_shared_memory_type=mmap", // in the directory, so a crash leaks nothing
+	}
+	if err = p.runTool(tool, append(args, "-D", "data", "--no-sync")...); err == nil {
+		err = p.start()
+	}
+	s := &Server{p: p}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("start PostgreSQL: %w", err), s.Close())
 	}
 	return s, nil
 }
 
-// Close ends the server and leaves nothing behind.
+// Standby starts a streaming replica of s that is removed when the test ends. Promote it with
+// SELECT pg_promote().
+func (s *Server) Standby(t testing.TB) *Server {
+	t.Helper()
+	standby, err := start("pg_basebackup", "-d", s.URL(), "-R", "--checkpoint=fast")
+	Require(t, err)
+	closeAfter(t, standby.Close)
+	return standby
+}
+
+// Close stops the server and removes its files.
 func (s *Server) Close() error {
-	err := s.do(s.remove)
-	close(s.work)
-	return err
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.p.close(syscall.SIGQUIT)
 }
 
-// Restart ends the server as a crash does, and starts it again.
-func (s *Server) Restart() error { return s.do(s.restart) }
-
-// PID is the process id of the server, whose children serve one connection each.
-func (s *Server) PID() int { return s.pid }
-
-// URL names a database of the server.
-func (s *Server) URL() string {
-	return fmt.Sprintf("postgres:///postgres?host=%s&user=postgres", s.dir)
+// Restart stops the server without flushing its buffers, as a crash does, and starts it again.
+func (s *Server) Restart() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return errors.Join(s.p.stop(syscall.SIGQUIT), s.p.start())
 }
 
-func (s *Server) serve() {
-	runtime.LockOSThread()
-	for f := range s.work {
-		s.done <- f()
+// PID returns the process ID of the server, whose children serve one connection each.
+func (s *Server) PID() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.p.running == nil {
+		return 0
 	}
+	return s.p.running.Pid
 }
 
-// do runs f on the server's goroutine.
-func (s *Server) do(f func() error) error {
-	s.work <- f
-	return <-s.done
+// URL returns the superuser's connection URL. Append further parameters with "&".
+func (s *Server) URL() string { return socketURL(s.p.dir) }
+
+// port only names the socket file. It is explicit so that PGPORT has no effect.
+const port = "5432"
+
+func socketURL(dir string) string {
+	return "postgres:///postgres?host=" + url.PathEscape(dir) + "&port=" + port + "&user=postgres"
 }
 
-func (s *Server) create() error {
-	initdb, err := program("initdb")
-	if err != nil {
-		return err
+// PgBouncer starts a PgBouncer in front of s and returns its connection URL. Mode is its
+// pool_mode, such as "session" or "transaction". Each setting is a line for the [pgbouncer]
+// section. The pooler stops when the test ends. Errors are handled by [Require].
+func (s *Server) PgBouncer(t testing.TB, mode string, settings ...string) string {
+	t.Helper()
+	p, err := newProcess("pgbouncer")
+	Require(t, err)
+	closeAfter(t, func() error { return p.close(syscall.SIGKILL) })
+	config := fmt.Appendf(nil, `[databases]
+* = host=%[1]s port=%[2]s user=postgres
+[pgbouncer]
+unix_socket_dir = %[3]s
+listen_port = %[2]s
+auth_type = any
+default_pool_size = 50
+pool_mode = %[4]s
+`, s.p.dir, port, p.dir, mode)
+	for _, line := range settings {
+		config = fmt.Appendln(config, line)
 	}
-	if s.dir, err = os.MkdirTemp("", "pg"); err != nil { // short: sockets have paths of at most 107 bytes
-		return err
-	}
-	if os.Getuid() == 0 { // as whom PostgreSQL does not run
-		if err := s.lower(); err != nil {
-			return err
-		}
-	}
-	cmd := s.command(initdb, "-D", s.data(), "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync", "--no-instructions")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("initdb: %w\n%s", err, out)
-	}
-	return s.start()
-}
-
-func (s *Server) data() string { return filepath.Join(s.dir, "data") }
-
-// lower has the server run as user postgres.
-func (s *Server) lower() error {
-	u, err := user.Lookup("postgres")
-	if err != nil {
-		return err
-	}
-	uid, err1 := strconv.ParseUint(u.Uid, 10, 32)
-	gid, err2 := strconv.ParseUint(u.Gid, 10, 32)
-	if err := errors.Join(err1, err2); err != nil {
-		return err
-	}
-	s.as = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-	return os.Chown(s.dir, int(uid), int(gid))
-}
-
-func (s *Server) command(name string, args ...string) *exec.Cmd {
-	cmd := exec.Command(name, args...)
-	cmd.Dir = s.dir
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: s.as, Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	return cmd
-}
-
-// start waits until the server answers. After a crash it refuses to start as
-// long as processes of the one before are about to end.
-func (s *Server) start() error {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	for {
-		if err := s.launch(); err != nil {
-			return err
-		}
-		up, err := s.answers(ctx)
-		if err != nil {
-			text, _ := os.ReadFile(s.log())
-			return fmt.Errorf("%w\n%s", err, text)
-		}
-		if up {
-			return nil
-		}
-	}
-}
-
-func (s *Server) log() string { return filepath.Join(s.dir, "log") }
-
-func (s *Server) launch() error {
-	postgres, err := program("postgres")
-	if err != nil {
-		return err
-	}
-	log, err := os.OpenFile(s.log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	cmd := s.command(postgres, "-D", s.data(), "-k", s.dir, "-F",
-		"-c", "listen_addresses=", "-c", "max_connections=50", "-c", "shared_buffers=32MB", "-c", "autovacuum=off",
-		"-c", "dynamic_shared_memory_type=mmap") // in the folder, where a crash leaves nothing behind
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	s.pid, s.exited = cmd.Process.Pid, make(chan struct{})
-	go func(exited chan struct{}) {
-		defer close(exited)
-		_ = cmd.Wait() // "signal: killed"
-	}(s.exited)
-	return nil
-}
-
-// answers waits until the server answers, or has ended.
-func (s *Server) answers(ctx context.Context) (bool, error) {
-	poll := time.NewTicker(5 * time.Millisecond)
-	defer poll.Stop()
-	for {
-		select {
-		case <-s.exited:
-			s.pid = 0
-			return false, nil
-		case <-ctx.Done():
-			return false, fmt.Errorf("the server does not answer: %w", ctx.Err())
-		case <-poll.C:
-		}
-		if conn, err := pgx.Connect(ctx, s.URL()); err == nil {
-			return true, conn.Close(ctx)
-		}
-	}
-}
-
-// end sends the signal and waits for the end.
-func (s *Server) end(sig syscall.Signal) error {
-	if s.pid == 0 {
-		return nil
-	}
-	err := syscall.Kill(s.pid, sig)
-	<-s.exited
-	s.pid = 0
-	return err
-}
-
-// restart ends the server as a crash does.
-func (s *Server) restart() error {
-	if err := s.end(syscall.SIGKILL); err != nil {
-		return err
-	}
-	if err := os.Remove(filepath.Join(s.data(), "postmaster.pid")); err != nil {
-		return err
-	}
-	return s.start()
-}
-
-// remove leaves nothing behind. The server ends its own processes first.
-func (s *Server) remove() error {
-	return errors.Join(s.end(syscall.SIGQUIT), os.RemoveAll(s.dir))
-}
-
-// program finds a program of PostgreSQL's server, and installs it on machines
-// with Debian's packages when it is missing.
-func program(name string) (string, error) {
-	if at, err := find(name); err == nil {
-		return at, nil
-	}
-	const install = `set -e
-mkdir -p /etc/postgresql-common
-echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf
-apt-get update -q
-DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends -o Dpkg::Options::=--force-confold postgresql-15`
-	if out, err := exec.Command("sh", "-c", install).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%s is missing, and apt-get cannot install postgresql-15: %w\n%s", name, err, out)
-	}
-	return find(name)
-}
-
-func find(name string) (string, error) {
-	if at, err := exec.LookPath(name); err == nil {
-		return at, nil
-	}
-	all, err := filepath.Glob(filepath.Join("/usr/lib/postgresql", "*", "bin", name))
-	if err != nil || len(all) == 0 {
-		return "", fmt.Errorf("no %s of PostgreSQL on this machine", name)
-	}
-	return slices.Max(all), nil
+	path := filepath.Join(p.dir, "pgbouncer.ini")
+	Require(t, os.WriteFile(path, config, 0o600))
+	Require(t, grant(path, p.attr))
+	p.args = []string{path}
+	Require(t, p.start())
+	return socketURL(p.dir)
 }

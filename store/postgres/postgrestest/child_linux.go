@@ -1,0 +1,8 @@
+package postgrestest
+
+import "syscall"
+
+// childAttributes has the kernel kill the server if the test process dies.
+func childAttributes() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+}
