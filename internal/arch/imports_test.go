@@ -47,6 +47,8 @@ var rules = []rule{
 	{at: "store/postgres/postgrestest", may: "store store/postgres", libs: "github.com/jackc/pgx/v5"},
 	{at: "", may: "internal/member internal/seldom internal/phi internal/gossip internal/membership internal/wake sbr placement actor wire discover transport store"},
 
+	{at: "troupetest", may: "transport ."},
+
 	{at: "singleton/internal/owner", pure: true, may: "internal/member internal/margin"},
 	{at: "singleton", may: "internal/member internal/wake actor wire transport store . singleton/internal/owner"},
 
