@@ -71,6 +71,7 @@ var rules = []rule{
 		"internal/lease store shard/internal/protocol shard/internal/coordinator shard/internal/region shard/internal/ring"},
 	{at: "internal/stormtest", may: "internal/member transport"},
 	{at: "internal/arch"},
+	{at: "internal/compat"},
 }
 
 // libraries are the modules that any package may import.
