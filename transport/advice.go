@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"syscall"
 
 	"github.com/troupe-go/troupe/actor"
 )
@@ -35,7 +34,7 @@ func metMisfit(err error) bool {
 	return refusal(err) == RefusedVersion || misfit(err) && !hungUp(err) && !timedOut(err)
 }
 
-func hungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
+func hungUp(err error) bool { return errors.Is(err, io.EOF) || connReset(err) }
 
 func timedOut(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)
@@ -59,7 +58,7 @@ func advice(err error) string {
 		return "give both nodes Config.TLS or both Config.Secret, and certificates that are valid, name their hosts and come from one authority"
 	case lookup:
 		return "correct the name, or see why it cannot be looked up here"
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case connRefused(err):
 		return "nobody listens there: start the node, or correct the address"
 	case timedOut(err):
 		return "see whether that host runs, and whether a firewall stands between"

@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"math/big"
 	"net"
-	"syscall"
 )
 
 // A guard makes streams fit for a cluster's frames, as the configuration says:
@@ -147,7 +146,7 @@ func (g *guard) shake(t *tls.Conn, bare net.Conn) (*channel, error) {
 
 // tlsHint names the usual cause of an error that does not tell it.
 func tlsHint(err error) string {
-	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain || errors.Is(err, io.EOF) || connReset(err) {
 		return "; is the other side configured with TLS or Secret, too?"
 	}
 	return ""

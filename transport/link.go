@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
@@ -133,7 +132,7 @@ func (l *link) ready() bool {
 // does not wait for an address where nobody listens: the end of its node would too.
 func (l *link) rest() bool {
 	l.mu.Lock()
-	failures, vacant := l.failures, errors.Is(l.lastErr, syscall.ECONNREFUSED)
+	failures, vacant := l.failures, connRefused(l.lastErr)
 	l.mu.Unlock()
 	d := backoff(failures, l.e.cfg.MinBackoff, l.e.cfg.MaxBackoff, rand.Float64())
 	if !vacant {

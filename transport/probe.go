@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"syscall"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/member"
@@ -56,7 +55,7 @@ func gone(err error, heard bool) error {
 		return nil
 	case heard: // somebody else refuses in its name
 		return fmt.Errorf("still connected to this node: %w", err)
-	case answered, errors.Is(err, syscall.ECONNREFUSED):
+	case answered, connRefused(err):
 		return fmt.Errorf("%w: %w", ErrGone, err)
 	default:
 		return err
@@ -82,10 +81,6 @@ func Broke(err error) bool {
 	if errors.Is(err, ErrRefused) {
 		return false
 	}
-	for _, sign := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE, syscall.ECONNREFUSED} {
-		if errors.Is(err, sign) {
-			return true
-		}
-	}
-	return false
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		connReset(err) || brokenPipe(err) || connRefused(err)
 }
