@@ -103,6 +103,7 @@ func (f *nodeFlags) clusterFlags() {
 	s, h := f.set.Section("cluster"), &f.opts.house
 	s.StringVar(&h.Cluster.Name, "cluster", "dadbot", "`name` of the cluster")
 	s.StringVar(&f.seeds, "seeds", strings.Join(defaultSeeds(), ","), "`addresses` of nodes to join through; the first founds the cluster. Or where to look them up: dns:NAME:PORT or srv:NAME")
+	f.set.AllowList("seeds")
 	s.IntVar(&h.Cluster.RequiredContacts, "required-contacts", 0, "how many nodes must find each other before one of them founds the cluster, no seed being special; more than half of all")
 	f.storeFlag(s)
 	s.StringVar(&h.Cluster.Scheme, "scheme", "troupe", "`scheme` of addresses in the management API")
@@ -213,7 +214,11 @@ func (f *nodeFlags) seedList() []string {
 	if f.seeds == "" || f.store != "" && !f.given("seeds") || f.looksUp() || f.opts.house.Cluster.RequiredContacts != 0 {
 		return nil
 	}
-	return strings.Split(f.seeds, ",")
+	seeds := strings.Split(f.seeds, ",")
+	for i, seed := range seeds {
+		seeds[i] = strings.TrimSpace(seed)
+	}
+	return seeds
 }
 
 // looksUp tells whether the seeds are to be found in DNS.

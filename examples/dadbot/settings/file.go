@@ -77,6 +77,9 @@ func parseYAML(path string, text []byte) (*yaml.Node, error) {
 	for _, n := range []*yaml.Node{&doc, &more} {
 		if err := decoder.Decode(n); err != nil && !errors.Is(err, io.EOF) {
 			if at, ok := errors.AsType[*yaml.LoadError](err); ok && at.Mark.Line > 0 {
+				if indentedWithTab(text, at.Mark.Line) {
+					return nil, fmt.Errorf("%s:%d: this line is indented with a tab: YAML allows only spaces", path, at.Mark.Line)
+				}
 				return nil, fmt.Errorf("%s:%d: this is no YAML: %s", path, at.Mark.Line, at.Message)
 			}
 			return nil, fmt.Errorf("%s: %w", path, err)
@@ -89,6 +92,15 @@ func parseYAML(path string, text []byte) (*yaml.Node, error) {
 		return nil, nil
 	}
 	return doc.Content[0], nil
+}
+
+// indentedWithTab reports whether the indentation of a line, counted from 1, contains a tab. The
+// dash of a list item counts as indentation.
+func indentedWithTab(text []byte, line int) bool {
+	// Dropping zero bytes makes the line breaks and indentation of UTF-16 read as ASCII.
+	plain := strings.ReplaceAll(strings.TrimPrefix(string(text), "\ufeff"), "\x00", "")
+	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plain), "\n")
+	return line <= len(lines) && strings.HasPrefix(strings.TrimLeft(lines[line-1], " -"), "\t")
 }
 
 // A reader goes through the file.
@@ -172,14 +184,33 @@ func (r *reader) setting(section string, key, text *yaml.Node) {
 	case !r.first(key, name):
 	case text.Kind == yaml.AliasNode:
 		r.problem(text, "%s: write the value itself instead of *%.40s", name, text.Value)
+	case text.Kind == yaml.SequenceNode && slices.Contains(r.set.lists, name):
+		r.list(key, text.Content)
 	case text.Kind != yaml.ScalarNode:
-		r.problem(text, "%s: write one value; several are separated by commas", name)
+		r.problem(text, "%s: write one value", name)
 	case text.Tag == "!!null":
 		r.problem(key, "%s has no value: write one, or leave it out", name)
 	default:
-		origin := fmt.Sprintf("%s:%d", r.path, key.Line)
-		r.values = append(r.values, value{name: name, text: text.Value, label: origin + ": " + name, origin: origin, line: key.Line})
+		r.add(key, text.Value)
 	}
+}
+
+// list adds a setting whose value is a YAML sequence.
+func (r *reader) list(key *yaml.Node, items []*yaml.Node) {
+	texts := make([]string, len(items))
+	for i, item := range items {
+		if item.Kind != yaml.ScalarNode || item.Tag == "!!null" || item.Value == "" {
+			r.problem(item, "%s: item %d must be a single, non-empty value", key.Value, i+1)
+			return
+		}
+		texts[i] = item.Value
+	}
+	r.add(key, strings.Join(texts, ","))
+}
+
+func (r *reader) add(key *yaml.Node, text string) {
+	name, origin := key.Value, fmt.Sprintf("%s:%d", r.path, key.Line)
+	r.values = append(r.values, value{name: name, text: text, label: origin + ": " + name, origin: origin, line: key.Line})
 }
 
 // unknown proposes a setting of the same section, or of another one.

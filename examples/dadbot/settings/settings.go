@@ -30,6 +30,7 @@ type Set struct {
 	prefix   string // of variables of the environment; empty: only flags count
 	sections []section
 	shown    map[string]func(string) string // of settings whose text is not shown as it is
+	lists    []string                       // names of the settings that a file may give as a list
 	origin   map[string]string              // of settings that are given: -gossip, DADBOT_GOSSIP or dadbot.yaml:3
 
 	// Of the command itself, not for the file.
@@ -70,6 +71,10 @@ func (s *Set) Section(name string) *flag.FlagSet {
 // Hide has the value of a setting printed as show makes it of its text; what is empty
 // then is not printed at all.
 func (s *Set) Hide(name string, show func(text string) string) { s.shown[name] = show }
+
+// AllowList lets a file give the setting as a YAML list. The items are joined with commas, which
+// is the form that the flag takes.
+func (s *Set) AllowList(name string) { s.lists = append(s.lists, name) }
 
 // PrintWanted tells whether the user asked for [Set.Print] with a flag.
 func (s *Set) PrintWanted() bool { return s.print }

@@ -124,6 +124,11 @@ func TestFilesThatAreNone(t *testing.T) {
 		{"a word", "kitchen\n", ":1: write sections"},
 		{"two documents", "kitchen:\n---\ntimes:\n", ":2: a second document begins here"},
 		{"no YAML", "kitchen: [\n", "this is no YAML"},
+		{"a tab", "kitchen:\n\tcooks: 3\n", ":2: this line is indented with a tab"},
+		{"a tab after spaces", "kitchen:\r\n  \tcooks: 3\r\n", ":2: this line is indented with a tab"},
+		{"a tab below a value", "kitchen:\n  name: x\n\n\tcooks: 3\n", ":4: this line is indented with a tab"},
+		{"a tab in a list", "kitchen:\n  name:\n\t- x\n", ":3: this line is indented with a tab"},
+		{"a tab before a value", "kitchen:\n  cooks:\t3\n", ""},
 		{"a bomb", strings.Repeat("[", 20000), "exceeded max depth"},
 		{"too large", strings.Repeat("#", maxFile+1), "more than 65536 bytes"},
 	} {
