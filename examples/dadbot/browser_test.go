@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -15,8 +15,9 @@ import (
 // chat must also be what another node's page shows.
 func TestThePageInABrowser(t *testing.T) {
 	t.Parallel()
+	path := browser(t)
 	nodes := startCluster(t, 3)
-	tab := openTab(t)
+	tab := openTab(t, path)
 	do := func(what string, steps ...chromedp.Action[chromedp.Void]) {
 		t.Helper()
 		if err := chromedp.Do(tab, steps...); err != nil {
@@ -49,12 +50,8 @@ func TestThePageInABrowser(t *testing.T) {
 }
 
 // openTab starts a browser, and gives its tab until the test ends.
-func openTab(t *testing.T) context.Context {
+func openTab(t *testing.T, path string) context.Context {
 	t.Helper()
-	path, err := browser()
-	if err != nil {
-		t.Fatal(err)
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	t.Cleanup(cancel)
 	ctx, closeBrowser := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:],
@@ -65,16 +62,18 @@ func openTab(t *testing.T) context.Context {
 	return tab
 }
 
-// browser finds Chromium, or installs Debian's.
-func browser() (path string, err error) {
-	if path, err = exec.LookPath("chromium"); err == nil {
-		return path, nil
+// browser returns the path of Chromium or Chrome. Without one it skips the test, or fails it in CI.
+func browser(t *testing.T) string {
+	t.Helper()
+	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
 	}
-	const install = `set -e
-apt-get update -q
-DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends chromium`
-	if out, err := exec.Command("sh", "-c", install).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("chromium is missing, and apt-get cannot install it: %w\n%s", err, out)
+	const missing = "Chromium is not installed: `make integration` installs it and runs this test"
+	if os.Getenv("CI") == "true" {
+		t.Fatal(missing)
 	}
-	return exec.LookPath("chromium")
+	t.Skip(missing)
+	return ""
 }

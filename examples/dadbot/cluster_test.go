@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -20,13 +21,22 @@ import (
 	"time"
 )
 
-// binary is the command under test, built once.
+// binary is the command under test: the one that TROUPE_DADBOT names, or else built once.
 var binary string
 
 func TestMain(m *testing.M) { os.Exit(testMain(m)) }
 
 func testMain(m *testing.M) int {
 	lastPort.Store(20000 + rand.Int32N(8000))
+	// These tests mostly wait for other processes, so more of them can run than there are cores.
+	// An explicit -parallel, parsed later, overrides this.
+	if err := flag.Set("test.parallel", "4"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	if binary = os.Getenv("TROUPE_DADBOT"); binary != "" {
+		return m.Run()
+	}
 	dir, err := os.MkdirTemp("", "dadbot")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -54,6 +64,7 @@ type process struct {
 	http, manage string    // URLs
 	audit        string    // file
 	stdout       io.Writer // nil for nowhere
+	binary       string    // the executable
 	args         []string
 	cmd          *exec.Cmd
 	log          bytes.Buffer  // its stderr; read after exit
@@ -64,7 +75,7 @@ type process struct {
 func newProcess(i int, dir string, ports []string) *process {
 	p := &process{
 		name: fmt.Sprintf("node-%d", i), listen: ports[0], http: "http://" + ports[1], manage: "http://" + ports[2],
-		audit: filepath.Join(dir, fmt.Sprintf("node-%d.jsonl", i)), exited: make(chan struct{}),
+		audit: filepath.Join(dir, fmt.Sprintf("node-%d.jsonl", i)), exited: make(chan struct{}), binary: binary,
 	}
 	p.args = []string{"node", fmt.Sprint(i), "-listen", ports[0], "-http", ports[1], "-manage", ports[2], "-audit", p.audit}
 	return p
@@ -140,7 +151,8 @@ func withSeeds(flags []string, seeds string) []string {
 func (p *process) start(t *testing.T, flags ...string) {
 	t.Helper()
 	p.args = append(p.args, flags...)
-	p.cmd = exec.Command(binary, p.args...)
+	p.cmd = exec.Command(p.binary, p.args...)
+	p.cmd.Dir = filepath.Dir(p.audit)
 	p.cmd.Stdout, p.cmd.Stderr = p.stdout, &p.log
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -163,7 +175,7 @@ func (p *process) start(t *testing.T, flags ...string) {
 func (p *process) again(t *testing.T) *process {
 	t.Helper()
 	next := &process{
-		name: p.name, life: p.life + 1, listen: p.listen, http: p.http, manage: p.manage,
+		name: p.name, life: p.life + 1, listen: p.listen, http: p.http, manage: p.manage, binary: p.binary,
 		audit: fmt.Sprintf("%s.%d", p.audit, p.life+1), args: slices.Clone(p.args), exited: make(chan struct{}),
 	}
 	next.args[slices.Index(next.args, "-audit")+1] = next.audit

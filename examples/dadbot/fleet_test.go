@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -31,8 +32,9 @@ type fleet struct {
 // housing is who decides where Dads live, and whether edges stand in front.
 type housing struct {
 	placement string // coordinator or ring
-	store     string // sqlite or postgres; empty: none
+	store     string // sqlite, postgres or pgbouncer; empty: none
 	edges     int
+	binary    string // the executable that nodes start with; empty for the one under test
 }
 
 func (h housing) String() string {
@@ -81,6 +83,7 @@ func startFleet(t *testing.T, h housing, storeURL string) *fleet {
 func (f *fleet) add(i int, flags ...string) *process {
 	f.t.Helper()
 	p := newProcess(i, f.dir, f.ports[3*i:])
+	p.binary = cmp.Or(f.house.binary, binary)
 	if f.house.edges > 0 && len(flags) == 0 {
 		flags = []string{"-role", "dad"}
 	}

@@ -168,19 +168,12 @@ func storeOf(t *testing.T, h housing) (url string) {
 	switch h.store {
 	case "":
 		return ""
+	case "pgbouncer":
+		return postgrestest.New(t).PgBouncer(t, "transaction")
 	case "sqlite":
 		return "sqlite:" + filepath.Join(t.TempDir(), "dadbot.db")
 	}
-	server, err := postgrestest.Start()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := server.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return server.URL()
+	return postgrestest.New(t).URL()
 }
 
 const pageHead = `# Moves and crashes of real processes

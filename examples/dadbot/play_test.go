@@ -58,7 +58,7 @@ func TestThePlay(t *testing.T) {
 // takes leave of the others, and the reason is said once.
 func TestAnInterruptedPlayEndsAtOnce(t *testing.T) {
 	t.Parallel()
-	p := &process{name: "the play", exited: make(chan struct{})}
+	p := &process{name: "the play", binary: binary, exited: make(chan struct{})}
 	var stdout watched
 	p.stdout = &stdout
 	p.start(t)
