@@ -1,6 +1,9 @@
 package actor
 
-import "errors"
+import (
+	"errors"
+	"reflect"
+)
 
 // Fate is what is known of a request whose ask ended without an answer.
 type Fate uint8
@@ -35,9 +38,14 @@ const (
 	ErrHandled = Error("actor: the message was handled")
 )
 
-// Fated marks err with what is known of the message that it is about, for packages that give up what they route. The text stays as it
-// is. An error that is marked already keeps its first mark, and Unknown is none.
+// Fated marks err with the outcome of the message that it is about, for packages that drop what
+// they route. The text is unchanged, and Unknown adds no mark. An error that is already marked
+// keeps its mark, with two exceptions: Handled replaces any mark, and the outcome of an [AskError]
+// inside err is hidden, because it describes another request.
 func Fated(err error, f Fate) error {
+	if f == Handled || wrapsAsk(err) {
+		err = withoutOutcome(err)
+	}
 	switch {
 	case err == nil || f == Unknown || FateOf(err) != Unknown:
 		return err
@@ -68,3 +76,46 @@ type fated struct {
 
 func (f *fated) Error() string   { return f.err.Error() }
 func (f *fated) Unwrap() []error { return []error{f.err, f.mark} }
+
+func wrapsAsk(err error) bool {
+	var ask *AskError
+	return errors.As(err, &ask)
+}
+
+// withoutOutcome hides the outcomes in an error made by user code. They describe requests that the
+// actor sent, not the one it received. An error without any is returned unchanged.
+func withoutOutcome(err error) error {
+	if FateOf(err) == Unknown && !wrapsAsk(err) {
+		return err
+	}
+	return &nested{err}
+}
+
+// nested shows everything in err to errors.Is and errors.As except outcome marks and AskErrors.
+// It has no Unwrap method, which would expose them.
+type nested struct{ err error }
+
+func (n *nested) Error() string { return n.err.Error() }
+
+// Nested lets package wire find the causes to send to another node.
+func (n *nested) Nested() error { return n.err }
+
+func (n *nested) Is(target error) bool {
+	if target == ErrNotHandled || target == ErrHandled || target == ErrUnhandled {
+		return false
+	}
+	return errors.Is(n.err, target)
+}
+
+func (n *nested) As(target any) bool {
+	into := reflect.ValueOf(target).Elem()
+	found := reflect.New(into.Type())
+	if !errors.As(n.err, found.Interface()) {
+		return false
+	}
+	if _, ask := found.Elem().Interface().(*AskError); ask {
+		return false
+	}
+	into.Set(found.Elem())
+	return true
+}

@@ -36,6 +36,8 @@ func (r Reply[R]) Send(c context.Context, v R) error {
 }
 
 // Fail answers with an error, which Ask returns as it is; the actor goes on. A nil err is ErrNoReply.
+// If err wraps the error of another ask, the asker sees its text and causes, but not its
+// [AskError] or [Fate]: those always describe the asker's own request.
 func (r Reply[R]) Fail(c context.Context, err error) error {
 	if r.to == nil {
 		return nil
@@ -43,7 +45,7 @@ func (r Reply[R]) Fail(c context.Context, err error) error {
 	if err == nil {
 		err = ErrNoReply
 	}
-	return r.to.fail(c, r.ask, err)
+	return r.to.fail(c, r.ask, withoutOutcome(err))
 }
 
 // Promise gives the asker's end, if it still waits: routing packages register it under a correlation id and resolve

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding"
 	"errors"
-	"fmt"
+	"math"
 	"math/big"
 	"reflect"
 	"sync"
@@ -15,26 +15,25 @@ import (
 
 // CBOR is the codec that is used unless an entry says otherwise: RFC 8949 in
 // its deterministic form, fields by their cbor tag, else their json tag, else
-// their name. Times travel with nanoseconds and their offset; strings travel
-// byte for byte.
+// their name. Strings travel byte for byte. A time keeps its instant, to the nanosecond, and its
+// zone offset in whole minutes, but not the zone's name; its year must be 0 to 9999.
 //
-// A decoder trusts no length: it refuses more than 65,536 elements of one list
-// or map, deeper nesting than 16, indefinite lengths and duplicate keys. The
-// sender of too large a list gets the error. Large binary data belongs into
-// []byte, which has no limit here.
+// Lists and maps are limited only by the size of the message. The decoder refuses a length that
+// exceeds its input, nesting deeper than 16, indefinite lengths and duplicate keys.
 var CBOR Codec = newCBOR()
 
 // The limits of what is decoded.
 const (
 	cborDepth    = 16
-	cborElements = 65_536
+	cborElements = math.MaxInt32 // more than fit in any frame
 )
 
 type cborCodec struct {
 	enc     cbor.UserBufferEncMode
 	strict  cbor.DecMode // an unknown field is an error
 	lenient cbor.DecMode // an unknown field is skipped
-	buffers sync.Pool    // of *bytes.Buffer, empty: only the header is used again
+	times   *timeNormalizer
+	buffers sync.Pool // of *bytes.Buffer, empty: only the header is used again
 }
 
 func newCBOR() *cborCodec {
@@ -66,31 +65,29 @@ func newCBOR() *cborCodec {
 	if err != nil {
 		panic(err)
 	}
-	return &cborCodec{
+	c := &cborCodec{
 		enc: enc, strict: strict, lenient: lenient,
 		buffers: sync.Pool{New: func() any { return new(bytes.Buffer) }},
 	}
+	c.times = &timeNormalizer{rules: c.rules()}
+	return c
 }
 
 func (c *cborCodec) Name() string { return "cbor" }
 
 func (c *cborCodec) Append(dst []byte, v any) ([]byte, error) {
+	v, err := c.times.normalize(v)
+	if err != nil {
+		return dst, err
+	}
 	b := c.buffers.Get().(*bytes.Buffer)
 	*b = *bytes.NewBuffer(dst)
-	err := c.enc.MarshalToBuffer(v, b)
+	err = c.enc.MarshalToBuffer(v, b)
 	out := b.Bytes()
 	*b = bytes.Buffer{}
 	c.buffers.Put(b)
 	if err != nil {
 		return dst, err
-	}
-	// The library encodes what it would not decode. A list that is too long
-	// takes at least a byte an element; too deep a type was refused by the
-	// protocol.
-	if payload := out[len(dst):]; len(payload) > cborElements {
-		if err := c.lenient.Wellformed(payload); err != nil {
-			return dst, fmt.Errorf("the receiver would refuse it: %w", err)
-		}
 	}
 	return out, nil
 }

@@ -83,7 +83,7 @@ type messageForm[M any] interface {
 	// pending is the reply that m carries, nil if nobody waits for one.
 	pending(n *named, m M) Pending
 	// keepReply gives to, a decoded message, the reply of from.
-	keepReply(from, to M) M
+	keepReply(from, to M, via roundtrip) M
 }
 
 func formFor[M any](f form) messageForm[M] {
@@ -104,7 +104,7 @@ type oneOf[M any] struct{ of openForm }
 
 func (f oneOf[M]) append(n *named, dst []byte, m M) ([]byte, error) { return f.of.append(n, dst, m) }
 func (f oneOf[M]) pending(*named, M) Pending                        { return nil }
-func (f oneOf[M]) keepReply(_, to M) M                              { return to }
+func (f oneOf[M]) keepReply(_, to M, _ roundtrip) M                 { return to }
 
 func (f oneOf[M]) decode(n *named, payload []byte, r Replier) (M, error) {
 	m, err := f.of.decode(n, payload, r)
@@ -120,7 +120,7 @@ type told[T any] struct{}
 
 func (told[T]) types() (message, reply reflect.Type) { return reflect.TypeFor[T](), nil }
 func (told[T]) pending(*named, T) Pending            { return nil }
-func (told[T]) keepReply(_, to T) T                  { return to }
+func (told[T]) keepReply(_, to T, _ roundtrip) T     { return to }
 func (told[T]) open() openForm                       { return opened[T]{} }
 
 func (told[T]) append(n *named, dst []byte, m T) ([]byte, error) {
@@ -274,8 +274,12 @@ func (a asked[M, R, Q]) pending(n *named, m M) Pending {
 	return nil
 }
 
-func (a asked[M, R, Q]) keepReply(from, to M) M {
-	return any(to).(Q).WithReply(a.replyOf(any(from).(Q)))
+func (a asked[M, R, Q]) keepReply(from, to M, via roundtrip) M {
+	reply := a.replyOf(any(from).(Q))
+	if via.checkSize != nil {
+		reply = reply.Filtered(replyRoundtrip[R](via))
+	}
+	return any(to).(Q).WithReply(reply)
 }
 
 func (a asked[M, R, Q]) types() (message, reply reflect.Type) {

@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"slices"
 	"unicode/utf8"
 
@@ -13,9 +14,10 @@ import (
 // in order: a kind, and the text of a constant. Each text is its length as a
 // uvarint and its bytes. Kinds of newer versions are skipped.
 const (
-	causeConstant byte = iota + 1 // an actor.Error; its text
-	causeDeadline                 // context.DeadlineExceeded; no text
-	causeCanceled                 // context.Canceled; no text
+	causeConstant   byte = iota + 1 // an actor.Error; its text
+	causeDeadline                   // context.DeadlineExceeded; no text
+	causeCanceled                   // context.Canceled; no text
+	causeRegistered                 // see RegisterError; its name
 )
 
 // The bounds of an encoded error.
@@ -30,15 +32,15 @@ const (
 )
 
 // AppendError appends err to dst for [DecodeError] at another node: its text
-// (cut at 4 KiB), and as causes the constants of type actor.Error in its chain
-// (the first 16) and the two errors of package context. Other types and values
-// do not travel.
+// (cut at 4 KiB), and as causes the constants of type actor.Error in its chain,
+// the two errors of package context and those given to [RegisterError], 16 in all.
+// Other types and values do not travel.
 func AppendError(dst []byte, err error) []byte {
 	if err == nil {
 		err = errNil
 	}
 	dst = appendText(dst, err.Error())
-	for _, c := range causes(err, nil) {
+	for _, c := range allCauses(err) {
 		dst = appendText(append(dst, c.kind), c.text)
 	}
 	return dst
@@ -66,21 +68,35 @@ func causeOf(err error) (c cause, ok bool) {
 	}
 }
 
-// causes collects what can travel of err's tree, in the order of errors.Is.
-func causes(err error, found []cause) []cause {
+// allCauses returns the causes to send. The outcome is always among them.
+func allCauses(err error) []cause {
+	found := causes(err, err, sentinels.in(err))
+	for _, mark := range []actor.Error{actor.ErrNotHandled, actor.ErrHandled} {
+		if c := (cause{causeConstant, string(mark)}); errors.Is(err, mark) && !slices.Contains(found, c) {
+			return append(found[:min(len(found), maxCauses-1)], c)
+		}
+	}
+	return found
+}
+
+// causes collects what can travel of err's tree, in the order of errors.Is. It leaves out
+// what errors.Is does not find from root.
+func causes(root, err error, found []cause) []cause {
 	if err == nil || len(found) == maxCauses {
 		return found
 	}
-	if c, ok := causeOf(err); ok && !slices.Contains(found, c) {
+	if c, ok := causeOf(err); ok && !slices.Contains(found, c) && errors.Is(root, err) {
 		found = append(found, c)
 	}
 	//nolint:errorlint // this walks the tree that errors.Is walks
 	switch e := err.(type) {
 	case interface{ Unwrap() error }:
-		return causes(e.Unwrap(), found)
+		return causes(root, e.Unwrap(), found)
+	case interface{ Nested() error }:
+		return causes(root, e.Nested(), found)
 	case interface{ Unwrap() []error }:
 		for _, inner := range e.Unwrap() {
-			found = causes(inner, found)
+			found = causes(root, inner, found)
 		}
 	}
 	return found
@@ -119,6 +135,10 @@ func DecodeError(data []byte) error {
 			e.causes = append(e.causes, context.DeadlineExceeded)
 		case causeCanceled:
 			e.causes = append(e.causes, context.Canceled)
+		case causeRegistered:
+			if err := sentinels.named(text); err != nil {
+				e.causes = append(e.causes, err)
+			}
 		}
 	}
 	if len(e.causes) == 1 && e.causes[0].Error() == e.text {

@@ -11,13 +11,17 @@ import (
 // JSON is for messages that people or other programs read on the wire. It is
 // encoding/json: larger and slower than [CBOR], and a string that is not valid
 // UTF-8 does not survive.
-var JSON Codec = jsonCodec{}
+var JSON Codec = jsonCodec{&timeNormalizer{rules: jsonCodec{}.rules()}}
 
-type jsonCodec struct{}
+type jsonCodec struct{ times *timeNormalizer }
 
 func (jsonCodec) Name() string { return "json" }
 
-func (jsonCodec) Append(dst []byte, v any) ([]byte, error) {
+func (c jsonCodec) Append(dst []byte, v any) ([]byte, error) {
+	v, err := c.times.normalize(v)
+	if err != nil {
+		return dst, err
+	}
 	data, err := json.Marshal(v)
 	return append(dst, data...), err
 }

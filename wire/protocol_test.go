@@ -215,17 +215,14 @@ func TestDecodeRefusesBadData(t *testing.T) {
 	}
 }
 
-func TestTooLongAListIsRefusedAtTheSender(t *testing.T) {
-	p := protocol(t)
-	_, _, err := p.Append(nil, say{To: make([]string, 65_537)})
+func TestUnencodableValueIsRefusedAtTheSender(t *testing.T) {
+	p := wire.MustProtocol[time.Time](wire.Message("test.say", time.Time{}))
+	_, _, err := p.Append(nil, time.Time{}.AddDate(20_000, 0, 0))
 	if !errors.Is(err, wire.ErrUnencodable) {
-		t.Errorf("Append of 65,537 elements = %v; want ErrUnencodable", err)
+		t.Errorf("Append of the year 20001 = %v; want ErrUnencodable", err)
 	}
 	if got := p.Counts().Unencodable["test.say"]; got != 1 {
 		t.Errorf("Unencodable = %d; want 1", got)
-	}
-	if _, _, err := p.Append(nil, say{Text: strings.Repeat("x", 10<<20), To: make([]string, 65_536)}); err != nil {
-		t.Errorf("Append of 10 MiB of text and 65,536 elements = %v; want nil", err)
 	}
 }
 

@@ -50,7 +50,7 @@ type promised[R any] struct {
 func (p promised[R]) Resolve(payload []byte) {
 	v, err := decodeReply[R](p.named, payload)
 	if err != nil {
-		p.Reject(err)
+		p.Reject(actor.Fated(err, actor.Handled))
 		return
 	}
 	p.Promise.Resolve(v)
@@ -86,24 +86,28 @@ type answerer[R any] struct {
 func (a *answerer[R]) Respond(v R) error {
 	b := a.named.buffer()
 	defer a.named.keep(b)
-	payload, err := a.append((*b)[:0], v)
+	payload, err := appendReply(a.named, (*b)[:0], v)
 	if err == nil {
 		*b = payload
 		return a.to.Reply(payload)
 	}
-	a.named.unencoded.Add(1)
-	err = fmt.Errorf("%w: reply of %s by %s: %w", ErrUnencodable, a.named.name, a.named.codec.Name(), err)
 	if lost := a.to.Fail(err); lost != nil {
 		return fmt.Errorf("%w; and its asker cannot be told: %w", err, lost)
 	}
 	return err
 }
 
-func (a *answerer[R]) append(dst []byte, v R) ([]byte, error) {
-	if a.named.reply != nil {
-		return a.named.reply.append(dst, unsafe.Pointer(&v)), nil
+func appendReply[R any](n *named, dst []byte, v R) ([]byte, error) {
+	if n.reply != nil {
+		return n.reply.append(dst, unsafe.Pointer(&v)), nil
 	}
-	return appendValue(a.named.codec, dst, v)
+	out, err := appendValue(n.codec, dst, v)
+	if err != nil {
+		n.unencoded.Add(1)
+		err = fmt.Errorf("%w: reply of %s by %s: %w", ErrUnencodable, n.name, n.codec.Name(), err)
+		return dst, actor.Fated(err, actor.Handled)
+	}
+	return out, nil
 }
 
 func (a *answerer[R]) Fail(err error) error { return a.to.Fail(err) }

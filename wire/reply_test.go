@@ -197,9 +197,13 @@ func TestForwardedRequestIsAnsweredWhereItCameFrom(t *testing.T) {
 	}
 }
 
+type when struct{ reply actor.Reply[time.Time] }
+
+func (when) WithReply(r actor.Reply[time.Time]) when { return when{r} }
+
 func TestUnencodableReplyFailsTheAsk(t *testing.T) {
-	p := wire.MustProtocol[Msg](wire.Request("test.find", find{}))
-	data, _, err := p.Append(nil, find{})
+	p := wire.MustProtocol[when](wire.Request("test.when", when{}))
+	data, _, err := p.Append(nil, when{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,11 +212,7 @@ func TestUnencodableReplyFailsTheAsk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tooLong := make(map[string]line, 65_537)
-	for i := range 65_537 {
-		tooLong[fmt.Sprint(i)] = line{}
-	}
-	err = m.(find).reply.Send(t.Context(), tooLong)
+	err = m.reply.Send(t.Context(), time.Time{}.AddDate(20_000, 0, 0))
 	if !errors.Is(err, wire.ErrUnencodable) || !errors.Is(asker.err, wire.ErrUnencodable) {
 		t.Errorf("Send = %v, and the asker got %v; want ErrUnencodable for both", err, asker.err)
 	}

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -84,6 +85,9 @@ func (w *walk) whole(t reflect.Type, where string) (string, error) {
 	}
 	if f := w.rules.ownFormOf(t); f != nil {
 		if err := f.check(t, w.addressable || w.rules.pointerForm); err != nil {
+			return "", fmt.Errorf("%s: %w", where, err)
+		}
+		if err := cmp.Or(w.rules.checkPromoted(t, f.marshal), w.rules.checkPromoted(t, f.unmarshal)); err != nil {
 			return "", fmt.Errorf("%s: %w", where, err)
 		}
 		return t.String() + " in its own form", nil

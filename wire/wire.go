@@ -14,7 +14,8 @@
 // # What is guaranteed
 //
 // A type that could not travel whole (it holds a Ref, a func, a chan, an
-// interface, an unexported field, itself) is refused when the protocol is made,
+// interface, an unexported field, itself, or fields that a promoted marshaler would
+// leave out) is refused when the protocol is made,
 // with the path to the field. A message from a newer version never breaks a
 // link: an unknown name is an error that the receiver counts, unknown fields
 // are skipped and counted. A codec that panics is an error of that message
@@ -289,28 +290,33 @@ func (n *named) decodeInto(payload []byte, into any) error {
 	return nil
 }
 
-// Roundtrip encodes and decodes m and keeps its reply: a test that switches it
-// on for local messages too fails on one that could not travel. The buffer is
-// overwritten before it returns, so that a codec which keeps a part of its
-// input shows. A message without a name gives a [*NotNamedError].
-func (p *Protocol[M]) Roundtrip(m M) (M, error) {
+// Roundtrip encodes and decodes m and keeps its reply, so that a test fails on a local message that
+// could not travel. The buffer is overwritten after decoding, which exposes a codec that keeps a
+// part of its input. A message without a name gives a [*NotNamedError].
+func (p *Protocol[M]) Roundtrip(m M) (M, error) { return p.RoundtripChecked(m, nil) }
+
+// RoundtripChecked is [Protocol.Roundtrip] for a whole exchange: the reply or error that answers m
+// is encoded and decoded too. It calls checkSize with the encoded size of the message and of its
+// reply; an error refuses the message or fails the ask. With a nil checkSize it is Roundtrip.
+func (p *Protocol[M]) RoundtripChecked(m M, checkSize func(bytes int) error) (M, error) {
 	var none M
 	n, err := p.entry(m)
 	if err != nil {
 		return none, err
 	}
 	data, err := n.form.append(&n.named, nil, m)
+	if err == nil && checkSize != nil {
+		err = checkSize(len(data))
+	}
 	if err != nil {
 		return none, err
 	}
 	back, err := p.Decode(data, nil)
-	for i := range data {
-		data[i] = 0xDB
-	}
+	overwrite(data)
 	if err != nil {
 		return none, err
 	}
-	return n.form.keepReply(m, back), nil
+	return n.form.keepReply(m, back, roundtrip{&n.named, checkSize}), nil
 }
 
 // Schema describes all names, codecs, fields and types of the protocol, sorted,
