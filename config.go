@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"net/netip"
 	"regexp"
 	"runtime"
@@ -35,7 +36,8 @@ type Config struct {
 	// Default "troupe".
 	Scheme string
 	// Listen is the host:port to bind; port 0 picks a free one. Default
-	// "127.0.0.1:0".
+	// "127.0.0.1:0". Without a host, as in ":25520", it binds all interfaces; Advertise then
+	// defaults to the machine's IPv4 address, and is required if there are several.
 	Listen string
 	// Advertise is the host:port that peers dial; port 0 stands for the one that was
 	// bound. Default: what was bound.
@@ -109,14 +111,20 @@ type Config struct {
 	// processors, 1 to 4. More would not be read sooner, and what is sent at the
 	// same time would be written in more and smaller pieces. Nodes may differ in it.
 	Lanes int
+	// MaxFrame is the size limit, in bytes, of an encoded message or reply with its envelope: 64 KiB
+	// to 1 GiB. Use the same value on all nodes. Default 16 MiB.
+	MaxFrame int
+	// Queue is how many bytes may wait in one lane to one peer. It must exceed MaxFrame. Default
+	// 32 MiB, or twice MaxFrame if that is more.
+	Queue int
 	// Log takes what the node has to say. Default [slog.Default].
 	Log *slog.Logger
 	// DeadLetter is called with each message that no actor or entity of this node
 	// handled; it must not block. They are counted in any case: see
 	// [Node.System] and the regions of package shard.
 	DeadLetter func(actor.DeadLetter)
-	// Roundtrip is a switch for tests: messages to entities of the own node are
-	// encoded and decoded too, so that one that could not travel fails there.
+	// Roundtrip is a switch for tests: messages to local entities and singletons, their replies
+	// and their errors are encoded, checked against MaxFrame and decoded, as remote ones are.
 	Roundtrip bool
 }
 
@@ -127,6 +135,7 @@ const (
 	defaultName       = "troupe"
 	defaultListen     = "127.0.0.1:0"
 	defaultDataCenter = "default"
+	defaultMaxFrame   = 16 << 20
 	maxLanes          = 64
 )
 
@@ -153,8 +162,11 @@ func (c Config) resolve() (settings, error) {
 	c.Name = cmp.Or(c.Name, defaultName)
 	c.Scheme = cmp.Or(c.Scheme, defaultName)
 	c.Listen = cmp.Or(c.Listen, defaultListen)
+	c.Listen, c.Advertise = expandListen(c.Listen, c.Advertise)
 	c.DataCenter = cmp.Or(c.DataCenter, defaultDataCenter)
 	c.Lanes = cmp.Or(c.Lanes, defaultLanes())
+	c.MaxFrame = cmp.Or(c.MaxFrame, defaultMaxFrame)
+	c.Queue = cmp.Or(c.Queue, 2*min(max(c.MaxFrame, defaultMaxFrame), math.MaxInt/2))
 	c.Log = cmp.Or(c.Log, slog.Default())
 	c.Roles = slices.Compact(slices.Sorted(slices.Values(c.Roles)))
 	c.Downing.Strategy = cmp.Or(c.Downing.Strategy, defaultStrategy(c.Store))

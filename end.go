@@ -75,17 +75,29 @@ func (h *handOver) start(n *Node) {
 // why.
 const straggle = 250 * time.Millisecond
 
-// runLeaveTasks runs all side by side. Those that mind no context are left
-// behind when the time is over.
+// runLeaveTasks runs the OnLeave tasks, then the AfterHandoff tasks, and delivers the remaining
+// replies: peers accept nothing from a node that they have removed.
 func (n *Node) runLeaveTasks(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, n.plan.handOver)
+	flush, cancel := context.WithTimeout(ctx, n.plan.handOver+n.plan.forward)
 	defer cancel()
-	leave := n.tasks.takeLeave()
+	leave, after := n.tasks.takeLeave()
+	err := n.runSideBySide(ctx, leave, n.plan.handOver)
+	if len(after) > 0 && ctx.Err() == nil {
+		err = errors.Join(err, n.runSideBySide(ctx, after, n.plan.forward))
+	}
+	n.outboxes.flush(flush)
+	return err
+}
+
+// runSideBySide leaves behind the tasks that ignore their context when the limit has passed.
+func (n *Node) runSideBySide(ctx context.Context, leave []leaveTask, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	names := make([]string, len(leave))
 	for i, t := range leave {
 		names[i] = t.name
 	}
-	n.enter(phaseHandOver, n.plan.handOver, names...)
+	n.enter(phaseHandOver, limit, names...)
 	problems := make([]error, len(leave))
 	var all sync.WaitGroup
 	for i, t := range leave {
@@ -180,6 +192,7 @@ func (n *Node) end(why error) {
 		problem(&OverdueError{Phase: phaseActors, After: n.plan.actors, Cause: err})
 	}
 	problem(n.leaveStore(errors.Is(why, ErrKilled)))
+	n.outboxes.close()
 	n.loopback.close()
 	n.closeLinks(errors.Is(why, ErrKilled))
 	if drops := n.Drops(); len(drops) > 0 {

@@ -38,7 +38,7 @@ const ErrEnding = actor.Error("troupe: the node is ending")
 // tasks are what components want done before the node ends.
 type tasks struct {
 	mu              sync.Mutex
-	leave           []leaveTask
+	leave, after    []leaveTask
 	end             []endTask
 	leaving, ending bool // the lists have been taken
 }
@@ -54,11 +54,11 @@ type endTask struct {
 }
 
 // takeLeave gives the leave tasks; none can be added from now on.
-func (t *tasks) takeLeave() []leaveTask {
+func (t *tasks) takeLeave() (leave, after []leaveTask) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.leaving = true
-	return t.leave
+	return t.leave, t.after
 }
 
 // takeEnd gives the end tasks; none can be added from now on.
@@ -78,12 +78,26 @@ func (t *tasks) takeEnd() []endTask {
 //
 // It fails with [ErrEnding] when the node is already leaving.
 func (n *Node) OnLeave(name string, run func(context.Context) error) error {
+	return n.addLeaveTask(&n.tasks.leave, name, run)
+}
+
+// AfterHandoff registers a task that runs once all [Node.OnLeave] tasks have ended, with or without
+// an error, and before the node confirms its exit. There a component forwards the messages that
+// other components gave it during their handoff. These tasks run side by side, within 2/28 of
+// Config.LeaveWithin; an error has the same effect as that of an OnLeave task.
+//
+// It fails with [ErrEnding] when the node is already leaving.
+func (n *Node) AfterHandoff(name string, run func(context.Context) error) error {
+	return n.addLeaveTask(&n.tasks.after, name, run)
+}
+
+func (n *Node) addLeaveTask(to *[]leaveTask, name string, run func(context.Context) error) error {
 	n.tasks.mu.Lock()
 	defer n.tasks.mu.Unlock()
 	if n.tasks.leaving {
 		return fmt.Errorf("join %s to %s: %w", name, n.id.Address, ErrEnding)
 	}
-	n.tasks.leave = append(n.tasks.leave, leaveTask{name, run})
+	*to = append(*to, leaveTask{name, run})
 	return nil
 }
 

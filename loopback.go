@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/troupe-go/troupe/transport"
 )
@@ -17,6 +19,7 @@ const loopbackQueue = 4096
 type loopback struct {
 	node   *Node
 	queue  chan loopFrame
+	bytes  atomic.Int64 // of the frames in queue
 	closed chan struct{}
 	done   chan struct{}
 }
@@ -36,26 +39,29 @@ func (l *loopback) send(lane transport.Lane, frame []byte) error {
 		return transport.ErrClosed
 	default:
 	}
-	select {
-	case l.queue <- loopFrame{lane, slices.Clone(frame)}:
-		return nil
-	default:
-		return transport.ErrFull
+	if err := l.node.CheckSize(len(frame) - replyHeader); err != nil {
+		return err
 	}
+	if l.bytes.Add(int64(len(frame))) <= int64(l.node.cfg.Queue) {
+		select {
+		case l.queue <- loopFrame{lane, slices.Clone(frame)}:
+			return nil
+		default:
+		}
+	}
+	l.bytes.Add(-int64(len(frame)))
+	return transport.ErrFull
 }
 
 // sendWait is send, except that it waits for room until ctx ends.
 func (l *loopback) sendWait(ctx context.Context, lane transport.Lane, frame []byte) error {
-	if err := l.send(lane, frame); !errors.Is(err, transport.ErrFull) {
-		return err
-	}
-	select {
-	case l.queue <- loopFrame{lane, slices.Clone(frame)}:
-		return nil
-	case <-l.closed:
-		return transport.ErrClosed
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %d frames wait for the own node: %w", transport.ErrFull, loopbackQueue, ctx.Err())
+	for {
+		if err := l.send(lane, frame); !errors.Is(err, transport.ErrFull) {
+			return err
+		}
+		if sleepUnless(ctx, l.closed, time.Millisecond); ctx.Err() != nil {
+			return fmt.Errorf("%w: %d frames of %d bytes wait for the own node: %w", transport.ErrFull, len(l.queue), l.bytes.Load(), ctx.Err())
+		}
 	}
 }
 
@@ -66,6 +72,7 @@ func (l *loopback) run() {
 		case <-l.closed:
 			return
 		case f := <-l.queue:
+			l.bytes.Add(-int64(len(f.frame)))
 			l.node.pulse.paused() // a look at the clock: see linkHandler.Batch
 			l.node.receive(l.node.id, f.lane, f.frame)
 		}

@@ -79,6 +79,7 @@ type Node struct {
 	system     *actor.System
 	ports      ports
 	replies    replies
+	outboxes   outboxes
 	removed    removed
 	served     served
 	replyPort  *Port
@@ -163,6 +164,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 func (n *Node) linkConfig() transport.Config {
 	return transport.Config{
 		Cluster: n.cfg.Name, Listen: n.cfg.listen, Advertise: n.cfg.advertise, UID: newUID(),
+		MaxFrame: n.cfg.MaxFrame, Queue: n.cfg.Queue,
 		Lanes: n.lanes, TLS: n.cfg.TLS, Secret: n.cfg.Secret, Insecure: n.cfg.Insecure, Log: n.cfg.Log,
 	}
 }
@@ -177,7 +179,10 @@ func (n *Node) openOwnPorts() (err error) {
 	if n.alivePort, err = n.Open("troupe.alive", aliveReceiver{n}); err != nil {
 		return err
 	}
-	for _, own := range []*Port{n.members, n.replyPort, n.alivePort} {
+	if err := n.outboxes.open(n); err != nil {
+		return err
+	}
+	for _, own := range []*Port{n.members, n.replyPort, n.outboxes.port, n.alivePort} {
 		own.always = true
 	}
 	n.servedPort, err = n.Open("troupe.actor", &n.served)
@@ -215,6 +220,18 @@ func (n *Node) Log() *slog.Logger { return n.log }
 
 // Roundtrip tells whether local messages are to be encoded and decoded too.
 func (n *Node) Roundtrip() bool { return n.cfg.Roundtrip }
+
+// MaxPayload is the size of the largest payload that [Port.Send] takes.
+func (n *Node) MaxPayload() int { return n.cfg.MaxFrame - portHeader }
+
+// CheckSize returns a [*transport.TooLargeError] if a payload of that many bytes, sent through a
+// [Port] or as a reply, could exceed Config.MaxFrame.
+func (n *Node) CheckSize(bytes int) error {
+	if size := bytes + replyHeader; size > n.cfg.MaxFrame {
+		return &transport.TooLargeError{Size: size, Limit: n.cfg.MaxFrame, Setting: "Config.MaxFrame"}
+	}
+	return nil
+}
 
 // DowningMargin is how long after the removal of a downed member from a cluster
 // of so many what it hosted may not start elsewhere, so that it has had time to

@@ -100,7 +100,15 @@ func (n *Node) publish(v *View) {
 	if self, ok := v.SelfMember(); ok && self.Status == member.Leaving {
 		n.leave.start(n)
 	}
+	if n.cfg.Store == nil && isPair(v) && !isPair(old) {
+		n.log.Warn("two nodes without a store cannot always survive a crash: the survivor may down itself; add a third node or set Config.Store")
+	}
 	n.watchers.tellView(v)
+}
+
+// isPair reports whether the cluster has exactly two members, both Up.
+func isPair(v *View) bool {
+	return len(v.Members) == 2 && v.Members[0].Status == member.Up && v.Members[1].Status == member.Up
 }
 
 func stopError(s *gossip.Stop) error {
@@ -147,12 +155,14 @@ func (h linkHandler) awaitStart() {
 
 func (h linkHandler) LinkUp(peer member.ID) {
 	<-h.n.ready
+	h.n.outboxes.linkChanged(peer)
 	h.n.log.Debug("link up", slog.Any("peer", peer))
 	_ = h.n.tell(context.Background(), gossip.Dialed{Peer: peer, Result: gossip.Answered})
 }
 
 func (h linkHandler) LinkDown(peer member.ID, err error) {
 	<-h.n.ready
+	h.n.outboxes.linkChanged(peer)
 	h.n.linkDown(peer, err)
 }
 

@@ -10,6 +10,7 @@ import (
 // but for the two that need the other members: they share their time.
 type plan struct {
 	handOver   time.Duration // components give away what they have here
+	forward    time.Duration // then they forward what they still hold; a part of removed
 	removed    time.Duration // from the start until the others have let this node go
 	components time.Duration // components stop what they still have
 	actors     time.Duration // actors end after the message in hand
@@ -24,7 +25,7 @@ const defaultLeaveWithin = 28 * time.Second
 // planFor divides a budget among the phases.
 func planFor(total time.Duration) plan {
 	part := total / 28
-	return plan{handOver: 17 * part, removed: 21 * part, components: part, actors: 3 * part, store: part, links: 2 * part}
+	return plan{handOver: 17 * part, forward: 2 * part, removed: 21 * part, components: part, actors: 3 * part, store: part, links: 2 * part}
 }
 
 // The names of the phases, as the log and /why tell them.

@@ -18,8 +18,9 @@ const ErrPeerRemoved = actor.Error("troupe: the node asked was removed from the 
 // errEnded ends the asks that wait when their own node ends.
 const errEnded = actor.Error("troupe: this node has ended")
 
-// errReplyLost is told to an asker whose answer could not be sent.
-const errReplyLost = actor.Error("troupe: the answer could not be sent")
+// ErrReplyLost ends an ask whose reply could not be sent: it exceeds Config.MaxFrame, or the
+// asker's node did not take replies for too long.
+const ErrReplyLost = actor.Error("troupe: the answer could not be sent")
 
 // replies holds the asks of this node that wait for an answer from another
 // one, by correlation id. Ids go round the parts, so that askers rarely meet on
@@ -161,35 +162,53 @@ const (
 	replyError
 )
 
+// replyHeader is the size of a reply frame without its payload.
+const replyHeader = portHeader + 1 + 8
+
 // repliesInLane is how many asks in a row have their answers in one lane. All
 // lanes are used, and answers that are given together are written together:
 // spread over the lanes each would cost a write and a read of its own.
 const repliesInLane = 256
 
-// Reply sends the answer. An answer that the link does not take is no failure of
-// who gave it: the asker is told if it can be, and the drop is counted.
+// Reply sends the answer through the asker's outbox. A reply that cannot be sent is no failure of
+// the actor: the asker gets an error, and the drop is counted.
 func (r replier) Reply(payload []byte) error {
-	if err := r.send(replyValue, payload); err != nil {
-		r.node.counts.add(dropReply)
-		return r.Fail(fmt.Errorf("%w: %w", errReplyLost, err))
-	}
+	r.send(replyValue, payload)
 	return nil
 }
 
 func (r replier) Fail(err error) error {
-	if err := r.send(replyError, wire.AppendError(nil, err)); err != nil {
-		r.node.counts.add(dropReply)
-	}
+	r.send(replyError, wire.AppendError(nil, err))
 	return nil
 }
 
-func (r replier) send(kind byte, payload []byte) error {
+func (r replier) send(kind byte, payload []byte) {
 	b := frames.Get().(*[]byte)
 	defer putFrame(b)
-	port := r.node.replyPort
-	*b = binary.BigEndian.AppendUint64(append(port.header((*b)[:0]), kind), r.correlation)
-	*b = append(*b, payload...)
-	return port.sendFrame(r.asker, port.Lane(uint32(r.correlation/repliesInLane)), *b)
+	*b = appendReply(r.node.replyPort.header((*b)[:0]), kind, r.correlation, payload)
+	r.node.outboxes.send(r.asker, *b)
+}
+
+// A replyFrame is a reply as it is sent, with the port's header.
+type replyFrame []byte
+
+func appendReply(header []byte, kind byte, correlation uint64, payload []byte) replyFrame {
+	return append(binary.BigEndian.AppendUint64(append(header, kind), correlation), payload...)
+}
+
+func (f replyFrame) correlation() uint64 { return binary.BigEndian.Uint64(f[portHeader+1:]) }
+
+func (f replyFrame) lane(p *Port) transport.Lane {
+	return p.Lane(uint32(f.correlation() / repliesInLane))
+}
+
+// lost returns the error reply that is sent in place of f.
+func (f replyFrame) lost(cause error) replyFrame {
+	err := fmt.Errorf("%w: %w", ErrReplyLost, cause)
+	if f[portHeader] == replyValue {
+		err = actor.Fated(err, actor.Handled)
+	}
+	return appendReply(f[:portHeader:portHeader], replyError, f.correlation(), wire.AppendError(nil, err))
 }
 
 // replyReceiver is the handler of the reply port.

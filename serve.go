@@ -179,7 +179,7 @@ func (s *served) Receive(from ID, _ transport.Lane, payload []byte) {
 func (s *served) refuse(r wire.Replier, why Drop, err error) {
 	s.node.counts.add(why)
 	if r != nil {
-		_ = r.Fail(err) // the asker's own deadline covers a reply that cannot be sent
+		_ = r.Fail(actor.Fated(err, actor.NotHandled)) // the asker's own deadline covers a reply that cannot be sent
 	}
 }
 

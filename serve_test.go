@@ -35,7 +35,7 @@ func TestRefusalOfAFullLaneIsThatOfAFullMailboxToo(t *testing.T) {
 
 func TestLoopbackWaitsForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLoopback(nil)
+		l := newLoopback(&Node{cfg: settings{Config: Config{MaxFrame: 1 << 16, Queue: 1 << 20}}})
 		for i := range loopbackQueue {
 			if err := l.send(transport.User, nil); err != nil {
 				t.Fatalf("send %d: %v", i, err)

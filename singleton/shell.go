@@ -69,7 +69,7 @@ func (s *shell[M]) Deliver(ctx context.Context, _ string, m M) error {
 	}
 	if s.node.Roundtrip() {
 		var err error
-		if m, err = s.typ.Protocol.Roundtrip(m); err != nil {
+		if m, err = s.typ.Protocol.RoundtripChecked(m, s.node.CheckSize); err != nil {
 			return s.refuse(err)
 		}
 	}
