@@ -126,3 +126,23 @@ func (e Entry) clone() Entry {
 	e.Value = slices.Clone(e.Value)
 	return e
 }
+
+// SampleKeys implements [Sampler].
+func (m *Memory) SampleKeys(ctx context.Context, r Ring, after string) ([]ShardKey, error) {
+	if err := cmp.Or(CheckRing(r), ended(ctx)); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var sample []ShardKey
+	for name, s := range m.shards {
+		if name != r.Shard(name.ID) {
+			continue
+		}
+		keys := slices.DeleteFunc(slices.Sorted(maps.Keys(s.entries)), func(k string) bool { return k <= after })
+		for _, key := range keys[:min(len(keys), SamplePerShard, MaxSample-len(sample))] {
+			sample = append(sample, ShardKey{name.ID, key})
+		}
+	}
+	return sample, nil
+}

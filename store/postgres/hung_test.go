@@ -23,7 +23,7 @@ func TestDWN06HungServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows, err := s.pool.Query(t.Context(), `SELECT pid FROM pg_stat_activity`)
+	rows, err := s.control.conns.Query(t.Context(), `SELECT pid FROM pg_stat_activity`)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestDWN06HungServer(t *testing.T) {
 	}
 	freeze(syscall.SIGSTOP)
 	defer freeze(syscall.SIGCONT)
-	for range 2 * s.pool.Config().MaxConns { // also when each connection hangs
+	for range 2 * s.control.conns.Config().MaxConns { // also when each connection hangs
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		_, err = s.Renew(ctx, "lease", "a", h.Token, time.Hour)
 		cancel()

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -22,14 +20,14 @@ func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Durati
 	// One statement decides; who waits for the row decides by what it is then.
 	const acquire = `
 INSERT INTO leases AS l (name, owner, token, until)
-VALUES ($1, $2, 1, clock() + $3::interval)
+VALUES ($1, $2, 1, clock() + $3)
 ON CONFLICT (name) DO UPDATE
-	SET owner = excluded.owner, token = l.token + 1, until = clock() + $3::interval
+	SET owner = excluded.owner, token = l.token + 1, until = clock() + $3
 	WHERE l.owner = '' OR l.until <= clock()
 RETURNING token, until - clock()`
 	for {
-		h, err := scan(owner, s.pool.QueryRow(ctx, acquire, store.Key(name, limit), owner, ttl))
-		if none(err) {
+		h, err := s.grant(ctx, owner, acquire, store.Key(name, limit), owner, ttl)
+		if err == nil && h.Owner == "" {
 			h, err = s.look(ctx, name)
 		}
 		switch {
@@ -49,12 +47,12 @@ func (s *Store) Renew(ctx context.Context, name, owner string, token store.Token
 		return store.Holding{}, err
 	}
 	const renew = `
-UPDATE leases SET until = clock() + $4::interval
+UPDATE leases SET until = clock() + $4
 WHERE name = $1 AND owner = $2 AND token = $3 AND until > clock()
 RETURNING token, until - clock()`
-	h, err := scan(owner, s.pool.QueryRow(ctx, renew, store.Key(name, limit), owner, int64(token), ttl))
+	h, err := s.grant(ctx, owner, renew, store.Key(name, limit), owner, int64(token), ttl)
 	switch {
-	case none(err):
+	case err == nil && h.Owner == "":
 		return h, fmt.Errorf("%w: renew %q: the store knows no such holder with token %d", store.ErrLeaseLost, name, token)
 	case err != nil:
 		return h, unknown("renew", name, err)
@@ -69,7 +67,9 @@ func (s *Store) Release(ctx context.Context, name, owner string, token store.Tok
 		return err
 	}
 	const release = `UPDATE leases SET owner = '' WHERE name = $1 AND owner = $2 AND token = $3`
-	if _, err := s.pool.Exec(ctx, release, store.Key(name, limit), owner, int64(token)); err != nil {
+	var q script
+	q.add(release, store.Key(name, limit), owner, int64(token))
+	if err := s.control.run(ctx, &q); err != nil {
 		return unknown("release", name, err)
 	}
 	return nil
@@ -85,29 +85,25 @@ func (s *Store) Holder(ctx context.Context, name string) (store.Holding, error) 
 }
 
 func (s *Store) look(ctx context.Context, name string) (store.Holding, error) {
-	const look = `SELECT owner, token, until - clock() FROM leases WHERE name = $1`
-	var owner string
-	var token int64
-	var left time.Duration
-	err := s.pool.QueryRow(ctx, look, store.Key(name, limit)).Scan(&owner, &token, &left)
-	switch {
-	case none(err):
-		return store.Holding{}, nil
-	case err != nil:
-		return store.Holding{}, err
-	case owner == "" || left <= 0:
-		return store.Holding{Token: store.Token(token)}, nil
-	default:
-		return store.Holding{Owner: owner, Token: store.Token(token), Left: left}, nil
+	const look = `SELECT token, until - clock(), owner FROM leases WHERE name = $1`
+	var q script
+	var h store.Holding
+	q.add(look, store.Key(name, limit)).into(&h.Token, &h.Left, &h.Owner)
+	err := s.control.run(ctx, &q)
+	if h.Owner == "" || h.Left <= 0 {
+		h = store.Holding{Token: h.Token}
 	}
+	return h, err
 }
 
-// scan reads what was granted to owner.
-func scan(owner string, row pgx.Row) (store.Holding, error) {
-	var token int64
-	var left time.Duration
-	if err := row.Scan(&token, &left); err != nil {
+// grant runs a statement that returns the token and remaining time of owner's lease. Without a
+// row the result is zero.
+func (s *Store) grant(ctx context.Context, owner, sql string, args ...any) (store.Holding, error) {
+	var q script
+	h := store.Holding{Owner: owner}
+	granted := q.add(sql, args...).into(&h.Token, &h.Left)
+	if err := s.control.run(ctx, &q); err != nil || granted.rows == 0 {
 		return store.Holding{}, err
 	}
-	return store.Holding{Owner: owner, Token: store.Token(token), Left: left}, nil
+	return h, nil
 }

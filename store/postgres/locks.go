@@ -4,22 +4,17 @@ import (
 	"context"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/troupe-go/troupe/store"
 )
 
-// Whoever changes a ring first locks its row. Each call does all that it has to do
-// under that lock in one round trip, and is answered next to nothing: a node that
-// is stopped in the midst of it keeps nobody waiting, while the seats of all others
-// run out. That is why SQL decides here, and not Go.
+// Every change of a ring is one script that first locks the ring's row.
 
 // a ring's row is named by the first two arguments of each statement.
 const ring = `(SELECT id FROM rings WHERE cluster = $1 AND type = $2)`
 
 // A change is the statements of one transaction on a ring.
 type change struct {
-	pgx.Batch
+	script
 	ring store.Ring
 }
 
@@ -34,23 +29,13 @@ func at(r store.Ring) *change {
 }
 
 // do adds a statement.
-func (c *change) do(sql string, args ...any) *pgx.QueuedQuery {
-	return c.Queue(sql, append([]any{c.ring.Cluster, c.ring.Type}, args...)...)
-}
-
-// one adds a statement that gives at most one number; if none, it stays as it is.
-func (c *change) one(n *int64, sql string, args ...any) {
-	c.do(sql, args...).QueryRow(func(row pgx.Row) error {
-		if err := row.Scan(n); !none(err) {
-			return err
-		}
-		return nil
-	})
+func (c *change) do(sql string, args ...any) *result {
+	return c.add(sql, append([]any{c.ring.Cluster, c.ring.Type}, args...)...)
 }
 
 // carry carries the change out as one transaction, in one round trip.
 func (s *Store) carry(ctx context.Context, what string, c *change) error {
-	if err := s.pool.SendBatch(ctx, &c.Batch).Close(); err != nil {
+	if err := s.control.run(ctx, &c.script); err != nil {
 		return unknown(what, c.ring.String(), err)
 	}
 	return nil
@@ -68,14 +53,14 @@ UPDATE rings SET token = token + 1,
 WHERE cluster = $1 AND type = $2 AND NOT EXISTS (SELECT FROM seats WHERE ring = rings.id AND runner = $3)`
 		sit = `
 INSERT INTO seats (ring, runner, token, note, until)
-SELECT id, $3, token, coalesce($4, ''::bytea), clock() + $5::interval FROM rings WHERE cluster = $1 AND type = $2
+SELECT id, $3, token, $4, clock() + $5 FROM rings WHERE cluster = $1 AND type = $2
 ON CONFLICT (ring, runner) DO UPDATE SET note = excluded.note, until = excluded.until
 RETURNING token`
 	)
 	var token int64
 	c := at(r)
 	c.do(count, seat.Runner)
-	c.one(&token, sit, seat.Runner, seat.Note, ttl)
+	c.do(sit, seat.Runner, seat.Note, ttl).into(&token)
 	if err := s.carry(ctx, "sit down in", c); err != nil {
 		return 0, err
 	}
@@ -88,12 +73,12 @@ func (s *Store) Keep(ctx context.Context, r store.Ring, seat store.Seat, token s
 		return err
 	}
 	const keep = `
-UPDATE seats SET note = coalesce($5, ''::bytea), until = clock() + $6::interval
+UPDATE seats SET note = $5, until = clock() + $6
 WHERE ring = ` + ring + ` AND runner = $3 AND token = $4
 RETURNING token`
 	var kept int64
 	c := at(r)
-	c.one(&kept, keep, seat.Runner, int64(token), seat.Note, ttl)
+	c.do(keep, seat.Runner, int64(token), seat.Note, ttl).into(&kept)
 	err := s.carry(ctx, "keep a seat in", c)
 	if err == nil && kept == 0 {
 		err = store.NoSeat(r, seat.Runner, token)
@@ -143,10 +128,7 @@ SELECT l.shard, l.term, l.n
 FROM seats s LEFT JOIN locks l ON l.ring = s.ring AND l.token = s.token
 WHERE s.ring = ` + ring + ` AND s.runner = $3 AND s.token = $4 AND s.until > clock()
 ORDER BY l.shard`
-	rows, err := s.pool.Query(ctx, mine, r.Cluster, r.Type, runner, int64(token))
-	if err != nil {
-		return nil, unknown("take shards of", r.String(), err)
-	}
+	var q script
 	var (
 		locks   []store.Lock
 		shard   *string // nil in the only row of a runner that has none
@@ -156,16 +138,16 @@ ORDER BY l.shard`
 	for _, id := range shards {
 		asked[id] = true
 	}
-	tag, err := pgx.ForEachRow(rows, []any{&shard, &term, &n}, func() error {
+	seat := q.add(mine, r.Cluster, r.Type, runner, int64(token))
+	seat.into(&shard, &term, &n).each(func() {
 		if shard != nil && asked[*shard] {
 			locks = append(locks, store.Lock{Shard: *shard, Runner: runner, Token: token, Epoch: epoch(*term, *n)})
 		}
-		return nil
 	})
-	switch {
+	switch err := s.control.run(ctx, &q); {
 	case err != nil:
 		return nil, unknown("take shards of", r.String(), err)
-	case tag.RowsAffected() == 0:
+	case seat.rows == 0:
 		return nil, store.NoSeat(r, runner, token)
 	default:
 		return locks, nil
@@ -201,10 +183,7 @@ func (s *Store) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []s
 SELECT token, runner, note, until - clock(), NULL, 0, 0 FROM seats WHERE ring = ` + ring + `
 UNION ALL
 SELECT token, '', NULL, '0'::interval, shard, term, n FROM locks WHERE ring = ` + ring
-	rows, err := s.pool.Query(ctx, look, r.Cluster, r.Type)
-	if err != nil {
-		return nil, nil, unknown("look at", r.String(), err)
-	}
+	var q script
 	var (
 		seats          []store.TakenSeat
 		locks          []store.Lock
@@ -212,16 +191,15 @@ SELECT token, '', NULL, '0'::interval, shard, term, n FROM locks WHERE ring = ` 
 		shard          *string // nil in the row of a seat
 		token, term, n int64
 	)
-	_, err = pgx.ForEachRow(rows, []any{&token, &seat.Runner, &seat.Note, &seat.Left, &shard, &term, &n}, func() error {
+	q.add(look, r.Cluster, r.Type).into(&token, &seat.Runner, &seat.Note, &seat.Left, &shard, &term, &n).each(func() {
 		if shard != nil {
 			locks = append(locks, store.Lock{Shard: *shard, Token: store.Token(token), Epoch: epoch(term, n)})
-			return nil
+			return
 		}
 		seat.Token = store.Token(token)
 		seats = append(seats, seat)
-		return nil
 	})
-	if err != nil {
+	if err := s.control.run(ctx, &q); err != nil {
 		return nil, nil, unknown("look at", r.String(), err)
 	}
 	seats, locks = store.Seated(seats, locks)
@@ -240,7 +218,7 @@ WHERE cluster = $1 AND type = $2
 RETURNING term`
 	var term int64
 	c := at(r)
-	c.one(&term, raise, int64(atLeast))
+	c.do(raise, int64(atLeast)).into(&term)
 	if err := s.carry(ctx, "raise the term of", c); err != nil {
 		return 0, err
 	}

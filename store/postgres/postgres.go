@@ -1,170 +1,151 @@
-// Package postgres keeps what a cluster coordinates through in a PostgreSQL
-// database, for nodes on many machines.
+// Package postgres implements [store.Store] on PostgreSQL 13 or later.
 //
-// The clock of the database is clock_timestamp() of its server. Setting it
-// forward, or a failover to a server whose clock is ahead, lets leases run out
-// early; by more than a lease's margin, another may get it while its holder
-// believes in it until the next renewal. The tokens still tell the two apart, as
-// long as no commit is lost: use synchronous replication if there is a standby.
+// Each change is one message to the server and commits synchronously, whatever the server's
+// default. No lock waits for a client and no state is kept in a session, so the store works
+// behind PgBouncer. Leases, membership and shard locks use two reserved connections. Read-only
+// servers are refused; list several hosts in the URL to follow a failover.
 //
-// Calls run side by side on a bounded pool of connections and are bounded by
-// their contexts; the server ends statements and transactions of a client that
-// vanished. Standbys are refused, since their answers may be old. Sessions must
-// be whole: a pooler between has to keep them (PgBouncer: pool_mode=session).
+// Leases expire by the server's clock_timestamp(). If that clock jumps forward by more than a
+// lease's margin, two nodes may believe they hold the lease until the next renewal. Fencing tokens
+// still tell them apart, provided no commit is lost: failover needs synchronous replication.
 package postgres
 
 import (
 	"cmp"
 	"context"
-	"database/sql"
-	"embed"
-	"errors"
 	"fmt"
-	"io/fs"
-	"log/slog"
 	"math"
-	"strconv"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/jackc/pgx/v5/stdlib"
-	"github.com/pressly/goose/v3"
 
 	"github.com/troupe-go/troupe/store"
 )
 
 // Config says where the database is and how it is used.
 type Config struct {
-	// URL, or a list of key=value pairs, as libpq takes it. Required. The
+	// URL, or a list of key=value pairs, as pgxpool takes it. Required unless Pool is set. The
 	// variables PGHOST, PGPASSWORD and so on fill in what it leaves out.
 	URL string
+	// Pool is the application's own pool, used for entity state in place of URL and MaxConns. The
+	// store neither changes its sessions nor closes it. The two reserved connections are opened
+	// beside it, from a copy of its configuration.
+	Pool *pgxpool.Pool
 	// Schema holds the tables; it is made if it does not exist. "troupe" by
 	// default. Clusters of different names may share one.
 	Schema string
-	// MaxConns bounds the connections; 4 by default.
+	// MaxConns bounds the connections for entity state. The default is the URL's pool_max_conns,
+	// or 4. Two more are reserved for leases, membership and shard locks.
 	MaxConns int
-	// Timeout is how long the server works on one statement, or waits for a
-	// client within a transaction, and how long a connection takes to be made;
-	// 5 s by default. Contexts bound the calls themselves.
+	// Timeout bounds each statement on the server and each attempt to connect; 5 s by default.
+	// Contexts bound the calls themselves.
 	Timeout time.Duration
+	// NoMigrate makes Open fail with [ErrNotMigrated] instead of creating or altering tables.
+	// Run [Migrate] first.
+	NoMigrate bool
 }
 
+const (
+	defaultConns   = 4
+	reservedConns  = 2
+	defaultTimeout = 5 * time.Second
+)
+
 // Store is a pool of connections. It implements [store.Store].
-type Store struct{ pool *pgxpool.Pool }
+type Store struct {
+	data     pool // entity state
+	control  pool // leases, membership and shard locks, which must not queue behind writes
+	borrowed bool // data belongs to the application
+	schema   string
+}
 
 var _ store.Store = (*Store)(nil)
 
-//go:embed migrations/*.sql
-var migrations embed.FS
-
-// Open connects and brings the tables up to date. The context bounds that.
+// Open connects and brings the tables up to date. The context bounds that. It takes no lock when
+// there is nothing to migrate.
 func Open(ctx context.Context, c Config) (*Store, error) {
-	c.Schema = cmp.Or(c.Schema, "troupe")
+	s, err := newStore(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := (migrator{s.control, s.schema}).prepare(ctx, !c.NoMigrate); err != nil {
+		_ = s.Close() // never fails
+		return nil, fmt.Errorf("prepare schema %q in PostgreSQL: %w", s.schema, err)
+	}
+	return s, nil
+}
+
+func newStore(ctx context.Context, c Config) (*Store, error) {
 	settings, err := c.settings()
 	if err != nil {
 		return nil, err
 	}
-	pool, err := pgxpool.NewWithConfig(ctx, settings)
-	if err != nil {
+	s := &Store{schema: cmp.Or(c.Schema, "troupe"), borrowed: c.Pool != nil}
+	start := preamble(s.schema, cmp.Or(c.Timeout, defaultTimeout))
+	s.data, s.control = pool{c.Pool, start}, pool{nil, start}
+	reserved := settings.Copy()
+	reserved.MaxConns, reserved.MinConns, reserved.MinIdleConns = reservedConns, reservedConns, 0
+	if s.control.conns, err = pgxpool.NewWithConfig(ctx, reserved); err != nil {
 		return nil, fmt.Errorf("connect to PostgreSQL: %w", err)
 	}
-	if err := migrate(ctx, pool, c.Schema); err != nil {
-		pool.Close()
-		return nil, fmt.Errorf("prepare schema %q in PostgreSQL: %w", c.Schema, err)
+	if !s.borrowed {
+		if s.data.conns, err = pgxpool.NewWithConfig(ctx, settings); err != nil {
+			s.control.conns.Close()
+			return nil, fmt.Errorf("connect to PostgreSQL: %w", err)
+		}
 	}
-	return &Store{pool: pool}, nil
+	return s, nil
 }
 
-// settings are those of the pool.
+// settings returns the configuration of the pools that the store opens itself.
 func (c Config) settings() (*pgxpool.Config, error) {
-	timeout := cmp.Or(c.Timeout, 5*time.Second)
-	conns := cmp.Or(c.MaxConns, 4)
+	timeout := cmp.Or(c.Timeout, defaultTimeout)
 	switch {
-	case c.URL == "":
+	case c.URL == "" && c.Pool == nil:
 		return nil, fmt.Errorf("%w: no URL: name a database as in postgres://user@host/database", store.ErrBadArgument)
+	case c.Pool != nil && (c.URL != "" || c.MaxConns != 0):
+		return nil, fmt.Errorf("%w: Pool is set: leave URL and MaxConns unset", store.ErrBadArgument)
 	case timeout < time.Millisecond || timeout > time.Hour:
 		return nil, fmt.Errorf("%w: Timeout %v: choose one from 1ms to 1h", store.ErrBadArgument, timeout)
-	case conns < 1 || conns > math.MaxInt32:
-		return nil, fmt.Errorf("%w: MaxConns %d: at least one connection is needed", store.ErrBadArgument, conns)
+	case c.MaxConns < 0 || c.MaxConns > math.MaxInt32:
+		return nil, fmt.Errorf("%w: MaxConns %d: at least one connection is needed", store.ErrBadArgument, c.MaxConns)
 	}
-	p, err := pgxpool.ParseConfig(c.URL)
+	p, err := c.parse()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", store.ErrBadArgument, err) // without the password
 	}
-	p.MaxConns = int32(conns)
-	p.PingTimeout = timeout / 5 // a connection that hangs leaves time for another one
-	p.ConnConfig.ConnectTimeout = timeout
-	p.ConnConfig.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
-	millis := strconv.FormatInt(timeout.Milliseconds(), 10)
-	for name, value := range map[string]string{
-		"application_name":                    "troupe",
-		"default_transaction_isolation":       "read committed", // who waited for a row sees what it is then
-		"search_path":                         pgx.Identifier{c.Schema}.Sanitize(),
-		"statement_timeout":                   millis,
-		"idle_in_transaction_session_timeout": millis, // a paused node must not keep its locks
-	} {
-		p.ConnConfig.RuntimeParams[name] = value
+	p.PingTimeout = cmp.Or(p.PingTimeout, timeout/5) // a hung connection leaves time for another
+	conn := p.ConnConfig
+	conn.ConnectTimeout = cmp.Or(conn.ConnectTimeout, timeout)
+	conn.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
+	if params := conn.RuntimeParams; params != nil {
+		params["application_name"] = cmp.Or(params["application_name"], "troupe")
 	}
 	return p, nil
 }
 
-// lock is the number of the advisory lock under which the tables are made:
-// nodes that start at once do it one after the other.
-const lock = 7_310_579_624_011
-
-func migrate(ctx context.Context, pool *pgxpool.Pool, schema string) error {
-	c := pool.Config().ConnConfig // a connection beside the pool, which may be as small as one
-	c.RuntimeParams["statement_timeout"] = "0"
-	conn, err := pgx.ConnectConfig(ctx, c)
-	if err != nil {
-		return err
+func (c Config) parse() (*pgxpool.Config, error) {
+	if c.Pool != nil {
+		return c.Pool.Config(), nil
 	}
-	defer conn.Close(context.WithoutCancel(ctx)) // which unlocks as well
-	if _, err := conn.Exec(ctx, "SELECT pg_advisory_lock($1)", int64(lock)); err != nil {
-		return fmt.Errorf("wait for another node that prepares it: %w", err)
-	}
-	if err := makeSchema(ctx, conn, schema); err != nil {
-		return err
-	}
-	db := stdlib.OpenDBFromPool(pool)
-	defer db.Close()
-	p, err := provider(db)
-	if err != nil {
-		return fmt.Errorf("read the migrations: %w", err)
-	}
-	if _, err := p.Up(ctx); err != nil {
-		return fmt.Errorf("bring the tables up to date: %w", err)
-	}
-	return nil
-}
-
-func provider(db *sql.DB) (*goose.Provider, error) {
-	files, err := fs.Sub(migrations, "migrations")
+	raw, err := pgconn.ParseConfig(c.URL) // pgxpool does not tell a given size from its default
 	if err != nil {
 		return nil, err
 	}
-	return goose.NewProvider(goose.DialectPostgres, db, files,
-		goose.WithTableName("migrations"),
-		goose.WithDisableGlobalRegistry(true),
-		goose.WithSlog(slog.New(slog.DiscardHandler)))
-}
-
-// makeSchema makes the schema unless it is there, which needs fewer rights.
-func makeSchema(ctx context.Context, conn *pgx.Conn, schema string) error {
-	var there bool
-	err := conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)", schema).Scan(&there)
-	if err != nil || there {
-		return err
+	p, err := pgxpool.ParseConfig(c.URL)
+	if err == nil && (c.MaxConns != 0 || raw.RuntimeParams["pool_max_conns"] == "") {
+		p.MaxConns = int32(cmp.Or(c.MaxConns, defaultConns))
 	}
-	_, err = conn.Exec(ctx, "CREATE SCHEMA "+pgx.Identifier{schema}.Sanitize())
-	return err
+	return p, err
 }
 
-// Close waits for the calls at work and closes the connections.
+// Close waits for the calls at work and closes the connections, except those of [Config.Pool].
 func (s *Store) Close() error {
-	s.pool.Close()
+	s.control.conns.Close()
+	if !s.borrowed {
+		s.data.conns.Close()
+	}
 	return nil
 }
 
@@ -172,6 +153,3 @@ func (s *Store) Close() error {
 func unknown(what, name string, err error) error {
 	return fmt.Errorf("%w: postgres: %s %.40q: %w", store.ErrUnknown, what, name, err)
 }
-
-// none tells whether a query gave no row.
-func none(err error) bool { return errors.Is(err, pgx.ErrNoRows) }

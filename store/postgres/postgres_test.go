@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
@@ -66,7 +65,9 @@ func (w *watch) install() {
 		`INSERT INTO test_clock VALUES (clock_timestamp())`,
 		`CREATE OR REPLACE FUNCTION clock() RETURNS timestamptz LANGUAGE sql VOLATILE AS 'SELECT at FROM test_clock'`,
 	} {
-		if _, err := s.pool.Exec(w.t.Context(), q); err != nil {
+		var change script
+		change.add(q)
+		if err := s.control.run(w.t.Context(), &change); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -131,12 +132,7 @@ func TestMigrations(t *testing.T) {
 	if _, err := s.Acquire(t.Context(), "lease", "a", time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	db := stdlib.OpenDBFromPool(s.pool)
-	defer db.Close()
-	p, err := provider(db)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := gooseOn(t, c)
 	as := store.Tenure{Shard: store.Shard{Cluster: "c", Type: "Dad", ID: "7"}, Epoch: store.Epoch{Term: 1}}
 	for _, version := range []int64{2, 1, 0} {
 		if _, err := p.DownTo(t.Context(), version); err != nil {
@@ -176,38 +172,6 @@ func TestServerClock(t *testing.T) {
 	}
 }
 
-// TestDWN03PausedInATransaction: who is stopped while it writes holds the shard no
-// longer than its time-out, and what it was about to write is not there.
-func TestDWN03PausedInATransaction(t *testing.T) {
-	c := fresh(t)
-	next := connect(t, c)
-	defer next.Close()
-	c.Timeout = 100 * time.Millisecond
-	paused := connect(t, c)
-	defer paused.Close()
-	shard := store.Shard{Cluster: "c", Type: "Dad", ID: "7"}
-	before, after := store.Tenure{Shard: shard, Epoch: store.Epoch{Term: 1, N: 1}}, store.Tenure{Shard: shard, Epoch: store.Epoch{Term: 1, N: 2}}
-	at, err := paused.Put(t.Context(), before, "key", 0, []byte("one"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = paused.fenced(t.Context(), "hold", before, func(w fenced) error {
-		if _, err := w.tx.Exec(t.Context(), `UPDATE state SET value = 'two' WHERE shard = $1`, w.shard); err != nil {
-			return err
-		}
-		return next.Claim(t.Context(), after) // meanwhile
-	})
-	if !errors.Is(err, store.ErrUnknown) {
-		t.Errorf("a transaction that was paused ends with %v; want %v", err, store.ErrUnknown)
-	}
-	if e, err := next.Get(t.Context(), shard, "key"); err != nil || string(e.Value) != "one" {
-		t.Errorf("Get after the claim = %+v, %v; want what was there before", e, err)
-	}
-	if _, err := paused.Put(t.Context(), before, "key", at, []byte("three")); !errors.Is(err, store.ErrStaleEpoch) {
-		t.Errorf("the first Put of the woken one = %v; want %v", err, store.ErrStaleEpoch)
-	}
-}
-
 // TestDWN03PausedWriterDelaysNoSeat: who is stopped while it writes to a shard keeps
 // nobody from locking it, and the ring from nothing.
 func TestDWN03PausedWriterDelaysNoSeat(t *testing.T) {
@@ -217,20 +181,15 @@ func TestDWN03PausedWriterDelaysNoSeat(t *testing.T) {
 	defer paused.Close()
 	ring, seat := store.Ring{Cluster: "c", Type: "Dad"}, store.Seat{Runner: "next"}
 	before := store.Tenure{Shard: ring.Shard("7"), Epoch: store.Epoch{Term: 1, N: 1}}
-	err := paused.fenced(t.Context(), "hold", before, func(fenced) error {
-		token, err := next.Sit(t.Context(), ring, seat, time.Hour)
-		if err != nil {
-			return err
-		}
-		locks, err := next.Take(t.Context(), ring, seat.Runner, token, []string{"7", "8"})
-		if err != nil || len(locks) != 2 {
-			t.Errorf("Take meanwhile = %v, %v; want both shards", locks, err)
-		}
-		return next.Keep(t.Context(), ring, seat, token, time.Hour)
-	})
-	if err != nil {
-		t.Error(err)
+	must(t, paused.Claim(t.Context(), before))
+	execute(t, session(t, c), `BEGIN; SELECT FROM shards FOR UPDATE`)
+	token, err := next.Sit(t.Context(), ring, seat, time.Hour)
+	must(t, err)
+	locks, err := next.Take(t.Context(), ring, seat.Runner, token, []string{"7", "8"})
+	if err != nil || len(locks) != 2 {
+		t.Errorf("Take meanwhile = %v, %v; want both shards", locks, err)
 	}
+	must(t, next.Keep(t.Context(), ring, seat, token, time.Hour))
 }
 
 func BenchmarkPut(b *testing.B) {

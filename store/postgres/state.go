@@ -3,79 +3,58 @@ package postgres
 import (
 	"context"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/troupe-go/troupe/store"
 )
 
-// A fenced is a transaction that may write to a shard.
-type fenced struct {
-	tx    pgx.Tx
-	shard int64 // its id
-	fence store.Fence
-}
-
-// fenced runs f in a transaction in which the tenure's epoch is the shard's. The
-// shard's row is locked until its end: a claim waits for the writes before it, and
-// who reads after a claim reads them. What is no refusal is unknown.
-func (s *Store) fenced(ctx context.Context, what string, t store.Tenure, f func(fenced) error) error {
-	const claim = `UPDATE shards SET term = $2, n = $3 WHERE id = $1`
-	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
-		id, before, err := lockShard(ctx, tx, t.Shard)
-		if err != nil {
-			return err
-		}
-		fence, err := before.Admit(t)
-		if err != nil {
-			return err
-		}
-		if fence != before {
-			if _, err := tx.Exec(ctx, claim, id, int64(t.Epoch.Term), int64(t.Epoch.N)); err != nil {
-				return err
-			}
-		}
-		return f(fenced{tx: tx, shard: id, fence: fence})
-	})
-	if err != nil && !store.Refused(err) {
-		err = unknown(what, t.Shard.String(), err)
-	}
-	return err
-}
-
-// lockShard locks the row of a shard, which it makes if there is none.
-func lockShard(ctx context.Context, tx pgx.Tx, s store.Shard) (id int64, f store.Fence, err error) {
-	const (
-		look = `
-SELECT id, term, n, deleted FROM shards
-WHERE cluster = $1 AND type = $2 AND shard = $3 FOR UPDATE`
-		enter = `
+// The statements of a write share their arguments: $1 to $3 name the shard, $4 and $5 are the
+// epoch, $6 is the key, $7 the expected revision and $8 the value. SQL applies the rules of
+// [store.Fence] and returns what it found, from which the Fence derives the caller's result.
+const (
+	// lockShard creates the shard's row or locks it: ON CONFLICT locks a row even when its
+	// condition is false. A claim thus waits for earlier writes, and later reads see them.
+	lockShard = `
 INSERT INTO shards (cluster, type, shard, term, n, deleted) VALUES ($1, $2, $3, 0, 0, 0)
-ON CONFLICT DO NOTHING`
+ON CONFLICT (cluster, type, shard) DO UPDATE SET n = 0 WHERE false`
+
+	withFound = `
+WITH f AS (
+	SELECT s.id, s.term, s.n, s.deleted, (s.term, s.n) <= ($4, $5) AS admitted,
+		coalesce(v.revision, s.deleted) AS revision, v.term AS vterm, v.n AS vn, v.value AS stored, $8 AS value
+	FROM shards s LEFT JOIN state v ON v.shard = s.id AND v.key = $6
+	WHERE s.cluster = $1 AND s.type = $2 AND s.shard = $3
+), `
+	selectFound = `
+SELECT term, n, deleted, revision, coalesce(vterm, 0), coalesce(vn, 0), (stored = value) IS TRUE FROM f`
+)
+
+// write locks the tenure's shard and runs changes, a list of CTEs over the row f of withFound. It
+// returns the admitted fence and the entry as they were before. The entry's value is not
+// transferred: it only equals value if the stored one does.
+func (s *Store) write(ctx context.Context, what, changes string, t store.Tenure, key string, at store.Revision, value []byte) (store.Fence, store.Entry, error) {
+	var (
+		q    script
+		f    store.Fence
+		e    = store.Entry{Key: key}
+		same bool
 	)
-	for {
-		var term, n, deleted int64
-		err := tx.QueryRow(ctx, look, s.Cluster, s.Type, s.ID).Scan(&id, &term, &n, &deleted)
-		if !none(err) {
-			return id, store.Fence{Epoch: epoch(term, n), Deleted: store.Revision(deleted)}, err
-		}
-		if _, err := tx.Exec(ctx, enter, s.Cluster, s.Type, s.ID); err != nil {
-			return 0, store.Fence{}, err
-		}
+	args := append(tenureArgs(t), key, int64(at), value)
+	q.add(lockShard, args...)
+	q.add(withFound+changes+selectFound, args...).
+		into(&f.Epoch.Term, &f.Epoch.N, &f.Deleted, &e.Revision, &e.Epoch.Term, &e.Epoch.N, &same)
+	if err := s.data.run(ctx, &q); err != nil {
+		return f, e, unknown(what, t.Shard.String(), err)
 	}
+	if same {
+		e.Value = value
+	} else if len(value) == 0 {
+		e.Value = []byte{0}
+	}
+	f, err := f.Admit(t)
+	return f, e, err
 }
 
-// entry reads what is under a key.
-func (w fenced) entry(ctx context.Context, key string) (store.Entry, error) {
-	const look = `SELECT key, revision, term, n, value FROM state WHERE shard = $1 AND key = $2`
-	rows, err := w.tx.Query(ctx, look, w.shard, key)
-	if err != nil {
-		return store.Entry{}, err
-	}
-	e, err := pgx.CollectExactlyOneRow(rows, entry)
-	if none(err) {
-		return w.fence.Absent(key), nil
-	}
-	return e, err
+func tenureArgs(t store.Tenure) []any {
+	return []any{t.Shard.Cluster, t.Shard.Type, t.Shard.ID, int64(t.Epoch.Term), int64(t.Epoch.N)}
 }
 
 // Claim implements [store.State].
@@ -83,7 +62,19 @@ func (s *Store) Claim(ctx context.Context, t store.Tenure) error {
 	if err := store.CheckClaim(t); err != nil {
 		return err
 	}
-	return s.fenced(ctx, "claim", t, func(fenced) error { return nil })
+	const claim = `
+INSERT INTO shards AS s (cluster, type, shard, term, n, deleted) VALUES ($1, $2, $3, $4, $5, 0)
+ON CONFLICT (cluster, type, shard) DO UPDATE
+	SET term = greatest(s.term, $4), n = CASE WHEN (s.term, s.n) < ($4, $5) THEN $5 ELSE s.n END
+RETURNING term, n`
+	var q script
+	var f store.Fence
+	q.add(claim, tenureArgs(t)...).into(&f.Epoch.Term, &f.Epoch.N)
+	if err := s.data.run(ctx, &q); err != nil {
+		return unknown("claim", t.Shard.String(), err)
+	}
+	_, err := f.Admit(t)
+	return err
 }
 
 // Put implements [store.State].
@@ -91,26 +82,46 @@ func (s *Store) Put(ctx context.Context, t store.Tenure, key string, at store.Re
 	if err := store.CheckWrite(t, key, value); err != nil {
 		return 0, err
 	}
+	if done, err := s.putOwned(ctx, t, key, at, value); err != nil {
+		return 0, unknown("put to", t.Shard.String(), err)
+	} else if done {
+		return at + 1, nil
+	}
 	const put = `
-INSERT INTO state (shard, key, revision, term, n, value) VALUES ($1, $2, $3, $4, $5, coalesce($6, ''::bytea))
-ON CONFLICT (shard, key) DO UPDATE
-	SET revision = excluded.revision, term = excluded.term, n = excluded.n, value = excluded.value`
-	var e store.Entry
-	err := s.fenced(ctx, "put to", t, func(w fenced) error {
-		found, err := w.entry(ctx, key)
-		if err != nil {
-			return err
-		}
-		if e, err = w.fence.Put(t, found, at, value); err != nil {
-			return err
-		}
-		_, err = w.tx.Exec(ctx, put, w.shard, key, int64(e.Revision), int64(e.Epoch.Term), int64(e.Epoch.N), e.Value)
-		return err
-	})
+claimed AS (
+	UPDATE shards SET term = $4, n = $5
+	WHERE id = (SELECT id FROM f WHERE (term, n) < ($4, $5) AND revision = $7)
+), written AS (
+	INSERT INTO state (shard, key, revision, term, n, value)
+	SELECT id, $6, revision + 1, $4, $5, value FROM f WHERE admitted AND revision = $7
+	ON CONFLICT (shard, key) DO UPDATE
+		SET revision = excluded.revision, term = excluded.term, n = excluded.n, value = excluded.value
+)`
+	fence, e, err := s.write(ctx, "put to", put, t, key, at, value)
 	if err != nil {
 		return 0, err
 	}
-	return e.Revision, nil
+	e, err = fence.Put(t, e, at, value)
+	return e.Revision, err
+}
+
+// putOwned handles the usual Put, in a claimed shard and at the right revision, with a statement
+// that is much cheaper to plan. If it reports false, it has changed nothing.
+func (s *Store) putOwned(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (bool, error) {
+	const owned = ` FROM shards WHERE cluster = $1 AND type = $2 AND shard = $3 AND term = $4 AND n = $5`
+	sql := `
+UPDATE state SET revision = revision + 1, term = $4, n = $5, value = $8
+WHERE shard = (SELECT id` + owned + ` FOR UPDATE) AND key = $6 AND revision = $7`
+	if at == 0 {
+		sql = `
+INSERT INTO state (shard, key, revision, term, n, value)
+SELECT id, $6, 1, $4, $5, $8` + owned + ` AND deleted = 0 FOR UPDATE
+ON CONFLICT DO NOTHING`
+	}
+	var q script
+	written := q.add(sql, append(tenureArgs(t), key, int64(at), value)...)
+	err := s.data.run(ctx, &q)
+	return written.rows > 0, err
 }
 
 // Delete implements [store.State].
@@ -118,25 +129,18 @@ func (s *Store) Delete(ctx context.Context, t store.Tenure, key string, at store
 	if err := store.CheckWrite(t, key, nil); err != nil {
 		return 0, err
 	}
-	const (
-		remove = `DELETE FROM state WHERE shard = $1 AND key = $2`
-		rise   = `UPDATE shards SET deleted = $2 WHERE id = $1`
-	)
-	var fence store.Fence
-	err := s.fenced(ctx, "delete from", t, func(w fenced) error {
-		found, err := w.entry(ctx, key)
-		if err != nil {
-			return err
-		}
-		if fence, err = w.fence.Delete(t, found, at); err != nil || fence == w.fence {
-			return err
-		}
-		if _, err := w.tx.Exec(ctx, remove, w.shard, key); err != nil {
-			return err
-		}
-		_, err = w.tx.Exec(ctx, rise, w.shard, int64(fence.Deleted))
-		return err
-	})
+	const remove = `
+claimed AS (
+	UPDATE shards s SET term = $4, n = $5,
+		deleted = CASE WHEN f.stored IS NULL THEN f.deleted ELSE greatest(f.deleted, f.revision) + 1 END
+	FROM f WHERE s.id = f.id AND f.admitted AND (f.stored IS NULL OR f.revision = $7)
+), removed AS (
+	DELETE FROM state WHERE shard = (SELECT id FROM f WHERE admitted AND revision = $7) AND key = $6
+)`
+	fence, e, err := s.write(ctx, "delete from", remove, t, key, at, nil)
+	if err == nil {
+		fence, err = fence.Delete(t, e, at)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -153,15 +157,11 @@ SELECT coalesce(v.revision, s.deleted), coalesce(v.term, 0), coalesce(v.n, 0), v
 FROM shards s LEFT JOIN state v ON v.shard = s.id AND v.key = $4
 WHERE s.cluster = $1 AND s.type = $2 AND s.shard = $3`
 	e := store.Entry{Key: key}
-	var revision, term, n int64
-	err := s.pool.QueryRow(ctx, get, shard.Cluster, shard.Type, shard.ID, key).Scan(&revision, &term, &n, &e.Value)
-	switch {
-	case none(err):
-		return e, nil
-	case err != nil:
+	var q script
+	q.add(get, shard.Cluster, shard.Type, shard.ID, key).into(&e.Revision, &e.Epoch.Term, &e.Epoch.N, &e.Value)
+	if err := s.data.run(ctx, &q); err != nil {
 		return store.Entry{}, unknown("get from", shard.String(), err)
 	}
-	e.Revision, e.Epoch = store.Revision(revision), epoch(term, n)
 	return e, nil
 }
 
@@ -183,26 +183,40 @@ FROM (
 ) v
 WHERE before < $6
 ORDER BY key`
-	rows, err := s.pool.Query(ctx, list, shard.Cluster, shard.Type, shard.ID, after, limit, store.PageBytes)
-	if err != nil {
-		return nil, unknown("list", shard.String(), err)
-	}
-	page, err := pgx.CollectRows(rows, entry)
-	if err != nil {
+	var (
+		q    script
+		page []store.Entry
+		e    store.Entry
+	)
+	q.add(list, shard.Cluster, shard.Type, shard.ID, after, limit, store.PageBytes).
+		into(&e.Key, &e.Revision, &e.Epoch.Term, &e.Epoch.N, &e.Value).each(func() { page = append(page, e) })
+	if err := s.data.run(ctx, &q); err != nil {
 		return nil, unknown("list", shard.String(), err)
 	}
 	return page, nil
 }
 
-// entry reads a row of key, revision, term, n and value.
-func entry(row pgx.CollectableRow) (store.Entry, error) {
-	var e store.Entry
-	var revision, term, n int64
-	if err := row.Scan(&e.Key, &revision, &term, &n, &e.Value); err != nil {
-		return store.Entry{}, err
+// SampleKeys implements [store.Sampler].
+func (s *Store) SampleKeys(ctx context.Context, r store.Ring, after string) ([]store.ShardKey, error) {
+	if err := store.CheckRing(r); err != nil {
+		return nil, err
 	}
-	e.Revision, e.Epoch = store.Revision(revision), epoch(term, n)
-	return e, nil
+	const query = `
+SELECT s.shard, v.key
+FROM shards s, LATERAL (SELECT key FROM state WHERE shard = s.id AND key > $3 ORDER BY key LIMIT $4) v
+WHERE s.cluster = $1 AND s.type = $2
+LIMIT $5`
+	var (
+		q      script
+		sample []store.ShardKey
+		k      store.ShardKey
+	)
+	q.add(query, r.Cluster, r.Type, after, store.SamplePerShard, store.MaxSample).
+		into(&k.Shard, &k.Key).each(func() { sample = append(sample, k) })
+	if err := s.data.run(ctx, &q); err != nil {
+		return nil, unknown("sample keys of", r.String(), err)
+	}
+	return sample, nil
 }
 
 func epoch(term, n int64) store.Epoch { return store.Epoch{Term: uint64(term), N: uint64(n)} }

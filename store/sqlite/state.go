@@ -216,3 +216,32 @@ func entry(row interface{ Scan(...any) error }) (store.Entry, error) {
 }
 
 func epoch(term, n int64) store.Epoch { return store.Epoch{Term: uint64(term), N: uint64(n)} }
+
+// SampleKeys implements [store.Sampler].
+func (s *Store) SampleKeys(ctx context.Context, r store.Ring, after string) ([]store.ShardKey, error) {
+	if err := store.CheckRing(r); err != nil {
+		return nil, err
+	}
+	const query = `
+SELECT s.shard, v.key FROM shards s CROSS JOIN state v
+WHERE s.cluster = ?1 AND s.type = ?2 AND v.shard = s.id
+	AND v.key IN (SELECT key FROM state WHERE shard = s.id AND key > ?3 ORDER BY key LIMIT ?4)
+LIMIT ?5`
+	rows, err := s.db.QueryContext(ctx, query, r.Cluster, r.Type, after, store.SamplePerShard, store.MaxSample)
+	if err != nil {
+		return nil, unknown("sample keys of", r.String(), err)
+	}
+	defer rows.Close()
+	var sample []store.ShardKey
+	for rows.Next() {
+		var k store.ShardKey
+		if err := rows.Scan(&k.Shard, &k.Key); err != nil {
+			return nil, unknown("sample keys of", r.String(), err)
+		}
+		sample = append(sample, k)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, unknown("sample keys of", r.String(), err)
+	}
+	return sample, nil
+}

@@ -1,0 +1,100 @@
+package postgres
+
+import (
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A script is a whole transaction, sent as one message of the simple query protocol. The server
+// starts it only when all of it has arrived and commits without hearing from the client again, so
+// a client that vanishes holds no lock. The extended protocol cannot promise that: it runs each
+// statement as it arrives and waits for Sync without a timeout.
+//
+// Each statement takes a new snapshot, so one that follows a lock sees all earlier commits. A
+// script that locks rows must return little: the server blocks when its socket buffer is full.
+type script struct {
+	sql     []byte
+	results []*result // one for each statement
+}
+
+// A result receives the rows of one statement.
+type result struct {
+	dest  []any
+	onRow func()
+	rows  int64 // returned or changed
+}
+
+// into has each row scanned into dest.
+func (r *result) into(dest ...any) *result {
+	r.dest = dest
+	return r
+}
+
+// each has f called after each row is scanned.
+func (r *result) each(f func()) { r.onRow = f }
+
+// add appends one statement, with $1 to $9 replaced by literals. The statement must be trusted
+// text that has no other dollar sign.
+func (s *script) add(sql string, args ...any) *result {
+	for {
+		text, rest, found := strings.Cut(sql, "$")
+		s.sql = append(s.sql, text...)
+		if !found {
+			break
+		}
+		s.sql, sql = appendLiteral(s.sql, args[rest[0]-'1']), rest[1:]
+	}
+	s.sql = append(s.sql, ";\n"...)
+	r := new(result)
+	s.results = append(s.results, r)
+	return r
+}
+
+func appendLiteral(b []byte, value any) []byte {
+	switch v := value.(type) {
+	case string:
+		return appendString(b, v)
+	case []byte:
+		return append(hex.AppendEncode(append(b, `E'\\x`...), v), `'::bytea`...)
+	case int:
+		return appendLiteral(b, int64(v))
+	case int64:
+		return append(strconv.AppendInt(append(b, '\''), v, 10), `'::bigint`...)
+	case time.Duration:
+		return fmt.Appendf(b, `'%d seconds %d microseconds'::interval`, v/time.Second, (v % time.Second).Microseconds())
+	case []string:
+		return appendArray(b, v, "text")
+	case []int64:
+		return appendArray(b, v, "bigint")
+	default:
+		panic(fmt.Sprintf("postgres: no SQL literal for %T", value))
+	}
+}
+
+// appendString escapes quotes, backslashes and all bytes outside printable ASCII by number, so
+// neither standard_conforming_strings nor client_encoding affects where the literal ends.
+func appendString(b []byte, s string) []byte {
+	b = append(b, `E'`...)
+	for _, c := range []byte(s) {
+		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
+			b = hex.AppendEncode(append(b, `\x`...), []byte{c})
+		} else {
+			b = append(b, c)
+		}
+	}
+	return append(b, '\'')
+}
+
+func appendArray[T any](b []byte, values []T, element string) []byte {
+	b = append(b, "ARRAY["...)
+	for i, v := range values {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = appendLiteral(b, v)
+	}
+	return fmt.Appendf(b, "]::%s[]", element)
+}
