@@ -18,35 +18,61 @@ type Request[M, R any] interface{ WithReply(Reply[R]) M }
 // the refusal of Tell, ErrNoReply, the error of whoever routed the request and gave it up (see [Promise.Reject]), or ctx's error. A request
 // that was accepted but is never answered ends only with ctx: give it a deadline. [AskError.Fate] tells whether it may have been handled. Ask starts no goroutine and leaves nothing behind. Do not
 // ask from a behavior, which would wait instead of handling: use Ctx.Go.
+//
+// An entity or singleton skips a request whose ctx is known to have ended before its turn. A handler
+// that asks its own actor with its own context gets [ErrSelfAsk].
 func Ask[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q) (R, error) {
 	p := promiseFor[M, R](to.door)
 	ask := p.begin(ctx)
-	err := to.Tell(ctx, q.WithReply(Reply[R]{p, ask}))
+	asker, err := askerOf(ctx, to)
+	if p.asker.Load() != asker {
+		p.asker.Store(asker)
+	}
+	if asker != nil {
+		asker.asks.Add(1)
+		defer asker.asks.Add(askEnded - 1)
+	}
+	if err == nil {
+		err = to.Tell(ctx, q.WithReply(Reply[R]{p, ask}))
+	}
 	if err != nil {
 		p.drop(ask, Fated(err, NotHandled))
 	}
 	v, answered, err := p.wait(ctx, ask)
 	if err == nil {
+		p.recycle()
 		return v, nil
 	}
 	if fate := FateOf(err); !answered || fate != Unknown { // from another node what was given up comes like an answer
-		err = &AskError{To: to.String(), Request: fmt.Sprintf("%T", q), Fate: fate, Err: err, Waited: to.waited(err)}
+		failed := &AskError{To: to.String(), Request: fmt.Sprintf("%T", q), Fate: fate, Err: err}
+		to.explain(failed, Tracker{p, ask}.Stage())
+		err = failed
 	}
+	p.recycle()
 	return v, err
 }
 
-// waited is what the door says of an ask that has outlasted its context.
-func (r Ref[M]) waited(err error) string {
-	outlasted := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
-	if d, ok := r.door.(interface{ Explain(key string) string }); ok && outlasted {
-		return d.Explain(r.key)
+// explain adds to e what the door knows about an ask whose context has ended.
+func (r Ref[M]) explain(e *AskError, recorded Stage) {
+	if !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, context.Canceled) {
+		return
 	}
-	return ""
+	if d, ok := r.door.(interface{ Explain(key string) string }); ok {
+		e.Waited = d.Explain(r.key)
+	}
+	if e.Fate == Handled { // the handler returned the error
+		return
+	}
+	e.Stage = recorded
+	if d, ok := r.door.(interface{ Stage(string, Stage) Stage }); ok {
+		e.Stage = d.Stage(r.key, recorded)
+	}
 }
 
 // promise is the asker's end of local asks, one after another: a system reuses them, and an answer to a former ask is known by
 // its number.
 type promise[R any] struct {
+	progress
 	done chan struct{} // one token when the ask has ended
 	pool *promisePool[R]
 	sys  *System
@@ -123,8 +149,7 @@ func (p *promise[R]) begin(ctx context.Context) (ask uint64) {
 	return ask
 }
 
-// wait gives the end of the ask, which is that of ctx at the latest, and lets the promise be used again: late answers are told
-// from those to a later ask by their number.
+// wait gives the end of the ask, which is that of ctx at the latest.
 func (p *promise[R]) wait(ctx context.Context, ask uint64) (v R, answered bool, err error) {
 	if p.linger.pays() {
 		runtime.Gosched()
@@ -136,17 +161,22 @@ func (p *promise[R]) wait(ctx context.Context, ask uint64) (v R, answered bool, 
 		select {
 		case <-p.done:
 		case <-done:
+			Tracker{p, ask}.Abandon()
 			p.drop(ask, ctx.Err()) // unless it is being answered right now
 			<-p.done
 		}
 	}
-	v, answered, err = p.value, p.answered, p.err
-	if p.pool != nil {
+	return p.value, p.answered, p.err
+}
+
+// recycle lets another ask use the promise. Late replies are recognized by their number.
+// An abandoned promise is not reused, because its request may still be queued.
+func (p *promise[R]) recycle() {
+	if p.pool != nil && p.abandoned.Load() == 0 {
 		var none R
 		p.value, p.err = none, nil
 		p.pool.idle.Put(p)
 	}
-	return v, answered, err
 }
 
 // drop ends an ask that nobody has answered.

@@ -35,6 +35,9 @@ type owner[M any] struct {
 	seen  atomic.Int64 // when the last message was taken, since the system's start
 
 	inHand reflect.Type // of the message; nil for none. The runner writes it, under mu
+
+	monitor
+	backlog atomic.Pointer[backlog[M]] // nil until Curtail
 }
 
 // own is what few actors need.
@@ -58,7 +61,8 @@ type CellConfig[M any] struct {
 	Name string
 	// Start makes the behavior.
 	Start Start[M]
-	// Self is what c.Self() gives; zero for the cell itself.
+	// Self is what c.Self() gives; zero for the cell itself. If its door has a method
+	// Expired(key string), that is called for each ask that the cell skips.
 	Self Ref[M]
 	// Ended is called once, on the actor, after its cleanup and before watchers and the parent know. left is what was not
 	// handled, in order: stash, then mailbox. It, with its receipts, is the owner's to send again; without Ended it becomes dead letters. err is
@@ -223,6 +227,9 @@ func (c *Cell[M]) drainLocked(last *M) (ready bool) {
 	}
 	c.closeLocked()
 	c.draining = true
+	if c.owner != nil {
+		c.owner.flags.Or(flagDraining)
+	}
 	if c.phase == looping {
 		c.own.loop.signal()
 	}

@@ -65,6 +65,8 @@ type runner interface {
 	hold() *Hold
 	// address is what its messages are sent to, if that is not the cell itself; empty if it is.
 	address() string
+	// monitored returns the monitor that counts its asks, or nil.
+	monitored() *monitor
 }
 
 // kin is who has to do with a cell: its children, and those who wait for something of it.

@@ -18,6 +18,8 @@ const (
 	ReasonFailed = Reason("failed")
 	// ReasonRestarted: the result of a Go function of an incarnation that has ended.
 	ReasonRestarted = Reason("restarted")
+	// ReasonExpired: an ask expired or was cancelled before its turn, and was skipped.
+	ReasonExpired = Reason("ask expired while it waited")
 	// ReasonLateReply: an answer whose asker had stopped waiting, or had been answered before.
 	ReasonLateReply = Reason("late reply")
 	// ReasonUnsentReply: an answer that could not be put on its way to another node.

@@ -75,6 +75,7 @@ type AskError struct {
 	Fate    Fate   // what is known of it
 	Err     error  // ErrNoReply, the context's error, the refusal, or why it was given up on its way
 	Waited  string // how things stood on its way when its context ended, in words; empty if its [Door] does not say
+	Stage   Stage  // where the request was when its context ended
 }
 
 // SafeToRetry tells whether asking again cannot do it twice.
@@ -82,6 +83,9 @@ func (e *AskError) SafeToRetry() bool { return e.Fate == NotHandled }
 
 func (e *AskError) Error() string {
 	text := fmt.Sprintf("ask %s %s (%s): %v", e.To, e.Request, e.Fate, e.Err)
+	if e.Stage != StageUnknown {
+		text += ": " + e.Stage.String()
+	}
 	if e.Waited != "" {
 		text += " (" + e.Waited + ")"
 	}

@@ -7,7 +7,7 @@ import (
 
 // Busy tells what a managed cell is at: the type of the message in hand, or nil for its Start; ok is false if it is at neither.
 // since is [Cell.IdleSince]. Up to 64 messages are taken out of the mailbox at a time, and no clock is read for each, so that
-// the time may include those in front of this one.
+// the time may include those in front of this one. After a call, the next message records its own time.
 func (c *Cell[M]) Busy() (message reflect.Type, since time.Time, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -16,6 +16,9 @@ func (c *Cell[M]) Busy() (message reflect.Type, since time.Time, ok bool) {
 	case c.phase == starting:
 		return nil, c.IdleSince(), true
 	case c.phase == running, c.phase == looping:
+		if c.owner.inHand != nil {
+			c.owner.flags.Or(flagWatched)
+		}
 		return c.owner.inHand, c.IdleSince(), c.owner.inHand != nil
 	}
 	return nil, time.Time{}, false
@@ -38,4 +41,38 @@ func (c *Cell[M]) show(s *slot[M]) {
 		c.owner.inHand = t
 		c.mu.Unlock()
 	}
+}
+
+// skips reports whether a managed cell passes over s, because it is curtailed or because s is an
+// abandoned ask. Otherwise it marks the ask in s as running and stores it in ask.
+func (c *Cell[M]) skips(s *slot[M], ask *Tracker) bool {
+	if c.owner.has(flagWatched) {
+		c.owner.flags.And(^uint32(flagWatched))
+		c.owner.saw(c.sys)
+	}
+	if s.note != nil && s.note.receipt == nil { // a timer, a watch or a Go result
+		return false
+	}
+	if b := c.owner.backlog.Load(); b != nil && b.keep(s) {
+		return true
+	}
+	if c.kind.neverAsked {
+		return false
+	}
+	t := Track(s.m)
+	switch {
+	case t.IsZero():
+	case t.Skippable():
+		c.sys.letters.add(DeadLetter{c.path(), s.m, ReasonExpired})
+		if d, ok := c.owner.self.door.(interface{ Expired(key string) }); ok {
+			d.Expired(c.owner.self.key)
+		}
+		c.at = s
+		c.done()
+		return true
+	default:
+		t.Advance(StageRunning)
+		*ask = t
+	}
+	return false
 }

@@ -14,12 +14,16 @@ type kind[M any] struct {
 	stashed   *note[M]             // marks the message in hand as stashed
 	answers   *atomic.Pointer[any] // the promisePool of the first type of answer that was asked for
 	roundtrip func(any) (any, error)
+
+	neverAsked bool // no M contains a Reply
 }
 
 // kindOf gives the system's kind of actors that understand M, varied by opts.
 func kindOf[M any](s *System, opts []Option) (*kind[M], error) {
 	plain := shared(s, func() *kind[M] {
-		return &kind[M]{*s.defaults, new(chunkPool[M]), new(sync.Pool), new(note[M]), new(atomic.Pointer[any]), s.roundtrip}
+		t := reflect.TypeFor[M]()
+		neverAsked := t.Kind() != reflect.Interface && findReply(t).track == nil
+		return &kind[M]{*s.defaults, new(chunkPool[M]), new(sync.Pool), new(note[M]), new(atomic.Pointer[any]), s.roundtrip, neverAsked}
 	})
 	if len(opts) == 0 {
 		return plain, nil

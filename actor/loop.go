@@ -43,6 +43,7 @@ type Inbox[M any] struct {
 	*Ctx[M]
 	loop  *loop[M]
 	timer *time.Timer
+	ask   Tracker // of the current message
 }
 
 // Next waits for the next message. The error is ErrStopped when the actor is to stop, after what was queued if it is being drained,
@@ -89,6 +90,10 @@ func (in *Inbox[M]) await(done <-chan struct{}, timeout <-chan time.Time) (m M, 
 func (in *Inbox[M]) poll(patient bool) (m M, ok bool, err error) {
 	in.loop.patient = patient
 	c := in.cell
+	if c.at != nil && c.at.note != c.kind.stashed {
+		in.ask.Advance(StageNoReply)
+	}
+	in.ask = Tracker{}
 	c.done()
 	for {
 		switch {
@@ -102,7 +107,7 @@ func (in *Inbox[M]) poll(patient bool) (m M, ok bool, err error) {
 			return m, false, nil
 		}
 		s := c.next()
-		if s == nil || s.note != nil && !c.admit(s) {
+		if s == nil || c.owner != nil && c.skips(s, &in.ask) || s.note != nil && !c.admit(s) {
 			continue
 		}
 		c.at = s

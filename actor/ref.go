@@ -12,7 +12,8 @@ type Behavior[M any] func(c *Ctx[M], m M) error
 
 // A Door takes messages for an address, and a Ref sends through it. A local [Cell] is one, an entity type another.
 // A door that is also a [Host] lets asks reuse memory of that host's system. One with a method Explain(key string) string is
-// asked for [AskError.Waited].
+// asked for [AskError.Waited], and one with a method Stage(key string, recorded Stage) Stage for
+// [AskError.Stage].
 type Door[M any] interface {
 	// Deliver hands m over for key (an entity id; empty for plain actors). nil means handed over; an
 	// error means certainly not accepted. It does not block unless documented.

@@ -14,6 +14,7 @@ type Reply[R any] struct {
 
 // answerer is the asker's end of a reply.
 type answerer[R any] interface {
+	tracked
 	answer(c context.Context, ask uint64, v R) error
 	fail(c context.Context, ask uint64, err error) error
 	// end ends the ask with v or err if it is still open; false if it is not. answered tells that the recipient has said so.

@@ -19,6 +19,7 @@ func ReplyTo[R any](r Responder[R]) Reply[R] { return Reply[R]{to: &distant[R]{t
 
 // distant is the end of an asker elsewhere. It sees to it that its Responder is called once.
 type distant[R any] struct {
+	progress
 	to    Responder[R]
 	mu    sync.Mutex
 	ended bool

@@ -160,6 +160,14 @@ const (
 func (c *Cell[M]) fetch() fetched {
 	c.mu.Lock()
 	k := c.box.take()
+	if b := c.skipped(); k == nil && b != nil {
+		c.mu.Unlock()
+		k = b.release()
+		c.mu.Lock()
+		if k == nil {
+			k = c.box.take()
+		}
+	}
 	if c.owner != nil {
 		c.owner.took(k, c.sys)
 	}
@@ -216,6 +224,10 @@ func (c *Cell[M]) handle(budget int) int {
 		if s == nil {
 			break
 		}
+		var ask Tracker
+		if c.owner != nil && c.skips(s, &ask) {
+			continue
+		}
 		if s.note != nil && !c.admit(s) {
 			if c.failed() {
 				break
@@ -232,6 +244,9 @@ func (c *Cell[M]) handle(budget int) int {
 		if err != nil && !c.forgiven(err) {
 			break
 		}
+		if !ask.IsZero() && s.note != c.kind.stashed {
+			ask.Advance(StageNoReply)
+		}
 		c.done()
 	}
 	return budget
@@ -243,7 +258,7 @@ func (c *Cell[M]) forgiven(err error) bool {
 		return true
 	}
 	switch {
-	case errors.Is(err, ErrUnhandled):
+	case errors.Is(withoutOutcome(err), ErrUnhandled):
 		c.giveUp(ReasonUnhandled, ErrUnhandled)
 		return true
 	case c.obeys(err):
@@ -262,7 +277,7 @@ func (c *Cell[M]) obeys(err error) bool {
 // fail acts upon a recorded failure: it is told to the log once, the message in hand is dropped, and the incarnation ends.
 func (c *Cell[M]) fail() {
 	o := c.own
-	err := o.failure
+	err := withoutOutcome(o.failure)
 	o.failure, o.cause = nil, err
 	launching := c.at == nil && c.phase == starting && c.owner == nil && len(o.restarts) == 0
 	if !launching && c.stopReason() == Running {

@@ -28,5 +28,9 @@ func (c *Cell[M]) unstash() {
 	}
 	stash := c.own.stash
 	c.own.stash = nil
+	if b := c.skipped(); b != nil {
+		b.slots = append(stash, b.slots...)
+		return
+	}
 	c.hand = &chunk[M]{next: c.hand, w: int32(len(stash)), slots: stash}
 }

@@ -109,6 +109,9 @@ func (c *Cell[M]) finish() {
 	rest := c.box
 	c.box, c.waiting = mailbox[M]{}, 0
 	c.mu.Unlock()
+	if b := c.skipped(); b != nil {
+		c.hand = &chunk[M]{next: c.hand, w: int32(len(b.slots)), slots: b.slots}
+	}
 	left := c.leftover(rest)
 	c.own, c.behavior = nil, nil
 	if c.owner != nil && c.owner.ended != nil {

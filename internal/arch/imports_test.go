@@ -29,7 +29,8 @@ var rules = []rule{
 
 	{at: "internal/margin", pure: true, may: "internal/member"},
 
-	{at: "actor"},
+	{at: "internal/layout"},
+	{at: "actor", may: "internal/layout"},
 	{at: "actor/actortest", may: "actor"},
 	{at: "wire", may: "actor"},
 	{at: "wire/wiretest", may: "wire"},
@@ -50,7 +51,7 @@ var rules = []rule{
 	{at: "troupetest", may: "transport ."},
 
 	{at: "singleton/internal/owner", pure: true, may: "internal/member internal/margin"},
-	{at: "singleton", may: "internal/member internal/wake actor wire transport store . singleton/internal/owner"},
+	{at: "singleton", may: "internal/layout internal/member internal/wake actor wire transport store . singleton/internal/owner"},
 
 	{at: "shard/internal/protocol", pure: true, may: "internal/member placement"},
 	{at: "shard/internal/coordinator", pure: true, may: "internal/member internal/margin placement shard/internal/protocol"},
@@ -59,7 +60,8 @@ var rules = []rule{
 	{at: "shard/internal/evict", pure: true},
 	{at: "shard/internal/window", pure: true, may: "internal/member shard/internal/protocol"},
 	{at: "shard/internal/entity", pure: true},
-	{at: "shard", may: "internal/member internal/seldom internal/wake placement actor wire transport store . " +
+	{at: "shard/internal/budget"},
+	{at: "shard", may: "internal/layout shard/internal/budget internal/member internal/seldom internal/wake placement actor wire transport store . " +
 		"shard/internal/protocol shard/internal/coordinator shard/internal/region shard/internal/ring shard/internal/evict shard/internal/window shard/internal/entity"},
 	{at: "manage", may: "internal/member internal/seldom actor . shard"},
 
@@ -70,6 +72,7 @@ var rules = []rule{
 	{at: "shard/internal/shardsim", may: "internal/member placement " +
 		"internal/lease store shard/internal/protocol shard/internal/coordinator shard/internal/region shard/internal/ring"},
 	{at: "internal/stormtest", may: "internal/member transport"},
+	{at: "internal/loadtest"},
 	{at: "internal/arch"},
 	{at: "internal/compat"},
 }

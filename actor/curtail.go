@@ -1,0 +1,96 @@
+package actor
+
+import "slices"
+
+// A Triage selects the queued messages that a curtailed cell still handles. It is extension API.
+// Its methods run on the actor, and their results may change over time.
+type Triage[M any] interface {
+	// Needed reports whether m must be handled, and therefore all messages before it too.
+	Needed(m M) bool
+	// Final reports whether m is the last message given to [Cell.DrainWith].
+	Final(m M) bool
+}
+
+// Curtail makes a draining managed cell skip its backlog, which goes to [CellConfig].Ended. Unlike
+// Stop it does not cancel the actor's context: the current handler and Go functions finish, and
+// their results are handled. Call it again whenever the results of t may have changed.
+func (c *Cell[M]) Curtail(t Triage[M]) {
+	if c.owner == nil {
+		return
+	}
+	if c.owner.backlog.Load() == nil {
+		c.owner.backlog.CompareAndSwap(nil, &backlog[M]{triage: t})
+	}
+	c.mu.Lock()
+	phase, empty := c.phase, c.box.first == nil
+	c.mu.Unlock()
+	switch {
+	case phase == backingOff:
+		c.Stop()
+	case empty:
+		c.post(&note[M]{gone: true}, 0) // wakes the runner and is discarded
+	}
+}
+
+// Inject adds m to the mailbox even if it is full or draining; r may be nil. It reports false if
+// the cell has ended. It is extension API, for messages that a drain depends on.
+func (c *Cell[M]) Inject(m M, r Receipt) bool {
+	var n *note[M]
+	if r != nil {
+		n = &note[M]{receipt: r}
+	}
+	c.mu.Lock()
+	if c.phase >= ended {
+		c.mu.Unlock()
+		return false
+	}
+	c.waiting++
+	c.box.push(c.kind.chunks, m, n)
+	ready := c.arrived()
+	c.mu.Unlock()
+	c.enqueue(ready)
+	return true
+}
+
+// A backlog holds the messages that a curtailed cell has skipped. The cell's runner owns it.
+type backlog[M any] struct {
+	triage   Triage[M]
+	slots    []slot[M]
+	needed   int      // where the last search found a needed message
+	released *slot[M] // taken out to be handled next
+}
+
+// skipped returns the backlog of a curtailed cell, or nil.
+func (c *Cell[M]) skipped() *backlog[M] {
+	if c.owner == nil {
+		return nil
+	}
+	return c.owner.backlog.Load()
+}
+
+// keep adds s unless it was just released, and reports whether it did.
+func (b *backlog[M]) keep(s *slot[M]) bool {
+	if s == b.released {
+		return false
+	}
+	b.slots = append(b.slots, *s)
+	return true
+}
+
+// release takes out the next message to handle. It returns nil if there is none.
+func (b *backlog[M]) release() *chunk[M] {
+	needed := func(s slot[M]) bool { return b.triage.Needed(s.m) }
+	if b.needed < 0 || b.needed >= len(b.slots) || !needed(b.slots[b.needed]) {
+		b.needed = slices.IndexFunc(b.slots, needed)
+	}
+	final := b.needed < 0
+	i := slices.IndexFunc(b.slots, func(s slot[M]) bool { return b.triage.Final(s.m) == final })
+	if i < 0 {
+		return nil
+	}
+	k := &chunk[M]{w: 1, slots: []slot[M]{b.slots[i]}}
+	copy(b.slots[1:], b.slots[:i])
+	b.slots, b.released = b.slots[1:], &k.slots[0]
+	b.needed--
+	return k
+}
