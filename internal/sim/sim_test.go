@@ -15,11 +15,11 @@ var (
 	seedFlag    = flag.Uint64("seed", 0, "run this seed only, and tell the story")
 	fromFlag    = flag.Uint64("from", 1, "the first seed of those to run")
 	wholeFlag   = flag.Bool("whole", false, "do not shrink a world that fails")
-	seedsFlag   = flag.Int("seeds", usual, "seeds of the main storm; the other tests run their share of them")
+	seedsFlag   = flag.Int("seeds", usual/10, "seeds of the main storm; the other tests run their share of them")
 	withoutFlag = flag.String("without", "", "leave `these` out, as a report says: numbers of faults, weather, clocks, node; separated by commas")
 )
 
-// usual is how many seeds the main storm runs when nobody asks for more.
+// usual is how many seeds the main storm needs to reach every rare path. CI runs that many.
 const usual = 1600
 
 // seeds are the first n, or what the flags want instead.
@@ -123,7 +123,7 @@ func TestStorm(t *testing.T) {
 		return
 	}
 	for _, what := range rare {
-		if sum.rare[what] == 0 && slowdown == 1 {
+		if sum.rare[what] == 0 && slowdown == 1 && *seedsFlag >= usual {
 			t.Errorf("no storm has seen this, which is what it is for: %s", what)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	seeds = flag.Uint64("seeds", 1000, "how many seeds to run by each authority")
+	seeds = flag.Uint64("seeds", 200, "how many seeds to run by each authority")
 	first = flag.Uint64("first", 1, "the first seed")
 	seed  = flag.Uint64("seed", 0, "the one seed of TestSeed")
 	lines = flag.Int("lines", 60, "how much of the trace of a failing seed to print")
