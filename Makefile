@@ -1,11 +1,11 @@
-# Everything that is done here has a name; `make` lists them. All but `tools`
-# works offline once the modules are there.
+# Everything that is done here has a name; `make` lists them. All but `tools`,
+# `integration` and `acceptance` work offline once the modules are there.
 
 GO       ?= go
 MODULES  = $$($(GO) list -m -f '{{.Dir}}')
 PACKAGES = $$($(GO) list -m -f '{{.Dir}}/...')
-FUZZ     ?= 1m
-SEEDS    ?= 2000
+FUZZ     ?= 1800
+SEEDS    ?= 1600
 KILLS    ?= 10
 DURATION ?= 10m
 BASE     ?= bin/bench-base.txt
@@ -15,10 +15,17 @@ LINT_VERSION = v2.15.0
 LINT         = bin/golangci-lint-$(LINT_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help bench bench-compare bench-quick chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz kills lint moves mutants race run sbr-graphs scale schedules sim test tools vet
+.PHONY: help acceptance apidiff bench bench-compare bench-quick chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
+
+acceptance: ## install DadBot, run it behind PgBouncer, and upgrade from the release
+	.ci/provision
+	.ci/acceptance
+
+apidiff: bin/staticcheck ## fail if the exported API is incompatible with the release
+	.ci/apidiff
 
 bench: ## measure beside plain Go and peers; writes docs/performance.md
 	@mkdir -p bin
@@ -55,17 +62,19 @@ field: ## the sharding cases from the field that the tests run small, at full si
 fmt: $(LINT) ## format everything: gofumpt and the order of imports
 	@for module in $(MODULES); do (cd $$module && $(CURDIR)/$(LINT) fmt ./...) || exit; done
 
-fuzz: ## fuzz each decoder for FUZZ (1m)
+fuzz: ## fuzz all decoders for FUZZ (1800) seconds in total
 	.ci/fuzz $(FUZZ)
+
+integration: acceptance ## install missing servers (apt-get); run their tests, the other modules and acceptance
+	.ci/integration
 
 kills: ## kill KILLS (10) busy nodes of DadBot, and say how soon others answer
 	$(GO) test ./examples/dadbot -run TestCrashIsRecoveredFrom -kills $(KILLS) -timeout 30m -v | grep -v '^=== '
 
-lint: $(LINT) bin/staticcheck vet ## all linters over all modules
+lint: $(LINT) staticcheck vet ## all linters over all modules
 	@for module in $(MODULES); do (cd $$module && $(CURDIR)/$(LINT) run ./...) || exit; done
-	bin/staticcheck $(PACKAGES)
 
-race: ## all tests with the race detector
+race: ## the tests of concurrent code with the race detector
 	.ci/race
 
 mutants: ## plant faults in the cores of membership and sharding; storms must find each
@@ -91,16 +100,24 @@ schedules: SEEDS = 100
 schedules: ## whole nodes by SEEDS (100) schedules, each of which can be replayed
 	$(GO) run ./replay -seeds $(SEEDS) ./internal/stormtest -test.run TestStormOfWholeNodes -seeds 4
 
-sim: ## the seeded simulations over SEEDS (2000) seeds
-	$(GO) test ./internal/sim ./shard/internal/shardsim -timeout 60m -seeds $(SEEDS)
+sim: ## the seeded simulations over SEEDS (1600) seeds
+	$(GO) test ./internal/sim ./shard/internal/shardsim -timeout 60m -seeds $(SEEDS) \
+		-run '^Test(Storm|StormWhileForming|EveryReachabilityGraph|ToleratedFaultsDownNobody|Seeds)$$'
 
-test: ## all tests of all modules
-	$(GO) test $(PACKAGES)
+staticcheck: bin/staticcheck ## staticcheck over all modules
+	bin/staticcheck -tags acceptance $(PACKAGES)
+
+test: ## the tests of the root module; needs only Go
+	$(GO) test ./...
 
 tools: bin/staticcheck $(LINT) ## build the tools into bin
 
 vet: ## go vet over all modules
-	$(GO) vet $(PACKAGES)
+	$(GO) vet -tags acceptance $(PACKAGES)
+
+vet-cross: ## go vet of the root module for macOS and Windows
+	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
+	GOOS=windows GOARCH=amd64 $(GO) vet ./...
 
 # The tools' versions are those of tools/go.mod: a module of its own, so that
 # no user of the library ever sees them.

@@ -1,0 +1,80 @@
+//go:build acceptance
+
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/troupe-go/troupe/examples/dadbot/audit"
+)
+
+// Three nodes of the installed DadBot share PostgreSQL behind PgBouncer in transaction mode.
+// Under load one restarts and another is killed.
+func TestAcceptanceBehindPgBouncer(t *testing.T) {
+	t.Parallel()
+	installed := requireEnv(t, "TROUPE_DADBOT")
+	for _, placement := range []string{"coordinator", "ring"} {
+		t.Run(placement, func(t *testing.T) {
+			t.Parallel()
+			playKeepingState(t, short, housing{placement: placement, store: "pgbouncer", binary: installed})
+		})
+	}
+}
+
+// Three nodes of the released DadBot are replaced one by one under load.
+func TestAcceptanceRollingUpgrade(t *testing.T) {
+	t.Parallel()
+	released := filepath.Join(requireEnv(t, "TROUPE_RELEASED"), "dadbot")
+	upgrade := story{"rolling upgrade", func(f *fleet) {
+		for i := range f.dads {
+			node := f.leave(i)
+			node.binary = binary
+			f.back(i, node)
+			after(trafficRound) // every chat gets messages with this mix of versions
+		}
+	}}
+	for _, h := range []housing{
+		{placement: "coordinator", store: "sqlite", binary: released},
+		{placement: "ring", store: "postgres", binary: released},
+	} {
+		t.Run(h.String(), func(t *testing.T) {
+			t.Parallel()
+			playKeepingState(t, upgrade, h)
+		})
+	}
+}
+
+// playKeepingState plays a story and also checks that no chat hears a pun twice, which happens
+// when a Dad loses his stored state.
+func playKeepingState(t *testing.T, s story, h housing) {
+	t.Helper()
+	var nodes []*process
+	t.Log(story{s.what, func(f *fleet) { s.do(f); nodes = f.all }}.play(t, h))
+	told := map[string]bool{}
+	var repeated []string
+	for _, e := range readLedger(t, nodes) {
+		if e.Event != audit.Joke {
+			continue
+		}
+		pun := e.Chat + ": " + e.Text
+		if told[pun] {
+			repeated = append(repeated, pun)
+		}
+		told[pun] = true
+	}
+	wantNone(t, "repeated pun", repeated)
+	if len(told) <= trafficChats {
+		t.Errorf("%d jokes in %d chats; want more than one per chat", len(told), trafficChats)
+	}
+}
+
+func requireEnv(t *testing.T, name string) string {
+	t.Helper()
+	value := os.Getenv(name)
+	if value == "" {
+		t.Fatalf("%s is not set: run `make acceptance`", name)
+	}
+	return value
+}
