@@ -87,7 +87,15 @@ func (a *coordinating) view(now time.Time, v *troupe.View) said {
 }
 
 func (a *coordinating) hear(now time.Time, from troupe.ID, m protocol.Message) said {
-	return a.step(now, coordinator.Received{From: from, Msg: m})
+	s := a.step(now, coordinator.Received{From: from, Msg: m})
+	if handoff, ok := m.(protocol.Handing); ok { // of a ring, to which this node sends nothing
+		var ack protocol.Handed
+		for _, move := range handoff.Moves {
+			ack.Acks = append(ack.Acks, protocol.Ack{Shard: move.Shard, Next: move.Next})
+		}
+		s.send = append(s.send, protocol.Packet{To: from, Msg: ack})
+	}
+	return s
 }
 
 func (a *coordinating) absent(now time.Time, node troupe.ID) said {

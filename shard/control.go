@@ -9,6 +9,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/transport"
@@ -33,6 +34,7 @@ type control struct {
 
 	region    *region.Core
 	authority authority
+	eligible  *coordinator.Eligibility
 	toSelf    []word // what the cores of this node say to each other
 	settling  bool   // it is being worked off
 	alone     bool   // the region knows that nobody will take what it has
@@ -97,6 +99,7 @@ func newControl(self troupe.ID, h hands, set region.Settings) *control {
 	return &control{
 		hands: h, self: self,
 		region:   region.New(self, set),
+		eligible: coordinator.NewEligibility(self, coordinator.Settings{Role: set.Role, Agree: set.Agree, Retry: set.Retry}, set.Own),
 		markers:  make(chan region.Input, inboxSize),
 		words:    make(chan word, inboxSize),
 		views:    wake.NewLatest[troupe.View](),
@@ -141,6 +144,7 @@ func (c *control) run(nodeDone <-chan struct{}) {
 		case <-timer.C:
 			c.tick(time.Now())
 		}
+		c.elect(time.Now())
 		c.look(time.Now())
 		timer.Reset(wake.Until(c.wake(time.Now())))
 	}
@@ -160,13 +164,34 @@ func (c *control) view(now time.Time, v *troupe.View) {
 	if m, ok := v.SelfMember(); ok {
 		c.hosts.Store(m.HasRole(c.role))
 	}
+	v = c.eligible.See(v)
 	c.stepRegion(now, region.ViewChanged{View: v})
 	c.say(now, c.authority.view(now, v))
 }
 
+// elect keeps refused nodes from becoming the authority.
+func (c *control) elect(now time.Time) {
+	for {
+		switch {
+		case c.region.Disagrees():
+			c.eligible.Refused()
+		case c.region.Registered():
+			c.eligible.Accepted(c.region.Coordinator())
+		}
+		send, view := c.eligible.Step(now)
+		c.sendAll(now, send)
+		if view == nil {
+			return
+		}
+		c.view(now, view)
+	}
+}
+
 // hear steps the core that a control message is for.
 func (c *control) hear(now time.Time, w word) {
+	c.eligible.Hear(w.from, w.msg)
 	switch w.msg.(type) {
+	case protocol.Declaration:
 	case nil:
 		c.stepRegion(now, region.NoPort{From: w.from})
 		c.say(now, c.authority.absent(now, w.from))
@@ -245,7 +270,7 @@ func (c *control) wake(now time.Time) time.Time {
 		c.againAt = now.Add(againAfter)
 	}
 	next := now.Add(time.Hour)
-	for _, t := range [...]time.Time{c.regionWake, c.authorityWake, c.againAt, c.hands.due(), c.watch.wake()} {
+	for _, t := range [...]time.Time{c.regionWake, c.authorityWake, c.eligible.Wake(), c.againAt, c.hands.due(), c.watch.wake()} {
 		if !t.IsZero() && t.Before(next) {
 			next = t
 		}

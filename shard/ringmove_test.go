@@ -142,7 +142,7 @@ func TestRingRefusesWhoDisagrees(t *testing.T) {
 }
 
 // A ring and a coordinator do not host side by side, whichever was there first: the
-// oldest node's declaration counts, also when that is another one later.
+// first declaration counts, also when a refused node becomes the oldest.
 func TestRingAndCoordinatorExcludeEachOther(t *testing.T) {
 	for _, first := range []string{"ring", "coordinator"} {
 		t.Run(first+" first", func(t *testing.T) {
@@ -169,17 +169,14 @@ func TestRingAndCoordinatorExcludeEachOther(t *testing.T) {
 				if got := hosted(t, onA, onB, onC); got[1] != 0 || got[0]+got[2] == 0 {
 					t.Errorf("the nodes have %v shards, want none on the second", got)
 				}
-				if first == "coordinator" {
-					return
-				}
-				a.leave() // now it is the second that counts
+				a.leave() // the refused node is the oldest now
 				time.Sleep(10 * time.Second)
-				answers(t, onB, ids(40), time.Second)
-				if err := onC.Ref("#1").Tell(context.Background(), say{}); !errors.Is(err, ErrDisagree) {
-					t.Errorf("tell through the other that differs from the oldest: %v, want ErrDisagree", err)
+				answers(t, onC, ids(40), time.Second)
+				if err := onB.Ref("#1").Tell(context.Background(), say{}); !errors.Is(err, ErrDisagree) {
+					t.Errorf("tell through the refused node: %v, want ErrDisagree", err)
 				}
-				if got := hosted(t, onB, onC); got[0] == 0 || got[1] != 0 {
-					t.Errorf("the nodes have %v shards, want none on the last", got)
+				if got := hosted(t, onB, onC); got[0] != 0 || got[1] == 0 {
+					t.Errorf("the nodes have %v shards, want all on the last", got)
 				}
 			})
 		})

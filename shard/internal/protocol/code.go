@@ -40,6 +40,7 @@ const (
 	kindHanding
 	kindHanded
 	kindReleased
+	kindDeclaration
 )
 
 func (Claim) kind() kind            { return kindClaim }
@@ -136,6 +137,7 @@ var forms = [...]form{
 	kindHanding:          formOf[Handing](),
 	kindHanded:           formOf[Handed](),
 	kindReleased:         formOf[Released](),
+	kindDeclaration:      formOf[Declaration](),
 }
 
 func formOf[M Message, P interface {

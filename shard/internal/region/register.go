@@ -18,6 +18,7 @@ type link struct {
 	seq       uint64    // of the newest message obeyed
 	accepted  bool      // the obeyed one has confirmed our report of this term
 	disagrees bool      // it has other settings
+	refused   bool      // an authority has had other settings at some time
 	expected  member.ID // zero when there is nobody
 	joined    bool      // this node has been a member
 	without   time.Time // since when the expected one has not joined the type, or nobody may take what is here; zero when that is not so
@@ -59,6 +60,9 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 		c.leave(now)
 	}
 	c.forgetTheDead(now, dead)
+	if c.link.refused {
+		c.shortenBacklogWaits(now)
+	}
 
 	if expected := c.authority(); expected != c.link.expected {
 		c.link.expected, c.link.without = expected, time.Time{}
@@ -67,6 +71,17 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 		}
 	}
 	c.beatAt = now // a leave may have become lonely, a report due
+}
+
+// shortenBacklogWaits limits the waits for previous hosts that have exited. The last host of another
+// declaration leaves without sending this node a backlog.
+func (c *Core) shortenBacklogWaits(now time.Time) {
+	soon := now.Add(c.set.Retry)
+	for _, s := range c.shards { // any order: nothing is put out
+		if t := s.tenancy; t != nil && !c.lives(t.await) && t.awaitUntil.After(soon) {
+			t.awaitUntil = soon
+		}
+	}
 }
 
 // authority is the node that decides for this region, by its own view; zero when
@@ -215,7 +230,7 @@ func (c *Core) reportAgain(now time.Time) {
 
 // disagree ends the waits for homes: the coordinator's are of other shards.
 func (c *Core) disagree() {
-	c.link.disagrees = true
+	c.link.disagrees, c.link.refused = true, true
 	for _, s := range c.shards { // any order: nothing is put out
 		s.wanted = false
 	}
