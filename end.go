@@ -81,12 +81,26 @@ func (n *Node) runLeaveTasks(ctx context.Context) error {
 	flush, cancel := context.WithTimeout(ctx, n.plan.handOver+n.plan.forward)
 	defer cancel()
 	leave, after := n.tasks.takeLeave()
+	limit := time.Now().Add(n.plan.handOver)
 	err := n.runSideBySide(ctx, leave, n.plan.handOver)
+	if len(after) > 0 && err == nil {
+		n.awaitExiting(ctx, limit)
+	}
 	if len(after) > 0 && ctx.Err() == nil {
 		err = errors.Join(err, n.runSideBySide(ctx, after, n.plan.forward))
 	}
 	n.outboxes.flush(flush)
 	return err
+}
+
+// awaitExiting waits while the node is Leaving. It cannot end before that, so its components may
+// go on accepting messages.
+func (n *Node) awaitExiting(ctx context.Context, limit time.Time) {
+	for time.Now().Before(limit) {
+		if self, _ := n.View().SelfMember(); self.Status != member.Leaving || !sleep(ctx, 10*time.Millisecond) {
+			return
+		}
+	}
 }
 
 // runSideBySide leaves behind the tasks that ignore their context when the limit has passed.
