@@ -59,6 +59,7 @@ type control struct {
 	regionWake, authorityWake time.Time
 
 	watch   *watch
+	stuck   stuckWatch
 	trouble atomic.Pointer[[]Trouble]
 	overdue atomic.Uint64
 	observe func(Trouble) // hears of each trouble once

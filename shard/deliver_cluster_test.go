@@ -276,7 +276,7 @@ func TestSHD09ShardRestartDiscardsBuffersSilently(t *testing.T) {
 		for _, n := range dead {
 			letters += n
 		}
-		if delivered+letters != told || letters == 0 || rooms[0].Region().Waiting() > 0 {
+		if delivered != told || letters != 0 || rooms[0].Region().Waiting() > 0 {
 			t.Errorf("%d told, %d delivered, dead letters %v, %d wait", told, delivered, dead, rooms[0].Region().Waiting())
 		}
 		nodes[0].Kill()

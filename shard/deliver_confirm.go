@@ -93,6 +93,7 @@ func (r *shell[M]) settle() {
 func (from *inbound[M]) confirmation(ranges []window.Range) (window.Confirmation, []window.Range) {
 	s := from.s
 	s.mu.Lock()
+	from.keepFor(s.r.typ.Retry)
 	for _, n := range from.done {
 		from.in.Handled(n)
 	}

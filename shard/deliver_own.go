@@ -2,6 +2,7 @@ package shard
 
 import (
 	"errors"
+	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
@@ -17,17 +18,19 @@ type arrival struct {
 	sender        troupe.ID
 	number, after uint64
 	repeat        bool // a former owner may have handled it
+	carried       bool // the previous owner had taken it
 }
 
 // An inbound is what this node knows of the messages of one sender for one shard. It
 // outlives a tenure until it was handed on to the next owner. The slot's lock guards it.
 type inbound[M any] struct {
-	s       *slot[M]
-	sender  troupe.ID
-	member  bool // it was one when last looked at
-	in      window.In
-	carried uint64      // how many were sent on to the next owner
-	spare   []ticket[M] // for the next messages
+	s         *slot[M]
+	sender    troupe.ID
+	member    bool      // it was one when last looked at
+	keepUntil time.Time // even after it has left, because its custodians may ask
+	in        window.In
+	carried   uint64      // how many were sent on to the next owner
+	spare     []ticket[M] // for the next messages
 
 	done     []uint64 // what is about to be confirmed; see confirms
 	answered []answer // and what need not be
@@ -85,12 +88,18 @@ func (s *slot[M]) inbound(sender troupe.ID) *inbound[M] {
 // It is called when one more comes than there are members.
 func (s *slot[M]) forgetSenders() {
 	for id, from := range s.ins {
-		switch is := s.r.member(id); {
-		case is:
+		switch {
+		case s.r.member(id):
 			from.member = true
-		case from.member && from.in.Open() <= uint64(len(from.answers)):
+		case from.member && time.Now().After(from.keepUntil) && from.in.Open() <= uint64(len(from.answers)):
 			delete(s.ins, id)
 		}
+	}
+}
+
+func (from *inbound[M]) keepFor(d time.Duration) {
+	if until := time.Now().Add(d); until.After(from.keepUntil) {
+		from.keepUntil = until
 	}
 }
 
@@ -138,28 +147,80 @@ func (s *slot[M]) arriveKept(from troupe.ID, e envelope, p parcel[M]) {
 	if h == nil {
 		return
 	}
-	a := arrival{from, e.number, e.after, e.flags&flagRepeat != 0}
-	switch {
-	case e.flags&flagCarried != 0:
+	a := arrival{from, e.number, e.after, e.flags&flagRepeat != 0, e.flags&flagCarried != 0}
+	if a.carried {
 		a.sender = e.sender
+	}
+	switch {
+	case h.await.IsZero() && a.carried:
 		h.inherit(p, a)
-	case !h.await.IsZero() && h.await != from:
-		if s.r.room.take() {
-			held := a // only this one lives on
-			p.arrival = &held
-			h.held.push(p)
-		} else {
-			s.r.counts.add(DropBack) // its sender asks for it
-		}
-	default:
+		return
+	case h.await.IsZero():
 		h.take(p, a)
+		return
+	case a.carried || from == h.await:
+		s.r.room.Force(p.id, p.size)
+	case !s.r.overdraw(p.id, p.size):
+		s.r.counts.add(DropBack) // its sender asks for it
+		return
+	}
+	held := a // only this one lives on
+	p.arrival = &held
+	h.held.push(p)
+}
+
+// takeCarry delivers the backlog that the previous host has sent. A sender's part is used only if
+// heirs confirms that it is complete, since a link reset may have left a gap in it; otherwise the
+// sender redelivers it. Without heirs, the part of a sender that is gone is used as it is.
+func (h *local[M]) takeCarry(heirs []window.Heir) {
+	r := h.s.r
+	backlog := h.held.takeOut(func(p *parcel[M]) bool {
+		return p.arrival != nil && (p.arrival.carried || p.arrival.sender == h.await)
+	})
+	missing := map[troupe.ID]int64{}
+	for _, heir := range heirs {
+		missing[heir.Sender] = int64(heir.Carried)
+	}
+	for _, p := range backlog {
+		if p.arrival.carried {
+			missing[p.arrival.sender]--
+		}
+	}
+	for _, p := range backlog {
+		a := *p.arrival
+		p.arrival = nil
+		r.refund(p)
+		switch {
+		case !a.carried:
+			h.take(p, a)
+		case missing[a.sender] == 0, heirs == nil && !r.member(a.sender):
+			h.inherit(p, a)
+		default:
+			r.counts.add(DropBack)
+		}
+	}
+}
+
+// forgetStale prepares hosting a shard again whose last handoff from here did not finish. What
+// this node knows of a sender is outdated if part of its backlog has left, or if another node has
+// hosted the shard since. Such senders redeliver.
+func (s *slot[M]) forgetStale(hostedElsewhere bool) {
+	for id, from := range s.ins { // any order: each is for itself
+		if hostedElsewhere || from.carried > 0 {
+			delete(s.ins, id)
+		}
+	}
+	s.lastIn = nil
+	for _, p := range s.carry.takeOut(func(p *parcel[M]) bool { return p.ticket != nil && s.ins[p.ticket.from.sender] == nil }) {
+		s.r.refund(p)
+		s.r.counts.add(DropBack)
 	}
 }
 
 // hostOf gives the shard if it is hosted here by an epoch. Who sent by another
 // one is told.
 func (s *slot[M]) hostOf(from troupe.ID, e protocol.Epoch) *local[M] {
-	if h := s.here; h != nil && !h.ending && h.epoch == e {
+	if h := s.here; h != nil && (!h.ending || h.graceful) && h.epoch == e {
 		return h
 	}
 	s.r.control.note(region.StaleRoute{From: from, Shard: s.shard, Epoch: e})
@@ -199,6 +260,7 @@ func (h *local[M]) take(p parcel[M], a arrival) (ok bool) {
 			h.s.r.counts.add(DropBack)
 			return false
 		}
+		h.s.r.asks.add(h, &p)
 	}
 	return true
 }
@@ -211,23 +273,35 @@ func (h *local[M]) inherit(p parcel[M], a arrival) {
 		return
 	}
 	p.ticket = from.ticket(a, p.ask)
-	if l := h.deliver(p); l != nil {
-		h.s.r.room.force(1) // it was taken before
-		l.wait.push(p)
+	if q := h.queueFor(p); q != nil {
+		h.s.r.room.Force(p.id, p.size) // it was taken before
+		q.push(p)
 	}
+	h.s.r.asks.add(h, &p)
 }
 
 // admit has an entity take the message, or wait for it if there is room.
 func (h *local[M]) admit(p parcel[M]) bool {
-	l := h.deliver(p)
-	if l == nil {
+	q := h.queueFor(p)
+	if q == nil {
 		return true
 	}
-	if !h.s.r.room.take() {
+	if !h.s.r.overdraw(p.id, p.size) {
 		return false
 	}
-	l.wait.push(p)
+	q.push(p)
 	return true
+}
+
+// queueFor delivers a message with a ticket, or returns the queue in which it must wait.
+func (h *local[M]) queueFor(p parcel[M]) *queue[M] {
+	if h.ending && p.unread == nil {
+		return &h.held
+	}
+	if l := h.deliver(p); l != nil {
+		return &l.wait
+	}
+	return nil
 }
 
 // succeedTo takes over what the previous owner knew of its senders.
@@ -237,6 +311,7 @@ func (s *slot[M]) succeedTo(e protocol.Epoch, heirs []window.Heir) {
 	if s.here == nil || s.here.epoch != e {
 		return
 	}
+	s.here.takeCarry(heirs)
 	for _, h := range heirs {
 		s.inbound(h.Sender).in.Inherit(h.Upto, h.Carried)
 	}
@@ -245,7 +320,9 @@ func (s *slot[M]) succeedTo(e protocol.Epoch, heirs []window.Heir) {
 // heirs is what the next owner has to know.
 func (s *slot[M]) heirs() (all []window.Heir) {
 	for id, from := range s.ins { // in any order: each is for itself
-		all = append(all, window.Heir{Sender: id, Upto: from.in.Upto(), Carried: from.carried})
+		if id != s.r.self { // its own messages are sent again, not carried
+			all = append(all, window.Heir{Sender: id, Upto: from.in.Upto(), Carried: from.carried})
+		}
 	}
 	return all
 }

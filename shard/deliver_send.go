@@ -22,6 +22,8 @@ import (
 type letter[M any] struct {
 	frame       []byte // as it goes to its home, but for what is filled in when it goes
 	m           M
+	id          string
+	size        int          // as charged to the budget
 	pending     wire.Pending // nil for a tell
 	correlation uint64       // of an ask, as its own node knows it; 0 for a tell
 }
@@ -39,6 +41,9 @@ func (s *slot[M]) asks(l *letter[M]) bool {
 // post keeps a message and sends it, for the first time. An error means that it was
 // not taken, and is not kept either.
 func (s *slot[M]) post(rt *route[M], l letter[M]) error {
+	if l.pending != nil {
+		l.frame[atFlags] |= flagStatus | askFlags(actor.Track(l.m))
+	}
 	n, after := s.out.Add(rt.epoch, l)
 	address(l.frame, rt.epoch, l.correlation)
 	number(l.frame, n, after)
@@ -61,17 +66,18 @@ func (s *slot[M]) release(n uint64) {
 		return
 	}
 	defer s.mu.Unlock()
-	if s.out.Let(n) {
-		s.r.room.give()
+	if k := s.out.Get(n); k != nil {
+		s.letGo(k, "", nil)
+		s.out.Let(n)
 	}
 }
 
 // postNew is post of what a teller has just encoded behind head in frame.
 func (s *slot[M]) postNew(rt *route[M], p parcel[M], frame []byte, head int, pending wire.Pending) error {
-	if !s.r.room.take() {
-		return s.r.full(p.id)
+	if err := s.r.charge(p); err != nil {
+		return err
 	}
-	l := letter[M]{frame: slices.Clone(frame), m: p.m, pending: pending}
+	l := letter[M]{frame: slices.Clone(frame), m: p.m, id: p.id, size: p.size, pending: pending}
 	if pending != nil {
 		s.tidy()
 		if _, elsewhere := pending.Replier().(relayed); elsewhere {
@@ -92,7 +98,7 @@ func (s *slot[M]) posted(p parcel[M], err error) error {
 	if err == nil {
 		return nil
 	}
-	s.r.room.give()
+	s.r.refund(p)
 	return s.sent(p, err)
 }
 
@@ -101,26 +107,28 @@ func (s *slot[M]) postWaiting(rt *route[M], p *parcel[M]) error {
 	if err := p.sealed(s.r.typ.Protocol); err != nil {
 		return err
 	}
+	err := s.post(rt, s.letterOf(p))
+	if err == nil && p.origin != nil {
+		s.redirect(*p.origin, rt.home)
+	}
+	return err
+}
+
+// letterOf builds the frame for an encoded parcel.
+func (s *slot[M]) letterOf(p *parcel[M]) letter[M] {
 	e := envelope{
 		kind: frameMessage, flags: flagKept, shard: int32(s.number),
 		remaining: remaining(p.deadline, time.Now()), number: 1, id: p.id,
 	}
-	l := letter[M]{m: p.m, pending: p.pending}
+	l := letter[M]{m: p.m, id: p.id, size: p.size, pending: p.pending}
 	if p.origin != nil {
-		e.kind, e.node = frameRelayed, p.origin.asker
+		e.kind, e.node, l.correlation = frameRelayed, p.origin.asker, p.origin.correlation
 	} else {
 		l.correlation = p.expect(s.r.node, troupe.ID{})
 	}
+	e.correlation = l.correlation
 	l.frame = append(e.append(make([]byte, 0, keptSize+envelopeSize+len(p.id)+len(p.message)+few)), p.message...)
-	if p.origin == nil {
-		return s.post(rt, l)
-	}
-	l.correlation = p.origin.correlation
-	if err := s.post(rt, l); err != nil {
-		return err
-	}
-	s.redirect(*p.origin, rt.home)
-	return nil
+	return l
 }
 
 // few is room for what else an envelope may have.
@@ -166,8 +174,7 @@ func (s *slot[M]) resend(rt *route[M], now time.Time) bool {
 func (s *slot[M]) sendAgain(rt *route[M], k *window.Kept[letter[M]], after uint64, now time.Time) error {
 	l := &k.Item
 	if rt.here != nil {
-		e, _, _ := openEnvelope(l.frame)
-		if !rt.here.take(parcel[M]{id: e.id, m: l.m}, arrival{s.r.self, k.Number, after, k.Before > 0}) {
+		if !rt.here.take(parcel[M]{id: l.id, m: l.m}, arrival{s.r.self, k.Number, after, k.Before > 0, false}) {
 			return actor.ErrFull
 		}
 		return nil
@@ -220,11 +227,16 @@ func (s *slot[M]) worthwhile(k *window.Kept[letter[M]], now time.Time) bool {
 
 // letGo ends the keeping of a letter, and drops its message if there is a reason.
 func (s *slot[M]) letGo(k *window.Kept[letter[M]], why Drop, err error) {
-	s.r.room.give()
+	l := &k.Item
+	s.r.room.Give(l.id, l.size)
+	if l.pending != nil && s.target != nil {
+		if ask := actor.Track(l.m); ask.Stage() == actor.StageQueued && ask.Abandoned() {
+			s.sendNumbers(s.target.home, frameCancel, []uint64{k.Number})
+		}
+	}
 	if why == "" || k.Handled {
 		return
 	}
-	l := &k.Item
 	e, message, _ := openEnvelope(l.frame)
 	s.r.drop(parcel[M]{id: e.id, m: l.m, seal: &seal{message: message, pending: l.pending}}, why, err)
 }
@@ -233,6 +245,7 @@ func (s *slot[M]) letGo(k *window.Kept[letter[M]], why Drop, err error) {
 // is still to come. If the owner crashes before it is asked again.
 func (s *slot[M]) stays(k *window.Kept[letter[M]]) bool {
 	if s.asks(&k.Item) && s.r.node.Awaits(k.Item.correlation) {
+		actor.Track(k.Item.m).Advance(actor.StageNoReply)
 		return true
 	}
 	s.letGo(k, "", nil)
@@ -256,6 +269,7 @@ func (s *slot[M]) confirmed(from troupe.ID, c window.Confirmation, now time.Time
 	for _, r := range c.Done {
 		s.out.Confirm(r, s.keeps)
 	}
+	s.questioned = time.Time{}
 	s.out.Heard(len(c.Done) > 0 || c.Again > 0)
 	if rt := s.target; c.Again > 0 && rt != nil && rt.home == from && rt.epoch == c.Epoch {
 		s.out.Again(c.Again)
@@ -263,7 +277,7 @@ func (s *slot[M]) confirmed(from troupe.ID, c window.Confirmation, now time.Time
 		s.flush(now)
 	}
 	if s.out.Waits() == 0 {
-		s.r.settled.call(math.MaxInt)
+		s.r.settled.Wake(math.MaxInt)
 	}
 }
 
@@ -286,7 +300,7 @@ func (r *shell[M]) beat(now time.Time) {
 			r.beating.Store(true)
 		}
 	}
-	r.settled.call(math.MaxInt)
+	r.settled.Wake(math.MaxInt)
 }
 
 // beat looks after what is kept: it asks an owner that says nothing, and gives up what
@@ -294,24 +308,100 @@ func (r *shell[M]) beat(now time.Time) {
 func (s *slot[M]) beat(now time.Time) (kept bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.out.Len() == 0 {
-		return false
+	for sender, c := range s.custodies { // any order: each has its own sender
+		if !c.poll(now) {
+			delete(s.custodies, sender)
+		}
 	}
+	kept = len(s.custodies) > 0
+	if s.r.reliable && s.buffer.len() > 0 {
+		kept = true
+		s.bypass(now)
+	}
+	if s.out.Len() == 0 {
+		return kept
+	}
+	aged, unreported := s.aged, false // an owner reports on a slow ask within one beat
 	s.out.Release(func(k *window.Kept[letter[M]]) bool {
-		if !s.ended(k) {
+		if s.aged = k.Number; !s.ended(k) {
+			unreported = unreported || k.Number <= aged && s.asks(&k.Item) && actor.Track(k.Item.m).Stage() == actor.StageUnknown
 			return false
 		}
 		s.letGo(k, "", nil)
 		return true
 	})
+	if s.here != nil {
+		s.out.Heard(false) // this node is the owner, however slow
+	}
 	s.out.Overdue(now.Add(-s.r.typ.DeliverWithin), func(k *window.Kept[letter[M]]) {
 		s.letGo(k, DropUnconfirmed, ErrUnconfirmed)
 	})
-	ask := s.out.Tick(now, s.r.typ.Retry/beats, s.r.typ.Retry)
+	ask := s.out.Tick(now, s.r.typ.Retry/beats, s.r.typ.Retry) || unreported
 	if rt := s.direct.Load(); ask && rt != nil && rt.here == nil {
 		s.inquire(rt)
 	}
-	return s.out.Len() > 0
+	return kept || s.out.Len() > 0
+}
+
+// bypass sends asks of entities, with the other messages for the same recipients, to a host that is
+// slow to hand the shard off: its drain may be waiting for them. See [drain].
+func (s *slot[M]) bypass(now time.Time) {
+	home, since, leaving := s.r.control.region.Leaving(s.shard) // beats run on the control loop
+	if !leaving || now.Sub(since) < bypassAfter || s.out.Resending() || s.carry.len() > 0 {
+		return
+	}
+	needed := map[string]bool{}
+	for _, p := range s.buffer.all() {
+		if served(actor.Track(p.m), serveEntities) {
+			needed[p.id] = true
+		}
+	}
+	s.buffer.takeOut(func(p *parcel[M]) bool {
+		if !needed[p.id] || p.expired(now) {
+			return false
+		}
+		needed[p.id] = s.postWaiting(&route[M]{home: home.Node, epoch: home.Epoch}, p) == nil
+		return needed[p.id]
+	})
+}
+
+// reconcile is inquire for a shard that has moved to this node. If the previous host crashed
+// during the handoff, this is how its missing backlog is found.
+func (s *slot[M]) reconcile() {
+	first, last, ok := s.out.Span()
+	if !ok {
+		return
+	}
+	done, again := s.inbound(s.r.self).in.Asked(first, last)
+	for _, r := range done {
+		s.out.Confirm(r, s.keeps)
+	}
+	if again > 0 {
+		s.out.Again(again)
+	}
+}
+
+// takeBack updates this node's kept messages when their shard has stopped here: those in the carry
+// were not handled, and after a drain no other that arrived may be sent again.
+func (s *slot[M]) takeBack(drained bool) {
+	own := s.ins[s.r.self]
+	if own == nil {
+		return
+	}
+	for _, p := range s.carry.all() {
+		if p.ticket != nil && p.ticket.from == own {
+			if k := s.out.Get(p.ticket.number); k != nil {
+				k.Returned = true
+			}
+		}
+	}
+	s.out.Release(func(k *window.Kept[letter[M]]) bool {
+		handled := drained && !k.Returned && k.Number <= own.in.Upto()
+		if handled {
+			s.letGo(k, "", nil)
+		}
+		return handled
+	})
 }
 
 // inquire asks the owner what became of all that is kept. The answer is exact, for the
@@ -320,6 +410,9 @@ func (s *slot[M]) inquire(rt *route[M]) {
 	first, last, ok := s.out.Span()
 	if !ok {
 		return
+	}
+	if s.questioned.IsZero() {
+		s.questioned = time.Now()
 	}
 	e := envelope{kind: frameQuestion, shard: int32(s.number), epoch: rt.epoch}
 	frame := window.AppendQuestion(e.append(nil), window.Question{First: first, Last: last})
@@ -340,6 +433,10 @@ func (s *slot[M]) carryOver(rt *route[M], p *parcel[M]) error {
 	e := envelope{
 		kind: frameMessage, flags: flagKept | flagCarried, shard: int32(s.number), epoch: rt.epoch,
 		remaining: remaining(p.deadline, time.Now()), number: p.ticket.number, id: p.id, sender: p.ticket.from.sender,
+	}
+	e.flags |= askFlags(actor.Track(p.m))
+	if ask := p.ticket.ask; ask != nil && ask.status {
+		e.flags |= flagStatus
 	}
 	if p.ticket.repeat {
 		e.flags |= flagRepeat

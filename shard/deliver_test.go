@@ -416,12 +416,12 @@ func TestAtMostOnceKeepsNothing(t *testing.T) {
 }
 
 // A node that leaves waits until what was told there is confirmed; what is not in its time it
-// names, and gives up as dead letters.
+// passes on.
 func TestLeaveWaitsForConfirmations(t *testing.T) {
 	for _, tt := range []struct {
-		work time.Duration
-		lost int
-	}{{20 * time.Second, 0}, {10 * time.Minute, 1}} {
+		work  time.Duration
+		waits bool
+	}{{20 * time.Second, true}, {10 * time.Minute, false}} {
 		t.Run(tt.work.String(), func(t *testing.T) {
 			in(t, func(w *world) {
 				l := newEars()
@@ -434,11 +434,11 @@ func TestLeaveWaitsForConfirmations(t *testing.T) {
 				tell(t, e, "#1", say{From: "x", N: 2, Work: tt.work})
 				began := time.Now()
 				edge.leave()
-				if took := time.Since(began); took > time.Minute || tt.lost == 0 && took < tt.work {
+				if took := time.Since(began); took > time.Minute || tt.waits && took < tt.work {
 					t.Errorf("left after %v", took)
 				}
-				if got := dead.read(); len(got) != tt.lost {
-					t.Errorf("dead letters %+v, want %d", got, tt.lost)
+				if got := dead.read(); len(got) != 0 {
+					t.Errorf("dead letters %+v, want none", got)
 				}
 				time.Sleep(tt.work)
 			})

@@ -81,7 +81,7 @@ func (r *shell[M]) drop(p parcel[M], why Drop, err error) {
 	}
 	r.counts.add(why)
 	r.complain.warn("message dropped", string(why), slog.String("to", r.Describe(p.id)), slog.Any("error", err))
-	if !why.sent() && (p.ticket == nil || !p.ticket.repeat) {
+	if !why.sent() && (p.ticket == nil || !p.ticket.repeat) && !actor.Track(p.m).Started() {
 		err = actor.Fated(err, actor.NotHandled)
 	}
 	_ = p.sealed(r.typ.Protocol) // only to find the asker; one whose request cannot travel gets no more than ErrNoReply
@@ -101,7 +101,7 @@ func (r *shell[M]) dropUnsent(p parcel[M], err error) {
 // dropAll empties a queue.
 func (r *shell[M]) dropAll(q *queue[M], why Drop, err error) {
 	for q.len() > 0 {
-		r.room.give()
+		r.refund(*q.first())
 		r.drop(q.pop(), why, err)
 	}
 }

@@ -90,7 +90,7 @@ func (e *entity[M]) shut(ending bool) *late[M] {
 // handled. They are the next incarnation's, here or at the shard's next home,
 // behind what the entity told itself while it stopped and before what came later.
 // A message whose handling failed is not among them, so that it cannot fail
-// for ever; and when even the start failed, what waited is given up. One that
+// for ever. One that
 // failed rests before it is started again, and so does one that always lives, however
 // it has ended.
 func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err error) {
@@ -106,10 +106,21 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 	had := len(left)
 	left = s.r.typ.withoutStop(left)
 	for _, m := range left {
-		q.push(parcel[M]{id: e.id, m: m.Message, ticket: ticketOf[M](m.Receipt)})
+		p := parcel[M]{id: e.id, m: m.Message, ticket: ticketOf[M](m.Receipt)}
+		if d, ok := m.Receipt.(*deposit); ok {
+			p.size = d.size
+		} else {
+			p.size = s.r.sizeOf(p.m)
+			s.r.room.Force(p.id, p.size)
+		}
+		q.push(p)
 	}
-	s.r.room.force(len(left))
 	q.push(l.wait.take()...)
+	if reason == actor.Failed && !e.started && !s.r.ended.Load() && (!h.ending || h.graceful) {
+		h.startFailed(e, &q, fmt.Errorf("start entity %s: %w", s.r.Describe(e.id), err))
+	} else {
+		delete(h.unstarted, e.id)
+	}
 	switch {
 	case s.r.ended.Load():
 		h.remove(e)
@@ -121,12 +132,7 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 		h.remove(e)
 		s.carry.push(q.take()...)
 		h.finish()
-	case reason == actor.Failed:
-		if !e.started {
-			s.r.dropAll(&q, DropStart, fmt.Errorf("start entity %s: %w", s.r.Describe(e.id), err))
-		}
-		h.rest(e, q)
-	case e.always:
+	case reason == actor.Failed, e.always:
 		h.rest(e, q)
 	case h.memory != nil:
 		h.strike(e, q)
@@ -160,8 +166,7 @@ func (h *local[M]) catchUp(e *entity[M], q queue[M]) {
 			h.delay(e, err).wait = q
 			return
 		}
-		q.pop()
-		h.s.r.room.give()
+		h.s.r.refund(q.pop())
 	}
 	e.late.Store(nil)
 }
@@ -171,7 +176,32 @@ func (e *entity[M]) put(p parcel[M]) error {
 	if p.ticket != nil {
 		return e.cell.Load().DeliverWith(p.m, p.ticket)
 	}
-	return e.cell.Load().Deliver(context.Background(), e.id, p.m)
+	if p.size < largeMessage {
+		return e.cell.Load().Deliver(context.Background(), e.id, p.m)
+	}
+	e.home.s.r.room.Force(p.id, p.size)
+	return e.deposit(p)
+}
+
+// offer is put for a message that can still be refused.
+func (e *entity[M]) offer(p parcel[M]) error {
+	if p.size < largeMessage {
+		return e.put(p)
+	}
+	if err := e.home.s.r.charge(p); err != nil {
+		return err
+	}
+	return e.deposit(p)
+}
+
+// deposit puts a charged message into the mailbox, or refunds it.
+func (e *entity[M]) deposit(p parcel[M]) error {
+	r := e.home.s.r
+	err := e.cell.Load().DeliverWith(p.m, &deposit{r.room, p.id, p.size})
+	if err != nil {
+		r.refund(p)
+	}
+	return err
 }
 
 // delay has e's messages wait, because its cell refused one with err.

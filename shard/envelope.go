@@ -21,6 +21,16 @@ const (
 	frameRedirect                  // an ask of the receiver was passed on to another home
 	frameConfirm                   // what an owner tells a sender of its messages, in the control lane
 	frameQuestion                  // a sender asks what became of its messages, in the shard's lane
+
+	frameQueued  // owner to sender: these asks are queued
+	frameRunning // owner to sender: these asks have reached their handlers
+	frameCancel  // sender to owner: these asks were cancelled
+
+	frameEntrustAck    // custodian to leaving node: the frameEntrust with this correlation is held
+	frameEntrust       // leaving node to custodian: an unacknowledged message
+	frameProxyQuestion // custodian to owner: a frameQuestion on behalf of the original sender
+	frameProxyAnswer   // owner to custodian: the confirmation
+	frameProxyMessage  // custodian to owner: a redelivery
 )
 
 // The flags of a user's message. One without any is delivered at most once.
@@ -28,7 +38,24 @@ const (
 	flagKept    byte = 1 << iota // its sender keeps it until it is confirmed
 	flagCarried                  // its sender is another node: a previous owner carries it over
 	flagRepeat                   // an owner before this one may have handled it
+	flagStatus                   // an ask whose sender understands frameQueued and frameRunning
+	flagEntity                   // an ask made by an entity or singleton
+	flagStarted                  // an ask that a handler has stashed or forwarded
 )
+
+// askFlags returns the flags that describe the ask in a kept message, if there is one.
+func askFlags(ask actor.Tracker) (flags byte) {
+	if managed, _ := ask.Asker(); managed {
+		flags |= flagEntity
+	}
+	if ask.Started() {
+		flags |= flagStarted
+	}
+	return flags
+}
+
+// envelopeRoom bounds the envelopes around one message, without the entity ID.
+const envelopeRoom = 1024
 
 // ErrEnvelope: what arrived is not what this version sends.
 const ErrEnvelope = actor.Error("shard: envelope not understood")
@@ -52,7 +79,12 @@ type envelope struct {
 }
 
 // named tells whether the envelope has a node in it.
-func (e envelope) named() bool { return e.kind == frameRelayed || e.kind == frameRedirect }
+func (e envelope) named() bool {
+	return e.kind == frameRelayed || e.kind == frameRedirect || e.custodial()
+}
+
+// custodial reports whether the frame is about the messages of a sender that has left.
+func (e envelope) custodial() bool { return frameEntrust <= e.kind && e.kind <= frameProxyMessage }
 
 // Offsets of the fixed part; all integers are big endian.
 const (

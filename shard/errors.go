@@ -57,18 +57,18 @@ type FullError struct {
 	To      string // the entity
 	Limit   int    // messages
 	Setting string // that names the limit
+	Bytes   int64  // the byte limit, if that is the one reached; otherwise 0
 }
 
 func (e *FullError) Error() string {
+	if e.Bytes > 0 {
+		return fmt.Sprintf("tell %s: buffered messages on this node are at their limit of %d bytes (%s): %v", e.To, e.Bytes, e.Setting, actor.ErrFull)
+	}
 	return fmt.Sprintf("tell %s: %d messages wait on this node for a home, an entity or a confirmation (%s): %v", e.To, e.Limit, e.Setting, actor.ErrFull)
 }
 
 // Unwrap makes errors.Is(err, actor.ErrFull) hold.
 func (e *FullError) Unwrap() error { return actor.ErrFull }
-
-func (r *shell[M]) full(id string) error {
-	return &FullError{To: r.Describe(id), Limit: r.typ.Buffer, Setting: "Type.Buffer of " + r.typ.Name}
-}
 
 // refuse tells a teller whose message was not taken, and why; nil stays nil. A
 // full lane is a full queue like any other.

@@ -85,7 +85,7 @@ func TestSelfTellWhileEntitiesAreBeingToldToEnd(t *testing.T) {
 		h := s.here
 		h.accept(parcel[msg]{id: "#1", m: say{From: "x", N: 4}})
 		h.ending = true
-		if err := h.tellSelf(t.Context(), h.find("#1"), say{From: "self", N: 1}); err != nil {
+		if err := h.tellSelf(h.find("#1"), parcel[msg]{id: "#1", m: say{From: "self", N: 1}}); err != nil {
 			t.Fatal(err)
 		}
 		s.mu.Unlock()

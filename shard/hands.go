@@ -6,7 +6,6 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
 
@@ -29,14 +28,14 @@ func (r *shell[M]) do(now time.Time, a region.Action) {
 		r.on(a.Shard, func(s *slot[M]) { s.setBuffer(a) })
 	case region.Drain:
 		r.on(a.Shard, func(s *slot[M]) {
-			if h := s.end(r.drain); h != nil {
-				r.drains = append(r.drains, drain[M]{h, now.Add(slowAfter), a.Deadline})
+			if h := s.end(true); h != nil {
+				r.drains = append(r.drains, newDrain(h, now, a.Deadline))
 			}
 		})
 	case region.Kill:
 		r.on(a.Shard, func(s *slot[M]) {
-			if h := s.end((*actor.Cell[M]).Stop); h != nil {
-				r.drains = append(r.drains, drain[M]{h, now.Add(slowAfter), time.Time{}})
+			if h := s.end(false); h != nil {
+				r.drains = append(r.drains, newDrain(h, now, time.Time{}))
 			}
 		})
 	}
@@ -66,7 +65,7 @@ func (r *shell[M]) again(now time.Time) {
 	for s := range r.allSlots() {
 		s.again(now)
 	}
-	r.stuck.call(math.MaxInt)
+	r.stuck.Wake(math.MaxInt)
 }
 
 // giveUp lets go of what waits for homes: see slot.want.
@@ -76,15 +75,7 @@ func (r *shell[M]) giveUp() {
 	}
 }
 
-// A drain is a shard whose entities were told to end.
-type drain[M any] struct {
-	local    *local[M]
-	slow     time.Time // when those that remain are named in a warning; zero when that was done
-	deadline time.Time // when they are stopped after the message in hand; zero when that was done
-}
-
 const (
-	slowAfter   = 5 * time.Second
 	expireEvery = time.Second
 	// confirmSoon is how long the first confirmation after a pause waits for what is
 	// handled with it: what is not confirmed when a node crashes is handled again.
@@ -100,10 +91,9 @@ func (r *shell[M]) due() time.Time {
 		}
 	}
 	for _, d := range r.drains {
-		earlier(d.slow)
-		earlier(d.deadline)
+		earlier(d.next)
 	}
-	if r.room.used.Load() > 0 {
+	if r.room.Len() > 0 {
 		earlier(r.expireAt)
 	}
 	earlier(soon(&r.confirmAt, r.confirms.called.Load(), max(confirmSoon, confirmEvery-time.Since(r.confirmedAt))))
@@ -111,6 +101,7 @@ func (r *shell[M]) due() time.Time {
 		earlier(r.began.Add(time.Duration(at)))
 	}
 	earlier(soon(&r.beatAt, r.beating.Load(), r.typ.Retry/beats))
+	earlier(r.asks.wake())
 	earlier(r.rests.wake())
 	earlier(r.keeper.wake())
 	earlier(r.recovery.wake())
@@ -138,6 +129,9 @@ func (r *shell[M]) housekeep(now time.Time) {
 		r.beatAt = time.Time{}
 		r.beat(now)
 	}
+	if due(r.asks.scanAt, now) {
+		r.asks.scan()
+	}
 	kept := r.drains[:0]
 	for _, d := range r.drains {
 		if d.check(now) {
@@ -161,24 +155,4 @@ func (r *shell[M]) housekeep(now time.Time) {
 	if due(r.loads.wake(), now) {
 		r.measure(now)
 	}
-}
-
-// check watches over a drain; false when it is over.
-func (d *drain[M]) check(now time.Time) bool {
-	left, some := d.local.remaining()
-	if left == 0 {
-		return false
-	}
-	warn := d.local.s.r.complain.warn
-	attrs := []any{slog.String("shard", d.local.s.shard), slog.Int("left", left), slog.Any("entities", some), slog.Time("deadline", d.deadline)}
-	if due(d.slow, now) {
-		d.slow = time.Time{}
-		warn("entities are slow to end; their shard does not move before", "slow end", attrs...)
-	}
-	if due(d.deadline, now) {
-		d.deadline = time.Time{}
-		warn("entities are stopped after the message in hand, for their time to end is over (Type.HandOffTimeout)", "forced end", attrs...)
-		d.local.s.end((*actor.Cell[M]).Stop)
-	}
-	return true
 }

@@ -16,7 +16,7 @@ func (c *control) look(now time.Time) {
 		c.watch.pending = true
 		return
 	}
-	overdue, fresh := c.watch.look(now, slices.Concat(c.misfit(), c.region.Waits(), c.authority.waits(), c.hands.waits()))
+	overdue, fresh := c.watch.look(now, slices.Concat(c.misfit(), c.region.Waits(), c.authority.waits(), c.hands.waits(), c.stuck.waits()))
 	c.trouble.Store(&overdue)
 	for _, t := range fresh {
 		c.overdue.Add(1)

@@ -12,6 +12,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/shard/internal/ring"
@@ -69,6 +70,9 @@ type node interface {
 	Redirect(correlation uint64, to troupe.ID)
 	Replier(asker troupe.ID, correlation uint64) wire.Replier
 	OnLeave(name string, f func(context.Context) error) error
+	AfterHandoff(name string, f func(context.Context) error) error
+	MaxPayload() int
+	CheckSize(bytes int) error
 	OnEnd(name string, f func()) error
 	Component(key any, create func() any) any
 	office() *office // nil: other nodes are not asked
@@ -133,6 +137,7 @@ func connect[M any](n node, t Type[M]) (*shell[M], error) {
 	r.port, r.control.port = p, p
 	close(r.ready)
 	go r.control.run(n.Done()) // end waits for it
+	go r.control.stuck.run(regionOf[M]{r}, &r.count, t.Overdue, r.control.posts.Signal, r.control.stopped)
 	if err := r.last(); err != nil {
 		p.Close()
 		r.end()
@@ -159,6 +164,9 @@ func (r *shell[M]) last() error {
 	if err := r.node.OnLeave(name, r.leave); err != nil {
 		return err
 	}
+	if err := r.node.AfterHandoff(name, r.passOn); err != nil {
+		return err
+	}
 	return r.node.OnEnd(name, r.end)
 }
 
@@ -169,7 +177,9 @@ func newShell[M any](n node, t Type[M]) (*shell[M], error) {
 		log:   n.Log().With(slog.String("type", t.Name)),
 		slots: make([]atomic.Pointer[slot[M]], 2*t.Shards),
 		ready: make(chan struct{}),
-		room:  room{limit: int64(t.Buffer)},
+		room:  budget.New(int64(t.Buffer), t.BufferBytes),
+
+		maxMessage: int(min(int64(n.MaxPayload()-envelopeRoom), t.BufferBytes)),
 	}
 	ours := agreed(t)
 	r.control = newControl(r.self, r, region.Settings{

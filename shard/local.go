@@ -34,7 +34,11 @@ type local[M any] struct {
 
 	// ending: all entities stop, none is started, and what they leave is carried
 	// to the next home.
-	ending bool
+	ending   bool
+	graceful bool        // ending by a drain, which still takes messages that their senders keep
+	gone     atomic.Bool // all entities have ended
+
+	unstarted map[string][]time.Time // of entities whose Start fails: since when each message waits
 
 	memory *memory // what is remembered of them; nil unless the type does
 
@@ -66,6 +70,7 @@ func (h *local[M]) remove(e *entity[M]) {
 	}
 	h.s.r.active.remove(e)
 	h.s.r.count.Add(-1)
+	delete(h.unstarted, e.id)
 }
 
 // tell takes a teller's message while the shard is open here.
@@ -79,7 +84,7 @@ func (h *local[M]) tell(p parcel[M]) error {
 	}
 	l := e.late.Load()
 	if l == nil {
-		err := e.put(p)
+		err := e.offer(p)
 		if !errors.Is(err, actor.ErrStopped) {
 			return h.s.r.refuse(p.id, err)
 		}
@@ -88,22 +93,20 @@ func (h *local[M]) tell(p parcel[M]) error {
 	if !l.ending {
 		return h.s.r.refuse(p.id, fmt.Errorf("older messages wait for it: %w", actor.ErrFull))
 	}
-	if !h.s.r.room.take() {
-		return h.s.r.full(p.id)
-	}
-	l.wait.push(p)
-	return nil
+	return h.s.r.enqueue(&l.wait, p)
 }
 
 // accept takes a message that was accepted elsewhere: it waits where a teller
 // would have been refused.
 func (h *local[M]) accept(p parcel[M]) {
-	switch l := h.deliver(p); {
-	case l == nil:
-	case h.s.r.room.take():
-		l.wait.push(p)
-	default:
-		h.s.r.drop(p, DropFull, h.s.r.full(p.id))
+	if p.size >= largeMessage { // charged in the mailbox too
+		if err := h.s.r.charge(p); err != nil {
+			h.s.r.drop(p, DropFull, err)
+		} else {
+			h.resume(p)
+		}
+	} else if l := h.deliver(p); l != nil {
+		h.s.r.enqueueOrDrop(&l.wait, p)
 	}
 }
 
@@ -112,7 +115,7 @@ func (h *local[M]) resume(p parcel[M]) {
 	if l := h.deliver(p); l != nil {
 		l.wait.push(p)
 	} else {
-		h.s.r.room.give()
+		h.s.r.refund(p)
 	}
 }
 
@@ -127,11 +130,7 @@ func (h *local[M]) deliver(p parcel[M]) *late[M] {
 	}
 	e, err := h.entity(p.id)
 	if err != nil {
-		why := DropStart
-		if errors.Is(err, actor.ErrFull) {
-			why = DropFull
-		}
-		h.s.r.drop(p, why, err)
+		h.s.r.drop(p, DropStart, err)
 		return nil
 	}
 	if l := e.late.Load(); l != nil {
@@ -154,9 +153,6 @@ func (h *local[M]) entity(id string) (*entity[M], error) {
 		e.used()
 		if e.state != life.Active {
 			h.called(e)
-		}
-		if e.rests() {
-			return e, e.swamped(e.late.Load().wait.len())
 		}
 		return e, nil
 	}
@@ -194,12 +190,12 @@ func (h *local[M]) release(now time.Time) {
 		p := h.held.pop()
 		if a := p.arrival; a != nil {
 			p.arrival = nil
-			h.s.r.room.give()
+			h.s.r.refund(p)
 			h.take(p, *a)
 			continue
 		}
 		if p.expired(now) {
-			h.s.r.room.give()
+			h.s.r.refund(p)
 			h.s.r.drop(p, DropExpired, context.DeadlineExceeded)
 			continue
 		}
@@ -239,10 +235,10 @@ func (h *local[M]) speaking(ctx context.Context, id string) *entity[M] {
 }
 
 // tellSelf takes what an entity tells itself.
-func (h *local[M]) tellSelf(ctx context.Context, e *entity[M], m M) error {
+func (h *local[M]) tellSelf(e *entity[M], p parcel[M]) error {
 	l := e.late.Load()
 	if l == nil {
-		err := e.cell.Load().Deliver(ctx, e.id, m)
+		err := e.offer(p)
 		if !errors.Is(err, actor.ErrStopped) {
 			return h.s.r.refuse(e.id, err)
 		}
@@ -254,16 +250,15 @@ func (h *local[M]) tellSelf(ctx context.Context, e *entity[M], m M) error {
 	if !l.ending {
 		return h.s.r.refuse(e.id, fmt.Errorf("older messages wait for it: %w", actor.ErrFull))
 	}
-	if !h.s.r.room.take() {
-		return h.s.r.full(e.id)
+	if !actor.Track(p.m).IsZero() { // a drain may have to serve it
+		return h.s.r.enqueue(&l.wait, p)
 	}
-	l.own.push(parcel[M]{id: e.id, m: m})
-	return nil
+	return h.s.r.enqueue(&l.own, p)
 }
 
 // end carries out region.Drain and region.Kill: entities work off what they
 // have and stop, or stop at once. The core hears Drained when the last has ended.
-func (s *slot[M]) end(stop func(*actor.Cell[M])) *local[M] {
+func (s *slot[M]) end(graceful bool) *local[M] {
 	s.mu.Lock()
 	h := s.here
 	if h == nil {
@@ -271,10 +266,15 @@ func (s *slot[M]) end(stop func(*actor.Cell[M])) *local[M] {
 		s.r.control.post(region.Drained{Shard: s.shard})
 		return nil
 	}
+	h.graceful = graceful
 	cells := h.close()
 	s.mu.Unlock()
 	for _, c := range cells {
-		stop(c)
+		if graceful {
+			s.r.drain(c)
+		} else {
+			c.Stop()
+		}
 	}
 	return h
 }
@@ -288,6 +288,7 @@ func (h *local[M]) close() []*actor.Cell[M] {
 		s.want()
 	}
 	h.ending = true
+	h.held = queue[M]{items: append(h.unordered(), h.held.take()...)}
 	cells := make([]*actor.Cell[M], 0, len(h.entities))
 	for _, e := range slices.Backward(h.entities) { // the gap of one that is removed is filled from the end
 		if e.incarnated() {
@@ -308,15 +309,16 @@ func (h *local[M]) finish() {
 	if !h.ending || len(h.entities) > 0 || s.here != h || h.lingers() {
 		return
 	}
-	s.carry.push(h.unordered()...)
 	for _, p := range h.held.take() {
 		if p.arrival == nil {
 			s.carry.push(p)
 		} else { // its sender finds the next home by itself
-			s.r.room.give()
+			s.r.refund(p)
 			s.r.counts.add(DropBack)
 		}
 	}
+	s.takeBack(h.graceful)
+	h.gone.Store(true)
 	s.here = nil
 	s.want()
 	s.r.control.post(region.Drained{Shard: s.shard, Epoch: h.epoch})

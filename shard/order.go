@@ -29,7 +29,7 @@ func (h *local[M]) inOrder(p parcel[M]) (held bool) {
 	switch {
 	case !ok:
 		return false
-	case !h.makeRoom(p.id):
+	case !h.makeRoom(p):
 		r.counts.add(DropLate)
 		return false
 	}
@@ -44,7 +44,7 @@ func (h *local[M]) inOrder(p parcel[M]) (held bool) {
 	}
 	until := time.Now().Add(r.typ.OrderWithin)
 	if !o.Add(key, until, p) {
-		r.room.give()
+		r.refund(p)
 		r.counts.add(DropLate)
 		return false
 	}
@@ -70,9 +70,9 @@ func (r *shell[M]) keyOf(p parcel[M]) (key int64, ok bool) {
 
 // makeRoom takes a place for one more message of an entity. If there is none, those
 // that are held go before their time, or it would overtake them.
-func (h *local[M]) makeRoom(id string) bool {
-	for !h.s.r.room.take() {
-		o := h.orders[id]
+func (h *local[M]) makeRoom(next parcel[M]) bool {
+	for h.s.r.charge(next) != nil {
+		o := h.orders[next.id]
 		if o == nil || o.Len() == 0 {
 			return false
 		}

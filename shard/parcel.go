@@ -6,6 +6,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -14,6 +15,7 @@ type parcel[M any] struct {
 	id   string
 	m    M
 	hops uint8 // how often a node passed it on because it was not the home
+	size int   // bytes charged to the budget; constant while it is charged
 	*seal
 
 	// origin is where the ask of another node is answered; nil for a tell and for
@@ -58,9 +60,10 @@ type relayed interface {
 // go on with the request when that is passed on.
 type asked struct {
 	origin
-	node  node
-	until time.Time // zero if the asker waits without limit
-	kept  bool      // the sender keeps the request, and may ask for the answer again
+	node   node
+	until  time.Time // zero if the asker waits without limit
+	kept   bool      // the sender keeps the request, and may ask for the answer again
+	status bool      // the sender understands status reports
 
 	// The answer, for who sees that there is one; it is given once.
 	payload  []byte // nil if it is not to be had again
@@ -139,10 +142,18 @@ func (p *parcel[M]) overdue(since time.Time) bool {
 	return p.ticket == nil && !p.since.IsZero() && p.since.Before(since)
 }
 
-// expired tells whether the parcel is an ask that nobody waits for any more. It
-// knows only of those that were sealed, here or by the node that sent them.
+// expired reports whether p is an ask that expired or was cancelled before a handler received it.
 func (p *parcel[M]) expired(now time.Time) bool {
-	return !p.deadline.IsZero() && !now.Before(p.deadline)
+	ask := actor.Track(p.m)
+	return (due(p.deadline, now) || ask.Abandoned()) && !ask.Started()
+}
+
+// receipt returns p's ticket as an interface that is nil if there is none.
+func (p *parcel[M]) receipt() actor.Receipt {
+	if p.ticket == nil {
+		return nil
+	}
+	return p.ticket
 }
 
 // remaining is the time until the deadline as it travels: zero means no limit.

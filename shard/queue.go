@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"sync/atomic"
 	"time"
 )
 
@@ -14,6 +13,9 @@ type queue[M any] struct {
 func (q *queue[M]) len() int { return len(q.items) - q.head }
 
 func (q *queue[M]) push(p ...parcel[M]) { q.items = append(q.items, p...) }
+
+// all returns the parcels without removing them.
+func (q *queue[M]) all() []parcel[M] { return q.items[q.head:] }
 
 // pop takes the first; there must be one.
 func (q *queue[M]) pop() parcel[M] {
@@ -57,34 +59,4 @@ func (q *queue[M]) takeOut(match func(*parcel[M]) bool) (out []parcel[M]) {
 		q.items, q.head = nil, 0
 	}
 	return out
-}
-
-// room is the bound on what waits in all queues of a type on this node.
-type room struct {
-	used  atomic.Int64
-	limit int64
-	line  line // of those who wait for a place
-}
-
-// take asks for the place of one more message.
-func (r *room) take() bool {
-	for {
-		used := r.used.Load()
-		if used >= r.limit {
-			return false
-		}
-		if r.used.CompareAndSwap(used, used+1) {
-			return true
-		}
-	}
-}
-
-// force takes the place of n messages that were accepted elsewhere before, in a
-// mailbox, and cannot be refused any more.
-func (r *room) force(n int) { r.used.Add(int64(n)) }
-
-// give gives a place back, and has whoever waits for one try.
-func (r *room) give() {
-	r.used.Add(-1)
-	r.line.call(1)
 }

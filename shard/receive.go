@@ -48,6 +48,16 @@ func (r *shell[M]) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 		r.control.mark(region.Marked{From: from, Shard: s.shard, Epoch: e.epoch})
 	case e.kind == frameQuestion:
 		r.receiveQuestion(from, s, e, message)
+	case e.kind == frameQueued, e.kind == frameRunning, e.kind == frameCancel:
+		s.receiveStatus(from, e.kind, message)
+	case e.kind == frameEntrustAck:
+		if t := r.transfer.Load(); t != nil {
+			t.acknowledged(from, e.correlation)
+		}
+	case e.custodial():
+		if err := s.receiveCustody(from, e, message); err != nil {
+			r.discard(from, DropEnvelope, err)
+		}
 	case e.kind == frameCarryDone:
 		r.receiveHeirs(from, s, e, message)
 		r.control.mark(region.CarryDone{From: from, Shard: s.shard, Epoch: e.epoch})
@@ -60,13 +70,14 @@ func (r *shell[M]) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 func (r *shell[M]) NoPort(from troupe.ID) { r.control.take(word{from: from}) }
 
 func (r *shell[M]) receiveMessage(from troupe.ID, s *slot[M], e envelope, message []byte) {
-	p := parcel[M]{id: e.id, hops: e.hops}
+	p := parcel[M]{id: e.id, hops: e.hops, size: len(message)}
 	if e.remaining > 0 {
 		p.deadline = time.Now().Add(e.remaining)
 	}
 	var reply wire.Replier
 	if e.correlation != 0 {
 		p.ask = &asked{origin: origin{e.asker(from), e.correlation}, node: r.node, until: p.deadline, kept: e.flags&flagKept != 0}
+		p.ask.status = e.flags&flagStatus != 0
 		p.origin, reply = &p.ask.origin, p.ask
 	}
 	if r.loads != nil {
@@ -78,6 +89,12 @@ func (r *shell[M]) receiveMessage(from troupe.ID, s *slot[M], e envelope, messag
 	}
 	if err != nil {
 		p.unread = &Unread{From: from, Message: slices.Clone(message), Err: err}
+	}
+	if e.flags&flagEntity != 0 {
+		actor.Track(p.m).SetManagedAsker()
+	}
+	if e.flags&flagStarted != 0 {
+		actor.Track(p.m).Advance(actor.StageRunning)
 	}
 	switch {
 	case e.flags&flagCarried != 0 && e.sender.IsZero():
@@ -135,13 +152,10 @@ func (s *slot[M]) arrive(from troupe.ID, e envelope, p parcel[M]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if h := s.here; h != nil && !h.ending && h.epoch == e.epoch {
-		switch {
-		case h.await.IsZero() || h.await == from:
+		if h.await.IsZero() || h.await == from {
 			h.accept(p)
-		case s.r.room.take():
-			h.held.push(p)
-		default:
-			s.r.drop(p, DropFull, s.r.full(p.id))
+		} else {
+			s.r.enqueueOrDrop(&h.held, p)
 		}
 		return
 	}

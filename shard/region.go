@@ -108,7 +108,7 @@ func (r *shell[M]) Hosted() []ShardStat {
 
 func (r *shell[M]) Hosts() bool            { return r.control.hosts.Load() }
 func (r *shell[M]) Registered() bool       { return r.control.registered.Load() }
-func (r *shell[M]) Waiting() int           { return int(r.room.used.Load()) }
+func (r *shell[M]) Waiting() int           { return r.room.Len() }
 func (r *shell[M]) Drops() map[Drop]uint64 { return r.counts.read() }
 
 // Troubles implements [Region].

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"cmp"
-	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -24,17 +23,13 @@ type Backoff struct {
 	// begins with Min again. Default 30 s.
 	Max time.Duration
 	// Wakes has the next message end the rest. Default: messages wait for its end,
-	// within [Type.Buffer]; when half of that is taken, an entity in its third rest or
-	// later has a tenth of it: more are refused, or dead letters if they were accepted.
+	// within [Type.Buffer]. Tells that wait for a failing Start are always retried after a delay.
 	Wakes bool
 }
 
 const (
 	defaultMinRest = 100 * time.Millisecond
 	defaultMaxRest = 30 * time.Second
-
-	chronic      = 3  // failures, from which an entity has only a part of a Type.Buffer that runs short
-	chronicShare = 10 // one of so many
 )
 
 func (b Backoff) withDefaults() Backoff {
@@ -48,26 +43,22 @@ func (b Backoff) withDefaults() Backoff {
 type rests struct {
 	some atomic.Bool // somebody has failed not long ago
 	mu   sync.Mutex
-	of   *life.Rests[string] // nil if nobody ever rests
+	of   *life.Rests[string]
 }
 
 func newRests(b Backoff) *rests {
 	if b.Min < 0 {
-		return &rests{}
+		b = Backoff{}.withDefaults() // for failing starts only
 	}
 	return &rests{of: life.NewRests[string](b.Min, b.Max)}
 }
 
-// begin has an entity rest that failed; false if there are no rests.
-func (r *rests) begin(id string) bool {
-	if r.of == nil {
-		return false
-	}
+// begin has an entity rest that failed.
+func (r *rests) begin(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.some.Store(true)
 	r.of.Failed(time.Now(), id, rand.Float64())
-	return true
 }
 
 // hold tells whether an entity rests.
@@ -79,13 +70,6 @@ func (r *rests) hold(id string) bool {
 	defer r.mu.Unlock()
 	_, rests := r.of.Resting(id)
 	return rests
-}
-
-// failures is how often in a row an entity that rests has failed.
-func (r *rests) failures(id string) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.of.Failures(id)
 }
 
 // end ends an entity's rest before its time.
@@ -142,38 +126,40 @@ func (e *entity[M]) rests() bool {
 	return e.state == life.WaitingForRestart || e.state == life.None && e.home.memory == nil
 }
 
-// swamped tells, by an error, that an entity which keeps failing cannot have so many
-// messages wait. It may handle only one after each rest, so that they would take the room
-// of all others, here and at the nodes that keep them until they are confirmed. While
-// there is room to spare nothing is given up.
-func (e *entity[M]) swamped(waiting int) error {
-	r := e.home.s.r
-	if waiting <= r.typ.Buffer/chronicShare || r.Waiting() <= r.typ.Buffer/2 || r.rests.failures(e.id) < chronic {
-		return nil
+// startFailed removes from q what does not wait for the next attempt to start e: asks, whose
+// callers learn the cause at once, and tells that have waited for Type.DeliverWithin.
+func (h *local[M]) startFailed(e *entity[M], q *queue[M], cause error) {
+	r, now := h.s.r, time.Now()
+	asks := q.takeOut(func(p *parcel[M]) bool {
+		ask := actor.Track(p.m)
+		return !ask.IsZero() && !ask.Started()
+	})
+	r.dropAll(&queue[M]{items: asks}, DropStart, cause)
+	since := h.unstarted[e.id] // no message was consumed since the last attempt
+	for len(since) < q.len() {
+		since = append(since, now)
 	}
-	return fmt.Errorf("it keeps failing, %d messages wait for it, and half of Type.Buffer is taken: %w", waiting, actor.ErrFull)
-}
-
-// shed gives up the newest of what a swamped entity has left, until it is so no longer.
-func (e *entity[M]) shed(q *queue[M]) {
-	err := e.swamped(q.len())
-	if err == nil {
-		return
+	for ; q.len() > 0 && now.Sub(since[0]) >= r.typ.DeliverWithin; since = since[1:] {
+		r.refund(*q.first())
+		r.drop(q.pop(), DropStart, cause)
 	}
-	r := e.home.s.r
-	all := q.take()
-	keep := min(len(all), max(r.typ.Buffer/chronicShare, len(all)-(r.Waiting()-r.typ.Buffer/2)))
-	q.push(all[:keep]...)
-	r.dropAll(&queue[M]{items: all[keep:]}, DropFull, err)
+	if h.unstarted == nil {
+		h.unstarted = map[string][]time.Time{}
+	}
+	h.unstarted[e.id] = since
 }
 
 // rest has an entity that failed be started again later, with what waits for it.
 // One for which nobody waits, and which does not return by itself, is gone.
 func (h *local[M]) rest(e *entity[M], q queue[M]) {
 	r := h.s.r
-	resting := r.rests.begin(e.id)
+	spins := !e.started && q.len() > 0 // a failed Start consumes no message
+	resting := r.typ.Backoff.Min >= 0 || spins
+	if resting {
+		r.rests.begin(e.id)
+	}
 	r.control.posts.Signal() // its end is to be waited for
-	if resting && r.typ.Backoff.Wakes && q.len() > 0 {
+	if resting && r.typ.Backoff.Wakes && q.len() > 0 && !spins {
 		r.rests.end(e.id)
 		resting = false
 	}
@@ -183,7 +169,6 @@ func (h *local[M]) rest(e *entity[M], q queue[M]) {
 		h.remove(e)
 	case resting:
 		e.become(life.WaitingForRestart)
-		e.shed(&q)
 		e.late.Load().wait = q
 	default:
 		e.become(life.WaitingForRestart)

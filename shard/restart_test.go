@@ -39,7 +39,7 @@ func TestFailingEntityBacksOff(t *testing.T) {
 			t.Errorf("%d starts in a minute, want about 10: 100 ms, 200 ms, … 25 s", got)
 		}
 		l.complete([]string{"well"}, []string{"x"}, minute+1)
-		time.Sleep(time.Minute)
+		time.Sleep(defaultDeliverWithin + 3*time.Minute)
 		if got := e.Region().Drops()[DropStart]; got != minute {
 			t.Errorf("%d messages were given up, want all %d", got, minute)
 		}
@@ -107,15 +107,18 @@ func TestFailingEntityDoesNotStarveItsType(t *testing.T) {
 			on = append(on, joinOn(t, n, typ))
 		}
 		time.Sleep(5 * time.Second)
+		refused := 0
 		for i := range 300 {
-			tell(t, on[1], "fails", say{From: "x", Fail: true})
+			if on[1].Ref("fails").Tell(t.Context(), say{From: "x", Fail: true}) != nil {
+				refused++
+			}
 			if _, err := ask(on[1], "sound", time.Second); err != nil {
 				w.t.Fatalf("ask of its neighbour after %d messages: %v", i, err)
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		if got := on[0].Region().Drops()[DropFull]; got < 235 { // 50 wait, and it has failed at about 10
-			t.Errorf("%d messages are counted as dropped, want all that do not wait", got)
+		if got := on[0].Region().Drops()[DropFull]; got != 0 || refused < 185 { // 100 wait, and it has failed at about 10
+			t.Errorf("%d messages were dropped and %d refused; want all that do not wait refused", got, refused)
 		}
 		if why := on[0].Region().Why(t.Context(), "fails").String(); !strings.Contains(why, `1 rest after a failure, such as "fails"`) {
 			t.Errorf("why does not tell of the rest: %s", why)
@@ -123,9 +126,9 @@ func TestFailingEntityDoesNotStarveItsType(t *testing.T) {
 	})
 }
 
-// What waits for an entity that keeps failing is given up only as far as others need the room.
+// What waits for an entity that keeps failing is kept.
 func TestBacklogOfAFailingEntity(t *testing.T) {
-	for _, tt := range []struct{ told, heard int }{{45, 45}, {90, 50}} {
+	for _, tt := range []struct{ told, heard int }{{45, 45}, {90, 90}} {
 		in(t, func(w *world) {
 			l := newLedger(t)
 			n := w.start()
@@ -133,7 +136,7 @@ func TestBacklogOfAFailingEntity(t *testing.T) {
 			typ.Buffer = 100
 			e := joinOn(t, n, typ)
 			time.Sleep(5 * time.Second)
-			for range chronic {
+			for range 3 {
 				tell(t, e, "a", say{Fail: true})
 			}
 			for i := range tt.told {

@@ -18,7 +18,9 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/layout"
 	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/shard/internal/budget"
 )
 
 // A shell is a node's part in a type: the door of its entities' refs, and the
@@ -37,34 +39,42 @@ type shell[M any] struct {
 	// each negative number, since a ShardFunc may give some; see placement.JavaHash.
 	slots []atomic.Pointer[slot[M]]
 
-	known     known
-	active    directory[M]
-	count     atomic.Int64 // of the entities
-	limit     limits[M]    // empty if there are none
-	rests     *rests
-	keeper    *keeper[M]   // nil if nothing is remembered
-	recovery  *recovery[M] // of what is remembered, or always lives; nil if nothing is
-	always    always
-	roundtrip bool // local messages are encoded and decoded too
+	known, small known // named types; those of them whose values are never large
+	active       directory[M]
+	count        atomic.Int64 // of the entities
+	limit        limits[M]    // empty if there are none
+	rests        *rests
+	keeper       *keeper[M]   // nil if nothing is remembered
+	recovery     *recovery[M] // of what is remembered, or always lives; nil if nothing is
+	always       always
+	roundtrip    bool // local messages are encoded and decoded too
 
-	room     room
-	stuck    line      // of those who wait until full lanes and mailboxes are tried again
-	frames   sync.Pool // of *[]byte
-	counts   counts
-	complain *complaints
-	ended    atomic.Bool
+	room       *budget.Budget
+	maxMessage int            // encoded bytes
+	stuck      budget.Waiters // of those who wait until full lanes and mailboxes are tried again
+	frames     sync.Pool      // of *[]byte
+	counts     counts
+	complain   *complaints
+	ended      atomic.Bool
 
 	// For what is delivered at least once.
 	reliable bool // the type is
 	confirms confirms[M]
-	beating  atomic.Bool // this node keeps messages, or did a moment ago
-	settled  line        // of those who wait until they are confirmed
+	beating  atomic.Bool    // this node keeps messages, or did a moment ago
+	settled  budget.Waiters // of those who wait until they are confirmed
+
+	asks openAsks[M]
+
+	// For a leave.
+	stopBy   atomic.Pointer[time.Time] // when draining entities have their contexts cancelled
+	sealed   atomic.Bool               // tells are refused
+	transfer atomic.Pointer[transfer]
 
 	began    time.Time
 	orderDue alarm // when the next message that waits to be put in order is due, since began
 
 	// The loop's.
-	drains   []drain[M]
+	drains   []*drain[M]
 	expireAt time.Time
 	sweep    sweep
 	loads    *loads // nil: the strategy does not go by them
@@ -89,19 +99,21 @@ func (r *shell[M]) Explain(id string) string {
 // Deliver is Tell. This is the whole way of a message to an entity that is active
 // here: a look at its type, a look for its id, and a push into its mailbox.
 func (r *shell[M]) Deliver(ctx context.Context, id string, m M) error {
-	if t := typeOf(m); !r.known.has(t) {
-		if err := r.typ.Protocol.Check(m); err != nil {
+	size := 0
+	if t := typeOf(m); !r.small.has(t) {
+		sizer, err := r.check(t, m)
+		if err != nil {
 			return r.refuse(id, err)
 		}
-		r.known.add(t)
+		size = layout.Size(sizer, m, r.maxMessage)
 	}
 	if r.roundtrip {
 		var err error
-		if m, err = r.typ.Protocol.Roundtrip(m); err != nil {
+		if m, err = r.typ.Protocol.RoundtripChecked(m, r.node.CheckSize); err != nil {
 			return r.refuse(id, err)
 		}
 	}
-	if e, cell := r.way(id); cell != nil {
+	if e, cell := r.way(id); cell != nil && size < largeMessage {
 		e.used()
 		err := cell.Deliver(ctx, id, m)
 		if err == nil {
@@ -119,7 +131,41 @@ func (r *shell[M]) Deliver(ctx context.Context, id string, m M) error {
 	if err != nil {
 		return r.refuse(id, err)
 	}
-	return s.tell(ctx, parcel[M]{id: id, m: m})
+	return s.tell(ctx, parcel[M]{id: id, m: m, size: size})
+}
+
+// check verifies that the protocol names t, the type of m, and returns its sizer.
+func (r *shell[M]) check(t *byte, m M) (*layout.Sizer, error) {
+	if r.known.has(t) {
+		return layout.SizerOf(reflect.TypeOf(m)), nil
+	}
+	if err := r.typ.Protocol.Check(m); err != nil {
+		return nil, err
+	}
+	sizer := layout.SizerOf(reflect.TypeOf(m))
+	if size, ok := sizer.Constant(); ok && size < largeMessage {
+		r.small.add(t)
+	} else {
+		r.known.add(t)
+	}
+	return sizer, nil
+}
+
+// sizeOf estimates the size of a message without encoding it.
+func (r *shell[M]) sizeOf(m M) int {
+	return layout.Size(layout.SizerOf(reflect.TypeOf(m)), m, r.maxMessage)
+}
+
+// Expired counts an ask that an entity has skipped.
+func (r *shell[M]) Expired(string) { r.counts.add(DropExpired) }
+
+// Stage refines what was recorded about an ask that has timed out.
+func (r *shell[M]) Stage(id string, recorded actor.Stage) actor.Stage {
+	s, err := r.slotOf(id)
+	if err != nil {
+		return recorded
+	}
+	return s.stage(recorded)
 }
 
 // way is the direct way to an entity. There is none where messages are put in order.
@@ -239,6 +285,9 @@ func (s *slot[M]) tellRemote(ctx context.Context, rt *route[M], p parcel[M]) err
 	head := e.append((*b)[:0])
 	frame, pending, err := s.r.typ.Protocol.Append(head, p.m)
 	*b = frame
+	if err == nil {
+		err = s.r.checkSize(p.id, len(frame)-len(head))
+	}
 	if err != nil {
 		return s.r.refuse(p.id, err)
 	}
@@ -249,7 +298,8 @@ func (s *slot[M]) tellRemote(ctx context.Context, rt *route[M], p parcel[M]) err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.direct.Load() != rt { // it moves: wait with the others
+	p.size = len(frame) - len(head) + len(p.id)
+	if s.direct.Load() != rt || s.r.sealed.Load() { // it moves: wait with the others
 		p.bind(&seal{message: slices.Clone(frame[len(head):]), pending: pending})
 		return s.place(ctx, p)
 	}
@@ -325,7 +375,7 @@ func (r *shell[M]) end() {
 	r.control.stop()
 	busy := false
 	for s := range r.allSlots() {
-		s.end((*actor.Cell[M]).Stop)
+		s.end(false)
 		busy = !s.abandon() || busy
 	}
 	r.control.authority.end(busy)

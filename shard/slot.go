@@ -8,6 +8,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/shard/internal/window"
@@ -46,6 +47,11 @@ type slot[M any] struct {
 	ins    map[troupe.ID]*inbound[M]          // what others have, to an owner here
 	lastIn *inbound[M]                        // the one of them that sent last; nil for none
 
+	aged       uint64    // the highest number in out at the last beat
+	questioned time.Time // of the oldest question that the owner has not answered
+	entrusted  uint64    // custodians have copies of out up to this number
+	custodies  map[troupe.ID]*custody[M]
+
 	observed troupe.ID // the home that the observer was told last; the loop's
 	meter    meter
 }
@@ -67,10 +73,10 @@ type notice struct {
 // tell takes a teller's message that found no direct way. nil means accepted.
 func (s *slot[M]) tell(ctx context.Context, p parcel[M]) error {
 	switch rt := s.direct.Load(); {
-	case rt == nil:
-		// It will wait, so it must be known now whether it can travel and who
+	case rt == nil, rt.here != nil && p.size+len(p.id) > s.r.maxMessage/16:
+		// It will wait or is very large, so it must be known now whether it can travel and who
 		// waits for it. Encoding does not need the lock.
-		if err := p.sealed(s.r.typ.Protocol); err != nil {
+		if err := s.r.encode(&p); err != nil {
 			return s.r.refuse(p.id, err)
 		}
 	case rt.here == nil:
@@ -83,14 +89,14 @@ func (s *slot[M]) tell(ctx context.Context, p parcel[M]) error {
 
 // place decides under the lock where a teller's message goes.
 func (s *slot[M]) place(ctx context.Context, p parcel[M]) error {
-	if s.r.ended.Load() {
+	if s.r.ended.Load() || s.r.sealed.Load() && actor.Track(p.m).IsZero() {
 		return s.r.refuse(p.id, ErrEnded)
 	}
 	if s.here != nil {
 		// What an entity tells itself stays with it while it lives: it must
 		// not be overtaken by what it tells itself while it stops.
 		if e := s.here.speaking(ctx, p.id); e != nil {
-			return s.here.tellSelf(ctx, e, p.m)
+			return s.here.tellSelf(e, p)
 		}
 	}
 	switch rt := s.direct.Load(); {
@@ -99,14 +105,10 @@ func (s *slot[M]) place(ctx context.Context, p parcel[M]) error {
 	case rt.here != nil:
 		return rt.here.tell(p)
 	case s.r.reliable:
-		if !s.r.room.take() {
-			return s.r.full(p.id)
+		if err := s.r.charge(p); err != nil {
+			return err
 		}
-		err := s.postWaiting(rt, &p)
-		if err != nil {
-			s.r.room.give()
-		}
-		return s.sent(p, err)
+		return s.posted(p, s.postWaiting(rt, &p))
 	default:
 		return s.sent(p, s.send(rt, &p))
 	}
@@ -128,13 +130,15 @@ func (s *slot[M]) keep(p parcel[M]) error {
 	if s.r.control.disagrees.Load() {
 		return s.r.refuse(p.id, ErrDisagree)
 	}
-	if err := p.sealed(s.r.typ.Protocol); err != nil {
+	if err := s.r.encode(&p); err != nil {
 		return s.r.refuse(p.id, err)
 	}
-	if !s.r.room.take() {
-		return s.r.full(p.id)
+	if err := s.r.enqueue(&s.buffer, p); err != nil {
+		return err
 	}
-	s.buffer.push(p)
+	if s.r.reliable && served(actor.Track(p.m), serveEntities) {
+		s.r.keepBeating() // for bypass
+	}
 	s.want()
 	return nil
 }
@@ -158,11 +162,7 @@ func (s *slot[M]) forward(p parcel[M]) {
 		s.steer(nil)
 		s.r.control.retry()
 	}
-	if !s.r.room.take() {
-		s.r.drop(p, DropFull, s.r.full(p.id))
-		return
-	}
-	s.buffer.push(p)
+	s.r.enqueueOrDrop(&s.buffer, p)
 	s.want()
 }
 
@@ -171,7 +171,7 @@ func (s *slot[M]) forward(p parcel[M]) {
 // others, they are let go.
 func (s *slot[M]) want() {
 	switch {
-	case s.target != nil || s.carry.len()+s.buffer.len()+s.out.Len() == 0:
+	case s.target != nil || s.carry.len()+s.buffer.len()+s.out.Len()+len(s.custodies) == 0:
 	case s.r.control.disagrees.Load():
 		s.wanted = false
 		s.dropWaiting(DropDisagree, ErrDisagree)
@@ -212,11 +212,11 @@ func (s *slot[M]) expire(now time.Time) {
 	long := now.Add(-s.r.typ.DeliverWithin)
 	for _, q := range []*queue[M]{&s.carry, &s.buffer} {
 		for _, p := range q.takeOut(func(p *parcel[M]) bool { return p.expired(now) }) {
-			s.r.room.give()
+			s.r.refund(p)
 			s.r.drop(p, DropExpired, context.DeadlineExceeded)
 		}
 		for _, p := range q.takeOut(func(p *parcel[M]) bool { return p.overdue(long) }) {
-			s.r.room.give()
+			s.r.refund(p)
 			s.r.drop(p, DropHomeless, ErrHomeless)
 		}
 		q.stamp(now)
@@ -231,11 +231,17 @@ func (s *slot[M]) abandon() (gone bool) {
 	s.forget()
 	s.dropWaiting(DropEnded, ErrEnded)
 	s.out.Release(func(k *window.Kept[letter[M]]) bool {
-		s.letGo(k, DropUnconfirmed, ErrEnded)
+		if k.Number <= s.entrusted && !s.asks(&k.Item) {
+			s.letGo(k, "", nil)
+		} else {
+			s.letGo(k, DropUnconfirmed, ErrEnded)
+		}
 		return true
 	})
+	for _, c := range s.custodies { // any order: each has its own sender
+		c.drop(DropUnconfirmed)
+	}
 	if s.here != nil {
-		s.here.held.push(s.here.unordered()...)
 		s.r.dropAll(&s.here.held, DropEnded, ErrEnded)
 	}
 	return s.here == nil
@@ -264,4 +270,19 @@ func (s *slot[M]) describe() string {
 		text += h.describe()
 	}
 	return text
+}
+
+// stage combines the recorded stage of an ask with the state of the route.
+func (s *slot[M]) stage(recorded actor.Stage) actor.Stage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rt, view := s.target, s.r.control.views.Load()
+	switch {
+	case rt == nil || rt.here != nil:
+		return max(recorded, actor.StageQueued)
+	case view != nil && !view.Reachable(rt.home), !s.questioned.IsZero() && time.Since(s.questioned) >= s.r.typ.Retry/beats:
+		return actor.StageUnreachable
+	default:
+		return recorded
+	}
 }

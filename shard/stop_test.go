@@ -79,7 +79,7 @@ func TestStopMessageIsTheLast(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		tell(t, onB, "#1", say{From: "after"})
 		time.Sleep(20 * time.Second)
-		o.want(t, "start again and stop closed end start after")
+		o.want(t, "start again stop closed end start and after") // the backlog moves
 	})
 }
 

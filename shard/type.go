@@ -94,7 +94,11 @@ type Type[M any] struct {
 	Stop M
 	// Buffer is how many messages may wait on this node, over all shards, for a
 	// home, a start or an end, or to be confirmed by their owners. Default 100,000. Beyond it Tell gives a [FullError].
+	// If a few entities have filled it, the others share a reserve of a quarter more.
 	Buffer int
+	// BufferBytes bounds the size of those messages, and of messages of 4 KiB or more in local
+	// mailboxes. The last eighth is reserved in the same way. Default 256 MiB.
+	BufferBytes int64
 	// Delivery is what is promised of messages that do not stay on one node. Default
 	// [AtLeastOnce].
 	Delivery Delivery
@@ -118,8 +122,9 @@ type Type[M any] struct {
 	// Default: 100 ms, twice as long each time, up to 30 s.
 	Backoff Backoff
 
-	// HandOffTimeout is how long a shard may take to move; entities that have
-	// not ended by then are stopped after the message in hand. Default 60 s.
+	// HandOffTimeout is how long a move waits for running handlers and Go functions before it
+	// cancels their context. A leaving node shortens it to fit troupe.Config.LeaveWithin. A backlog
+	// does not delay a move: after half a second it is transferred. Default 60 s.
 	HandOffTimeout time.Duration
 	// RebalanceEvery is how often the strategy is asked what should move; a Ring
 	// moves whenever its nodes change. Default 10 s; negative never.
@@ -132,7 +137,7 @@ type Type[M any] struct {
 	// same thing. Default 2 s.
 	Retry time.Duration
 	// Overdue is how long a shard may wait for something that sets no time itself, such
-	// as a home; what waits for longer is logged, counted and a [Trouble]. Default 30 s.
+	// as a home or a blocked handler; what waits for longer is logged, counted and a [Trouble]. Default 30 s.
 	Overdue time.Duration
 	// RollOut is how long a roll-out may take. Until then nothing is spread anew
 	// between the nodes while they run different versions, and while nodes leave, are
@@ -149,6 +154,7 @@ const (
 	maxShards             = 1 << 20
 	defaultIdle           = 2 * time.Minute
 	defaultBuffer         = 100_000
+	defaultBufferBytes    = 256 << 20
 	defaultHandOff        = 60 * time.Second
 	defaultRebalanceEvery = 10 * time.Second
 	defaultShardStart     = 2 * time.Second
@@ -178,6 +184,7 @@ func (t Type[M]) withDefaults() (Type[M], error) {
 	}
 	t.Idle = cmp.Or(t.Idle, defaultIdle)
 	t.Buffer = cmp.Or(t.Buffer, defaultBuffer)
+	t.BufferBytes = cmp.Or(t.BufferBytes, defaultBufferBytes)
 	t.Backoff = t.Backoff.withDefaults()
 	t.HandOffTimeout = cmp.Or(t.HandOffTimeout, defaultHandOff)
 	t.RebalanceEvery = cmp.Or(t.RebalanceEvery, defaultRebalanceEvery)
@@ -223,6 +230,7 @@ func (t Type[M]) validate() error {
 		problems = append(problems, t.Ring.problems())
 	}
 	check(t.Buffer >= 1, "Buffer is %d: use 1 or more", t.Buffer)
+	check(t.BufferBytes >= 1, "BufferBytes is %d: use 1 or more", t.BufferBytes)
 	check(t.Limit >= 0, "Limit is %d: it cannot be negative", t.Limit)
 	check(t.LimitBytes >= 0, "LimitBytes is %d: it cannot be negative", t.LimitBytes)
 	check(t.LimitBytes == 0 || t.StartSized != nil, "LimitBytes is %d, but without StartSized no entity tells its size", t.LimitBytes)

@@ -19,6 +19,7 @@ import (
 func (s *slot[M]) forget() {
 	s.steer(nil)
 	s.target, s.notice, s.wanted = nil, nil, false
+	s.questioned = time.Time{}
 }
 
 // setBuffer carries out region.Buffer. No message can follow the marker, since
@@ -79,6 +80,7 @@ func (s *slot[M]) setHost(a region.Host, now time.Time) {
 	}
 	s.forget()
 	if s.here == nil {
+		s.forgetStale(!a.Await.IsZero())
 		s.here = &local[M]{s: s, tenure: s.tenureOf(a.Epoch)}
 		s.r.keeper.host(s.here)
 		s.here.populate()
@@ -94,6 +96,7 @@ func (s *slot[M]) setOpen(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.here != nil && !s.here.ending {
+		s.here.takeCarry(nil)
 		s.here.await = troupe.ID{}
 		s.flush(now)
 	}
@@ -105,6 +108,9 @@ func (s *slot[M]) flush(now time.Time) {
 	rt := s.target
 	if rt == nil || s.direct.Load() != nil || rt.here != nil && !rt.here.await.IsZero() {
 		return
+	}
+	if rt.here != nil {
+		s.reconcile()
 	}
 	if !s.resend(rt, now) || !s.pass(rt, &s.carry, now) || !s.pass(rt, &s.buffer, now) || !s.notify() {
 		s.r.control.retry()
@@ -121,7 +127,7 @@ func (s *slot[M]) flush(now time.Time) {
 func (s *slot[M]) pass(rt *route[M], q *queue[M], now time.Time) bool {
 	for q.len() > 0 {
 		if q.first().expired(now) {
-			s.r.room.give()
+			s.r.refund(*q.first())
 			s.r.drop(q.pop(), DropExpired, context.DeadlineExceeded)
 			continue
 		}
@@ -134,7 +140,7 @@ func (s *slot[M]) pass(rt *route[M], q *queue[M], now time.Time) bool {
 			return false
 		}
 		if p := q.pop(); err != nil || !keeps {
-			s.r.room.give()
+			s.r.refund(p)
 			s.r.dropUnsent(p, err)
 		}
 	}

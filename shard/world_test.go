@@ -142,23 +142,24 @@ type fakeNode struct {
 	done   chan struct{}
 	wg     sync.WaitGroup
 
-	mu         sync.Mutex
-	ended      bool
-	deaf       func(kind byte) bool // frames that get lost on their way here
-	lanesFull  bool
-	refuses    error // what links to others answer; nil: they take all
-	once       sync.Once
-	way        *storetest.Faulty // to the store
-	watchers   []func(*troupe.View)
-	links      map[laneKey]chan sent
-	ports      map[string]troupe.PortHandler
-	asks       map[uint64]fakeAsk
-	asked      uint64
-	components map[any]any
-	onLeave    []func(context.Context) error
-	onEnd      []func()
-	roundtrip  bool
-	frames     atomic.Int64
+	mu           sync.Mutex
+	ended        bool
+	deaf         func(kind byte) bool // frames that get lost on their way here
+	lanesFull    bool
+	refuses      error // what links to others answer; nil: they take all
+	once         sync.Once
+	way          *storetest.Faulty // to the store
+	watchers     []func(*troupe.View)
+	links        map[laneKey]chan sent
+	ports        map[string]troupe.PortHandler
+	asks         map[uint64]fakeAsk
+	asked        uint64
+	components   map[any]any
+	afterHandoff []func(context.Context) error
+	onLeave      []func(context.Context) error
+	onEnd        []func()
+	roundtrip    bool
+	frames       atomic.Int64
 }
 
 type laneKey struct {
@@ -400,6 +401,13 @@ func (n *fakeNode) leave() {
 	}
 	n.w.set(n, member.Exiting)
 	time.Sleep(time.Second)
+	ctx, cancel = context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	for _, f := range n.afterHandoff {
+		if err := f(ctx); err != nil {
+			n.w.t.Errorf("leave of %v: %v", n.id, err)
+		}
+	}
 	n.w.set(n, member.Removed)
 	n.gone()
 }
@@ -465,3 +473,11 @@ func both(t *testing.T, f func(t *testing.T, w *world)) {
 	t.Run("coordinator", func(t *testing.T) { in(t, func(w *world) { f(t, w) }) })
 	t.Run("ring", func(t *testing.T) { inRing(t, func(w *world) { f(t, w) }) })
 }
+
+func (n *fakeNode) AfterHandoff(_ string, f func(context.Context) error) error {
+	n.afterHandoff = append(n.afterHandoff, f)
+	return nil
+}
+
+func (n *fakeNode) MaxPayload() int     { return 16 << 20 }
+func (n *fakeNode) CheckSize(int) error { return nil }

@@ -17,8 +17,14 @@ func TestSize(t *testing.T) {
 	type list struct{ A, B *list }
 	long := strings.Repeat("x", n)
 	for _, v := range []any{
-		long, text{Body: long, Hidden: make([]byte, n)}, &text{Body: long}, []text{{Body: long}},
-		struct{ P *string }{&long}, map[string]any{"k": long}, make([]int32, n/4), [1]string{long},
+		long,
+		text{Body: long, Hidden: make([]byte, n)},
+		&text{Body: long},
+		[]text{{Body: long}},
+		struct{ P *string }{&long},
+		map[string]any{"k": long},
+		make([]int32, n/4),
+		[1]string{long},
 	} {
 		if got := Size(SizerOf(reflect.TypeOf(v)), v, limit); got < n || got > n+200 {
 			t.Errorf("Size of %T = %d, want about %d", v, got, n)

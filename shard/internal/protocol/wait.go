@@ -7,6 +7,7 @@ const (
 	WaitHome     member.WaitKind = "home"      // for a node that hosts it, or for this node to hear of one
 	WaitHandOver member.WaitKind = "hand-over" // for a step of its way from one node to the next
 	WaitEnd      member.WaitKind = "end"       // for its entities here to end, so that it can move
+	WaitHandler  member.WaitKind = "handler"   // for a blocked handler or Start to return
 	WaitDecider  member.WaitKind = "decider"   // of a whole type: for somebody who decides where its shards live
 )
 

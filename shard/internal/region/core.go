@@ -45,6 +45,9 @@ type shard struct {
 	marked bool           // and whether with a marker
 	next   *protocol.Move // one that is acknowledged as soon as what is owed to its host has gone there
 
+	leaving      protocol.Home // the tenure that this hand-over ends
+	leavingSince time.Time
+
 	wanted   bool      // messages wait for a home
 	flushing bool      // a home is known, and the shell still works off what had waited
 	askDue   time.Time // when the home is asked for again

@@ -16,6 +16,15 @@ func (c *Core) Home(name string) (home member.ID, ok bool) {
 	return s.home, true
 }
 
+// Leaving returns the other node that is handing a shard off and since when, if there is one.
+func (c *Core) Leaving(name string) (home protocol.Home, since time.Time, ok bool) {
+	s := c.shards[name]
+	if s == nil || !s.home.IsZero() || s.leaving.Epoch != s.known || s.leaving.Node.IsZero() {
+		return home, since, false
+	}
+	return s.leaving, s.leavingSince, s.leaving.Node != c.self && c.lives(s.leaving.Node)
+}
+
 // want notes that messages wait for a home. A home that was learnt while the
 // input was on its way is said again.
 func (c *Core) want(now time.Time, s *shard) {
@@ -99,6 +108,7 @@ func (c *Core) begin(now time.Time, m protocol.Move) {
 	}
 	if s.move.Less(m.Next) {
 		s.move, s.marked = m.Next, s.sent == protocol.Home{Tenure: m.Tenure, Node: m.Host}
+		s.leaving, s.leavingSince = protocol.Home{Tenure: m.Tenure, Node: m.Host}, now
 		s.hear(m.Epoch)
 		switch {
 		case s.marked:

@@ -138,6 +138,24 @@ func DecodeQuestion(data []byte) (Question, error) {
 	return q, nil
 }
 
+// AppendNumbers encodes a list of message numbers.
+func AppendNumbers(dst []byte, numbers []uint64) []byte {
+	for _, n := range numbers {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+// DecodeNumbers is the inverse of AppendNumbers, for at most limit numbers.
+func DecodeNumbers(data []byte, limit int) (numbers []uint64, err error) {
+	for r := (reader{data: data}); len(r.data) > 0; {
+		if numbers = append(numbers, r.uint()); r.bad || len(numbers) > limit {
+			return nil, fmt.Errorf("message numbers: %w", ErrMalformed)
+		}
+	}
+	return numbers, nil
+}
+
 // A reader takes values off the front of data; bad once one was not there.
 type reader struct {
 	data []byte

@@ -92,3 +92,16 @@ func BenchmarkMessage(b *testing.B) {
 		}
 	}
 }
+
+func FuzzNumbers(f *testing.F) {
+	f.Add(AppendNumbers(nil, []uint64{1, 1 << 40}))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		numbers, err := DecodeNumbers(data, 8)
+		if err != nil {
+			return
+		}
+		if again, err := DecodeNumbers(AppendNumbers(nil, numbers), 8); err != nil || !reflect.DeepEqual(again, numbers) {
+			t.Errorf("%v came back as %v, %v", numbers, again, err)
+		}
+	})
+}

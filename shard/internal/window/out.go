@@ -32,13 +32,14 @@ type Out[P any] struct {
 
 // Kept is a message that is not confirmed. There may be many, so it is small.
 type Kept[P any] struct {
-	Number  uint64
-	Handled bool // confirmed, and kept for another reason
-	gone    bool
-	Before  uint8  // how many former tenures may have handled it, 255 for more
-	tenure  uint32 // that it was sent to last
-	at      int64  // when it was accepted, or a Tick later, as Unix time in ns; zero before the first
-	Item    P
+	Number   uint64
+	Handled  bool // confirmed, and kept for another reason
+	Returned bool // its last owner is known not to have handled it
+	gone     bool
+	Before   uint8  // how many former tenures may have handled it, 255 for more
+	tenure   uint32 // that it was sent to last
+	at       int64  // when it was accepted, or a Tick later, as Unix time in ns; zero before the first
+	Item     P
 }
 
 // Add keeps a message that is being sent to a tenure, and numbers it. after is what
@@ -116,6 +117,26 @@ func (o *Out[P]) Let(n uint64) bool {
 	o.cut()
 	return true
 }
+
+// Get returns the message numbered n, or nil if it is not kept.
+func (o *Out[P]) Get(n uint64) *Kept[P] {
+	if i := o.find(n); i < len(o.kept) && o.kept[i].Number == n && !o.kept[i].gone {
+		return &o.kept[i]
+	}
+	return nil
+}
+
+// All yields the kept messages in order.
+func (o *Out[P]) All(yield func(*Kept[P]) bool) {
+	for i := o.head; i < len(o.kept); i++ {
+		if !o.kept[i].gone && !yield(&o.kept[i]) {
+			return
+		}
+	}
+}
+
+// Resending reports whether messages must be sent again before any new one.
+func (o *Out[P]) Resending() bool { return o.again != 0 }
 
 // Release lets go of all that match.
 func (o *Out[P]) Release(match func(*Kept[P]) bool) {
@@ -211,7 +232,10 @@ func (o *Out[P]) Next(e protocol.Epoch) (k *Kept[P], after uint64) {
 	}
 	k = &o.kept[i]
 	if tenure := o.tenureOf(e); k.tenure != tenure {
-		k.Before, k.tenure = min(k.Before, math.MaxUint8-1)+1, tenure
+		if !k.Returned {
+			k.Before = min(k.Before, math.MaxUint8-1) + 1
+		}
+		k.tenure, k.Returned = tenure, false
 	}
 	return k, after
 }

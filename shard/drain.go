@@ -1,0 +1,226 @@
+package shard
+
+import (
+	"log/slog"
+	"reflect"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+	life "github.com/troupe-go/troupe/shard/internal/entity"
+	"github.com/troupe-go/troupe/store"
+)
+
+// The timeline of a drain.
+const (
+	drainPoll    = 20 * time.Millisecond
+	stalledAfter = 250 * time.Millisecond // an ask of an entity is presumed to wait for this shard
+	drainGrace   = 500 * time.Millisecond // entities stop working on their backlog
+	bypassAfter  = 750 * time.Millisecond // other nodes pass asks of entities to the old host
+	slowAfter    = 5 * time.Second        // remaining entities are logged
+)
+
+// A drain watches a shard whose entities are stopping. The control loop owns it.
+//
+// Entities work on their backlog for drainGrace; the rest moves with the shard. An entity that is
+// waiting in an ask cannot stop, and that ask may depend on this same shard, directly or through
+// other entities. While one waits, the shard therefore still serves asks made by entities.
+type drain[M any] struct {
+	local    *local[M]
+	triage   *triage[M] // nil once the entities' contexts are cancelled
+	began    time.Time
+	deadline time.Time // for that cancellation
+	next     time.Time // of the next check
+	warned   bool
+	asking   map[*actor.Cell[M]]askSample
+}
+
+// An askSample records since when an entity's pending asks have not changed.
+type askSample struct {
+	token uint32
+	since time.Time
+}
+
+// The asks that a draining shard serves. Each level includes those before it. The higher ones are
+// used sparingly, because served asks may start new ones and so prolong the drain.
+const (
+	serveNone     int32 = iota
+	serveDraining       // of draining entities on this node
+	serveEntities       // of all entities and singletons
+	serveAll            // also those made with an unrelated context
+)
+
+// A triage implements [actor.Triage] for one drain.
+type triage[M any] struct {
+	level atomic.Int32
+	stop  reflect.Type // of Type.Stop, or nil
+}
+
+func (t *triage[M]) Final(m M) bool { return t.stop != nil && reflect.TypeOf(m) == t.stop }
+
+func (t *triage[M]) Needed(m M) bool {
+	level := t.level.Load()
+	return level != serveNone && served(actor.Track(m), level)
+}
+
+func served(ask actor.Tracker, level int32) bool {
+	if ask.IsZero() || ask.Abandoned() {
+		return false
+	}
+	managed, draining := ask.Asker()
+	return draining || managed && level >= serveEntities || level == serveAll
+}
+
+// newDrain begins to watch h. A zero deadline means that its entities were stopped at once.
+func newDrain[M any](h *local[M], now, deadline time.Time) *drain[M] {
+	d := &drain[M]{local: h, began: now, deadline: deadline, next: now.Add(drainPoll)}
+	if !deadline.IsZero() {
+		d.triage = new(triage[M])
+		if typ := &h.s.r.typ; typ.stops() {
+			d.triage.stop = reflect.TypeOf(typ.Stop)
+		}
+	}
+	return d
+}
+
+// check advances the drain and reports whether it needs another check.
+func (d *drain[M]) check(now time.Time) bool {
+	if now.Before(d.next) {
+		return true
+	}
+	left, some := d.local.remaining()
+	if left == 0 {
+		return false
+	}
+	s := d.local.s
+	if by := s.r.stopBy.Load(); by != nil && by.Before(d.deadline) {
+		d.deadline = *by
+	}
+	d.next = now.Add(drainPoll)
+	attrs := []any{slog.String("shard", s.shard), slog.Int("left", left), slog.Any("entities", some), slog.Time("deadline", d.deadline)}
+	if !d.warned && now.Sub(d.began) >= slowAfter {
+		d.warned = true
+		s.r.complain.warn("entities are slow to end; their shard does not move before", "slow end", attrs...)
+	}
+	switch {
+	case d.triage == nil:
+		return !d.warned
+	case due(d.deadline, now):
+		d.triage = nil
+		s.r.complain.warn("entities are stopped after the message in hand, for their time to end is over (Type.HandOffTimeout)", "forced end", attrs...)
+		s.end(false)
+	default:
+		d.advance(now)
+	}
+	return true
+}
+
+func (d *drain[M]) advance(now time.Time) {
+	h := d.local
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	if h.s.here != h || !h.graceful {
+		return
+	}
+	level := d.levelLocked(now)
+	d.triage.level.Store(level)
+	if level != serveNone {
+		d.serveLocked()
+	}
+	if now.Sub(d.began) >= drainGrace {
+		for _, e := range h.entities {
+			e.cell.Load().Curtail(d.triage)
+		}
+	}
+}
+
+func (d *drain[M]) levelLocked(now time.Time) int32 {
+	level, before := serveNone, d.asking
+	d.asking = map[*actor.Cell[M]]askSample{}
+	for _, e := range d.local.entities {
+		cell := e.cell.Load()
+		waiting, token := cell.Asking()
+		if !waiting {
+			continue
+		}
+		sample, ok := before[cell]
+		if !ok || sample.token != token {
+			sample = askSample{token, now}
+		}
+		d.asking[cell] = sample
+		level = max(level, serveDraining)
+		if now.Sub(sample.since) >= stalledAfter {
+			level = serveEntities
+		}
+	}
+	if late := now.Sub(d.began) - slowAfter; late >= 0 && late < stalledAfter {
+		return serveAll
+	}
+	return level
+}
+
+// serveLocked gives every entity that has a needed ask all the messages that wait for it.
+func (d *drain[M]) serveLocked() {
+	h := d.local
+	s := h.s
+	queues := []*queue[M]{&s.carry} // oldest first
+	for _, e := range h.entities {
+		if l := e.late.Load(); l != nil {
+			queues = append(queues, &l.wait)
+		}
+	}
+	queues = append(queues, &h.held)
+	if !s.out.Resending() {
+		queues = append(queues, &s.buffer)
+	}
+	cells := map[string]*actor.Cell[M]{}
+	var revived []*actor.Cell[M]
+	for _, q := range queues {
+		for _, p := range q.all() {
+			if _, seen := cells[p.id]; seen || p.arrival != nil || !d.triage.Needed(p.m) {
+				continue
+			}
+			if e := h.find(p.id); e != nil {
+				cells[p.id] = e.cell.Load()
+			} else if cells[p.id] = d.reviveLocked(p.id); cells[p.id] != nil {
+				revived = append(revived, cells[p.id])
+			}
+		}
+	}
+	for _, q := range queues {
+		for _, p := range q.takeOut(func(p *parcel[M]) bool {
+			return p.arrival == nil && cells[p.id] != nil && cells[p.id].Inject(p.m, p.receipt())
+		}) {
+			s.r.refund(p)
+		}
+	}
+	for _, cell := range revived {
+		s.r.drain(cell)
+	}
+}
+
+// reviveLocked starts an entity in the draining shard. It returns nil if it cannot yet.
+func (d *drain[M]) reviveLocked(id string) *actor.Cell[M] {
+	h := d.local
+	if h.s.r.rests.hold(id) {
+		return nil
+	}
+	if m := h.memory; m != nil && !slices.Contains(m.book.IDs(), id) {
+		if !m.read || !m.book.Start(id, store.MaxValue) {
+			return nil
+		}
+		m.struck++ // delays the move for the write
+		h.keep()
+	}
+	e := &entity[M]{id: id, home: h, state: life.Active}
+	h.add(e)
+	e.turn = h.s.r.limit.turnOf(e)
+	if err := e.incarnate(); err != nil {
+		h.remove(e)
+		return nil
+	}
+	cell := e.cell.Load()
+	cell.Curtail(d.triage)
+	return cell
+}

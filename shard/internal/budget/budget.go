@@ -1,0 +1,149 @@
+// Package budget bounds the messages that one node buffers for an entity type, in count and
+// bytes, so that a busy entity cannot use up the capacity of the others.
+//
+// Any entity may fill the shared part of the budget. Beyond it lies a reserve for entities that
+// hold much less than the average, each of which gets at most a quarter of what is left.
+package budget
+
+import (
+	"hash/maphash"
+	"sync"
+	"sync/atomic"
+)
+
+// A Verdict is the result of a request for capacity.
+type Verdict uint8
+
+// The verdicts.
+const (
+	Granted Verdict = iota
+	TooMany
+	TooManyBytes
+)
+
+// A Budget is safe for concurrent use. Its locks are leaves.
+type Budget struct {
+	Waiters Waiters // senders blocked on the budget
+
+	count, bytes gauge
+	entities     atomic.Int64 // with an account
+	excess       atomic.Int64 // messages forced in beyond the limits
+	seed         maphash.Seed
+	stripes      [16]stripe
+}
+
+type stripe struct {
+	mu       sync.Mutex
+	accounts map[string]account
+}
+
+// An account is one entity's usage. Excess usage blocks this entity only.
+type account struct{ count, bytes, excessCount, excessBytes int64 }
+
+type gauge struct {
+	used          atomic.Int64
+	shared, limit int64
+}
+
+// New returns a budget of count messages plus a reserve of a quarter, and of bytes including a
+// reserve of an eighth.
+func New(count, bytes int64) *Budget {
+	return &Budget{
+		count: gauge{shared: count, limit: max(count, count+count/4)},
+		bytes: gauge{shared: bytes - bytes/8, limit: bytes},
+		seed:  maphash.MakeSeed(),
+	}
+}
+
+// take adds n if it fits, for an entity that is judged by the usage own.
+func (g *gauge) take(n, own, entities int64) bool {
+	for {
+		used := g.used.Load()
+		if used+n > g.shared {
+			free := g.limit - used
+			if n > free || 4*own > used/max(entities, 1) || 4*(own-1) > free {
+				return false
+			}
+		}
+		if g.used.CompareAndSwap(used, used+n) {
+			return true
+		}
+	}
+}
+
+func (b *Budget) stripe(id string) *stripe {
+	return &b.stripes[maphash.String(b.seed, id)%uint64(len(b.stripes))]
+}
+
+// Take charges one message of size bytes to an entity, if there is capacity.
+func (b *Budget) Take(id string, size int) Verdict { return b.charge(id, int64(size), false) }
+
+// Force charges a message that was already accepted and cannot be refused.
+func (b *Budget) Force(id string, size int) { b.charge(id, int64(size), true) }
+
+func (b *Budget) charge(id string, size int64, force bool) Verdict {
+	s := b.stripe(id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a, known := s.accounts[id]
+	verdict := Granted
+	switch entities := b.entities.Load(); {
+	case a.excessCount > 0 || !b.count.take(1, a.count+1, entities):
+		verdict = TooMany
+	case !b.bytes.take(size, a.bytes, entities):
+		b.count.used.Add(-1)
+		verdict = TooManyBytes
+	}
+	switch {
+	case verdict == Granted:
+		a.count++
+		a.bytes += size
+	case force:
+		a.excessCount++
+		a.excessBytes += size
+		b.excess.Add(1)
+	default:
+		return verdict
+	}
+	if !known {
+		b.entities.Add(1)
+	}
+	if s.accounts == nil {
+		s.accounts = map[string]account{}
+	}
+	s.accounts[id] = a
+	return verdict
+}
+
+// Give returns what Take or Force charged, and wakes a blocked sender.
+func (b *Budget) Give(id string, size int) {
+	s := b.stripe(id)
+	s.mu.Lock()
+	a := s.accounts[id]
+	if a.excessCount > 0 {
+		a.excessCount--
+		b.excess.Add(-1)
+	} else {
+		a.count--
+		b.count.used.Add(-1)
+	}
+	excess := min(a.excessBytes, int64(size))
+	a.excessBytes -= excess
+	a.bytes -= int64(size) - excess
+	b.bytes.used.Add(excess - int64(size))
+	closed := a.count+a.excessCount == 0
+	if closed {
+		delete(s.accounts, id)
+		b.entities.Add(-1)
+	} else {
+		s.accounts[id] = a
+	}
+	s.mu.Unlock()
+	b.Waiters.Wake(1)
+	if closed {
+		b.Waiters.wakeFor(id) // the first waiter may be blocked by its own entity
+	}
+}
+
+// Len returns the number of messages charged.
+func (b *Budget) Len() int { return int(b.count.used.Load() + b.excess.Load()) }
