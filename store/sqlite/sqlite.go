@@ -27,6 +27,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
@@ -110,10 +111,14 @@ func (s *Store) inPlace() error {
 
 // source names the file and how to open it.
 func source(path string, busy time.Duration) string {
-	u := url.URL{Scheme: "file", Path: filepath.ToSlash(path), RawQuery: url.Values{
+	// No authority: in file://C:/a the drive would be a host, and the driver's VFS does not strip
+	// the first slash of file:///C:/a. Backslashes are escaped, which keeps UNC paths intact too.
+	escaped := strings.ReplaceAll(url.PathEscape(path), "%2F", "/")
+	u := url.URL{Scheme: "file", Opaque: escaped, RawQuery: url.Values{
 		"_txlock": {"immediate"}, // no transaction finds out halfway that it must wait
 		"_pragma": {
 			fmt.Sprintf("busy_timeout(%d)", busy.Milliseconds()),
+			"fullfsync(on)", // on macOS, fsync alone leaves data in the drive's cache
 			"journal_mode(wal)",
 			"synchronous(full)",
 			"foreign_keys(on)",
@@ -133,32 +138,65 @@ func (c clock) register(conn *sqlite3.Conn) error {
 
 // migrate makes the tables. Several processes may try it at once: all but one
 // then find a table that is there already, and look again.
-func migrate(ctx context.Context, db *sql.DB) error {
-	p, err := provider(db)
-	if err != nil {
-		return fmt.Errorf("read the migrations: %w", err)
-	}
+func migrate(ctx context.Context, db *sql.DB) (err error) {
 	const tries = 5
 	for range tries {
-		if _, err = p.Up(ctx); err == nil || ctx.Err() != nil {
+		if err = migrateOnce(ctx, db); err == nil || ctx.Err() != nil {
 			break
 		}
 	}
+	return err
+}
+
+func migrateOnce(ctx context.Context, db *sql.DB) error {
+	table, err := versionTable(ctx, db)
 	if err != nil {
+		return fmt.Errorf("find the schema version: %w", err)
+	}
+	p, err := provider(db, goose.WithTableName(table))
+	if err != nil {
+		return fmt.Errorf("read the migrations: %w", err)
+	}
+	if _, err := p.Up(ctx); err != nil {
 		return fmt.Errorf("bring the tables up to date: %w", err)
 	}
 	return nil
 }
 
-func provider(db *sql.DB) (*goose.Provider, error) {
+// versionTable returns "migrations", unless the application has a table of that name. Ours has
+// goose's columns, and no version above 0 until our other tables exist.
+func versionTable(ctx context.Context, db *sql.DB) (string, error) {
+	const (
+		foreign = `
+SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'troupe_migrations'),
+	count(*), count(*) FILTER (WHERE name = 'version_id') FROM pragma_table_info('migrations')`
+		used = `
+SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'troupe_migrations')
+	OR EXISTS (SELECT 1 FROM migrations WHERE version_id > 0)
+	AND NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'runners')`
+	)
+	var taken bool
+	var columns, versions int
+	err := db.QueryRowContext(ctx, foreign).Scan(&taken, &columns, &versions)
+	if err == nil && versions > 0 {
+		err = db.QueryRowContext(ctx, used).Scan(&taken)
+	}
+	if taken || columns > 0 && versions == 0 {
+		return "troupe_migrations", err
+	}
+	return "migrations", err
+}
+
+func provider(db *sql.DB, more ...goose.ProviderOption) (*goose.Provider, error) {
 	files, err := fs.Sub(migrations, "migrations")
 	if err != nil {
 		return nil, err
 	}
-	return goose.NewProvider(goose.DialectSQLite3, db, files,
+	return goose.NewProvider(goose.DialectSQLite3, db, files, append([]goose.ProviderOption{
 		goose.WithTableName("migrations"),
 		goose.WithDisableGlobalRegistry(true),
-		goose.WithSlog(slog.New(slog.DiscardHandler)))
+		goose.WithSlog(slog.New(slog.DiscardHandler)),
+	}, more...)...)
 }
 
 // Close closes the file when the calls at work are done.
