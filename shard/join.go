@@ -23,8 +23,11 @@ import (
 
 // Join makes a node take part in a type: it routes messages to its entities and,
 // unless the type asks for a role that the node has not, hosts some of them. It
-// returns at once; messages wait until the homes of their shards are known. The
+// does not wait for the cluster; messages wait until the homes of their shards are known. The
 // node hands its shards over when it leaves, and stops them when it ends.
+//
+// On a node with a store, Join waits up to 5 s to read the shard count of the type's stored state.
+// An unset Shards adopts it; a conflict is an [ErrLayout].
 //
 // All problems of the declaration are reported together. A type can be joined
 // once per node: errors.Is(err, ErrJoined); and not on a node that is leaving or
@@ -99,6 +102,7 @@ func (n clusterNode) Open(name string, h troupe.PortHandler) (port, error) {
 }
 
 func join[M any](n node, t Type[M]) (*Entities[M], error) {
+	explicit := t.Shards != 0
 	t, err := t.withDefaults()
 	if err = errors.Join(err, t.Ring.needs(n.Store()), t.needs(n.Store())); err != nil {
 		return nil, fmt.Errorf("join type %q: invalid declaration: %w", t.Name, err)
@@ -107,7 +111,10 @@ func join[M any](n node, t Type[M]) (*Entities[M], error) {
 	if err := all.reserve(t.Name); err != nil {
 		return nil, fmt.Errorf("join type %q: %w", t.Name, err)
 	}
-	r, err := connect(n, t)
+	var r *shell[M]
+	if t, err = withStoredLayout(n, t, explicit); err == nil {
+		r, err = connect(n, t)
+	}
 	if err != nil {
 		all.free(t.Name)
 		return nil, fmt.Errorf("join type %q: %w", t.Name, err)
@@ -123,10 +130,6 @@ func join[M any](n node, t Type[M]) (*Entities[M], error) {
 func connect[M any](n node, t Type[M]) (*shell[M], error) {
 	r, err := newShell(n, t)
 	if err != nil {
-		return nil, err
-	}
-	if err := r.checkRemembered(); err != nil {
-		r.control.authority.end(false)
 		return nil, err
 	}
 	p, err := n.Open("troupe.shard/"+t.Name, r)
@@ -278,7 +281,7 @@ func (r *shell[M]) ring(ours agreement) *ring.Core {
 
 // division names the way in which the ids are divided.
 func (t Type[M]) division() string {
-	return fmt.Sprintf("%d shards, ShardOf %08x", t.Shards, fingerprint(t.ShardOf, t.Shards))
+	return fmt.Sprintf(layoutFormat, t.Shards, fingerprint(t.ShardOf, t.Shards))
 }
 
 // fingerprint of a ShardFunc: two that differ in where they put some of these ids

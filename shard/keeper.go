@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	life "github.com/troupe-go/troupe/shard/internal/entity"
@@ -28,6 +29,8 @@ type keeper[M any] struct {
 	hands  int // goroutines that work the queue off
 	paused []pause[M]
 	wantAt time.Time // when homes are wanted again; the loop's
+
+	listing atomic.Bool // wantNegative is reading the store
 }
 
 // A pause is a shard's until the store is asked again.
@@ -179,6 +182,28 @@ func (k *keeper[M]) again(now time.Time) {
 	}
 }
 
+// wantNegative has the negative shards that are in use allocated, in the background.
+func (k *keeper[M]) wantNegative() {
+	in := k.r.node.Store()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if in == nil || k.ctx.Err() != nil || k.listing.Swap(true) {
+		return
+	}
+	k.work.Go(func() {
+		defer k.listing.Store(false)
+		ctx, cancel := context.WithTimeout(k.ctx, storeWithin)
+		defer cancel()
+		numbers, err := negativeShards(ctx, in, k.r.stored(declaration), k.r.typ.Shards)
+		if err != nil && k.ctx.Err() == nil {
+			k.r.complain.warn("cannot list the shards of remembered entities; retrying", "remember", slog.Any("error", err))
+		}
+		for _, n := range numbers {
+			k.r.wantNumbered(n)
+		}
+	})
+}
+
 // An errand is one thing that is asked of the store for a shard: to read its book,
 // or to write a page of it.
 type errand struct {
@@ -205,7 +230,9 @@ func (a *errand) run(ctx context.Context, t *tenure) (err error) {
 		return err
 	}
 	if a.write == nil {
-		a.book, err = t.book(ctx)
+		if err = listIfNegative(ctx, t.in, t.Shard); err == nil {
+			a.book, err = t.book(ctx)
+		}
 		return err
 	}
 	at := store.Revision(a.write.Revision)

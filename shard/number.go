@@ -61,15 +61,10 @@ func (s *slot[M]) belongs(id string) error {
 
 // memorable checks that an id can be remembered if it has to be. The bound is that of
 // a store's keys, far below that of a page of ids: an id beyond it could never be
-// stored, however often that is tried. And a shard with a negative number gets a home
-// only for a message, so that its entities would not start again.
-func (t Type[M]) memorable(id string, shard int) error {
-	switch {
-	case !t.Remember:
-	case len(id) > store.MaxKey:
+// stored, however often that is tried.
+func (t Type[M]) memorable(id string, _ int) error {
+	if t.Remember && len(id) > store.MaxKey {
 		return fmt.Errorf("the id has %d bytes, and at most %d can be remembered: %w", len(id), store.MaxKey, ErrRememberLong)
-	case shard < 0:
-		return fmt.Errorf("ShardOf gives %d for %.80q, and with Remember it must not be negative: %w", shard, id, ErrShardNumber)
 	}
 	return nil
 }

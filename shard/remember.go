@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -219,13 +218,19 @@ func (r *shell[M]) wantAll() {
 		return
 	}
 	for n := range r.typ.Shards {
-		s, _ := r.slotNumbered(n)
-		s.mu.Lock()
-		if s.target == nil && s.here == nil && !s.wanted && !r.control.disagrees.Load() {
-			s.wanted = true
-			r.control.post(region.Wanted{Shard: s.shard})
-		}
-		s.mu.Unlock()
+		r.wantNumbered(n)
+	}
+	r.keeper.wantNegative()
+}
+
+// wantNumbered asks for a shard to be allocated, unless its owner is known.
+func (r *shell[M]) wantNumbered(n int) {
+	s, _ := r.slotNumbered(n)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.target == nil && s.here == nil && !s.wanted && !r.control.disagrees.Load() {
+		s.wanted = true
+		r.control.post(region.Wanted{Shard: s.shard})
 	}
 }
 
@@ -233,35 +238,6 @@ func (r *shell[M]) wantAll() {
 func (t Type[M]) needs(s store.Store) error {
 	if t.Remember && t.Role == "" && s == nil {
 		return errors.New("entities cannot be remembered without a database that all nodes share: set troupe.Config.Store (such as sqlite.Open(ctx, sqlite.Config{Path: FILE}) or postgres.Open), or leave Remember out")
-	}
-	return nil
-}
-
-// declaration is where a type stores how its ids are divided into shards. It has
-// no owner: whoever joins first writes it, under an epoch that is nobody's.
-const declaration = "declaration"
-
-// checkRemembered refuses a type whose remembered entities are stored by another
-// division than the one it declares: each of them would be started in the old shard
-// and, with its first message, in the new one.
-func (r *shell[M]) checkRemembered() error {
-	in := r.node.Store()
-	if !r.typ.Remember || in == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), storeWithin)
-	defer cancel()
-	t := store.Tenure{Shard: r.stored(declaration), Epoch: store.Epoch{Term: 1}}
-	declared := r.typ.division()
-	_, err := in.Put(ctx, t, declaration, 0, []byte(declared))
-	if errors.Is(err, store.ErrConflict) {
-		var e store.Entry
-		if e, err = in.Get(ctx, t.Shard, declaration); err == nil && string(e.Value) != declared {
-			return fmt.Errorf("%w: stored with %s, declared with %s", ErrRemembered, e.Value, declared)
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("compare with what is remembered in the store: %w", err)
 	}
 	return nil
 }

@@ -465,15 +465,33 @@ func obedient(start actor.Start[msg], loop bool) actor.Start[msg] {
 	}
 }
 
-// Nobody looks for remembered entities in shards with negative numbers, so none is
-// taken there.
-func TestEntityOfANegativeShardIsNotRemembered(t *testing.T) {
+func TestEntitiesOfNegativeShardsAreRemembered(t *testing.T) {
 	storing(t, func(t *testing.T, next func() *world) {
-		n := next().start()
-		typ := newLedger(t).remembering(n)
-		typ.ShardOf = func(id string, shards int) int { return -len(id) % shards }
-		if err := joinOn(t, n, typ).Ref("#1").Tell(t.Context(), say{}); !errors.Is(err, ErrShardNumber) {
-			t.Errorf("tell: %v, want ErrShardNumber", err)
+		ids := []string{"a", "bb", "ccc", "dddd"}
+		start := func(l *ledger, n *fakeNode) *Entities[msg] {
+			typ := l.remembering(n)
+			typ.ShardOf = func(id string, shards int) int { return -len(id) % shards }
+			return joinOn(t, n, typ)
 		}
+		check := func(l *ledger, when string) {
+			time.Sleep(20 * time.Second)
+			if got := l.living(ids); len(got) != len(ids) {
+				t.Errorf("%s: %v live, want %v", when, got, ids)
+			}
+		}
+		w, l := next(), newLedger(t)
+		a, b := w.start(), w.start()
+		onA := start(l, a)
+		start(l, b)
+		time.Sleep(5 * time.Second)
+		for _, id := range ids {
+			tell(t, onA, id, say{From: "x", N: 1})
+		}
+		check(l, "after a message")
+		a.leave()
+		check(l, "after a move")
+		w, l = next(), newLedger(t)
+		start(l, w.start())
+		check(l, "after a restart")
 	})
 }

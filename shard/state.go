@@ -2,8 +2,10 @@ package shard
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/store"
@@ -15,6 +17,10 @@ import (
 // has heard of a newer owner the next write, and every call after it, ends with
 // [store.ErrStaleEpoch], nothing was written, and all entities of the shard are
 // stopped here at once.
+//
+// Fencing relies on the database never losing a commit: a failover needs synchronous replication.
+//
+// Any entity ID works. Keys are UTF-8 without NUL; up to 1,977 bytes fit with every ID.
 //
 // Calls wait for the database. An entity may make them in Start and in its
 // behavior, where only its own messages wait with it, and within [actor.Ctx.Go];
@@ -52,12 +58,30 @@ const (
 // escapeID keeps an id apart from the key behind it.
 var escapeID = strings.NewReplacer("%", "%25", "/", "%2F")
 
+var unescapeID = strings.NewReplacer("%25", "%", "%2F", "/")
+
+// stored returns the store's key for one of the entity's keys. If the ID would make it too long or
+// not valid text, a hash of the prefix takes the prefix's place. The format is stored data.
+func (s *State) stored(key string) string {
+	if len(s.prefix)+len(key) <= store.MaxKey && utf8.ValidString(s.prefix) && !strings.ContainsRune(s.prefix, 0) {
+		return s.prefix + key
+	}
+	return fmt.Sprintf("state#%x/%s", sha256.Sum256([]byte(s.prefix)), key)
+}
+
+// entityOfKey returns the entity ID in a store key, unless the key is hashed or not an entity's.
+func entityOfKey(key string) (id string, ok bool) {
+	rest, isState := strings.CutPrefix(key, statePrefix)
+	id, _, ok = strings.Cut(rest, "/")
+	return unescapeID.Replace(id), ok && isState
+}
+
 // Get reads what is under key. What does not exist has the revision to put it at.
 func (s *State) Get(ctx context.Context, key string) (store.Entry, error) {
 	var e store.Entry
 	err := s.of.claim(ctx)
 	if err == nil {
-		e, err = s.of.in.Get(ctx, s.of.Shard, s.prefix+key)
+		e, err = s.of.in.Get(ctx, s.of.Shard, s.stored(key))
 	}
 	if err != nil {
 		return store.Entry{}, s.failed("get", key, err)
@@ -73,7 +97,7 @@ func (s *State) Put(ctx context.Context, key string, at store.Revision, value []
 	var next store.Revision
 	err := s.of.claim(ctx)
 	if err == nil {
-		next, err = s.of.in.Put(ctx, s.of.Tenure, s.prefix+key, at, value)
+		next, err = s.of.in.Put(ctx, s.of.Tenure, s.stored(key), at, value)
 	}
 	if err != nil {
 		return 0, s.failed("put", key, s.of.check(err))
@@ -87,7 +111,7 @@ func (s *State) Delete(ctx context.Context, key string, at store.Revision) (stor
 	var next store.Revision
 	err := s.of.claim(ctx)
 	if err == nil {
-		next, err = s.of.in.Delete(ctx, s.of.Tenure, s.prefix+key, at)
+		next, err = s.of.in.Delete(ctx, s.of.Tenure, s.stored(key), at)
 	}
 	if err != nil {
 		return 0, s.failed("delete", key, s.of.check(err))

@@ -18,6 +18,7 @@ import (
 type tenure struct {
 	store.Tenure
 	in     store.State
+	layout *layout
 	denied func(highest store.Epoch) // is called once
 
 	claiming chan struct{} // has one place, for who asks the store
@@ -34,6 +35,7 @@ func (s *slot[M]) tenureOf(epoch protocol.Epoch) *tenure {
 	return &tenure{
 		Tenure:   store.Tenure{Shard: s.r.stored(s.shard), Epoch: store.Epoch(epoch)},
 		in:       in,
+		layout:   layoutOf(s.r.node, s.r.typ.Name).Load(),
 		denied:   func(highest store.Epoch) { s.disown(epoch, protocol.Epoch(highest)) },
 		claiming: make(chan struct{}, 1),
 	}
@@ -77,6 +79,9 @@ func (t *tenure) claim(ctx context.Context) error {
 	defer func() { <-t.claiming }()
 	if t.claimed.Load() {
 		return nil
+	}
+	if err := t.layout.record(ctx); err != nil {
+		return err
 	}
 	if err := t.check(t.in.Claim(ctx, t.Tenure)); err != nil {
 		return fmt.Errorf("claim: %w", err)

@@ -1,0 +1,90 @@
+package shard
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A sample lists entities and the shards in which their state was found.
+type sample []storedEntity
+
+type storedEntity struct {
+	id    string
+	shard int
+}
+
+func (e storedEntity) fits(f placement.ShardFunc, shards int) bool {
+	n, err := numberOf(f, e.id, shards)
+	return err == nil && n == e.shard
+}
+
+// misplaced returns the entities that f puts in another shard.
+func (s sample) misplaced(f placement.ShardFunc, shards int) sample {
+	return slices.DeleteFunc(slices.Clone(s), func(e storedEntity) bool { return e.fits(f, shards) })
+}
+
+// count returns a shard count with which f puts every entity where it was found. It tries the
+// preferred one, then the defaults, then all in ascending order.
+func (s sample) count(f placement.ShardFunc, preferred int) (int, bool) {
+	fits := func(n int) bool {
+		return !slices.ContainsFunc(s, func(e storedEntity) bool { return e.shard >= n || !e.fits(f, n) })
+	}
+	for _, n := range []int{preferred, defaultShards, defaultRingShards} {
+		if fits(n) {
+			return n, true
+		}
+	}
+	for n := 1; n <= maxShards; n++ {
+		if fits(n) {
+			return n, true
+		}
+	}
+	return 0, false
+}
+
+// sampleState reads some of a type's state keys from each shard.
+func sampleState(ctx context.Context, in store.State, r store.Ring, shards int) (found sample, err error) {
+	var keys []store.ShardKey
+	if sampler, ok := in.(store.Sampler); ok {
+		keys, err = sampler.SampleKeys(ctx, r, statePrefix)
+	} else {
+		keys, err = listFirstKeys(ctx, in, r, min(max(shards, defaultShards), store.MaxSample))
+	}
+	for _, k := range keys {
+		id, ok := entityOfKey(k.Key)
+		if n, err := strconv.Atoi(k.Shard); ok && err == nil {
+			found = append(found, storedEntity{id, n})
+		}
+	}
+	return found, err
+}
+
+// listFirstKeys samples a store that is no [store.Sampler].
+func listFirstKeys(ctx context.Context, in store.State, r store.Ring, shards int) ([]store.ShardKey, error) {
+	const workers = 64
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	keys := make([][]store.ShardKey, workers)
+	var wg sync.WaitGroup
+	for w := range workers {
+		wg.Go(func() {
+			for n := w; n < shards && ctx.Err() == nil; n += workers {
+				shard := r.Shard(placement.ShardText(n))
+				page, err := in.List(ctx, shard, statePrefix, store.SamplePerShard)
+				if err != nil {
+					fail(err)
+				}
+				for _, e := range page {
+					keys[w] = append(keys[w], store.ShardKey{Shard: shard.ID, Key: e.Key})
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return slices.Concat(keys...), context.Cause(ctx)
+}
