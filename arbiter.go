@@ -18,8 +18,8 @@ import (
 // has no use for it.
 //
 // What a store does not answer in time is unknown, and asking again for the same
-// owner is how to find out: it is given again what it has already. A side that
-// knows nothing after all its time counts as denied.
+// owner is how to find out: it is given again what it has already. The smaller side
+// counts as denied after [sbr.AskWithin]; the larger side pauses and keeps asking.
 type arbiter struct {
 	leases  store.Leases // nil: nobody asks
 	name    string
@@ -29,11 +29,13 @@ type arbiter struct {
 	work    sync.WaitGroup
 
 	returning atomic.Int32 // how many answers are being given back
+	history   leaseHistory
 
 	// Owned by the owner goroutine.
 	asked    int       // how often; answers to earlier questions do not count
 	won      string    // the owner of the lease that decided for this side last, if any did
 	wonUntil time.Time // when it runs out
+	withdraw func()    // cancels the last question
 }
 
 // leaseAnswer is what became of a question.
@@ -42,10 +44,12 @@ type leaseAnswer struct {
 	owner    string
 	holding  store.Holding
 	err      error // nil: granted
+	late     bool  // it took longer than sbr.AskWithin
 }
 
 const (
 	leaseTry   = 1500 * time.Millisecond // for each request to the store
+	leaseRead  = 250 * time.Millisecond  // short, so that a retry comes before the smaller side's turn
 	leasePause = 100 * time.Millisecond  // after one that failed at once
 
 	giveBackWithin = 30 * time.Second // then the lease has run out, or nearly
@@ -53,7 +57,7 @@ const (
 )
 
 func newArbiter(s settings) *arbiter {
-	a := &arbiter{name: s.Name + "/downing", answers: make(chan leaseAnswer)}
+	a := &arbiter{name: s.Name + "/downing", answers: make(chan leaseAnswer), withdraw: func() {}}
 	if s.Store != nil {
 		a.leases = s.Store
 	}
@@ -62,10 +66,11 @@ func newArbiter(s settings) *arbiter {
 }
 
 // ask begins to ask for the lease, not before a time; the answer comes through
-// answers, within [sbr.AskWithin] of that time. Each question has an owner of its
-// own, so that giving back what came too late never takes from a later one; but
+// answers, within [sbr.AskWithin] of that time unless it is patient. Each question has an owner
+// of its own, so that giving back what came too late never takes from a later one; but
 // who has won goes on as the same owner, or it would lose against itself.
-func (a *arbiter) ask(self ID, at time.Time, ttl time.Duration) {
+func (a *arbiter) ask(self ID, req sbr.Acquire, ttl time.Duration) {
+	a.withdraw()
 	a.asked++
 	if time.Now().After(a.wonUntil) {
 		a.won = ""
@@ -74,13 +79,14 @@ func (a *arbiter) ask(self ID, at time.Time, ttl time.Duration) {
 	if ans.owner == "" {
 		ans.owner = fmt.Sprintf("%s/%d", self, ans.question)
 	}
+	ctx, cancel := a.limit(req)
+	a.withdraw = cancel
 	a.work.Go(func() {
-		if !sleep(a.ctx, time.Until(at)) {
-			return
-		}
-		ctx, cancel := context.WithTimeout(a.ctx, sbr.AskWithin)
 		defer cancel()
-		ans.holding, ans.err = a.acquire(ctx, ans.owner, ttl)
+		if ans.err = a.yield(ctx, ans.owner, req.At); ans.err == nil {
+			ans.holding, ans.err = a.acquire(ctx, ans.owner, ttl)
+		}
+		ans.late = time.Since(req.At) > sbr.AskWithin
 		select {
 		case a.answers <- ans:
 		case <-a.ctx.Done():
@@ -88,15 +94,53 @@ func (a *arbiter) ask(self ID, at time.Time, ttl time.Duration) {
 	})
 }
 
+func (a *arbiter) limit(req sbr.Acquire) (context.Context, context.CancelFunc) {
+	if req.Patient {
+		return context.WithCancel(a.ctx)
+	}
+	return context.WithDeadline(a.ctx, req.At.Add(sbr.AskWithin))
+}
+
+// yield waits until at, to let the larger side ask first. The delay starts over while the store
+// takes no writes, or both sides would race for the lease when it returns.
+func (a *arbiter) yield(ctx context.Context, owner string, at time.Time) error {
+	delay := time.Until(at)
+	if delay <= 0 {
+		return nil
+	}
+	for {
+		try, cancel := context.WithTimeout(ctx, leaseTry)
+		_, err := a.leases.Acquire(try, a.name+"/probe", owner, time.Millisecond)
+		cancel()
+		if err == nil || store.Refused(err) {
+			sleep(ctx, delay)
+			return ctx.Err()
+		}
+		if !sleep(ctx, leasePause) {
+			return err
+		}
+	}
+}
+
+func (a *arbiter) holder(ctx context.Context, timeout time.Duration) (store.Holding, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return a.leases.Holder(ctx, a.name)
+}
+
 // acquire asks until the answer is clear, or ctx ends.
 func (a *arbiter) acquire(ctx context.Context, owner string, ttl time.Duration) (store.Holding, error) {
-	for {
+	for began := time.Now(); ; {
 		got, err := a.try(ctx, owner, ttl)
 		switch {
 		case err == nil, errors.Is(err, store.ErrHeld), errors.Is(err, store.ErrBadArgument):
 			return got, err
 		case !sleep(ctx, leasePause):
 			return got, err
+		case time.Since(began) > sbr.AskWithin: // the store may still serve reads
+			if h, err := a.holder(ctx, leaseRead); err == nil && h.Owner != "" && a.history.check(h, owner) != nil {
+				return h, errOtherSideWon
+			}
 		}
 	}
 }
@@ -121,6 +165,7 @@ func (a *arbiter) settle(ans leaseAnswer, woken bool) (granted, current bool) {
 	granted = ans.err == nil && current && !woken
 	switch {
 	case granted:
+		a.history.accept(ans.holding.Token)
 		a.won, a.wonUntil = ans.owner, time.Now().Add(ans.holding.Left)
 	case errors.Is(ans.err, store.ErrHeld) && ans.owner == a.won:
 		a.won = "" // it ran out

@@ -76,7 +76,7 @@ func TestDWN02TimedOutLeaseIsUnknown(t *testing.T) {
 				sides[i] = newArbiter(settings{Config: Config{Name: "c"}})
 				sides[i].leases = &farStore{shared, rand.New(rand.NewPCG(seed, uint64(i))), time.Now().Add(outage), 3 * time.Second}
 				at := time.Now().Add(time.Duration(r.Int64N(int64(time.Second))))
-				sides[i].ask(member.ID{UID: int64(i + 1)}, at, ttl)
+				sides[i].ask(member.ID{UID: int64(i + 1)}, sbr.Acquire{At: at}, ttl)
 			}
 			granted := 0
 			for _, a := range sides {
@@ -105,7 +105,7 @@ func TestArbiterWinsOnWithoutLosingToItself(t *testing.T) {
 		defer a.end(t.Context())
 		ask := func(woken bool) (granted bool) {
 			t.Helper()
-			a.ask(member.ID{UID: 1}, time.Now(), 30*time.Second)
+			a.ask(member.ID{UID: 1}, sbr.Acquire{At: time.Now()}, 30*time.Second)
 			granted, _ = a.settle(<-a.answers, woken)
 			return granted
 		}
@@ -139,9 +139,9 @@ func TestArbiterForgetsOldQuestions(t *testing.T) {
 		shared := store.NewMemory()
 		a := newArbiter(settings{Config: Config{Name: "c", Store: shared}})
 		defer a.end(t.Context())
-		a.ask(member.ID{UID: 1}, time.Now(), 30*time.Second)
+		a.ask(member.ID{UID: 1}, sbr.Acquire{At: time.Now()}, 30*time.Second)
 		old := <-a.answers
-		a.ask(member.ID{UID: 1}, time.Now().Add(time.Second), 30*time.Second)
+		a.ask(member.ID{UID: 1}, sbr.Acquire{At: time.Now().Add(time.Second)}, 30*time.Second)
 		if granted, current := a.settle(old, false); granted || current {
 			t.Errorf("an old answer: granted %v, current %v", granted, current)
 		}

@@ -1,6 +1,7 @@
 package troupe
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -40,11 +41,42 @@ func (n *Node) logDowning(e Downing) {
 	}
 }
 
+// arbitrate starts or cancels the request for the downing lease.
+func (n *Node) arbitrate(out membership.Output) {
+	switch {
+	case out.Acquire != nil:
+		n.arbiter.ask(n.id, *out.Acquire, n.cfg.Downing.LeaseTime(len(n.View().Members)))
+	case !n.core.AwaitsLease():
+		n.arbiter.withdraw()
+	}
+}
+
+// observeLease keeps track of the downing lease while all members are reachable.
+func (n *Node) observeLease(ctx context.Context) {
+	if _, used := n.cfg.Downing.Strategy.(sbr.LeaseMajority); !used {
+		return
+	}
+	h, err := n.arbiter.holder(ctx, leaseTry)
+	if err != nil || n.Paused() {
+		return
+	}
+	v := n.View()
+	for _, m := range v.Members {
+		if m.DataCenter == v.DataCenter && !v.Reachable(m.ID) {
+			return
+		}
+	}
+	n.arbiter.history.observe(h)
+}
+
 // leaseAnswered steps the core with an answer of the arbiter.
 func (n *Node) leaseAnswered(ans leaseAnswer) membership.Output {
 	before := n.arbiter.won
+	if ans.err == nil && (ans.late || !n.core.PausedSince().IsZero()) {
+		ans.err = n.arbiter.history.check(ans.holding, ans.owner)
+	}
 	granted, current := n.arbiter.settle(ans, n.pulse.hasWoken())
-	if ans.err != nil {
+	if ans.err != nil && n.core.AwaitsLease() {
 		n.log.Warn("the lease that decides between the sides was not granted", slog.Any("error", ans.err))
 	}
 	if !current {

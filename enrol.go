@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/gossip"
@@ -23,9 +24,13 @@ const (
 	enrolAgain = enrolledFor / 4
 	// vacantFor is how long nobody may be in the runner table before a cluster is
 	// founded: after an outage of the store all rows have run out, and members
-	// need a moment to be back. A store that knows nothing of the name is no
-	// exception: it may have lost its data, and members need as long to notice and end.
+	// need a moment to be back. A node that has seen no sign of any other does not wait.
 	vacantFor = 2 * enrolAgain
+	// quickFoundFor is how long a founder that did not wait has to register. Until then nobody can
+	// found the cluster again, even after a clean leave. A founder that is too slow is refused.
+	quickFoundFor = 400 * time.Millisecond
+	// quickEvery replaces seekEvery during a node's first second, while it is alone.
+	quickEvery = 100 * time.Millisecond
 )
 
 // An enrolment is a node's part in the store's runner table: the members are in
@@ -41,12 +46,14 @@ type enrolment struct {
 	enrolled   time.Time        // when the last answer to that was asked for
 	vacant     time.Time        // since when nobody was in it, who could have been; zero: somebody is, or that is not known
 	looked     time.Time        // for members that are missing
+	began      time.Time
+	cautious   bool // another node was registered or configured, or the store has failed
 }
 
 func newEnrolment(n *Node) *enrolment {
 	own := newClusterID()
 	return &enrolment{
-		n: n, store: n.cfg.Store, own: own,
+		n: n, store: n.cfg.Store, own: own, began: time.Now(),
 		row: store.Runner{Cluster: n.cfg.Name, ClusterID: own.String(), Address: n.id.Address.String(), Incarnation: n.id.UID},
 	}
 }
@@ -65,9 +72,15 @@ func (e *enrolment) attend(ctx context.Context) time.Duration {
 	var err error
 	pause := enrolAgain
 	if joined {
-		err = e.stay(ctx, v.Cluster)
+		if err = e.stay(ctx, v.Cluster); err == nil {
+			e.n.observeLease(ctx)
+		}
 	} else {
 		pause, err = seekEvery, e.enter(ctx)
+		e.cautious = e.cautious || err != nil
+		if !e.cautious && time.Since(e.began) < seekEvery {
+			pause = quickEvery
+		}
 	}
 	if err == nil || ctx.Err() != nil {
 		e.n.seeker.storeTrouble.Store(nil)
@@ -116,11 +129,13 @@ func (e *enrolment) enter(ctx context.Context) error {
 	}
 	switch now := time.Now(); {
 	case err != nil || rows > 0:
-		e.vacant = time.Time{}
+		e.vacant, e.cautious = time.Time{}, true
+	case !e.cautious:
+		return e.found(ctx, quickFoundFor)
 	case e.vacant.IsZero():
 		e.vacant = now
 	case now.Sub(e.vacant) >= vacantFor:
-		return e.found(ctx)
+		return e.found(ctx, enrolledFor)
 	}
 	return err
 }
@@ -136,6 +151,7 @@ func (e *enrolment) askLapsed(ctx context.Context) error {
 	question := gossip.InitJoin{Cluster: e.row.Cluster, Settings: e.n.cfg.agreement()}
 	for _, r := range lapsed {
 		if a, bad := member.ParseAddress(r.Address); bad == nil && a != e.n.id.Address {
+			e.cautious = true
 			e.n.sendMembership(gossip.Packet{To: ID{Address: a, UID: r.Incarnation}, Msg: question})
 		}
 	}
@@ -163,6 +179,8 @@ func (e *enrolment) tryWriting(ctx context.Context) error {
 // another cluster than the table says are not joined.
 func (e *enrolment) find(ctx context.Context) (rows int, err error) {
 	in := gossip.JoinContacts{Contacts: e.n.listed(ctx)}
+	other := func(a Address) bool { return a != e.n.id.Address }
+	e.cautious = e.cautious || e.n.seeker.said != "" || slices.ContainsFunc(in.Contacts, other)
 	try, cancel := context.WithTimeout(ctx, seekWithin)
 	defer cancel()
 	live, err := e.store.Live(try, e.row.Cluster)
@@ -179,9 +197,9 @@ func (e *enrolment) find(ctx context.Context) (rows int, err error) {
 
 // found asks the store to let this node found the cluster. Its row is there
 // before the cluster is, so that no other node can be told the same.
-func (e *enrolment) found(ctx context.Context) error {
+func (e *enrolment) found(ctx context.Context, ttl time.Duration) error {
 	sent := time.Now()
-	switch err := e.propose(ctx); {
+	switch err := e.propose(ctx, ttl); {
 	case errors.Is(err, store.ErrOtherCluster):
 		return nil // somebody else founds, and will be in the table soon
 	case err != nil:
@@ -211,7 +229,7 @@ func (e *enrolment) stay(ctx context.Context, id member.ClusterID) error {
 		e.generation = 0
 		err = e.enrol(ctx)
 	case errors.Is(err, store.ErrOtherCluster) && e.enrolled.IsZero():
-		if err = e.propose(ctx); err == nil {
+		if err = e.propose(ctx, enrolledFor); err == nil {
 			err = e.enrol(ctx)
 		}
 	}
@@ -227,10 +245,10 @@ func (e *enrolment) stay(ctx context.Context, id member.ClusterID) error {
 
 // propose asks the store to take the row's id for the cluster's; it is an
 // ErrOtherCluster when there is another.
-func (e *enrolment) propose(ctx context.Context) error {
+func (e *enrolment) propose(ctx context.Context, ttl time.Duration) error {
 	try, cancel := context.WithTimeout(ctx, seekWithin)
 	defer cancel()
-	id, err := e.store.Found(try, e.row.Cluster, e.row.ClusterID, enrolledFor)
+	id, err := e.store.Found(try, e.row.Cluster, e.row.ClusterID, ttl)
 	if err == nil && id != e.row.ClusterID {
 		err = fmt.Errorf("%w: it is %s", store.ErrOtherCluster, id)
 	}

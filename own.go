@@ -70,9 +70,7 @@ func (n *Node) carryOut(out membership.Output) {
 	if out.View != nil {
 		n.publish(out.View)
 	}
-	if out.Acquire != nil {
-		n.arbiter.ask(n.id, out.Acquire.At, n.cfg.Downing.LeaseTime(len(n.View().Members)))
-	}
+	n.arbitrate(out)
 	for _, id := range out.Quarantine {
 		n.endpoint.Quarantine(id)
 	}

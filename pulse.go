@@ -53,7 +53,7 @@ func (h *hold) why() string {
 	if h.woken {
 		return "this node was not running for a while"
 	}
-	return "the links of this node to most members are broken"
+	return "the links of this node to most members are broken, or a downing decision is overdue"
 }
 
 func (h *hold) confirm(by ID) {

@@ -77,4 +77,8 @@ type Output struct {
 // Acquire is a request for the lease that decides between two sides.
 type Acquire struct {
 	At time.Time // not before: the smaller side lets the larger one go first
+	// Patient means that the request must be retried beyond [AskWithin], until the store answers:
+	// see [Resolver.AllowPause]. While the node is paused, a grant counts only if no other side has
+	// held the lease since the split.
+	Patient bool
 }

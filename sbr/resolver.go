@@ -38,6 +38,7 @@ type Resolver struct {
 
 	rehearsed bool  // a dry run has decided about what has not changed since
 	watch     watch // what was told
+	pause     pause
 }
 
 // NewResolver makes the resolver of a node that knows nobody yet.
@@ -55,7 +56,10 @@ func (r *Resolver) Step(now time.Time, in Input) Output {
 		out = r.leaseReply(now, in.Acquired)
 	default:
 		r.learn(now, in)
-		r.settled = false
+		r.settled, r.pause.ruledOut = false, false
+		if r.unreached.downable == 0 {
+			r.pause.since = time.Time{}
+		}
 	}
 	if e := r.news(now); e != nil {
 		out.Events = append(out.Events, e)
@@ -160,6 +164,7 @@ func (r *Resolver) find(id member.ID) (int, bool) {
 }
 
 func (r *Resolver) tick(now time.Time, awaiting bool) Output {
+	r.pauseIfOverdue(now)
 	switch {
 	case r.idle():
 		return Output{}
@@ -173,8 +178,7 @@ func (r *Resolver) tick(now time.Time, awaiting bool) Output {
 	default:
 		d := r.waited(now, Decide(r.settings.Strategy, r.situation()))
 		if d.NeedsLease() && len(d.Down) > 0 && !d.DryRun {
-			r.pending = &d
-			return Output{Events: []Event{d}, Acquire: &Acquire{At: now.Add(d.AcquireDelay)}}
+			return Output{Events: []Event{d}, Acquire: r.request(now, d)}
 		}
 		return r.carryOut(now, d)
 	}
@@ -275,7 +279,7 @@ func earlier(a, b time.Time) time.Time {
 // unstableUntil is when patience with changing reachability ends; zero for never.
 func (r *Resolver) unstableUntil() time.Time {
 	limit, ok := r.settings.unstableAfter(len(r.members))
-	if r.unstable.IsZero() || !ok {
+	if r.unstable.IsZero() || !ok || !r.pause.since.IsZero() {
 		return time.Time{}
 	}
 	return r.unstable.Add(limit)
@@ -309,9 +313,9 @@ func (r *Resolver) decision(a Action, reason string) Decision {
 }
 
 func (r *Resolver) wake() time.Time {
-	var wake time.Time
+	wake := r.pauseAt()
 	if !r.down && r.wasIn && r.hasNews() {
-		wake = r.watch.next
+		wake = soonest(wake, r.watch.next)
 	}
 	if r.idle() {
 		return wake

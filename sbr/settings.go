@@ -65,7 +65,8 @@ func (s Settings) Validate() error {
 	return errors.Join(problems...)
 }
 
-// AskWithin is how long a side asks for the lease before it counts as denied.
+// AskWithin is how long a side asks for the lease before it counts as denied, or pauses: see
+// [Resolver.AllowPause].
 const AskWithin = 5 * time.Second
 
 // LeaseTime is how long a side that was granted the lease keeps it: another

@@ -3,7 +3,7 @@
 // of its shard can change, and the locks by which runners divide shards among
 // themselves. It holds the interfaces that a driver fills, an in-memory driver, and
 // [Lease] and [Seating], the handles that keep a lease and a runner's seat alive.
-// The drivers for SQLite and PostgreSQL are modules of their own beside it;
+// The drivers for SQLite and PostgreSQL are the packages sqlite and postgres;
 // storetest is the suite that all of them pass.
 //
 // # Time

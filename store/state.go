@@ -67,7 +67,8 @@ const (
 // write names its tenure, and is refused by the database when a higher epoch of
 // the shard was ever claimed, or written under: see [StaleEpochError]. A process
 // that lost its shard while it was paused, cut off or slow can thus do no harm,
-// however late it writes.
+// however late it writes. This holds as long as the database loses no commit: a failover needs
+// synchronous replication.
 //
 // Keys may have up to [MaxKey] bytes, and are ordered by them.
 type State interface {

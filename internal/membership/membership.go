@@ -51,7 +51,7 @@ type Output struct {
 	Acquire *sbr.Acquire
 	// CutOff is when this node has to stop acting, until a majority has told that
 	// it is still a member, unless the CutOff of a later Step is another one; zero
-	// while its links are well enough.
+	// while its links are well enough and no decision of the resolver is overdue.
 	CutOff time.Time
 	// Release gives back the lease that was granted for nothing.
 	Release bool
@@ -64,10 +64,12 @@ func New(cfg Config) *Core {
 	if cfg.NoCrashDetection {
 		isolation = 0
 	}
+	resolver := sbr.NewResolver(cfg.Gossip.Self, machine.View().DataCenter, cfg.Downing)
+	resolver.AllowPause() // through Output.CutOff
 	return &Core{
 		machine:  machine,
 		crashes:  crashes{self: cfg.Gossip.Self, isolation: isolation},
-		resolver: sbr.NewResolver(cfg.Gossip.Self, machine.View().DataCenter, cfg.Downing),
+		resolver: resolver,
 	}
 }
 
@@ -77,6 +79,12 @@ func (c *Core) Machine() *gossip.Machine { return c.machine }
 
 // ShuttingDown tells whether the whole cluster is about to stop.
 func (c *Core) ShuttingDown() bool { return c.closing }
+
+// PausedSince returns since when this node is paused for an overdue downing decision, or zero.
+func (c *Core) PausedSince() time.Time { return c.resolver.PausedSince() }
+
+// AwaitsLease reports whether the last Output.Acquire still needs an answer.
+func (c *Core) AwaitsLease() bool { return c.resolver.AwaitsLease() }
 
 // Step feeds one input and returns what the node must do.
 func (c *Core) Step(now time.Time, in gossip.Input) Output {
@@ -95,7 +103,7 @@ func (c *Core) Step(now time.Time, in gossip.Input) Output {
 		c.resolve(now, sbr.Tick{Awaiting: len(c.machine.Silent(now)) > 0}, &out)
 	}
 	out.Wake = earlier(c.machineWake, c.resolverWake)
-	out.CutOff = c.cutOff(now)
+	out.CutOff = earlier(c.cutOff(now), c.PausedSince())
 	return out
 }
 
@@ -105,7 +113,7 @@ func (c *Core) LeaseReply(now time.Time, acquired bool) Output {
 	var out Output
 	c.resolve(now, sbr.LeaseReply{Acquired: acquired}, &out)
 	out.Wake = earlier(c.machineWake, c.resolverWake)
-	out.CutOff = c.cutOff(now)
+	out.CutOff = earlier(c.cutOff(now), c.PausedSince())
 	return out
 }
 
@@ -156,7 +164,7 @@ func (c *Core) resolve(now time.Time, in sbr.Input, out *Output) {
 	}
 }
 
-// cutOff is Output.CutOff. It rests while the whole cluster shuts down, but not
+// cutOff is what links add to Output.CutOff. It rests while the whole cluster shuts down, but not
 // before all have seen that: who has not may still place anew what runs here.
 func (c *Core) cutOff(now time.Time) time.Time {
 	if len(c.crashes.suspects) == 0 {

@@ -22,6 +22,13 @@ func (c *Core) Why(now time.Time) []member.Wait {
 	waits = append(waits, h.convergence(v, c.closing)...)
 	waits = append(waits, c.crashWaits()...)
 	waits = append(waits, c.Deciding()...)
+	if since := c.PausedSince(); !since.IsZero() {
+		waits = append(waits, member.Wait{
+			What: member.WaitStore, Since: since,
+			Why: "members are unreachable and the downing lease has not been granted, so this node is paused",
+			Act: "restore the store, or down the unreachable members if they have certainly stopped",
+		})
+	}
 	waits = append(waits, h.departures(v)...)
 	if c.closing {
 		waits = append(waits, h.shutdown(v))
