@@ -24,9 +24,9 @@ const (
 	layoutFormat = "%d shards, ShardOf %08x"
 )
 
-// A layout is a type's shard count and shard function, checked against the store. It is recorded
+// A shardLayout is a type's shard count and function, checked against the store. It is recorded
 // there before any state is accessed; a type that stores nothing is free to change it.
-type layout struct {
+type shardLayout struct {
 	in       store.State
 	ring     store.Ring
 	shardOf  placement.ShardFunc
@@ -39,9 +39,9 @@ type layout struct {
 }
 
 // layoutOf returns where a node keeps the layout of a type.
-func layoutOf(n node, name string) *atomic.Pointer[layout] {
+func layoutOf(n node, name string) *atomic.Pointer[shardLayout] {
 	type key string
-	return n.Component(key(name), func() any { return new(atomic.Pointer[layout]) }).(*atomic.Pointer[layout])
+	return n.Component(key(name), func() any { return new(atomic.Pointer[shardLayout]) }).(*atomic.Pointer[shardLayout])
 }
 
 // withStoredLayout checks t against the store and adopts the stored count unless t's is explicit.
@@ -50,7 +50,7 @@ func withStoredLayout[M any](n node, t Type[M], explicit bool) (Type[M], error) 
 	if n.Store() == nil {
 		return t, nil
 	}
-	l := &layout{
+	l := &shardLayout{
 		in: n.Store(), ring: store.Ring{Cluster: n.Name(), Type: t.Name}, shardOf: t.ShardOf, shards: t.Shards,
 		explicit: explicit, log: n.Log().With(slog.String("type", t.Name)), busy: make(chan struct{}, 1),
 	}
@@ -84,7 +84,7 @@ func withStoredLayout[M any](n node, t Type[M], explicit bool) (Type[M], error) 
 	return t, nil
 }
 
-func (l *layout) String() string {
+func (l *shardLayout) String() string {
 	return fmt.Sprintf(layoutFormat, l.shards, fingerprint(l.shardOf, l.shards))
 }
 
@@ -99,7 +99,7 @@ type storedLayout struct {
 	record string // empty if the count is inferred from keys, or nothing is stored
 }
 
-func (l *layout) read(ctx context.Context) (s storedLayout, err error) {
+func (l *shardLayout) read(ctx context.Context) (s storedLayout, err error) {
 	e, err := l.in.Get(ctx, metadata(l.ring).Shard, declaration)
 	if err != nil {
 		return s, err
@@ -121,7 +121,7 @@ func (l *layout) read(ctx context.Context) (s storedLayout, err error) {
 
 // infer returns the shard count of state that has no record. Earlier releases allowed the count
 // to change, so state may exist under two; the user then has to choose one.
-func (l *layout) infer(found sample) (int, error) {
+func (l *shardLayout) infer(found sample) (int, error) {
 	if n, ok := found.count(l.shardOf, l.shards); ok {
 		return n, nil
 	}
@@ -139,7 +139,7 @@ func (l *layout) infer(found sample) (int, error) {
 	return l.shards, nil
 }
 
-func (l *layout) check(s storedLayout) error {
+func (l *shardLayout) check(s storedLayout) error {
 	switch {
 	case s.record == l.String():
 		l.recorded.Store(true)
@@ -152,7 +152,7 @@ func (l *layout) check(s storedLayout) error {
 }
 
 // record makes sure that the store has this layout on record. Any goroutine may call it.
-func (l *layout) record(ctx context.Context) error {
+func (l *shardLayout) record(ctx context.Context) error {
 	select {
 	case l.busy <- struct{}{}:
 	case <-ctx.Done():
@@ -170,7 +170,7 @@ func (l *layout) record(ctx context.Context) error {
 	return err
 }
 
-func (l *layout) verify(ctx context.Context) error {
+func (l *shardLayout) verify(ctx context.Context) error {
 	if l.recorded.Load() {
 		return nil
 	}

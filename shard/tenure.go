@@ -18,7 +18,7 @@ import (
 type tenure struct {
 	store.Tenure
 	in     store.State
-	layout *layout
+	layout *shardLayout
 	denied func(highest store.Epoch) // is called once
 
 	claiming chan struct{} // has one place, for who asks the store
