@@ -77,8 +77,8 @@ func parseYAML(path string, text []byte) (*yaml.Node, error) {
 	for _, n := range []*yaml.Node{&doc, &more} {
 		if err := decoder.Decode(n); err != nil && !errors.Is(err, io.EOF) {
 			if at, ok := errors.AsType[*yaml.LoadError](err); ok && at.Mark.Line > 0 {
-				if indentedWithTab(text, at.Mark.Line) {
-					return nil, fmt.Errorf("%s:%d: this line is indented with a tab: YAML allows only spaces", path, at.Mark.Line)
+				if line, cause := syntaxCause(text, at.Mark.Line); cause != "" {
+					return nil, fmt.Errorf("%s:%d: %s", path, line, cause)
 				}
 				return nil, fmt.Errorf("%s:%d: this is no YAML: %s", path, at.Mark.Line, at.Message)
 			}
@@ -92,15 +92,6 @@ func parseYAML(path string, text []byte) (*yaml.Node, error) {
 		return nil, nil
 	}
 	return doc.Content[0], nil
-}
-
-// indentedWithTab reports whether the indentation of a line, counted from 1, contains a tab. The
-// dash of a list item counts as indentation.
-func indentedWithTab(text []byte, line int) bool {
-	// Dropping zero bytes makes the line breaks and indentation of UTF-16 read as ASCII.
-	plain := strings.ReplaceAll(strings.TrimPrefix(string(text), "\ufeff"), "\x00", "")
-	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plain), "\n")
-	return line <= len(lines) && strings.HasPrefix(strings.TrimLeft(lines[line-1], " -"), "\t")
 }
 
 // A reader goes through the file.

@@ -129,6 +129,9 @@ func TestFilesThatAreNone(t *testing.T) {
 		{"a tab below a value", "kitchen:\n  name: x\n\n\tcooks: 3\n", ":4: this line is indented with a tab"},
 		{"a tab in a list", "kitchen:\n  name:\n\t- x\n", ":3: this line is indented with a tab"},
 		{"a tab before a value", "kitchen:\n  cooks:\t3\n", ""},
+		{"a tab before a comment", "kitchen:\n  name: x\n\t# y\n  cooks: 3\n", ""},
+		{"a no-break space", "kitchen:\n  name:\u00a0x\n  cooks: 3\n", ":2: this line has a no-break space"},
+		{"a code fence", "```yaml\nkitchen:\n```\n", ":1: this line is a Markdown code fence"},
 		{"a bomb", strings.Repeat("[", 20000), "exceeded max depth"},
 		{"too large", strings.Repeat("#", maxFile+1), "more than 65536 bytes"},
 	} {
