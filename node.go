@@ -80,6 +80,8 @@ type Node struct {
 	ports      ports
 	replies    replies
 	outboxes   outboxes
+	inbound    inboundAsks
+	blocked    blockedActors
 	removed    removed
 	served     served
 	replyPort  *Port
@@ -157,6 +159,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.started.Store(true)
 	go n.loopback.run()
 	n.redials.start(n, s)
+	n.outboxes.running.Go(func() { n.inbound.run(n.outboxes.ctx) })
 	go n.own()
 	return n, nil
 }
@@ -179,10 +182,10 @@ func (n *Node) openOwnPorts() (err error) {
 	if n.alivePort, err = n.Open("troupe.alive", aliveReceiver{n}); err != nil {
 		return err
 	}
-	if err := n.outboxes.open(n); err != nil {
+	if err := errors.Join(n.outboxes.open(n), n.inbound.open(n)); err != nil {
 		return err
 	}
-	for _, own := range []*Port{n.members, n.replyPort, n.outboxes.port, n.alivePort} {
+	for _, own := range []*Port{n.members, n.replyPort, n.outboxes.port, n.inbound.port, n.alivePort} {
 		own.always = true
 	}
 	n.servedPort, err = n.Open("troupe.actor", &n.served)

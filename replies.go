@@ -89,6 +89,18 @@ func (r *replies) has(id uint64) bool {
 	return ok
 }
 
+// advance records the stage of an ask, and reports whether the ask still waits.
+func (r *replies) advance(id uint64, stage actor.Stage) bool {
+	p := r.part(id)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	w, ok := p.waiting[id]
+	if t, tracked := w.pending.(interface{ Tracker() actor.Tracker }); tracked {
+		t.Tracker().Advance(stage)
+	}
+	return ok
+}
+
 // reject ends all that wait for one of the nodes that gone names.
 func (r *replies) reject(gone func(ID) bool, err error) {
 	for i := range r.parts {

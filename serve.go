@@ -25,13 +25,20 @@ func Serve[M any](n *Node, name string, ref actor.Ref[M], p *wire.Protocol[M]) e
 	if name == "" || len(name) > maxServedName {
 		return fmt.Errorf("serve %q: a name has 1 to %d bytes", name, maxServedName)
 	}
-	n.served.set(name, func(payload []byte, r wire.Replier) error {
+	label := fmt.Sprintf("served actor %q", name)
+	n.served.set(name, receiver{ref, func(payload []byte, r wire.Replier) error {
 		m, err := p.Decode(payload, r)
 		if err != nil {
 			return err
 		}
-		return ref.Tell(context.Background(), m)
-	})
+		ask, asked := r.(replier)
+		if !asked {
+			return ref.Tell(context.Background(), m)
+		}
+		tracker, err := actor.TellTracked(context.Background(), ref, m)
+		n.inbound.add(ask.asker, inboundAsk{correlation: ask.correlation, tracker: tracker, served: label})
+		return err
+	}})
 	return nil
 }
 
@@ -59,6 +66,21 @@ func (d remote[M]) Describe(name string) string { return d.at.String() + "/" + n
 
 // Home makes the door a Host, so that asks reuse memory of the node's actor system.
 func (d remote[M]) Home() actor.Home { return d.node.Home() }
+
+// Stage explains a timeout.
+func (d remote[M]) Stage(_ string, recorded actor.Stage) actor.Stage {
+	return d.node.AskStage(d.at, recorded)
+}
+
+// Local returns the actor if this node serves it, so that Ask can refuse an ask to itself.
+func (d remote[M]) Local(name string) (actor.Ref[M], bool) {
+	if d.at != d.node.id {
+		return actor.Ref[M]{}, false
+	}
+	found, _ := d.node.served.find([]byte(name))
+	ref, ok := found.ref.(actor.Ref[M])
+	return ref, ok
+}
 
 func (d remote[M]) Deliver(_ context.Context, name string, m M) error {
 	return d.deliver(name, m, d.node.servedPort.sendFrame)
@@ -124,7 +146,10 @@ func appendServedName(dst []byte, name string) []byte {
 }
 
 // A receiver decodes what came for one served actor and tells it.
-type receiver func(payload []byte, r wire.Replier) error
+type receiver struct {
+	ref  any // an actor.Ref
+	tell func(payload []byte, r wire.Replier) error
+}
 
 // served is the table of actors that other nodes can reach by name: read on
 // every message, written rarely. It is the handler of its port.
@@ -149,7 +174,7 @@ func (s *served) set(name string, deliver receiver) {
 func (s *served) find(name []byte) (receiver, bool) {
 	t := s.by.Load()
 	if t == nil {
-		return nil, false
+		return receiver{}, false
 	}
 	deliver, ok := (*t)[string(name)]
 	return deliver, ok
@@ -170,7 +195,7 @@ func (s *served) Receive(from ID, _ transport.Lane, payload []byte) {
 		s.refuse(r, dropNobody, fmt.Errorf("%q at %s: %w", name, s.node.id, ErrNobody))
 		return
 	}
-	if err := deliver(body, r); err != nil {
+	if err := deliver.tell(body, r); err != nil {
 		s.refuse(r, dropRefused, err)
 	}
 }

@@ -42,6 +42,7 @@ func (n *Node) Why() Why {
 	for _, more := range [][]Wait{n.pulse.waits(), n.seeker.storeTrouble.Load().waits(), certificateWaits(links.Certificate), n.progress.waits()} {
 		w.Waits = append(w.Waits, more...)
 	}
+	w.Waits = append(w.Waits, n.Blocked()...)
 	return w
 }
 

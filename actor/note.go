@@ -108,7 +108,7 @@ func (c *Cell[M]) admit(s *slot[M]) bool {
 	n := s.note
 	switch {
 	case n.receipt != nil:
-		return true
+		return c.admitReceipt(s)
 	case n.life != c.ctx && n.result:
 		c.tooLate(n, ReasonRestarted)
 		return false

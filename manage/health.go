@@ -100,6 +100,11 @@ func (h *healthChecks) traffic() health {
 	regions := h.types.regions()
 	found := h.readiness.check(h.node.View(), regions)
 	found.degraded = append(found.degraded, degraded(shard.Health(regions))...)
+	if n, ok := h.node.(interface{ Blocked() []member.Wait }); ok {
+		for _, w := range n.Blocked() {
+			found.degraded = append(found.degraded, "degraded: "+w.String())
+		}
+	}
 	return found
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -25,24 +26,26 @@ type control struct {
 	leaves  chan time.Time
 	queries chan func()
 
+	alone             atomic.Bool   // no other member could run the instance
 	leaveBy           time.Time     // until then messages may wait for a successor; zero unless it leaves
 	left              chan struct{} // closed when a leave is complete
 	stopping, stopped chan struct{}
 }
 
 // hands do what the core decided, and what is due by the clock. They are used by
-// the loop alone, but for waiting.
+// the loop alone.
 type hands interface {
 	do(a owner.Action)
 	say(p owner.Packet)
 	tell(e owner.Event)
 	housekeep(now time.Time) (again time.Time)
-	waiting() int
+	forwarded() bool
 }
 
 const (
 	inboxSize   = 1024
 	againAfter  = 10 * time.Millisecond  // until a full lane or mailbox is tried again
+	watchEvery  = 5 * time.Second        // between checks for a blocked handler
 	pausedEvery = 100 * time.Millisecond // a paused node looks whether it may go on
 )
 
@@ -120,6 +123,9 @@ func (c *control) mayAct() bool {
 
 func (c *control) step(now time.Time, in owner.Input) (wake time.Time) {
 	out := c.core.Step(now, in)
+	if _, tick := in.(owner.Tick); !tick {
+		c.alone.Store(c.core.Alone())
+	}
 	for _, e := range out.Events {
 		c.hands.tell(e)
 	}
@@ -148,7 +154,7 @@ func (c *control) hasLeft(now time.Time) (again time.Time) {
 	if c.leaveBy.IsZero() {
 		return time.Time{}
 	}
-	if !c.core.Done() || c.hands.waiting() > 0 && !c.core.Alone() && now.Before(c.leaveBy) {
+	if !c.core.Done() || !c.hands.forwarded() && !c.core.Alone() && now.Before(c.leaveBy) {
 		return now.Add(againAfter)
 	}
 	select {
@@ -181,12 +187,12 @@ func (c *control) mark(in owner.Input) {
 	}
 }
 
-// leave hands over what runs here and waits until that is done. Half of its time is for
-// a successor to take the messages that wait here.
+// leave hands over what runs here and waits until that is done. Until shortly before
+// its deadline it also waits for a successor to take the messages that are queued here.
 func (c *control) leave(ctx context.Context) error {
 	by := time.Now()
 	if deadline, ok := ctx.Deadline(); ok {
-		by = by.Add(time.Until(deadline) / 2)
+		by = by.Add(time.Until(deadline) / 8 * 7)
 	}
 	c.leaves <- by
 	select {

@@ -22,7 +22,8 @@
 // # Blocking
 //
 // Tell never blocks. While there is no instance messages wait on the node where they were
-// told, at most [Type.Buffer] of them and for [Type.Patience]. What is dropped is a dead
+// told, at most [Type.Buffer] of them, [Type.BufferBytes] in size, and for [Type.Patience].
+// What is dropped is a dead
 // letter, counted by reason ([Singleton.Drops]), and its asker is told why.
 //
 // # Who owns what

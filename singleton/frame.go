@@ -6,18 +6,22 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 	"github.com/troupe-go/troupe/wire"
 )
 
 // The kinds of frames between nodes; the first byte of each.
 const (
-	frameControl  byte = iota + 1 // a message of the cores, in the control lane
-	frameMessage                  // for the instance, from a node that sends to it
-	frameRelayed                  // the same for an ask that another node has made: it is named
-	frameReturned                 // a message that came to a node without the instance
-	frameRedirect                 // an ask of the receiver was passed on to the node named
-	frameMark                     // nothing more comes in this term
+	frameControl    byte = iota + 1 // a message of the cores, in the control lane
+	frameMessage                    // for the instance, from a node that sends to it
+	frameRelayed                    // the same for an ask that another node has made: it is named
+	frameReturned                   // a message that came to a node without the instance
+	frameRedirect                   // an ask of the receiver was passed on to the node named
+	frameMark                       // nothing more comes in this term
+	frameBacklog                    // in the control lane: the sender holds messages that its instance left in this term
+	frameBacklogEnd                 // behind the last of them
+	frameBacklogAck                 // they have arrived
 )
 
 // A parcel is an encoded message on its way. It is an ask if it has a correlation.
@@ -26,12 +30,17 @@ type parcel struct {
 	correlation uint64
 	asker       troupe.ID // who made the ask, if it is another node
 	deadline    time.Time // when the asker gives up; zero for never
+	started     bool      // a handler on this node has stashed or forwarded the ask
+	managed     bool      // an entity or singleton on this node waits for the reply
 	since       time.Time // when it began to wait here
 }
 
 // Frames of parcels are: kind, correlation, microseconds until the asker gives up (0 for never),
 // the asker unless it is the sender of a frameMessage, body.
 const parcelHead = 1 + 8 + 8
+
+// maxParcelHead includes the longest asker.
+const maxParcelHead = parcelHead + 300
 
 // head begins the frame of a parcel. The time left travels, not the instant: clocks differ.
 func (p *parcel) head(dst []byte, kind byte, now time.Time) []byte {
@@ -68,6 +77,14 @@ func openParcel(from troupe.ID, frame []byte, now time.Time) (parcel, error) {
 
 // expired tells whether nobody waits for the answer any more.
 func (p *parcel) expired(now time.Time) bool { return !p.deadline.IsZero() && !now.Before(p.deadline) }
+
+// fate is the outcome of an ask that is dropped.
+func (p *parcel) fate() actor.Fate {
+	if p.started {
+		return actor.Unknown
+	}
+	return actor.NotHandled
+}
 
 // asked is the [wire.Replier] of an ask that came in a parcel. It knows what must
 // go on with the ask when that is passed on.

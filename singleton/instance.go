@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"reflect"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
@@ -15,15 +14,18 @@ import (
 // An instance is the actor while it is on this node.
 type instance[M any] struct {
 	cell   *actor.Cell[M] // nil while there is none
-	inbox  []parcel       // what the one before has left, and what came from other nodes and is not in its mailbox yet
+	inbox  queue          // what the one before has left, and what came from other nodes and is not in its mailbox yet
 	ending bool           // it takes nothing new
 	told   bool           // it was told to stop, or to work off what it has
 	stopBy time.Time      // then it is stopped after the message in hand; zero when that was done
+
+	curtailAt                 time.Time // from then on it skips its backlog
+	inherited, inheritedBytes int       // the size of the backlog that it began with, which inbox has extra room for
 }
 
 // takes tells whether the instance takes messages. The lock is held.
 func (s *shell[M]) takes() bool {
-	return s.here.cell != nil && !s.here.told && (s.keeper == nil || s.keeper.held())
+	return s.here.cell != nil && !s.here.told && !s.transfer.awaiting() && (s.keeper == nil || s.keeper.held())
 }
 
 // waits tells whether a message that was not taken may be later.
@@ -47,7 +49,8 @@ func (s *shell[M]) do(a owner.Action) {
 	case owner.Start:
 		s.start(a.Term)
 	case owner.Drain:
-		s.here.ending, s.here.stopBy = true, time.Now().Add(s.typ.StopWithin)
+		s.here.ending = true
+		s.here.stopBefore(earlier(s.stopLimit, time.Now().Add(s.typ.StopWithin)))
 		s.drain(a.Term)
 	case owner.Kill:
 		s.kill(a.Term)
@@ -65,7 +68,18 @@ func (s *shell[M]) say(p owner.Packet) {
 	}
 }
 
-func (s *shell[M]) tell(e owner.Event) { logEvent(s.log, e) }
+// tell runs before the packets of the same step are sent, so a backlog is announced before a
+// successor is allowed to start.
+func (s *shell[M]) tell(e owner.Event) {
+	logEvent(s.log, e)
+	if ceased, ok := e.(owner.Ceased); ok {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.queued() > s.buffer.len() {
+			s.transfer.announce(ceased.Term)
+		}
+	}
+}
 
 // start starts the instance. It must not be known here before its end can be.
 func (s *shell[M]) start(term owner.Term) {
@@ -97,7 +111,7 @@ func (s *shell[M]) drain(term owner.Term) {
 	case h.cell == nil:
 		s.control.posts.Add(owner.Ended{Term: term})
 		h.ending = false
-	case h.told || len(h.inbox) > 0:
+	case h.told || h.inbox.len() > 0 || s.transfer.awaiting():
 	case !s.typ.stops():
 		h.told = true
 		h.cell.Drain()
@@ -105,6 +119,107 @@ func (s *shell[M]) drain(term owner.Term) {
 		err := h.cell.Deliver(context.Background(), "", s.typ.Stop)
 		h.told = !errors.Is(err, actor.ErrFull)
 	}
+}
+
+// stopBefore sets the deadlines of a drain.
+func (h *instance[M]) stopBefore(limit time.Time) {
+	h.stopBy, h.curtailAt = limit, limit.Add(-time.Until(limit)/2)
+}
+
+func (h *instance[M]) busySince() time.Time {
+	if _, since, busy := h.cell.Busy(); busy {
+		return since
+	}
+	return time.Time{}
+}
+
+// curtail makes a draining instance leave its backlog to the successor when its time runs short.
+func (s *shell[M]) curtail(now time.Time) {
+	h := &s.here
+	if h.stopBy.IsZero() || now.Before(h.curtailAt) || s.control.alone.Load() {
+		return
+	}
+	switch {
+	case h.told:
+	case s.typ.stops():
+		h.cell.Inject(s.typ.Stop, nil)
+	default:
+		h.cell.Drain()
+	}
+	h.told = true
+	h.cell.Curtail(triage[M]{h.cell, &s.typ})
+}
+
+// unblock gives a draining instance that waits for a reply the asks of local entities and
+// singletons, with all messages before them: its own ask may depend on one of them.
+func (s *shell[M]) unblock() {
+	h := &s.here
+	if asking, _ := h.cell.Asking(); !asking || h.stopBy.IsZero() || s.transfer.awaiting() {
+		return
+	}
+	inject := func(m M) error {
+		if !h.cell.Inject(m, nil) {
+			return actor.ErrStopped
+		}
+		return nil
+	}
+	count := s.buffer.len()
+	for count > 0 && !s.buffer.items[count-1].managed {
+		count--
+	}
+	if count == 0 {
+		return
+	}
+	count += h.inbox.len() + s.back.len()
+	for _, q := range s.queues() {
+		for ; count > 0 && q.len() > 0; count-- {
+			if s.deliverBy(q.items[0], inject) != nil {
+				return // it stays queued for the successor
+			}
+			q.pop()
+		}
+	}
+}
+
+// triage selects what a curtailed instance still handles.
+type triage[M any] struct {
+	cell *actor.Cell[M]
+	typ  *Type[M]
+}
+
+func (t triage[M]) Final(m M) bool { return t.typ.isStop(m) }
+
+func (t triage[M]) Needed(m M) bool {
+	if asking, _ := t.cell.Asking(); !asking {
+		return false
+	}
+	managed, _ := actor.Track(m).Asker()
+	return managed
+}
+
+// leave hands the instance over. A third of the time is kept for passing on its backlog.
+func (s *shell[M]) leave(ctx context.Context) error {
+	if deadline, ok := ctx.Deadline(); ok {
+		s.mu.Lock()
+		s.stopLimit = deadline.Add(-time.Until(deadline) / 3)
+		if s.here.stopBy.After(s.stopLimit) {
+			s.here.stopBefore(s.stopLimit)
+		}
+		s.mu.Unlock()
+	}
+	return s.control.leave(ctx)
+}
+
+// close refuses new messages, which a node that is about to exit could lose, and passes on those
+// that other components told during their handoff.
+func (s *shell[M]) close(ctx context.Context) error {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	for ctx.Err() == nil && s.waiting() > 0 && !s.control.alone.Load() {
+		time.Sleep(againAfter)
+	}
+	return nil // the rest is dropped and counted when the node ends
 }
 
 // kill ends the instance after the message in hand.
@@ -136,10 +251,10 @@ func (s *shell[M]) ended(term owner.Term, left []actor.Leftover[M], err error) {
 		s.log.Warn("the instance failed", slog.Any("error", err))
 	}
 	s.mu.Lock()
-	var older []parcel
+	var older queue
 	for _, l := range left {
 		m := l.Message
-		if s.here.told && s.typ.stops() && reflect.DeepEqual(any(m), any(s.typ.Stop)) {
+		if s.here.told && s.typ.isStop(m) {
 			continue // it was for this one
 		}
 		p, err := s.seal(m)
@@ -147,9 +262,11 @@ func (s *shell[M]) ended(term owner.Term, left []actor.Leftover[M], err error) {
 			s.node.Home().System().Drop(actor.DeadLetter{To: s.Describe(""), Message: m, Reason: actor.Reason(DropUnsent)})
 			continue
 		}
-		older = append(older, p)
+		older.push(p)
 	}
-	s.here = instance[M]{inbox: append(older, s.here.inbox...)}
+	s.here.inbox.prepend(&older)
+	s.here = instance[M]{inbox: s.here.inbox}
+	s.node.ReportBusy(s.Describe(""), time.Time{})
 	over := s.over
 	if over {
 		s.dropAll()
@@ -170,7 +287,9 @@ func (s *shell[M]) housekeep(now time.Time) (again time.Time) {
 	h := &s.here
 	if h.ending && h.cell != nil {
 		s.drain(owner.Term{})
-		stuck = stuck || !h.told
+		s.unblock()
+		s.curtail(now)
+		stuck = true // what a drain waits for is not signalled
 		if !h.stopBy.IsZero() && !now.Before(h.stopBy) {
 			s.log.Warn("the instance is stopped after the message in hand, for its time to end is over (Type.StopWithin)")
 			h.stopBy, h.told = time.Time{}, true
@@ -178,7 +297,11 @@ func (s *shell[M]) housekeep(now time.Time) (again time.Time) {
 		}
 		again = h.stopBy
 	}
-	if len(h.inbox)+len(s.back)+len(s.buffer) > 0 {
+	if h.cell != nil {
+		s.node.ReportBusy(s.Describe(""), h.busySince())
+		again = earlier(again, now.Add(watchEvery))
+	}
+	if s.queued() > 0 || s.transfer.awaiting() || !s.transfer.sending.IsZero() {
 		again = earlier(again, s.expireAt)
 	}
 	if stuck {
@@ -214,10 +337,9 @@ func (s *shell[M]) end() {
 
 // dropAll lets go of what waits when the node ends.
 func (s *shell[M]) dropAll() {
-	for _, queue := range [...]*[]parcel{&s.here.inbox, &s.back, &s.buffer} {
-		for _, p := range *queue {
-			s.drop(p, DropEnded, ErrEnded)
+	for _, q := range s.queues() {
+		for q.len() > 0 {
+			s.drop(q.pop(), DropEnded, ErrEnded)
 		}
-		*queue = nil
 	}
 }

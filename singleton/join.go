@@ -1,6 +1,7 @@
 package singleton
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -38,7 +39,8 @@ type Singleton[M any] struct{ s *shell[M] }
 // Tell never blocks. nil from it means that the message is in the instance's mailbox, in a
 // link's lane, or waits for an instance. An error means certainly not accepted:
 // wire.ErrNotNamed for a message that the protocol does not list, actor.ErrFull for
-// a full mailbox, buffer or lane, [ErrEnded]. An ask can also end with [ErrNoOwner], and
+// a full mailbox, buffer or lane, transport.ErrTooLarge, and [ErrEnded], from the end of
+// the handoff on a leaving node. An ask can also end with [ErrNoOwner], and
 // with troupe.ErrPeerRemoved: then it is unknown whether it was handled.
 func (s *Singleton[M]) Ref() actor.Ref[M] { return actor.NewRef[M](s.s, "") }
 
@@ -75,10 +77,11 @@ func (s *shell[M]) open() error {
 		}
 	}
 	s.port, s.lane = p, p.Lane(hashOf(s.typ.Name))
+	s.transfer = transfer{node: s.node, port: p, lane: s.lane}
 	close(s.ready)
 	go s.control.run() // end waits for it
 	name := "singleton " + s.typ.Name
-	if err = s.node.OnLeave(name, s.control.leave); err == nil {
+	if err = cmp.Or(s.node.OnLeave(name, s.leave), s.node.AfterHandoff(name, s.close)); err == nil {
 		err = s.node.OnEnd(name, s.end)
 	}
 	if err != nil {

@@ -38,6 +38,8 @@ func (s *shell[M]) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 			return
 		}
 		s.drops.add(DropFrame, slog.Any("from", from))
+	case frameBacklog, frameBacklogEnd, frameBacklogAck:
+		s.receiveBacklog(from, frame)
 	default: // of a newer version
 		s.drops.add(DropFrame, slog.Any("from", from), slog.Int("kind", int(frame[0])))
 	}
@@ -60,6 +62,18 @@ func (s *shell[M]) receiveControl(from troupe.ID, frame []byte) {
 	}
 }
 
+func (s *shell[M]) receiveBacklog(from troupe.ID, frame []byte) {
+	term, _, ok := owner.CutTerm(frame[1:])
+	if !ok {
+		s.drops.add(DropFrame, slog.Any("from", from))
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.transfer.receive(from, s.route.Node, frame[0], term)
+	s.control.posts.Signal()
+}
+
 func (s *shell[M]) receiveParcel(from troupe.ID, frame []byte) {
 	now := time.Now()
 	p, err := openParcel(from, frame, now)
@@ -77,6 +91,9 @@ func (s *shell[M]) receiveParcel(from troupe.ID, frame []byte) {
 		p.body = slices.Clone(p.body)
 		s.accept(&s.back, p)
 		s.control.posts.Add(owner.Stray{From: from})
+	case !s.over && from == s.transfer.awaited.Node:
+		p.body, s.transfer.until = slices.Clone(p.body), now.Add(closeWithin)
+		s.accept(&s.transfer.received, p)
 	case s.over || s.here.ending || s.here.cell == nil && s.route.Node != s.self:
 		s.giveBack(from, p)
 	default:
@@ -86,7 +103,7 @@ func (s *shell[M]) receiveParcel(from troupe.ID, frame []byte) {
 
 // arrive takes a message for the instance here, behind those that wait for its mailbox.
 func (s *shell[M]) arrive(p parcel) {
-	if len(s.here.inbox) == 0 && s.takes() {
+	if s.here.inbox.len() == 0 && s.takes() {
 		if err := s.deliver(p); err == nil {
 			return
 		} else if !waits(err) {

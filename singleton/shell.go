@@ -1,18 +1,20 @@
 package singleton
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/fnv"
 	"log/slog"
-	"slices"
+	"reflect"
 	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/layout"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
@@ -32,13 +34,16 @@ type shell[M any] struct {
 	lane    transport.Lane
 	ready   chan struct{} // closed when the above is set: frames may come before
 
-	mu    sync.Mutex
-	route owner.Term // where messages go; zero: they wait
-	here  instance[M]
-	over  bool // the node ends
+	mu        sync.Mutex
+	route     owner.Term // where messages go; zero: they wait
+	here      instance[M]
+	transfer  transfer
+	stopLimit time.Time // when the instance must stop for a leave to finish; zero unless the node leaves
+	closed    bool      // the leave has passed the point where new messages can be forwarded
+	over      bool      // the node ends
 
 	// What waits for the route: first what came back, then what was told here.
-	back, buffer []parcel
+	back, buffer queue
 	expireAt     time.Time // when it is looked through for what has waited too long
 }
 
@@ -62,9 +67,23 @@ func (s *shell[M]) Describe(string) string { return "singleton " + s.typ.Name }
 // Home makes the door a Host, so that asks reuse memory of the node's actor system.
 func (s *shell[M]) Home() actor.Home { return s.node.Home() }
 
+// Stage explains a timeout. An ask that no handler has received is queued if it is on this node.
+func (s *shell[M]) Stage(_ string, recorded actor.Stage) actor.Stage {
+	if host, ok := s.way(); ok && host != s.self {
+		return s.node.AskStage(host, recorded)
+	}
+	return max(recorded, actor.StageQueued)
+}
+
+// Expired counts an ask that the instance has skipped.
+func (s *shell[M]) Expired(string) { s.drops.add(DropExpired) }
+
 // Deliver is Tell.
 func (s *shell[M]) Deliver(ctx context.Context, _ string, m M) error {
 	if err := s.typ.Protocol.Check(m); err != nil {
+		return s.refuse(err)
+	}
+	if err := s.checkSize(m); err != nil {
 		return s.refuse(err)
 	}
 	if s.node.Roundtrip() {
@@ -76,9 +95,9 @@ func (s *shell[M]) Deliver(ctx context.Context, _ string, m M) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.over:
+	case s.over || s.closed:
 		return s.refuse(ErrEnded)
-	case s.route.IsZero() || len(s.back)+len(s.buffer) > 0:
+	case s.route.IsZero() || s.back.len()+s.buffer.len()+s.here.inbox.len() > 0:
 		return s.keep(m)
 	case s.route.Node != s.self:
 		return s.tellRemote(m)
@@ -90,6 +109,17 @@ func (s *shell[M]) Deliver(ctx context.Context, _ string, m M) error {
 		return s.keep(m)
 	}
 	return s.refuse(err)
+}
+
+// checkSize refuses a message that could not follow the instance to another node. It encodes only
+// messages that are large in memory.
+func (s *shell[M]) checkSize(m M) error {
+	large := s.node.MaxPayload() / 16
+	if layout.Size(layout.SizerOf(reflect.TypeOf(m)), m, large) < large {
+		return nil
+	}
+	body, _, err := s.typ.Protocol.Append(nil, m)
+	return cmp.Or(err, s.node.CheckSize(maxParcelHead+len(body)))
 }
 
 // refuse tells a teller whose message was not taken, and why; nil stays nil. A full
@@ -106,36 +136,50 @@ func (s *shell[M]) refuse(err error) error {
 
 // keep has a teller's message wait. The lock is held, as for all that follows.
 func (s *shell[M]) keep(m M) error {
-	if len(s.buffer) >= s.typ.Buffer {
-		return s.full()
+	if err := s.room(&s.buffer, 0); err != nil {
+		return s.refuse(err)
 	}
 	p, err := s.seal(m)
-	if err != nil {
+	if err = cmp.Or(err, s.node.CheckSize(maxParcelHead+len(p.body)), s.room(&s.buffer, len(p.body))); err != nil {
 		return s.refuse(err)
 	}
 	s.wait(&s.buffer, p)
 	return nil
 }
 
-func (s *shell[M]) full() error {
-	return s.refuse(fmt.Errorf("%d messages wait on this node for its instance (Type.Buffer): %w", s.typ.Buffer, actor.ErrFull))
+// room returns an error unless q may take another message of that size.
+func (s *shell[M]) room(q *queue, size int) error {
+	count, bytes := q.len(), q.bytes
+	switch q {
+	case &s.transfer.received: // a whole mailbox, which may hold more than Buffer
+		count, bytes = 0, (bytes+count*parcelOverhead)/backlogFactor
+	case &s.here.inbox:
+		count, bytes = count-s.here.inherited, bytes-s.here.inheritedBytes
+	}
+	switch {
+	case count >= s.typ.Buffer:
+		return fmt.Errorf("%d messages wait on this node for its instance (Type.Buffer): %w", s.typ.Buffer, actor.ErrFull)
+	case bytes+size > s.typ.BufferBytes:
+		return fmt.Errorf("%d bytes wait on this node for its instance, the limit is %d (Type.BufferBytes): %w", q.bytes, s.typ.BufferBytes, actor.ErrFull)
+	}
+	return nil
 }
 
 // wait puts a parcel into a queue; the loop has to look after it.
-func (s *shell[M]) wait(queue *[]parcel, p parcel) {
-	*queue = append(*queue, p)
+func (s *shell[M]) wait(q *queue, p parcel) {
+	q.push(p)
 	s.control.posts.Signal()
 }
 
 // accept has a parcel wait that was accepted before: it is dropped where a teller
 // would be refused.
-func (s *shell[M]) accept(queue *[]parcel, p parcel) {
+func (s *shell[M]) accept(q *queue, p parcel) {
 	p.since = time.Now()
-	if len(*queue) >= s.typ.Buffer {
-		s.drop(p, DropFull, s.full())
+	if err := s.room(q, len(p.body)); err != nil {
+		s.drop(p, DropFull, err)
 		return
 	}
-	s.wait(queue, p)
+	s.wait(q, p)
 }
 
 // seal encodes a message. If it is an ask it is registered for its answer.
@@ -148,6 +192,10 @@ func (s *shell[M]) seal(m M) (parcel, error) {
 	if pending == nil {
 		return p, nil
 	}
+	tracker := actor.Track(m)
+	tracker.Advance(actor.StageQueued)
+	p.started = tracker.Started()
+	p.managed, _ = tracker.Asker()
 	p.deadline, _ = pending.Deadline()
 	asker, correlation, elsewhere := origin(pending)
 	switch {
@@ -190,23 +238,25 @@ func gone(err error) bool {
 // flush sends on what waits, in order, as far as it goes. It tells whether it has to
 // be tried again soon.
 func (s *shell[M]) flush(now time.Time) (stuck bool) {
-	if h := &s.here; len(h.inbox) > 0 && h.cell == nil && s.route.Node != s.self { // no instance follows here
-		s.back, h.inbox = append(h.inbox, s.back...), nil
+	h := &s.here
+	if got := &s.transfer.received; s.transfer.complete(now, s.route.Node == s.self || h.cell != nil) {
+		h.inherited, h.inheritedBytes = got.len(), got.bytes
+		h.inbox.prepend(got)
 	}
-	for _, queue := range [...]*[]parcel{&s.here.inbox, &s.back, &s.buffer} {
-		sent := 0
-		for sent < len(*queue) && !stuck {
-			done, full := s.forward(now, &(*queue)[sent], queue == &s.here.inbox)
-			if stuck = full; !done {
-				break
+	if h.inbox.len() > 0 && h.cell == nil && s.route.Node != s.self { // no instance follows here
+		s.back.prepend(&h.inbox)
+	}
+	for _, q := range [...]*queue{&h.inbox, &s.back, &s.buffer} {
+		for done := true; done && q.len() > 0 && !stuck; {
+			if done, stuck = s.forward(now, &q.items[0], q == &h.inbox); done {
+				q.pop()
 			}
-			sent++
 		}
-		if *queue = slices.Delete(*queue, 0, sent); len(*queue) > 0 && queue != &s.here.inbox {
+		if q.len() > 0 && q != &h.inbox {
 			return stuck
 		}
-		if len(*queue) == 0 {
-			*queue = nil
+		if q == &s.back && !s.route.IsZero() {
+			s.transfer.sent(now, s.route.Node)
 		}
 	}
 	return stuck
@@ -218,7 +268,7 @@ func (s *shell[M]) forward(now time.Time, p *parcel, inbox bool) (done, full boo
 	var err error
 	why := DropUnsent
 	switch {
-	case p.expired(now):
+	case s.abandoned(p, now):
 		s.drop(*p, DropExpired, context.DeadlineExceeded)
 		return true, false
 	case inbox || s.route.Node == s.self:
@@ -246,21 +296,41 @@ func (s *shell[M]) forward(now time.Time, p *parcel, inbox bool) (done, full boo
 	return true, false
 }
 
+// abandoned reports whether p is an ask that is known to have expired or been cancelled.
+func (s *shell[M]) abandoned(p *parcel, now time.Time) bool {
+	if p.started {
+		return false // the second half of work that has begun
+	}
+	return p.expired(now) || p.correlation != 0 && p.asker.IsZero() && !s.node.Awaits(p.correlation)
+}
+
 // deliver puts a parcel into the mailbox of the instance here.
 func (s *shell[M]) deliver(p parcel) error {
+	return s.deliverBy(p, func(m M) error { return s.here.cell.Deliver(context.Background(), "", m) })
+}
+
+func (s *shell[M]) deliverBy(p parcel, put func(M) error) error {
 	var reply wire.Replier
+	asker := cmp.Or(p.asker, s.self)
 	if p.correlation != 0 {
-		asker := p.asker
-		if asker.IsZero() {
-			asker = s.self
-		}
 		reply = asked{s.node.Replier(asker, p.correlation), asker, p.correlation, p.deadline}
 	}
 	m, err := s.typ.Protocol.Decode(p.body, reply)
 	if err != nil {
 		return err
 	}
-	return s.here.cell.Deliver(context.Background(), "", m)
+	tracker := actor.Track(m)
+	if p.started {
+		tracker.Advance(actor.StageRunning)
+	}
+	if p.managed {
+		tracker.SetManagedAsker()
+	}
+	if err := put(m); err != nil {
+		return err
+	}
+	s.node.FollowAsk(asker, p.correlation, tracker)
+	return nil
 }
 
 // send hands a parcel to the link.
@@ -294,7 +364,7 @@ func (s *shell[M]) drop(p parcel, why Drop, err error) {
 		if asker.IsZero() {
 			asker = s.self
 		}
-		_ = s.node.Replier(asker, p.correlation).Fail(s.refuse(err)) // the asker's own deadline covers a reply that cannot be sent
+		_ = s.node.Replier(asker, p.correlation).Fail(actor.Fated(s.refuse(err), p.fate())) // the asker's own deadline covers a reply that cannot be sent
 	}
 	letter := actor.DeadLetter{To: s.Describe(""), Reason: actor.Reason(why)}
 	if m, err := s.typ.Protocol.Decode(p.body, nil); err == nil {
@@ -309,12 +379,12 @@ func (s *shell[M]) expire(now time.Time) {
 		return
 	}
 	s.expireAt = now.Add(min(time.Second, s.typ.Patience))
-	for _, queue := range [...]*[]parcel{&s.here.inbox, &s.back, &s.buffer} {
-		*queue = slices.DeleteFunc(*queue, func(p parcel) bool {
+	for _, q := range s.queues() {
+		q.remove(func(p parcel) bool {
 			switch {
-			case p.expired(now):
+			case s.abandoned(&p, now):
 				s.drop(p, DropExpired, context.DeadlineExceeded)
-			case now.Sub(p.since) >= s.typ.Patience:
+			case now.Sub(p.since) >= s.typ.Patience && !s.takes():
 				s.drop(p, DropPatience, ErrNoOwner)
 			default:
 				return false
@@ -333,7 +403,25 @@ func (s *shell[M]) way() (troupe.ID, bool) {
 func (s *shell[M]) waiting() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.here.inbox) + len(s.back) + len(s.buffer)
+	return s.queued()
+}
+
+func (s *shell[M]) queues() [4]*queue {
+	return [...]*queue{&s.transfer.received, &s.here.inbox, &s.back, &s.buffer}
+}
+
+func (s *shell[M]) queued() (n int) {
+	for _, q := range s.queues() {
+		n += q.len()
+	}
+	return n
+}
+
+// forwarded reports whether this node holds nothing that an instance should get.
+func (s *shell[M]) forwarded() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.queued() == 0 && s.transfer.sending.IsZero()
 }
 
 func hashOf(name string) uint32 {

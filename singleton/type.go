@@ -42,9 +42,9 @@ type Type[M any] struct {
 	// then has to call c.Stop. It need not be in Protocol. Default (nil, if M is
 	// an interface): the instance works off what it has been told, and is stopped.
 	Stop M
-	// StopWithin is how long that may take; then it is stopped after the message in
-	// hand, and what is left goes to its successor. Default 10 s. The node's LeaveWithin must
-	// have room for it: a leave has 17/28 of that for handing over.
+	// StopWithin is how long that may take. After half of it, the remaining backlog is set aside for
+	// the successor, if there can be one; at its end the instance's context is cancelled. A leave
+	// shortens it to fit the node's LeaveWithin. Default 10 s.
 	StopWithin time.Duration
 
 	// Lease has the instance hold the lease "singleton/CLUSTER/NAME" there. It starts
@@ -58,6 +58,8 @@ type Type[M any] struct {
 	// fails with [actor.ErrFull]; as many again that were accepted before may come back
 	// from an instance that has ended. Default 10,000.
 	Buffer int
+	// BufferBytes limits the encoded size of those messages in the same way. Default 256 MiB.
+	BufferBytes int
 	// Patience is how long a message may wait there. Default 1 min.
 	Patience time.Duration
 	// Mailbox is how many messages may wait in the instance's mailbox. Default: the node's.
@@ -73,12 +75,13 @@ type Type[M any] struct {
 }
 
 const (
-	defaultStopWithin = 10 * time.Second
-	defaultLeaseTTL   = 10 * time.Second
-	defaultBuffer     = 10_000
-	defaultPatience   = time.Minute
-	defaultRetry      = time.Second
-	closeWithin       = 5 * time.Second
+	defaultStopWithin  = 10 * time.Second
+	defaultLeaseTTL    = 10 * time.Second
+	defaultBuffer      = 10_000
+	defaultBufferBytes = 256 << 20
+	defaultPatience    = time.Minute
+	defaultRetry       = time.Second
+	closeWithin        = 5 * time.Second
 )
 
 var typeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
@@ -89,6 +92,7 @@ func (t Type[M]) withDefaults() (Type[M], error) {
 	t.StopWithin = cmp.Or(t.StopWithin, defaultStopWithin)
 	t.LeaseTTL = cmp.Or(t.LeaseTTL, defaultLeaseTTL)
 	t.Buffer = cmp.Or(t.Buffer, defaultBuffer)
+	t.BufferBytes = cmp.Or(t.BufferBytes, defaultBufferBytes)
 	t.Patience = cmp.Or(t.Patience, defaultPatience)
 	t.Retry = cmp.Or(t.Retry, defaultRetry)
 	if t.Mailbox > 0 {
@@ -122,6 +126,7 @@ func (t Type[M]) validate() error {
 		check(d.value >= 0, "%s is %s: it must be positive", d.name, d.value)
 	}
 	check(t.Buffer >= 0, "Buffer is %d: it cannot be negative", t.Buffer)
+	check(t.BufferBytes >= 0, "BufferBytes is %d: it cannot be negative", t.BufferBytes)
 	check(t.Mailbox >= 0, "Mailbox is %d: it cannot be negative", t.Mailbox)
 	return errors.Join(problems...)
 }
@@ -130,6 +135,8 @@ func (t Type[M]) validate() error {
 func (t Type[M]) stops() bool {
 	return any(t.Stop) != nil && reflect.TypeFor[M]().Kind() == reflect.Interface
 }
+
+func (t Type[M]) isStop(m M) bool { return t.stops() && reflect.DeepEqual(any(m), any(t.Stop)) }
 
 // agree is what all nodes must declare alike.
 func (t Type[M]) agree() string {

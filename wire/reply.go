@@ -63,6 +63,9 @@ func (p promised[R]) Replier() Replier {
 	return nil
 }
 
+// Tracker lets the node record how far the request has come.
+func (p promised[R]) Tracker() actor.Tracker { return actor.Track(actor.Reply[R](p.Promise)) }
+
 func decodeReply[R any](n *named, payload []byte) (v R, err error) {
 	if n.reply.decode(payload, unsafe.Pointer(&v)) {
 		return v, nil
