@@ -206,7 +206,7 @@ func (t Table) Merge(o Table, allowed func(member.ID) bool) Table {
 	}
 	for l, r := range pairs(t.rows, o.rows, nodeOfRow) {
 		// At equal versions, a row without records was pruned with a removed node, and wins.
-		if l == nil || r != nil && (r.version > l.version || r.version == l.version && len(l.records) > 0) {
+		if l == nil || r != nil && r.version >= l.version && (r.version != l.version || len(l.records) > 0) {
 			l = r
 		}
 		take(*l)
