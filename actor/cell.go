@@ -81,6 +81,9 @@ func NewCell[M any](h Host, cfg CellConfig[M]) (*Cell[M], error) {
 		return nil, fmt.Errorf("new cell: %w", err)
 	}
 	c.owner = &owner[M]{self: cfg.Self, ended: cfg.Ended}
+	if !c.kind.neverAsked {
+		c.owner.flags.Store(flagAskable)
+	}
 	c.owner.saw(c.sys)
 	if err := c.adopt(false); err != nil {
 		return nil, fmt.Errorf("new cell: %w", err)

@@ -21,6 +21,7 @@ func (c *Cell[M]) Curtail(t Triage[M]) {
 	if c.owner.backlog.Load() == nil {
 		c.owner.backlog.CompareAndSwap(nil, &backlog[M]{triage: t})
 	}
+	c.owner.flags.Or(flagDraining)
 	c.mu.Lock()
 	phase, empty := c.phase, c.box.first == nil
 	c.mu.Unlock()

@@ -56,7 +56,7 @@ func (c *Cell[M]) skips(s *slot[M], ask *Tracker) bool {
 	if b := c.owner.backlog.Load(); b != nil && b.keep(s) {
 		return true
 	}
-	if c.kind.neverAsked {
+	if !c.owner.has(flagAskable) {
 		return false
 	}
 	t := Track(s.m)

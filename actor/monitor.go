@@ -20,6 +20,7 @@ type monitor struct {
 const (
 	flagDraining = 1 << iota
 	flagWatched  // Busy was called: the next message records its own start time
+	flagAskable  // a message may contain a Reply; kept here because senders write near Cell.kind
 )
 
 const askEnded = 1 << 22

@@ -225,7 +225,7 @@ func (c *Cell[M]) handle(budget int) int {
 			break
 		}
 		var ask Tracker
-		if c.owner != nil && c.skips(s, &ask) {
+		if c.owner != nil && c.owner.flags.Load() != 0 && c.skips(s, &ask) {
 			continue
 		}
 		if s.note != nil && !c.admit(s) {
