@@ -14,8 +14,11 @@ func (c *Ctx[M]) Go(f func(ctx context.Context) M) {
 	cell.mu.Lock()
 	cell.aside++
 	cell.mu.Unlock()
+	n := &note[M]{life: c, result: true}
+	if cell.owner != nil && cell.at != nil {
+		n.ask = Track(cell.at.m)
+	}
 	go func() {
-		n := &note[M]{life: c, result: true}
 		returned := false
 		defer func() {
 			if p := recover(); !returned {
@@ -30,6 +33,9 @@ func (c *Ctx[M]) Go(f func(ctx context.Context) M) {
 
 // tooLate deals with a result whose incarnation has ended.
 func (c *Cell[M]) tooLate(n *note[M], reason Reason) {
+	if n.ask.Stage() == StageNoReply { // its handler left the reply to this result
+		n.ask.to.drop(n.ask.ask, Fated(ErrNoReply, Handled))
+	}
 	if n.err != nil {
 		c.ctx.Log().Error("actor's Go function failed", attributes(n.err)...)
 		return

@@ -10,8 +10,9 @@ type note[M any] struct {
 
 	life   *Ctx[M] // the incarnation that waits
 	msg    M
-	forget func() // takes a death notice back from the one who is watched
-	err    error  // the Go function panicked
+	ask    Tracker // whose handler started the Go function
+	forget func()  // takes a death notice back from the one who is watched
+	err    error   // the Go function panicked
 
 	timer  *time.Timer
 	key    string

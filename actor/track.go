@@ -45,6 +45,8 @@ type tracked interface {
 	tracking() *progress
 	// expired reports whether the deadline of a remote asker has passed.
 	expired() bool
+	// drop fails the ask if it is still open.
+	drop(ask uint64, err error)
 }
 
 // A Tracker follows the ask in one message. It is extension API for packages that route messages.
@@ -134,6 +136,8 @@ func (d *distant[R]) expired() bool {
 	deadline, ok := d.deadlineOf(0)
 	return ok && time.Until(deadline) <= 0
 }
+
+func (d *distant[R]) drop(ask uint64, err error) { Reply[R]{d, ask}.drop(err) }
 
 // anyReply has the memory layout of every Reply[R].
 type anyReply struct {

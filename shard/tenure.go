@@ -52,6 +52,7 @@ func (s *slot[M]) disown(epoch, highest protocol.Epoch) {
 	s.mu.Lock()
 	s.r.control.post(region.Disowned{Shard: s.shard, Epoch: epoch, Highest: highest})
 	if h := s.here; h != nil && h.epoch == epoch {
+		h.graceful = false
 		cells = h.close()
 	}
 	s.mu.Unlock()

@@ -188,5 +188,6 @@ const (
 	WaitHome     = protocol.WaitHome     // a shard's home
 	WaitHandOver = protocol.WaitHandOver // a step of a shard's way from one node to the next
 	WaitEnd      = protocol.WaitEnd      // the end of a shard's entities, so that it can move
+	WaitHandler  = protocol.WaitHandler  // a blocked handler or Start
 	WaitDecider  = protocol.WaitDecider  // somebody who decides where the type's shards live
 )

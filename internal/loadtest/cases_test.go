@@ -310,3 +310,17 @@ func TestTimeoutsNameTheStage(t *testing.T) {
 		}
 	})
 }
+
+func TestAskEndsWhenItsGoFunctionIsCancelled(t *testing.T) {
+	fromBoth(t, func(t *testing.T, a *app, from, host int) {
+		other := a.elsewhere(host)
+		a.tell((host+1)%3, other, 0, 1, job{Takes: time.Hour})
+		time.Sleep(time.Second)
+		time.AfterFunc(time.Second, func() { a.leave(host) })
+		_, err := a.ask(from, busy, job{Calls: []string{other}, Async: true}, time.Minute)
+		if !errors.Is(err, actor.ErrNoReply) || actor.FateOf(err) != actor.Handled {
+			t.Errorf("got %v, want ErrNoReply for a handled request", err)
+		}
+		time.Sleep(30 * time.Second)
+	})
+}

@@ -184,6 +184,11 @@ func (r *run) check() {
 	}
 	if n := r.buffered(); n != 0 {
 		r.t.Errorf("%d messages are still buffered", n)
+		for i := range r.Size() * shards {
+			if region := r.App(i / shards).Region(); region.Waiting() > 0 {
+				r.t.Log(region.Why(r.t.Context(), entityIn(i%shards, 0)).Accounts[0].State, region.Troubles())
+			}
+		}
 	}
 	for _, s := range r.senders {
 		seen := r.seen(s.stream)
