@@ -73,11 +73,8 @@ func (f *nodeFlags) checkAddresses(i int) error {
 	var problems []error
 	problem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	used := make(map[string]string)
-	for _, a := range []struct {
-		flag, value string
-		fits        func(string) bool
-	}{{"http", f.opts.http, servesAt}, {"manage", f.opts.manage, servesAt}, {"listen", f.listen, isAddress}} {
-		if !a.fits(a.value) {
+	for _, a := range []struct{ flag, value string }{{"http", f.opts.http}, {"manage", f.opts.manage}, {"listen", f.listen}} {
+		if !servesAt(a.value) {
 			problem("-%s %q: use host:port, such as 127.0.0.1:8080", a.flag, a.value)
 			continue
 		}
@@ -118,7 +115,7 @@ func isAddress(text string) bool {
 	return err == nil || hostName.MatchString(host)
 }
 
-// servesAt tells whether an HTTP server can listen at a text: host:port, or
+// servesAt tells whether a server can listen at a text: host:port, or
 // :port for all interfaces.
 func servesAt(text string) bool {
 	return isAddress(text) || strings.HasPrefix(text, ":") && isAddress("localhost"+text)

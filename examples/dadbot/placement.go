@@ -10,7 +10,7 @@ import (
 // placementFlags declare who decides where Dads live.
 func (f *nodeFlags) placementFlags(s *flag.FlagSet) {
 	s.StringVar(&f.placement, "placement", string(house.Coordinator), "who decides where a Dad lives, the same on all nodes: coordinator (the oldest node that hosts any) or ring (all nodes compute it, and lock it in the -store)")
-	s.IntVar(&f.opts.house.Shards, "shards", 0, "`number` of shards, the same on all nodes (default 1000, with -placement ring 300)")
+	s.IntVar(&f.opts.house.Shards, "shards", 0, "`number` of shards, the same on all nodes (default: as stored, else 1000, with -placement ring 300)")
 	s.StringVar(&f.role, "role", "", "edge (hosts no Dad) or dad (default: both)")
 }
 
