@@ -37,6 +37,7 @@ var rules = []rule{
 	{at: "discover", may: "internal/member"},
 	{at: "internal/seldom"},
 	{at: "internal/wake"},
+	{at: "internal/drops", may: "internal/seldom"},
 	{at: "transport", may: "internal/member internal/seldom actor wire"},
 	{at: "transport/certtest"},
 	{at: "transport/transporttest", may: "internal/member actor transport"},
