@@ -106,11 +106,6 @@ func count(s *Store, file string) error {
 	return nil
 }
 
-// tenure is the n-th ownership of the shard of these tests.
-func tenure(n uint64) store.Tenure {
-	return store.Tenure{Shard: store.Shard{Cluster: "c", Type: "Dad", ID: "7"}, Epoch: store.Epoch{Term: 1, N: n}}
-}
-
 // write claims a shard, and writes to it each time that it is asked.
 func write(s *Store) error {
 	ctx, as := context.Background(), tenure(1)

@@ -270,3 +270,8 @@ func TestMachineClock(t *testing.T) {
 		t.Errorf("read %v and then %v; want time to go on", first, then)
 	}
 }
+
+// tenure is the n-th ownership of the shard of these tests.
+func tenure(n uint64) store.Tenure {
+	return store.Tenure{Shard: store.Shard{Cluster: "c", Type: "Dad", ID: "7"}, Epoch: store.Epoch{Term: 1, N: n}}
+}
