@@ -120,9 +120,8 @@ func BenchmarkTellLocalEntitiesRing(b *testing.B) { localEntities(b, true) }
 
 // held is the option of entities whose node has a seat.
 func held() actor.Option {
-	v := newValidity()
-	v.extend(time.Now().Add(time.Hour))
-	return actor.Held(v.hold())
+	until := time.Now().Add(time.Hour)
+	return actor.Held(actor.NewHold(func() bool { return !time.Now().Before(until) }, nil))
 }
 
 // localEntities tells many one message each, so that each message is a batch.
@@ -140,7 +139,7 @@ func localEntities(b *testing.B, ring bool) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if s.here == nil {
+		if s.host == nil {
 			s.setHost(region.Host{Shard: s.shard, Epoch: protocol.Epoch{Term: 1, N: 1}}, time.Now())
 		}
 		refs = append(refs, r.ref(id))
@@ -172,20 +171,19 @@ func BenchmarkTellRemoteEntity(b *testing.B) {
 }
 
 // benchShell is a type on a node without a cluster.
-func benchShell(b *testing.B, start actor.Start[msg]) (r *shell[msg], stop func()) {
+func benchShell(b *testing.B, start actor.Start[msg]) (r *router[msg], stop func()) {
 	w := &world{log: slog.New(slog.DiscardHandler), nodes: map[member.ID]*fakeNode{}}
 	n := &fakeNode{w: w, id: member.ID{UID: 1}, system: actor.NewSystem(actor.Config{Log: w.log})}
 	typ, err := Type[msg]{Name: "bench", Start: start, Protocol: newProtocol()}.withDefaults()
 	if err != nil {
 		b.Fatal(err)
 	}
-	if r, err = newShell(n, typ); err != nil {
+	if r, err = newRouter(n, typ); err != nil {
 		b.Fatal(err)
 	}
 	r.port = new(sink)
-	r.control.port = r.port
 	close(r.ready)
-	go r.control.run(nil)
+	go r.control.Run(r.port, nil)
 	return r, func() {
 		r.end()
 		_ = n.system.Stop(context.Background())

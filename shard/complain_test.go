@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/placement"
 )
@@ -39,22 +40,22 @@ func (l *lockedBuffer) String() string {
 func TestOPS04LogFloodHidesTheCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log lockedBuffer
-		c := newComplaints(slog.New(slog.NewTextHandler(&log, nil)))
+		c := drops.NewLog(slog.New(slog.NewTextHandler(&log, nil)))
 		for range 60 {
 			for range 10_000 {
-				c.warn("message dropped", "buffer full", slog.String("to", "room/#1"))
+				c.Warn("message dropped", "buffer full", slog.String("to", "room/#1"))
 			}
 			time.Sleep(time.Second)
 		}
-		c.flush()
+		c.Flush()
 		if got := log.String(); !strings.HasSuffix(got, "msg=\"message dropped\" reason=\"buffer full\" more=99999\n") {
 			t.Errorf("the total at the end is not told: %s", got)
 		}
 		before := log.String()
-		if c.flush(); log.String() != before {
+		if c.Flush(); log.String() != before {
 			t.Errorf("a total is told twice: %s", log.String())
 		}
-		c.warn("message dropped", "node ended", slog.String("to", "room/#2"))
+		c.Warn("message dropped", "node ended", slog.String("to", "room/#2"))
 		lines := strings.Split(strings.TrimSpace(log.String()), "\n")
 		if len(lines) >= 20 {
 			t.Errorf("%d lines in a minute, want fewer than 20", len(lines))

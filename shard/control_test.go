@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/troupe-go/troupe/shard/internal/control"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
@@ -18,21 +20,22 @@ func TestFullInboxHoldsUpNoHeartbeat(t *testing.T) {
 		e := joinOn(t, n, l.declare(n))
 		time.Sleep(time.Second)
 		busy := make(chan struct{})
-		e.r.control.queries <- func() { <-busy } // the loop does not look at what comes in
-		frame := protocol.Append([]byte{frameControl}, protocol.GetShardHomes{Shards: []string{"1"}})
-		for range inboxSize + 10 {
+		go e.r.control.Query(func(time.Time) { <-busy }) // the loop does not look at what comes in
+		synctest.Wait()
+		frame := protocol.Append([]byte{envelope.Control}, protocol.GetShardHomes{Shards: []string{"1"}})
+		for range control.InboxSize + 10 {
 			e.r.Receive(other.id, 0, frame)
 		}
 		e.r.NoPort(other.id)
 		if got := e.Region().Drops()[DropBusy]; got != 11 {
 			t.Errorf("%d control messages dropped, want 11", got)
 		}
-		for range inboxSize {
-			e.r.control.mark(region.Marked{From: other.id, Shard: "1"})
+		for range control.InboxSize {
+			e.r.control.Mark(region.Marked{From: other.id, Shard: "1"})
 		}
 		taken := make(chan struct{})
 		go func() {
-			e.r.control.mark(region.Marked{From: other.id, Shard: "1"})
+			e.r.control.Mark(region.Marked{From: other.id, Shard: "1"})
 			close(taken)
 		}()
 		synctest.Wait()

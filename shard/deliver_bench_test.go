@@ -59,16 +59,16 @@ func BenchmarkTellThrough(b *testing.B) {
 }
 
 // pairOf makes two nodes' parts in a type, each the other's only peer.
-func pairOf(b *testing.B, d Delivery, start actor.Start[msg]) (near, far *shell[msg]) {
+func pairOf(b *testing.B, d Delivery, start actor.Start[msg]) (near, far *router[msg]) {
 	w := &world{log: slog.New(slog.DiscardHandler), nodes: map[member.ID]*fakeNode{}}
-	var both []*shell[msg]
+	var both []*router[msg]
 	for uid := range int64(2) {
 		n := &fakeNode{w: w, id: member.ID{UID: uid + 1}, system: actor.NewSystem(actor.Config{Log: w.log})}
 		typ, err := Type[msg]{Name: "bench", Start: start, Protocol: newProtocol(), Delivery: d, Mailbox: 1 << 20}.withDefaults()
 		if err != nil {
 			b.Fatal(err)
 		}
-		r, err := newShell(n, typ)
+		r, err := newRouter(n, typ)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -81,9 +81,8 @@ func pairOf(b *testing.B, d Delivery, start actor.Start[msg]) (near, far *shell[
 	near, far = both[0], both[1]
 	near.port, far.port = pipe{near.self, far}, pipe{far.self, near}
 	for _, r := range both {
-		r.control.port = r.port
 		close(r.ready)
-		go r.control.run(nil)
+		go r.control.Run(r.port, nil)
 	}
 	return near, far
 }

@@ -13,6 +13,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -126,7 +127,7 @@ func TestLostFramesAreSentAgain(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			switch kind {
-			case frameMessage, frameConfirm, frameQuestion:
+			case envelope.Message, envelope.Confirm, envelope.Question:
 				return rng.IntN(20) == 0
 			}
 			return false
@@ -533,7 +534,7 @@ func TestSlowAskAmongManyQuickOnes(t *testing.T) {
 			askOf("quick")
 		}
 		time.Sleep(10 * time.Second)
-		if n, _ := e.r.unconfirmed(); n != 2 {
+		if n, _ := e.r.unacknowledged(); n != 2 {
 			t.Errorf("%d messages are unconfirmed, want the slow entity's two", n)
 		}
 		asks.Wait()
@@ -541,7 +542,7 @@ func TestSlowAskAmongManyQuickOnes(t *testing.T) {
 		s, _ := onDad.r.slotNumbered(0)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if from := s.inbound(edge.id); len(from.answers) > maxAnswers || from.in.Open() > maxAnswers {
+		if from := s.inboundLocked(edge.id); len(from.answers) > maxAnswers || from.in.Open() > maxAnswers {
 			t.Errorf("%d answers are kept and %d messages open, want %d at most", len(from.answers), from.in.Open(), maxAnswers)
 		}
 	})

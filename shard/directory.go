@@ -53,14 +53,14 @@ const (
 
 func (d *directory[M]) init() {
 	d.seed = maphash.MakeSeed()
-	d.grave = &entity[M]{home: new(local[M])} // never open
+	d.grave = &entity[M]{host: new(host[M])} // never open
 }
 
-// way finds an entity and its way, if it is here and has one.
-func (d *directory[M]) way(id string) (*entity[M], *actor.Cell[M]) {
+// mailbox finds an entity and its way, if it is here and has one.
+func (d *directory[M]) mailbox(id string) (*entity[M], *actor.Cell[M]) {
 	short := d.shortcut(id)
 	if e := short.Load(); e != nil && same(e.id, id) {
-		if cell := e.way(); cell != nil {
+		if cell := e.mailbox(); cell != nil {
 			return e, cell
 		}
 	}
@@ -68,7 +68,7 @@ func (d *directory[M]) way(id string) (*entity[M], *actor.Cell[M]) {
 	if e == nil {
 		return nil, nil
 	}
-	cell := e.way()
+	cell := e.mailbox()
 	if cell != nil && same(e.id, id) && rand.Uint32N(shortcutOdds) == 0 {
 		short.Store(e)
 	}

@@ -27,7 +27,7 @@ const (
 // waiting in an ask cannot stop, and that ask may depend on this same shard, directly or through
 // other entities. While one waits, the shard therefore still serves asks made by entities.
 type drain[M any] struct {
-	local    *local[M]
+	host     *host[M]
 	triage   *triage[M] // nil once the entities' contexts are cancelled
 	began    time.Time
 	deadline time.Time // for that cancellation
@@ -73,8 +73,8 @@ func served(ask actor.Tracker, level int32) bool {
 }
 
 // newDrain begins to watch h. A zero deadline means that its entities were stopped at once.
-func newDrain[M any](h *local[M], now, deadline time.Time) *drain[M] {
-	d := &drain[M]{local: h, began: now, deadline: deadline, next: now.Add(drainPoll)}
+func newDrain[M any](h *host[M], now, deadline time.Time) *drain[M] {
+	d := &drain[M]{host: h, began: now, deadline: deadline, next: now.Add(drainPoll)}
 	if !deadline.IsZero() {
 		d.triage = new(triage[M])
 		if typ := &h.s.r.typ; typ.stops() {
@@ -89,11 +89,11 @@ func (d *drain[M]) check(now time.Time) bool {
 	if now.Before(d.next) {
 		return true
 	}
-	left, some := d.local.remaining()
+	left, some := d.host.remaining()
 	if left == 0 {
 		return false
 	}
-	s := d.local.s
+	s := d.host.s
 	if by := s.r.stopBy.Load(); by != nil && by.Before(d.deadline) {
 		d.deadline = *by
 	}
@@ -101,14 +101,14 @@ func (d *drain[M]) check(now time.Time) bool {
 	attrs := []any{slog.String("shard", s.shard), slog.Int("left", left), slog.Any("entities", some), slog.Time("deadline", d.deadline)}
 	if !d.warned && now.Sub(d.began) >= slowAfter {
 		d.warned = true
-		s.r.complain.warn("entities are slow to end; their shard does not move before", "slow end", attrs...)
+		s.r.warnings.Warn("entities are slow to end; their shard does not move before", "slow end", attrs...)
 	}
 	switch {
 	case d.triage == nil:
 		return !d.warned
 	case due(d.deadline, now):
 		d.triage = nil
-		s.r.complain.warn("entities are stopped after the message in hand, for their time to end is over (Type.HandOffTimeout)", "forced end", attrs...)
+		s.r.warnings.Warn("entities are stopped after the message in hand, for their time to end is over (Type.HandOffTimeout)", "forced end", attrs...)
 		s.end(false)
 	default:
 		d.advance(now)
@@ -117,10 +117,10 @@ func (d *drain[M]) check(now time.Time) bool {
 }
 
 func (d *drain[M]) advance(now time.Time) {
-	h := d.local
+	h := d.host
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
-	if h.s.here != h || !h.graceful {
+	if h.s.host != h || !h.graceful {
 		return
 	}
 	level := d.levelLocked(now)
@@ -138,7 +138,7 @@ func (d *drain[M]) advance(now time.Time) {
 func (d *drain[M]) levelLocked(now time.Time) int32 {
 	level, before := serveNone, d.asking
 	d.asking = map[*actor.Cell[M]]askSample{}
-	for _, e := range d.local.entities {
+	for _, e := range d.host.entities {
 		cell := e.cell.Load()
 		waiting, token := cell.Asking()
 		if !waiting {
@@ -162,11 +162,11 @@ func (d *drain[M]) levelLocked(now time.Time) int32 {
 
 // serveLocked gives every entity that has a needed ask all the messages that wait for it.
 func (d *drain[M]) serveLocked() {
-	h := d.local
+	h := d.host
 	s := h.s
-	queues := []*queue[M]{&s.carry} // oldest first
+	queues := []*queue[M]{&s.backlog} // oldest first
 	for _, e := range h.entities {
-		if l := e.late.Load(); l != nil {
+		if l := e.pending.Load(); l != nil {
 			queues = append(queues, &l.wait)
 		}
 	}
@@ -189,8 +189,8 @@ func (d *drain[M]) serveLocked() {
 		}
 	}
 	for _, q := range queues {
-		for _, p := range q.takeOut(func(p *parcel[M]) bool {
-			return p.arrival == nil && cells[p.id] != nil && cells[p.id].Inject(p.m, p.receipt())
+		for _, p := range q.takeOut(func(p *message[M]) bool {
+			return p.arrival == nil && cells[p.id] != nil && cells[p.id].Inject(p.m, p.cellReceipt())
 		}) {
 			s.r.refund(p)
 		}
@@ -202,20 +202,20 @@ func (d *drain[M]) serveLocked() {
 
 // reviveLocked starts an entity in the draining shard. It returns nil if it cannot yet.
 func (d *drain[M]) reviveLocked(id string) *actor.Cell[M] {
-	h := d.local
-	if h.s.r.rests.hold(id) {
+	h := d.host
+	if h.s.r.backoffs.hold(id) {
 		return nil
 	}
-	if m := h.memory; m != nil && !slices.Contains(m.book.IDs(), id) {
-		if !m.read || !m.book.Start(id, store.MaxValue) {
+	if m := h.remembered; m != nil && !slices.Contains(m.ids.IDs(), id) {
+		if !m.read || !m.ids.Start(id, store.MaxValue) {
 			return nil
 		}
-		m.struck++ // delays the move for the write
+		m.unwritten++ // delays the move for the write
 		h.keep()
 	}
-	e := &entity[M]{id: id, home: h, state: life.Active}
+	e := &entity[M]{id: id, host: h, state: life.Active}
 	h.add(e)
-	e.turn = h.s.r.limit.turnOf(e)
+	e.limits = h.s.r.limit.entriesOf(e)
 	if err := e.incarnate(); err != nil {
 		h.remove(e)
 		return nil

@@ -2,47 +2,47 @@ package shard
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/actor"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
+	"github.com/troupe-go/troupe/shard/internal/limit"
 )
 
 // An entity is one id that is active here, over its incarnations, or waits to be.
 // There may be millions, so it is small: what few entities need hangs on a pointer.
 type entity[M any] struct {
-	id   string
-	home *local[M]
-	cell atomic.Pointer[actor.Cell[M]] // of the incarnation, or the last one; nil before the first
-	late atomic.Pointer[late[M]]       // nil when nothing waits for the cell
-	turn *turn                         // its turn among those that may have to go; nil without a limit
+	id      string
+	host    *host[M]
+	cell    atomic.Pointer[actor.Cell[M]] // of the incarnation, or the last one; nil before the first
+	pending atomic.Pointer[pending[M]]    // nil when nothing waits for the cell
+	limits  *limitEntry                   // its turn among those that may have to go; nil without a limit
 
-	hash    uint32     // the directory's
-	at      int32      // place in the list of its shard
-	uses    usage      // messages since its limiters last looked
-	state   life.State // guarded by the slot's lock
-	started bool       // the incarnation came to life; the runner's
-	always  bool       // it is started without a message, and lives as long as its shard is here
+	hash    uint32      // the directory's
+	at      int32       // place in the list of its shard
+	uses    limit.Usage // messages since its limiters last looked
+	state   life.State  // guarded by the slot's lock
+	started bool        // the incarnation came to life; the runner's
+	always  bool        // it is started without a message, and lives as long as its shard is here
 }
 
 // late is what an entity's messages wait in when its cell cannot take them.
-type late[M any] struct {
+type pending[M any] struct {
 	ending bool     // the cell is closed; its successor, if any, gets what waits. Otherwise its mailbox is full.
 	own    queue[M] // what the entity told itself while it stopped
 	wait   queue[M] // what others told it
 }
 
-// way gives the cell that takes a message at once, without the slot's lock, if
+// mailbox gives the cell that takes a message at once, without the slot's lock, if
 // there is one: the shard is open here and nothing older waits. The cell is read
 // first: if it has a successor by then, either something waits still, or all that
 // did went before.
-func (e *entity[M]) way() *actor.Cell[M] {
-	if !e.home.open.Load() {
+func (e *entity[M]) mailbox() *actor.Cell[M] {
+	if !e.host.open.Load() {
 		return nil
 	}
-	if cell := e.cell.Load(); e.late.Load() == nil {
+	if cell := e.cell.Load(); e.pending.Load() == nil {
 		return cell
 	}
 	return nil
@@ -50,7 +50,7 @@ func (e *entity[M]) way() *actor.Cell[M] {
 
 // incarnate gives e a fresh cell.
 func (e *entity[M]) incarnate() error {
-	r := e.home.s.r
+	r := e.host.s.r
 	e.started = false
 	cell, err := actor.NewCell(r.node, actor.CellConfig[M]{
 		Name: e.id, Start: r.start, Self: r.ref(e.id), Options: r.options, Ended: e.ended,
@@ -65,7 +65,7 @@ func (e *entity[M]) incarnate() error {
 
 // become takes e a step on in its life.
 func (e *entity[M]) become(next life.State) {
-	if remembered := e.home.memory != nil; !e.state.MayBecome(next, remembered) {
+	if remembered := e.host.remembered != nil; !e.state.MayBecome(next, remembered) {
 		panic(fmt.Sprintf("shard: entity %q cannot go from %v to %v; remembered: %t", e.id, e.state, next, remembered))
 	}
 	e.state = next
@@ -76,11 +76,11 @@ func (e *entity[M]) incarnated() bool { return e.state == life.Active || e.state
 
 // shut ends the direct way into e's cell. The slot's lock is held, as for all
 // that follows.
-func (e *entity[M]) shut(ending bool) *late[M] {
-	l := e.late.Load()
+func (e *entity[M]) shut(ending bool) *pending[M] {
+	l := e.pending.Load()
 	if l == nil {
-		l = new(late[M])
-		e.late.Store(l)
+		l = new(pending[M])
+		e.pending.Store(l)
 	}
 	l.ending = l.ending || ending
 	return l
@@ -94,7 +94,7 @@ func (e *entity[M]) shut(ending bool) *late[M] {
 // failed rests before it is started again, and so does one that always lives, however
 // it has ended.
 func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err error) {
-	h := e.home
+	h := e.host
 	s := h.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,12 +106,12 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 	had := len(left)
 	left = s.r.typ.withoutStop(left)
 	for _, m := range left {
-		p := parcel[M]{id: e.id, m: m.Message, ticket: ticketOf[M](m.Receipt)}
+		p := message[M]{id: e.id, m: m.Message, receipt: receiptOf[M](m.Receipt)}
 		if d, ok := m.Receipt.(*deposit); ok {
 			p.size = d.size
 		} else {
 			p.size = s.r.sizeOf(p.m)
-			s.r.room.Force(p.id, p.size)
+			s.r.budget.Force(p.id, p.size)
 		}
 		q.push(p)
 	}
@@ -126,16 +126,16 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 		h.remove(e)
 		s.r.dropAll(&q, DropEnded, ErrEnded)
 	case h.ending:
-		if h.memory != nil && q.len() == 0 && s.r.typ.unprompted(reason, len(left) < had) {
+		if h.remembered != nil && q.len() == 0 && s.r.typ.unprompted(reason, len(left) < had) {
 			h.erase(e.id)
 		}
 		h.remove(e)
-		s.carry.push(q.take()...)
+		s.backlog.push(q.take()...)
 		h.finish()
 	case reason == actor.Failed, e.always:
-		h.rest(e, q)
-	case h.memory != nil:
-		h.strike(e, q)
+		h.backOff(e, q)
+	case h.remembered != nil:
+		h.forget(e, q)
 	default:
 		e.become(life.None)
 		if q.len() == 0 {
@@ -146,70 +146,127 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 	}
 }
 
-// succeed starts the next incarnation of e with what waits for it.
-func (h *local[M]) succeed(e *entity[M], q queue[M]) {
-	if err := e.incarnate(); err != nil {
-		h.remove(e)
-		h.s.r.dropAll(&q, DropStart, err)
-		return
-	}
-	e.become(life.Active)
-	e.late.Store(new(late[M]))
-	h.catchUp(e, q)
-}
-
-// catchUp delivers what waited for e, in order, and opens the direct way behind
-// it. What the cell does not take goes on waiting.
-func (h *local[M]) catchUp(e *entity[M], q queue[M]) {
-	for q.len() > 0 {
-		if err := e.put(*q.first()); err != nil {
-			h.delay(e, err).wait = q
-			return
-		}
-		h.s.r.refund(q.pop())
-	}
-	e.late.Store(nil)
-}
-
 // put puts a message into the mailbox, with its ticket if it has one.
-func (e *entity[M]) put(p parcel[M]) error {
-	if p.ticket != nil {
-		return e.cell.Load().DeliverWith(p.m, p.ticket)
+func (e *entity[M]) put(p message[M]) error {
+	if p.receipt != nil {
+		return e.cell.Load().DeliverWith(p.m, p.receipt)
 	}
 	if p.size < largeMessage {
 		return e.cell.Load().Deliver(context.Background(), e.id, p.m)
 	}
-	e.home.s.r.room.Force(p.id, p.size)
+	e.host.s.r.budget.Force(p.id, p.size)
 	return e.deposit(p)
 }
 
 // offer is put for a message that can still be refused.
-func (e *entity[M]) offer(p parcel[M]) error {
+func (e *entity[M]) offer(p message[M]) error {
 	if p.size < largeMessage {
 		return e.put(p)
 	}
-	if err := e.home.s.r.charge(p); err != nil {
+	if err := e.host.s.r.charge(p); err != nil {
 		return err
 	}
 	return e.deposit(p)
 }
 
 // deposit puts a charged message into the mailbox, or refunds it.
-func (e *entity[M]) deposit(p parcel[M]) error {
-	r := e.home.s.r
-	err := e.cell.Load().DeliverWith(p.m, &deposit{r.room, p.id, p.size})
+func (e *entity[M]) deposit(p message[M]) error {
+	r := e.host.s.r
+	err := e.cell.Load().DeliverWith(p.m, &deposit{r.budget, p.id, p.size})
 	if err != nil {
 		r.refund(p)
 	}
 	return err
 }
 
-// delay has e's messages wait, because its cell refused one with err.
-func (h *local[M]) delay(e *entity[M], err error) *late[M] {
-	l := e.shut(errors.Is(err, actor.ErrStopped))
-	if !l.ending {
-		h.full = append(h.full, e)
-		h.s.r.control.retry()
+// expected tells whether an entity waits for its turn to start, whether or not a
+// message waits for it.
+func (e *entity[M]) expected() bool {
+	return e.state == life.RememberedNotCreated || e.state == life.Expected
+}
+
+// returns tells whether an entity that has failed starts again without a message.
+func (e *entity[M]) returns() bool { return e.always || e.host.remembered != nil }
+
+// backingOff tells whether nothing but its rest keeps an entity from being started: it
+// failed, or, if nobody had been waiting for it then, it came anew.
+func (e *entity[M]) backingOff() bool {
+	return e.state == life.WaitingForRestart || e.state == life.None && e.host.remembered == nil
+}
+
+// resize is what an entity tells of its size; it is called on the entity.
+func (e *entity[M]) resize(bytes int64) {
+	t := e.limits
+	for _, l := range e.host.s.r.limit {
+		l.Resize(&t.Entry, max(bytes, 0))
+		t = t.next
 	}
-	return l
+}
+
+// Retire implements [resident]. By the time that the limiters hear of it the
+// incarnation may have ended, and the next one have entered, which stays.
+func (e *entity[M]) Retire() bool {
+	r := e.host.s.r
+	cell := e.cell.Load()
+	if !r.retire(cell) {
+		return false
+	}
+	t := e.limits
+	for _, l := range r.limit {
+		l.Retiring(&t.Entry, func() bool { return e.cell.Load() == cell })
+		t = t.next
+	}
+	return true
+}
+
+func (e *entity[M]) LastUse() int64 { return e.cell.Load().IdleSince().UnixNano() }
+
+func (e *entity[M]) UsesFor(s limit.Share) uint32 { return e.uses.Take(s) }
+
+// A turn is an entity's with one limiter; next is its turn with a further one.
+type limitEntry struct {
+	limit.Entry
+	next *limitEntry
+}
+
+// limits are the limiters that a type's entities are under: its own one before its
+// pool's, so that whoever goes for the first makes room with the second. Most types
+// have none.
+type limits[M any] []*limit.Limiter
+
+func newLimits[M any](t Type[M]) (ls limits[M]) {
+	if t.limited() {
+		ls = append(ls, limit.New(t.Limit, t.LimitBytes, limit.Policy(t.Evict), limit.OwnShare))
+	}
+	if t.Pool != nil {
+		ls = append(ls, t.Pool.limiter())
+	}
+	return ls
+}
+
+// entriesOf makes the turns of a new entity; nil if it is under no limit.
+func (ls limits[M]) entriesOf(e *entity[M]) (first *limitEntry) {
+	e.uses.Start(ls)
+	for i := len(ls) - 1; i >= 0; i-- {
+		first = &limitEntry{Entry: limit.Entry{Value: e, Hash: e.hash}, next: first}
+	}
+	return first
+}
+
+// enter takes in an entity with its new incarnation.
+func (ls limits[M]) enter(e *entity[M]) {
+	t := e.limits
+	for _, l := range ls {
+		l.Enter(&t.Entry)
+		t = t.next
+	}
+}
+
+// leave lets go of an entity whose incarnation has ended.
+func (ls limits[M]) leave(e *entity[M]) {
+	t := e.limits
+	for _, l := range ls {
+		l.Leave(&t.Entry)
+		t = t.next
+	}
 }

@@ -1,22 +1,25 @@
 package shard
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/shard/internal/authority"
+	"github.com/troupe-go/troupe/shard/internal/control"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/fence"
+	"github.com/troupe-go/troupe/shard/internal/shardid"
 )
 
 const (
 	// ErrJoined: the type was joined before on this node.
 	ErrJoined = actor.Error("shard: type already joined on this node")
 	// ErrEnded: this node has ended, so it takes no messages any more.
-	ErrEnded = actor.Error("shard: this node has ended")
+	ErrEnded = control.ErrEnded
 	// ErrNoID refuses an empty entity id.
 	ErrNoID = actor.Error("shard: empty entity id")
 	// ErrShardNumber: ShardOf gave a number that is not a shard, or panicked.
-	ErrShardNumber = actor.Error("shard: number of the shard out of range")
+	ErrShardNumber = shardid.ErrShardNumber
 	// ErrDisagree: two nodes declare the type differently. What waits for a home on
 	// the one that the coordinator, or the oldest seat of a ring, does not agree with is
 	// dropped with it, and what is told there is refused. Start it with the Shards, ShardOf
@@ -70,14 +73,28 @@ func (e *FullError) Error() string {
 // Unwrap makes errors.Is(err, actor.ErrFull) hold.
 func (e *FullError) Unwrap() error { return actor.ErrFull }
 
-// refuse tells a teller whose message was not taken, and why; nil stays nil. A
-// full lane is a full queue like any other.
-func (r *shell[M]) refuse(id string, err error) error {
-	if err == nil {
-		return nil
-	}
-	if errors.Is(err, transport.ErrFull) {
-		return fmt.Errorf("tell %s: %w: %w", r.Describe(id), actor.ErrFull, err)
-	}
-	return fmt.Errorf("tell %s: %w", r.Describe(id), err)
-}
+const (
+	// ErrNoShard: the type has no such shard.
+	ErrNoShard = authority.ErrNoShard
+	// ErrUnfit: the node cannot take the shard; the text says why.
+	ErrUnfit = authority.ErrUnfit
+	// ErrUnsettled: the shard has no home that it could leave, or is on its way
+	// already; the text says what it waits for.
+	ErrUnsettled = authority.ErrUnsettled
+	// ErrUndecided: nobody decides where the type's shards live at the moment, or who
+	// does has just changed. Try again.
+	ErrUndecided = authority.ErrUndecided
+	// ErrNotJoined: the type was not joined on the node asked.
+	ErrNotJoined = actor.Error("shard: type not joined there")
+	// ErrComputed: with a ring every node computes where shards live, so nobody can
+	// wish one to a node. Give nodes other weights, or release the shard.
+	ErrComputed = authority.ErrComputed
+)
+
+// ErrLayout reports that a type's state is stored under another shard count or shard function
+// than the type declares, so its entities would not find it. The error names both. Leave Shards
+// unset to adopt the stored count, declare what is stored, or give the type another Name.
+const ErrLayout = fence.ErrLayout
+
+// ErrEnvelope reports a received frame that this version cannot parse.
+const ErrEnvelope = envelope.ErrEnvelope

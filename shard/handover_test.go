@@ -82,23 +82,23 @@ func TestSelfTellWhileEntitiesAreBeingToldToEnd(t *testing.T) {
 		s, _ := e.r.slotOf("#1")
 
 		s.mu.Lock()
-		h := s.here
-		h.accept(parcel[msg]{id: "#1", m: say{From: "x", N: 4}})
+		h := s.host
+		h.accept(message[msg]{id: "#1", m: say{From: "x", N: 4}})
 		h.ending = true
-		if err := h.tellSelf(h.find("#1"), parcel[msg]{id: "#1", m: say{From: "self", N: 1}}); err != nil {
+		if err := h.tellSelf(h.find("#1"), message[msg]{id: "#1", m: say{From: "self", N: 1}}); err != nil {
 			t.Fatal(err)
 		}
 		s.mu.Unlock()
 
 		time.Sleep(2 * time.Second) // the mailbox has room again
-		s.again(time.Now())
-		e.r.control.post(region.Leave{}) // there is nobody to take it: it ends its shards
+		s.retry(time.Now())
+		e.r.control.Post(region.Leave{}) // there is nobody to take it: it ends its shards
 		time.Sleep(time.Second)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		var left []say
-		for s.carry.len() > 0 {
-			left = append(left, s.carry.pop().m.(say))
+		for s.backlog.len() > 0 {
+			left = append(left, s.backlog.pop().m.(say))
 		}
 		want := []say{{From: "self", N: 1}, {From: "x", N: 4}}
 		if !slices.Equal(left, want) {

@@ -1,21 +1,30 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"log/slog"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/budget"
+	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/shard/internal/region"
+	"github.com/troupe-go/troupe/shard/internal/remember"
 	"github.com/troupe-go/troupe/shard/internal/ring"
+	"github.com/troupe-go/troupe/shard/internal/shardid"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
@@ -33,7 +42,7 @@ import (
 // once per node: errors.Is(err, ErrJoined); and not on a node that is leaving or
 // has ended: errors.Is(err, troupe.ErrEnding).
 func Join[M any](n *troupe.Node, t Type[M]) (*Entities[M], error) {
-	o, err := openOffice(n)
+	o, err := openAdmin(n)
 	if err != nil {
 		return nil, fmt.Errorf("join type %q: %w", t.Name, err)
 	}
@@ -41,7 +50,7 @@ func Join[M any](n *troupe.Node, t Type[M]) (*Entities[M], error) {
 }
 
 // Entities is a node's part in a type: where refs to its entities come from.
-type Entities[M any] struct{ r *shell[M] }
+type Entities[M any] struct{ r *router[M] }
 
 // Ref gives the address of the entity with an id, wherever it lives; it need not
 // exist: its first message starts it. Refs of one id are equal on one node.
@@ -78,7 +87,7 @@ type node interface {
 	CheckSize(bytes int) error
 	OnEnd(name string, f func()) error
 	Component(key any, create func() any) any
-	office() *office // nil: other nodes are not asked
+	admin() *admin // nil: other nodes are not asked
 }
 
 // A port is where a type's frames leave.
@@ -92,10 +101,10 @@ type port interface {
 // clusterNode is a real node.
 type clusterNode struct {
 	*troupe.Node
-	o *office
+	o *admin
 }
 
-func (n clusterNode) office() *office { return n.o }
+func (n clusterNode) admin() *admin { return n.o }
 
 func (n clusterNode) Open(name string, h troupe.PortHandler) (port, error) {
 	return n.Node.Open(name, h)
@@ -111,37 +120,38 @@ func join[M any](n node, t Type[M]) (*Entities[M], error) {
 	if err := all.reserve(t.Name); err != nil {
 		return nil, fmt.Errorf("join type %q: %w", t.Name, err)
 	}
-	var r *shell[M]
-	if t, err = withStoredLayout(n, t, explicit); err == nil {
-		r, err = connect(n, t)
+	var r *router[M]
+	stored, err := openLayout(n, &t, explicit)
+	if err == nil {
+		r, err = connect(n, t, stored)
 	}
 	if err != nil {
 		all.free(t.Name)
 		return nil, fmt.Errorf("join type %q: %w", t.Name, err)
 	}
 	all.add(regionOf[M]{r})
-	n.Subscribe(r.control.views.Set) // for as long as the node lives
-	r.foresee()
+	n.Subscribe(r.control.SetView) // for as long as the node lives
+	r.warnOfSlowStrategy()
 	return &Entities[M]{r}, nil
 }
 
 // connect makes a type that sends and receives, but has not seen the membership yet.
 // After an error nothing of it is left.
-func connect[M any](n node, t Type[M]) (*shell[M], error) {
-	r, err := newShell(n, t)
+func connect[M any](n node, t Type[M], stored *fence.Layout) (*router[M], error) {
+	r, err := newRouter(n, t)
 	if err != nil {
 		return nil, err
 	}
 	p, err := n.Open("troupe.shard/"+t.Name, r)
 	if err != nil {
-		r.control.authority.end(false)
+		r.authority.End(false)
 		return nil, err
 	}
-	r.port, r.control.port = p, p
+	r.port, r.layout = p, stored
 	close(r.ready)
-	go r.control.run(n.Done()) // end waits for it
-	go r.control.stuck.run(regionOf[M]{r}, &r.count, t.Overdue, r.control.posts.Signal, r.control.stopped)
-	if err := r.last(); err != nil {
+	go r.control.Run(p, n.Done()) // end waits for it
+	go r.stuck.run(regionOf[M]{r}, &r.count, t.Overdue, r.control.Wake, r.control.Stopped())
+	if err := r.registerShutdown(); err != nil {
 		p.Close()
 		r.end()
 		return nil, err
@@ -149,9 +159,9 @@ func connect[M any](n node, t Type[M]) (*shell[M], error) {
 	return r, nil
 }
 
-// foresee warns of a strategy by which shards will move for minutes when a node
+// warnOfSlowStrategy warns of a strategy by which shards will move for minutes when a node
 // joins, or without end.
-func (r *shell[M]) foresee() {
+func (r *router[M]) warnOfSlowStrategy() {
 	if r.typ.Ring != nil || r.typ.RebalanceEvery < 0 {
 		return
 	}
@@ -160,9 +170,9 @@ func (r *shell[M]) foresee() {
 	}
 }
 
-// last registers what is to be done when the node leaves or ends. The end comes
+// registerShutdown registers what is to be done when the node leaves or ends. The end comes
 // last: once it is registered it is the node's to run.
-func (r *shell[M]) last() error {
+func (r *router[M]) registerShutdown() error {
 	name := "shards of " + r.typ.Name
 	if err := r.node.OnLeave(name, r.leave); err != nil {
 		return err
@@ -173,31 +183,23 @@ func (r *shell[M]) last() error {
 	return r.node.OnEnd(name, r.end)
 }
 
-// newShell prepares a type that is not connected to the cluster yet.
-func newShell[M any](n node, t Type[M]) (*shell[M], error) {
-	r := &shell[M]{
+// newRouter prepares a type that is not connected to the cluster yet.
+func newRouter[M any](n node, t Type[M]) (*router[M], error) {
+	r := &router[M]{
 		node: n, self: n.ID(), typ: t,
-		log:   n.Log().With(slog.String("type", t.Name)),
-		slots: make([]atomic.Pointer[slot[M]], 2*t.Shards),
-		ready: make(chan struct{}),
-		room:  budget.New(int64(t.Buffer), t.BufferBytes),
+		log:    n.Log().With(slog.String("type", t.Name)),
+		slots:  make([]atomic.Pointer[slot[M]], 2*t.Shards),
+		ready:  make(chan struct{}),
+		budget: budget.New(int64(t.Buffer), t.BufferBytes),
 
-		maxMessage: int(min(int64(n.MaxPayload()-envelopeRoom), t.BufferBytes)),
+		maxMessage: int(min(int64(n.MaxPayload()-envelope.MaxOverhead), t.BufferBytes)),
 	}
 	ours := agreed(t)
-	r.control = newControl(r.self, r, region.Settings{
-		Role: t.Role, Agree: ours.text, Own: t.Ring != nil, Exists: ours.exists, Retry: t.Retry, HandOffTimeout: t.HandOffTimeout,
-	})
-	r.complain = newComplaints(r.log)
-	r.control.counts, r.control.complain, r.control.log = &r.counts, r.complain, r.log
-	r.control.watch = newWatch(t.Name, t.Overdue, t.HandOffTimeout)
-	r.control.observe = r.overdue
-	r.control.role = t.Role
-	r.control.hosts.Store(t.Role == "") // until the node is a member, whose roles are known
+	r.warnings = drops.NewLog(r.log)
 	r.active.init()
-	r.limit, r.rests = newLimits(t), newRests(t.Backoff)
+	r.limit, r.backoffs = newLimits(t), newBackoffs(t.Backoff)
 	if t.Remember {
-		r.keeper = newKeeper(r)
+		r.rememberer, r.allocateAt = remember.New(t.Retry, r.warnings), time.Now()
 	}
 	if t.recovers() {
 		r.recovery, r.always = newRecovery(r), newAlways(t)
@@ -207,7 +209,6 @@ func newShell[M any](n node, t Type[M]) (*shell[M], error) {
 		r.loads = newLoads(t.Strategy)
 	}
 	r.reliable = t.Delivery == AtLeastOnce
-	r.confirms.wake = r.control.posts.Signal
 	r.began = time.Now()
 	now := time.Now()
 	r.expireAt = now.Add(expireEvery)
@@ -219,26 +220,14 @@ func newShell[M any](n node, t Type[M]) (*shell[M], error) {
 		r.options = append(r.options, actor.Mailbox(t.Mailbox))
 	}
 	var err error
-	r.control.authority, err = r.authority(ours)
+	r.authority, err = r.newAuthority(ours)
+	r.control = control.New(control.Config{
+		Self: r.self, Type: t.Name, Overdue: t.Overdue, Authority: r.authority, Log: r.log, Warnings: r.warnings,
+		Region: region.Settings{Role: t.Role, Agree: ours.text, Own: t.Ring != nil, Exists: ours.exists, Retry: t.Retry, HandOffTimeout: t.HandOffTimeout},
+		Drop:   func(reason string) { r.drops.Add(Drop(reason)) }, Observe: r.overdue,
+	}, r)
+	r.acks.wake = r.control.Wake
 	return r, err
-}
-
-// authority makes what decides on this node where shards live. With a ring it also
-// says how long the entities may act.
-func (r *shell[M]) authority(ours agreement) (authority, error) {
-	locks := ringLocks{r.node.Store(), store.Ring{Cluster: r.node.Name(), Type: r.typ.Name}, r.self.String()}
-	if r.typ.Ring == nil {
-		return &coordinating{
-			core: r.coordinator(ours), desk: newDesk(raiseWithin), log: r.control.logCoordinator,
-			notes: notes{r.node.Store(), locks.ring, r.complain},
-		}, nil
-	}
-	a, err := newRinging(r.ring(ours), locks, r.typ.Ring.Lease, r.control.logRing)
-	if err != nil {
-		return nil, err
-	}
-	r.options = append(r.options, actor.Held(a.valid.hold()))
-	return a, nil
 }
 
 // An agreement is what all nodes must declare alike of a type. Two that divide ids
@@ -255,12 +244,12 @@ func agreed[M any](t Type[M]) agreement {
 	}
 	return agreement{
 		text:   text,
-		exists: func(shard string) bool { _, ok := shardNumber(shard, t.Shards); return ok },
+		exists: func(shard string) bool { _, ok := shardid.Parse(shard, t.Shards); return ok },
 	}
 }
 
 // coordinator makes the core that is this node's readiness to coordinate the type.
-func (r *shell[M]) coordinator(ours agreement) *coordinator.Core {
+func (r *router[M]) coordinator(ours agreement) *coordinator.Core {
 	t := r.typ
 	return coordinator.New(r.self, coordinator.Settings{
 		Role: t.Role, Agree: ours.text, Exists: ours.exists, Always: r.always.shards(), Strategy: t.Strategy, Retry: t.Retry,
@@ -270,7 +259,7 @@ func (r *shell[M]) coordinator(ours agreement) *coordinator.Core {
 }
 
 // ring makes the core that is this node's part in the ring of the type.
-func (r *shell[M]) ring(ours agreement) *ring.Core {
+func (r *router[M]) ring(ours agreement) *ring.Core {
 	t := r.typ
 	return ring.New(r.self, ring.Settings{
 		Role: t.Role, Agree: ours.text, Shards: t.Shards, Exists: ours.exists, Always: r.always.shards(),
@@ -279,17 +268,136 @@ func (r *shell[M]) ring(ours agreement) *ring.Core {
 	})
 }
 
-// division names the way in which the ids are divided.
-func (t Type[M]) division() string {
-	return fmt.Sprintf(layoutFormat, t.Shards, fingerprint(t.ShardOf, t.Shards))
+// joined are the types of one node.
+type joined struct {
+	mu      sync.Mutex
+	names   map[string]bool // of those that have joined, or are about to
+	parts   []participant   // of those that have, by name
+	drained bool
 }
 
-// fingerprint of a ShardFunc: two that differ in where they put some of these ids
-// differ here.
-func fingerprint(f placement.ShardFunc, shards int) uint32 {
-	h := fnv.New32a()
-	for id := range probes {
-		fmt.Fprintf(h, "%d ", f(id, shards))
+type joinedKey struct{}
+
+func joinedOn(n interface {
+	Component(key any, create func() any) any
+},
+) *joined {
+	return n.Component(joinedKey{}, func() any { return &joined{names: map[string]bool{}} }).(*joined)
+}
+
+// reserve takes the name of a type that is about to join.
+func (j *joined) reserve(name string) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.names[name] {
+		return ErrJoined
 	}
-	return h.Sum32()
+	j.names[name] = true
+	return nil
+}
+
+// free gives back the name of a type that could not join.
+func (j *joined) free(name string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	delete(j.names, name)
+}
+
+// add shows a type to others, now that it can answer. On a drained node it hosts
+// nothing.
+func (j *joined) add(p participant) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	i, _ := j.find(p.TypeName())
+	j.parts = slices.Insert(j.parts, i, p)
+	if j.drained {
+		p.setDrained(true)
+	}
+}
+
+func (j *joined) find(name string) (int, bool) {
+	return slices.BinarySearchFunc(j.parts, name, func(p participant, name string) int {
+		return cmp.Compare(p.TypeName(), name)
+	})
+}
+
+func (j *joined) list() []Region {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	regions := make([]Region, len(j.parts))
+	for i, p := range j.parts {
+		regions[i] = p
+	}
+	return regions
+}
+
+func (j *joined) named(name string) (participant, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	i, ok := j.find(name)
+	if !ok {
+		return nil, fmt.Errorf("type %q: %w", name, ErrNotJoined)
+	}
+	return j.parts[i], nil
+}
+
+// drain has all types give away what they host here, or ends that.
+func (j *joined) drain(on bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.drained = on
+	for _, p := range j.parts {
+		p.setDrained(on)
+	}
+}
+
+func (j *joined) isDrained() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.drained
+}
+
+// newAuthority returns the placement authority. A ring also pauses entities while its lease is
+// not valid.
+func (r *router[M]) newAuthority(ours agreement) (authority.Authority, error) {
+	cfg := authority.Config{Self: r.self, Store: r.node.Store(), Ring: r.storeRing(), Log: r.log, Warnings: r.warnings}
+	if r.typ.Ring == nil {
+		return authority.NewCoordinator(r.coordinator(ours), cfg), nil
+	}
+	a, hold, err := authority.NewRing(r.ring(ours), r.typ.Ring.Lease, cfg)
+	r.options = append(r.options, actor.Held(hold))
+	return a, err
+}
+
+func (r *router[M]) storeRing() store.Ring {
+	return store.Ring{Cluster: r.node.Name(), Type: r.typ.Name}
+}
+
+// openLayout checks t against the store and adopts the stored shard count unless t's is explicit.
+// If the store is unavailable, the check is left to the first access to state.
+func openLayout[M any](n node, t *Type[M], explicit bool) (l *fence.Layout, err error) {
+	if n.Store() == nil {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), fence.StoreTimeout)
+	defer cancel()
+	log := n.Log().With(slog.String("type", t.Name))
+	l, err = fence.OpenLayout(ctx, n.Store(), store.Ring{Cluster: n.Name(), Type: t.Name}, t.ShardOf, t.Shards, explicit, log)
+	t.Shards = l.Shards()
+	if err := t.validate(); err != nil {
+		return nil, fmt.Errorf("%w: stored with %d shards: %w", ErrLayout, t.Shards, err)
+	}
+	if err == nil && t.Remember {
+		err = l.Record(ctx)
+	}
+	switch conflict := errors.Is(err, ErrLayout); {
+	case conflict && t.Remember:
+		return nil, fmt.Errorf("%w: %w", ErrRemembered, err)
+	case err == nil, conflict:
+		return l, err
+	case t.Remember:
+		return nil, fmt.Errorf("compare with what is remembered in the store: %w", err)
+	}
+	log.Warn("cannot read the stored shard count; it is checked before state is accessed", slog.Any("error", err))
+	return l, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/shard/internal/limit"
 )
 
 // living is who of the ids is active, in their order.
@@ -21,23 +22,14 @@ func (l *ledger) living(ids []string) (living []string) {
 	return living
 }
 
-// known is how many entities the limiter knows of.
-func (l *limiter) known() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.policy.Len()
-}
-
 // books checks that a limiter at rest counts those that its policy knows of, and
 // gives how many they are, and their size.
-func (l *limiter) books(t *testing.T) (count int, sum int64) {
+func books(t *testing.T, l *limit.Limiter) (count int, sum int64) {
 	t.Helper()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.count != l.policy.Len() {
-		t.Errorf("the limiter counts %d, and its policy knows of %d", l.count, l.policy.Len())
+	if count, sum, _ = l.Stats(); count != l.Candidates() {
+		t.Errorf("the limiter counts %d, and its policy knows of %d", count, l.Candidates())
 	}
-	return l.count, l.sum
+	return count, sum
 }
 
 // Whoever comes too many has one go that the policy names, over all shards, and
@@ -119,8 +111,8 @@ func TestLimitPassesOverWhoIsInUse(t *testing.T) {
 				typ := l.declare(n)
 				typ.Limit, typ.Evict, typ.Idle = 5, who, -1
 				e := joinOn(t, n, typ)
-				all := ids(maxAsked + 30)
-				busy, rest := all[:maxAsked+10], all[maxAsked+10:]
+				all := ids(limit.MaxAsked + 30)
+				busy, rest := all[:limit.MaxAsked+10], all[limit.MaxAsked+10:]
 				for _, id := range busy {
 					tell(t, e, id, say{From: "x", N: 1, Work: time.Hour})
 				}
@@ -136,7 +128,7 @@ func TestLimitPassesOverWhoIsInUse(t *testing.T) {
 				}
 				time.Sleep(2 * time.Hour)
 				tell(t, e, "last", say{From: "x", N: 1})
-				for range len(all) / maxAsked {
+				for range len(all) / limit.MaxAsked {
 					tell(t, e, "last", say{From: "x", N: l.starts1("last") + 1, Last: true})
 					time.Sleep(time.Second)
 					tell(t, e, "last", say{From: "x", N: 1})
@@ -195,7 +187,7 @@ func TestLimitBytes(t *testing.T) {
 		if got := l.living(chats); !slices.Equal(got, chats[:1]) {
 			t.Errorf("%v are active, want #0 alone", got)
 		}
-		if _, sum := e.r.limit[0].books(t); sum != 300 {
+		if _, sum := books(t, e.r.limit[0]); sum != 300 {
 			t.Errorf("the sizes sum up to %d, want 300", sum)
 		}
 	})
@@ -215,17 +207,17 @@ func TestLimiterForgetsWhoHasGone(t *testing.T) {
 			}
 		}
 		time.Sleep(5 * time.Second)
-		if got, want := onA.r.limit[0].known(), len(l.living(ids(40))); got != want {
+		if got, want := onA.r.limit[0].Candidates(), len(l.living(ids(40))); got != want {
 			t.Errorf("the limiter knows of %d, want the %d that live", got, want)
 		}
 		typ.Start = l.start(b.id)
 		joinOn(t, b, typ)
 		time.Sleep(time.Second)
 		a.leave()
-		if got := onA.r.limit[0].known(); got != 0 {
+		if got := onA.r.limit[0].Candidates(); got != 0 {
 			t.Errorf("the limiter of a node that left knows of %d", got)
 		}
-		onA.r.limit[0].books(t)
+		books(t, onA.r.limit[0])
 	})
 }
 

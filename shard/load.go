@@ -6,7 +6,6 @@ import (
 
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
-	"github.com/troupe-go/troupe/shard/internal/region"
 )
 
 // A meter counts what the entities of a shard are sent here, for strategies that go
@@ -81,35 +80,4 @@ func (r *reading) load(shard string) protocol.Load {
 		Shard: shard, Messages: uint64(1000 * r.perS), Bytes: uint64(1000 * r.bytesPerS),
 		Seconds: uint64(r.at.Sub(r.began).Seconds()),
 	}
-}
-
-// measure reads the loads of all shards that are hosted here and tells them.
-func (r *shell[M]) measure(now time.Time) {
-	l := r.loads
-	l.due = now.Add(measureEvery)
-	var told []protocol.Load
-	old := l.readings
-	l.readings = make(map[string]*reading, len(old))
-	for s := range r.allSlots() {
-		s.mu.Lock()
-		here := s.here
-		var epoch protocol.Epoch
-		if here != nil {
-			epoch = here.epoch
-		}
-		s.mu.Unlock()
-		if here == nil {
-			continue
-		}
-		messages, bytes := s.meter.messages.Load(), s.meter.bytes.Load()
-		x := old[s.shard]
-		if x == nil || x.epoch != epoch {
-			x = &reading{epoch: epoch, began: now, at: now, messages: messages, bytes: bytes}
-		} else {
-			x.read(now, messages, bytes)
-			told = append(told, x.load(s.shard))
-		}
-		l.readings[s.shard] = x
-	}
-	r.control.post(region.Measured{Loads: told})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
 )
 
 // storm has every sender tell every entity 1 … n through each of the nodes in
@@ -441,8 +442,8 @@ func TestFD03DeadlineTravelsAsRemainingTime(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		head := envelope{kind: frameMessage, shard: int32(s.number), correlation: 9, remaining: 3 * time.Second, id: "#1"}
-		frame, _, err := e.r.typ.Protocol.Append(head.append(nil), list{})
+		head := envelope.Header{Kind: envelope.Message, Shard: int32(s.number), Correlation: 9, Remaining: 3 * time.Second, ID: "#1"}
+		frame, _, err := e.r.typ.Protocol.Append(head.Append(nil), list{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,24 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"github.com/troupe-go/troupe/shard/internal/limit"
+)
+
+// Eviction chooses which entity is passivated when there are more than
+// [Type.Limit], [Type.LimitBytes] or a [Pool] allow.
+type Eviction uint8
+
+// The policies. What an entity was used is looked up when one has to go, at a few
+// entities each time, so that nobody pays for it at a message.
+const (
+	// LRU passivates the entity that was not used for the longest time.
+	LRU Eviction = iota
+	// LFU passivates the one that was used least often; old use counts less and less.
+	LFU
+	// S3FIFO passivates those first that were not used again soon after they
+	// came, so that one pass over all ids does not displace the ones in use.
+	S3FIFO
 )
 
 // A Pool bounds the entities of several types together: all that live on this node and
@@ -31,7 +49,7 @@ type Pool struct {
 	Evict Eviction
 
 	once sync.Once
-	all  *limiter
+	all  *limit.Limiter
 }
 
 // PoolStats is how a pool stands.
@@ -43,15 +61,13 @@ type PoolStats struct {
 
 // Stats tells how the pool stands at this moment. It does not block.
 func (p *Pool) Stats() PoolStats {
-	l := p.limiter()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return PoolStats{Entities: l.count, Bytes: l.sum, Evicted: l.went.Load()}
+	count, bytes, evicted := p.limiter().Stats()
+	return PoolStats{Entities: count, Bytes: bytes, Evicted: evicted}
 }
 
 // limiter makes the pool's with the first call.
-func (p *Pool) limiter() *limiter {
-	p.once.Do(func() { p.all = newLimiter(p.Limit, p.LimitBytes, p.Evict, poolShare) })
+func (p *Pool) limiter() *limit.Limiter {
+	p.once.Do(func() { p.all = limit.New(p.Limit, p.LimitBytes, limit.Policy(p.Evict), limit.PoolShare) })
 	return p.all
 }
 

@@ -68,7 +68,7 @@ func (p *pooled) check(ids []string) {
 	if got := p.pool.Stats().Entities; got != want {
 		p.t.Errorf("the pool counts %d entities, want the %d that live", got, want)
 	}
-	p.pool.all.books(p.t)
+	books(p.t, p.pool.all)
 }
 
 // The types of a pool count together, and the policy chooses over all of them: of
@@ -162,7 +162,7 @@ func TestPoolBesideOwnLimit(t *testing.T) {
 			t.Errorf("%q are active, want %q", got, want)
 		}
 		p.check(all)
-		if n, _ := p.of[0].r.limit[0].books(t); n != 0 {
+		if n, _ := books(t, p.of[0].r.limit[0]); n != 0 {
 			t.Errorf("the own limiter counts %d, want none", n)
 		}
 	})
@@ -320,7 +320,7 @@ func TestPoolKeepsCountUnderLoad(t *testing.T) {
 				if stats.Entities > 12 || stats.Bytes > 10_000 || stats.Evicted == 0 {
 					t.Errorf("the pool stands at %+v, want at most 12 entities and 10,000 bytes, and some evicted", stats)
 				}
-				count, sum := p.of[0].r.limit[0].books(t)
+				count, sum := books(t, p.of[0].r.limit[0])
 				if living := len(p.l[0].living(all)); count != living || count > 8 || sum > 5000 {
 					t.Errorf("the own limiter counts %d and %d bytes, want the %d that live, at most 8, and 5000 bytes", count, sum, living)
 				}
@@ -393,7 +393,7 @@ func TestPoolOfTwoNodes(t *testing.T) {
 				if got := pools[0].Stats().Entities; !shared && got != 0 {
 					t.Errorf("the pool of a node that has ended counts %d", got)
 				}
-				pools[0].all.books(t)
+				books(t, pools[0].all)
 			})
 		})
 	}
@@ -437,11 +437,11 @@ func TestEntitiesAreSmall(t *testing.T) {
 	if got := unsafe.Sizeof(entity[msg]{}); got > 64 {
 		t.Errorf("an entity has %d bytes, want at most 64", got)
 	}
-	if got := unsafe.Sizeof(turn{}); got > 80 {
+	if got := unsafe.Sizeof(limitEntry{}); got > 80 {
 		t.Errorf("a turn has %d bytes, want at most 80", got)
 	}
 	none := limits[msg]{}
-	if turn := none.turnOf(&entity[msg]{}); turn != nil {
+	if turn := none.entriesOf(&entity[msg]{}); turn != nil {
 		t.Errorf("an entity under no limit has a turn: %v", turn)
 	}
 }

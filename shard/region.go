@@ -1,12 +1,19 @@
 package shard
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/shard/internal/authority"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/shardid"
 )
 
 // Region is a node's part in a type, whatever its messages: for tools. All
@@ -59,17 +66,17 @@ type Region interface {
 type participant interface {
 	Region
 	account(shard string) account
-	relocate(r relocation) error
-	spare(on bool)
+	relocate(r authority.Relocation) error
+	setDrained(on bool)
 }
 
 // Regions lists the types that were joined on a node, by name.
 func Regions(n *troupe.Node) []Region { return joinedOn(n).list() }
 
-func (r *shell[M]) TypeName() string { return r.typ.Name }
+func (r *router[M]) TypeName() string { return r.typ.Name }
 
-func (r *shell[M]) ShardOf(id string) string {
-	number, err := numberOf(r.typ.ShardOf, id, r.typ.Shards)
+func (r *router[M]) ShardOf(id string) string {
+	number, err := shardid.Of(r.typ.ShardOf, id, r.typ.Shards)
 	if err != nil {
 		return ""
 	}
@@ -78,7 +85,7 @@ func (r *shell[M]) ShardOf(id string) string {
 
 // A regionOf is the [Region] of a shell: as the door of entities a shell has another
 // Home.
-type regionOf[M any] struct{ *shell[M] }
+type regionOf[M any] struct{ *router[M] }
 
 // Home implements Region.
 func (r regionOf[M]) Home(shard string) (troupe.ID, bool) {
@@ -94,22 +101,196 @@ func (r regionOf[M]) Home(shard string) (troupe.ID, bool) {
 	return s.target.home, true
 }
 
-func (r *shell[M]) Hosted() []ShardStat {
+func (r *router[M]) Hosted() []ShardStat {
 	var out []ShardStat
 	for s := range r.allSlots() {
 		s.mu.Lock()
-		if s.here != nil {
-			out = append(out, ShardStat{Shard: s.shard, Entities: len(s.here.entities)})
+		if s.host != nil {
+			out = append(out, ShardStat{Shard: s.shard, Entities: len(s.host.entities)})
 		}
 		s.mu.Unlock()
 	}
 	return out
 }
 
-func (r *shell[M]) Hosts() bool            { return r.control.hosts.Load() }
-func (r *shell[M]) Registered() bool       { return r.control.registered.Load() }
-func (r *shell[M]) Waiting() int           { return r.room.Len() }
-func (r *shell[M]) Drops() map[Drop]uint64 { return r.counts.read() }
+func (r *router[M]) Hosts() bool { return r.control.Hosts() }
+
+func (r *router[M]) Registered() bool { return r.control.Registered() }
+
+func (r *router[M]) Waiting() int { return r.budget.Len() }
+
+func (r *router[M]) Drops() map[Drop]uint64 { return r.drops.Read() }
 
 // Troubles implements [Region].
-func (r *shell[M]) Troubles() []Trouble { return slices.Clone(r.control.troubles()) }
+func (r *router[M]) Troubles() (all []Trouble) {
+	for _, t := range r.control.Troubles() {
+		all = append(all, Trouble(t))
+	}
+	return all
+}
+
+// ShardStat is one hosted shard.
+type ShardStat struct {
+	Shard    string
+	Entities int // that are active
+}
+
+// RegionStats is how one node's part in a type stands.
+type RegionStats struct {
+	Hosts      bool        // false: it only routes
+	Registered bool        // whoever decides knows of it
+	Shards     []ShardStat // that live there, by number
+	Waiting    int         // messages that wait there for a home, a start or an end
+	Overdue    uint64      // waits that have lasted for longer than they may, since the node has started
+}
+
+// Entities is how many are active in all shards.
+func (s RegionStats) Entities() (n int) {
+	for _, shard := range s.Shards {
+		n += shard.Entities
+	}
+	return n
+}
+
+// ClusterStats is how a type stands in the whole cluster.
+type ClusterStats struct {
+	Regions []NodeStats // of all that have joined the type, by node
+	Silent  []Silence   // members that gave no answer, by node
+}
+
+// NodeStats are those of one node.
+type NodeStats struct {
+	Node troupe.ID
+	RegionStats
+}
+
+// A Silence is a member of which nothing is known, and why.
+type Silence struct {
+	Node troupe.ID
+	Err  error
+}
+
+// Stats implements [Region].
+func (r *router[M]) Stats() RegionStats {
+	return RegionStats{
+		Hosts: r.Hosts(), Registered: r.Registered(), Shards: r.Hosted(), Waiting: r.Waiting(),
+		Overdue: r.control.Overdue(),
+	}
+}
+
+// ClusterStats implements [Region]. All members are asked at once; those that have
+// not joined the type are left out.
+func (r *router[M]) ClusterStats(ctx context.Context) ClusterStats {
+	var members []troupe.ID
+	if v := r.control.View(); v != nil {
+		for _, m := range v.Members {
+			if m.ID != r.self && m.DataCenter == v.DataCenter {
+				members = append(members, m.ID)
+			}
+		}
+	}
+	answers := make([]RegionStats, len(members))
+	errs := make([]error, len(members))
+	var all sync.WaitGroup
+	for i, id := range members {
+		all.Go(func() { answers[i], errs[i] = r.inquireStats(ctx, id) })
+	}
+	all.Wait()
+	stats := ClusterStats{Regions: []NodeStats{{r.self, r.Stats()}}}
+	for i, id := range members {
+		switch {
+		case errs[i] == nil:
+			stats.Regions = append(stats.Regions, NodeStats{id, answers[i]})
+		case !absent(errs[i]):
+			stats.Silent = append(stats.Silent, Silence{id, errs[i]})
+		}
+	}
+	slices.SortFunc(stats.Regions, func(a, b NodeStats) int { return a.Node.Compare(b.Node) })
+	slices.SortFunc(stats.Silent, func(a, b Silence) int { return a.Node.Compare(b.Node) })
+	return stats
+}
+
+func (r *router[M]) inquireStats(ctx context.Context, at troupe.ID) (RegionStats, error) {
+	o := r.node.admin()
+	if o == nil {
+		return RegionStats{}, errNoAdmin
+	}
+	return askAdmin(ctx, o, at, askStats{Type: r.typ.Name})
+}
+
+// Slow is an entity that has been at one thing for long.
+type Slow struct {
+	ID, Shard string
+	Message   string // the Go type of the message in hand, as "chat.Say"; empty if the entity is in its Start
+	// Since is when it took the message out of its mailbox, together with up to 63
+	// in front of it, or when it began to start.
+	Since time.Time
+}
+
+const (
+	// SlowAfter is from when on [Region.Why] tells of an entity that is at one thing.
+	SlowAfter = time.Second
+	// maxSlow is how many are listed.
+	maxSlow = 100
+)
+
+// Slow implements [Region].
+func (r *router[M]) Slow(over time.Duration) (slowest []Slow, count int) {
+	before := time.Now().Add(-over)
+	for s := range r.allSlots() {
+		found := s.slow(before)
+		count += len(found)
+		slowest = longest(append(slowest, found...), maxSlow)
+	}
+	return slowest, count
+}
+
+// longest are the n that began first, in that order.
+func longest(all []Slow, n int) []Slow {
+	slices.SortFunc(all, func(a, b Slow) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.ID, b.ID)) })
+	return all[:min(n, len(all))]
+}
+
+// A stuckWatch finds handlers that are blocked. The control loop reports them like any other
+// wait, once they have lasted for Type.Overdue.
+type stuckWatch struct {
+	found atomic.Pointer[[]protocol.Waiting]
+}
+
+// run scans until stop is closed. A scan visits every entity, so large populations are scanned
+// less often.
+func (w *stuckWatch) run(region Region, entities *atomic.Int64, overdue time.Duration, changed func(), stop <-chan struct{}) {
+	const perEntity = 10 * time.Microsecond
+	every := max(overdue/6, 100*time.Millisecond)
+	var before []Slow
+	for {
+		select {
+		case <-stop:
+			return
+		case <-time.After(max(every, time.Duration(entities.Load())*perEntity)):
+		}
+		slow, _ := region.Slow(every)
+		var waits []protocol.Waiting
+		for _, e := range slow {
+			if slices.Contains(before, e) { // Since is exact only from the second scan on
+				waits = append(waits, protocol.Waiting{Shard: e.Shard, Wait: troupe.Wait{
+					What: protocol.WaitHandler, Since: e.Since,
+					Why: fmt.Sprintf("entity %.80q is blocked in %s", e.ID, cmp.Or(e.Message, "Start")),
+					Act: "find the blocking call in a goroutine dump; give it a deadline or move it to Ctx.Go",
+				}})
+			}
+		}
+		before = slow
+		w.found.Store(&waits)
+		if len(waits) > 0 {
+			changed()
+		}
+	}
+}
+
+func (w *stuckWatch) waits() []protocol.Waiting {
+	if found := w.found.Load(); found != nil {
+		return *found
+	}
+	return nil
+}

@@ -72,18 +72,18 @@ func TestPassedOnAskEndsWithItsHome(t *testing.T) {
 func TestRequestOutOfAMailboxKnowsItsAsker(t *testing.T) {
 	protocol := newProtocol()
 	ask := actor.ReplyTo[[]int](nil)
-	message, _, err := protocol.Append(nil, list{Reply: ask})
+	payload, _, err := protocol.Append(nil, list{Reply: ask})
 	if err != nil {
 		t.Fatal(err)
 	}
 	until := time.Now().Add(time.Minute)
 	from := origin{troupe.ID{UID: 7}, 320}
-	m, err := protocol.Decode(message, &asked{origin: from, until: until})
+	m, err := protocol.Decode(payload, &asked{origin: from, until: until})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := parcel[msg]{id: "#1", m: m}
-	if err := p.sealed(protocol); err != nil || !p.deadline.Equal(until) {
+	p := message[msg]{id: "#1", m: m}
+	if err := p.encode(protocol); err != nil || !p.deadline.Equal(until) {
 		t.Errorf("sealed again: %v, deadline %v, want %v", err, p.deadline, until)
 	}
 	if p.origin == nil || *p.origin != from {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
@@ -258,7 +259,8 @@ func TestRingNodeThatWakesHandlesNothing(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		wake := make(chan struct{})
-		onA.r.control.queries <- func() { <-wake } // neither its loop nor what it asks the store runs
+		go onA.r.control.Query(func(time.Time) { <-wake }) // neither its loop nor what it asks the store runs
+		synctest.Wait()
 		a.way.Set(storetest.Hang)
 		time.Sleep(10 * time.Second)
 		if got := len(onB.Region().Hosted()); got != 8 {

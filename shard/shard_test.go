@@ -12,6 +12,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -354,8 +355,8 @@ func TestHopsAreLimited(t *testing.T) {
 			t.Fatal(err)
 		}
 		for hops := range uint8(5) {
-			head := envelope{kind: frameMessage, hops: hops, shard: int32(s.number), id: "#1"}
-			e.r.Receive(troupe.ID{UID: 5}, s.lane, append(head.append(nil), message...))
+			head := envelope.Header{Kind: envelope.Message, Hops: hops, Shard: int32(s.number), ID: "#1"}
+			e.r.Receive(troupe.ID{UID: 5}, s.lane, append(head.Append(nil), message...))
 		}
 		if got := e.Region().Drops()[DropHops]; got != 2 {
 			t.Errorf("%d messages dropped for hops 3 and 4, want 2", got)
@@ -370,24 +371,24 @@ func TestReceiveRefuses(t *testing.T) {
 		n := w.start()
 		e := joinOn(t, n, l.declare(n))
 		s, _ := e.r.slotOf("#1")
-		good := envelope{kind: frameMessage, shard: int32(s.number), id: "#1"}
+		good := envelope.Header{Kind: envelope.Message, Shard: int32(s.number), ID: "#1"}
 		wrong := good
-		wrong.shard = (good.shard + 1) % 8
+		wrong.Shard = (good.Shard + 1) % 8
 		far := good
-		far.shard = 1000
+		far.Shard = 1000
 		for _, tt := range []struct {
 			frame []byte
 			want  Drop
 		}{
 			{nil, DropEnvelope},
-			{[]byte{frameMessage, 1, 2}, DropEnvelope},
-			{append(make([]byte, envelopeSize), 0), DropEnvelope},
-			{good.append(nil), DropMessage},
-			{append(good.append(nil), "\x07unknown"...), DropMessage},
-			{wrong.append(nil), DropDisagree},
-			{far.append(nil), DropDisagree},
-			{[]byte{frameControl}, DropControl},
-			{[]byte{frameControl, 255, 1}, DropControl},
+			{[]byte{envelope.Message, 1, 2}, DropEnvelope},
+			{append(make([]byte, envelope.FixedSize), 0), DropEnvelope},
+			{good.Append(nil), DropMessage},
+			{append(good.Append(nil), "\x07unknown"...), DropMessage},
+			{wrong.Append(nil), DropDisagree},
+			{far.Append(nil), DropDisagree},
+			{[]byte{envelope.Control}, DropControl},
+			{[]byte{envelope.Control, 255, 1}, DropControl},
 		} {
 			before := e.Region().Drops()[tt.want]
 			e.r.Receive(n.id, s.lane, tt.frame)

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/shard/internal/window"
@@ -23,7 +25,7 @@ import (
 // never while an entity runs. Of what users bring, codecs, log handlers and
 // contexts may be called under it: see the package comment.
 type slot[M any] struct {
-	r      *shell[M]
+	r      *router[M]
 	shard  string
 	number int
 	lane   transport.Lane // all messages of a shard share one lane, so their order holds
@@ -32,20 +34,20 @@ type slot[M any] struct {
 	// the home is unknown or something older waits. Only the lock's holder sets it, by steer.
 	direct atomic.Pointer[route[M]]
 
-	mu     sync.Mutex
-	target *route[M] // the home, as the core said last; nil while it is unknown or moving
-	here   *local[M] // the entities, while the shard is hosted here
-	carry  queue[M]  // what entities left when they had to stop here: goes before the buffer
-	buffer queue[M]  // what waits for a home, in order
-	notice *notice   // a frame that has to follow the last message to a home
-	wanted bool      // the core knows that messages wait
-	marked bool      // the last home was left gracefully: its successor knows what came to it
+	mu      sync.Mutex
+	target  *route[M] // the home, as the core said last; nil while it is unknown or moving
+	host    *host[M]  // the entities, while the shard is hosted here
+	backlog queue[M]  // what entities left when they had to stop here: goes before the buffer
+	buffer  queue[M]  // what waits for a home, in order
+	notice  *notice   // a frame that has to follow the last message to a home
+	wanted  bool      // the core knows that messages wait
+	marked  bool      // the last home was left gracefully: its successor knows what came to it
 
 	// For what is delivered at least once.
-	out    window.Out[letter[M]]              // what this node has sent
-	keeps  func(*window.Kept[letter[M]]) bool // stays, made once
-	ins    map[troupe.ID]*inbound[M]          // what others have, to an owner here
-	lastIn *inbound[M]                        // the one of them that sent last; nil for none
+	out    window.Out[unacked[M]]              // what this node has sent
+	keeps  func(*window.Kept[unacked[M]]) bool // stays, made once
+	ins    map[troupe.ID]*inbound[M]           // what others have, to an owner here
+	lastIn *inbound[M]                         // the one of them that sent last; nil for none
 
 	aged       uint64    // the highest number in out at the last beat
 	questioned time.Time // of the oldest question that the owner has not answered
@@ -60,7 +62,7 @@ type slot[M any] struct {
 type route[M any] struct {
 	home  troupe.ID
 	epoch protocol.Epoch
-	here  *local[M] // if home is this node
+	host  *host[M] // if home is this node
 }
 
 // A notice is a frame without a message that keeps its place in the lane.
@@ -71,63 +73,63 @@ type notice struct {
 }
 
 // tell takes a teller's message that found no direct way. nil means accepted.
-func (s *slot[M]) tell(ctx context.Context, p parcel[M]) error {
+func (s *slot[M]) tell(ctx context.Context, p message[M]) error {
 	switch rt := s.direct.Load(); {
-	case rt == nil, rt.here != nil && p.size+len(p.id) > s.r.maxMessage/16:
+	case rt == nil, rt.host != nil && p.size+len(p.id) > s.r.maxMessage/16:
 		// It will wait or is very large, so it must be known now whether it can travel and who
 		// waits for it. Encoding does not need the lock.
 		if err := s.r.encode(&p); err != nil {
 			return s.r.refuse(p.id, err)
 		}
-	case rt.here == nil:
+	case rt.host == nil:
 		return s.tellRemote(ctx, rt, p)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.place(ctx, p)
+	return s.placeLocked(ctx, p)
 }
 
-// place decides under the lock where a teller's message goes.
-func (s *slot[M]) place(ctx context.Context, p parcel[M]) error {
+// placeLocked decides under the lock where a teller's message goes.
+func (s *slot[M]) placeLocked(ctx context.Context, p message[M]) error {
 	if s.r.ended.Load() || s.r.sealed.Load() && actor.Track(p.m).IsZero() {
 		return s.r.refuse(p.id, ErrEnded)
 	}
-	if s.here != nil {
+	if s.host != nil {
 		// What an entity tells itself stays with it while it lives: it must
 		// not be overtaken by what it tells itself while it stops.
-		if e := s.here.speaking(ctx, p.id); e != nil {
-			return s.here.tellSelf(e, p)
+		if e := s.host.caller(ctx, p.id); e != nil {
+			return s.host.tellSelf(e, p)
 		}
 	}
 	switch rt := s.direct.Load(); {
 	case rt == nil:
-		return s.keep(p)
-	case rt.here != nil:
-		return rt.here.tell(p)
+		return s.bufferLocked(p)
+	case rt.host != nil:
+		return rt.host.tell(p)
 	case s.r.reliable:
 		if err := s.r.charge(p); err != nil {
 			return err
 		}
-		return s.posted(p, s.postWaiting(rt, &p))
+		return s.postedLocked(p, s.postWaitingLocked(rt, &p))
 	default:
-		return s.sent(p, s.send(rt, &p))
+		return s.sentLocked(p, s.sendLocked(rt, &p))
 	}
 }
 
-// sent ends a tell with what came of its send. A full lane refuses the teller; a
+// sentLocked ends a tell with what came of its send. A full lane refuses the teller; a
 // home that is gone does not, for another will be named.
-func (s *slot[M]) sent(p parcel[M], err error) error {
+func (s *slot[M]) sentLocked(p message[M], err error) error {
 	if !gone(err) {
 		return s.r.refuse(p.id, err)
 	}
-	s.steer(nil)
-	s.r.control.retry()
-	return s.keep(p)
+	s.setDirectLocked(nil)
+	s.r.control.Retry()
+	return s.bufferLocked(p)
 }
 
-// keep buffers a message until the home is known and all before it has gone.
-func (s *slot[M]) keep(p parcel[M]) error {
-	if s.r.control.disagrees.Load() {
+// bufferLocked buffers a message until the home is known and all before it has gone.
+func (s *slot[M]) bufferLocked(p message[M]) error {
+	if s.r.control.Disagrees() {
 		return s.r.refuse(p.id, ErrDisagree)
 	}
 	if err := s.r.encode(&p); err != nil {
@@ -139,62 +141,62 @@ func (s *slot[M]) keep(p parcel[M]) error {
 	if s.r.reliable && served(actor.Track(p.m), serveEntities) {
 		s.r.keepBeating() // for bypass
 	}
-	s.want()
+	s.requestHomeLocked()
 	return nil
 }
 
-// forward takes a message that another node had accepted and that came to the
+// forwardLocked takes a message that another node had accepted and that came to the
 // wrong home. It is not refused any more, only dropped with a reason.
-func (s *slot[M]) forward(p parcel[M]) {
+func (s *slot[M]) forwardLocked(p message[M]) {
 	switch rt := s.direct.Load(); {
 	case s.r.ended.Load():
 		s.r.drop(p, DropEnded, ErrEnded)
 		return
-	case rt != nil && rt.here != nil:
-		rt.here.accept(p)
+	case rt != nil && rt.host != nil:
+		rt.host.accept(p)
 		return
 	case rt != nil:
-		err := s.send(rt, &p)
+		err := s.sendLocked(rt, &p)
 		if !retryable(err) {
 			s.r.dropUnsent(p, err)
 			return
 		}
-		s.steer(nil)
-		s.r.control.retry()
+		s.setDirectLocked(nil)
+		s.r.control.Retry()
 	}
 	s.r.enqueueOrDrop(&s.buffer, p)
-	s.want()
+	s.requestHomeLocked()
 }
 
-// want lets the core know, once, that messages wait for a home, or may have been lost
+// requestHomeLocked lets the core know, once, that messages wait for a home, or may have been lost
 // with the last one. If nobody will name one, for the coordinator's shards are
 // others, they are let go.
-func (s *slot[M]) want() {
+func (s *slot[M]) requestHomeLocked() {
 	switch {
-	case s.target != nil || s.carry.len()+s.buffer.len()+s.out.Len()+len(s.custodies) == 0:
-	case s.r.control.disagrees.Load():
+	case s.target != nil || s.backlog.len()+s.buffer.len()+s.out.Len()+len(s.custodies) == 0:
+	case s.r.control.Disagrees():
 		s.wanted = false
-		s.dropWaiting(DropDisagree, ErrDisagree)
+		s.dropWaitingLocked(DropDisagree, ErrDisagree)
 	case !s.wanted:
 		s.wanted = true
-		s.r.control.post(region.Wanted{Shard: s.shard})
+		s.r.control.Post(region.Wanted{Shard: s.shard})
 	}
 }
 
-// steer opens a direct way, or closes it: nil. If it leads to entities here they
+// setDirectLocked opens a direct way, or closes it: nil. If it leads to entities here they
 // know it, so that their tellers need not look here.
-func (s *slot[M]) steer(rt *route[M]) {
-	if old := s.direct.Load(); old != nil && old.here != nil {
-		old.here.open.Store(false)
+func (s *slot[M]) setDirectLocked(rt *route[M]) {
+	if old := s.direct.Load(); old != nil && old.host != nil {
+		old.host.open.Store(false)
 	}
 	s.direct.Store(rt)
-	if rt != nil && rt.here != nil {
-		rt.here.open.Store(true)
+	if rt != nil && rt.host != nil {
+		rt.host.open.Store(true)
 	}
 }
 
-func (s *slot[M]) dropWaiting(why Drop, err error) {
-	for _, q := range []*queue[M]{&s.carry, &s.buffer} {
+func (s *slot[M]) dropWaitingLocked(why Drop, err error) {
+	for _, q := range []*queue[M]{&s.backlog, &s.buffer} {
 		s.r.dropAll(q, why, err)
 	}
 }
@@ -202,7 +204,7 @@ func (s *slot[M]) dropWaiting(why Drop, err error) {
 func (s *slot[M]) giveUp() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.want()
+	s.requestHomeLocked()
 }
 
 // expire drops the asks that nobody waits for any more.
@@ -210,12 +212,12 @@ func (s *slot[M]) expire(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	long := now.Add(-s.r.typ.DeliverWithin)
-	for _, q := range []*queue[M]{&s.carry, &s.buffer} {
-		for _, p := range q.takeOut(func(p *parcel[M]) bool { return p.expired(now) }) {
+	for _, q := range []*queue[M]{&s.backlog, &s.buffer} {
+		for _, p := range q.takeOut(func(p *message[M]) bool { return p.expired(now) }) {
 			s.r.refund(p)
 			s.r.drop(p, DropExpired, context.DeadlineExceeded)
 		}
-		for _, p := range q.takeOut(func(p *parcel[M]) bool { return p.overdue(long) }) {
+		for _, p := range q.takeOut(func(p *message[M]) bool { return p.overdue(long) }) {
 			s.r.refund(p)
 			s.r.drop(p, DropHomeless, ErrHomeless)
 		}
@@ -228,23 +230,23 @@ func (s *slot[M]) expire(now time.Time) {
 func (s *slot[M]) abandon() (gone bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forget()
-	s.dropWaiting(DropEnded, ErrEnded)
-	s.out.Release(func(k *window.Kept[letter[M]]) bool {
+	s.clearRouteLocked()
+	s.dropWaitingLocked(DropEnded, ErrEnded)
+	s.out.Release(func(k *window.Kept[unacked[M]]) bool {
 		if k.Number <= s.entrusted && !s.asks(&k.Item) {
-			s.letGo(k, "", nil)
+			s.releaseLocked(k, "", nil)
 		} else {
-			s.letGo(k, DropUnconfirmed, ErrEnded)
+			s.releaseLocked(k, DropUnconfirmed, ErrEnded)
 		}
 		return true
 	})
 	for _, c := range s.custodies { // any order: each has its own sender
 		c.drop(DropUnconfirmed)
 	}
-	if s.here != nil {
-		s.r.dropAll(&s.here.held, DropEnded, ErrEnded)
+	if s.host != nil {
+		s.r.dropAll(&s.host.held, DropEnded, ErrEnded)
 	}
-	return s.here == nil
+	return s.host == nil
 }
 
 // describe says in words how the shard stands here.
@@ -255,18 +257,18 @@ func (s *slot[M]) describe() string {
 	switch rt := s.target; {
 	case rt == nil:
 		text += "home unknown or moving"
-	case rt.here != nil:
+	case rt.host != nil:
 		text += "hosted here"
 	default:
 		text += "lives on " + rt.home.String()
 	}
-	if n := s.carry.len() + s.buffer.len(); n > 0 {
+	if n := s.backlog.len() + s.buffer.len(); n > 0 {
 		text += fmt.Sprintf("; %d messages wait for it here", n)
 	}
 	if n := s.out.Waits(); n > 0 {
 		text += fmt.Sprintf("; %d messages are not confirmed", n)
 	}
-	if h := s.here; h != nil {
+	if h := s.host; h != nil {
 		text += h.describe()
 	}
 	return text
@@ -276,13 +278,210 @@ func (s *slot[M]) describe() string {
 func (s *slot[M]) stage(recorded actor.Stage) actor.Stage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	rt, view := s.target, s.r.control.views.Load()
+	rt, view := s.target, s.r.control.View()
 	switch {
-	case rt == nil || rt.here != nil:
+	case rt == nil || rt.host != nil:
 		return max(recorded, actor.StageQueued)
 	case view != nil && !view.Reachable(rt.home), !s.questioned.IsZero() && time.Since(s.questioned) >= s.r.typ.Retry/beats:
 		return actor.StageUnreachable
 	default:
 		return recorded
+	}
+}
+
+// clearRouteLocked closes the direct way; what is told from now on waits.
+func (s *slot[M]) clearRouteLocked() {
+	s.setDirectLocked(nil)
+	s.target, s.notice, s.wanted = nil, nil, false
+	s.questioned = time.Time{}
+}
+
+// setBuffer carries out region.Buffer. No message can follow the marker, since
+// whoever sends holds the lock and looks at direct.
+func (s *slot[M]) setBuffer(a region.Buffer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clearRouteLocked()
+	switch {
+	case a.MarkTo == s.r.self:
+		s.r.control.Post(region.Marked{From: s.r.self, Shard: s.shard, Epoch: a.Epoch})
+	case !a.MarkTo.IsZero():
+		s.marked = true
+		s.notice = &notice{envelope.Marker, a.MarkTo, a.Epoch}
+		s.notifyLocked()
+	}
+	s.requestHomeLocked()
+}
+
+// setRoute carries out region.Route.
+func (s *slot[M]) setRoute(a region.Route, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clearRouteLocked()
+	s.target = &route[M]{home: a.Home, epoch: a.Epoch}
+	s.followLocked(a.Epoch)
+	if a.Home == s.r.self {
+		if s.host == nil || s.host.ending {
+			s.r.log.Error("route to a shard that is not hosted here", "shard", s.shard)
+			s.target = nil
+			s.requestHomeLocked()
+			return
+		}
+		s.target.host = s.host
+	}
+	if a.Mark {
+		s.notice = &notice{envelope.CarryDone, a.Home, a.Epoch}
+	}
+	s.flushLocked(now)
+}
+
+// followLocked has all that the former homes have not confirmed sent again, unless they
+// told the new one what they have.
+func (s *slot[M]) followLocked(e protocol.Epoch) {
+	if !s.marked {
+		s.out.Moved(e)
+	}
+	s.marked = false
+}
+
+// setHost carries out region.Host.
+func (s *slot[M]) setHost(a region.Host, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.host != nil && s.host.ending {
+		s.r.log.Error("shard given back before its entities have ended", "shard", s.shard)
+		return
+	}
+	s.clearRouteLocked()
+	if s.host == nil {
+		s.forgetStaleLocked(!a.Await.IsZero())
+		s.host = newHost(s, a.Epoch)
+		s.host.populate()
+	}
+	s.host.epoch, s.host.await = a.Epoch, a.Await
+	s.target = &route[M]{home: s.r.self, epoch: a.Epoch, host: s.host}
+	s.followLocked(a.Epoch)
+	s.flushLocked(now)
+}
+
+// setOpen carries out region.Open.
+func (s *slot[M]) setOpen(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.host != nil && !s.host.ending {
+		s.host.takeBacklog(nil)
+		s.host.await = troupe.ID{}
+		s.flushLocked(now)
+	}
+}
+
+// flushLocked sends on what waits, in order, and opens the direct way behind it. When
+// the lane is full it stops there, and the shell comes back soon.
+func (s *slot[M]) flushLocked(now time.Time) {
+	rt := s.target
+	if rt == nil || s.direct.Load() != nil || rt.host != nil && !rt.host.await.IsZero() {
+		return
+	}
+	if rt.host != nil {
+		s.reconcileLocked()
+	}
+	if !s.redeliverLocked(rt, now) || !s.passLocked(rt, &s.backlog, now) || !s.passLocked(rt, &s.buffer, now) || !s.notifyLocked() {
+		s.r.control.Retry()
+		return
+	}
+	if rt.host != nil {
+		rt.host.release(now)
+	}
+	s.setDirectLocked(rt)
+	s.r.control.Post(region.Emptied{Shard: s.shard, Epoch: rt.epoch})
+}
+
+// passLocked empties q into the route, unless the lane is full before.
+func (s *slot[M]) passLocked(rt *route[M], q *queue[M], now time.Time) bool {
+	for q.len() > 0 {
+		if q.first().expired(now) {
+			s.r.refund(*q.first())
+			s.r.drop(q.pop(), DropExpired, context.DeadlineExceeded)
+			continue
+		}
+		if rt.host != nil {
+			rt.host.resume(q.pop())
+			continue
+		}
+		keeps, err := s.sendWaitingLocked(rt, q.first())
+		if retryable(err) {
+			return false
+		}
+		if p := q.pop(); err != nil || !keeps {
+			s.r.refund(p)
+			s.r.dropUnsent(p, err)
+		}
+	}
+	return true
+}
+
+// sendWaitingLocked sends what has waited. This node may keep it, with its place in the
+// room, until it is confirmed.
+func (s *slot[M]) sendWaitingLocked(rt *route[M], p *message[M]) (keeps bool, err error) {
+	switch {
+	case p.receipt != nil && p.receipt.from.sender == s.r.self:
+		return false, nil // it is kept here, and was sent again
+	case p.receipt != nil:
+		return false, s.handOffLocked(rt, p)
+	case s.r.reliable:
+		return true, s.postWaitingLocked(rt, p)
+	default:
+		return false, s.sendLocked(rt, p)
+	}
+}
+
+// retryable tells whether a parcel should stay in line after a send: the lane
+// is full, or the home is gone and another will be named.
+func retryable(err error) bool { return errors.Is(err, transport.ErrFull) || gone(err) }
+
+func gone(err error) bool {
+	return errors.Is(err, transport.ErrClosed) || errors.Is(err, transport.ErrQuarantined)
+}
+
+// notifyLocked sends the notice that is due, if any; false when the lane is full. A
+// peer that is gone needs none.
+func (s *slot[M]) notifyLocked() bool {
+	if s.notice == nil {
+		return true
+	}
+	frame := envelope.Header{Kind: s.notice.kind, Shard: int32(s.number), Epoch: s.notice.epoch}.Append(nil)
+	if s.notice.kind == envelope.CarryDone {
+		frame = window.AppendHeirs(frame, s.dedupStateLocked())
+	}
+	err := s.r.port.Send(s.notice.to, s.lane, frame)
+	if errors.Is(err, transport.ErrFull) {
+		s.r.control.Retry()
+		return false
+	}
+	if s.notice.kind == envelope.CarryDone {
+		s.ins, s.lastIn = nil, nil
+	}
+	s.notice = nil
+	return true
+}
+
+// retry goes on with what a full lane or mailbox had stopped.
+func (s *slot[M]) retry(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.target == nil {
+		s.notifyLocked()
+	}
+	s.flushLocked(now)
+	if s.host != nil {
+		s.host.retry()
+	}
+}
+
+// observe tells the observer of a new home.
+func (s *slot[M]) observe(home troupe.ID) {
+	if f := s.r.typ.Observe; f != nil && s.observed != home {
+		s.observed = home
+		f(Event{Kind: HomeLearned, Type: s.r.typ.Name, Shard: s.shard, Node: home})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -28,7 +29,7 @@ import (
 // may use a State. One that outlives its incarnation goes on writing in the name of
 // the same tenure.
 type State struct {
-	of     *tenure
+	of     *fence.Fence
 	prefix string // of the entity's keys in those of its shard
 }
 
@@ -36,7 +37,7 @@ type State struct {
 // was decided. It reads nothing yet. It is an [ErrNotEntity] for another actor's c,
 // and an [ErrNoStore] on a node without a store.
 func StateOf[M any](c *actor.Ctx[M]) (*State, error) {
-	r, ok := c.Self().Door().(*shell[M])
+	r, ok := c.Self().Door().(*router[M])
 	if !ok {
 		return nil, fmt.Errorf("state of actor %s: %w", c.Name(), ErrNotEntity)
 	}
@@ -44,21 +45,11 @@ func StateOf[M any](c *actor.Ctx[M]) (*State, error) {
 	if e == nil {
 		return nil, fmt.Errorf("state of %s: %w", r.Describe(c.Name()), ErrNotEntity)
 	}
-	if e.home.tenure == nil {
+	if e.host.fence == nil {
 		return nil, fmt.Errorf("state of %s: %w", r.Describe(e.id), ErrNoStore)
 	}
-	return &State{of: e.home.tenure, prefix: statePrefix + escapeID.Replace(e.id) + "/"}, nil
+	return &State{of: e.host.fence, prefix: fence.StatePrefix + fence.EscapeID.Replace(e.id) + "/"}, nil
 }
-
-const (
-	statePrefix    = "state/"
-	rememberPrefix = "remembered/"
-)
-
-// escapeID keeps an id apart from the key behind it.
-var escapeID = strings.NewReplacer("%", "%25", "/", "%2F")
-
-var unescapeID = strings.NewReplacer("%25", "%", "%2F", "/")
 
 // stored returns the store's key for one of the entity's keys. If the ID would make it too long or
 // not valid text, a hash of the prefix takes the prefix's place. The format is stored data.
@@ -69,19 +60,12 @@ func (s *State) stored(key string) string {
 	return fmt.Sprintf("state#%x/%s", sha256.Sum256([]byte(s.prefix)), key)
 }
 
-// entityOfKey returns the entity ID in a store key, unless the key is hashed or not an entity's.
-func entityOfKey(key string) (id string, ok bool) {
-	rest, isState := strings.CutPrefix(key, statePrefix)
-	id, _, ok = strings.Cut(rest, "/")
-	return unescapeID.Replace(id), ok && isState
-}
-
 // Get reads what is under key. What does not exist has the revision to put it at.
 func (s *State) Get(ctx context.Context, key string) (store.Entry, error) {
 	var e store.Entry
-	err := s.of.claim(ctx)
+	err := s.of.Claim(ctx)
 	if err == nil {
-		e, err = s.of.in.Get(ctx, s.of.Shard, s.stored(key))
+		e, err = s.of.Store.Get(ctx, s.of.Shard, s.stored(key))
 	}
 	if err != nil {
 		return store.Entry{}, s.failed("get", key, err)
@@ -95,12 +79,12 @@ func (s *State) Get(ctx context.Context, key string) (store.Entry, error) {
 // it may have been done or not, and may be repeated as it is.
 func (s *State) Put(ctx context.Context, key string, at store.Revision, value []byte) (store.Revision, error) {
 	var next store.Revision
-	err := s.of.claim(ctx)
+	err := s.of.Claim(ctx)
 	if err == nil {
-		next, err = s.of.in.Put(ctx, s.of.Tenure, s.stored(key), at, value)
+		next, err = s.of.Store.Put(ctx, s.of.Tenure, s.stored(key), at, value)
 	}
 	if err != nil {
-		return 0, s.failed("put", key, s.of.check(err))
+		return 0, s.failed("put", key, s.of.Check(err))
 	}
 	return next, nil
 }
@@ -109,12 +93,12 @@ func (s *State) Put(ctx context.Context, key string, at store.Revision, value []
 // the one to put it at again. Errors are as for Put.
 func (s *State) Delete(ctx context.Context, key string, at store.Revision) (store.Revision, error) {
 	var next store.Revision
-	err := s.of.claim(ctx)
+	err := s.of.Claim(ctx)
 	if err == nil {
-		next, err = s.of.in.Delete(ctx, s.of.Tenure, s.stored(key), at)
+		next, err = s.of.Store.Delete(ctx, s.of.Tenure, s.stored(key), at)
 	}
 	if err != nil {
-		return 0, s.failed("delete", key, s.of.check(err))
+		return 0, s.failed("delete", key, s.of.Check(err))
 	}
 	return next, nil
 }

@@ -4,12 +4,18 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/fnv"
+	"reflect"
 	"regexp"
 	"slices"
 	"time"
 
+	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/shard/internal/fence"
+	"github.com/troupe-go/troupe/shard/internal/shardid"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -150,8 +156,6 @@ type Type[M any] struct {
 }
 
 const (
-	defaultShards         = 1000
-	maxShards             = 1 << 20
 	defaultIdle           = 2 * time.Minute
 	defaultBuffer         = 100_000
 	defaultBufferBytes    = 256 << 20
@@ -171,9 +175,9 @@ var typeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 func (t Type[M]) withDefaults() (Type[M], error) {
 	if t.Ring != nil {
 		t.Ring = t.Ring.withDefaults()
-		t.Shards = cmp.Or(t.Shards, defaultRingShards)
+		t.Shards = cmp.Or(t.Shards, shardid.DefaultRingShards)
 	}
-	t.Shards = cmp.Or(t.Shards, defaultShards)
+	t.Shards = cmp.Or(t.Shards, shardid.DefaultShards)
 	t.Always = slices.Clone(t.Always)
 	if t.Remember {
 		t.Idle = cmp.Or(t.Idle, -1)
@@ -221,7 +225,7 @@ func (t Type[M]) validate() error {
 	check(t.Start != nil || t.StartSized != nil, "Start is nil: it makes an entity's behavior")
 	check(t.Start == nil || t.StartSized == nil, "Start and StartSized are both set: use one")
 	check(t.Protocol != nil, "Protocol is nil: it names the messages that travel; see wire.NewProtocol")
-	check(t.Shards >= 1 && t.Shards <= maxShards, "Shards is %d: use 1 to %d", t.Shards, maxShards)
+	check(t.Shards >= 1 && t.Shards <= shardid.MaxShards, "Shards is %d: use 1 to %d", t.Shards, shardid.MaxShards)
 	if err := t.probe(); err != nil {
 		problems = append(problems, err)
 	}
@@ -266,4 +270,191 @@ func (t Type[M]) validate() error {
 		check(d.value > 0, "%s is %s: it must be positive", d.name, d.value)
 	}
 	return errors.Join(problems...)
+}
+
+// A Ring is the way to decide where a type's shards live that needs no coordinator:
+// the nodes that host have seats in the store, each computes alone where the
+// shards belong, and a shard's lock there decides. It needs [troupe.Config.Store],
+// and while a node cannot reach that it hosts nothing. The zero value is good.
+type Ring struct {
+	// Assign says who should hold each shard; it must agree in the cluster. Default
+	// [placement.LeastMovement].
+	Assign placement.Assigner
+	// Weight is how much this node takes in comparison to others, from 0.1 to 100:
+	// one of 2 gets twice the shards of one of 1. Default 1.
+	Weight float64
+	// Group of shards that the type belongs to; it must agree in the cluster. Types
+	// of one group live on the same nodes for the same shards. Default
+	// [placement.DefaultGroup].
+	Group string
+	// Lazy has a node lock a shard when somebody sends to it. Default: it locks all
+	// that are assigned to it at once.
+	Lazy bool
+	// Lease is how long a node's locks last without a word from it, and so how long
+	// its shards rest after a crash: from 500 ms to 1 min. A node that does not hear
+	// from the store stops its entities before that. Default 3 s.
+	Lease time.Duration
+	// Poll is how often a node reads the table of seats and locks while nothing
+	// happens, from 50 ms to Lease. Default 1 s, or Lease if that is less.
+	Poll time.Duration
+}
+
+const (
+	defaultRingLease = 3 * time.Second
+	defaultRingPoll  = time.Second
+	minRingLease     = 500 * time.Millisecond
+	maxRingLease     = time.Minute
+	minRingPoll      = 50 * time.Millisecond
+	maxRingGroup     = 128
+)
+
+// withDefaults gives a ring of its own: the user's is never changed.
+func (r Ring) withDefaults() *Ring {
+	r.Group = cmp.Or(r.Group, placement.DefaultGroup)
+	r.Lease = cmp.Or(r.Lease, defaultRingLease)
+	r.Poll = cmp.Or(r.Poll, min(defaultRingPoll, r.Lease))
+	if r.Assign == nil {
+		r.Assign = placement.LeastMovement{}
+	}
+	return &r
+}
+
+// problems of a ring with its defaults.
+func (r *Ring) problems() error {
+	var problems []error
+	check := func(ok bool, format string, args ...any) {
+		if !ok {
+			problems = append(problems, fmt.Errorf("Ring."+format, args...))
+		}
+	}
+	if err := (placement.Runner{Address: troupe.Address{Host: "any"}, Weight: r.Weight}).Check(); err != nil {
+		check(false, "Weight: %w", err)
+	}
+	check(len(r.Group) <= maxRingGroup, "Group has %d bytes: use %d at most, for all nodes store it", len(r.Group), maxRingGroup)
+	check(r.Lease >= minRingLease && r.Lease <= maxRingLease, "Lease is %s: use %s to %s, or none for %s", r.Lease, minRingLease, maxRingLease, defaultRingLease)
+	check(r.Poll >= minRingPoll && r.Poll <= max(r.Lease, minRingPoll), "Poll is %s: use %s to Lease (%s), or none for %s", r.Poll, minRingPoll, r.Lease, min(defaultRingPoll, r.Lease))
+	return errors.Join(problems...)
+}
+
+// needs of a ring, that its node must have.
+func (r *Ring) needs(s store.Store) error {
+	if r != nil && s == nil {
+		return errors.New("Ring needs a database that all nodes share: set troupe.Config.Store (such as sqlite.Open(ctx, sqlite.Config{Path: FILE}) or postgres.Open), or leave Ring out to have a coordinator")
+	}
+	return nil
+}
+
+// census names the ids that always live, whatever their order; empty without any.
+func (t Type[M]) census() string {
+	if len(t.Always) == 0 {
+		return ""
+	}
+	h := fnv.New64a()
+	for _, id := range slices.Sorted(slices.Values(t.Always)) {
+		fmt.Fprintf(h, "%q ", id)
+	}
+	return fmt.Sprintf(", %d always live (%016x)", len(t.Always), h.Sum64())
+}
+
+// misnamed tells of the first id in Always that cannot be one, as its index and what
+// is wrong with it; nil if all can.
+func (t Type[M]) misnamed() error {
+	first := make(map[string]int, len(t.Always))
+	for i, id := range t.Always {
+		if id == "" {
+			return fmt.Errorf("[%d] is empty: %w", i, ErrNoID)
+		}
+		if at, twice := first[id]; twice {
+			return fmt.Errorf("[%d] and [%d] are both %q: name each id once", at, i, id)
+		}
+		first[id] = i
+		if t.Shards < 1 || t.Shards > shardid.MaxShards {
+			continue // which is said already
+		}
+		switch n, err := shardid.Of(t.ShardOf, id, t.Shards); {
+		case err != nil:
+			return fmt.Errorf("[%d]: %w", i, err)
+		case n < -t.Shards || n >= t.Shards:
+			return fmt.Errorf("[%d]: ShardOf gives %d for %q, with %d shards: %w", i, n, id, t.Shards, ErrShardNumber)
+		}
+	}
+	return nil
+}
+
+// alwaysProblems are those of Always and of what does not go with it.
+func (t Type[M]) alwaysProblems() error {
+	if len(t.Always) == 0 {
+		return nil
+	}
+	var problems []error
+	if err := t.misnamed(); err != nil {
+		problems = append(problems, fmt.Errorf("Always%w", err))
+	}
+	check := func(ok bool, format string, args ...any) {
+		if !ok {
+			problems = append(problems, fmt.Errorf(format, args...))
+		}
+	}
+	check(!t.Remember, "Always and Remember are both set: who always lives needs no memory; use two types")
+	check(!t.limited(), "Always and Limit or LimitBytes are both set: who always lives cannot go for a limit; use two types")
+	check(t.Pool == nil, "Always and Pool are both set: who always lives cannot go for the pool; use two types")
+	check(t.Backoff.Min >= 0, "Backoff.Min is %s: with Always one that always fails would be started without a rest; use 0 or more", t.Backoff.Min)
+	return errors.Join(problems...)
+}
+
+// division names the way in which the ids are divided.
+func (t Type[M]) division() string {
+	return fmt.Sprintf(fence.LayoutFormat, t.Shards, shardid.Fingerprint(t.ShardOf, t.Shards))
+}
+
+// probe tries the ShardFunc on the ids that it is compared by.
+func (t Type[M]) probe() error {
+	if t.Shards < 1 || t.Shards > shardid.MaxShards {
+		return nil // which is a problem of its own
+	}
+	for id := range shardid.Probes {
+		if _, err := shardid.Of(t.ShardOf, id, t.Shards); err != nil {
+			return fmt.Errorf("%w; it must take any id", err)
+		}
+	}
+	return nil
+}
+
+// memorable checks that an id can be remembered if it has to be. The bound is that of
+// a store's keys, far below that of a page of ids: an id beyond it could never be
+// stored, however often that is tried.
+func (t Type[M]) memorable(id string) error {
+	if t.Remember && len(id) > store.MaxKey {
+		return fmt.Errorf("the id has %d bytes, and at most %d can be remembered: %w", len(id), store.MaxKey, ErrRememberLong)
+	}
+	return nil
+}
+
+// needs tells what a node lacks that remembers entities.
+func (t Type[M]) needs(s store.Store) error {
+	if t.Remember && t.Role == "" && s == nil {
+		return errors.New("entities cannot be remembered without a database that all nodes share: set troupe.Config.Store (such as sqlite.Open(ctx, sqlite.Config{Path: FILE}) or postgres.Open), or leave Remember out")
+	}
+	return nil
+}
+
+// stops tells whether the entities of the type are told that they have to end.
+func (t Type[M]) stops() bool {
+	return any(t.Stop) != nil && reflect.TypeFor[M]().Kind() == reflect.Interface
+}
+
+// withoutStop takes the stop message out of what an incarnation has not handled: it
+// was for this one. No other message is of its type, which is not in the protocol.
+func (t Type[M]) withoutStop(left []actor.Leftover[M]) []actor.Leftover[M] {
+	if !t.stops() {
+		return left
+	}
+	last := reflect.TypeOf(t.Stop)
+	return slices.DeleteFunc(left, func(l actor.Leftover[M]) bool { return reflect.TypeOf(l.Message) == last })
+}
+
+// unprompted tells whether an entity of a shard that ends would certainly have ended
+// anyway. One that stops itself may do so for its stop message, unless it has left that.
+func (t Type[M]) unprompted(reason actor.StopReason, leftStop bool) bool {
+	return reason == actor.Passivated || reason == actor.Finished && (leftStop || !t.stops())
 }

@@ -70,22 +70,18 @@ func (a agedWait) at(now time.Time) troupe.Wait {
 }
 
 // account is what this node knows of a shard.
-func (r *shell[M]) account(shard string) account {
+func (r *router[M]) account(shard string) account {
 	s, ok := r.slotNamed(shard)
 	if !ok {
 		return account{State: fmt.Sprintf("there is no shard %q of %d here", shard, r.typ.Shards)}
 	}
 	a := account{State: s.describe() + s.describeEntities()}
 	a.Home, _ = regionOf[M]{r}.Home(shard)
-	ran := r.control.ask(func(now time.Time) {
-		for _, w := range r.control.misfit() {
-			a.Waits = append(a.Waits, aged(w.Wait, now))
-		}
-		for _, w := range slices.Concat(r.control.region.Why(shard), r.control.authority.why(shard), s.waits()) {
-			a.Waits = append(a.Waits, aged(w, now))
-		}
-		a.Deciders = r.control.authority.deciders(shard)
-	})
+	waits, deciders, ran := r.control.Why(shard)
+	a.Deciders = deciders
+	for _, w := range append(waits, s.waits()...) {
+		a.Waits = append(a.Waits, aged(w, time.Now()))
+	}
 	switch {
 	case !ran:
 		a.State += "; this node has ended"
@@ -96,7 +92,7 @@ func (r *shell[M]) account(shard string) account {
 }
 
 // Why implements [Region].
-func (r *shell[M]) Why(ctx context.Context, id string) Why {
+func (r *router[M]) Why(ctx context.Context, id string) Why {
 	w := Why{Type: r.typ.Name, ID: id, At: time.Now()}
 	s, err := r.slotOf(id)
 	if err != nil {
@@ -126,12 +122,12 @@ func (r *shell[M]) Why(ctx context.Context, id string) Why {
 	return w
 }
 
-func (r *shell[M]) inquireAccount(ctx context.Context, at troupe.ID, shard string) (account, error) {
-	o := r.node.office()
+func (r *router[M]) inquireAccount(ctx context.Context, at troupe.ID, shard string) (account, error) {
+	o := r.node.admin()
 	if o == nil {
-		return account{}, errNoOffice
+		return account{}, errNoAdmin
 	}
-	return inquire(ctx, o, at, askAccount{Type: r.typ.Name, Shard: shard})
+	return askAdmin(ctx, o, at, askAccount{Type: r.typ.Name, Shard: shard})
 }
 
 func (w *Why) add(node troupe.ID, part string, a account, err error) {
@@ -191,3 +187,13 @@ const (
 	WaitHandler  = protocol.WaitHandler  // a blocked handler or Start
 	WaitDecider  = protocol.WaitDecider  // somebody who decides where the type's shards live
 )
+
+// A Trouble is a wait that has lasted for longer than it may.
+type Trouble struct {
+	Type  string
+	Shard string // empty: the type as a whole
+	Wait  troupe.Wait
+	// Fatal: entities of this node have not ended, not even by force. They block the
+	// move of their shard, and only the end of the process helps.
+	Fatal bool
+}

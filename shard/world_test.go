@@ -168,9 +168,9 @@ type laneKey struct {
 	lane transport.Lane
 }
 
-func (n *fakeNode) ID() troupe.ID   { return n.id }
-func (n *fakeNode) office() *office { return nil }
-func (n *fakeNode) Name() string    { return "world" }
+func (n *fakeNode) ID() troupe.ID { return n.id }
+func (n *fakeNode) admin() *admin { return nil }
+func (n *fakeNode) Name() string  { return "world" }
 
 // Store is the node's own way to the store of all.
 func (n *fakeNode) Store() store.Store {

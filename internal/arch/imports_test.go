@@ -62,8 +62,15 @@ var rules = []rule{
 	{at: "shard/internal/window", pure: true, may: "internal/member shard/internal/protocol"},
 	{at: "shard/internal/entity", pure: true},
 	{at: "shard/internal/budget"},
-	{at: "shard", may: "internal/layout shard/internal/budget internal/member internal/seldom internal/wake placement actor wire transport store . " +
-		"shard/internal/protocol shard/internal/coordinator shard/internal/region shard/internal/ring shard/internal/evict shard/internal/window shard/internal/entity"},
+	{at: "shard/internal/envelope", may: ". actor internal/member shard/internal/protocol"},
+	{at: "shard/internal/shardid", may: "actor placement"},
+	{at: "shard/internal/limit", may: "shard/internal/evict"},
+	{at: "shard/internal/fence", may: "actor placement shard/internal/shardid store"},
+	{at: "shard/internal/remember", may: "internal/drops shard/internal/entity shard/internal/fence shard/internal/shardid store"},
+	{at: "shard/internal/authority", may: ". actor internal/drops internal/member shard/internal/coordinator shard/internal/protocol shard/internal/ring store"},
+	{at: "shard/internal/control", may: ". actor internal/drops internal/wake shard/internal/authority shard/internal/coordinator shard/internal/envelope shard/internal/protocol shard/internal/region transport"},
+	{at: "shard/internal/transfer", may: ". shard/internal/control shard/internal/envelope transport"},
+	{at: "shard", may: ". actor internal/drops internal/layout internal/member placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/ring shard/internal/shardid shard/internal/transfer shard/internal/window store transport wire"},
 	{at: "manage", may: "internal/member internal/seldom actor . shard"},
 
 	// For tests only: nothing above imports them.

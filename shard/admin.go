@@ -1,0 +1,232 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard/internal/authority"
+	"github.com/troupe-go/troupe/shard/internal/region"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// errNoOffice: the node has no way to ask others.
+const errNoAdmin = actor.Error("shard: this node asks no other")
+
+// absent tells of a node's error whether it takes no part in the type.
+func absent(err error) bool {
+	return errors.Is(err, ErrNotJoined) || errors.Is(err, troupe.ErrNobody)
+}
+
+// Move implements [Region].
+func (r *router[M]) Move(ctx context.Context, shard string, to troupe.Address) error {
+	return r.operate(ctx, authority.Relocation{Shard: shard, To: to, Now: true})
+}
+
+// Release implements [Region].
+func (r *router[M]) Release(ctx context.Context, shard string) error {
+	return r.operate(ctx, authority.Relocation{Shard: shard, Release: true})
+}
+
+// SetHome wishes a shard to live at an address from now on, as [Region.Move] does,
+// but the node need not be there: whenever one is at that address and can host, the
+// shard goes to it, whatever the type's strategy; while there is none it lives
+// anywhere. The zero address takes a wish back. All nodes keep wishes, so they
+// outlast each of them, and with a store (troupe.Config.Store) a stop of the whole
+// cluster too. It returns when who decides has noted it; [ErrComputed] with a ring.
+func (e *Entities[M]) SetHome(ctx context.Context, shard string, at troupe.Address) error {
+	return e.r.operate(ctx, authority.Relocation{Shard: shard, To: at})
+}
+
+// operate has who decides carry out what an operator wants.
+func (r *router[M]) operate(ctx context.Context, want authority.Relocation) error {
+	if _, ok := r.slotNamed(want.Shard); !ok {
+		return fmt.Errorf("%w: %q of %s", ErrNoShard, want.Shard, r.typ.Name)
+	}
+	_, deciders, ok := r.control.Why(want.Shard)
+	if !ok {
+		return ErrEnded
+	}
+	switch {
+	case len(deciders) == 0:
+		return fmt.Errorf("%w: no member that is Up may", ErrUndecided)
+	case deciders[0] == r.self:
+		return r.relocate(want)
+	}
+	o := r.node.admin()
+	if o == nil {
+		return errNoAdmin
+	}
+	_, err := askAdmin(ctx, o, deciders[0], relocate{Type: r.typ.Name, Relocation: want})
+	return err
+}
+
+// relocate carries it out here.
+func (r *router[M]) relocate(want authority.Relocation) error { return r.control.Relocate(want) }
+
+// Drain has a node give away all shards that it hosts, of all types, and get no more
+// until [Resume]: as far as others can take them. It goes on routing. It returns
+// when the node has taken note; [Drained] tells of this node whether it is so.
+func Drain(ctx context.Context, n *troupe.Node, at troupe.ID) error {
+	return setDrained(ctx, n, at, true)
+}
+
+// Resume ends what Drain began.
+func Resume(ctx context.Context, n *troupe.Node, at troupe.ID) error {
+	return setDrained(ctx, n, at, false)
+}
+
+func setDrained(ctx context.Context, n *troupe.Node, at troupe.ID, on bool) error {
+	o, err := openAdmin(n)
+	if err == nil {
+		_, err = askAdmin(ctx, o, at, spareNode{On: on})
+	}
+	if err != nil {
+		return fmt.Errorf("drain: %w", err)
+	}
+	return nil
+}
+
+// Drained tells whether a node gives away its shards and gets no more: see [Drain].
+func Drained(n *troupe.Node) bool { return joinedOn(n).isDrained() }
+
+func (r *router[M]) setDrained(on bool) { r.control.Post(region.Spare{On: on}) }
+
+// An office is where a node answers what others ask about its part in entity types
+// and does what operators want, and where it asks the others: one actor on each
+// node, served under a name.
+type admin struct {
+	node     *troupe.Node
+	protocol *wire.Protocol[adminRequest]
+	open     sync.Once
+	err      error // of opening
+}
+
+const (
+	adminName = "troupe.shards"
+	// askWithin bounds a question to another node, so that one which is silent costs
+	// the answer of the others no more than that.
+	askWithin = 2 * time.Second
+)
+
+// An inquiry is what an office understands.
+//
+//sumtype:decl
+type adminRequest interface{ adminRequest() }
+
+type (
+	askAccount struct {
+		Type, Shard string
+		Reply       actor.Reply[account] `cbor:"-"`
+	}
+	askStats struct {
+		Type  string
+		Reply actor.Reply[RegionStats] `cbor:"-"`
+	}
+	relocate struct {
+		Type       string
+		Relocation authority.Relocation
+		Reply      actor.Reply[done] `cbor:"-"`
+	}
+	spareNode struct {
+		On    bool
+		Reply actor.Reply[done] `cbor:"-"`
+	}
+)
+
+// done answers who wanted something done.
+type done struct{}
+
+func (askAccount) adminRequest() {}
+
+func (askStats) adminRequest() {}
+
+func (relocate) adminRequest() {}
+
+func (spareNode) adminRequest() {}
+
+func (m askAccount) WithReply(r actor.Reply[account]) adminRequest { m.Reply = r; return m }
+
+func (m askStats) WithReply(r actor.Reply[RegionStats]) adminRequest { m.Reply = r; return m }
+
+func (m relocate) WithReply(r actor.Reply[done]) adminRequest { m.Reply = r; return m }
+
+func (m spareNode) WithReply(r actor.Reply[done]) adminRequest { m.Reply = r; return m }
+
+type adminKey struct{}
+
+// openAdmin opens the office of a node, if it is not open yet.
+func openAdmin(n *troupe.Node) (*admin, error) {
+	o := n.Component(adminKey{}, func() any { return &admin{node: n} }).(*admin)
+	o.open.Do(func() { o.err = o.serve() })
+	return o, o.err
+}
+
+func (o *admin) serve() error {
+	p, err := wire.NewProtocol[adminRequest](
+		wire.Request("troupe.shard.account", askAccount{}),
+		wire.Request("troupe.shard.stats", askStats{}),
+		wire.Request("troupe.shard.relocate", relocate{}),
+		wire.Request("troupe.shard.drain", spareNode{}),
+	)
+	if err != nil {
+		return err
+	}
+	o.protocol = p
+	ref, err := actor.Spawn(o.node, adminName, func(*actor.Ctx[adminRequest]) (actor.Behavior[adminRequest], error) { return o.handle, nil })
+	if errors.Is(err, actor.ErrStopped) {
+		return troupe.ErrEnding
+	}
+	if err != nil {
+		return err
+	}
+	return troupe.Serve(o.node, adminName, ref, p)
+}
+
+// handle answers at once: the loops that it asks never wait.
+func (o *admin) handle(c *actor.Ctx[adminRequest], m adminRequest) error {
+	types := joinedOn(o.node)
+	switch m := m.(type) {
+	case askAccount:
+		r, err := types.named(m.Type)
+		if err != nil {
+			return m.Reply.Fail(c, err)
+		}
+		return m.Reply.Send(c, r.account(m.Shard))
+	case askStats:
+		r, err := types.named(m.Type)
+		if err != nil {
+			return m.Reply.Fail(c, err)
+		}
+		return m.Reply.Send(c, r.Stats())
+	case relocate:
+		r, err := types.named(m.Type)
+		if err == nil {
+			err = r.relocate(m.Relocation)
+		}
+		if err != nil {
+			return m.Reply.Fail(c, err)
+		}
+		return m.Reply.Send(c, done{})
+	case spareNode:
+		types.drain(m.On)
+		return m.Reply.Send(c, done{})
+	default:
+		return actor.ErrUnhandled
+	}
+}
+
+// askAdmin asks the office of a node, which may be this one.
+func askAdmin[R any, Q actor.Request[adminRequest, R]](ctx context.Context, o *admin, at troupe.ID, q Q) (R, error) {
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	answer, err := actor.Ask(ctx, troupe.Remote(o.node, at, adminName, o.protocol), q)
+	if err != nil {
+		return answer, fmt.Errorf("%s: %w", at, err)
+	}
+	return answer, nil
+}

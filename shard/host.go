@@ -1,0 +1,640 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	life "github.com/troupe-go/troupe/shard/internal/entity"
+	"github.com/troupe-go/troupe/shard/internal/fence"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/region"
+	"github.com/troupe-go/troupe/shard/internal/window"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A local is a shard that is hosted on this node: its entities. But for open,
+// all of it is guarded by its slot's lock.
+type host[M any] struct {
+	s     *slot[M]
+	epoch protocol.Epoch
+	fence *fence.Fence // the same for the store; nil without one
+	open  atomic.Bool  // the shard's direct way leads here
+
+	entities []*entity[M] // all of them; the order means nothing
+
+	// While the previous host still sends what it carries over, the messages of
+	// others are held, so that they do not overtake.
+	await troupe.ID
+	held  queue[M]
+
+	orders orders[M] // what waits to be put in order
+
+	// ending: all entities stop, none is started, and what they leave is carried
+	// to the next home.
+	ending   bool
+	graceful bool        // ending by a drain, which still takes messages that their senders keep
+	gone     atomic.Bool // all entities have ended
+
+	unstarted map[string][]time.Time // of entities whose Start fails: since when each message waits
+
+	remembered *remembered // what is remembered of them; nil unless the type does
+
+	full []*entity[M] // whose mailbox could not take all that was accepted for them
+}
+
+func newHost[M any](s *slot[M], epoch protocol.Epoch) *host[M] {
+	h := &host[M]{s: s}
+	if l := s.r.layout; l != nil {
+		h.fence = fence.New(l, s.shard, store.Epoch(epoch), func(highest store.Epoch) { s.disown(epoch, protocol.Epoch(highest)) })
+	}
+	if s.r.typ.Remember {
+		h.remembered = new(remembered)
+		if h.fence != nil {
+			h.keep()
+		}
+	}
+	return h
+}
+
+// find gives the entity with this id, if it is active here.
+func (h *host[M]) find(id string) *entity[M] {
+	if e := h.s.r.active.find(id); e != nil && e.host == h {
+		return e
+	}
+	return nil
+}
+
+func (h *host[M]) add(e *entity[M]) {
+	e.at = int32(len(h.entities))
+	h.entities = append(h.entities, e)
+	h.s.r.active.add(e)
+	h.s.r.count.Add(1)
+}
+
+func (h *host[M]) remove(e *entity[M]) {
+	last := len(h.entities) - 1
+	moved := h.entities[last]
+	h.entities[e.at], moved.at = moved, e.at
+	h.entities[last] = nil
+	if h.entities = h.entities[:last]; last == 0 {
+		h.entities = nil
+	}
+	h.s.r.active.remove(e)
+	h.s.r.count.Add(-1)
+	delete(h.unstarted, e.id)
+}
+
+// tell takes a teller's message while the shard is open here.
+func (h *host[M]) tell(p message[M]) error {
+	if h.inOrder(p) {
+		return nil
+	}
+	e, err := h.entity(p.id)
+	if err != nil {
+		return h.s.r.refuse(p.id, err)
+	}
+	l := e.pending.Load()
+	if l == nil {
+		err := e.offer(p)
+		if !errors.Is(err, actor.ErrStopped) {
+			return h.s.r.refuse(p.id, err)
+		}
+		l = e.shut(true)
+	}
+	if !l.ending {
+		return h.s.r.refuse(p.id, fmt.Errorf("older messages wait for it: %w", actor.ErrFull))
+	}
+	return h.s.r.enqueue(&l.wait, p)
+}
+
+// accept takes a message that was accepted elsewhere: it waits where a teller
+// would have been refused.
+func (h *host[M]) accept(p message[M]) {
+	if p.size >= largeMessage { // charged in the mailbox too
+		if err := h.s.r.charge(p); err != nil {
+			h.s.r.drop(p, DropFull, err)
+		} else {
+			h.resume(p)
+		}
+	} else if l := h.deliver(p); l != nil {
+		h.s.r.enqueueOrDrop(&l.wait, p)
+	}
+}
+
+// resume takes a message that waited on this node, in whose place it may go on waiting.
+func (h *host[M]) resume(p message[M]) {
+	if l := h.deliver(p); l != nil {
+		l.wait.push(p)
+	} else {
+		h.s.r.refund(p)
+	}
+}
+
+// deliver takes care of an accepted message, or gives what it must wait in.
+func (h *host[M]) deliver(p message[M]) *pending[M] {
+	if p.unread != nil {
+		h.s.r.dropUnread(p)
+		return nil
+	}
+	if h.inOrder(p) {
+		return nil
+	}
+	e, err := h.entity(p.id)
+	if err != nil {
+		h.s.r.drop(p, DropStart, err)
+		return nil
+	}
+	if l := e.pending.Load(); l != nil {
+		return l
+	}
+	if err := e.put(p); err != nil {
+		return h.delay(e, err)
+	}
+	return nil
+}
+
+// entity finds the entity or starts it. It is in the directory before its cell
+// runs, which finds it there.
+func (h *host[M]) entity(id string) (*entity[M], error) {
+	if h.s.r.loads != nil {
+		h.s.meter.messages.Add(1)
+	}
+	r := h.s.r
+	if e := h.find(id); e != nil {
+		e.uses.Count()
+		if e.state != life.Active {
+			h.called(e)
+		}
+		return e, nil
+	}
+	if err := r.typ.memorable(id); err != nil { // told by a node that does not declare Remember
+		return nil, err
+	}
+	e := &entity[M]{id: id, host: h}
+	h.add(e)
+	e.limits = r.limit.entriesOf(e)
+	return e, h.enter(e)
+}
+
+// enter brings a new entity to life, or has it wait until it may live. It is gone
+// after an error.
+func (h *host[M]) enter(e *entity[M]) error {
+	r := h.s.r
+	switch {
+	case h.remembered != nil:
+		return h.remember(e)
+	case !r.typ.Backoff.Wakes && r.backoffs.hold(e.id):
+		e.shut(true)
+		return nil
+	}
+	if err := e.incarnate(); err != nil {
+		h.remove(e)
+		return err
+	}
+	e.become(life.Active)
+	return nil
+}
+
+// release delivers what was held for the previous host's sake.
+func (h *host[M]) release(now time.Time) {
+	for h.held.len() > 0 {
+		p := h.held.pop()
+		if a := p.arrival; a != nil {
+			p.arrival = nil
+			h.s.r.refund(p)
+			h.take(p, *a)
+			continue
+		}
+		if p.expired(now) {
+			h.s.r.refund(p)
+			h.s.r.drop(p, DropExpired, context.DeadlineExceeded)
+			continue
+		}
+		h.resume(p)
+	}
+}
+
+// retry retries the entities whose mailbox was full. While the shard ends, what
+// waits is for its next home.
+func (h *host[M]) retry() {
+	full := h.full
+	h.full = nil
+	if h.ending {
+		return
+	}
+	for _, e := range full {
+		l := e.pending.Load()
+		if l == nil || l.ending {
+			continue // its successor gets them
+		}
+		q := l.wait
+		l.wait = queue[M]{}
+		h.catchUp(e, q)
+	}
+}
+
+// caller gives the entity with this id if ctx is its own.
+func (h *host[M]) caller(ctx context.Context, id string) *entity[M] {
+	cell, ok := actor.Current(ctx).(*actor.Cell[M])
+	if !ok {
+		return nil
+	}
+	if e := h.find(id); e != nil && e.cell.Load() == cell {
+		return e
+	}
+	return nil
+}
+
+// tellSelf takes what an entity tells itself.
+func (h *host[M]) tellSelf(e *entity[M], p message[M]) error {
+	l := e.pending.Load()
+	if l == nil {
+		err := e.offer(p)
+		if !errors.Is(err, actor.ErrStopped) {
+			return h.s.r.refuse(e.id, err)
+		}
+		l = e.shut(true)
+	}
+	if h.ending {
+		l.ending = true // its successor hears it, perhaps before it was itself told to end
+	}
+	if !l.ending {
+		return h.s.r.refuse(e.id, fmt.Errorf("older messages wait for it: %w", actor.ErrFull))
+	}
+	if !actor.Track(p.m).IsZero() { // a drain may have to serve it
+		return h.s.r.enqueue(&l.wait, p)
+	}
+	return h.s.r.enqueue(&l.own, p)
+}
+
+// close lets no entity start any more, and gives the cells to be stopped when the
+// lock is let go of.
+func (h *host[M]) close() []*actor.Cell[M] {
+	s := h.s
+	if s.target != nil && s.target.host == h {
+		s.clearRouteLocked()
+		s.requestHomeLocked()
+	}
+	h.ending = true
+	h.held = queue[M]{items: append(h.unordered(), h.held.take()...)}
+	cells := make([]*actor.Cell[M], 0, len(h.entities))
+	for _, e := range slices.Backward(h.entities) { // the gap of one that is removed is filled from the end
+		if e.incarnated() {
+			cells = append(cells, e.cell.Load())
+			continue
+		}
+		s.backlog.push(e.pending.Load().wait.take()...)
+		s.r.recovery.done(e)
+		h.remove(e)
+	}
+	h.finish()
+	return cells
+}
+
+// finish lets go of the shard when its last entity has ended.
+func (h *host[M]) finish() {
+	s := h.s
+	if !h.ending || len(h.entities) > 0 || s.host != h || h.lingers() {
+		return
+	}
+	for _, p := range h.held.take() {
+		if p.arrival == nil {
+			s.backlog.push(p)
+		} else { // its sender finds the next home by itself
+			s.r.refund(p)
+			s.r.drops.Add(DropBack)
+		}
+	}
+	s.takeBackLocked(h.graceful)
+	h.gone.Store(true)
+	s.host = nil
+	s.requestHomeLocked()
+	s.r.control.Post(region.Drained{Shard: s.shard, Epoch: h.epoch})
+}
+
+// remaining names some of the entities that have not ended yet.
+func (h *host[M]) remaining() (n int, some []string) {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	const few = 10
+	for _, e := range h.entities[:min(few, len(h.entities))] {
+		some = append(some, e.id)
+	}
+	return len(h.entities), some
+}
+
+func (h *host[M]) describe() string {
+	text := fmt.Sprintf("; %d entities", len(h.entities))
+	if !h.await.IsZero() {
+		text += fmt.Sprintf("; %d messages held until %s has sent what it carries over", h.held.len(), h.await)
+	}
+	if h.ending {
+		text += "; waits for them to end"
+	}
+	return text
+}
+
+// those says how many entities do something, and names one; nothing if none does.
+func (h *host[M]) those(what string, does func(*entity[M]) bool) string {
+	n, one := 0, ""
+	for _, e := range h.entities {
+		if does(e) {
+			n, one = n+1, e.id
+		}
+	}
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; %d %s, such as %.80q", n, what, one)
+}
+
+// takeBacklog delivers the backlog that the previous host has sent. A sender's part is used only if
+// heirs confirms that it is complete, since a link reset may have left a gap in it; otherwise the
+// sender redelivers it. Without heirs, the part of a sender that is gone is used as it is.
+func (h *host[M]) takeBacklog(heirs []window.Heir) {
+	r := h.s.r
+	backlog := h.held.takeOut(func(p *message[M]) bool {
+		return p.arrival != nil && (p.arrival.carried || p.arrival.sender == h.await)
+	})
+	missing := map[troupe.ID]int64{}
+	for _, heir := range heirs {
+		missing[heir.Sender] = int64(heir.Carried)
+	}
+	for _, p := range backlog {
+		if p.arrival.carried {
+			missing[p.arrival.sender]--
+		}
+	}
+	for _, p := range backlog {
+		a := *p.arrival
+		p.arrival = nil
+		r.refund(p)
+		switch {
+		case !a.carried:
+			h.take(p, a)
+		case missing[a.sender] == 0, heirs == nil && !r.member(a.sender):
+			h.inherit(p, a)
+		default:
+			r.drops.Add(DropBack)
+		}
+	}
+}
+
+// take takes the next message of a sender, or finds why not; ok is false if there is
+// no room for it, or if this node sends it and has to send another one first.
+func (h *host[M]) take(p message[M], a arrival) (ok bool) {
+	from := h.s.inboundLocked(a.sender)
+	verdict := from.in.Arrive(a.number, a.after)
+	from.forgetAnswers(a.after+1, a.number) // the sender keeps nothing between the two
+	switch verdict {
+	case window.Repeat:
+		h.s.r.drops.Add(DropRepeat)
+		from.answerAgain(a.number, a.number)
+		if from.in.Done(a.number) {
+			h.s.r.acks.add(from.newReceipt(a, nil))
+		}
+	case window.Gap:
+		h.s.r.drops.Add(DropBack)
+		again, tell := from.in.Missing()
+		switch {
+		case a.sender == h.s.r.self:
+			h.s.out.Again(again)
+			return false
+		case tell:
+			h.s.r.sendAcks(a.sender, []window.Confirmation{{Shard: int32(h.s.number), Again: again, Epoch: h.epoch}})
+		}
+	case window.New:
+		p.receipt = from.newReceipt(a, p.ask)
+		from.reserveAnswer(p.receipt)
+		if !h.admit(p) {
+			from.forgetAnswers(a.number, a.number+1)
+			from.in.Refuse(a.number)
+			h.s.r.drops.Add(DropBack)
+			return false
+		}
+		h.s.r.asks.add(h, &p)
+	}
+	return true
+}
+
+// inherit takes a message that the previous owner carries over.
+func (h *host[M]) inherit(p message[M], a arrival) {
+	from := h.s.inboundLocked(a.sender)
+	if !from.in.Carried(a.number) {
+		h.s.r.drops.Add(DropRepeat)
+		return
+	}
+	p.receipt = from.newReceipt(a, p.ask)
+	if q := h.queueFor(p); q != nil {
+		h.s.r.budget.Force(p.id, p.size) // it was taken before
+		q.push(p)
+	}
+	h.s.r.asks.add(h, &p)
+}
+
+// admit has an entity take the message, or wait for it if there is room.
+func (h *host[M]) admit(p message[M]) bool {
+	q := h.queueFor(p)
+	if q == nil {
+		return true
+	}
+	if !h.s.r.overdraw(p.id, p.size) {
+		return false
+	}
+	q.push(p)
+	return true
+}
+
+// queueFor delivers a message with a ticket, or returns the queue in which it must wait.
+func (h *host[M]) queueFor(p message[M]) *queue[M] {
+	if h.ending && p.unread == nil {
+		return &h.held
+	}
+	if l := h.deliver(p); l != nil {
+		return &l.wait
+	}
+	return nil
+}
+
+// maxHeld is how many messages of one entity wait for their order; beyond it the
+// first goes before its time.
+const maxHeld = 1000
+
+// orders are what waits on a shard's owner to be put in order, by entity. The
+// slot's lock guards it.
+type orders[M any] map[string]*window.Order[message[M]]
+
+// inOrder holds a message that has to wait for its place. One that needs none, that is
+// late or for which there is no room is handled at once.
+func (h *host[M]) inOrder(p message[M]) (held bool) {
+	r := h.s.r
+	if r.typ.Order == nil || p.inOrder {
+		return false
+	}
+	key, ok := r.keyOf(p)
+	switch {
+	case !ok:
+		return false
+	case !h.makeRoom(p):
+		r.drops.Add(DropLate)
+		return false
+	}
+	p.inOrder = true
+	o, known := h.orders[p.id]
+	if !known {
+		if h.orders == nil {
+			h.orders = orders[M]{}
+		}
+		o = new(window.Order[message[M]])
+		h.orders[p.id] = o
+	}
+	until := time.Now().Add(r.typ.OrderWithin)
+	if !o.Add(key, until, p) {
+		r.refund(p)
+		r.drops.Add(DropLate)
+		return false
+	}
+	if o.Len() > maxHeld {
+		h.releaseInOrder(o, time.Now())
+	}
+	r.orderDue.by(r.since(until), r.control.Wake)
+	return true
+}
+
+// makeRoom takes a place for one more message of an entity. If there is none, those
+// that are held go before their time, or it would overtake them.
+func (h *host[M]) makeRoom(next message[M]) bool {
+	for h.s.r.charge(next) != nil {
+		o := h.orders[next.id]
+		if o == nil || o.Len() == 0 {
+			return false
+		}
+		p, _ := o.Next(time.Now(), 0)
+		h.resume(p)
+	}
+	return true
+}
+
+// releaseInOrder delivers what has waited long enough.
+func (h *host[M]) releaseInOrder(o *window.Order[message[M]], now time.Time) {
+	for {
+		p, ok := o.Next(now, maxHeld)
+		if !ok {
+			return
+		}
+		h.resume(p)
+	}
+}
+
+// unordered empties what waits when the shard ends here: the next home puts it in
+// order again.
+func (h *host[M]) unordered() (all []message[M]) {
+	for _, id := range slices.Sorted(maps.Keys(h.orders)) {
+		for _, p := range h.orders[id].Take() {
+			p.inOrder = false
+			all = append(all, p)
+		}
+	}
+	h.orders = nil
+	return all
+}
+
+// succeed starts the next incarnation of e with what waits for it.
+func (h *host[M]) succeed(e *entity[M], q queue[M]) {
+	if err := e.incarnate(); err != nil {
+		h.remove(e)
+		h.s.r.dropAll(&q, DropStart, err)
+		return
+	}
+	e.become(life.Active)
+	e.pending.Store(new(pending[M]))
+	h.catchUp(e, q)
+}
+
+// catchUp delivers what waited for e, in order, and opens the direct way behind
+// it. What the cell does not take goes on waiting.
+func (h *host[M]) catchUp(e *entity[M], q queue[M]) {
+	for q.len() > 0 {
+		if err := e.put(*q.first()); err != nil {
+			h.delay(e, err).wait = q
+			return
+		}
+		h.s.r.refund(q.pop())
+	}
+	e.pending.Store(nil)
+}
+
+// delay has e's messages wait, because its cell refused one with err.
+func (h *host[M]) delay(e *entity[M], err error) *pending[M] {
+	l := e.shut(errors.Is(err, actor.ErrStopped))
+	if !l.ending {
+		h.full = append(h.full, e)
+		h.s.r.control.Retry()
+	}
+	return l
+}
+
+// startFailed removes from q what does not wait for the next attempt to start e: asks, whose
+// callers learn the cause at once, and tells that have waited for Type.DeliverWithin.
+func (h *host[M]) startFailed(e *entity[M], q *queue[M], cause error) {
+	r, now := h.s.r, time.Now()
+	asks := q.takeOut(func(p *message[M]) bool {
+		ask := actor.Track(p.m)
+		return !ask.IsZero() && !ask.Started()
+	})
+	r.dropAll(&queue[M]{items: asks}, DropStart, cause)
+	since := h.unstarted[e.id] // no message was consumed since the last attempt
+	for len(since) < q.len() {
+		since = append(since, now)
+	}
+	for ; q.len() > 0 && now.Sub(since[0]) >= r.typ.DeliverWithin; since = since[1:] {
+		r.refund(*q.first())
+		r.drop(q.pop(), DropStart, cause)
+	}
+	if h.unstarted == nil {
+		h.unstarted = map[string][]time.Time{}
+	}
+	h.unstarted[e.id] = since
+}
+
+// backOff has an entity that failed be started again later, with what waits for it.
+// One for which nobody waits, and which does not return by itself, is gone.
+func (h *host[M]) backOff(e *entity[M], q queue[M]) {
+	r := h.s.r
+	spins := !e.started && q.len() > 0 // a failed Start consumes no message
+	resting := r.typ.Backoff.Min >= 0 || spins
+	if resting {
+		r.backoffs.begin(e.id)
+	}
+	r.control.Wake() // its end is to be waited for
+	if resting && r.typ.Backoff.Wakes && q.len() > 0 && !spins {
+		r.backoffs.end(e.id)
+		resting = false
+	}
+	switch {
+	case !e.returns() && q.len() == 0:
+		e.become(life.None)
+		h.remove(e)
+	case resting:
+		e.become(life.WaitingForRestart)
+		e.pending.Load().wait = q
+	default:
+		e.become(life.WaitingForRestart)
+		h.succeed(e, q)
+	}
+}
+
+// start starts an entity with what waits for it.
+func (h *host[M]) start(e *entity[M]) {
+	l := e.pending.Load()
+	q := l.wait
+	l.wait = queue[M]{}
+	h.succeed(e, q)
+}

@@ -1,0 +1,330 @@
+package shard
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/placement"
+	life "github.com/troupe-go/troupe/shard/internal/entity"
+	"github.com/troupe-go/troupe/shard/internal/remember"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A memory is what is stored of a hosted shard: the ids of its entities that are
+// to be started again wherever the shard lives. An entity is stored before it is
+// started, and forgotten when it has ended of its own accord. The slot's lock guards
+// it; the keeper asks the store.
+type remembered struct {
+	ids   life.Book
+	read  bool      // what was stored before is known; until then nobody starts
+	kept  bool      // the keeper has it
+	since time.Time // of what the keeper does now
+	tries int       // of that which failed
+
+	unwritten int         // entities that have ended, and are still stored
+	linger    *time.Timer // until the shard, which has ended here, waits for that no longer
+}
+
+// remember has an entity wait until it is stored that it starts.
+func (h *host[M]) remember(e *entity[M]) error {
+	e.shut(true)
+	if h.fence == nil {
+		h.remove(e)
+		return ErrNoStore
+	}
+	if !h.remembered.read {
+		return nil
+	}
+	return h.enlist(e)
+}
+
+// enlist has it stored that an entity starts.
+func (h *host[M]) enlist(e *entity[M]) error {
+	if !h.remembered.ids.Start(e.id, store.MaxValue) {
+		h.remove(e)
+		return ErrRememberFull
+	}
+	e.become(life.RememberingStart)
+	h.keep()
+	return nil
+}
+
+// forget has it stored that an entity has ended of its own accord. What came for
+// it meanwhile has it start again.
+func (h *host[M]) forget(e *entity[M], q queue[M]) {
+	e.become(life.Passivating)
+	e.become(life.RememberingStop)
+	e.pending.Load().wait = q
+	h.erase(e.id)
+}
+
+// erase has an id taken out of the store.
+func (h *host[M]) erase(id string) {
+	h.remembered.unwritten++
+	h.remembered.ids.Stop(id)
+	h.keep()
+}
+
+// lingerFor is how long a move waits for the store to forget who has ended.
+const lingerFor = time.Second
+
+// lingers tells whether a shard whose entities have all ended is kept a moment longer:
+// its next home would start those again that the store has not forgotten yet.
+func (h *host[M]) lingers() bool {
+	m := h.remembered
+	if m == nil || m.unwritten <= 0 || m.tries > 0 || h.s.r.ended.Load() {
+		return false
+	}
+	if m.linger == nil {
+		m.linger = time.AfterFunc(lingerFor, func() {
+			h.s.mu.Lock()
+			defer h.s.mu.Unlock()
+			m.unwritten = 0
+			h.finish()
+		})
+	}
+	return true
+}
+
+// keep has the keeper look after the shard.
+func (h *host[M]) keep() {
+	if m := h.remembered; !m.kept {
+		m.kept, m.since = true, time.Now()
+		h.s.r.rememberer.Add(h)
+	}
+}
+
+// recall takes in what was stored: who is remembered starts at the pace of the
+// node, who is not and has been waiting is stored now.
+func (h *host[M]) recall() {
+	h.remembered.read = true
+	r := h.s.r
+	var strangers []string
+	for _, id := range h.remembered.ids.IDs() {
+		if h.s.belongs(id) != nil {
+			strangers = append(strangers, id)
+			continue
+		}
+		e := h.find(id)
+		if e == nil {
+			e = &entity[M]{id: id, host: h}
+			h.add(e)
+			e.limits = r.limit.entriesOf(e)
+			e.shut(true)
+		}
+		e.become(life.RememberedNotCreated)
+		r.recovery.add(e, e.pending.Load().wait.len() > 0)
+	}
+	for i := len(h.entities) - 1; i >= 0; i-- { // some are removed: their gap is filled from the end
+		if e := h.entities[i]; e.state == life.None {
+			h.renew(e)
+		}
+	}
+	if len(strangers) > 0 {
+		r.warnings.Warn("remembered entities are not started, for ShardOf puts them into other shards now", "remembered elsewhere",
+			slog.String("shard", h.s.shard), slog.Int("entities", len(strangers)), slog.String("first", strangers[0]))
+	}
+}
+
+// renew starts an entity for which something waits, by way of the store.
+func (h *host[M]) renew(e *entity[M]) {
+	l := e.pending.Load()
+	if l.wait.len() == 0 {
+		h.remove(e)
+		return
+	}
+	if err := h.enlist(e); err != nil {
+		q := l.wait
+		l.wait = queue[M]{}
+		h.s.r.dropAll(&q, DropStart, fmt.Errorf("start entity %s: %w", h.s.r.Describe(e.id), err))
+	}
+}
+
+// stored goes on with the entities whose start or end is stored by now.
+func (h *host[M]) stored(w life.Write) {
+	for _, id := range w.Started {
+		if e := h.find(id); e != nil && e.state == life.RememberingStart {
+			h.start(e)
+		}
+	}
+	h.remembered.unwritten -= len(w.Stopped)
+	for _, id := range w.Stopped {
+		if e := h.find(id); e != nil && e.state == life.RememberingStop {
+			e.become(life.None)
+			h.renew(e)
+		}
+	}
+}
+
+// called tells an entity that waits to be started that somebody waits for it.
+func (h *host[M]) called(e *entity[M]) {
+	r := h.s.r
+	switch {
+	case e.expected():
+		r.recovery.first(e)
+	case e.backingOff() && r.typ.Backoff.Wakes:
+		r.backoffs.end(e.id)
+		h.start(e)
+	}
+}
+
+// A recovery has the entities of a type that are remembered, or always live, started
+// on this node, over all its shards, no faster than the type allows. To wait for one's turn is no failure:
+// nothing ends because of it. Its lock is a leaf. A nil one has nothing to do.
+type recovery[M any] struct {
+	r  *router[M]
+	mu sync.Mutex
+	of *life.Starter[*entity[M]]
+}
+
+const (
+	defaultRecoverRate = 1000
+	defaultRecoverOpen = 64
+	recoverBatches     = 20 // in a second, if there are so many to recover in one
+)
+
+func newRecovery[M any](r *router[M]) *recovery[M] {
+	batch := max(1, r.typ.RecoverRate/recoverBatches)
+	return &recovery[M]{r: r, of: life.NewStarter[*entity[M]](life.Pace{
+		Batch: batch, Every: time.Duration(batch) * time.Second / time.Duration(r.typ.RecoverRate), Open: r.typ.RecoverOpen,
+	})}
+}
+
+// add has an entity started in its turn, or, if it is wanted, before those that are not.
+func (r *recovery[M]) add(e *entity[M], wanted bool) {
+	r.mu.Lock()
+	r.of.Add(e)
+	if wanted {
+		r.of.First(e)
+	}
+	r.mu.Unlock()
+	r.r.control.Wake()
+}
+
+// first has an entity started before those that are not wanted.
+func (r *recovery[M]) first(e *entity[M]) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.of.First(e)
+}
+
+// done lets go of an entity that has started, or will not: another one may.
+func (r *recovery[M]) done(e *entity[M]) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	r.of.Acked(e, true)
+	more := r.of.Waiting() > 0
+	r.mu.Unlock()
+	if more {
+		r.r.control.Wake()
+	}
+}
+
+// wake is when somebody is to be started; zero for never.
+func (r *recovery[M]) wake() time.Time {
+	if r == nil {
+		return time.Time{}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.of.Wake(time.Now())
+}
+
+// step gives those whose turn it is.
+func (r *recovery[M]) step(now time.Time) []*entity[M] {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.of.Step(now)
+}
+
+// always are the ids of [Type.Always] by the number of their shard. Nobody needs to
+// remember or remind anybody of them, for every node knows them all: who decides
+// sees to it that their shards have homes, and a home that it starts them. It does
+// not change.
+type always map[int][]string
+
+func newAlways[M any](t Type[M]) always {
+	if len(t.Always) == 0 {
+		return nil
+	}
+	in := always{}
+	for _, id := range t.Always {
+		n := t.ShardOf(id, t.Shards)
+		in[n] = append(in[n], id)
+	}
+	return in
+}
+
+// shards are those that have to have a home, by number.
+func (in always) shards() []string {
+	var names []string
+	for _, n := range slices.Sorted(maps.Keys(in)) {
+		names = append(names, placement.ShardText(n))
+	}
+	return names
+}
+
+// populate has the entities of a newly hosted shard that always live started at the
+// pace of the node. They are there before any message can be, and so is what their
+// messages wait in.
+func (h *host[M]) populate() {
+	r := h.s.r
+	for _, id := range r.always[h.s.number] {
+		e := &entity[M]{id: id, host: h, always: true}
+		h.add(e)
+		e.limits = r.limit.entriesOf(e)
+		e.shut(true)
+		e.become(life.Expected)
+		r.recovery.add(e, false)
+	}
+}
+
+// Request implements [remember.Shard].
+func (h *host[M]) Request() (*remember.Request, bool) {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	switch m := h.remembered; {
+	case h.s.host != h || h.ending && !m.read:
+		return nil, false
+	case !m.read:
+		return &remember.Request{Fence: h.fence}, true
+	}
+	w, ok := h.remembered.ids.Next()
+	return &remember.Request{Fence: h.fence, Write: &w}, ok
+}
+
+// Complete implements [remember.Shard].
+func (h *host[M]) Complete(r *remember.Request, err error) (failures int) {
+	h.s.mu.Lock()
+	defer h.s.mu.Unlock()
+	defer h.finish() // the handoff may have waited for this request
+	m := h.remembered
+	switch {
+	case h.s.host != h || h.ending && !m.read:
+		return 0
+	case err != nil:
+		m.tries++
+		return m.tries
+	}
+	m.kept, m.tries = false, 0
+	if r.Write == nil {
+		m.ids = r.IDs
+		h.recall()
+	} else {
+		m.ids.Written(uint64(r.Revision))
+		h.stored(*r.Write)
+	}
+	if m.ids.Due() {
+		h.keep()
+	}
+	return 0
+}

@@ -1,0 +1,219 @@
+package shard
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard/internal/window"
+)
+
+// An arrival is what came with a message that its sender keeps.
+type arrival struct {
+	sender        troupe.ID
+	number, after uint64
+	repeat        bool // a former owner may have handled it
+	carried       bool // the previous owner had taken it
+}
+
+// An inbound is what this node knows of the messages of one sender for one shard. It
+// outlives a tenure until it was handed on to the next owner. The slot's lock guards it.
+type inbound[M any] struct {
+	s         *slot[M]
+	sender    troupe.ID
+	member    bool      // it was one when last looked at
+	keepUntil time.Time // even after it has left, because its custodians may ask
+	in        window.In
+	carried   uint64       // how many were sent on to the next owner
+	spare     []receipt[M] // for the next messages
+
+	done     []uint64 // what is about to be confirmed; see confirms
+	answered []answer // and what need not be
+	answers  []answer // that may have to be given again, by number or nearly
+}
+
+// A ticket goes with a message to its entity, and comes back when that has handled it.
+type receipt[M any] struct {
+	from   *inbound[M]
+	ask    *asked // of the sender; nil if it is none
+	number uint64
+	repeat bool
+}
+
+// Handled is called by the entity's cell.
+func (t *receipt[M]) Handled() {
+	if t.ask != nil && t.ask.repeatable() && t.ask.reserved.Swap(false) {
+		return // its answer confirms it, and is kept already
+	}
+	if r := t.from.s.r; r.acks.add(t) {
+		r.FlushAcks()
+	}
+}
+
+func (t *receipt[M]) message() (id MessageID, repeat bool) {
+	return MessageID{Sender: t.from.sender, Shard: t.from.s.shard, Number: t.number}, t.repeat
+}
+
+// receiptOf is the ticket that a message comes back with out of a cell; nil if it had none.
+func receiptOf[M any](r actor.Receipt) *receipt[M] {
+	t, _ := r.(*receipt[M])
+	return t
+}
+
+func (from *inbound[M]) keepFor(d time.Duration) {
+	if until := time.Now().Add(d); until.After(from.keepUntil) {
+		from.keepUntil = until
+	}
+}
+
+// newReceipt makes the ticket of a message. Those of tells are made many at a time; one of
+// an ask would keep the answers of all the others in memory.
+func (from *inbound[M]) newReceipt(a arrival, ask *asked) *receipt[M] {
+	if ask != nil && ask.asker == a.sender {
+		return &receipt[M]{from: from, ask: ask, number: a.number, repeat: a.repeat}
+	}
+	const many = 32
+	if len(from.spare) == 0 {
+		from.spare = make([]receipt[M], many)
+	}
+	t := &from.spare[0]
+	from.spare = from.spare[1:]
+	*t = receipt[M]{from: from, number: a.number, repeat: a.repeat}
+	return t
+}
+
+// How much is kept of the answers that one sender's asks of one shard have had.
+const (
+	maxAnswers = 64
+	maxAnswer  = 4 << 10 // bytes of one
+)
+
+// An answer was given to an ask that its sender keeps. It confirms the request by
+// itself, so the request is confirmed in no other way, and stays open here, as long as
+// the answer can be given again: if a link has lost it the sender, which waits, sends
+// the request again or asks what became of it.
+type answer struct {
+	number uint64
+	ask    *asked
+}
+
+// reserveAnswer gives the ask of a ticket its place among the answers before there is
+// one, if a place is free. Its entity then has nothing to report, which spares most asks
+// a second visit to the slot. The slot's lock is held, as for all that follows.
+func (from *inbound[M]) reserveAnswer(t *receipt[M]) {
+	if t.ask != nil && len(from.answers) < maxAnswers {
+		t.ask.reserved.Store(true)
+		from.answers = append(from.answers, answer{t.number, t.ask})
+	}
+}
+
+// keepAnswer keeps an answer that was given, in place of the oldest if there are many.
+func (from *inbound[M]) keepAnswer(a answer) {
+	if !a.ask.repeatable() {
+		from.in.Handled(a.number)
+		return
+	}
+	if a.ask.reserved.Swap(false) {
+		return
+	}
+	if len(from.answers) == maxAnswers {
+		// One that is not handled yet loses only its place, and comes here when it is.
+		if oldest := from.answers[0]; !oldest.ask.reserved.Swap(false) {
+			from.in.Handled(oldest.number)
+		}
+		from.answers = slices.Delete(from.answers, 0, 1)
+	}
+	from.answers = append(from.answers, a)
+}
+
+// forgetAnswers forgets those to requests that the sender does not keep any more:
+// from one number up to before another.
+func (from *inbound[M]) forgetAnswers(lo, hi uint64) {
+	if lo >= hi {
+		return
+	}
+	kept := from.answers[:0]
+	for _, a := range from.answers {
+		if lo <= a.number && a.number < hi {
+			from.in.Handled(a.number)
+		} else {
+			kept = append(kept, a)
+		}
+	}
+	clear(from.answers[len(kept):])
+	from.answers = kept
+}
+
+// answerAgain gives the answers to the requests from one number to another once more.
+func (from *inbound[M]) answerAgain(first, last uint64) {
+	for _, a := range from.answers {
+		if first <= a.number && a.number <= last && a.ask.repeatable() {
+			a.ask.repeat()
+		}
+	}
+}
+
+// How long a confirmation waits for others, and how many go at once.
+const (
+	ackEvery    = 5 * time.Millisecond
+	maxAckBatch = 256
+)
+
+// confirms collects what entities have handled until it is confirmed. Its lock is a
+// leaf: whoever holds a slot's lock may take it.
+type ackBatch[M any] struct {
+	mu       sync.Mutex
+	receipts []*receipt[M]
+	other    []*receipt[M] // the memory of the batch before
+
+	settling sync.Mutex
+	ranges   []window.Range // the memory of those of one batch
+	called   atomic.Bool    // the loop knows that something waits
+	wake     func()         // has it look
+}
+
+// add notes that a message was handled, and tells whether there are enough to confirm
+// them at once, for who holds no slot's lock.
+func (c *ackBatch[M]) add(t *receipt[M]) (enough bool) {
+	c.mu.Lock()
+	c.receipts = append(c.receipts, t)
+	n := len(c.receipts)
+	c.mu.Unlock()
+	if !c.called.Load() && c.called.CompareAndSwap(false, true) {
+		c.wake()
+	}
+	return n >= maxAckBatch
+}
+
+func (c *ackBatch[M]) take() []*receipt[M] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	list := c.receipts
+	c.receipts = c.other[:0]
+	c.other = list
+	return list
+}
+
+// confirmation notes what of a sender was handled, and says it; the ranges are appended.
+func (from *inbound[M]) confirmation(ranges []window.Range) (window.Confirmation, []window.Range) {
+	s := from.s
+	s.mu.Lock()
+	from.keepFor(s.r.typ.Retry)
+	for _, n := range from.done {
+		from.in.Handled(n)
+	}
+	for _, a := range from.answered {
+		from.keepAnswer(a)
+	}
+	s.mu.Unlock()
+	c := window.Confirmation{Shard: int32(s.number)}
+	first := len(ranges)
+	ranges = window.Compact(ranges, from.done)
+	c.Done = ranges[first:len(ranges):len(ranges)]
+	clear(from.answered)
+	from.done, from.answered = from.done[:0], from.answered[:0]
+	return c, ranges
+}

@@ -1,0 +1,84 @@
+// Package authority connects the core that places shards, a coordinator or a ring, to the store.
+package authority
+
+import (
+	"log/slog"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/shard/internal/coordinator"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/store"
+)
+
+// An authority is this node's part in deciding where the shards of a type live: a
+// core, and what it needs beside the control loop's hands. The loop alone uses it,
+// and sends what it says.
+type Authority interface {
+	// view, hear, absent and tick step the core: the membership changed, a message
+	// came that is not for the region, a node has not joined the type, it is time.
+	View(now time.Time, v *troupe.View) Output
+	Receive(now time.Time, from troupe.ID, m protocol.Message) Output
+	Absent(now time.Time, node troupe.ID) Output
+	Tick(now time.Time) Output
+	// leave: this node leaves gracefully.
+	Leave(now time.Time) Output
+	// reports are steps that wait to be taken on the loop.
+	Completions() <-chan Completion
+	// end is called behind the loop's end. A busy node is one where entities may
+	// still run.
+	End(busy bool)
+	// why tells what a shard waits for, and waits what all wait for.
+	Why(shard string) []troupe.Wait
+	Waits() []protocol.Waiting
+	// deciders are the nodes that know best where a shard is to live, the one to turn
+	// to first; none when nobody decides.
+	Deciders(shard string) []troupe.ID
+	// relocate does what an operator wants, or says why not.
+	Relocate(now time.Time, want Relocation) (Output, error)
+}
+
+// said is what came of a step.
+type Output struct {
+	Send []protocol.Packet
+	Wake time.Time // when it is time next; zero for never
+	// alone: this node leaves, and nobody else is there to take what it has, nor is
+	// known to come.
+	Alone bool
+}
+
+// A relocation is what an operator wants of a shard.
+type Relocation struct {
+	Shard   string
+	To      troupe.Address // zero: anywhere
+	Now     bool           // refused unless it can go there now
+	Release bool           // it must leave its home
+}
+
+// Errors of Relocate, documented in package shard.
+const (
+	ErrNoShard   = actor.Error("shard: no such shard")
+	ErrUnfit     = actor.Error("shard: the node cannot take it")
+	ErrUnsettled = actor.Error("shard: it has no home to leave")
+	ErrUndecided = actor.Error("shard: nobody decides where shards live now")
+	ErrComputed  = actor.Error("shard: a ring computes where shards live")
+)
+
+// Config is what both kinds of authority need.
+type Config struct {
+	Self     troupe.ID
+	Store    store.Store // may be nil for a coordinator
+	Ring     store.Ring  // names the cluster and the type
+	Log      *slog.Logger
+	Warnings *drops.Log
+}
+
+// NewCoordinator returns the authority of a type without a ring.
+func NewCoordinator(core *coordinator.Core, cfg Config) Authority {
+	return &coordinatorAuthority{
+		core: core, caller: newStoreCaller(raiseWithin), log: logger{cfg.Log, cfg.Warnings}.logCoordinator,
+		store: coordinatorStore{cfg.Store, cfg.Ring, cfg.Warnings},
+	}
+}

@@ -1,0 +1,164 @@
+package authority
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/ring"
+	"github.com/troupe-go/troupe/store"
+)
+
+// ringing is the authority of a type with a ring: this node's own core, and what
+// connects it to the store, so that neither waits for the other.
+type ringAuthority struct {
+	core   *ring.Core
+	locks  ringLocks
+	lease  *leaseRenewer
+	caller *storeCaller
+	valid  *validity
+	log    func(ring.Event)
+}
+
+// newRinging opens the way to the store, on which nothing goes before the first
+// view. Its goroutines end with end.
+func NewRing(core *ring.Core, lease time.Duration, cfg Config) (Authority, *actor.Hold, error) {
+	locks, log := ringLocks{cfg.Store, cfg.Ring, cfg.Self.String()}, logger{cfg.Log, cfg.Warnings}.logRing
+	a := &ringAuthority{core: core, locks: locks, caller: newStoreCaller(lease / tries), valid: newValidity(), log: log}
+	var err error
+	if a.lease, err = newLeaseRenewer(locks, lease, func(in ring.Input) { a.caller.complete(a.completion(in)) }); err != nil {
+		return nil, nil, fmt.Errorf("ring lease: %w", err)
+	}
+	return a, a.valid.hold(), nil
+}
+
+func (a *ringAuthority) step(now time.Time, in ring.Input) Output {
+	out := a.core.Step(now, in)
+	a.valid.extend(out.OwnedUntil)
+	a.lease.setDesired(out.Seat)
+	if out.Ask != nil {
+		a.caller.do(func(ctx context.Context) Completion { return a.completion(a.locks.ask(ctx, out.Ask)) })
+	}
+	for _, e := range out.Events {
+		a.log(e)
+	}
+	return Output{out.Send, out.Wake, a.core.Alone()}
+}
+
+func (a *ringAuthority) completion(in ring.Input) Completion {
+	return func(now time.Time) Output { return a.step(now, in) }
+}
+
+func (a *ringAuthority) View(now time.Time, v *troupe.View) Output {
+	return a.step(now, ring.ViewChanged{View: v})
+}
+
+func (a *ringAuthority) Receive(now time.Time, from troupe.ID, m protocol.Message) Output {
+	return a.step(now, ring.Received{From: from, Msg: m})
+}
+
+func (a *ringAuthority) Absent(now time.Time, node troupe.ID) Output {
+	return a.step(now, ring.NoPort{From: node})
+}
+
+func (a *ringAuthority) Leave(now time.Time) Output { return a.step(now, ring.Leave{}) }
+
+func (a *ringAuthority) Tick(now time.Time) Output { return a.step(now, ring.Tick{}) }
+
+func (a *ringAuthority) Completions() <-chan Completion { return a.caller.completions }
+
+func (a *ringAuthority) Why(shard string) []troupe.Wait { return a.core.Why(shard) }
+
+func (a *ringAuthority) Waits() []protocol.Waiting { return a.core.Waits() }
+
+// Deciders are who has the shard's lock, and who should have it.
+func (a *ringAuthority) Deciders(shard string) (ids []troupe.ID) {
+	if home, ok := a.core.Home(shard); ok {
+		ids = append(ids, home.Node)
+	}
+	if id, ok := a.core.Assigned(shard); ok && !slices.Contains(ids, id) {
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// Relocate has a shard released that is here; nobody can wish where it goes.
+func (a *ringAuthority) Relocate(now time.Time, want Relocation) (Output, error) {
+	if !want.Release {
+		return a.Tick(now), fmt.Errorf("%w: give nodes other weights, or release the shard", ErrComputed)
+	}
+	if home, ok := a.core.Home(want.Shard); !ok || home.Node.String() != a.locks.runner {
+		return a.Tick(now), fmt.Errorf("%w: shard %s is not here", ErrUnsettled, want.Shard)
+	}
+	if waits := a.core.Why(want.Shard); len(waits) > 0 {
+		return a.Tick(now), fmt.Errorf("%w: shard %s: %s", ErrUnsettled, want.Shard, waits[0])
+	}
+	return a.step(now, ring.Release{Shard: want.Shard}), nil
+}
+
+// End gives up the seat, or leaves it to run out if something may still run here
+// that its locks are for.
+func (a *ringAuthority) End(busy bool) {
+	a.valid.end()
+	a.caller.close()
+	a.lease.close(busy)
+}
+
+// ringLocks are the locks of one ring, as this node sees them.
+type ringLocks struct {
+	store  store.Locks
+	ring   store.Ring
+	runner string // this node
+}
+
+// ask carries out a request and gives the answer.
+func (l ringLocks) ask(ctx context.Context, r ring.Request) ring.Input {
+	in, err := l.carryOut(ctx, r)
+	if err != nil {
+		return ring.Failed{Cause: err.Error()}
+	}
+	return in
+}
+
+func (l ringLocks) carryOut(ctx context.Context, r ring.Request) (ring.Input, error) {
+	switch r := r.(type) {
+	case ring.Look:
+		seats, locks, err := l.store.Table(ctx, l.ring)
+		return ring.Table{Seats: seatsOf(seats), Locks: locksOf(locks)}, err
+	case ring.Take:
+		locks, err := l.store.Take(ctx, l.ring, l.runner, store.Token(r.Token), r.Shards)
+		return ring.Taken{Locks: locksOf(locks)}, err
+	case ring.Give:
+		return ring.Given{}, l.store.Give(ctx, l.ring, l.runner, store.Token(r.Token), locksFor(r.Locks))
+	default:
+		return nil, fmt.Errorf("ask the store for %T: there is no such request", r)
+	}
+}
+
+func seatsOf(seats []store.TakenSeat) []ring.Seat {
+	out := make([]ring.Seat, len(seats))
+	for i, s := range seats {
+		out[i] = ring.Seat{Runner: s.Runner, Token: uint64(s.Token), Note: s.Note}
+	}
+	return out
+}
+
+func locksOf(locks []store.Lock) []ring.Lock {
+	out := make([]ring.Lock, len(locks))
+	for i, l := range locks {
+		out[i] = ring.Lock{Shard: l.Shard, Runner: l.Runner, Token: uint64(l.Token), Epoch: protocol.Epoch(l.Epoch)}
+	}
+	return out
+}
+
+func locksFor(locks []ring.Lock) []store.Lock {
+	out := make([]store.Lock, len(locks))
+	for i, l := range locks {
+		out[i] = store.Lock{Shard: l.Shard, Runner: l.Runner, Token: store.Token(l.Token), Epoch: store.Epoch(l.Epoch)}
+	}
+	return out
+}

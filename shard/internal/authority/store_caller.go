@@ -1,0 +1,50 @@
+package authority
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// A desk asks the store what a core wants to know, off the loop, and has the loop
+// take the step with the answer. A core asks for one thing at a time.
+type storeCaller struct {
+	limit       time.Duration // of each request
+	completions chan Completion
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	work   sync.WaitGroup // of the request in hand
+}
+
+// A report is a step of a core that waits to be taken on the loop.
+type Completion func(now time.Time) Output
+
+func newStoreCaller(limit time.Duration) *storeCaller {
+	d := &storeCaller{limit: limit, completions: make(chan Completion)}
+	d.ctx, d.cancel = context.WithCancel(context.Background())
+	return d
+}
+
+// do begins a request.
+func (d *storeCaller) do(request func(context.Context) Completion) {
+	d.work.Go(func() {
+		ctx, cancel := context.WithTimeout(d.ctx, d.limit)
+		defer cancel()
+		d.complete(request(ctx))
+	})
+}
+
+// complete waits until the loop takes the step, or the desk is closed.
+func (d *storeCaller) complete(r Completion) {
+	select {
+	case d.completions <- r:
+	case <-d.ctx.Done():
+	}
+}
+
+// close ends the request in hand and waits for it.
+func (d *storeCaller) close() {
+	d.cancel()
+	d.work.Wait()
+}

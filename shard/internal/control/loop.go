@@ -1,0 +1,530 @@
+// Package control runs the event loop that steps one entity type's protocol cores on a node.
+package control
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/shard/internal/authority"
+	"github.com/troupe-go/troupe/shard/internal/coordinator"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/region"
+	"github.com/troupe-go/troupe/transport"
+)
+
+// A control is the one goroutine that steps a type's cores on this node, the
+// region's and the authority's, and has carried out what they decide.
+//
+// What other nodes send waits in two bounded inboxes. When the one for markers is
+// full their lanes wait with it, for none may be lost. When the one for control
+// messages is full they are dropped, for they share their lane with heartbeats,
+// and the protocol repeats what needs an answer. What this node itself has to say waits in a list that is
+// bounded by what can be said, a few words per shard, so that saying it blocks no
+// teller.
+type Loop struct {
+	port     Port
+	executor Executor
+	self     troupe.ID
+	log      *slog.Logger
+	drop     func(reason string)
+	warnings *drops.Log
+
+	region    *region.Core
+	authority authority.Authority
+	eligible  *coordinator.Eligibility
+	toSelf    []received // what the cores of this node say to each other
+	settling  bool       // it is being worked off
+	alone     bool       // the region knows that nobody will take what it has
+
+	markers  chan region.Input
+	inbox    chan received
+	views    *wake.Latest[troupe.View]
+	posts    *wake.List[region.Input]
+	queries  chan func()
+	retrying atomic.Bool // a lane or mailbox was full
+	againAt  time.Time
+
+	role       string
+	hosts      atomic.Bool // this node has the role
+	registered atomic.Bool
+	disagrees  atomic.Bool   // the coordinator declares the type differently: what waits here can go nowhere
+	left       chan struct{} // closed when a leave is complete
+	hasLeft    bool
+	stopping   chan struct{}
+	stopped    chan struct{}
+
+	regionWake, authorityWake time.Time
+
+	watch   *watch
+	trouble atomic.Pointer[[]Trouble]
+	overdue atomic.Uint64
+	observe func(Trouble) // hears of each trouble once
+}
+
+// hands do what the cores decided, and what is due by the clock. They are used
+// by the loop alone.
+type Executor interface {
+	// do carries out one action.
+	Do(now time.Time, a region.Action)
+	// again goes on with what a full lane or mailbox had stopped.
+	Retry(now time.Time)
+	// giveUp lets go of what waits for homes, since nobody will name any.
+	DropBuffered()
+	// housekeep does what is due by now; due tells when that is next.
+	Housekeep(now time.Time)
+	Due() time.Time
+	// waits tells what the hands themselves wait for.
+	Waits() []protocol.Waiting
+	// settle confirms what entities have handled.
+	FlushAcks()
+}
+
+// A word is a control message and who says it; none at all if that node has not
+// joined the type.
+type received struct {
+	from troupe.ID
+	msg  protocol.Message
+}
+
+const (
+	InboxSize  = 1024
+	RetryAfter = 10 * time.Millisecond // until a full lane or mailbox is tried again
+)
+
+// ErrEnded and the drop reasons are documented in package shard.
+const (
+	ErrEnded      = actor.Error("shard: this node has ended")
+	DropControl   = "control message not understood"
+	DropLane      = "control message not sent"
+	DropBusy      = "control message not taken, since too many wait"
+	DropStaleNote = "stale route not reported"
+)
+
+// A Port sends frames to the same type on other nodes.
+type Port interface {
+	Send(to troupe.ID, lane transport.Lane, frame []byte) error
+}
+
+// Config configures a Loop.
+type Config struct {
+	Self      troupe.ID
+	Type      string
+	Region    region.Settings
+	Overdue   time.Duration
+	Authority authority.Authority
+	Log       *slog.Logger
+	Warnings  *drops.Log
+	Drop      func(reason string)
+	Observe   func(Trouble)
+}
+
+// New returns a loop that is not running yet.
+func New(cfg Config, executor Executor) *Loop {
+	set := cfg.Region
+	c := &Loop{
+		executor: executor, self: cfg.Self, log: cfg.Log, warnings: cfg.Warnings, drop: cfg.Drop, observe: cfg.Observe,
+		region: region.New(cfg.Self, set), authority: cfg.Authority, role: set.Role,
+		eligible: coordinator.NewEligibility(cfg.Self, coordinator.Settings{Role: set.Role, Agree: set.Agree, Retry: set.Retry}, set.Own),
+		watch:    newWatch(cfg.Type, cfg.Overdue, set.HandOffTimeout),
+		markers:  make(chan region.Input, InboxSize), inbox: make(chan received, InboxSize), queries: make(chan func()),
+		views: wake.NewLatest[troupe.View](), posts: wake.NewList[region.Input](),
+		left: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
+	}
+	c.hosts.Store(set.Role == "") // until this node's roles are known
+	return c
+}
+
+// Run is the loop, until stop is called or the node is done.
+func (c *Loop) Run(port Port, nodeDone <-chan struct{}) {
+	c.port = port
+	defer close(c.stopped)
+	timer := time.NewTimer(wake.Until(time.Now()))
+	defer timer.Stop()
+	for {
+		select {
+		case <-c.stopping:
+			return
+		case <-nodeDone:
+			return
+		case w := <-c.inbox:
+			c.dispatch(time.Now(), w)
+		case in := <-c.markers:
+			c.stepRegion(time.Now(), in)
+		case <-c.views.Changed():
+			c.view(time.Now(), c.views.Load())
+		case <-c.posts.Ready():
+			c.applyLatestView()
+			for _, in := range c.posts.Take() {
+				c.stepRegion(time.Now(), in)
+				if _, leaves := in.(region.Leave); leaves {
+					c.apply(time.Now(), c.authority.Leave(time.Now()))
+				}
+			}
+		case step := <-c.authority.Completions():
+			now := time.Now()
+			c.apply(now, step(now))
+		case ask := <-c.queries:
+			c.applyLatestView()
+			ask()
+		case <-timer.C:
+			c.tick(time.Now())
+		}
+		c.elect(time.Now())
+		c.checkWaits(time.Now())
+		timer.Reset(wake.Until(c.wake(time.Now())))
+	}
+}
+
+// applyLatestView takes in the newest view before what was said or asked after it: a leave that
+// did not know who has just come would let go of what is for them.
+func (c *Loop) applyLatestView() {
+	select {
+	case <-c.views.Changed():
+		c.view(time.Now(), c.views.Load())
+	default:
+	}
+}
+
+func (c *Loop) view(now time.Time, v *troupe.View) {
+	if m, ok := v.SelfMember(); ok {
+		c.hosts.Store(m.HasRole(c.role))
+	}
+	v = c.eligible.See(v)
+	c.stepRegion(now, region.ViewChanged{View: v})
+	c.apply(now, c.authority.View(now, v))
+}
+
+// elect keeps refused nodes from becoming the authority.
+func (c *Loop) elect(now time.Time) {
+	for {
+		switch {
+		case c.region.Disagrees():
+			c.eligible.Refused()
+		case c.region.Registered():
+			c.eligible.Accepted(c.region.Coordinator())
+		}
+		send, view := c.eligible.Step(now)
+		c.sendAll(now, send)
+		if view == nil {
+			return
+		}
+		c.view(now, view)
+	}
+}
+
+// dispatch steps the core that a control message is for.
+func (c *Loop) dispatch(now time.Time, w received) {
+	c.eligible.Hear(w.from, w.msg)
+	switch w.msg.(type) {
+	case protocol.Declaration:
+	case nil:
+		c.stepRegion(now, region.NoPort{From: w.from})
+		c.apply(now, c.authority.Absent(now, w.from))
+	case protocol.Order, protocol.StaleRoute, protocol.HighestTerm:
+		c.stepRegion(now, region.Received{From: w.from, Msg: w.msg})
+		if _, order := w.msg.(protocol.Order); order && w.from != c.self {
+			c.apply(now, c.authority.Receive(now, w.from, w.msg)) // who else gives any?
+		}
+	default:
+		c.apply(now, c.authority.Receive(now, w.from, w.msg))
+	}
+}
+
+func (c *Loop) stepRegion(now time.Time, in region.Input) {
+	if _, over := in.(region.Drained); over {
+		c.executor.FlushAcks() // before others hear of it, so that they do not send again what was handled here
+	}
+	out := c.region.Step(now, in)
+	for _, a := range out.Do {
+		c.executor.Do(now, a)
+	}
+	for _, e := range out.Events {
+		c.logRegion(e)
+	}
+	c.regionWake = out.Wake
+	c.registered.Store(c.region.Registered())
+	if d := c.region.Disagrees(); c.disagrees.Swap(d) != d && d {
+		c.executor.DropBuffered()
+	}
+	if out.Left && !c.hasLeft {
+		c.hasLeft = true
+		close(c.left)
+	}
+	c.sendAll(now, out.Send)
+}
+
+// apply sends what came of a step of the authority.
+func (c *Loop) apply(now time.Time, s authority.Output) {
+	c.authorityWake = s.Wake
+	c.sendAll(now, s.Send)
+	if s.Alone != c.alone {
+		c.alone = s.Alone
+		c.stepRegion(now, region.Alone{On: s.Alone})
+	}
+}
+
+// sendAll sends packets; those to this node are stepped before anything else,
+// in order.
+func (c *Loop) sendAll(now time.Time, packets []protocol.Packet) {
+	for _, p := range packets {
+		if p.To == c.self {
+			c.toSelf = append(c.toSelf, received{c.self, p.Msg})
+			continue
+		}
+		frame := protocol.Append([]byte{envelope.Control}, p.Msg)
+		if err := c.port.Send(p.To, transport.Control, frame); err != nil {
+			c.drop(DropLane) // the protocol repeats what needs an answer
+			c.warnings.Warn("control message not sent", DropLane, slog.Any("to", p.To), slog.Any("error", err))
+		}
+	}
+	if c.settling {
+		return // the caller further up goes on with them
+	}
+	c.settling = true
+	for len(c.toSelf) > 0 {
+		w := c.toSelf[0]
+		c.toSelf = c.toSelf[1:]
+		c.dispatch(now, w)
+	}
+	c.settling = false
+}
+
+// wake is when the loop has something to do by the clock.
+func (c *Loop) wake(now time.Time) time.Time {
+	if c.retrying.Load() && c.againAt.IsZero() {
+		c.againAt = now.Add(RetryAfter)
+	}
+	next := now.Add(time.Hour)
+	for _, t := range [...]time.Time{c.regionWake, c.authorityWake, c.eligible.Wake(), c.againAt, c.executor.Due(), c.watch.wake()} {
+		if !t.IsZero() && t.Before(next) {
+			next = t
+		}
+	}
+	return next
+}
+
+func (c *Loop) tick(now time.Time) {
+	if due(c.regionWake, now) {
+		c.stepRegion(now, region.Tick{})
+	}
+	if due(c.authorityWake, now) {
+		c.apply(now, c.authority.Tick(now))
+	}
+	if due(c.againAt, now) {
+		c.againAt = time.Time{}
+		c.retrying.Store(false)
+		c.executor.Retry(now)
+	}
+	if due(c.executor.Due(), now) {
+		c.executor.Housekeep(now)
+	}
+}
+
+func due(t, now time.Time) bool { return !t.IsZero() && !now.Before(t) }
+
+// Mark takes a marker from a lane of messages; it waits while too many wait.
+func (c *Loop) Mark(in region.Input) {
+	select {
+	case c.markers <- in:
+	case <-c.stopping:
+	case <-c.stopped:
+	}
+}
+
+// take takes a word, unless too many wait: it is said again if it must be.
+func (c *Loop) take(w received) {
+	select {
+	case c.inbox <- w:
+	default:
+		c.drop(DropBusy)
+	}
+}
+
+func (c *Loop) Receive(from troupe.ID, frame []byte) {
+	msg, err := protocol.Decode(frame)
+	if err != nil {
+		c.drop(DropControl)
+		c.warnings.Warn("control message dropped", DropControl, slog.Any("from", from), slog.Any("error", err))
+		return
+	}
+	c.take(received{from, msg})
+}
+
+// Note tells the core of a stale route, unless too much waits: the next message
+// that comes by it tells again.
+func (c *Loop) Note(in region.StaleRoute) {
+	select {
+	case c.markers <- in:
+	default:
+		c.drop(DropStaleNote)
+	}
+}
+
+// Post takes what this node has to say. It never blocks.
+func (c *Loop) Post(in region.Input) { c.posts.Add(in) }
+
+// Retry has the loop come back soon to what a full lane or mailbox stopped.
+func (c *Loop) Retry() {
+	if c.retrying.CompareAndSwap(false, true) {
+		c.posts.Signal()
+	}
+}
+
+// Leave hands over all that is hosted here and waits until that is done. Half of
+// its time is for others to become reachable who could take it; the rest is for
+// the entities to end if nobody does.
+func (c *Loop) Leave(ctx context.Context) error {
+	var in region.Leave
+	if deadline, ok := ctx.Deadline(); ok {
+		in.Until = time.Now().Add(time.Until(deadline) / 2)
+	}
+	c.Post(in)
+	select {
+	case <-c.left:
+		return nil
+	case <-c.stopped:
+		return ErrEnded
+	case <-ctx.Done():
+		return fmt.Errorf("hand over shards: %w", context.Cause(ctx))
+	}
+}
+
+// Stop ends the loop and waits for it.
+func (c *Loop) Stop() {
+	close(c.stopping)
+	<-c.stopped
+}
+
+// Query runs f on the loop, where it may use the cores; false when the loop has
+// ended. It must not be called from the loop.
+func (c *Loop) Query(f func(now time.Time)) bool {
+	ran := make(chan struct{})
+	select {
+	case c.queries <- func() { defer close(ran); f(time.Now()) }:
+		<-ran
+		return true
+	case <-c.stopped:
+		return false
+	}
+}
+
+// checkWaits has the watch see what waits here, from time to time while anything may, and
+// tells of what has waited for too long.
+func (c *Loop) checkWaits(now time.Time) {
+	if now.Before(c.watch.due) {
+		c.watch.pending = true
+		return
+	}
+	overdue, fresh := c.watch.look(now, slices.Concat(c.mismatch(), c.region.Waits(), c.authority.Waits(), c.executor.Waits()))
+	c.trouble.Store(&overdue)
+	for _, t := range fresh {
+		c.overdue.Add(1)
+		c.warnings.Warn("a shard waits for longer than it may", string(t.Wait.What),
+			slog.String("shard", t.Shard), slog.String("wait", t.Wait.String()),
+			slog.Duration("for", now.Sub(t.Wait.Since)), slog.String("act", t.Wait.Act))
+		c.observe(t)
+	}
+}
+
+// mismatch is what a node waits for that declares the type differently: it neither
+// hosts nor takes messages, and does not end that by itself.
+func (c *Loop) mismatch() []protocol.Waiting {
+	if !c.region.Disagrees() {
+		return nil
+	}
+	return []protocol.Waiting{{Wait: troupe.Wait{
+		What: protocol.WaitDecider,
+		Why:  "this node declares the type differently from those who decide, so it gets no shards and refuses messages",
+		Act:  "start it with the settings of the others; its log has both",
+	}}}
+}
+
+// Troubles are those of the last look.
+func (c *Loop) Troubles() []Trouble {
+	if t := c.trouble.Load(); t != nil {
+		return *t
+	}
+	return nil
+}
+
+// logRegion tells the operator what the region's core decided on its own.
+func (c *Loop) logRegion(e region.Event) {
+	switch e := e.(type) {
+	case region.Disagrees:
+		if e.Coordinator == c.self {
+			break // this node's ring, which has named the other node itself
+		}
+		c.warnings.Warn("this node gets no shards, for it declares the type differently; start it with what the coordinator has", "disagrees",
+			slog.String("here", e.Ours), slog.String("there", e.Coordinated), slog.Any("coordinator", e.Coordinator))
+	case region.MarkersMissing:
+		c.warnings.Warn("shard stops without the last word of other nodes", "markers missing",
+			slog.String("shard", e.Shard), slog.Any("nodes", e.From))
+	case region.TenureDenied:
+		c.warnings.Warn("shard stops, for the store knows a newer owner", "tenure denied",
+			slog.String("shard", e.Shard), slog.Any("epoch", e.Epoch), slog.Any("highest", e.Highest))
+	case region.CarryMissing:
+		c.warnings.Warn("shard opens without the last word of its previous host", "carry missing",
+			slog.String("shard", e.Shard), slog.Any("host", e.From))
+	}
+}
+
+// Wake makes the loop recompute its next deadline.
+func (c *Loop) Wake() { c.posts.Signal() }
+
+// NoPort reports that a node has not joined the type.
+func (c *Loop) NoPort(from troupe.ID) { c.take(received{from: from}) }
+
+// SetView passes on a new membership view.
+func (c *Loop) SetView(v *troupe.View) { c.views.Set(v) }
+
+// View returns the latest membership view, or nil.
+func (c *Loop) View() *troupe.View { return c.views.Load() }
+
+// Stopped is closed when the loop has ended.
+func (c *Loop) Stopped() <-chan struct{} { return c.stopped }
+
+// Hosts reports whether this node has the type's role.
+func (c *Loop) Hosts() bool { return c.hosts.Load() }
+
+// Registered reports whether the authority knows this node.
+func (c *Loop) Registered() bool { return c.registered.Load() }
+
+// Disagrees reports whether the authority declares the type differently.
+func (c *Loop) Disagrees() bool { return c.disagrees.Load() }
+
+// Overdue returns how many waits have been overdue so far.
+func (c *Loop) Overdue() uint64 { return c.overdue.Load() }
+
+// Leaving is [region.Core.Leaving]. Only the Executor may call it.
+func (c *Loop) Leaving(shard string) (protocol.Home, time.Time, bool) { return c.region.Leaving(shard) }
+
+// Why returns what a shard waits for and the nodes that place it; ok is false after the loop's end.
+func (c *Loop) Why(shard string) (waits []troupe.Wait, deciders []troupe.ID, ok bool) {
+	ok = c.Query(func(time.Time) {
+		for _, w := range c.mismatch() {
+			waits = append(waits, w.Wait)
+		}
+		waits, deciders = slices.Concat(waits, c.region.Why(shard), c.authority.Why(shard)), c.authority.Deciders(shard)
+	})
+	return waits, deciders, ok
+}
+
+// Relocate passes an operator's request to the authority on this node.
+func (c *Loop) Relocate(want authority.Relocation) error {
+	err := error(ErrEnded)
+	c.Query(func(now time.Time) {
+		var out authority.Output
+		out, err = c.authority.Relocate(now, want)
+		c.apply(now, out)
+	})
+	return err
+}

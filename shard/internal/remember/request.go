@@ -1,0 +1,97 @@
+package remember
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	life "github.com/troupe-go/troupe/shard/internal/entity"
+	"github.com/troupe-go/troupe/shard/internal/fence"
+	"github.com/troupe-go/troupe/shard/internal/shardid"
+	"github.com/troupe-go/troupe/store"
+)
+
+func (a *Request) run(ctx context.Context, t *fence.Fence) (err error) {
+	if err := t.Claim(ctx); err != nil {
+		return err
+	}
+	if a.Write == nil {
+		if err = listIfNegative(ctx, t.Store, t.Shard); err == nil {
+			a.IDs, err = readIDs(ctx, t)
+		}
+		return err
+	}
+	at := store.Revision(a.Write.Revision)
+	key := fmt.Sprintf(Prefix+"%02d", a.Write.Page)
+	a.Revision, err = t.Store.Put(ctx, t.Tenure, key, at, a.Write.Value)
+	if errors.Is(err, store.ErrConflict) { // written by nobody who owns the shard: it gives way
+		var e store.Entry
+		if e, err = t.Store.Get(ctx, t.Shard, key); err == nil {
+			a.Revision, err = t.Store.Put(ctx, t.Tenure, key, e.Revision, a.Write.Value)
+		}
+	}
+	return t.Check(err)
+}
+
+// book reads what is remembered of the shard.
+func readIDs(ctx context.Context, t *fence.Fence) (b life.Book, err error) {
+	for after := Prefix; ; {
+		entries, err := t.Store.List(ctx, t.Shard, after, life.Pages)
+		if err != nil || len(entries) == 0 {
+			return b, err
+		}
+		for _, e := range entries {
+			if !strings.HasPrefix(e.Key, Prefix) {
+				return b, nil
+			}
+			n, err := strconv.Atoi(e.Key[len(Prefix):])
+			if err == nil {
+				err = b.Load(n, uint64(e.Revision), e.Value)
+			}
+			if err != nil {
+				return b, fmt.Errorf("remembered entities of shard %v, key %q: %w", t.Shard, e.Key, err)
+			}
+			after = e.Key
+		}
+	}
+}
+
+// With Remember, every shard from 0 up is allocated without waiting for a message. ShardOf may
+// also return a negative number, as JavaHash does for one hash in 2^32. Allocating all of those
+// would double the shards, so the ones in use are listed in the store, under this prefix.
+const negativePrefix = "negative/"
+
+// listIfNegative adds a shard to that list if its number is negative. It is idempotent.
+func listIfNegative(ctx context.Context, in store.State, s store.Shard) error {
+	if !strings.HasPrefix(s.ID, "-") {
+		return nil
+	}
+	_, err := in.Put(ctx, fence.Metadata(store.Ring{Cluster: s.Cluster, Type: s.Type}), negativePrefix+s.ID, 0, nil)
+	return err
+}
+
+// negativeShards reads the list from a type's metadata shard.
+func negativeShards(ctx context.Context, in store.State, meta store.Shard, shards int) (numbers []int, err error) {
+	for e, err := range store.Entries(ctx, in, meta) {
+		if err != nil {
+			return numbers, err
+		}
+		if n, ok := shardid.Parse(strings.TrimPrefix(e.Key, negativePrefix), shards); ok {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers, nil
+}
+
+// Prefix begins the store keys of a shard's remembered IDs.
+const Prefix = "remembered/"
+
+// A Request reads all remembered IDs of a shard, or writes one page of them.
+type Request struct {
+	Fence    *fence.Fence
+	Write    *life.Write    // nil for a read
+	IDs      life.Book      // the result of a read
+	Revision store.Revision // the result of a write
+}

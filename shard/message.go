@@ -1,0 +1,254 @@
+package shard
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard/internal/budget"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A parcel is a message on its way to an entity.
+type message[M any] struct {
+	id   string
+	m    M
+	hops uint8 // how often a node passed it on because it was not the home
+	size int   // bytes charged to the budget; constant while it is charged
+	*encoding
+
+	// origin is where the ask of another node is answered; nil for a tell and for
+	// an ask of this node.
+	origin *origin
+
+	// deadline is when the asker gives up; zero for a tell and for an ask without limit.
+	deadline time.Time
+
+	since   time.Time   // about when it began to wait for a home; zero for not long
+	receipt *receipt[M] // its sender keeps it, and this node has taken it
+	arrival *arrival    // its sender keeps it, and this node has not taken it yet
+	ask     *asked      // of another node, if it came from there just now
+	unread  *Unread     // in place of m, which could not be read
+	inOrder bool        // it has been put in order: see Type.Order
+}
+
+// A seal is what is known of a parcel once it was encoded.
+type encoding struct {
+	payload []byte       // wire name and payload
+	pending wire.Pending // the ask that waits for an answer; nil for a tell
+
+	// An ask of this node is registered once, and follows the request from home to home.
+	home        troupe.ID
+	correlation uint64
+}
+
+// An origin is an ask as its own node knows it. Whoever passes the request on
+// passes the origin on, too, so that the new home answers there itself.
+type origin struct {
+	asker       troupe.ID
+	correlation uint64
+}
+
+// relayed is the replier of a request from another node that knows its origin:
+// so it is found again for requests that come back out of a mailbox.
+type relayed interface {
+	Origin() (asker troupe.ID, correlation uint64)
+}
+
+// asked is the [wire.Replier] of a request from another node. It knows what must
+// go on with the request when that is passed on.
+type asked struct {
+	origin
+	node   node
+	until  time.Time // zero if the asker waits without limit
+	kept   bool      // the sender keeps the request, and may ask for the answer again
+	status bool      // the sender understands status reports
+
+	// The answer, for who sees that there is one; it is given once.
+	payload  []byte // nil if it is not to be had again
+	failure  error
+	answered atomic.Bool
+	short    [16]byte // the memory of a payload that fits
+
+	reserved atomic.Bool // it is not handled yet, and has its place among the kept answers
+}
+
+// Reply implements wire.Replier.
+func (a *asked) Reply(payload []byte) error {
+	if a.kept && len(payload) <= maxAnswer {
+		a.payload = append(a.short[:0], payload...) // not nil
+	}
+	a.answered.Store(true)
+	return a.node.Replier(a.asker, a.correlation).Reply(payload)
+}
+
+// Fail implements wire.Replier.
+func (a *asked) Fail(err error) error {
+	if a.kept {
+		a.failure = err
+	}
+	a.answered.Store(true)
+	return a.node.Replier(a.asker, a.correlation).Fail(err)
+}
+
+// repeatable tells whether the answer was given, and can be given again.
+func (a *asked) repeatable() bool { return a.answered.Load() && (a.payload != nil || a.failure != nil) }
+
+// repeat gives it again. A second one that arrives ends nothing.
+func (a *asked) repeat() {
+	reply := a.node.Replier(a.asker, a.correlation)
+	if a.failure != nil {
+		_ = reply.Fail(a.failure) // neither returns an error for what the link does not take
+		return
+	}
+	_ = reply.Reply(a.payload)
+}
+
+// Deadline is when the asker gives up.
+func (a *asked) Deadline() (time.Time, bool) { return a.until, !a.until.IsZero() }
+
+// Origin implements relayed.
+func (a *asked) Origin() (asker troupe.ID, correlation uint64) { return a.asker, a.correlation }
+
+// encode encodes the message, once. It fails for a message that cannot travel.
+func (p *message[M]) encode(protocol *wire.Protocol[M]) error {
+	if p.encoding != nil {
+		return nil
+	}
+	message, pending, err := protocol.Append(nil, p.m)
+	if err != nil {
+		return fmt.Errorf("encode %T: %w", p.m, err)
+	}
+	p.bind(&encoding{payload: message, pending: pending})
+	return nil
+}
+
+func (p *message[M]) bind(s *encoding) {
+	p.encoding = s
+	if s.pending != nil && p.origin == nil {
+		if from, ok := s.pending.Replier().(relayed); ok {
+			p.origin = new(origin)
+			p.origin.asker, p.origin.correlation = from.Origin()
+		}
+	}
+	if s.pending != nil && p.deadline.IsZero() {
+		p.deadline, _ = s.pending.Deadline()
+	}
+}
+
+// overdue tells whether the parcel is this node's and has waited for a home since a time.
+func (p *message[M]) overdue(since time.Time) bool {
+	return p.receipt == nil && !p.since.IsZero() && p.since.Before(since)
+}
+
+// expired reports whether p is an ask that expired or was cancelled before a handler received it.
+func (p *message[M]) expired(now time.Time) bool {
+	ask := actor.Track(p.m)
+	return (due(p.deadline, now) || ask.Abandoned()) && !ask.Started()
+}
+
+// cellReceipt returns p's ticket as an interface that is nil if there is none.
+func (p *message[M]) cellReceipt() actor.Receipt {
+	if p.receipt == nil {
+		return nil
+	}
+	return p.receipt
+}
+
+// remaining is the time until the deadline as it travels: zero means no limit.
+func remaining(deadline, now time.Time) time.Duration {
+	if deadline.IsZero() {
+		return 0
+	}
+	return max(deadline.Sub(now), time.Microsecond)
+}
+
+// expect gives the correlation id under which home will answer this node's ask;
+// zero for a tell.
+func (s *encoding) expect(n node, home troupe.ID) uint64 {
+	switch {
+	case s.pending == nil:
+		return 0
+	case s.correlation == 0:
+		s.correlation = n.Expect(home, s.pending)
+	case s.home != home:
+		n.Redirect(s.correlation, home)
+	}
+	s.home = home
+	return s.correlation
+}
+
+// A queue is parcels in order. The zero value is empty and holds no memory.
+type queue[M any] struct {
+	items []message[M]
+	head  int
+}
+
+func (q *queue[M]) len() int { return len(q.items) - q.head }
+
+func (q *queue[M]) push(p ...message[M]) { q.items = append(q.items, p...) }
+
+// all returns the parcels without removing them.
+func (q *queue[M]) all() []message[M] { return q.items[q.head:] }
+
+// pop takes the first; there must be one.
+func (q *queue[M]) pop() message[M] {
+	p := q.items[q.head]
+	q.items[q.head] = message[M]{}
+	if q.head++; q.head == len(q.items) {
+		q.items, q.head = nil, 0
+	}
+	return p
+}
+
+// first is the parcel that pop would take; it is valid until then.
+func (q *queue[M]) first() *message[M] { return &q.items[q.head] }
+
+// stamp notes when parcels began to wait, a while later.
+func (q *queue[M]) stamp(now time.Time) {
+	for i := len(q.items) - 1; i >= q.head && q.items[i].since.IsZero(); i-- {
+		q.items[i].since = now
+	}
+}
+
+// take empties the queue and gives what was in it.
+func (q *queue[M]) take() []message[M] {
+	items := q.items[q.head:]
+	q.items, q.head = nil, 0
+	return items
+}
+
+// takeOut takes out all that match.
+func (q *queue[M]) takeOut(match func(*message[M]) bool) (out []message[M]) {
+	kept := q.items[:q.head]
+	for _, p := range q.items[q.head:] {
+		if match(&p) {
+			out = append(out, p)
+		} else {
+			kept = append(kept, p)
+		}
+	}
+	clear(q.items[len(kept):])
+	if q.items = kept; q.len() == 0 {
+		q.items, q.head = nil, 0
+	}
+	return out
+}
+
+// abandoned tells whether a dropped message is only given back: its sender
+// keeps it, and will find another owner.
+func (p *message[M]) abandoned(why Drop, err error) bool {
+	return (p.receipt != nil || p.arrival != nil) && (why == DropEnded || errors.Is(err, actor.ErrStopped))
+}
+
+// A deposit is the receipt of a large local message: it keeps the message charged until handled.
+type deposit struct {
+	budget *budget.Budget
+	id     string
+	size   int
+}
+
+func (d *deposit) Handled() { d.budget.Give(d.id, d.size) }

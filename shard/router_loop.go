@@ -1,0 +1,489 @@
+package shard
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard/internal/control"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/region"
+	"github.com/troupe-go/troupe/shard/internal/transfer"
+)
+
+// Do carries out one action of the region's core.
+func (r *router[M]) Do(now time.Time, a region.Action) {
+	switch a := a.(type) {
+	case region.Route:
+		r.on(a.Shard, func(s *slot[M]) {
+			s.setRoute(a, now)
+			s.observe(a.Home)
+		})
+	case region.Host:
+		r.on(a.Shard, func(s *slot[M]) {
+			s.setHost(a, now)
+			s.observe(r.self)
+		})
+	case region.Open:
+		r.on(a.Shard, func(s *slot[M]) { s.setOpen(now) })
+	case region.Buffer:
+		r.on(a.Shard, func(s *slot[M]) { s.setBuffer(a) })
+	case region.Drain:
+		r.on(a.Shard, func(s *slot[M]) {
+			if h := s.end(true); h != nil {
+				r.drains = append(r.drains, newDrain(h, now, a.Deadline))
+			}
+		})
+	case region.Kill:
+		r.on(a.Shard, func(s *slot[M]) {
+			if h := s.end(false); h != nil {
+				r.drains = append(r.drains, newDrain(h, now, time.Time{}))
+			}
+		})
+	}
+}
+
+// on finds the slot of a shard. One that cannot exist here was named by a node
+// that divides ids differently; it has no messages, so nothing needs doing.
+func (r *router[M]) on(shard string, f func(*slot[M])) {
+	if s, ok := r.slotNamed(shard); ok {
+		f(s)
+		return
+	}
+	r.drops.Add(DropDisagree)
+	r.warnings.Warn("unknown shard", string(DropDisagree), slog.String("shard", shard), slog.Any("error", ErrDisagree))
+}
+
+// Retry goes on with what, and who, a full lane or mailbox had stopped.
+func (r *router[M]) Retry(now time.Time) {
+	for s := range r.allSlots() {
+		s.retry(now)
+	}
+	r.blocked.Wake(math.MaxInt)
+}
+
+// DropBuffered lets go of what waits for homes: see slot.want.
+func (r *router[M]) DropBuffered() {
+	for s := range r.allSlots() {
+		s.giveUp()
+	}
+}
+
+const (
+	expireEvery = time.Second
+	// confirmSoon is how long the first confirmation after a pause waits for what is
+	// handled with it: what is not confirmed when a node crashes is handled again.
+	firstAckAfter = 200 * time.Microsecond
+)
+
+// Due is when housekeeping has something to do.
+func (r *router[M]) Due() time.Time {
+	next := r.sweep.next
+	earlier := func(t time.Time) {
+		if !t.IsZero() && (next.IsZero() || t.Before(next)) {
+			next = t
+		}
+	}
+	for _, d := range r.drains {
+		earlier(d.next)
+	}
+	if r.budget.Len() > 0 {
+		earlier(r.expireAt)
+	}
+	earlier(soon(&r.ackAt, r.acks.called.Load(), max(firstAckAfter, ackEvery-time.Since(r.ackedAt))))
+	if at := r.orderDue.at.Load(); at != 0 {
+		earlier(r.began.Add(time.Duration(at)))
+	}
+	earlier(soon(&r.beatAt, r.beating.Load(), r.typ.Retry/beats))
+	earlier(r.asks.wake())
+	earlier(r.backoffs.wake())
+	earlier(r.allocateAt)
+	earlier(r.recovery.wake())
+	earlier(r.loads.wake())
+	return next
+}
+
+// soon sets a time, if it is not set yet and there is need.
+func soon(at *time.Time, need bool, within time.Duration) time.Time {
+	if need && at.IsZero() {
+		*at = time.Now().Add(within)
+	}
+	return *at
+}
+
+func (r *router[M]) Housekeep(now time.Time) {
+	if due(r.ackAt, now) {
+		r.ackAt, r.ackedAt = time.Time{}, now
+		r.FlushAcks()
+	}
+	if at := r.orderDue.at.Load(); at != 0 && !now.Before(r.began.Add(time.Duration(at))) {
+		r.releaseInOrder(now)
+	}
+	if due(r.beatAt, now) {
+		r.beatAt = time.Time{}
+		r.beat(now)
+	}
+	if due(r.asks.scanAt, now) {
+		r.asks.scan()
+	}
+	kept := r.drains[:0]
+	for _, d := range r.drains {
+		if d.check(now) {
+			kept = append(kept, d)
+		}
+	}
+	clear(r.drains[len(kept):])
+	r.drains = kept
+	if !now.Before(r.expireAt) {
+		r.expireAt = now.Add(expireEvery)
+		for s := range r.allSlots() {
+			s.expire(now)
+		}
+	}
+	r.restartDue(now)
+	if due(r.allocateAt, now) {
+		r.allocateAt = now.Add(r.typ.Retry)
+		r.wantAll()
+	}
+	r.recovered(now)
+	if due(r.sweep.next, now) {
+		r.passivate(now)
+	}
+	if due(r.loads.wake(), now) {
+		r.measure(now)
+	}
+}
+
+func due(t, now time.Time) bool { return !t.IsZero() && !now.Before(t) }
+
+// leave hands off the node's shards, then gives the messages that it has sent time to be handled.
+func (r *router[M]) leave(ctx context.Context) error {
+	if deadline, ok := ctx.Deadline(); ok {
+		r.stopBy.Store(new(time.Now().Add(time.Until(deadline) * 7 / 8)))
+	}
+	if err := r.control.Leave(ctx); err != nil {
+		return err
+	}
+	return r.awaitAcks(ctx, 0.75)
+}
+
+// passOn runs when nothing on the leaving node hosts entities any more. It refuses further tells
+// and copies those that are still unacknowledged to other nodes. See [custody].
+func (r *router[M]) passOn(ctx context.Context) error {
+	r.sealed.Store(true)
+	if !r.reliable || r.awaitAcks(ctx, 0.1) != nil {
+		return nil
+	}
+	t := transfer.New(r.port)
+	var commits []func()
+	for s := range r.allSlots() {
+		commits = append(commits, s.entrust(t))
+	}
+	if t.Len() == 0 {
+		return nil
+	}
+	r.transfer.Store(t)
+	if t.Run(ctx, r.control.View()) == 0 {
+		_, shards := r.unacknowledged()
+		r.log.Warn("no node took over this node's unacknowledged messages; they may be lost",
+			slog.Int("messages", t.Len()), slog.Any("shards", shards))
+		return nil
+	}
+	for _, commit := range commits {
+		commit()
+	}
+	return nil
+}
+
+// awaitAcks waits until all sent messages are acknowledged, for a share of the time left in ctx.
+func (r *router[M]) awaitAcks(ctx context.Context, share float64) error {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(share*float64(time.Until(deadline))))
+		defer cancel()
+	}
+	for {
+		w := r.acked.Join("")
+		if n, _ := r.unacknowledged(); n == 0 || ctx.Err() != nil {
+			r.acked.Leave(w)
+			return nil
+		}
+		select {
+		case <-w.Woken:
+		case <-r.control.Stopped():
+			return ErrEnded
+		case <-ctx.Done():
+			r.acked.Leave(w)
+		}
+	}
+}
+
+// unacknowledged counts what others have not handled yet, and names some of the shards.
+func (r *router[M]) unacknowledged() (n int, some []string) {
+	const few = 10
+	for s := range r.allSlots() {
+		s.mu.Lock()
+		if waits := s.out.Waits(); waits > 0 {
+			if n += waits; len(some) < few {
+				some = append(some, s.shard)
+			}
+		}
+		s.mu.Unlock()
+	}
+	return n, some
+}
+
+// measure reads the loads of all shards that are hosted here and tells them.
+func (r *router[M]) measure(now time.Time) {
+	l := r.loads
+	l.due = now.Add(measureEvery)
+	var told []protocol.Load
+	old := l.readings
+	l.readings = make(map[string]*reading, len(old))
+	for s := range r.allSlots() {
+		s.mu.Lock()
+		here := s.host
+		var epoch protocol.Epoch
+		if here != nil {
+			epoch = here.epoch
+		}
+		s.mu.Unlock()
+		if here == nil {
+			continue
+		}
+		messages, bytes := s.meter.messages.Load(), s.meter.bytes.Load()
+		x := old[s.shard]
+		if x == nil || x.epoch != epoch {
+			x = &reading{epoch: epoch, began: now, at: now, messages: messages, bytes: bytes}
+		} else {
+			x.read(now, messages, bytes)
+			told = append(told, x.load(s.shard))
+		}
+		l.readings[s.shard] = x
+	}
+	r.control.Post(region.Measured{Loads: told})
+}
+
+// start is the Start of all entities: the user's, which also marks that the
+// entity came to life and tells the observer.
+func (r *router[M]) start(c *actor.Ctx[M]) (actor.Behavior[M], error) {
+	e := r.active.find(c.Name()) // here before its cell, and until that has ended
+	if r.typ.Observe == nil {
+		return r.begin(c, e)
+	}
+	event := Event{Type: r.typ.Name, Shard: e.host.s.shard, ID: c.Name(), Node: r.self}
+	tell := func(k EventKind) {
+		event.Kind = k
+		r.typ.Observe(event)
+	}
+	live := false
+	// The first cleanup runs last: the end is told after all else.
+	c.Cleanup(func() {
+		if live {
+			tell(EntityStopped)
+		}
+	})
+	b, err := r.begin(c, e)
+	if err != nil {
+		return nil, err
+	}
+	live = true
+	tell(EntityStarted)
+	return b, nil
+}
+
+// overdue tells the observer of a wait that lasts for longer than it may.
+func (r *router[M]) overdue(t control.Trouble) {
+	if f := r.typ.Observe; f != nil {
+		f(Event{Kind: Overdue, Type: r.typ.Name, Shard: t.Shard, Node: r.self, Wait: &t.Wait})
+	}
+}
+
+// begin runs the user's Start.
+func (r *router[M]) begin(c *actor.Ctx[M], e *entity[M]) (b actor.Behavior[M], err error) {
+	if r.typ.StartSized != nil {
+		b, err = r.typ.StartSized(c, e.resize)
+	} else {
+		b, err = r.typ.Start(c)
+	}
+	if err == nil && b != nil { // without a behavior it is the actor that fails to start
+		e.started = true
+		r.recovery.done(e)
+	}
+	return b, err
+}
+
+// keyOf asks for a message's key. One for which Order panics has none: it may come
+// from anywhere, and must not end this process and then those of the next owners.
+func (r *router[M]) keyOf(p message[M]) (key int64, ok bool) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			r.drops.Add(DropLate)
+			r.warnings.Warn("Type.Order panics; the message is handled at once", "order panics",
+				slog.String("to", r.Describe(p.id)), slog.Any("panic", cause))
+		}
+	}()
+	return r.typ.Order(p.m)
+}
+
+// releaseInOrder goes through all shards.
+func (r *router[M]) releaseInOrder(now time.Time) {
+	r.orderDue.at.Store(0)
+	for s := range r.allSlots() {
+		if next := s.releaseInOrder(now); !next.IsZero() {
+			r.orderDue.by(r.since(next), func() {})
+		}
+	}
+}
+
+// since is a time as it is counted from the start of the type here: steadily.
+func (r *router[M]) since(t time.Time) int64 { return int64(max(t.Sub(r.began), 1)) }
+
+// recovered starts the expected entities whose turn it is.
+func (r *router[M]) recovered(now time.Time) {
+	for _, e := range r.recovery.step(now) {
+		h := e.host
+		h.s.mu.Lock()
+		if h.s.host == h && !h.ending && e.expected() {
+			h.start(e)
+		}
+		h.s.mu.Unlock()
+	}
+}
+
+// Waits tells the same of all shards.
+func (r *router[M]) Waits() (all []protocol.Waiting) {
+	all = slices.Clone(r.stuck.waits())
+	if r.rememberer == nil {
+		return all
+	}
+	for s := range r.allSlots() {
+		for _, w := range s.waits() {
+			all = append(all, protocol.Waiting{Shard: s.shard, Wait: w})
+		}
+	}
+	return all
+}
+
+// wantAll has all shards have a home, for their entities may be remembered.
+func (r *router[M]) wantAll() {
+	if !r.control.Hosts() {
+		return
+	}
+	for n := range r.typ.Shards {
+		r.wantNumbered(n)
+	}
+	r.rememberer.Negative(r.node.Store(), r.storeRing(), r.typ.Shards, r.wantNumbered)
+}
+
+// wantNumbered asks for a shard to be allocated, unless its owner is known.
+func (r *router[M]) wantNumbered(n int) {
+	s, _ := r.slotNumbered(n)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.target == nil && s.host == nil && !s.wanted && !r.control.Disagrees() {
+		s.wanted = true
+		r.control.Post(region.Wanted{Shard: s.shard})
+	}
+}
+
+// restartDue starts the entities again that have rested enough.
+func (r *router[M]) restartDue(now time.Time) {
+	for _, id := range r.backoffs.over(now) {
+		if s, err := r.slotOf(id); err == nil {
+			s.restart(id)
+		}
+	}
+}
+
+// drain has an entity end when it has worked off what it has.
+func (r *router[M]) drain(c *actor.Cell[M]) {
+	if r.typ.stops() {
+		c.DrainWith(r.typ.Stop)
+	} else {
+		c.Drain()
+	}
+}
+
+// retire has an entity end if it is idle, and tells whether it is. One that is told
+// so may take its time, but not for ever.
+func (r *router[M]) retire(c *actor.Cell[M]) bool {
+	if !r.typ.stops() {
+		return c.Passivate()
+	}
+	idle := c.PassivateWith(r.typ.Stop)
+	if idle {
+		time.AfterFunc(r.typ.HandOffTimeout, c.Stop) // one that has ended does not mind
+	}
+	return idle
+}
+
+// sweepEvery is the time of a round.
+func (r *router[M]) sweepEvery() time.Duration { return max(r.typ.Idle/2, minSweep) }
+
+// passivate does one slice of the round.
+func (r *router[M]) passivate(now time.Time) {
+	before := now.Add(-r.typ.Idle)
+	var idle []*actor.Cell[M]
+	for left := sweepSlice; left > 0; {
+		if r.sweep.slot == len(r.slots) {
+			r.sweep.slot = 0
+			r.sweep.next = now.Add(r.sweepEvery())
+			return
+		}
+		seen := 0
+		idle = idle[:0]
+		if s := r.slots[r.sweep.slot].Load(); s != nil {
+			idle, seen, r.sweep.at = s.idle(idle, r.sweep.at, before)
+		}
+		for _, c := range idle {
+			r.retire(c) // false if a message came meanwhile
+		}
+		if r.sweep.at == 0 {
+			r.sweep.slot++
+		}
+		left -= max(seen, 1)
+	}
+	share := float64(sweepSlice) / float64(max(r.count.Load(), sweepSlice))
+	r.sweep.next = now.Add(max(minRest, time.Duration(share*float64(r.sweepEvery()))))
+}
+
+// A sweep goes round the entities of a node to passivate the idle ones. There is
+// no timer per entity; one that has become idle is found in the round after, so
+// that it lives up to half as long again. The round goes in slices with rests in between, so that
+// among millions of entities the loop has time for other things, and it holds a
+// shard's lock for a few entities only.
+type sweep struct {
+	next time.Time // when the next slice is due; zero for never
+	// Where the round stands: all shards before slot are done, and of it the
+	// entities from at on, because a list fills its gaps from the end.
+	slot, at int
+}
+
+const (
+	minSweep   = 100 * time.Millisecond // from one round to the next, at least
+	sweepSlice = 1024                   // entities between two rests
+	sweepHold  = 256                    // entities under one lock
+	minRest    = time.Millisecond
+)
+
+// An alarm is the earliest of several times; 0 for none.
+type alarm struct{ at atomic.Int64 }
+
+// by sets it to a time that is earlier, and tells of it.
+func (a *alarm) by(at int64, tell func()) {
+	for {
+		old := a.at.Load()
+		if old != 0 && old <= at {
+			return
+		}
+		if a.at.CompareAndSwap(old, at) {
+			tell()
+			return
+		}
+	}
+}

@@ -1,0 +1,171 @@
+package shard
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/region"
+)
+
+// end carries out region.Drain and region.Kill: entities work off what they
+// have and stop, or stop at once. The core hears Drained when the last has ended.
+func (s *slot[M]) end(graceful bool) *host[M] {
+	s.mu.Lock()
+	h := s.host
+	if h == nil {
+		s.mu.Unlock()
+		s.r.control.Post(region.Drained{Shard: s.shard})
+		return nil
+	}
+	h.graceful = graceful
+	cells := h.close()
+	s.mu.Unlock()
+	for _, c := range cells {
+		if graceful {
+			s.r.drain(c)
+		} else {
+			c.Stop()
+		}
+	}
+	return h
+}
+
+// describeEntities tells of those that hold up messages. It looks at each, and so is
+// not for every ask that runs out of time.
+func (s *slot[M]) describeEntities() (text string) {
+	s.mu.Lock()
+	if h := s.host; h != nil {
+		text = h.those("rest after a failure", (*entity[M]).backingOff) + h.those("wait for their turn to start", (*entity[M]).expected)
+	}
+	s.mu.Unlock()
+	return text + s.describeSlow(time.Now())
+}
+
+// releaseInOrder goes through the shard, and gives when the next is due.
+func (s *slot[M]) releaseInOrder(now time.Time) (next time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := s.host
+	if h == nil || h.ending {
+		return next
+	}
+	for id, o := range h.orders { // in any order: entities do not mind each other
+		h.releaseInOrder(o, now)
+		if at := o.Wake(); !at.IsZero() && (next.IsZero() || at.Before(next)) {
+			next = at
+		}
+		if o.Over(now.Add(-s.r.typ.OrderWithin)) {
+			delete(h.orders, id)
+		}
+	}
+	return next
+}
+
+// waits tells what the store has not done yet for what is remembered here.
+func (s *slot[M]) waits() []troupe.Wait {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.host == nil || s.host.ending || s.host.remembered == nil || !s.host.remembered.kept {
+		return nil
+	}
+	w := troupe.Wait{What: member.WaitStore, Since: s.host.remembered.since, Act: "see that the store answers"}
+	w.Why = "that the store remembers which of its entities have started and ended"
+	if !s.host.remembered.read {
+		w.Why = "to read from the store which of its entities are remembered"
+	}
+	return []troupe.Wait{w}
+}
+
+func (s *slot[M]) restart(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if h := s.host; h != nil && !h.ending {
+		if e := h.find(id); e != nil && e.backingOff() {
+			h.start(e)
+		}
+	}
+}
+
+// slow finds the entities of a shard that have been at one thing since before a time.
+func (s *slot[M]) slow(before time.Time) (found []Slow) {
+	var entities []*entity[M]
+	s.mu.Lock()
+	if s.host != nil {
+		entities = slices.Clone(s.host.entities) // so that messages do not wait for the search
+	}
+	s.mu.Unlock()
+	for _, e := range entities {
+		cell := e.cell.Load()
+		if cell == nil {
+			continue
+		}
+		if message, since, ok := cell.Busy(); ok && !since.After(before) {
+			one := Slow{ID: e.id, Shard: s.shard, Since: since}
+			if message != nil {
+				one.Message = message.String()
+			}
+			found = append(found, one)
+		}
+	}
+	return found
+}
+
+// describeSlow names the slowest entities of a shard; nothing if none is slow.
+func (s *slot[M]) describeSlow(now time.Time) (text string) {
+	const named = 3
+	found := s.slow(now.Add(-SlowAfter))
+	for _, e := range longest(found, named) {
+		text += fmt.Sprintf("; %.80q has been at %s for %v", e.ID, cmp.Or(e.Message, "its Start"), now.Sub(e.Since).Round(time.Second))
+	}
+	if len(found) > named {
+		text += fmt.Sprintf("; %d more are slow", len(found)-named)
+	}
+	return text
+}
+
+// idle looks at some of the entities in front of at, or from the end on if at is
+// zero, and gives those that were idle since before, how many it looked at, and
+// where to go on: zero when it is through.
+func (s *slot[M]) idle(into []*actor.Cell[M], at int, before time.Time) (idle []*actor.Cell[M], seen, next int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := s.host
+	if h == nil || h.ending {
+		return into, 0, 0
+	}
+	if n := len(h.entities); at == 0 || at > n {
+		at = n
+	}
+	next = max(0, at-sweepHold)
+	for _, e := range h.entities[next:at] {
+		cell := e.cell.Load()
+		if !e.always && e.pending.Load() == nil && !cell.IdleSince().After(before) {
+			into = append(into, cell)
+		}
+	}
+	return into, at - next, next
+}
+
+// disown stops the shard here at once, and has its authority told.
+func (s *slot[M]) disown(epoch, highest protocol.Epoch) {
+	var cells []*actor.Cell[M]
+	s.mu.Lock()
+	s.r.control.Post(region.Disowned{Shard: s.shard, Epoch: epoch, Highest: highest})
+	if h := s.host; h != nil && h.epoch == epoch {
+		h.graceful = false
+		cells = h.close()
+	}
+	s.mu.Unlock()
+	for _, c := range cells {
+		c.Stop()
+	}
+	if f := s.r.typ.Observe; f != nil {
+		f(Event{Kind: TenureDenied, Type: s.r.typ.Name, Shard: s.shard, Node: s.r.self})
+	}
+}
