@@ -165,10 +165,24 @@ func (r *router[M]) leave(ctx context.Context) error {
 	if deadline, ok := ctx.Deadline(); ok {
 		r.stopBy.Store(new(time.Now().Add(time.Until(deadline) * 7 / 8)))
 	}
-	if err := r.control.Leave(ctx); err != nil {
+	if err := r.control.Leave(ctx); err != nil && !r.onlyBuffers() {
 		return err
 	}
 	return r.awaitAcks(ctx, 0.75)
+}
+
+// onlyBuffers reports whether all that is left here is messages for other nodes' shards, which
+// passOn can transfer.
+func (r *router[M]) onlyBuffers() bool {
+	for s := range r.allSlots() {
+		s.mu.Lock()
+		hosting := s.host != nil || s.backlog.len() > 0
+		s.mu.Unlock()
+		if hosting {
+			return false
+		}
+	}
+	return r.reliable && !r.ended.Load()
 }
 
 // passOn runs when nothing on the leaving node hosts entities any more. It refuses further tells

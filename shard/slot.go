@@ -338,7 +338,9 @@ func (s *slot[M]) setRoute(a region.Route, now time.Time) {
 // followLocked has all that the former homes have not confirmed sent again, unless they
 // told the new one what they have.
 func (s *slot[M]) followLocked(e protocol.Epoch) {
-	if !s.marked {
+	if s.marked {
+		s.out.Recheck()
+	} else {
 		s.out.Moved(e)
 	}
 	s.marked = false

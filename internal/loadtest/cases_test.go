@@ -324,3 +324,34 @@ func TestAskEndsWhenItsGoFunctionIsCancelled(t *testing.T) {
 		time.Sleep(30 * time.Second)
 	})
 }
+
+func TestDeferredReplySurvivesAnInterruptedHandoff(t *testing.T) {
+	both(t, func(t *testing.T, a *app) {
+		host := a.host(busy)
+		from, other := (host+1)%3, a.elsewhere(host)
+		a.tell(from, other, 0, 1, job{Takes: 10 * time.Second})
+		time.Sleep(time.Second)
+		time.AfterFunc(time.Second, func() { _ = a.Leave(host) })
+		time.AfterFunc(2*time.Second, func() { a.kill(host) })
+		if _, err := a.ask(from, busy, job{Calls: []string{other}, Async: true}, time.Minute); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestLeaveOutlastsAnotherNodesSlowHandoff(t *testing.T) {
+	both(t, func(t *testing.T, a *app) {
+		host := a.host(busy)
+		from := (host + 1) % 3
+		a.tell(from, busy, 0, 1, job{Takes: 40 * time.Second})
+		time.Sleep(time.Second)
+		if err := shard.Drain(t.Context(), a.Node(host), a.Node(host).ID()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		a.tell(from, busy, 1, 10, job{})
+		a.leave(from)
+		time.Sleep(time.Minute)
+		a.wantAll(busy, 10, false)
+	})
+}

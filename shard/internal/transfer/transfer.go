@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// custodians is how many nodes receive a leaving node's unacknowledged messages. With two, one
-	// of them survives the crash of a shard's owner wherever the shard has moved.
-	custodians = 2
+	// custodians is how many nodes receive a leaving node's unacknowledged messages. Copies are
+	// not renewed, so the messages survive any two crashes.
+	custodians = 3
 	// transferRetry is how long a node may acknowledge nothing before the rest is sent again and
 	// further nodes are tried. It may run an older version, or not have joined the type.
 	transferRetry = 200 * time.Millisecond

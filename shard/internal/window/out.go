@@ -135,6 +135,17 @@ func (o *Out[P]) All(yield func(*Kept[P]) bool) {
 	}
 }
 
+// Recheck marks the handled messages that are still kept as unacknowledged, so that the next
+// question covers them. An owner that has not inherited them then asks for them again.
+func (o *Out[P]) Recheck() {
+	for k := range o.All {
+		if k.Handled {
+			k.Handled = false
+			o.waits++
+		}
+	}
+}
+
 // Resending reports whether messages must be sent again before any new one.
 func (o *Out[P]) Resending() bool { return o.again != 0 }
 
