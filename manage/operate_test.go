@@ -99,7 +99,7 @@ func TestWhyOfAnEntity(t *testing.T) {
 		Accounts: []shard.Account{
 			{Node: idA, Part: "asked", State: "shard 320: home unknown or moving"},
 			{Node: idB, Part: "decides", State: "shard 320: hosted here", Waits: []member.Wait{{
-				What: shard.WaitHandOver, Why: "its host stops its entities", Since: since, On: []member.Holdup{{Node: idB, Why: "has not confirmed their end"}},
+				What: shard.WaitHandOver, Why: "its host stops its entities", Since: since, On: []member.Holdup{{Node: idB, Why: "has not confirmed that they stopped"}},
 			}}},
 			{Node: idC, Part: "hosts", Err: errors.New("no answer")},
 		},
@@ -108,7 +108,7 @@ func TestWhyOfAnEntity(t *testing.T) {
 	const want = `{"type":"Dad","id":"#a","shardId":"320","at":"2026-11-30T12:00:05Z","home":"troupe://Sys@10.0.0.2:25520","accounts":[` +
 		`{"node":"troupe://Sys@10.0.0.1:25520","part":"asked","state":"shard 320: home unknown or moving","waits":[]},` +
 		`{"node":"troupe://Sys@10.0.0.2:25520","part":"decides","state":"shard 320: hosted here","waits":[{"what":"hand-over","why":"its host stops its entities",` +
-		`"since":"2026-11-30T12:00:00Z","on":[{"node":"troupe://Sys@10.0.0.2:25520","why":"has not confirmed their end"}]}]},` +
+		`"since":"2026-11-30T12:00:00Z","on":[{"node":"troupe://Sys@10.0.0.2:25520","why":"has not confirmed that they stopped"}]}]},` +
 		`{"node":"troupe://Sys@[::1]:25520","part":"hosts","waits":[],"error":"no answer"}]}` + "\n"
 	if w := do(h, http.MethodGet, "/why?type=Dad&id=%23a"); w.Code != 200 || w.Body.String() != want {
 		t.Errorf("why = %d\n got %s\nwant %s", w.Code, w.Body, want)

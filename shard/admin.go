@@ -14,10 +14,10 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// errNoOffice: the node has no way to ask others.
+// errNoAdmin means that the node cannot query other nodes.
 const errNoAdmin = actor.Error("shard: this node asks no other")
 
-// absent tells of a node's error whether it takes no part in the type.
+// absent reports whether err means that a node has not joined the type.
 func absent(err error) bool {
 	return errors.Is(err, ErrNotJoined) || errors.Is(err, troupe.ErrNobody)
 }
@@ -32,17 +32,16 @@ func (r *router[M]) Release(ctx context.Context, shard string) error {
 	return r.operate(ctx, authority.Relocation{Shard: shard, Release: true})
 }
 
-// SetHome wishes a shard to live at an address from now on, as [Region.Move] does,
-// but the node need not be there: whenever one is at that address and can host, the
-// shard goes to it, whatever the type's strategy; while there is none it lives
-// anywhere. The zero address takes a wish back. All nodes keep wishes, so they
-// outlast each of them, and with a store (troupe.Config.Store) a stop of the whole
-// cluster too. It returns when who decides has noted it; [ErrComputed] with a ring.
+// SetHome pins a shard to an address, like [Region.Move], but no node needs to be running there.
+// The shard moves there whenever an eligible node has that address, and is placed normally
+// otherwise. The zero address removes the pin. Every node keeps the pins; with a store they also
+// survive a restart of the whole cluster. SetHome returns once the coordinator has recorded the
+// pin. With a ring it returns [ErrComputed].
 func (e *Entities[M]) SetHome(ctx context.Context, shard string, at troupe.Address) error {
 	return e.r.operate(ctx, authority.Relocation{Shard: shard, To: at})
 }
 
-// operate has who decides carry out what an operator wants.
+// operate sends an operator's request to the node that places the shard.
 func (r *router[M]) operate(ctx context.Context, want authority.Relocation) error {
 	if _, ok := r.slotNamed(want.Shard); !ok {
 		return fmt.Errorf("%w: %q of %s", ErrNoShard, want.Shard, r.typ.Name)
@@ -53,7 +52,7 @@ func (r *router[M]) operate(ctx context.Context, want authority.Relocation) erro
 	}
 	switch {
 	case len(deciders) == 0:
-		return fmt.Errorf("%w: no member that is Up may", ErrUndecided)
+		return fmt.Errorf("%w: no eligible member is Up", ErrUndecided)
 	case deciders[0] == r.self:
 		return r.relocate(want)
 	}
@@ -68,9 +67,9 @@ func (r *router[M]) operate(ctx context.Context, want authority.Relocation) erro
 // relocate carries it out here.
 func (r *router[M]) relocate(want authority.Relocation) error { return r.control.Relocate(want) }
 
-// Drain has a node give away all shards that it hosts, of all types, and get no more
-// until [Resume]: as far as others can take them. It goes on routing. It returns
-// when the node has taken note; [Drained] tells of this node whether it is so.
+// Drain makes a node hand off the shards of all types, as far as other nodes can take them, and
+// accept no more until [Resume]. The node keeps routing. Drain returns once the node has received
+// the request.
 func Drain(ctx context.Context, n *troupe.Node, at troupe.ID) error {
 	return setDrained(ctx, n, at, true)
 }
@@ -91,14 +90,12 @@ func setDrained(ctx context.Context, n *troupe.Node, at troupe.ID, on bool) erro
 	return nil
 }
 
-// Drained tells whether a node gives away its shards and gets no more: see [Drain].
+// Drained reports whether [Drain] is in effect on n.
 func Drained(n *troupe.Node) bool { return joinedOn(n).isDrained() }
 
 func (r *router[M]) setDrained(on bool) { r.control.Post(region.Spare{On: on}) }
 
-// An office is where a node answers what others ask about its part in entity types
-// and does what operators want, and where it asks the others: one actor on each
-// node, served under a name.
+// An admin is the actor on each node that answers status queries and operators' requests.
 type admin struct {
 	node     *troupe.Node
 	protocol *wire.Protocol[adminRequest]
@@ -113,7 +110,7 @@ const (
 	askWithin = 2 * time.Second
 )
 
-// An inquiry is what an office understands.
+// An adminRequest is a message to an admin actor.
 //
 //sumtype:decl
 type adminRequest interface{ adminRequest() }
@@ -138,7 +135,7 @@ type (
 	}
 )
 
-// done answers who wanted something done.
+// done is an empty reply.
 type done struct{}
 
 func (askAccount) adminRequest() {}
@@ -159,7 +156,7 @@ func (m spareNode) WithReply(r actor.Reply[done]) adminRequest { m.Reply = r; re
 
 type adminKey struct{}
 
-// openAdmin opens the office of a node, if it is not open yet.
+// openAdmin opens the admin actor of a node, if it is not open yet.
 func openAdmin(n *troupe.Node) (*admin, error) {
 	o := n.Component(adminKey{}, func() any { return &admin{node: n} }).(*admin)
 	o.open.Do(func() { o.err = o.serve() })
@@ -220,7 +217,7 @@ func (o *admin) handle(c *actor.Ctx[adminRequest], m adminRequest) error {
 	}
 }
 
-// askAdmin asks the office of a node, which may be this one.
+// askAdmin asks the admin actor of a node, which may be this one.
 func askAdmin[R any, Q actor.Request[adminRequest, R]](ctx context.Context, o *admin, at troupe.ID, q Q) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()

@@ -230,7 +230,7 @@ func TestAlwaysIsChecked(t *testing.T) {
 			"Always and Remember":               func(t *Type[msg]) { t.Remember = true },
 			"Always and Limit":                  func(t *Type[msg]) { t.Limit = 10 },
 			"Always and Pool":                   func(t *Type[msg]) { t.Pool = new(Pool) },
-			"with Always one that always fails": func(t *Type[msg]) { t.Backoff.Min = -1 },
+			"with Always a failing entity": func(t *Type[msg]) { t.Backoff.Min = -1 },
 		} {
 			typ := l.undying(n, "#1")
 			change(&typ)

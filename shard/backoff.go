@@ -10,19 +10,17 @@ import (
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 )
 
-// A Backoff is how long an entity that failed rests before it is started again, so
-// that one which fails at once costs little. It begins where the supervision of
-// [Type.Options] gives up; without [actor.Restart] there that is the first failure.
-// Other entities, of the same shard too, go on meanwhile.
+// Backoff is the delay before a failed entity restarts. It applies once the supervision in
+// [Type.Options] gives up, which without [actor.Restart] is at the first failure. Other entities
+// keep running.
 type Backoff struct {
-	// Min is the rest after a failure. Each further one is twice as long, and up to a
-	// fifth longer at random. Default 100 ms; negative for none.
+	// Min is the first delay. It doubles with each failure, plus up to 20% jitter. Default 100 ms;
+	// negative for none.
 	Min time.Duration
-	// Max bounds the rest. An entity that has not failed for so long after its rest
-	// begins with Min again. Default 30 s.
+	// Max is the longest delay. After that long without a failure the delay resets to Min. Default
+	// 30 s.
 	Max time.Duration
-	// Wakes has the next message end the rest. Default: messages wait for its end,
-	// within [Type.Buffer]. Tells that wait for a failing Start are always retried after a delay.
+	// Wakes makes a new message end the delay. By default messages wait, within [Type.Buffer].
 	Wakes bool
 }
 
@@ -37,10 +35,9 @@ func (b Backoff) withDefaults() Backoff {
 	return b
 }
 
-// rests are those of the entities of a type on this node. Its lock is a leaf, like
-// the limiter's.
+// backoffs tracks the restart delays of a type's entities. Its lock is a leaf.
 type backoffs struct {
-	some atomic.Bool // somebody has failed not long ago
+	some atomic.Bool // an entity has failed recently
 	mu   sync.Mutex
 	of   *life.Rests[string]
 }
@@ -60,7 +57,7 @@ func (r *backoffs) begin(id string) {
 	r.of.Failed(time.Now(), id, rand.Float64())
 }
 
-// hold tells whether an entity rests.
+// hold reports whether an entity is backing off.
 func (r *backoffs) hold(id string) bool {
 	if !r.some.Load() {
 		return false
@@ -71,14 +68,14 @@ func (r *backoffs) hold(id string) bool {
 	return rests
 }
 
-// end ends an entity's rest before its time.
+// end cuts an entity's delay short.
 func (r *backoffs) end(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.of.End(id)
 }
 
-// wake is when somebody has rested enough; zero for never.
+// wake returns when the next delay ends, or zero.
 func (r *backoffs) wake() time.Time {
 	if !r.some.Load() {
 		return time.Time{}
@@ -88,7 +85,7 @@ func (r *backoffs) wake() time.Time {
 	return r.of.Wake()
 }
 
-// over gives those who have rested enough.
+// over returns the entities whose delay has ended.
 func (r *backoffs) over(now time.Time) []string {
 	if !r.some.Load() {
 		return nil

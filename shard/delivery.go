@@ -7,25 +7,21 @@ import (
 	"github.com/troupe-go/troupe/actor"
 )
 
-// Delivery is what a type promises of the messages to its entities that come from
-// other nodes, or have to wait for a home. What an entity is told on the node where it
-// lives needs no such promise: it goes straight into its mailbox, and is lost only
-// together with who told it.
+// Delivery is the guarantee for messages that cross nodes. A message for an entity on the same node
+// goes straight into its mailbox and is lost only if that node crashes.
 type Delivery uint8
 
 const (
-	// AtLeastOnce is the default. The node where a message was told keeps it until
-	// the entity has handled it, and sends it again when it, or the entity's node, was lost on the way. A
-	// message is handled when its behavior has returned, an error too; by a Loop, when
-	// that asks for the next one. One owner of a shard handles none twice; a graceful move hands
-	// on what it knows. After a crash a message may be handled again: see [InHand].
+	// AtLeastOnce is the default. The sending node keeps a message until it is acknowledged, and
+	// redelivers it after a link failure or a crash of the owner. A message is acknowledged when
+	// its handler returns, even with an error, or when a Loop asks for the next one. Owners
+	// deduplicate, also across graceful moves; after a crash a handler may see a message twice (see
+	// [InHand]). Order per sender and entity is kept.
 	//
-	// The order of a sender's messages to an entity holds through all of that. A message is
-	// lost only if the node where it was told crashes, or, as a dead letter, when nothing was heard of
-	// an owner for [Type.DeliverWithin], or ten owners in a row did not live to confirm it.
+	// A message is lost if its sending node crashes. It becomes a dead letter if no owner responds
+	// for [Type.DeliverWithin], or ten successive owners fail to acknowledge it.
 	AtLeastOnce Delivery = iota
-	// AtMostOnce sends each message once. What is in the memory of a node that crashes, or
-	// on a link that breaks, is lost.
+	// AtMostOnce sends each message once. A crash or a broken link can lose it.
 	AtMostOnce
 )
 
@@ -37,18 +33,17 @@ func (d Delivery) String() string {
 	return "at least once"
 }
 
-// A MessageID names a message that was sent [AtLeastOnce]: the same each time it comes.
+// A MessageID identifies a message sent [AtLeastOnce]. It is the same in every redelivery.
 type MessageID struct {
-	Sender troupe.ID // the node where it was told
+	Sender troupe.ID // the sending node
 	Shard  string    // of the entity
 	Number uint64    // counts the messages of the sender for the shard, from 1
 }
 
-// InHand tells an entity which message it handles: c is its Ctx, or a context made of
-// that. repeat means that a former owner of the shard may have handled it
-// already; who must not do so twice remembers the id together with what came of it. A
-// message that was told on this node has no id, and is no repeat. It may be
-// called by the entity only, while it handles the message.
+// InHand returns the ID of the message that the calling entity is handling; c is its context or
+// derived from it. repeat reports that an earlier owner may have handled the message. To
+// deduplicate redeliveries, store the ID in the same write as the result. ok is false for a message
+// sent on this node, which is not redelivered. Call InHand only from the handler.
 func InHand(c context.Context) (id MessageID, repeat, ok bool) {
 	cell, ok := actor.Current(c).(interface{ Receipt() actor.Receipt })
 	if !ok {
@@ -62,13 +57,13 @@ func InHand(c context.Context) (id MessageID, repeat, ok bool) {
 	return id, repeat, true
 }
 
-// numbered is a ticket of whatever type.
+// numbered is a receipt of whatever type.
 type numbered interface {
 	message() (id MessageID, repeat bool)
 }
 
-// Unread stands in a dead letter for a message that its entity's node could not read,
-// such as one whose name only a newer version has. Its asker has got Err.
+// Unread is the dead letter for an undecodable message, such as one that only a newer version
+// knows. If it was an ask, the caller has received Err.
 type Unread struct {
 	From    troupe.ID // the node that it came from
 	Message []byte    // wire name and payload: a wire.Protocol that knows the name decodes it

@@ -10,22 +10,13 @@ import (
 	"github.com/troupe-go/troupe/actor"
 )
 
-// A directory finds the entities that are active on this node, over all shards
-// of a type, by id. Every message to one of them comes through way, which takes
-// no lock and rarely writes to memory, so that tellers on different cores do not slow
-// each other. A reader that meets a change may miss an entity that was just
-// added, or find one that was just removed: what is found says itself whether it
-// is open, and the slot's lock makes the answer exact, for it is held where the
-// entities of its shard come and go.
+// A directory finds a type's active entities by ID. Lookups take no lock and rarely write, so
+// senders on different cores do not contend. A lookup may miss an entity that was just added or
+// find one that was just removed; under the slot's lock it is exact.
 //
-// It is a hash table with open addressing and linear probing: a pointer per
-// place, and the rest is in the entity. What is removed leaves a grave, which
-// readers pass over, so that no entry ever changes its place within a table. The
-// table is in parts, so that growing copies little at a time.
-//
-// A teller who uses one ref again and again brings the very same string each time.
-// For some of those strings a shortcut remembers the entity by the string's
-// address, which is neither hashed nor compared.
+// It is a hash table with linear probing and one pointer per bucket. Removal leaves a tombstone, so
+// entries never move within a table. The table is partitioned so that growing copies little at a
+// time. A small cache keyed by the address of the ID string lets a reused ref skip hashing.
 type directory[M any] struct {
 	seed  maphash.Seed
 	short [shortcuts]place[M]
@@ -56,7 +47,7 @@ func (d *directory[M]) init() {
 	d.grave = &entity[M]{host: new(host[M])} // never open
 }
 
-// mailbox finds an entity and its way, if it is here and has one.
+// mailbox returns an active entity and, if it accepts messages directly, its cell.
 func (d *directory[M]) mailbox(id string) (*entity[M], *actor.Cell[M]) {
 	short := d.shortcut(id)
 	if e := short.Load(); e != nil && same(e.id, id) {
@@ -75,7 +66,7 @@ func (d *directory[M]) mailbox(id string) (*entity[M], *actor.Cell[M]) {
 	return e, cell
 }
 
-// same tells whether two strings are one in memory.
+// same reports whether two strings are one in memory.
 func same(a, b string) bool { return unsafe.StringData(a) == unsafe.StringData(b) && len(a) == len(b) }
 
 func (d *directory[M]) shortcut(id string) *place[M] {
@@ -119,7 +110,7 @@ func insert[M any](places []place[M], e *entity[M]) {
 	}
 }
 
-// roomy gives a table in which at least a quarter of the places stays free when
+// roomy returns a table in which at least a quarter of the places stays free when
 // one more is taken. Readers of the old one find what was in it, and miss what
 // comes later.
 func (p *part[M]) roomy(grave *entity[M]) []place[M] {

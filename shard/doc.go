@@ -1,58 +1,33 @@
-// Package shard spreads entities over the nodes of a cluster: actors that are
-// addressed by type and id, each living on exactly one node. A type's ids are
-// divided over a fixed number of shards; a coordinator gives each shard a home, or
-// with [Type.Ring] the nodes find one by locks in a store; entities start with
-// their first message, move with their shard and are passivated when idle.
+// Package shard distributes entities over a cluster. An entity is an actor that is addressed by
+// type and ID and runs on one node at a time. IDs are divided into a fixed number of shards, which
+// a coordinator or a hash ring ([Type.Ring]) assigns to nodes.
 //
-// # Order
+// Applications need [Type], [Join] and [Entities.Ref], and often [StateOf] and [InHand]. [Region],
+// [Drain], [Health] and their result types are for monitoring and operations tools.
 //
-// What one sender tells one entity arrives in order, also over passivations and
-// graceful moves. A sender is a goroutine that tells one message after the
-// other. Nothing is promised about different senders or different entities.
+// # Delivery and order
 //
-// A move waits for the other nodes, but not for ever: 5 s for each to say that it
-// has stopped sending, 5 s more for its last message, and 10 s for what the
-// previous host carries over (less if [Type.HandOffTimeout] is less). What comes
-// later than that is delivered all the same, at most once perhaps behind what was told
-// after it; the log names the node that was silent.
+// An error from Tell means that the message was not accepted. An accepted message is delivered at
+// least once by default (see [Delivery]) or counted as a dead letter. A graceful move loses and
+// repeats nothing. A failed ask reports whether it is safe to retry.
 //
-// [Type.Order] puts the messages of several senders in order.
+// Messages from one goroutine to one entity arrive in order, also across passivation and moves.
+// [Type.Order] orders the messages of several senders. A handoff waits 5 s for each node to stop
+// sending, 5 s for its last message and 10 s for the previous host's backlog, or
+// [Type.HandOffTimeout] if that is shorter. Later messages are still delivered, with [AtMostOnce]
+// possibly out of order, and the slow node is logged.
 //
-// # Delivery
+// # Lifecycle
 //
-// An error from Tell means that the message was certainly not accepted. An
-// accepted message is delivered at least once, unless the type says at most once:
-// see [Delivery] for what that means, and [InHand] for how a repeat is known. What is
-// not delivered is counted as a dead letter with its reason. Over a graceful move
-// nothing is lost or repeated. An ask that cannot be answered any more fails with an
-// error that says why, and whether it is safe to ask again.
+// An entity starts with its first message. It stops when it stops itself, is idle, or its shard
+// moves, and its in-memory state ends with it. A failed entity restarts after a [Backoff]. With
+// [Type.Remember] or [Type.Always], entities start without a message.
 //
-// # Life
+// # Backpressure
 //
-// An entity starts with its first message, and ends when it stops itself, is idle,
-// or its shard moves; the next message starts it again. One that fails rests first:
-// [Backoff]. With [Type.Remember] it starts again by itself wherever its shard
-// lives, and what it keeps by [StateOf] only its shard's present owner can change.
+// Tell never blocks: it fails when a mailbox, a link or the buffer ([Type.Buffer],
+// [Type.BufferBytes]) is full. TellWait waits for capacity until its context ends.
 //
-// A fixed set of workers, such as ten readers of a queue, is a type that names them
-// on all nodes in [Type.Always]: each lives on one of the nodes, all the time, without
-// a store and without messages that keep it alive.
-//
-// # Blocking
-//
-// Tell never blocks; TellWait does while something is full, until there is room or
-// its context ends. A message for an entity that lives on this node
-// goes straight into its mailbox; for one elsewhere it is encoded once and
-// queued on the link; while the home is unknown or moving it waits in a buffer
-// that is bounded by [Type.Buffer].
-//
-// # Who owns what
-//
-// One goroutine per type owns the protocol's pure cores (shard/internal) and
-// carries out what they decide. The state of one shard is guarded by one lock,
-// which is held while a message is queued, never while an entity runs: it makes
-// "stop sending, then say so in the same lane" one step for all tellers. Under it
-// a message may be encoded, be asked for its key and be dropped, so the protocol's
-// codecs, [Type.Order], the node's log handler and the Value method of a teller's
-// context must not block and must tell no entity.
+// Codecs, [Type.Order], the node's log handler and the Value method of a sender's context may be
+// called under a shard's lock. They must not block or send to an entity.
 package shard

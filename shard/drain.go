@@ -101,14 +101,14 @@ func (d *drain[M]) check(now time.Time) bool {
 	attrs := []any{slog.String("shard", s.shard), slog.Int("left", left), slog.Any("entities", some), slog.Time("deadline", d.deadline)}
 	if !d.warned && now.Sub(d.began) >= slowAfter {
 		d.warned = true
-		s.r.warnings.Warn("entities are slow to end; their shard does not move before", "slow end", attrs...)
+		s.r.warnings.Warn("entities are slow to stop and delay their shard's handoff", "slow end", attrs...)
 	}
 	switch {
 	case d.triage == nil:
 		return !d.warned
 	case due(d.deadline, now):
 		d.triage = nil
-		s.r.warnings.Warn("entities are stopped after the message in hand, for their time to end is over (Type.HandOffTimeout)", "forced end", attrs...)
+		s.r.warnings.Warn("handoff timed out; cancelling the entities' contexts (Type.HandOffTimeout)", "forced end", attrs...)
 		s.end(false)
 	default:
 		d.advance(now)

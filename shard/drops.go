@@ -4,9 +4,9 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/control"
 )
 
-// A Drop is a reason for which a type let go of something on this node. A user's
-// message that is dropped is a dead letter; its asker gets an error. Nothing is lost by
-// [DropBack], [DropRepeat] and [DropLate], nor by what is said again: [DropConfirm], [DropQuestion].
+// A Drop is a reason for discarding a message or frame. A dropped user message becomes a dead
+// letter, and an ask fails. [DropBack], [DropRepeat], [DropLate], [DropConfirm] and [DropQuestion]
+// do not mean that a message was lost.
 type Drop string
 
 // The reasons.
@@ -36,5 +36,5 @@ const (
 	DropLate        Drop = "not put in order, but handled at once"
 )
 
-// sent tells whether the message may have been handled elsewhere.
+// sent reports whether the message may have been handled elsewhere.
 func (d Drop) sent() bool { return d == DropUnconfirmed || d == DropPoison || d == DropExpired }

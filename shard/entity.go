@@ -17,7 +17,7 @@ type entity[M any] struct {
 	host    *host[M]
 	cell    atomic.Pointer[actor.Cell[M]] // of the incarnation, or the last one; nil before the first
 	pending atomic.Pointer[pending[M]]    // nil when nothing waits for the cell
-	limits  *limitEntry                   // its turn among those that may have to go; nil without a limit
+	limits  *limitEntry                   // its entries with the limiters; nil without a limit
 
 	hash    uint32      // the directory's
 	at      int32       // place in the list of its shard
@@ -27,17 +27,15 @@ type entity[M any] struct {
 	always  bool        // it is started without a message, and lives as long as its shard is here
 }
 
-// late is what an entity's messages wait in when its cell cannot take them.
+// pending queues an entity's messages while its cell cannot take them.
 type pending[M any] struct {
 	ending bool     // the cell is closed; its successor, if any, gets what waits. Otherwise its mailbox is full.
 	own    queue[M] // what the entity told itself while it stopped
 	wait   queue[M] // what others told it
 }
 
-// mailbox gives the cell that takes a message at once, without the slot's lock, if
-// there is one: the shard is open here and nothing older waits. The cell is read
-// first: if it has a successor by then, either something waits still, or all that
-// did went before.
+// mailbox returns the cell if it can take a message without the slot's lock: the shard is open and
+// nothing is pending. The cell is read first, so a successor is never overtaken.
 func (e *entity[M]) mailbox() *actor.Cell[M] {
 	if !e.host.open.Load() {
 		return nil
@@ -48,7 +46,7 @@ func (e *entity[M]) mailbox() *actor.Cell[M] {
 	return nil
 }
 
-// incarnate gives e a fresh cell.
+// incarnate creates a new cell for e.
 func (e *entity[M]) incarnate() error {
 	r := e.host.s.r
 	e.started = false
@@ -71,10 +69,10 @@ func (e *entity[M]) become(next life.State) {
 	e.state = next
 }
 
-// incarnated tells whether e has an incarnation, which says itself when it has ended.
+// incarnated reports whether e has an incarnation, which says itself when it has ended.
 func (e *entity[M]) incarnated() bool { return e.state == life.Active || e.state == life.Passivating }
 
-// shut ends the direct way into e's cell. The slot's lock is held, as for all
+// shut ends the direct route into e's cell. The slot's lock is held, as for all
 // that follows.
 func (e *entity[M]) shut(ending bool) *pending[M] {
 	l := e.pending.Load()
@@ -86,13 +84,9 @@ func (e *entity[M]) shut(ending bool) *pending[M] {
 	return l
 }
 
-// ended is called when an incarnation is over, with the messages that it has not
-// handled. They are the next incarnation's, here or at the shard's next home,
-// behind what the entity told itself while it stopped and before what came later.
-// A message whose handling failed is not among them, so that it cannot fail
-// for ever. One that
-// failed rests before it is started again, and so does one that always lives, however
-// it has ended.
+// ended receives the unhandled messages of a stopped incarnation. They go to the next one, here or
+// on the next host, after those that the entity sent itself while stopping and before newer ones.
+// The message that caused a failure is not among them.
 func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err error) {
 	h := e.host
 	s := h.s
@@ -146,7 +140,7 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 	}
 }
 
-// put puts a message into the mailbox, with its ticket if it has one.
+// put puts a message into the mailbox, with its receipt if it has one.
 func (e *entity[M]) put(p message[M]) error {
 	if p.receipt != nil {
 		return e.cell.Load().DeliverWith(p.m, p.receipt)
@@ -179,22 +173,21 @@ func (e *entity[M]) deposit(p message[M]) error {
 	return err
 }
 
-// expected tells whether an entity waits for its turn to start, whether or not a
+// expected reports whether an entity waits for its turn to start, whether or not a
 // message waits for it.
 func (e *entity[M]) expected() bool {
 	return e.state == life.RememberedNotCreated || e.state == life.Expected
 }
 
-// returns tells whether an entity that has failed starts again without a message.
+// returns reports whether an entity that has failed starts again without a message.
 func (e *entity[M]) returns() bool { return e.always || e.host.remembered != nil }
 
-// backingOff tells whether nothing but its rest keeps an entity from being started: it
-// failed, or, if nobody had been waiting for it then, it came anew.
+// backingOff reports whether e only waits for its restart delay.
 func (e *entity[M]) backingOff() bool {
 	return e.state == life.WaitingForRestart || e.state == life.None && e.host.remembered == nil
 }
 
-// resize is what an entity tells of its size; it is called on the entity.
+// resize records the size that an entity reports. It runs on the entity.
 func (e *entity[M]) resize(bytes int64) {
 	t := e.limits
 	for _, l := range e.host.s.r.limit {
@@ -203,7 +196,7 @@ func (e *entity[M]) resize(bytes int64) {
 	}
 }
 
-// Retire implements [resident]. By the time that the limiters hear of it the
+// Retire implements [limit.Resident]. By the time that the limiters hear of it the
 // incarnation may have ended, and the next one have entered, which stays.
 func (e *entity[M]) Retire() bool {
 	r := e.host.s.r
@@ -223,15 +216,13 @@ func (e *entity[M]) LastUse() int64 { return e.cell.Load().IdleSince().UnixNano(
 
 func (e *entity[M]) UsesFor(s limit.Share) uint32 { return e.uses.Take(s) }
 
-// A turn is an entity's with one limiter; next is its turn with a further one.
+// A limitEntry is an entity's entry with one limiter, linked to that with the next.
 type limitEntry struct {
 	limit.Entry
 	next *limitEntry
 }
 
-// limits are the limiters that a type's entities are under: its own one before its
-// pool's, so that whoever goes for the first makes room with the second. Most types
-// have none.
+// limits are a type's limiters. Its own precedes its pool's, so that one eviction serves both.
 type limits[M any] []*limit.Limiter
 
 func newLimits[M any](t Type[M]) (ls limits[M]) {
@@ -262,7 +253,7 @@ func (ls limits[M]) enter(e *entity[M]) {
 	}
 }
 
-// leave lets go of an entity whose incarnation has ended.
+// leave releases an entity whose incarnation has ended.
 func (ls limits[M]) leave(e *entity[M]) {
 	t := e.limits
 	for _, l := range ls {

@@ -12,50 +12,48 @@ import (
 )
 
 const (
-	// ErrJoined: the type was joined before on this node.
+	// ErrJoined means that the type was joined before on this node.
 	ErrJoined = actor.Error("shard: type already joined on this node")
-	// ErrEnded: this node has ended, so it takes no messages any more.
+	// ErrEnded means that this node has ended, so it takes no messages any more.
 	ErrEnded = control.ErrEnded
 	// ErrNoID refuses an empty entity id.
 	ErrNoID = actor.Error("shard: empty entity id")
-	// ErrShardNumber: ShardOf gave a number that is not a shard, or panicked.
+	// ErrShardNumber means that ShardOf gave a number that is not a shard, or panicked.
 	ErrShardNumber = shardid.ErrShardNumber
-	// ErrDisagree: two nodes declare the type differently. What waits for a home on
-	// the one that the coordinator, or the oldest seat of a ring, does not agree with is
-	// dropped with it, and what is told there is refused. Start it with the Shards, ShardOf
-	// and Ring of the others; its log has both declarations.
+	// ErrDisagree means that nodes declare the type differently. The node that differs from the
+	// placement authority drops its buffered messages and refuses new ones. Restart it with the
+	// Shards, ShardOf and Ring of the others; its log shows both declarations.
 	ErrDisagree = actor.Error("shard: nodes disagree on Shards, ShardOf or Ring")
-	// ErrNoStore: the node has no store in which entities could keep anything. Set
-	// troupe.Config.Store on all nodes that host the type.
+	// ErrNoStore means that the node has no store. Set troupe.Config.Store on every node that hosts
+	// the type.
 	ErrNoStore = actor.Error("shard: the node has no store")
-	// ErrNotEntity: the actor is no entity, so that no shard's owner may write for it.
+	// ErrNotEntity means that the actor is not an entity.
 	ErrNotEntity = actor.Error("shard: the actor is not an entity")
-	// ErrRemembered: the store has the entities of the type by other Shards or another
-	// ShardOf than are declared, so that each might be started twice. Declare what is
-	// stored, or give the type another Name.
+	// ErrRemembered means that remembered entities are stored under another Shards or ShardOf, so
+	// they could start twice. Declare the stored values, or use another Name.
 	ErrRemembered = actor.Error("shard: entities are remembered by another division into shards")
-	// ErrRememberFull: a shard has so many remembered entities that the store takes no
+	// ErrRememberFull means that a shard has so many remembered entities that the store takes no
 	// more: about 400,000 with ids of 40 bytes. Use more Shards under another Name.
 	ErrRememberFull = actor.Error("shard: no more entities can be remembered in the shard")
-	// ErrRememberLong: the id is longer than 2 KiB, so that it could never be stored that
-	// the entity is to be remembered. Use shorter ids, such as a hash of what they are now.
+	// ErrRememberLong means that an ID exceeds the 2 KiB that Remember can store. Use shorter IDs,
+	// such as hashes.
 	ErrRememberLong = actor.Error("shard: the id is too long to be remembered")
-	// ErrPoison: ten owners of the shard in a row have got the message, and ended
-	// before they had confirmed it. It may be what ended them, so nobody gets it any more.
+	// ErrPoison marks a possible poison message, dropped after ten successive owners failed to
+	// acknowledge it.
 	ErrPoison = actor.Error("shard: ten owners have ended with the message")
-	// ErrHops: a message was passed on by too many nodes, none of which was its
-	// home. Homes were moving faster than the news of them; it is safe to retry.
+	// ErrHops means that a message was forwarded too often while its shard kept moving. It is safe
+	// to retry.
 	ErrHops = actor.Error("shard: passed on too often")
-	// ErrHomeless: no home of its shard was known for [Type.DeliverWithin]. It was not
-	// sent; it is safe to retry.
+	// ErrHomeless means that the shard had no known home for [Type.DeliverWithin]. The message was
+	// not sent, and it is safe to retry.
 	ErrHomeless = actor.Error("shard: no home of its shard was known in time")
-	// ErrUnconfirmed: it was sent, and nothing was heard of its owner for
-	// [Type.DeliverWithin]. Perhaps it was handled.
+	// ErrUnconfirmed means that a sent message was not acknowledged and its owner was silent for
+	// [Type.DeliverWithin]. It may have been handled.
 	ErrUnconfirmed = actor.Error("shard: its owner has not confirmed it in time")
 )
 
-// A FullError refuses a message because too many wait on this node already.
-// errors.Is finds [actor.ErrFull] in it. Sending later helps; so does a higher limit.
+// A FullError is backpressure: this node's buffer is full. It wraps [actor.ErrFull]. Retry later,
+// use TellWait, or raise the limit.
 type FullError struct {
 	To      string // the entity
 	Limit   int    // messages
@@ -67,27 +65,25 @@ func (e *FullError) Error() string {
 	if e.Bytes > 0 {
 		return fmt.Sprintf("tell %s: buffered messages on this node are at their limit of %d bytes (%s): %v", e.To, e.Bytes, e.Setting, actor.ErrFull)
 	}
-	return fmt.Sprintf("tell %s: %d messages wait on this node for a home, an entity or a confirmation (%s): %v", e.To, e.Limit, e.Setting, actor.ErrFull)
+	return fmt.Sprintf("tell %s: %d messages are buffered or unacknowledged on this node (%s): %v", e.To, e.Limit, e.Setting, actor.ErrFull)
 }
 
 // Unwrap makes errors.Is(err, actor.ErrFull) hold.
 func (e *FullError) Unwrap() error { return actor.ErrFull }
 
 const (
-	// ErrNoShard: the type has no such shard.
+	// ErrNoShard means that the type has no such shard.
 	ErrNoShard = authority.ErrNoShard
-	// ErrUnfit: the node cannot take the shard; the text says why.
+	// ErrUnfit means that the node is not eligible for the shard; the text says why.
 	ErrUnfit = authority.ErrUnfit
-	// ErrUnsettled: the shard has no home that it could leave, or is on its way
-	// already; the text says what it waits for.
+	// ErrUnsettled means that the shard is unallocated or already moving.
 	ErrUnsettled = authority.ErrUnsettled
-	// ErrUndecided: nobody decides where the type's shards live at the moment, or who
-	// does has just changed. Try again.
+	// ErrUndecided means that the type has no placement authority at the moment. Retry.
 	ErrUndecided = authority.ErrUndecided
-	// ErrNotJoined: the type was not joined on the node asked.
+	// ErrNotJoined means that the type was not joined on the node asked.
 	ErrNotJoined = actor.Error("shard: type not joined there")
-	// ErrComputed: with a ring every node computes where shards live, so nobody can
-	// wish one to a node. Give nodes other weights, or release the shard.
+	// ErrComputed means that the operation is unsupported with a ring. Change the nodes' weights,
+	// or release the shard.
 	ErrComputed = authority.ErrComputed
 )
 

@@ -19,18 +19,18 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A local is a shard that is hosted on this node: its entities. But for open,
-// all of it is guarded by its slot's lock.
+// A host holds the entities of a shard that runs on this node. Its slot's lock guards all but the
+// atomic fields, and must be held for every method except remaining, Request and Complete.
 type host[M any] struct {
 	s     *slot[M]
 	epoch protocol.Epoch
 	fence *fence.Fence // the same for the store; nil without one
-	open  atomic.Bool  // the shard's direct way leads here
+	open  atomic.Bool  // the shard's direct route leads here
 
 	entities []*entity[M] // all of them; the order means nothing
 
-	// While the previous host still sends what it carries over, the messages of
-	// others are held, so that they do not overtake.
+	// Messages are held until the previous host has sent its backlog, so that they do not overtake
+	// it.
 	await troupe.ID
 	held  queue[M]
 
@@ -63,7 +63,7 @@ func newHost[M any](s *slot[M], epoch protocol.Epoch) *host[M] {
 	return h
 }
 
-// find gives the entity with this id, if it is active here.
+// find returns the entity with this id, if it is active here.
 func (h *host[M]) find(id string) *entity[M] {
 	if e := h.s.r.active.find(id); e != nil && e.host == h {
 		return e
@@ -91,7 +91,7 @@ func (h *host[M]) remove(e *entity[M]) {
 	delete(h.unstarted, e.id)
 }
 
-// tell takes a teller's message while the shard is open here.
+// tell takes a sender's message while the shard is open here.
 func (h *host[M]) tell(p message[M]) error {
 	if h.inOrder(p) {
 		return nil
@@ -114,7 +114,7 @@ func (h *host[M]) tell(p message[M]) error {
 	return h.s.r.enqueue(&l.wait, p)
 }
 
-// accept takes a message that was accepted elsewhere: it waits where a teller
+// accept takes a message that was accepted elsewhere: it waits where a sender
 // would have been refused.
 func (h *host[M]) accept(p message[M]) {
 	if p.size >= largeMessage { // charged in the mailbox too
@@ -137,7 +137,7 @@ func (h *host[M]) resume(p message[M]) {
 	}
 }
 
-// deliver takes care of an accepted message, or gives what it must wait in.
+// deliver hands an accepted message to its entity, or returns the queue in which it must wait.
 func (h *host[M]) deliver(p message[M]) *pending[M] {
 	if p.unread != nil {
 		h.s.r.dropUnread(p)
@@ -240,7 +240,7 @@ func (h *host[M]) retry() {
 	}
 }
 
-// caller gives the entity with this id if ctx is its own.
+// caller returns the entity with this id if ctx is its own.
 func (h *host[M]) caller(ctx context.Context, id string) *entity[M] {
 	cell, ok := actor.Current(ctx).(*actor.Cell[M])
 	if !ok {
@@ -274,8 +274,7 @@ func (h *host[M]) tellSelf(e *entity[M], p message[M]) error {
 	return h.s.r.enqueue(&l.own, p)
 }
 
-// close lets no entity start any more, and gives the cells to be stopped when the
-// lock is let go of.
+// close prevents further starts and returns the cells to stop after unlocking.
 func (h *host[M]) close() []*actor.Cell[M] {
 	s := h.s
 	if s.target != nil && s.target.host == h {
@@ -298,7 +297,7 @@ func (h *host[M]) close() []*actor.Cell[M] {
 	return cells
 }
 
-// finish lets go of the shard when its last entity has ended.
+// finish releases the shard when its last entity has ended.
 func (h *host[M]) finish() {
 	s := h.s
 	if !h.ending || len(h.entities) > 0 || s.host != h || h.lingers() {
@@ -333,7 +332,7 @@ func (h *host[M]) remaining() (n int, some []string) {
 func (h *host[M]) describe() string {
 	text := fmt.Sprintf("; %d entities", len(h.entities))
 	if !h.await.IsZero() {
-		text += fmt.Sprintf("; %d messages held until %s has sent what it carries over", h.held.len(), h.await)
+		text += fmt.Sprintf("; %d messages held until %s has sent its handoff backlog", h.held.len(), h.await)
 	}
 	if h.ending {
 		text += "; waits for them to end"
@@ -387,8 +386,8 @@ func (h *host[M]) takeBacklog(heirs []window.Heir) {
 	}
 }
 
-// take takes the next message of a sender, or finds why not; ok is false if there is
-// no room for it, or if this node sends it and has to send another one first.
+// take deduplicates and delivers a sender's next message. It returns false if there is no capacity,
+// or if this node is the sender and must redeliver an earlier message first.
 func (h *host[M]) take(p message[M], a arrival) (ok bool) {
 	from := h.s.inboundLocked(a.sender)
 	verdict := from.in.Arrive(a.number, a.after)
@@ -424,7 +423,7 @@ func (h *host[M]) take(p message[M], a arrival) (ok bool) {
 	return true
 }
 
-// inherit takes a message that the previous owner carries over.
+// inherit takes a message from the previous owner's backlog.
 func (h *host[M]) inherit(p message[M], a arrival) {
 	from := h.s.inboundLocked(a.sender)
 	if !from.in.Carried(a.number) {
@@ -439,7 +438,7 @@ func (h *host[M]) inherit(p message[M], a arrival) {
 	h.s.r.asks.add(h, &p)
 }
 
-// admit has an entity take the message, or wait for it if there is room.
+// admit has an entity take the message, or wait for it if there is capacity.
 func (h *host[M]) admit(p message[M]) bool {
 	q := h.queueFor(p)
 	if q == nil {
@@ -452,7 +451,7 @@ func (h *host[M]) admit(p message[M]) bool {
 	return true
 }
 
-// queueFor delivers a message with a ticket, or returns the queue in which it must wait.
+// queueFor delivers a message with a receipt, or returns the queue in which it must wait.
 func (h *host[M]) queueFor(p message[M]) *queue[M] {
 	if h.ending && p.unread == nil {
 		return &h.held
@@ -558,7 +557,7 @@ func (h *host[M]) succeed(e *entity[M], q queue[M]) {
 	h.catchUp(e, q)
 }
 
-// catchUp delivers what waited for e, in order, and opens the direct way behind
+// catchUp delivers what waited for e, in order, and opens the direct route behind
 // it. What the cell does not take goes on waiting.
 func (h *host[M]) catchUp(e *entity[M], q queue[M]) {
 	for q.len() > 0 {
@@ -604,8 +603,7 @@ func (h *host[M]) startFailed(e *entity[M], q *queue[M], cause error) {
 	h.unstarted[e.id] = since
 }
 
-// backOff has an entity that failed be started again later, with what waits for it.
-// One for which nobody waits, and which does not return by itself, is gone.
+// backOff schedules the restart of a failed entity, or removes it if nothing needs it.
 func (h *host[M]) backOff(e *entity[M], q queue[M]) {
 	r := h.s.r
 	spins := !e.started && q.len() > 0 // a failed Start consumes no message

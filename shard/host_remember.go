@@ -14,15 +14,13 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A memory is what is stored of a hosted shard: the ids of its entities that are
-// to be started again wherever the shard lives. An entity is stored before it is
-// started, and forgotten when it has ended of its own accord. The slot's lock guards
-// it; the keeper asks the store.
+// remembered is the stored set of a hosted shard's entity IDs. An ID is written before its entity
+// starts, and removed when the entity stops by itself. The slot's lock guards it.
 type remembered struct {
 	ids   life.Book
-	read  bool      // what was stored before is known; until then nobody starts
-	kept  bool      // the keeper has it
-	since time.Time // of what the keeper does now
+	read  bool      // the stored IDs are loaded; no entity starts before that
+	kept  bool      // queued with the store workers
+	since time.Time // when the current request began
 	tries int       // of that which failed
 
 	unwritten int         // entities that have ended, and are still stored
@@ -69,10 +67,10 @@ func (h *host[M]) erase(id string) {
 	h.keep()
 }
 
-// lingerFor is how long a move waits for the store to forget who has ended.
+// lingerFor is how long a move waits for unwritten changes.
 const lingerFor = time.Second
 
-// lingers tells whether a shard whose entities have all ended is kept a moment longer:
+// lingers reports whether a shard whose entities have all ended is kept a moment longer:
 // its next home would start those again that the store has not forgotten yet.
 func (h *host[M]) lingers() bool {
 	m := h.remembered
@@ -90,7 +88,7 @@ func (h *host[M]) lingers() bool {
 	return true
 }
 
-// keep has the keeper look after the shard.
+// keep queues the shard with the store workers.
 func (h *host[M]) keep() {
 	if m := h.remembered; !m.kept {
 		m.kept, m.since = true, time.Now()
@@ -98,8 +96,8 @@ func (h *host[M]) keep() {
 	}
 }
 
-// recall takes in what was stored: who is remembered starts at the pace of the
-// node, who is not and has been waiting is stored now.
+// recall schedules the start of the loaded IDs, and stores those of new entities with waiting
+// messages.
 func (h *host[M]) recall() {
 	h.remembered.read = true
 	r := h.s.r
@@ -125,7 +123,7 @@ func (h *host[M]) recall() {
 		}
 	}
 	if len(strangers) > 0 {
-		r.warnings.Warn("remembered entities are not started, for ShardOf puts them into other shards now", "remembered elsewhere",
+		r.warnings.Warn("remembered entities are not started because ShardOf now maps them to other shards", "remembered elsewhere",
 			slog.String("shard", h.s.shard), slog.Int("entities", len(strangers)), slog.String("first", strangers[0]))
 	}
 }
@@ -160,7 +158,7 @@ func (h *host[M]) stored(w life.Write) {
 	}
 }
 
-// called tells an entity that waits to be started that somebody waits for it.
+// called prioritizes an unstarted entity because a message has arrived for it.
 func (h *host[M]) called(e *entity[M]) {
 	r := h.s.r
 	switch {
@@ -172,9 +170,8 @@ func (h *host[M]) called(e *entity[M]) {
 	}
 }
 
-// A recovery has the entities of a type that are remembered, or always live, started
-// on this node, over all its shards, no faster than the type allows. To wait for one's turn is no failure:
-// nothing ends because of it. Its lock is a leaf. A nil one has nothing to do.
+// A recovery limits the rate at which remembered and Always entities start on this node. Its lock
+// is a leaf. It may be nil.
 type recovery[M any] struct {
 	r  *router[M]
 	mu sync.Mutex
@@ -212,7 +209,7 @@ func (r *recovery[M]) first(e *entity[M]) {
 	r.of.First(e)
 }
 
-// done lets go of an entity that has started, or will not: another one may.
+// done releases an entity that has started, or will not: another one may.
 func (r *recovery[M]) done(e *entity[M]) {
 	if r == nil {
 		return
@@ -226,7 +223,7 @@ func (r *recovery[M]) done(e *entity[M]) {
 	}
 }
 
-// wake is when somebody is to be started; zero for never.
+// wake returns when the next start is due, or zero.
 func (r *recovery[M]) wake() time.Time {
 	if r == nil {
 		return time.Time{}
@@ -236,7 +233,7 @@ func (r *recovery[M]) wake() time.Time {
 	return r.of.Wake(time.Now())
 }
 
-// step gives those whose turn it is.
+// step returns those whose turn it is.
 func (r *recovery[M]) step(now time.Time) []*entity[M] {
 	if r == nil {
 		return nil
@@ -246,10 +243,7 @@ func (r *recovery[M]) step(now time.Time) []*entity[M] {
 	return r.of.Step(now)
 }
 
-// always are the ids of [Type.Always] by the number of their shard. Nobody needs to
-// remember or remind anybody of them, for every node knows them all: who decides
-// sees to it that their shards have homes, and a home that it starts them. It does
-// not change.
+// always holds the IDs of [Type.Always] by shard. It is immutable, and the same on every node.
 type always map[int][]string
 
 func newAlways[M any](t Type[M]) always {

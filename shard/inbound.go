@@ -19,8 +19,8 @@ type arrival struct {
 	carried       bool // the previous owner had taken it
 }
 
-// An inbound is what this node knows of the messages of one sender for one shard. It
-// outlives a tenure until it was handed on to the next owner. The slot's lock guards it.
+// An inbound is the deduplication state for one sender and shard. It is kept until it has been sent
+// to the next owner. The slot's lock guards it.
 type inbound[M any] struct {
 	s         *slot[M]
 	sender    troupe.ID
@@ -30,12 +30,12 @@ type inbound[M any] struct {
 	carried   uint64       // how many were sent on to the next owner
 	spare     []receipt[M] // for the next messages
 
-	done     []uint64 // what is about to be confirmed; see confirms
+	done     []uint64 // about to be acknowledged; see ackBatch
 	answered []answer // and what need not be
 	answers  []answer // that may have to be given again, by number or nearly
 }
 
-// A ticket goes with a message to its entity, and comes back when that has handled it.
+// A receipt goes with a message to its entity, and comes back when that has handled it.
 type receipt[M any] struct {
 	from   *inbound[M]
 	ask    *asked // of the sender; nil if it is none
@@ -57,7 +57,7 @@ func (t *receipt[M]) message() (id MessageID, repeat bool) {
 	return MessageID{Sender: t.from.sender, Shard: t.from.s.shard, Number: t.number}, t.repeat
 }
 
-// receiptOf is the ticket that a message comes back with out of a cell; nil if it had none.
+// receiptOf is the receipt that a message comes back with out of a cell; nil if it had none.
 func receiptOf[M any](r actor.Receipt) *receipt[M] {
 	t, _ := r.(*receipt[M])
 	return t
@@ -69,7 +69,7 @@ func (from *inbound[M]) keepFor(d time.Duration) {
 	}
 }
 
-// newReceipt makes the ticket of a message. Those of tells are made many at a time; one of
+// newReceipt makes the receipt of a message. Those of tells are made many at a time; one of
 // an ask would keep the answers of all the others in memory.
 func (from *inbound[M]) newReceipt(a arrival, ask *asked) *receipt[M] {
 	if ask != nil && ask.asker == a.sender {
@@ -91,18 +91,15 @@ const (
 	maxAnswer  = 4 << 10 // bytes of one
 )
 
-// An answer was given to an ask that its sender keeps. It confirms the request by
-// itself, so the request is confirmed in no other way, and stays open here, as long as
-// the answer can be given again: if a link has lost it the sender, which waits, sends
-// the request again or asks what became of it.
+// An answer is a cached reply. The reply acknowledges its request, so the request stays open here
+// for as long as the reply can be resent.
 type answer struct {
 	number uint64
 	ask    *asked
 }
 
-// reserveAnswer gives the ask of a ticket its place among the answers before there is
-// one, if a place is free. Its entity then has nothing to report, which spares most asks
-// a second visit to the slot. The slot's lock is held, as for all that follows.
+// reserveAnswer reserves a cache entry before the reply exists, which saves most asks a second
+// visit to the slot. This and the following methods need the slot's lock.
 func (from *inbound[M]) reserveAnswer(t *receipt[M]) {
 	if t.ask != nil && len(from.answers) < maxAnswers {
 		t.ask.reserved.Store(true)
@@ -147,7 +144,7 @@ func (from *inbound[M]) forgetAnswers(lo, hi uint64) {
 	from.answers = kept
 }
 
-// answerAgain gives the answers to the requests from one number to another once more.
+// answerAgain resends the cached replies from first to last.
 func (from *inbound[M]) answerAgain(first, last uint64) {
 	for _, a := range from.answers {
 		if first <= a.number && a.number <= last && a.ask.repeatable() {
@@ -162,8 +159,7 @@ const (
 	maxAckBatch = 256
 )
 
-// confirms collects what entities have handled until it is confirmed. Its lock is a
-// leaf: whoever holds a slot's lock may take it.
+// An ackBatch collects the receipts of handled messages. Its lock is a leaf.
 type ackBatch[M any] struct {
 	mu       sync.Mutex
 	receipts []*receipt[M]
@@ -175,8 +171,7 @@ type ackBatch[M any] struct {
 	wake     func()         // has it look
 }
 
-// add notes that a message was handled, and tells whether there are enough to confirm
-// them at once, for who holds no slot's lock.
+// add records a handled message and reports whether the batch is full.
 func (c *ackBatch[M]) add(t *receipt[M]) (enough bool) {
 	c.mu.Lock()
 	c.receipts = append(c.receipts, t)

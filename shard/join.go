@@ -30,17 +30,15 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// Join makes a node take part in a type: it routes messages to its entities and,
-// unless the type asks for a role that the node has not, hosts some of them. It
-// does not wait for the cluster; messages wait until the homes of their shards are known. The
-// node hands its shards over when it leaves, and stops them when it ends.
+// Join registers an entity type on a node. The node routes its messages and, if it has the type's
+// role, hosts some of its shards. Join does not wait for the cluster: messages are buffered until
+// their shard has a home.
 //
 // On a node with a store, Join waits up to 5 s to read the shard count of the type's stored state.
 // An unset Shards adopts it; a conflict is an [ErrLayout].
 //
-// All problems of the declaration are reported together. A type can be joined
-// once per node: errors.Is(err, ErrJoined); and not on a node that is leaving or
-// has ended: errors.Is(err, troupe.ErrEnding).
+// All validation errors are reported together. Joining twice returns [ErrJoined], and joining on a
+// stopping node returns troupe.ErrEnding.
 func Join[M any](n *troupe.Node, t Type[M]) (*Entities[M], error) {
 	o, err := openAdmin(n)
 	if err != nil {
@@ -49,20 +47,18 @@ func Join[M any](n *troupe.Node, t Type[M]) (*Entities[M], error) {
 	return join(clusterNode{n, o}, t)
 }
 
-// Entities is a node's part in a type: where refs to its entities come from.
+// Entities is a node's handle on an entity type.
 type Entities[M any] struct{ r *router[M] }
 
-// Ref gives the address of the entity with an id, wherever it lives; it need not
-// exist: its first message starts it. Refs of one id are equal on one node.
+// Ref returns the address of an entity, wherever it runs. Its first message starts it. On one node,
+// refs to the same ID are equal.
 //
-// Tell never blocks. nil from it means accepted; see the package comment. An
-// error means certainly not: wire.ErrNotNamed for a message that the protocol
-// does not list, actor.ErrFull for a full mailbox, buffer or lane, [ErrEnded].
-// TellWait waits in place of ErrFull, and has it together with its context's
-// error when that ends first.
+// Tell never blocks, and an error means that the message was not accepted: wire.ErrNotNamed if the
+// protocol does not list it, transport.ErrTooLarge, actor.ErrFull under backpressure, or
+// [ErrEnded]. TellWait waits instead of returning ErrFull, until its context ends.
 func (e *Entities[M]) Ref(id string) actor.Ref[M] { return e.r.ref(id) }
 
-// Region is the same part for tools, whatever M is.
+// Region returns the type's monitoring and operations interface.
 func (e *Entities[M]) Region() Region { return regionOf[M]{e.r} }
 
 // A node is what a type needs of the node that it is joined on.

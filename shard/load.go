@@ -25,7 +25,7 @@ const (
 	loadOver = time.Minute
 )
 
-// measuredBy tells whether a strategy may read loads: the user's own may.
+// measuredBy reports whether a strategy may read loads: the user's own may.
 func measuredBy(s placement.Strategy) bool {
 	switch s := s.(type) {
 	case nil, placement.LeastShards, placement.LeastShardsLegacy, placement.ConsistentHashing:

@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// A parcel is a message on its way to an entity.
+// A message is a user's message with its routing state.
 type message[M any] struct {
 	id   string
 	m    M
@@ -35,7 +35,7 @@ type message[M any] struct {
 	inOrder bool        // it has been put in order: see Type.Order
 }
 
-// A seal is what is known of a parcel once it was encoded.
+// An encoding is the encoded form of a message.
 type encoding struct {
 	payload []byte       // wire name and payload
 	pending wire.Pending // the ask that waits for an answer; nil for a tell
@@ -45,8 +45,8 @@ type encoding struct {
 	correlation uint64
 }
 
-// An origin is an ask as its own node knows it. Whoever passes the request on
-// passes the origin on, too, so that the new home answers there itself.
+// An origin identifies an ask on the asking node. It is forwarded with the request, so that the new
+// host replies directly.
 type origin struct {
 	asker       troupe.ID
 	correlation uint64
@@ -67,7 +67,7 @@ type asked struct {
 	kept   bool      // the sender keeps the request, and may ask for the answer again
 	status bool      // the sender understands status reports
 
-	// The answer, for who sees that there is one; it is given once.
+	// The reply, readable once answered is set.
 	payload  []byte // nil if it is not to be had again
 	failure  error
 	answered atomic.Bool
@@ -94,10 +94,10 @@ func (a *asked) Fail(err error) error {
 	return a.node.Replier(a.asker, a.correlation).Fail(err)
 }
 
-// repeatable tells whether the answer was given, and can be given again.
+// repeatable reports whether the answer was given, and can be given again.
 func (a *asked) repeatable() bool { return a.answered.Load() && (a.payload != nil || a.failure != nil) }
 
-// repeat gives it again. A second one that arrives ends nothing.
+// repeat resends the reply. The asker ignores a duplicate.
 func (a *asked) repeat() {
 	reply := a.node.Replier(a.asker, a.correlation)
 	if a.failure != nil {
@@ -139,7 +139,7 @@ func (p *message[M]) bind(s *encoding) {
 	}
 }
 
-// overdue tells whether the parcel is this node's and has waited for a home since a time.
+// overdue reports whether the message is this node's and has waited for a home since a time.
 func (p *message[M]) overdue(since time.Time) bool {
 	return p.receipt == nil && !p.since.IsZero() && p.since.Before(since)
 }
@@ -150,7 +150,7 @@ func (p *message[M]) expired(now time.Time) bool {
 	return (due(p.deadline, now) || ask.Abandoned()) && !ask.Started()
 }
 
-// cellReceipt returns p's ticket as an interface that is nil if there is none.
+// cellReceipt returns p's receipt as an interface that is nil if there is none.
 func (p *message[M]) cellReceipt() actor.Receipt {
 	if p.receipt == nil {
 		return nil
@@ -166,7 +166,7 @@ func remaining(deadline, now time.Time) time.Duration {
 	return max(deadline.Sub(now), time.Microsecond)
 }
 
-// expect gives the correlation id under which home will answer this node's ask;
+// expect returns the correlation id under which home will answer this node's ask;
 // zero for a tell.
 func (s *encoding) expect(n node, home troupe.ID) uint64 {
 	switch {
@@ -181,7 +181,7 @@ func (s *encoding) expect(n node, home troupe.ID) uint64 {
 	return s.correlation
 }
 
-// A queue is parcels in order. The zero value is empty and holds no memory.
+// A queue is messages in order. The zero value is empty and holds no memory.
 type queue[M any] struct {
 	items []message[M]
 	head  int
@@ -191,7 +191,7 @@ func (q *queue[M]) len() int { return len(q.items) - q.head }
 
 func (q *queue[M]) push(p ...message[M]) { q.items = append(q.items, p...) }
 
-// all returns the parcels without removing them.
+// all returns the messages without removing them.
 func (q *queue[M]) all() []message[M] { return q.items[q.head:] }
 
 // pop takes the first; there must be one.
@@ -204,17 +204,17 @@ func (q *queue[M]) pop() message[M] {
 	return p
 }
 
-// first is the parcel that pop would take; it is valid until then.
+// first is the message that pop would take; it is valid until then.
 func (q *queue[M]) first() *message[M] { return &q.items[q.head] }
 
-// stamp notes when parcels began to wait, a while later.
+// stamp notes when messages began to wait, a while later.
 func (q *queue[M]) stamp(now time.Time) {
 	for i := len(q.items) - 1; i >= q.head && q.items[i].since.IsZero(); i-- {
 		q.items[i].since = now
 	}
 }
 
-// take empties the queue and gives what was in it.
+// take empties the queue and returns what was in it.
 func (q *queue[M]) take() []message[M] {
 	items := q.items[q.head:]
 	q.items, q.head = nil, 0
@@ -238,7 +238,7 @@ func (q *queue[M]) takeOut(match func(*message[M]) bool) (out []message[M]) {
 	return out
 }
 
-// abandoned tells whether a dropped message is only given back: its sender
+// abandoned reports whether a dropped message is only given back: its sender
 // keeps it, and will find another owner.
 func (p *message[M]) abandoned(why Drop, err error) bool {
 	return (p.receipt != nil || p.arrival != nil) && (why == DropEnded || errors.Is(err, actor.ErrStopped))

@@ -16,13 +16,12 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 )
 
-// Region is a node's part in a type, whatever its messages: for tools. All
-// methods are safe for concurrent use. Those without a context read what is known
-// on this node at that moment; the others may ask other nodes, each of which has two
-// seconds to answer.
+// Region is the monitoring and operations interface of one type on one node. It is safe for
+// concurrent use. Methods without a context read local state; the others may query other nodes,
+// with a timeout of two seconds each.
 type Region interface {
 	TypeName() string
-	// ShardOf gives the shard of an entity id, empty if the type's ShardOf panics for it.
+	// ShardOf returns the shard of an entity id, empty if the type's ShardOf panics for it.
 	ShardOf(id string) string
 	// Home is where a shard lives, as far as this node knows.
 	Home(shard string) (troupe.ID, bool)
@@ -30,39 +29,34 @@ type Region interface {
 	Hosted() []ShardStat
 	// Hosts is false for a proxy, which routes and hosts nothing.
 	Hosts() bool
-	// Registered tells whether whoever decides where shards live knows of this region.
+	// Registered reports whether the placement authority knows this region.
 	Registered() bool
-	// Waiting is how many messages wait on this node for a home, a start or an end.
+	// Waiting returns the number of buffered and unacknowledged messages on this node.
 	Waiting() int
-	// Drops counts what was let go, by reason; reasons that never occurred are
-	// left out.
+	// Drops returns the drop counts of the reasons that have occurred.
 	Drops() map[Drop]uint64
-	// Stats is how all of that stands but the drops, and how many waits were overdue.
+	// Stats returns a snapshot of this region.
 	Stats() RegionStats
-	// ClusterStats asks every member for its Stats. Who does not answer is named.
+	// ClusterStats collects the Stats of every member, and lists those that do not respond.
 	ClusterStats(ctx context.Context) ClusterStats
-	// Why tells where an entity is or should be, and what that waits for: as this node
-	// sees it, and as those do who decide and who host.
+	// Why explains where an entity is and what it waits for, as seen by this node, the placement
+	// authority and the host.
 	Why(ctx context.Context, id string) Why
-	// Troubles are the waits that have lasted for longer than they may.
+	// Troubles returns the overdue waits.
 	Troubles() []Trouble
-	// Slow finds the entities here that have been at one message, or at their Start, for
-	// over or longer: the 100 slowest, longest first, and how many there are. It looks
-	// at every entity, and holds up none.
+	// Slow returns up to 100 local entities that have been in one handler or Start for at least
+	// over, longest first, and their total number. It visits every entity but blocks none.
 	Slow(over time.Duration) (slowest []Slow, count int)
-	// Move has a shard handed over to the node at an address, where it stays until it
-	// is released: see [Entities.SetHome]. It returns when that has begun. An error
-	// says why it cannot be: [ErrUnfit], [ErrNoShard], [ErrUndecided].
+	// Move starts a handoff of the shard to an address and pins it there; see [Entities.SetHome].
+	// It may return [ErrUnfit], [ErrNoShard] or [ErrUndecided].
 	Move(ctx context.Context, shard string, to troupe.Address) error
-	// Release takes back what Move or SetHome said, and has the shard handed over to
-	// whoever the strategy names, another node than now if there is one. With a ring
-	// its host gives up the lock: the node to which the shard is assigned takes it.
-	// It returns when that has begun. An error says why it cannot be:
-	// [ErrUnsettled], [ErrUnfit], [ErrNoShard], [ErrUndecided].
+	// Release removes a shard's pin and starts a handoff to the node that the strategy chooses,
+	// another one if possible. With a ring, the host unlocks the shard for its assigned node. It
+	// may return [ErrUnsettled], [ErrUnfit], [ErrNoShard] or [ErrUndecided].
 	Release(ctx context.Context, shard string) error
 }
 
-// participant is what the office of a node wants of a region besides.
+// participant is what the admin actor of a node wants of a region besides.
 type participant interface {
 	Region
 	account(shard string) account
@@ -83,8 +77,7 @@ func (r *router[M]) ShardOf(id string) string {
 	return placement.ShardText(number)
 }
 
-// A regionOf is the [Region] of a shell: as the door of entities a shell has another
-// Home.
+// regionOf adapts a router to [Region], whose Home method differs from the router's.
 type regionOf[M any] struct{ *router[M] }
 
 // Home implements Region.
@@ -135,13 +128,13 @@ type ShardStat struct {
 	Entities int // that are active
 }
 
-// RegionStats is how one node's part in a type stands.
+// RegionStats is a snapshot of one type on one node.
 type RegionStats struct {
 	Hosts      bool        // false: it only routes
-	Registered bool        // whoever decides knows of it
+	Registered bool        // known to the placement authority
 	Shards     []ShardStat // that live there, by number
-	Waiting    int         // messages that wait there for a home, a start or an end
-	Overdue    uint64      // waits that have lasted for longer than they may, since the node has started
+	Waiting    int         // buffered and unacknowledged messages
+	Overdue    uint64      // overdue waits since the node started
 }
 
 // Entities is how many are active in all shards.
@@ -152,7 +145,7 @@ func (s RegionStats) Entities() (n int) {
 	return n
 }
 
-// ClusterStats is how a type stands in the whole cluster.
+// ClusterStats is a snapshot of one type on all nodes.
 type ClusterStats struct {
 	Regions []NodeStats // of all that have joined the type, by node
 	Silent  []Silence   // members that gave no answer, by node
@@ -164,7 +157,7 @@ type NodeStats struct {
 	RegionStats
 }
 
-// A Silence is a member of which nothing is known, and why.
+// A Silence is an unresponsive member and the error from querying it.
 type Silence struct {
 	Node troupe.ID
 	Err  error
@@ -218,17 +211,17 @@ func (r *router[M]) inquireStats(ctx context.Context, at troupe.ID) (RegionStats
 	return askAdmin(ctx, o, at, askStats{Type: r.typ.Name})
 }
 
-// Slow is an entity that has been at one thing for long.
+// Slow describes an entity that has been in one handler or Start for a long time.
 type Slow struct {
 	ID, Shard string
-	Message   string // the Go type of the message in hand, as "chat.Say"; empty if the entity is in its Start
+	Message   string // the Go type of the current message, as "chat.Say"; empty if the entity is in its Start
 	// Since is when it took the message out of its mailbox, together with up to 63
 	// in front of it, or when it began to start.
 	Since time.Time
 }
 
 const (
-	// SlowAfter is from when on [Region.Why] tells of an entity that is at one thing.
+	// SlowAfter is the duration from which [Region.Why] lists a running handler.
 	SlowAfter = time.Second
 	// maxSlow is how many are listed.
 	maxSlow = 100

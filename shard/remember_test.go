@@ -281,7 +281,7 @@ func TestSHD09StoreFailsWhileEntitiesStart(t *testing.T) {
 					}
 				}
 				time.Sleep(12 * time.Second)
-				if why := e.Region().Why(t.Context(), "#1").String(); !strings.Contains(why, "that the store remembers") {
+				if why := e.Region().Why(t.Context(), "#1").String(); !strings.Contains(why, "writing the IDs of remembered entities") {
 					t.Errorf("why does not tell that the store is waited for: %s", why)
 				}
 				faulty.Set(storetest.None)

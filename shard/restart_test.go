@@ -120,7 +120,7 @@ func TestFailingEntityDoesNotStarveItsType(t *testing.T) {
 		if got := on[0].Region().Drops()[DropFull]; got != 0 || refused < 185 { // 100 wait, and it has failed at about 10
 			t.Errorf("%d messages were dropped and %d refused; want all that do not wait refused", got, refused)
 		}
-		if why := on[0].Region().Why(t.Context(), "fails").String(); !strings.Contains(why, `1 rest after a failure, such as "fails"`) {
+		if why := on[0].Region().Why(t.Context(), "fails").String(); !strings.Contains(why, `1 in restart backoff, such as "fails"`) {
 			t.Errorf("why does not tell of the rest: %s", why)
 		}
 	})

@@ -28,8 +28,10 @@ import (
 	"github.com/troupe-go/troupe/transport"
 )
 
-// A shell is a node's part in a type: the door of its entities' refs, and the
-// hands of the protocol's cores.
+// A router is one type on one node. It is the sink behind entity refs and executes the control
+// loop's decisions.
+//
+// Lock order: ackBatch.settling, then one slot's lock, then leaves (budget, limiters, cells).
 type router[M any] struct {
 	node      node
 	port      port
@@ -69,7 +71,7 @@ type router[M any] struct {
 	reliable bool // the type is
 	acks     ackBatch[M]
 	beating  atomic.Bool    // this node keeps messages, or did a moment ago
-	acked    budget.Waiters // of those who wait until they are confirmed
+	acked    budget.Waiters // of those who wait until they are acknowledged
 
 	asks openAsks[M]
 
@@ -105,8 +107,8 @@ func (r *router[M]) Explain(id string) string {
 	return s.describe()
 }
 
-// Deliver is Tell. This is the whole way of a message to an entity that is active
-// here: a look at its type, a look for its id, and a push into its mailbox.
+// Deliver implements Tell. For an active local entity it checks the message's type, looks up the ID
+// and appends to the mailbox, without the slot's lock.
 func (r *router[M]) Deliver(ctx context.Context, id string, m M) error {
 	size := 0
 	if t := typeOf(m); !r.small.has(t) {
@@ -177,7 +179,7 @@ func (r *router[M]) Stage(id string, recorded actor.Stage) actor.Stage {
 	return s.stage(recorded)
 }
 
-// mailbox is the direct way to an entity. There is none where messages are put in order.
+// mailbox is the direct route to an entity. There is none where messages are put in order.
 func (r *router[M]) mailbox(id string) (*entity[M], *actor.Cell[M]) {
 	if r.typ.Order != nil {
 		return nil, nil
@@ -209,7 +211,7 @@ func (k *known) add(t *byte) {
 	}
 }
 
-// typeOf gives the address of the description of m's type.
+// typeOf returns the address of the description of m's type.
 func typeOf[M any](m M) *byte {
 	t := reflect.TypeOf(m) // an interface, whose second word is the address
 	return (*[2]*byte)(unsafe.Pointer(&t))[1]
@@ -289,7 +291,7 @@ func (r *router[M]) putFrame(b *[]byte) {
 }
 
 // end stops everything at once when the node ends, by whatever way: nothing is
-// accepted any more, entities stop after the message in hand, and what waits is
+// accepted any more, entities stop after the current message, and what waits is
 // dropped. It returns when the control loop has ended. The port stays open: a
 // coordinator that hears that it is not takes it that nothing runs here.
 func (r *router[M]) end() {
@@ -302,20 +304,17 @@ func (r *router[M]) end() {
 	}
 	r.authority.End(busy)
 	if !busy {
-		r.port.Retire() // no hand-over has to wait until this node is removed
+		r.port.Retire() // no handoff has to wait until this node is removed
 	}
 	r.rememberer.Close()
 	r.warnings.Flush()
 }
 
-// Home makes the door of entities a Host, so that asks reuse memory of the node's
-// actor system.
+// Home lets asks reuse the promise pool of the node's actor system.
 func (r *router[M]) Home() actor.Home { return r.node.Home() }
 
-// DeliverWait is TellWait. For the mailbox of an entity on this node it waits in
-// that mailbox's line; for a place in the buffer in the line of the buffer; and in a
-// third one for a lane, or for what is older and still waits for a mailbox. Whoever
-// is called delivers as if for the first time: by then the entity may live elsewhere.
+// DeliverWait implements TellWait. It waits on the mailbox, the budget or the retry timer,
+// whichever refused, and then routes the message again, since the entity may have moved.
 func (r *router[M]) DeliverWait(ctx context.Context, id string, m M) error {
 	err := r.Deliver(ctx, id, m)
 	for errors.Is(err, actor.ErrFull) {
@@ -430,7 +429,7 @@ func (r *router[M]) encode(p *message[M]) error {
 	return r.checkSize(p.id, len(p.payload))
 }
 
-// drop lets go of an accepted message: it is counted and logged here, its asker
+// drop releases an accepted message: it is counted and logged here, its asker
 // is told why, and the node's actor system makes it a dead letter.
 func (r *router[M]) drop(p message[M], why Drop, err error) {
 	if p.abandoned(why, err) {
@@ -466,8 +465,7 @@ func (r *router[M]) dropAll(q *queue[M], why Drop, err error) {
 	}
 }
 
-// refuse tells a teller whose message was not taken, and why; nil stays nil. A
-// full lane is a full queue like any other.
+// refuse wraps a non-nil error for the sender. A full lane counts as actor.ErrFull.
 func (r *router[M]) refuse(id string, err error) error {
 	if err == nil {
 		return nil

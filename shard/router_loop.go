@@ -15,7 +15,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/transfer"
 )
 
-// Do carries out one action of the region's core.
+// Do applies one action of the region's core.
 func (r *router[M]) Do(now time.Time, a region.Action) {
 	switch a := a.(type) {
 	case region.Route:
@@ -58,7 +58,7 @@ func (r *router[M]) on(shard string, f func(*slot[M])) {
 	r.warnings.Warn("unknown shard", string(DropDisagree), slog.String("shard", shard), slog.Any("error", ErrDisagree))
 }
 
-// Retry goes on with what, and who, a full lane or mailbox had stopped.
+// Retry resumes the work and the senders that a full lane or mailbox blocked.
 func (r *router[M]) Retry(now time.Time) {
 	for s := range r.allSlots() {
 		s.retry(now)
@@ -66,7 +66,7 @@ func (r *router[M]) Retry(now time.Time) {
 	r.blocked.Wake(math.MaxInt)
 }
 
-// DropBuffered lets go of what waits for homes: see slot.want.
+// DropBuffered drops the messages that wait for a home. See requestHomeLocked.
 func (r *router[M]) DropBuffered() {
 	for s := range r.allSlots() {
 		s.giveUp()
@@ -75,8 +75,8 @@ func (r *router[M]) DropBuffered() {
 
 const (
 	expireEvery = time.Second
-	// confirmSoon is how long the first confirmation after a pause waits for what is
-	// handled with it: what is not confirmed when a node crashes is handled again.
+	// firstAckAfter delays the first acknowledgement after an idle period. It is short because
+	// unacknowledged messages are redelivered after a crash.
 	firstAckAfter = 200 * time.Microsecond
 )
 
@@ -369,7 +369,7 @@ func (r *router[M]) recovered(now time.Time) {
 	}
 }
 
-// Waits tells the same of all shards.
+// Waits returns the blocked handlers and the pending store requests.
 func (r *router[M]) Waits() (all []protocol.Waiting) {
 	all = slices.Clone(r.stuck.waits())
 	if r.rememberer == nil {
@@ -405,7 +405,7 @@ func (r *router[M]) wantNumbered(n int) {
 	}
 }
 
-// restartDue starts the entities again that have rested enough.
+// restartDue restarts the entities whose backoff has ended.
 func (r *router[M]) restartDue(now time.Time) {
 	for _, id := range r.backoffs.over(now) {
 		if s, err := r.slotOf(id); err == nil {
@@ -423,8 +423,7 @@ func (r *router[M]) drain(c *actor.Cell[M]) {
 	}
 }
 
-// retire has an entity end if it is idle, and tells whether it is. One that is told
-// so may take its time, but not for ever.
+// retire passivates an entity if it is idle and reports whether it was.
 func (r *router[M]) retire(c *actor.Cell[M]) bool {
 	if !r.typ.stops() {
 		return c.Passivate()
@@ -466,11 +465,8 @@ func (r *router[M]) passivate(now time.Time) {
 	r.sweep.next = now.Add(max(minRest, time.Duration(share*float64(r.sweepEvery()))))
 }
 
-// A sweep goes round the entities of a node to passivate the idle ones. There is
-// no timer per entity; one that has become idle is found in the round after, so
-// that it lives up to half as long again. The round goes in slices with rests in between, so that
-// among millions of entities the loop has time for other things, and it holds a
-// shard's lock for a few entities only.
+// A sweep passivates idle entities without a timer for each, so one may live up to 1.5 times Idle.
+// It works in slices, to keep the loop responsive and each lock hold short.
 type sweep struct {
 	next time.Time // when the next slice is due; zero for never
 	// Where the round stands: all shards before slot are done, and of it the

@@ -150,8 +150,7 @@ func (r *router[M]) discard(from troupe.ID, why Drop, err error) {
 	r.warnings.Warn("received message dropped", string(why), slog.Any("from", from), slog.Any("error", err))
 }
 
-// dropUnread is drop for a parcel without a message. One that its sender keeps has
-// had its turn like any other, and is confirmed: all behind it would wait for it otherwise.
+// dropUnread drops an undecodable message and acknowledges it, so that later ones can proceed.
 func (r *router[M]) dropUnread(p message[M]) {
 	why, err := DropMessage, p.unread.Err
 	if errors.Is(err, ErrDisagree) {
@@ -170,7 +169,7 @@ func (r *router[M]) dropUnread(p message[M]) {
 	r.node.Home().System().Drop(actor.DeadLetter{To: r.Describe(p.id), Message: *p.unread, Reason: actor.Reason(why)})
 }
 
-// FlushAcks confirms what was handled. Nobody who calls it may hold a slot's lock.
+// FlushAcks sends the pending acknowledgements. The caller must hold no slot's lock.
 func (r *router[M]) FlushAcks() {
 	r.acks.settling.Lock()
 	defer r.acks.settling.Unlock()
@@ -207,8 +206,7 @@ func (r *router[M]) FlushAcks() {
 	}
 }
 
-// sendAcks tells a sender. What gets lost is found when the sender asks. Only settle tells
-// this node itself.
+// sendAcks sends acknowledgements. The sender recovers lost ones by asking.
 func (r *router[M]) sendAcks(to troupe.ID, all []window.Confirmation) {
 	if to == r.self {
 		r.receiveAcks(to, all)
@@ -231,7 +229,7 @@ func (r *router[M]) members() int {
 	return len(v.Members)
 }
 
-// member tells whether a node is a member, as far as this one knows.
+// member reports whether a node is a member, as far as this one knows.
 func (r *router[M]) member(id troupe.ID) bool {
 	v := r.control.View()
 	if v == nil {
@@ -241,7 +239,7 @@ func (r *router[M]) member(id troupe.ID) bool {
 	return ok
 }
 
-// receiveAcks takes what an owner has said. Nobody who calls it may hold a slot's lock.
+// receiveAcks applies an owner's acknowledgements. The caller must hold no slot's lock.
 func (r *router[M]) receiveAcks(from troupe.ID, all []window.Confirmation) {
 	now := time.Now()
 	for _, c := range all {

@@ -17,21 +17,19 @@ import (
 	"github.com/troupe-go/troupe/transport"
 )
 
-// A slot is one shard as this node sees it: where it lives, what waits for it,
-// and the entities if it lives here.
+// A slot is one shard as this node sees it: its route, its queued messages and, if it runs here,
+// its entities.
 //
-// Its lock makes a change of the route and what must happen with it one step
-// for all tellers. It is held while messages are queued, which never blocks, and
-// never while an entity runs. Of what users bring, codecs, log handlers and
-// contexts may be called under it: see the package comment.
+// Its lock makes a route change and the accompanying flush atomic for all senders. It is never held
+// while an entity runs. Methods whose names end in Locked require it.
 type slot[M any] struct {
 	r      *router[M]
 	shard  string
 	number int
 	lane   transport.Lane // all messages of a shard share one lane, so their order holds
 
-	// direct is the way for a message that has none before it. It is nil while
-	// the home is unknown or something older waits. Only the lock's holder sets it, by steer.
+	// direct is the route for new messages, or nil while the home is unknown or older messages
+	// wait. Only setDirectLocked changes it.
 	direct atomic.Pointer[route[M]]
 
 	mu      sync.Mutex
@@ -72,12 +70,11 @@ type notice struct {
 	epoch protocol.Epoch
 }
 
-// tell takes a teller's message that found no direct way. nil means accepted.
+// tell takes a sender's message that found no direct route. nil means accepted.
 func (s *slot[M]) tell(ctx context.Context, p message[M]) error {
 	switch rt := s.direct.Load(); {
 	case rt == nil, rt.host != nil && p.size+len(p.id) > s.r.maxMessage/16:
-		// It will wait or is very large, so it must be known now whether it can travel and who
-		// waits for it. Encoding does not need the lock.
+		// It will be buffered or is very large, so encode and check it now, outside the lock.
 		if err := s.r.encode(&p); err != nil {
 			return s.r.refuse(p.id, err)
 		}
@@ -89,7 +86,7 @@ func (s *slot[M]) tell(ctx context.Context, p message[M]) error {
 	return s.placeLocked(ctx, p)
 }
 
-// placeLocked decides under the lock where a teller's message goes.
+// placeLocked decides under the lock where a sender's message goes.
 func (s *slot[M]) placeLocked(ctx context.Context, p message[M]) error {
 	if s.r.ended.Load() || s.r.sealed.Load() && actor.Track(p.m).IsZero() {
 		return s.r.refuse(p.id, ErrEnded)
@@ -116,7 +113,7 @@ func (s *slot[M]) placeLocked(ctx context.Context, p message[M]) error {
 	}
 }
 
-// sentLocked ends a tell with what came of its send. A full lane refuses the teller; a
+// sentLocked ends a tell with what came of its send. A full lane refuses the sender; a
 // home that is gone does not, for another will be named.
 func (s *slot[M]) sentLocked(p message[M], err error) error {
 	if !gone(err) {
@@ -168,9 +165,8 @@ func (s *slot[M]) forwardLocked(p message[M]) {
 	s.requestHomeLocked()
 }
 
-// requestHomeLocked lets the core know, once, that messages wait for a home, or may have been lost
-// with the last one. If nobody will name one, for the coordinator's shards are
-// others, they are let go.
+// requestHomeLocked asks the core for a home, once, if messages need one. They are dropped if this
+// node disagrees with the authority.
 func (s *slot[M]) requestHomeLocked() {
 	switch {
 	case s.target != nil || s.backlog.len()+s.buffer.len()+s.out.Len()+len(s.custodies) == 0:
@@ -183,8 +179,8 @@ func (s *slot[M]) requestHomeLocked() {
 	}
 }
 
-// setDirectLocked opens a direct way, or closes it: nil. If it leads to entities here they
-// know it, so that their tellers need not look here.
+// setDirectLocked opens a direct route, or closes it: nil. If it leads to entities here they
+// know it, so that their senders need not look here.
 func (s *slot[M]) setDirectLocked(rt *route[M]) {
 	if old := s.direct.Load(); old != nil && old.host != nil {
 		old.host.open.Store(false)
@@ -225,7 +221,7 @@ func (s *slot[M]) expire(now time.Time) {
 	}
 }
 
-// abandon drops all that waits when the node ends. It tells whether the shard is
+// abandon drops all that waits when the node ends. It reports whether the shard is
 // not hosted here any more.
 func (s *slot[M]) abandon() (gone bool) {
 	s.mu.Lock()
@@ -266,7 +262,7 @@ func (s *slot[M]) describe() string {
 		text += fmt.Sprintf("; %d messages wait for it here", n)
 	}
 	if n := s.out.Waits(); n > 0 {
-		text += fmt.Sprintf("; %d messages are not confirmed", n)
+		text += fmt.Sprintf("; %d messages are unacknowledged", n)
 	}
 	if h := s.host; h != nil {
 		text += h.describe()
@@ -289,14 +285,14 @@ func (s *slot[M]) stage(recorded actor.Stage) actor.Stage {
 	}
 }
 
-// clearRouteLocked closes the direct way; what is told from now on waits.
+// clearRouteLocked closes the direct route; what is told from now on waits.
 func (s *slot[M]) clearRouteLocked() {
 	s.setDirectLocked(nil)
 	s.target, s.notice, s.wanted = nil, nil, false
 	s.questioned = time.Time{}
 }
 
-// setBuffer carries out region.Buffer. No message can follow the marker, since
+// setBuffer applies region.Buffer. No message can follow the marker, since
 // whoever sends holds the lock and looks at direct.
 func (s *slot[M]) setBuffer(a region.Buffer) {
 	s.mu.Lock()
@@ -313,7 +309,7 @@ func (s *slot[M]) setBuffer(a region.Buffer) {
 	s.requestHomeLocked()
 }
 
-// setRoute carries out region.Route.
+// setRoute applies region.Route.
 func (s *slot[M]) setRoute(a region.Route, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -335,8 +331,7 @@ func (s *slot[M]) setRoute(a region.Route, now time.Time) {
 	s.flushLocked(now)
 }
 
-// followLocked has all that the former homes have not confirmed sent again, unless they
-// told the new one what they have.
+// followLocked schedules redelivery to a new home, unless the handoff was graceful.
 func (s *slot[M]) followLocked(e protocol.Epoch) {
 	if s.marked {
 		s.out.Recheck()
@@ -346,7 +341,7 @@ func (s *slot[M]) followLocked(e protocol.Epoch) {
 	s.marked = false
 }
 
-// setHost carries out region.Host.
+// setHost applies region.Host.
 func (s *slot[M]) setHost(a region.Host, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -366,7 +361,7 @@ func (s *slot[M]) setHost(a region.Host, now time.Time) {
 	s.flushLocked(now)
 }
 
-// setOpen carries out region.Open.
+// setOpen applies region.Open.
 func (s *slot[M]) setOpen(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -377,8 +372,8 @@ func (s *slot[M]) setOpen(now time.Time) {
 	}
 }
 
-// flushLocked sends on what waits, in order, and opens the direct way behind it. When
-// the lane is full it stops there, and the shell comes back soon.
+// flushLocked sends on what waits, in order, and opens the direct route behind it. When
+// the lane is full it stops there, and the loop comes back soon.
 func (s *slot[M]) flushLocked(now time.Time) {
 	rt := s.target
 	if rt == nil || s.direct.Load() != nil || rt.host != nil && !rt.host.await.IsZero() {
@@ -422,8 +417,8 @@ func (s *slot[M]) passLocked(rt *route[M], q *queue[M], now time.Time) bool {
 	return true
 }
 
-// sendWaitingLocked sends what has waited. This node may keep it, with its place in the
-// room, until it is confirmed.
+// sendWaitingLocked sends a buffered message and reports whether it stays charged until
+// acknowledged.
 func (s *slot[M]) sendWaitingLocked(rt *route[M], p *message[M]) (keeps bool, err error) {
 	switch {
 	case p.receipt != nil && p.receipt.from.sender == s.r.self:
@@ -437,7 +432,7 @@ func (s *slot[M]) sendWaitingLocked(rt *route[M], p *message[M]) (keeps bool, er
 	}
 }
 
-// retryable tells whether a parcel should stay in line after a send: the lane
+// retryable reports whether a message should stay in line after a send: the lane
 // is full, or the home is gone and another will be named.
 func retryable(err error) bool { return errors.Is(err, transport.ErrFull) || gone(err) }
 

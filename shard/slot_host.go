@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
 
-// end carries out region.Drain and region.Kill: entities work off what they
+// end applies region.Drain and region.Kill: entities work off what they
 // have and stop, or stop at once. The core hears Drained when the last has ended.
 func (s *slot[M]) end(graceful bool) *host[M] {
 	s.mu.Lock()
@@ -41,13 +41,13 @@ func (s *slot[M]) end(graceful bool) *host[M] {
 func (s *slot[M]) describeEntities() (text string) {
 	s.mu.Lock()
 	if h := s.host; h != nil {
-		text = h.those("rest after a failure", (*entity[M]).backingOff) + h.those("wait for their turn to start", (*entity[M]).expected)
+		text = h.those("in restart backoff", (*entity[M]).backingOff) + h.those("wait for their turn to start", (*entity[M]).expected)
 	}
 	s.mu.Unlock()
 	return text + s.describeSlow(time.Now())
 }
 
-// releaseInOrder goes through the shard, and gives when the next is due.
+// releaseInOrder goes through the shard, and returns when the next is due.
 func (s *slot[M]) releaseInOrder(now time.Time) (next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,10 +74,10 @@ func (s *slot[M]) waits() []troupe.Wait {
 	if s.host == nil || s.host.ending || s.host.remembered == nil || !s.host.remembered.kept {
 		return nil
 	}
-	w := troupe.Wait{What: member.WaitStore, Since: s.host.remembered.since, Act: "see that the store answers"}
-	w.Why = "that the store remembers which of its entities have started and ended"
+	w := troupe.Wait{What: member.WaitStore, Since: s.host.remembered.since, Act: "check that the store is reachable"}
+	w.Why = "writing the IDs of remembered entities to the store"
 	if !s.host.remembered.read {
-		w.Why = "to read from the store which of its entities are remembered"
+		w.Why = "reading the IDs of remembered entities from the store"
 	}
 	return []troupe.Wait{w}
 }
@@ -130,7 +130,7 @@ func (s *slot[M]) describeSlow(now time.Time) (text string) {
 }
 
 // idle looks at some of the entities in front of at, or from the end on if at is
-// zero, and gives those that were idle since before, how many it looked at, and
+// zero, and returns those that were idle since before, how many it looked at, and
 // where to go on: zero when it is through.
 func (s *slot[M]) idle(into []*actor.Cell[M], at int, before time.Time) (idle []*actor.Cell[M], seen, next int) {
 	s.mu.Lock()

@@ -34,8 +34,7 @@ func (s *slot[M]) inboundLocked(sender troupe.ID) *inbound[M] {
 	return from
 }
 
-// forgetSendersLocked forgets those who were removed from the cluster and have nothing in hand here.
-// It is called when one more comes than there are members.
+// forgetSendersLocked drops the state of removed senders that have no open messages.
 func (s *slot[M]) forgetSendersLocked() {
 	for id, from := range s.ins {
 		switch {
@@ -94,8 +93,7 @@ func (s *slot[M]) forgetStaleLocked(hostedElsewhere bool) {
 	}
 }
 
-// hostOfLocked gives the shard if it is hosted here by an epoch. Who sent by another
-// one is told.
+// hostOfLocked returns the host if it has epoch e. Otherwise it reports the stale route to from.
 func (s *slot[M]) hostOfLocked(from troupe.ID, e protocol.Epoch) *host[M] {
 	if h := s.host; h != nil && (!h.ending || h.graceful) && h.epoch == e {
 		return h

@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -16,9 +17,7 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// A letter is a message that this node has sent and keeps until it is confirmed. It
-// has a place in the type's room for that time. There may be many, so all that can
-// be read from the frame is.
+// An unacked is a sent message that is kept, and charged to the budget, until it is acknowledged.
 type unacked[M any] struct {
 	frame       []byte // as it goes to its home, but for what is filled in when it goes
 	m           M
@@ -28,7 +27,7 @@ type unacked[M any] struct {
 	correlation uint64       // of an ask, as its own node knows it; 0 for a tell
 }
 
-// asks tells whether a letter is an ask of this node, also one that others have passed
+// asks reports whether a kept message is an ask of this node, also one that others have passed
 // back to it: the owner confirms that, too, only by its answer.
 func (s *slot[M]) asks(l *unacked[M]) bool {
 	if l.frame[0] != envelope.Relayed {
@@ -58,9 +57,8 @@ func (s *slot[M]) postLocked(rt *route[M], l unacked[M]) error {
 	return nil
 }
 
-// release lets go of an ask that has just ended, so that its place in the room is free.
-// It is called by whoever ends the ask, who may hold this lock or another slot's, and
-// so does not wait for it: tidy and beat find what it leaves.
+// release frees an ask that has just ended. Its caller may hold this or another slot's lock, so it
+// does not wait for the lock; tidyLocked and beat free what it misses.
 func (s *slot[M]) release(n uint64) {
 	if !s.mu.TryLock() {
 		return
@@ -72,7 +70,7 @@ func (s *slot[M]) release(n uint64) {
 	}
 }
 
-// postNewLocked is post of what a teller has just encoded behind head in frame.
+// postNewLocked is post of what a sender has just encoded behind head in frame.
 func (s *slot[M]) postNewLocked(rt *route[M], p message[M], frame []byte, head int, pending wire.Pending) error {
 	if err := s.r.charge(p); err != nil {
 		return err
@@ -93,7 +91,7 @@ func (s *slot[M]) postNewLocked(rt *route[M], p message[M], frame []byte, head i
 	return s.postedLocked(p, err)
 }
 
-// postedLocked ends the tell of a message that has a place in the room.
+// postedLocked refunds a charged message if sending failed.
 func (s *slot[M]) postedLocked(p message[M], err error) error {
 	if err == nil {
 		return nil
@@ -102,7 +100,7 @@ func (s *slot[M]) postedLocked(p message[M], err error) error {
 	return s.sentLocked(p, err)
 }
 
-// postWaitingLocked is post of a message that waited, and whose place in the room it keeps.
+// postWaitingLocked is postLocked for a message that is already charged.
 func (s *slot[M]) postWaitingLocked(rt *route[M], p *message[M]) error {
 	if err := p.encode(s.r.typ.Protocol); err != nil {
 		return err
@@ -114,7 +112,7 @@ func (s *slot[M]) postWaitingLocked(rt *route[M], p *message[M]) error {
 	return err
 }
 
-// newUnackedLocked builds the frame for an encoded parcel.
+// newUnackedLocked builds the frame for an encoded message.
 func (s *slot[M]) newUnackedLocked(p *message[M]) unacked[M] {
 	e := envelope.Header{
 		Kind: envelope.Message, Flags: envelope.FlagKept, Shard: int32(s.number),
@@ -134,7 +132,7 @@ func (s *slot[M]) newUnackedLocked(p *message[M]) unacked[M] {
 // few is room for what else an envelope may have.
 const few = 16
 
-// tidyLocked lets go of asks that were answered, the oldest first: nobody need confirm them.
+// tidyLocked releases asks that were answered, the oldest first: nobody need confirm them.
 func (s *slot[M]) tidyLocked() {
 	for k := s.out.First(); k != nil && s.endedLocked(k); k = s.out.First() {
 		s.releaseLocked(k, "", nil)
@@ -142,7 +140,7 @@ func (s *slot[M]) tidyLocked() {
 	}
 }
 
-// endedLocked tells whether a letter is an ask of this node that has ended.
+// endedLocked reports whether a kept message is an ask of this node that has ended.
 func (s *slot[M]) endedLocked(k *window.Kept[unacked[M]]) bool {
 	return s.asks(&k.Item) && !s.r.node.Awaits(k.Item.correlation)
 }
@@ -170,7 +168,7 @@ func (s *slot[M]) redeliverLocked(rt *route[M], now time.Time) bool {
 	}
 }
 
-// redeliverOneLocked gives a letter to the link once more, or to its entity if that is here now.
+// redeliverOneLocked sends one message again, or delivers it if its shard is now local.
 func (s *slot[M]) redeliverOneLocked(rt *route[M], k *window.Kept[unacked[M]], after uint64, now time.Time) error {
 	l := &k.Item
 	if rt.host != nil {
@@ -202,13 +200,10 @@ func (l *unacked[M]) deadline() (time.Time, bool) {
 	return l.pending.Deadline()
 }
 
-// maxOwners is how many tenures get a message. One that none of so many has
-// confirmed may well be what ends them: a message that kills the process that
-// handles it would go on to kill the next.
+// maxOwners limits how many owners receive a message, in case it crashes them.
 const maxOwners = 10
 
-// worthwhileLocked lets go of a letter that nobody waits for any more, an ask that has
-// ended, and of one that has been the last of too many owners.
+// worthwhileLocked reports whether to redeliver a message. It frees ended asks and poison messages.
 func (s *slot[M]) worthwhileLocked(k *window.Kept[unacked[M]], now time.Time) bool {
 	until, limited := k.Item.deadline()
 	switch {
@@ -217,7 +212,7 @@ func (s *slot[M]) worthwhileLocked(k *window.Kept[unacked[M]], now time.Time) bo
 	case limited && !now.Before(until):
 		s.releaseLocked(k, DropExpired, context.DeadlineExceeded)
 	case k.Before >= maxOwners && !k.Handled:
-		s.releaseLocked(k, DropPoison, ErrPoison)
+		s.releaseLocked(k, DropPoison, fmt.Errorf("possible poison message dropped: %w", ErrPoison))
 	default:
 		return true
 	}
@@ -225,7 +220,7 @@ func (s *slot[M]) worthwhileLocked(k *window.Kept[unacked[M]], now time.Time) bo
 	return false
 }
 
-// releaseLocked ends the keeping of a letter, and drops its message if there is a reason.
+// releaseLocked refunds a kept message, and drops it if why is set.
 func (s *slot[M]) releaseLocked(k *window.Kept[unacked[M]], why Drop, err error) {
 	l := &k.Item
 	s.r.budget.Give(l.id, l.size)
@@ -241,8 +236,8 @@ func (s *slot[M]) releaseLocked(k *window.Kept[unacked[M]], why Drop, err error)
 	s.r.drop(message[M]{id: e.ID, m: l.m, encoding: &encoding{payload: payload, pending: l.pending}}, why, err)
 }
 
-// staysLocked tells whether a letter that was confirmed is kept all the same: an ask whose answer
-// is still to come. If the owner crashes before it is asked again.
+// staysLocked reports whether an acknowledged message is still kept: an unanswered ask, which is
+// repeated if its owner crashes.
 func (s *slot[M]) staysLocked(k *window.Kept[unacked[M]]) bool {
 	if s.asks(&k.Item) && s.r.node.Awaits(k.Item.correlation) {
 		actor.Track(k.Item.m).Advance(actor.StageNoReply)
@@ -274,8 +269,8 @@ func (s *slot[M]) acknowledged(from troupe.ID, c window.Confirmation, now time.T
 // beats is how often what is kept is looked at within Type.Retry.
 const beats = 8
 
-// beat looks after what is kept: it asks an owner that says nothing, and gives up what
-// nobody has said anything about for too long. It tells whether anything is kept still.
+// beat queries a silent owner and drops overdue messages. It reports whether another beat is
+// needed.
 func (s *slot[M]) beat(now time.Time) (kept bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -425,7 +420,7 @@ func (s *slot[M]) handOffLocked(rt *route[M], p *message[M]) error {
 	return err
 }
 
-// tellRemote encodes a teller's message once and hands it to the link.
+// tellRemote encodes a sender's message once and hands it to the link.
 func (s *slot[M]) tellRemote(ctx context.Context, rt *route[M], p message[M]) error {
 	if s.r.control.Disagrees() {
 		return s.r.refuse(p.id, ErrDisagree)
@@ -472,7 +467,7 @@ func (s *slot[M]) tellRemote(ctx context.Context, rt *route[M], p message[M]) er
 	return s.sentLocked(p, err)
 }
 
-// sendLocked hands a parcel to the link. An error means that it was not taken.
+// sendLocked hands a message to the link. An error means that it was not taken.
 func (s *slot[M]) sendLocked(rt *route[M], p *message[M]) error {
 	if err := p.encode(s.r.typ.Protocol); err != nil {
 		return err

@@ -19,104 +19,85 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// A Type declares a kind of entity. Name, Start and Protocol are required; the
-// zero values of the other fields mean the defaults beside them. All nodes that
-// join the type must declare the same Shards, ShardOf and Always.
+// A Type declares a kind of entity. Name, Start and Protocol are required. All nodes must declare
+// the same Shards, ShardOf and Always.
 type Type[M any] struct {
 	// Name of the type, the same on all nodes: letters, digits, - _ and dots.
 	Name string
 	// Start makes an entity's first behavior. In it, c.Name() is the entity's id
 	// and c.Self() the ref that leads to it wherever it lives later.
 	Start actor.Start[M]
-	// StartSized is what entities have in place of Start if they tell how large
-	// they are: they call size on the entity whenever that has changed by much.
-	// What they told counts against LimitBytes until they end.
+	// StartSized replaces Start for entities that report their size. They call size from their
+	// handlers after significant changes, and the value counts against LimitBytes.
 	StartSized func(c *actor.Ctx[M], size func(bytes int64)) (actor.Behavior[M], error)
 	// Protocol names the messages that entities take. Others are refused at
 	// Tell, also for an entity on the same node.
 	Protocol *wire.Protocol[M]
 
-	// Ring has the nodes divide the shards among themselves by means of the store;
-	// see there. It must be set on all nodes that join the type, or on none. Default:
-	// the oldest node decides, the coordinator.
+	// Ring places shards by a hash ring and locks in the store. Set it on all nodes or none.
+	// Default: a coordinator on the oldest node places them.
 	Ring *Ring
-	// Shards is how many shards the ids are divided over: about ten times the
-	// number of nodes that there may ever be. Default 1000, with a Ring 300.
+	// Shards is the number of shards: about ten times the largest expected number of nodes. The
+	// default is the count of the type's stored state, if any (see [ErrLayout]); otherwise 1000, or
+	// 300 with a Ring.
 	Shards int
-	// ShardOf gives the number of an id's shard. It must take any id, and [Join]
-	// tries some, to compare it with the other nodes', and refuses one that panics. An
-	// id for which it panics later, or gives no shard's number, is refused with
-	// [ErrShardNumber]. Default [placement.JavaHash].
+	// ShardOf maps an ID to its shard. It must accept any ID: [Join] calls it with samples to
+	// compare it between nodes. An ID for which it panics or returns a number out of range is
+	// refused with [ErrShardNumber]. Default [placement.JavaHash].
 	ShardOf placement.ShardFunc
 	// Role limits the hosting to the nodes that have it. On the others the type
 	// is a proxy: it routes and hosts nothing. Default: every node hosts.
 	Role string
-	// Strategy decides where shards live and which move; Join warns of one by which
-	// that takes minutes when a node joins. It is for the coordinator: a Ring has
-	// an Assign instead. Default [placement.LeastShards].
+	// Strategy is the coordinator's allocation strategy; a Ring uses Assign instead. Join warns if
+	// it would take minutes to rebalance. Default [placement.LeastShards].
 	Strategy placement.Strategy
 
 	// Idle is how long an entity lives without a message. Default 2 min; negative
 	// for ever.
 	Idle time.Duration
-	// Remember has the node's store (troupe.Config.Store) know which entities have been
-	// started, so that they are started again wherever their shard lives, without a
-	// message: after a move, a crash, a restart of the whole cluster. An entity is
-	// forgotten when it stops by itself or is passivated; Idle is therefore never
-	// by default. One that fails is started again after its rest; see Backoff. Join
-	// waits for the store, at most 5 s. Ids may have up to 2 KiB: see [ErrRememberLong].
+	// Remember stores the IDs of started entities in troupe.Config.Store and restarts them without
+	// a message after a move, a crash, a failure or a cluster restart. An entity is forgotten when
+	// it stops itself or is passivated, so Idle defaults to never. IDs are limited to 2 KiB.
 	Remember bool
-	// Always are the ids of entities that live all the time, without a message and
-	// without a store: from when their shard has a home, and again wherever it moves
-	// or a crash brings it, until the last node has left the type. Being idle does not
-	// end them; one that fails, or stops by itself, is started again after its rest: see
-	// Backoff. Other ids live as usual. The list must be the same on all nodes, in any
-	// order, for nothing is sent to keep them alive: every node knows them. A node
-	// with another one hosts nothing ([ErrDisagree]), so it changes when all nodes
-	// have stopped, or with Name. Default: none.
+	// Always lists entities that run all the time, without a message or a store. They are not
+	// passivated, and restart after Backoff if they stop. Every node must have the same set, or it
+	// gets [ErrDisagree]; to change it, stop all nodes or change Name.
 	Always []string
-	// RecoverRate is how many entities that are remembered, or always live, a node
-	// starts in a second, those for which messages wait first. Default 1000.
+	// RecoverRate is how many remembered or Always entities a node starts per second. Those with
+	// waiting messages go first. Default 1000.
 	RecoverRate int
 	// RecoverOpen is how many of them may be in their Start at a time. Default 64.
 	RecoverOpen int
-	// Limit is how many entities of the type may be active on a node. When one
-	// more starts, Evict chooses who is passivated instead; one that is in use
-	// stays, and the limit is exceeded for that time. Default: no limit.
+	// Limit is the number of active entities per node beyond which Evict passivates one. Busy
+	// entities are not passivated, so it may be exceeded for a while. Default: no limit.
 	Limit int
-	// LimitBytes bounds the sum of what the entities of the type on a node tell of
-	// their size, in the same way. It needs StartSized. Default: no limit.
+	// LimitBytes limits the sum of the entities' reported sizes in the same way. It requires
+	// StartSized. Default: no limit.
 	LimitBytes int64
-	// Evict chooses who has to go because of Limit or LimitBytes. Default [LRU].
+	// Evict is the eviction policy for Limit and LimitBytes. Default [LRU].
 	Evict Eviction
-	// Pool bounds the entities of several types on a node together, beside the type's
-	// own limits; see there. Default: nothing does.
+	// Pool adds limits shared with other types. Default: none.
 	Pool *Pool
-	// Stop is told to an entity that has to end, because it is idle, over a limit, or
-	// its shard moves: behind all other messages, so that it can end in order, also by
-	// what it does within c.Go. When that is done it ends; after HandOffTimeout it is stopped.
-	// Nobody else can send it: it is not in Protocol. Default (nil, if M is an
-	// interface): an entity is not told, and has its Cleanup functions.
+	// Stop is a last message for an entity that is passivated or moved. The entity stops when that
+	// handler and its Go functions have finished, or after HandOffTimeout. M must be an interface,
+	// and Stop must not be in Protocol. Default: none; Cleanup functions run either way.
 	Stop M
-	// Buffer is how many messages may wait on this node, over all shards, for a
-	// home, a start or an end, or to be confirmed by their owners. Default 100,000. Beyond it Tell gives a [FullError].
-	// If a few entities have filled it, the others share a reserve of a quarter more.
+	// Buffer limits the buffered and unacknowledged messages on this node; beyond it Tell returns a
+	// [FullError]. If a few entities have filled it, the others share a reserve of a quarter more.
+	// Default 100,000.
 	Buffer int
 	// BufferBytes bounds the size of those messages, and of messages of 4 KiB or more in local
 	// mailboxes. The last eighth is reserved in the same way. Default 256 MiB.
 	BufferBytes int64
-	// Delivery is what is promised of messages that do not stay on one node. Default
-	// [AtLeastOnce].
+	// Delivery is the guarantee for messages between nodes. Default [AtLeastOnce].
 	Delivery Delivery
-	// DeliverWithin is how long a message may wait for a home, or for a word of its
-	// owner, before it is given up as a dead letter. Default 5 min.
+	// DeliverWithin is how long a message may wait for a home, a silent owner or a failing Start
+	// before it becomes a dead letter. Default 5 min.
 	DeliverWithin time.Duration
-	// Order gives the key by which messages to one entity are put in order when they come
-	// from several nodes, such as the time that a chat has given them; not ok for a message
-	// that needs no order. Each is held for OrderWithin, counted from when the
-	// entity's node has it, and handled behind all with a lower key that have come by then. One that
-	// comes when a higher key was handled is handled at once, and counted. At most 1,000
-	// messages of an entity are held. It must not block, nor tell an entity. Default: messages are handled as they come.
+	// Order returns a sort key, such as a timestamp, for messages to one entity; ok is false for a
+	// message that needs no order. The host holds each message for OrderWithin and delivers by
+	// ascending key. A late message is delivered at once and counted. At most 1,000 are held per
+	// entity. Order must not block or send. Default: arrival order.
 	Order func(m M) (key int64, ok bool)
 	// OrderWithin is that time. Default 100 ms.
 	OrderWithin time.Duration
@@ -124,8 +105,8 @@ type Type[M any] struct {
 	Mailbox int
 	// Options vary how entities run, such as [actor.Restart].
 	Options []actor.Option
-	// Backoff is how long an entity that failed rests before it is started again.
-	// Default: 100 ms, twice as long each time, up to 30 s.
+	// Backoff is the delay before a failed entity restarts. By default it starts at 100 ms and
+	// doubles up to 30 s, with jitter.
 	Backoff Backoff
 
 	// HandOffTimeout is how long a move waits for running handlers and Go functions before it
@@ -135,23 +116,21 @@ type Type[M any] struct {
 	// RebalanceEvery is how often the strategy is asked what should move; a Ring
 	// moves whenever its nodes change. Default 10 s; negative never.
 	RebalanceEvery time.Duration
-	// ShardStartTimeout is how long a node may take to confirm that it hosts a
-	// shard before it is told again, which is also how long a shard is without a home
-	// when a link that breaks has lost the word. Default 2 s.
+	// ShardStartTimeout is how long the coordinator waits for a node to acknowledge a shard before
+	// it repeats the assignment. Default 2 s.
 	ShardStartTimeout time.Duration
 	// Retry is the longest time between two requests to the coordinator for the
 	// same thing. Default 2 s.
 	Retry time.Duration
-	// Overdue is how long a shard may wait for something that sets no time itself, such
-	// as a home or a blocked handler; what waits for longer is logged, counted and a [Trouble]. Default 30 s.
+	// Overdue is when a wait without its own timeout, such as for a home or a blocked handler, is
+	// logged, counted and reported as a [Trouble]. Default 30 s.
 	Overdue time.Duration
-	// RollOut is how long a roll-out may take. Until then nothing is spread anew
-	// between the nodes while they run different versions, and while nodes leave, are
-	// drained, or have just come or gone; a Ring goes by versions only. Default 15 min.
+	// RollOut is the longest time for which rebalancing is suspended during a rolling update: while
+	// versions differ, or nodes join, leave or drain. A Ring considers versions only. Default 15
+	// min.
 	RollOut time.Duration
 
-	// Observe hears what happens to entities and shards on this node: see
-	// [Event]. It must not block.
+	// Observe receives this node's [Event] values. It must not block.
 	Observe func(Event)
 }
 
@@ -211,7 +190,7 @@ func (t Type[M]) withDefaults() (Type[M], error) {
 
 func (t Type[M]) limited() bool { return t.Limit > 0 || t.LimitBytes > 0 }
 
-// recovers tells whether entities are started without a message.
+// recovers reports whether entities are started without a message.
 func (t Type[M]) recovers() bool { return t.Remember || len(t.Always) > 0 }
 
 func (t Type[M]) validate() error {
@@ -237,17 +216,17 @@ func (t Type[M]) validate() error {
 	check(t.BufferBytes >= 1, "BufferBytes is %d: use 1 or more", t.BufferBytes)
 	check(t.Limit >= 0, "Limit is %d: it cannot be negative", t.Limit)
 	check(t.LimitBytes >= 0, "LimitBytes is %d: it cannot be negative", t.LimitBytes)
-	check(t.LimitBytes == 0 || t.StartSized != nil, "LimitBytes is %d, but without StartSized no entity tells its size", t.LimitBytes)
+	check(t.LimitBytes == 0 || t.StartSized != nil, "LimitBytes is %d, but without StartSized no entity reports its size", t.LimitBytes)
 	check(t.Evict <= S3FIFO, "Evict is %d: use LRU, LFU or S3FIFO", t.Evict)
-	check(t.Evict == LRU || t.limited(), "Evict is set without Limit or LimitBytes, so that nobody has to go for it; who goes for a pool is Pool.Evict's to choose")
+	check(t.Evict == LRU || t.limited(), "Evict is set without Limit or LimitBytes; to set the eviction policy of a pool, use Pool.Evict")
 	check(!t.stops() || t.Protocol == nil || t.Protocol.Check(t.Stop) != nil, "Stop is %T, which is in Protocol, so that others could send it: use a message of its own", t.Stop)
 	if err := t.Pool.problems(t.StartSized != nil); err != nil {
 		problems = append(problems, err)
 	}
-	check(!t.Remember || !t.limited(), "Remember and Limit or LimitBytes are both set: who is passivated for a limit would be forgotten; use one of them")
-	check(!t.Remember || t.Pool == nil, "Remember and Pool are both set: who is passivated for the pool would be forgotten; use one of them")
-	check(!t.Remember || t.Backoff.Min >= 0, "Backoff.Min is %s: with Remember one that always fails would be started without a rest; use 0 or more", t.Backoff.Min)
-	check(t.recovers() || t.RecoverRate == 0 && t.RecoverOpen == 0, "RecoverRate or RecoverOpen is set without Remember or Always, so that there is nobody to recover")
+	check(!t.Remember || !t.limited(), "Remember and Limit or LimitBytes are both set: evicted entities would be forgotten; use one of them")
+	check(!t.Remember || t.Pool == nil, "Remember and Pool are both set: evicted entities would be forgotten; use one of them")
+	check(!t.Remember || t.Backoff.Min >= 0, "Backoff.Min is %s: with Remember a failing entity would restart in a busy loop; use 0 or more", t.Backoff.Min)
+	check(t.recovers() || t.RecoverRate == 0 && t.RecoverOpen == 0, "RecoverRate or RecoverOpen is set without Remember or Always")
 	problems = append(problems, t.alwaysProblems())
 	check(t.RecoverRate >= 0, "RecoverRate is %d: it cannot be negative", t.RecoverRate)
 	check(t.RecoverOpen >= 0, "RecoverOpen is %d: it cannot be negative", t.RecoverOpen)
@@ -272,12 +251,11 @@ func (t Type[M]) validate() error {
 	return errors.Join(problems...)
 }
 
-// A Ring is the way to decide where a type's shards live that needs no coordinator:
-// the nodes that host have seats in the store, each computes alone where the
-// shards belong, and a shard's lock there decides. It needs [troupe.Config.Store],
-// and while a node cannot reach that it hosts nothing. The zero value is good.
+// A Ring places shards without a coordinator. Each host holds a lease in the store, computes the
+// assignment itself and locks its shards there. It requires [troupe.Config.Store], and a node that
+// cannot reach the store hosts nothing. The zero value uses the defaults.
 type Ring struct {
-	// Assign says who should hold each shard; it must agree in the cluster. Default
+	// Assign maps shards to nodes and must be the same on all nodes. Default
 	// [placement.LeastMovement].
 	Assign placement.Assigner
 	// Weight is how much this node takes in comparison to others, from 0.1 to 100:
@@ -287,15 +265,14 @@ type Ring struct {
 	// of one group live on the same nodes for the same shards. Default
 	// [placement.DefaultGroup].
 	Group string
-	// Lazy has a node lock a shard when somebody sends to it. Default: it locks all
-	// that are assigned to it at once.
+	// Lazy locks a shard at its first message. By default a node locks all its shards at once.
 	Lazy bool
-	// Lease is how long a node's locks last without a word from it, and so how long
-	// its shards rest after a crash: from 500 ms to 1 min. A node that does not hear
-	// from the store stops its entities before that. Default 3 s.
+	// Lease is how long a node's locks last without renewal, and so how long its shards are
+	// unavailable after a crash: 500 ms to 1 min. A node that cannot renew stops its entities
+	// before it expires. Default 3 s.
 	Lease time.Duration
-	// Poll is how often a node reads the table of seats and locks while nothing
-	// happens, from 50 ms to Lease. Default 1 s, or Lease if that is less.
+	// Poll is how often an idle node reads the leases and locks: 50 ms to Lease. Default 1 s, or
+	// Lease if that is less.
 	Poll time.Duration
 }
 
@@ -308,7 +285,7 @@ const (
 	maxRingGroup     = 128
 )
 
-// withDefaults gives a ring of its own: the user's is never changed.
+// withDefaults returns a ring of its own: the user's is never changed.
 func (r Ring) withDefaults() *Ring {
 	r.Group = cmp.Or(r.Group, placement.DefaultGroup)
 	r.Lease = cmp.Or(r.Lease, defaultRingLease)
@@ -330,7 +307,7 @@ func (r *Ring) problems() error {
 	if err := (placement.Runner{Address: troupe.Address{Host: "any"}, Weight: r.Weight}).Check(); err != nil {
 		check(false, "Weight: %w", err)
 	}
-	check(len(r.Group) <= maxRingGroup, "Group has %d bytes: use %d at most, for all nodes store it", len(r.Group), maxRingGroup)
+	check(len(r.Group) <= maxRingGroup, "Group has %d bytes: use at most %d", len(r.Group), maxRingGroup)
 	check(r.Lease >= minRingLease && r.Lease <= maxRingLease, "Lease is %s: use %s to %s, or none for %s", r.Lease, minRingLease, maxRingLease, defaultRingLease)
 	check(r.Poll >= minRingPoll && r.Poll <= max(r.Lease, minRingPoll), "Poll is %s: use %s to Lease (%s), or none for %s", r.Poll, minRingPoll, r.Lease, min(defaultRingPoll, r.Lease))
 	return errors.Join(problems...)
@@ -395,10 +372,10 @@ func (t Type[M]) alwaysProblems() error {
 			problems = append(problems, fmt.Errorf(format, args...))
 		}
 	}
-	check(!t.Remember, "Always and Remember are both set: who always lives needs no memory; use two types")
-	check(!t.limited(), "Always and Limit or LimitBytes are both set: who always lives cannot go for a limit; use two types")
-	check(t.Pool == nil, "Always and Pool are both set: who always lives cannot go for the pool; use two types")
-	check(t.Backoff.Min >= 0, "Backoff.Min is %s: with Always one that always fails would be started without a rest; use 0 or more", t.Backoff.Min)
+	check(!t.Remember, "Always and Remember are both set: Always entities restart without a store; use two types")
+	check(!t.limited(), "Always and Limit or LimitBytes are both set: Always entities cannot be evicted; use two types")
+	check(t.Pool == nil, "Always and Pool are both set: Always entities cannot be evicted; use two types")
+	check(t.Backoff.Min >= 0, "Backoff.Min is %s: with Always a failing entity would restart in a busy loop; use 0 or more", t.Backoff.Min)
 	return errors.Join(problems...)
 }
 
@@ -438,7 +415,7 @@ func (t Type[M]) needs(s store.Store) error {
 	return nil
 }
 
-// stops tells whether the entities of the type are told that they have to end.
+// stops reports whether the entities of the type are told that they have to end.
 func (t Type[M]) stops() bool {
 	return any(t.Stop) != nil && reflect.TypeFor[M]().Kind() == reflect.Interface
 }
@@ -453,7 +430,7 @@ func (t Type[M]) withoutStop(left []actor.Leftover[M]) []actor.Leftover[M] {
 	return slices.DeleteFunc(left, func(l actor.Leftover[M]) bool { return reflect.TypeOf(l.Message) == last })
 }
 
-// unprompted tells whether an entity of a shard that ends would certainly have ended
+// unprompted reports whether an entity of a shard that ends would certainly have ended
 // anyway. One that stops itself may do so for its stop message, unless it has left that.
 func (t Type[M]) unprompted(reason actor.StopReason, leftStop bool) bool {
 	return reason == actor.Passivated || reason == actor.Finished && (leftStop || !t.stops())

@@ -12,23 +12,22 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// Why is where an entity is or should be, and what that waits for, as all nodes
-// tell it that have a part in it.
+// Why explains where an entity is and what it waits for.
 type Why struct {
 	Type, ID, Shard string
 	At              time.Time // of the question; all times are by the clock of the node asked
-	Home            troupe.ID // where the shard lives by the best account; zero: nowhere that is known
-	Accounts        []Account // first that of the node asked, then of who decides, then of the host
-	Problem         string    // with the id itself; then there is nothing else
+	Home            troupe.ID // the best known host, or zero
+	Accounts        []Account // from the node asked, the placement authority and the host, in that order
+	Problem         string    // set if the ID is invalid; the fields above are then empty
 }
 
-// Account is what one node tells of a shard.
+// Account is one node's report on a shard.
 type Account struct {
 	Node  troupe.ID
 	Part  string        // "asked", "decides" or "hosts": the first that is true
-	State string        // how the shard stands there, in plain words
+	State string        // a description of the shard's state on that node
 	Waits []troupe.Wait // causes before what they cause; empty when it waits for nothing there
-	Err   error         // it gave no account; nil if it did
+	Err   error         // set if the node did not report
 }
 
 // account is one as it travels and is put together.
@@ -139,7 +138,7 @@ func (w *Why) add(node troupe.ID, part string, a account, err error) {
 	w.Accounts = append(w.Accounts, told)
 }
 
-// String tells it in plain words, several lines.
+// String formats the explanation as several lines.
 func (w Why) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s/%s", w.Type, w.ID)
@@ -148,13 +147,13 @@ func (w Why) String() string {
 		fmt.Fprintf(&b, ": %s\n", w.Problem)
 		return b.String()
 	case w.Home.IsZero():
-		fmt.Fprintf(&b, ", shard %s, has no home that is known\n", w.Shard)
+		fmt.Fprintf(&b, ", shard %s, has no known home\n", w.Shard)
 	default:
 		fmt.Fprintf(&b, ", shard %s, lives on %s\n", w.Shard, w.Home.Address)
 	}
 	for _, a := range w.Accounts {
 		if a.Err != nil {
-			fmt.Fprintf(&b, "\n%s (%s) gave no account: %v\n", a.Node.Address, a.Part, a.Err)
+			fmt.Fprintf(&b, "\n%s (%s) did not report: %v\n", a.Node.Address, a.Part, a.Err)
 			continue
 		}
 		fmt.Fprintf(&b, "\n%s (%s): %s\n", a.Node.Address, a.Part, a.State)
@@ -169,8 +168,7 @@ func indent(text string) string {
 	return "  " + strings.ReplaceAll(strings.TrimSuffix(text, "\n"), "\n", "\n  ") + "\n"
 }
 
-// Health is what is wrong with the types of a node: see [Trouble]. It is empty when
-// all is well.
+// Health returns the overdue waits of all regions. It is empty for a healthy node.
 func Health(regions []Region) []Trouble {
 	var troubles []Trouble
 	for _, r := range regions {
@@ -179,21 +177,21 @@ func Health(regions []Region) []Trouble {
 	return troubles
 }
 
-// What a Wait of a shard or a type is for.
+// The kinds of wait of a shard or type.
 const (
 	WaitHome     = protocol.WaitHome     // a shard's home
-	WaitHandOver = protocol.WaitHandOver // a step of a shard's way from one node to the next
+	WaitHandOver = protocol.WaitHandOver // a step of a handoff
 	WaitEnd      = protocol.WaitEnd      // the end of a shard's entities, so that it can move
 	WaitHandler  = protocol.WaitHandler  // a blocked handler or Start
-	WaitDecider  = protocol.WaitDecider  // somebody who decides where the type's shards live
+	WaitDecider  = protocol.WaitDecider  // a placement authority
 )
 
-// A Trouble is a wait that has lasted for longer than it may.
+// A Trouble is an overdue wait.
 type Trouble struct {
 	Type  string
 	Shard string // empty: the type as a whole
 	Wait  troupe.Wait
-	// Fatal: entities of this node have not ended, not even by force. They block the
-	// move of their shard, and only the end of the process helps.
+	// Fatal means that entities ignore cancellation and block their shard's move. Restart the
+	// process.
 	Fatal bool
 }

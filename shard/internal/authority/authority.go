@@ -13,43 +13,39 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// An authority is this node's part in deciding where the shards of a type live: a
-// core, and what it needs beside the control loop's hands. The loop alone uses it,
-// and sends what it says.
+// An Authority is this node's part in placing a type's shards. Only the control loop calls it.
 type Authority interface {
-	// view, hear, absent and tick step the core: the membership changed, a message
+	// View, Receive, Absent and Tick step the core: the membership changed, a message
 	// came that is not for the region, a node has not joined the type, it is time.
 	View(now time.Time, v *troupe.View) Output
 	Receive(now time.Time, from troupe.ID, m protocol.Message) Output
 	Absent(now time.Time, node troupe.ID) Output
 	Tick(now time.Time) Output
-	// leave: this node leaves gracefully.
+	// Leave reports that this node leaves gracefully.
 	Leave(now time.Time) Output
-	// reports are steps that wait to be taken on the loop.
+	// Completions are steps that wait to be taken on the loop.
 	Completions() <-chan Completion
-	// end is called behind the loop's end. A busy node is one where entities may
+	// End is called after the loop's end. A busy node is one where entities may
 	// still run.
 	End(busy bool)
-	// why tells what a shard waits for, and waits what all wait for.
+	// Why returns the waits of one shard, and Waits those of all.
 	Why(shard string) []troupe.Wait
 	Waits() []protocol.Waiting
-	// deciders are the nodes that know best where a shard is to live, the one to turn
-	// to first; none when nobody decides.
+	// Deciders returns the nodes that place a shard, the preferred one first.
 	Deciders(shard string) []troupe.ID
-	// relocate does what an operator wants, or says why not.
+	// Relocate does what an operator wants, or says why not.
 	Relocate(now time.Time, want Relocation) (Output, error)
 }
 
-// said is what came of a step.
+// Output is the result of a step.
 type Output struct {
 	Send []protocol.Packet
 	Wake time.Time // when it is time next; zero for never
-	// alone: this node leaves, and nobody else is there to take what it has, nor is
-	// known to come.
+	// Alone means that this node is leaving and no other node can take its shards.
 	Alone bool
 }
 
-// A relocation is what an operator wants of a shard.
+// A Relocation is an operator's request to move a shard.
 type Relocation struct {
 	Shard   string
 	To      troupe.Address // zero: anywhere

@@ -13,8 +13,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// coordinating is the authority of a type without a ring: the coordinator, which
-// is on this node as on all others and reigns on one.
+// coordinatorAuthority runs the coordinator core, which is active on one node only.
 type coordinatorAuthority struct {
 	core   *coordinator.Core
 	caller *storeCaller

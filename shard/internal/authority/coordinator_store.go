@@ -12,10 +12,8 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// notes are what the coordinators of a type have in the store, if there is one: the
-// term, and the homes that somebody outside has set. Those are entries of a shard
-// that no entity can be in; its fence keeps a coordinator that is over from changing
-// them.
+// A coordinatorStore keeps the coordinator's term and the pinned homes. They are entries of a
+// reserved shard, whose fence keeps out a former coordinator.
 type coordinatorStore struct {
 	store    store.Store
 	ring     store.Ring
@@ -24,8 +22,7 @@ type coordinatorStore struct {
 
 func (n coordinatorStore) homes() store.Shard { return n.ring.Shard("homes") }
 
-// raise has the store give a term, and reads the homes; it gives none if it cannot
-// do both. Then it is asked again.
+// raise obtains a term and reads the pins. It returns zero if either fails, and the core retries.
 func (n coordinatorStore) raise(ctx context.Context, atLeast uint64) coordinator.Raised {
 	term, err := n.store.RaiseTerm(ctx, n.ring, atLeast)
 	var wishes []protocol.Wish
@@ -33,7 +30,7 @@ func (n coordinatorStore) raise(ctx context.Context, atLeast uint64) coordinator
 		wishes, err = n.wishes(ctx)
 	}
 	if err != nil {
-		n.failed(ctx, "the store does not raise the coordinator's term; it is asked again", "term", err)
+		n.failed(ctx, "cannot raise the coordinator's term in the store; retrying", "term", err)
 		return coordinator.Raised{}
 	}
 	return coordinator.Raised{Term: term, Wishes: wishes}
@@ -47,7 +44,7 @@ func (n coordinatorStore) wishes(ctx context.Context) (wishes []protocol.Wish, e
 		w := protocol.Wish{Shard: e.Key, At: protocol.Epoch(e.Epoch)}
 		if len(e.Value) > 0 {
 			if w.To, err = member.ParseAddress(string(e.Value)); err != nil { // written by a person, perhaps
-				n.warnings.Warn("a home in the store is no address, and left out", "home", slog.String("shard", e.Key), slog.Any("error", err))
+				n.warnings.Warn("ignoring a pinned home in the store that is not an address", "home", slog.String("shard", e.Key), slog.Any("error", err))
 				continue
 			}
 		}
@@ -56,12 +53,12 @@ func (n coordinatorStore) wishes(ctx context.Context) (wishes []protocol.Wish, e
 	return wishes, nil
 }
 
-// save keeps a wish, unless there is a newer one.
+// save stores a pin, unless there is a newer one.
 func (n coordinatorStore) save(ctx context.Context, w protocol.Wish) coordinator.Saved {
 	err := n.put(ctx, w)
 	kept := err == nil || errors.Is(err, store.ErrStaleEpoch)
 	if !kept {
-		n.failed(ctx, "the store does not keep a home that was set; it is asked again", "home not kept", err)
+		n.failed(ctx, "cannot store a pinned home; retrying", "home not kept", err)
 	}
 	return coordinator.Saved{Wish: w, Kept: kept}
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A seat keeps this node's place in a ring as the core wishes, on a goroutine of
-// its own, and tells the core how it stands.
+// A leaseRenewer acquires, renews and releases this node's ring lease on its own goroutine.
 type leaseRenewer struct {
 	handle *store.Seating
 	lease  time.Duration
@@ -19,7 +18,7 @@ type leaseRenewer struct {
 
 	note    []byte // that the store was told last; the loop's
 	desired atomic.Bool
-	spent   atomic.Uint64 // seats up to this one are over for the core
+	spent   atomic.Uint64 // leases up to this one are over for the core
 	changed chan struct{} // a token: sit or spent has changed
 	lost    chan string   // why; holds one
 
@@ -52,7 +51,7 @@ func newLeaseRenewer(locks ringLocks, lease time.Duration, tell func(ring.Input)
 	return s, nil
 }
 
-// setDesired takes over what the core wishes at present. The loop calls it after each step.
+// setDesired records the lease state that the core wants. The loop calls it after each step.
 func (s *leaseRenewer) setDesired(w ring.Wish) {
 	if !bytes.Equal(w.Note, s.note) {
 		s.note = w.Note
@@ -79,7 +78,7 @@ func (s *leaseRenewer) run() {
 	}
 }
 
-// wanted waits until the core wants a seat; false when it never will.
+// wanted waits until the core wants a lease; false when it never will.
 func (s *leaseRenewer) wanted() bool {
 	for !s.desired.Load() {
 		select {
@@ -94,7 +93,7 @@ func (s *leaseRenewer) wanted() bool {
 // acquire tries for the time of a lease, then lets the core know how it goes.
 func (s *leaseRenewer) acquire() (store.Token, error) {
 	select {
-	case <-s.lost: // of the seat before
+	case <-s.lost: // of the lease before
 	default:
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, s.lease)
@@ -106,7 +105,7 @@ func (s *leaseRenewer) acquire() (store.Token, error) {
 	return token, err
 }
 
-// watch watches over the seat until it is lost or not wanted any more.
+// watch watches over the lease until it is lost or not wanted any more.
 func (s *leaseRenewer) watch(token uint64) {
 	until := s.handle.Until()
 	s.report(ring.Seated{Token: token, Until: until})
@@ -140,8 +139,7 @@ func (s *leaseRenewer) release() {
 	s.report(ring.SeatLost{Cause: "given up"})
 }
 
-// close ends the keeping. A busy node leaves the seat to run out, since something
-// may still run here that its locks are for.
+// close stops renewing. A busy node lets the lease expire, because its entities may still run.
 func (s *leaseRenewer) close(busy bool) {
 	s.cancel()
 	<-s.ended
@@ -154,6 +152,5 @@ func (s *leaseRenewer) close(busy bool) {
 	_ = s.handle.Close(ctx) // else it runs out
 }
 
-// riseWithin is how long a node's end may wait for the store to free its seat: a
-// part of the second that components have then.
+// releaseWithin bounds the release of the lease at shutdown.
 const releaseWithin = 250 * time.Millisecond

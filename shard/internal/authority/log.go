@@ -8,9 +8,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/ring"
 )
 
-// logCoordinator tells what the coordinator on this node decided. What happens
-// to single shards in the usual course is for debugging: a leave moves a
-// thousand.
+// logCoordinator logs a coordinator event. Routine events of single shards are at debug level.
 func (c logger) logCoordinator(e coordinator.Event) {
 	switch e := e.(type) {
 	case coordinator.Reigning:
@@ -18,7 +16,7 @@ func (c logger) logCoordinator(e coordinator.Event) {
 	case coordinator.Surveyed:
 		c.log.Info("all hosts have reported", slog.Uint64("term", e.Term), slog.Int("shards", e.Shards))
 	case coordinator.Unraised:
-		c.log.Warn("this node coordinates by a term that the store has not confirmed; it goes on asking", slog.Uint64("term", e.Term))
+		c.log.Warn("coordinating with a term that the store has not confirmed; retrying", slog.Uint64("term", e.Term))
 	case coordinator.Superseded:
 		c.log.Info("a region obeys a higher term", slog.Uint64("term", e.Term), slog.Uint64("higher", e.By))
 	case coordinator.Resigned:
@@ -28,10 +26,10 @@ func (c logger) logCoordinator(e coordinator.Event) {
 	case coordinator.Placed:
 		c.log.Debug("shard placed", slog.String("shard", e.Home.Shard), slog.Any("at", e.Home.Node), slog.Any("epoch", e.Home.Epoch))
 	case coordinator.Kept:
-		c.warnings.Warn("shard stays, for some nodes did not acknowledge its hand-over", "hand-over given up",
+		c.warnings.Warn("handoff abandoned because some nodes did not acknowledge it", "hand-over given up",
 			slog.String("shard", e.Home.Shard), slog.Any("host", e.Home.Node), slog.Any("silent", e.Silent))
 	case coordinator.GoneAhead:
-		c.warnings.Warn("hand-over goes on without some nodes' word", "hand-over not acknowledged",
+		c.warnings.Warn("handoff continues without acknowledgement from some nodes", "hand-over not acknowledged",
 			slog.String("shard", e.Home.Shard), slog.Any("host", e.Home.Node), slog.Any("silent", e.Silent))
 	case coordinator.Slow:
 		c.warnings.Warn("shard has not stopped in time; it is not started elsewhere before", "slow hand-over",
@@ -40,30 +38,29 @@ func (c logger) logCoordinator(e coordinator.Event) {
 		c.warnings.Warn("shard had two hosts; the older copy is stopped", "two hosts",
 			slog.String("shard", e.Stays.Shard), slog.Any("stays", e.Stays.Node), slog.Any("stops", e.Stops.Node))
 	case coordinator.Disagrees:
-		c.warnings.Warn("a node gets no shards, for it declares the type differently", "disagrees",
+		c.warnings.Warn("a node gets no shards because it declares the type differently", "disagrees",
 			slog.Any("other", e.Region), slog.String("there", e.Theirs), slog.String("here", e.Ours))
 	}
 }
 
-// logRing tells what the ring on this node decided. What happens to single shards
-// in the usual course is for debugging: a leave moves hundreds.
+// logRing logs a ring event. Routine events of single shards are at debug level.
 func (c logger) logRing(e ring.Event) {
 	switch e := e.(type) {
 	case ring.Sat:
-		c.log.Info("this node has a seat in the ring", slog.Uint64("token", e.Token))
+		c.log.Info("ring lease acquired", slog.Uint64("token", e.Token))
 	case ring.Unseated:
 		if e.Shards == 0 { // at the end of a leave, for one
-			c.log.Info("this node has no seat in the ring any more", slog.Uint64("token", e.Token), slog.String("cause", e.Cause))
+			c.log.Info("ring lease ended", slog.Uint64("token", e.Token), slog.String("cause", e.Cause))
 			break
 		}
-		c.log.Warn("this node has lost its seat in the ring, and stops what it hosts", slog.Uint64("token", e.Token),
+		c.log.Warn("ring lease lost; stopping this node's entities", slog.Uint64("token", e.Token),
 			slog.Int("shards", e.Shards), slog.String("cause", e.Cause))
 	case ring.Away:
-		c.log.Warn("the store does not answer; when this lasts this node stops what it hosts", slog.String("cause", e.Cause))
+		c.log.Warn("store unavailable; this node stops its entities if its ring lease expires", slog.String("cause", e.Cause))
 	case ring.Back:
 		c.log.Info("the store answers again", slog.Duration("after", e.After))
 	case ring.Disagrees:
-		c.warnings.Warn("this node gets no shards, for it declares the type differently; start it with what the others have", "disagrees",
+		c.warnings.Warn("this node gets no shards because it declares the type differently; restart it with the other nodes' settings", "disagrees",
 			slog.String("here", e.Ours), slog.String("there", e.Theirs), slog.Any("other", e.With))
 	case ring.Hosting:
 		c.log.Debug("shard placed", slog.String("shard", e.Home.Shard), slog.Any("epoch", e.Home.Epoch), slog.Any("previous", e.Previous))
@@ -72,10 +69,10 @@ func (c logger) logRing(e ring.Event) {
 	case ring.Gave:
 		c.log.Debug("shard is free", slog.String("shard", e.Home.Shard), slog.Any("to", e.To))
 	case ring.Kept:
-		c.warnings.Warn("shard stays, for some nodes did not acknowledge its hand-over", "hand-over given up",
+		c.warnings.Warn("handoff abandoned because some nodes did not acknowledge it", "hand-over given up",
 			slog.String("shard", e.Home.Shard), slog.Any("silent", e.Silent))
 	case ring.GoneAhead:
-		c.warnings.Warn("hand-over goes on without some nodes' word", "hand-over not acknowledged",
+		c.warnings.Warn("handoff continues without acknowledgement from some nodes", "hand-over not acknowledged",
 			slog.String("shard", e.Home.Shard), slog.Any("silent", e.Silent))
 	case ring.Slow:
 		c.warnings.Warn("shard has not stopped in time; it is not started elsewhere before", "slow hand-over",

@@ -13,8 +13,7 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// ringing is the authority of a type with a ring: this node's own core, and what
-// connects it to the store, so that neither waits for the other.
+// ringAuthority connects the ring core to the store without blocking either.
 type ringAuthority struct {
 	core   *ring.Core
 	locks  ringLocks
@@ -24,8 +23,8 @@ type ringAuthority struct {
 	log    func(ring.Event)
 }
 
-// newRinging opens the way to the store, on which nothing goes before the first
-// view. Its goroutines end with end.
+// NewRing returns a ring authority, and the gate that pauses entities while its lease is invalid.
+// End stops its goroutines.
 func NewRing(core *ring.Core, lease time.Duration, cfg Config) (Authority, *actor.Hold, error) {
 	locks, log := ringLocks{cfg.Store, cfg.Ring, cfg.Self.String()}, logger{cfg.Log, cfg.Warnings}.logRing
 	a := &ringAuthority{core: core, locks: locks, caller: newStoreCaller(lease / tries), valid: newValidity(), log: log}
@@ -75,7 +74,7 @@ func (a *ringAuthority) Why(shard string) []troupe.Wait { return a.core.Why(shar
 
 func (a *ringAuthority) Waits() []protocol.Waiting { return a.core.Waits() }
 
-// Deciders are who has the shard's lock, and who should have it.
+// Deciders returns the shard's lock holder and its assigned node.
 func (a *ringAuthority) Deciders(shard string) (ids []troupe.ID) {
 	if home, ok := a.core.Home(shard); ok {
 		ids = append(ids, home.Node)
@@ -86,7 +85,7 @@ func (a *ringAuthority) Deciders(shard string) (ids []troupe.ID) {
 	return ids
 }
 
-// Relocate has a shard released that is here; nobody can wish where it goes.
+// Relocate releases a local shard. A ring does not support pins.
 func (a *ringAuthority) Relocate(now time.Time, want Relocation) (Output, error) {
 	if !want.Release {
 		return a.Tick(now), fmt.Errorf("%w: give nodes other weights, or release the shard", ErrComputed)
@@ -100,7 +99,7 @@ func (a *ringAuthority) Relocate(now time.Time, want Relocation) (Output, error)
 	return a.step(now, ring.Release{Shard: want.Shard}), nil
 }
 
-// End gives up the seat, or leaves it to run out if something may still run here
+// End gives up the lease, or leaves it to run out if something may still run here
 // that its locks are for.
 func (a *ringAuthority) End(busy bool) {
 	a.valid.end()
@@ -115,7 +114,7 @@ type ringLocks struct {
 	runner string // this node
 }
 
-// ask carries out a request and gives the answer.
+// ask applies a request and returns the answer.
 func (l ringLocks) ask(ctx context.Context, r ring.Request) ring.Input {
 	in, err := l.carryOut(ctx, r)
 	if err != nil {

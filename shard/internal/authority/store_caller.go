@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// A desk asks the store what a core wants to know, off the loop, and has the loop
-// take the step with the answer. A core asks for one thing at a time.
+// A storeCaller runs a core's store requests off the loop, one at a time.
 type storeCaller struct {
 	limit       time.Duration // of each request
 	completions chan Completion
@@ -17,7 +16,7 @@ type storeCaller struct {
 	work   sync.WaitGroup // of the request in hand
 }
 
-// A report is a step of a core that waits to be taken on the loop.
+// A Completion is a step that the loop must run with a store result.
 type Completion func(now time.Time) Output
 
 func newStoreCaller(limit time.Duration) *storeCaller {
@@ -35,7 +34,7 @@ func (d *storeCaller) do(request func(context.Context) Completion) {
 	})
 }
 
-// complete waits until the loop takes the step, or the desk is closed.
+// complete waits until the loop takes the step, or d is closed.
 func (d *storeCaller) complete(r Completion) {
 	select {
 	case d.completions <- r:

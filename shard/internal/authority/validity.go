@@ -8,15 +8,13 @@ import (
 	"github.com/troupe-go/troupe/actor"
 )
 
-// A validity is until when this node may act for what it hosts of a type. The
-// loop moves it on, and whoever is about to act asks it with a fresh look at the
-// clock: a process that has just woken thus does nothing for shards that may be
-// another's by now, whichever of its goroutines comes first.
+// A validity is the time until which this node's entities may run. Each check reads the clock, so a
+// process that resumes from a pause does not act on shards that it may have lost.
 type validity struct {
 	until atomic.Pointer[time.Time] // nil while there is no place to act from
 
 	mu      sync.Mutex
-	changed chan struct{} // closed, and made anew, whenever until has
+	changed chan struct{} // closed and replaced whenever until changes
 	ended   bool
 }
 
@@ -25,7 +23,7 @@ func newValidity() *validity { return &validity{changed: make(chan struct{})} }
 // hold is what keeps the entities from acting while v says that they must not.
 func (v *validity) hold() *actor.Hold { return actor.NewHold(v.over, v.await) }
 
-// over tells whether this node may not act now. It asks the monotonic clock, and
+// over reports whether this node may not act now. It asks the monotonic clock, and
 // the wall clock as well, because the former stands still while a machine is
 // suspended. If the wall clock was merely set, the next renewal makes it valid again.
 func (v *validity) over() bool {
@@ -51,7 +49,7 @@ func (v *validity) extend(until time.Time) {
 	v.notify(false)
 }
 
-// end lets go of all who wait.
+// end wakes all waiters.
 func (v *validity) end() {
 	v.until.Store(nil)
 	v.notify(true)
@@ -65,8 +63,7 @@ func (v *validity) notify(ended bool) {
 	v.changed = make(chan struct{})
 }
 
-// await returns when this node may act again, or with false when what it hosted is
-// lost: whoever waits here is stopped then.
+// await blocks until entities may run. It returns false if the lease is lost.
 func (v *validity) await() bool {
 	for {
 		v.mu.Lock()

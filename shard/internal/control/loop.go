@@ -21,15 +21,12 @@ import (
 	"github.com/troupe-go/troupe/transport"
 )
 
-// A control is the one goroutine that steps a type's cores on this node, the
-// region's and the authority's, and has carried out what they decide.
+// A Loop is the goroutine that steps a type's region and authority cores and executes their output.
 //
-// What other nodes send waits in two bounded inboxes. When the one for markers is
-// full their lanes wait with it, for none may be lost. When the one for control
-// messages is full they are dropped, for they share their lane with heartbeats,
-// and the protocol repeats what needs an answer. What this node itself has to say waits in a list that is
-// bounded by what can be said, a few words per shard, so that saying it blocks no
-// teller.
+// Input from other nodes has two bounded inboxes. A full marker inbox blocks the lane, because
+// markers must not be lost. A full control inbox drops messages, because they share a lane with
+// heartbeats and the protocol retries. Local input is bounded by a few items per shard and never
+// blocks.
 type Loop struct {
 	port     Port
 	executor Executor
@@ -70,26 +67,24 @@ type Loop struct {
 	observe func(Trouble) // hears of each trouble once
 }
 
-// hands do what the cores decided, and what is due by the clock. They are used
-// by the loop alone.
+// An Executor applies the cores' actions and does timed work. Only the loop calls it.
 type Executor interface {
-	// do carries out one action.
+	// Do applies one action.
 	Do(now time.Time, a region.Action)
-	// again goes on with what a full lane or mailbox had stopped.
+	// Retry goes on with what a full lane or mailbox had stopped.
 	Retry(now time.Time)
-	// giveUp lets go of what waits for homes, since nobody will name any.
+	// DropBuffered drops the messages that wait for a home.
 	DropBuffered()
-	// housekeep does what is due by now; due tells when that is next.
+	// Housekeep does the work that is due, and Due returns when there is more.
 	Housekeep(now time.Time)
 	Due() time.Time
-	// waits tells what the hands themselves wait for.
+	// Waits returns the executor's own waits.
 	Waits() []protocol.Waiting
-	// settle confirms what entities have handled.
+	// FlushAcks sends the pending acknowledgements.
 	FlushAcks()
 }
 
-// A word is a control message and who says it; none at all if that node has not
-// joined the type.
+// A received is a control message and its sender. msg is nil if the sender has not joined the type.
 type received struct {
 	from troupe.ID
 	msg  protocol.Message
@@ -184,8 +179,7 @@ func (c *Loop) Run(port Port, nodeDone <-chan struct{}) {
 	}
 }
 
-// applyLatestView takes in the newest view before what was said or asked after it: a leave that
-// did not know who has just come would let go of what is for them.
+// applyLatestView applies a pending view first, so that a leave knows of nodes that just joined.
 func (c *Loop) applyLatestView() {
 	select {
 	case <-c.views.Changed():
@@ -232,7 +226,7 @@ func (c *Loop) dispatch(now time.Time, w received) {
 	case protocol.Order, protocol.StaleRoute, protocol.HighestTerm:
 		c.stepRegion(now, region.Received{From: w.from, Msg: w.msg})
 		if _, order := w.msg.(protocol.Order); order && w.from != c.self {
-			c.apply(now, c.authority.Receive(now, w.from, w.msg)) // who else gives any?
+			c.apply(now, c.authority.Receive(now, w.from, w.msg)) // detects a second authority
 		}
 	default:
 		c.apply(now, c.authority.Receive(now, w.from, w.msg))
@@ -340,7 +334,7 @@ func (c *Loop) Mark(in region.Input) {
 	}
 }
 
-// take takes a word, unless too many wait: it is said again if it must be.
+// take queues a control message, or drops it if the inbox is full.
 func (c *Loop) take(w received) {
 	select {
 	case c.inbox <- w:
@@ -379,9 +373,8 @@ func (c *Loop) Retry() {
 	}
 }
 
-// Leave hands over all that is hosted here and waits until that is done. Half of
-// its time is for others to become reachable who could take it; the rest is for
-// the entities to end if nobody does.
+// Leave hands off all local shards and waits for that. For half of its time it waits for
+// unreachable successors; then it stops the entities without one.
 func (c *Loop) Leave(ctx context.Context) error {
 	var in region.Leave
 	if deadline, ok := ctx.Deadline(); ok {
@@ -417,8 +410,7 @@ func (c *Loop) Query(f func(now time.Time)) bool {
 	}
 }
 
-// checkWaits has the watch see what waits here, from time to time while anything may, and
-// tells of what has waited for too long.
+// checkWaits periodically reports overdue waits.
 func (c *Loop) checkWaits(now time.Time) {
 	if now.Before(c.watch.due) {
 		c.watch.pending = true
@@ -428,7 +420,7 @@ func (c *Loop) checkWaits(now time.Time) {
 	c.trouble.Store(&overdue)
 	for _, t := range fresh {
 		c.overdue.Add(1)
-		c.warnings.Warn("a shard waits for longer than it may", string(t.Wait.What),
+		c.warnings.Warn("a wait is overdue", string(t.Wait.What),
 			slog.String("shard", t.Shard), slog.String("wait", t.Wait.String()),
 			slog.Duration("for", now.Sub(t.Wait.Since)), slog.String("act", t.Wait.Act))
 		c.observe(t)
@@ -443,7 +435,7 @@ func (c *Loop) mismatch() []protocol.Waiting {
 	}
 	return []protocol.Waiting{{Wait: troupe.Wait{
 		What: protocol.WaitDecider,
-		Why:  "this node declares the type differently from those who decide, so it gets no shards and refuses messages",
+		Why:  "this node declares the type differently from the placement authority, so it gets no shards and refuses messages",
 		Act:  "start it with the settings of the others; its log has both",
 	}}}
 }
@@ -463,16 +455,16 @@ func (c *Loop) logRegion(e region.Event) {
 		if e.Coordinator == c.self {
 			break // this node's ring, which has named the other node itself
 		}
-		c.warnings.Warn("this node gets no shards, for it declares the type differently; start it with what the coordinator has", "disagrees",
+		c.warnings.Warn("this node gets no shards because it declares the type differently; restart it with the coordinator's settings", "disagrees",
 			slog.String("here", e.Ours), slog.String("there", e.Coordinated), slog.Any("coordinator", e.Coordinator))
 	case region.MarkersMissing:
-		c.warnings.Warn("shard stops without the last word of other nodes", "markers missing",
+		c.warnings.Warn("timed out waiting for other nodes' last messages; stopping shard", "markers missing",
 			slog.String("shard", e.Shard), slog.Any("nodes", e.From))
 	case region.TenureDenied:
-		c.warnings.Warn("shard stops, for the store knows a newer owner", "tenure denied",
+		c.warnings.Warn("shard fenced: the store has a newer owner", "tenure denied",
 			slog.String("shard", e.Shard), slog.Any("epoch", e.Epoch), slog.Any("highest", e.Highest))
 	case region.CarryMissing:
-		c.warnings.Warn("shard opens without the last word of its previous host", "carry missing",
+		c.warnings.Warn("timed out waiting for the previous host's handoff backlog; opening shard", "carry missing",
 			slog.String("shard", e.Shard), slog.Any("host", e.From))
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
-// A watch tells of each wait once when it has lasted for longer than it may: until
-// the time at which it should end by itself, or for bound if it has none. It is pure.
+// A watch reports each wait once when it passes its own deadline, or bound if it has none. It is
+// pure.
 type watch struct {
 	typ     string
 	bound   time.Duration
@@ -20,7 +20,7 @@ type watch struct {
 	pending bool      // something may have begun to wait since the last one
 }
 
-// A wait is another one when it is for something else, or began anew.
+// A waitKey identifies a wait. A restarted wait has a new key.
 type waitKey struct {
 	shard string
 	what  troupe.WaitKind
@@ -50,7 +50,7 @@ func newWatch(typ string, bound, grace time.Duration) *watch {
 	return &watch{typ: typ, bound: bound, grace: grace, waits: map[waitKey]*watched{}}
 }
 
-// look compares with what waits now. It gives all that is overdue, and what of it
+// look compares with what waits now. It returns all that is overdue, and what of it
 // is so for the first time.
 func (w *watch) look(now time.Time, waiting []protocol.Waiting) (overdue, fresh []Trouble) {
 	w.due, w.pending = now.Add(lookEvery), len(waiting) > 0

@@ -398,7 +398,7 @@ func TestDescribeNamesWhatWaitsForWhom(t *testing.T) {
 	want := `term 1, 1 shards, still asking
 region a:1#1: 
 region b:1#1: 2
-shard 1 waits for home: a new coordinator gives out what nobody hosts when all that may host it have said what they host; c:1#1 has not answered
+shard 1 waits for home: a new coordinator allocates shards only after every host has reported its own; c:1#1 has not answered
 `
 	if got := r.core.Describe(); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)

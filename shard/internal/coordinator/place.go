@@ -149,7 +149,7 @@ func (c *Core) unfit(id member.ID) string {
 	case !in:
 		return "is no member"
 	case !m.HasRole(c.set.Role):
-		return "has not the role " + strconv.Quote(c.set.Role)
+		return "lacks the role " + strconv.Quote(c.set.Role)
 	case m.Status != member.Up:
 		return "is " + m.Status.String()
 	case !c.view.Reachable(id):

@@ -58,19 +58,19 @@ func (c *Core) whyUnsettled(s *shard, h protocol.Home) member.Wait {
 	switch {
 	case !c.lives(h.Node):
 		w.What, w.Until = protocol.WaitHome, c.gone.Until(h.Node)
-		w.Why = "its host has gone, and is given time to notice that before the shard starts elsewhere"
+		w.Why = "its host was removed; waiting for the downing margin before starting it elsewhere"
 		w.On = protocol.Holdups([]member.ID{h.Node}, "may still run it")
 	case !s.started:
 		w.What = protocol.WaitHome
 		w.Why = "the node that was chosen for it has not confirmed that it hosts it"
 		w.On = protocol.Holdups([]member.ID{h.Node}, "has not confirmed")
 	case s.move.Stage() == Announcing:
-		w.Why, w.Until = "all nodes have to say that they have stopped sending to it", s.move.deadline
-		w.On = protocol.Holdups(s.move.Waiting(), "has not said so")
+		w.Why, w.Until = "all nodes must acknowledge that they have stopped sending to it", s.move.deadline
+		w.On = protocol.Holdups(s.move.Waiting(), "has not acknowledged")
 	default:
 		w.Why, w.Until = "its host stops its entities", s.move.deadline
-		w.On = protocol.Holdups([]member.ID{h.Node}, "has not confirmed their end")
-		w.Act = "nobody, until their time is over; then see what the entities named in the log of the host are doing, or end that process"
+		w.On = protocol.Holdups([]member.ID{h.Node}, "has not confirmed that they stopped")
+		w.Act = "wait for the handoff timeout; then inspect the entities named in the host's log, or stop that process"
 	}
 	return w
 }
@@ -81,7 +81,7 @@ func (c *Core) whyHomeless(s *shard) member.Wait {
 	}
 	w := member.Wait{
 		What: protocol.WaitHome, Since: c.reign.since,
-		Why: "a new coordinator gives out what nobody hosts when all that may host it have said what they host",
+		Why: "a new coordinator allocates shards only after every host has reported its own",
 	}
 	for _, m := range c.view.Members {
 		if c.unheard(m) {
@@ -99,7 +99,7 @@ func (c *Core) whyHomeless(s *shard) member.Wait {
 		}
 	}
 	if len(w.On) == 0 {
-		w.Why, w.Until = "nodes may have been removed before this coordinator could see it, and are given time to notice", c.gone.BlindUntil()
+		w.Why, w.Until = "waiting for the downing margin of nodes removed before this coordinator started", c.gone.BlindUntil()
 	}
 	return w
 }
@@ -118,9 +118,9 @@ func (c *Core) whyUntaken(s *shard) member.Wait {
 		}
 	}
 	if c.set.Role != "" {
-		w.Act = "start a node with the role " + strconv.Quote(c.set.Role) + ", or mend what is said of those that run"
+		w.Act = "start a node with the role " + strconv.Quote(c.set.Role) + ", or fix the listed problems of the running ones"
 	} else {
-		w.Act = "start a node, or mend what is said of those that run"
+		w.Act = "start a node, or fix the listed problems of the running ones"
 	}
 	return w
 }

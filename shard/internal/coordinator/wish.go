@@ -70,7 +70,7 @@ func (c *Core) release(now time.Time, name string) error {
 	}
 	s, ok := r.shards[name]
 	if !ok {
-		return fmt.Errorf("%w: shard %s: no home is known, and nobody waits for one", ErrUnsettled, name)
+		return fmt.Errorf("%w: shard %s is unallocated and has no waiting messages", ErrUnsettled, name)
 	}
 	h, ok := c.settled(s)
 	if !ok {

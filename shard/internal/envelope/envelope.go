@@ -27,19 +27,19 @@ const (
 	Running // owner to sender: these asks have reached their handlers
 	Cancel  // sender to owner: these asks were cancelled
 
-	EntrustAck    // custodian to leaving node: the frameEntrust with this correlation is held
+	EntrustAck    // custodian to leaving node: the Entrust with this correlation is held
 	Entrust       // leaving node to custodian: an unacknowledged message
-	ProxyQuestion // custodian to owner: a frameQuestion on behalf of the original sender
+	ProxyQuestion // custodian to owner: a Question on behalf of the original sender
 	ProxyAnswer   // owner to custodian: the confirmation
 	ProxyMessage  // custodian to owner: a redelivery
 )
 
 // The flags of a user's message. One without any is delivered at most once.
 const (
-	FlagKept    byte = 1 << iota // its sender keeps it until it is confirmed
+	FlagKept    byte = 1 << iota // its sender keeps it until it is acknowledged
 	FlagCarried                  // its sender is another node: a previous owner carries it over
 	FlagRepeat                   // an owner before this one may have handled it
-	FlagStatus                   // an ask whose sender understands frameQueued and frameRunning
+	FlagStatus                   // an ask whose sender understands Queued and Running
 	FlagEntity                   // an ask made by an entity or singleton
 	FlagStarted                  // an ask that a handler has stashed or forwarded
 )
@@ -55,15 +55,14 @@ func AskFlags(ask actor.Tracker) (flags byte) {
 	return flags
 }
 
-// envelopeRoom bounds the envelopes around one message, without the entity ID.
+// MaxOverhead bounds the envelopes around one message, without the entity ID.
 const MaxOverhead = 1024
 
-// ErrEnvelope: what arrived is not what this version sends.
+// ErrEnvelope means that what arrived is not what this version sends.
 const ErrEnvelope = actor.Error("shard: envelope not understood")
 
-// An envelope is what travels in front of a message's name and payload. It has
-// a fixed size up to the id, so that what is only known once the shard is locked
-// (epoch, correlation) is filled in behind the encoding.
+// A Header precedes a message's name and payload. Its fields up to the ID have fixed offsets, so
+// that the epoch and correlation can be set after encoding.
 type Header struct {
 	Kind        byte
 	Hops        uint8
@@ -75,11 +74,11 @@ type Header struct {
 	Number      uint64        // of a message that is kept; this and after do not travel otherwise
 	After       uint64        // the one in front of it that its sender keeps; 0 for none
 	ID          string        // of the entity; empty in markers
-	Node        troupe.ID     // who asked, if relayed; the other home, of a redirect; does not travel otherwise
-	Sender      troupe.ID     // who keeps the message, if it is carried; does not travel otherwise
+	Node        troupe.ID     // the asker of a Relayed, the new home of a Redirect, or the original sender
+	Sender      troupe.ID     // the original sender, with FlagCarried
 }
 
-// named tells whether the envelope has a node in it.
+// named reports whether the envelope has a node in it.
 func (e Header) named() bool {
 	return e.Kind == Relayed || e.Kind == Redirect || e.Custodial()
 }
@@ -191,7 +190,7 @@ func Parse(frame []byte) (e Header, message []byte, err error) {
 	return e, rest, nil
 }
 
-// possible tells whether the flags and numbers go together.
+// possible reports whether the flags and numbers go together.
 func (e Header) possible() bool {
 	if e.Flags&FlagKept == 0 {
 		return e.Flags == 0

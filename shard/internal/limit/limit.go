@@ -8,9 +8,7 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/evict"
 )
 
-// A limiter keeps entities within limits: those of a type on this node, or those
-// of all types that share a [Pool]. Its lock is a leaf: whoever holds a slot's lock
-// may take it, and nothing is called under it that takes one.
+// A Limiter enforces the limits of one type or pool. Its lock is a leaf.
 type Limiter struct {
 	entities int   // zero for no limit
 	bytes    int64 // the same
@@ -23,19 +21,19 @@ type Limiter struct {
 	sum    int64 // of their sizes
 }
 
-// A resident is what a limiter sees of an entity, whatever its type.
+// A Resident is an entity as a Limiter sees it.
 type Resident interface {
-	// lastUse is when it was used last, on a clock that does not run back.
+	// LastUse is when it was used last, on a clock that does not run back.
 	LastUse() int64
-	// usesFor is how often it was used since this was asked last for that share of
+	// UsesFor is how often it was used since this was asked last for that share of
 	// its usage.
 	UsesFor(Share) uint32
-	// retire has it end if it is not in use, says so to all its limiters, and tells
-	// whether it ends. It must be called without a limiter's lock.
+	// Retire passivates the entity if it is idle and reports whether it was. No limiter's lock may
+	// be held.
 	Retire() bool
 }
 
-// An entry is a resident's place with a limiter.
+// An Entry is a Resident's state in one Limiter.
 type Entry = evict.Entry[Resident]
 
 // How it stands there.
@@ -79,7 +77,7 @@ func (l *Limiter) Enter(e *Entry) {
 	l.relieve()
 }
 
-// Leave lets go of an entity whose incarnation has ended: it has no size until the
+// Leave releases an entity whose incarnation has ended: it has no size until the
 // next one tells its own.
 func (l *Limiter) Leave(e *Entry) {
 	l.mu.Lock()
@@ -162,7 +160,7 @@ func (l *Limiter) back(busy []*Entry) {
 	}
 }
 
-// goes says that an entity will end, by whichever limiter. The lock is held.
+// Retiring stops counting an entity that is being passivated, if current confirms its incarnation.
 func (l *Limiter) Retiring(e *Entry, current func() bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -4,11 +4,10 @@ import (
 	"sync/atomic"
 )
 
-// A usage counts the messages to an entity, up to maxUses in each share, since the
-// limiter whose share it is looked last. A share that is nobody's is full.
+// A Usage counts an entity's messages, up to maxUses per Share. An unused Share stays full.
 type Usage struct{ atomic.Uint32 }
 
-// A share is where it begins, in bits.
+// A Share is the bit offset of one limiter's counter.
 type Share uint8
 
 const (
@@ -19,7 +18,7 @@ const (
 	allFull   = maxUses<<OwnShare | maxUses<<PoolShare
 )
 
-// Start empties the shares that somebody has.
+// Start clears the shares of ls.
 func (t *Usage) Start(ls []*Limiter) {
 	n := uint32(allFull)
 	for _, l := range ls {
@@ -28,7 +27,7 @@ func (t *Usage) Start(ls []*Limiter) {
 	t.Store(n)
 }
 
-// Take empties a share and gives what was in it.
+// Take empties a share and returns what was in it.
 func (t *Usage) Take(s Share) uint32 {
 	return t.And(^(uint32(shareMask) << s)) >> s & shareMask
 }

@@ -48,7 +48,7 @@ func (c *Core) whyHeld(s *shard) member.Wait {
 	switch {
 	case !s.home.IsZero():
 		w.What = protocol.WaitHandOver
-		w.Why = "what had waited here goes to its home as the link has room"
+		w.Why = "buffered messages are being sent to its home"
 		w.On = protocol.Holdups([]member.ID{s.home}, "takes it slowly")
 	case c.link.expected.IsZero():
 		w.Why = "there is no member that is Up and can coordinate"
@@ -61,11 +61,11 @@ func (c *Core) whyHeld(s *shard) member.Wait {
 		w.On = protocol.Holdups([]member.ID{c.link.expected}, "should coordinate, and has not confirmed")
 	case s.owed:
 		w.What = protocol.WaitHandOver
-		w.Why = "what its entities left over here waits for their next home"
-		w.On = protocol.Holdups([]member.ID{c.link.obeyed}, "coordinates, and has named none")
+		w.Why = "its handoff backlog waits here for the next home"
+		w.On = protocol.Holdups([]member.ID{c.link.obeyed}, "coordinates, and has not assigned a home")
 	default:
 		w.Why = "messages wait here for a home"
-		w.On = protocol.Holdups([]member.ID{c.link.obeyed}, "coordinates, and has named none")
+		w.On = protocol.Holdups([]member.ID{c.link.obeyed}, "coordinates, and has not assigned a home")
 	}
 	return w
 }
@@ -78,8 +78,8 @@ func (t *tenancy) why() []member.Wait {
 	}
 	if !t.await.IsZero() {
 		handOver(member.Wait{
-			Why: "it opens here when its previous host has carried over what was left there", Until: t.awaitUntil,
-			On: protocol.Holdups([]member.ID{t.await}, "has not said that this was all"),
+			Why: "it opens here when the previous host has sent its backlog", Until: t.awaitUntil,
+			On: protocol.Holdups([]member.ID{t.await}, "has not finished sending its backlog"),
 		})
 	}
 	switch t.stage {
@@ -91,12 +91,12 @@ func (t *tenancy) why() []member.Wait {
 		})
 	case draining:
 		handOver(member.Wait{
-			What: protocol.WaitEnd, Why: "it is handed over, and its entities end", Until: t.until,
-			Act: "nobody, until their time is over; then see what the entities that the log names are doing, or end this process",
+			What: protocol.WaitEnd, Why: "it is being handed off, and its entities are stopping", Until: t.until,
+			Act: "wait for the handoff timeout; then inspect the entities named in the log, or stop this process",
 		})
 	case killed:
 		handOver(member.Wait{
-			What: protocol.WaitEnd, Why: "its entities were stopped at once, and end after the message in hand",
+			What: protocol.WaitEnd, Why: "its entities were cancelled and are finishing their current message",
 			Act: "see what the entities that the log names are doing, or end this process",
 		})
 	}

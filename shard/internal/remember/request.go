@@ -26,7 +26,7 @@ func (a *Request) run(ctx context.Context, t *fence.Fence) (err error) {
 	at := store.Revision(a.Write.Revision)
 	key := fmt.Sprintf(Prefix+"%02d", a.Write.Page)
 	a.Revision, err = t.Store.Put(ctx, t.Tenure, key, at, a.Write.Value)
-	if errors.Is(err, store.ErrConflict) { // written by nobody who owns the shard: it gives way
+	if errors.Is(err, store.ErrConflict) { // not written by an owner: overwrite it
 		var e store.Entry
 		if e, err = t.Store.Get(ctx, t.Shard, key); err == nil {
 			a.Revision, err = t.Store.Put(ctx, t.Tenure, key, e.Revision, a.Write.Value)
@@ -35,7 +35,7 @@ func (a *Request) run(ctx context.Context, t *fence.Fence) (err error) {
 	return t.Check(err)
 }
 
-// book reads what is remembered of the shard.
+// readIDs loads a shard's remembered IDs.
 func readIDs(ctx context.Context, t *fence.Fence) (b life.Book, err error) {
 	for after := Prefix; ; {
 		entries, err := t.Store.List(ctx, t.Shard, after, life.Pages)

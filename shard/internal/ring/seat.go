@@ -25,7 +25,7 @@ func (c *Core) seated(now time.Time, in Seated) {
 		c.seat.until = in.Until
 		return
 	}
-	c.lose(now, "the store has given this node another seat")
+	c.lose(now, "the store has granted this node another ring lease")
 	c.seat.token, c.seat.until = in.Token, in.Until
 	c.desk.retryAt = time.Time{} // the store answers
 	c.tell(Sat{Token: in.Token})

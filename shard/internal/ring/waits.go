@@ -16,7 +16,7 @@ func (c *Core) Waits() []protocol.Waiting {
 	if !c.desk.failing.IsZero() {
 		waits = append(waits, protocol.Waiting{Wait: member.Wait{
 			What: member.WaitStore, Why: "the store does not answer: " + c.desk.cause,
-			Since: c.desk.failing, Act: "see to the database, or to the way there",
+			Since: c.desk.failing, Act: "check the database and the network path to it",
 		}})
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.shards)) {

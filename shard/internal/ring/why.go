@@ -24,7 +24,7 @@ func (c *Core) Why(name string) []member.Wait {
 	if len(waits) > 0 && !c.desk.failing.IsZero() {
 		waits = append(waits, member.Wait{
 			What: member.WaitStore, Why: "the store does not answer: " + c.desk.cause,
-			Since: c.desk.failing, Act: "see to the database, or to the way there",
+			Since: c.desk.failing, Act: "check the database and the network path to it",
 		})
 	}
 	return waits
@@ -33,7 +33,7 @@ func (c *Core) Why(name string) []member.Wait {
 func (m *move) why(s *shard) member.Wait {
 	w := member.Wait{What: protocol.WaitHandOver, Since: s.since, Until: m.deadline}
 	if !m.stopping {
-		w.Why = "it is given to another node, and all nodes must hold back what they have for it"
+		w.Why = "it is being handed off, and all nodes must buffer its messages"
 		w.On = protocol.Holdups(m.waiting, "has not acknowledged")
 		return w
 	}
@@ -54,31 +54,31 @@ func (c *Core) whyHomeless(s *shard) member.Wait {
 	switch {
 	case c.table.misfit != nil:
 		w.Why = fmt.Sprintf("this node declares the type differently: %q, not %q", c.set.Agree, c.table.misfit.Agree)
-		w.On = protocol.Holdups([]member.ID{c.table.misfit.Node}, "has the oldest seat in use, and its settings count")
+		w.On = protocol.Holdups([]member.ID{c.table.misfit.Node}, "has the oldest ring lease in use, so its settings apply")
 		w.Act = "give all nodes the same settings"
 	case giving:
 		w.Why = "its entities have ended here, and the store is asked to free its lock"
 	case taking:
 		w.Why = "the store is asked for its lock"
 	case !s.told.IsZero() && s.told != s.lock:
-		w.Why = "its entities were stopped here because the seat was lost, and have not ended yet"
+		w.Why = "its entities were cancelled because the ring lease was lost, and are still running"
 	case !s.rest.IsZero():
-		w.Why, w.Until = "nobody knows who had it before, and whether something is left over there", s.rest
+		w.Why, w.Until = "its previous host is unknown and may have a backlog", s.rest
 	case !s.lock.IsZero():
 		w.Why = "the region is told to host it"
 	case c.table.at.IsZero():
-		w.Why = "the table of seats and locks was not read yet"
+		w.Why = "the ring's leases and locks have not been read yet"
 	case who.IsZero():
-		w.Why = "no node that may host it has a seat"
+		w.Why = "no eligible node has a ring lease"
 		w.Act = "start a node that may host the type"
 	case who == c.self:
-		w.Why = "it is for this node to host, which has no seat at present"
+		w.Why = "it is assigned to this node, which has no ring lease at present"
 	case !c.lives(who):
-		w.Why = "the seat of its last owner has not run out"
+		w.Why = "the ring lease of its last owner has not expired"
 		w.On = protocol.Holdups([]member.ID{who}, "is not a member of this cluster now")
 	default:
-		w.Why = "it is for another node to host"
-		w.On = protocol.Holdups([]member.ID{who}, "has not said that it does")
+		w.Why = "it is assigned to another node"
+		w.On = protocol.Holdups([]member.ID{who}, "has not acknowledged the assignment")
 	}
 	return w
 }

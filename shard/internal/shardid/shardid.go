@@ -20,9 +20,7 @@ func Fingerprint(f placement.ShardFunc, shards int) uint32 {
 	return h.Sum32()
 }
 
-// Of asks a ShardFunc for the number of an id's shard. One that panics has
-// none for it: an id may come from anywhere, and must not end who tells it, or
-// the link that it came by.
+// Of calls f and turns a panic into an error, since IDs may come from anywhere.
 func Of(f placement.ShardFunc, id string, shards int) (number int, err error) {
 	defer func() {
 		if p := recover(); p != nil {
