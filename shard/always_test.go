@@ -224,13 +224,13 @@ func TestAlwaysIsChecked(t *testing.T) {
 		n := w.start()
 		l := newLedger(t)
 		for want, change := range map[string]func(*Type[msg]){
-			`Always[0] and [2] are both "#1"`:   func(t *Type[msg]) { t.Always = []string{"#1", "#2", "#1"} },
-			"Always[1] is empty":                func(t *Type[msg]) { t.Always = []string{"#1", ""} },
-			"Always[0]: ShardOf gives 99":       func(t *Type[msg]) { t.ShardOf = func(string, int) int { return 99 } },
-			"Always and Remember":               func(t *Type[msg]) { t.Remember = true },
-			"Always and Limit":                  func(t *Type[msg]) { t.Limit = 10 },
-			"Always and Pool":                   func(t *Type[msg]) { t.Pool = new(Pool) },
-			"with Always a failing entity": func(t *Type[msg]) { t.Backoff.Min = -1 },
+			`Always[0] and [2] are both "#1"`: func(t *Type[msg]) { t.Always = []string{"#1", "#2", "#1"} },
+			"Always[1] is empty":              func(t *Type[msg]) { t.Always = []string{"#1", ""} },
+			"Always[0]: ShardOf gives 99":     func(t *Type[msg]) { t.ShardOf = func(string, int) int { return 99 } },
+			"Always and Remember":             func(t *Type[msg]) { t.Remember = true },
+			"Always and Limit":                func(t *Type[msg]) { t.Limit = 10 },
+			"Always and Pool":                 func(t *Type[msg]) { t.Pool = new(Pool) },
+			"with Always a failing entity":    func(t *Type[msg]) { t.Backoff.Min = -1 },
 		} {
 			typ := l.undying(n, "#1")
 			change(&typ)

@@ -53,6 +53,10 @@ func (o *openAsks[M]) add(h *host[M], p *message[M]) {
 	}
 	a := openAsk[M]{host: h, receipt: p.receipt, tracker: actor.Track(p.m)}
 	o.mu.Lock()
+	if len(o.added) == cap(o.added) { // most are answered by now, and still in the CPU's cache
+		o.added = slices.DeleteFunc(o.added, func(a openAsk[M]) bool { return a.receipt.ask.answered.Load() })
+		o.added = slices.Grow(o.added, len(o.added)+1)
+	}
 	o.added = append(o.added, a)
 	o.mu.Unlock()
 	if !o.any.Load() && o.any.CompareAndSwap(false, true) {

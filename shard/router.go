@@ -195,8 +195,8 @@ type known [8]atomic.Pointer[byte]
 // type.
 func (k *known) has(t *byte) bool {
 	for i := range k {
-		if k[i].Load() == t {
-			return t != nil
+		if known := k[i].Load(); known == t || known == nil {
+			return known != nil
 		}
 	}
 	return false

@@ -201,6 +201,7 @@ func (s *slot[M]) receiveStatus(from troupe.ID, kind byte, body []byte) {
 		case k != nil && kind == envelope.Running:
 			actor.Track(k.Item.m).Advance(actor.StageRunning)
 		case k != nil:
+			k.Item.queued = true
 			actor.Track(k.Item.m).Advance(actor.StageQueued)
 		case kind == envelope.Queued:
 			ended = append(ended, n)

@@ -21,6 +21,7 @@ import (
 type unacked[M any] struct {
 	frame       []byte // as it goes to its home, but for what is filled in when it goes
 	m           M
+	queued      bool // its owner has reported it as queued
 	id          string
 	size        int          // as charged to the budget
 	pending     wire.Pending // nil for a tell
@@ -224,7 +225,7 @@ func (s *slot[M]) worthwhileLocked(k *window.Kept[unacked[M]], now time.Time) bo
 func (s *slot[M]) releaseLocked(k *window.Kept[unacked[M]], why Drop, err error) {
 	l := &k.Item
 	s.r.budget.Give(l.id, l.size)
-	if l.pending != nil && s.target != nil {
+	if l.queued && s.target != nil {
 		if ask := actor.Track(l.m); ask.Stage() == actor.StageQueued && ask.Abandoned() {
 			s.sendNumbers(s.target.home, envelope.Cancel, []uint64{k.Number})
 		}

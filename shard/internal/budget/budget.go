@@ -3,6 +3,7 @@
 //
 // Any entity may fill the shared part of the budget. Beyond it lies a reserve for entities that
 // hold much less than the average, each of which gets at most a quarter of what is left.
+// While the budget is nearly empty, messages are not attributed to entities, which is cheaper.
 package budget
 
 import (
@@ -55,6 +56,8 @@ func New(count, bytes int64) *Budget {
 	}
 }
 
+func (g *gauge) nearlyEmpty(n int64) bool { return g.used.Load()+n <= g.shared/128 }
+
 // take adds n if it fits, for an entity that is judged by the usage own.
 func (g *gauge) take(n, own, entities int64) bool {
 	for {
@@ -82,6 +85,11 @@ func (b *Budget) Take(id string, size int) Verdict { return b.charge(id, int64(s
 func (b *Budget) Force(id string, size int) { b.charge(id, int64(size), true) }
 
 func (b *Budget) charge(id string, size int64, force bool) Verdict {
+	if b.count.nearlyEmpty(1) && b.bytes.nearlyEmpty(size) && b.excess.Load() == 0 {
+		b.count.used.Add(1)
+		b.bytes.used.Add(size)
+		return Granted
+	}
 	s := b.stripe(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,32 +125,39 @@ func (b *Budget) charge(id string, size int64, force bool) Verdict {
 
 // Give returns what Take or Force charged, and wakes a blocked sender.
 func (b *Budget) Give(id string, size int) {
-	s := b.stripe(id)
-	s.mu.Lock()
-	a := s.accounts[id]
-	if a.excessCount > 0 {
-		a.excessCount--
-		b.excess.Add(-1)
-	} else {
-		a.count--
-		b.count.used.Add(-1)
+	count, bytes, closed := int64(1), int64(size), true
+	if b.entities.Load() > 0 {
+		count, bytes, closed = b.credit(id, bytes)
 	}
-	excess := min(a.excessBytes, int64(size))
-	a.excessBytes -= excess
-	a.bytes -= int64(size) - excess
-	b.bytes.used.Add(excess - int64(size))
-	closed := a.count+a.excessCount == 0
-	if closed {
-		delete(s.accounts, id)
-		b.entities.Add(-1)
-	} else {
-		s.accounts[id] = a
-	}
-	s.mu.Unlock()
+	b.count.used.Add(-count)
+	b.bytes.used.Add(-bytes)
 	b.Waiters.Wake(1)
 	if closed {
 		b.Waiters.wakeFor(id) // the first waiter may be blocked by its own entity
 	}
+}
+
+// credit takes one message off an entity's account, if it has one. It returns how much of that was
+// not excess, and whether the account is now empty.
+func (b *Budget) credit(id string, size int64) (count, bytes int64, closed bool) {
+	s := b.stripe(id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a, ok := s.accounts[id]
+	if !ok {
+		return 1, size, true
+	}
+	excessCount, excessBytes := min(a.excessCount, 1), min(a.excessBytes, size)
+	count, bytes = 1-excessCount, size-excessBytes
+	b.excess.Add(-excessCount)
+	a = account{a.count - count, max(a.bytes-bytes, 0), a.excessCount - excessCount, a.excessBytes - excessBytes}
+	if a.count+a.excessCount > 0 {
+		s.accounts[id] = a
+		return count, bytes, false
+	}
+	delete(s.accounts, id)
+	b.entities.Add(-1)
+	return count, bytes - a.excessBytes, true // the rest belongs to unattributed messages
 }
 
 // Len returns the number of messages charged.

@@ -38,9 +38,9 @@ func TestEqualEntitiesGetNoReserve(t *testing.T) {
 }
 
 func TestEverythingIsGivenBack(t *testing.T) {
-	random, b := rand.New(rand.NewPCG(1, 1)), New(50, 2000)
+	random, b := rand.New(rand.NewPCG(1, 1)), New(1000, 60_000)
 	var sizes []int
-	for range 500 {
+	for range 3000 {
 		size := random.IntN(100)
 		b.Force(strconv.Itoa(size%5), size)
 		sizes = append(sizes, size)
