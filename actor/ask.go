@@ -13,14 +13,15 @@ import (
 // Request is a message that is answered with an R.
 type Request[M, R any] interface{ WithReply(Reply[R]) M }
 
-// Ask sends q and waits for the answer, for the request to become a dead letter, or for ctx. R and M are inferred from q. An answer that is
-// an error is returned as it is, and so is every error that came from another node. What else ends an ask without an answer is an *AskError:
-// the refusal of Tell, ErrNoReply, the error of whoever routed the request and gave it up (see [Promise.Reject]), or ctx's error. A request
-// that was accepted but is never answered ends only with ctx: give it a deadline. [AskError.Fate] tells whether it may have been handled. Ask starts no goroutine and leaves nothing behind. Do not
-// ask from a behavior, which would wait instead of handling: use Ctx.Go.
+// Ask sends q and waits for the reply, or until ctx ends. R and M are inferred from q. Give ctx a
+// deadline: a request that is accepted but never answered ends no other way.
 //
-// An entity or singleton skips a request whose ctx is known to have ended before its turn. A handler
-// that asks its own actor with its own context gets [ErrSelfAsk].
+// An error passed to [Reply.Fail] is returned as it is. Other failures are an [*AskError], whose
+// Fate says whether the request may have been handled. An entity or singleton skips a request whose
+// ctx is known to have ended before its turn.
+//
+// Ask blocks, so a handler should call it through [Ctx.Go]. A handler that asks its own actor with
+// its own context gets [ErrSelfAsk].
 func Ask[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q) (R, error) {
 	p := promiseFor[M, R](to.door)
 	ask := p.begin(ctx)

@@ -5,10 +5,11 @@ import (
 	"runtime/debug"
 )
 
-// Go runs f on a goroutine of its own and has its result told to the actor, behind what is in the mailbox then. Here an actor
-// waits: for an ask, a disk, a timer of somebody else. ctx is done when the incarnation is to end, and f must return then: the
-// actor does not end, nor restart, before it has. An actor that is being drained waits for the result too. A result that comes too late for its incarnation is a dead letter. A panic in
-// f is a failure of the actor. Of c, f may use only what ctx has. How many functions run at a time is for the actor to bound.
+// Go runs f on a new goroutine and delivers its result to the actor as a message. Use it for
+// blocking work such as an ask or a query. f must return when ctx is done, because stopping and
+// restarting wait for it. A draining actor still handles the result; after a stop it is a dead
+// letter. A panic in f fails the actor. f may use only the context methods of c. The actor must
+// limit how many functions it runs.
 func (c *Ctx[M]) Go(f func(ctx context.Context) M) {
 	cell := c.cell
 	cell.mu.Lock()

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Cell is the handle on one local actor for packages that route: what a [Ref] is for users, plus the actor's life.
-// All its methods are safe everywhere and return at once.
+// Cell is a handle on one local actor and its lifecycle. It is extension API for packages that
+// route messages. Its methods are safe for concurrent use and do not block.
 type Cell[M any] struct {
 	kind *kind[M]
 	box  mailbox[M] // guarded by mu
@@ -57,24 +57,24 @@ type own[M any] struct {
 
 // CellConfig is how a routing package starts an actor that it manages.
 type CellConfig[M any] struct {
-	// Name is what c.Name() gives. The owner sees to it that it is unique, if it must be.
+	// Name is the result of c.Name(). It is not checked for uniqueness.
 	Name string
 	// Start makes the behavior.
 	Start Start[M]
 	// Self is what c.Self() gives; zero for the cell itself. If its door has a method
 	// Expired(key string), that is called for each ask that the cell skips.
 	Self Ref[M]
-	// Ended is called once, on the actor, after its cleanup and before watchers and the parent know. left is what was not
-	// handled, in order: stash, then mailbox. It, with its receipts, is the owner's to send again; without Ended it becomes dead letters. err is
-	// the failure that ended it, if one did.
+	// Ended is called once, on the actor, after cleanup and before watchers are notified. left
+	// holds the unprocessed messages in order, stash first; without Ended they become dead letters.
+	// err is the failure that stopped the actor, if any.
 	Ended func(left []Leftover[M], reason StopReason, err error)
 	// Options are those of Spawn.
 	Options []Option
 }
 
-// NewCell makes a managed child of h. It returns at once and Deliver works at once: Start runs on a worker before the first message, and
-// when it fails supervision decides as about any failure, so that finally Ended is called with the messages. The
-// errors are ErrStopped when h is ending, and ErrBadOption.
+// NewCell creates a managed child of h. It is extension API. The cell accepts messages at once, and
+// Start runs on a worker; a failing Start is supervised like any failure. It returns ErrStopped if
+// h is stopping, or ErrBadOption.
 func NewCell[M any](h Host, cfg CellConfig[M]) (*Cell[M], error) {
 	c, err := newCell(h.Home(), cfg.Name, cfg.Start, cfg.Options)
 	if err != nil {
@@ -124,12 +124,13 @@ func (c *Cell[M]) address() string {
 	return c.owner.self.String()
 }
 
-// Describe gives the actor's path.
+// Describe returns the actor's path.
 func (c *Cell[M]) Describe(string) string { return c.path() }
 
-// Deliver puts m into the mailbox. After nil, m will be handled, or be handed to Ended, or be a dead letter; after an error it was
-// certainly not accepted: ErrStopped once the actor is stopping, draining or passivating, ErrFull at the bound. It
-// neither blocks nor allocates. The context is not looked at.
+// Deliver puts m into the mailbox. After nil, m will be handled, or be handed to Ended, or be a
+// dead letter; after an error it was not accepted: ErrStopped once the actor is stopping, draining
+// or passivating, ErrFull at the bound. It neither blocks nor allocates. The context is not looked
+// at.
 func (c *Cell[M]) Deliver(_ context.Context, _ string, m M) error { return c.accept(m) }
 
 func (c *Cell[M]) accept(m M) error {
@@ -239,7 +240,7 @@ func (c *Cell[M]) drainLocked(last *M) (ready bool) {
 	return c.wake() || ready
 }
 
-// Stop closes the mailbox and stops the actor after the message in hand (reason Requested).
+// Stop closes the mailbox and stops the actor after the current message (reason Requested).
 func (c *Cell[M]) Stop() { c.end(Requested) }
 
 // Passivate closes and stops the actor (reason Passivated) if it is idle: its mailbox and stash are empty, nothing runs and no Go function is

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// StopReason tells why an incarnation ends.
+// StopReason says why an incarnation ends.
 type StopReason uint8
 
 // The reasons.
@@ -27,9 +27,9 @@ func (r StopReason) String() string {
 	return "unknown"
 }
 
-// Ctx is what an actor has of itself, one per incarnation. As a context.Context it is done when a stop was asked for or the incarnation has
-// failed; those four methods are safe everywhere and after the end. All others belong to the actor: they may be used in Start,
-// behavior and cleanup functions only.
+// Ctx is an actor's context, one per incarnation. As a context.Context it is done when the actor is
+// asked to stop or fails; those four methods are safe for concurrent use. Call the others only from
+// Start, handlers and cleanup functions.
 type Ctx[M any] struct {
 	cell  *Cell[M]
 	scope *scope // nil until somebody waits; guarded by the cell's mutex
@@ -101,8 +101,8 @@ func (c *Ctx[M]) Value(key any) any {
 	return c.waited().ctx.Value(key)
 }
 
-// Current gives the *Cell[M] of the actor whose Ctx (or Inbox, or a context derived from one) ctx is; nil for any other
-// context. A router tells by it an entity's own sends from those of others.
+// Current returns the *Cell[M] of the actor from whose Ctx or Inbox ctx derives, or nil. It is
+// extension API.
 func Current(ctx context.Context) (cell any) { return ctx.Value(cellKey{}) }
 
 // Name is the actor's name, or the entity's id.
@@ -141,7 +141,8 @@ func (c *Ctx[M]) Cleanup(f func()) {
 	o.cleanups = append(o.cleanups, f)
 }
 
-// Stopping tells why the incarnation ends: in cleanup functions, and in a Loop after ErrStopped. It is Running before.
+// Stopping says why the incarnation ends: in cleanup functions, and in a Loop after ErrStopped. It
+// is Running before.
 func (c *Ctx[M]) Stopping() StopReason {
 	if c.cell.phase == unwinding {
 		return c.cell.reason

@@ -26,8 +26,8 @@ const (
 	ReasonUnsentReply = Reason("unsent reply")
 )
 
-// DeadLetter is an accepted message that nobody handled, or an answer that nobody waits for. A message that Tell refuses is none: its sender
-// has the error.
+// DeadLetter is an accepted message that was not handled, or a reply that had no waiting caller. A
+// message that Tell refuses is not a dead letter.
 type DeadLetter struct {
 	To      string // as its Ref is written: the path of a local actor, type and id of an entity
 	Message any

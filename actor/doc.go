@@ -1,30 +1,33 @@
-// Package actor runs local actors: typed values that own their state and handle one message at a time.
+// Package actor runs local actors, which own their state and handle one message at a time.
+//
+// Applications use [Spawn], [Ref], [Ask], [Reply], [Ctx], [Loop], [Watch] and the options. [Cell],
+// [Door], [Receipt], [Promise], [Responder], [Tracker], [Triage], [Hold] and the functions around
+// them are extension API for packages that route messages.
 //
 // # Order
 //
-// Messages of one sender to one actor are handled in the order in which they were told. What an actor asked for
-// itself (timer ticks, death notices, results of [Ctx.Go]) arrives as its own messages through the same queue:
-// a death notice comes behind everything that the dead actor sent. Unstashed messages come before the queue.
+// Messages from one sender to one actor are handled in order. Timer ticks, termination notices and
+// results of [Ctx.Go] use the same queue, so a termination notice follows all that the stopped
+// actor sent. Unstashed messages precede the queue. A local message is shared with its sender, not
+// copied.
 //
-// # Blocking
+// # Backpressure
 //
-// Tell never waits: a mailbox is bounded, and a full or closed one refuses with an error that means "certainly not
-// accepted"; who would rather wait for room, in turn and until its context ends, uses TellWait. A behavior should not
-// block, but if it does it holds one worker and nobody else: while work is queued there is always one more worker on its
-// way to it. After 64 messages other actors have their turn. An actor's own timers, notices and results are never
-// refused, because each of them was asked for by the actor and each timer has at most one tick in the queue.
+// Tell never blocks: a full or closed mailbox refuses the message. TellWait waits for capacity. An
+// actor's own ticks, notices and results are never refused. A blocked handler occupies one worker
+// and delays no other actor. An actor yields after 64 messages.
 //
 // # Concurrency
 //
-// Start, behavior and cleanup functions of one actor never run at the same time, and each sees what the former wrote.
-// Of a [Ctx] only the methods of context.Context may be used by other goroutines. Ref, Reply, Cell and System are safe
-// everywhere. An idle actor has no goroutine, no timer and no mailbox memory.
+// An actor's Start, handlers and cleanup functions never overlap, and each sees the writes of the
+// previous one. Ref, Reply, Cell and System are safe for concurrent use. An idle actor has no
+// goroutine, timer or mailbox memory.
 //
-// # Life
+// # Lifecycle
 //
-// An actor ends when it stops itself, when it fails and its supervision does not restart it, when its parent ends, or
-// when its owner says so. Then, in this order: its context is done and its timers stop; its children end; the functions
-// that it gave to [Ctx.Go] have returned; its cleanup functions run, last first; what was not handled becomes dead letters (or
-// goes to the cell's owner), and each request among it fails at once with [ErrNoReply]; its name is free; watchers are told.
-// A restart goes the same way up to the cleanup, then runs Start again: same Ref, same mailbox.
+// An actor stops when it stops itself, fails without a restart, or is stopped by its parent or
+// owner. In order: its context is cancelled and its timers stop; its children stop; its Go
+// functions return; its cleanup functions run in reverse order; unprocessed messages become dead
+// letters, and asks among them fail with [ErrNoReply]; its name is released; watchers are notified.
+// A restart goes as far as cleanup and then runs Start again, with the same Ref and mailbox.
 package actor

@@ -10,24 +10,26 @@ type Error string
 
 func (e Error) Error() string { return string(e) }
 
-// What this package answers with. Errors that it returns wrap one of these, together with the actor it is about.
+// Errors returned by this package wrap one of these and name the actor.
 const (
-	// ErrStopped means that the actor has ended or takes no more messages: certainly not accepted.
+	// ErrStopped means that the actor has ended or takes no more messages: not accepted.
 	ErrStopped = Error("actor: stopped")
-	// ErrFull means that the mailbox is at its bound (see [Mailbox]): certainly not accepted.
+	// ErrFull means that the mailbox is at its bound (see [Mailbox]): not accepted.
 	ErrFull = Error("actor: mailbox full")
 	// ErrUnhandled is what a behavior returns for a message it does not know: a dead letter, but no failure.
 	ErrUnhandled = Error("actor: message not handled")
-	// ErrStashFull means that the stash is at its bound (see [StashLimit]); the message is still in hand.
+	// ErrStashFull means that the stash is at its limit (see [StashLimit]); the message was not
+	// stashed.
 	ErrStashFull = Error("actor: stash full")
-	// ErrNoMessage means that there is no message in hand to stash: in Start and in cleanup functions.
+	// ErrNoMessage means that there is no current message to stash: in Start and in cleanup
+	// functions.
 	ErrNoMessage = Error("actor: no message in hand")
-	// ErrNoReply ends an ask whose request was dropped: nobody will answer it any more.
+	// ErrNoReply means that a request was dropped and will not be answered.
 	ErrNoReply = Error("actor: stopped without a reply")
 	// ErrNameTaken means that a live sibling has the name.
 	ErrNameTaken = Error("actor: name taken")
-	// ErrBadName means that a name contains a slash, which separates the names in a path, or begins with a dollar sign, as
-	// names do that are made up.
+	// ErrBadName means that a name contains a slash, or begins with $, which is reserved for
+	// generated names.
 	ErrBadName = Error("actor: name contains a slash, or begins with $")
 	// ErrBadOption means that an option is out of its range.
 	ErrBadOption = Error("actor: option out of range")
@@ -68,17 +70,17 @@ func (r *refusal) Unwrap() []error {
 	return []error{r.err, r.cause}
 }
 
-// AskError tells why an ask ended without an answer. An answer that is an error (see [Reply.Fail]) comes as it is.
+// AskError describes an ask that ended without a reply.
 type AskError struct {
 	To      string // the recipient
 	Request string // the Go type of the request
-	Fate    Fate   // what is known of it
-	Err     error  // ErrNoReply, the context's error, the refusal, or why it was given up on its way
-	Waited  string // how things stood on its way when its context ended, in words; empty if its [Door] does not say
+	Fate    Fate   // the outcome, as far as it is known
+	Err     error  // ErrNoReply, the context's error, or why the request was refused or dropped
+	Waited  string // the state of the route when the context ended, if the [Door] describes it
 	Stage   Stage  // where the request was when its context ended
 }
 
-// SafeToRetry tells whether asking again cannot do it twice.
+// SafeToRetry reports whether the request is known not to have been handled.
 func (e *AskError) SafeToRetry() bool { return e.Fate == NotHandled }
 
 func (e *AskError) Error() string {
@@ -92,7 +94,7 @@ func (e *AskError) Error() string {
 	return text
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *AskError) Unwrap() error { return e.Err }
 
 // unsent is why an answer could not be put on its way. The actor has done its part, so it does not fail for returning it.

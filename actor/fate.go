@@ -5,20 +5,20 @@ import (
 	"reflect"
 )
 
-// Fate is what is known of a request whose ask ended without an answer.
+// Fate is the outcome of a request whose ask ended without a reply.
 type Fate uint8
 
 // The fates.
 const (
 	// Unknown: perhaps it was handled, or will be. To ask again may do it twice.
 	Unknown Fate = iota
-	// NotHandled: nobody has handled it, and nobody will. It is safe to ask again.
+	// NotHandled means that it was not and will not be handled. A retry is safe.
 	NotHandled
 	// Handled: it was, and not answered.
 	Handled
 )
 
-// String says it in a word or two.
+// String describes the outcome.
 func (f Fate) String() string {
 	switch f {
 	case NotHandled:
@@ -32,7 +32,7 @@ func (f Fate) String() string {
 
 // The marks by which a fate travels with an error: [errors.Is] finds them on every node.
 const (
-	// ErrNotHandled marks the error of a request that nobody has handled, and nobody will.
+	// ErrNotHandled marks the error of a request that was not and will not be handled.
 	ErrNotHandled = Error("actor: the message was not handled")
 	// ErrHandled marks the error of a request that was handled, and not answered.
 	ErrHandled = Error("actor: the message was handled")

@@ -2,20 +2,18 @@ package actor
 
 import "sync/atomic"
 
-// A Hold is what keeps actors from acting for a time, as their node may have been given up by the others, or what it owns
-// have got another owner. No actor is started then, handles a message, or hears a timer; what was begun, up to
-// a batch of messages, goes on, and who is told to stop does. Messages are accepted as ever.
-//
-// Whether it is time is asked before each batch and not only when a message is accepted: after a pause of the whole process, workers
-// wake with cells in their hands.
+// A Hold is a pause gate: it suspends actors while their node may have lost ownership. It is
+// extension API. Paused actors do not start, handle messages or fire timers, but they accept
+// messages and can be stopped. The gate is checked before each batch of messages, so it also takes
+// effect after a process pause.
 type Hold struct {
 	shut func() bool
 	gate func() bool
 	on   atomic.Bool // cells are set aside, and somebody waits at the gate to have them run again
 }
 
-// NewHold makes a hold of two functions that mean what [Config] says of Shut and Gate. While the gate returns false it lets nobody
-// through, and only the end of those it holds helps them: one that is made later asks shut anew.
+// NewHold returns a Hold whose functions act like Shut and Gate of [Config]. If gate returns false,
+// the paused actors can only be stopped; later ones consult shut again.
 func NewHold(shut, gate func() bool) *Hold { return &Hold{shut: shut, gate: gate} }
 
 // Held lets a hold keep the actor from acting, and its children, beside the hold of the whole system.

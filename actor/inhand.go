@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Busy tells what a managed cell is at: the type of the message in hand, or nil for its Start; ok is false if it is at neither.
-// since is [Cell.IdleSince]. Up to 64 messages are taken out of the mailbox at a time, and no clock is read for each, so that
-// the time may include those in front of this one. After a call, the next message records its own time.
+// Busy returns the type of the message that a managed cell is handling, or nil during Start; ok is
+// false if it is idle. since is [Cell.IdleSince], so it may include up to 63 earlier messages of
+// the same batch. After a call, the next message records its own time.
 func (c *Cell[M]) Busy() (message reflect.Type, since time.Time, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Loop makes an actor of a plain function that takes its messages from an inbox, on a goroutine of its own, for code
-// that wants to wait in a straight line. All that is true of other actors holds: mailbox, timers, watches, supervision,
-// children, cleanup. The actor ends when run returns; an error, or a panic, is a failure. Returning the ErrStopped that Next gave
-// is not. A request is in the loop's hands until it asks for the next message: failing before means that it fails too.
+// Loop makes an actor from a function that reads its messages from an inbox, on its own goroutine.
+// Timers, watches, supervision, children and cleanup work as usual. The actor stops when run
+// returns. A panic or an error is a failure, except the ErrStopped from Next. A message counts as
+// handled when the loop asks for the next one.
 func Loop[M any](run func(in *Inbox[M]) error) Start[M] {
 	return func(c *Ctx[M]) (Behavior[M], error) {
 		c.cell.owned().loop = &loop[M]{run: run, wake: make(chan struct{}, 1)}
@@ -37,8 +37,7 @@ func (l *loop[M]) signal() {
 	}
 }
 
-// Inbox is a Loop's end of its mailbox, and its Ctx: timers, Go and the rest work as in a behavior. It belongs to the
-// loop's goroutine.
+// Inbox is a Loop's mailbox and Ctx. Only the loop's goroutine may use it.
 type Inbox[M any] struct {
 	*Ctx[M]
 	loop  *loop[M]
@@ -56,7 +55,7 @@ func (in *Inbox[M]) Next(ctx context.Context) (M, error) {
 	return m, err
 }
 
-// NextWithin waits at most d; not ok, without an error, means that nothing came. With d ≤ 0 it only looks.
+// NextWithin is Next with a timeout; ok is false if no message came. With d ≤ 0 it polls.
 func (in *Inbox[M]) NextWithin(d time.Duration) (m M, ok bool, err error) {
 	if d <= 0 {
 		return in.poll(false)

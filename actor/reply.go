@@ -27,8 +27,10 @@ type answerer[R any] interface {
 	responder() Responder[R]
 }
 
-// Send answers. It does not wait, and an asker that has gone is no error. An error means that the answer could not be put on its way,
-// and is a dead letter; a behavior may return it, which is no failure. The context is only used for dead letters.
+// Send replies. It is not an error if the caller has gone. An error means that the reply could not
+// be sent and is a dead letter; a handler may return it without failing. Send does not block,
+// except that a reply over 8 KiB waits up to 10 s while 128 MiB of replies are queued for the
+// caller's node.
 func (r Reply[R]) Send(c context.Context, v R) error {
 	if r.to == nil {
 		return nil
@@ -49,8 +51,9 @@ func (r Reply[R]) Fail(c context.Context, err error) error {
 	return r.to.fail(c, r.ask, withoutOutcome(err))
 }
 
-// Promise gives the asker's end, if it still waits: routing packages register it under a correlation id and resolve
-// it when the answer comes from elsewhere. A request that itself came from another node has one too, so that it can be forwarded.
+// Promise returns the asker's end, if it still waits: routing packages register it under a
+// correlation id and resolve it when the answer comes from elsewhere. A request that itself came
+// from another node has one too, so that it can be forwarded.
 func (r Reply[R]) Promise() (Promise[R], bool) { return Promise[R](r), r.to != nil && r.to.open(r.ask) }
 
 // drop fails the request of a message that nobody will handle.
@@ -61,8 +64,8 @@ func (r Reply[R]) drop(err error) {
 	}
 }
 
-// A Promise is a pending ask, a small value like the Reply that it belongs to. Its methods are safe everywhere and do nothing once the ask
-// has ended, except OnEnd.
+// A Promise is a pending ask. It is extension API. Its methods are safe for concurrent use, and all
+// but OnEnd do nothing after the ask has ended.
 type Promise[R any] struct {
 	to  answerer[R]
 	ask uint64
@@ -77,7 +80,7 @@ func (p Promise[R]) Fail(err error) {
 	p.to.end(p.ask, none, err, true)
 }
 
-// Reject gives the ask up: nobody will answer it. Ask returns an [AskError] about err. An asker on another node gets err as it is.
+// Reject fails an ask that will not be answered. A local Ask returns an [AskError] wrapping err.
 func (p Promise[R]) Reject(err error) {
 	var none R
 	p.to.end(p.ask, none, err, false)
@@ -90,8 +93,7 @@ func (p Promise[R]) OnEnd(f func()) { p.to.onEnd(p.ask, f) }
 // Deadline is when the asker gives up, if ever; the remaining time (never the instant) travels.
 func (p Promise[R]) Deadline() (time.Time, bool) { return p.to.deadlineOf(p.ask) }
 
-// Responder is what [ReplyTo] was given for a request that came from somewhere else, and nil for an ask of this process. Who
-// passes the request on finds there where the answer is to go.
+// Responder returns the value passed to [ReplyTo] for a remote request, or nil for a local ask.
 func (p Promise[R]) Responder() Responder[R] { return p.to.responder() }
 
 // lost counts an answer that does not reach its asker in the system of the actor that gave it.

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Responder takes the answer to one request that came from somewhere else (another node).
-// Exactly one of its methods is called, at most once. An error means that the answer could not be put on its way; what the asker can
-// be told about that, the Responder tells. If it has a method Deadline like a context's, that is the asker's.
+// Responder sends the reply to one remote request. It is extension API. At most one of its methods
+// is called, once. It returns an error if the reply could not be sent. An optional Deadline method,
+// like a context's, returns the caller's deadline.
 type Responder[R any] interface {
 	Respond(v R) error
 	Fail(err error) error

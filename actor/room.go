@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// A PatientDoor is a [Door] whose recipients can be waited for while they have no room. What embeds or wraps a door should
-// offer it if the door does.
+// A PatientDoor is a blocking sink: a [Door] that can wait for capacity. It is extension API. A
+// wrapper of a door should implement it if the door does.
 type PatientDoor[M any] interface {
 	Door[M]
 	// DeliverWait is Deliver, except that it waits while the recipient is full, until ctx ends at the latest. Its error then wraps
@@ -14,13 +14,12 @@ type PatientDoor[M any] interface {
 	DeliverWait(ctx context.Context, key string, m M) error
 }
 
-// TellWait is Tell with patience: while the mailbox is full it waits, behind those who came before it, and m is accepted as
-// soon as the actor has worked off half of its mailbox. An error means certainly not accepted: ErrStopped as soon as the
-// actor takes no more messages; ErrFull together with the context's error when ctx ends first, which is looked at only while there is no room.
-// A door that is no [PatientDoor] does not wait: that is ErrFull at once.
+// TellWait is Tell with backpressure: if the mailbox is full, it waits in arrival order until half
+// of it is free. An error means that m was not accepted: ErrStopped, or ErrFull joined with the
+// error of ctx. If the door is not a [PatientDoor], it does not wait.
 //
-// A behavior may use it: it blocks its own actor and no other. Actors that wait for room in each other's mailboxes, or in
-// their own, do so until their contexts end, so give them a deadline.
+// In a handler it blocks only that actor. Actors that wait for each other's mailboxes deadlock
+// until their contexts end, so use a deadline.
 func (r Ref[M]) TellWait(ctx context.Context, m M) error {
 	switch d := r.door.(type) {
 	case *Cell[M]: // as in Tell

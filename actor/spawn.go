@@ -12,7 +12,7 @@ type Host interface{ Home() Home }
 // Home is where spawned actors hang; it is opaque.
 type Home struct{ parent *core }
 
-// System gives the system that owns the actors at this home; nil for the zero Home.
+// System returns the system that owns the actors at this home; nil for the zero Home.
 func (h Home) System() *System {
 	if h.parent == nil {
 		return nil
@@ -20,10 +20,9 @@ func (h Home) System() *System {
 	return h.parent.sys
 }
 
-// Spawn starts an actor named name below h and gives its ref. Start runs on the caller's goroutine before Spawn
-// returns, and its error is returned: a first start is not repeated, whatever supervision says about later failures.
-// With an empty name one is made up. Messages may be told, through c.Self(), before Start has returned; they are handled after it. The errors are ErrNameTaken, ErrBadName,
-// ErrBadOption, ErrStopped when h is ending, and what Start returned.
+// Spawn starts an actor as a child of h and returns its ref. An empty name is replaced by a
+// generated one. Start runs on the caller's goroutine and is not retried. The errors are
+// ErrNameTaken, ErrBadName, ErrBadOption, ErrStopped if h is stopping, and that of Start.
 func Spawn[M any](h Host, name string, start Start[M], opts ...Option) (Ref[M], error) {
 	if strings.Contains(name, "/") || strings.HasPrefix(name, madeUp) {
 		return Ref[M]{}, fmt.Errorf("spawn %q: %w", name, ErrBadName)
@@ -64,8 +63,9 @@ func (f optionFunc) apply(o *options) { f(o) }
 // defaultStash is the bound of a stash that has no option.
 const defaultStash = 10_000
 
-// Mailbox bounds the messages that wait for the actor, at least 1; Tell refuses more with ErrFull. The one in hand, and up to
-// 63 others that the actor took out together with it, do not count, nor do the actor's own messages. The default is Config.Mailbox.
+// Mailbox limits the queued messages, to at least 1; beyond it Tell returns ErrFull. The batch of
+// up to 64 being handled does not count, nor do the actor's own ticks and results. The default is
+// Config.Mailbox.
 func Mailbox(n int) Option {
 	return optionFunc(func(o *options) {
 		o.mailbox = n

@@ -1,7 +1,7 @@
 package actor
 
-// Stash sets the message in hand aside until Unstash; doing it twice is doing it once. ErrStashFull leaves it in
-// hand; ErrNoMessage means that there is none. Stashed messages survive a restart: they come back before the mailbox.
+// Stash sets the current message aside until Unstash. It is idempotent, and returns ErrStashFull or
+// ErrNoMessage if it cannot. After a restart, stashed messages precede the mailbox.
 func (c *Ctx[M]) Stash() error {
 	cell := c.cell
 	if cell.at == nil {
@@ -19,7 +19,7 @@ func (c *Ctx[M]) Stash() error {
 	return nil
 }
 
-// Unstash has all stashed messages handled next, in the order in which they were stashed, before what is in the mailbox.
+// Unstash puts all stashed messages, in order, in front of the mailbox.
 func (c *Ctx[M]) Unstash() { c.cell.unstash() }
 
 func (c *Cell[M]) unstash() {

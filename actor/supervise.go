@@ -12,11 +12,10 @@ type policy struct {
 	min, max time.Duration
 }
 
-// Restart has a failed actor started again: same Ref and mailbox, new behavior, new Ctx. What the failed incarnation made
-// is released first (timers, watches, children, cleanup functions); its stash comes back before the mailbox, and only the
-// message that failed is a dead letter. It is restarted at most
-// limit times [Within] a minute, with a [Backoff] of 10 ms to 10 s, unless opts say otherwise; one failure more stops it. A negative
-// limit restarts for ever. A restart whose Start fails counts as the next failure.
+// Restart restarts a failed actor with the same Ref, mailbox and stash, and a new behavior and Ctx.
+// Only the failing message becomes a dead letter. By default the actor restarts at most limit times
+// [Within] a minute, with a [Backoff] of 10 ms to 10 s, and then stops. A negative limit means no
+// limit. A failing Start counts as a failure.
 func Restart(limit int, opts ...RestartOption) Option {
 	return optionFunc(func(o *options) {
 		p := policy{limit: limit, within: time.Minute, min: 10 * time.Millisecond, max: 10 * time.Second}

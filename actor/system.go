@@ -24,8 +24,8 @@ type Config struct {
 	// Roundtrip, a switch for tests, replaces each message that a local actor is told by what it returns, or makes Tell
 	// return its error; package wire encodes and decodes there. It must return a value of the actor's message type.
 	Roundtrip func(m any) (any, error)
-	// Shut tells whether no actor may act at present: none is started then or handles a message. It is asked before each batch
-	// of messages, so it must be quick. Once it has said so, Gate tells when they may. nil: actors are never held.
+	// Shut reports whether actors must pause. It is called before each batch of messages and must
+	// be fast. Once it returns true, Gate decides when they resume. If nil, actors never pause.
 	Shut func() bool
 	// Gate is called before each timer fires, on a goroutine of its own, and may block: the timer fires when it returns true,
 	// and never if it returns false. nil: timers are not held.
@@ -85,7 +85,7 @@ func NewSystem(cfg Config) *System {
 // Home lets a System be a Host.
 func (s *System) Home() Home { return Home{&s.root.core} }
 
-// DeadLetters gives the number of dead letters so far, by reason.
+// DeadLetters returns the number of dead letters so far, by reason.
 func (s *System) DeadLetters() map[Reason]uint64 { return s.letters.snapshot() }
 
 // Drop makes a message a dead letter: it is counted and published, and a request in it fails with ErrNoReply. It is

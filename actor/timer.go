@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// After has m told to the actor once, after d. Zero is as soon as possible. A timer that has not fired ends with the incarnation. The errors
-// are ErrBadDuration, and ErrStopped when the incarnation is ending.
+// After delivers m to the actor once, after d. The timer ends with the incarnation. It returns
+// ErrBadDuration, or ErrStopped if the actor is stopping.
 func (c *Ctx[M]) After(d time.Duration, m M) error {
 	return c.cell.time(&note[M]{life: c, msg: m}, d)
 }
@@ -17,8 +17,8 @@ func (c *Ctx[M]) Schedule(key string, d time.Duration, m M) error {
 	return c.cell.time(&note[M]{life: c, msg: m, key: key, keyed: true}, d)
 }
 
-// Every has m told after each d, which must be more than 0, until the key is cancelled, replaced, or the incarnation ends. At most one tick
-// is in the mailbox: an actor that is late misses ticks, and keeps the beat.
+// Every delivers m at a positive interval d until the key is cancelled or replaced, or the
+// incarnation ends. At most one tick is queued, so a slow actor skips ticks.
 func (c *Ctx[M]) Every(key string, d time.Duration, m M) error {
 	if d == 0 {
 		return fmt.Errorf("every 0s: %w", ErrBadDuration)
@@ -26,8 +26,8 @@ func (c *Ctx[M]) Every(key string, d time.Duration, m M) error {
 	return c.cell.time(&note[M]{life: c, msg: m, key: key, keyed: true, period: d}, d)
 }
 
-// Cancel ends the timer or ticker with that key; its message is not delivered any more even if it is already in the
-// mailbox. It tells whether there was one.
+// Cancel ends the timer or ticker with that key; its message is not delivered any more even if it
+// is already in the mailbox. It reports whether there was one.
 func (c *Ctx[M]) Cancel(key string) bool {
 	o := c.cell.own
 	if o == nil {

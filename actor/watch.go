@@ -9,9 +9,9 @@ type watchable interface {
 
 func (c *Cell[M]) watched() *core { return &c.core }
 
-// Watch has m told to the actor of c when that of ref has ended: once, behind everything that it told before it
-// ended, and at once if it has ended already. The notice belongs to the incarnation that watches: it needs no bound and no undoing. A ref that
-// leads elsewhere than to a local actor gives ErrNotWatchable; ErrStopped means that the incarnation is itself ending.
+// Watch delivers m to the actor of c once the actor of ref has stopped, after all that it sent. The
+// watch ends with the watcher's incarnation. It returns ErrNotWatchable unless ref is a local
+// actor, and ErrStopped if the watcher is stopping.
 func Watch[M, N any](c *Ctx[M], ref Ref[N], m M) error {
 	w, ok := ref.door.(watchable)
 	if !ok {

@@ -8,18 +8,16 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// Compatible is the assignment of Effect Cluster 4: consistent hashing with
-// bounded loads (Mirrokni et al., SODA 2018), in a form of its own. It needs no
-// holders, so it moves shards between runners that stay: of 300 shards, about 9
-// when a sixth runner joins and 48 when a 51st does. What is left when all
-// have their share rounded down goes to whoever is nearest, so that some get
-// several more than others.
+// Compatible is the assignment of Effect Cluster 4, a variant of consistent hashing with bounded
+// loads (Mirrokni et al., SODA 2018). It ignores current holders, so it also moves shards between
+// remaining runners: of 300 shards, about 9 when a sixth joins and 48 when a 51st does. The
+// remainder after rounding goes to the nearest runners, so shares may differ by several shards.
 type Compatible struct{}
 
 // Name is "compatible".
 func (Compatible) Name() string { return "compatible" }
 
-// Assign gives the same answer in every process that sees the same runners.
+// Assign returns the same answer in every process that sees the same runners.
 func (Compatible) Assign(g Group, runners []Runner, _ []member.Address) []member.Address {
 	homes, servers := g.homeless(), g.servers(runners)
 	if len(servers) == 0 {

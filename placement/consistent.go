@@ -23,8 +23,8 @@ type ConsistentHashing struct {
 // Name is "consistent-hashing".
 func (ConsistentHashing) Name() string { return "consistent-hashing" }
 
-// Allocate gives the region at or after the shard's place on the ring. A
-// region on a node that is not a member, or not yet known to be one, counts.
+// Allocate returns the region at or after the shard's place on the ring. A region on a node that is
+// not a member, or not yet known to be one, counts.
 func (c ConsistentHashing) Allocate(s State, shard string) (region member.ID, ok bool) {
 	if len(s.Regions) == 0 {
 		return member.ID{}, false

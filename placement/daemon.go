@@ -40,7 +40,7 @@ func ParseDaemonID(id string, supplied int) (DaemonID, error) {
 	return d, nil
 }
 
-// String gives the entity id, which [ParseDaemonID] reads.
+// String returns the entity id, which [ParseDaemonID] reads.
 func (d DaemonID) String() string {
 	if d.Revision == 0 {
 		return strconv.Itoa(d.Number)

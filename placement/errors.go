@@ -3,7 +3,7 @@ package placement
 // An Error is a fixed reason, to be compared with errors.Is.
 type Error string
 
-// Error gives the text.
+// Error returns the text.
 func (e Error) Error() string { return string(e) }
 
 // The reasons for which an input is refused.

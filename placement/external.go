@@ -7,10 +7,8 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// External keeps shards where somebody outside wants them, by [State.Homes]: an
-// operator, or a program that knows which machine has the data. A home is an
-// address, so it outlasts a restart of its node. While no region is there, or
-// its node is on its way out, the shard is anywhere, like a shard without a home.
+// External keeps shards at the addresses pinned in [State.Homes]. A pin survives a restart of its
+// node. While that node is absent or leaving, the shard is placed normally.
 type External struct {
 	// Otherwise places and balances the shards that are not at a home.
 	// Default [LeastShards].
@@ -22,7 +20,7 @@ type External struct {
 // Name is "external".
 func (External) Name() string { return "external" }
 
-// Allocate gives the region at the shard's home.
+// Allocate returns the region at the shard's home.
 func (e External) Allocate(s State, shard string) (region member.ID, ok bool) {
 	if id, ok := s.home(shard); ok {
 		return id, true
@@ -30,9 +28,8 @@ func (e External) Allocate(s State, shard string) (region member.ID, ok bool) {
 	return e.otherwise().Allocate(s, shard)
 }
 
-// Rebalance names the shards that are not at their homes; when all are, it
-// balances the others among themselves. Somebody wants the former where they
-// go, so a rolling update does not hold them up.
+// Rebalance returns the shards that are not at their pinned homes, even during a rolling update. If
+// there are none, it balances the others.
 func (e External) Rebalance(s State, inProgress []string) []string {
 	if s.stuck() != "" {
 		return nil

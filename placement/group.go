@@ -36,7 +36,7 @@ type GroupShard struct {
 	Number int    // from 0
 }
 
-// String gives GROUP:N, with N counted from 1 as in Effect Cluster.
+// String returns GROUP:N, with N counted from 1 as in Effect Cluster.
 func (s GroupShard) String() string {
 	return cmp.Or(s.Group, DefaultGroup) + ":" + strconv.Itoa(s.Number+1)
 }

@@ -6,13 +6,11 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// LeastShards gives a new shard to the region with the fewest and moves shards
-// until all regions have the same number, give or take one. It moves only what
-// is above the optimum, so that a shard moves once and the rest stay; each
-// round waits for the one before it. It is the default.
+// LeastShards, the default, allocates a shard to the region with the fewest, and rebalances until
+// counts differ by at most one. It moves only the excess, one round at a time.
 type LeastShards struct {
-	// AbsoluteLimit is how many shards a round moves at most. Default 100: so
-	// many hand-overs are done within a few seconds. Negative for one.
+	// AbsoluteLimit is how many shards a round moves at most. Default 100: so many handoffs are
+	// done within a few seconds. Negative for one.
 	AbsoluteLimit int
 	// RelativeLimit is the share of all shards that a round moves at most; one
 	// is always allowed. Default 0.1, which is what a tenth node takes over.
@@ -23,8 +21,8 @@ type LeastShards struct {
 // Name is "least-shards".
 func (LeastShards) Name() string { return "least-shards" }
 
-// Allocate gives the region with the fewest shards among those of the newest
-// version whose members are not on their way out.
+// Allocate returns the region with the fewest shards among those of the newest version whose
+// members are not leaving.
 func (LeastShards) Allocate(s State, _ string) (region member.ID, ok bool) { return s.mostSuitable() }
 
 // Rebalance takes, from each region that has more than its share, its oldest

@@ -43,8 +43,8 @@ type LeastLoad struct {
 // Name is "least-load".
 func (LeastLoad) Name() string { return "least-load" }
 
-// Allocate gives the region with the least load among those of the newest
-// version whose members are not on their way out.
+// Allocate returns the region with the least load among those of the newest version whose members
+// are not leaving.
 func (l LeastLoad) Allocate(s State, _ string) (region member.ID, ok bool) {
 	burdens := l.burdens(s)
 	if len(burdens) == 0 {

@@ -7,29 +7,22 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// LeastMovement is the default assignment: balanced by weight, and no shard
-// moves between runners that stay. A runner that joins only takes and one that
-// leaves only gives, as many as its share; one that is started again at the same
-// address before its locks ran out has what it had.
+// LeastMovement is the default ring assignment. It balances by weight and moves no shard between
+// remaining runners. A runner that restarts at the same address before its locks expire keeps its
+// shards.
 //
-// It has no history but the locks, and needs no agreement on when they were
-// read: while a change is carried out, shard by shard and in any order, the
-// answer stays the same, from the first lock released to the last one taken.
-// So runners that read the locks at different moments want the same.
-//
-// While runners differ in their Version each keeps all it holds, and only those of
-// the newest get more: what went to an older one would have to move again.
+// Its result stays the same while a change is applied shard by shard, so runners that read the
+// locks at different times agree. While versions differ, runners keep their shards and only the
+// newest receive more.
 type LeastMovement struct{}
 
 // Name is "least-movement".
 func (LeastMovement) Name() string { return "least-movement" }
 
-// Assign lets each runner keep what it holds up to its share; what is beyond,
-// and what nobody holds, goes to those that lack some.
+// Assign lets each runner keep its shards up to its share, and distributes the rest.
 //
-// Why the answer stays the same: the shares depend on the runners alone, which
-// shard goes first on the shard and its holder alone, and a stable matching
-// without some of its pairs is the stable matching of the rest.
+// The result is stable because shares depend only on the runners, precedence only on a shard and
+// its holder, and removing pairs from a stable matching leaves a stable matching.
 func (LeastMovement) Assign(g Group, runners []Runner, holders []member.Address) []member.Address {
 	homes, servers := g.homeless(), g.servers(runners)
 	if len(servers) == 0 {

@@ -1,15 +1,9 @@
-// Package placement decides where shards live: which shard an id belongs to,
-// which region gets a new shard, and which shards move to restore balance.
+// Package placement maps IDs to shards and shards to nodes. All functions are pure and safe for
+// concurrent use, so every node computes the same result.
 //
-// Everything is a pure function of its arguments and safe for concurrent use:
-// the same input gives the same answer on every node and in every process, so
-// a decision can be repeated, compared and explained. Nothing here moves a
-// shard.
-//
-// There are two families. A [Strategy] advises a coordinator that knows what
-// all regions host; [Plan] tells ahead what it would do. An [Assigner] is what
-// runners agree by that have no coordinator, only a table of runners and one of
-// locks.
+// Applications choose a [ShardFunc], and a [Strategy] for a coordinator or an [Assigner] for a
+// ring. [Plan] previews a change. [State], [Region] and [Runner] are extension API for custom
+// strategies and assigners.
 package placement
 
 import (
@@ -27,9 +21,7 @@ type Region struct {
 // State is what a decision is made from. A strategy reads it and keeps no part
 // of it.
 type State struct {
-	// Regions that may host, in an order that stays the same from one question
-	// to the next: ties go to the one listed first. Whoever asks leaves out the
-	// regions that must not get a shard, such as those that shut down.
+	// Regions are the eligible regions in a stable order; ties go to the first.
 	Regions []Region
 	// Members is the whole cluster, in the order of member.ID.Compare.
 	Members []member.Member
@@ -42,8 +34,7 @@ type State struct {
 	// Loads are what was measured of shards, as far as it is known: see
 	// [LeastLoad].
 	Loads map[string]Load
-	// Impatient: versions have been mixed for so long that it is no roll-out any more,
-	// and holds nothing back.
+	// Impatient means that versions have been mixed for too long to keep delaying rebalancing.
 	Impatient bool
 }
 
@@ -55,9 +46,7 @@ type Strategy interface {
 	// Allocate chooses the region of a shard that has none. It is false when no
 	// region will do; the question is then asked again later.
 	Allocate(s State, shard string) (region member.ID, ok bool)
-	// Rebalance names shards that should leave their region now; each is handed
-	// over and then allocated anew. The answer has no repeats and none of
-	// inProgress, the shards that are already on their way.
+	// Rebalance returns distinct shards to hand off and allocate again, none of them in inProgress.
 	Rebalance(s State, inProgress []string) []string
 }
 

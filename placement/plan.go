@@ -10,10 +10,8 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// A Plan tells ahead what a change of the cluster would move: from
-// [PlanChange] for a coordinator, from [PlanRing] for runners. It is played
-// through with the code that decides later, so it is exact as long as nothing
-// else happens meanwhile.
+// A Plan previews the moves that a cluster change would cause; see [PlanChange] and [PlanRing]. It
+// runs the real placement code, so it is exact if nothing else changes.
 type Plan struct {
 	By       string        // the name of the strategy or the assignment
 	Shards   int           // all of them, those that stay too
@@ -22,7 +20,7 @@ type Plan struct {
 	Rounds   int           // how often shards were chosen to balance; a leave comes before
 	Lasts    time.Duration // from the change to the last shard's arrival
 	Settled  bool          // false when it was not over after 1000 rounds (fewer beyond 50,000 shards)
-	Warnings []string      // what is not as it should be, and what to do about it
+	Warnings []string      // problems and suggested fixes
 }
 
 // A Move is one shard's way from one node to another, or back to the same.
@@ -44,7 +42,7 @@ type Pace struct {
 	// Every is the time between two rounds, or for runners the longest time until
 	// one notices a change. Default 10 s.
 	Every time.Duration
-	// HandOver is how long a shard is on its way. Default 1 s.
+	// HandOver is the duration of one handoff. Default 1 s.
 	HandOver time.Duration
 }
 
@@ -101,8 +99,8 @@ func (p Plan) largestRound() int {
 // linesOfNodes is how many nodes String lists.
 const linesOfNodes = 20
 
-// String gives a sentence, the nodes whose shards change (the first 20) and the
-// warnings, each on a line.
+// String returns a sentence, the nodes whose shards change (the first 20) and the warnings, each on
+// a line.
 func (p Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %d of %d shards move%s\n", p.By, p.moved(), p.Shards, p.course())

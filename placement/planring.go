@@ -7,9 +7,7 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// PlanRing tells what moves when the runners before become the runners after,
-// while holders have the locks. All moves are one round: runners look into the
-// table each on its own.
+// PlanRing previews the moves, all in one round, when the runners change from before to after.
 func PlanRing(a Assigner, g Group, holders []member.Address, before, after []Runner, pace Pace) Plan {
 	homes := a.Assign(g, after, holders)
 	p := Plan{By: a.Name(), Shards: len(homes), Settled: true}

@@ -14,9 +14,8 @@ type Change struct {
 	Leave []member.ID
 }
 
-// PlanChange plays through what a coordinator with the strategy would do if the
-// cluster in state s changed: a node that leaves is rid of all its shards at
-// once, then shards move round by round until the strategy is content.
+// PlanChange simulates a coordinator after a change: leaving nodes hand off all shards at once, and
+// then the strategy rebalances round by round.
 func PlanChange(strategy Strategy, s State, c Change, pace Pace) Plan {
 	r := newRehearsal(strategy, s)
 	for _, m := range c.Join {

@@ -11,19 +11,16 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// An Assigner says who should hold each shard of a group. Every node asks it
-// with what it reads in the runner table and the table of locks, without a
-// leader; the answer is advice, and the lock decides.
-//
-// [LeastMovement] is the default; [Compatible] agrees with Effect Cluster.
+// An Assigner maps a group's shards to runners. Every node calls it with the runner and lock
+// tables; the locks decide ownership. [LeastMovement] is the default, and [Compatible] agrees with
+// Effect Cluster.
 type Assigner interface {
 	// Name identifies the assignment in logs and tools, such as
 	// "least-movement".
 	Name() string
-	// Assign gives the runner of each shard, by its number; the zero Address
-	// for all when no runner serves the group. Runners may come in any order.
-	// Holders, also by number, are those that hold the locks now, zero for
-	// nobody; missing ones at the end are nobody.
+	// Assign returns the runner of each shard by number, or zero addresses if none serves the
+	// group. Runners may be in any order. holders are the current lock holders by number; zero or
+	// missing means unlocked.
 	Assign(g Group, runners []Runner, holders []member.Address) []member.Address
 }
 
@@ -49,8 +46,8 @@ const (
 	maxWeight = 100
 )
 
-// Check finds what is wrong with the settings of the node's own runner, all of
-// it. Others' are taken as they come: a row that is wrong must not stop the rest.
+// Check validates this node's own runner settings. Those of other runners are not checked, so that
+// one bad row cannot stop the rest.
 func (r Runner) Check() error {
 	var problems []error
 	if r.Address.IsZero() {

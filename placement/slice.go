@@ -6,8 +6,8 @@ import "fmt"
 // the unit by which projections share the events of one entity type.
 const Slices = 1024
 
-// Slice gives the slice of a persistence id, from 0 to Slices-1. Unlike
-// [JavaHash] it takes the remainder first, so it is never negative.
+// Slice returns the slice of a persistence id, from 0 to Slices-1. Unlike [JavaHash] it takes the
+// remainder first, so it is never negative.
 func Slice(persistenceID string) int {
 	n := int(StringHash(persistenceID)) % Slices
 	return max(n, -n)

@@ -79,9 +79,8 @@ func (s State) mostSuitable() (id member.ID, ok bool) {
 	return best.ID, ok
 }
 
-// Hold tells in words why this is no time to rebalance, or nothing when it is
-// one. What is moved while versions are mixed or while members are joining would
-// soon be moved again; and see [State.stuck].
+// Hold returns the reason for postponing a rebalance, such as mixed versions or joining members, or
+// "".
 func (s State) Hold() string {
 	var first candidate
 	for c := range s.candidates() {
@@ -114,9 +113,8 @@ func (s State) stuck() string {
 	return ""
 }
 
-// Describe lists the regions from the most to the least suitable, one a line,
-// and what holds rebalancing up, for people who wonder why a shard went where
-// it did.
+// Describe lists the regions from the most to the least suitable, one a line, and what holds
+// rebalancing up who wonder why a shard went where it did.
 func (s State) Describe() string {
 	var b strings.Builder
 	for _, c := range s.ranked() {

@@ -12,10 +12,8 @@ import (
 // playedShards bounds the time that Traps takes.
 const playedShards = 3000
 
-// Traps tells what to expect of a strategy before there is a cluster: it plans
-// how a fourth node joins three, and warns when that takes minutes or does not
-// end. It is nothing when all is well. Of more than 3000 shards it plans 3000:
-// for the default that takes a few milliseconds.
+// Traps returns warnings about a strategy: it simulates a fourth node joining three, with at most
+// 3000 shards, and warns if rebalancing takes minutes or does not end.
 func Traps(strategy Strategy, shards int, pace Pace) []string {
 	const nodes = 3
 	s := State{DataCenter: "any"}

@@ -15,7 +15,7 @@ type Version struct {
 	rest    string // pre-release or commit; none is newer than any
 }
 
-// String gives the version as it was written.
+// String returns the version as it was written.
 func (v Version) String() string { return v.text }
 
 // ParseVersion reads up to three numbers with dots between them, missing ones

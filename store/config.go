@@ -9,14 +9,13 @@ import (
 	"github.com/troupe-go/troupe/internal/lease"
 )
 
-// LeaseConfig describes a lease and how it is kept. The zero durations have
-// defaults that follow from TTL and fit together.
+// LeaseConfig describes a lease and how it is renewed. The zero durations have defaults that follow
+// from TTL and fit together.
 type LeaseConfig struct {
 	// Name is what is locked. Required; of any length, see [Key].
 	Name string
-	// Owner tells people who holds the lease, as a node's address and
-	// incarnation do. Required. The handle appends random digits, so that two
-	// handles never take each other for themselves.
+	// Owner identifies the holder, for example by address and incarnation. Required. Random digits
+	// are appended to make each handle unique.
 	Owner string
 	// TTL is how long the lease lasts without a renewal, and so how long others
 	// wait after a crash of its holder; 10 s by default.
@@ -26,14 +25,12 @@ type LeaseConfig struct {
 	// Try bounds each request to the store; a fifth of TTL by default. Renew, Try
 	// and Margin must leave time for a second try within TTL.
 	Try time.Duration
-	// Margin is how much earlier than the store the handle lets go, for clocks
-	// that run at different rates; an eighth of TTL by default, which covers
-	// two that are each 5 % off.
+	// Margin is how much earlier than the store the handle considers the lease expired, to allow
+	// for clock drift. The default, an eighth of TTL, covers two clocks that are each 5 % off.
 	Margin time.Duration
-	// Lost, if set, is called each time that the lease is lost although it was
-	// neither released nor closed: once, on a goroutine of its own, with an
-	// [ErrLeaseLost] that tells why. [Lease.Held] says no before the call.
-	// [Lease.Close] waits for it, so it must not call Close.
+	// Lost, if set, is called each time that the lease is lost although it was neither released nor
+	// closed: once, on a goroutine of its own, with an [ErrLeaseLost] that says why. [Lease.Held]
+	// says no before the call. [Lease.Close] waits for it, so it must not call Close.
 	Lost func(error)
 }
 

@@ -1,38 +1,26 @@
-// Package store is what a cluster coordinates through when it has a database:
-// leases, the runner table, the founding of a cluster, state that only the owner
-// of its shard can change, and the locks by which runners divide shards among
-// themselves. It holds the interfaces that a driver fills, an in-memory driver, and
-// [Lease] and [Seating], the handles that keep a lease and a runner's seat alive.
-// The drivers for SQLite and PostgreSQL are the packages sqlite and postgres;
-// storetest is the suite that all of them pass.
+// Package store defines the database that a cluster shares: leases, the runner table, bootstrap,
+// fenced state and ring locks.
+//
+// Applications open a store with package sqlite or postgres, or [NewMemory], and may use [Lease]
+// and the errors. The interfaces, [Fence], [Latch] and the Check functions are driver API; package
+// storetest has the conformance suite.
 //
 // # Time
 //
-// Whether a lease or a row has run out is decided by one clock, the database's.
-// Nothing else is ever compared with it: what a driver answers are durations
-// that were left at some moment between question and answer, and [Lease] and
-// [Seating] count them on their own monotonic clock from when the question was sent. The wall
-// clocks of two machines never meet.
+// Only the database's clock decides expiry. Drivers return remaining durations, which [Lease] and
+// [Seating] count on the monotonic clock from when the request was sent. Wall clocks are never
+// compared.
 //
 // # Fencing
 //
-// No owner can know that it still is one at the moment when its write arrives. So
-// the database decides, in the transaction that writes: it keeps the highest
-// [Epoch] of each shard that was claimed, and refuses what is written under an
-// older one. [Fence] is that decision, and the [Revision] of each key keeps apart
-// what one owner sent twice or too late.
+// An [Epoch] is a fencing token. The database keeps the highest one of each shard and refuses, in
+// the writing transaction, any write with an older one. A key's [Revision] protects against
+// duplicate or late writes of the same owner.
 //
 // # Outcomes
 //
-// A driver's method ends in one of three ways. Nil: it was done. One of the
-// refusals ([ErrHeld], [ErrLeaseLost], [ErrRunnerGone], [ErrOtherCluster],
-// [ErrStaleEpoch], [ErrConflict], [ErrBadArgument]): it was certainly not done. Anything else is an
-// [ErrUnknown]: perhaps it was done, perhaps it will be in a moment. Each method
-// may be repeated with the same arguments: it is then done once, except that
-// RaiseTerm gives another term each time.
-//
-// # Blocking and concurrency
-//
-// All methods may be called from any goroutine. A driver's method returns soon
-// after its context has ended, done or not.
+// A nil error means done. A refusal ([ErrHeld], [ErrLeaseLost], [ErrRunnerGone], [ErrOtherCluster],
+// [ErrStaleEpoch], [ErrConflict], [ErrBadArgument]) means not done. Any other error is an
+// [ErrUnknown]: the call may have taken effect, or still may. All methods but RaiseTerm are
+// idempotent. They are safe for concurrent use and return soon after their context ends.
 package store

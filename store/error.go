@@ -8,12 +8,11 @@ import (
 	"github.com/troupe-go/troupe/actor"
 )
 
-// What a store answers with. Errors that are returned wrap one of these.
+// Errors returned by a store wrap one of these.
 const (
-	// ErrHeld means that somebody else holds the lease; see [HeldError].
+	// ErrHeld means that another owner holds the lease; see [HeldError].
 	ErrHeld = actor.Error("store: lease held by another")
-	// ErrLeaseLost means that the lease is not held any more: it ran out, was
-	// released, or nobody could confirm it in time.
+	// ErrLeaseLost means that the lease expired, was released, or could not be renewed in time.
 	ErrLeaseLost = actor.Error("store: lease lost")
 	// ErrRunnerGone means that the runner's row was removed, or that another
 	// incarnation has registered at its address.
@@ -32,10 +31,10 @@ const (
 	ErrUnknown = actor.Error("store: outcome unknown")
 )
 
-// A HeldError tells who holds a lease that was asked for. It is an [ErrHeld].
+// A HeldError names the holder of a requested lease. It wraps [ErrHeld].
 type HeldError struct {
 	Name string        // of the lease
-	By   string        // who holds it
+	By   string        // the holder
 	For  time.Duration // how long at least, unless it is released
 }
 
@@ -43,15 +42,14 @@ func (e *HeldError) Error() string {
 	return fmt.Sprintf("%v: %q is held by %s for %v unless renewed or released", ErrHeld, e.Name, e.By, e.For)
 }
 
-// Unwrap gives ErrHeld.
+// Unwrap returns ErrHeld.
 func (e *HeldError) Unwrap() error { return ErrHeld }
 
-// A StaleEpochError refuses an owner of a shard that has got a newer one. Who
-// gets it must stop what it serves of the shard at once: whatever it knows may be
-// old. It is an [ErrStaleEpoch].
+// A StaleEpochError means that the shard has a newer owner. The caller must stop serving the shard
+// at once. It wraps [ErrStaleEpoch].
 type StaleEpochError struct {
 	Shard   Shard
-	Epoch   Epoch // of who was refused
+	Epoch   Epoch // the refused epoch
 	Highest Epoch // of the shard
 }
 
@@ -59,16 +57,15 @@ func (e *StaleEpochError) Error() string {
 	return fmt.Sprintf("%v: shard %v is owned under epoch %v now, not %v: the owner of then must stop", ErrStaleEpoch, e.Shard, e.Highest, e.Epoch)
 }
 
-// Unwrap gives ErrStaleEpoch.
+// Unwrap returns ErrStaleEpoch.
 func (e *StaleEpochError) Unwrap() error { return ErrStaleEpoch }
 
-// A ConflictError tells that a key was written behind its writer's back, by
-// another one of the same epoch or before it. It is an [ErrConflict].
+// A ConflictError means that a key is not at the expected revision. It wraps [ErrConflict].
 type ConflictError struct {
 	Shard  Shard
 	Key    string
-	At     Revision // that the writer knows
-	Found  Revision // that the key has
+	At     Revision // the expected revision
+	Found  Revision // the actual revision
 	Exists bool     // whether there is such a key
 }
 
@@ -80,16 +77,15 @@ func (e *ConflictError) Error() string {
 	return fmt.Sprintf("%v: key %.40q of shard %v %s at revision %d, not %d: read it again", ErrConflict, e.Key, e.Shard, what, e.Found, e.At)
 }
 
-// Unwrap gives ErrConflict.
+// Unwrap returns ErrConflict.
 func (e *ConflictError) Unwrap() error { return ErrConflict }
 
-// NoSeat is the [ErrLeaseLost] of a runner that has no seat with that token.
+// NoSeat is the [ErrLeaseLost] of a runner that has no ring lease with that token.
 func NoSeat(r Ring, runner string, token Token) error {
 	return fmt.Errorf("%w: the store knows no seat of %s in %v with token %d", ErrLeaseLost, runner, r, token)
 }
 
-// Refused tells whether err is a clear no: the store has certainly not done
-// what was asked. Other errors of a store leave that open.
+// Refused reports whether err means that the call certainly had no effect.
 func Refused(err error) bool {
 	for _, refusal := range []error{ErrHeld, ErrLeaseLost, ErrRunnerGone, ErrOtherCluster, ErrStaleEpoch, ErrConflict, ErrBadArgument} {
 		if errors.Is(err, refusal) {

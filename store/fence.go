@@ -2,16 +2,15 @@ package store
 
 import "bytes"
 
-// A Fence is what a database keeps of a shard beside its entries. It decides what
-// may be written, so that all drivers decide alike: in one transaction a driver
-// locks the fence, asks it, and stores its answer.
+// A Fence is a shard's fencing record. It is driver API: in one transaction a driver locks the
+// record, calls its methods and stores the result.
 type Fence struct {
 	Epoch   Epoch    // the highest that was claimed
 	Deleted Revision // of the keys that are not there
 }
 
-// Admit gives the fence as the tenure leaves it, or refuses the tenure with a
-// *[StaleEpochError]. Everything that is written is admitted first.
+// Admit returns the fence as the tenure leaves it, or refuses the tenure with a *[StaleEpochError].
+// Everything that is written is admitted first.
 func (f Fence) Admit(t Tenure) (Fence, error) {
 	if t.Epoch.Compare(f.Epoch) < 0 {
 		return f, &StaleEpochError{Shard: t.Shard, Epoch: t.Epoch, Highest: f.Epoch}
@@ -23,8 +22,8 @@ func (f Fence) Admit(t Tenure) (Fence, error) {
 // Absent is the entry of a key that is not there.
 func (f Fence) Absent(key string) Entry { return Entry{Key: key, Revision: f.Deleted} }
 
-// Put gives the entry to store in place of the one that was found, or a
-// *[ConflictError]. That of a repetition is the one that was found.
+// Put returns the entry to store in place of the one that was found, or a *[ConflictError]. That of
+// a repetition is the one that was found.
 func (f Fence) Put(t Tenure, found Entry, at Revision, value []byte) (Entry, error) {
 	switch {
 	case found.Revision == at:
@@ -36,11 +35,11 @@ func (f Fence) Put(t Tenure, found Entry, at Revision, value []byte) (Entry, err
 	}
 }
 
-// Delete gives the fence as it is when the entry that was found is deleted, or a
+// Delete returns the fence as it is when the entry that was found is deleted, or a
 // *[ConflictError]. Nothing changes by a repetition.
 //
-// The revision of keys that are not there rises above that of the one deleted, so
-// that a write to it which is still on its way can never come to be.
+// The revision of keys that are not there rises above that of the one deleted, so that a write to
+// it which is still on its way can never come to be.
 func (f Fence) Delete(t Tenure, found Entry, at Revision) (Fence, error) {
 	if !found.Exists() {
 		return f, nil

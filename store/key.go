@@ -44,18 +44,18 @@ func Key(name string, limit int) string {
 	return name[:end] + strings.Repeat("~", limit-len(hash)-end) + hash
 }
 
-// CheckLease tells what is wrong with the arguments of a method of [Leases]:
-// nil, or an [ErrBadArgument]. Drivers call it, so that all refuse the same.
+// CheckLease validates the arguments of [Leases] and returns nil or an [ErrBadArgument]. It is
+// driver API.
 func CheckLease(name, owner string, ttl time.Duration) error {
 	return errors.Join(checkName("lease", name, maxName), checkName("owner", owner, maxName), checkTTL(ttl))
 }
 
-// CheckFounding is to [Founding] what [CheckLease] is to [Leases].
+// CheckFounding validates the arguments of [Founding]. It is driver API.
 func CheckFounding(cluster, proposal string, ttl time.Duration) error {
 	return errors.Join(checkName("cluster", cluster, maxKey), checkName("proposal", proposal, maxKey), checkTTL(ttl))
 }
 
-// CheckRunner is to [Runners] what [CheckLease] is to [Leases].
+// CheckRunner validates the arguments of [Runners]. It is driver API.
 func CheckRunner(r Runner, ttl time.Duration) error {
 	return errors.Join(
 		checkName("cluster", r.Cluster, maxKey),
@@ -65,7 +65,7 @@ func CheckRunner(r Runner, ttl time.Duration) error {
 	)
 }
 
-// CheckClaim is to [State] what [CheckLease] is to [Leases].
+// CheckClaim validates the arguments of [State]. It is driver API.
 func CheckClaim(t Tenure) error {
 	return errors.Join(checkShard(t.Shard), checkEpoch(t.Epoch))
 }
@@ -80,12 +80,12 @@ func CheckWrite(t Tenure, key string, value []byte) error {
 	return err
 }
 
-// CheckRead is to [State.Get] what [CheckLease] is to [Leases].
+// CheckRead validates the arguments of [State.Get]. It is driver API.
 func CheckRead(s Shard, key string) error {
 	return errors.Join(checkShard(s), checkName("key", key, MaxKey))
 }
 
-// CheckList is to [State.List] what [CheckLease] is to [Leases].
+// CheckList validates the arguments of [State.List]. It is driver API.
 func CheckList(s Shard, after string, limit int) error {
 	err := checkShard(s)
 	if after != "" {
@@ -97,12 +97,12 @@ func CheckList(s Shard, after string, limit int) error {
 	return err
 }
 
-// CheckRing is to [Locks.Table] what [CheckLease] is to [Leases].
+// CheckRing validates the arguments of [Locks.Table]. It is driver API.
 func CheckRing(r Ring) error {
 	return errors.Join(checkName("cluster", r.Cluster, maxKey), checkName("type", r.Type, maxKey))
 }
 
-// CheckSeat is to [Locks.Sit] and [Locks.Keep] what [CheckLease] is to [Leases].
+// CheckSeat validates the arguments of [Locks.Sit] and [Locks.Keep]. It is driver API.
 func CheckSeat(r Ring, s Seat, ttl time.Duration) error {
 	err := errors.Join(CheckRise(r, s.Runner), checkTTL(ttl))
 	if len(s.Note) > MaxNote {
@@ -111,17 +111,17 @@ func CheckSeat(r Ring, s Seat, ttl time.Duration) error {
 	return err
 }
 
-// CheckRise is to [Locks.Rise] what [CheckLease] is to [Leases].
+// CheckRise validates the arguments of [Locks.Rise]. It is driver API.
 func CheckRise(r Ring, runner string) error {
 	return errors.Join(CheckRing(r), checkName("runner", runner, maxKey))
 }
 
-// CheckTake is to [Locks.Take] what [CheckLease] is to [Leases].
+// CheckTake validates the arguments of [Locks.Take]. It is driver API.
 func CheckTake(r Ring, runner string, shards []string) error {
 	return errors.Join(CheckRise(r, runner), checkLocks(len(shards), slices.Values(shards)))
 }
 
-// CheckGive is to [Locks.Give] what [CheckLease] is to [Leases].
+// CheckGive validates the arguments of [Locks.Give]. It is driver API.
 func CheckGive(r Ring, runner string, locks []Lock) error {
 	return errors.Join(CheckRise(r, runner), checkLocks(len(locks), func(yield func(string) bool) {
 		for _, l := range locks {
@@ -132,7 +132,7 @@ func CheckGive(r Ring, runner string, locks []Lock) error {
 	}))
 }
 
-// CheckTerm is to [Locks.RaiseTerm] what [CheckLease] is to [Leases].
+// CheckTerm validates the arguments of [Locks.RaiseTerm]. It is driver API.
 func CheckTerm(r Ring, atLeast uint64) error {
 	err := CheckRing(r)
 	if atLeast > maxTerm {

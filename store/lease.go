@@ -11,12 +11,10 @@ import (
 	"github.com/troupe-go/troupe/internal/lease"
 )
 
-// A Lease holds a named lock for its owner, once acquired, by renewing it in
-// the background until it is released, closed or lost. It never takes itself
-// for the holder when another may have got the lease: it counts from when a
-// request was sent, lets go a margin before the store does, and believes
-// nothing but clear answers. It cannot stop what its user is already doing:
-// guard writes by the token.
+// A Lease holds a named lock and renews it in the background until it is released, closed or lost.
+// It counts from when each request was sent and expires a margin before the store does, so two
+// handles never both report the lease as held. It cannot stop work in progress: guard writes with
+// the fencing token.
 type Lease struct {
 	leases Leases
 	what   string // it is, in errors
@@ -84,13 +82,9 @@ func (l *Lease) Name() string { return l.name }
 // Owner is what others see as its holder, as in [HeldError].
 func (l *Lease) Owner() string { return l.owner }
 
-// Acquire waits until the store has clearly answered. Nil: the lease is held,
-// with that token, and renewed from now on; also if it was held already. A
-// *[HeldError]: another holds it; it may be tried again. An [ErrUnknown]: the
-// context ended first; the handle does not hold the lease, finds out in the
-// background whether the store granted it, and gives it back if so.
-//
-// Requests that time out are repeated, so give the context a deadline.
+// Acquire acquires the lease, or confirms that it is held, and returns its token. It returns a
+// [*HeldError] if another owner has it. Timeouts are retried, so give ctx a deadline. If ctx ends
+// first, it returns [ErrUnknown] and releases in the background whatever the store granted.
 func (l *Lease) Acquire(ctx context.Context) (Token, error) {
 	got, err := l.do(ctx, lease.Want{})
 	if err != nil {
@@ -99,9 +93,8 @@ func (l *Lease) Acquire(ctx context.Context) (Token, error) {
 	return got, nil
 }
 
-// Release lets go at once, then waits until the store has freed the lease. An
-// error means that the context ended first: the handle goes on trying, and the
-// lease runs out in any case. It is no error when the lease is not held.
+// Release stops holding the lease at once and waits for the store to free it. If ctx ends first, it
+// returns an error and retries in the background. Releasing an unheld lease is not an error.
 func (l *Lease) Release(ctx context.Context) error {
 	if _, err := l.do(ctx, lease.Drop{}); err != nil {
 		return fmt.Errorf("release %s: %w", l.what, err)
@@ -131,8 +124,8 @@ func (l *Lease) abandon() {
 	l.work.Wait()
 }
 
-// Held tells whether the lease is held at this moment, and with which token. It
-// reads the clock and nothing else: cheap enough for each batch of work.
+// Held reports whether the lease is held at this moment, and with which token. It reads the clock
+// and nothing else: cheap enough for each batch of work.
 func (l *Lease) Held() (Token, bool) {
 	h := l.holding.Load()
 	if h == nil || !h.covers(time.Now()) {
@@ -141,8 +134,7 @@ func (l *Lease) Held() (Token, bool) {
 	return h.token, true
 }
 
-// Valid is [Lease.Held] for a caller that has just read the clock, by time.Now,
-// for reasons of its own. It knows nothing of moments long gone.
+// Valid is [Lease.Held] for a caller that has just called time.Now.
 func (l *Lease) Valid(now time.Time) bool {
 	h := l.holding.Load()
 	return h != nil && h.covers(now)

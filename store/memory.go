@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// Memory is a store for the nodes of one process: for tests and demonstrations,
-// since it ends with the process that it should outlive. It behaves as the
-// databases do, and answers at once.
+// Memory is an in-process store for tests and demonstrations. It behaves like the databases but is
+// not durable.
 type Memory struct {
 	mu       sync.Mutex
 	leases   map[string]Holding // Left is unused: see ends

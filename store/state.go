@@ -7,9 +7,8 @@ import (
 	"iter"
 )
 
-// An Epoch numbers the owners of a shard: the term of the authority that named
-// the owner, and a count within the term. Each owner has a higher one than all
-// before it. The zero Epoch is nobody's.
+// An Epoch is the fencing token of a shard's owner: the authority's term and a count within it.
+// Each owner has a higher one than all before. The zero Epoch is invalid.
 type Epoch struct{ Term, N uint64 }
 
 // Compare orders epochs by term, then by count.
@@ -17,7 +16,7 @@ func (e Epoch) Compare(o Epoch) int {
 	return cmp.Or(cmp.Compare(e.Term, o.Term), cmp.Compare(e.N, o.N))
 }
 
-// String gives term.count, such as 3.17.
+// String returns term.count, such as 3.17.
 func (e Epoch) String() string { return fmt.Sprintf("%d.%d", e.Term, e.N) }
 
 // A Shard is what has one owner at a time, and is fenced as a whole.
@@ -27,7 +26,7 @@ type Shard struct {
 	ID      string
 }
 
-// String gives cluster/type/id, for people.
+// String returns cluster/type/id.
 func (s Shard) String() string { return s.Cluster + "/" + s.Type + "/" + s.ID }
 
 // A Tenure is one ownership of one shard, in whose name is written.
@@ -36,10 +35,8 @@ type Tenure struct {
 	Epoch Epoch
 }
 
-// A Revision tells the states of one key apart: each write and each deletion
-// gives the key a higher one, which it never has again. A key that is not there
-// has one too, the same as all others of its shard that are not there; it is 0 as
-// long as nothing was deleted.
+// A Revision is the version of a key. Every write and deletion increases it. All missing keys of a
+// shard share one, which is 0 until a key is deleted.
 type Revision uint64
 
 // An Entry is what is stored under a key.
@@ -50,7 +47,7 @@ type Entry struct {
 	Epoch    Epoch // under which it was written
 }
 
-// Exists tells whether there is such a key.
+// Exists reports whether there is such a key.
 func (e Entry) Exists() bool { return e.Epoch != Epoch{} }
 
 // How large things may be.
@@ -72,33 +69,30 @@ const (
 //
 // Keys may have up to [MaxKey] bytes, and are ordered by them.
 type State interface {
-	// Claim makes the tenure's epoch the shard's: whatever is written under an
-	// older one is refused from now on, also when it was sent before. An owner
-	// claims before it reads, so that what it reads is final but for its own
-	// writes. It is an [ErrStaleEpoch] if the shard has a higher epoch.
+	// Claim makes the tenure's epoch the shard's: whatever is written under an older one is refused
+	// from now on, also when it was sent before. An owner claims before it reads, so that what it
+	// reads is final but for its own writes. It returns [ErrStaleEpoch] if the shard has a higher
+	// epoch.
 	Claim(ctx context.Context, t Tenure) error
 
-	// Get reads an entry, never from a copy that may be behind. One that does not
-	// exist has the key, and the revision to put it at.
+	// Get reads an entry, never from a lagging replica. One that does not exist has the key, and
+	// the revision to put it at.
 	Get(ctx context.Context, s Shard, key string) (Entry, error)
 
-	// Put writes the value, if the key is still at the revision that the writer
-	// knows, and answers the next one. It is an [ErrConflict] if not, and an
-	// [ErrStaleEpoch] if the shard has a higher epoch; one that was not claimed is
-	// claimed by it. Two writes of one epoch that put the same value at the same
-	// revision of a key are taken for one and its repetition: who writes from
-	// several goroutines has to make values differ.
+	// Put writes the value if the key is at the given revision, and returns the new one. It returns
+	// [ErrConflict] otherwise, or [ErrStaleEpoch] if the shard has a higher epoch. It also claims
+	// the shard. Two writes of the same value at the same epoch and revision count as one, so
+	// concurrent writers must make their values differ.
 	Put(ctx context.Context, t Tenure, key string, at Revision, value []byte) (Revision, error)
 
-	// Delete deletes the entry, if it is still at that revision, and answers the
-	// one that the key has now; errors are as for Put. If there is no such key,
-	// there is nothing to do, and that is no error.
+	// Delete deletes the entry, if it is still at that revision, and returns the one that the key
+	// has now; errors are as for Put. If there is no such key, there is nothing to do, and that is
+	// no error.
 	Delete(ctx context.Context, t Tenure, key string, at Revision) (Revision, error)
 
-	// List reads the entries of a shard whose keys come after one, in order of
-	// their bytes: at most limit, which is at most [MaxPage], and none more once
-	// their values have [PageBytes]. There are no more when it is empty. Only to
-	// who has claimed the shard do pages fit together.
+	// List returns a shard's entries after a key, in byte order: at most limit (up to [MaxPage]),
+	// stopping once the values reach [PageBytes]. An empty page is the end. Pages are consistent
+	// only for the owner that has claimed the shard.
 	List(ctx context.Context, s Shard, after string, limit int) ([]Entry, error)
 }
 

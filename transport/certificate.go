@@ -24,9 +24,8 @@ type TLS struct {
 	KeyFile  string // its private key in PEM. Required
 	CAFile   string // certificates in PEM of the authorities that peers' must come from. Required
 
-	// Names, if there are any, narrow down who may be a peer where the authority
-	// signs for others too: a certificate must name at least one of them as a DNS
-	// name, besides its node's address. This node's own must, too.
+	// Names restricts peers when the CA also signs other certificates. If set, every node's
+	// certificate must have one of them as a DNS name, besides its address.
 	Names []string
 
 	Every time.Duration // between two looks at the files; 10 s

@@ -16,10 +16,10 @@ const (
 	ErrQuarantined  = actor.Error("transport: peer is quarantined")          // by this node, for ever; a new incarnation is welcome
 	ErrDisconnected = actor.Error("transport: disconnected")                 // this node asked for it
 	ErrSelf         = actor.Error("transport: sending to itself")            // a node delivers to itself without links
-	ErrLane         = actor.Error("transport: lane beyond Config.Lanes")     // the peer would take it, but nobody here would write it
+	ErrLane         = actor.Error("transport: lane beyond Config.Lanes")     // this node does not have the lane
 	ErrRefused      = actor.Error("transport: link refused by peer")         // see RefusedError
 	ErrInsecure     = actor.Error("transport: plain link beyond loopback")   // needs Config.TLS, Config.Secret or Config.Insecure
-	ErrName         = actor.Error("transport: certificate for another name") // it comes from an authority, and names somebody else
+	ErrName         = actor.Error("transport: certificate for another name") // the certificate is trusted but names another host
 )
 
 // A FullError is the refusal of a frame because too much waits for the same peer
@@ -28,7 +28,7 @@ type FullError struct {
 	Peer    member.ID
 	Lane    Lane
 	Waiting int    // bytes that wait already
-	Limit   int    // bytes that may
+	Limit   int    // the queue's capacity in bytes
 	Setting string // that names the limit
 }
 
@@ -94,7 +94,7 @@ func (r Refusal) known() Refusal {
 	return 0
 }
 
-// String gives the name under which [Stats] counts it.
+// String returns the name under which [Stats] counts it.
 func (r Refusal) String() string { return refusalNames[r.known()] }
 
 // lasting tells whether dialing the same incarnation again cannot help. What is
@@ -108,11 +108,10 @@ func (r Refusal) lasting() bool {
 	}
 }
 
-// A RefusedError is a peer's word that it does not want a link of this node, or
-// not any longer.
+// A RefusedError means that a peer refused or closed a link.
 type RefusedError struct {
-	Dialed member.ID // whom this node wanted; UID 0 for whoever is there
-	Peer   member.ID // who answered
+	Dialed member.ID // the intended peer; UID 0 for any incarnation
+	Peer   member.ID // the node that answered
 	Reason Refusal
 	Text   string // the peer's explanation: what it expected and what it was given
 }

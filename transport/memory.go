@@ -10,13 +10,13 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// A Memory is a network inside one process, for tests: the same links as over
-// TCP, on streams that live in memory. It waits on channels and timers alone, so
-// it runs in testing/synctest. All methods are safe for concurrent use.
+// A Memory is a network inside one process, for tests: the same links as over TCP, on streams that
+// live in memory. It waits on channels and timers alone, so it runs in testing/synctest. All
+// methods are safe for concurrent use.
 //
-// Faults are those of a real network between hosts. A cut direction loses
-// nothing and delivers nothing: bytes wait, as TCP sends them again and again,
-// and dials do not come through; both ends notice only by their own time-outs.
+// Faults are those of a real network between hosts. A cut direction loses nothing and delivers
+// nothing: bytes wait, as TCP sends them again and again, and dials do not come through; both ends
+// notice only by their own timeouts.
 type Memory struct {
 	mu        sync.Mutex
 	listeners map[member.Address]*memListener

@@ -11,7 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// ErrGone is the error of [Endpoint].Probe that speaks for a peer's death.
+// ErrGone is returned by [Endpoint].Probe when a peer has certainly stopped.
 const ErrGone = actor.Error("transport: that incarnation is not there")
 
 // Probe is described at [Endpoint].
@@ -74,9 +74,8 @@ func (e *endpoint) hears(id member.ID) bool {
 	return false
 }
 
-// Broke tells of the error of [Handler].LinkDown whether the link ended as it
-// does when the peer's process dies: its connections were closed, reset or
-// refused, without a goodbye and not by this node.
+// Broke reports whether a [Handler].LinkDown error looks like a crash of the peer: connections
+// closed, reset or refused without a closing message.
 func Broke(err error) bool {
 	if errors.Is(err, ErrRefused) {
 		return false

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A Certificate is what this node shows its peers now, for people and probes.
+// A Certificate describes the certificate that this node currently presents.
 type Certificate struct {
 	File      string // it was read from
 	Names     []string

@@ -17,10 +17,8 @@ const (
 	secretInText = "[secret]"
 )
 
-// A Secret is what the nodes of one cluster share, and nobody else knows: 16 to
-// 4096 bytes, best drawn at random (openssl rand -hex 32). It is used for proofs
-// only and never sent; package fmt, log/slog and encoders of text print
-// "[secret]" in its place.
+// A Secret is a cluster's shared secret: 16 to 4096 bytes, preferably random (openssl rand -hex
+// 32). It is never sent, and prints and logs as "[secret]".
 type Secret string
 
 // ReadSecret reads a secret from a file, without the white space around it. The

@@ -37,15 +37,15 @@ type Stats struct {
 
 // LinkStats is the state of one link, for people.
 type LinkStats struct {
-	Peer      member.ID // UID 0: to whoever is at the address
+	Peer      member.ID // UID 0 for any incarnation
 	State     string    // "idle", "dialing", "up", "closing"
 	Since     time.Time // of this state
 	Waiting   int       // bytes, in all lanes
 	Failures  int       // attempts that failed since the link was last up for good
 	LastError string    // of the last attempt or break, empty if none
-	Advice    string    // what somebody can do about it, empty if that is not known
+	Advice    string    // a suggested fix, if one is known
 	Misfit    bool      // the last attempt met a node with another secret, authority or protocol version
-	HungUp    bool      // the last attempt was ended without a word: only one side has TLS, or a proxy has nobody behind it
+	HungUp    bool      // the last attempt was closed silently: only one side uses TLS, or a proxy has no backend
 }
 
 // A drop is why a frame that was taken did not go out.

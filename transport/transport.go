@@ -34,7 +34,7 @@ func (l Lane) Base() Lane { return l & (1<<laneBits - 1) }
 
 func (l Lane) stream() uint32 { return uint32(l >> laneBits) }
 
-// String gives "control", or "user 0" for the first ordinary lane.
+// String returns "control", or "user 0" for the first ordinary lane.
 func (l Lane) String() string {
 	if l.Base() == Control {
 		return "control"
@@ -56,23 +56,19 @@ type Endpoint interface {
 	// Self is the identity that peers know: advertised address and incarnation.
 	Self() member.ID
 
-	// Send queues a payload for exactly this incarnation of a node. It copies
-	// the payload, so the caller may reuse it, and never blocks. An error means
-	// that the frame was certainly not taken: [FullError], [TooLargeError],
-	// [ErrClosed], [ErrQuarantined], [ErrSelf], [ErrLane]. nil promises no more
-	// than that it was queued: frames are lost when a link breaks.
+	// Send queues a payload for exactly this incarnation of a node. It copies the payload, so the
+	// caller may reuse it, and never blocks. An error means that the frame was not accepted:
+	// [FullError], [TooLargeError], [ErrClosed], [ErrQuarantined], [ErrSelf], [ErrLane]. nil
+	// promises no more than that it was queued: frames are lost when a link breaks.
 	Send(to member.ID, lane Lane, payload []byte) error
 
-	// SendWait is Send, except that it waits while too much waits in the lane,
-	// until ctx ends at the latest: then the error wraps a [*FullError] and that of
-	// ctx. Those who wait go on together when half of the lane is free; no order
-	// holds between them.
+	// SendWait is Send, but waits while the lane is full. If ctx ends first, the error wraps a
+	// [*FullError] and that of ctx. Waiters resume in no particular order when half of the lane is
+	// free.
 	SendWait(ctx context.Context, to member.ID, lane Lane, payload []byte) error
 
-	// SendAddress is Send, in the Control lane, to whoever is at the address:
-	// for joining, when no incarnation is known yet. It uses a connection of its
-	// own, so there is no order between it and Send, and no LinkUp; the
-	// connection is closed when it is idle.
+	// SendAddress sends on the Control lane to any incarnation at the address, for joining. It uses
+	// its own connection, which closes when idle, reports no LinkUp and is not ordered with Send.
 	SendAddress(to member.Address, payload []byte) error
 
 	// Quarantine cuts an incarnation off for good: its links are closed, what
@@ -82,27 +78,21 @@ type Endpoint interface {
 	// of many thousands is forgotten first.
 	Quarantine(id member.ID)
 
-	// Disconnect ends the link to an incarnation gracefully: what is queued is
-	// written, the peer has read it or a time-out has passed, then its
-	// connections are closed, in the background. A later Send makes a new link.
+	// Disconnect ends the link to an incarnation gracefully: what is queued is written, the peer
+	// has read it or a timeout has passed, then its connections are closed, in the background. A
+	// later Send makes a new link.
 	Disconnect(id member.ID)
 
-	// Probe tries once to reach an incarnation, on a connection of its own that
-	// ends at once: nil when it answered, whatever but that it is closing. [ErrGone] means that
-	// nobody listens at its address, or another incarnation does, and that nothing is
-	// left of the connections that it had made to this node. Any other error says
-	// nothing about it: a cut cable looks like that, and a paused process. Of this
-	// node itself, Probe tells whether its own listener can be reached. It waits
-	// until ctx ends at the latest.
+	// Probe makes one attempt to reach an incarnation, which may be this node, until ctx ends. It
+	// returns nil if the peer answers and is not closing. [ErrGone] means that the address has no
+	// listener or another incarnation, and that the peer's inbound connections have ended. Any
+	// other error is inconclusive, as for a partition or a paused process.
 	Probe(ctx context.Context, id member.ID) error
 
-	// Close stops taking frames, flushes what is queued until ctx ends (but for
-	// addresses where nobody listened at the last attempt), then closes everything,
-	// the listener last, and waits for all goroutines. With a
-	// ctx that is already over it ends at once and says goodbye to nobody, as a
-	// crash would. It must not be called from a Handler. Close may be called
-	// again and returns the same result; the error names what still runs when a
-	// Handler does not return.
+	// Close stops accepting frames, flushes queues until ctx ends (except to addresses that refuse
+	// connections), closes everything and waits for all goroutines. With a cancelled ctx it acts
+	// like a crash. It is idempotent and must not be called from a Handler. The error names a
+	// Handler call that has not returned.
 	Close(ctx context.Context) error
 
 	// Stats reads all counters and the state of each link.
@@ -120,10 +110,9 @@ type BatchHandler interface {
 
 // A Handler receives. Its methods should return soon.
 type Handler interface {
-	// Receive gets one payload, valid only during the call: keep a copy, not the
-	// slice ([Config].Poison finds those who do). Calls for one lane of one peer
-	// come in order and never overlap; different lanes come concurrently. A
-	// panic is counted and logged, and the connection goes on.
+	// Receive handles one payload, which is valid only during the call ([Config].Poison detects
+	// misuse). Calls are sequential per lane and peer, and concurrent otherwise. A panic is counted
+	// and logged.
 	Receive(from member.ID, lane Lane, payload []byte)
 
 	// LinkUp reports that this node's link to a peer is made: the peer has

@@ -7,20 +7,19 @@ import (
 	"github.com/troupe-go/troupe/actor"
 )
 
-// A Codec turns values into bytes and back. A user's own needs no more than
-// these methods; wiretest.Codec checks one. All must be safe for concurrent
-// use. A panic of a codec becomes a [*PanicError] of the message in hand.
+// A Codec turns values into bytes and back. A user's own needs no more than these methods;
+// wiretest.Codec checks one. All must be safe for concurrent use. A panic of a codec becomes a
+// [*PanicError] of the current message.
 //
-// [CBOR] and [JSON] never see the Reply of a request. A user's own codec gets
-// the request as it is: it leaves the Reply out.
+// [CBOR] and [JSON] never see the Reply of a request. A user's own codec gets the request as it is:
+// it leaves the Reply out.
 type Codec interface {
-	// Name tells the codec from others, in errors and in the schema.
+	// Name identifies the codec in errors and schemas.
 	Name() string
 	// Append appends the encoding of v to dst.
 	Append(dst []byte, v any) ([]byte, error)
-	// Decode fills into, a pointer to a zero value, from the whole of data, and
-	// keeps no part of data. If data has fields that into has not, it fills the
-	// others and returns an error that wraps [ErrUnknownFields].
+	// Decode decodes all of data into a pointer to a zero value, and must not retain data. If data
+	// has unknown fields, it fills the known ones and returns an error wrapping [ErrUnknownFields].
 	Decode(data []byte, into any) error
 }
 

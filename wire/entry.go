@@ -30,8 +30,7 @@ type withCodec struct{ Codec }
 
 func (w withCodec) apply(e *Entry) { e.codec = w.Codec }
 
-// Message names a message that is told. zero only gives the type; T may be a
-// pointer if that is what implements the actor's message type.
+// Message declares a one-way message. zero only supplies the type, which may be a pointer.
 func Message[T any](name string, zero T, opts ...EntryOption) Entry {
 	e := newEntry(name, zero, opts)
 	e.form = told[T]{}

@@ -8,8 +8,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 )
 
-// Pending is the reply that an encoded request waits for. The sender keeps it
-// under a correlation id until the answer comes or it ends by itself.
+// Pending is the ask behind an encoded request, kept under a correlation ID. It is extension API.
 type Pending interface {
 	// Resolve answers with an encoded R, which is decoded before it returns; if
 	// it cannot be decoded the ask fails with the reason.
@@ -17,22 +16,20 @@ type Pending interface {
 	// Fail answers with an error of the recipient's, or of its node: the asker gets
 	// it as it is.
 	Fail(err error)
-	// Reject gives the ask up: see [actor.Promise].
+	// Reject fails an ask that will not be answered; see [actor.Promise].
 	Reject(err error)
-	// OnEnd registers f to run once when nobody waits any more: see
-	// [actor.Promise].
+	// OnEnd registers f to run once when the ask ends.
 	OnEnd(f func())
-	// Deadline is when the asker gives up; false if it does not or that is not
-	// known, and then the keeper sets a bound.
+	// Deadline returns the caller's deadline, if it has a known one.
 	Deadline() (time.Time, bool)
 	// Replier is what [Protocol.Decode] was given for a request that came from
 	// another node and is passed on; nil for an ask of this process.
 	Replier() Replier
 }
 
-// Replier sends the answer of one remote request back. One of its methods is
-// called, at most once. If it has a method Deadline like a context's, that is
-// the asker's, and it goes on with a request that is forwarded.
+// Replier sends the reply to one remote request. It is extension API. At most one of its methods is
+// called, once. An optional Deadline method returns the caller's deadline, which is forwarded with
+// the request.
 type Replier interface {
 	// Reply sends an encoded R. The payload is valid only during the call.
 	Reply(payload []byte) error

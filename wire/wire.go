@@ -1,31 +1,17 @@
-// Package wire names the messages that travel between nodes and turns them
-// into bytes and back.
+// Package wire names and encodes the messages that nodes exchange.
 //
-// A [Protocol] lists, once, the messages that one kind of actor takes from
-// other nodes. Each has a wire name that outlives its Go type, and a [Codec]:
-// [CBOR] unless the entry says otherwise. What is not listed never leaves the
-// node: [Protocol.Check] tells so before the message is put into any queue.
+// A [Protocol] lists the messages of one kind of actor. Each has a wire name that is independent of
+// its Go type, and a [Codec], by default [CBOR]. An unlisted message is refused at Tell.
+// Applications need [MustProtocol], [Message] and [Request]; [Pending], [Replier] and the encoding
+// methods of Protocol are extension API.
 //
-//	var Protocol = wire.MustProtocol[Msg](
-//		wire.Message("door.open", Open{}),
-//		wire.Request("door.count", Count{}),
-//	)
+// A type that cannot be encoded completely is refused when the protocol is created, with the path
+// to the field: a Ref, func, chan, interface, unexported field or recursive type, or fields that a
+// promoted marshaler would omit. An unknown name or a codec's panic fails only that message.
+// Unknown fields are skipped and counted. Encoding is deterministic, and decoded values share no
+// memory with the input.
 //
-// # What is guaranteed
-//
-// A type that could not travel whole (it holds a Ref, a func, a chan, an
-// interface, an unexported field, itself, or fields that a promoted marshaler would
-// leave out) is refused when the protocol is made,
-// with the path to the field. A message from a newer version never breaks a
-// link: an unknown name is an error that the receiver counts, unknown fields
-// are skipped and counted. A codec that panics is an error of that message
-// alone. What Decode returns shares no memory with its input. Equal messages
-// have equal bytes: no map order reaches the wire.
-//
-// # Concurrency
-//
-// All functions and methods are safe for concurrent use; none blocks, except
-// in a user's own codec.
+// All functions and methods are safe for concurrent use.
 package wire
 
 import (
@@ -54,8 +40,7 @@ const (
 	ErrUnencodable = actor.Error("wire: message cannot be encoded")
 	// ErrUndecodable refuses bytes that are not what their name promises.
 	ErrUndecodable = actor.Error("wire: message cannot be decoded")
-	// ErrNotAsked refuses a message that was asked by the sender but is only
-	// told in this node's protocol, so nobody would answer.
+	// ErrNotAsked means that the sender asked, but this node declares the message as one-way.
 	ErrNotAsked = actor.Error("wire: message takes no reply here")
 )
 
@@ -186,8 +171,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// Check tells whether m may travel, without encoding it: nil, or a
-// [*NotNamedError].
+// Check reports whether m may travel, without encoding it: nil, or a [*NotNamedError].
 func (p *Protocol[M]) Check(m M) error {
 	_, err := p.entry(m)
 	return err
@@ -204,10 +188,8 @@ func (p *Protocol[M]) entry(m M) (*listed[M], error) {
 	return nil, &NotNamedError{Type: fmt.Sprint(t), Of: reflect.TypeFor[M]().String()}
 }
 
-// Append appends the name and the payload of m to dst. pending is the reply
-// that m carries, nil if nobody waits for one: the ask of this process, or the
-// one elsewhere that a forwarded request came from. On an error out is dst
-// as it was: a [*NotNamedError], or one that wraps [ErrUnencodable].
+// Append appends the name and payload of m to dst. pending is the open ask in m, or nil. On error
+// it returns dst unchanged with a [*NotNamedError] or an error wrapping [ErrUnencodable].
 func (p *Protocol[M]) Append(dst []byte, m M) (out []byte, pending Pending, err error) {
 	n, err := p.entry(m)
 	if err != nil {
@@ -324,7 +306,7 @@ func (p *Protocol[M]) RoundtripChecked(m M, checkSize func(bytes int) error) (M,
 // or goes is a change which peers of the recorded version do not understand.
 func (p *Protocol[M]) Schema() string { return p.schema }
 
-// Counts says what a protocol could not take as it came, since the start.
+// Counts holds a protocol's encoding and decoding problems since it was created.
 type Counts struct {
 	UnknownNames  uint64            // messages refused for their name
 	UnknownFields uint64            // messages and replies taken without some of their fields

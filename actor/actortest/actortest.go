@@ -1,8 +1,9 @@
-// Package actortest helps to test actors: a system that ends with the test, and probes, which are refs that record
-// what they are told.
+// Package actortest helps to test actors: a system that ends with the test, and probes, which are
+// refs that record what they are told.
 //
-// Everything waits on channels with a deadline, so that it works inside a bubble of testing/synctest, where no real time
-// passes, as well as outside. Probes are safe everywhere; those methods that may fail the test belong to its goroutine.
+// Everything waits on channels with a deadline, so that it works inside a bubble of
+// testing/synctest, where no real time passes, as well as outside. Probes are safe for concurrent
+// use; those methods that may fail the test belong to its goroutine.
 package actortest
 
 import (

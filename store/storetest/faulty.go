@@ -22,7 +22,7 @@ const (
 	Stale             // reads answer what they answered last, as a copy does that is behind
 )
 
-// Faulty is a node's way to a store, which can be bad. It is a [store.Store].
+// Faulty is a [store.Store] that injects faults into calls to another.
 type Faulty struct {
 	store store.Store
 
@@ -44,7 +44,7 @@ type tables struct {
 
 var _ store.Store = (*Faulty)(nil)
 
-// NewFaulty gives a way to the store without a fault.
+// NewFaulty wraps a store, initially without a fault.
 func NewFaulty(s store.Store) *Faulty {
 	return &Faulty{
 		store:   s,
@@ -54,7 +54,7 @@ func NewFaulty(s store.Store) *Faulty {
 	}
 }
 
-// Set has the fault happen to all calls from now on, until it is set anew.
+// Set applies a fault to all following calls.
 func (f *Faulty) Set(fault Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,9 +1,9 @@
-// Package storetest is the suite that every driver of package store passes, and
-// a way to have a store misbehave.
+// Package storetest is the suite that every driver of package store passes, and a way to have a
+// store misbehave.
 //
-// All of it runs in bubbles of testing/synctest, so that no test waits for a
-// lease to run out. A driver whose database has a clock of its own is given one
-// that follows the bubble's: see [Harness.Tick].
+// All of it runs in bubbles of testing/synctest, so that no test waits for a lease to expire. A
+// driver whose database has a clock of its own is given one that follows the bubble's: see
+// [Harness.Tick].
 package storetest
 
 import (

@@ -34,7 +34,7 @@ type Link struct {
 
 // A Recorder is a [transport.Handler] that remembers. The zero value is ready.
 type Recorder struct {
-	// Gate, if not nil, is called by Receive before it takes note; it may block.
+	// Gate, if not nil, is called by Receive before it records the call; it may block.
 	Gate func(Frame)
 
 	mu      sync.Mutex
@@ -52,12 +52,12 @@ func (r *Recorder) Receive(from member.ID, lane transport.Lane, payload []byte) 
 	r.update(func() { r.frames = append(r.frames, f) })
 }
 
-// LinkUp takes note.
+// LinkUp records the call.
 func (r *Recorder) LinkUp(peer member.ID) {
 	r.update(func() { r.links = append(r.links, Link{Peer: peer, Up: true}) })
 }
 
-// LinkDown takes note.
+// LinkDown records the call.
 func (r *Recorder) LinkDown(peer member.ID, err error) {
 	r.update(func() { r.links = append(r.links, Link{Peer: peer, Err: err}) })
 }
