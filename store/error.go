@@ -82,7 +82,7 @@ func (e *ConflictError) Unwrap() error { return ErrConflict }
 
 // NoSeat is the [ErrLeaseLost] of a runner that has no ring lease with that token.
 func NoSeat(r Ring, runner string, token Token) error {
-	return fmt.Errorf("%w: the store knows no seat of %s in %v with token %d", ErrLeaseLost, runner, r, token)
+	return fmt.Errorf("%w: the store has no ring lease of %s in %v with token %d", ErrLeaseLost, runner, r, token)
 }
 
 // Refused reports whether err means that the call certainly had no effect.

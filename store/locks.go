@@ -21,7 +21,7 @@ func (r Ring) String() string { return r.Cluster + "/" + r.Type }
 // Shard names one shard of the ring.
 func (r Ring) Shard(id string) Shard { return Shard{Cluster: r.Cluster, Type: r.Type, ID: id} }
 
-// A Seat is a runner's place in a ring.
+// A Seat describes a runner's ring lease.
 type Seat struct {
 	Runner string // unique to a process, as host:port and incarnation are
 	// Note is opaque metadata for the other runners, such as a weight, of at most [MaxNote] bytes.

@@ -46,7 +46,7 @@ type place struct {
 // NewSeating makes a handle that has no ring lease yet. It starts a goroutine, which ends with
 // [Seating.Close].
 func NewSeating(locks Locks, c SeatingConfig) (*Seating, error) {
-	what := fmt.Sprintf("seat of %s in %v", c.Runner, c.Ring)
+	what := fmt.Sprintf("ring lease of %s in %v", c.Runner, c.Ring)
 	timing, err := timing(what, c.TTL, c.Renew, c.Try, c.Margin)
 	if err := errors.Join(CheckSeat(c.Ring, Seat{Runner: c.Runner, Note: c.Note}, timing.TTL), err); err != nil {
 		return nil, err

@@ -29,7 +29,7 @@ type Shard struct {
 // String returns cluster/type/id.
 func (s Shard) String() string { return s.Cluster + "/" + s.Type + "/" + s.ID }
 
-// A Tenure is one ownership of one shard, in whose name is written.
+// A Tenure is one ownership of a shard: the shard and its fencing epoch.
 type Tenure struct {
 	Shard Shard
 	Epoch Epoch

@@ -27,7 +27,7 @@ func (e *endpoint) accept() {
 			return
 		default: // out of file descriptors, or the peer went before it was taken
 			if failures++; failures == 1 {
-				e.log.Warn("accept", "err", err)
+				e.log.Warn("accept", "error", err)
 			}
 			pause(e.hard, backoff(failures, 5*time.Millisecond, time.Second, 1))
 			continue
@@ -127,7 +127,7 @@ func (u *unfinished) Unwrap() error { return u.err }
 
 // noteUnfinished takes note of a handshake that was not answered.
 func (e *endpoint) noteUnfinished(conn net.Conn, err error) {
-	e.log.Debug("handshake not finished", "remote", conn.RemoteAddr().String(), "err", err)
+	e.log.Debug("handshake not finished", "remote", conn.RemoteAddr().String(), "error", err)
 	u, strange := errors.AsType[*unfinished](err)
 	switch {
 	case !strange: // the answer was not taken

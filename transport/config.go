@@ -139,7 +139,7 @@ func (c *Config) advertised(bound member.Address) (member.Address, error) {
 		a.Port = bound.Port
 	}
 	if unspecified(a.Host) {
-		return a, fmt.Errorf("transport: nobody can dial %v: set Config.Advertise to the address that peers should use", a)
+		return a, fmt.Errorf("transport: peers cannot dial %v: set Config.Advertise to the address that peers should use", a)
 	}
 	return a, nil
 }

@@ -137,7 +137,7 @@ func (e *endpoint) SendAddress(to member.Address, payload []byte) error {
 
 func (e *endpoint) mayCarry(to member.ID, lane Lane) error {
 	if to.UID == 0 {
-		return fmt.Errorf("transport: send to %v: no incarnation given; SendAddress goes to whoever is there", to.Address)
+		return fmt.Errorf("transport: send to %v: no incarnation given; SendAddress sends to any incarnation", to.Address)
 	}
 	if int(lane.Base()) > e.cfg.Lanes {
 		return fmt.Errorf("%w: %v of %d", ErrLane, lane, e.cfg.Lanes)

@@ -207,7 +207,7 @@ func (l *link) failed(err error) {
 		l.e.handler.LinkDown(l.to, err)
 	default:
 		if news { // not each attempt: the cause would drown
-			l.e.log.Log(l.ctx, l.severity(err, before), "link not made", "peer", l.to.String(), "err", err)
+			l.e.log.Log(l.ctx, l.severity(err, before), "link not made", "peer", l.to.String(), "error", err)
 		}
 		l.expire()
 	}
@@ -287,7 +287,7 @@ func (l *link) down(s *session, err error) {
 	}
 	l.mu.Unlock()
 	l.enter(linkIdle, err)
-	l.e.log.Debug("link down", "peer", s.peer.String(), "err", err)
+	l.e.log.Debug("link down", "peer", s.peer.String(), "error", err)
 	if l.to.UID != 0 {
 		l.e.count.linksDown.Add(1)
 		l.e.handler.LinkDown(s.peer, err)

@@ -85,7 +85,7 @@ func (r *renewal) report(err error) {
 	}
 	text := err.Error()
 	if before := r.problem.Swap(&text); before == nil || *before != text {
-		r.log.Warn("new TLS files not used; the certificate in force stays", "err", err, "expires", r.inForce.Load().own.Leaf.NotAfter)
+		r.log.Warn("new TLS files not used; the certificate in force stays", "error", err, "expires", r.inForce.Load().own.Leaf.NotAfter)
 	}
 }
 

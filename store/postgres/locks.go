@@ -79,7 +79,7 @@ RETURNING token`
 	var kept int64
 	c := at(r)
 	c.do(keep, seat.Runner, int64(token), seat.Note, ttl).into(&kept)
-	err := s.carry(ctx, "keep a seat in", c)
+	err := s.carry(ctx, "renew a ring lease in", c)
 	if err == nil && kept == 0 {
 		err = store.NoSeat(r, seat.Runner, token)
 	}

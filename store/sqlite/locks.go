@@ -81,7 +81,7 @@ func (s *Store) Keep(ctx context.Context, r store.Ring, seat store.Seat, token s
 	const keep = `
 UPDATE seats SET note = coalesce(?4, x''), until = clock() + ?5
 WHERE ring = ?1 AND runner = ?2 AND token = ?3`
-	return s.at(ctx, "keep a seat in", r, func(tx *sql.Tx, ring int64) error {
+	return s.at(ctx, "renew a ring lease in", r, func(tx *sql.Tx, ring int64) error {
 		done, err := changed(tx.ExecContext(ctx, keep, ring, seat.Runner, int64(token), seat.Note, ttl.Microseconds()))
 		if err == nil && !done {
 			err = store.NoSeat(r, seat.Runner, token)

@@ -104,7 +104,7 @@ func open(ctx context.Context, c Config, clock clock) (*Store, error) {
 // path find another store, and nobody would notice.
 func (s *Store) inPlace() error {
 	if now, err := os.Stat(s.path); err != nil || !os.SameFile(s.file, now) {
-		return fmt.Errorf("%s was deleted or replaced while it was open: stop all nodes that use it, and start them anew", s.path)
+		return fmt.Errorf("%s was deleted or replaced while it was open: stop all nodes that use it, and restart them", s.path)
 	}
 	return nil
 }

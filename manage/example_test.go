@@ -1,0 +1,29 @@
+package manage_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/manage"
+)
+
+func ExampleHandler() {
+	node, err := troupe.Start(context.Background(), troupe.Config{Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		log.Fatal(err)
+	}
+	handler, err := manage.Handler(node, manage.Options{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Kill()
+	response := httptest.NewRecorder()
+	handler.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/alive", nil))
+	fmt.Println(response.Code)
+	// Output: 200
+}

@@ -1,0 +1,21 @@
+package wire_test
+
+import (
+	"fmt"
+	"log"
+
+	"github.com/troupe-go/troupe/wire"
+)
+
+func Example_addAField() {
+	type OrderV1 struct{ Item string }
+	type OrderV2 struct{ Item, Coupon string }
+	v1 := wire.MustProtocol[OrderV1](wire.Message("shop.order", OrderV1{}))
+	v2 := wire.MustProtocol[OrderV2](wire.Message("shop.order", OrderV2{}))
+	data, _, err := v2.Append(nil, OrderV2{Item: "tea", Coupon: "WINTER"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(v1.Decode(data, nil))
+	// Output: {tea} <nil>
+}
