@@ -1,0 +1,208 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// A Journal is a [Store] that holds the events, snapshots and command results of durable entities.
+// Applications use it through packages entity and persist. A [Ring] names an entity type, and
+// entities are addressed by [EntityKey], independently of their shard.
+type Journal interface {
+	// Commit applies all writes of a batch or none. If it refuses some, the error is [Refusals]
+	// and the others can be sent in a new batch. After [ErrUnknown], repeat the same batch: if it
+	// was applied, Commit returns nil and changes nothing, even if the shards have new owners.
+	Commit(ctx context.Context, b Batch) error
+	// Load returns one History for each query.
+	Load(ctx context.Context, r Ring, queries []Query) ([]History, error)
+	// Results returns the stored result of each command, or the zero Result.
+	Results(ctx context.Context, r Ring, commands []CommandID) ([]Result, error)
+	// ResultKeys returns up to limit keys, greater than after, of an entity's results.
+	ResultKeys(ctx context.Context, r Ring, entity, after string, limit int) ([]string, error)
+	// ExpireResults deletes up to limit results whose TTL has passed, and returns their number.
+	ExpireResults(ctx context.Context, limit int) (int, error)
+	// ShardEvents returns a page of the events after a position, in commit order. Positions count
+	// from 1 without gaps, except for pruned events. Pages are limited as in [State.List].
+	ShardEvents(ctx context.Context, s Shard, after int64, limit int) ([]ShardEvent, error)
+}
+
+// A Batch is one transaction on entities of one type, with at most one write for each.
+type Batch struct {
+	// Writer is a unique name. A writer numbers its batches upwards from 1, and learns the outcome
+	// of each before it sends the next. It is forgotten after [WriterTTL] without a commit.
+	Writer string
+	Number int64
+	Writes []Write
+}
+
+// WriterTTL is how long a batch can be repeated.
+const WriterTTL = 30 * 24 * time.Hour
+
+// A Write is a change to one entity.
+type Write struct {
+	Tenure   Tenure // must be the shard's latest claim
+	Entity   string
+	After    int64     // must be the entity's highest sequence number
+	Events   []Record  // in ascending order, above After
+	Snapshot *Snapshot // replaces the stored one; not below After
+	Prune    int64     // events up to this number are deleted; at most that of Snapshot
+	Results  []Result  // one whose key exists is ignored
+}
+
+// A Record is an encoded event or state.
+type Record struct {
+	Seq      int64
+	Name     string // the type and version of Data
+	Data     []byte
+	Checksum uint32 // computed and verified by the caller
+}
+
+// A Snapshot is an entity's state at a sequence number. A durable-state entity has no other data.
+type Snapshot struct {
+	Record
+	Origin int64 // the sequence number of the entity's last deletion, or 0
+}
+
+// A Result is the stored outcome of a command, used to deduplicate it.
+type Result struct {
+	Key  string
+	Data []byte
+	TTL  time.Duration // not returned by reads
+}
+
+// A CommandID is the address of a Result.
+type CommandID struct{ Entity, Key string }
+
+// A Query selects a page of an entity's events. Pages are limited as in [State.List].
+type Query struct {
+	Entity   string
+	After    int64
+	Limit    int
+	Snapshot bool // also return the snapshot, and skip the events that it covers
+}
+
+// A History answers a Query.
+type History struct {
+	Head     int64    // the highest sequence number of an event or the snapshot
+	Snapshot Snapshot // zero if there is none or it was not requested
+	Events   []Record
+}
+
+// A ShardEvent is an event with its position in its shard.
+type ShardEvent struct {
+	Record
+	Entity   string
+	Position int64
+	Time     time.Time
+}
+
+// Refusals maps the index of each refused write to its error, as returned by [Write.Admit].
+type Refusals map[int]error
+
+func (r Refusals) Error() string {
+	return fmt.Sprintf("%d writes refused: %v", len(r), cmp.Or(r.Unwrap()...))
+}
+
+// Unwrap returns the errors in order of their writes.
+func (r Refusals) Unwrap() (errs []error) {
+	for _, i := range slices.Sorted(maps.Keys(r)) {
+		errs = append(errs, r[i])
+	}
+	return errs
+}
+
+// Admit checks w against the stored epoch and sequence number. It returns a [StaleEpochError], an
+// [ErrConflict], or [ErrBadArgument] for a tenure that was never claimed.
+func (w *Write) Admit(claimed Epoch, head int64) error {
+	switch t := w.Tenure; {
+	case t.Epoch.Compare(claimed) < 0:
+		return &StaleEpochError{Shard: t.Shard, Epoch: t.Epoch, Highest: claimed}
+	case t.Epoch != claimed:
+		return fmt.Errorf("%w: epoch %v of shard %v was not claimed", ErrBadArgument, t.Epoch, t.Shard)
+	case w.After != head:
+		return fmt.Errorf("%w: %s %.80q is at sequence number %d, not %d, under epoch %v",
+			ErrConflict, t.Shard.Type, w.Entity, head, w.After, claimed)
+	}
+	return nil
+}
+
+// Ring returns the entity type of a batch that has passed Check.
+func (b Batch) Ring() Ring { return ringOf(b.Writes[0].Tenure.Shard) }
+
+func ringOf(s Shard) Ring { return Ring{Cluster: s.Cluster, Type: s.Type} }
+
+// Check validates a batch. Drivers call it first.
+func (b Batch) Check() error {
+	if b.Number < 1 || len(b.Writes) == 0 {
+		return fmt.Errorf("%w: batch %d has %d writes", ErrBadArgument, b.Number, len(b.Writes))
+	}
+	refused, seen := Refusals{}, make(map[string]bool, len(b.Writes))
+	for i := range b.Writes {
+		w := &b.Writes[i]
+		if err := w.check(); err != nil {
+			refused[i] = err
+		} else if seen[w.Entity] || ringOf(w.Tenure.Shard) != b.Ring() {
+			refused[i] = fmt.Errorf("%w: entity %.80q is repeated or of another type", ErrBadArgument, w.Entity)
+		}
+		seen[w.Entity] = true
+	}
+	if len(refused) > 0 {
+		return refused
+	}
+	return checkName("writer", b.Writer, maxJournalKey)
+}
+
+func (w *Write) check() error {
+	err := cmp.Or(CheckClaim(w.Tenure), checkName("entity", w.Entity, maxJournalKey))
+	last, covered := w.After, int64(0)
+	for _, e := range w.Events {
+		err, last = cmp.Or(err, e.check(last+1)), e.Seq
+	}
+	if w.Snapshot != nil {
+		err, covered = cmp.Or(err, w.Snapshot.check(max(w.After, 1))), w.Snapshot.Seq
+	}
+	for _, r := range w.Results {
+		err = cmp.Or(err, checkName("result key", r.Key, maxJournalKey), checkRange("result size", int64(len(r.Data)), 0, MaxValue))
+	}
+	return cmp.Or(err, checkRange("prune", w.Prune, 0, covered))
+}
+
+func (r Record) check(lowest int64) error {
+	return cmp.Or(checkName("record name", r.Name, maxJournalKey),
+		checkRange("sequence number", r.Seq, lowest, math.MaxInt64-1),
+		checkRange("record size", int64(len(r.Data)), 0, MaxValue))
+}
+
+func checkRange(what string, n, lo, hi int64) error {
+	if n < lo || n > hi {
+		return fmt.Errorf("%w: %s %d is outside %d to %d", ErrBadArgument, what, n, lo, hi)
+	}
+	return nil
+}
+
+// CheckLoad validates the arguments of [Journal.Load].
+func CheckLoad(r Ring, queries []Query) error {
+	err := CheckRing(r)
+	for _, q := range queries {
+		err = cmp.Or(err, checkName("entity", q.Entity, maxJournalKey), checkRange("limit", int64(q.Limit), 1, MaxPage))
+	}
+	return err
+}
+
+// maxJournalKey keeps an entity, a result key, a type and a cluster within one index entry.
+const maxJournalKey = 640
+
+// EntityKey returns the journal's key for any ID. Ordinary text is unchanged. An ID that is empty,
+// starts with a quote or is not valid text is quoted as in Go; from 512 bytes it ends in a hash.
+func EntityKey(id string) string {
+	if checkName("entity", id, math.MaxInt) != nil || id[0] == '"' {
+		id = strconv.QuoteToASCII(id)
+	}
+	return Key(id, 512)
+}

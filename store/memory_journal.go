@@ -1,0 +1,184 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sort"
+	"time"
+)
+
+var _ Journal = (*Memory)(nil)
+
+// memoryJournal is the journal of a Memory, whose lock guards it.
+type memoryJournal struct {
+	writers map[string]int64
+	streams map[streamID]*stream
+	logs    map[Shard]shardLog
+}
+
+func newMemoryJournal() memoryJournal {
+	return memoryJournal{map[string]int64{}, map[streamID]*stream{}, map[Shard]shardLog{}}
+}
+
+type streamID struct {
+	ring   Ring
+	entity string
+}
+
+type stream struct {
+	head     int64
+	snapshot Snapshot
+	events   []Record
+	results  map[string]storedResult
+}
+
+type storedResult struct {
+	data    []byte
+	expires time.Time
+}
+
+type shardLog struct {
+	position int64
+	events   []ShardEvent
+}
+
+func (j memoryJournal) stream(r Ring, entity string) *stream {
+	if s := j.streams[streamID{r, entity}]; s != nil {
+		return s
+	}
+	return &stream{results: map[string]storedResult{}}
+}
+
+func (j memoryJournal) apply(r Ring, w Write, now time.Time) {
+	s, log := j.stream(r, w.Entity), j.logs[w.Tenure.Shard]
+	for _, e := range w.Events {
+		e = e.clone()
+		log.position++
+		log.events = append(log.events, ShardEvent{e, w.Entity, log.position, now})
+		s.events, s.head = append(s.events, e), e.Seq
+	}
+	if w.Snapshot != nil {
+		s.snapshot, s.head = Snapshot{w.Snapshot.clone(), w.Snapshot.Origin}, max(s.head, w.Snapshot.Seq)
+	}
+	if w.Prune > 0 {
+		s.events = slices.DeleteFunc(s.events, func(e Record) bool { return e.Seq <= w.Prune })
+		log.events = slices.DeleteFunc(log.events, func(e ShardEvent) bool { return e.Entity == w.Entity && e.Seq <= w.Prune })
+	}
+	for _, r := range w.Results {
+		if _, ok := s.results[r.Key]; !ok {
+			s.results[r.Key] = storedResult{slices.Clone(r.Data), now.Add(r.TTL)}
+		}
+	}
+	j.streams[streamID{r, w.Entity}], j.logs[w.Tenure.Shard] = s, log
+}
+
+func (r Record) clone() Record {
+	r.Data = slices.Clone(r.Data)
+	return r
+}
+
+// Commit implements [Journal].
+func (m *Memory) Commit(ctx context.Context, b Batch) error {
+	if err := cmp.Or(b.Check(), ended(ctx)); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.journal.writers[b.Writer] >= b.Number {
+		return nil
+	}
+	refused := Refusals{}
+	for i, w := range b.Writes {
+		if err := w.Admit(m.shard(w.Tenure.Shard).fence.Epoch, m.journal.stream(b.Ring(), w.Entity).head); err != nil {
+			refused[i] = err
+		}
+	}
+	if len(refused) > 0 {
+		return refused
+	}
+	m.journal.writers[b.Writer] = b.Number
+	for _, w := range b.Writes {
+		m.journal.apply(b.Ring(), w, time.Now())
+	}
+	return nil
+}
+
+// Load implements [Journal].
+func (m *Memory) Load(ctx context.Context, r Ring, queries []Query) ([]History, error) {
+	if err := cmp.Or(CheckLoad(r, queries), ended(ctx)); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	found := make([]History, len(queries))
+	for i, q := range queries {
+		s, h := m.journal.stream(r, q.Entity), &found[i]
+		if h.Head = s.head; q.Snapshot {
+			h.Snapshot = Snapshot{s.snapshot.clone(), s.snapshot.Origin}
+		}
+		at := sort.Search(len(s.events), func(i int) bool { return s.events[i].Seq > max(q.After, h.Snapshot.Seq) })
+		for size := 0; at < len(s.events) && len(h.Events) < q.Limit && size < PageBytes; at++ {
+			h.Events, size = append(h.Events, s.events[at].clone()), size+len(s.events[at].Data)
+		}
+	}
+	return found, nil
+}
+
+// Results implements [Journal].
+func (m *Memory) Results(ctx context.Context, r Ring, commands []CommandID) ([]Result, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	found := make([]Result, len(commands))
+	for i, c := range commands {
+		if stored, ok := m.journal.stream(r, c.Entity).results[c.Key]; ok {
+			found[i] = Result{Key: c.Key, Data: slices.Clone(stored.data)}
+		}
+	}
+	return found, ended(ctx)
+}
+
+// ResultKeys implements [Journal].
+func (m *Memory) ResultKeys(ctx context.Context, r Ring, entity, after string, limit int) (keys []string, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for key := range m.journal.stream(r, entity).results {
+		if key > after && len(keys) < limit {
+			keys = append(keys, key)
+		}
+	}
+	return keys, ended(ctx)
+}
+
+// ExpireResults implements [Journal].
+func (m *Memory) ExpireResults(ctx context.Context, limit int) (n int, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	for _, s := range m.journal.streams {
+		for key, r := range s.results {
+			if n < limit && r.expires.Before(now) {
+				delete(s.results, key)
+				n++
+			}
+		}
+	}
+	return n, ended(ctx)
+}
+
+// ShardEvents implements [Journal].
+func (m *Memory) ShardEvents(ctx context.Context, s Shard, after int64, limit int) (page []ShardEvent, err error) {
+	if err := cmp.Or(CheckList(s, "", limit), ended(ctx)); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	events := m.journal.logs[s].events
+	at := sort.Search(len(events), func(i int) bool { return events[i].Position > after })
+	for size := 0; at < len(events) && len(page) < limit && size < PageBytes; at++ {
+		e := events[at]
+		e.Record = e.clone()
+		page, size = append(page, e), size+len(e.Data)
+	}
+	return page, nil
+}

@@ -1,0 +1,154 @@
+package postgres
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+var _ store.Journal = (*Store)(nil)
+
+// indexed starts a script that reads in index order even if the table's statistics are outdated.
+// Otherwise each page of a long history might sort all the rest of it.
+func indexed() *script {
+	var q script
+	q.add(`SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`)
+	return &q
+}
+
+// Load implements [store.Journal].
+func (s *Store) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	if err := store.CheckLoad(r, queries); err != nil {
+		return nil, err
+	}
+	// Each query yields its events, and one row with a head that carries the snapshot.
+	const load = `
+SELECT q.i, r.*
+FROM unnest($3::text[], $4::bigint[], $5::int[], $6::bool[]) WITH ORDINALITY q(entity, after, most, snapshot, i)
+LEFT JOIN LATERAL (SELECT * FROM journal_snapshots WHERE cluster = $1 AND type = $2 AND entity = q.entity LIMIT 1) s ON true,
+LATERAL (
+	SELECT s.seq, s.checksum, s.name, CASE WHEN q.snapshot THEN s.data END, s.origin, greatest(0, s.seq,
+		(SELECT seq FROM journal_events WHERE cluster = $1 AND type = $2 AND entity = q.entity ORDER BY seq DESC LIMIT 1))
+	UNION ALL
+	SELECT seq, checksum, name, data, NULL, NULL FROM (
+		SELECT seq, checksum, name, data, sum(octet_length(data)) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) AS total
+		FROM journal_events
+		WHERE cluster = $1 AND type = $2 AND entity = q.entity AND seq > greatest(q.after, CASE WHEN q.snapshot THEN s.seq END)
+		ORDER BY seq LIMIT q.most
+	) e WHERE total - octet_length(data) < $7
+) r`
+	var entity, after, limit, snapshot column
+	for _, q := range queries {
+		entity.text(q.Entity)
+		after.int(q.After)
+		limit.int(int64(q.Limit))
+		snapshot.text(strconv.FormatBool(q.Snapshot))
+	}
+	found, q := make([]store.History, len(queries)), indexed()
+	q.add(load, r.Cluster, r.Type, entity, after, limit, snapshot, store.PageBytes).raw = func(values [][]byte) error {
+		row := textRow{values: values}
+		h := &found[row.int(0)-1]
+		record := store.Record{Seq: row.int(1), Checksum: uint32(row.int(2)), Name: string(values[3]), Data: row.bytes(4)}
+		if values[6] == nil {
+			h.Events = append(h.Events, record)
+		} else if h.Head = row.int(6); values[4] != nil {
+			h.Snapshot = store.Snapshot{Record: record, Origin: row.int(5)}
+		}
+		return row.err
+	}
+	return found, s.query(ctx, "load from", r.String(), q)
+}
+
+// A textRow parses columns without reflection. NULL is the zero value.
+type textRow struct {
+	values [][]byte
+	err    error
+}
+
+func (r *textRow) int(i int) int64 {
+	if r.values[i] == nil {
+		return 0
+	}
+	n, err := strconv.ParseInt(string(r.values[i]), 10, 64)
+	r.err = errors.Join(r.err, err)
+	return n
+}
+
+func (r *textRow) bytes(i int) []byte {
+	if r.values[i] == nil {
+		return nil
+	}
+	data, err := hex.AppendDecode(nil, r.values[i][len(`\x`):])
+	r.err = errors.Join(r.err, err)
+	return data
+}
+
+func (s *Store) query(ctx context.Context, what, name string, q *script) error {
+	if err := s.data.run(ctx, q); err != nil {
+		return unknown(what, name, err)
+	}
+	return nil
+}
+
+// Results implements [store.Journal].
+func (s *Store) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+	var entity, key column
+	for _, c := range commands {
+		entity.text(c.Entity)
+		key.text(c.Key)
+	}
+	var i int
+	var result store.Result
+	found, q := make([]store.Result, len(commands)), indexed()
+	q.add(`
+SELECT q.i, q.key, r.data FROM unnest($3::text[], $4::text[]) WITH ORDINALITY q(entity, key, i),
+LATERAL (SELECT data FROM journal_results WHERE cluster = $1 AND type = $2 AND entity = q.entity AND key = q.key LIMIT 1) r`,
+		r.Cluster, r.Type, entity, key).into(&i, &result.Key, &result.Data).each(func() { found[i-1] = result })
+	return found, s.query(ctx, "read results of", r.String(), q)
+}
+
+// ResultKeys implements [store.Journal].
+func (s *Store) ResultKeys(ctx context.Context, r store.Ring, entity, after string, limit int) (keys []string, err error) {
+	var key string
+	q := indexed()
+	q.add(`SELECT key FROM journal_results WHERE cluster = $1 AND type = $2 AND entity = $3 AND key > $4 LIMIT $5`,
+		r.Cluster, r.Type, entity, after, max(limit, 0)).into(&key).each(func() { keys = append(keys, key) })
+	err = s.query(ctx, "read result keys of", r.String(), q)
+	return keys, err
+}
+
+// ExpireResults implements [store.Journal].
+func (s *Store) ExpireResults(ctx context.Context, limit int) (int, error) {
+	q := indexed()
+	q.add(`DELETE FROM journal_writers WHERE written < now() - $1`, store.WriterTTL)
+	deleted := q.add(`DELETE FROM journal_results WHERE ctid = ANY (ARRAY(
+	SELECT ctid FROM journal_results WHERE expires < (SELECT clock()) LIMIT $1 FOR UPDATE SKIP LOCKED))`, max(limit, 0))
+	err := s.query(ctx, "expire results in", s.schema, q)
+	return int(deleted.rows), err
+}
+
+// ShardEvents implements [store.Journal].
+func (s *Store) ShardEvents(ctx context.Context, shard store.Shard, after int64, limit int) (page []store.ShardEvent, err error) {
+	if err := store.CheckList(shard, "", limit); err != nil {
+		return nil, err
+	}
+	var e store.ShardEvent
+	var written int64
+	q := indexed()
+	q.add(`
+SELECT seq, name, data, checksum & 4294967295, entity, position, (extract(epoch FROM written) * 1000000)::bigint FROM (
+	SELECT *, sum(octet_length(data)) OVER (ORDER BY position ROWS UNBOUNDED PRECEDING) AS total FROM journal_events
+	WHERE shard = (SELECT id FROM shards WHERE cluster = $1 AND type = $2 AND shard = $3) AND position > $4
+	ORDER BY position LIMIT $5
+) e WHERE total - octet_length(data) < $6 ORDER BY position`, shard.Cluster, shard.Type, shard.ID, after, limit, store.PageBytes).
+		into(&e.Seq, &e.Name, &e.Data, &e.Checksum, &e.Entity, &e.Position, &written).each(func() {
+		e.Time = time.UnixMicro(written)
+		page = append(page, e)
+	})
+	err = s.query(ctx, "read events of", shard.String(), q)
+	return page, err
+}

@@ -1,0 +1,172 @@
+package sqlite
+
+import (
+	"context"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+var _ store.Journal = (*Store)(nil)
+
+const ofEntity = ` WHERE cluster = ?1 AND type = ?2 AND entity = ?3`
+
+func head(q *session, r store.Ring, entity string) (seq int64) {
+	q.query(`SELECT max(coalesce((SELECT max(seq) FROM journal_events`+ofEntity+`), 0),
+		coalesce((SELECT seq FROM journal_snapshots`+ofEntity+`), 0))`, []any{r.Cluster, r.Type, entity}, []any{&seq}, nil)
+	return seq
+}
+
+type shardRow struct {
+	id, position int64
+	epoch        store.Epoch
+}
+
+// Commit implements [store.Journal].
+func (s *Store) Commit(ctx context.Context, b store.Batch) error {
+	if err := b.Check(); err != nil {
+		return err
+	}
+	r := b.Ring()
+	return s.session(ctx, "commit to", r, false, func(q *session) {
+		now := time.Now().UnixMicro()
+		if q.exec(`INSERT INTO journal_writers VALUES (?1, ?2, ?3)
+			ON CONFLICT DO UPDATE SET batch = ?2, written = ?3 WHERE batch < ?2`, b.Writer, b.Number, now) == 0 {
+			return
+		}
+		shards, refused := map[string]*shardRow{}, store.Refusals{}
+		for i, w := range b.Writes {
+			id := w.Tenure.Shard.ID
+			row := shards[id]
+			if row == nil {
+				row = new(shardRow)
+				shards[id] = row
+				q.query(`SELECT id, position, term, n FROM shards WHERE cluster = ?1 AND type = ?2 AND shard = ?3`,
+					[]any{r.Cluster, r.Type, id}, []any{&row.id, &row.position, &row.epoch.Term, &row.epoch.N}, nil)
+			}
+			if err := w.Admit(row.epoch, head(q, r, w.Entity)); err != nil {
+				refused[i] = err
+			} else if len(refused) == 0 {
+				apply(q, r, row, w, now)
+			}
+		}
+		if q.err == nil && len(refused) > 0 {
+			q.err = refused
+		}
+		for _, row := range shards {
+			q.exec(`UPDATE shards SET position = ?2 WHERE id = ?1`, row.id, row.position)
+		}
+	})
+}
+
+func apply(q *session, r store.Ring, shard *shardRow, w store.Write, now int64) {
+	for _, e := range w.Events {
+		shard.position++
+		q.exec(`INSERT INTO journal_events (cluster, type, entity, seq, shard, position, written, checksum, name, data)
+			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, coalesce(?, x''))`,
+			r.Cluster, r.Type, w.Entity, e.Seq, shard.id, shard.position, now, int64(e.Checksum), e.Name, e.Data)
+	}
+	if s := w.Snapshot; s != nil {
+		q.exec(`INSERT INTO journal_snapshots (cluster, type, entity, seq, origin, checksum, name, data)
+			VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, coalesce(?8, x''))
+			ON CONFLICT DO UPDATE SET seq = ?4, origin = ?5, checksum = ?6, name = ?7, data = excluded.data`,
+			r.Cluster, r.Type, w.Entity, s.Seq, s.Origin, int64(s.Checksum), s.Name, s.Data)
+	}
+	if w.Prune > 0 {
+		q.exec(`DELETE FROM journal_events`+ofEntity+` AND seq <= ?4`, r.Cluster, r.Type, w.Entity, w.Prune)
+	}
+	for _, c := range w.Results {
+		q.exec(`INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+			VALUES (?, ?, ?, ?, ?, coalesce(?, x'')) ON CONFLICT DO NOTHING`,
+			r.Cluster, r.Type, w.Entity, c.Key, now+c.TTL.Microseconds(), c.Data)
+	}
+}
+
+// recordColumns masks the checksum, so that a damaged one fails its entity and not the whole read.
+const recordColumns = `seq, name, data, checksum & 0xffffffff`
+
+func recordFields(r *store.Record, more ...any) []any {
+	return append([]any{&r.Seq, &r.Name, &r.Data, &r.Checksum}, more...)
+}
+
+// Load implements [store.Journal].
+func (s *Store) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	if err := store.CheckLoad(r, queries); err != nil {
+		return nil, err
+	}
+	found := make([]store.History, len(queries))
+	return found, s.session(ctx, "load from", r, true, func(q *session) {
+		for i, query := range queries {
+			h, args := &found[i], []any{r.Cluster, r.Type, query.Entity}
+			if h.Head = head(q, r, query.Entity); h.Head == 0 {
+				continue
+			}
+			if query.Snapshot {
+				q.query(`SELECT `+recordColumns+`, origin FROM journal_snapshots`+ofEntity,
+					args, recordFields(&h.Snapshot.Record, &h.Snapshot.Origin), nil)
+			}
+			var e store.Record
+			size := 0
+			q.query(`SELECT `+recordColumns+` FROM journal_events`+ofEntity+` AND seq > ?4 ORDER BY seq`,
+				append(args, max(query.After, h.Snapshot.Seq)), recordFields(&e), func() bool {
+					h.Events, size = append(h.Events, e), size+len(e.Data)
+					return len(h.Events) < query.Limit && size < store.PageBytes
+				})
+		}
+	})
+}
+
+// Results implements [store.Journal].
+func (s *Store) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+	found := make([]store.Result, len(commands))
+	return found, s.session(ctx, "read results of", r, true, func(q *session) {
+		for i, c := range commands {
+			q.query(`SELECT key, data FROM journal_results`+ofEntity+` AND key = ?4`,
+				[]any{r.Cluster, r.Type, c.Entity, c.Key}, []any{&found[i].Key, &found[i].Data}, nil)
+		}
+	})
+}
+
+// ResultKeys implements [store.Journal].
+func (s *Store) ResultKeys(ctx context.Context, r store.Ring, entity, after string, limit int) (keys []string, err error) {
+	err = s.session(ctx, "read result keys of", r, true, func(q *session) {
+		var key string
+		q.query(`SELECT key FROM journal_results`+ofEntity+` AND key > ?4 LIMIT ?5`,
+			[]any{r.Cluster, r.Type, entity, after, max(limit, 0)}, []any{&key}, func() bool {
+				keys = append(keys, key)
+				return true
+			})
+	})
+	return keys, err
+}
+
+// ExpireResults implements [store.Journal].
+func (s *Store) ExpireResults(ctx context.Context, limit int) (n int, err error) {
+	err = s.session(ctx, "expire results", store.Ring{}, false, func(q *session) {
+		now := time.Now()
+		q.exec(`DELETE FROM journal_writers WHERE written < ?`, now.Add(-store.WriterTTL).UnixMicro())
+		n = int(q.exec(`DELETE FROM journal_results
+			WHERE rowid IN (SELECT rowid FROM journal_results WHERE expires < ? LIMIT ?)`, now.UnixMicro(), max(limit, 0)))
+	})
+	return n, err
+}
+
+// ShardEvents implements [store.Journal].
+func (s *Store) ShardEvents(ctx context.Context, shard store.Shard, after int64, limit int) (page []store.ShardEvent, err error) {
+	if err := store.CheckList(shard, "", limit); err != nil {
+		return nil, err
+	}
+	err = s.session(ctx, "read events of", store.Ring{Cluster: shard.Cluster, Type: shard.Type}, true, func(q *session) {
+		var e store.ShardEvent
+		var written int64
+		size := 0
+		q.query(`SELECT `+recordColumns+`, entity, position, written FROM journal_events
+			WHERE shard = (SELECT id FROM shards WHERE cluster = ? AND type = ? AND shard = ?) AND position > ? ORDER BY position`,
+			[]any{shard.Cluster, shard.Type, shard.ID, after}, recordFields(&e.Record, &e.Entity, &e.Position, &written), func() bool {
+				e.Time = time.UnixMicro(written)
+				page, size = append(page, e), size+len(e.Data)
+				return len(page) < limit && size < store.PageBytes
+			})
+	})
+	return page, err
+}
