@@ -42,6 +42,7 @@ type System struct {
 	defaults  *options
 	roundtrip func(any) (any, error) // of all kinds
 	hold      Hold
+	requeued  sync.Map // *Cell[M] to []slot[M]; too rare for a field in every cell
 	letters   deadLetters
 	start     time.Time
 	over      *scope        // of all incarnations that have ended and that nobody waited for

@@ -23,6 +23,7 @@ func (c *Cell[M]) leave(reason StopReason) {
 
 // unwind runs when children and Go functions are gone.
 func (c *Cell[M]) unwind() {
+	c.stashRequeued()
 	if c.own != nil {
 		c.cleanUp()
 	}

@@ -42,6 +42,7 @@ type host[M any] struct {
 	graceful bool        // ending by a drain, which still takes messages that their senders keep
 	gone     atomic.Bool // all entities have ended
 
+	failures  startFailures
 	unstarted map[string][]time.Time // of entities whose Start fails: since when each message waits
 
 	remembered *remembered // what is remembered of them; nil unless the type does
@@ -588,6 +589,7 @@ func (h *host[M]) startFailed(e *entity[M], q *queue[M], cause error) {
 		ask := actor.Track(p.m)
 		return !ask.IsZero() && !ask.Started()
 	})
+	h.failures.record(e.id, cause)
 	r.dropAll(&queue[M]{items: asks}, DropStart, cause)
 	since := h.unstarted[e.id] // no message was consumed since the last attempt
 	for len(since) < q.len() {

@@ -53,6 +53,9 @@ func (t *receipt[M]) Handled() {
 	}
 }
 
+// Requeued marks the message as possibly applied; see [actor.Deferred.Requeue].
+func (t *receipt[M]) Requeued() { t.repeat = true }
+
 func (t *receipt[M]) message() (id MessageID, repeat bool) {
 	return MessageID{Sender: t.from.sender, Shard: t.from.s.shard, Number: t.number}, t.repeat
 }

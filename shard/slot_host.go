@@ -42,6 +42,7 @@ func (s *slot[M]) describeEntities() (text string) {
 	s.mu.Lock()
 	if h := s.host; h != nil {
 		text = h.those("in restart backoff", (*entity[M]).backingOff) + h.those("wait for their turn to start", (*entity[M]).expected)
+		text += h.failures.describe()
 	}
 	s.mu.Unlock()
 	return text + s.describeSlow(time.Now())

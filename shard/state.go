@@ -12,31 +12,43 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A State is what an entity keeps in the node's store (troupe.Config.Store): bytes
-// under keys of its own, which only the owner of its shard can change. Each call
-// names the shard's epoch, and the first one of a tenure claims it. When the store
-// has heard of a newer owner the next write, and every call after it, ends with
-// [store.ErrStaleEpoch], nothing was written, and all entities of the shard are
-// stopped here at once.
+// A State is an entity's key-value data in troupe.Config.Store. Packages entity and persist add
+// recovery and deduplication; use State to manage those yourself.
 //
+// Writes are fenced by the shard's epoch. Once the store knows a newer owner, the next write and
+// all later calls fail with [store.ErrStaleEpoch], and the shard's entities stop on this node.
 // Fencing relies on the database never losing a commit: a failover needs synchronous replication.
 //
 // Any entity ID works. Keys are UTF-8 without NUL; up to 1,977 bytes fit with every ID.
 //
-// Calls wait for the database. An entity may make them in Start and in its
-// behavior, where only its own messages wait with it, and within [actor.Ctx.Go];
-// give them a context with a deadline, such as one derived from c. Any goroutine
-// may use a State. One that outlives its incarnation goes on writing in the name of
-// the same tenure.
+// Calls block, so give them a deadline. A State is safe for concurrent use, and keeps its epoch
+// if it outlives the entity.
 type State struct {
 	of     *fence.Fence
 	prefix string // of the entity's keys in those of its shard
 }
 
-// StateOf gives the state of the entity whose c it is, wherever its shard's home
-// was decided. It reads nothing yet. It is an [ErrNotEntity] for another actor's c,
-// and an [ErrNoStore] on a node without a store.
+// StateOf returns the calling entity's State without reading it. It returns [ErrNotEntity] for
+// other actors and [ErrNoStore] on a node without a store.
 func StateOf[M any](c *actor.Ctx[M]) (*State, error) {
+	f, err := fenceOf(c)
+	if err != nil {
+		return nil, err
+	}
+	return &State{of: f, prefix: fence.StatePrefix + fence.EscapeID.Replace(c.Name()) + "/"}, nil
+}
+
+// OwnerOf returns this node's ownership of the calling entity's shard, for packages that make
+// fenced writes. Errors are as for [StateOf].
+func OwnerOf[M any](c *actor.Ctx[M]) (store.Owner, error) {
+	f, err := fenceOf(c)
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func fenceOf[M any](c *actor.Ctx[M]) (*fence.Fence, error) {
 	r, ok := c.Self().Door().(*router[M])
 	if !ok {
 		return nil, fmt.Errorf("state of actor %s: %w", c.Name(), ErrNotEntity)
@@ -48,7 +60,7 @@ func StateOf[M any](c *actor.Ctx[M]) (*State, error) {
 	if e.host.fence == nil {
 		return nil, fmt.Errorf("state of %s: %w", r.Describe(e.id), ErrNoStore)
 	}
-	return &State{of: e.host.fence, prefix: fence.StatePrefix + fence.EscapeID.Replace(e.id) + "/"}, nil
+	return e.host.fence, nil
 }
 
 // stored returns the store's key for one of the entity's keys. If the ID would make it too long or
@@ -60,7 +72,7 @@ func (s *State) stored(key string) string {
 	return fmt.Sprintf("state#%x/%s", sha256.Sum256([]byte(s.prefix)), key)
 }
 
-// Get reads what is under key. What does not exist has the revision to put it at.
+// Get reads a key. The entry of a missing key has the revision to pass to Put.
 func (s *State) Get(ctx context.Context, key string) (store.Entry, error) {
 	var e store.Entry
 	err := s.of.Claim(ctx)
@@ -74,9 +86,8 @@ func (s *State) Get(ctx context.Context, key string) (store.Entry, error) {
 	return e, nil
 }
 
-// Put writes value, if key is still at the revision that the entity knows, and
-// answers the next one. After an error that is no refusal (see [store.Refused])
-// it may have been done or not, and may be repeated as it is.
+// Put writes value if key is at the given revision, and returns the new one. After an error other
+// than a refusal (see [store.Refused]) the outcome is unknown, and the same call can be repeated.
 func (s *State) Put(ctx context.Context, key string, at store.Revision, value []byte) (store.Revision, error) {
 	var next store.Revision
 	err := s.of.Claim(ctx)
@@ -89,8 +100,8 @@ func (s *State) Put(ctx context.Context, key string, at store.Revision, value []
 	return next, nil
 }
 
-// Delete deletes what is under key, if it is still at that revision, and answers
-// the one to put it at again. Errors are as for Put.
+// Delete removes key if it is at the given revision, and returns the revision for the next Put.
+// Errors are as for Put.
 func (s *State) Delete(ctx context.Context, key string, at store.Revision) (store.Revision, error) {
 	var next store.Revision
 	err := s.of.Claim(ctx)

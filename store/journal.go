@@ -50,7 +50,7 @@ type Write struct {
 	Entity   string
 	After    int64     // must be the entity's highest sequence number
 	Events   []Record  // in ascending order, above After
-	Snapshot *Snapshot // replaces the stored one; not below After
+	Snapshot *Snapshot // replaces the stored one, which must not be newer
 	Prune    int64     // events up to this number are deleted; at most that of Snapshot
 	Results  []Result  // one whose key exists is ignored
 }
@@ -165,7 +165,7 @@ func (w *Write) check() error {
 		err, last = cmp.Or(err, e.check(last+1)), e.Seq
 	}
 	if w.Snapshot != nil {
-		err, covered = cmp.Or(err, w.Snapshot.check(max(w.After, 1))), w.Snapshot.Seq
+		err, covered = cmp.Or(err, w.Snapshot.check(1)), w.Snapshot.Seq
 	}
 	for _, r := range w.Results {
 		err = cmp.Or(err, checkName("result key", r.Key, maxJournalKey), checkRange("result size", int64(len(r.Data)), 0, MaxValue))

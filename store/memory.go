@@ -18,6 +18,7 @@ type Memory struct {
 	clusters map[string]*founding
 	shards   map[Shard]*fencedShard
 	rings    map[Ring]*table
+	journal  memoryJournal
 }
 
 // A founding is one cluster name with its runners by address.
@@ -43,6 +44,7 @@ func NewMemory() *Memory {
 		clusters: map[string]*founding{},
 		shards:   map[Shard]*fencedShard{},
 		rings:    map[Ring]*table{},
+		journal:  newMemoryJournal(),
 	}
 }
 

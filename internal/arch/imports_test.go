@@ -30,6 +30,7 @@ var rules = []rule{
 	{at: "internal/margin", pure: true, may: "internal/member"},
 
 	{at: "internal/layout"},
+	{at: "internal/batch"},
 	{at: "actor", may: "internal/layout"},
 	{at: "actor/actortest", may: "actor"},
 	{at: "wire", may: "actor"},
@@ -44,8 +45,8 @@ var rules = []rule{
 	{at: "internal/lease", pure: true},
 	{at: "store", may: "internal/lease actor"},
 	{at: "store/storetest", may: "store"},
-	{at: "store/sqlite", may: "store", libs: "github.com/ncruces/go-sqlite3 github.com/pressly/goose/v3 golang.org/x/sys"},
-	{at: "store/postgres", may: "store", libs: "github.com/jackc/pgx/v5 github.com/pressly/goose/v3"},
+	{at: "store/sqlite", may: "internal/batch store", libs: "github.com/ncruces/go-sqlite3 github.com/pressly/goose/v3 golang.org/x/sys"},
+	{at: "store/postgres", may: "internal/batch store", libs: "github.com/jackc/pgx/v5 github.com/pressly/goose/v3"},
 	{at: "store/postgres/postgrestest", may: "store store/postgres", libs: "github.com/jackc/pgx/v5"},
 	{at: "", may: "internal/member internal/seldom internal/phi internal/gossip internal/membership internal/wake sbr placement actor wire discover transport store"},
 
@@ -71,6 +72,8 @@ var rules = []rule{
 	{at: "shard/internal/control", may: ". actor internal/drops internal/wake shard/internal/authority shard/internal/coordinator shard/internal/envelope shard/internal/protocol shard/internal/region transport"},
 	{at: "shard/internal/transfer", may: ". shard/internal/control shard/internal/envelope transport"},
 	{at: "shard", may: ". actor internal/drops internal/layout internal/member placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/ring shard/internal/shardid shard/internal/transfer shard/internal/window store transport wire"},
+	{at: "persist", may: "actor internal/batch internal/drops shard store wire"},
+	{at: "entity", may: ". actor internal/drops persist shard store wire"},
 	{at: "manage", may: "internal/member internal/seldom actor . shard"},
 
 	// For tests only: nothing above imports them.

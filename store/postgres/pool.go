@@ -70,6 +70,12 @@ func (p pool) exchange(ctx context.Context, conn *pgx.Conn, s *script) error {
 // read scans the leading columns of each row into r.
 func read(conn *pgx.Conn, rows *pgconn.ResultReader, r *result) error {
 	for n := len(r.dest); rows.NextRow(); {
+		if r.raw != nil {
+			if err := r.raw(rows.Values()); err != nil {
+				return err
+			}
+			continue
+		}
 		if err := pgx.ScanRow(conn.TypeMap(), rows.FieldDescriptions()[:n], rows.Values()[:n], r.dest...); err != nil {
 			return err
 		}

@@ -24,7 +24,8 @@ type script struct {
 type result struct {
 	dest  []any
 	onRow func()
-	rows  int64 // returned or changed
+	raw   func(values [][]byte) error // receives each row as text, in place of dest
+	rows  int64                       // returned or changed
 }
 
 // into has each row scanned into dest.
@@ -65,6 +66,13 @@ func appendLiteral(b []byte, value any) []byte {
 		return append(strconv.AppendInt(append(b, '\''), v, 10), `'::bigint`...)
 	case time.Duration:
 		return fmt.Appendf(b, `'%d seconds %d microseconds'::interval`, v/time.Second, (v % time.Second).Microseconds())
+	case column:
+		return appendString(b, v.literal())
+	case argumentList:
+		for _, arg := range v {
+			b = append(appendLiteral(b, arg), ',')
+		}
+		return b[:len(b)-1]
 	case []string:
 		return appendArray(b, v, "text")
 	case []int64:

@@ -23,3 +23,38 @@ func (f *Faulty) Commit(ctx context.Context, b store.Batch) error {
 	_, err := journal(ctx, f, func(ctx context.Context, j store.Journal) (bool, error) { return true, j.Commit(ctx, b) })
 	return err
 }
+
+// Load implements [store.Journal].
+func (f *Faulty) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	return journal(ctx, f, func(ctx context.Context, j store.Journal) ([]store.History, error) {
+		return j.Load(ctx, r, queries)
+	})
+}
+
+// Results implements [store.Journal].
+func (f *Faulty) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+	return journal(ctx, f, func(ctx context.Context, j store.Journal) ([]store.Result, error) {
+		return j.Results(ctx, r, commands)
+	})
+}
+
+// ResultKeys implements [store.Journal].
+func (f *Faulty) ResultKeys(ctx context.Context, r store.Ring, entity, after string, limit int) ([]string, error) {
+	return journal(ctx, f, func(ctx context.Context, j store.Journal) ([]string, error) {
+		return j.ResultKeys(ctx, r, entity, after, limit)
+	})
+}
+
+// ExpireResults implements [store.Journal].
+func (f *Faulty) ExpireResults(ctx context.Context, limit int) (int, error) {
+	return journal(ctx, f, func(ctx context.Context, j store.Journal) (int, error) {
+		return j.ExpireResults(ctx, limit)
+	})
+}
+
+// ShardEvents implements [store.Journal].
+func (f *Faulty) ShardEvents(ctx context.Context, s store.Shard, after int64, limit int) ([]store.ShardEvent, error) {
+	return journal(ctx, f, func(ctx context.Context, j store.Journal) ([]store.ShardEvent, error) {
+		return j.ShardEvents(ctx, s, after, limit)
+	})
+}

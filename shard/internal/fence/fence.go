@@ -26,6 +26,9 @@ type Fence struct {
 	over     atomic.Pointer[error] // how the store refused it
 }
 
+// Owned implements [store.Owner].
+func (t *Fence) Owned() store.Tenure { return t.Tenure }
+
 // Claim makes the tenure the newest in the store, unless that was done before.
 func (t *Fence) Claim(ctx context.Context) error {
 	if over := t.over.Load(); over != nil {

@@ -1,0 +1,100 @@
+package entity
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A Message is an encoded call. Applications see one only in dead letters and [Sharding] hooks.
+type Message struct {
+	Method  string
+	Arg     []byte
+	Key     string
+	Callers []string // the entities that wait for this call, as type/ID
+	Timer   bool
+	reply   actor.Reply[[]byte]
+}
+
+// WithReply implements [actor.Request].
+func (m Message) WithReply(r actor.Reply[[]byte]) Message {
+	m.reply = r
+	return m
+}
+
+var protocol = wire.MustProtocol[Message](wire.Request("call", Message{}))
+
+type idempotencyKey struct{}
+
+// WithKey attaches an idempotency key to the calls and sends made with the returned context. A
+// durable entity runs the first call with a key and returns its result, or its error, to repeats
+// for [KeyTTL]. A different call to that entity with the same key gets [ErrKeyReused]. An empty key
+// means none. In-memory entities ignore keys.
+func WithKey(ctx context.Context, key string) context.Context {
+	return context.WithValue(ctx, idempotencyKey{}, key)
+}
+
+// A Client reaches the entities of one type from one node. It is safe for concurrent use.
+type Client[S any] struct {
+	of      *Type[S]
+	ref     func(id string) actor.Ref[Message]
+	region  shard.Region
+	capture *Message // see Op.message
+}
+
+// Region returns the type's monitoring and operations interface, or nil in a [Sandbox].
+func (c *Client[S]) Region() shard.Region { return c.region }
+
+func (c *Client[S]) prepare(ctx context.Context, t *Type[S], m *Message) (from *call, err error) {
+	if c == nil || c.of != t {
+		return nil, fmt.Errorf("%w: %s", ErrNotJoined, t.model.Name)
+	}
+	m.Key, _ = ctx.Value(idempotencyKey{}).(string)
+	from, _ = ctx.Value(callKey{}).(*call)
+	return from, nil
+}
+
+func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) ([]byte, error) {
+	from, err := c.prepare(ctx, t, &m)
+	if err != nil {
+		return nil, err
+	}
+	if from != nil && from.running() {
+		m.Callers = append(slices.Clip(from.message.Callers), from.site.name+"/"+from.actor.Name())
+		if callee := t.model.Name + "/" + id; slices.Contains(m.Callers, callee) {
+			return nil, fmt.Errorf("%w: %.100q", ErrCycle, append(m.Callers, callee))
+		}
+		if err := from.sync(); err != nil {
+			return nil, err
+		}
+	}
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, DefaultTimeout)
+		defer cancel()
+	}
+	return actor.Ask(ctx, c.ref(id), m)
+}
+
+func (c *Client[S]) send(ctx context.Context, t *Type[S], id string, m Message) error {
+	from, err := c.prepare(ctx, t, &m)
+	if err != nil {
+		return err
+	}
+	if m.Key == "" && t.durable {
+		m.Key = rand.Text() // no caller will retry after an unknown outcome, so the entity must
+	}
+	if from != nil && from.afterCommit(func(ctx context.Context) {
+		if err := c.ref(id).Tell(ctx, m); err != nil {
+			from.dropped(c.ref(id).String(), m, err)
+		}
+	}) {
+		return nil
+	}
+	return c.ref(id).Tell(ctx, m)
+}

@@ -1,0 +1,185 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// Ctx is the context of a running method. It ends at the caller's deadline, when the entity is
+// forced to stop, or when the method returns. Other goroutines may use it only as a
+// context.Context. To test a method that uses its Ctx, see [Sandbox].
+type Ctx struct{ call *call }
+
+// ID returns the entity's ID.
+func (c Ctx) ID() string { return c.call.actor.Name() }
+
+// Node returns the node that runs the entity.
+func (c Ctx) Node() troupe.ID { return c.call.site.node }
+
+// Log returns the entity's logger.
+func (c Ctx) Log() *slog.Logger { return c.call.actor.Log() }
+
+// Seq returns the number of the entity's events, stored changes and deletions so far.
+func (c Ctx) Seq() int64 {
+	if c.call.tx == nil {
+		return 0
+	}
+	return c.call.tx.Seq()
+}
+
+// Emit applies an event to the state now, and stores it if the method succeeds. An undeclared event
+// fails the call. Validate first: an error after Emit makes the entity reload its state.
+func (c Ctx) Emit(event any) {
+	if c.call.tx == nil {
+		c.call.fail(fmt.Errorf("entity: %s is not event-sourced", c.call.site.name))
+		return
+	}
+	c.call.tx.Emit(event)
+}
+
+// Delete erases the entity's state and events if the method succeeds.
+func (c Ctx) Delete() { c.call.deleted = true }
+
+// AfterCommit runs f once the method has succeeded and its changes are durable, before the reply.
+// A crash may skip f, and a duplicate call does not repeat it. Later methods may be running, so f
+// must not use the state or wait for this entity.
+func (c Ctx) AfterCommit(f func(context.Context)) { c.call.afterCommit(f) }
+
+// Cancel stops the named timer if the method succeeds.
+func (c Ctx) Cancel(timer string) {
+	c.call.timers = append(c.call.timers, func() { c.call.actor.Cancel(timer) })
+}
+
+// Deadline returns the caller's deadline.
+func (c Ctx) Deadline() (time.Time, bool) { return c.call.deadline, true }
+
+// Done implements context.Context.
+func (c Ctx) Done() <-chan struct{} { return c.call.context().Done() }
+
+// Err implements context.Context.
+func (c Ctx) Err() error { return c.call.context().Err() }
+
+type callKey struct{}
+
+// Value implements context.Context. The caller's values are not available.
+func (c Ctx) Value(key any) any {
+	switch key.(type) {
+	case callKey:
+		return c.call
+	case idempotencyKey:
+		return nil
+	}
+	return c.call.context().Value(key)
+}
+
+// transaction is the part of persist.Tx that does not depend on the state type.
+type transaction interface {
+	Seq() int64
+	Emit(event any)
+}
+
+// A call is one run of a method.
+type call struct {
+	site     *site
+	actor    *actor.Ctx[Message]
+	message  Message
+	deadline time.Time
+	tx       transaction               // nil in memory
+	durable  interface{ Sync() error } // nil in memory
+	timers   []func()
+	deleted  bool
+	err      error // from misuse of the Ctx
+
+	mu      sync.Mutex
+	effects []func(context.Context)
+	ctx     context.Context // created on first use
+	cancel  context.CancelFunc
+	ended   bool
+}
+
+func newCall(s *site, a *actor.Ctx[Message], m Message) *call {
+	c := &call{site: s, actor: a, message: m}
+	if p, ok := m.reply.Promise(); ok {
+		c.deadline, _ = p.Deadline()
+	}
+	if c.deadline.IsZero() {
+		c.deadline = time.Now().Add(DefaultTimeout)
+	}
+	return c
+}
+
+func (c *call) context() context.Context {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ctx == nil {
+		if c.ctx, c.cancel = context.WithDeadline(c.actor, c.deadline); c.ended {
+			c.cancel()
+		}
+	}
+	return c.ctx
+}
+
+func (c *call) end() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended = true; c.cancel != nil {
+		c.cancel()
+	}
+}
+
+func (c *call) running() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.ended
+}
+
+// afterCommit reports false if the method has already returned.
+func (c *call) afterCommit(f func(context.Context)) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.ended {
+		c.effects = append(c.effects, f)
+	}
+	return !c.ended
+}
+
+func (c *call) fail(err error) { c.err = cmp.Or(c.err, err) }
+
+// sync keeps a nested call from revealing the uncommitted changes of earlier methods.
+func (c *call) sync() error {
+	if c.durable == nil {
+		return nil
+	}
+	return c.durable.Sync()
+}
+
+func (c *call) startTimers() {
+	for _, f := range c.timers {
+		f()
+	}
+}
+
+// dropped reports a message whose error no caller will see.
+func (c *call) dropped(to string, m Message, err error) {
+	c.site.warnings.Warn("one-way call failed", "one-way", slog.String("to", to), slog.String("method", m.Method), slog.Any("error", err))
+	c.actor.Home().System().Drop(actor.DeadLetter{To: to, Message: m, Reason: actor.ReasonFailed})
+}
+
+func (c *call) reply(data []byte, err error) {
+	switch to := c.message.reply; {
+	case err == nil:
+		_ = to.Send(c.actor, data) // an undeliverable reply is counted as a dead letter
+	case to == actor.Reply[[]byte]{}:
+		c.dropped(c.site.name+"/"+c.actor.Name(), c.message, err)
+	default:
+		_ = to.Fail(c.actor, wire.DecodeError(wire.AppendError(nil, err)))
+	}
+}

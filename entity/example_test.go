@@ -1,0 +1,116 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+)
+
+const ErrFunds = entity.Error("insufficient funds")
+
+type Wallet struct{ Cents int64 }
+
+func (w *Wallet) Deposit(_ entity.Ctx, n int64) (int64, error) {
+	w.Cents += n
+	return w.Cents, nil
+}
+
+func (w *Wallet) Withdraw(_ entity.Ctx, n int64) (int64, error) {
+	if n > w.Cents {
+		return 0, ErrFunds
+	}
+	w.Cents -= n
+	return w.Cents, nil
+}
+
+func (w *Wallet) Balance(entity.Ctx, entity.None) (int64, error) { return w.Cents, nil }
+
+var (
+	Wallets  = entity.Stored[Wallet]("wallet")
+	Deposit  = entity.Method(Wallets, "deposit", (*Wallet).Deposit)
+	Withdraw = entity.Method(Wallets, "withdraw", (*Wallet).Withdraw)
+	Balance  = entity.Method(Wallets, "balance", (*Wallet).Balance)
+)
+
+func Example() {
+	ctx := context.Background()
+	node, err := troupe.Start(ctx, troupe.Config{Store: store.NewMemory()})
+	if err != nil {
+		log.Fatal(err)
+	}
+	wallets, err := Wallets.Join(node)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Kill()
+
+	payment := entity.WithKey(ctx, "payment-17")
+	fmt.Println(Deposit(payment, wallets, "ann", 500))
+	fmt.Println(Deposit(payment, wallets, "ann", 500)) // a retry
+	_, err = Withdraw(ctx, wallets, "ann", 900)
+	fmt.Println(errors.Is(err, ErrFunds))
+	// Output:
+	// 500 <nil>
+	// 500 <nil>
+	// true
+}
+
+func ExampleSandbox() {
+	ctx, sandbox := context.Background(), entity.NewSandbox()
+	wallets, err := Wallets.In(sandbox)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer sandbox.Close()
+
+	fmt.Println(Deposit(ctx, wallets, "ann", 5))
+	sandbox.Restart()
+	fmt.Println(Balance(ctx, wallets, "ann", entity.None{}))
+	// Output:
+	// 5 <nil>
+	// 5 <nil>
+}
+
+type Cart struct{ Items int }
+
+type Added struct {
+	SKU   string
+	Count int
+}
+
+func (c *Cart) Add(ctx entity.Ctx, sku string) (int, error) {
+	ctx.Emit(Added{SKU: sku, Count: 1})
+	return c.Items, nil
+}
+
+func (c *Cart) Apply(event any) {
+	if e, ok := event.(Added); ok {
+		c.Items += e.Count
+	}
+}
+
+func ExampleEventSourced() {
+	type addedV1 struct{ SKU string }
+	carts := entity.EventSourced("cart", (*Cart).Apply,
+		entity.Event[Added]("added.v2"),
+		entity.Upcast("added", func(old addedV1) Added { return Added{SKU: old.SKU, Count: 1} }))
+	add := entity.Method(carts, "add", (*Cart).Add)
+
+	ctx, sandbox := context.Background(), entity.NewSandbox()
+	client, err := carts.In(sandbox)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer sandbox.Close()
+	fmt.Println(add(ctx, client, "ann", "tea"))
+	sandbox.Restart()
+	fmt.Println(add(ctx, client, "ann", "milk"))
+	// Output:
+	// 1 <nil>
+	// 2 <nil>
+}

@@ -1,0 +1,121 @@
+// Package entity runs structs with methods as entities on a cluster.
+//
+// Declare a type with [InMemory], [Stored] or [EventSourced], and its operations with [Method].
+// Call [Type.Join] on every node. An operation can then be called from any node; each entity runs
+// one method at a time.
+//
+// Arguments, results and errors are always encoded, so an entity behaves the same on one node as
+// on many. A durable entity replies only after its commit and applies a redelivered command once.
+// Use [WithKey] to make your own retries safe too.
+package entity
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/shard"
+)
+
+// Error is a constant error that errors.Is recognizes in the caller. Other errors keep only their
+// text, unless they are registered with wire.RegisterError.
+type Error = actor.Error
+
+// Errors of a call.
+const (
+	// ErrCycle means that a method called an entity that is waiting for that method.
+	ErrCycle = Error("entity: call cycle")
+	// ErrUnknownMethod means that the entity's node does not declare the operation.
+	ErrUnknownMethod = Error("entity: unknown method")
+	// ErrNotJoined means that the client is nil, or that [Type.On] found none.
+	ErrNotJoined = Error("entity: type is not joined on this node")
+	// ErrKeyReused means that the key given to [WithKey] was used for a different call.
+	ErrKeyReused = persist.ErrKeyReused
+)
+
+// DefaultTimeout is the deadline of a call whose context has none, and of sends and timers.
+const DefaultTimeout = 30 * time.Second
+
+// A Type is a kind of entity whose state is an S. A new entity has the zero S. Declare all its
+// methods before the first Join.
+type Type[S any] struct {
+	model   persist.Model[S]
+	durable bool
+	methods map[string]method[S]
+	err     error
+}
+
+// InMemory declares entities that lose their state when they move, fail or are passivated.
+func InMemory[S any](name string, options ...Option) *Type[S] {
+	t := &Type[S]{model: persist.Model[S]{Name: name}, methods: map[string]method[S]{}}
+	for _, o := range options {
+		o(&t.model.Options)
+	}
+	return t
+}
+
+// Stored declares entities whose whole state is saved after each method that changes it.
+func Stored[S any](name string, options ...Option) *Type[S] {
+	t := InMemory[S](name, options...)
+	t.durable = true
+	return t
+}
+
+// EventSourced declares entities whose methods call [Ctx.Emit] instead of changing the state.
+// apply folds an event into the state; it must be deterministic and have no other effect. Declare
+// each event type with [Event].
+func EventSourced[S any](name string, apply func(state *S, event any), options ...Option) *Type[S] {
+	t := Stored[S](name, options...)
+	t.model.Apply = apply
+	return t
+}
+
+// Sharding holds a type's placement, passivation and buffer settings. Join sets Name, Start and
+// Protocol.
+type Sharding = shard.Type[Message]
+
+type clientKey[S any] struct{ of *Type[S] }
+
+// Join registers the type on a node, and reports any error in its declaration. A durable type
+// needs a store in troupe.Config. At most one Sharding may be given.
+func (t *Type[S]) Join(n *troupe.Node, sharding ...Sharding) (*Client[S], error) {
+	var typ Sharding
+	if len(sharding) > 1 {
+		return nil, fmt.Errorf("join %q: more than one Sharding", t.model.Name)
+	} else if len(sharding) == 1 {
+		typ = sharding[0]
+	}
+	h, err := newHost(t, n, n.ID(), n.Component)
+	if err != nil {
+		return nil, err
+	}
+	typ.Name, typ.Start, typ.Protocol = t.model.Name, h.start, protocol
+	typ.Backoff = cmp.Or(typ.Backoff, shard.Backoff{Max: 5 * time.Second, Wakes: true})
+	defer close(h.joined)
+	entities, err := shard.Join(n, typ)
+	if err != nil {
+		return nil, err
+	}
+	return h.publish(&Client[S]{of: t, ref: entities.Ref, region: entities.Region()}), nil
+}
+
+// On returns the type's client on the node that runs a method, for calls between entities.
+func (t *Type[S]) On(c Ctx) *Client[S] { return clientSlot(c.call.site.component, t).Load() }
+
+// Schema validates the declaration and describes its operations and stored formats. Compare it
+// with a checked-in copy to notice incompatible changes.
+func (t *Type[S]) Schema() (text string, err error) {
+	if t.durable {
+		text, err = t.model.Schema()
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.methods)) {
+		text += t.methods[name].schema
+	}
+	return "entity " + t.model.Name + "\n" + text, errors.Join(t.err, err)
+}

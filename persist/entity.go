@@ -1,0 +1,182 @@
+package persist
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"reflect"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// An Entity is the durable state of one actor incarnation. Only that actor may call its methods.
+type Entity[M, S any] struct {
+	journal *Journal[S]
+	gate    gate[M]
+	keys    keyFilter
+	image   image[S]
+}
+
+// Recover loads the state of a sharded entity. Call it in Start, and return its error.
+func Recover[M, S any](c *actor.Ctx[M], j *Journal[S]) (*Entity[M, S], error) {
+	owner, err := shard.OwnerOf(c)
+	if err != nil {
+		return nil, err
+	}
+	return RecoverAs(c, j, owner, c.Name())
+}
+
+// RecoverAs is [Recover] for an actor that is not sharded; see [Journal.Singleton].
+func RecoverAs[M, S any](c *actor.Ctx[M], j *Journal[S], owner store.Owner, id string) (*Entity[M, S], error) {
+	if s := owner.Owned().Shard; s != j.ring.Shard(s.ID) {
+		return nil, fmt.Errorf("persist: model %q must have the name of its entity type, %q", j.ring.Type, s.Type)
+	}
+	e := &Entity[M, S]{journal: j}
+	e.gate.actor, e.gate.stream = c, stream{backend: j.backend, owner: owner, entity: store.EntityKey(id)}
+	var err error
+	if e.image, err = load(c, j.model, &e.gate.stream); err != nil {
+		return nil, err
+	}
+	return e, nil
+}
+
+// State returns the state, which may have uncommitted changes. Do not modify it.
+func (e *Entity[M, S]) State() *S { return &e.image.state }
+
+// Sync waits until all earlier commands are durable. Call it before a handler reveals state other
+// than through its reply or [Tx.AfterCommit].
+func (e *Entity[M, S]) Sync() error { return e.gate.sync() }
+
+// Handle runs handler for the actor's current message, unless that is a duplicate. Call it at most
+// once for each message, and return its result from the behavior.
+//
+// If handler returns an error, its changes are undone. reply, which may be nil, receives the
+// handler's result or a duplicate's original result after the commit, possibly on another
+// goroutine. If the commit fails, the actor restarts and the message is normally handled again.
+func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error), reply func([]byte, error)) error {
+	key, check := cmd.identify(e.gate.actor)
+	o := output[M]{reply: reply, identified: key != "", transient: cmd.Transient}
+	w := store.Write{After: e.image.seq}
+	var earlier store.Result
+	_, err := e.gate.status()
+	if err == nil && check {
+		earlier, err = e.lookup(key, cmd.Key != "")
+	}
+	if earlier.Key != "" {
+		o.data, o.err = cmd.decodeResult(earlier.Data)
+	} else if err == nil {
+		w, err = e.execute(handler, &o)
+	}
+	if err != nil {
+		e.gate.abort(err)
+	}
+	if o.message, err = e.gate.actor.Defer(); err != nil {
+		e.gate.abort(err)
+		return err
+	}
+	if key != "" && earlier.Key == "" {
+		w.Results = e.results(cmd, key, &w, &o)
+	}
+	e.gate.submit(w, o)
+	return nil
+}
+
+// results returns what must be stored to recognize a duplicate of the command. An ask that changed
+// nothing needs no record: it is redelivered only if its caller has seen no reply.
+func (e *Entity[M, S]) results(cmd Command, key string, w *store.Write, o *output[M]) []store.Result {
+	ttl := deliveryTTL
+	switch {
+	case o.err != nil && temporary(o.err):
+		return nil
+	case cmd.Key != "":
+		ttl = max(ttl, e.journal.model.KeyTTL)
+	case e.image.seq == w.After && len(o.effects) == 0 && o.message.IsAsk():
+		return nil
+	}
+	return []store.Result{{Key: key, Data: cmd.encodeResult(o.data, o.err), TTL: ttl}}
+}
+
+func (e *Entity[M, S]) lookup(key string, filtered bool) (store.Result, error) {
+	g := &e.gate
+	if filtered && e.keys.due() {
+		if err := g.sync(); err != nil {
+			return store.Result{}, err
+		}
+		e.keys.load(&g.stream)
+	}
+	if filtered && e.keys.add(g.seed, key) {
+		return store.Result{}, nil
+	}
+	if r, ok := g.heldResult(key); ok {
+		return r, nil
+	}
+	return g.results.start(store.CommandID{Entity: g.entity, Key: key})(g.actor)
+}
+
+// execute runs a handler and puts its result in o. An error means that the state is unusable.
+func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M]) (store.Write, error) {
+	unchanged := store.Write{After: e.image.seq}
+	tx := &Tx[S]{State: &e.image.state, model: e.journal.model, image: &e.image, write: unchanged}
+	data, err := handler(tx)
+	if err = cmp.Or(tx.err, err, checkSize("reply", len(data), store.MaxValue-resultHeader)); err == nil {
+		err = tx.finish(&e.gate.stream)
+	}
+	if o.err = err; err != nil {
+		return unchanged, e.rollBack(unchanged.After)
+	}
+	for _, f := range tx.accept {
+		f()
+	}
+	o.data, o.effects = data, tx.effects
+	return tx.write, nil
+}
+
+func (e *Entity[M, S]) rollBack(seq int64) (err error) {
+	m, im := e.journal.model, &e.image
+	if m.Apply == nil {
+		if data, failed := m.encodeState(&im.state); failed != nil || !bytes.Equal(data, im.saved) {
+			im.state, _, err = m.state.Decode(im.saved)
+		}
+		return err
+	}
+	if im.seq == seq {
+		return nil
+	}
+	if err = e.gate.sync(); err == nil { // Apply cannot be undone
+		*im, err = load(e.gate.actor, m, &e.gate.stream)
+	}
+	return err
+}
+
+// Respond is [Entity.Handle] for a request with a typed reply.
+func Respond[M, S, R any](e *Entity[M, S], cmd Command, to actor.Reply[R], handler func(*Tx[S]) (R, error)) error {
+	cached, _ := e.journal.replies.Load(reflect.TypeFor[R]())
+	codec, ok := cached.(*wire.Value[R])
+	if !ok {
+		var err error
+		if codec, err = wire.NewValue[R]("reply", e.journal.model.Codec); err != nil {
+			return err
+		}
+		e.journal.replies.Store(reflect.TypeFor[R](), codec)
+	}
+	return e.Handle(cmd, func(tx *Tx[S]) ([]byte, error) {
+		r, err := handler(tx)
+		if err != nil {
+			return nil, err
+		}
+		return codec.Append(nil, &r)
+	}, func(data []byte, err error) {
+		var r R
+		if err == nil {
+			r, _, err = codec.Decode(data)
+		}
+		if err != nil {
+			_ = to.Fail(e.gate.actor, err) // an undeliverable reply is counted as a dead letter
+			return
+		}
+		_ = to.Send(e.gate.actor, r)
+	})
+}

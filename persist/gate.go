@@ -1,0 +1,207 @@
+package persist
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/store"
+)
+
+// The limits of an entity's next write. Beyond them its handler waits.
+const (
+	maxHeldCommands = 1024
+	maxHeldBytes    = 4 << 20
+)
+
+// A gate holds an entity's output until its changes are durable. One write is in flight at a time,
+// and later commands are merged into the next. It has a goroutine only while it holds output.
+type gate[M any] struct {
+	stream
+	actor *actor.Ctx[M]
+
+	mu      sync.Mutex
+	flying  *round[M] // nil when idle
+	next    *round[M]
+	failure error // final: the state in memory may differ from the stored one
+}
+
+// A round is one write and the output that waits for it.
+type round[M any] struct {
+	write   store.Write
+	bytes   int
+	outputs []output[M]
+	ended   sync.WaitGroup
+}
+
+// An output is what the rest of the system sees of one command.
+type output[M any] struct {
+	message    actor.Deferred[M]
+	identified bool // a second delivery would be recognized
+	transient  bool
+	effects    []func(context.Context)
+	reply      func([]byte, error)
+	data       []byte
+	err        error
+}
+
+func (r *round[M]) merge(w store.Write, o output[M]) {
+	r.write.Events = append(r.write.Events, w.Events...)
+	r.write.Results = append(r.write.Results, w.Results...)
+	r.write.Prune = max(r.write.Prune, w.Prune)
+	if w.Snapshot != nil {
+		if old := r.write.Snapshot; old != nil {
+			r.bytes -= len(old.Data)
+		}
+		r.write.Snapshot = w.Snapshot
+		r.bytes += len(w.Snapshot.Data)
+	}
+	for _, e := range w.Events {
+		r.bytes += rowCost + len(e.Data)
+	}
+	r.bytes += rowCost + len(o.data)
+	r.outputs = append(r.outputs, o)
+}
+
+// submit queues a command's changes, which may be none, and its output.
+func (g *gate[M]) submit(w store.Write, o output[M]) {
+	g.mu.Lock()
+	switch {
+	case g.failure != nil:
+		g.mu.Unlock()
+		o.retry()
+		return
+	case g.flying == nil && w.Snapshot == nil && len(w.Events)+len(w.Results)+len(o.effects) == 0:
+		g.mu.Unlock()
+		g.release(o)
+		return
+	case g.next == nil:
+		g.next = &round[M]{write: store.Write{After: w.After}}
+		g.next.ended.Add(1)
+	}
+	r, ahead := g.next, g.flying
+	r.merge(w, o)
+	if ahead == nil {
+		g.flying, g.next = r, nil
+	}
+	g.mu.Unlock()
+	if ahead == nil {
+		g.actor.Background(func() error { return g.run(r) })
+	} else if len(r.outputs) >= maxHeldCommands || r.bytes >= maxHeldBytes {
+		ahead.ended.Wait()
+	}
+}
+
+func (g *gate[M]) run(r *round[M]) error {
+	for r != nil {
+		if err := g.commit(g.actor, r.write, r.bytes); err != nil {
+			g.discard(err)
+			return err
+		}
+		for _, o := range r.outputs {
+			g.release(o)
+		}
+		g.mu.Lock()
+		r.ended.Done()
+		r, g.flying, g.next = g.next, g.next, nil
+		g.mu.Unlock()
+	}
+	return nil
+}
+
+func (g *gate[M]) release(o output[M]) {
+	for _, effect := range o.effects {
+		g.guard(func() { effect(g.actor) })
+	}
+	if o.reply != nil {
+		g.guard(func() { o.reply(o.data, o.err) })
+	}
+	o.message.Handled()
+}
+
+// guard keeps a panic in one callback from losing the output of other committed commands.
+func (g *gate[M]) guard(f func()) {
+	defer func() {
+		if p := recover(); p != nil {
+			g.log.Error("after-commit callback panicked", slog.String("entity", g.entity), slog.Any("error", p))
+		}
+	}()
+	f()
+}
+
+// discard drops the held output after a failed commit. Each command goes to the next incarnation,
+// unless it might then be applied twice or fail forever.
+func (g *gate[M]) discard(err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	unknown := !store.Refused(err) && !errors.Is(err, errWithdrawn)
+	for i, o := range g.flying.outputs {
+		switch {
+		case unknown && !o.identified, errors.Is(err, store.ErrBadArgument):
+			o.message.Fail(err)
+		case i == 0 && errors.Is(err, store.ErrConflict) && o.message.IsAsk():
+			o.message.Fail(err) // a second writer is a fault that the application should see
+		default:
+			o.retry()
+		}
+	}
+	g.flying.ended.Done()
+	if g.next != nil {
+		for _, o := range g.next.outputs {
+			o.retry()
+		}
+		g.next.ended.Done()
+	}
+	g.flying, g.next, g.failure = nil, nil, err
+}
+
+func (o output[M]) retry() {
+	if o.transient {
+		o.message.Handled()
+	} else {
+		o.message.Requeue()
+	}
+}
+
+// sync waits until no output is held.
+func (g *gate[M]) sync() error {
+	for {
+		r, err := g.status()
+		if r == nil {
+			return err
+		}
+		r.ended.Wait()
+	}
+}
+
+func (g *gate[M]) status() (flying *round[M], failure error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.flying, g.failure
+}
+
+// abort lets earlier commands finish and then fails the actor.
+func (g *gate[M]) abort(err error) {
+	if g.sync() == nil {
+		g.mu.Lock()
+		g.failure = err
+		g.mu.Unlock()
+		g.actor.Background(func() error { return err })
+	}
+}
+
+// heldResult returns the result under key if it may not be stored yet.
+func (g *gate[M]) heldResult(key string) (store.Result, bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, r := range [...]*round[M]{g.flying, g.next} {
+		for i := 0; r != nil && i < len(r.write.Results); i++ {
+			if r.write.Results[i].Key == key {
+				return r.write.Results[i], true
+			}
+		}
+	}
+	return store.Result{}, false
+}

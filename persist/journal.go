@@ -1,0 +1,218 @@
+package persist
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/batch"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Node is what a Journal needs of its node. *troupe.Node implements it.
+type Node interface {
+	Name() string
+	Store() store.Store
+	Log() *slog.Logger
+	Done() <-chan struct{}
+}
+
+// A Journal is one node's connection to the stored data of a [Model]. It ends with the node.
+type Journal[S any] struct {
+	*backend
+	model   *model[S]
+	replies sync.Map // reflect.Type of R to *wire.Value[R]
+}
+
+// Open validates a model and connects it to the node's store. Call it once for each node.
+func Open[S any](n Node, m Model[S]) (*Journal[S], error) {
+	compiled, err := m.compile()
+	if err != nil {
+		return nil, err
+	}
+	db, ok := n.Store().(store.Journal)
+	if !ok {
+		return nil, fmt.Errorf("open %q: %w", m.Name, ErrNoJournal)
+	}
+	ring := store.Ring{Cluster: n.Name(), Type: m.Name}
+	if err := store.CheckRing(ring); err != nil {
+		return nil, err
+	}
+	return &Journal[S]{backend: newBackend(n, db, ring), model: compiled}, nil
+}
+
+// Decode verifies, decodes and upcasts a stored event.
+func (j *Journal[S]) Decode(r store.Record) (event any, err error) { return j.model.decodeEvent(r) }
+
+// Singleton returns the owner to pass to [RecoverAs] in singleton.Type.StartLeased. The lease's
+// token fences out earlier instances.
+func (j *Journal[S]) Singleton(token store.Token) store.Owner {
+	epoch := store.Epoch{Term: 1, N: uint64(token)}
+	return &leaseOwner{j.node.Store(), store.Tenure{Shard: j.ring.Shard("singleton"), Epoch: epoch}}
+}
+
+type leaseOwner struct {
+	state  store.State
+	tenure store.Tenure
+}
+
+func (o *leaseOwner) Owned() store.Tenure             { return o.tenure }
+func (o *leaseOwner) Claim(ctx context.Context) error { return o.state.Claim(ctx, o.tenure) }
+func (o *leaseOwner) Check(err error) error           { return err }
+
+const (
+	writersPerType = 2
+	maxRecoveries  = 64
+	storeTimeout   = 10 * time.Second       // of one request
+	readRetryFor   = 5 * time.Second        // before a failing read fails its entity
+	stopPoll       = 250 * time.Millisecond // polling spares each entity the memory of a Done channel
+	expireEvery    = time.Minute
+	expireBatch    = 5000
+)
+
+// A backend batches the store requests of one type on one node.
+type backend struct {
+	node       Node
+	ctx        context.Context // ends with the node
+	db         store.Journal
+	ring       store.Ring
+	log        *slog.Logger
+	seed       maphash.Seed
+	writers    [writersPerType]*writer
+	histories  *reader[store.Query, store.History]
+	results    *reader[store.CommandID, store.Result]
+	recoveries chan struct{} // a semaphore
+}
+
+func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
+	ctx, cancel := context.WithCancel(context.Background())
+	b := &backend{
+		node: n, ctx: ctx, db: db, ring: ring, log: n.Log().With(slog.String("type", ring.Type)),
+		seed: maphash.MakeSeed(), recoveries: make(chan struct{}, maxRecoveries),
+	}
+	for i := range b.writers {
+		b.writers[i] = newWriter(b)
+	}
+	b.histories, b.results = newReader(b, db.Load), newReader(b, db.Results)
+	go func() {
+		<-n.Done()
+		cancel()
+	}()
+	go b.expireResults()
+	return b
+}
+
+func (b *backend) writerOf(o store.Owner) *writer {
+	sum := 0
+	for _, c := range []byte(o.Owned().Shard.ID) {
+		sum += int(c)
+	}
+	return b.writers[sum%writersPerType]
+}
+
+// request makes one call to the store.
+func (b *backend) request(f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(b.ctx, storeTimeout)
+	defer cancel()
+	return f(ctx)
+}
+
+// retry repeats a request with backoff while its outcome is unknown and again returns true.
+func (b *backend) retry(f func(context.Context) error, again func(error) bool) error {
+	for delay := 10 * time.Millisecond; ; delay = min(2*delay, time.Second) {
+		err := b.request(f)
+		if err == nil || store.Refused(err) || !again(err) || !b.sleep(delay) {
+			return err
+		}
+	}
+}
+
+// retryBriefly rides out a short outage, such as a database restart.
+func (b *backend) retryBriefly(ctx context.Context, f func(context.Context) error) error {
+	began := time.Now()
+	return b.retry(f, func(error) bool { return ctx.Err() == nil && time.Since(began) < readRetryFor })
+}
+
+func (b *backend) sleep(d time.Duration) (running bool) {
+	select {
+	case <-time.After(d):
+		return true
+	case <-b.ctx.Done():
+		return false
+	}
+}
+
+func (b *backend) expireResults() {
+	for deleted := 0; deleted == expireBatch || b.sleep(expireEvery); {
+		err := b.request(func(ctx context.Context) (err error) {
+			deleted, err = b.db.ExpireResults(ctx, expireBatch)
+			return err
+		})
+		if err != nil {
+			deleted = 0
+			b.log.Warn("cannot delete expired command results", slog.Any("error", err))
+		}
+	}
+}
+
+// await waits for done. It gives up within stopPoll of the end of ctx.
+func await(ctx context.Context, done <-chan struct{}) error {
+	poll := time.NewTicker(stopPoll)
+	defer poll.Stop()
+	for {
+		select {
+		case <-done:
+			return nil
+		case <-poll.C:
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// A reader combines concurrent reads of one kind.
+type reader[Q, A any] struct{ queue batch.Queue[*read[Q, A]] }
+
+type read[Q, A any] struct {
+	query  Q
+	answer A
+	err    error
+}
+
+func newReader[Q, A any](b *backend, fetch func(context.Context, store.Ring, []Q) ([]A, error)) *reader[Q, A] {
+	r := new(reader[Q, A])
+	r.queue.Run = func(reads []*read[Q, A]) {
+		queries := make([]Q, len(reads))
+		for i, one := range reads {
+			queries[i] = one.query
+		}
+		var answers []A
+		err := b.retryBriefly(b.ctx, func(ctx context.Context) (err error) {
+			answers, err = fetch(ctx, b.ring, queries)
+			return err
+		})
+		for i, one := range reads {
+			if one.err = err; err == nil {
+				one.answer = answers[i]
+			}
+		}
+	}
+	return r
+}
+
+// start queues a read and returns a function that waits for it.
+func (r *reader[Q, A]) start(query Q) func(context.Context) (A, error) {
+	one := &read[Q, A]{query: query}
+	ticket := r.queue.Add(one, 0)
+	return func(ctx context.Context) (none A, err error) {
+		if err := await(ctx, ticket.Done()); err != nil {
+			r.queue.Cancel(ticket)
+			return none, err
+		}
+		return one.answer, one.err
+	}
+}

@@ -1,0 +1,242 @@
+package persist
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A Model declares how a state of type S is stored. A new entity has the zero S.
+type Model[S any] struct {
+	// Name is the name of the entity type or singleton.
+	Name string
+	// Apply folds an event into the state. It must be deterministic and have no other effect.
+	// If it is nil, handlers change the state directly and the whole state is stored.
+	Apply func(state *S, event any)
+	Options
+}
+
+// Options are the settings of a [Model] that do not depend on its state type.
+type Options struct {
+	// Formats lists the events, and the older versions of events and of the state.
+	Formats []Format
+	// StateName is stored with the state or snapshot. Change it when the stored form becomes
+	// incompatible, and add an [Upcast] for the old name. Default "state".
+	StateName string
+	// Codec encodes events, state and replies. Default [wire.CBOR].
+	Codec wire.Codec
+	// SnapshotEvery is the number of events between snapshots. Default 1000; negative for none.
+	SnapshotEvery int
+	// KeepEvents, if positive, makes each snapshot delete all but that many of the events that it
+	// covers. By default all events are kept.
+	KeepEvents int
+	// KeyTTL is the minimum time for which an idempotency key is remembered. Default 24 h; less
+	// than 1 h counts as 1 h.
+	KeyTTL time.Duration
+}
+
+// A Format is a stored name and its Go type. See [Event] and [Upcast].
+type Format struct {
+	name    string
+	yields  reflect.Type
+	compile func(wire.Codec) (format, error)
+}
+
+type format struct {
+	name, schema string
+	encode       func(any) ([]byte, error) // nil for an old version
+	decode       func([]byte) (any, error)
+}
+
+// Event declares that events of type E are stored under name.
+func Event[E any](name string) Format {
+	return newFormat(name, func(e E) E { return e }, true)
+}
+
+// Upcast declares an old version that is still stored under name. It is converted when read.
+// New is a declared event type or the state type.
+func Upcast[Old, New any](name string, convert func(Old) New) Format {
+	return newFormat(name, convert, false)
+}
+
+func newFormat[Old, New any](name string, convert func(Old) New, current bool) Format {
+	return Format{name, reflect.TypeFor[New](), func(c wire.Codec) (format, error) {
+		v, err := wire.NewValue[Old](name, c)
+		if err != nil {
+			return format{}, err
+		}
+		f := format{name: name, schema: v.Schema(), decode: func(data []byte) (any, error) {
+			old, _, err := v.Decode(data)
+			if err != nil {
+				return nil, err
+			}
+			return convert(old), nil
+		}}
+		if current {
+			f.encode = func(e any) ([]byte, error) {
+				event := e.(Old)
+				return v.Append(nil, &event)
+			}
+		}
+		return f, nil
+	}}
+}
+
+// tombstone names the snapshot of a deleted entity. No format can have this name.
+const tombstone = "(deleted)"
+
+// A model is a validated Model with its codecs.
+type model[S any] struct {
+	Model[S]
+	state     *wire.Value[S] // nil if the state is never stored
+	events    map[string]format
+	oldStates map[string]format
+	byType    map[reflect.Type]format
+}
+
+func (m Model[S]) compile() (*model[S], error) {
+	m.StateName = cmp.Or(m.StateName, "state")
+	m.SnapshotEvery = cmp.Or(m.SnapshotEvery, 1000)
+	m.KeyTTL = cmp.Or(m.KeyTTL, 24*time.Hour)
+	c := &model[S]{m, nil, map[string]format{}, map[string]format{}, map[reflect.Type]format{}}
+	var err error
+	if m.Apply == nil || m.SnapshotEvery > 0 {
+		c.state, err = wire.NewValue[S](m.StateName, m.Codec)
+	}
+	for _, f := range m.Formats {
+		err = errors.Join(err, c.add(f))
+	}
+	for _, f := range m.Formats {
+		if _, ok := c.byType[f.yields]; !ok && err == nil && f.yields != reflect.TypeFor[S]() {
+			err = fmt.Errorf("%q is upcast to %v, which is neither a declared event nor the state", f.name, f.yields)
+		}
+	}
+	switch {
+	case err != nil:
+	case (m.Apply == nil) != (len(c.events) == 0):
+		err = errors.New("declare both Apply and events, or neither")
+	case m.KeyTTL < 0 || m.KeepEvents < 0:
+		err = errors.New("KeyTTL and KeepEvents must not be negative")
+	case m.KeepEvents > 0 && m.SnapshotEvery < 0:
+		err = errors.New("KeepEvents requires snapshots")
+	default:
+		return c, nil
+	}
+	return nil, fmt.Errorf("persist: model %q: %w", m.Name, err)
+}
+
+func (m *model[S]) add(declared Format) error {
+	if declared.compile == nil {
+		return errors.New("zero Format")
+	}
+	f, err := declared.compile(m.Codec)
+	switch {
+	case err != nil:
+		return err
+	case f.name == m.StateName || m.events[f.name].name != "" || m.oldStates[f.name].name != "":
+		return fmt.Errorf("name %q is declared twice", f.name)
+	case f.encode == nil && declared.yields == reflect.TypeFor[S]():
+		m.oldStates[f.name] = f
+	case f.encode == nil:
+		m.events[f.name] = f
+	case m.byType[declared.yields].name != "":
+		return fmt.Errorf("event type %v is declared twice", declared.yields)
+	default:
+		m.events[f.name], m.byType[declared.yields] = f, f
+	}
+	return nil
+}
+
+// Schema validates the model and describes its stored formats.
+func (m Model[S]) Schema() (text string, err error) {
+	c, err := m.compile()
+	if err != nil {
+		return "", err
+	}
+	if c.state != nil {
+		text = c.state.Schema()
+	}
+	for _, formats := range []map[string]format{c.oldStates, c.events} {
+		for _, name := range slices.Sorted(maps.Keys(formats)) {
+			text += formats[name].schema
+		}
+	}
+	return text, nil
+}
+
+var errChecksum = errors.New("checksum mismatch")
+
+func (m *model[S]) decodeEvent(r store.Record) (any, error) {
+	f, ok := m.events[r.Name]
+	if !ok {
+		return nil, fmt.Errorf("unknown event %.80q", r.Name)
+	}
+	if r.Checksum != checksum(r) {
+		return nil, errChecksum
+	}
+	return f.decode(r.Data)
+}
+
+// decodeState is strict about a snapshot's fields, because replay can rebuild a renamed one.
+func (m *model[S]) decodeState(r store.Record) (state S, err error) {
+	defer catch(&err)
+	switch old, isOld := m.oldStates[r.Name]; {
+	case r.Checksum != checksum(r):
+		return state, errChecksum
+	case r.Name == tombstone:
+		return state, nil
+	case isOld:
+		v, err := old.decode(r.Data)
+		state, _ = v.(S)
+		return state, err
+	case r.Name != m.StateName || m.state == nil:
+		return state, fmt.Errorf("unknown state format %.80q", r.Name)
+	}
+	state, unknown, err := m.state.Decode(r.Data)
+	if unknown && m.Apply != nil {
+		err = wire.ErrUnknownFields
+	}
+	return state, err
+}
+
+func (m *model[S]) encodeState(state *S) ([]byte, error) {
+	data, err := m.state.Append(nil, state)
+	return data, cmp.Or(err, checkSize("state", len(data), store.MaxValue))
+}
+
+func checkSize(what string, size, limit int) error {
+	if size > limit {
+		return fmt.Errorf("%w: %s of %d bytes, limit %d", ErrTooLarge, what, size, limit)
+	}
+	return nil
+}
+
+func newRecord(seq int64, name string, data []byte) store.Record {
+	r := store.Record{Seq: seq, Name: name, Data: data}
+	r.Checksum = checksum(r)
+	return r
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// checksum is the CRC-32C of the big-endian sequence number, the name and the data. It is stored.
+func checksum(r store.Record) uint32 {
+	head := append(binary.BigEndian.AppendUint64(make([]byte, 0, 8+len(r.Name)), uint64(r.Seq)), r.Name...)
+	return crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, r.Data)
+}
+
+// catch, when deferred, turns a panic in application code into an error.
+func catch(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v", p)
+	}
+}

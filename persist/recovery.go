@@ -1,0 +1,144 @@
+package persist
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// An image is an entity's state in memory, including uncommitted changes.
+type image[S any] struct {
+	state    S
+	seq      int64
+	snapshot int64  // the sequence number of the last snapshot
+	origin   int64  // that of the last deletion
+	saved    []byte // the encoded state; nil if event-sourced
+}
+
+// A recovery builds an image from a stream.
+type recovery[S any] struct {
+	image[S]
+	model *model[S]
+	from  *stream
+}
+
+func load[S any](ctx context.Context, m *model[S], s *stream) (image[S], error) {
+	r := recovery[S]{model: m, from: s}
+	if err := r.acquire(ctx); err != nil {
+		return r.image, err
+	}
+	defer func() { <-s.recoveries }()
+	err := r.run(ctx)
+	if err == nil && m.Apply == nil {
+		r.saved, err = m.state.Append(nil, &r.state)
+	}
+	return r.image, err
+}
+
+func (r *recovery[S]) acquire(ctx context.Context) error {
+	select {
+	case r.from.recoveries <- struct{}{}:
+		return nil
+	case <-time.After(stopPoll):
+	}
+	select {
+	case r.from.recoveries <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (r *recovery[S]) run(ctx context.Context) error {
+	s := r.from
+	if err := s.retryBriefly(ctx, func(ctx context.Context) error {
+		return cmp.Or(s.owner.Claim(ctx), s.writerOf(s.owner).settled())
+	}); err != nil {
+		return err
+	}
+	page, err := s.histories.start(store.Query{Entity: s.entity, Limit: store.MaxPage, Snapshot: true})(ctx)
+	if err != nil {
+		return err
+	}
+	if r.origin = page.Snapshot.Origin; page.Snapshot.Seq > 0 {
+		state, err := r.model.decodeState(page.Snapshot.Record)
+		if err != nil {
+			return r.withoutSnapshot(ctx, page.Snapshot.Seq, err)
+		}
+		r.state, r.seq, r.snapshot = state, page.Snapshot.Seq, page.Snapshot.Seq
+	}
+	if r.origin > pruneStep { // a crash may have interrupted the deletion
+		if err := s.prune(ctx, page.Head, &page.Snapshot, r.origin); err != nil {
+			return err
+		}
+	}
+	return r.replay(ctx, page)
+}
+
+func (r *recovery[S]) withoutSnapshot(ctx context.Context, seq int64, cause error) error {
+	if r.model.Apply == nil {
+		return r.unreadable(seq, cause)
+	}
+	r.from.log.Warn("snapshot is unreadable; replaying all events",
+		slog.String("entity", r.from.entity), slog.Int64("seq", seq), slog.Any("error", cause))
+	r.seq = r.origin
+	page, err := r.pageAfter(r.seq)(ctx)
+	if err == nil {
+		err = r.replay(ctx, page)
+	}
+	if err != nil {
+		return fmt.Errorf("snapshot %d is unreadable (%w): %w", seq, cause, err)
+	}
+	return nil
+}
+
+func (r *recovery[S]) pageAfter(seq int64) func(context.Context) (store.History, error) {
+	return r.from.histories.start(store.Query{Entity: r.from.entity, After: seq, Limit: store.MaxPage})
+}
+
+// replay applies one page while the next is read.
+func (r *recovery[S]) replay(ctx context.Context, page store.History) (err error) {
+	for head := page.Head; r.seq < head; {
+		if len(page.Events) == 0 {
+			return r.unreadable(r.seq+1, fmt.Errorf("events up to %d are missing", head))
+		}
+		var next func(context.Context) (store.History, error)
+		if last := page.Events[len(page.Events)-1].Seq; last < head {
+			next = r.pageAfter(last)
+		}
+		if err := r.apply(page.Events); err != nil {
+			return r.unreadable(r.seq+1, err)
+		}
+		if err = ctx.Err(); err == nil && next != nil {
+			page, err = next(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *recovery[S]) apply(events []store.Record) (err error) {
+	defer catch(&err)
+	for _, record := range events {
+		if record.Seq != r.seq+1 {
+			return fmt.Errorf("gap in the journal: expected %d, got %d", r.seq+1, record.Seq)
+		}
+		event, err := r.model.decodeEvent(record)
+		if err != nil {
+			return err
+		}
+		r.model.Apply(&r.state, event)
+		r.seq++
+	}
+	return nil
+}
+
+func (r *recovery[S]) unreadable(seq int64, err error) error {
+	return &RecoveryError{Type: r.model.Name, ID: r.from.entity, Seq: seq, Err: err}
+}

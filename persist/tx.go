@@ -1,0 +1,128 @@
+package persist
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"reflect"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Tx collects the changes of one command. It is valid until its handler returns.
+type Tx[S any] struct {
+	// State is the entity's state. An event-sourced entity must change it only through Emit.
+	State *S
+
+	model   *model[S]
+	image   *image[S]
+	write   store.Write
+	bytes   int
+	effects []func(context.Context)
+	accept  []func()
+	deleted bool
+	err     error
+}
+
+// Seq returns the entity's sequence number: the count of its events, state changes and deletions.
+func (tx *Tx[S]) Seq() int64 { return tx.image.seq }
+
+// Emit applies an event to the state now, and stores it if the handler succeeds. An event that is
+// undeclared, too large or not encodable fails the command.
+func (tx *Tx[S]) Emit(event any) {
+	if tx.err == nil {
+		tx.err = tx.emit(event)
+	}
+}
+
+func (tx *Tx[S]) emit(event any) error {
+	f, ok := tx.model.byType[reflect.TypeOf(event)]
+	if !ok {
+		return fmt.Errorf("persist: %T is not a declared event of %s", event, tx.model.Name)
+	}
+	data, err := f.encode(event)
+	tx.bytes += rowCost + len(data)
+	if err := cmp.Or(err, checkSize("event", len(data), store.MaxValue), checkSize("events", tx.bytes, maxHeldBytes)); err != nil {
+		return err
+	}
+	if event, err = f.decode(data); err != nil { // Apply sees exactly what a replay will
+		return err
+	}
+	tx.image.seq++
+	tx.write.Events = append(tx.write.Events, newRecord(tx.image.seq, f.name, data))
+	tx.model.Apply(&tx.image.state, event)
+	return nil
+}
+
+// Delete erases the entity's events and state if the handler succeeds. The next command sees the
+// zero state. The ID and the sequence number stay stored, and so do results until they expire.
+func (tx *Tx[S]) Delete() { tx.deleted = true }
+
+// AfterCommit runs f once the command has succeeded and is durable, before its reply. A crash may
+// skip f, and a duplicate command does not repeat it. An entity's callbacks run in order, but
+// concurrently with its handlers: f must not use the state or wait for the same entity.
+func (tx *Tx[S]) AfterCommit(f func(context.Context)) { tx.effects = append(tx.effects, f) }
+
+// OnSuccess runs f on the actor when the command has succeeded, before its commit. Use it for
+// changes that end with the incarnation, such as timers.
+func (tx *Tx[S]) OnSuccess(f func()) { tx.accept = append(tx.accept, f) }
+
+// finish adds the state, snapshot or tombstone of a successful command to its write.
+func (tx *Tx[S]) finish(s *stream) (err error) {
+	m, im := tx.model, tx.image
+	switch {
+	case tx.deleted:
+		fresh := image[S]{seq: im.seq + 1, origin: im.seq + 1}
+		if m.Apply != nil {
+			tx.write.Prune = fresh.seq
+		} else if fresh.saved, err = m.encodeState(&fresh.state); err != nil {
+			return err
+		}
+		*im = fresh
+		tx.snapshot(tombstone, nil)
+	case m.Apply == nil:
+		return tx.saveState()
+	case len(tx.write.Events) > 0 && m.SnapshotEvery > 0 && im.seq-im.snapshot >= int64(m.SnapshotEvery):
+		if err := tx.saveSnapshot(); err != nil { // the events are enough
+			im.snapshot = im.seq
+			s.log.Warn("snapshot skipped", slog.String("entity", s.entity), slog.Any("error", err))
+		}
+	}
+	return nil
+}
+
+func (tx *Tx[S]) saveState() error {
+	data, err := tx.model.encodeState(&tx.image.state)
+	if err != nil || bytes.Equal(data, tx.image.saved) {
+		return err
+	}
+	if _, _, err := tx.model.state.Decode(data); err != nil {
+		return err
+	}
+	tx.image.seq++
+	tx.image.saved = data
+	tx.snapshot(tx.model.StateName, data)
+	return nil
+}
+
+func (tx *Tx[S]) saveSnapshot() error {
+	data, err := tx.model.encodeState(&tx.image.state)
+	if err != nil {
+		return err
+	}
+	if keep := int64(tx.model.KeepEvents); keep > 0 {
+		if _, _, err := tx.model.state.Decode(data); err != nil {
+			return err
+		}
+		tx.write.Prune = max(0, tx.image.seq-keep)
+	}
+	tx.snapshot(tx.model.StateName, data)
+	return nil
+}
+
+func (tx *Tx[S]) snapshot(name string, data []byte) {
+	tx.image.snapshot = tx.image.seq
+	tx.write.Snapshot = &store.Snapshot{Record: newRecord(tx.image.seq, name, data), Origin: tx.image.origin}
+}

@@ -1,0 +1,187 @@
+package storetest
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// ofJournal lists the tests of store.Journal. They are skipped for a store without one.
+func ofJournal() []test {
+	return []test{
+		{"JournalSnapshotsAndPruning", onJournal(testSnapshots)},
+		{"JournalPER01TwoWriters", onJournal(testTwoWriters)},
+		{"JournalRefusals", onJournal(testRefusals)},
+		{"JournalRepeatedBatch", onJournal(testRepeatedBatch)},
+		{"JournalPER07DistinctIDs", onJournal(testDistinctIDs)},
+		{"JournalPages", onJournal(testJournalPages)},
+		{"JournalResults", onJournal(testResults)},
+	}
+}
+
+type journalTest struct {
+	*world
+	store.Journal
+	state  store.State
+	ring   store.Ring
+	owner  store.Tenure
+	number int64
+}
+
+func onJournal(f func(*testing.T, *journalTest)) func(*testing.T, *world) {
+	return func(t *testing.T, w *world) {
+		s := w.open()
+		db, ok := s.(store.Journal)
+		if !ok {
+			t.Skip("the store has no journal")
+		}
+		j := &journalTest{world: w, Journal: db, state: s, ring: store.Ring{Cluster: "c", Type: "t"}}
+		j.owner = j.claim("1", 1)
+		f(t, j)
+	}
+}
+
+func (j *journalTest) equal(got, want any) {
+	j.t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		j.t.Fatalf("got %.300s, want %.300s", fmt.Sprint(got), fmt.Sprint(want))
+	}
+}
+
+func (j *journalTest) claim(shard string, term uint64) store.Tenure {
+	t := store.Tenure{Shard: j.ring.Shard(shard), Epoch: store.Epoch{Term: term}}
+	j.equal(j.state.Claim(wait(j.t), t), nil)
+	return t
+}
+
+func (j *journalTest) write(entity string, after, events int64) store.Write {
+	w := store.Write{Tenure: j.owner, Entity: entity, After: after}
+	for i := range events {
+		w.Events = append(w.Events, store.Record{Seq: after + i + 1, Name: "e", Data: []byte("\x00\xff" + entity), Checksum: 1<<32 - 1})
+	}
+	return w
+}
+
+func (j *journalTest) commit(writes ...store.Write) error {
+	j.number++
+	return j.Commit(wait(j.t), store.Batch{Writer: "w", Number: j.number, Writes: writes})
+}
+
+func (j *journalTest) load(entity string, snapshot bool) store.History {
+	found, err := j.Load(wait(j.t), j.ring, []store.Query{{Entity: "absent", Limit: 1}, {Entity: entity, Snapshot: snapshot, Limit: 10}})
+	j.equal(err, nil)
+	j.equal(found[0], store.History{})
+	return found[1]
+}
+
+func (j *journalTest) positions(after int64) (all string) {
+	page, err := j.ShardEvents(wait(j.t), j.owner.Shard, after, 10)
+	j.equal(err, nil)
+	for _, e := range page {
+		all += fmt.Sprintf(" %d:%s%d", e.Position, e.Entity, e.Seq)
+	}
+	return strings.TrimSpace(all)
+}
+
+func testSnapshots(_ *testing.T, j *journalTest) {
+	w := j.write("a", 0, 4)
+	w.Snapshot, w.Prune = &store.Snapshot{Record: w.Events[2], Origin: 1}, 2
+	j.equal(j.commit(j.write("b", 0, 1), w), nil)
+	j.equal(j.load("a", true), store.History{Head: 4, Snapshot: *w.Snapshot, Events: w.Events[3:]})
+	j.equal(j.load("a", false), store.History{Head: 4, Events: w.Events[2:]})
+	w = j.write("a", 4, 0)
+	w.Snapshot, w.Prune = &store.Snapshot{Record: store.Record{Seq: 5, Name: "empty"}}, 5
+	j.equal(j.commit(w), nil)
+	j.equal(j.load("a", true).Snapshot.Name, "empty")
+	j.equal(errors.Is(j.commit(j.write("a", 0, 1)), store.ErrConflict), true)
+	j.equal(j.commit(j.write("a", 5, 1)), nil)
+	j.equal(j.positions(0), "1:b1 6:a6")
+}
+
+func testTwoWriters(t *testing.T, j *journalTest) {
+	var all sync.WaitGroup
+	var won atomic.Int32
+	for i := range 8 {
+		all.Go(func() {
+			err := j.Commit(wait(t), store.Batch{Writer: fmt.Sprint(i), Number: 1, Writes: []store.Write{j.write("a", 0, 2)}})
+			if err == nil {
+				won.Add(1)
+			} else if !errors.Is(err, store.ErrConflict) {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	j.equal(won.Load(), int32(1))
+	j.equal(j.positions(0), "1:a1 2:a2")
+}
+
+func testRefusals(_ *testing.T, j *journalTest) {
+	good, stale, unclaimed := j.write("a", 0, 1), j.write("b", 0, 1), j.write("c", 0, 1)
+	stale.Tenure, unclaimed.Tenure.Shard.ID = j.claim("2", 1), "3"
+	newer := j.claim("2", 2)
+	refused, _ := errors.AsType[store.Refusals](j.commit(good, stale, unclaimed, j.write("d", 7, 1)))
+	j.equal(len(refused), 3)
+	j.equal(refused[1], &store.StaleEpochError{Shard: newer.Shard, Epoch: stale.Tenure.Epoch, Highest: newer.Epoch})
+	j.equal(errors.Is(refused[2], store.ErrBadArgument) && errors.Is(refused[3], store.ErrConflict), true)
+	refused, _ = errors.AsType[store.Refusals](j.commit(good, good, j.write("\x00", 0, 1)))
+	j.equal(len(refused), 2)
+	j.equal(j.commit(good), nil)
+	j.equal(j.positions(0), "1:a1")
+}
+
+func testRepeatedBatch(t *testing.T, j *journalTest) {
+	b := store.Batch{Writer: "old", Number: 1, Writes: []store.Write{j.write("a", 0, 1)}}
+	j.equal(j.Commit(wait(t), b), nil)
+	j.owner = j.claim("1", 2)
+	j.equal(j.commit(j.write("a", 1, 1)), nil)
+	j.equal(j.Commit(wait(t), b), nil)
+	j.equal(j.positions(0), "1:a1 2:a2")
+}
+
+func testDistinctIDs(_ *testing.T, j *journalTest) {
+	long := strings.Repeat("é", 3000)
+	var writes []store.Write
+	for _, id := range []string{"a", "a-1", "a-1-2", "A", "a%2d1", long, long + "x", "", `""`, "\x00", "\xff", "NULL", `a'",{$1}\`, " a"} {
+		writes = append(writes, j.write(store.EntityKey(id), 0, 1))
+	}
+	j.equal(j.commit(writes...), nil)
+	for _, w := range writes {
+		j.equal(j.load(w.Entity, true).Events, w.Events)
+	}
+	j.ring.Type = "other"
+	j.equal(j.load("a", true), store.History{})
+}
+
+func testJournalPages(_ *testing.T, j *journalTest) {
+	large := j.write("b", 0, 3)
+	for i := range large.Events {
+		large.Events[i].Data = make([]byte, store.PageBytes/2)
+	}
+	j.equal(j.commit(j.write("a", 0, 12), large), nil)
+	j.equal(j.load("a", true), store.History{Head: 12, Events: j.write("a", 0, 10).Events})
+	j.equal(len(j.load("b", true).Events), 2)
+	j.equal(j.positions(11), "12:a12 13:b1 14:b2")
+}
+
+func testResults(t *testing.T, j *journalTest) {
+	w := j.write("a", 0, 0)
+	w.Results = []store.Result{{Key: "short", TTL: time.Second}, {Key: "long", Data: []byte("first"), TTL: time.Hour}}
+	j.equal(j.commit(w), nil)
+	w.Results[1].Data = []byte("second")
+	j.equal(j.commit(w), nil)
+	keys, err := j.ResultKeys(wait(t), j.ring, "a", "m", 10)
+	j.equal([]any{keys, err}, []any{[]string{"short"}, nil})
+	j.pass(2 * time.Second)
+	n, err := j.ExpireResults(wait(t), 10)
+	j.equal([]any{n, err}, []any{1, nil})
+	found, err := j.Results(wait(t), j.ring, []store.CommandID{{Entity: "a", Key: "short"}, {Entity: "a", Key: "long"}, {Entity: "b", Key: "long"}})
+	j.equal([]any{found, err}, []any{[]store.Result{{}, {Key: "long", Data: []byte("first")}, {}}, nil})
+}

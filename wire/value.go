@@ -1,0 +1,62 @@
+package wire
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"unsafe"
+)
+
+// A Value encodes one Go type without a message name, as stored data needs. It is safe for
+// concurrent use.
+type Value[T any] struct {
+	codec  Codec
+	plan   *plan
+	schema string
+}
+
+// NewValue checks, as [NewProtocol] does, that the codec encodes all of T. A nil codec means
+// [CBOR]. A codec with a method For(reflect.Type) Codec may name another one for T. name appears
+// in errors and in the schema.
+func NewValue[T any](name string, c Codec) (*Value[T], error) {
+	if selector, ok := c.(interface{ For(reflect.Type) Codec }); ok {
+		c = selector.For(reflect.TypeFor[T]())
+	}
+	if c == nil {
+		c = CBOR
+	}
+	var zero T
+	p, err := NewProtocol[T](Message(name, zero, With(c)))
+	if err != nil {
+		return nil, err
+	}
+	return &Value[T]{c, p.only.message, "value" + p.schema[len("tell"):]}, nil
+}
+
+// Append appends the encoding of *x to dst. An error wraps [ErrUnencodable].
+func (v *Value[T]) Append(dst []byte, x *T) ([]byte, error) {
+	if v.plan != nil {
+		return v.plan.append(dst, unsafe.Pointer(x)), nil
+	}
+	out, err := appendValue(v.codec, dst, *x)
+	if err != nil {
+		return dst, fmt.Errorf("%w: %v: %w", ErrUnencodable, reflect.TypeFor[T](), err)
+	}
+	return out, nil
+}
+
+// Decode returns the value in data, and whether data has fields that T lacks. An error wraps
+// [ErrUndecodable].
+func (v *Value[T]) Decode(data []byte) (x T, unknownFields bool, err error) {
+	if v.plan.decode(data, unsafe.Pointer(&x)) {
+		return x, false, nil
+	}
+	into := new(T)
+	if err = decodeValue(v.codec, data, into); err != nil && !errors.Is(err, ErrUnknownFields) {
+		return x, false, fmt.Errorf("%w: %v: %w", ErrUndecodable, reflect.TypeFor[T](), err)
+	}
+	return *into, err != nil, nil
+}
+
+// Schema describes the encoding, like [Protocol.Schema].
+func (v *Value[T]) Schema() string { return v.schema }
