@@ -21,6 +21,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/internal/puts"
 )
 
 // Config says where the database is and how it is used.
@@ -58,6 +59,7 @@ type Store struct {
 	control  pool // leases, membership and shard locks, which must not queue behind writes
 	borrowed bool // data belongs to the application
 	schema   string
+	puts     *puts.Group
 }
 
 var _ store.Store = (*Store)(nil)
@@ -82,6 +84,7 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{schema: cmp.Or(c.Schema, "troupe"), borrowed: c.Pool != nil}
+	s.puts = puts.New(2*cmp.Or(c.Timeout, defaultTimeout), s.putMany)
 	start := preamble(s.schema, cmp.Or(c.Timeout, defaultTimeout))
 	s.data, s.control = pool{c.Pool, start}, pool{nil, start}
 	reserved := settings.Copy()

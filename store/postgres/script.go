@@ -66,6 +66,8 @@ func appendLiteral(b []byte, value any) []byte {
 		return append(strconv.AppendInt(append(b, '\''), v, 10), `'::bigint`...)
 	case time.Duration:
 		return fmt.Appendf(b, `'%d seconds %d microseconds'::interval`, v/time.Second, (v % time.Second).Microseconds())
+	case script: // a fragment of a statement
+		return append(b, v.sql[:len(v.sql)-len(";\n")]...)
 	case column:
 		return appendString(b, v.literal())
 	case argumentList:

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/internal/puts"
 )
 
 // The statements of a write share their arguments: $1 to $3 name the shard, $4 and $5 are the
@@ -82,6 +83,12 @@ func (s *Store) Put(ctx context.Context, t store.Tenure, key string, at store.Re
 	if err := store.CheckWrite(t, key, value); err != nil {
 		return 0, err
 	}
+	return s.puts.Do(ctx, puts.Put{Tenure: t, Key: key, At: at, Value: value}, func() (store.Revision, error) {
+		return s.putOne(ctx, t, key, at, value)
+	})
+}
+
+func (s *Store) putOne(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
 	if done, err := s.putOwned(ctx, t, key, at, value); err != nil {
 		return 0, unknown("put to", t.Shard.String(), err)
 	} else if done {

@@ -35,6 +35,7 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/internal/puts"
 )
 
 // Config says where the file is and how it is used.
@@ -60,6 +61,7 @@ type Store struct {
 	state chan struct{} // holds a token while a call of store.State has, or waits for, the connection
 	path  string
 	file  os.FileInfo // what was at the path when it was opened
+	puts  *puts.Group
 }
 
 var _ store.Store = (*Store)(nil)
@@ -96,7 +98,9 @@ func open(ctx context.Context, c Config, clock clock) (*Store, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), db.Close())
 	}
-	return &Store{db: db, state: make(chan struct{}, 1), path: path, file: file}, nil
+	s := &Store{db: db, state: make(chan struct{}, 1), path: path, file: file}
+	s.puts = puts.New(c.Busy+time.Minute, s.putMany)
+	return s, nil
 }
 
 // inPlace is an error when the file that is open is not the one at the path any

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/internal/puts"
 )
 
 // A fenced is a transaction that may write to a shard.
@@ -90,6 +91,12 @@ func (s *Store) Put(ctx context.Context, t store.Tenure, key string, at store.Re
 	if err := store.CheckWrite(t, key, value); err != nil {
 		return 0, err
 	}
+	return s.puts.Do(ctx, puts.Put{Tenure: t, Key: key, At: at, Value: value}, func() (store.Revision, error) {
+		return s.putOne(ctx, t, key, at, value)
+	})
+}
+
+func (s *Store) putOne(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
 	const put = `
 INSERT INTO state (shard, key, revision, term, n, value) VALUES (?1, ?2, ?3, ?4, ?5, coalesce(?6, x''))
 ON CONFLICT (shard, key) DO UPDATE
