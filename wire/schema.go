@@ -49,7 +49,7 @@ func (s schema) entry(e Entry) (string, error) {
 			verb, answer = "ask", ": "+reply.String()
 		}
 		head := fmt.Sprintf("%s %s %s%s", verb, e.name, e.codec.Name(), answer)
-		return section(head, []string{e.typ.String() + " in its own form"}), nil
+		return section(head, []string{e.typ.String() + " in its own form"}), checkFallback(e)
 	}
 	ts := s.codecs[c.Name()]
 	if ts == nil {

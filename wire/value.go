@@ -60,3 +60,24 @@ func (v *Value[T]) Decode(data []byte) (x T, unknownFields bool, err error) {
 
 // Schema describes the encoding, like [Protocol.Schema].
 func (v *Value[T]) Schema() string { return v.schema }
+
+// checkFallback validates the types of an entry that its codec passes on to a built-in one.
+func checkFallback(e Entry) error {
+	selector, ok := e.codec.(interface{ For(reflect.Type) Codec })
+	if !ok {
+		return nil
+	}
+	message, reply := e.form.types()
+	for _, t := range []reflect.Type{message, reply} {
+		if t == nil {
+			continue
+		}
+		if c, ok := selector.For(t).(structural); ok {
+			ts := &types{codec: c.Name(), names: map[reflect.Type]string{}, sections: map[string]string{}}
+			if _, err := ts.walk(c.rules()).message(t, t.String()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
