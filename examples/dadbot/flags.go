@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/examples/dadbot/dad"
 	"github.com/troupe-go/troupe/examples/dadbot/house"
 	"github.com/troupe-go/troupe/examples/dadbot/settings"
+	"github.com/troupe-go/troupe/examples/internal/nodeapp"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -55,11 +56,11 @@ type nodeOptions struct {
 	http, manage string
 	audit        string // a path, or empty
 	level        *slog.LevelVar
-	token        string        // of the management API, or empty: read-only
-	store        database      // nil for none
-	house        house.Config  // without its recorder and log
-	warnings     []error       // of settings that are ignored
-	settings     *settings.Set // where all this comes from
+	token        string           // of the management API, or empty: read-only
+	store        nodeapp.Database // nil for none
+	house        house.Config     // without its recorder and log
+	warnings     []error          // of settings that are ignored
+	settings     *settings.Set    // where all this comes from
 }
 
 // nodeFlags are the settings of a node as they were written.
@@ -93,9 +94,7 @@ func newNodeFlags(i int) *nodeFlags {
 
 func (f *nodeFlags) addressFlags(i int) {
 	s := f.set.Section("addresses")
-	s.StringVar(&f.opts.http, "http", local(8080+i), "`address` of the chats and the page")
-	s.StringVar(&f.opts.manage, "manage", local(8551+i), "`address` of the management API")
-	s.StringVar(&f.listen, "listen", local(defaultPort+i), "`address` for other nodes")
+	nodeapp.AddressFlags(s, i, "the chats and the page", &f.opts.http, &f.opts.manage, &f.listen)
 	s.StringVar(&f.opts.house.Cluster.Advertise, "advertise", "", "`address` that other nodes dial (default: -listen)")
 }
 
@@ -158,7 +157,7 @@ func (f *nodeFlags) times() []setting {
 	}
 }
 
-const defaultPort = 25520
+const defaultPort = nodeapp.FirstPort
 
 func local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
@@ -183,7 +182,7 @@ func parseNode(args []string, help io.Writer) (nodeOptions, error) {
 		return nodeOptions{}, badUsage("%q is one argument too many: a node takes its number and flags", rest[0])
 	}
 	if err := f.check(i); err != nil {
-		return nodeOptions{}, usageError{f.set.Mention(err)}
+		return nodeOptions{}, usageError{Err: f.set.Mention(err)}
 	}
 	f.opts.warnings, f.opts.settings = warnings, f.set
 	return f.opts, nil

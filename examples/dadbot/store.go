@@ -8,15 +8,10 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/troupe-go/troupe/examples/dadbot/settings"
+	"github.com/troupe-go/troupe/examples/internal/nodeapp"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/sqlite"
 )
-
-// A database is one that -store names. It is opened when the node starts.
-type database func(ctx context.Context) (store.Store, error)
 
 // storeFlag declares the database that all nodes share.
 func (f *nodeFlags) storeFlag(s *flag.FlagSet) {
@@ -53,33 +48,8 @@ func (f *nodeFlags) checkStore() (err error) {
 	case c.RequiredContacts != 0:
 		return badUsage("-required-contacts is %d, and the -store decides who founds the cluster: leave it out", c.RequiredContacts)
 	}
-	f.opts.store, err = parseStore(f.store)
+	f.opts.store, err = nodeapp.ParseStore(f.store)
 	return err
-}
-
-// parseStore reads a database as -store names it. What it says of a wrong one
-// shows no password.
-func parseStore(text string) (database, error) {
-	const use = "use sqlite:FILE or postgres://USER@HOST/DATABASE"
-	kind, rest, named := strings.Cut(text, ":")
-	switch {
-	case !named:
-		return nil, badUsage("-store: %.40q names no database: %s", text, use)
-	case kind == "sqlite" && (rest == "" || strings.HasPrefix(rest, "//")):
-		return nil, badUsage("-store: write the file as it is, such as sqlite:dadbot.db or sqlite:/var/lib/dadbot.db")
-	case kind == "sqlite":
-		return func(ctx context.Context) (store.Store, error) {
-			return sqlite.Open(ctx, sqlite.Config{Path: rest})
-		}, nil
-	case (kind == "postgres" || kind == "postgresql") && strings.HasPrefix(rest, "//"):
-		return func(ctx context.Context) (store.Store, error) {
-			return postgres.Open(ctx, postgres.Config{URL: text})
-		}, nil
-	case kind == "postgres" || kind == "postgresql":
-		return nil, badUsage("-store: write // behind %s:, as in postgres://USER@HOST/DATABASE", kind)
-	default:
-		return nil, badUsage("-store: %.40q is unknown%s", kind, settings.Suggest(kind, []string{"sqlite", "postgres"}, use))
-	}
 }
 
 // openStore opens what -store names; without one there is nothing, and nothing

@@ -9,12 +9,13 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/examples/dadbot/settings"
+	"github.com/troupe-go/troupe/examples/internal/nodeapp"
 )
 
 // A usageError is a command that cannot be run, and what to write instead.
-type usageError struct{ error }
+type usageError = nodeapp.UsageError
 
-func badUsage(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+func badUsage(format string, args ...any) error { return nodeapp.BadUsage(format, args...) }
 
 // load reads settings. A request for help prints it and is [flag.ErrHelp].
 func load(set *settings.Set, args []string, usage string, help io.Writer) (rest []string, warnings []error, err error) {
@@ -25,7 +26,7 @@ func load(set *settings.Set, args []string, usage string, help io.Writer) (rest 
 		set.PrintHelp(help)
 		return nil, nil, err
 	case err != nil:
-		return nil, nil, usageError{err}
+		return nil, nil, usageError{Err: err}
 	default:
 		return rest, warnings, nil
 	}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/troupe-go/troupe/entity"
+)
+
+func TestStory(t *testing.T) {
+	var out strings.Builder
+	if err := play(t.Context(), &out); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"snapshot at event 100 and 3 later", "balance 1270 after 103 events", "same key: balance 1270"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in:\n%s", want, &out)
+		}
+	}
+}
+
+func TestHTTP(t *testing.T) {
+	sandbox := entity.NewSandbox()
+	defer sandbox.Close()
+	client, err := accounts.In(sandbox)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct{ op, key, amount, want string }{
+		{"deposit", "k", "5", `200 {"balance":5}`},
+		{"deposit", "k", "6", "400"},
+		{"withdraw", "k", "5", "400"},
+		{"withdraw", "", "6", "409"},
+		{"deposit", "", "9223372036854775807", "400"},
+		{"deposit", "", "-1", "400"},
+		{"deposit", "", "1.5", "400"},
+		{"deposit", "", "1}{", "400"},
+		{"deposit", "", "1" + strings.Repeat(" ", maxBody), "400"},
+		{"withdraw", "", "2", `200 {"balance":3}`},
+		{"deposit", "k", "5", `200 {"balance":5}`},
+	} {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/accounts/a/"+tt.op, strings.NewReader(`{"amount":`+tt.amount+"}"))
+		r.Header.Set("Idempotency-Key", tt.key)
+		w := httptest.NewRecorder()
+		routes(client).ServeHTTP(w, r)
+		if got := fmt.Sprint(w.Code, w.Body); !strings.HasPrefix(got, tt.want) {
+			t.Errorf("%.30v: got %s", tt, got)
+		}
+	}
+}

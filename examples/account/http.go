@@ -1,0 +1,69 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/persist"
+)
+
+const (
+	answerWithin = 10 * time.Second
+	maxBody      = 1 << 10
+	errBody      = entity.Error(`the body must be {"amount":N} with a positive integer N`)
+)
+
+func routes(client *entity.Client[Account]) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("POST /accounts/{id}/deposit", payment(client, deposit))
+	mux.Handle("POST /accounts/{id}/withdraw", payment(client, withdraw))
+	mux.Handle("GET /accounts/{id}", endpoint(func(ctx context.Context, r *http.Request) (any, error) {
+		return summarize(ctx, client, r.PathValue("id"), entity.None{})
+	}))
+	return http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(mux, maxBody))
+}
+
+func payment(client *entity.Client[Account], op entity.Op[Account, int64, int64]) endpoint {
+	return func(ctx context.Context, r *http.Request) (any, error) {
+		var body struct {
+			Amount int64 `json:"amount"`
+		}
+		if data, err := io.ReadAll(r.Body); err != nil || json.Unmarshal(data, &body) != nil || body.Amount <= 0 {
+			return nil, errBody
+		}
+		balance, err := op(entity.WithKey(ctx, r.Header.Get("Idempotency-Key")), client, r.PathValue("id"), body.Amount)
+		return map[string]int64{"balance": balance}, err
+	}
+}
+
+// An endpoint returns the JSON body of a response.
+type endpoint func(context.Context, *http.Request) (any, error)
+
+func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), answerWithin)
+	defer cancel()
+	body, err := e(ctx, r)
+	w.Header().Set("Content-Type", "application/json")
+	if err != nil {
+		body = map[string]string{"error": err.Error()}
+		w.WriteHeader(statusOf(err))
+	}
+	_ = json.NewEncoder(w).Encode(body) // the client may have gone
+}
+
+func statusOf(err error) int {
+	switch {
+	case errors.Is(err, errFunds):
+		return http.StatusConflict
+	case errors.Is(err, errBody), errors.Is(err, errAmount), errors.Is(err, entity.ErrKeyReused):
+		return http.StatusBadRequest
+	case errors.Is(err, persist.ErrUnreadable):
+		return http.StatusInternalServerError
+	}
+	return http.StatusServiceUnavailable // the outcome is unknown: retry with the same key
+}

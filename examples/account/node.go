@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/examples/internal/nodeapp"
+	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/transport"
+)
+
+type nodeOptions struct {
+	http, manage string
+	cluster      troupe.Config
+	sharding     entity.Sharding
+	database     nodeapp.Database
+}
+
+func parseNode(i int, args []string) (o nodeOptions, err error) {
+	s := flag.NewFlagSet("account", flag.ExitOnError)
+	s.Usage = func() {
+		fmt.Fprintln(s.Output(), usage)
+		s.PrintDefaults()
+	}
+	o.cluster.Name = "account"
+	nodeapp.AddressFlags(s, i, "the accounts API", &o.http, &o.manage, &o.cluster.Listen)
+	seeds := s.String("seeds", "", "comma-separated `addresses` of nodes to join through (default: found in the store)")
+	database := s.String("store", "sqlite:account.db", "`database` that all nodes share: sqlite:FILE or postgres://USER@HOST/DATABASE")
+	placement := s.String("placement", "coordinator", "coordinator or ring, the same on all nodes")
+	s.BoolVar(&o.cluster.Insecure, "insecure", false, "allow plain links beyond this machine")
+	s.Func("secret-file", "`file` with a shared secret that encrypts links", func(path string) (err error) {
+		o.cluster.Secret, err = transport.ReadSecret(path)
+		return err
+	})
+	_ = s.Parse(args) // exits on an error
+	switch {
+	case s.NArg() > 0:
+		return o, nodeapp.BadUsage("unexpected argument %q", s.Arg(0))
+	case *placement == "ring":
+		o.sharding.Ring = new(shard.Ring)
+	case *placement != "coordinator":
+		return o, nodeapp.BadUsage("-placement %q is unknown: use coordinator or ring", *placement)
+	}
+	o.cluster.Seeds = strings.Fields(strings.ReplaceAll(*seeds, ",", " "))
+	o.database, err = nodeapp.ParseStore(*database)
+	return o, err
+}
+
+// runNode serves until ctx ends, and then leaves the cluster.
+func runNode(ctx context.Context, o nodeOptions) (err error) {
+	opening, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	if o.cluster.Store, err = o.database(opening); err != nil {
+		return fmt.Errorf("-store: %w", err)
+	}
+	var servers nodeapp.Servers
+	defer func() { err = errors.Join(err, servers.Close(), o.cluster.Store.Close()) }()
+	api, apiErr := servers.Listen("-http", o.http)
+	management, err := servers.Listen("-manage", o.manage)
+	if err := errors.Join(apiErr, err); err != nil {
+		return err
+	}
+	node, err := troupe.Start(opening, o.cluster)
+	if err != nil {
+		return nodeapp.OpenError(o.cluster.Listen, err)
+	}
+	defer node.Kill()
+	client, err := accounts.Join(node, o.sharding)
+	if err != nil {
+		return err
+	}
+	ops, err := manage.Handler(node, manage.Options{})
+	if err != nil {
+		return err
+	}
+	servers.Serve(api, routes(client), node.Log())
+	servers.Serve(management, ops, node.Log())
+	node.Log().Info("serving", "http", api.Addr(), "manage", management.Addr())
+	select {
+	case <-ctx.Done():
+		return node.Leave(context.WithoutCancel(ctx))
+	case <-node.Done():
+		return node.Err()
+	}
+}
