@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/stormtest"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -36,14 +37,16 @@ type fleet struct {
 
 // how is what differs between the fleets of these tests.
 type how struct {
-	ring  *shard.Ring // nil for a coordinator
-	start actor.Start[step]
+	ring    *shard.Ring // nil for a coordinator
+	start   actor.Start[step]
+	durable *durableRegister // replaces start
 }
 
 type place struct {
-	node      *troupe.Node
-	way       *storetest.Faulty
-	registers *shard.Entities[step]
+	node   *troupe.Node
+	way    *storetest.Faulty
+	region shard.Region
+	ask    func(ctx context.Context, id string, s step) (int, error)
 }
 
 func newFleet(t *testing.T, seed uint64, size int, how how) *fleet {
@@ -66,15 +69,32 @@ func (f *fleet) start(i int) {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+	p := f.join(node)
+	p.node, p.way = node, way
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.nodes[i] = p
+}
+
+func (f *fleet) join(node *troupe.Node) place {
+	if d := f.how.durable; d != nil {
+		client, err := d.typ.Join(node, entity.Sharding{Shards: 20, Ring: f.how.ring})
+		if err != nil {
+			f.t.Fatal(err)
+		}
+		return place{region: client.Region(), ask: func(ctx context.Context, id string, s step) (int, error) {
+			return d.step(ctx, client, id, s)
+		}}
+	}
 	registers, err := shard.Join(node, shard.Type[step]{
 		Name: "register", Shards: 20, Protocol: protocol(), Start: f.how.start, Ring: f.how.ring,
 	})
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.nodes[i] = place{node, way, registers}
+	return place{region: registers.Region(), ask: func(ctx context.Context, id string, s step) (int, error) {
+		return actor.Ask(ctx, registers.Ref(id), s)
+	}}
 }
 
 func (f *fleet) at(i int) place {
@@ -141,7 +161,7 @@ func (f *fleet) end() {
 func (f *fleet) ask(i, register int, s step) (int, error) {
 	ctx, cancel := context.WithTimeout(f.t.Context(), 30*time.Second)
 	defer cancel()
-	return actor.Ask(ctx, f.at(i).registers.Ref(fmt.Sprint("#", register)), s)
+	return f.at(i).ask(ctx, fmt.Sprint("#", register), s)
 }
 
 // eventually waits until all registers answer through all places. Nodes that have
@@ -165,7 +185,7 @@ func (f *fleet) settled() error {
 		for register := range registers {
 			if _, err := f.ask(i, register, step{}); err != nil {
 				p := f.at(i)
-				return fmt.Errorf("#%d through node %d: %w\n%v\n%v", register, i, err, p.registers.Region().Why(f.t.Context(), fmt.Sprint("#", register)), p.node.Why())
+				return fmt.Errorf("#%d through node %d: %w\n%v\n%v", register, i, err, p.region.Why(f.t.Context(), fmt.Sprint("#", register)), p.node.Why())
 			}
 		}
 	}

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store"
+)
+
+type (
+	counter struct{ N int }
+	event   struct{ Text string }
+)
+
+const historyLength = 100_000
+
+var (
+	payload = strings.Repeat("x", 100)
+	model   = persist.Model[counter]{
+		Name: "counter", Apply: func(c *counter, _ any) { c.N++ },
+		Options: persist.Options{Formats: []persist.Format{persist.Event[event]("event")}, SnapshotEvery: -1},
+	}
+	counters = entity.EventSourced(model.Name, model.Apply, func(o *persist.Options) { *o = model.Options })
+	emit     = entity.Method(counters, "emit", func(s *counter, c entity.Ctx, n int) (int, error) {
+		for range n {
+			c.Emit(event{payload})
+		}
+		return s.N, nil
+	})
+)
+
+// A system is one node on one store.
+type system struct {
+	node   *troupe.Node
+	client *entity.Client[counter]
+	epoch  store.Token
+}
+
+func newSystem(db store.Store) *system {
+	node := must(troupe.Start(context.Background(), troupe.Config{Name: "bench", Store: db, Log: slog.New(slog.DiscardHandler)}))
+	s := &system{node: node, client: must(counters.Join(node, entity.Sharding{Shards: *shards, Idle: -1}))}
+	for range 10 {
+		must(emit(context.Background(), s.client, "history", historyLength/10))
+	}
+	return s
+}
+
+func (s *system) commands(w workload) float64 {
+	return rate(w.callers, func(i int) { must(emit(context.Background(), s.client, strconv.Itoa(i%w.entities), 1)) })
+}
+
+func (s *system) keyedCommands(w workload) float64 {
+	return rate(w.callers, func(i int) {
+		must(emit(entity.WithKey(context.Background(), rand.Text()), s.client, strconv.Itoa(i%w.entities), 1))
+	})
+}
+
+// replay times the recovery that an entity runs when it starts.
+func (s *system) replay() float64 {
+	journal, began := must(persist.Open(s.node, model)), time.Now()
+	s.epoch++
+	must(actor.Spawn(s.node, fmt.Sprint("replay", s.epoch), func(c *actor.Ctx[int]) (actor.Behavior[int], error) {
+		if n := must(persist.RecoverAs(c, journal, journal.Singleton(s.epoch), "history")).State().N; n != historyLength {
+			return nil, fmt.Errorf("replayed %d events", n)
+		}
+		return func(*actor.Ctx[int], int) error { return nil }, nil
+	}))
+	return historyLength / time.Since(began).Seconds()
+}
+
+func (s *system) puts() float64 {
+	var at [64]store.Revision
+	ring := store.Ring{Cluster: "bench", Type: rand.Text()}
+	return rate(len(at), func(i int) {
+		owner := store.Tenure{Shard: ring.Shard(strconv.Itoa(i)), Epoch: store.Epoch{Term: 1}}
+		at[i] = must(s.node.Store().Put(context.Background(), owner, "key", at[i], []byte(payload)))
+	})
+}
+
+// idle returns the growth of the live heap for each entity that has committed one event.
+func (s *system) idle() float64 {
+	const callers, each = 200, 100
+	heap := func() float64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // empties the pools
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapAlloc)
+	}
+	before := heap()
+	var all sync.WaitGroup
+	for range callers {
+		all.Go(func() {
+			for range each {
+				must(emit(context.Background(), s.client, strings.Clone(rand.Text()[:12]), 1))
+			}
+		})
+	}
+	all.Wait()
+	return (heap() - before) / (callers * each)
+}
