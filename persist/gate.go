@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"runtime"
 	"sync"
+	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/store"
@@ -103,12 +105,22 @@ func (g *gate[M]) run(r *round[M]) error {
 		for _, o := range r.outputs {
 			g.release(o)
 		}
+		gather(len(r.outputs))
 		g.mu.Lock()
 		r.ended.Done()
 		r, g.flying, g.next = g.next, g.next, nil
 		g.mu.Unlock()
 	}
 	return nil
+}
+
+// gather yields briefly, so that the callers just answered can join the next write. Without it they
+// split into small groups that take turns. A lone caller is not delayed.
+func gather(answered int) {
+	const atMost = 200 * time.Microsecond // a turn is long on a busy node
+	for turns, began := 8*(answered-1), time.Now(); turns > 0 && time.Since(began) < atMost; turns-- {
+		runtime.Gosched()
+	}
 }
 
 func (g *gate[M]) release(o output[M]) {

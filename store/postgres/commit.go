@@ -16,7 +16,7 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
-	var q script
+	q := script{sql: make([]byte, 0, 1024+400*len(b.Writes))} // enough for small events
 	q.add(`SELECT journal_commit($1)`, commitArguments(b))
 	err := s.data.run(ctx, &q)
 	if err == nil {
@@ -105,6 +105,7 @@ func commitArguments(b store.Batch) argumentList {
 		resultEntity, key, ttl             column
 		results                            blobs
 	)
+	payload = make([]byte, 0, 128*len(b.Writes))
 	for _, w := range b.Writes {
 		t := tenures.add(w.Tenure)
 		entity.text(w.Entity)

@@ -24,7 +24,7 @@ type script struct {
 type result struct {
 	dest  []any
 	onRow func()
-	raw   func(values [][]byte) error // receives each row as text, in place of dest
+	raw   func(values [][]byte) error // receives each row undecoded, in place of dest
 	rows  int64                       // returned or changed
 }
 

@@ -78,6 +78,8 @@ func (j *journalTest) load(entity string, snapshot bool) store.History {
 	found, err := j.Load(wait(j.t), j.ring, []store.Query{{Entity: "absent", Limit: 1}, {Entity: entity, Snapshot: snapshot, Limit: 10}})
 	j.equal(err, nil)
 	j.equal(found[0], store.History{})
+	alone, err := j.Load(wait(j.t), j.ring, []store.Query{{Entity: entity, Snapshot: snapshot, Limit: 10}})
+	j.equal([]any{alone, err}, []any{found[1:], nil})
 	return found[1]
 }
 
@@ -167,7 +169,7 @@ func testJournalPages(_ *testing.T, j *journalTest) {
 	}
 	j.equal(j.commit(j.write("a", 0, 12), large), nil)
 	j.equal(j.load("a", true), store.History{Head: 12, Events: j.write("a", 0, 10).Events})
-	j.equal(len(j.load("b", true).Events), 2)
+	j.equal(len(j.load("b", false).Events), 2)
 	j.equal(j.positions(11), "12:a12 13:b1 14:b2")
 }
 
