@@ -11,11 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
+	"github.com/troupe-go/troupe/troupetest"
 )
 
 func TestKeysReturnTheOriginalResult(t *testing.T) {
@@ -228,4 +230,29 @@ func TestUpcasting(t *testing.T) {
 		client, _ := next.In(sandbox)
 		equal(t, fmt.Sprint(get(t.Context(), client, "a", 0)), "30 <nil>")
 	})
+}
+
+// An outage ends the ring lease, which stops the entity while its commit is unresolved.
+func TestStopDuringAnUnresolvedCommit(t *testing.T) {
+	for _, fault := range []storetest.Fault{storetest.LoseRequest, storetest.LoseAnswer, storetest.Delay} {
+		bothKinds(t, func(t *testing.T, a *app) {
+			db := a.db.commits
+			a.Cluster = troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[counter], error) {
+				return a.typ.Join(n, entity.Sharding{Shards: 4, Ring: new(shard.Ring)})
+			}, func(_ int, c *troupe.Config) { c.Store = db })
+			for i := range 20 {
+				a.expect(fmt.Sprint(i), 1, i+1)
+			}
+			db.Set(fault)
+			for range 2000 { // more than the entity may hold
+				equal(t, a.add.Send(t.Context(), a.App(0), "a", 1), nil)
+				synctest.Wait()
+			}
+			time.Sleep(time.Minute)
+			db.Set(storetest.None)
+			time.Sleep(time.Minute)
+			db.Deliver(t.Context())
+			a.expect("", 1, 2021)
+		})
+	}
 }

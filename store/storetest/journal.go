@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -23,6 +24,7 @@ func ofJournal() []test {
 		{"JournalPER07DistinctIDs", onJournal(testDistinctIDs)},
 		{"JournalPages", onJournal(testJournalPages)},
 		{"JournalResults", onJournal(testResults)},
+		{"BatchedPuts", onJournal(testBatchedPuts)},
 	}
 }
 
@@ -186,4 +188,27 @@ func testResults(t *testing.T, j *journalTest) {
 	j.equal([]any{n, err}, []any{1, nil})
 	found, err := j.Results(wait(t), j.ring, []store.CommandID{{Entity: "a", Key: "short"}, {Entity: "a", Key: "long"}, {Entity: "b", Key: "long"}})
 	j.equal([]any{found, err}, []any{[]store.Result{{}, {Key: "long", Data: []byte("first")}, {}}, nil})
+}
+
+// testBatchedPuts has enough concurrent puts that a driver's group commit handles most of them.
+func testBatchedPuts(t *testing.T, j *journalTest) {
+	stale := j.claim("2", 1)
+	j.claim("2", 2)
+	var all sync.WaitGroup
+	for i := range 16 {
+		all.Go(func() {
+			ctx, key := wait(t), fmt.Sprint(`'"\$1,`, i)
+			for at := range store.Revision(3) {
+				value := []byte(strings.Repeat(key, int(at)))
+				next, err := j.state.Put(ctx, j.owner, key, at, value)
+				_, conflict := j.state.Put(ctx, j.owner, key, at, []byte("other"))
+				_, fenced := j.state.Put(ctx, stale, key, 0, value)
+				e, _ := j.state.Get(ctx, j.owner.Shard, key)
+				if next != at+1 || !bytes.Equal(e.Value, value) || !errors.Is(conflict, store.ErrConflict) || !errors.Is(fenced, store.ErrStaleEpoch) {
+					t.Errorf("put at %d = %d, %v; stored %q; old revision: %v; old epoch: %v", at, next, err, e.Value, conflict, fenced)
+				}
+			}
+		})
+	}
+	all.Wait()
 }

@@ -91,7 +91,12 @@ BEGIN
 	SELECT string_agg(concat_ws(' ', w.i - 1, w.head, w.tenure), ',') INTO refused
 	FROM (
 		SELECT w.*, greatest(0,
-			(SELECT seq FROM journal_events WHERE entity = w.entity AND type = _type AND cluster = _cluster ORDER BY seq DESC LIMIT 1),
+			-- Without a lower bound, the probe compares every entry of the entity on its index page.
+			coalesce(
+				(SELECT seq FROM journal_events WHERE entity = w.entity AND type = _type AND cluster = _cluster AND seq >= w.after
+					ORDER BY seq DESC LIMIT 1),
+				(SELECT seq FROM journal_events WHERE entity = w.entity AND type = _type AND cluster = _cluster
+					ORDER BY seq DESC LIMIT 1)),
 			(SELECT seq FROM journal_snapshots WHERE entity = w.entity AND type = _type AND cluster = _cluster)) AS head
 		FROM unnest(w_entity, w_tenure, w_after) WITH ORDINALITY w(entity, tenure, after, i) OFFSET 0
 	) w WHERE w.head <> w.after OR ids[w.tenure] = 0;
