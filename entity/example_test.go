@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
@@ -41,11 +40,11 @@ func Example() {
 	ctx := context.Background()
 	node, err := troupe.Start(ctx, troupe.Config{Store: store.NewMemory()})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	wallets, err := Wallets.Join(node)
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer node.Kill()
 
@@ -64,7 +63,7 @@ func ExampleSandbox() {
 	ctx, sandbox := context.Background(), entity.NewSandbox()
 	wallets, err := Wallets.In(sandbox)
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer sandbox.Close()
 
@@ -104,7 +103,7 @@ func ExampleEventSourced() {
 	ctx, sandbox := context.Background(), entity.NewSandbox()
 	client, err := carts.In(sandbox)
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer sandbox.Close()
 	fmt.Println(add(ctx, client, "ann", "tea"))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
@@ -74,12 +73,12 @@ func Example() {
 	ctx := context.Background()
 	node, err := troupe.Start(ctx, troupe.Config{Store: store.NewMemory()})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	invoices, shardErr := joinSharded(node)
 	tickets, err := joinSingleton(node)
 	if err := errors.Join(shardErr, err); err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer node.Kill()
 	fmt.Println(actor.Ask(ctx, invoices, Next{}))

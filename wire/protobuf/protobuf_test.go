@@ -3,7 +3,6 @@ package protobuf_test
 import (
 	"context"
 	"fmt"
-	"log"
 	"testing"
 
 	"google.golang.org/protobuf/types/known/structpb"
@@ -27,7 +26,7 @@ func Example() {
 	sandbox := entity.NewSandbox()
 	client, err := sums.In(sandbox)
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer sandbox.Close()
 	for range 3 {
