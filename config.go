@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"math"
+	"net"
 	"net/netip"
 	"regexp"
 	"runtime"
@@ -314,5 +315,73 @@ func (c Config) resolveContacts(s *settings, problem func(format string, args ..
 		if err := v.Validate(); err != nil {
 			problem("Contacts: %w", err)
 		}
+	}
+}
+
+// defaultLeaveWithin is below the 30 s after which supervisors of processes
+// tend to lose patience.
+const defaultLeaveWithin = 28 * time.Second
+
+// agreement lists the settings that all nodes of a cluster must agree on, since
+// nodes that differ in them draw different conclusions from the same facts. The
+// names are those of [Config]'s fields.
+func (s settings) agreement() []gossip.Setting {
+	times := s.Times.WithDefaults()
+	return []gossip.Setting{
+		{Name: "Downing.Strategy", Value: fmt.Sprintf("%s%+v", s.Downing.Strategy.Name(), s.Downing.Strategy)},
+		{Name: "Downing.StableAfter", Value: orElse(s.Downing.StableAfter, "by size", "at once")},
+		{Name: "Downing.DownAllWhenUnstable", Value: orElse(s.Downing.DownAllWhenUnstable, "by StableAfter", "never")},
+		{Name: "NoCrashDetection", Value: fmt.Sprint(s.NoCrashDetection)},
+		{Name: "Times.Isolation", Value: times.Isolation.String()},
+		{Name: "Times.Heartbeat", Value: times.Heartbeat.String()},
+		{Name: "Times.AcceptablePause", Value: times.AcceptablePause.String()},
+	}
+}
+
+func orElse(d time.Duration, zero, negative string) string {
+	switch {
+	case d == 0:
+		return zero
+	case d < 0:
+		return negative
+	default:
+		return d.String()
+	}
+}
+
+// expandListen turns ":port" into the address of all interfaces, and chooses the address to
+// advertise if that is unset and there is no doubt about it.
+func expandListen(listen, advertise string) (string, string) {
+	if strings.LastIndexByte(listen, ':') != 0 {
+		return listen, advertise
+	}
+	if advertise == "" {
+		if addrs, err := net.InterfaceAddrs(); err == nil {
+			advertise = soleAddress(addrs)
+		}
+	}
+	return "0.0.0.0" + listen, advertise
+}
+
+// soleAddress returns the only routable IPv4 address with port 0, the loopback address if there is
+// no routable address at all, and otherwise "".
+func soleAddress(addrs []net.Addr) string {
+	var v4 []string
+	routable := false
+	for _, a := range addrs {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			routable = true
+			if n.IP.To4() != nil {
+				v4 = append(v4, n.IP.String())
+			}
+		}
+	}
+	switch {
+	case !routable:
+		return defaultListen
+	case len(v4) == 1:
+		return v4[0] + ":0"
+	default:
+		return ""
 	}
 }

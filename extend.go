@@ -4,8 +4,13 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/node/mux"
+	"github.com/troupe-go/troupe/internal/node/shutdown"
+	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/wire"
 )
 
 // components are the values that other packages keep with a node.
@@ -35,40 +40,6 @@ func (n *Node) Component(key any, first func() any) any {
 // ErrEnding refuses what comes too late: the node is about to end.
 const ErrEnding = actor.Error("troupe: the node is ending")
 
-// tasks are what components want done before the node ends.
-type tasks struct {
-	mu              sync.Mutex
-	leave, after    []leaveTask
-	end             []endTask
-	leaving, ending bool // the lists have been taken
-}
-
-type leaveTask struct {
-	name string
-	run  func(context.Context) error
-}
-
-type endTask struct {
-	name string
-	run  func()
-}
-
-// takeLeave gives the leave tasks; none can be added from now on.
-func (t *tasks) takeLeave() (leave, after []leaveTask) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.leaving = true
-	return t.leave, t.after
-}
-
-// takeEnd gives the end tasks; none can be added from now on.
-func (t *tasks) takeEnd() []endTask {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.ending, t.leaving = true, true
-	return t.end
-}
-
 // OnLeave registers a task that hands over what the component has on this node
 // when the node leaves. Tasks run side by side as soon as the node is Leaving. When all have
 // returned nil the node confirms its exit. When one fails, or their context, which bounds them
@@ -78,7 +49,7 @@ func (t *tasks) takeEnd() []endTask {
 //
 // It fails with [ErrEnding] when the node is already leaving.
 func (n *Node) OnLeave(name string, run func(context.Context) error) error {
-	return n.addLeaveTask(&n.tasks.leave, name, run)
+	return n.hooked(name, n.hooks.OnLeave(shutdown.Hook{Name: name, Run: run}))
 }
 
 // AfterHandoff registers a task that runs once all [Node.OnLeave] tasks have ended, with or without
@@ -88,17 +59,7 @@ func (n *Node) OnLeave(name string, run func(context.Context) error) error {
 //
 // It fails with [ErrEnding] when the node is already leaving.
 func (n *Node) AfterHandoff(name string, run func(context.Context) error) error {
-	return n.addLeaveTask(&n.tasks.after, name, run)
-}
-
-func (n *Node) addLeaveTask(to *[]leaveTask, name string, run func(context.Context) error) error {
-	n.tasks.mu.Lock()
-	defer n.tasks.mu.Unlock()
-	if n.tasks.leaving {
-		return fmt.Errorf("join %s to %s: %w", name, n.id.Address, ErrEnding)
-	}
-	*to = append(*to, leaveTask{name, run})
-	return nil
+	return n.hooked(name, n.hooks.AfterHandoff(shutdown.Hook{Name: name, Run: run}))
 }
 
 // OnEnd registers what runs first whenever the node ends, by whatever way:
@@ -109,11 +70,102 @@ func (n *Node) addLeaveTask(to *[]leaveTask, name string, run func(context.Conte
 //
 // It fails with [ErrEnding] when the node is already ending.
 func (n *Node) OnEnd(name string, run func()) error {
-	n.tasks.mu.Lock()
-	defer n.tasks.mu.Unlock()
-	if n.tasks.ending {
+	return n.hooked(name, n.hooks.OnEnd(shutdown.EndHook{Name: name, Run: run}))
+}
+
+func (n *Node) hooked(name string, added bool) error {
+	if !added {
 		return fmt.Errorf("join %s to %s: %w", name, n.id.Address, ErrEnding)
 	}
-	n.tasks.end = append(n.tasks.end, endTask{name, run})
 	return nil
 }
+
+// ErrPortTaken: the port's name (or one with the same number) is in use on this node.
+const ErrPortTaken = mux.ErrPortTaken
+
+// A PortHandler receives what other nodes send to a port.
+//
+// Receive is called on the link's reader: the payload is valid only during the
+// call, calls for one lane of one peer come in order and one at a time, and a
+// slow call slows that lane of that peer. A handler with a NoPort method is
+// told when a peer answered that it has not opened the port, or has retired it.
+type PortHandler interface {
+	Receive(from ID, lane transport.Lane, payload []byte)
+}
+
+// Open opens a port of this node. Until it is open, peers that send to it are
+// told so. errors.Is(err, ErrPortTaken) when the name is in use here.
+func (n *Node) Open(name string, h PortHandler) (*Port, error) {
+	p, err := n.mux.Open(name, h, false)
+	if err != nil {
+		return nil, err
+	}
+	return &Port{p}, nil
+}
+
+// A Port is a component's named endpoint. It exchanges frames with the port of the same name on
+// other nodes. It is extension API.
+type Port struct{ port *mux.Port }
+
+// Close closes the port: peers that send to it are told so again.
+func (p *Port) Close() { p.port.Close() }
+
+// Retire tells the other members that this node sends nothing more by the port, as if
+// it had never opened it: who has to wait for a last word need not wait until the
+// node is removed. It is for a component that has ended; the port stays open.
+func (p *Port) Retire() { p.port.Retire() }
+
+// Lane picks the ordinary lane for a hash, and a stream of it: what shares a hash
+// keeps its order to one peer, and waits behind no large message of another.
+func (p *Port) Lane(hash uint32) transport.Lane { return p.port.Lane(hash) }
+
+// Send queues payload for the port of the same name at one incarnation. It
+// copies the payload and does not block. nil promises no more than the
+// hand-over to the link (to the own node: to its loopback); an error means
+// that nothing was sent: [transport.ErrFull], [transport.ErrTooLarge] and
+// others of the transport.
+func (p *Port) Send(to ID, lane transport.Lane, payload []byte) error {
+	return p.port.Send(to, lane, payload)
+}
+
+// Expect keeps a pending ask until it ends, is answered, or the node it was sent
+// to is removed ([ErrPeerRemoved]). The id goes into the request. The zero ID is
+// that of nobody in particular: such an ask ends with no node's removal, and who sends the
+// request sees to it that one answers.
+func (n *Node) Expect(to ID, pending wire.Pending) (correlation uint64) {
+	return n.remote.Expect(to, pending)
+}
+
+// Awaits tells whether the ask with that id has neither ended nor been answered.
+func (n *Node) Awaits(correlation uint64) bool { return n.remote.Awaits(correlation) }
+
+// Redirect tells that the request with that id was sent to another node than
+// [Node.Expect] was told: the removal of the former one does not end it any more.
+func (n *Node) Redirect(correlation uint64, to ID) { n.remote.Redirect(correlation, to) }
+
+// Replier answers the request that carried the correlation id, at its asker.
+// It has a method Origin that gives both again, for who passes the request on.
+func (n *Node) Replier(asker ID, correlation uint64) wire.Replier {
+	return n.remote.Replier(asker, correlation)
+}
+
+// FollowAsk is for components that deliver a request from another node to a local actor. Until its
+// handler returns, the asker learns its stage, which explains a timeout, and the request is skipped
+// if the asker stops waiting first. Both take up to 100 ms and a round trip.
+func (n *Node) FollowAsk(asker ID, correlation uint64, t actor.Tracker) {
+	n.remote.FollowAsk(asker, correlation, t)
+}
+
+// AskStage returns the stage of an ask that was sent to host: the recorded one, unless host is
+// unreachable.
+func (n *Node) AskStage(host ID, recorded actor.Stage) actor.Stage {
+	return n.remote.AskStage(host, recorded)
+}
+
+// ReportBusy is for components that host actors. It records since when the named actor has been
+// working on its current message; the zero time means that it is idle. Call it periodically.
+func (n *Node) ReportBusy(name string, since time.Time) { n.remote.ReportBusy(name, since) }
+
+// Blocked lists the singletons on this node that have spent more than 30 s on one message, and the
+// served actors that have held one remote request for that long. For entities see shard.Health.
+func (n *Node) Blocked() (waits []Wait) { return n.remote.Blocked() }

@@ -20,7 +20,7 @@ import (
 // An actor may call it with its own Ctx: then it returns as soon as the leave has
 // begun, because the actor is among what must stop. [Node.Done] tells the end.
 func (n *Node) Leave(ctx context.Context) error {
-	err := n.tell(ctx, gossip.Leave{Address: n.id.Address}) // fails only when ctx has ended
+	err := n.submit(ctx, gossip.Leave{Address: n.id.Address}) // fails only when ctx has ended
 	if actor.Current(ctx) != nil {
 		if err != nil {
 			return fmt.Errorf("leave: %w", err)
@@ -69,7 +69,7 @@ func (n *Node) JoinThrough(ctx context.Context, a Address) error {
 // back: to go on, start all nodes anew. It returns when this node has taken note; the
 // rest happens by gossip.
 func (n *Node) PrepareClusterShutdown(ctx context.Context) error {
-	if _, in := n.View().SelfMember(); !in && !n.isEnding() {
+	if _, in := n.View().SelfMember(); !in && !n.env.IsEnding() {
 		return errors.New("troupe: this node is in no cluster yet: announce the shutdown at a member")
 	}
 	return n.order(ctx, gossip.PrepareShutdown{})
@@ -77,14 +77,14 @@ func (n *Node) PrepareClusterShutdown(ctx context.Context) error {
 
 // order is tell for callers who must know when nobody is left to take note.
 func (n *Node) order(ctx context.Context, in gossip.Input) error {
-	if n.isEnding() {
+	if n.env.IsEnding() {
 		return ErrEnding
 	}
-	return n.tell(ctx, in)
+	return n.submit(ctx, in)
 }
 
-// tell hands an input to the owner goroutine; once the node is ending that is no error.
-func (n *Node) tell(ctx context.Context, in gossip.Input) error {
+// submit hands an input to the owner goroutine; once the node is ending that is no error.
+func (n *Node) submit(ctx context.Context, in gossip.Input) error {
 	select {
 	case n.inputs <- in:
 		return nil

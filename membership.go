@@ -8,6 +8,8 @@ import (
 	"github.com/troupe-go/troupe/internal/gossip"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/membership"
+	"github.com/troupe-go/troupe/internal/node"
+	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -45,14 +47,14 @@ type OtherCluster = gossip.Alien
 // within the last minute: there should be none. Somebody must stop the nodes of
 // all but one; started anew, they join that one.
 func (n *Node) OtherClusters() (others []OtherCluster) {
-	n.onOwner(func() { others = n.core.Machine().Aliens(time.Now()) })
+	n.onLoop(func() { others = n.core.Machine().Aliens(time.Now()) })
 	return others
 }
 
 func (n *Node) sendMembership(p gossip.Packet) {
 	payload, _, err := membershipProtocol.Append(nil, p.Msg)
 	if err == nil {
-		err = n.members.sendControl(p.To, payload)
+		err = n.members.SendControl(p.To, payload)
 	}
 	if err != nil { // best effort: a timer of the protocol makes up for it
 		n.log.Debug("membership message was not sent", slog.Any("to", p.To), slog.Any("error", err))
@@ -65,7 +67,7 @@ type membersReceiver struct{ n *Node }
 func (h membersReceiver) Receive(from member.ID, _ transport.Lane, payload []byte) {
 	m, err := membershipProtocol.Decode(payload, nil)
 	if err != nil {
-		h.n.counts.add(dropBadMembership)
+		h.n.env.Drops.Add(node.DropBadMembership)
 		return
 	}
 	h.n.offer(gossip.Received{From: from, Msg: m, Arrived: time.Now()})
@@ -77,7 +79,7 @@ func (n *Node) offer(in gossip.Input) {
 	select {
 	case n.inputs <- in:
 	default:
-		n.counts.add(dropMembershipBusy)
+		n.env.Drops.Add(node.DropMembershipBusy)
 	}
 }
 
@@ -117,18 +119,78 @@ func (n *Node) logEvent(e gossip.Event) {
 	case Downing:
 		n.logDowning(e)
 	case gossip.OtherCluster:
-		if skipped, ok := n.complaints.Due(time.Now(), complaint{e.From, "other cluster"}); ok {
+		if skipped, ok := n.throttle.Due(time.Now(), complaint{e.From, "other cluster"}); ok {
 			n.log.Error("another cluster of the same name exists", slog.Any("from", e.From), slog.String("cluster", e.ID.String()),
 				slog.String("here", n.View().Cluster.String()), slog.Int("alike", skipped))
 		}
 	case gossip.JoinerRefused:
-		if skipped, ok := n.complaints.Due(time.Now(), complaint{e.Joiner, "settings"}); ok {
+		if skipped, ok := n.throttle.Due(time.Now(), complaint{e.Joiner, "settings"}); ok {
 			n.log.Warn("a node was refused: its settings differ", slog.Any("joiner", e.Joiner), slog.String("settings", e.Text), slog.Int("alike", skipped))
 		}
 	case gossip.Ignored:
-		if skipped, ok := n.complaints.Due(time.Now(), complaint{e.From, e.Reason.String()}); ok {
+		if skipped, ok := n.throttle.Due(time.Now(), complaint{e.From, e.Reason.String()}); ok {
 			n.log.Warn("message ignored", slog.Any("from", e.From), slog.String("reason", e.Reason.String()),
 				slog.String("text", e.Text), slog.Int("alike", skipped))
 		}
+	}
+}
+
+// A Suspicion is what speaks for the crash of a member: broken links, refused
+// attempts to reach it, and who has voted.
+type Suspicion = membership.Suspicion
+
+// Suspicions lists the members whose crash this node has reason to think of, in
+// order of their identities. Silence alone is none: see [Node.Suspicion].
+func (n *Node) Suspicions() (all []Suspicion) {
+	n.onLoop(func() { all = n.core.Suspicions() })
+	return all
+}
+
+// logCrash says what an operator wants to read later about how a crash was found out.
+func (n *Node) logCrash(e Event) {
+	switch e := e.(type) {
+	case gossip.CrashVoted:
+		if e.Withdrawn {
+			n.log.Info("member takes back that another has crashed", slog.Any("by", e.By), slog.Any("suspect", e.Suspect))
+			return
+		}
+		n.log.Info("member votes that another has crashed: its link broke and its address refuses",
+			slog.Any("by", e.By), slog.Any("suspect", e.Suspect))
+	case gossip.CrashConfirmed:
+		n.log.Warn("crash confirmed by a majority of all members; the member is downed at once",
+			slog.Any("suspect", e.Suspect), slog.Any("by", e.By), slog.Int("members", e.Members))
+	case gossip.ListenerLost:
+		n.log.Error("this node cannot reach its own listener any more, and nobody else can; it downs itself")
+	}
+}
+
+// Downing is the [Event] that carries the split brain resolver's news: who was
+// missed, who came back, and what was decided and why. See [sbr.Event].
+type Downing = membership.Downing
+
+// WhatIf tells which side would survive each split of the cluster as this node
+// sees it, and how many members may crash at the same time.
+func (n *Node) WhatIf() sbr.Outlook {
+	v := n.View()
+	var own []Member
+	for _, m := range v.Members {
+		if m.DataCenter == v.DataCenter {
+			own = append(own, m)
+		}
+	}
+	return sbr.WhatIf(n.cfg.Downing.Strategy, own)
+}
+
+// logDowning says what the resolver has to say. Noticing is rare enough: see
+// [sbr.Noticed].
+func (n *Node) logDowning(e Downing) {
+	text := slog.String("what", e.News.String())
+	switch e.News.(type) {
+	case sbr.Noticed:
+		n.log.Warn("members cannot be reached", text)
+	case sbr.CameBack:
+		n.log.Info("members can be reached again", text)
+	case sbr.Decision:
+		n.log.Warn("split brain resolver", text)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	crand "crypto/rand"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -17,7 +16,16 @@ import (
 	"github.com/troupe-go/troupe/internal/gossip"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/membership"
+	"github.com/troupe-go/troupe/internal/node"
+	"github.com/troupe-go/troupe/internal/node/bootstrap"
+	"github.com/troupe-go/troupe/internal/node/mux"
+	"github.com/troupe-go/troupe/internal/node/pause"
+	"github.com/troupe-go/troupe/internal/node/probe"
+	"github.com/troupe-go/troupe/internal/node/remote"
+	"github.com/troupe-go/troupe/internal/node/sbrlease"
+	"github.com/troupe-go/troupe/internal/node/shutdown"
 	"github.com/troupe-go/troupe/internal/seldom"
+	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -66,9 +74,8 @@ const (
 // the home of its actors. It is an [actor.Host]. All methods are safe for
 // concurrent use.
 type Node struct {
-	cfg   settings
-	log   *slog.Logger
-	lanes int
+	cfg settings
+	log *slog.Logger
 
 	// Set before anything is received; see ready.
 	id       ID
@@ -76,22 +83,17 @@ type Node struct {
 	ready    chan struct{}
 	started  atomic.Bool // ready is closed
 
-	system     *actor.System
-	ports      ports
-	replies    replies
-	outboxes   outboxes
-	inbound    inboundAsks
-	blocked    blockedActors
-	removed    removed
-	served     served
-	replyPort  *Port
-	servedPort *Port
-	alivePort  *Port
-	members    *Port
-	loopback   *loopback
-	counts     counts
-	components components
-	tasks      tasks
+	system             *actor.System
+	env                *node.Env
+	pause              *pause.Guard
+	mux                *mux.Mux
+	remote             *remote.Service
+	discovery          *bootstrap.Discovery
+	prober             *probe.Prober
+	lease              *sbrlease.Client
+	alivePort, members *mux.Port
+	components         components
+	hooks              shutdown.Hooks
 
 	core     *membership.Core  // owned by the owner goroutine
 	inputs   chan gossip.Input // bounded; what the network sends beyond it is dropped and counted
@@ -99,18 +101,12 @@ type Node struct {
 	view     atomic.Pointer[View]
 	watchers watchers // owned by the owner goroutine
 
-	complaints *seldom.Filter[complaint] // in the log
+	throttle *seldom.Filter[complaint] // in the log
 
-	confirms chan struct{} // wakes the owner goroutine
-	asked    chan question // bounded; asked again
-	pulse    pulse
-	seeker   seeker
-	redials  redials       // owned by the owner goroutine
-	arbiter  *arbiter      // asks for the resolver's lease
-	plan     plan          // of its end
-	progress progress      // of its end
-	leave    handOver      // owned by the owner goroutine
-	kill     chan struct{} // closed by Kill
+	plan     shutdown.Plan     // of its end
+	progress shutdown.Progress // of its end
+	leave    leaving           // owned by the owner goroutine
+	kill     chan struct{}     // closed by Kill
 	killOnce sync.Once
 	ending   chan struct{} // closed when the owner goroutine takes no more inputs
 	done     chan struct{} // closed when all is quiet
@@ -129,14 +125,14 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("start node: invalid configuration: %w", err)
 	}
 	n := &Node{
-		cfg: s, lanes: s.Lanes, plan: planFor(s.LeaveWithin), log: s.Log,
-		ready: make(chan struct{}), complaints: seldom.New[complaint](complainEvery),
-		inputs: make(chan gossip.Input, inbox), commands: make(chan func()), confirms: make(chan struct{}, 1), asked: make(chan question, inbox),
+		cfg: s, plan: shutdown.PlanFor(s.LeaveWithin), log: s.Log,
+		ready: make(chan struct{}), throttle: seldom.New[complaint](complainEvery),
+		inputs: make(chan gossip.Input, inbox), commands: make(chan func()),
 		kill: make(chan struct{}), ending: make(chan struct{}), done: make(chan struct{}),
 	}
-	n.served.node = n
 	n.view.Store(&View{DataCenter: s.DataCenter})
-	n.endpoint, err = s.Transport.Listen(ctx, n.linkConfig(), linkHandler{n})
+	links := n.linkConfig()
+	n.endpoint, err = s.Transport.Listen(ctx, links, linkHandler{n})
 	if err != nil {
 		return nil, fmt.Errorf("start node: listen on %s: %w", s.listen, err)
 	}
@@ -144,52 +140,45 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.view.Store(&View{Self: n.id, DataCenter: s.DataCenter})
 	n.log = s.Log.With(slog.String("node", n.id.Address.String()))
 	n.log.Info("this node starts", slog.String("cluster", s.Name), slog.String("to end it takes", n.plan.String()))
-	n.pulse.start(s.Times.WithDefaults().AcceptablePause)
-	n.system = actor.NewSystem(actor.Config{
-		Name: n.id.Address.String(), Log: n.log, DeadLetter: s.DeadLetter, Shut: n.pulse.paused, Gate: n.gate,
-	})
-	n.loopback = newLoopback(n)
-	if err := n.openOwnPorts(); err != nil {
-		return nil, errors.Join(err, n.endpoint.Close(ctx))
-	}
-	n.core = newCore(s, n.id)
-	n.arbiter = newArbiter(s)
-	n.join() // the first input, and done before anything can end the node
+	n.assemble(links)
 	close(n.ready)
 	n.started.Store(true)
-	go n.loopback.run()
-	n.redials.start(n, s)
-	n.outboxes.running.Go(func() { n.inbound.run(n.outboxes.ctx) })
-	go n.own()
+	go n.run()
 	return n, nil
+}
+
+// assemble creates the node's parts and begins to join.
+func (n *Node) assemble(links transport.Config) {
+	s, times := n.cfg, n.cfg.Times.WithDefaults()
+	n.env = &node.Env{Self: n.id, Log: n.log, Endpoint: n.endpoint, View: n.View, Submit: n.submit, Ending: n.ending}
+	n.pause = pause.New(n.env, times.AcceptablePause)
+	n.system = actor.NewSystem(actor.Config{
+		Name: n.id.Address.String(), Log: n.log, DeadLetter: s.DeadLetter, Shut: n.pause.Paused, Gate: n.pause.Wait,
+	})
+	n.mux = mux.New(n.env, n.pause, links)
+	n.members = n.mux.MustOpen("troupe.membership", membersReceiver{n}, true)
+	n.alivePort = n.mux.MustOpen("troupe.alive", n.pause, true)
+	n.remote = remote.New(n.env, n.mux, n.Home(), s.MaxFrame)
+	n.core = newCore(s, n.id)
+	n.lease = sbrlease.New(n.env, s.Name, s.Store)
+	n.discovery = bootstrap.Start(n.env, bootstrap.Config{
+		Name: s.Name, Seeds: s.seeds, Contacts: s.Contacts, RequiredContacts: s.RequiredContacts, Store: s.Store,
+		NoCrashDetection: s.NoCrashDetection, JoinRetry: times.JoinRetry, Agreed: s.agreement(), Send: n.sendMembership,
+		Refreshed: func(ctx context.Context) {
+			if _, used := s.Downing.Strategy.(sbr.LeaseMajority); used {
+				n.lease.Observe(ctx, n.Paused)
+			}
+		},
+	})
+	n.prober = probe.Start(n.env, times.Isolation, !s.NoCrashDetection)
 }
 
 func (n *Node) linkConfig() transport.Config {
 	return transport.Config{
 		Cluster: n.cfg.Name, Listen: n.cfg.listen, Advertise: n.cfg.advertise, UID: newUID(),
 		MaxFrame: n.cfg.MaxFrame, Queue: n.cfg.Queue,
-		Lanes: n.lanes, TLS: n.cfg.TLS, Secret: n.cfg.Secret, Insecure: n.cfg.Insecure, Log: n.cfg.Log,
+		Lanes: n.cfg.Lanes, TLS: n.cfg.TLS, Secret: n.cfg.Secret, Insecure: n.cfg.Insecure, Log: n.cfg.Log,
 	}
-}
-
-func (n *Node) openOwnPorts() (err error) {
-	if n.members, err = n.Open("troupe.membership", membersReceiver{n}); err != nil {
-		return err
-	}
-	if n.replyPort, err = n.Open("troupe.reply", replyReceiver{n}); err != nil {
-		return err
-	}
-	if n.alivePort, err = n.Open("troupe.alive", aliveReceiver{n}); err != nil {
-		return err
-	}
-	if err := errors.Join(n.outboxes.open(n), n.inbound.open(n)); err != nil {
-		return err
-	}
-	for _, own := range []*Port{n.members, n.replyPort, n.outboxes.port, n.inbound.port, n.alivePort} {
-		own.always = true
-	}
-	n.servedPort, err = n.Open("troupe.actor", &n.served)
-	return err
 }
 
 // newUID draws the number of this incarnation.
@@ -225,16 +214,11 @@ func (n *Node) Log() *slog.Logger { return n.log }
 func (n *Node) Roundtrip() bool { return n.cfg.Roundtrip }
 
 // MaxPayload is the size of the largest payload that [Port.Send] takes.
-func (n *Node) MaxPayload() int { return n.cfg.MaxFrame - portHeader }
+func (n *Node) MaxPayload() int { return n.cfg.MaxFrame - mux.Header }
 
 // CheckSize returns a [*transport.TooLargeError] if a payload of that many bytes, sent through a
 // [Port] or as a reply, could exceed Config.MaxFrame.
-func (n *Node) CheckSize(bytes int) error {
-	if size := bytes + replyHeader; size > n.cfg.MaxFrame {
-		return &transport.TooLargeError{Size: size, Limit: n.cfg.MaxFrame, Setting: "Config.MaxFrame"}
-	}
-	return nil
-}
+func (n *Node) CheckSize(bytes int) error { return n.mux.CheckFrame(bytes + remote.ReplyHeader) }
 
 // DowningMargin is how long after the removal of a downed member from a cluster
 // of so many what it hosted may not start elsewhere, so that it has had time to
@@ -255,7 +239,7 @@ func (n *Node) Links() transport.Stats { return n.endpoint.Stats() }
 // node watches: about the number of nines of the certainty that it has failed. The member is
 // held for unreachable at 8. It is 0 for a member that this node does not watch.
 func (n *Node) Suspicion(id ID) (phi float64) {
-	n.onOwner(func() { phi = n.core.Machine().Phi(time.Now(), id) })
+	n.onLoop(func() { phi = n.core.Machine().Phi(time.Now(), id) })
 	return phi
 }
 
@@ -299,4 +283,23 @@ func (n *Node) WhenUp(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("wait for %s to be up: %w", n.id.Address, ctx.Err())
 	}
+}
+
+// Paused tells whether this node does not act at present, because it was not
+// running for a while, or lost its links to most others, and does not know yet
+// whether it is still a member. Who
+// serves requests should refuse them meanwhile: what it would do may be another node's
+// by now. Actors are held by themselves: what they are told waits.
+func (n *Node) Paused() bool { return n.pause.Paused() }
+
+// A Drop is a reason for which a node let go of something it could not use.
+type Drop string
+
+// Drops returns the node's counts of dropped frames, for the reasons that have occurred.
+func (n *Node) Drops() map[Drop]uint64 {
+	out := map[Drop]uint64{}
+	for reason, count := range n.env.Drops.Read() {
+		out[Drop(reason)] = count
+	}
+	return out
 }

@@ -1,6 +1,8 @@
 package troupe
 
-import "slices"
+import (
+	"slices"
+)
 
 // watchers are the callbacks for new views and events. The owner goroutine
 // owns them.
@@ -54,39 +56,30 @@ func (n *Node) Events(f func(Event)) (unsubscribe func()) {
 // one after them, leaving none out.
 func (n *Node) Follow(f func(Event)) (past []Event, unsubscribe func()) {
 	w := &watcher{event: f}
-	n.onOwner(func() {
+	n.onLoop(func() {
 		past = n.core.Machine().Replay()
 		n.watchers.add(w)
 	})
-	return past, func() { n.onOwner(func() { n.watchers.remove(w) }) }
+	return past, func() { n.onLoop(func() { n.watchers.remove(w) }) }
 }
 
 func (n *Node) watch(w *watcher) (unsubscribe func()) {
-	n.onOwner(func() {
+	n.onLoop(func() {
 		n.watchers.add(w)
 		if w.view != nil {
 			w.view(n.view.Load())
 		}
 	})
-	return func() { n.onOwner(func() { n.watchers.remove(w) }) }
+	return func() { n.onLoop(func() { n.watchers.remove(w) }) }
 }
 
-// onOwner runs f on the owner goroutine and waits for it. Once the node is
+// onLoop runs f on the owner goroutine and waits for it. Once the node is
 // ending no callback is called any more, and f is not run.
-func (n *Node) onOwner(f func()) {
+func (n *Node) onLoop(f func()) {
 	ran := make(chan struct{})
 	select {
 	case n.commands <- func() { defer close(ran); f() }:
 		<-ran
 	case <-n.ending:
-	}
-}
-
-func (n *Node) isEnding() bool {
-	select {
-	case <-n.ending:
-		return true
-	default:
-		return false
 	}
 }

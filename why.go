@@ -33,13 +33,13 @@ type Why struct {
 // who must act. Once the node has ended it waits for nothing.
 func (n *Node) Why() Why {
 	w := Why{Self: n.id, At: time.Now()}
-	n.onOwner(func() { w.Waits = n.core.Why(w.At) })
+	n.onLoop(func() { w.Waits = n.core.Why(w.At) })
 	if self, in := n.View().SelfMember(); in {
 		w.Status = self.Status
 	}
 	links := n.Links()
 	explainJoin(w.Waits, links.Links)
-	for _, more := range [][]Wait{n.pulse.waits(), n.seeker.storeTrouble.Load().waits(), certificateWaits(links.Certificate), n.progress.waits()} {
+	for _, more := range [][]Wait{n.pause.Waits(), n.discovery.Waits(), certificateWaits(links.Certificate), n.progress.Waits()} {
 		w.Waits = append(w.Waits, more...)
 	}
 	w.Waits = append(w.Waits, n.Blocked()...)
@@ -114,14 +114,5 @@ func (w Why) String() string {
 	return b.String()
 }
 
-// waits tells since when this node does not act.
-func (p *pulse) waits() []Wait {
-	h := p.held.Load()
-	if h == nil {
-		return nil
-	}
-	return []Wait{{
-		What: member.WaitPause, Since: p.began.Add(h.since),
-		Why: h.why() + ", and it holds everything until a majority of the members says that it is still one of them",
-	}}
-}
+// WaitHandler is the kind of the waits that [Node.Blocked] returns.
+const WaitHandler = member.WaitHandler

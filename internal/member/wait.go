@@ -72,6 +72,7 @@ const (
 	WaitLeave       WaitKind = "leave"        // for this node, or a member, to be gone
 	WaitCrash       WaitKind = "crash"        // for a majority to vote that a member has crashed
 	WaitDecision    WaitKind = "decision"     // for the split brain resolver
+	WaitHandler     WaitKind = "handler"      // a blocked handler
 	WaitPause       WaitKind = "pause"        // for a majority to say that this node is still a member
 	WaitConfig      WaitKind = "refused join" // for somebody to give nodes settings that agree
 	WaitCluster     WaitKind = "two clusters" // for somebody to stop one of two clusters

@@ -1,0 +1,147 @@
+// Package bootstrap finds a cluster to join, or starts one, through seeds, contacts or the store.
+package bootstrap
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/discover"
+	"github.com/troupe-go/troupe/internal/gossip"
+	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/node"
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	searchEvery    = time.Second      // until this node is a member
+	recheckEvery   = 15 * time.Second // later: who should be in the cluster and is not?
+	requestTimeout = 3 * time.Second  // one look-up, or one question to the store
+)
+
+// watchSeeds tells the membership which seeds are not absent, though they do not
+// answer. Where proxies stand in for nodes, to be hung up on says nothing.
+func (n *Discovery) watchSeeds(ctx context.Context) time.Duration {
+	if _, joined := n.View().SelfMember(); joined {
+		<-ctx.Done() // a node joins once in its life
+		return 0
+	}
+	for _, l := range n.Endpoint.Stats().Links {
+		if l.Misfit || l.HungUp && !n.cfg.NoCrashDetection {
+			_ = n.Submit(ctx, gossip.SeedLocked{Address: l.Peer.Address}) // fails only at the end
+		}
+	}
+	return n.cfg.JoinRetry / 4
+}
+
+// A seeker looks for nodes that are or should be in the cluster, as long as its
+// node runs. It is one goroutine; the node waits for it at its end.
+type Discovery struct {
+	*node.Env
+	cfg     Config
+	cancel  context.CancelFunc // nil until started
+	running sync.WaitGroup
+	leave   func(context.Context) error // nil: there is nothing to leave
+
+	failure atomic.Pointer[storeFailure] // nil: the store answers, or there is none
+
+	contacts  []member.Address // that were found last; owned by the goroutine, as is said
+	lastError string           // the last trouble in the log
+}
+
+// start calls look until the seeker ends, each time after the pause that the last
+// call gave.
+func (n *Discovery) start(look func(context.Context) (pause time.Duration)) {
+	var ctx context.Context
+	ctx, n.cancel = context.WithCancel(context.Background())
+	n.running.Go(func() {
+		for ctx.Err() == nil {
+			select {
+			case <-time.After(look(ctx)):
+			case <-ctx.Done():
+			}
+		}
+	})
+}
+
+// Close waits for what runs. A node that does not crash frees its place, if it
+// can before ctx ends.
+func (n *Discovery) Close(ctx context.Context, crash bool) {
+	if n.cancel == nil {
+		return
+	}
+	n.cancel()
+	n.running.Wait()
+	n.failure.Store(nil)
+	if n.leave == nil || crash {
+		return
+	}
+	if err := n.leave(ctx); err != nil {
+		n.Log.Warn("this node's row stays in the store until it runs out", slog.Any("error", err))
+	}
+}
+
+// seekContacts tells the membership which contacts there are.
+func (n *Discovery) seekContacts(ctx context.Context) time.Duration {
+	found := n.listed(ctx)
+	_ = n.Submit(ctx, gossip.JoinContacts{Contacts: found, Required: n.cfg.RequiredContacts}) // fails only at the end
+	if _, joined := n.View().SelfMember(); joined {
+		return recheckEvery
+	}
+	return searchEvery
+}
+
+// listed are the nodes that the configuration leads to. When they cannot be
+// found now, the last ones have to do.
+func (n *Discovery) listed(ctx context.Context) []member.Address {
+	if n.cfg.Contacts == nil {
+		return n.cfg.Seeds
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	found, err := n.cfg.Contacts.Find(ctx)
+	if err != nil {
+		if text := err.Error(); text != n.lastError {
+			n.lastError = text
+			n.Log.Warn("contacts were not found; those of the last time have to do", slog.Any("error", err))
+		}
+		return n.contacts
+	}
+	n.contacts, n.lastError = found, ""
+	return found
+}
+
+// Config holds the parts of troupe.Config that discovery uses.
+type Config struct {
+	Name             string
+	Seeds            []member.Address
+	Contacts         discover.Seeds
+	RequiredContacts int
+	Store            store.Store
+	NoCrashDetection bool
+	JoinRetry        time.Duration
+	Agreed           []gossip.Setting
+	Send             func(gossip.Packet)
+	Refreshed        func(context.Context) // called after each refresh of the registration
+}
+
+// Start begins to join. The membership loop's inbox must have room for one input.
+func Start(env *node.Env, cfg Config) *Discovery {
+	n := &Discovery{Env: env, cfg: cfg}
+	switch {
+	case cfg.Store != nil:
+		e := newRegistration(n)
+		n.leave = e.leave
+		n.start(e.step)
+	case cfg.Contacts != nil:
+		n.start(n.seekContacts)
+	case len(cfg.Seeds) == 0:
+		_ = n.Submit(context.Background(), gossip.JoinAddress{Address: n.Self.Address})
+	default:
+		_ = n.Submit(context.Background(), gossip.JoinSeeds{Seeds: cfg.Seeds})
+		n.start(n.watchSeeds)
+	}
+	return n
+}

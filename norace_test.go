@@ -1,5 +1,0 @@
-//go:build !race
-
-package troupe_test
-
-const interleavings = 200

@@ -1,0 +1,34 @@
+package troupe
+
+import (
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/node/remote"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// ErrNobody: no actor is served under that name at the node asked.
+const ErrNobody = remote.ErrNobody
+
+// Serve makes a local actor reachable from other nodes under a name; [Remote]
+// refers to it there. The protocol decides which messages may come in. It lasts
+// until the node ends; serving a name again replaces the ref.
+func Serve[M any](n *Node, name string, ref actor.Ref[M], p *wire.Protocol[M]) error {
+	return remote.Serve(n.remote, name, ref, p)
+}
+
+// Remote gives a ref to the actor that is served under a name at a node. Tell
+// refuses messages without a wire name ([wire.ErrNotNamed]); nil from it means
+// that the link took the message. TellWait waits for room in the link's lane
+// ([transport.Config].Queue); nothing tells of a full mailbox over there. Messages
+// to one name keep their order.
+func Remote[M any](n *Node, at ID, name string, p *wire.Protocol[M]) actor.Ref[M] {
+	return remote.Remote(n.remote, at, name, p)
+}
+
+// ErrPeerRemoved ends an ask whose recipient's node was removed from the
+// cluster before it answered: whether the request was handled is unknown.
+const ErrPeerRemoved = remote.ErrPeerRemoved
+
+// ErrReplyLost ends an ask whose reply could not be sent: it exceeds Config.MaxFrame, or the
+// asker's node did not take replies for too long.
+const ErrReplyLost = remote.ErrReplyLost
