@@ -103,6 +103,7 @@ schedules: ## whole nodes by SEEDS (100) schedules, each of which can be replaye
 sim: ## the seeded simulations over SEEDS (1600) seeds
 	$(GO) test ./internal/sim ./shard/internal/shardsim -timeout 60m -seeds $(SEEDS) \
 		-run '^Test(Storm|StormWhileForming|EveryReachabilityGraph|ToleratedFaultsDownNobody|Seeds)$$'
+	$(GO) test ./internal/loadtest -timeout 60m -run TestRandomWorkload -seeds $$(($(SEEDS) / 4))
 
 staticcheck: bin/staticcheck ## staticcheck over all modules
 	bin/staticcheck -tags acceptance $(PACKAGES)

@@ -8,6 +8,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/node/remote"
 	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -50,12 +51,6 @@ type encoding struct {
 type origin struct {
 	asker       troupe.ID
 	correlation uint64
-}
-
-// relayed is the replier of a request from another node that knows its origin:
-// so it is found again for requests that come back out of a mailbox.
-type relayed interface {
-	Origin() (asker troupe.ID, correlation uint64)
 }
 
 // asked is the [wire.Replier] of a request from another node. It knows what must
@@ -129,7 +124,7 @@ func (p *message[M]) encode(protocol *wire.Protocol[M]) error {
 func (p *message[M]) bind(s *encoding) {
 	p.encoding = s
 	if s.pending != nil && p.origin == nil {
-		if from, ok := s.pending.Replier().(relayed); ok {
+		if from, ok := s.pending.Replier().(remote.Forwarded); ok {
 			p.origin = new(origin)
 			p.origin.asker, p.origin.correlation = from.Origin()
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/layout"
+	"github.com/troupe-go/troupe/internal/node/remote"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/budget"
@@ -470,8 +471,5 @@ func (r *router[M]) refuse(id string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if errors.Is(err, transport.ErrFull) {
-		return fmt.Errorf("tell %s: %w: %w", r.Describe(id), actor.ErrFull, err)
-	}
-	return fmt.Errorf("tell %s: %w", r.Describe(id), err)
+	return remote.TellError(r.Describe(id), err)
 }

@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/node/remote"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
@@ -116,7 +117,7 @@ func (s *slot[M]) placeLocked(ctx context.Context, p message[M]) error {
 // sentLocked ends a tell with what came of its send. A full lane refuses the sender; a
 // home that is gone does not, for another will be named.
 func (s *slot[M]) sentLocked(p message[M], err error) error {
-	if !gone(err) {
+	if !remote.PeerGone(err) {
 		return s.r.refuse(p.id, err)
 	}
 	s.setDirectLocked(nil)
@@ -434,11 +435,7 @@ func (s *slot[M]) sendWaitingLocked(rt *route[M], p *message[M]) (keeps bool, er
 
 // retryable reports whether a message should stay in line after a send: the lane
 // is full, or the home is gone and another will be named.
-func retryable(err error) bool { return errors.Is(err, transport.ErrFull) || gone(err) }
-
-func gone(err error) bool {
-	return errors.Is(err, transport.ErrClosed) || errors.Is(err, transport.ErrQuarantined)
-}
+func retryable(err error) bool { return errors.Is(err, transport.ErrFull) || remote.PeerGone(err) }
 
 // notifyLocked sends the notice that is due, if any; false when the lane is full. A
 // peer that is gone needs none.

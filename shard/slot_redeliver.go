@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/node/remote"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/transfer"
@@ -79,14 +80,14 @@ func (s *slot[M]) postNewLocked(rt *route[M], p message[M], frame []byte, head i
 	l := unacked[M]{frame: slices.Clone(frame), m: p.m, id: p.id, size: p.size, pending: pending}
 	if pending != nil {
 		s.tidyLocked()
-		if _, elsewhere := pending.Replier().(relayed); elsewhere {
+		if _, elsewhere := pending.Replier().(remote.Forwarded); elsewhere {
 			p.bind(&encoding{payload: l.frame[head:], pending: pending})
 			return s.postedLocked(p, s.postWaitingLocked(rt, &p))
 		}
 		l.correlation = s.r.node.Expect(troupe.ID{}, pending)
 	}
 	err := s.postLocked(rt, l)
-	if gone(err) {
+	if remote.PeerGone(err) {
 		p.bind(&encoding{payload: l.frame[head:], pending: pending, correlation: l.correlation})
 	}
 	return s.postedLocked(p, err)
@@ -385,7 +386,7 @@ func (s *slot[M]) inquireLocked(rt *route[M]) {
 	frame := window.AppendQuestion(e.Append(nil), window.Question{First: first, Last: last})
 	if err := s.r.port.Send(rt.home, s.lane, frame); err != nil {
 		s.r.drops.Add(DropQuestion) // it is asked again
-		if gone(err) {
+		if remote.PeerGone(err) {
 			s.setDirectLocked(nil)
 			s.r.control.Retry()
 		}
@@ -462,7 +463,7 @@ func (s *slot[M]) tellRemote(ctx context.Context, rt *route[M], p message[M]) er
 	}
 	envelope.SetAddress(frame, rt.epoch, correlation)
 	err = s.r.port.Send(rt.home, s.lane, frame)
-	if gone(err) {
+	if remote.PeerGone(err) {
 		p.bind(&encoding{payload: slices.Clone(frame[len(head):]), pending: pending, home: rt.home, correlation: correlation})
 	}
 	return s.sentLocked(p, err)

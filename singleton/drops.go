@@ -1,12 +1,6 @@
 package singleton
 
-import (
-	"context"
-	"log/slog"
-	"maps"
-	"sync"
-	"time"
-)
+import "github.com/troupe-go/troupe/internal/drops"
 
 // A Drop is a reason for which a node let go of something. A user's message that is
 // dropped is a dead letter; its asker gets an error.
@@ -25,37 +19,13 @@ const (
 	DropLane     Drop = "control message not sent"
 )
 
-// drops counts what was let go, by reason, and logs the first of each reason at once and
-// then one line in each interval at most.
-type drops struct {
-	log *slog.Logger
-
-	mu   sync.Mutex
-	by   map[Drop]uint64
-	said map[Drop]time.Time
+// A dropLog counts drops by reason and logs them, throttled.
+type dropLog struct {
+	drops.Counter[Drop]
+	log *drops.Log
 }
 
-const sayEvery = 10 * time.Second
-
-func (d *drops) add(why Drop, attrs ...slog.Attr) {
-	now := time.Now()
-	d.mu.Lock()
-	d.by[why]++
-	count := d.by[why]
-	last, before := d.said[why]
-	say := !before || now.Sub(last) >= sayEvery
-	if say {
-		d.said[why] = now
-	}
-	d.mu.Unlock()
-	if say {
-		attrs = append(attrs, slog.String("reason", string(why)), slog.Uint64("so far", count))
-		d.log.LogAttrs(context.Background(), slog.LevelWarn, "dropped", attrs...)
-	}
-}
-
-func (d *drops) read() map[Drop]uint64 {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return maps.Clone(d.by)
+func (d *dropLog) add(why Drop, attrs ...any) {
+	d.Add(why)
+	d.log.Warn("dropped", string(why), attrs...)
 }

@@ -7,6 +7,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/node/remote"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -103,7 +104,7 @@ func (a asked) Origin() (asker troupe.ID, correlation uint64) { return a.asker, 
 
 // origin is the ask of another node that a request came from, if it did.
 func origin(p wire.Pending) (asker troupe.ID, correlation uint64, ok bool) {
-	from, ok := p.Replier().(interface{ Origin() (troupe.ID, uint64) })
+	from, ok := p.Replier().(remote.Forwarded)
 	if !ok {
 		return troupe.ID{}, 0, false
 	}

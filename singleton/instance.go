@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/node/remote"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -43,7 +44,7 @@ func (s *shell[M]) do(a owner.Action) {
 		s.route = owner.Term{}
 	case owner.Mark:
 		err := s.port.Send(a.Term.Node, s.lane, owner.AppendTerm([]byte{frameMark}, a.Term))
-		if err != nil && !gone(err) {
+		if err != nil && !remote.PeerGone(err) {
 			s.drops.add(DropLane, slog.Any("to", a.Term.Node), slog.Any("error", err)) // it is asked for again
 		}
 	case owner.Start:
@@ -63,7 +64,7 @@ func (s *shell[M]) do(a owner.Action) {
 
 // say sends a message of the core.
 func (s *shell[M]) say(p owner.Packet) {
-	if err := s.port.Send(p.To, transport.Control, owner.Append([]byte{frameControl}, p.Msg)); err != nil && !gone(err) {
+	if err := s.port.Send(p.To, transport.Control, owner.Append([]byte{frameControl}, p.Msg)); err != nil && !remote.PeerGone(err) {
 		s.drops.add(DropLane, slog.Any("to", p.To), slog.Any("error", err)) // the core repeats what needs an answer
 	}
 }

@@ -52,7 +52,7 @@ func (s *Singleton[M]) Owner() (troupe.ID, bool) { return s.s.way() }
 func (s *Singleton[M]) Waiting() int { return s.s.waiting() }
 
 // Drops counts what was let go on this node, by reason.
-func (s *Singleton[M]) Drops() map[Drop]uint64 { return s.s.drops.read() }
+func (s *Singleton[M]) Drops() map[Drop]uint64 { return s.s.drops.Read() }
 
 // Why tells what the singleton waits for: since when, until when and on whom, as far as
 // this node knows. It is empty when there is an instance.

@@ -14,7 +14,9 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/layout"
+	"github.com/troupe-go/troupe/internal/node/remote"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
@@ -27,7 +29,7 @@ type shell[M any] struct {
 	self    troupe.ID
 	typ     Type[M]
 	log     *slog.Logger
-	drops   drops
+	drops   dropLog
 	control *control
 	keeper  *keeper // nil without a lease
 	port    *troupe.Port
@@ -51,7 +53,7 @@ func newShell[M any](n *troupe.Node, t Type[M]) *shell[M] {
 	log := n.Log().With(slog.String("singleton", t.Name))
 	s := &shell[M]{
 		node: n, self: n.ID(), typ: t, log: log, ready: make(chan struct{}),
-		drops: drops{log: log, by: map[Drop]uint64{}, said: map[Drop]time.Time{}},
+		drops: dropLog{log: drops.NewLog(log)},
 	}
 	core := owner.New(s.self, owner.Settings{
 		Name: t.Name, Role: t.Role, Spread: t.Spread, Lease: t.Lease != nil, Agree: t.agree(),
@@ -125,13 +127,10 @@ func (s *shell[M]) checkSize(m M) error {
 // refuse tells a teller whose message was not taken, and why; nil stays nil. A full
 // lane is a full queue like any other.
 func (s *shell[M]) refuse(err error) error {
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case errors.Is(err, transport.ErrFull):
-		return fmt.Errorf("tell %s: %w: %w", s.Describe(""), actor.ErrFull, err)
 	}
-	return fmt.Errorf("tell %s: %w", s.Describe(""), err)
+	return remote.TellError(s.Describe(""), err)
 }
 
 // keep has a teller's message wait. The lock is held, as for all that follows.
@@ -223,16 +222,12 @@ func (s *shell[M]) tellRemote(m M) error {
 	}
 	p.head(body[:0], frameMessage, time.Now())
 	err = s.port.Send(to, s.lane, body)
-	if gone(err) { // its removal is about to be heard of
+	if remote.PeerGone(err) { // its removal is about to be heard of
 		p.body, p.since = body[parcelHead:], time.Now()
 		s.wait(&s.buffer, p)
 		return nil
 	}
 	return s.refuse(err)
-}
-
-func gone(err error) bool {
-	return errors.Is(err, transport.ErrClosed) || errors.Is(err, transport.ErrQuarantined)
 }
 
 // flush sends on what waits, in order, as far as it goes. It tells whether it has to
@@ -289,7 +284,7 @@ func (s *shell[M]) forward(now time.Time, p *parcel, inbox bool) (done, full boo
 		return true, false
 	case errors.Is(err, actor.ErrFull), errors.Is(err, transport.ErrFull):
 		return false, true
-	case gone(err), errors.Is(err, actor.ErrStopped):
+	case remote.PeerGone(err), errors.Is(err, actor.ErrStopped):
 		return false, false
 	}
 	s.drop(*p, why, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/wake"
 )
 
 const refusalPause = 10 * time.Second // between two log lines of one reason
@@ -29,7 +30,7 @@ func (e *endpoint) accept() {
 			if failures++; failures == 1 {
 				e.log.Warn("accept", "error", err)
 			}
-			pause(e.hard, backoff(failures, 5*time.Millisecond, time.Second, 1))
+			wake.Sleep(e.hard, backoff(failures, 5*time.Millisecond, time.Second, 1))
 			continue
 		}
 		if why := e.begin(conn); why != 0 {

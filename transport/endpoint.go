@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/seldom"
+	"github.com/troupe-go/troupe/internal/wake"
 )
 
 const (
@@ -341,7 +342,7 @@ func quiet(ctx context.Context, groups ...<-chan struct{}) error {
 	over, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		if pause(over, closeGrace) {
+		if wake.Sleep(over, closeGrace) {
 			cancel()
 		}
 	})()

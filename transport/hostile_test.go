@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/wake"
 	"github.com/troupe-go/troupe/transport/certtest"
 )
 
@@ -90,7 +91,7 @@ func (s *stage) until(what string, ok func() bool) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 20*time.Second)
 	defer cancel()
 	for !ok() {
-		if !pause(ctx, time.Millisecond) {
+		if !wake.Sleep(ctx, time.Millisecond) {
 			s.t.Fatalf("%s: not in good time; stats %+v", what, s.victim.Stats())
 		}
 	}

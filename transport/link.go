@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/wake"
 )
 
 // linkState is where a link stands.
@@ -136,7 +137,7 @@ func (l *link) rest() bool {
 	l.mu.Unlock()
 	d := backoff(failures, l.e.cfg.MinBackoff, l.e.cfg.MaxBackoff, rand.Float64())
 	if !vacant {
-		return pause(l.ctx, d)
+		return wake.Sleep(l.ctx, d)
 	}
 	select {
 	case <-time.After(d):

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/wake"
 )
 
 // A Certificate describes the certificate that this node currently presents.
@@ -49,7 +51,7 @@ func newRenewal(files TLS, host string, log *slog.Logger) (*renewal, error) {
 func (r *renewal) keep(ctx context.Context) {
 	for {
 		r.warn(time.Now())
-		if !pause(ctx, r.files.Every) {
+		if !wake.Sleep(ctx, r.files.Every) {
 			return
 		}
 		r.look(time.Now())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/wake"
 )
 
 // Two thousand strangers say one byte every 100 ms, or nothing: more than may
@@ -98,11 +99,11 @@ func TestBadPeersHarmNobodyElse(t *testing.T) {
 		a := node(t, memory, 1, &tape{}, small)
 		good := node(t, memory, 2, &got)
 		deaf, slow := nodeID("10.0.0.3", 2552, 3), nodeID("10.0.0.4", 2552, 4)
-		rawListener(t, memory, deaf.Address, func(conn net.Conn) { pause(t.Context(), time.Hour); hangUp(conn) })
+		rawListener(t, memory, deaf.Address, func(conn net.Conn) { wake.Sleep(t.Context(), time.Hour); hangUp(conn) })
 		rawListener(t, memory, slow.Address, func(conn net.Conn) {
 			for _, b := range []byte(answerMagic + "\x01\x00") {
 				_, _ = conn.Write([]byte{b})
-				pause(t.Context(), time.Second)
+				wake.Sleep(t.Context(), time.Second)
 			}
 			hangUp(conn)
 		})

@@ -1,9 +1,7 @@
 package transport
 
 import (
-	"context"
 	"net"
-	"time"
 )
 
 // signal wakes the one goroutine that waits on a channel of capacity one; a
@@ -21,21 +19,6 @@ func closed(c <-chan struct{}) bool {
 	case <-c:
 		return true
 	default:
-		return false
-	}
-}
-
-// pause waits for d; false means ctx ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
 		return false
 	}
 }

@@ -40,7 +40,7 @@ var rules = []rule{
 	{at: "internal/seldom"},
 	{at: "internal/wake"},
 	{at: "internal/drops", may: "internal/seldom"},
-	{at: "transport", may: "actor internal/member internal/seldom"},
+	{at: "transport", may: "actor internal/member internal/seldom internal/wake"},
 	{at: "transport/certtest"},
 	{at: "transport/transporttest", may: "internal/member actor transport"},
 	{at: "internal/lease", pure: true},
@@ -63,7 +63,7 @@ var rules = []rule{
 	{at: "troupetest", may: "transport ."},
 
 	{at: "singleton/internal/owner", pure: true, may: "internal/member internal/margin"},
-	{at: "singleton", may: ". actor internal/layout internal/wake singleton/internal/owner store transport wire"},
+	{at: "singleton", may: ". actor internal/drops internal/layout internal/node/remote internal/wake singleton/internal/owner store transport wire"},
 
 	{at: "shard/internal/protocol", pure: true, may: "internal/member placement"},
 	{at: "shard/internal/coordinator", pure: true, may: "internal/member internal/margin placement shard/internal/protocol"},
@@ -81,7 +81,7 @@ var rules = []rule{
 	{at: "shard/internal/authority", may: ". actor internal/drops internal/member shard/internal/coordinator shard/internal/protocol shard/internal/ring store"},
 	{at: "shard/internal/control", may: ". actor internal/drops internal/wake shard/internal/authority shard/internal/coordinator shard/internal/envelope shard/internal/protocol shard/internal/region transport"},
 	{at: "shard/internal/transfer", may: ". shard/internal/control shard/internal/envelope transport"},
-	{at: "shard", may: ". actor internal/drops internal/layout internal/member placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/ring shard/internal/shardid shard/internal/transfer shard/internal/window store transport wire"},
+	{at: "shard", may: ". actor internal/drops internal/layout internal/member internal/node/remote placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/ring shard/internal/shardid shard/internal/transfer shard/internal/window store transport wire"},
 	{at: "persist", may: "actor internal/batch internal/drops shard store wire"},
 	{at: "entity", may: ". actor internal/drops persist shard store wire"},
 	{at: "manage", may: "internal/member internal/seldom actor . shard"},

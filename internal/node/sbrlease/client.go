@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -139,7 +141,7 @@ func (a *Client) acquire(ctx context.Context, owner string, ttl time.Duration) (
 	for began := time.Now(); ; {
 		got, err := a.try(ctx, owner, ttl)
 		switch {
-		case err == nil, errors.Is(err, store.ErrHeld), errors.Is(err, store.ErrBadArgument):
+		case err == nil, errors.Is(err, store.ErrHeld) && !a.abandoned(got), errors.Is(err, store.ErrBadArgument):
 			return got, err
 		case !wake.Sleep(ctx, leasePause):
 			return got, err
@@ -149,6 +151,13 @@ func (a *Client) acquire(ctx context.Context, owner string, ttl time.Duration) (
 			}
 		}
 	}
+}
+
+// abandoned reports whether the lease is left over from an earlier decision, and its holder has
+// since been removed. No side can win with it, so the request waits for it to expire.
+func (a *Client) abandoned(h store.Holding) bool {
+	holds := func(m member.Member) bool { return strings.HasPrefix(h.Owner, m.ID.String()+"/") }
+	return h.Owner != "" && a.history.check(h, "") == nil && !slices.ContainsFunc(a.env.View().Members, holds)
 }
 
 // try makes one attempt. What this side holds since its last decision is made to

@@ -158,3 +158,33 @@ func TestArbiterForgetsOldQuestions(t *testing.T) {
 }
 
 func testEnv() *node.Env { return &node.Env{View: func() *member.View { return new(member.View) }} }
+
+func TestOnlyAnAbandonedLeaseIsWaitedFor(t *testing.T) {
+	holder := member.ID{UID: 2}
+	for _, tt := range []struct {
+		name                 string
+		members              []member.Member
+		beforeSplit, granted bool
+	}{
+		{"holder removed", nil, true, true},
+		{"holder still a member", []member.Member{{ID: holder}}, true, false},
+		{"acquired since the split", nil, false, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			shared := store.NewMemory()
+			a := New(&node.Env{View: func() *member.View { return &member.View{Members: tt.members} }}, "c", shared)
+			defer a.Close(t.Context())
+			h, err := shared.Acquire(t.Context(), a.name, holder.String()+"/1", 20*time.Second)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if tt.beforeSplit {
+				a.history.accept(h.Token)
+			}
+			a.ask(member.ID{UID: 1}, sbr.Acquire{At: time.Now(), Patient: true}, 30*time.Second)
+			if granted, _ := a.settle(<-a.Answers, false); granted != tt.granted {
+				t.Errorf("%s: granted = %v, want %v", tt.name, granted, tt.granted)
+			}
+		})
+	}
+}
