@@ -46,25 +46,21 @@ type Config struct {
 	// TLS secures links by certificates, read again while the node runs. Default:
 	// none; see [transport.TLS].
 	TLS *transport.TLS
-	// Secret secures links by a secret that all nodes of the cluster share, of 16
-	// bytes or more: both sides prove that they know it, and links are encrypted.
-	// With TLS both are asked for. Default: none; see [transport.ReadSecret].
+	// Secret authenticates and encrypts links with a shared secret of at least 16 bytes. It can be
+	// combined with TLS. Default: none; see [transport.ReadSecret].
 	Secret transport.Secret
 	// Insecure allows links beyond the loopback interface without either: anybody
 	// who reaches the port can join. It rules out TLS and Secret.
 	Insecure bool
-	// Seeds are the host:port of nodes to join through. Only the first seed
-	// founds a cluster when no other answers. Without seeds, contacts and a store
-	// the node founds a cluster of its own.
+	// Seeds are the host:port addresses to join through. The first seed bootstraps a cluster if no
+	// other answers. A node without seeds, contacts or a store forms its own cluster.
 	Seeds []string
-	// Contacts finds nodes to join through instead, none of which is special:
-	// when none is in a cluster they agree who founds one. See RequiredContacts.
+	// Contacts discovers nodes to join through, instead of Seeds. If none is in a cluster, they
+	// elect one to bootstrap it. See RequiredContacts.
 	Contacts discover.Seeds
-	// RequiredContacts is how many nodes, this one counted, must have found each
-	// other before one of them founds a cluster; it begins when so many have
-	// joined. There is never a second cluster if it is more than half of the nodes
-	// that are started. Default for a [discover.Static] list: more than half of
-	// it; there is none for other contacts. With a Store it is not used.
+	// RequiredContacts is how many nodes, including this one, are needed to bootstrap a cluster.
+	// More than half of the started nodes rules out a second cluster. It defaults to a majority of
+	// a [discover.Static] list, is required for other contacts, and is unused with a Store.
 	RequiredContacts int
 	// Roles this node has: entity types and rules may ask for one. A role does
 	// not start with "dc-" and has no space or comma. At most 64, of 255 bytes each.
@@ -74,9 +70,8 @@ type Config struct {
 	// AppVersion of the program, for roll-outs: up to three dotted numbers and
 	// perhaps a rest, as 1.2.3-rc1; see [placement.ParseVersion].
 	AppVersion string
-	// JoinAnyway lets this node in although settings differ that should agree in
-	// the cluster (downing, heartbeats and the like): for the time in which a
-	// change of them is rolled out. Default: such a node ends with both values.
+	// JoinAnyway admits this node although its cluster-wide settings, such as Downing, differ. Use
+	// it while rolling out a change. By default the node stops and reports both values.
 	JoinAnyway bool
 	// MinMembers is how many members must have joined before the first become
 	// Up. Default 1.
@@ -88,29 +83,22 @@ type Config struct {
 	// [sbr.KeepMajority], and with a Store [sbr.LeaseMajority], whose smaller side
 	// asks 2 s later.
 	Downing sbr.Settings
-	// NoCrashDetection makes nodes wait for silence before they hold a member for
-	// dead, though its links broke and its address refuses. It must be set where
-	// something refuses or resets connections in the name of living nodes: a proxy,
-	// a load balancer, a sidecar, a firewall. It must agree in the cluster. Default
-	// false: a crash is confirmed within Times.Isolation and a few round trips.
+	// NoCrashDetection ignores refused connections and relies on heartbeats alone. Set it on all
+	// nodes if a proxy, sidecar or firewall can refuse or reset connections to a live node. By
+	// default a crash is confirmed within Times.Isolation and a few round trips.
 	NoCrashDetection bool
-	// Store is the database that the nodes of the cluster share. Its runner table
-	// leads newcomers to the members, beside Seeds or Contacts, it decides who
-	// founds the cluster, and its lease which side of a partition survives. The
-	// node does not close it. Default none.
+	// Store is the cluster's shared database. It holds entity state, and serves discovery,
+	// bootstrap and the downing lease. The node does not close it. Default none.
 	Store store.Store
-	// Times are the membership's intervals and time-outs.
+	// Times are the membership's intervals and timeouts.
 	Times Times
-	// LeaveWithin is how long the node's end may take in all, from [Node.Leave] until
-	// all is quiet; see there. At least 1 s. Default 28 s: supervisors of processes
-	// tend to lose patience after 30.
+	// LeaveWithin bounds [Node.Leave]. It is at least 1 s. The default, 28 s, fits the usual 30 s
+	// grace period of process supervisors.
 	LeaveWithin time.Duration
 	// Transport carries the links. Default [transport.TCP].
 	Transport transport.Transport
-	// Lanes is how many connections for ordinary messages each pair of nodes
-	// has; messages of one shard or actor share one. Default: half of the
-	// processors, 1 to 4. More would not be read sooner, and what is sent at the
-	// same time would be written in more and smaller pieces. Nodes may differ in it.
+	// Lanes is the number of data connections to each peer. A shard or actor always uses the same
+	// one. More lanes mean smaller write batches. Nodes may differ. Default: half the CPUs, 1 to 4.
 	Lanes int
 	// MaxFrame is the size limit, in bytes, of an encoded message or reply with its envelope: 64 KiB
 	// to 1 GiB. Use the same value on all nodes. Default 16 MiB.
@@ -118,7 +106,7 @@ type Config struct {
 	// Queue is how many bytes may wait in one lane to one peer. It must exceed MaxFrame. Default
 	// 32 MiB, or twice MaxFrame if that is more.
 	Queue int
-	// Log takes what the node has to say. Default [slog.Default].
+	// Log is the node's logger. Default [slog.Default].
 	Log *slog.Logger
 	// DeadLetter is called with each message that no actor or entity of this node
 	// handled; it must not block. They are counted in any case: see
@@ -129,7 +117,26 @@ type Config struct {
 	Roundtrip bool
 }
 
-// Times are the intervals and time-outs of the membership protocol.
+// Times holds the membership protocol's intervals and timeouts. Each field is a [time.Duration],
+// and zero selects the default. Intervals are at least 10 ms.
+//
+//	InitialDelay      1 s     from joining to the first periodic task
+//	Gossip            1 s     gossip interval
+//	LeaderActions     1 s     interval of the leader's status changes
+//	Reaper            1 s     interval of failure detector checks
+//	GossipTTL         2 s     gossip queued for longer is dropped
+//	JoinRetry         1 s     retry interval for seeds and joins
+//	SeedTimeout       5 s     until the first seed bootstraps a cluster
+//	JoinTimeout       10 s    until an unanswered join starts over
+//	GiveUp            never   until a node that cannot join stops
+//	WeaklyUpAfter     7 s     without convergence, until joiners are WeaklyUp; negative disables
+//	QuarantineAfter   5 s     from a graceful removal to closing its links
+//	TombstonesFor     24 h    retention of removed nodes; must exceed any partition
+//	Heartbeat         1 s     heartbeat interval
+//	AcceptablePause   3 s     tolerated gap in heartbeats
+//	MinStdDeviation   100 ms  lower bound for the deviation of heartbeat intervals
+//	ExpectedResponse  1 s     until the first heartbeat response
+//	Isolation         500 ms  of refused connections before a crash vote; at least 100 ms
 type Times = gossip.Times
 
 const (
@@ -228,7 +235,7 @@ func allInterfaces(a Address) bool {
 func checkDialable(field string, addresses []string, problem func(format string, args ...any)) {
 	for _, text := range addresses {
 		if a, err := member.ParseAddress(text); err == nil && (a.Port == 0 || allInterfaces(a)) {
-			problem("%s: nobody can dial %s: use the host and port that the node advertises", field, text)
+			problem("%s: cannot dial %s: use the host and port that the node advertises", field, text)
 		}
 	}
 }
@@ -245,7 +252,7 @@ func (c Config) checkVersion(problem func(format string, args ...any)) {
 	case ordered(bare):
 		problem("AppVersion %q does not begin with a number: write %q", c.AppVersion, bare)
 	default:
-		problem("AppVersion %q does not tell which of two is newer: use up to three numbers, such as 1.2.3 or 1.2.3-rc1", c.AppVersion)
+		problem("AppVersion %q cannot be ordered: use up to three numbers, such as 1.2.3 or 1.2.3-rc1", c.AppVersion)
 	}
 }
 
@@ -285,7 +292,7 @@ func (c Config) checkDowning(problem func(format string, args ...any)) {
 		problem("Downing: %w", err)
 	}
 	if c.NoCrashDetection && c.Times.Isolation != 0 {
-		problem("Times.Isolation is %v, and NoCrashDetection switches off what it is for: leave one of them out", c.Times.Isolation)
+		problem("Times.Isolation is %v, and NoCrashDetection disables it: leave one of them out", c.Times.Isolation)
 	}
 }
 
@@ -298,14 +305,14 @@ func (c Config) resolveContacts(s *settings, problem func(format string, args ..
 	case c.RequiredContacts > 0 && c.Contacts == nil:
 		problem("RequiredContacts is %d, and there are no Contacts to count: set them, or leave it out", c.RequiredContacts)
 	case c.RequiredContacts > 0 && c.Store != nil:
-		problem("RequiredContacts is %d, and the Store decides who founds the cluster: leave it out", c.RequiredContacts)
+		problem("RequiredContacts is %d, and the Store chooses the bootstrap node: leave it out", c.RequiredContacts)
 	case c.RequiredContacts == 0 && c.Contacts != nil && c.Store == nil && !isStatic:
-		problem("RequiredContacts must say how many nodes found a cluster together: use more than half of those that are started")
+		problem("RequiredContacts must say how many nodes are needed to bootstrap: use more than half of those that are started")
 	case isStatic:
 		s.RequiredContacts = max(c.RequiredContacts, 1) // the membership asks for more than half of the list
 	}
 	if c.Contacts != nil && len(c.Seeds) > 0 {
-		problem("Seeds and Contacts are both set: the first seed founds a cluster, contacts agree who does; use one of them")
+		problem("Seeds and Contacts are both set: use one of them")
 	}
 	checkDialable("Contacts", static, problem)
 	if isStatic && len(static) == 0 {

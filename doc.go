@@ -1,23 +1,22 @@
-// Package troupe is the node: one process's membership in a cluster of
-// stateful entities.
+// Package troupe runs one node of a cluster of stateful entities.
 //
-// [Start] opens the links and joins; [Node.Leave] hands over what the node has
-// and leaves; [Node.View] is the membership as this node sees it. Everything
-// else hangs on a node: it is a host of actors (package actor), entity types
-// join it (package shard), and its HTTP API is a handler on it (package manage).
+// Applications need [Config], [Start], [Node.Leave] and [UntilSignal]. They add entities with
+// package entity or shard, and an HTTP API with package manage. [Node.View], [Node.Events] and
+// [Node.Why] show the cluster's state.
 //
-// # Order and blocking
+// # Concurrency
 //
-// One goroutine owns the membership. Callbacks of [Node.Subscribe] and
-// [Node.Events] run on it, so they see every change in order and must not
-// block. Frames between two nodes keep their order within one lane. Nothing
-// that is sent waits, unless it is asked to by TellWait: a full queue is an error
-// to the sender.
+// Callbacks of [Node.Subscribe] and [Node.Events] run in order on the membership goroutine and must
+// not block. Frames keep their order within a lane. Sending to a full queue returns an error; only
+// TellWait blocks.
 //
-// # Ends
+// # Shutdown
 //
-// A node ends by leaving, by being downed, or by being killed. In each case
-// what components have on it stops first, then its actors, and its links close
-// last; [Node.Done] is closed when all is quiet and no goroutine of the node runs.
-// Each phase has a limit; what hangs beyond it is named by [Node.Err] and left behind.
+// A node stops when it leaves, is downed or is killed. Components stop first, then actors, then
+// links, and [Node.Done] is closed. Each phase has a timeout; [Node.Err] names what exceeded it.
+//
+// # Extension API
+//
+// [Port], [Node.Open], [Node.Component], [Node.Expect], [Node.Awaits], [Node.Redirect] and
+// [Node.Replier] are for packages such as shard. Applications do not need them.
 package troupe

@@ -37,17 +37,14 @@ func (n *Node) Component(key any, first func() any) any {
 	return v
 }
 
-// ErrEnding refuses what comes too late: the node is about to end.
+// ErrEnding means that the node is shutting down.
 const ErrEnding = actor.Error("troupe: the node is ending")
 
-// OnLeave registers a task that hands over what the component has on this node
-// when the node leaves. Tasks run side by side as soon as the node is Leaving. When all have
-// returned nil the node confirms its exit. When one fails, or their context, which bounds them
-// together (17/28 of Config.LeaveWithin), has ended, the node does not confirm but downs itself, so
-// that nobody takes over too early what may still be running here. One that does not return then is
-// named and left behind.
+// OnLeave registers a handoff task. Tasks run concurrently once the node is Leaving, and share
+// 17/28 of Config.LeaveWithin. If one fails or times out, the node downs itself instead of exiting,
+// so that other nodes wait before taking over its work.
 //
-// It fails with [ErrEnding] when the node is already leaving.
+// It returns [ErrEnding] if the node is already leaving.
 func (n *Node) OnLeave(name string, run func(context.Context) error) error {
 	return n.hooked(name, n.hooks.OnLeave(shutdown.Hook{Name: name, Run: run}))
 }
@@ -62,13 +59,11 @@ func (n *Node) AfterHandoff(name string, run func(context.Context) error) error 
 	return n.hooked(name, n.hooks.AfterHandoff(shutdown.Hook{Name: name, Run: run}))
 }
 
-// OnEnd registers what runs first whenever the node ends, by whatever way:
-// there a component stops what it still has, before actors stop and links
-// close. The tasks run in the order of registration and must not block: together
-// they have 1/28 of Config.LeaveWithin, and what has not run by then runs beside
-// what comes next.
+// OnEnd registers a task that runs at every shutdown, before actors stop and links close. Tasks run
+// in order and must not block: after 1/28 of Config.LeaveWithin, shutdown continues without waiting
+// for them.
 //
-// It fails with [ErrEnding] when the node is already ending.
+// It returns [ErrEnding] if shutdown has begun.
 func (n *Node) OnEnd(name string, run func()) error {
 	return n.hooked(name, n.hooks.OnEnd(shutdown.EndHook{Name: name, Run: run}))
 }
@@ -110,41 +105,37 @@ type Port struct{ port *mux.Port }
 // Close closes the port: peers that send to it are told so again.
 func (p *Port) Close() { p.port.Close() }
 
-// Retire tells the other members that this node sends nothing more by the port, as if
-// it had never opened it: who has to wait for a last word need not wait until the
-// node is removed. It is for a component that has ended; the port stays open.
+// Retire announces that this node will send nothing more on the port, so that peers need not wait
+// for its removal. The port stays open.
 func (p *Port) Retire() { p.port.Retire() }
 
-// Lane picks the ordinary lane for a hash, and a stream of it: what shares a hash
-// keeps its order to one peer, and waits behind no large message of another.
+// Lane picks a data lane and stream for a hash. Frames with the same hash stay in order, and do not
+// wait behind large frames of other streams.
 func (p *Port) Lane(hash uint32) transport.Lane { return p.port.Lane(hash) }
 
-// Send queues payload for the port of the same name at one incarnation. It
-// copies the payload and does not block. nil promises no more than the
-// hand-over to the link (to the own node: to its loopback); an error means
-// that nothing was sent: [transport.ErrFull], [transport.ErrTooLarge] and
+// Send queues payload for the port of the same name at one incarnation. It copies the payload and
+// does not block. nil promises no more than the handoff to the link (to the own node: to its
+// loopback); an error means that nothing was sent: [transport.ErrFull], [transport.ErrTooLarge] and
 // others of the transport.
 func (p *Port) Send(to ID, lane transport.Lane, payload []byte) error {
 	return p.port.Send(to, lane, payload)
 }
 
-// Expect keeps a pending ask until it ends, is answered, or the node it was sent
-// to is removed ([ErrPeerRemoved]). The id goes into the request. The zero ID is
-// that of nobody in particular: such an ask ends with no node's removal, and who sends the
-// request sees to it that one answers.
+// Expect registers a pending ask and returns its correlation ID. The ask fails with
+// [ErrPeerRemoved] if the peer is removed. With the zero ID, no removal fails it, and the caller
+// must ensure a reply.
 func (n *Node) Expect(to ID, pending wire.Pending) (correlation uint64) {
 	return n.remote.Expect(to, pending)
 }
 
-// Awaits tells whether the ask with that id has neither ended nor been answered.
+// Awaits reports whether the ask with that id has neither ended nor been answered.
 func (n *Node) Awaits(correlation uint64) bool { return n.remote.Awaits(correlation) }
 
-// Redirect tells that the request with that id was sent to another node than
-// [Node.Expect] was told: the removal of the former one does not end it any more.
+// Redirect changes the peer whose removal fails a pending ask.
 func (n *Node) Redirect(correlation uint64, to ID) { n.remote.Redirect(correlation, to) }
 
-// Replier answers the request that carried the correlation id, at its asker.
-// It has a method Origin that gives both again, for who passes the request on.
+// Replier returns a replier for another node's ask. Its Origin method returns both arguments, for
+// forwarding.
 func (n *Node) Replier(asker ID, correlation uint64) wire.Replier {
 	return n.remote.Replier(asker, correlation)
 }

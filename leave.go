@@ -9,16 +9,11 @@ import (
 	"github.com/troupe-go/troupe/internal/gossip"
 )
 
-// Leave makes the node leave gracefully: components hand over what they have
-// here, the cluster removes the node, actors stop and links close. It returns
-// when all is quiet, and within Config.LeaveWithin at the latest. When a component could
-// not hand over in its part of that time, or the others did not remove the node in
-// theirs, the node downs itself instead; the error says what was left, or what is still
-// running. When ctx ends first the node ends at once, as by [Node.Kill], and the error
-// is ctx's.
+// Leave hands off the node's work, leaves the cluster and shuts down, within Config.LeaveWithin. If
+// the handoff or the removal times out, the node downs itself and the error names what remained. If
+// ctx ends first, the node stops as by [Node.Kill] and Leave returns the context's error.
 //
-// An actor may call it with its own Ctx: then it returns as soon as the leave has
-// begun, because the actor is among what must stop. [Node.Done] tells the end.
+// Called with an actor's own Ctx, it returns once the leave has begun. Wait for [Node.Done].
 func (n *Node) Leave(ctx context.Context) error {
 	err := n.submit(ctx, gossip.Leave{Address: n.id.Address}) // fails only when ctx has ended
 	if actor.Current(ctx) != nil {
@@ -39,35 +34,31 @@ func (n *Node) Leave(ctx context.Context) error {
 	}
 }
 
-// LeaveMember makes the member at an address leave gracefully. It returns when
-// this node has taken note; the rest happens by gossip.
+// LeaveMember makes the member at an address leave gracefully. It returns before gossip has spread
+// the change.
 func (n *Node) LeaveMember(ctx context.Context, a Address) error {
 	return n.order(ctx, gossip.Leave{Address: a})
 }
 
-// Down declares the member at an address dead, by hand. It returns when this
-// node has taken note; the rest happens by gossip.
+// Down declares the member at an address dead, by hand. It returns before gossip has spread the
+// change.
 func (n *Node) Down(ctx context.Context, a Address) error {
 	return n.order(ctx, gossip.Down{Address: a})
 }
 
-// JoinThrough makes this node join the cluster of the node at an address, in
-// place of what its configuration says; its own address founds one, unless a store
-// decides that. Settings are compared as at every join. A node that is a member
-// stays what it is. It returns when this node has taken note.
+// JoinThrough joins through the node at an address, overriding the configured seeds. The node's own
+// address bootstraps a cluster, unless there is a store. It has no effect on a member, and does not
+// wait for the join.
 func (n *Node) JoinThrough(ctx context.Context, a Address) error {
 	if _, in := n.View().SelfMember(); !in && a == n.id.Address && n.cfg.Store != nil {
-		return errors.New("troupe: the store decides who founds the cluster: see that this node reaches it, or name a member")
+		return errors.New("troupe: the store chooses the bootstrap node: see that this node reaches it, or name a member")
 	}
 	return n.order(ctx, gossip.JoinSeeds{Seeds: []Address{a}})
 }
 
-// PrepareClusterShutdown announces that the whole cluster is about to stop: no
-// node joins or comes up any more, nothing is placed or moved, and nobody is downed but by
-// hand or for a confirmed crash, so that all nodes can be made to leave in any order and at the same time. Entities go on
-// where they are until their node leaves, and then end without a successor. It is not taken
-// back: to go on, start all nodes anew. It returns when this node has taken note; the
-// rest happens by gossip.
+// PrepareClusterShutdown announces that all nodes are about to leave, in any order. It stops joins,
+// placement and automatic downing, except for confirmed crashes. Entities run until their node
+// leaves. Only restarting all nodes undoes it. It does not wait for the announcement to spread.
 func (n *Node) PrepareClusterShutdown(ctx context.Context) error {
 	if _, in := n.View().SelfMember(); !in && !n.env.IsEnding() {
 		return errors.New("troupe: this node is in no cluster yet: announce the shutdown at a member")
@@ -95,8 +86,7 @@ func (n *Node) submit(ctx context.Context, in gossip.Input) error {
 	}
 }
 
-// Kill ends the node at once and without a word to the others, as a crash of
-// its process would, and returns when all is quiet. It is for tests and last resorts.
+// Kill stops the node without notifying others, like a crash, and waits for it to shut down.
 func (n *Node) Kill() {
 	n.killOnce.Do(func() { close(n.kill) })
 	<-n.done

@@ -43,9 +43,8 @@ func newCore(s settings, id ID) *membership.Core {
 // An OtherCluster is a cluster with the name of this one.
 type OtherCluster = gossip.Alien
 
-// OtherClusters are the clusters of this one's name from which something was heard
-// within the last minute: there should be none. Somebody must stop the nodes of
-// all but one; started anew, they join that one.
+// OtherClusters lists other clusters of the same name seen in the last minute. If there are any,
+// restart the nodes of all but one cluster.
 func (n *Node) OtherClusters() (others []OtherCluster) {
 	n.onLoop(func() { others = n.core.Machine().Aliens(time.Now()) })
 	return others
@@ -113,7 +112,7 @@ func (n *Node) logEvent(e gossip.Event) {
 		}
 		n.log.Info("leader changed", slog.Any("leader", e.Leader))
 	case gossip.Stalled:
-		n.log.Warn("this node did not run for a while; it withholds verdicts on others", slog.Duration("by", e.By))
+		n.log.Warn("this node did not run for a while; failure detection is suspended", slog.Duration("by", e.By))
 	case gossip.CrashVoted, gossip.CrashConfirmed, gossip.ListenerLost:
 		n.logCrash(e)
 	case Downing:
@@ -135,12 +134,12 @@ func (n *Node) logEvent(e gossip.Event) {
 	}
 }
 
-// A Suspicion is what speaks for the crash of a member: broken links, refused
-// attempts to reach it, and who has voted.
+// A Suspicion is the evidence that a member has crashed: broken links, refused connections and
+// votes.
 type Suspicion = membership.Suspicion
 
-// Suspicions lists the members whose crash this node has reason to think of, in
-// order of their identities. Silence alone is none: see [Node.Suspicion].
+// Suspicions lists members suspected of a crash, ordered by ID. For missed heartbeats, see
+// [Node.Suspicion].
 func (n *Node) Suspicions() (all []Suspicion) {
 	n.onLoop(func() { all = n.core.Suspicions() })
 	return all
@@ -151,7 +150,7 @@ func (n *Node) logCrash(e Event) {
 	switch e := e.(type) {
 	case gossip.CrashVoted:
 		if e.Withdrawn {
-			n.log.Info("member takes back that another has crashed", slog.Any("by", e.By), slog.Any("suspect", e.Suspect))
+			n.log.Info("member withdrew a crash vote", slog.Any("by", e.By), slog.Any("suspect", e.Suspect))
 			return
 		}
 		n.log.Info("member votes that another has crashed: its link broke and its address refuses",
@@ -164,12 +163,11 @@ func (n *Node) logCrash(e Event) {
 	}
 }
 
-// Downing is the [Event] that carries the split brain resolver's news: who was
-// missed, who came back, and what was decided and why. See [sbr.Event].
+// Downing is the [Event] that carries an [sbr.Event] of the split brain resolver.
 type Downing = membership.Downing
 
-// WhatIf tells which side would survive each split of the cluster as this node
-// sees it, and how many members may crash at the same time.
+// WhatIf reports which side would survive each split of the cluster as this node sees it, and how
+// many members may crash at the same time.
 func (n *Node) WhatIf() sbr.Outlook {
 	v := n.View()
 	var own []Member

@@ -30,17 +30,34 @@ import (
 	"github.com/troupe-go/troupe/transport"
 )
 
-// Names for what the cluster consists of.
+// Membership types.
 type (
 	// An ID is one incarnation of a node: address and UID.
 	ID = member.ID
 	// An Address is the host and port of a node.
 	Address = member.Address
-	// A Member is one node's entry in the membership.
+	// A Member is one node's entry in the membership: its ID, Status, Roles, DataCenter, AppVersion
+	// and UpNumber (lower is older).
 	Member = member.Member
-	// A View is the membership as one node sees it at one moment; immutable.
+	// A View is an immutable snapshot of the membership on one node. Its lists are sorted.
+	//
+	//	Self          ID
+	//	Cluster       ClusterID      zero before joining
+	//	DataCenter    string
+	//	Members       []Member
+	//	Unreachable   []ID           as seen from this data center
+	//	Crashed       []ID           Down members whose crash a majority confirmed
+	//	Departed      []Departure    recently removed members
+	//	AllEnded      bool           every removed member exited or crashed
+	//	Observations  []Observation  each Observer that cannot reach a Subject
+	//	SeenBy        []ID           members that have seen this version
+	//	Leader        ID             zero if there is none
+	//	Converged     bool           all reachable members have seen this version
+	//	Blocking      []ID           members that prevent convergence
+	//
+	// The methods Member, At, SelfMember, Oldest and Reachable look up members.
 	View = member.View
-	// Status is where a member stands in its life.
+	// Status is a member's lifecycle state.
 	Status = member.Status
 )
 
@@ -70,9 +87,8 @@ const (
 	ErrRefused = actor.Error("troupe: the cluster refused this node")
 )
 
-// Node is one member of a cluster: its links, its part in the membership, and
-// the home of its actors. It is an [actor.Host]. All methods are safe for
-// concurrent use.
+// Node is one member of a cluster: its links, its part in the membership, and the home of its
+// actors. It returns [actor.Host]. All methods are safe for concurrent use.
 type Node struct {
 	cfg settings
 	log *slog.Logger
@@ -139,7 +155,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.id = n.endpoint.Self()
 	n.view.Store(&View{Self: n.id, DataCenter: s.DataCenter})
 	n.log = s.Log.With(slog.String("node", n.id.Address.String()))
-	n.log.Info("this node starts", slog.String("cluster", s.Name), slog.String("to end it takes", n.plan.String()))
+	n.log.Info("this node starts", slog.String("cluster", s.Name), slog.String("shutdown_plan", n.plan.String()))
 	n.assemble(links)
 	close(n.ready)
 	n.started.Store(true)
@@ -210,7 +226,7 @@ func (n *Node) URI() string { return n.id.URI(n.cfg.Scheme, n.cfg.Name) }
 // Log is the node's logger; it names the node.
 func (n *Node) Log() *slog.Logger { return n.log }
 
-// Roundtrip tells whether local messages are to be encoded and decoded too.
+// Roundtrip reports whether local messages are to be encoded and decoded too.
 func (n *Node) Roundtrip() bool { return n.cfg.Roundtrip }
 
 // MaxPayload is the size of the largest payload that [Port.Send] takes.
@@ -220,9 +236,8 @@ func (n *Node) MaxPayload() int { return n.cfg.MaxFrame - mux.Header }
 // [Port] or as a reply, could exceed Config.MaxFrame.
 func (n *Node) CheckSize(bytes int) error { return n.mux.CheckFrame(bytes + remote.ReplyHeader) }
 
-// DowningMargin is how long after the removal of a downed member from a cluster
-// of so many what it hosted may not start elsewhere, so that it has had time to
-// stop it.
+// DowningMargin is how long to wait after removing a downed member before taking over its work, in
+// a cluster of the given size.
 func (n *Node) DowningMargin(members int) time.Duration {
 	return n.cfg.Downing.Margin(members)
 }
@@ -235,9 +250,9 @@ func (n *Node) View() *View { return n.view.Load() }
 // received, refused, and dropped for which reason.
 func (n *Node) Links() transport.Stats { return n.endpoint.Stats() }
 
-// Suspicion is the phi accrual failure detector's level for a member that this
-// node watches: about the number of nines of the certainty that it has failed. The member is
-// held for unreachable at 8. It is 0 for a member that this node does not watch.
+// Suspicion is the phi accrual failure detector's level for a member that this node watches: about
+// the number of nines of the certainty that it has failed. The member is marked unreachable at 8.
+// It is 0 for a member that this node does not watch.
 func (n *Node) Suspicion(id ID) (phi float64) {
 	n.onLoop(func() { phi = n.core.Machine().Phi(time.Now(), id) })
 	return phi
@@ -253,9 +268,9 @@ func (n *Node) Home() actor.Home { return n.system.Home() }
 // and everything it had is closed, but for what [Node.Err] names.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
-// Err tells, after Done, why the node ended: nil when it left, otherwise an
-// error that is [ErrDowned], [ErrKilled] or [ErrRefused]. An [OverdueError] in it
-// names what did not end in time and may still be running.
+// Err reports, after Done, why the node ended: nil when it left, otherwise an error that is
+// [ErrDowned], [ErrKilled] or [ErrRefused]. An [OverdueError] in it names what did not end in time
+// and may still be running.
 func (n *Node) Err() error {
 	select {
 	case <-n.done:
@@ -285,14 +300,11 @@ func (n *Node) WhenUp(ctx context.Context) error {
 	}
 }
 
-// Paused tells whether this node does not act at present, because it was not
-// running for a while, or lost its links to most others, and does not know yet
-// whether it is still a member. Who
-// serves requests should refuse them meanwhile: what it would do may be another node's
-// by now. Actors are held by themselves: what they are told waits.
+// Paused reports whether the node has suspended its actors until its membership is confirmed, after
+// a stall, a loss of most links or an overdue downing decision. Refuse external requests meanwhile.
 func (n *Node) Paused() bool { return n.pause.Paused() }
 
-// A Drop is a reason for which a node let go of something it could not use.
+// A Drop is a reason for discarding a frame or reply.
 type Drop string
 
 // Drops returns the node's counts of dropped frames, for the reasons that have occurred.

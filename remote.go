@@ -16,11 +16,9 @@ func Serve[M any](n *Node, name string, ref actor.Ref[M], p *wire.Protocol[M]) e
 	return remote.Serve(n.remote, name, ref, p)
 }
 
-// Remote gives a ref to the actor that is served under a name at a node. Tell
-// refuses messages without a wire name ([wire.ErrNotNamed]); nil from it means
-// that the link took the message. TellWait waits for room in the link's lane
-// ([transport.Config].Queue); nothing tells of a full mailbox over there. Messages
-// to one name keep their order.
+// Remote returns a ref to the actor served under a name on a node. Delivery is ordered and at most
+// once. Tell returns nil once the message is queued on the link, or [wire.ErrNotNamed] for an
+// unregistered type. TellWait waits for space on the link, not in the remote mailbox.
 func Remote[M any](n *Node, at ID, name string, p *wire.Protocol[M]) actor.Ref[M] {
 	return remote.Remote(n.remote, at, name, p)
 }

@@ -15,9 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/wake"
 )
 
-// handOver is the part of a node's end that needs the others: it runs the
-// components' leave tasks once, lets the core know, and minds the time that the
-// others take to remove the node.
+// leaving runs the handoff tasks and bounds the wait for this node's removal.
 type leaving struct {
 	once    sync.Once
 	cancel  context.CancelFunc
@@ -31,7 +29,7 @@ type leaving struct {
 // enter begins the next phase of the end, and says so.
 func (n *Node) enter(phase string, within time.Duration, tasks ...string) {
 	n.progress.Begin(phase, within, tasks...)
-	n.log.Info("this node ends", slog.String("phase", phase), slog.Duration("limit", within.Round(time.Millisecond)), slog.String("waits for", strings.Join(tasks, ", ")))
+	n.log.Info("this node ends", slog.String("phase", phase), slog.Duration("limit", within.Round(time.Millisecond)), slog.String("waits_for", strings.Join(tasks, ", ")))
 }
 
 // watchEnd names in the log what goes on while the node ends.
@@ -144,7 +142,7 @@ func (n *Node) runLeaveTask(ctx context.Context, t shutdown.Hook) (err error) {
 		log.Info("handed over")
 		return nil
 	}
-	log.Warn("not all was handed over", slog.Any("error", err))
+	log.Warn("the handoff is incomplete", slog.Any("error", err))
 	if late := (*OverdueError)(nil); errors.As(err, &late) {
 		return err
 	}
@@ -161,7 +159,7 @@ func (n *Node) abandon() {
 	}
 	blocking := n.View().Blocking
 	n.apply(n.core.Step(time.Now(), gossip.Down{Address: n.id.Address}))
-	n.stop(&EndError{Cause: ErrDowned, Text: fmt.Sprintf("the others did not let it go within %v; what they agree on waits for %s", n.plan.Removed, some(blocking))})
+	n.stop(&EndError{Cause: ErrDowned, Text: fmt.Sprintf("the node was not removed within %v; convergence waits for %s", n.plan.Removed, some(blocking))})
 }
 
 // some names a few members.
@@ -212,7 +210,7 @@ func (n *Node) stop(why error) {
 	n.mux.Close()
 	n.closeLinks(errors.Is(why, ErrKilled))
 	if drops := n.Drops(); len(drops) > 0 {
-		n.log.Info("dropped in all", slog.Any("by reason", drops))
+		n.log.Info("dropped in all", slog.Any("by_reason", drops))
 	}
 	close(n.leave.quiet)
 	n.leave.watch.Wait()
@@ -287,13 +285,12 @@ func within(d time.Duration, f func(context.Context) error) error {
 	return f(ctx)
 }
 
-// An OverdueError names what did not end in time when a node ended, so that it
-// went on without it. It may still be running.
+// An OverdueError names shutdown tasks that timed out and may still be running.
 type OverdueError struct {
 	Phase string
 	Tasks []string      // what it waited for; empty: the phase as a whole
 	After time.Duration // how long the phase had
-	Cause error         // what the task said; nil when it said nothing
+	Cause error         // the task's error, if any
 }
 
 func (e *OverdueError) Error() string {
@@ -307,5 +304,5 @@ func (e *OverdueError) Error() string {
 	return text
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *OverdueError) Unwrap() error { return e.Cause }

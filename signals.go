@@ -14,11 +14,8 @@ import (
 // [UntilSignal].
 const ExitForced = 3
 
-// UntilSignal gives a program's main function a context that ends with the
-// first SIGINT or SIGTERM, which its cause names: then it should call [Node.Leave],
-// which takes Config.LeaveWithin at most. A second signal does not wait for that: the
-// process exits at once with [ExitForced], and the log names the phases that had begun.
-// stop ends the watch for signals and the context, and must be called.
+// UntilSignal returns a context that the first SIGINT or SIGTERM cancels. The program should then
+// call [Node.Leave]. A second signal exits at once with [ExitForced]. The caller must call stop.
 func UntilSignal(parent context.Context, log *slog.Logger) (ctx context.Context, stop context.CancelFunc) {
 	return untilSignal(parent, log, os.Exit)
 }

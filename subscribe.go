@@ -51,9 +51,8 @@ func (n *Node) Events(f func(Event)) (unsubscribe func()) {
 	return n.watch(&watcher{event: f})
 }
 
-// Follow is Events for who also needs what was before: past are the events that
-// lead from an empty membership to the present one, and f is called with each
-// one after them, leaving none out.
+// Follow is like Events, but also returns events that build the current membership from an empty
+// one. No event is missed between the two.
 func (n *Node) Follow(f func(Event)) (past []Event, unsubscribe func()) {
 	w := &watcher{event: f}
 	n.onLoop(func() {

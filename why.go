@@ -11,8 +11,7 @@ import (
 
 // Names for what a node waits for.
 type (
-	// A Wait is something that a node waits for, or a state that lasts until
-	// somebody acts.
+	// A Wait is something that a node waits for, or a state that lasts until an operator acts.
 	Wait = member.Wait
 	// A Holdup is a node for which something waits, and why.
 	Holdup = member.Holdup
@@ -23,14 +22,13 @@ type (
 // Why is the answer of one node to the question what it waits for.
 type Why struct {
 	Self   ID
-	Status Status // of this node; zero while it is no member
+	Status Status // of this node; zero while it is not a member
 	At     time.Time
 	Waits  []Wait // causes before what they cause; empty when all is well
 }
 
-// Why tells what this node waits for: what blocks a join, convergence, a leave,
-// or a decision about members that cannot be reached, since when, until when, and
-// who must act. Once the node has ended it waits for nothing.
+// Why reports what blocks a join, convergence, a leave or a downing decision, and what an operator
+// can do. It is empty once the node has stopped.
 func (n *Node) Why() Why {
 	w := Why{Self: n.id, At: time.Now()}
 	n.onLoop(func() { w.Waits = n.core.Why(w.At) })
@@ -94,7 +92,7 @@ func certificateWaits(c *transport.Certificate) []Wait {
 	return []Wait{w}
 }
 
-// String tells it in plain words, several lines.
+// String formats the report on several lines.
 func (w Why) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s is ", w.Self.Address)

@@ -1,13 +1,8 @@
-// Package discover finds nodes to join through: from a list, or from DNS.
+// Package discover finds nodes to join through, from a [Static] list or from [DNS]. If none is in a
+// cluster, they elect one to bootstrap it.
 //
-// Nothing here is special about one of them. Who looks for a cluster asks all
-// that were found; when none is in one, they agree who founds it.
-//
-// # Order and concurrency
-//
-// A [Seeds] is asked again and again, one call at a time, as long as its node
-// runs; implementations here keep nothing between two calls, so that what is
-// gone from the source is gone. They are safe for concurrent use.
+// To add a source, implement [Seeds]. A node polls it, one call at a time, for as long as it runs.
+// The implementations here cache nothing and are safe for concurrent use.
 package discover
 
 import (
@@ -28,9 +23,8 @@ func ParseAddress(s string) (Address, error) { return member.ParseAddress(s) }
 
 // Seeds finds nodes that are in the cluster or look for it.
 type Seeds interface {
-	// Find gives the addresses that the nodes advertise, in order and each once;
-	// the asking node's own may be among them. Nobody found is no error. ctx
-	// bounds the call; an error means that it is to be tried again.
+	// Find returns advertised addresses, sorted and unique, possibly including the caller's. An
+	// empty result is not an error. After an error it is called again.
 	Find(ctx context.Context) ([]Address, error)
 }
 
@@ -49,7 +43,7 @@ func (s Static) Find(context.Context) ([]Address, error) {
 	return ordered(found), nil
 }
 
-// Validate tells which entry is no address.
+// Validate reports entries that are not addresses.
 func (s Static) Validate() error {
 	_, err := s.Find(context.Background())
 	return err

@@ -32,11 +32,11 @@ type Resolver interface {
 	LookupSRV(ctx context.Context, service, proto, name string) (cname string, records []*net.SRV, err error)
 }
 
-// Validate tells what cannot be looked up.
+// Validate checks the name and port.
 func (d DNS) Validate() error {
 	switch {
 	case d.Name == "" || strings.ContainsAny(d.Name, " /,"):
-		return fmt.Errorf("discover: DNS.Name %q is no name", d.Name)
+		return fmt.Errorf("discover: DNS.Name %q is not a valid name", d.Name)
 	case d.Port < 0 || d.Port > 65535:
 		return fmt.Errorf("discover: DNS.Port is %d: use 1 to 65535, or 0 for service records", d.Port)
 	default:
@@ -44,8 +44,7 @@ func (d DNS) Validate() error {
 	}
 }
 
-// Find looks the name up. A name that does not exist has no nodes yet, which is
-// no error.
+// Find looks the name up. A name that does not exist has no nodes yet, which is not an error.
 func (d DNS) Find(ctx context.Context) ([]Address, error) {
 	if err := d.Validate(); err != nil {
 		return nil, err

@@ -91,7 +91,7 @@ func (h *handler) change(w http.ResponseWriter, r *http.Request, began string, a
 		err = troupe.ErrEnding
 	}
 	if err != nil {
-		writeMessage(w, http.StatusServiceUnavailable, "The node took no note of it: "+err.Error())
+		writeMessage(w, http.StatusServiceUnavailable, "The node did not accept the request: "+err.Error())
 		return
 	}
 	writeMessage(w, http.StatusOK, began)

@@ -7,15 +7,12 @@ import (
 	"time"
 )
 
-// A Check is one question of a program to itself, such as whether its database
-// answers.
+// A Check is an application health check, such as a database ping.
 type Check struct {
-	// Name is what an unhealthy answer calls it; unique among those of its list.
+	// Name identifies the check in responses. It is unique within its list.
 	Name string
-	// Ask tells what is wrong, nil for nothing. It is to return when its context
-	// ends, at CheckLimit; one that does not is not asked again before it has
-	// returned, and counts as timed out meanwhile. Checks of a list run beside
-	// each other.
+	// Ask returns nil if healthy. Its context ends after CheckLimit. A call that overruns counts as
+	// timed out and is not repeated until it returns. Checks run concurrently.
 	Ask func(context.Context) error
 }
 
@@ -63,7 +60,7 @@ func (a *asked) ask(ctx context.Context, limit time.Duration) error {
 	select {
 	case a.place <- struct{}{}:
 	case <-ctx.Done():
-		return fmt.Errorf("an earlier question has had no answer, for more than %v", limit)
+		return fmt.Errorf("an earlier check has been running for more than %v", limit)
 	}
 	answer := make(chan error, 1)
 	go func() { // waited for by whoever takes the place next

@@ -28,18 +28,15 @@
 //	PUT    /cluster/shards/{type}/{shard}  operation=Move and to=A, or Release
 //	PUT    /loglevel/slog              ?level=L
 //
-// Answers are made from immutable snapshots of this node, and a change waits only
-// for this node to take note; but for the two that ask others, stats and why of an
-// entity, where each node has 2 s to answer and who does not is named, and for what
-// is done to shards, where who decides takes note or says why not (409). Equal
-// states give equal bytes: lists are sorted, and what is not known is absent,
-// never null. HEAD is answered like GET.
+// Responses come from local snapshots, and a change does not wait for gossip. The stats and entity
+// routes query other nodes, and name those that do not answer in 2 s. A shard operation that the
+// authority refuses returns 409. Lists are sorted, and unknown values are omitted. HEAD is supported.
 //
 // An {address} is NAME@host:port, with the cluster's name, or the whole URI. Where
 // tools know the text of a refusal (no such member, no such operation), the header
 // Troupe-Hint tells what to send instead; curl -i shows it.
 //
-// # Who may change what
+// # Authorization
 //
 // Reading is open to everybody who reaches the port. A change needs the header
 // "Authorization: Bearer TOKEN". Without one the answer is 401 with a challenge,

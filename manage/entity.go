@@ -7,28 +7,27 @@ import (
 	"github.com/troupe-go/troupe/shard"
 )
 
-// EntityWhy tells where an entity is or should be, and what it waits for, by the
-// accounts of all nodes that have a part in that.
+// EntityWhy reports an entity's location and waits, from every node involved.
 type EntityWhy struct {
 	Type     string    `json:"type"`
 	ID       string    `json:"id"`
 	Shard    string    `json:"shardId,omitempty"`
 	At       string    `json:"at"`             // of the question, RFC 3339; all times are by the clock of the node asked
 	Home     string    `json:"home,omitempty"` // absent: none that is known
-	Accounts []Account `json:"accounts"`       // of the node asked, of who decides, of the host
+	Accounts []Account `json:"accounts"`       // from the queried node, the authority and the host
 	Problem  string    `json:"problem,omitempty"`
 }
 
-// Account is what one node tells.
+// Account is one node's report.
 type Account struct {
 	Node  string `json:"node"`
 	Part  string `json:"part"` // asked, decides or hosts: the first that is true
 	State string `json:"state,omitempty"`
 	Waits []Wait `json:"waits"`           // empty: it waits for nothing there
-	Error string `json:"error,omitempty"` // it gave no account
+	Error string `json:"error,omitempty"` // set if the node did not report
 }
 
-// EntityWhyOf makes the document.
+// EntityWhyOf builds the response.
 func EntityWhyOf(n Namer, w shard.Why) EntityWhy {
 	uri := uriOf(n)
 	doc := EntityWhy{

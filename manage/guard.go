@@ -19,8 +19,7 @@ const minToken = 16
 // tokenPattern is b64token of RFC 6750, section 2.1.
 var tokenPattern = regexp.MustCompile(`^[A-Za-z0-9._~+/-]+=*$`)
 
-// CheckToken tells whether a text can be the token of [Options]; the error does
-// not show it.
+// CheckToken reports whether a text can be the token of [Options]; the error does not show it.
 func CheckToken(token string) error {
 	switch {
 	case len(token) < minToken:

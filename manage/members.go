@@ -22,7 +22,7 @@ type Member struct {
 	Roles   []string `json:"roles"`   // sorted; "dc-NAME" is the role of its data center
 }
 
-// Unreachable is a member that somebody cannot reach.
+// Unreachable is a member that a node cannot reach.
 type Unreachable struct {
 	Node       string   `json:"node"`
 	ObservedBy []string `json:"observedBy"` // sorted by address
@@ -40,7 +40,7 @@ type Members struct {
 	OldestPerRole map[string]string `json:"oldestPerRole"`
 }
 
-// MembersOf makes the document from one view of the membership.
+// MembersOf builds the response from one view of the membership.
 func MembersOf(n Namer, v *member.View) Members {
 	uri := uriOf(n)
 	doc := Members{

@@ -25,11 +25,9 @@ type Options struct {
 	// BasePath precedes every route, such as "/ops"; empty for none. Slashes at
 	// its ends do not matter.
 	BasePath string
-	// Token lets those who know it change the cluster: they send it as
-	// "Authorization: Bearer TOKEN". It has at least 16 characters of those that
-	// RFC 6750 allows: letters, digits and -._~+/, and = at the end. Empty:
-	// nobody may change anything. It travels readably unless the server speaks
-	// TLS or is reached over the loopback interface only.
+	// Token authorizes changes, sent as "Authorization: Bearer TOKEN". It has at least 16 letters,
+	// digits or -._~+/ with optional trailing =. If empty, the API is read-only. Protect it with
+	// TLS beyond the loopback interface.
 	Token string
 	// Level is what /loglevel/slog shows and changes. Nil: there is no such route.
 	Level *slog.LevelVar

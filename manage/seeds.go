@@ -4,7 +4,7 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// SeedNodes tells a node that looks for its cluster through whom it can join.
+// SeedNodes reports a node that looks for its cluster through whom it can join.
 type SeedNodes struct {
 	SelfNode  string     `json:"selfNode"`
 	SeedNodes []SeedNode `json:"seedNodes"` // at most five; empty before this node has joined

@@ -24,7 +24,7 @@ type Shard struct {
 	NumEntities int    `json:"numEntities"` // active now; idle ones may have been passivated
 }
 
-// ShardTypesOf makes the document from the regions of a node ([shard.Regions]).
+// ShardTypesOf builds the response from the regions of a node ([shard.Regions]).
 func ShardTypesOf(regions []shard.Region) ShardTypes {
 	doc := ShardTypes{EntityTypeKeys: make([]string, 0, len(regions))}
 	for _, r := range regions {
@@ -34,7 +34,7 @@ func ShardTypesOf(regions []shard.Region) ShardTypes {
 	return doc
 }
 
-// ShardsOf makes the document of one type; ok is false when it was not joined here.
+// ShardsOf builds the response of one type; ok is false when it was not joined here.
 func ShardsOf(regions []shard.Region, typeName string) (doc Shards, ok bool) {
 	region, ok := regionNamed(regions, typeName)
 	if !ok {

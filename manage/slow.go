@@ -8,7 +8,7 @@ import (
 	"github.com/troupe-go/troupe/shard"
 )
 
-// SlowEntities are those of one type, on this node, that have been at one thing for long.
+// SlowEntities lists the local entities of a type with a long-running handler.
 type SlowEntities struct {
 	Count   int          `json:"count"`   // also of those that are not listed
 	Slowest []SlowEntity `json:"slowest"` // at most 100, longest first

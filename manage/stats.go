@@ -23,7 +23,7 @@ type NodeShards struct {
 	Failed []string `json:"failed"` // for tools that read it: always empty, a node knows all its shards or gives no answer
 }
 
-// ClusterShardsOf makes the document.
+// ClusterShardsOf builds the response.
 func ClusterShardsOf(n Namer, stats shard.ClusterStats) ClusterShards {
 	uri := uriOf(n)
 	doc := ClusterShards{Regions: map[string]NodeShards{}}

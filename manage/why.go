@@ -9,10 +9,10 @@ import (
 	"github.com/troupe-go/troupe"
 )
 
-// Why tells what one node waits for.
+// Why reports what one node waits for.
 type Why struct {
 	SelfNode string `json:"selfNode"`
-	Status   string `json:"status,omitempty"` // of this node; absent while it is no member
+	Status   string `json:"status,omitempty"` // of this node; absent while it is not a member
 	At       string `json:"at"`               // when that was so, RFC 3339, on this node's clock
 	Waits    []Wait `json:"waits"`            // empty: all is well
 }
@@ -33,7 +33,7 @@ type Holdup struct {
 	Why  string `json:"why"`
 }
 
-// WhyOf makes the document.
+// WhyOf builds the response.
 func WhyOf(n Namer, w troupe.Why) Why {
 	uri := uriOf(n)
 	doc := Why{SelfNode: uri(w.Self.Address), At: stamp(w.At)}

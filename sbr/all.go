@@ -1,7 +1,6 @@
 package sbr
 
-// DownAll downs everybody when anybody is unreachable. It suits those for whom
-// a restart of all is better than any doubt.
+// DownAll downs every member when any is unreachable.
 type DownAll struct{}
 
 // Name is "down-all".

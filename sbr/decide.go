@@ -73,13 +73,13 @@ func (s *sides) downsBeside(strategy Strategy) (ids []member.ID, fellBack bool) 
 	return ids, false
 }
 
-// NeedsLease tells whether the decision waits for a lease.
+// NeedsLease reports whether the decision waits for a lease.
 func (d Decision) NeedsLease() bool {
 	return d.Action == AcquireLeaseThenDownUnreachable || d.Action == AcquireLeaseThenDownIndirectlyConnected
 }
 
-// Denied is what a decision that needs a lease becomes when the other side has
-// it: this side goes. A decision that needs none stays as it is.
+// Denied is what a decision that needs a lease becomes when the other side has it: this side is
+// downed. A decision that needs none stays as it is.
 func (d Decision) Denied() Decision {
 	switch d.Action {
 	case AcquireLeaseThenDownUnreachable:

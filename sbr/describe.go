@@ -7,8 +7,7 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// String tells the decision in one line: which rule decided after what wait,
-// what follows and why, and who is seen how by whom.
+// String summarizes the decision on one line.
 func (d Decision) String() string {
 	var b strings.Builder
 	b.WriteString(d.Strategy)
@@ -53,8 +52,7 @@ func (d Decision) outcome() string {
 	return "nothing follows"
 }
 
-// Describe tells the decision to people, one member a line: what was seen by
-// whom, which rule decided, and what follows.
+// Describe explains the decision with one line per member.
 func (d Decision) Describe() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s on %s: %s, because %s\n", d.Strategy, d.Situation.Self, d.Action, d.Reason)

@@ -9,18 +9,15 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// An Event is news of a [Resolver] for people and tools: [Noticed], [CameBack]
-// or [Decision]. String tells it in one line of plain words.
+// An Event is a notification from a [Resolver]: [Noticed], [CameBack] or [Decision].
 type Event interface {
 	fmt.Stringer
 	resolverEvent()
 }
 
 type (
-	// Noticed tells that members cannot be reached and that there will be a
-	// decision about them. It comes a second after the first of them was missed, so
-	// that it can name more than one observer, and again for others that
-	// follow, every ten seconds at most.
+	// Noticed announces a pending decision about unreachable members. It comes one second after the
+	// first observation, and at most every ten seconds for further members.
 	Noticed struct {
 		Unreachable  []member.ID          // all who cannot be reached now, in order
 		Observations []member.Observation // who says so
@@ -29,8 +26,7 @@ type (
 		Expected     Decision             // what it would be as things stand
 	}
 
-	// CameBack takes Noticed back: of those who were named some can be reached
-	// again, and nobody else is missed.
+	// CameBack reports that members are reachable again and no decision is pending.
 	CameBack struct {
 		Members []member.ID   // who can be reached again, in order
 		After   time.Duration // since the first of them was missed
@@ -41,7 +37,7 @@ func (Noticed) resolverEvent()  {}
 func (CameBack) resolverEvent() {}
 func (Decision) resolverEvent() {}
 
-// String gives the line that is logged.
+// String returns the line that is logged.
 func (n Noticed) String() string {
 	decider := "nobody leads here to decide"
 	if !n.Decider.IsZero() {
@@ -50,7 +46,7 @@ func (n Noticed) String() string {
 	return fmt.Sprintf("unreachable: %s; %s; as things stand, %s", accusations(n.Unreachable, n.Observations), decider, n.Expected.outcome())
 }
 
-// String gives the line that is logged.
+// String returns the line that is logged.
 func (c CameBack) String() string {
 	return fmt.Sprintf("%s came back after %v and was not downed", names(c.Members), round(c.After))
 }
@@ -114,8 +110,8 @@ func (r *Resolver) mayDown(id member.ID) bool {
 	return ok && downable(r.members[i])
 }
 
-// Waits tells what this node waits for before members that cannot be reached
-// are decided about; empty when all can be reached.
+// Waits reports what this node waits for before members that cannot be reached are decided about;
+// empty when all can be reached.
 func (r *Resolver) Waits() []member.Wait {
 	missed := r.missed()
 	if len(missed) == 0 || r.watch.since.IsZero() {
@@ -132,7 +128,7 @@ func (r *Resolver) Waits() []member.Wait {
 	switch {
 	case r.rehearsed:
 		w.Why = "a dry run has decided and downs nobody"
-		w.Act = "an operator must down who does not come back, or turn DryRun off"
+		w.Act = "down the members that do not return, or turn DryRun off"
 	case r.pending != nil:
 		w.Why = "this side asks for the lease"
 	default:

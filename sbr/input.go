@@ -20,13 +20,13 @@ type (
 	Changed struct{ Members []member.Member }
 	// Removed members have left the membership.
 	Removed struct{ Members []member.Member }
-	// Unreachable members are held for unreachable from now on.
+	// Unreachable members are marked unreachable from now on.
 	Unreachable struct{ Members []member.Member }
-	// Reachable members are no longer held for unreachable.
+	// Reachable members are no longer marked unreachable.
 	Reachable struct{ Members []member.Member }
 	// LeaderChanged names the leader of the own data center, or none.
 	LeaderChanged struct{ Leader member.ID }
-	// Reachability replaces the table of who holds whom for unreachable.
+	// Reachability replaces the table of unreachability observations.
 	Reachability struct{ Observations []member.Observation }
 	// Seen replaces the set of those who have seen the current membership.
 	Seen struct{ By []member.ID }
@@ -63,12 +63,11 @@ func (LeaseReply) input()    {}
 type Output struct {
 	// Down are the nodes to mark as down, in order, this node last.
 	Down []member.ID
-	// Events are news for people and tools, in order. A decision that downs
-	// somebody, or asks for a lease first, is one.
+	// Events are notifications, in order, including decisions.
 	Events []Event
 	// Acquire asks for the lease, after its delay; step LeaseReply in the end.
 	Acquire *Acquire
-	// Release gives the lease back that came for a decision dropped meanwhile.
+	// Release returns the lease back that came for a decision dropped meanwhile.
 	Release bool
 	// Wake is when to step a Tick next; zero for not before another input.
 	Wake time.Time

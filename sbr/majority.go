@@ -6,9 +6,8 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// KeepMajority keeps the side with more than half of the members; of two equal
-// sides the one with the lowest address. It suits clusters whose size changes,
-// and is the default. When less than a majority survives a crash, all goes.
+// KeepMajority keeps the side with more than half of the members. The lowest address breaks a tie.
+// It is the default without a store. If a majority crashes, the rest go down too.
 type KeepMajority struct {
 	// Role, if set, counts only the members that have it.
 	Role string

@@ -13,8 +13,8 @@ import (
 type KeepOldest struct {
 	// Role, if set, counts only the members that have it.
 	Role string
-	// DownIfAlone gives the oldest up when it is alone and the other side has
-	// at least two members.
+	// DownIfAlone returns the oldest up when it is alone and the other side has at least two
+	// members.
 	DownIfAlone bool
 }
 

@@ -128,7 +128,7 @@ func (s Split) Survivor() string {
 // listed bounds the lines of the table.
 const listed = 30
 
-// String gives a table for people: a line for each kind of split.
+// String returns a table for people: a line for each kind of split.
 func (o Outlook) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: members that count: %d", o.Strategy, o.Counted)

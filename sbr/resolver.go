@@ -8,13 +8,11 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// Resolver is the split brain resolver of one node: it remembers what the node
-// knows of its own data center and since when that has been stable.
+// Resolver is one node's split brain resolver. It tracks its data center's membership and how long
+// that has been stable.
 //
-// Only the leader of a side carries out what the side's strategy decides; the
-// other nodes hear of it by gossip. The exception is reachability that never
-// comes to rest: then each node downs everybody that it knows, because who is
-// leader may be as unclear as the rest.
+// Only a side's leader applies a decision. If reachability never stabilizes, every node downs all
+// members, because leadership may be unstable too.
 type Resolver struct {
 	self       member.ID
 	dataCenter string

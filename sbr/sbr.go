@@ -1,33 +1,22 @@
-// Package sbr decides who survives when members of a cluster cannot reach each
-// other: the split brain resolver.
+// Package sbr is the split brain resolver. It decides which members survive a partition.
 //
-// A [Strategy] is a rule that every side of a partition applies to what it
-// sees; the rules are made so that the sides, without talking to each other,
-// come to answers that fit together. [Decide] applies one, and its [Decision]
-// can say in words why it is so. [Resolver] adds time: it watches the
-// membership, waits until nothing has changed for a while, and lets the leader
-// of each side carry the decision out.
+// Applications choose a [Strategy] in [Settings], and can preview it with [WhatIf] or a dry run.
 //
-// What is promised. Take any set of broken links, each noticed at both of its
-// ends (heartbeats are answered, so one broken direction is enough), and let
-// the news get round wherever gossip still can: those are the sides. Then at
-// most one side has survivors, and all survivors reach each other directly,
-// because members that some reach and others do not (indirectly connected) are
-// downed as well. Of two sides that are whole, keep-majority, keep-oldest and
-// lease-majority keep one; static-quorum keeps the one with the quorum; down-all
-// keeps none. A side that could be wrong about what the other one counts,
-// because members were just joining or leaving, downs itself. So does a joiner
-// that a decision did not know of and that is left alone. What is not
-// promised: that sides agree which have different memberships for other
-// reasons, such as a change that reached only one of them; the time of
-// stability before a decision is there to make that unlikely, and the lease to
-// make it impossible.
+// # Guarantees
 //
-// [WhatIf] shows beforehand what a strategy would make of each split, and a dry
-// run ([Settings]) what it would have done.
+// If broken links are noticed at both ends and gossip has spread within each side, at most one side
+// survives. Indirectly connected members are downed, so all survivors reach each other. After a
+// clean split in two, keep-majority, keep-oldest and lease-majority keep one side, static-quorum
+// keeps a side with a quorum, and down-all keeps none. A side downs itself if joining or leaving
+// members could change the other side's count.
 //
-// The package is pure: time is an argument, nothing blocks, and all outputs
-// are in a fixed order. A Resolver belongs to one goroutine.
+// Sides with otherwise different memberships may disagree. The stability period makes that
+// unlikely, and a lease prevents it.
+//
+// # Extension API
+//
+// [Decide], [Resolver], [Input] and [Output] are the pure state machine that a node runs. A
+// Resolver is not safe for concurrent use.
 package sbr
 
 import (
@@ -50,13 +39,11 @@ type Strategy interface {
 type Situation struct {
 	Self         member.ID
 	Members      []member.Member      // of the own data center, in the order of member.ID.Compare
-	Unreachable  []member.ID          // those of them that this side holds for unreachable
-	Observations []member.Observation // who holds whom for unreachable; pairs with others than Members are ignored
+	Unreachable  []member.ID          // those of them that this side marked unreachable
+	Observations []member.Observation // unreachability observations; pairs with others than Members are ignored
 	SeenBy       []member.ID          // who has seen the current membership
-	// Wary holds it possible that a member that is joining has come up on the
-	// other side and has the lowest address there, which decides a tie: then none is
-	// won. The reference does not think of it, and both sides may survive. A
-	// Resolver is always wary.
+	// Wary assumes that a joining member may be Up on the other side and win a tie there. Without
+	// it both sides can survive. A Resolver always sets it.
 	Wary bool
 }
 
@@ -67,12 +54,12 @@ type Action uint8
 // lease: [Decision.Denied] is what happens when the lease is refused.
 const (
 	DownUnreachable                         Action = iota + 1 // this side survives
-	DownReachable                                             // this side goes
+	DownReachable                                             // this side is downed
 	DownEverybody                                             // both sides go
-	DownIndirectlyConnected                                   // the doubtful members go, perhaps a side too
+	DownIndirectlyConnected                                   // the indirectly connected members go, perhaps a side too
 	AcquireLeaseThenDownUnreachable                           // the side with the lease survives
-	AcquireLeaseThenDownIndirectlyConnected                   // as above, without the doubtful members
-	ReverseDownIndirectlyConnected                            // the doubtful members and this side go
+	AcquireLeaseThenDownIndirectlyConnected                   // as above, without the indirectly connected members
+	ReverseDownIndirectlyConnected                            // the indirectly connected members and this side go
 	DownSelf                                                  // this node alone goes
 )
 
@@ -87,7 +74,7 @@ var actionNames = [...]string{
 	DownSelf:                                "down_self_quarantined",
 }
 
-// String gives the action's name in lower case with underscores.
+// String returns the action's name in lower case with underscores.
 func (a Action) String() string {
 	if int(a) < len(actionNames) && a != 0 {
 		return actionNames[a]
@@ -95,8 +82,7 @@ func (a Action) String() string {
 	return "unknown"
 }
 
-// Decision is a rule applied to a situation. It is an [Event]: String tells it
-// in one line, Describe the whole story.
+// Decision is the result of applying a strategy. It is an [Event].
 type Decision struct {
 	Strategy            string
 	Action              Action

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// Settings of a [Resolver]; zero fields have the defaults told beside them.
-// All but DryRun must be the same on all nodes of a cluster.
+// Settings configures a [Resolver]. All fields except DryRun must be equal on all nodes.
 type Settings struct {
 	// Strategy decides. Default KeepMajority{}.
 	Strategy Strategy
@@ -23,10 +22,8 @@ type Settings struct {
 	// flaps never agree. Zero is 3/4 of StableAfter, at least 4 s; negative
 	// never does it.
 	DownAllWhenUnstable time.Duration
-	// DryRun decides and tells all, and downs nobody: to see what a strategy
-	// would do to a cluster before it is trusted with it. Members that are
-	// really gone stay until they are downed by hand. Nodes may differ in it, so
-	// that a roll-out can turn it off; the one that decides counts. Default off.
+	// DryRun reports decisions without applying them, so failed members must be downed manually.
+	// Nodes may differ; the deciding node's setting applies.
 	DryRun bool
 }
 
@@ -34,7 +31,7 @@ type Settings struct {
 // gone block whatever needs all, such as joining.
 const maxWait = time.Hour
 
-// Validate reports all that cannot be meant, joined, each with what to do.
+// Validate reports all invalid settings.
 func (s Settings) Validate() error {
 	var problems []error
 	problem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
@@ -55,7 +52,7 @@ func (s Settings) Validate() error {
 			problem("LeaseMajority.AcquireDelay is %v: use 0 to %v; 2s is usual", q.AcquireDelay, maxAcquireDelay)
 		}
 		if s.DownAllWhenUnstable < 0 {
-			problem("DownAllWhenUnstable is off and the strategy is %s: a side that never comes to rest would ask when the other has given the lease back; leave it at zero", q.Name())
+			problem("DownAllWhenUnstable is off and the strategy is %s: an unstable side could acquire the lease after it expires; leave it at zero", q.Name())
 		}
 	}
 	role := roleOf(strategy)
@@ -69,17 +66,15 @@ func (s Settings) Validate() error {
 // [Resolver.AllowPause].
 const AskWithin = 5 * time.Second
 
-// LeaseTime is how long a side that was granted the lease keeps it: another
-// side may have begun to wait later, wait until it loses patience, ask late, and
-// must still be refused.
+// LeaseTime is how long the winning side holds the lease. It covers the latest time at which
+// another side may request it.
 func (s Settings) LeaseTime(members int) time.Duration {
 	limit, _ := s.unstableAfter(members)
 	return 2*limit + s.asking()
 }
 
-// Margin is how much longer than the side that survives another one may go on,
-// in a cluster of so many members: for so long what a downed member hosted must
-// not start elsewhere.
+// Margin is how long a losing side may outlive the decision, in a cluster of the given size. Its
+// work must not start elsewhere before then.
 func (s Settings) Margin(members int) time.Duration { return s.stableAfter(members) + s.asking() }
 
 // asking is how long it may take to be denied the lease; 0 without one.
@@ -90,9 +85,8 @@ func (s Settings) asking() time.Duration {
 	return 0
 }
 
-// StableAfter gives the time that suits a cluster of so many members: 7 s up to
-// 5, 10 s up to 10, 13 s up to 20, 17 s up to 50, 20 s up to 100, and 30 s
-// beyond.
+// StableAfter returns the time that suits a cluster of so many members: 7 s up to 5, 10 s up to 10,
+// 13 s up to 20, 17 s up to 50, 20 s up to 100, and 30 s beyond.
 func StableAfter(members int) time.Duration {
 	switch {
 	case members <= 5:

@@ -20,9 +20,8 @@ type Outlook struct {
 	Crashes int
 }
 
-// A Split stands for all splits that leave so many of the members that count on
-// the smaller side, and end alike. Of two equal sides the smaller one is the one
-// without the member that decides.
+// A Split groups partitions with the same outcome by the size of the smaller side. In a tie, the
+// smaller side is the one without the deciding member.
 type Split struct {
 	Least, Most int    // members that count on the smaller side
 	Where       string // what else tells these splits from others of the same sizes; empty: nothing
@@ -30,7 +29,7 @@ type Split struct {
 	Of          member.ID // for SideOf
 }
 
-// A Fate is who survives a split.
+// A Fate is the outcome of a split.
 type Fate uint8
 
 // The fates.
@@ -43,11 +42,8 @@ const (
 	BothSides        // a split brain: no strategy promises it
 )
 
-// WhatIf applies a strategy to each split of a cluster of such members, which
-// are those of one data center. In a cluster of more than fifty, members that are
-// joining are taken for Up and members that are leaving for gone: the table would
-// be longer than anybody reads. It is work for its own goroutine: a thousand members
-// take it a second or two.
+// WhatIf applies a strategy to every split of one data center. Above fifty members, joining members
+// count as Up and leaving ones as removed. A thousand members take a second or two.
 func WhatIf(strategy Strategy, members []member.Member) Outlook {
 	members, settled := settle(members)
 	w := newSplitter(strategy, members)

@@ -233,7 +233,7 @@ func logEvent(log *slog.Logger, e owner.Event) {
 		}
 		log.Info("this node hands the singleton over", slog.Uint64("term", e.Term.N), slog.String("to", to))
 	case owner.Unmarked:
-		log.Warn("the instance stops without the last word of other nodes; what they still send may come late", slog.Any("nodes", e.Silent))
+		log.Warn("some nodes did not acknowledge the handoff; their messages may arrive out of order", slog.Any("nodes", e.Silent))
 	case owner.Ceased:
 		log.Info("this node does not run the singleton any more", slog.Uint64("term", e.Term.N))
 	case owner.Lost:

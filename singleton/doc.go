@@ -1,35 +1,23 @@
-// Package singleton keeps one instance of an actor in the whole cluster, or among the
-// nodes with a role: a scheduler, a gatekeeper, the one who counts. It starts on
-// the right node, is handed over when that node leaves, and starts anew when it
-// crashed. Every node that joins has a [Singleton], whose Ref leads to the instance
-// wherever it is. In a cluster of several data centers each has its own.
+// Package singleton runs one instance of an actor in each data center. Call [Join] on every node
+// and send through [Singleton.Ref]. The instance moves when its node leaves, and restarts elsewhere
+// after a crash.
 //
-// # One at a time
+// # One instance
 //
-// There are never two, under the assumptions of the split brain resolver: a node
-// starts the instance only after all members that might run it have said that they
-// do not, or were removed and have had time to stop it, without that time if their crash was
-// confirmed. While one of them cannot be reached there may be none. With a lease
-// ([Type.Lease]) the store has to agree, too, and the token guards what the instance writes.
+// An instance starts only after every other eligible member has confirmed that it runs none, or has
+// been removed and had time to stop. There may be no instance while a member is unreachable. This
+// relies on the split brain resolver. [Type.Lease] also requires a lease, whose token can fence
+// writes.
 //
-// # Order and delivery
+// # Delivery
 //
-// What one sender tells arrives in order, also over a graceful hand-over, if the other
-// nodes answer in time: it waits at most 5 s for each to say that it has stopped sending.
-// Then nothing is lost or repeated either. What was on the way to a node that
-// crashes, or whose lease was lost, is lost, or comes late.
+// Delivery is at most once and ordered per sender. A graceful handoff loses nothing if every node
+// acknowledges it within 5 s. A crash or a lost lease can lose or delay messages in flight.
 //
-// # Blocking
+// Tell never blocks. Without an instance, messages wait on the sending node, bounded by
+// [Type.Buffer], [Type.BufferBytes] and [Type.Patience]. A dropped message is a dead letter, is
+// counted in [Singleton.Drops], and fails its ask.
 //
-// Tell never blocks. While there is no instance messages wait on the node where they were
-// told, at most [Type.Buffer] of them, [Type.BufferBytes] in size, and for [Type.Patience].
-// What is dropped is a dead
-// letter, counted by reason ([Singleton.Drops]), and its asker is told why.
-//
-// # Who owns what
-//
-// One goroutine for each singleton owns the pure core (singleton/internal/owner) and carries
-// out what that decides. One lock guards the way of messages: under it they are queued,
-// encoded and put into mailboxes and lanes, none of which waits. Codecs, the node's log handler and
-// its DeadLetter function must not use the singleton.
+// Codecs, the log handler and the DeadLetter function run under the singleton's lock and must not
+// use it.
 package singleton

@@ -2,8 +2,8 @@ package singleton
 
 import "github.com/troupe-go/troupe/internal/drops"
 
-// A Drop is a reason for which a node let go of something. A user's message that is
-// dropped is a dead letter; its asker gets an error.
+// A Drop is a reason for discarding a frame or message. A dropped message is a dead letter, and its
+// ask fails.
 type Drop string
 
 // The reasons.

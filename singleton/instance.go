@@ -292,7 +292,7 @@ func (s *shell[M]) housekeep(now time.Time) (again time.Time) {
 		s.curtail(now)
 		stuck = true // what a drain waits for is not signalled
 		if !h.stopBy.IsZero() && !now.Before(h.stopBy) {
-			s.log.Warn("the instance is stopped after the message in hand, for its time to end is over (Type.StopWithin)")
+			s.log.Warn("Type.StopWithin exceeded; the instance stops after the current message")
 			h.stopBy, h.told = time.Time{}, true
 			h.cell.Stop()
 		}

@@ -36,12 +36,12 @@ type Singleton[M any] struct{ s *shell[M] }
 
 // Ref leads to the instance, wherever it is, now and later.
 //
-// Tell never blocks. nil from it means that the message is in the instance's mailbox, in a
-// link's lane, or waits for an instance. An error means certainly not accepted:
-// wire.ErrNotNamed for a message that the protocol does not list, actor.ErrFull for
-// a full mailbox, buffer or lane, transport.ErrTooLarge, and [ErrEnded], from the end of
-// the handoff on a leaving node. An ask can also end with [ErrNoOwner], and
-// with troupe.ErrPeerRemoved: then it is unknown whether it was handled.
+// Tell never blocks. nil from it means that the message is in the instance's mailbox, in a link's
+// lane, or waits for an instance. An error means not accepted: wire.ErrNotNamed for a message that
+// the protocol does not list, actor.ErrFull for a full mailbox, buffer or lane,
+// transport.ErrTooLarge, and [ErrEnded], from the end of the handoff on a leaving node. An ask can
+// also end with [ErrNoOwner], and with troupe.ErrPeerRemoved: then it is unknown whether it was
+// handled.
 func (s *Singleton[M]) Ref() actor.Ref[M] { return actor.NewRef[M](s.s, "") }
 
 // Owner is the node that messages go to, as far as this one knows; false while there
@@ -54,8 +54,8 @@ func (s *Singleton[M]) Waiting() int { return s.s.waiting() }
 // Drops counts what was let go on this node, by reason.
 func (s *Singleton[M]) Drops() map[Drop]uint64 { return s.s.drops.Read() }
 
-// Why tells what the singleton waits for: since when, until when and on whom, as far as
-// this node knows. It is empty when there is an instance.
+// Why reports what the singleton waits for: since when, until when and on whom, as far as this node
+// knows. It is empty when there is an instance.
 func (s *Singleton[M]) Why() []troupe.Wait { return s.s.control.why() }
 
 // open connects the shell with the cluster.

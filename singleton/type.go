@@ -22,9 +22,8 @@ type Type[M any] struct {
 	// Start makes the instance's first behavior. In it, c.Name() is Name and c.Self()
 	// the ref that leads to the instance wherever it is later.
 	Start actor.Start[M]
-	// StartLeased is what takes the place of Start for an instance that guards what it
-	// writes: held reads the clock and tells whether the lease is held at this moment, and
-	// with which token. It needs Lease.
+	// StartLeased replaces Start for an instance that fences its writes. held returns the token and
+	// whether the lease is still valid. It requires Lease.
 	StartLeased func(c *actor.Ctx[M], held func() (store.Token, bool)) (actor.Behavior[M], error)
 	// Protocol names the messages that the instance takes. Others are refused at
 	// Tell, also on its own node.
@@ -33,14 +32,12 @@ type Type[M any] struct {
 	// Role limits the instance to nodes that have it; the others only send. Default:
 	// any node.
 	Role string
-	// Spread draws the node by the singleton's name (rendezvous hashing over the nodes
-	// that are Up) so that several singletons share the nodes out, and one of them moves when a node
-	// comes that is the better place. Default: all are on the oldest node, and stay there.
+	// Spread chooses the node by rendezvous hashing of Name, so singletons are distributed and may
+	// move when a node joins. By default they all run on the oldest node.
 	Spread bool
 
-	// Stop is told to the instance when it must end, behind all other messages; it
-	// then has to call c.Stop. It need not be in Protocol. Default (nil, if M is
-	// an interface): the instance works off what it has been told, and is stopped.
+	// Stop is sent after the queued messages when the instance must end. The instance must then
+	// call c.Stop. It need not be in Protocol. By default the instance is drained and stopped.
 	Stop M
 	// StopWithin is how long that may take. After half of it, the remaining backlog is set aside for
 	// the successor, if there can be one; at its end the instance's context is cancelled. A leave
@@ -69,8 +66,7 @@ type Type[M any] struct {
 	// time, up to 30 s.
 	Options []actor.Option
 
-	// Retry is the longest time between two questions to another node that has not
-	// answered. Default 1 s.
+	// Retry is the longest interval between retries of a control message. Default 1 s.
 	Retry time.Duration
 }
 

@@ -59,7 +59,7 @@ func advice(err error) string {
 	case lookup:
 		return "correct the name, or see why it cannot be looked up here"
 	case connRefused(err):
-		return "nobody listens there: start the node, or correct the address"
+		return "nothing is listening: start the node, or correct the address"
 	case timedOut(err):
 		return "see whether that host runs, and whether a firewall stands between"
 	case hungUp(err):

@@ -46,7 +46,7 @@ func (f *nodeFlags) checkStore() (err error) {
 	case f.store == "":
 		return nil
 	case c.RequiredContacts != 0:
-		return badUsage("-required-contacts is %d, and the -store decides who founds the cluster: leave it out", c.RequiredContacts)
+		return badUsage("-required-contacts is %d, and the -store chooses the bootstrap node: leave it out", c.RequiredContacts)
 	}
 	f.opts.store, err = nodeapp.ParseStore(f.store)
 	return err

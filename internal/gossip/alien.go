@@ -85,7 +85,7 @@ func (m *Machine) meet(from member.ID, msg InitJoinAck) {
 	own := m.state.stage()
 	if own < msg.Stage || own == Incomplete && own == msg.Stage && msg.ID < m.state.ID {
 		m.stop(Superseded, "cluster %v of this name, to which %v belongs, came first, while cluster %v of this node had %d of the %d members "+
-			"that it needs to begin: start this node anew to join it", msg.ID, from, m.state.ID, len(m.state.Members), m.state.Quorum)
+			"that it needs to begin: restart this node to join it", msg.ID, from, m.state.ID, len(m.state.Members), m.state.Quorum)
 		return
 	}
 	if msg.Invitation {

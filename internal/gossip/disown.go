@@ -21,13 +21,13 @@ func (m *Machine) disowned(from member.ID, remote *State) {
 	m.ignore(from, WithoutSelf, "gossip")
 	switch known := m.state.Has(from); {
 	case remote.tombstoned(m.cfg.Self) && (known || m.phase != joined):
-		m.stop(Removed, "%v says that this node was removed from cluster %q: start it anew to join again", from, m.cfg.Cluster)
+		m.stop(Removed, "%v says that this node was removed from cluster %q: restart it to join again", from, m.cfg.Cluster)
 	case !known:
 	case m.unknown.IsZero():
 		m.unknown = m.now
 	case m.now.Sub(m.unknown) >= m.cfg.Times.JoinTimeout:
-		m.stop(Removed, "%v and others of cluster %q never heard of this node, for the member that let it in is gone: "+
-			"start it anew to join again", from, m.cfg.Cluster)
+		m.stop(Removed, "%v and others of cluster %q do not know this node, because the member that admitted it is gone: "+
+			"restart it to join again", from, m.cfg.Cluster)
 	}
 }
 
@@ -38,7 +38,7 @@ func (m *Machine) expelled(by member.ID) {
 	case m.state.Has(by):
 		m.down(m.cfg.Self)
 	case m.phase != joined:
-		m.stop(Removed, "%v has seen this node removed from cluster %q before it was welcome: start it anew to join again", by, m.cfg.Cluster)
+		m.stop(Removed, "%v has seen this node removed from cluster %q before it was welcome: restart it to join again", by, m.cfg.Cluster)
 	}
 }
 

@@ -148,7 +148,7 @@ type DialResult uint8
 const (
 	Silent   DialResult = iota // nothing either way: no answer, or something else went wrong
 	Answered                   // it lives
-	Refused                    // nobody listens there, and it is not connected to this node either
+	Refused                    // nothing is listening, and it is not connected to this node either
 	Replaced                   // another incarnation answered, and it is not connected to this node either
 )
 

@@ -23,7 +23,7 @@ type joining struct {
 	agreed   time.Time // since when this node is the one to found; zero: it is not
 }
 
-// way tells who may found a cluster.
+// way tells who may bootstrap a cluster.
 type way uint8
 
 const (

@@ -187,7 +187,7 @@ func (m *Machine) endDown() {
 	})
 	if told || m.leave.downTicks >= patience {
 		m.sendStateAround()
-		m.stop(Downed, "this node was declared down in cluster %q: start it anew to join again", m.cfg.Cluster)
+		m.stop(Downed, "this node was declared down in cluster %q: restart it to join again", m.cfg.Cluster)
 		return
 	}
 	m.leave.untold = p.State

@@ -113,7 +113,7 @@ func (t Times) Validate() error {
 		problem("JoinTimeout %v is less than JoinRetry %v: no join would be sent twice", t.JoinTimeout, t.JoinRetry)
 	}
 	if t.GiveUp > 0 && t.GiveUp < t.SeedTimeout {
-		problem("GiveUp %v is less than SeedTimeout %v: the first seed would stop before it may found a cluster", t.GiveUp, t.SeedTimeout)
+		problem("GiveUp %v is less than SeedTimeout %v: the first seed would stop before it may bootstrap a cluster", t.GiveUp, t.SeedTimeout)
 	}
 	return errors.Join(problems...)
 }

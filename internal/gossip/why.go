@@ -29,7 +29,7 @@ func (m *Machine) waitsAtDoor() member.Wait {
 	on := member.Holdup{Node: member.ID{Address: m.join.target}, Why: "has not let this node in yet"}
 	w := member.Wait{What: member.WaitJoin, Why: "this node has found a member and asks it to let it in", Until: m.timers[phaseTimer]}
 	if m.join.closing {
-		w.Why, w.Until = "the cluster is shutting down as a whole, and lets nobody in", time.Time{}
+		w.Why, w.Until = "the cluster is shutting down as a whole, and refuses joins", time.Time{}
 		w.Act = "stop this node, and start it with the others once they have ended"
 		on.Why = "says so"
 	}
@@ -45,20 +45,20 @@ func (m *Machine) asks() member.Wait {
 	}
 	switch {
 	case m.join.first && m.lockedOut():
-		w.Why += "; it is the first of them, but founds none while another runs that it cannot talk to, and that may be a member"
+		w.Why += "; as the first seed, it will not bootstrap while the handshake with another seed fails"
 		w.Act = "give all seeds the same security of links, or stop those that differ"
 	case m.join.way == bySeeds && m.join.first:
-		w.Why += "; being the first of them it founds one if no other knows any"
+		w.Why += "; as the first seed, it bootstraps one if there is none"
 		w.Until = m.timers[phaseTimer]
 	case m.join.way == byContacts && m.join.required == 0:
-		w.Why = "this node looks for members in the store, and may found the cluster when the store has had none for a while: " +
+		w.Why = "this node looks for members in the store, and may bootstrap the cluster when the store has had none for a while: " +
 			"after the end of all nodes about 20 s"
 		w.Act = "if it lasts, see in this node's log what the store answers, and in that of the nodes below why they do not let it in"
 	case m.join.way == byContacts:
-		w.Why += fmt.Sprintf("; the one with the lowest address founds one if %d agree that there is none", m.join.required)
+		w.Why += fmt.Sprintf("; the one with the lowest address bootstraps one if %d agree that there is none", m.join.required)
 		w.Act = "start as many nodes as must agree, or see why they do not answer each other"
 	default:
-		w.Act = "start a seed that is a member or may found a cluster, or name others"
+		w.Act = "start a seed that is a member or may bootstrap a cluster, or name others"
 	}
 	return w
 }
@@ -71,9 +71,9 @@ func (s seed) answer() string {
 	case s.nacked.IsZero():
 		return "has not answered"
 	case s.choice.IsZero():
-		return "answers that it is no member either"
+		return "answers that it is not a member either"
 	default:
-		return fmt.Sprintf("answers that it is no member either, and would let %v found a cluster", s.choice)
+		return fmt.Sprintf("answers that it is not a member either, and would let %v bootstrap a cluster", s.choice)
 	}
 }
 
@@ -92,16 +92,16 @@ func (m *Machine) comesUp() []member.Wait {
 	s := m.summary()
 	switch missing := m.missing(s.Perspective); {
 	case m.shuttingDown():
-		w.Why, w.Act = "nobody comes up while the whole cluster shuts down", "stop these nodes, and start all anew"
+		w.Why, w.Act = "no member becomes Up while the whole cluster shuts down", "restart the whole cluster"
 	case len(missing) > 0:
 		w.Why, w.Act = strings.Join(missing, "; "), "start more nodes"
 	case s.leader.IsZero():
-		w.Why = "nobody leads: no member that could is reachable"
+		w.Why = "no leader: no eligible member is reachable"
 	case len(s.blocking) > 0:
 		w.Why = fmt.Sprintf("the leader %v moves them up once all agree: see convergence", s.leader.Address)
 		w.On = []member.Holdup{{Node: s.leader, Why: "leads"}}
 	default:
-		w.Why = fmt.Sprintf("the leader %v moves them up at its next look", s.leader.Address)
+		w.Why = fmt.Sprintf("the leader %v moves them up at its next tick", s.leader.Address)
 		w.On = []member.Holdup{{Node: s.leader, Why: "leads"}}
 	}
 	w.Why = few(joining) + ": " + w.Why

@@ -189,7 +189,7 @@ func (h *history) convergence(v *member.View, closing bool) []member.Wait {
 			w.Why = "members that cannot be reached cannot agree: nobody comes up or is removed meanwhile"
 			w.Act = "bring them back, wait for the split brain resolver, or down those that are dead by hand"
 			if closing {
-				w.Act = "stop all nodes: while the whole cluster shuts down nobody is downed but for a confirmed crash, and who leaves does not wait for them for ever"
+				w.Act = "stop all nodes: while the whole cluster shuts down only confirmed crashes are downed, and a leave times out"
 			}
 		}
 	}
@@ -266,7 +266,7 @@ func (h *history) departures(v *member.View) []member.Wait {
 		if !v.Converged {
 			w.Why += ": see convergence"
 		} else if !v.Leader.IsZero() && m.Status != member.Exiting {
-			w.On = append(w.On, member.Holdup{Node: v.Leader, Why: "leads, and moves it on at its next look"})
+			w.On = append(w.On, member.Holdup{Node: v.Leader, Why: "leads, and moves it on at its next tick"})
 		}
 		waits = append(waits, w)
 	}
@@ -275,7 +275,7 @@ func (h *history) departures(v *member.View) []member.Wait {
 
 // shutdown is the end of the whole cluster, which all members must leave.
 func (h *history) shutdown(v *member.View) member.Wait {
-	w := member.Wait{What: member.WaitShutdown, Why: "the whole cluster shuts down: nobody joins, nothing is moved, and nobody is downed but for a confirmed crash", Act: "stop all nodes"}
+	w := member.Wait{What: member.WaitShutdown, Why: "the whole cluster shuts down: joins and moves are suspended, and only confirmed crashes are downed", Act: "stop all nodes"}
 	for _, m := range v.Members {
 		w.On = append(w.On, member.Holdup{Node: m.ID, Why: "is " + m.Status.String()})
 		if m.Status == member.PreparingForShutdown || m.Status == member.ReadyForShutdown {

@@ -53,8 +53,8 @@ func TestWhyAJoinWaits(t *testing.T) {
 	c.Step(now, gossip.JoinSeeds{Seeds: []member.Address{n1.Address, n2.Address}})
 	c.Step(now.Add(time.Second), gossip.Received{From: n1, Msg: gossip.InitJoinNack{Cluster: "test"}})
 	wantWhy(t, "while it asks", now, c.Why(now.Add(2*time.Second)),
-		"join: this node asks its seeds for a cluster | since 0s | n1 answers that it is no member either | n2 has not answered"+
-			" | to do: start a seed that is a member or may found a cluster, or name others")
+		"join: this node asks its seeds for a cluster | since 0s | n1 answers that it is not a member either | n2 has not answered"+
+			" | to do: start a seed that is a member or may bootstrap a cluster, or name others")
 	c.Step(now.Add(2*time.Second), gossip.Received{From: n2, Msg: gossip.InitJoinAck{Cluster: "test", ID: 7}})
 	wantWhy(t, "when a member was found", now, c.Why(now.Add(2*time.Second)),
 		"join: this node has found a member and asks it to let it in | since 0s | until 12s | n2 has not let this node in yet")

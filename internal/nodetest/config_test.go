@@ -37,9 +37,9 @@ func TestWhatCannotWorkIsRefusedAtStart(t *testing.T) {
 		{"a long role", troupe.Config{Roles: []string{strings.Repeat("r", 256)}}, "longer than 255"},
 		{"a long data center", troupe.Config{DataCenter: strings.Repeat("d", 256)}, "longer than 255"},
 		{"many roles", troupe.Config{Roles: many}, "more than 64"},
-		{"a seed without a port", troupe.Config{Seeds: []string{"n2:0"}}, "nobody can dial n2:0"},
-		{"a seed on all interfaces", troupe.Config{Seeds: []string{"0.0.0.0:2552"}}, "nobody can dial 0.0.0.0:2552"},
-		{"a contact without a port", troupe.Config{Contacts: discover.Static{"n2:0"}}, "nobody can dial n2:0"},
+		{"a seed without a port", troupe.Config{Seeds: []string{"n2:0"}}, "cannot dial n2:0"},
+		{"a seed on all interfaces", troupe.Config{Seeds: []string{"0.0.0.0:2552"}}, "cannot dial 0.0.0.0:2552"},
+		{"a contact without a port", troupe.Config{Contacts: discover.Static{"n2:0"}}, "cannot dial n2:0"},
 	} {
 		tt.cfg.Transport, tt.cfg.Log = transport.NewMemory(), slog.New(slog.DiscardHandler)
 		n, err := troupe.Start(t.Context(), tt.cfg)

@@ -51,7 +51,7 @@ func TestACT08LeaveHasALimitAndNamesWhatHangs(t *testing.T) {
 			t.Errorf("leaving took %v, want at most %v", took, budget)
 		}
 		if !errors.Is(err, troupe.ErrDowned) {
-			t.Errorf("leave: %v, want ErrDowned: not all was handed over", err)
+			t.Errorf("leave: %v, want ErrDowned: the handoff is incomplete", err)
 		}
 		for _, want := range []string{
 			"hand over: not done within 17s: deaf hand-over", "hand over: patient hand-over: database hangs",

@@ -65,7 +65,7 @@ func TestWhyALinkToASeedIsNotMade(t *testing.T) {
 		want         string
 		warns        bool
 	}{
-		"closed port":        {nil, plain, "nobody listens there", false},
+		"closed port":        {nil, plain, "nothing is listening", false},
 		"another secret":     {with(secret), with("what somebody else knows"), "the same Config.Secret", true},
 		"no secret here":     {with(secret), plain, "Config.Secret", false},
 		"no secret there":    {plain, with(secret), "Config.Secret", true},

@@ -36,8 +36,7 @@ func (n *Discovery) watchSeeds(ctx context.Context) time.Duration {
 	return n.cfg.JoinRetry / 4
 }
 
-// A seeker looks for nodes that are or should be in the cluster, as long as its
-// node runs. It is one goroutine; the node waits for it at its end.
+// Discovery polls seeds, contacts and the store for nodes to join through, on one goroutine.
 type Discovery struct {
 	*node.Env
 	cfg     Config
@@ -105,7 +104,7 @@ func (n *Discovery) listed(ctx context.Context) []member.Address {
 	if err != nil {
 		if text := err.Error(); text != n.lastError {
 			n.lastError = text
-			n.Log.Warn("contacts were not found; those of the last time have to do", slog.Any("error", err))
+			n.Log.Warn("discovery failed; using the previous contacts", slog.Any("error", err))
 		}
 		return n.contacts
 	}

@@ -33,9 +33,8 @@ const (
 	quickEvery = 100 * time.Millisecond
 )
 
-// An enrolment is a node's part in the store's runner table: the members are in
-// it, so that newcomers find them, and who finds nobody in it for long enough may
-// found the cluster, one at a time. It belongs to the node's seeker.
+// A registration is a node's row in the store's runner table, through which new nodes find members.
+// If the table stays empty, one node may bootstrap the cluster. Discovery owns it.
 type registration struct {
 	n     *Discovery
 	store store.Store
@@ -90,7 +89,7 @@ func (e *registration) step(ctx context.Context) time.Duration {
 	return searchEvery
 }
 
-// trouble is that the store does not do what the membership wants of it.
+// A storeFailure is an ongoing failure to update the runner table.
 type storeFailure struct {
 	since time.Time
 	text  string // the last error
@@ -104,12 +103,12 @@ func (e *registration) report(err error) {
 		now.since = before.since
 	}
 	if before == nil || before.text != now.text {
-		e.n.Log.Warn("the store does not serve the membership", slog.Any("error", err))
+		e.n.Log.Warn("cannot update the membership in the store", slog.Any("error", err))
 	}
 	e.n.failure.Store(&now)
 }
 
-// waits tells what somebody has to do about the store.
+// Waits reports a failing store.
 func (n *Discovery) Waits() []member.Wait {
 	t := n.failure.Load()
 	if t == nil {
@@ -117,8 +116,8 @@ func (n *Discovery) Waits() []member.Wait {
 	}
 	return []member.Wait{{
 		What: member.WaitStore, Since: t.since,
-		Why: "the store does not serve the membership: " + t.text,
-		Act: "see that the database runs, can be reached from here and takes writes: until then nodes that are members stay it, and nobody founds a cluster",
+		Why: "cannot update the membership in the store: " + t.text,
+		Act: "see that the database runs, can be reached from here and takes writes: until then members keep running, and no cluster can be bootstrapped",
 	}}
 }
 

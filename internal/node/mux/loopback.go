@@ -61,7 +61,7 @@ func (l *loopback) sendWait(ctx context.Context, lane transport.Lane, frame []by
 			return err
 		}
 		if wake.SleepUnless(ctx, l.closed, time.Millisecond); ctx.Err() != nil {
-			return fmt.Errorf("%w: %d frames of %d bytes wait for the own mux: %w", transport.ErrFull, len(l.queue), l.bytes.Load(), ctx.Err())
+			return fmt.Errorf("%w: %d frames of %d bytes are queued on the loopback: %w", transport.ErrFull, len(l.queue), l.bytes.Load(), ctx.Err())
 		}
 	}
 }

@@ -80,7 +80,7 @@ type Port struct {
 // ErrPortTaken is documented in package troupe.
 const ErrPortTaken = actor.Error("troupe: port taken")
 
-// Each frame on a link starts with the number of the port it is for.
+// Header is the size of the port number that starts each frame.
 const Header = 4
 
 // The number of the port on which nodes tell each other that a port is not open.
@@ -220,9 +220,8 @@ func PutFrame(b *[]byte) {
 	}
 }
 
-// receive is where all frames of all links arrive. Whether the node may act was
-// looked at when they were read: reading the clock for each frame would
-// cost as much as its delivery.
+// Receive dispatches a frame. The link's reader has checked for a pause once per batch, because
+// reading the clock costs as much as a delivery.
 func (n *Mux) Receive(from member.ID, lane transport.Lane, frame []byte) {
 	if len(frame) < Header {
 		n.Drops.Add(node.DropShortFrame)

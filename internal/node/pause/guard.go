@@ -15,7 +15,7 @@ import (
 	"github.com/troupe-go/troupe/transport"
 )
 
-// pulse knows whether this node may act on what it is told. A process that was
+// A Guard knows whether this node may act on what it is told. A process that was
 // not running for a while (a pause, a starved CPU) may have been removed from
 // the cluster meanwhile, and what it hosted may live elsewhere. So after such a
 // gap it takes no messages, and fires no timers, until a majority of the members has
@@ -163,7 +163,8 @@ func (p *Guard) Wait() bool {
 	return true
 }
 
-// confirm is the owner goroutine's part in a hold: it asks, and ends the hold.
+// Confirm asks members to confirm this node's membership, and ends the pause. It runs on the node's
+// loop.
 func (p *Guard) Confirm(port Port) {
 	h := p.held.Load()
 	if h == nil {
@@ -172,7 +173,7 @@ func (p *Guard) Confirm(port Port) {
 	cut := p.isCut(time.Since(p.began))
 	if !h.logged {
 		h.logged = true
-		p.env.Log.Warn("this node holds everything until a majority has confirmed that it is still a member", slog.String("why", h.why()))
+		p.env.Log.Warn("this node is paused until a majority has confirmed that it is still a member", slog.String("why", h.why()))
 	}
 	v := p.env.View()
 	if self, in := v.SelfMember(); in && self.Status == member.Down {
@@ -181,7 +182,7 @@ func (p *Guard) Confirm(port Port) {
 	yes := h.confirmedBy()
 	if !cut && membership.Confirmed(v, func(id member.ID) bool { return yes[id] }) && p.held.CompareAndSwap(h, nil) { // unless another gap was just noticed
 		close(h.over)
-		p.env.Log.Info("this node goes on", slog.Duration("held", time.Since(p.began)-h.since))
+		p.env.Log.Info("this node has resumed", slog.Duration("held", time.Since(p.began)-h.since))
 		return
 	}
 	if now := time.Since(p.began); now-h.asked >= askAliveEvery {
@@ -208,15 +209,14 @@ func (p *Guard) askAlive(port Port, v *member.View, since time.Duration, yes map
 	}
 }
 
-// A question is whether this node still holds another one for a member, and when
-// that one's hold began.
+// A Query asks whether its sender is still a member.
 type Query struct {
 	from  member.ID
 	stamp [8]byte
 }
 
-// vouch answers a question if the answer is yes. The owner goroutine does it, for
-// it alone knows what this node has voted.
+// Answer confirms a query, or stays silent. It runs on the node's loop, which knows this node's
+// crash votes.
 func (q Query) Answer(port Port, core *membership.Core) {
 	if core.Vouches(time.Now(), q.from) {
 		_ = port.Send(q.from, transport.Control, append([]byte{aliveYes}, q.stamp[:]...)) // it asks again
@@ -256,7 +256,7 @@ func (p *Guard) Waits() []member.Wait {
 	}
 	return []member.Wait{{
 		What: member.WaitPause, Since: p.began.Add(h.since),
-		Why: h.why() + ", and it holds everything until a majority of the members says that it is still one of them",
+		Why: h.why() + ", and it is paused until a majority of the members says that it is still one of them",
 	}}
 }
 

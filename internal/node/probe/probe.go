@@ -15,9 +15,7 @@ import (
 	"github.com/troupe-go/troupe/transport"
 )
 
-// redials dials, again and again, members to which the link broke, and now and
-// then this node's own listener, and tells the owner goroutine what came of it.
-// Its fields are the owner goroutine's.
+// A Prober dials members whose link broke, and this node's own listener. The node's loop owns it.
 type Prober struct {
 	*node.Env
 	isolation time.Duration // zero: nobody is dialed

@@ -21,14 +21,10 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// arbiter asks the store for the lease that decides between two sides. The
-// lease is not renewed: it is no lock but the answer to one question, kept for as
-// long as another side may still ask it, and given back early only by a side that
-// has no use for it.
+// A Client requests the downing lease. The winner keeps it while another side may still ask.
 //
-// What a store does not answer in time is unknown, and asking again for the same
-// owner is how to find out: it is given again what it has already. The smaller side
-// counts as denied after [sbr.AskWithin]; the larger side pauses and keeps asking.
+// A timed-out request is retried under the same owner. The smaller side counts as denied after
+// [sbr.AskWithin]; the larger side pauses and keeps asking.
 type Client struct {
 	env     *node.Env
 	leases  store.Leases // nil: nobody asks
@@ -48,7 +44,7 @@ type Client struct {
 	withdraw func()    // cancels the last question
 }
 
-// leaseAnswer is what became of a question.
+// An Answer is the result of a lease request.
 type Answer struct {
 	question int
 	owner    string
@@ -252,7 +248,7 @@ func (a *Client) Observe(ctx context.Context, paused func() bool) {
 	a.history.observe(h)
 }
 
-// leaseAnswered steps the core with an answer of the arbiter.
+// Answered steps the core with an answer.
 func (a *Client) Answered(core *membership.Core, ans Answer, woken bool) membership.Output {
 	before := a.won
 	if ans.err == nil && (ans.late || !core.PausedSince().IsZero()) {
@@ -260,7 +256,7 @@ func (a *Client) Answered(core *membership.Core, ans Answer, woken bool) members
 	}
 	granted, current := a.settle(ans, woken)
 	if ans.err != nil && core.AwaitsLease() {
-		a.env.Log.Warn("the lease that decides between the sides was not granted", slog.Any("error", ans.err))
+		a.env.Log.Warn("the downing lease was not granted", slog.Any("error", ans.err))
 	}
 	if !current {
 		return core.Step(time.Now(), gossip.Tick{})

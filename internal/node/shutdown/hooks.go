@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// tasks are what components want done before the node ends.
+// Hooks are the shutdown tasks of components.
 type Hooks struct {
 	mu              sync.Mutex
 	leave, after    []Hook

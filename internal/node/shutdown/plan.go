@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// A plan is the order in which a node ends, and how long each phase may take.
-// Phases come one after the other; what one leaves over the next does not get,
-// but for the two that need the other members: they share their time.
+// A Plan lists the shutdown phases in order, with their timeouts. Only the first two share unused
+// time.
 type Plan struct {
 	Handoff    time.Duration // components give away what they have here
 	Forward    time.Duration // then they forward what they still hold; a part of removed

@@ -10,8 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 )
 
-// progress is how far a node's end has come: the phase that runs, and the tasks
-// that it waits for. The zero value is a node that does not end.
+// Progress tracks the current shutdown phase and its pending tasks.
 type Progress struct {
 	mu           sync.Mutex
 	phase        string // empty: none runs
@@ -70,7 +69,7 @@ func (p *Progress) Watch(log *slog.Logger, stop <-chan struct{}) {
 			return
 		case <-tick.C:
 			phase, since, until, tasks := p.State()
-			log.Warn("this node is still ending", slog.String("phase", phase), slog.String("waits for", strings.Join(tasks, ", ")),
+			log.Warn("this node is still ending", slog.String("phase", phase), slog.String("waits_for", strings.Join(tasks, ", ")),
 				slog.Duration("for", time.Since(since)), slog.Duration("limit", until.Sub(since)))
 		}
 	}

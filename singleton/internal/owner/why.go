@@ -54,9 +54,9 @@ func (c *Core) whyClaim(now time.Time, w *member.Wait, name string) {
 	case c.claim.leasing:
 		w.Why = name + "starts here when its lease is held"
 	case len(missing) == 0:
-		w.Why, w.Until = name+"starts here when the margin of nodes has passed that may have been removed before this one came", c.gone.BlindUntil()
+		w.Why, w.Until = name+"starts here after the downing margin of nodes removed before this one joined", c.gone.BlindUntil()
 	default:
-		w.Why = name + "starts here when everybody who may run it has said that it does not"
+		w.Why = name + "starts here once all eligible nodes confirm that they do not run it"
 	}
 	for _, id := range missing {
 		text := "has not said that it does not run it"
