@@ -3,7 +3,6 @@ package actor_test
 import (
 	"context"
 	"fmt"
-	"log"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
@@ -42,7 +41,7 @@ func Example() {
 	system := actor.NewSystem(actor.Config{})
 	prices, err := actor.Spawn(system, "prices", startPrices, actor.Restart(3))
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	fmt.Println(actor.Ask(ctx, prices, GetPrice{}))
 	fmt.Println(system.Stop(ctx))

@@ -58,7 +58,7 @@ func TestDNS(t *testing.T) {
 		{in: DNS{Name: "nobody.example", Port: 7}, want: "[]"},
 		{in: DNS{Name: "dads.example", Port: 7}, err: errors.New("refused"), want: "find nodes of dns:dads.example:7: refused"},
 		{in: DNS{Name: "_dad._tcp.example"}, err: errors.New("half of it is nonsense"), want: "[a.example:1 b.example:2]"},
-		{in: DNS{Port: 7}, want: `discover: DNS.Name "" is no name`},
+		{in: DNS{Port: 7}, want: `discover: DNS.Name "" is not a valid name`},
 		{in: DNS{Name: "a", Port: -1}, want: "discover: DNS.Port is -1: use 1 to 65535, or 0 for service records"},
 	} {
 		z.err = tt.err
@@ -92,7 +92,7 @@ func TestParse(t *testing.T) {
 		{"srv:_dad._tcp.example", "srv:_dad._tcp.example"},
 		{"b:1,a:2", "list b:1,a:2"},
 		{"dns:dads", "has no port"},
-		{"srv:", "is no name"},
+		{"srv:", "is not a valid name"},
 		{"a", "has no port"},
 		{"", "has no port"},
 	} {

@@ -3,6 +3,7 @@ package entity
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -78,7 +79,11 @@ func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) 
 		ctx, cancel = context.WithTimeout(ctx, DefaultTimeout)
 		defer cancel()
 	}
-	return actor.Ask(ctx, c.ref(id), m)
+	data, err := actor.Ask(ctx, c.ref(id), m)
+	if _, unanswered := errors.AsType[*actor.AskError](err); unanswered && from != nil {
+		from.unanswered.Store(true)
+	}
+	return data, err
 }
 
 func (c *Client[S]) send(ctx context.Context, t *Type[S], id string, m Message) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -97,6 +98,8 @@ type call struct {
 	timers   []func()
 	deleted  bool
 	err      error // from misuse of the Ctx
+
+	unanswered atomic.Bool // a nested call got no reply
 
 	mu      sync.Mutex
 	effects []func(context.Context)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
@@ -110,6 +111,9 @@ func (h *host[S]) handleDurable(e *persist.Entity[Message, S], c *call) error {
 	return e.Handle(cmd, func(tx *persist.Tx[S]) ([]byte, error) {
 		c.tx, c.durable = tx, e
 		data, err := m.invoke(tx.State, c)
+		if err != nil && (c.unanswered.Load() || !time.Now().Before(c.deadline)) {
+			err = temporaryError{err} // even if the method did not wrap the cause
+		}
 		if c.deleted {
 			tx.Delete()
 		}
@@ -122,3 +126,10 @@ func (h *host[S]) handleDurable(e *persist.Entity[Message, S], c *call) error {
 		return data, err
 	}, c.reply)
 }
+
+// A temporaryError matches ErrTemporary, and keeps the text and identity of the error it wraps.
+type temporaryError struct{ error }
+
+func (e temporaryError) Unwrap() error { return e.error }
+
+func (temporaryError) Is(target error) bool { return target == ErrTemporary }

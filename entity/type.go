@@ -37,6 +37,8 @@ const (
 	ErrNotJoined = Error("entity: type is not joined on this node")
 	// ErrKeyReused means that the key given to [WithKey] was used for a different call.
 	ErrKeyReused = persist.ErrKeyReused
+	// ErrTemporary, wrapped in a method's error, lets a retry with the same key run the method again.
+	ErrTemporary = persist.ErrTemporary
 )
 
 // DefaultTimeout is the deadline of a call whose context has none, and of sends and timers.

@@ -3,7 +3,6 @@ package manage_test
 import (
 	"context"
 	"fmt"
-	"log"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -15,11 +14,11 @@ import (
 func ExampleHandler() {
 	node, err := troupe.Start(context.Background(), troupe.Config{Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	handler, err := manage.Handler(node, manage.Options{})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer node.Kill()
 	response := httptest.NewRecorder()

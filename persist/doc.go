@@ -18,7 +18,7 @@ import (
 // Errors that errors.Is recognizes on every node.
 const (
 	// ErrNoJournal means that the node has no store, or one that is not a store.Journal.
-	ErrNoJournal = actor.Error("persist: troupe.Config.Store must implement store.Journal")
+	ErrNoJournal = actor.Error("persist: troupe.Config.Store is nil or does not implement store.Journal")
 	// ErrKeyReused means that an idempotency key was already used for a different command.
 	ErrKeyReused = actor.Error("persist: idempotency key reused with a different command")
 	// ErrTooLarge rejects a command with an event, state or reply over 1 MiB, or 4 MiB of events.

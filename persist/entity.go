@@ -68,7 +68,9 @@ func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error),
 	if earlier.Key != "" {
 		o.data, o.err = cmd.decodeResult(earlier.Data)
 	} else if err == nil {
-		w, err = e.execute(handler, &o)
+		if w, err = e.execute(handler, &o); err == nil && o.err != nil {
+			err = e.gate.actor.Err() // interrupted by a stop: the next incarnation runs it again
+		}
 	}
 	if err != nil {
 		e.gate.abort(err)

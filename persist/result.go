@@ -89,12 +89,16 @@ func (c Command) decodeResult(data []byte) ([]byte, error) {
 	return data[resultHeader:], nil
 }
 
+// ErrTemporary, wrapped in a handler's error, keeps that error from being stored under the
+// command's key. A retry then runs the handler again.
+const ErrTemporary = actor.Error("temporary failure")
+
 // temporary reports whether a handler failed on a timeout or an unanswered ask. Such an error is
 // not stored, so that a retry with the same key runs the handler again.
 func temporary(err error) bool {
 	var ask *actor.AskError
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
-		errors.Is(err, store.ErrUnknown) || errors.As(err, &ask)
+		errors.Is(err, store.ErrUnknown) || errors.Is(err, ErrTemporary) || errors.As(err, &ask)
 }
 
 // A keyFilter has the hashes of all of an entity's idempotency keys, so that a new key needs no

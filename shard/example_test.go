@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,7 +71,7 @@ func Example() {
 	db := store.NewMemory()
 	cluster, err := troupetest.Start(3, joinWallets, func(_ int, cfg *troupe.Config) { cfg.Store = db })
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer cluster.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,7 +33,7 @@ func joinDevices(node *troupe.Node) (*shard.Entities[Where], error) {
 func Example() {
 	cluster, err := troupetest.Start(3, joinDevices)
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer cluster.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

@@ -2,7 +2,6 @@ package wire_test
 
 import (
 	"fmt"
-	"log"
 
 	"github.com/troupe-go/troupe/wire"
 )
@@ -14,7 +13,7 @@ func Example_addAField() {
 	v2 := wire.MustProtocol[OrderV2](wire.Message("shop.order", OrderV2{}))
 	data, _, err := v2.Append(nil, OrderV2{Item: "tea", Coupon: "WINTER"})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	fmt.Println(v1.Decode(data, nil))
 	// Output: {tea} <nil>

@@ -3,7 +3,6 @@ package sqlite_test
 import (
 	"context"
 	"fmt"
-	"log"
 	"os"
 	"path/filepath"
 
@@ -13,12 +12,12 @@ import (
 func ExampleOpen() {
 	dir, err := os.MkdirTemp("", "troupe")
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	// Use db as troupe.Config.Store, and close it after the node has stopped.
 	db, err := sqlite.Open(context.Background(), sqlite.Config{Path: filepath.Join(dir, "app.db")})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	fmt.Println(db.Close(), os.RemoveAll(dir))
 	// Output: <nil> <nil>

@@ -1,0 +1,94 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
+)
+
+func slowDeposit(w *Wallet, c entity.Ctx, d time.Duration) (int64, error) {
+	w.Cents++
+	select {
+	case <-time.After(d):
+		return w.Cents, nil
+	case <-c.Done():
+		return 0, errors.New("interrupted")
+	}
+}
+
+func threeNodes(t *testing.T, typ *entity.Type[Wallet]) *troupetest.Cluster[*entity.Client[Wallet]] {
+	t.Helper()
+	db := store.NewMemory()
+	join := func(n *troupe.Node) (*entity.Client[Wallet], error) { return typ.Join(n) }
+	return troupetest.New(t, 3, join, func(_ int, cfg *troupe.Config) { cfg.Store = db })
+}
+
+func TestMethodCancelledByALeaveRunsAgain(t *testing.T) {
+	for sender := range 2 { // the host itself, then another node
+		synctest.Test(t, func(t *testing.T) {
+			typ := entity.Stored[Wallet]("wallet")
+			deposit := entity.Method(typ, "deposit", slowDeposit)
+			c, ctx := threeNodes(t, typ), t.Context()
+			if _, err := deposit(ctx, c.App(0), "ann", 0); err != nil {
+				t.Fatal(err)
+			}
+			host := c.Index(c.App(0).Region().Why(ctx, "ann").Home)
+			for range 3 {
+				if err := deposit.Send(ctx, c.App((host+sender)%3), "ann", 25*time.Second); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(time.Second)
+			if err := c.Node(host).Leave(ctx); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(2 * time.Minute)
+			if got, err := deposit(ctx, c.App((host+1)%3), "ann", 0); got != 5 || err != nil {
+				t.Errorf("sender %d: got %d, %v; want 5", sender, got, err)
+			}
+		})
+	}
+}
+
+func TestTemporaryErrorsAreNotRemembered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		typ := entity.Stored[Wallet]("wallet")
+		deposit := entity.Method(typ, "deposit", slowDeposit)
+		tried := map[string]bool{}
+		failOnce := entity.Method(typ, "fail", func(_ *Wallet, c entity.Ctx, how string) (bool, error) {
+			if tried[how] {
+				return true, nil
+			}
+			tried[how] = true
+			switch how {
+			case "marked":
+				return false, fmt.Errorf("%w: no bank", entity.ErrTemporary)
+			case "deadline":
+				<-c.Done()
+			case "nested":
+				ctx, cancel := context.WithCancel(c)
+				time.AfterFunc(time.Second, cancel)
+				_, _ = deposit(ctx, typ.On(c), "bob", time.Minute)
+			}
+			return false, ErrFunds
+		})
+		client := threeNodes(t, typ).App(0)
+		for how, want := range map[string]bool{"marked": true, "deadline": true, "nested": true, "rejected": false} {
+			ctx := entity.WithKey(t.Context(), how)
+			if _, err := failOnce(ctx, client, "ann", how); err == nil || how == "nested" && !errors.Is(err, ErrFunds) {
+				t.Errorf("%s: first call: %v", how, err)
+			}
+			if ran, err := failOnce(ctx, client, "ann", how); ran != want {
+				t.Errorf("%s: retry ran = %v, %v; want %v", how, ran, err, want)
+			}
+		}
+	})
+}
