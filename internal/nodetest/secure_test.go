@@ -116,7 +116,7 @@ func TestFirstSeedThatIsLockedOutFoundsNothing(t *testing.T) {
 			w.change = with(tt.after)
 			again := []*troupe.Node{w.start("n1")}
 			time.Sleep(time.Minute)
-			if why := again[0].Why(); why.Status != 0 || !strings.Contains(why.String(), "founds none") {
+			if why := again[0].Why(); why.Status != 0 || !strings.Contains(why.String(), "will not bootstrap while the handshake with another seed fails") {
 				t.Errorf("from %q to %q: %v want it outside, and to say why", string(tt.before), string(tt.after), why)
 			}
 			nodes[1].Kill()

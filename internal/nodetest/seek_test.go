@@ -303,10 +303,10 @@ func TestContactsAreCheckedAtStart(t *testing.T) {
 		{"no number", troupe.Config{Contacts: discover.DNS{Name: "a", Port: 1}}, "RequiredContacts must say"},
 		{"negative", troupe.Config{Contacts: fiveContacts, RequiredContacts: -1}, "RequiredContacts is -1"},
 		{"nothing to count", troupe.Config{RequiredContacts: 2}, "no Contacts to count"},
-		{"the store decides", troupe.Config{Contacts: fiveContacts, RequiredContacts: 2, Store: store.NewMemory()}, "the Store decides"},
+		{"the store decides", troupe.Config{Contacts: fiveContacts, RequiredContacts: 2, Store: store.NewMemory()}, "the Store chooses"},
 		{"an empty list", troupe.Config{Contacts: discover.Static{}}, "empty list"},
 		{"no address", troupe.Config{Contacts: discover.Static{"a"}}, "has no port"},
-		{"no name", troupe.Config{Contacts: discover.DNS{Port: 1}, RequiredContacts: 2}, "is no name"},
+		{"no name", troupe.Config{Contacts: discover.DNS{Port: 1}, RequiredContacts: 2}, "is not a valid name"},
 		{"no role", troupe.Config{MinMembersOf: map[string]int{"": 2}}, "MinMembersOf"},
 		{"less than nobody", troupe.Config{MinMembersOf: map[string]int{"dad": -2}}, "MinMembersOf"},
 	} {

@@ -83,7 +83,7 @@ func TestACT08SecondSignalForces(t *testing.T) {
 			if status := cmd.ProcessState.ExitCode(); status != tt.status {
 				t.Errorf("the process exits with %d (%v), want %d; its log:\n%s", status, err, tt.status, &log)
 			}
-			if want := `waits for"=database`; tt.program == "hang" && !strings.Contains(log.String(), want) {
+			if want := `waits_for=database`; tt.program == "hang" && !strings.Contains(log.String(), want) {
 				t.Errorf("the log does not say %s:\n%s", want, &log)
 			}
 		})
