@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -90,5 +92,32 @@ func TestTemporaryErrorsAreNotRemembered(t *testing.T) {
 				t.Errorf("%s: retry ran = %v, %v; want %v", how, ran, err, want)
 			}
 		}
+	})
+}
+
+func TestLeaveDoesNotWaitForNewCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		typ := entity.Stored[Wallet]("wallet")
+		deposit := entity.Method(typ, "deposit", slowDeposit)
+		c := threeNodes(t, typ)
+		client := c.App(1)
+		var callers sync.WaitGroup
+		for i := range 16 {
+			callers.Go(func() {
+				var err error
+				for err == nil {
+					_, err = deposit(t.Context(), client, fmt.Sprint(i), time.Duration(50+i)*time.Millisecond)
+				}
+				if !errors.Is(err, shard.ErrEnded) {
+					t.Errorf("a call failed before the node ended: %v", err)
+				}
+			})
+		}
+		time.Sleep(time.Second)
+		began := time.Now() // virtual time
+		if err := c.Node(1).Leave(t.Context()); err != nil || time.Since(began) > 5*time.Second {
+			t.Errorf("Leave = %v after %v", err, time.Since(began))
+		}
+		callers.Wait()
 	})
 }

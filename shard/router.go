@@ -71,8 +71,7 @@ type router[M any] struct {
 	// For what is delivered at least once.
 	reliable bool // the type is
 	acks     ackBatch[M]
-	beating  atomic.Bool    // this node keeps messages, or did a moment ago
-	acked    budget.Waiters // of those who wait until they are acknowledged
+	beating  atomic.Bool // this node keeps messages, or did a moment ago
 
 	asks openAsks[M]
 

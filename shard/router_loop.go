@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -213,25 +214,30 @@ func (r *router[M]) passOn(ctx context.Context) error {
 	return nil
 }
 
-// awaitAcks waits until all sent messages are acknowledged, for a share of the time left in ctx.
+// awaitAcks waits until the messages sent so far are acknowledged, for a share of the time left in
+// ctx. It ignores later ones, or a node that still serves clients would always wait that long.
 func (r *router[M]) awaitAcks(ctx context.Context, share float64) error {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(share*float64(time.Until(deadline))))
 		defer cancel()
 	}
+	sent := map[*slot[M]]uint64{}
+	for s := range r.allSlots() {
+		s.mu.Lock()
+		_, sent[s], _ = s.out.Span()
+		s.mu.Unlock()
+	}
 	for {
-		w := r.acked.Join("")
-		if n, _ := r.unacknowledged(); n == 0 || ctx.Err() != nil {
-			r.acked.Leave(w)
+		if maps.DeleteFunc(sent, (*slot[M]).acknowledgedUpTo); len(sent) == 0 {
 			return nil
 		}
 		select {
-		case <-w.Woken:
+		case <-time.After(ackEvery):
 		case <-r.control.Stopped():
 			return ErrEnded
 		case <-ctx.Done():
-			r.acked.Leave(w)
+			return nil
 		}
 	}
 }

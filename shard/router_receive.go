@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"time"
 
@@ -265,5 +264,4 @@ func (r *router[M]) beat(now time.Time) {
 			r.beating.Store(true)
 		}
 	}
-	r.acked.Wake(math.MaxInt)
 }

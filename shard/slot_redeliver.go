@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -72,7 +71,7 @@ func (s *slot[M]) release(n uint64) {
 	}
 }
 
-// postNewLocked is post of what a sender has just encoded behind head in frame.
+// postNewLocked charges and sends a newly encoded frame, whose payload starts at head.
 func (s *slot[M]) postNewLocked(rt *route[M], p message[M], frame []byte, head int, pending wire.Pending) error {
 	if err := s.r.charge(p); err != nil {
 		return err
@@ -263,9 +262,18 @@ func (s *slot[M]) acknowledged(from troupe.ID, c window.Confirmation, now time.T
 		s.setDirectLocked(nil)
 		s.flushLocked(now)
 	}
-	if s.out.Waits() == 0 {
-		s.r.acked.Wake(math.MaxInt)
+}
+
+// acknowledgedUpTo reports whether all sent messages up to number n have been handled.
+func (s *slot[M]) acknowledgedUpTo(n uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k := range s.out.All {
+		if !k.Handled && !s.endedLocked(k) {
+			return k.Number > n
+		}
 	}
+	return true
 }
 
 // beats is how often what is kept is looked at within Type.Retry.

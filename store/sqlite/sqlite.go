@@ -1,18 +1,11 @@
-// Package sqlite keeps what a cluster coordinates through in an SQLite file,
-// shared by the processes of one machine.
+// Package sqlite is a store in an SQLite file, shared by the processes of one machine.
 //
-// The clock of the database is the machine's time since boot, which all its
-// processes read alike. After a reboot all leases and runners have run out;
-// tokens, generations and cluster ids go on. The file must not be shared between
-// machines, nor between containers with time namespaces of their own.
+// Leases use the time since boot, so a reboot expires them. Do not share the file between machines,
+// or between containers with separate time namespaces.
 //
-// What was answered is on the disk (synchronous=FULL), so that no token is
-// given twice, not even after a power loss. Calls are made one after the other;
-// those of [store.State] line up by themselves, so that a lease or a seat that is
-// renewed waits for two of them at most, however many there are. Each call waits
-// for other processes that write, but no longer than its context and
-// [Config.Busy] allow. A process that is stopped in the midst of a write holds up
-// all others that write, until it goes on or ends.
+// Acknowledged writes survive a power loss (synchronous=FULL). Writes are serialized, and lease
+// renewals bypass the queue of state writes. A call waits for other processes until its context
+// ends or Config.Busy passes. A process suspended during a write blocks all other writers.
 package sqlite
 
 import (
