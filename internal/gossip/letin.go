@@ -84,7 +84,9 @@ func (m *Machine) letIn(from member.ID, msg Join) {
 			"the clock there was set back, and the node gets in once that member is down", from, there.ID)
 		return
 	default:
-		if ok {
+		if m.confirmed.has(there.ID) { // it left, and restarted before the leader removed it
+			next = next.remove(there.ID, m.now.UnixMilli(), member.Exited)
+		} else if ok {
 			next = next.Remove(there.ID, m.now.UnixMilli())
 		}
 		m.change(next.Update(m.newMember(from, msg.Roles, msg.DataCenter, msg.AppVersion)))
