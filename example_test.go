@@ -2,7 +2,7 @@ package troupe_test
 
 import (
 	"context"
-	"log"
+	"fmt"
 	"log/slog"
 
 	"github.com/troupe-go/troupe"
@@ -17,14 +17,14 @@ func Example() {
 		Seeds:  []string{"127.0.0.1:25520", "127.0.0.1:25521", "127.0.0.1:25522"},
 	})
 	if err != nil {
-		log.Print(err)
+		fmt.Println(err)
 		return
 	}
 	// Join entity types and serve requests here.
 	select {
 	case <-ctx.Done():
-		log.Print("left: ", node.Leave(context.Background()))
+		fmt.Println("left:", node.Leave(context.Background()))
 	case <-node.Done():
-		log.Print("stopped: ", node.Err())
+		fmt.Println("stopped:", node.Err())
 	}
 }

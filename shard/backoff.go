@@ -2,11 +2,13 @@ package shard
 
 import (
 	"cmp"
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/actor"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 )
 
@@ -95,4 +97,89 @@ func (r *backoffs) over(now time.Time) []string {
 	ids := r.of.Due(now)
 	r.some.Store(!r.of.Wake().IsZero())
 	return ids
+}
+
+// succeed starts the next incarnation of e with what waits for it.
+func (h *host[M]) succeed(e *entity[M], q queue[M]) {
+	if err := e.incarnate(); err != nil {
+		h.remove(e)
+		h.s.r.dropAll(&q, DropStart, err)
+		return
+	}
+	e.become(life.Active)
+	e.pending.Store(new(pending[M]))
+	h.catchUp(e, q)
+}
+
+// catchUp delivers what waited for e, in order, and opens the direct route behind
+// it. What the cell does not take goes on waiting.
+func (h *host[M]) catchUp(e *entity[M], q queue[M]) {
+	for q.len() > 0 {
+		if err := e.put(*q.first()); err != nil {
+			h.delay(e, err).wait = q
+			return
+		}
+		h.s.r.refund(q.pop())
+	}
+	e.pending.Store(nil)
+}
+
+// delay has e's messages wait, because its cell refused one with err.
+func (h *host[M]) delay(e *entity[M], err error) *pending[M] {
+	l := e.shut(errors.Is(err, actor.ErrStopped))
+	if !l.ending {
+		h.full = append(h.full, e)
+		h.s.r.control.Retry()
+	}
+	return l
+}
+
+// startFailed removes from q what does not wait for the next attempt to start e: asks, whose
+// callers learn the cause at once, and tells that have waited for Type.DeliverWithin.
+func (h *host[M]) startFailed(e *entity[M], q *queue[M], cause error) {
+	r, now := h.s.r, time.Now()
+	asks := q.takeOut(func(p *message[M]) bool {
+		ask := actor.Track(p.m)
+		return !ask.IsZero() && !ask.Started()
+	})
+	h.failures.record(e.id, cause)
+	r.dropAll(&queue[M]{items: asks}, DropStart, cause)
+	since := h.unstarted[e.id] // no message was consumed since the last attempt
+	for len(since) < q.len() {
+		since = append(since, now)
+	}
+	for ; q.len() > 0 && now.Sub(since[0]) >= r.typ.DeliverWithin; since = since[1:] {
+		r.refund(*q.first())
+		r.drop(q.pop(), DropStart, cause)
+	}
+	if h.unstarted == nil {
+		h.unstarted = map[string][]time.Time{}
+	}
+	h.unstarted[e.id] = since
+}
+
+// backOff schedules the restart of a failed entity, or removes it if nothing needs it.
+func (h *host[M]) backOff(e *entity[M], q queue[M]) {
+	r := h.s.r
+	spins := !e.started && q.len() > 0 // a failed Start consumes no message
+	resting := r.typ.Backoff.Min >= 0 || spins
+	if resting {
+		r.backoffs.begin(e.id)
+	}
+	r.control.Wake() // its end is to be waited for
+	if resting && r.typ.Backoff.Wakes && q.len() > 0 && !spins {
+		r.backoffs.end(e.id)
+		resting = false
+	}
+	switch {
+	case !e.returns() && q.len() == 0:
+		e.become(life.None)
+		h.remove(e)
+	case resting:
+		e.become(life.WaitingForRestart)
+		e.pending.Load().wait = q
+	default:
+		e.become(life.WaitingForRestart)
+		h.succeed(e, q)
+	}
 }

@@ -1,19 +1,15 @@
 package shard
 
 import (
-	"context"
 	"log/slog"
-	"maps"
 	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
-	"github.com/troupe-go/troupe/shard/internal/transfer"
 )
 
 // Do applies one action of the region's core.
@@ -161,102 +157,6 @@ func (r *router[M]) Housekeep(now time.Time) {
 
 func due(t, now time.Time) bool { return !t.IsZero() && !now.Before(t) }
 
-// leave hands off the node's shards, then gives the messages that it has sent time to be handled.
-func (r *router[M]) leave(ctx context.Context) error {
-	if deadline, ok := ctx.Deadline(); ok {
-		r.stopBy.Store(new(time.Now().Add(time.Until(deadline) * 7 / 8)))
-	}
-	if err := r.control.Leave(ctx); err != nil && !r.onlyBuffers() {
-		return err
-	}
-	return r.awaitAcks(ctx, 0.75)
-}
-
-// onlyBuffers reports whether all that is left here is messages for other nodes' shards, which
-// passOn can transfer.
-func (r *router[M]) onlyBuffers() bool {
-	for s := range r.allSlots() {
-		s.mu.Lock()
-		hosting := s.host != nil || s.backlog.len() > 0
-		s.mu.Unlock()
-		if hosting {
-			return false
-		}
-	}
-	return r.reliable && !r.ended.Load()
-}
-
-// passOn runs when nothing on the leaving node hosts entities any more. It refuses further tells
-// and copies those that are still unacknowledged to other nodes. See [custody].
-func (r *router[M]) passOn(ctx context.Context) error {
-	r.sealed.Store(true)
-	if !r.reliable || r.awaitAcks(ctx, 0.1) != nil {
-		return nil
-	}
-	t := transfer.New(r.port)
-	var commits []func()
-	for s := range r.allSlots() {
-		commits = append(commits, s.entrust(t))
-	}
-	if t.Len() == 0 {
-		return nil
-	}
-	r.transfer.Store(t)
-	if t.Run(ctx, r.control.View()) == 0 {
-		_, shards := r.unacknowledged()
-		r.log.Warn("no node took over this node's unacknowledged messages; they may be lost",
-			slog.Int("messages", t.Len()), slog.Any("shards", shards))
-		return nil
-	}
-	for _, commit := range commits {
-		commit()
-	}
-	return nil
-}
-
-// awaitAcks waits until the messages sent so far are acknowledged, for a share of the time left in
-// ctx. It ignores later ones, or a node that still serves clients would always wait that long.
-func (r *router[M]) awaitAcks(ctx context.Context, share float64) error {
-	if deadline, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Duration(share*float64(time.Until(deadline))))
-		defer cancel()
-	}
-	sent := map[*slot[M]]uint64{}
-	for s := range r.allSlots() {
-		s.mu.Lock()
-		_, sent[s], _ = s.out.Span()
-		s.mu.Unlock()
-	}
-	for {
-		if maps.DeleteFunc(sent, (*slot[M]).acknowledgedUpTo); len(sent) == 0 {
-			return nil
-		}
-		select {
-		case <-time.After(ackEvery):
-		case <-r.control.Stopped():
-			return ErrEnded
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// unacknowledged counts what others have not handled yet, and names some of the shards.
-func (r *router[M]) unacknowledged() (n int, some []string) {
-	const few = 10
-	for s := range r.allSlots() {
-		s.mu.Lock()
-		if waits := s.out.Waits(); waits > 0 {
-			if n += waits; len(some) < few {
-				some = append(some, s.shard)
-			}
-		}
-		s.mu.Unlock()
-	}
-	return n, some
-}
-
 // measure reads the loads of all shards that are hosted here and tells them.
 func (r *router[M]) measure(now time.Time) {
 	l := r.loads
@@ -336,32 +236,6 @@ func (r *router[M]) begin(c *actor.Ctx[M], e *entity[M]) (b actor.Behavior[M], e
 	}
 	return b, err
 }
-
-// keyOf asks for a message's key. One for which Order panics has none: it may come
-// from anywhere, and must not end this process and then those of the next owners.
-func (r *router[M]) keyOf(p message[M]) (key int64, ok bool) {
-	defer func() {
-		if cause := recover(); cause != nil {
-			r.drops.Add(DropLate)
-			r.warnings.Warn("Type.Order panics; the message is handled at once", "order panics",
-				slog.String("to", r.Describe(p.id)), slog.Any("panic", cause))
-		}
-	}()
-	return r.typ.Order(p.m)
-}
-
-// releaseInOrder goes through all shards.
-func (r *router[M]) releaseInOrder(now time.Time) {
-	r.orderDue.at.Store(0)
-	for s := range r.allSlots() {
-		if next := s.releaseInOrder(now); !next.IsZero() {
-			r.orderDue.by(r.since(next), func() {})
-		}
-	}
-}
-
-// since is a time as it is counted from the start of the type here: steadily.
-func (r *router[M]) since(t time.Time) int64 { return int64(max(t.Sub(r.began), 1)) }
 
 // recovered starts the expected entities whose turn it is.
 func (r *router[M]) recovered(now time.Time) {
@@ -486,20 +360,3 @@ const (
 	sweepHold  = 256                    // entities under one lock
 	minRest    = time.Millisecond
 )
-
-// An alarm is the earliest of several times; 0 for none.
-type alarm struct{ at atomic.Int64 }
-
-// by sets it to a time that is earlier, and tells of it.
-func (a *alarm) by(at int64, tell func()) {
-	for {
-		old := a.at.Load()
-		if old != 0 && old <= at {
-			return
-		}
-		if a.at.CompareAndSwap(old, at) {
-			tell()
-			return
-		}
-	}
-}

@@ -11,8 +11,6 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/node/remote"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
-	"github.com/troupe-go/troupe/shard/internal/protocol"
-	"github.com/troupe-go/troupe/shard/internal/transfer"
 	"github.com/troupe-go/troupe/shard/internal/window"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -264,18 +262,6 @@ func (s *slot[M]) acknowledged(from troupe.ID, c window.Confirmation, now time.T
 	}
 }
 
-// acknowledgedUpTo reports whether all sent messages up to number n have been handled.
-func (s *slot[M]) acknowledgedUpTo(n uint64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for k := range s.out.All {
-		if !k.Handled && !s.endedLocked(k) {
-			return k.Number > n
-		}
-	}
-	return true
-}
-
 // beats is how often what is kept is looked at within Type.Retry.
 const beats = 8
 
@@ -507,45 +493,5 @@ func (s *slot[M]) redirect(o origin, home troupe.ID) {
 	frame := envelope.Header{Kind: envelope.Redirect, Shard: int32(s.number), Correlation: o.correlation, Node: home}.Append(nil)
 	if err := s.r.port.Send(o.asker, s.lane, frame); err != nil {
 		s.r.drops.Add(DropRedirect)
-	}
-}
-
-// entrust adds to t the messages for which this node is responsible, except its own asks, which
-// end with it. commit records that other nodes have them.
-func (s *slot[M]) entrust(t *transfer.Transfer) (commit func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, q := range []*queue[M]{&s.backlog, &s.buffer} {
-		q.takeOut(func(p *message[M]) bool {
-			if s.host != nil || p.receipt != nil || p.expired(time.Now()) || p.encode(s.r.typ.Protocol) != nil {
-				return false
-			}
-			n, _ := s.out.Add(protocol.Epoch{}, s.newUnackedLocked(p))
-			s.out.Get(n).Returned = true
-			s.out.Again(n)
-			return true
-		})
-	}
-	var last uint64
-	for k := range s.out.All {
-		if !k.Handled && !s.asks(&k.Item) {
-			t.Add(s.lane, s.r.self, k.Item.frame, k.Number, last)
-			last = k.Number
-		}
-	}
-	for sender, c := range s.custodies { // any order: each has its own sender
-		var after uint64
-		for _, m := range c.held {
-			t.Add(s.lane, sender, m.frame, m.number, after)
-			after = m.number
-		}
-	}
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.entrusted = last
-		for _, c := range s.custodies { // any order
-			c.passed = true
-		}
 	}
 }

@@ -214,6 +214,7 @@ var Frames = sync.Pool{New: func() any { return new([]byte) }}
 // Larger buffers are left to the collector, so that one big message does not stay in memory.
 const pooledFrame = 64 << 10
 
+// PutFrame returns a buffer to the pool.
 func PutFrame(b *[]byte) {
 	if cap(*b) <= pooledFrame {
 		Frames.Put(b)

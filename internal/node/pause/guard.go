@@ -223,6 +223,7 @@ func (q Query) Answer(port Port, core *membership.Core) {
 	}
 }
 
+// Receive handles a query or a confirmation from a peer.
 func (p *Guard) Receive(from member.ID, _ transport.Lane, payload []byte) {
 	if len(payload) != aliveBytes {
 		p.env.Drops.Add(node.DropShortFrame)

@@ -13,11 +13,13 @@ type Hooks struct {
 	leaving, ending bool // the lists have been taken
 }
 
+// A Hook is a named handoff task.
 type Hook struct {
 	Name string
 	Run  func(context.Context) error
 }
 
+// An EndHook is a named task that runs at every shutdown.
 type EndHook struct {
 	Name string
 	Run  func()

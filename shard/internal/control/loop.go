@@ -67,23 +67,6 @@ type Loop struct {
 	observe func(Trouble) // hears of each trouble once
 }
 
-// An Executor applies the cores' actions and does timed work. Only the loop calls it.
-type Executor interface {
-	// Do applies one action.
-	Do(now time.Time, a region.Action)
-	// Retry goes on with what a full lane or mailbox had stopped.
-	Retry(now time.Time)
-	// DropBuffered drops the messages that wait for a home.
-	DropBuffered()
-	// Housekeep does the work that is due, and Due returns when there is more.
-	Housekeep(now time.Time)
-	Due() time.Time
-	// Waits returns the executor's own waits.
-	Waits() []protocol.Waiting
-	// FlushAcks sends the pending acknowledgements.
-	FlushAcks()
-}
-
 // A received is a control message and its sender. msg is nil if the sender has not joined the type.
 type received struct {
 	from troupe.ID
@@ -91,6 +74,7 @@ type received struct {
 }
 
 const (
+	// InboxSize bounds the queue of received control messages.
 	InboxSize  = 1024
 	RetryAfter = 10 * time.Millisecond // until a full lane or mailbox is tried again
 )
@@ -103,24 +87,6 @@ const (
 	DropBusy      = "control message not taken, since too many wait"
 	DropStaleNote = "stale route not reported"
 )
-
-// A Port sends frames to the same type on other nodes.
-type Port interface {
-	Send(to troupe.ID, lane transport.Lane, frame []byte) error
-}
-
-// Config configures a Loop.
-type Config struct {
-	Self      troupe.ID
-	Type      string
-	Region    region.Settings
-	Overdue   time.Duration
-	Authority authority.Authority
-	Log       *slog.Logger
-	Warnings  *drops.Log
-	Drop      func(reason string)
-	Observe   func(Trouble)
-}
 
 // New returns a loop that is not running yet.
 func New(cfg Config, executor Executor) *Loop {
@@ -343,6 +309,7 @@ func (c *Loop) take(w received) {
 	}
 }
 
+// Receive decodes and queues a control frame.
 func (c *Loop) Receive(from troupe.ID, frame []byte) {
 	msg, err := protocol.Decode(frame)
 	if err != nil {

@@ -110,6 +110,7 @@ func (e Header) Asker(from troupe.ID) troupe.ID {
 	return from
 }
 
+// Append encodes the header at the end of dst.
 func (e Header) Append(dst []byte) []byte {
 	dst = append(dst, e.Kind, e.Hops, e.Flags)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(e.Shard))

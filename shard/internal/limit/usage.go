@@ -10,6 +10,7 @@ type Usage struct{ atomic.Uint32 }
 // A Share is the bit offset of one limiter's counter.
 type Share uint8
 
+// Special shares.
 const (
 	OwnShare  Share = 0  // of the type's own limiter
 	PoolShare Share = 16 // of its pool's

@@ -52,6 +52,7 @@ func (t *Transfer) Add(lane transport.Lane, sender troupe.ID, data []byte, n, af
 	t.frames = append(t.frames, frame{lane, append(inner.Append(e.Append(nil)), message...)})
 }
 
+// Acknowledged records a custodian's acknowledgement.
 func (t *Transfer) Acknowledged(from troupe.ID, index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,0 +1,48 @@
+package control
+
+import (
+	"log/slog"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/shard/internal/authority"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/region"
+	"github.com/troupe-go/troupe/transport"
+)
+
+// An Executor applies the cores' actions and does timed work. Only the loop calls it.
+type Executor interface {
+	// Do applies one action.
+	Do(now time.Time, a region.Action)
+	// Retry goes on with what a full lane or mailbox had stopped.
+	Retry(now time.Time)
+	// DropBuffered drops the messages that wait for a home.
+	DropBuffered()
+	// Housekeep does the work that is due, and Due returns when there is more.
+	Housekeep(now time.Time)
+	Due() time.Time
+	// Waits returns the executor's own waits.
+	Waits() []protocol.Waiting
+	// FlushAcks sends the pending acknowledgements.
+	FlushAcks()
+}
+
+// A Port sends frames to the same type on other nodes.
+type Port interface {
+	Send(to troupe.ID, lane transport.Lane, frame []byte) error
+}
+
+// Config configures a Loop.
+type Config struct {
+	Self      troupe.ID
+	Type      string
+	Region    region.Settings
+	Overdue   time.Duration
+	Authority authority.Authority
+	Log       *slog.Logger
+	Warnings  *drops.Log
+	Drop      func(reason string)
+	Observe   func(Trouble)
+}
