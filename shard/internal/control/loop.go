@@ -73,8 +73,8 @@ type received struct {
 	msg  protocol.Message
 }
 
+// Limits and intervals of the loop.
 const (
-	// InboxSize bounds the queue of received control messages.
 	InboxSize  = 1024
 	RetryAfter = 10 * time.Millisecond // until a full lane or mailbox is tried again
 )
