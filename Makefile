@@ -15,7 +15,7 @@ LINT_VERSION = v2.15.0
 LINT         = bin/golangci-lint-$(LINT_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help acceptance apidiff bench bench-compare bench-quick chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross
+.PHONY: help acceptance apidiff bench bench-compare bench-quick chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross workloads
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
@@ -103,7 +103,6 @@ schedules: ## whole nodes by SEEDS (100) schedules, each of which can be replaye
 sim: ## the seeded simulations over SEEDS (1600) seeds
 	$(GO) test ./internal/sim ./shard/internal/shardsim -timeout 60m -seeds $(SEEDS) \
 		-run '^Test(Storm|StormWhileForming|EveryReachabilityGraph|ToleratedFaultsDownNobody|Seeds)$$'
-	$(GO) test ./internal/loadtest -timeout 60m -run TestRandomWorkload -seeds $$(($(SEEDS) / 4))
 
 staticcheck: bin/staticcheck ## staticcheck over all modules
 	bin/staticcheck -tags acceptance $(PACKAGES)
@@ -119,6 +118,10 @@ vet: ## go vet over all modules
 vet-cross: ## go vet of the root module for macOS and Windows
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 	GOOS=windows GOARCH=amd64 $(GO) vet ./...
+
+workloads: SEEDS = 10000
+workloads: ## random applications under faults, over SEEDS (10000) seeds
+	$(GO) test ./internal/loadtest -timeout 60m -run TestRandomWorkload -seeds $(SEEDS)
 
 # The tools' versions are those of tools/go.mod: a module of its own, so that
 # no user of the library ever sees them.
