@@ -170,7 +170,11 @@ func TestSHD08RecoveryFloodOfRememberedEntities(t *testing.T) {
 		var members []*fakeNode
 		var all []*Entities[msg]
 		for range nodes {
-			n := w.start()
+			members = append(members, w.start())
+		}
+		// The coordinator joins last. With Remember it allocates every shard at once, to whichever
+		// hosts have joined.
+		for _, n := range slices.Backward(members) {
 			typ := l.remembering(n)
 			typ.Shards, typ.RecoverRate, typ.RecoverOpen = 100, 500, 20
 			start := typ.Start
@@ -187,7 +191,7 @@ func TestSHD08RecoveryFloodOfRememberedEntities(t *testing.T) {
 				l.mu.Unlock()
 				return start(c)
 			}
-			members, all = append(members, n), append(all, joinOn(t, n, typ))
+			all = append(all, joinOn(t, n, typ))
 		}
 		for i := range entities {
 			tell(t, all[i%nodes], fmt.Sprint("#", i), say{From: "x", N: 1})
@@ -206,8 +210,8 @@ func TestSHD08RecoveryFloodOfRememberedEntities(t *testing.T) {
 		}
 		most = 0
 		l.mu.Unlock()
-		if len(lost) < entities/nodes/2 {
-			t.Fatalf("only %d entities live on the node that crashes", len(lost))
+		if len(lost) < entities/nodes/2 || len(lost) > entities/2 {
+			t.Fatalf("%d entities live on the node that crashes", len(lost))
 		}
 		go members[0].crash(time.Second)
 		askDuringRecovery(t, l, all[1], entities, lost)
