@@ -86,13 +86,13 @@ func (p *Guard) CutAt(t time.Time) {
 	p.cutOff.Store(since)
 }
 
-// isCut tells whether the time to stop acting has come, and is not over.
+// isCut reports whether the time to stop acting has come, and is not over.
 func (p *Guard) isCut(now time.Duration) bool {
 	at := p.cutOff.Load()
 	return at != 0 && int64(now) >= at
 }
 
-// Paused tells whether the node may not act now. It reads the clock anew, so
+// Paused reports whether the node may not act now. It reads the clock anew, so
 // that it is right on any goroutine of a process that has just woken.
 func (p *Guard) Paused() bool {
 	now := time.Since(p.began)
@@ -118,14 +118,14 @@ func (p *Guard) wake(last, now time.Duration) {
 	}
 }
 
-// HasWoken tells whether this node did not run for a while, and no majority has
+// HasWoken reports whether this node did not run for a while, and no majority has
 // confirmed since that it is still a member.
 func (p *Guard) HasWoken() bool {
 	h := p.held.Load()
 	return h != nil && h.woken
 }
 
-// Holds tells whether somebody has noticed a gap that is not confirmed yet. It
+// Holds reports whether somebody has noticed a gap that is not confirmed yet. It
 // does not read the clock.
 func (p *Guard) Holds() bool { return p.held.Load() != nil }
 

@@ -9,7 +9,7 @@ import (
 
 var errOtherSideWon = errors.New("another side has held the downing lease since the split")
 
-// A leaseHistory tells whether another side has won the downing lease. After a long outage a grant
+// A leaseHistory reports whether another side has won the downing lease. After a long outage a grant
 // alone proves nothing, because the winner's lease may have expired. The token counts the holders,
 // so it is compared with one from before the split. An outdated token errs towards downing.
 type leaseHistory struct {
