@@ -10,7 +10,7 @@ import (
 // TestTheReadmeShowsAProgramThatRuns compares the README's code block with the
 // example that it names.
 func TestTheReadmeShowsAProgramThatRuns(t *testing.T) {
-	const at = "examples/counter/main.go"
+	const at = "examples/quickstart/main.go"
 	program, err := os.ReadFile(filepath.Join(root(t), at))
 	if err != nil {
 		t.Fatal(err)
