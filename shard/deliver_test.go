@@ -241,6 +241,7 @@ func TestGivenUpWhenNobodyIsHeard(t *testing.T) {
 		if unanswered, ok := errors.AsType[*actor.AskError](err); !ok || unanswered.SafeToRetry() {
 			t.Errorf("ask: %#v, want one that may have been handled", err)
 		}
+		time.Sleep(time.Millisecond) // the ask ends just before its dead letter is recorded
 		got := dead.read()
 		if len(got) != 2 || got[0].Reason != actor.Reason(DropUnconfirmed) || got[0].Message != (say{From: "x", N: 3}) {
 			t.Errorf("dead letters %+v, want the two that were not confirmed", got)
