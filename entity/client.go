@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -45,6 +46,7 @@ type Client[S any] struct {
 	of      *Type[S]
 	ref     func(id string) actor.Ref[Message]
 	region  shard.Region
+	feed    *persist.Feed
 	capture *Message // see Op.message
 }
 

@@ -51,6 +51,7 @@ func newHost[S any](t *Type[S], n persist.Node, id troupe.ID, all components) (h
 }
 
 func (h *host[S]) publish(c *Client[S]) *Client[S] {
+	c.feed = h.journal.Feed()
 	clientSlot(h.component, h.of).Store(c)
 	return c
 }

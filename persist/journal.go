@@ -85,6 +85,7 @@ type backend struct {
 	histories  *reader[store.Query, store.History]
 	results    *reader[store.CommandID, store.Result]
 	recoveries chan struct{} // a semaphore
+	watchers   watchers
 }
 
 func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
@@ -101,7 +102,10 @@ func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
 		<-n.Done()
 		cancel()
 	}()
-	go b.expireResults()
+	go b.expire("expired command results", db.ExpireResults)
+	if p, ok := db.(store.Projections); ok {
+		go b.expire("retained events", func(ctx context.Context, limit int) (int, error) { return p.ReleaseEvents(ctx, ring, limit) })
+	}
 	return b
 }
 
@@ -145,15 +149,16 @@ func (b *backend) sleep(d time.Duration) (running bool) {
 	}
 }
 
-func (b *backend) expireResults() {
+// expire periodically deletes rows that are no longer needed.
+func (b *backend) expire(what string, remove func(ctx context.Context, limit int) (int, error)) {
 	for deleted := 0; deleted == expireBatch || b.sleep(expireEvery); {
 		err := b.request(func(ctx context.Context) (err error) {
-			deleted, err = b.db.ExpireResults(ctx, expireBatch)
+			deleted, err = remove(ctx, expireBatch)
 			return err
 		})
 		if err != nil {
 			deleted = 0
-			b.log.Warn("cannot delete expired command results", slog.Any("error", err))
+			b.log.Warn("journal cleanup failed", slog.String("rows", what), slog.Any("error", err))
 		}
 	}
 }

@@ -89,8 +89,12 @@ func (w *writer) send(commits []*commit) error {
 	for i, c := range commits {
 		b.Writes[i] = c.write
 	}
-	return w.backend.retry(func(ctx context.Context) error { return w.backend.db.Commit(ctx, b) }, func(err error) bool {
+	err := w.backend.retry(func(ctx context.Context) error { return w.backend.db.Commit(ctx, b) }, func(err error) bool {
 		w.warnings.Warn("journal commit failed; retrying", "commit", slog.Int("entities", len(commits)), slog.Any("error", err))
 		return true
 	})
+	if err == nil {
+		w.backend.watchers.committed(b.Writes)
+	}
+	return err
 }

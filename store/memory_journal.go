@@ -15,10 +15,12 @@ type memoryJournal struct {
 	writers map[string]int64
 	streams map[streamID]*stream
 	logs    map[Shard]shardLog
+
+	projections map[ProjectionID]*memoryProjection
 }
 
 func newMemoryJournal() memoryJournal {
-	return memoryJournal{map[string]int64{}, map[streamID]*stream{}, map[Shard]shardLog{}}
+	return memoryJournal{map[string]int64{}, map[streamID]*stream{}, map[Shard]shardLog{}, map[ProjectionID]*memoryProjection{}}
 }
 
 type streamID struct {
@@ -41,6 +43,7 @@ type storedResult struct {
 type shardLog struct {
 	position int64
 	events   []ShardEvent
+	retained []ShardEvent // pruned before every projection had read them
 }
 
 func (j memoryJournal) stream(r Ring, entity string) *stream {
@@ -63,7 +66,7 @@ func (j memoryJournal) apply(r Ring, w Write, now time.Time) {
 	}
 	if w.Prune > 0 {
 		s.events = slices.DeleteFunc(s.events, func(e Record) bool { return e.Seq <= w.Prune })
-		log.events = slices.DeleteFunc(log.events, func(e ShardEvent) bool { return e.Entity == w.Entity && e.Seq <= w.Prune })
+		log = j.prune(log, w)
 	}
 	for _, r := range w.Results {
 		if _, ok := s.results[r.Key]; !ok {

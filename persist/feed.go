@@ -1,0 +1,89 @@
+package persist
+
+import (
+	"context"
+	"iter"
+	"sync"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Feed reads the committed events of one type. Package projection builds on it.
+type Feed struct {
+	backend *backend
+	decode  func(store.Record) (any, error)
+	prunes  bool
+}
+
+// Feed returns the read side of the journal, or nil if the model is not event-sourced.
+func (j *Journal[S]) Feed() *Feed {
+	if j == nil || j.model.Apply == nil {
+		return nil
+	}
+	return &Feed{j.backend, j.model.decodeEvent, j.model.KeepEvents > 0}
+}
+
+// Ring returns the address of the type in the store.
+func (f *Feed) Ring() store.Ring { return f.backend.ring }
+
+// Prunes reports whether the model deletes old events; see [Options].
+func (f *Feed) Prunes() bool { return f.prunes }
+
+// Decode verifies, decodes and upcasts a stored event. A panic becomes an error.
+func (f *Feed) Decode(r store.Record) (event any, err error) {
+	defer catch(&err)
+	return f.decode(r)
+}
+
+// Records returns an entity's stored events after a sequence number. It ends at the first error.
+func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[store.Record, error] {
+	return func(yield func(store.Record, error) bool) {
+		query := store.Query{Entity: store.EntityKey(id), After: after, Limit: store.MaxPage}
+		for {
+			page, err := f.backend.histories.start(query)(ctx)
+			if err != nil {
+				yield(store.Record{}, err)
+				return
+			}
+			for _, r := range page.Events {
+				if query.After = r.Seq; !yield(r, nil) {
+					return
+				}
+			}
+			if len(page.Events) == 0 || query.After >= page.Head {
+				return
+			}
+		}
+	}
+}
+
+// Watch calls notify after each commit on this node, with the shard of each write that has events.
+// notify must not block or change the slice.
+func (f *Feed) Watch(notify func(shards []string)) {
+	w := &f.backend.watchers
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.all = append(w.all, notify)
+}
+
+type watchers struct {
+	mu  sync.RWMutex
+	all []func(shards []string)
+}
+
+func (w *watchers) committed(writes []store.Write) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	if len(w.all) == 0 {
+		return
+	}
+	shards := make([]string, 0, len(writes))
+	for i := range writes {
+		if len(writes[i].Events) > 0 {
+			shards = append(shards, writes[i].Tenure.Shard.ID)
+		}
+	}
+	for _, notify := range w.all {
+		notify(shards)
+	}
+}

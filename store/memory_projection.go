@@ -1,0 +1,188 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sort"
+	"time"
+)
+
+var _ Projections = (*Memory)(nil)
+
+type memoryProjection struct {
+	state   ProjectionState // without the totals
+	offsets map[string]Offset
+}
+
+func (p *memoryProjection) reads(s Shard) bool {
+	return p.state.Cluster == s.Cluster && p.state.Type == s.Type
+}
+
+// unread reports whether a projection still needs the event at a position.
+func (j memoryJournal) unread(s Shard, position int64) bool {
+	for _, p := range j.projections {
+		if p.reads(s) && p.state.Mode != ProjectionRetired && p.offsets[s.ID].Position < position {
+			return true
+		}
+	}
+	return false
+}
+
+// prune returns the log without the events that w deletes.
+func (j memoryJournal) prune(log shardLog, w Write) shardLog {
+	log.events = slices.DeleteFunc(log.events, func(e ShardEvent) bool {
+		pruned := e.Entity == w.Entity && e.Seq <= w.Prune
+		if pruned && j.unread(w.Tenure.Shard, e.Position) {
+			log.retained = append(log.retained, e)
+		}
+		return pruned
+	})
+	slices.SortFunc(log.retained, byPosition)
+	return log
+}
+
+func byPosition(a, b ShardEvent) int { return cmp.Compare(a.Position, b.Position) }
+
+// after returns up to limit events, including retained ones.
+func (l shardLog) after(position int64, limit int) (page []ShardEvent) {
+	for _, events := range [][]ShardEvent{l.events, l.retained} {
+		at := sort.Search(len(events), func(i int) bool { return events[i].Position > position })
+		page = append(page, events[at:min(at+limit, len(events))]...)
+	}
+	slices.SortFunc(page, byPosition)
+	return page[:min(limit, len(page))]
+}
+
+// RegisterProjection implements [Projections].
+func (m *Memory) RegisterProjection(ctx context.Context, p Projection) error {
+	if err := cmp.Or(p.Check(), ended(ctx)); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch old := m.journal.projections[p.ProjectionID]; {
+	case old == nil:
+		state := ProjectionState{Projection: p, Mode: ProjectionRunning, Generation: 1}
+		m.journal.projections[p.ProjectionID] = &memoryProjection{state, map[string]Offset{}}
+	case old.state.Projection != p:
+		return p.Conflict()
+	case old.state.Mode == ProjectionRetired:
+		old.state.Mode = ProjectionRunning
+	}
+	return nil
+}
+
+func (m *Memory) updateProjection(ctx context.Context, id ProjectionID, update func(*memoryProjection) bool) error {
+	if err := cmp.Or(id.Check(), ended(ctx)); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if p := m.journal.projections[id]; p == nil || !update(p) {
+		return id.Conflict()
+	}
+	return nil
+}
+
+// SetProjectionMode implements [Projections].
+func (m *Memory) SetProjectionMode(ctx context.Context, id ProjectionID, mode ProjectionMode) error {
+	return m.updateProjection(ctx, id, func(p *memoryProjection) bool {
+		p.state.Mode = mode
+		return true
+	})
+}
+
+// RewindProjection implements [Projections].
+func (m *Memory) RewindProjection(ctx context.Context, id ProjectionID) error {
+	return m.updateProjection(ctx, id, func(p *memoryProjection) bool {
+		p.state.Generation++
+		p.state.Resetting = true
+		clear(p.offsets)
+		return true
+	})
+}
+
+// SaveOffsets implements [Projections].
+func (m *Memory) SaveOffsets(ctx context.Context, c Checkpoint) error {
+	return m.updateProjection(ctx, c.ProjectionID, func(p *memoryProjection) bool {
+		if p.state.Generation != c.Generation || m.shard(c.Worker.Shard).fence.Epoch != c.Worker.Epoch {
+			return false
+		}
+		p.state.Resetting = false
+		for _, o := range c.Offsets {
+			p.offsets[o.Shard] = o
+		}
+		return true
+	})
+}
+
+func (j memoryJournal) offsets(p *memoryProjection) (all []Offset) {
+	for s, log := range j.logs {
+		if p != nil && p.reads(s) && log.position > 0 {
+			o := p.offsets[s.ID]
+			o.Shard, o.Head = s.ID, log.position
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// Offsets implements [Projections].
+func (m *Memory) Offsets(ctx context.Context, id ProjectionID) ([]Offset, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.journal.offsets(m.journal.projections[id]), ended(ctx)
+}
+
+// ListProjections implements [Projections].
+func (m *Memory) ListProjections(ctx context.Context, cluster string) (all []ProjectionState, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, p := range m.journal.projections {
+		if id.Cluster != cluster {
+			continue
+		}
+		s := p.state
+		for _, o := range m.journal.offsets(p) {
+			s.Head, s.Position, s.Failure = s.Head+o.Head, s.Position+o.Position, max(s.Failure, o.Failure)
+			for _, e := range m.journal.logs[Shard{cluster, s.Type, o.Shard}].after(o.Position, 1) {
+				s.Lag = max(s.Lag, time.Since(e.Time))
+			}
+		}
+		all = append(all, s)
+	}
+	slices.SortFunc(all, func(a, b ProjectionState) int { return cmp.Compare(a.Name, b.Name) })
+	return all, ended(ctx)
+}
+
+// ReadEvents implements [Projections].
+func (m *Memory) ReadEvents(ctx context.Context, r Ring, after []Offset, limit int) ([][]ShardEvent, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	pages, size := make([][]ShardEvent, len(after)), 0
+	for i, o := range after {
+		for _, e := range m.journal.logs[r.Shard(o.Shard)].after(o.Position, max(limit, 0)) {
+			if size < PageBytes {
+				e.Record = e.clone()
+				pages[i], size, limit = append(pages[i], e), size+len(e.Data), limit-1
+			}
+		}
+	}
+	return pages, ended(ctx)
+}
+
+// ReleaseEvents implements [Projections].
+func (m *Memory) ReleaseEvents(ctx context.Context, r Ring, limit int) (n int, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for s, log := range m.journal.logs {
+		read := 0
+		for ringOf(s) == r && read < min(limit-n, len(log.retained)) && !m.journal.unread(s, log.retained[read].Position) {
+			read++
+		}
+		log.retained = slices.Delete(log.retained, 0, read)
+		m.journal.logs[s], n = log, n+read
+	}
+	return n, ended(ctx)
+}

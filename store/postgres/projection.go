@@ -1,0 +1,153 @@
+package postgres
+
+import (
+	"context"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+var _ store.Projections = (*Store)(nil)
+
+// updateProjection runs a script whose first statement must match the projection.
+func (s *Store) updateProjection(ctx context.Context, id store.ProjectionID, q *script) error {
+	if err := id.Check(); err != nil {
+		return err
+	}
+	if err := s.query(ctx, "update projection", id.Name, q); err != nil || q.results[0].rows > 0 {
+		return err
+	}
+	return id.Conflict()
+}
+
+// RegisterProjection implements [store.Projections].
+func (s *Store) RegisterProjection(ctx context.Context, p store.Projection) error {
+	var q script
+	q.add(`INSERT INTO projections AS p (cluster, name, type, workers) VALUES ($1, $2, $3, $4)
+ON CONFLICT (cluster, name) DO UPDATE SET mode = replace(p.mode, 'retired', 'running') WHERE p.type = $3 AND p.workers = $4`,
+		p.Cluster, p.Name, p.Type, p.Workers)
+	return s.updateProjection(ctx, p.ProjectionID, &q)
+}
+
+// SetProjectionMode implements [store.Projections].
+func (s *Store) SetProjectionMode(ctx context.Context, id store.ProjectionID, mode store.ProjectionMode) error {
+	var q script
+	q.add(`UPDATE projections SET mode = $3 WHERE cluster = $1 AND name = $2`, id.Cluster, id.Name, string(mode))
+	return s.updateProjection(ctx, id, &q)
+}
+
+// RewindProjection implements [store.Projections].
+func (s *Store) RewindProjection(ctx context.Context, id store.ProjectionID) error {
+	var q script
+	q.add(`UPDATE projections SET generation = generation + 1, resetting = true WHERE cluster = $1 AND name = $2`, id.Cluster, id.Name)
+	q.add(`DELETE FROM projection_offsets WHERE projection = (SELECT id FROM projections WHERE cluster = $1 AND name = $2)`, id.Cluster, id.Name)
+	return s.updateProjection(ctx, id, &q)
+}
+
+// SaveOffsets implements [store.Projections].
+func (s *Store) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
+	var shard, position, failure column
+	for _, o := range c.Offsets {
+		shard.text(o.Shard)
+		position.int(o.Position)
+		failure.text(o.Failure)
+	}
+	var fence, q script
+	w := c.Worker
+	fence.add(`SELECT FROM shards WHERE cluster = $1 AND type = $2 AND shard = $3 AND term = $4 AND n = $5 FOR SHARE`,
+		w.Shard.Cluster, w.Shard.Type, w.Shard.ID, int64(w.Epoch.Term), int64(w.Epoch.N))
+	q.add(`
+WITH p AS (
+	UPDATE projections SET resetting = false WHERE cluster = $1 AND name = $2 AND generation = $3 AND EXISTS ($4) RETURNING id, type
+), saved AS (
+	INSERT INTO projection_offsets
+	SELECT p.id, s.id, o.position, o.failure FROM p, unnest($5::text[], $6::bigint[], $7::text[]) o(shard, position, failure),
+	LATERAL (SELECT id FROM shards WHERE cluster = $1 AND type = p.type AND shard = o.shard LIMIT 1) s
+	ON CONFLICT (projection, shard) DO UPDATE SET position = excluded.position, failure = excluded.failure
+) SELECT FROM p`, c.Cluster, c.Name, c.Generation, fence, shard, position, failure)
+	return s.updateProjection(ctx, c.ProjectionID, &q)
+}
+
+// offsetsOfP selects the progress of projection p in each shard.
+const offsetsOfP = `LATERAL (
+	SELECT s.id, s.shard, s.position AS head, coalesce(o.position, 0) AS position, coalesce(o.failure, '') AS failure
+	FROM shards s LEFT JOIN LATERAL (SELECT * FROM projection_offsets WHERE projection = p.id AND shard = s.id LIMIT 1) o ON true
+	WHERE s.cluster = p.cluster AND s.type = p.type AND s.position > 0) o`
+
+// Offsets implements [store.Projections].
+func (s *Store) Offsets(ctx context.Context, id store.ProjectionID) (all []store.Offset, err error) {
+	var o store.Offset
+	q := indexed()
+	q.add(`SELECT o.shard, o.position, o.head, o.failure FROM projections p, `+offsetsOfP+` WHERE p.cluster = $1 AND p.name = $2`,
+		id.Cluster, id.Name).into(&o.Shard, &o.Position, &o.Head, &o.Failure).each(func() { all = append(all, o) })
+	err = s.query(ctx, "read offsets of", id.Name, q)
+	return all, err
+}
+
+// ListProjections implements [store.Projections].
+func (s *Store) ListProjections(ctx context.Context, cluster string) (all []store.ProjectionState, err error) {
+	const next = ` WHERE shard = o.id AND position > o.position ORDER BY position LIMIT 1`
+	var p store.ProjectionState
+	var lag int64
+	q := indexed()
+	q.add(`
+SELECT name, type, workers, mode, generation, resetting,
+	coalesce(sum(o.head), 0)::bigint, coalesce(sum(o.position), 0)::bigint, coalesce(max(o.failure), ''),
+	greatest(0, 1000000 * extract(epoch FROM now() - min(CASE WHEN o.position < o.head THEN
+		least((SELECT written FROM journal_events`+next+`), (SELECT written FROM journal_retained`+next+`)) END)))::bigint
+FROM projections p LEFT JOIN `+offsetsOfP+` ON true WHERE p.cluster = $1 GROUP BY p.id ORDER BY name`, cluster).
+		into(&p.Name, &p.Type, &p.Workers, &p.Mode, &p.Generation, &p.Resetting, &p.Head, &p.Position, &p.Failure, &lag).each(func() {
+		p.Cluster, p.Lag = cluster, time.Duration(lag)*time.Microsecond
+		all = append(all, p)
+	})
+	err = s.query(ctx, "list projections of", cluster, q)
+	return all, err
+}
+
+// ReadEvents implements [store.Projections].
+func (s *Store) ReadEvents(ctx context.Context, r store.Ring, after []store.Offset, limit int) ([][]store.ShardEvent, error) {
+	const (
+		columns = `SELECT seq, checksum, name, data, entity, position, written FROM `
+		next    = ` WHERE shard = s.id AND position > q.after ORDER BY position LIMIT $5`
+	)
+	var shard, position column
+	for _, o := range after {
+		shard.text(o.Shard)
+		position.int(o.Position)
+	}
+	pages, q := make([][]store.ShardEvent, len(after)), indexed()
+	q.add(`SET LOCAL enable_sort = off`) // an incremental sort stops at the limit; a full one reads every shard
+	q.add(`
+SELECT i, seq, checksum, name, data, entity, position, (date_part('epoch', written) * 1000000)::bigint FROM (
+	SELECT q.i, e.*, sum(octet_length(data)) OVER (ORDER BY q.i, e.position ROWS UNBOUNDED PRECEDING) AS total
+	FROM unnest($3::text[], $4::bigint[]) WITH ORDINALITY q(shard, after, i),
+	LATERAL (SELECT id FROM shards WHERE cluster = $1 AND type = $2 AND shard = q.shard LIMIT 1) s,
+	LATERAL ((`+columns+`journal_events`+next+`) UNION ALL (`+columns+`journal_retained`+next+`)) e
+	ORDER BY q.i, e.position LIMIT $5
+) e WHERE total - octet_length(data) < $6 ORDER BY i, position`,
+		r.Cluster, r.Type, shard, position, max(limit, 0), store.PageBytes).raw = func(values [][]byte) error {
+		row := textRow{values: values}
+		i := row.int(0) - 1
+		pages[i] = append(pages[i], store.ShardEvent{
+			Record: store.Record{Seq: row.int(1), Checksum: uint32(row.int(2)), Name: string(values[3]), Data: row.bytes(4)},
+			Entity: string(values[5]), Position: row.int(6), Time: time.UnixMicro(row.int(7)),
+		})
+		return row.err
+	}
+	return pages, s.query(ctx, "read events of", r.String(), q)
+}
+
+// ReleaseEvents implements [store.Projections].
+func (s *Store) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (int, error) {
+	q := indexed()
+	deleted := q.add(`
+DELETE FROM journal_retained WHERE ctid = ANY (ARRAY(
+	SELECT e.ctid FROM shards s, LATERAL (
+		SELECT ctid FROM journal_retained WHERE shard = s.id AND position <= coalesce((
+			SELECT min(coalesce(o.position, 0)) FROM projections p LEFT JOIN projection_offsets o ON o.projection = p.id AND o.shard = s.id
+			WHERE p.cluster = $1 AND p.type = $2 AND p.mode <> 'retired'), s.position)
+		FOR UPDATE SKIP LOCKED) e
+	WHERE s.cluster = $1 AND s.type = $2 AND EXISTS (SELECT FROM journal_retained) LIMIT $3))`, r.Cluster, r.Type, max(limit, 0))
+	err := s.query(ctx, "release events of", r.String(), q)
+	return int(deleted.rows), err
+}

@@ -1,0 +1,132 @@
+package sqlite
+
+import (
+	"context"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+var _ store.Projections = (*Store)(nil)
+
+// updateProjection runs a transaction that returns how many projections it matched.
+func (s *Store) updateProjection(ctx context.Context, id store.ProjectionID, update func(*session) int64) error {
+	if err := id.Check(); err != nil {
+		return err
+	}
+	return s.session(ctx, "update projection", store.Ring{Cluster: id.Cluster, Type: id.Name}, false, func(q *session) {
+		if update(q) == 0 && q.err == nil {
+			q.err = id.Conflict()
+		}
+	})
+}
+
+// RegisterProjection implements [store.Projections].
+func (s *Store) RegisterProjection(ctx context.Context, p store.Projection) error {
+	return s.updateProjection(ctx, p.ProjectionID, func(q *session) int64 {
+		return q.exec(`INSERT INTO projections (cluster, name, type, workers) VALUES (?1, ?2, ?3, ?4)
+			ON CONFLICT DO UPDATE SET mode = replace(mode, 'retired', 'running') WHERE type = ?3 AND workers = ?4`,
+			p.Cluster, p.Name, p.Type, p.Workers)
+	})
+}
+
+// SetProjectionMode implements [store.Projections].
+func (s *Store) SetProjectionMode(ctx context.Context, id store.ProjectionID, mode store.ProjectionMode) error {
+	return s.updateProjection(ctx, id, func(q *session) int64 {
+		return q.exec(`UPDATE projections SET mode = ? WHERE cluster = ? AND name = ?`, string(mode), id.Cluster, id.Name)
+	})
+}
+
+// RewindProjection implements [store.Projections].
+func (s *Store) RewindProjection(ctx context.Context, id store.ProjectionID) error {
+	return s.updateProjection(ctx, id, func(q *session) int64 {
+		q.exec(`DELETE FROM projection_offsets WHERE projection = (SELECT id FROM projections WHERE cluster = ? AND name = ?)`, id.Cluster, id.Name)
+		return q.exec(`UPDATE projections SET generation = generation + 1, resetting = 1 WHERE cluster = ? AND name = ?`, id.Cluster, id.Name)
+	})
+}
+
+// SaveOffsets implements [store.Projections].
+func (s *Store) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
+	return s.updateProjection(ctx, c.ProjectionID, func(q *session) int64 {
+		for _, o := range c.Offsets {
+			q.exec(`INSERT OR REPLACE INTO projection_offsets SELECT p.id, s.id, ?, ? FROM projections p JOIN shards s USING (cluster, type)
+				WHERE p.cluster = ? AND p.name = ? AND s.shard = ?`, o.Position, o.Failure, c.Cluster, c.Name, o.Shard)
+		}
+		w := c.Worker
+		return q.exec(`UPDATE projections SET resetting = 0 WHERE cluster = ? AND name = ? AND generation = ?
+			AND EXISTS (SELECT 1 FROM shards WHERE cluster = ? AND type = ? AND shard = ? AND term = ? AND n = ?)`,
+			c.Cluster, c.Name, c.Generation, w.Shard.Cluster, w.Shard.Type, w.Shard.ID, int64(w.Epoch.Term), int64(w.Epoch.N))
+	})
+}
+
+const projectionOffsets = ` FROM projections p
+	LEFT JOIN shards s ON s.cluster = p.cluster AND s.type = p.type AND s.position > 0
+	LEFT JOIN projection_offsets o ON o.projection = p.id AND o.shard = s.id WHERE p.cluster = ?1`
+
+// Offsets implements [store.Projections].
+func (s *Store) Offsets(ctx context.Context, id store.ProjectionID) (all []store.Offset, err error) {
+	err = s.session(ctx, "read offsets of", store.Ring{Cluster: id.Cluster, Type: id.Name}, true, func(q *session) {
+		var o store.Offset
+		q.query(`SELECT s.shard, coalesce(o.position, 0), s.position, coalesce(o.failure, '')`+projectionOffsets+` AND p.name = ?2 AND s.id NOT NULL`,
+			[]any{id.Cluster, id.Name}, []any{&o.Shard, &o.Position, &o.Head, &o.Failure}, func() bool {
+				all = append(all, o)
+				return true
+			})
+	})
+	return all, err
+}
+
+// eventsAfter selects a shard's events in order, including retained ones. Its arguments are SQL.
+func eventsAfter(columns, shard, position string) string {
+	where := ` WHERE shard = ` + shard + ` AND position > ` + position
+	return `SELECT ` + columns + ` FROM journal_events` + where + ` UNION ALL SELECT ` + columns + ` FROM journal_retained` + where + ` ORDER BY position`
+}
+
+// ListProjections implements [store.Projections].
+func (s *Store) ListProjections(ctx context.Context, cluster string) (all []store.ProjectionState, err error) {
+	err = s.session(ctx, "list projections of", store.Ring{Cluster: cluster}, true, func(q *session) {
+		var p store.ProjectionState
+		var lag int64
+		q.query(`SELECT p.name, p.type, workers, mode, generation, resetting,
+			coalesce(sum(s.position), 0), coalesce(sum(o.position), 0), coalesce(max(o.failure), ''),
+			coalesce(?2 - min(CASE WHEN coalesce(o.position, 0) < s.position THEN
+				(SELECT written FROM (`+eventsAfter(`position, written`, `s.id`, `coalesce(o.position, 0)`)+` LIMIT 1)) END), 0)`+
+			projectionOffsets+` GROUP BY p.name ORDER BY p.name`, []any{cluster, time.Now().UnixMicro()},
+			[]any{&p.Name, &p.Type, &p.Workers, &p.Mode, &p.Generation, &p.Resetting, &p.Head, &p.Position, &p.Failure, &lag}, func() bool {
+				p.Cluster, p.Lag = cluster, time.Duration(max(lag, 0))*time.Microsecond
+				all = append(all, p)
+				return true
+			})
+	})
+	return all, err
+}
+
+// ReadEvents implements [store.Projections].
+func (s *Store) ReadEvents(ctx context.Context, r store.Ring, after []store.Offset, limit int) ([][]store.ShardEvent, error) {
+	read := eventsAfter(recordColumns+`, entity, position, written`, `(SELECT id FROM shards WHERE cluster = ?1 AND type = ?2 AND shard = ?3)`, `?4`)
+	pages, size := make([][]store.ShardEvent, len(after)), 0
+	room := func() bool { return limit > 0 && size < store.PageBytes }
+	return pages, s.session(ctx, "read events of", r, true, func(q *session) {
+		var e store.ShardEvent
+		var written int64
+		for i := 0; i < len(after) && room(); i++ {
+			q.query(read, []any{r.Cluster, r.Type, after[i].Shard, after[i].Position}, recordFields(&e.Record, &e.Entity, &e.Position, &written), func() bool {
+				e.Time = time.UnixMicro(written)
+				pages[i], size, limit = append(pages[i], e), size+len(e.Data), limit-1
+				return room()
+			})
+		}
+	})
+}
+
+// ReleaseEvents implements [store.Projections].
+func (s *Store) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (n int, err error) {
+	err = s.session(ctx, "release events of", r, false, func(q *session) {
+		n = int(q.exec(`DELETE FROM journal_retained WHERE rowid IN (
+			SELECT e.rowid FROM shards s CROSS JOIN journal_retained e ON e.shard = s.id AND e.position <= coalesce((
+				SELECT min(coalesce(o.position, 0)) FROM projections p LEFT JOIN projection_offsets o ON o.projection = p.id AND o.shard = s.id
+				WHERE p.cluster = ?1 AND p.type = ?2 AND p.mode <> 'retired'), s.position)
+			WHERE s.cluster = ?1 AND s.type = ?2 LIMIT ?3)`, r.Cluster, r.Type, max(limit, 0)))
+	})
+	return n, err
+}
