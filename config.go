@@ -87,6 +87,12 @@ type Config struct {
 	// nodes if a proxy, sidecar or firewall can refuse or reset connections to a live node. By
 	// default a crash is confirmed within Times.Isolation and a few round trips.
 	NoCrashDetection bool
+	// NoFastFailover keeps this node from being evicted when it is silent for longer than
+	// Times.AcceptablePause; see [Node.EnableFastFailover]. Nodes may differ.
+	NoFastFailover bool
+	// Leases holds the downing lease instead of Store, and likewise makes [sbr.LeaseMajority] the
+	// default strategy. All nodes must use the same one. Package k8s has an implementation.
+	Leases store.Leases
 	// Store is the cluster's shared database. It holds entity state, and serves discovery,
 	// bootstrap and the downing lease. The node does not close it. Default none.
 	Store store.Store
@@ -149,7 +155,7 @@ const (
 
 func defaultLanes() int { return min(max(1, runtime.GOMAXPROCS(0)/2), 4) }
 
-func defaultStrategy(s store.Store) sbr.Strategy {
+func defaultStrategy(s store.Leases) sbr.Strategy {
 	if s == nil {
 		return sbr.KeepMajority{}
 	}
@@ -161,12 +167,14 @@ type settings struct {
 	Config
 	listen, advertise member.Address
 	seeds             []member.Address
+	ownLeases         bool // Leases was set
 }
 
 var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]*$`)
 
 // resolve fills in the defaults and reports all problems together.
 func (c Config) resolve() (settings, error) {
+	ownLeases := c.Leases != nil
 	c.Name = cmp.Or(c.Name, defaultName)
 	c.Scheme = cmp.Or(c.Scheme, defaultName)
 	c.Listen = cmp.Or(c.Listen, defaultListen)
@@ -177,11 +185,14 @@ func (c Config) resolve() (settings, error) {
 	c.Queue = cmp.Or(c.Queue, 2*min(max(c.MaxFrame, defaultMaxFrame), math.MaxInt/2))
 	c.Log = cmp.Or(c.Log, slog.Default())
 	c.Roles = slices.Compact(slices.Sorted(slices.Values(c.Roles)))
-	c.Downing.Strategy = cmp.Or(c.Downing.Strategy, defaultStrategy(c.Store))
+	if c.Leases == nil {
+		c.Leases = c.Store
+	}
+	c.Downing.Strategy = cmp.Or(c.Downing.Strategy, defaultStrategy(c.Leases))
 	c.Transport = cmp.Or[transport.Transport](c.Transport, transport.TCP{})
 	c.LeaveWithin = cmp.Or(c.LeaveWithin, defaultLeaveWithin)
 	c.MinMembersOf = maps.Clone(c.MinMembersOf)
-	s := settings{Config: c}
+	s := settings{Config: c, ownLeases: ownLeases}
 	var problems []error
 	problem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	name := func(field, text string) {
@@ -285,8 +296,8 @@ func (c Config) checkRoles(problem func(format string, args ...any)) {
 
 // checkDowning checks what decides that a member is dead.
 func (c Config) checkDowning(problem func(format string, args ...any)) {
-	if _, lease := c.Downing.Strategy.(sbr.LeaseMajority); lease && c.Store == nil {
-		problem("Downing.Strategy is %s, which needs a database that all sides can reach: set Store, or use sbr.KeepMajority or sbr.StaticQuorum", c.Downing.Strategy.Name())
+	if _, lease := c.Downing.Strategy.(sbr.LeaseMajority); lease && c.Leases == nil {
+		problem("Downing.Strategy is %s, which needs a database that all sides can reach: set Store, or use sbr.KeepMajority or sbr.StaticQuorum, or set Leases", c.Downing.Strategy.Name())
 	}
 	if err := c.Downing.Validate(); err != nil {
 		problem("Downing: %w", err)
@@ -334,8 +345,12 @@ const defaultLeaveWithin = 28 * time.Second
 // names are those of [Config]'s fields.
 func (s settings) agreement() []gossip.Setting {
 	times := s.Times.WithDefaults()
+	leases := ""
+	if s.ownLeases {
+		leases = " with Config.Leases" // two sides must not ask in different places
+	}
 	return []gossip.Setting{
-		{Name: "Downing.Strategy", Value: fmt.Sprintf("%s%+v", s.Downing.Strategy.Name(), s.Downing.Strategy)},
+		{Name: "Downing.Strategy", Value: fmt.Sprintf("%s%+v", s.Downing.Strategy.Name(), s.Downing.Strategy) + leases},
 		{Name: "Downing.StableAfter", Value: orElse(s.Downing.StableAfter, "by size", "at once")},
 		{Name: "Downing.DownAllWhenUnstable", Value: orElse(s.Downing.DownAllWhenUnstable, "by StableAfter", "never")},
 		{Name: "NoCrashDetection", Value: fmt.Sprint(s.NoCrashDetection)},

@@ -84,6 +84,10 @@ func (n *Node) apply(out membership.Output) {
 // publish makes v the current view and draws the conclusions that hang on it
 // alone.
 func (n *Node) publish(v *View) {
+	if evicted := n.failover.Evicted(); len(evicted) > 0 {
+		v = new(*v)
+		v.Evicted = evicted
+	}
 	old := n.view.Swap(v)
 	for _, m := range old.Members {
 		if _, stays := v.Member(m.ID); !stays && m.ID != n.id {
@@ -94,7 +98,7 @@ func (n *Node) publish(v *View) {
 	if self, ok := v.SelfMember(); ok && self.Status == member.Leaving {
 		n.leave.start(n)
 	}
-	if n.cfg.Store == nil && isPair(v) && !isPair(old) {
+	if n.cfg.Leases == nil && isPair(v) && !isPair(old) {
 		n.log.Warn("two nodes without a store cannot always survive a crash: the survivor may down itself; add a third node or set Config.Store")
 	}
 	n.watchers.tellView(v)
@@ -190,6 +194,7 @@ func (n *Node) linkDown(peer ID, err error) {
 	switch {
 	case refused.Reason == transport.RefusedQuarantined:
 		n.offer(gossip.Expelled{By: peer})
+	case refused.Reason == transport.RefusedAddress && n.discovery.Dynamic(): // a node's second address
 	case peer.UID == 0:
 		n.offer(gossip.SeedRefused{Address: peer.Address, Text: refused.Text})
 	}

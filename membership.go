@@ -69,6 +69,10 @@ func (h membersReceiver) Receive(from member.ID, _ transport.Lane, payload []byt
 		h.n.env.Drops.Add(node.DropBadMembership)
 		return
 	}
+	if _, join := m.(gossip.Join); join && h.n.failover.Delays(from) {
+		h.n.offer(gossip.Early{Joiner: from})
+		return
+	}
 	h.n.offer(gossip.Received{From: from, Msg: m, Arrived: time.Now()})
 }
 
@@ -159,7 +163,7 @@ func (n *Node) logCrash(e Event) {
 		n.log.Warn("crash confirmed by a majority of all members; the member is downed at once",
 			slog.Any("suspect", e.Suspect), slog.Any("by", e.By), slog.Int("members", e.Members))
 	case gossip.ListenerLost:
-		n.log.Error("this node cannot reach its own listener any more, and nobody else can; it downs itself")
+		n.log.Error("this node cannot reach its own listener and does not hear from a majority; it downs itself")
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/membership"
 	"github.com/troupe-go/troupe/internal/node"
 	"github.com/troupe-go/troupe/internal/node/bootstrap"
+	"github.com/troupe-go/troupe/internal/node/evict"
 	"github.com/troupe-go/troupe/internal/node/mux"
 	"github.com/troupe-go/troupe/internal/node/pause"
 	"github.com/troupe-go/troupe/internal/node/probe"
@@ -48,6 +49,7 @@ type (
 	//	Unreachable   []ID           as seen from this data center
 	//	Crashed       []ID           Down members whose crash a majority confirmed
 	//	Departed      []Departure    recently removed members
+	//	Evicted       []ID           recently evicted nodes, in the order of eviction
 	//	AllEnded      bool           every removed member exited or crashed
 	//	Observations  []Observation  each Observer that cannot reach a Subject
 	//	SeenBy        []ID           members that have seen this version
@@ -105,6 +107,7 @@ type Node struct {
 	mux                *mux.Mux
 	remote             *remote.Service
 	discovery          *bootstrap.Discovery
+	failover           *evict.Monitor
 	prober             *probe.Prober
 	lease              *sbrlease.Client
 	alivePort, members *mux.Port
@@ -130,6 +133,9 @@ type Node struct {
 }
 
 const inbox = 1024
+
+// minFailoverTimeout leaves a node time to get its liveness lease from a busy store.
+const minFailoverTimeout = 3 * time.Second
 
 // Start binds the address, opens the links and begins to join the cluster in
 // the background; [Node.WhenUp] waits for it. ctx bounds the start, not the
@@ -176,15 +182,18 @@ func (n *Node) assemble(links transport.Config) {
 	n.alivePort = n.mux.MustOpen("troupe.alive", n.pause, true)
 	n.remote = remote.New(n.env, n.mux, n.Home(), s.MaxFrame)
 	n.core = newCore(s, n.id)
-	n.lease = sbrlease.New(n.env, s.Name, s.Store)
+	n.lease = sbrlease.New(n.env, s.Name, s.Leases)
+	failover := evict.Config{Cluster: s.Name, Timeout: max(times.AcceptablePause, minFailoverTimeout), Margin: s.Downing.Margin, PauseAt: n.pause.ExpireAt, Offer: n.offer}
+	if _, used := s.Downing.Strategy.(sbr.LeaseMajority); used {
+		n.lease.Watch(n.Paused)
+		if !s.Downing.DryRun {
+			failover.Leases = s.Store
+		}
+	}
+	n.failover = evict.New(n.env, n.mux, failover)
 	n.discovery = bootstrap.Start(n.env, bootstrap.Config{
 		Name: s.Name, Seeds: s.seeds, Contacts: s.Contacts, RequiredContacts: s.RequiredContacts, Store: s.Store,
 		NoCrashDetection: s.NoCrashDetection, JoinRetry: times.JoinRetry, Agreed: s.agreement(), Send: n.sendMembership,
-		Refreshed: func(ctx context.Context) {
-			if _, used := s.Downing.Strategy.(sbr.LeaseMajority); used {
-				n.lease.Observe(ctx, n.Paused)
-			}
-		},
 	})
 	n.prober = probe.Start(n.env, times.Isolation, !s.NoCrashDetection)
 }

@@ -31,7 +31,7 @@ type Why struct {
 // can do. It is empty once the node has stopped.
 func (n *Node) Why() Why {
 	w := Why{Self: n.id, At: time.Now()}
-	n.onLoop(func() { w.Waits = n.core.Why(w.At) })
+	n.onLoop(func() { w.Waits = append(n.core.ListenerWaits(), n.core.Why(w.At)...) })
 	if self, in := n.View().SelfMember(); in {
 		w.Status = self.Status
 	}

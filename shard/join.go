@@ -44,7 +44,11 @@ func Join[M any](n *troupe.Node, t Type[M]) (*Entities[M], error) {
 	if err != nil {
 		return nil, fmt.Errorf("join type %q: %w", t.Name, err)
 	}
-	return join(clusterNode{n, o}, t)
+	entities, err := join(clusterNode{n, o}, t)
+	if err == nil && t.FastFailover && t.Ring == nil {
+		n.EnableFastFailover()
+	}
+	return entities, err
 }
 
 // Entities is a node's handle on an entity type.
@@ -249,7 +253,7 @@ func (r *router[M]) coordinator(ours agreement) *coordinator.Core {
 	t := r.typ
 	return coordinator.New(r.self, coordinator.Settings{
 		Role: t.Role, Agree: ours.text, Exists: ours.exists, Always: r.always.shards(), Strategy: t.Strategy, Retry: t.Retry,
-		HandOffTimeout: t.HandOffTimeout, ShardStartTimeout: t.ShardStartTimeout,
+		HandOffTimeout: t.HandOffTimeout, ShardStartTimeout: t.ShardStartTimeout, FastFailover: t.FastFailover,
 		RebalanceEvery: t.RebalanceEvery, RollOut: t.RollOut, Margin: r.node.DowningMargin, Stored: r.node.Store() != nil,
 	})
 }

@@ -37,6 +37,10 @@ type Type[M any] struct {
 	// Ring places shards by a hash ring and locks in the store. Set it on all nodes or none.
 	// Default: a coordinator on the oldest node places them.
 	Ring *Ring
+	// FastFailover moves the shards of a silent host after about 4 s instead of 27 s, by evicting
+	// it: see [troupe.Node.EnableFastFailover]. Handlers that were already running there may
+	// overlap their successors. It requires a store and has no effect with a Ring.
+	FastFailover bool
 	// Shards is the number of shards: about ten times the largest expected number of nodes. The
 	// default is the count of the type's stored state, if any (see [ErrLayout]); otherwise 1000, or
 	// 300 with a Ring.
@@ -409,6 +413,9 @@ func (t Type[M]) memorable(id string) error {
 
 // needs tells what a node lacks that remembers entities.
 func (t Type[M]) needs(s store.Store) error {
+	if t.FastFailover && t.Role == "" && s == nil {
+		return errors.New("FastFailover needs a database that all nodes share: set troupe.Config.Store")
+	}
 	if t.Remember && t.Role == "" && s == nil {
 		return errors.New("entities cannot be remembered without a database that all nodes share: set troupe.Config.Store (such as sqlite.Open(ctx, sqlite.Config{Path: FILE}) or postgres.Open), or leave Remember out")
 	}

@@ -34,7 +34,7 @@ func metMisfit(err error) bool {
 	return refusal(err) == RefusedVersion || misfit(err) && !hungUp(err) && !timedOut(err)
 }
 
-func hungUp(err error) bool { return errors.Is(err, io.EOF) || connReset(err) }
+func hungUp(err error) bool { return errors.Is(err, io.EOF) || connReset(err) || brokenPipe(err) }
 
 func timedOut(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)

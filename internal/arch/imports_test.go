@@ -27,6 +27,7 @@ var rules = []rule{
 	{at: "placement", pure: true, may: "internal/member"},
 	{at: "internal/membership", pure: true, may: "internal/member internal/phi internal/gossip sbr"},
 
+	{at: "internal/failover", pure: true, may: "internal/member"},
 	{at: "internal/margin", pure: true, may: "internal/member"},
 
 	{at: "internal/layout"},
@@ -57,8 +58,9 @@ var rules = []rule{
 	{at: "internal/node/bootstrap", may: "discover internal/gossip internal/member internal/node store"},
 	{at: "internal/node/probe", may: "internal/gossip internal/member internal/node internal/wake transport"},
 	{at: "internal/node/sbrlease", may: "internal/gossip internal/member internal/membership internal/node internal/wake sbr store"},
+	{at: "internal/node/evict", may: "internal/failover internal/gossip internal/member internal/node internal/node/mux internal/wake store transport"},
 	{at: "internal/node/shutdown", may: "internal/member"},
-	{at: "", may: "actor discover internal/gossip internal/member internal/membership internal/node internal/node/bootstrap internal/node/mux internal/node/pause internal/node/probe internal/node/remote internal/node/sbrlease internal/node/shutdown internal/seldom internal/wake placement sbr store transport wire"},
+	{at: "", may: "actor discover internal/gossip internal/member internal/membership internal/node internal/node/bootstrap internal/node/evict internal/node/mux internal/node/pause internal/node/probe internal/node/remote internal/node/sbrlease internal/node/shutdown internal/seldom internal/wake placement sbr store transport wire"},
 
 	{at: "troupetest", may: "transport ."},
 

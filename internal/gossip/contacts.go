@@ -27,6 +27,7 @@ func (m *Machine) joinContacts(in JoinContacts) {
 		return
 	}
 	m.join.required, m.join.only = min(in.Required, maxSeeds), in.ID
+	m.join.dualStack = in.DualStack
 	m.listSeeds(in.Contacts)
 	if m.phase == idle {
 		m.ask()
@@ -92,5 +93,21 @@ func (m *Machine) votes() (votes, required int) {
 			votes++
 		}
 	}
-	return votes, max(m.join.required, (1+len(m.join.seeds))/2+1)
+	return votes, max(m.join.required, m.knownNodes()/2+1)
+}
+
+// knownNodes counts the nodes behind the contacts, including this one. An address that has not
+// answered may belong to a node that is also listed in the other IP family.
+func (m *Machine) knownNodes() int {
+	if !m.join.dualStack {
+		return 1 + len(m.join.seeds)
+	}
+	answered, byFamily := 1, map[int]int{member.IPFamily(m.cfg.Self.Address): 1}
+	for _, s := range m.join.seeds {
+		byFamily[member.IPFamily(s.Address)]++
+		if !s.nacked.IsZero() {
+			answered++
+		}
+	}
+	return max(answered, byFamily[0]+max(byFamily[4], byFamily[6]))
 }

@@ -42,9 +42,10 @@ type (
 	// nodes that should be in its cluster. With Required 0 the node does not
 	// found by itself, but when [Found] says so.
 	JoinContacts struct {
-		Contacts []member.Address
-		Required int
-		ID       member.ClusterID // the only one to join; zero for any
+		Contacts  []member.Address
+		Required  int
+		DualStack bool             // a node may be listed by both an IPv4 and an IPv6 address
+		ID        member.ClusterID // the only one to join; zero for any
 	}
 
 	// Found makes this node the founder of the cluster with that id, unless it is a
@@ -98,6 +99,9 @@ type (
 	// process of an incarnation is gone. It is downed, and all hurry to remove it.
 	Crashed struct{ ID member.ID }
 
+	// Evicted reports that a member can never act again, so news of its crash is not disputed.
+	Evicted struct{ ID member.ID }
+
 	// Early is a join that is not looked at, because votes on whether the member at
 	// the joiner's address has crashed are still coming in. It asks again.
 	Early struct{ Joiner member.ID }
@@ -136,6 +140,7 @@ func (ExitDone) gossipInput()        {}
 func (Quarantined) gossipInput()     {}
 func (Expelled) gossipInput()        {}
 func (Crashed) gossipInput()         {}
+func (Evicted) gossipInput()         {}
 func (Early) gossipInput()           {}
 func (LinkBroke) gossipInput()       {}
 func (Dialed) gossipInput()          {}

@@ -19,8 +19,9 @@ type joining struct {
 	closing bool // the target's cluster shuts down, it says
 
 	// Of those who found together: see contacts.go.
-	required int
-	agreed   time.Time // since when this node is the one to found; zero: it is not
+	required  int
+	dualStack bool
+	agreed    time.Time // since when this node is the one to found; zero: it is not
 }
 
 // way tells who may bootstrap a cluster.

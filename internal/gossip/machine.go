@@ -156,6 +156,8 @@ func (m *Machine) handle(in Input) {
 		m.leave.handedOver = true
 	case Crashed:
 		m.crashed(in.ID)
+	case Evicted:
+		m.trusted = m.trusted.without(in.ID)
 	case Early:
 		m.ignored[Undecided]++
 	case Quarantined:

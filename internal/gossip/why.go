@@ -46,7 +46,9 @@ func (m *Machine) asks() member.Wait {
 	switch {
 	case m.join.first && m.lockedOut():
 		w.Why += "; as the first seed, it will not bootstrap while the handshake with another seed fails"
-		w.Act = "give all seeds the same security of links, or stop those that differ"
+		w.Act = "give all seeds the same security of links, or stop those that differ; " +
+			"behind a sidecar or proxy that accepts connections for absent nodes, set NoCrashDetection on all nodes: " +
+			"see \"Service meshes\" in docs/operations/deployment.md"
 	case m.join.way == bySeeds && m.join.first:
 		w.Why += "; as the first seed, it bootstraps one if there is none"
 		w.Until = m.timers[phaseTimer]

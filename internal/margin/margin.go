@@ -26,6 +26,10 @@ type Departure struct {
 
 // A Watch is what one node has seen of removals.
 type Watch struct {
+	// FastFailover waives the margin of an evicted member, which starts no new work but may still
+	// be running what it had begun.
+	FastFailover bool
+
 	of    func(members int) time.Duration
 	gone  []Departure
 	since time.Time // of the first view as a member
@@ -50,7 +54,7 @@ func (w *Watch) See(now time.Time, before, after *member.View) {
 	case ok && w.blind.IsZero():
 		w.since, w.blind = now, now.Add(w.of(len(after.Members)))
 	}
-	w.ended = after.AllEnded
+	w.ended = after.AllEnded && (w.FastFailover || len(after.Evicted) == 0)
 }
 
 func (w *Watch) remember(now time.Time, before, after *member.View) {
@@ -62,6 +66,8 @@ func (w *Watch) remember(now time.Time, before, after *member.View) {
 		}
 		until := now.Add(margin)
 		switch end, _ := after.End(m.ID); {
+		case !w.FastFailover && slices.Contains(after.Evicted, m.ID):
+			until = until.Add(margin / 2) // its own resolver has yet to notice
 		case after.Ended(m.ID):
 			until = now
 		case end == member.Silent:

@@ -147,3 +147,15 @@ func (id ID) String() string {
 
 // IsZero tells whether id is unset.
 func (id ID) IsZero() bool { return id == ID{} }
+
+// IPFamily returns 4 or 6 if the host of a is an IP address, and 0 if it is a name.
+func IPFamily(a Address) int {
+	switch {
+	case strings.Contains(a.Host, ":"):
+		return 6
+	case strings.Trim(a.Host, "0123456789.") == "":
+		return 4
+	default:
+		return 0
+	}
+}

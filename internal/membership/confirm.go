@@ -9,7 +9,7 @@ import (
 )
 
 // confirmCrashes has votes told, downs whom a majority has voted for, and downs
-// this node when it has lost its own listener. While the whole cluster shuts down
+// this node when it has lost its own listener and the majority. While the whole cluster shuts down
 // nothing is placed anew, so that nobody has to stop acting before its crash can
 // be confirmed; and whoever ends then may close its listener as it likes.
 func (c *Core) confirmCrashes(now time.Time, in gossip.Input, out *Output) {
@@ -35,10 +35,33 @@ func (c *Core) confirmCrashes(now time.Time, in gossip.Input, out *Output) {
 		out.Events = append(out.Events, gossip.CrashConfirmed{Suspect: suspect, By: by, Members: members})
 		c.step(now, gossip.Crashed{ID: suspect}, out)
 	}
-	if !c.closing && dialed.Peer == k.self && k.isolation > 0 && k.deaf(now, dialed.Result) {
+	if !c.closing && dialed.Peer == k.self && k.isolation > 0 && k.deaf(now, dialed.Result) && !c.hearsMajority(now) {
 		out.Events = append(out.Events, gossip.ListenerLost{})
 		c.step(now, gossip.DownAll{Members: []member.ID{k.self}}, out)
 	}
+}
+
+// hearsMajority reports whether a majority, counting this node, still answers over existing links.
+func (c *Core) hearsMajority(now time.Time) bool {
+	v, k, silent := c.machine.View(), &c.crashes, c.machine.Silent(now)
+	return Confirmed(v, func(id member.ID) bool {
+		if i, broken := k.find(id); broken && now.Sub(k.suspects[i].heard) > doubtHolds*k.isolation {
+			return false
+		}
+		return v.Reachable(id) && !slices.Contains(silent, id)
+	})
+}
+
+// ListenerWaits reports that this node's own address refuses connections.
+func (c *Core) ListenerWaits() []member.Wait {
+	if c.crashes.deafSince.IsZero() {
+		return nil
+	}
+	return []member.Wait{{
+		What: member.WaitListener, Since: c.crashes.deafSince,
+		Why: "this node's address refuses new connections; it continues while it hears from a majority",
+		Act: "check firewalls and proxies, or restart the node: new members cannot connect to it",
+	}}
 }
 
 // joining is who asks to be let in by an input.

@@ -344,17 +344,24 @@ func TestVotesThatDoNotCount(t *testing.T) {
 	}
 }
 
-func TestNodeThatLosesItsListenerDownsItself(t *testing.T) {
+func TestNodeThatLosesItsListenerAndTheMajorityDownsItself(t *testing.T) {
 	w := newWorld(3, sbr.Settings{})
+	w.refused(2, 2, 10*time.Second)
+	if status := w.seen(2, 2); status != member.Up {
+		t.Fatalf("node 2 is %v while it hears from both others, want Up", status)
+	}
+	w.step(2, gossip.Dialed{Peer: w.ids[2], Result: gossip.Answered})
+	w.dead[0], w.dead[1] = true, true
+	w.run(2500 * time.Millisecond)
 	w.refused(2, 2, 300*time.Millisecond)
 	w.step(2, gossip.Dialed{Peer: w.ids[2], Result: gossip.Answered})
 	w.refused(2, 2, 450*time.Millisecond)
-	if w.dead[2] {
+	if w.seen(2, 2) != member.Up {
 		t.Fatal("node 2 has ended, but its listener had answered in between")
 	}
 	w.refused(2, 2, 200*time.Millisecond)
-	if status := w.seen(0, 2); status != member.Down && status != 0 {
-		t.Errorf("node 2 is %v for node 0, want Down", status)
+	if status := w.seen(2, 2); status != member.Down && status != 0 {
+		t.Errorf("node 2 is %v, want Down", status)
 	}
 	w.run(5 * time.Second)
 	if !w.dead[2] {

@@ -3,7 +3,9 @@ package bootstrap
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,6 +46,7 @@ type Discovery struct {
 	running sync.WaitGroup
 	leave   func(context.Context) error // nil: there is nothing to leave
 
+	lookup  atomic.Pointer[member.Wait]  // nil: the last lookup found nodes
 	failure atomic.Pointer[storeFailure] // nil: the store answers, or there is none
 
 	contacts  []member.Address // that were found last; owned by the goroutine, as is said
@@ -85,7 +88,7 @@ func (n *Discovery) Close(ctx context.Context, crash bool) {
 // seekContacts tells the membership which contacts there are.
 func (n *Discovery) seekContacts(ctx context.Context) time.Duration {
 	found := n.listed(ctx)
-	_ = n.Submit(ctx, gossip.JoinContacts{Contacts: found, Required: n.cfg.RequiredContacts}) // fails only at the end
+	_ = n.Submit(ctx, gossip.JoinContacts{Contacts: found, Required: n.cfg.RequiredContacts, DualStack: n.Dynamic()}) // fails only at the end
 	if _, joined := n.View().SelfMember(); joined {
 		return recheckEvery
 	}
@@ -101,6 +104,7 @@ func (n *Discovery) listed(ctx context.Context) []member.Address {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	found, err := n.cfg.Contacts.Find(ctx)
+	n.explainLookup(len(found), err)
 	if err != nil {
 		if text := err.Error(); text != n.lastError {
 			n.lastError = text
@@ -108,8 +112,60 @@ func (n *Discovery) listed(ctx context.Context) []member.Address {
 		}
 		return n.contacts
 	}
-	n.contacts, n.lastError = found, ""
-	return found
+	n.contacts, n.lastError = n.withoutAliases(found), ""
+	return n.contacts
+}
+
+// Dynamic reports whether contacts are looked up, so that a node may appear under two addresses.
+func (n *Discovery) Dynamic() bool {
+	_, static := n.cfg.Contacts.(discover.Static)
+	return n.cfg.Contacts != nil && !static
+}
+
+// withoutAliases drops the addresses of an IP family that no member uses, once this node has
+// joined. The leader would otherwise invite the second address of each member for ever.
+func (n *Discovery) withoutAliases(found []member.Address) []member.Address {
+	used := map[int]bool{0: true}
+	for _, m := range n.View().Members {
+		used[member.IPFamily(m.Address)] = true
+	}
+	if len(used) == 1 || !n.Dynamic() {
+		return found
+	}
+	return slices.DeleteFunc(slices.Clone(found), func(a member.Address) bool { return !used[member.IPFamily(a)] })
+}
+
+// explainLookup records a failed or empty lookup for Waits.
+func (n *Discovery) explainLookup(found int, err error) {
+	source := "Config.Contacts"
+	if s, ok := n.cfg.Contacts.(fmt.Stringer); ok {
+		source = s.String()
+	}
+	w := &member.Wait{What: member.WaitDiscovery, Since: time.Now()}
+	if before := n.lookup.Load(); before != nil {
+		w.Since = before.Since
+	}
+	switch {
+	case err != nil:
+		w.Why = fmt.Sprintf("the lookup of %s failed: %v", source, err)
+	case found == 0:
+		w.Why = fmt.Sprintf("the lookup of %s is empty: it does not even list this node", source)
+		w.Act = "check the name or selector; a Kubernetes headless service needs publishNotReadyAddresses: true, " +
+			"because a pod is not ready before it has joined"
+	default:
+		w = nil
+	}
+	n.lookup.Store(w)
+}
+
+// Waits reports a failing store, and a lookup that keeps this node from joining.
+func (n *Discovery) Waits() []member.Wait {
+	waits := n.storeWaits()
+	_, joined := n.View().SelfMember()
+	if w := n.lookup.Load(); w != nil && !joined && !n.IsEnding() {
+		waits = append(waits, *w)
+	}
+	return waits
 }
 
 // Config holds the parts of troupe.Config that discovery uses.
@@ -123,7 +179,6 @@ type Config struct {
 	JoinRetry        time.Duration
 	Agreed           []gossip.Setting
 	Send             func(gossip.Packet)
-	Refreshed        func(context.Context) // called after each refresh of the registration
 }
 
 // Start begins to join. The membership loop's inbox must have room for one input.

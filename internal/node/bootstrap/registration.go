@@ -71,9 +71,7 @@ func (e *registration) step(ctx context.Context) time.Duration {
 	var err error
 	pause := refreshEvery
 	if joined {
-		if err = e.stay(ctx, v.Cluster); err == nil {
-			e.n.cfg.Refreshed(ctx)
-		}
+		err = e.stay(ctx, v.Cluster)
 	} else {
 		pause, err = searchEvery, e.enter(ctx)
 		e.cautious = e.cautious || err != nil
@@ -108,8 +106,8 @@ func (e *registration) report(err error) {
 	e.n.failure.Store(&now)
 }
 
-// Waits reports a failing store.
-func (n *Discovery) Waits() []member.Wait {
+// storeWaits reports a failing store.
+func (n *Discovery) storeWaits() []member.Wait {
 	t := n.failure.Load()
 	if t == nil {
 		return nil

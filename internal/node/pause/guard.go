@@ -30,12 +30,15 @@ type Guard struct {
 	Queries   chan Query    // of other nodes, for the loop to answer; they retry
 	Confirmed chan struct{} // wakes the loop
 
-	env    *node.Env
-	began  time.Time
-	limit  time.Duration // a gap beyond it must be confirmed
-	last   atomic.Int64  // when the owner goroutine ran last, since began
-	cutOff atomic.Int64  // when this node has to stop acting, since began; zero: it need not
-	held   atomic.Pointer[hold]
+	env      *node.Env
+	began    time.Time
+	limit    time.Duration         // a gap beyond it must be confirmed
+	last     atomic.Int64          // when the owner goroutine ran last, since began
+	cutOff   atomic.Int64          // when this node has to stop acting, since began; zero: it need not
+	expiry   atomic.Int64          // like cutOff, for fast failover
+	wall     func(time.Time) int64 // reads the wall clock; tests replace it
+	lastWall atomic.Int64          // last, by the wall clock
+	held     atomic.Pointer[hold]
 }
 
 // A hold is one time of not acting.
@@ -59,7 +62,7 @@ func (h *hold) why() string {
 	if h.woken {
 		return "this node was not running for a while"
 	}
-	return "the links of this node to most members are broken, or a downing decision is overdue"
+	return "the links of this node to most members are broken, a downing decision is overdue, or a peer is silent and the liveness lease is not held"
 }
 
 func (h *hold) confirm(by member.ID) {
@@ -78,26 +81,34 @@ func (h *hold) confirmedBy() map[member.ID]bool {
 const askAliveEvery = 100 * time.Millisecond
 
 // CutAt takes over when this node has to stop acting; zero: it need not.
-func (p *Guard) CutAt(t time.Time) {
-	var since int64
-	if !t.IsZero() {
-		since = max(1, int64(t.Sub(p.began)))
+func (p *Guard) CutAt(t time.Time) { p.cutOff.Store(p.offset(t)) }
+
+// ExpireAt sets the time after which this node may be evicted; zero means never.
+func (p *Guard) ExpireAt(t time.Time) { p.expiry.Store(p.offset(t)) }
+
+func (p *Guard) offset(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
 	}
-	p.cutOff.Store(since)
+	return max(1, int64(t.Sub(p.began)))
 }
 
 // isCut reports whether the time to stop acting has come, and is not over.
 func (p *Guard) isCut(now time.Duration) bool {
-	at := p.cutOff.Load()
-	return at != 0 && int64(now) >= at
+	at, expiry := p.cutOff.Load(), p.expiry.Load()
+	return at != 0 && int64(now) >= at || expiry != 0 && int64(now) >= expiry
 }
 
 // Paused reports whether the node may not act now. It reads the clock anew, so
 // that it is right on any goroutine of a process that has just woken.
-func (p *Guard) Paused() bool {
-	now := time.Since(p.began)
+func (p *Guard) Paused() bool { return p.pausedAt(time.Now()) }
+
+// pausedAt also consults the wall clock, because the monotonic one stops while the machine is
+// suspended. A wall clock that was merely set ahead costs one round of confirmations.
+func (p *Guard) pausedAt(t time.Time) bool {
+	now := t.Sub(p.began)
 	switch last := time.Duration(p.last.Load()); {
-	case now-last > p.limit:
+	case now-last > p.limit, p.wall(t)-p.lastWall.Load() > int64(p.limit):
 		p.wake(last, now)
 	case p.isCut(now):
 		p.held.CompareAndSwap(nil, newHold(false, now))
@@ -131,8 +142,10 @@ func (p *Guard) Holds() bool { return p.held.Load() != nil }
 
 // Beat is called by the owner goroutine whenever it runs.
 func (p *Guard) Beat() {
-	p.Paused() // a gap must be seen before it is closed
-	p.last.Store(int64(time.Since(p.began)))
+	t := time.Now()
+	p.pausedAt(t) // a gap must be seen before it is closed
+	p.lastWall.Store(p.wall(t))
+	p.last.Store(int64(t.Sub(p.began)))
 }
 
 // NextBeat is when the owner goroutine must run again at the latest.
@@ -269,5 +282,7 @@ type Port interface {
 // New returns a guard that pauses the node after a gap longer than limit.
 func New(env *node.Env, limit time.Duration) *Guard {
 	const inbox = 1024
-	return &Guard{env: env, began: time.Now(), limit: limit, Queries: make(chan Query, inbox), Confirmed: make(chan struct{}, 1)}
+	p := &Guard{env: env, wall: time.Time.UnixNano, began: time.Now(), limit: limit, Queries: make(chan Query, inbox), Confirmed: make(chan struct{}, 1)}
+	p.lastWall.Store(p.wall(p.began))
+	return p
 }

@@ -49,3 +49,22 @@ func TestConfirmationsFromBeforeAPauseDoNotCountAfterIt(t *testing.T) {
 		})
 	}
 }
+
+func TestMachineSuspensionIsAPause(t *testing.T) {
+	for jump, want := range map[time.Duration]bool{time.Hour: true, 4 * time.Second: true, time.Second: false, -time.Hour: false} {
+		synctest.Test(t, func(t *testing.T) {
+			p := New(nil, 3*time.Second)
+			p.Beat()
+			time.Sleep(time.Millisecond)
+			p.wall = func(t time.Time) int64 { return t.Add(jump).UnixNano() }
+			if p.Paused() != want || p.HasWoken() != want {
+				t.Errorf("wall clock moved by %v: paused %v, want %v", jump, p.Paused(), want)
+			}
+			hold := p.held.Load()
+			p.Beat()
+			if p.Paused(); p.held.Load() != hold {
+				t.Errorf("wall clock moved by %v: the gap was noticed twice", jump)
+			}
+		})
+	}
+}

@@ -58,6 +58,8 @@ const (
 	leaseRead  = 250 * time.Millisecond  // short, so that a retry comes before the smaller side's turn
 	leasePause = 100 * time.Millisecond  // after one that failed at once
 
+	observeEvery = 3 * time.Second
+
 	giveBackWithin = 30 * time.Second // then the lease has run out, or nearly
 	giveBackPause  = 500 * time.Millisecond
 )
@@ -231,6 +233,18 @@ func (a *Client) Apply(core *membership.Core, out membership.Output, set sbr.Set
 	case !core.AwaitsLease():
 		a.withdraw()
 	}
+}
+
+// Watch calls Observe periodically, from when the node is a member until Close.
+func (a *Client) Watch(paused func() bool) {
+	a.work.Go(func() {
+		for pause := observeEvery / 6; wake.Sleep(a.ctx, pause); {
+			if _, joined := a.env.View().SelfMember(); joined {
+				a.Observe(a.ctx, paused)
+				pause = observeEvery
+			}
+		}
+	})
 }
 
 // Observe keeps track of the downing lease while all members are reachable.

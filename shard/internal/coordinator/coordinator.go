@@ -45,6 +45,8 @@ type Settings struct {
 	// Margin is how long a downed node's shards rest after its removal, so that it
 	// has time to notice: longer in a cluster of more members. nil: no time.
 	Margin func(members int) time.Duration
+	// FastFailover waives the margin of an evicted node.
+	FastFailover bool
 }
 
 func (s Settings) withDefaults() Settings {

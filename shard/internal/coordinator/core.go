@@ -34,7 +34,9 @@ type Core struct {
 // New makes the machine of a node. The zero fields of set get their defaults.
 func New(self member.ID, set Settings) *Core {
 	set = set.withDefaults()
-	return &Core{self: self, set: set, gone: margin.NewWatch(set.Margin)}
+	gone := margin.NewWatch(set.Margin)
+	gone.FastFailover = set.FastFailover
+	return &Core{self: self, set: set, gone: gone}
 }
 
 // Term is that of the present reign; zero when this node is not the coordinator.
