@@ -6,9 +6,9 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/window"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
-	"github.com/troupe-go/troupe/shard/internal/window"
 )
 
 // A custody holds the unacknowledged messages that a node which has left had sent to one shard.

@@ -8,11 +8,11 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/window"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
-	"github.com/troupe-go/troupe/shard/internal/window"
 )
 
 func (s *slot[M]) inboundLocked(sender troupe.ID) *inbound[M] {

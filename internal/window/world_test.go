@@ -6,8 +6,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
 // A world is one sender, the owners of one shard one after the other, and the
@@ -21,7 +19,7 @@ type world struct {
 
 	out   Out[int]
 	told  int
-	epoch protocol.Epoch
+	epoch Epoch
 	owner *owner
 	there []frame        // on their way to the owner
 	back  []Confirmation // on their way to the sender
@@ -34,13 +32,13 @@ type world struct {
 type frame struct {
 	n, after uint64
 	item     int
-	epoch    protocol.Epoch
+	epoch    Epoch
 	ask      *Question
 }
 
 // An owner has entities, each with a mailbox. A message is for entity item%3.
 type owner struct {
-	epoch   protocol.Epoch
+	epoch   Epoch
 	in      In
 	boxes   [3][]frame
 	handled map[int]bool
@@ -49,12 +47,12 @@ type owner struct {
 	room    int
 }
 
-func newOwner(e protocol.Epoch) *owner {
+func newOwner(e Epoch) *owner {
 	return &owner{epoch: e, handled: map[int]bool{}, last: [3]int{-1, -1, -1}, room: 1 << 30}
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 5)), seed: seed, now: time.Unix(0, 0), epoch: protocol.Epoch{Term: 1, N: 1}, handled: map[int]int{}}
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 5)), seed: seed, now: time.Unix(0, 0), epoch: Epoch{Term: 1, N: 1}, handled: map[int]int{}}
 	w.owner = newOwner(w.epoch)
 	return w
 }

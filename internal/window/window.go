@@ -131,3 +131,10 @@ func Compact(dst []Range, numbers []uint64) []Range {
 	}
 	return dst
 }
+
+// An Epoch identifies a receiver. It is an alias so that callers can pass their own epoch type.
+type Epoch = struct{ Term, N uint64 }
+
+type constError string
+
+func (e constError) Error() string { return string(e) }

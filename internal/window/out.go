@@ -4,8 +4,6 @@ import (
 	"math"
 	"slices"
 	"time"
-
-	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
 // An Out keeps what one sender has sent to one shard until it is confirmed. The
@@ -21,8 +19,8 @@ type Out[P any] struct {
 	waits int       // how many are not handled
 	again uint64    // all that are kept from this number on have to be sent again; 0 for none
 
-	tenure uint32         // counts the tenures that were sent to
-	epoch  protocol.Epoch // the last of them
+	tenure uint32 // counts the tenures that were sent to
+	epoch  Epoch  // the last of them
 
 	quiet time.Time     // since when nothing goes on; zero: something has since the last Tick
 	word  bool          // the owner has said something since the last Tick
@@ -44,7 +42,7 @@ type Kept[P any] struct {
 
 // Add keeps a message that is being sent to a tenure, and numbers it. after is what
 // the owner must have seen before.
-func (o *Out[P]) Add(e protocol.Epoch, item P) (n, after uint64) {
+func (o *Out[P]) Add(e Epoch, item P) (n, after uint64) {
 	if o.head < len(o.kept) {
 		after = o.last
 	}
@@ -55,7 +53,7 @@ func (o *Out[P]) Add(e protocol.Epoch, item P) (n, after uint64) {
 }
 
 // tenureOf counts on when e is another one than the last.
-func (o *Out[P]) tenureOf(e protocol.Epoch) uint32 {
+func (o *Out[P]) tenureOf(e Epoch) uint32 {
 	if e != o.epoch {
 		o.epoch = e
 		o.tenure++
@@ -211,7 +209,7 @@ func (o *Out[P]) Again(from uint64) {
 }
 
 // Moved is Again of all, if there are any that were sent to another tenure last.
-func (o *Out[P]) Moved(e protocol.Epoch) {
+func (o *Out[P]) Moved(e Epoch) {
 	tenure := o.tenureOf(e)
 	for i := o.head; i < len(o.kept); i++ {
 		if k := &o.kept[i]; !k.gone && k.tenure != tenure {
@@ -223,7 +221,7 @@ func (o *Out[P]) Moved(e protocol.Epoch) {
 
 // Next gives the first that has to be sent again, to a tenure, and what the owner must
 // have seen before; nil if there is none. Sent must follow when it was.
-func (o *Out[P]) Next(e protocol.Epoch) (k *Kept[P], after uint64) {
+func (o *Out[P]) Next(e Epoch) (k *Kept[P], after uint64) {
 	if o.again == 0 {
 		return nil, 0
 	}

@@ -7,13 +7,12 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/member"
-	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
 var (
 	someConfirmations = []Confirmation{
 		{Shard: 320, Done: []Range{{1, 1}, {3, 1 << 40}}},
-		{Shard: -7, Again: 12, Epoch: protocol.Epoch{Term: 3, N: 17}},
+		{Shard: -7, Again: 12, Epoch: Epoch{Term: 3, N: 17}},
 	}
 	someHeirs = []Heir{
 		{Sender: member.ID{Address: member.Address{Host: "10.0.0.7", Port: 2552}, UID: -9}, Upto: 1 << 33, Carried: 2},
@@ -82,7 +81,7 @@ func BenchmarkMessage(b *testing.B) {
 	var out Out[int]
 	var in In
 	for n := range b.N {
-		number, after := out.Add(protocol.Epoch{Term: 1}, n)
+		number, after := out.Add(Epoch{Term: 1}, n)
 		if in.Arrive(number, after) != New {
 			b.Fatalf("%d is not taken", number)
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/internal/member"
-	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
 // A Confirmation is what an owner tells a sender about one shard.
@@ -15,7 +14,7 @@ type Confirmation struct {
 	// Again is the number from which on the tenure of that epoch misses messages; 0 if it
 	// misses none.
 	Again uint64
-	Epoch protocol.Epoch // zero with Again
+	Epoch Epoch // zero with Again
 }
 
 // An Heir is what an owner hands on about one sender when its tenure ends.
@@ -30,7 +29,7 @@ type Heir struct {
 type Question struct{ First, Last uint64 }
 
 // ErrMalformed: the bytes are not what this version writes.
-const ErrMalformed = protocol.Error("shard window: not understood")
+const ErrMalformed = constError("shard window: not understood")
 
 // Integers are uvarints; a range is its distance from the one before, and its length.
 
@@ -63,7 +62,7 @@ func DecodeConfirmations(data []byte) (all []Confirmation, err error) {
 	for len(r.data) > 0 && !r.bad {
 		c := Confirmation{Shard: r.int32(), Again: r.uint()}
 		if c.Again > 0 {
-			c.Epoch = protocol.Epoch{Term: r.uint(), N: r.uint()}
+			c.Epoch = Epoch{Term: r.uint(), N: r.uint()}
 		}
 		end, first := uint64(0), len(ranges)
 		for range r.count() {
