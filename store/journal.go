@@ -53,6 +53,12 @@ type Write struct {
 	Snapshot *Snapshot // replaces the stored one, which must not be newer
 	Prune    int64     // events up to this number are deleted; at most that of Snapshot
 	Results  []Result  // one whose key exists is ignored
+	Mail     Mail      // empty unless the store is an Inbox
+}
+
+// Empty reports whether w stores nothing.
+func (w *Write) Empty() bool {
+	return w.Snapshot == nil && len(w.Events)+len(w.Results) == 0 && w.Mail.Empty()
 }
 
 // A Record is an encoded event or state.
@@ -170,7 +176,7 @@ func (w *Write) check() error {
 	for _, r := range w.Results {
 		err = cmp.Or(err, checkName("result key", r.Key, maxJournalKey), checkRange("result size", int64(len(r.Data)), 0, MaxValue))
 	}
-	return cmp.Or(err, checkRange("prune", w.Prune, 0, covered))
+	return cmp.Or(err, checkRange("prune", w.Prune, 0, covered), w.Mail.check())
 }
 
 func (r Record) check(lowest int64) error {

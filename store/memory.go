@@ -19,6 +19,7 @@ type Memory struct {
 	shards   map[Shard]*fencedShard
 	rings    map[Ring]*table
 	journal  memoryJournal
+	inbox    memoryInbox
 }
 
 // A founding is one cluster name with its runners by address.
@@ -45,6 +46,7 @@ func NewMemory() *Memory {
 		shards:   map[Shard]*fencedShard{},
 		rings:    map[Ring]*table{},
 		journal:  newMemoryJournal(),
+		inbox:    newMemoryInbox(),
 	}
 }
 

@@ -95,6 +95,8 @@ func (m *Memory) Commit(ctx context.Context, b Batch) error {
 	for i, w := range b.Writes {
 		if err := w.Admit(m.shard(w.Tenure.Shard).fence.Epoch, m.journal.stream(b.Ring(), w.Entity).head); err != nil {
 			refused[i] = err
+		} else if err := m.inbox.admit(streamID{b.Ring(), w.Entity}, w.Mail.Acks); err != nil {
+			refused[i] = err
 		}
 	}
 	if len(refused) > 0 {
@@ -103,6 +105,7 @@ func (m *Memory) Commit(ctx context.Context, b Batch) error {
 	m.journal.writers[b.Writer] = b.Number
 	for _, w := range b.Writes {
 		m.journal.apply(b.Ring(), w, time.Now())
+		m.inbox.apply(streamID{b.Ring(), w.Entity}, w.Mail)
 	}
 	return nil
 }

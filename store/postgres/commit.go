@@ -2,11 +2,7 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
-
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -17,7 +13,7 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 		return err
 	}
 	q := script{sql: make([]byte, 0, 1024+400*len(b.Writes))} // enough for small events
-	q.add(`SELECT journal_commit($1)`, commitArguments(b))
+	q.add(`SELECT CASE WHEN journal_commit($1) THEN $2 END`, commitArguments(b), mailCall(b))
 	err := s.data.run(ctx, &q)
 	if err == nil {
 		return nil
@@ -25,17 +21,16 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 	if refused := refusals(b, err); len(refused) > 0 {
 		return refused
 	}
+	if refused := mailRefusals(err); len(refused) > 0 {
+		return refused
+	}
 	return unknown("commit to", b.Ring().String(), err)
 }
 
 // refusals decodes the exception with which journal_commit rolls a batch back.
 func refusals(b store.Batch, err error) store.Refusals {
-	raised, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || raised.Code != "TR001" {
-		return nil
-	}
 	refused := store.Refusals{}
-	for item := range strings.SplitSeq(raised.Detail, ",") {
+	for _, item := range raised(err, "TR001") {
 		var i, tenure int
 		var head int64
 		var claimed store.Epoch

@@ -22,6 +22,12 @@ type shardRow struct {
 	epoch        store.Epoch
 }
 
+// repeated records a writer's batch, and reports whether it was committed before.
+func repeated(q *session, writer string, batch, now int64) bool {
+	return q.exec(`INSERT INTO journal_writers VALUES (?1, ?2, ?3)
+		ON CONFLICT DO UPDATE SET batch = ?2, written = ?3 WHERE batch < ?2`, writer, batch, now) == 0
+}
+
 // Commit implements [store.Journal].
 func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 	if err := b.Check(); err != nil {
@@ -30,8 +36,7 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 	r := b.Ring()
 	return s.session(ctx, "commit to", r, false, func(q *session) {
 		now := time.Now().UnixMicro()
-		if q.exec(`INSERT INTO journal_writers VALUES (?1, ?2, ?3)
-			ON CONFLICT DO UPDATE SET batch = ?2, written = ?3 WHERE batch < ?2`, b.Writer, b.Number, now) == 0 {
+		if repeated(q, b.Writer, b.Number, now) {
 			return
 		}
 		shards, refused := map[string]*shardRow{}, store.Refusals{}
@@ -45,6 +50,8 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 					[]any{r.Cluster, r.Type, id}, []any{&row.id, &row.position, &row.epoch.Term, &row.epoch.N}, nil)
 			}
 			if err := w.Admit(row.epoch, head(q, r, w.Entity)); err != nil {
+				refused[i] = err
+			} else if err := applyMail(q, r, w); err != nil {
 				refused[i] = err
 			} else if len(refused) == 0 {
 				apply(q, r, row, w, now)

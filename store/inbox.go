@@ -1,0 +1,213 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/troupe-go/troupe/actor"
+)
+
+// An Inbox is a [Journal] that also stores messages for entities, and applies [Write.Mail] in the
+// same transaction as the rest of a write. Applications use it through packages entity and deliver.
+//
+// Its methods take entity IDs, not their [EntityKey]. Times are microseconds since 1970, on the
+// nodes' clocks.
+type Inbox interface {
+	Journal
+	// Enqueue stores all messages of a batch or none. Refusals and repeats are as for Commit.
+	Enqueue(ctx context.Context, b MessageBatch) error
+	// Receive returns a page for each distinct entity: its immediate messages by ID, and then those
+	// that are due at now. See [MessagePage] for the limits.
+	Receive(ctx context.Context, r Ring, entities []string, now int64) ([]MessagePage, error)
+	// Pending lists up to limit messages that follow after and are due at until, ordered by Due and
+	// ID. Only Type, Entity, Position and Sent are set.
+	Pending(ctx context.Context, cluster string, after Position, until int64, limit int) ([]Message, error)
+	// RecordFailure stores the Attempts and Error of a message, if it still exists. If dead is set,
+	// the message becomes a dead letter with a new ID, and is acknowledged with next as Ack.Next.
+	RecordFailure(ctx context.Context, cluster string, m Message, dead bool, next int64) error
+	// DeadLetters returns a page, limited as in [State.List], of dead letters with IDs above after.
+	DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]Message, error)
+	// CountDeadLetters returns the number of dead letters of each type that has some.
+	CountDeadLetters(ctx context.Context, cluster string) (map[string]int, error)
+	// RemoveDeadLetter deletes a dead letter and reports whether it existed. With retry, it becomes
+	// a new immediate message, sent at now.
+	RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (bool, error)
+}
+
+// Refusals of an [Inbox].
+const (
+	// ErrBacklog means that too many messages are waiting for the recipient.
+	ErrBacklog = actor.Error("store: backlog of durable messages is full")
+	// ErrNoMessage refuses a write that acknowledges a message which was already acknowledged or
+	// cancelled.
+	ErrNoMessage = actor.Error("store: the acknowledged message is no longer pending")
+)
+
+// A Position identifies one occurrence of a message.
+type Position struct {
+	Due int64 // 0 for an immediate message
+	ID  int64 // assigned by the store, in ascending order
+}
+
+// Compare orders positions by Due and then by ID.
+func (p Position) Compare(q Position) int {
+	return cmp.Or(cmp.Compare(p.Due, q.Due), cmp.Compare(p.ID, q.ID))
+}
+
+// A Message is a durable message, a reminder or a dead letter.
+type Message struct {
+	Position
+	Type, Entity string // the recipient
+	Sent         int64
+	Key          string // the idempotency key, or empty
+	ReplyTo      string // identifies an ask, or empty
+	Reminder     string // the reminder's name, or empty
+	Repeat       string // the schedule of a repeating reminder, or empty
+	Data         []byte
+	Attempts     int    // that have failed
+	Error        string // of the last attempt
+}
+
+// Check validates a new message. Entity and Key may hold any bytes.
+func (m *Message) Check() error {
+	err := cmp.Or(checkName("type", m.Type, maxJournalKey),
+		checkRange("entity ID length", int64(len(m.Entity)), 1, MaxKey),
+		checkRange("idempotency key length", int64(len(m.Key)), 0, MaxKey),
+		checkRange("message size", int64(len(m.Data)), 0, MaxValue),
+		checkRange("due time", m.Due, 0, math.MaxInt64))
+	for _, text := range [...]string{m.ReplyTo, m.Reminder, m.Repeat} {
+		if text != "" {
+			err = cmp.Or(err, CheckReminder(text))
+		}
+	}
+	return err
+}
+
+// CheckReminder validates the name of a reminder.
+func CheckReminder(name string) error { return checkName("reminder", name, 512) }
+
+// Mail is the part of a [Write] that changes messages. Its fields are applied in order.
+type Mail struct {
+	Acks    []Ack     // of the entity's messages, which must exist
+	Cancels []string  // names of the entity's reminders, or AllReminders
+	Outbox  []Message // a reminder must be for the entity itself, and its name in Cancels
+}
+
+// AllReminders in [Mail.Cancels] cancels all of an entity's reminders.
+const AllReminders = ""
+
+// An Ack deletes a message or, if Next is not 0, makes it due again at that time.
+type Ack struct {
+	Position
+	Next int64
+}
+
+// Empty reports whether m changes nothing.
+func (m *Mail) Empty() bool { return len(m.Acks)+len(m.Cancels)+len(m.Outbox) == 0 }
+
+// Cancelled reports whether m cancels or replaces the named reminder.
+func (m *Mail) Cancelled(name string) bool {
+	return name != "" && (slices.Contains(m.Cancels, name) || slices.Contains(m.Cancels, AllReminders))
+}
+
+// Merge adds the changes of a later command.
+func (m *Mail) Merge(later Mail) {
+	if len(later.Cancels) > 0 {
+		m.Outbox = slices.DeleteFunc(m.Outbox, func(o Message) bool { return later.Cancelled(o.Reminder) })
+		m.Cancels = slices.Compact(append(m.Cancels, later.Cancels...))
+	}
+	m.Acks, m.Outbox = append(m.Acks, later.Acks...), append(m.Outbox, later.Outbox...)
+}
+
+func (m *Mail) check() (err error) {
+	for _, name := range m.Cancels {
+		if name != AllReminders {
+			err = cmp.Or(err, CheckReminder(name))
+		}
+	}
+	for i := range m.Outbox {
+		err = cmp.Or(err, m.Outbox[i].Check())
+	}
+	return err
+}
+
+// A Backlog is an amount of immediate messages for one entity.
+type Backlog struct{ Messages, Bytes int }
+
+// A MessageBatch is one transaction of new messages for entities of one type.
+type MessageBatch struct {
+	Ring     Ring
+	Writer   string // see Batch
+	Number   int64
+	Limit    Backlog // concurrent batches may together exceed it
+	Messages []Message
+}
+
+// Check validates a batch. Drivers call it first.
+func (b *MessageBatch) Check() error {
+	return cmp.Or(CheckRing(b.Ring), checkName("writer", b.Writer, maxJournalKey),
+		checkRange("batch number", b.Number, 1, math.MaxInt64), (&Mail{Outbox: b.Messages}).check())
+}
+
+// Admit returns [Refusals] for the messages that exceed b.Limit, or nil. It calls stored once for
+// each recipient of an immediate message.
+func (b *MessageBatch) Admit(stored func(entity string) Backlog) error {
+	refused, backlogs := Refusals{}, map[string]Backlog{}
+	for i, m := range b.Messages {
+		if m.Due != 0 {
+			continue
+		}
+		has, known := backlogs[m.Entity]
+		if !known {
+			has = stored(m.Entity)
+		}
+		if has.Messages >= b.Limit.Messages || has.Bytes+len(m.Data) > b.Limit.Bytes {
+			refused[i] = fmt.Errorf("%w: %s %.80q has %d messages of %d bytes in total", ErrBacklog, m.Type, m.Entity, has.Messages, has.Bytes)
+		} else {
+			has = Backlog{has.Messages + 1, has.Bytes + len(m.Data)}
+		}
+		backlogs[m.Entity] = has
+	}
+	if len(refused) > 0 {
+		return refused
+	}
+	return nil
+}
+
+// A MessagePage is the front of an entity's inbox. Its immediate and its timed messages each end, at
+// the latest, at ReceiveMessages or ReceiveBytes, or once all pages of the call reach [PageBytes].
+type MessagePage struct {
+	Messages []Message
+	Next     int64 // the earliest Due, but at least 1, of the messages left out; 0 if there are none
+}
+
+// Limits of a [MessagePage].
+const (
+	ReceiveMessages = 256
+	ReceiveBytes    = 256 << 10
+)
+
+// Leave records that a message was left out of the page.
+func (p *MessagePage) Leave(due int64) {
+	if due = max(due, 1); p.Next == 0 || due < p.Next {
+		p.Next = due
+	}
+}
+
+// Filler is for drivers. It returns a function that adds the next immediate, or the next timed,
+// message to p, and reports whether to continue. total counts the bytes of the whole call.
+func (p *MessagePage) Filler(now int64, total *int) func(Message) bool {
+	var has Backlog
+	return func(m Message) bool {
+		if m.Due > now || has.Messages >= ReceiveMessages || has.Bytes >= ReceiveBytes || *total >= PageBytes {
+			p.Leave(m.Due)
+			return false
+		}
+		has = Backlog{has.Messages + 1, has.Bytes + len(m.Data)}
+		p.Messages, *total = append(p.Messages, m), *total+len(m.Data)
+		return true
+	}
+}

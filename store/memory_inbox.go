@@ -1,0 +1,200 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"slices"
+)
+
+var _ Inbox = (*Memory)(nil)
+
+// memoryInbox holds the messages of a Memory, whose lock guards it.
+type memoryInbox struct {
+	lastID int64
+	queues map[streamID][]Message // by position
+	dead   map[string][]Message   // of each cluster, by ID
+}
+
+func newMemoryInbox() memoryInbox {
+	return memoryInbox{queues: map[streamID][]Message{}, dead: map[string][]Message{}}
+}
+
+func recipient(cluster string, m Message) streamID {
+	return streamID{Ring{Cluster: cluster, Type: m.Type}, EntityKey(m.Entity)}
+}
+
+func (in *memoryInbox) find(q streamID, p Position) (int, bool) {
+	return slices.BinarySearchFunc(in.queues[q], p, func(m Message, p Position) int { return m.Compare(p) })
+}
+
+func (in *memoryInbox) set(q streamID, messages []Message) {
+	if in.queues[q] = messages; len(messages) == 0 {
+		delete(in.queues, q)
+	}
+}
+
+func (in *memoryInbox) insert(q streamID, m Message) {
+	at, _ := in.find(q, m.Position)
+	m.Attempts, m.Error = 0, ""
+	in.set(q, slices.Insert(in.queues[q], at, m))
+}
+
+func (in *memoryInbox) add(cluster string, messages ...Message) {
+	for _, m := range messages {
+		in.lastID++
+		m.ID, m.Data = in.lastID, slices.Clone(m.Data)
+		in.insert(recipient(cluster, m), m)
+	}
+}
+
+func (in *memoryInbox) admit(q streamID, acks []Ack) error {
+	for i, a := range acks {
+		_, pending := in.find(q, a.Position)
+		if !pending || slices.ContainsFunc(acks[:i], func(b Ack) bool { return a.Position == b.Position }) {
+			return ErrNoMessage
+		}
+	}
+	return nil
+}
+
+func (in *memoryInbox) apply(q streamID, mail Mail) {
+	for _, a := range mail.Acks {
+		at, _ := in.find(q, a.Position)
+		m := in.queues[q][at]
+		in.set(q, slices.Delete(in.queues[q], at, at+1))
+		if m.Due = a.Next; a.Next != 0 {
+			in.insert(q, m)
+		}
+	}
+	if len(mail.Cancels) > 0 {
+		in.set(q, slices.DeleteFunc(in.queues[q], func(m Message) bool { return mail.Cancelled(m.Reminder) }))
+	}
+	in.add(q.ring.Cluster, mail.Outbox...)
+}
+
+func (in *memoryInbox) split(r Ring, entity string) (immediate, timed []Message) {
+	q := streamID{r, EntityKey(entity)}
+	at, _ := in.find(q, Position{Due: 1})
+	return in.queues[q][:at], in.queues[q][at:]
+}
+
+// Enqueue implements [Inbox].
+func (m *Memory) Enqueue(ctx context.Context, b MessageBatch) error {
+	if err := cmp.Or(b.Check(), ended(ctx)); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.journal.writers[b.Writer] >= b.Number {
+		return nil
+	}
+	err := b.Admit(func(entity string) (has Backlog) {
+		immediate, _ := m.inbox.split(b.Ring, entity)
+		for i := range immediate {
+			has = Backlog{has.Messages + 1, has.Bytes + len(immediate[i].Data)}
+		}
+		return has
+	})
+	if err == nil {
+		m.journal.writers[b.Writer] = b.Number
+		m.inbox.add(b.Ring.Cluster, b.Messages...)
+	}
+	return err
+}
+
+// Receive implements [Inbox].
+func (m *Memory) Receive(ctx context.Context, r Ring, entities []string, now int64) ([]MessagePage, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	pages, total := make([]MessagePage, len(entities)), 0
+	for i, entity := range entities {
+		immediate, timed := m.inbox.split(r, entity)
+		for _, part := range [][]Message{immediate, timed} {
+			add := pages[i].Filler(now, &total)
+			for _, one := range part {
+				if one.Data = slices.Clone(one.Data); !add(one) {
+					break
+				}
+			}
+		}
+	}
+	return pages, ended(ctx)
+}
+
+// Pending implements [Inbox].
+func (m *Memory) Pending(ctx context.Context, cluster string, after Position, until int64, limit int) (page []Message, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for q, messages := range m.inbox.queues {
+		for _, one := range messages {
+			if q.ring.Cluster != cluster || one.Due > until {
+				break
+			}
+			if one.Compare(after) > 0 {
+				page = append(page, Message{Position: one.Position, Type: one.Type, Entity: one.Entity, Sent: one.Sent})
+			}
+		}
+	}
+	slices.SortFunc(page, func(a, b Message) int { return a.Compare(b.Position) })
+	return page[:min(len(page), max(limit, 0))], ended(ctx)
+}
+
+// RecordFailure implements [Inbox].
+func (m *Memory) RecordFailure(ctx context.Context, cluster string, failed Message, dead bool, next int64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	in, q := &m.inbox, recipient(cluster, failed)
+	at, pending := in.find(q, failed.Position)
+	if err := ended(ctx); err != nil || !pending {
+		return err
+	}
+	in.queues[q][at].Attempts, in.queues[q][at].Error = failed.Attempts, failed.Error
+	if letter := in.queues[q][at]; dead {
+		in.apply(q, Mail{Acks: []Ack{{failed.Position, next}}})
+		in.lastID++
+		letter.ID = in.lastID
+		in.dead[cluster] = append(in.dead[cluster], letter)
+	}
+	return nil
+}
+
+// DeadLetters implements [Inbox].
+func (m *Memory) DeadLetters(ctx context.Context, cluster string, after int64, limit int) (page []Message, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	size := 0
+	for _, l := range m.inbox.dead[cluster] {
+		if l.ID > after && len(page) < limit && size < PageBytes {
+			l.Data = slices.Clone(l.Data)
+			page, size = append(page, l), size+len(l.Data)
+		}
+	}
+	return page, ended(ctx)
+}
+
+// CountDeadLetters implements [Inbox].
+func (m *Memory) CountDeadLetters(ctx context.Context, cluster string) (map[string]int, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	counts := map[string]int{}
+	for _, l := range m.inbox.dead[cluster] {
+		counts[l.Type]++
+	}
+	return counts, ended(ctx)
+}
+
+// RemoveDeadLetter implements [Inbox].
+func (m *Memory) RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (bool, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	letters := m.inbox.dead[cluster]
+	at := slices.IndexFunc(letters, func(l Message) bool { return l.ID == id })
+	if err := ended(ctx); err != nil || at < 0 {
+		return false, err
+	}
+	if l := letters[at]; retry {
+		m.inbox.add(cluster, Message{Type: l.Type, Entity: l.Entity, Sent: now, Key: l.Key, Data: l.Data})
+	}
+	m.inbox.dead[cluster] = slices.Delete(letters, at, at+1)
+	return true, nil
+}

@@ -1,0 +1,157 @@
+package sqlite
+
+import (
+	"context"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+var _ store.Inbox = (*Store)(nil)
+
+const (
+	messageColumns = `due, type, recipient, sent, key, reply_to, reminder, repeat, attempts, error, data`
+	ofMessage      = ofEntity + ` AND due = ?4 AND id = ?5`
+)
+
+func messageFields(m *store.Message) []any {
+	return []any{&m.ID, &m.Due, &m.Type, &m.Entity, &m.Sent, &m.Key, &m.ReplyTo, &m.Reminder, &m.Repeat, &m.Attempts, &m.Error, &m.Data}
+}
+
+func insertMessages(q *session, cluster string, messages []store.Message) {
+	for _, m := range messages {
+		q.exec(`INSERT INTO inbox_messages (cluster, entity, `+messageColumns+`)
+			VALUES (?, ?, ?, ?, ?, ?, coalesce(?, x''), ?, ?, ?, 0, '', coalesce(?, x''))`,
+			cluster, store.EntityKey(m.Entity), m.Due, m.Type, []byte(m.Entity), m.Sent, []byte(m.Key), m.ReplyTo, m.Reminder, m.Repeat, m.Data)
+	}
+}
+
+// acknowledge reports whether the message was pending.
+func acknowledge(q *session, r store.Ring, entity string, a store.Ack) bool {
+	if a.Next == 0 {
+		return q.exec(`DELETE FROM inbox_messages`+ofMessage, r.Cluster, r.Type, entity, a.Due, a.ID) > 0
+	}
+	return q.exec(`UPDATE inbox_messages SET due = ?6, attempts = 0, error = ''`+ofMessage, r.Cluster, r.Type, entity, a.Due, a.ID, a.Next) > 0
+}
+
+// applyMail returns a refusal, after which the transaction must be rolled back.
+func applyMail(q *session, r store.Ring, w store.Write) error {
+	for _, a := range w.Mail.Acks {
+		if !acknowledge(q, r, w.Entity, a) {
+			return store.ErrNoMessage
+		}
+	}
+	const cancel = `DELETE FROM inbox_messages` + ofEntity + ` AND reminder <> ''`
+	for _, name := range w.Mail.Cancels {
+		if name == store.AllReminders {
+			q.exec(cancel, r.Cluster, r.Type, w.Entity)
+		} else {
+			q.exec(cancel+` AND reminder = ?4`, r.Cluster, r.Type, w.Entity, name)
+		}
+	}
+	insertMessages(q, r.Cluster, w.Mail.Outbox)
+	return nil
+}
+
+// Enqueue implements [store.Inbox].
+func (s *Store) Enqueue(ctx context.Context, b store.MessageBatch) error {
+	if err := b.Check(); err != nil {
+		return err
+	}
+	return s.session(ctx, "enqueue for", b.Ring, false, func(q *session) {
+		if repeated(q, b.Writer, b.Number, time.Now().UnixMicro()) {
+			return
+		}
+		refused := b.Admit(func(entity string) (has store.Backlog) {
+			q.query(`SELECT count(*), coalesce(sum(length(data)), 0) FROM inbox_messages`+ofEntity+` AND due = 0`,
+				[]any{b.Ring.Cluster, b.Ring.Type, store.EntityKey(entity)}, []any{&has.Messages, &has.Bytes}, nil)
+			return has
+		})
+		if q.err == nil {
+			q.err = refused
+		}
+		insertMessages(q, b.Ring.Cluster, b.Messages)
+	})
+}
+
+// Receive implements [store.Inbox].
+func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error) {
+	const read = `SELECT id, ` + messageColumns + ` FROM inbox_messages INDEXED BY inbox_messages_entity` + ofEntity
+	pages, total := make([]store.MessagePage, len(entities)), 0
+	return pages, s.session(ctx, "receive for", r, true, func(q *session) {
+		var m store.Message
+		for i, entity := range entities {
+			for _, part := range [...]string{read + ` AND due = 0 ORDER BY id`, read + ` AND due > 0 ORDER BY due, id`} {
+				add := pages[i].Filler(now, &total)
+				q.query(part, []any{r.Cluster, r.Type, store.EntityKey(entity)}, messageFields(&m), func() bool { return add(m) })
+			}
+		}
+	})
+}
+
+// Pending implements [store.Inbox].
+func (s *Store) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) (page []store.Message, err error) {
+	const read = `SELECT due, id, type, recipient, sent FROM inbox_messages INDEXED BY inbox_messages_due WHERE cluster = ?1`
+	err = s.session(ctx, "list messages of", store.Ring{Cluster: cluster}, true, func(q *session) {
+		var m store.Message
+		q.query(read+` AND due = ?2 AND id > ?3 UNION ALL `+read+` AND due > ?2 AND due <= ?4 ORDER BY due, id LIMIT ?5`,
+			[]any{cluster, after.Due, after.ID, until, max(limit, 0)}, []any{&m.Due, &m.ID, &m.Type, &m.Entity, &m.Sent}, func() bool {
+				page = append(page, m)
+				return true
+			})
+	})
+	return page, err
+}
+
+// RecordFailure implements [store.Inbox].
+func (s *Store) RecordFailure(ctx context.Context, cluster string, m store.Message, dead bool, next int64) error {
+	r, entity := store.Ring{Cluster: cluster, Type: m.Type}, store.EntityKey(m.Entity)
+	return s.session(ctx, "record a failure of", r, false, func(q *session) {
+		q.exec(`UPDATE inbox_messages SET attempts = ?6, error = ?7`+ofMessage, cluster, m.Type, entity, m.Due, m.ID, m.Attempts, m.Error)
+		if dead {
+			q.exec(`INSERT INTO inbox_dead_letters (cluster, entity, `+messageColumns+`)
+				SELECT cluster, entity, `+messageColumns+` FROM inbox_messages`+ofMessage, cluster, m.Type, entity, m.Due, m.ID)
+			acknowledge(q, r, entity, store.Ack{Position: m.Position, Next: next})
+		}
+	})
+}
+
+// DeadLetters implements [store.Inbox].
+func (s *Store) DeadLetters(ctx context.Context, cluster string, after int64, limit int) (page []store.Message, err error) {
+	err = s.session(ctx, "list dead letters of", store.Ring{Cluster: cluster}, true, func(q *session) {
+		var m store.Message
+		size := 0
+		q.query(`SELECT id, `+messageColumns+` FROM inbox_dead_letters NOT INDEXED WHERE cluster = ? AND id > ? ORDER BY id LIMIT ?`,
+			[]any{cluster, after, max(limit, 0)}, messageFields(&m), func() bool {
+				page, size = append(page, m), size+len(m.Data)
+				return size < store.PageBytes
+			})
+	})
+	return page, err
+}
+
+// CountDeadLetters implements [store.Inbox].
+func (s *Store) CountDeadLetters(ctx context.Context, cluster string) (map[string]int, error) {
+	counts := map[string]int{}
+	return counts, s.session(ctx, "count dead letters of", store.Ring{Cluster: cluster}, true, func(q *session) {
+		var typ string
+		var n int
+		q.query(`SELECT type, count(*) FROM inbox_dead_letters WHERE cluster = ? GROUP BY type`, []any{cluster}, []any{&typ, &n}, func() bool {
+			counts[typ] = n
+			return true
+		})
+	})
+}
+
+// RemoveDeadLetter implements [store.Inbox].
+func (s *Store) RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (found bool, err error) {
+	const letter = ` FROM inbox_dead_letters WHERE cluster = ?1 AND id = ?2`
+	err = s.session(ctx, "remove a dead letter of", store.Ring{Cluster: cluster}, false, func(q *session) {
+		if retry {
+			q.exec(`INSERT INTO inbox_messages (cluster, type, entity, recipient, key, data, due, sent)
+				SELECT cluster, type, entity, recipient, key, data, 0, ?3`+letter, cluster, id, now)
+		}
+		found = q.exec(`DELETE`+letter, cluster, id) > 0
+	})
+	return found, err
+}

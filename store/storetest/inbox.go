@@ -1,0 +1,179 @@
+package storetest
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// ofInbox lists the tests of store.Inbox. They are skipped for a store without one.
+func ofInbox() []test {
+	return []test{
+		{"InboxOrderAndRepeats", onInbox(testEnqueue)},
+		{"InboxBacklog", onInbox(testBacklog)},
+		{"InboxPages", onInbox(testInboxPages)},
+		{"InboxMailIsAtomic", onInbox(testMail)},
+		{"InboxReminders", onInbox(testReminders)},
+		{"InboxDeadLetters", onInbox(testDeadLetters)},
+	}
+}
+
+type inboxTest struct {
+	*journalTest
+	in    store.Inbox
+	limit store.Backlog
+}
+
+func onInbox(f func(*inboxTest)) func(*testing.T, *world) {
+	return onJournal(func(t *testing.T, j *journalTest) {
+		in, ok := j.Journal.(store.Inbox)
+		if !ok {
+			t.Skip("the store has no inbox")
+		}
+		f(&inboxTest{j, in, store.Backlog{Messages: 1000, Bytes: 1 << 30}})
+	})
+}
+
+func message(entity, data string, due int64) store.Message {
+	return store.Message{Position: store.Position{Due: due}, Type: "t", Entity: entity, Sent: 7, Data: []byte(data)}
+}
+
+func reminder(name string, due int64) store.Message {
+	m := message("a", name, due)
+	m.Reminder = name
+	return m
+}
+
+func (j *inboxTest) enqueue(messages ...store.Message) error {
+	j.number++
+	return j.in.Enqueue(wait(j.t), store.MessageBatch{Ring: j.ring, Writer: "w", Number: j.number, Limit: j.limit, Messages: messages})
+}
+
+// mail commits one event of entity "a" together with m.
+func (j *inboxTest) mail(after int64, m store.Mail) error {
+	w := j.write("a", after, 1)
+	w.Mail = m
+	j.number++
+	return j.Commit(wait(j.t), store.Batch{Writer: "w", Number: j.number, Writes: []store.Write{w}})
+}
+
+// receive returns an entity's page at time 100.
+func (j *inboxTest) receive(entity string) store.MessagePage {
+	pages, err := j.in.Receive(wait(j.t), j.ring, []string{"nobody", entity}, 100)
+	j.equal(err, nil)
+	j.equal(pages[0], store.MessagePage{})
+	return pages[1]
+}
+
+func (j *inboxTest) expect(entity, want string, next int64) []store.Message {
+	j.t.Helper()
+	page := j.receive(entity)
+	var got []string
+	for _, m := range page.Messages {
+		got = append(got, string(m.Data))
+	}
+	j.equal([]any{strings.Join(got, " "), page.Next}, []any{want, next})
+	return page.Messages
+}
+
+func testEnqueue(j *inboxTest) {
+	for range 2 {
+		j.number = 0
+		j.equal(j.enqueue(message("a", "later", 101), message("a", "due", 100), message("a", "1", 0), message("a", "2", 0)), nil)
+	}
+	var after store.Position
+	for _, m := range j.expect("a", "1 2 due", 101) {
+		page, err := j.in.Pending(wait(j.t), "c", after, 100, 1)
+		m.Data, after = nil, m.Position
+		j.equal([]any{page, err}, []any{[]store.Message{m}, nil})
+	}
+	for cluster, from := range map[string]store.Position{"c": after, "other": {}} {
+		page, err := j.in.Pending(wait(j.t), cluster, from, 100, 10)
+		j.equal([]any{len(page), err}, []any{0, nil})
+	}
+	for _, id := range []string{"\x00\xff", `'"\{},$1`, "NULL", strings.Repeat("é", store.MaxKey/2)} {
+		m := message(id, id, 0)
+		m.Key, m.ReplyTo = id, `'"\`
+		j.equal(j.enqueue(m), nil)
+		got := j.expect(id, id, 0)[0]
+		m.ID = got.ID
+		j.equal(got, m)
+	}
+	j.equal(errors.Is(j.enqueue(message("", "x", 0)), store.ErrBadArgument), true)
+}
+
+func testBacklog(j *inboxTest) {
+	j.limit = store.Backlog{Messages: 2, Bytes: 5}
+	j.equal(j.enqueue(message("a", "1", 0), message("b", "1234", 0)), nil)
+	err := j.enqueue(message("a", "2", 0), message("a", "3", 0), message("a", "delayed", 9), message("b", "56", 0), message("c", "1", 0))
+	refused, _ := errors.AsType[store.Refusals](err)
+	j.equal(len(refused) == 2 && errors.Is(refused[1], store.ErrBacklog) && errors.Is(refused[3], store.ErrBacklog), true)
+	j.expect("c", "", 0)
+}
+
+func testInboxPages(j *inboxTest) {
+	large := message("b", strings.Repeat("x", store.ReceiveBytes), 0)
+	messages := []store.Message{large, large, message("a", "due", 5)}
+	for range store.ReceiveMessages + 1 {
+		messages = append(messages, message("a", "", 0))
+	}
+	j.equal(j.enqueue(messages...), nil)
+	j.expect("a", strings.Repeat(" ", store.ReceiveMessages)+"due", 1)
+	j.expect("b", string(large.Data), 1)
+}
+
+func testMail(j *inboxTest) {
+	j.equal(j.enqueue(message("a", "in", 0)), nil)
+	ack := store.Ack{Position: j.expect("a", "in", 0)[0].Position}
+	mail := store.Mail{Acks: []store.Ack{ack}, Outbox: []store.Message{message("b", "1", 0), message("b", "2", 0)}}
+	j.equal(errors.Is(j.mail(5, mail), store.ErrConflict), true)
+	j.equal(errors.Is(j.mail(0, store.Mail{Acks: []store.Ack{ack, ack}}), store.ErrNoMessage), true)
+	j.expect("a", "in", 0)
+	j.equal(j.mail(0, mail), nil)
+	j.number--
+	j.equal(j.mail(0, mail), nil) // the same batch
+	j.equal(j.mail(1, mail), store.Refusals{0: store.ErrNoMessage})
+	j.expect("a", "", 0)
+	j.expect("b", "1 2", 0)
+	j.equal(j.mail(1, store.Mail{}), nil) // the refused event was not stored
+}
+
+func testReminders(j *inboxTest) {
+	j.equal(j.mail(0, store.Mail{Outbox: []store.Message{reminder("x", 1), reminder("y", 2), reminder("z", 3), message("a", "delayed", 4)}}), nil)
+	again := []store.Ack{{Position: j.expect("a", "x y z delayed", 0)[0].Position, Next: 50}}
+	j.equal(j.mail(1, store.Mail{Acks: again, Cancels: []string{"y", "z"}, Outbox: []store.Message{reminder("y", 200)}}), nil)
+	j.expect("a", "delayed x", 200)
+	j.equal(errors.Is(j.mail(2, store.Mail{Acks: again}), store.ErrNoMessage), true)
+	j.equal(j.mail(2, store.Mail{Cancels: []string{store.AllReminders}}), nil)
+	j.expect("a", "delayed", 0)
+}
+
+func testDeadLetters(j *inboxTest) {
+	ctx := wait(j.t)
+	j.equal(j.mail(0, store.Mail{Outbox: []store.Message{message("a", "1", 0), message("a", "2", 0), reminder("r", 9)}}), nil)
+	all := j.expect("a", "1 2 r", 0)
+	all[0].Attempts, all[0].Error = 3, "it's broken"
+	j.equal(j.in.RecordFailure(ctx, "c", all[0], false, 0), nil)
+	j.equal(j.expect("a", "1 2 r", 0), all)
+	for range 2 {
+		j.equal(j.in.RecordFailure(ctx, "c", all[0], true, 0), nil)
+		j.equal(j.in.RecordFailure(ctx, "c", all[2], true, 300), nil)
+	}
+	j.expect("a", "2", 300)
+	counts, err := j.in.CountDeadLetters(ctx, "c")
+	j.equal([]any{counts, err}, []any{map[string]int{"t": 2}, nil})
+	var id int64
+	for i, want := range []store.Message{all[0], all[2]} {
+		page, err := j.in.DeadLetters(ctx, "c", id, 1)
+		j.equal([]any{len(page), err}, []any{1, nil})
+		id, want.ID = page[0].ID, page[0].ID
+		j.equal(page[0], want)
+		for attempt, cluster := range []string{"other", "c", "c"} {
+			found, err := j.in.RemoveDeadLetter(ctx, cluster, id, i == 0, 8)
+			j.equal([]any{found, err}, []any{attempt == 1, nil})
+		}
+	}
+	j.equal(j.expect("a", "2 1", 300)[1].Attempts, 0)
+}
