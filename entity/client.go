@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
@@ -47,7 +48,9 @@ type Client[S any] struct {
 	ref     func(id string) actor.Ref[Message]
 	region  shard.Region
 	feed    *persist.Feed
-	capture *Message // see Op.message
+	inbox   *deliver.Inbox[Message] // nil in memory, or if the store has none
+	stores  bool                    // calls go through the inbox; see Op.CallDurable
+	capture *Message                // see Op.message
 }
 
 // Region returns the type's monitoring and operations interface, or nil in a [Sandbox].
@@ -63,6 +66,13 @@ func (c *Client[S]) prepare(ctx context.Context, t *Type[S], m *Message) (from *
 }
 
 func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) ([]byte, error) {
+	if c != nil && c.stores {
+		d, err := newDurableMessage(ctx, t, c, m)
+		if err != nil {
+			return nil, err
+		}
+		return d.ask(ctx, id)
+	}
 	from, err := c.prepare(ctx, t, &m)
 	if err != nil {
 		return nil, err
@@ -93,6 +103,9 @@ func (c *Client[S]) send(ctx context.Context, t *Type[S], id string, m Message) 
 	if err != nil {
 		return err
 	}
+	if from != nil && from.tx != nil && c.inbox != nil {
+		return c.sendDurable(ctx, t, id, m)
+	}
 	if m.Key == "" && t.durable {
 		m.Key = rand.Text() // no caller will retry after an unknown outcome, so the entity must
 	}
@@ -104,4 +117,12 @@ func (c *Client[S]) send(ctx context.Context, t *Type[S], id string, m Message) 
 		return nil
 	}
 	return c.ref(id).Tell(ctx, m)
+}
+
+func (c *Client[S]) sendDurable(ctx context.Context, t *Type[S], id string, m Message, options ...deliver.Option) error {
+	d, err := newDurableMessage(ctx, t, c, m, options...)
+	if err != nil {
+		return err
+	}
+	return d.send(ctx, id)
 }

@@ -11,6 +11,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -46,7 +47,7 @@ func (c Ctx) Emit(event any) {
 	c.call.tx.Emit(event)
 }
 
-// Delete erases the entity's state and events if the method succeeds.
+// Delete erases the entity's state, events and reminders if the method succeeds.
 func (c Ctx) Delete() { c.call.deleted = true }
 
 // AfterCommit runs f once the method has succeeded and its changes are durable, before the reply.
@@ -57,6 +58,15 @@ func (c Ctx) AfterCommit(f func(context.Context)) { c.call.afterCommit(f) }
 // Cancel stops the named timer if the method succeeds.
 func (c Ctx) Cancel(timer string) {
 	c.call.timers = append(c.call.timers, func() { c.call.actor.Cancel(timer) })
+}
+
+// CancelReminder deletes the named reminder if the method succeeds. It then does not run, even if
+// it is already due.
+func (c Ctx) CancelReminder(name string) {
+	c.call.remind(func(tx transaction) error {
+		tx.CancelReminder(name)
+		return nil
+	})
 }
 
 // Deadline returns the caller's deadline.
@@ -85,6 +95,8 @@ func (c Ctx) Value(key any) any {
 type transaction interface {
 	Seq() int64
 	Emit(event any)
+	CancelReminder(name string)
+	deliver.Outbox
 }
 
 // A call is one run of a method.
@@ -152,6 +164,27 @@ func (c *call) afterCommit(f func(context.Context)) bool {
 		c.effects = append(c.effects, f)
 	}
 	return !c.ended
+}
+
+// post runs f if c, which may be nil, is a running method of a durable entity. It holds the lock
+// because the method's other goroutines may send too.
+func (c *call) post(f func(transaction) error) (posted bool, err error) {
+	if c == nil || c.tx == nil {
+		return false, nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended {
+		return false, nil
+	}
+	return true, f(c.tx)
+}
+
+// remind changes a reminder. An error of f has already failed the transaction.
+func (c *call) remind(f func(transaction) error) {
+	if posted, _ := c.post(f); !posted {
+		c.fail(fmt.Errorf("%w: %s cannot have reminders", ErrNotDurable, c.site.name))
+	}
 }
 
 func (c *call) fail(err error) { c.err = cmp.Or(c.err, err) }

@@ -2,14 +2,17 @@ package entity
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store"
 )
 
 // components has the signature of troupe.Node.Component.
@@ -37,8 +40,8 @@ type host[S any] struct {
 }
 
 func newHost[S any](t *Type[S], n persist.Node, id troupe.ID, all components) (h *host[S], err error) {
-	if t.err != nil {
-		return nil, fmt.Errorf("entity type %q: %w", t.model.Name, t.err)
+	if err := cmp.Or(t.err, t.settings.check(t.durable, n.Store())); err != nil {
+		return nil, fmt.Errorf("entity type %q: %w", t.model.Name, err)
 	}
 	h = &host[S]{
 		site: site{t.model.Name, id, all, drops.NewLog(n.Log())},
@@ -50,10 +53,15 @@ func newHost[S any](t *Type[S], n persist.Node, id troupe.ID, all components) (h
 	return h, err
 }
 
-func (h *host[S]) publish(c *Client[S]) *Client[S] {
+func (h *host[S]) publish(c *Client[S], n deliver.Node, entities deliver.Host[Message]) (_ *Client[S], err error) {
+	if _, ok := n.Store().(store.Inbox); ok && h.of.durable {
+		if c.inbox, err = h.of.delivery().OpenHost(n, entities); err != nil {
+			return nil, err
+		}
+	}
 	c.feed = h.journal.Feed()
 	clientSlot(h.component, h.of).Store(c)
-	return c
+	return c, nil
 }
 
 func (h *host[S]) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
@@ -69,28 +77,18 @@ func (h *host[S]) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) 
 	return func(a *actor.Ctx[Message], m Message) error { return h.handleDurable(e, newCall(&h.site, a, m)) }, err
 }
 
-// method fails the call if there is no such method. That error is not stored, so that a retry
-// succeeds once the node is upgraded.
-func (h *host[S]) method(c *call) (method[S], bool) {
-	m, ok := h.of.methods[c.message.Method]
-	if !ok {
-		c.reply(nil, fmt.Errorf("%w: %.80q of %s", ErrUnknownMethod, c.message.Method, h.name))
-	}
-	return m, ok
-}
-
-func (m method[S]) invoke(state *S, c *call) ([]byte, error) {
+func (h *host[S]) invoke(state *S, c *call) ([]byte, error) {
 	defer c.end()
+	m, ok := h.of.methods[c.message.Method]
+	if !ok { // temporary, so that a retry succeeds once the node is upgraded
+		return nil, temporaryError{fmt.Errorf("%w: %.80q of %s", ErrUnknownMethod, c.message.Method, h.name)}
+	}
 	data, err := m.run(state, Ctx{c}, c.message.Arg)
 	return data, cmp.Or(c.err, err)
 }
 
 func (h *host[S]) handleInMemory(state *S, c *call) {
-	m, ok := h.method(c)
-	if !ok {
-		return
-	}
-	data, err := m.invoke(state, c)
+	data, err := h.invoke(state, c)
 	if err == nil {
 		if c.deleted {
 			*state = *new(S)
@@ -104,15 +102,11 @@ func (h *host[S]) handleInMemory(state *S, c *call) {
 }
 
 func (h *host[S]) handleDurable(e *persist.Entity[Message, S], c *call) error {
-	m, ok := h.method(c)
-	if !ok {
-		return nil
-	}
 	cmd := persist.Command{Key: c.message.Key, Name: c.message.Method, Payload: c.message.Arg, Transient: c.message.Timer}
 	return e.Handle(cmd, func(tx *persist.Tx[S]) ([]byte, error) {
 		c.tx, c.durable = tx, e
-		data, err := m.invoke(tx.State, c)
-		if err != nil && (c.unanswered.Load() || !time.Now().Before(c.deadline)) {
+		data, err := h.invoke(tx.State, c)
+		if err != nil && (c.unanswered.Load() || errors.Is(err, ErrNotJoined) || !time.Now().Before(c.deadline)) {
 			err = temporaryError{err} // even if the method did not wrap the cause
 		}
 		if c.deleted {

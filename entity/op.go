@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -71,15 +72,62 @@ func (op Op[S, A, R]) message(ctx context.Context, arg A) (*Type[S], Message, er
 	return probe.of, *probe.capture, err
 }
 
-// Send calls the method without waiting for it, and logs its error on the entity's node. The
-// message is lost if the sending node crashes. Inside a method, pass its Ctx: the message then
-// leaves only after that method has succeeded and committed.
+// Send calls the method without waiting for it. Inside a method, pass its Ctx: the message then
+// leaves only if that method succeeds. From one durable entity to another it is [Op.SendDurable],
+// if the store has an inbox. Otherwise the message is lost if the sending node crashes, and its
+// error is logged on the entity's node.
 func (op Op[S, A, R]) Send(ctx context.Context, to *Client[S], id string, arg A) error {
 	t, m, err := op.message(ctx, arg)
 	if err != nil {
 		return err
 	}
 	return to.send(ctx, t, id, m)
+}
+
+// SendDurable stores a call to a durable entity, which runs it once whatever crashes. If one send
+// returned before another began, they run in that order. After a store.ErrUnknown the message may
+// be stored; see [WithKey].
+//
+// With the Ctx of a durable entity, it does not wait: the message is part of that method's commit.
+//
+// If the method fails, it is retried (see [Attempts]) and then becomes a deliver.DeadLetter. One
+// that returns an [Error] is not retried, unless it also wraps [ErrTemporary].
+func (op Op[S, A, R]) SendDurable(ctx context.Context, to *Client[S], id string, arg A) error {
+	return op.store(ctx, to, id, arg)
+}
+
+// SendAt is SendDurable for a call that runs no earlier than at. To be able to cancel it, have the
+// entity set a reminder instead.
+func (op Op[S, A, R]) SendAt(ctx context.Context, to *Client[S], id string, at time.Time, arg A) error {
+	return op.store(ctx, to, id, arg, deliver.NotBefore(at))
+}
+
+func (op Op[S, A, R]) store(ctx context.Context, to *Client[S], id string, arg A, options ...deliver.Option) error {
+	t, m, err := op.message(ctx, arg)
+	if err != nil {
+		return err
+	}
+	return to.sendDurable(ctx, t, id, m, options...)
+}
+
+// CallDurable is SendDurable that waits for the method's result or error. Only panics and temporary
+// errors are retried. After deliver.ErrPending the call is stored and will run; repeat it with the
+// same key to get its result. It cannot be used inside a method.
+func (op Op[S, A, R]) CallDurable(ctx context.Context, to *Client[S], id string, arg A) (R, error) {
+	if to != nil {
+		to = &Client[S]{of: to.of, inbox: to.inbox, stores: true}
+	}
+	return op(ctx, to, id, arg)
+}
+
+// Remind calls the method on the current entity according to a schedule, replacing any reminder of
+// that name. The reminder is part of the current method's commit. It survives restarts and starts a
+// passivated entity. An invalid name or schedule fails the current method.
+func (op Op[S, A, R]) Remind(c Ctx, name string, when deliver.Schedule, arg A) {
+	t, m, err := op.message(c, arg)
+	if c.call.fail(err); err == nil {
+		c.call.remind(func(tx transaction) error { return t.delivery().Remind(tx, name, when, m) })
+	}
 }
 
 // After calls the method on the current entity after d, replacing any timer of that name. The

@@ -1,36 +1,65 @@
 package entity
 
 import (
+	"errors"
+	"fmt"
 	"time"
 
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
 
 // An Option changes how a type is encoded and stored.
-type Option func(*persist.Options)
+type Option func(*settings)
+
+type settings struct {
+	*persist.Options
+	backlog, attempts int
+}
+
+func (s settings) check(durable bool, db store.Store) error {
+	switch _, hasInbox := db.(store.Inbox); {
+	case s.backlog < 0 || s.attempts < 0:
+		return errors.New("the options Backlog and Attempts must not be negative")
+	case s.backlog == 0 && s.attempts == 0:
+	case !durable:
+		return fmt.Errorf("options Backlog and Attempts: %w", ErrNotDurable)
+	case !hasInbox:
+		return deliver.ErrNoInbox
+	}
+	return nil
+}
 
 // Event declares that events of type E are stored under name.
 func Event[E any](name string) Option {
-	return func(o *persist.Options) { o.Formats = append(o.Formats, persist.Event[E](name)) }
+	return func(o *settings) { o.Formats = append(o.Formats, persist.Event[E](name)) }
 }
 
 // Upcast converts an old event or state, stored under name, to its current type when it is read.
 func Upcast[Old, New any](name string, convert func(Old) New) Option {
-	return func(o *persist.Options) { o.Formats = append(o.Formats, persist.Upcast(name, convert)) }
+	return func(o *settings) { o.Formats = append(o.Formats, persist.Upcast(name, convert)) }
 }
 
 // StateName names the current version of the state. The default is "state".
-func StateName(name string) Option { return func(o *persist.Options) { o.StateName = name } }
+func StateName(name string) Option { return func(o *settings) { o.StateName = name } }
 
 // Codec sets the encoding of arguments, results, events and state. The default is [wire.CBOR].
-func Codec(c wire.Codec) Option { return func(o *persist.Options) { o.Codec = c } }
+func Codec(c wire.Codec) Option { return func(o *settings) { o.Codec = c } }
 
 // SnapshotEvery sets the number of events between snapshots: 1000 by default, negative for none.
-func SnapshotEvery(n int) Option { return func(o *persist.Options) { o.SnapshotEvery = n } }
+func SnapshotEvery(n int) Option { return func(o *settings) { o.SnapshotEvery = n } }
 
 // KeepEvents makes each snapshot delete all but the last n events. Zero, the default, keeps all.
-func KeepEvents(n int) Option { return func(o *persist.Options) { o.KeepEvents = n } }
+func KeepEvents(n int) Option { return func(o *settings) { o.KeepEvents = n } }
 
 // KeyTTL sets how long an idempotency key is remembered: 24 h by default, and at least 1 h.
-func KeyTTL(d time.Duration) Option { return func(o *persist.Options) { o.KeyTTL = d } }
+func KeyTTL(d time.Duration) Option { return func(o *settings) { o.KeyTTL = d } }
+
+// Backlog sets how many durable messages may wait for one entity. The default is 10,000.
+func Backlog(n int) Option { return func(o *settings) { o.backlog = n } }
+
+// Attempts sets how often a durable message may fail before it becomes a dead letter. The delay
+// between attempts doubles from 100 ms up to 30 s. The default is 10.
+func Attempts(n int) Option { return func(o *settings) { o.attempts = n } }

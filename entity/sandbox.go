@@ -8,14 +8,16 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
 
 // A Sandbox runs entities for unit tests, on a memory store and without a node or a network.
-// Encoding, recovery, deduplication and timers work as in a cluster. It works in testing/synctest.
+// Encoding, recovery, deduplication, timers, durable messages and reminders work as in a cluster.
+// It works in testing/synctest.
 type Sandbox struct {
-	node    sandboxNode
-	clients sync.Map
+	node   *sandboxNode
+	starts sync.Map // type name to the actor.Start of its latest declaration
 
 	mu     sync.Mutex
 	system *actor.System
@@ -23,40 +25,58 @@ type Sandbox struct {
 }
 
 type sandboxNode struct {
-	db   *store.Memory
-	done chan struct{}
+	db         *store.Memory
+	done       chan struct{}
+	components sync.Map
 }
 
-func (n sandboxNode) Name() string          { return "sandbox" }
-func (n sandboxNode) Store() store.Store    { return n.db }
-func (n sandboxNode) Log() *slog.Logger     { return slog.Default() }
-func (n sandboxNode) Done() <-chan struct{} { return n.done }
+func (n *sandboxNode) Name() string          { return "sandbox" }
+func (n *sandboxNode) Store() store.Store    { return n.db }
+func (n *sandboxNode) Log() *slog.Logger     { return slog.Default() }
+func (n *sandboxNode) Done() <-chan struct{} { return n.done }
+
+func (n *sandboxNode) ID() troupe.ID { return troupe.ID{UID: 1} }
+
+func (n *sandboxNode) Component(key any, create func() any) any {
+	v, ok := n.components.Load(key)
+	if !ok {
+		v, _ = n.components.LoadOrStore(key, create())
+	}
+	return v
+}
+
+// A sandboxOwner holds the only shard of a type.
+type sandboxOwner struct {
+	db     *store.Memory
+	tenure store.Tenure
+}
+
+func (o sandboxOwner) Owned() store.Tenure             { return o.tenure }
+func (o sandboxOwner) Claim(ctx context.Context) error { return o.db.Claim(ctx, o.tenure) }
+func (o sandboxOwner) Check(err error) error           { return err }
 
 // NewSandbox returns an empty Sandbox. The caller must call Close.
 func NewSandbox() *Sandbox {
 	return &Sandbox{
-		node:   sandboxNode{store.NewMemory(), make(chan struct{})},
+		node:   &sandboxNode{db: store.NewMemory(), done: make(chan struct{})},
 		system: actor.NewSystem(actor.Config{}), cells: map[[2]string]*actor.Cell[Message]{},
 	}
 }
 
 // In is [Type.Join] for a Sandbox.
 func (t *Type[S]) In(s *Sandbox) (*Client[S], error) {
-	h, err := newHost(t, s.node, troupe.ID{}, s.component)
+	h, err := newHost(t, s.node, troupe.ID{}, s.node.Component)
 	if err != nil {
 		return nil, err
 	}
 	defer close(h.joined)
+	tenure := store.Tenure{Shard: store.Shard{Cluster: s.node.Name(), Type: h.name, ID: "0"}, Epoch: store.Epoch{Term: 1}}
 	h.load = func(a *actor.Ctx[Message], j *persist.Journal[S]) (*persist.Entity[Message, S], error) {
-		return persist.RecoverAs(a, j, j.Singleton(1), a.Name())
+		return persist.RecoverAs(a, j, sandboxOwner{s.node.db, tenure}, a.Name())
 	}
-	door := &sandboxDoor{s, h.name, h.start}
-	return h.publish(&Client[S]{of: t, ref: func(id string) actor.Ref[Message] { return actor.NewRef[Message](door, id) }}), nil
-}
-
-func (s *Sandbox) component(key any, create func() any) any {
-	v, _ := s.clients.LoadOrStore(key, create())
-	return v
+	s.starts.Store(h.name, actor.Start[Message](h.start))
+	door := &sandboxDoor{s, h.name}
+	return h.publish(&Client[S]{of: t, ref: func(id string) actor.Ref[Message] { return actor.NewRef[Message](door, id) }}, s.node, door)
 }
 
 // Restart stops all entities and discards their queued messages. The next call to an entity
@@ -84,23 +104,46 @@ func (s *Sandbox) stop() {
 
 // A sandboxDoor starts the entities of one type on demand.
 type sandboxDoor struct {
-	in    *Sandbox
-	name  string
-	start actor.Start[Message]
+	in   *Sandbox
+	name string
 }
 
 func (d *sandboxDoor) Describe(id string) string { return d.name + "/" + id }
 
 func (d *sandboxDoor) Deliver(ctx context.Context, id string, m Message) error {
+	cell, err := d.cell(id)
+	if err != nil {
+		return err
+	}
+	return cell.Deliver(ctx, id, m)
+}
+
+func (d *sandboxDoor) Locate(string) (troupe.ID, error) { return d.in.node.ID(), nil }
+
+func (d *sandboxDoor) Offer(id string, m Message, receipt shard.LocalReceipt) bool {
+	cell, err := d.cell(id)
+	return err == nil && cell.DeliverWith(m, receipt) == nil
+}
+
+func (d *sandboxDoor) cell(id string) (cell *actor.Cell[Message], err error) {
 	s, key := d.in, [2]string{d.name, id}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.cells[key] == nil {
-		cell, err := actor.NewCell(s.system, actor.CellConfig[Message]{Name: id, Start: d.start, Options: []actor.Option{actor.Restart(-1)}})
-		if err != nil {
-			return err
-		}
-		s.cells[key] = cell
+		start, _ := s.starts.Load(d.name)
+		s.cells[key], err = actor.NewCell(s.system, actor.CellConfig[Message]{
+			Name: id, Start: start.(actor.Start[Message]), Options: []actor.Option{actor.Restart(-1)}, Ended: returnUnhandled,
+		})
 	}
-	return s.cells[key].Deliver(ctx, id, m)
+	return s.cells[key], err
+}
+
+func returnUnhandled(left []actor.Leftover[Message], _ actor.StopReason, err error) {
+	for _, l := range left {
+		if stored, ok := l.Receipt.(shard.LocalReceipt); ok {
+			stored.Returned(err)
+		} else if ask, ok := l.Message.reply.Promise(); ok {
+			ask.Reject(actor.Fated(actor.ErrNoReply, actor.NotHandled))
+		}
+	}
 }

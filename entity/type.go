@@ -19,6 +19,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 )
@@ -47,17 +48,19 @@ const DefaultTimeout = 30 * time.Second
 // A Type is a kind of entity whose state is an S. A new entity has the zero S. Declare all its
 // methods before the first Join.
 type Type[S any] struct {
-	model   persist.Model[S]
-	durable bool
-	methods map[string]method[S]
-	err     error
+	model    persist.Model[S]
+	settings settings
+	durable  bool
+	methods  map[string]method[S]
+	err      error
 }
 
 // InMemory declares entities that lose their state when they move, fail or are passivated.
 func InMemory[S any](name string, options ...Option) *Type[S] {
 	t := &Type[S]{model: persist.Model[S]{Name: name}, methods: map[string]method[S]{}}
+	t.settings.Options = &t.model.Options
 	for _, o := range options {
-		o(&t.model.Options)
+		o(&t.settings)
 	}
 	return t
 }
@@ -99,12 +102,17 @@ func (t *Type[S]) Join(n *troupe.Node, sharding ...Sharding) (*Client[S], error)
 	}
 	typ.Name, typ.Start, typ.Protocol = t.model.Name, h.start, protocol
 	typ.Backoff = cmp.Or(typ.Backoff, shard.Backoff{Max: 5 * time.Second, Wakes: true})
+	typ.FastFailover = typ.FastFailover || t.durable
 	defer close(h.joined)
 	entities, err := shard.Join(n, typ)
 	if err != nil {
 		return nil, err
 	}
-	return h.publish(&Client[S]{of: t, ref: entities.Ref, region: entities.Region()}), nil
+	return h.publish(&Client[S]{of: t, ref: entities.Ref, region: entities.Region()}, n, shard.LocalOf(entities))
+}
+
+func (t *Type[S]) delivery() deliver.Type[Message] {
+	return deliver.Type[Message]{Name: t.model.Name, Protocol: protocol, Backlog: t.settings.backlog, Attempts: t.settings.attempts}
 }
 
 // On returns the type's client on the node that runs a method, for calls between entities.

@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -56,10 +57,32 @@ func (e *Entity[M, S]) Sync() error { return e.gate.sync() }
 // If handler returns an error, its changes are undone. reply, which may be nil, receives the
 // handler's result or a duplicate's original result after the commit, possibly on another
 // goroutine. If the commit fails, the actor restarts and the message is normally handled again.
+//
+// For a message of package deliver, the commit also acknowledges it, and the result goes to its
+// sender in place of reply. handler is skipped if an earlier message must be retried first.
 func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error), reply func([]byte, error)) error {
+	d := delivery{inbox.Current(e.gate.actor)}
+	if d.Delivery == nil {
+		w, o, _ := e.handleOnce(cmd, handler)
+		o.reply = reply
+		return e.gate.hold(w, o)
+	}
+	// In this order: the delivery learns of a cancellation before the gate forgets it.
+	if cancelling := e.gate.cancelling(d.Reminder); !d.Begin() || cancelling {
+		return e.gate.hold(store.Write{After: e.image.seq}, output[M]{reply: d.settle, identified: true, transient: true})
+	}
+	defer d.countPanic()
+	w, o, duplicate := e.handleOnce(d.command(cmd), handler)
+	d.conclude(&w, o.data, o.err, duplicate)
+	o.reply, o.identified = d.settle, true
+	return e.gate.hold(w, o)
+}
+
+// handleOnce runs a handler unless its command is a duplicate. If the state becomes unusable, it
+// fails the gate, which then discards the result.
+func (e *Entity[M, S]) handleOnce(cmd Command, handler func(*Tx[S]) ([]byte, error)) (w store.Write, o output[M], duplicate bool) {
 	key, check := cmd.identify(e.gate.actor)
-	o := output[M]{reply: reply, identified: key != "", transient: cmd.Transient}
-	w := store.Write{After: e.image.seq}
+	w, o = store.Write{After: e.image.seq}, output[M]{identified: key != "", transient: cmd.Transient}
 	var earlier store.Result
 	_, err := e.gate.status()
 	if err == nil && check {
@@ -75,19 +98,13 @@ func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error),
 	if err != nil {
 		e.gate.abort(err)
 	}
-	if o.message, err = e.gate.actor.Defer(); err != nil {
-		e.gate.abort(err)
-		return err
-	}
 	if key != "" && earlier.Key == "" {
 		w.Results = e.results(cmd, key, &w, &o)
 	}
-	e.gate.submit(w, o)
-	return nil
+	return w, o, earlier.Key != ""
 }
 
-// results returns what must be stored to recognize a duplicate of the command. An ask that changed
-// nothing needs no record: it is redelivered only if its caller has seen no reply.
+// results returns what must be stored to recognize a duplicate of the command.
 func (e *Entity[M, S]) results(cmd Command, key string, w *store.Write, o *output[M]) []store.Result {
 	ttl := deliveryTTL
 	switch {
@@ -95,8 +112,8 @@ func (e *Entity[M, S]) results(cmd Command, key string, w *store.Write, o *outpu
 		return nil
 	case cmd.Key != "":
 		ttl = max(ttl, e.journal.model.KeyTTL)
-	case e.image.seq == w.After && len(o.effects) == 0 && o.message.IsAsk():
-		return nil
+	default:
+		o.readOnly = w.Empty() && len(o.effects) == 0
 	}
 	return []store.Result{{Key: key, Data: cmd.encodeResult(o.data, o.err), TTL: ttl}}
 }
@@ -122,8 +139,12 @@ func (e *Entity[M, S]) lookup(key string, filtered bool) (store.Result, error) {
 func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M]) (store.Write, error) {
 	unchanged := store.Write{After: e.image.seq}
 	tx := &Tx[S]{State: &e.image.state, model: e.journal.model, image: &e.image, write: unchanged}
+	tx.outbox = outbox{service: e.gate.inbox, typ: e.gate.ring.Type}
+	if e.gate.owner.Owned().Shard.ID != singletonShard {
+		tx.outbox.id = e.gate.actor.Name()
+	}
 	data, err := handler(tx)
-	if err = cmp.Or(tx.err, err, checkSize("reply", len(data), store.MaxValue-resultHeader)); err == nil {
+	if err = cmp.Or(tx.err, tx.outbox.err, err, checkSize("reply", len(data), store.MaxValue-resultHeader)); err == nil {
 		err = tx.finish(&e.gate.stream)
 	}
 	if o.err = err; err != nil {
@@ -132,7 +153,7 @@ func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M
 	for _, f := range tx.accept {
 		f()
 	}
-	o.data, o.effects = data, tx.effects
+	o.data, o.effects, tx.write.Mail = data, tx.effects, tx.outbox.mail
 	return tx.write, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -43,6 +44,7 @@ type output[M any] struct {
 	message    actor.Deferred[M]
 	identified bool // a second delivery would be recognized
 	transient  bool
+	readOnly   bool // nothing changed, and there is no idempotency key
 	effects    []func(context.Context)
 	reply      func([]byte, error)
 	data       []byte
@@ -52,6 +54,10 @@ type output[M any] struct {
 func (r *round[M]) merge(w store.Write, o output[M]) {
 	r.write.Events = append(r.write.Events, w.Events...)
 	r.write.Results = append(r.write.Results, w.Results...)
+	r.write.Mail.Merge(w.Mail)
+	for i := range w.Mail.Outbox {
+		r.bytes += inbox.Size(&w.Mail.Outbox[i])
+	}
 	r.write.Prune = max(r.write.Prune, w.Prune)
 	if w.Snapshot != nil {
 		if old := r.write.Snapshot; old != nil {
@@ -67,6 +73,19 @@ func (r *round[M]) merge(w store.Write, o output[M]) {
 	r.outputs = append(r.outputs, o)
 }
 
+// hold postpones the acknowledgement of the actor's current message, and submits its command.
+func (g *gate[M]) hold(w store.Write, o output[M]) (err error) {
+	if o.message, err = g.actor.Defer(); err != nil {
+		g.abort(err)
+		return err
+	}
+	if o.readOnly && o.message.IsAsk() {
+		w.Results = nil // it is redelivered only if its caller has seen no reply
+	}
+	g.submit(w, o)
+	return nil
+}
+
 // submit queues a command's changes, which may be none, and its output.
 func (g *gate[M]) submit(w store.Write, o output[M]) {
 	g.mu.Lock()
@@ -75,7 +94,7 @@ func (g *gate[M]) submit(w store.Write, o output[M]) {
 		g.mu.Unlock()
 		o.retry()
 		return
-	case g.flying == nil && w.Snapshot == nil && len(w.Events)+len(w.Results)+len(o.effects) == 0:
+	case g.flying == nil && w.Empty() && len(o.effects) == 0:
 		g.mu.Unlock()
 		g.release(o)
 		return
@@ -101,6 +120,9 @@ func (g *gate[M]) run(r *round[M]) error {
 		if err := g.commit(g.actor, r.write, r.bytes); err != nil {
 			g.discard(err)
 			return err
+		}
+		if !r.write.Mail.Empty() {
+			g.inbox.Committed(g.ring.Type, g.actor.Name(), r.write.Mail)
 		}
 		for _, o := range r.outputs {
 			g.release(o)
@@ -216,4 +238,12 @@ func (g *gate[M]) heldResult(key string) (store.Result, bool) {
 		}
 	}
 	return store.Result{}, false
+}
+
+// cancelling reports whether an uncommitted command has cancelled or replaced a reminder.
+func (g *gate[M]) cancelling(reminder string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.flying != nil && g.flying.write.Mail.Cancelled(reminder) ||
+		g.next != nil && g.next.write.Mail.Cancelled(reminder)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/batch"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -51,8 +52,10 @@ func (j *Journal[S]) Decode(r store.Record) (event any, err error) { return j.mo
 // token fences out earlier instances.
 func (j *Journal[S]) Singleton(token store.Token) store.Owner {
 	epoch := store.Epoch{Term: 1, N: uint64(token)}
-	return &leaseOwner{j.node.Store(), store.Tenure{Shard: j.ring.Shard("singleton"), Epoch: epoch}}
+	return &leaseOwner{j.node.Store(), store.Tenure{Shard: j.ring.Shard(singletonShard), Epoch: epoch}}
 }
+
+const singletonShard = "singleton"
 
 type leaseOwner struct {
 	state  store.State
@@ -78,6 +81,7 @@ type backend struct {
 	node       Node
 	ctx        context.Context // ends with the node
 	db         store.Journal
+	inbox      *inbox.Service // nil if the store has no inbox
 	ring       store.Ring
 	log        *slog.Logger
 	seed       maphash.Seed
@@ -93,6 +97,9 @@ func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
 	b := &backend{
 		node: n, ctx: ctx, db: db, ring: ring, log: n.Log().With(slog.String("type", ring.Type)),
 		seed: maphash.MakeSeed(), recoveries: make(chan struct{}, maxRecoveries),
+	}
+	if full, ok := n.(inbox.Node); ok {
+		b.inbox = inbox.Of(full)
 	}
 	for i := range b.writers {
 		b.writers[i] = newWriter(b)

@@ -20,9 +20,11 @@ import (
 // A Command identifies the message being handled. With the zero Command, only redeliveries are
 // deduplicated.
 type Command struct {
-	// Key is the caller's idempotency key. Its scope is one entity.
+	// Key is the caller's idempotency key. Its scope is one entity. The default for a durable
+	// message is its deliver.Key.
 	Key string
-	// Name and Payload must be the same whenever Key is, or the reply is [ErrKeyReused].
+	// Name and Payload must be the same whenever Key is, or the reply is [ErrKeyReused]. If both
+	// are unset, a durable message is compared as a whole.
 	Name    string
 	Payload []byte
 	// Transient marks a message that must not outlive this incarnation, such as a timer's.
@@ -93,12 +95,13 @@ func (c Command) decodeResult(data []byte) ([]byte, error) {
 // command's key. A retry then runs the handler again.
 const ErrTemporary = actor.Error("temporary failure")
 
-// temporary reports whether a handler failed on a timeout or an unanswered ask. Such an error is
-// not stored, so that a retry with the same key runs the handler again.
+// temporary reports whether a handler failed on a timeout, an unanswered ask or a full backlog.
+// Such an error is not stored, so that a retry with the same key runs the handler again.
 func temporary(err error) bool {
 	var ask *actor.AskError
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
-		errors.Is(err, store.ErrUnknown) || errors.Is(err, ErrTemporary) || errors.As(err, &ask)
+		errors.Is(err, store.ErrUnknown) || errors.Is(err, ErrTemporary) || errors.Is(err, store.ErrBacklog) ||
+		errors.As(err, &ask)
 }
 
 // A keyFilter has the hashes of all of an entity's idempotency keys, so that a new key needs no

@@ -21,7 +21,7 @@ const (
 )
 
 func (s *stream) commit(ctx context.Context, w store.Write, bytes int) error {
-	if len(w.Events) == 0 && len(w.Results) == 0 && w.Snapshot == nil {
+	if w.Empty() {
 		return nil
 	}
 	target := w.Prune

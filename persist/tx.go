@@ -20,6 +20,7 @@ type Tx[S any] struct {
 	image   *image[S]
 	write   store.Write
 	bytes   int
+	outbox  outbox
 	effects []func(context.Context)
 	accept  []func()
 	deleted bool
@@ -56,8 +57,25 @@ func (tx *Tx[S]) emit(event any) error {
 	return nil
 }
 
-// Delete erases the entity's events and state if the handler succeeds. The next command sees the
-// zero state. The ID and the sequence number stay stored, and so do results until they expire.
+// Post adds an encoded message to the command's commit, or fails the command with err. Use it
+// through deliver.Type.Post and Remind.
+func (tx *Tx[S]) Post(m store.Message, err error) error {
+	if err == nil {
+		err = tx.outbox.post(m)
+	}
+	tx.outbox.err = cmp.Or(tx.outbox.err, err)
+	return err
+}
+
+// CancelReminder deletes the named reminder, if it exists and the handler succeeds. It does not run
+// after this command, even if it is already due.
+func (tx *Tx[S]) CancelReminder(name string) {
+	tx.err = cmp.Or(tx.err, store.CheckReminder(name))
+	tx.outbox.cancel(name)
+}
+
+// Delete erases the entity's events, state and reminders if the handler succeeds. The next command
+// sees the zero state. The ID and the sequence number stay stored, and so do unexpired results.
 func (tx *Tx[S]) Delete() { tx.deleted = true }
 
 // AfterCommit runs f once the command has succeeded and is durable, before its reply. A crash may
@@ -81,6 +99,7 @@ func (tx *Tx[S]) finish(s *stream) (err error) {
 			return err
 		}
 		*im = fresh
+		tx.outbox.cancel(store.AllReminders)
 		tx.snapshot(tombstone, nil)
 	case m.Apply == nil:
 		return tx.saveState()

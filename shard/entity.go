@@ -100,6 +100,10 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 	had := len(left)
 	left = s.r.typ.withoutStop(left)
 	for _, m := range left {
+		if offered, ok := m.Receipt.(LocalReceipt); ok {
+			offered.Returned(err)
+			continue
+		}
 		p := message[M]{id: e.id, m: m.Message, receipt: receiptOf[M](m.Receipt)}
 		if d, ok := m.Receipt.(*deposit); ok {
 			p.size = d.size

@@ -31,7 +31,7 @@ var (
 		Name: "counter", Apply: func(c *counter, _ any) { c.N++ },
 		Options: persist.Options{Formats: []persist.Format{persist.Event[event]("event")}, SnapshotEvery: -1},
 	}
-	counters = entity.EventSourced(model.Name, model.Apply, func(o *persist.Options) { *o = model.Options })
+	counters = entity.EventSourced(model.Name, model.Apply, entity.Event[event]("event"), entity.SnapshotEvery(-1))
 	emit     = entity.Method(counters, "emit", func(s *counter, c entity.Ctx, n int) (int, error) {
 		for range n {
 			c.Emit(event{payload})

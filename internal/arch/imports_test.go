@@ -84,8 +84,10 @@ var rules = []rule{
 	{at: "shard/internal/control", may: ". actor internal/drops internal/wake shard/internal/authority shard/internal/coordinator shard/internal/envelope shard/internal/protocol shard/internal/region transport"},
 	{at: "shard/internal/transfer", may: ". shard/internal/control shard/internal/envelope transport"},
 	{at: "shard", may: ". actor internal/drops internal/layout internal/member internal/node/remote placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/ring shard/internal/shardid shard/internal/transfer internal/window store transport wire"},
-	{at: "persist", may: "actor internal/batch internal/drops shard store wire"},
-	{at: "entity", may: ". actor internal/drops persist shard store wire"},
+	{at: "internal/inbox", may: ". actor internal/batch internal/drops store transport wire"},
+	{at: "deliver", may: ". actor internal/inbox shard store wire", libs: "github.com/netresearch/go-cron"},
+	{at: "persist", may: "actor internal/inbox internal/batch internal/drops shard store wire"},
+	{at: "entity", may: ". actor deliver internal/drops persist shard store wire"},
 	{at: "manage", may: "internal/member internal/seldom actor . shard"},
 
 	// For tests only: nothing above imports them.

@@ -1,0 +1,49 @@
+package entity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/troupe-go/troupe/deliver"
+)
+
+// ErrNotDurable means that a durable message or a reminder involves an in-memory type.
+const ErrNotDurable = Error("entity: the type is not durable")
+
+// A durableMessage is a call on its way to the store.
+type durableMessage struct {
+	to      deliver.Type[Message]
+	inbox   *deliver.Inbox[Message]
+	from    *call // the sending method, if any
+	message Message
+	options []deliver.Option
+}
+
+func newDurableMessage[S any](ctx context.Context, t *Type[S], c *Client[S], m Message, options ...deliver.Option) (d durableMessage, err error) {
+	d.from, err = c.prepare(ctx, t, &m)
+	switch {
+	case err != nil:
+		return d, err
+	case !t.durable:
+		return d, fmt.Errorf("%w: %s", ErrNotDurable, t.model.Name)
+	case c.inbox == nil:
+		return d, deliver.ErrNoInbox
+	}
+	options, m.Key = append(options, deliver.Key(m.Key)), ""
+	return durableMessage{t.delivery(), c.inbox, d.from, m, options}, nil
+}
+
+func (d durableMessage) send(ctx context.Context, id string) error {
+	if posted, err := d.from.post(func(tx transaction) error { return d.to.Post(tx, id, d.message, d.options...) }); posted {
+		return err
+	}
+	return d.inbox.Send(ctx, id, d.message, d.options...)
+}
+
+func (d durableMessage) ask(ctx context.Context, id string) ([]byte, error) {
+	if d.from != nil && d.from.running() {
+		return nil, errors.New("entity: a method cannot wait for a durable call; use SendDurable, and have the recipient send its result back")
+	}
+	return d.inbox.AskEncoded(ctx, id, d.message, d.options...)
+}

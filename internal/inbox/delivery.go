@@ -1,0 +1,124 @@
+package inbox
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Delivery is one attempt to handle a stored message. It is the message's receipt in the mailbox.
+//
+// Package persist calls Begin before the handler, Acknowledge or Fail after it, and Settle once
+// everything that the handler saw is durable.
+type Delivery struct {
+	*store.Message
+	// Next returns the occurrence of a repeating reminder that follows now, or 0. It may be nil.
+	Next func(now time.Time) int64
+
+	round *round
+	index int
+
+	// The round's lock guards the rest while the entity holds the delivery.
+	state deliveryState
+	err   error
+	final bool // err would recur, so the message is not retried
+	next  int64
+	reply []byte
+}
+
+type deliveryState uint8
+
+const (
+	offered deliveryState = iota
+	skipped
+	begun
+	settled // acknowledged or cancelled
+	failed
+)
+
+const replyTTL = time.Hour
+
+var errUnhandled = errors.New("the behavior returned or panicked without calling persist.Entity.Handle")
+
+// Current returns the delivery that an actor is handling, or nil for any other message.
+func Current(c context.Context) *Delivery {
+	cell, ok := actor.Current(c).(interface{ Receipt() actor.Receipt })
+	if !ok {
+		return nil
+	}
+	d, _ := cell.Receipt().(*Delivery)
+	return d
+}
+
+// Begin reports whether the handler may run: no earlier message has failed or been passed over, and
+// this is not a reminder whose cancellation is committed.
+func (d *Delivery) Begin() bool {
+	r := d.round
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.broken = r.broken || r.begun != d.index; r.broken {
+		d.state = skipped
+		return false
+	}
+	r.begun++
+	d.state, d.next = begun, 1 // unless it is acknowledged, the inbox must be read again
+	return d.Reminder == "" || !r.cancelled[d.Reminder] && !r.cancelled[store.AllReminders]
+}
+
+func (d *Delivery) ack() store.Ack {
+	if d.next = 0; d.Next != nil {
+		d.next = d.Next(time.Now())
+	}
+	return store.Ack{Position: d.Position, Next: d.next}
+}
+
+// Acknowledge adds the acknowledgement to w and, for an ask, the reply.
+func (d *Delivery) Acknowledge(w *store.Write, data []byte, err error) {
+	w.Mail.Acks = append(w.Mail.Acks, d.ack())
+	if d.ReplyTo != "" {
+		d.reply = encodeReply(data, err)
+		w.Results = append(w.Results, store.Result{Key: replyPrefix + d.ReplyTo, Data: d.reply, TTL: replyTTL})
+	}
+}
+
+// Fail records that the handler failed. With final, the message becomes a dead letter at once.
+func (d *Delivery) Fail(err error, final bool) {
+	d.round.mu.Lock()
+	defer d.round.mu.Unlock()
+	d.err, d.final, d.round.broken = err, final, true
+}
+
+// Settle makes the result count, and sends the reply.
+func (d *Delivery) Settle() {
+	if d.reply != nil {
+		d.round.queue.service.link.reply(d.ReplyTo, d.reply)
+	}
+	d.round.mu.Lock()
+	defer d.round.mu.Unlock()
+	if d.err != nil {
+		d.state = failed
+	} else if d.state == begun {
+		d.state = settled
+	}
+}
+
+// Handled implements actor.Receipt.
+func (d *Delivery) Handled() { d.end(failed, errUnhandled) }
+
+// Returned implements shard.LocalReceipt.
+func (d *Delivery) Returned(err error) { d.end(skipped, err) }
+
+// end releases the delivery. The arguments apply if Begin was never called.
+func (d *Delivery) end(state deliveryState, err error) {
+	r := d.round
+	defer r.open.Done()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if d.state == offered {
+		d.state, d.err = state, err
+	}
+	r.broken = r.broken || d.state != settled
+}

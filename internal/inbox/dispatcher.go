@@ -1,0 +1,180 @@
+package inbox
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/batch"
+	"github.com/troupe-go/troupe/store"
+)
+
+// Limits of one type on one node. Work beyond them stays in the store.
+const (
+	maxReaders   = 1 << 16
+	maxWorkers   = 1 << 13
+	maxHeldBytes = 256 << 20
+)
+
+var errMemory = errors.New("too many bytes of messages are in mailboxes")
+
+// A dispatcher schedules the reading of inboxes, one round at a time for each entity.
+type dispatcher struct {
+	queue *Queue
+	reads batch.Queue[*read]
+	held  atomic.Int64 // bytes of the pages in use
+
+	mu      sync.Mutex
+	readers map[string]*reader
+	ready   []*reader // waiting for a worker
+	workers int
+}
+
+// A reader is an entity that may have messages now or soon.
+type reader struct {
+	entity  string
+	due     int64 // of the next round; 0 for none
+	backoff int64 // no round starts before this time
+	stalls  int   // consecutive rounds without progress
+	problem error // why the last of them made none, if known
+	forward bool  // wake the owner, if that is another node
+	timer   *time.Timer
+	round   *round // nil unless ready or running
+}
+
+type read struct {
+	entity string
+	page   store.MessagePage
+	bytes  int64
+	err    error
+}
+
+func (d *dispatcher) init(q *Queue) {
+	d.queue, d.readers, d.reads.Run = q, map[string]*reader{}, d.receive
+}
+
+func (d *dispatcher) wake(entity string, due int64, forward bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r := d.readers[entity]
+	if r == nil {
+		if len(d.readers) >= maxReaders {
+			d.queue.service.drops.Add("busy")
+			return
+		}
+		r = &reader{entity: entity}
+		d.readers[entity] = r
+	}
+	r.forward = r.forward || forward
+	if r.due == 0 || due < r.due {
+		r.due = due
+		d.scheduleLocked(r)
+	}
+}
+
+// scheduleLocked starts the reader's next round, sets its timer or forgets it.
+func (d *dispatcher) scheduleLocked(r *reader) {
+	if r.round != nil || d.readers[r.entity] != r {
+		return
+	}
+	if r.timer != nil {
+		r.timer.Stop()
+	}
+	if r.due == 0 || !soon(r.due) || d.queue.service.ctx.Err() != nil {
+		delete(d.readers, r.entity)
+		return
+	}
+	if wait := max(r.due, r.backoff) - now(); wait > 0 {
+		r.timer = time.AfterFunc(time.Duration(wait)*time.Microsecond, func() {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			r.backoff = 0 // even if the clock was set back
+			d.scheduleLocked(r)
+		})
+		return
+	}
+	r.due, r.round = 0, &round{queue: d.queue, entity: r.entity}
+	if d.workers >= maxWorkers {
+		d.ready = append(d.ready, r)
+		return
+	}
+	d.workers++
+	go func() {
+		for next := r; next != nil; {
+			next = d.finish(next, next.round.run())
+		}
+	}()
+}
+
+// finish records the outcome of a round and returns the worker's next reader, if any.
+func (d *dispatcher) finish(r *reader, o outcome) (next *reader) {
+	d.mu.Lock()
+	forward := r.forward && o.moved
+	r.round, r.due, r.forward = nil, earliest(r.due, o.due), r.forward || o.local
+	if !o.stalled {
+		r.stalls, r.problem = 0, nil
+	} else {
+		r.stalls++
+		o.backoff = backoff(r.stalls, 2*time.Millisecond, scanEvery)
+	}
+	if o.problem != nil {
+		r.problem = o.problem
+	}
+	r.backoff = now() + o.backoff.Microseconds()
+	d.scheduleLocked(r)
+	if len(d.ready) == 0 {
+		d.workers--
+	} else {
+		next, d.ready = d.ready[0], d.ready[1:]
+	}
+	d.mu.Unlock()
+	if forward {
+		d.queue.wake(r.entity, 0, true)
+	}
+	return next
+}
+
+// cancel keeps a round from delivering reminders that it read before they were cancelled.
+func (d *dispatcher) cancel(entity string, names []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if r := d.readers[entity]; r != nil && r.round != nil {
+		r.round.cancel(names)
+	}
+}
+
+func (d *dispatcher) problem(entity string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if r := d.readers[entity]; r != nil {
+		return r.problem
+	}
+	return nil
+}
+
+func (d *dispatcher) receive(reads []*read) {
+	entities := make([]string, len(reads))
+	for i, r := range reads {
+		entities[i] = r.entity
+	}
+	var pages []store.MessagePage
+	s, err := d.queue.service, errMemory
+	if d.held.Load() < maxHeldBytes {
+		err = s.request("receive", func(ctx context.Context) (err error) {
+			pages, err = s.db.Receive(ctx, d.queue.ring, entities, now())
+			return err
+		})
+	}
+	for i, r := range reads {
+		if r.err = err; err != nil {
+			continue
+		}
+		r.page = pages[i]
+		for j := range r.page.Messages {
+			r.bytes += int64(Size(&r.page.Messages[j]))
+		}
+		d.held.Add(r.bytes)
+	}
+}

@@ -1,0 +1,112 @@
+package inbox
+
+import (
+	"hash/crc32"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A frame is a wake-up or, if ReplyTo is set, a reply.
+type frame struct {
+	Type    string
+	Entity  []byte
+	Due     int64
+	ReplyTo string
+	Reply   []byte
+}
+
+// A link exchanges frames with other nodes. A lost frame is made up for by polling.
+type link struct {
+	service *Service
+	node    *troupe.Node // nil without a network
+	port    *troupe.Port
+	frames  *wire.Value[frame]
+	asks    sync.Map // reply address to chan []byte
+	asked   atomic.Uint64
+}
+
+func (l *link) open() (err error) {
+	if l.node, _ = l.service.node.(*troupe.Node); l.node == nil {
+		return nil
+	}
+	if l.frames, err = wire.NewValue[frame]("frame", nil); err == nil {
+		l.port, err = l.node.Open("troupe.inbox", l)
+	}
+	return err
+}
+
+func (l *link) send(to troupe.ID, f frame) {
+	data, err := l.frames.Append(nil, &f)
+	if err != nil || l.port.Send(to, l.port.Lane(crc32.ChecksumIEEE(f.Entity)), data) != nil {
+		l.service.drops.Add("link")
+	}
+}
+
+// Receive implements troupe.PortHandler.
+func (l *link) Receive(_ troupe.ID, _ transport.Lane, payload []byte) {
+	f, _, err := l.frames.Decode(payload)
+	if q := l.service.queue(f.Type); err == nil && q != nil {
+		q.wake(string(f.Entity), f.Due, false)
+	} else if err != nil || !l.resolve(f.ReplyTo, f.Reply) {
+		l.service.drops.Add("no recipient")
+	}
+}
+
+// addressPrefix starts the reply addresses of a node.
+func addressPrefix(id troupe.ID) string { return strconv.FormatUint(uint64(id.UID), 16) + "/" }
+
+func (l *link) expect() (address string, replies chan []byte) {
+	address, replies = addressPrefix(l.service.node.ID())+strconv.FormatUint(l.asked.Add(1), 16), make(chan []byte, 1)
+	l.asks.Store(address, replies)
+	return address, replies
+}
+
+func (l *link) forget(address string) { l.asks.Delete(address) }
+
+func (l *link) resolve(address string, reply []byte) bool {
+	replies, ok := l.asks.LoadAndDelete(address)
+	if ok {
+		replies.(chan []byte) <- reply
+	}
+	return ok
+}
+
+func (l *link) reply(address string, reply []byte) {
+	if address == "" || l.resolve(address, reply) || l.node == nil {
+		return
+	}
+	for _, m := range l.node.View().Members {
+		if strings.HasPrefix(address, addressPrefix(m.ID)) {
+			l.send(m.ID, frame{ReplyTo: address, Reply: reply})
+			return
+		}
+	}
+	l.service.drops.Add("no recipient")
+}
+
+// A reply is stored under replyPrefix and its address: a byte that is 1 for an error, and the
+// result or error. The prefix sorts before that of idempotency keys.
+const replyPrefix = "ask:"
+
+func encodeReply(data []byte, err error) []byte {
+	if err != nil {
+		return wire.AppendError([]byte{1}, err)
+	}
+	return append([]byte{0}, data...)
+}
+
+func decodeReply(reply []byte) ([]byte, error) {
+	switch {
+	case len(reply) == 0:
+		return nil, wire.ErrUndecodable
+	case reply[0] != 0:
+		return nil, wire.DecodeError(reply[1:])
+	}
+	return reply[1:], nil
+}

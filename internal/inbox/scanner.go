@@ -1,0 +1,132 @@
+package inbox
+
+import (
+	"context"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	scanEvery    = time.Second
+	lookahead    = 3 * scanEvery // later messages are not kept in memory
+	scanPage     = 5000
+	recountEvery = 5 * time.Second // of dead letters
+	maxCounted   = 1 << 17         // entities of a type whose backlog one scan counts
+)
+
+// soon reports whether a time is close enough to need a timer.
+func soon(due int64) bool { return due <= now()+lookahead.Microseconds() }
+
+// A Status describes the stored messages of one type in the whole cluster.
+type Status struct {
+	Pending     int       // due and not yet handled
+	Oldest      time.Time // since when one of those is due
+	Entity      string    // its recipient
+	Problem     error     // why that one waits, if this node knows
+	DeadLetters int
+	Open        bool // this node delivers the type
+
+	full map[string]int // the backlog of each entity that is at its limit
+}
+
+// A scanner lists the messages that are due soon, for all types with one query. It finds what
+// wake-ups have missed, and measures the backlog.
+type scanner struct {
+	service *Service
+	status  atomic.Pointer[map[string]*Status]
+	recount atomic.Bool
+
+	dead    map[string]int
+	counted time.Time
+}
+
+func (sc *scanner) last() map[string]*Status {
+	if all := sc.status.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+func (sc *scanner) run() {
+	for pause := scanEvery / 10; sc.service.sleep(pause); {
+		began := time.Now()
+		pause = scanEvery
+		if all := sc.scan(); all != nil {
+			sc.complete(all)
+			sc.status.Store(&all)
+			pause = min(max(pause, 3*time.Since(began)), 10*scanEvery) // spares a database with a large backlog
+		}
+	}
+}
+
+// scan returns nil if the store fails.
+func (sc *scanner) scan() map[string]*Status {
+	s, all, at := sc.service, map[string]*Status{}, now()
+	for after := (store.Position{}); ; {
+		var page []store.Message
+		if s.request("scan", func(ctx context.Context) (err error) {
+			page, err = s.db.Pending(ctx, s.cluster, after, at+lookahead.Microseconds(), scanPage)
+			return err
+		}) != nil {
+			return nil
+		}
+		for _, m := range page {
+			if q := s.queue(m.Type); q != nil {
+				q.wake(m.Entity, m.Due, false)
+			}
+			if after = m.Position; m.Due <= at {
+				statusOf(all, m.Type).add(m)
+			}
+		}
+		if len(page) < scanPage {
+			return all
+		}
+	}
+}
+
+func statusOf(all map[string]*Status, typ string) *Status {
+	if all[typ] == nil {
+		all[typ] = &Status{full: map[string]int{}}
+	}
+	return all[typ]
+}
+
+func (st *Status) add(m store.Message) {
+	if since := time.UnixMicro(max(m.Due, m.Sent)); st.Pending == 0 || since.Before(st.Oldest) {
+		st.Oldest, st.Entity = since, m.Entity
+	}
+	st.Pending++
+	if m.Due == 0 && (len(st.full) < maxCounted || st.full[m.Entity] > 0) {
+		st.full[m.Entity]++
+	}
+}
+
+// complete adds dead letters and this node's own knowledge to a scan.
+func (sc *scanner) complete(all map[string]*Status) {
+	s := sc.service
+	if sc.recount.Swap(false) || time.Since(sc.counted) >= recountEvery {
+		_ = s.request("count dead letters", func(ctx context.Context) error { // logged; the old counts stay
+			dead, err := s.db.CountDeadLetters(ctx, s.cluster)
+			if err == nil {
+				sc.dead, sc.counted = dead, time.Now()
+			}
+			return err
+		})
+	}
+	for typ, n := range sc.dead {
+		statusOf(all, typ).DeadLetters = n
+	}
+	for typ := range s.queues.Range {
+		statusOf(all, typ.(string)).Open = true
+	}
+	for typ, st := range all {
+		limit := defaultBacklog
+		if q := s.queue(typ); q != nil {
+			limit, st.Problem = q.limits.Backlog, q.dispatcher.problem(st.Entity)
+		}
+		maps.DeleteFunc(st.full, func(_ string, n int) bool { return n < limit })
+	}
+}

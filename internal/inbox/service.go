@@ -1,0 +1,167 @@
+// Package inbox moves durable messages from senders to the store, and from the store to entities.
+// Packages deliver and persist are its typed ends.
+//
+// The store is the only queue. Wake-ups, timers and the periodic scan are hints that make an
+// entity's owner read it, so any of them may be lost or repeated. A message takes effect once
+// because the commit that handles it also deletes it, and is refused if it is already gone.
+package inbox
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/store"
+)
+
+// Errors that package deliver exports.
+const (
+	ErrNoInbox    = actor.Error("deliver: troupe.Config.Store is nil or does not implement store.Inbox")
+	ErrDeadLetter = actor.Error("deliver: the message became a dead letter")
+	ErrPending    = actor.Error("deliver: the message is stored but has no reply yet")
+)
+
+const storeTimeout = 10 * time.Second
+
+// A Node is what a Service needs of its node. Only a *troupe.Node reaches other nodes.
+type Node interface {
+	ID() troupe.ID
+	Name() string
+	Store() store.Store
+	Log() *slog.Logger
+	Done() <-chan struct{}
+	Component(key any, create func() any) any
+}
+
+// A Service is one node's part in durable messaging. It ends with the node.
+type Service struct {
+	db       store.Inbox
+	cluster  string
+	node     Node
+	ctx      context.Context
+	warnings *drops.Log
+	drops    drops.Counter[string]
+	queues   sync.Map // type name to *Queue
+	link     link
+	scanner  scanner
+	start    func() error
+}
+
+type serviceKey struct{}
+
+// Of returns the node's Service, or nil if its store is not a store.Inbox.
+func Of(n Node) *Service {
+	db, ok := n.Store().(store.Inbox)
+	if !ok {
+		return nil
+	}
+	return n.Component(serviceKey{}, func() any {
+		ctx, cancel := context.WithCancel(context.Background())
+		s := &Service{db: db, cluster: n.Name(), node: n, ctx: ctx, warnings: drops.NewLog(n.Log())}
+		s.link.service, s.scanner.service = s, s
+		s.start = sync.OnceValue(func() error {
+			go s.scanner.run()
+			return s.link.open()
+		})
+		go func() {
+			<-n.Done()
+			cancel()
+		}()
+		return s
+	}).(*Service)
+}
+
+// Open starts to deliver the messages of an entity type. A second call returns the same Queue.
+func (s *Service) Open(typ string, host Host, limits Limits) (*Queue, error) {
+	if err := s.start(); err != nil {
+		return nil, err
+	}
+	q, _ := s.queues.LoadOrStore(typ, newQueue(s, typ, host, limits))
+	return q.(*Queue), nil
+}
+
+func (s *Service) queue(typ string) *Queue {
+	v, _ := s.queues.Load(typ)
+	q, _ := v.(*Queue)
+	return q
+}
+
+// Admit validates a new message, and refuses it if the last scan found its type's backlog full.
+// The store cannot refuse a message in an outbox, so for those it also checks the recipient.
+func (s *Service) Admit(m *store.Message, outbox bool) error {
+	if err := m.Check(); err != nil {
+		return err
+	}
+	if q := s.queue(m.Type); q != nil {
+		if _, err := q.host.Locate(m.Entity); err != nil {
+			return err
+		}
+	}
+	switch st := s.scanner.last()[m.Type]; {
+	case st == nil || m.Reminder != "":
+	case st.Pending+st.DeadLetters >= maxTypeBacklog:
+		return fmt.Errorf("%w: type %s has %d pending messages and %d dead letters", store.ErrBacklog, m.Type, st.Pending, st.DeadLetters)
+	case outbox && m.Due == 0 && st.full[m.Entity] > 0:
+		return fmt.Errorf("%w: %s %.80q has %d messages", store.ErrBacklog, m.Type, m.Entity, st.full[m.Entity])
+	}
+	return nil
+}
+
+// Committed wakes the recipients of an entity's outbox. The caller must treat the cancelled
+// reminders as uncommitted until it returns.
+func (s *Service) Committed(typ, entity string, mail store.Mail) {
+	if q := s.queue(typ); q != nil && len(mail.Cancels) > 0 {
+		q.dispatcher.cancel(entity, mail.Cancels)
+	}
+	for _, m := range mail.Outbox {
+		if q := s.queue(m.Type); q != nil {
+			q.wake(m.Entity, m.Due, true)
+		}
+	}
+}
+
+// Status returns the result of the last scan, by type. The caller must not change it.
+func (s *Service) Status() map[string]*Status { return s.scanner.last() }
+
+// Drops counts the wake-ups and replies that were left to polling.
+func (s *Service) Drops() map[string]uint64 { return s.drops.Read() }
+
+// request makes one call to the store.
+func (s *Service) request(what string, f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(s.ctx, storeTimeout)
+	defer cancel()
+	err := f(ctx)
+	if err != nil && !store.Refused(err) && s.ctx.Err() == nil {
+		s.warnings.Warn("inbox request failed; retrying", what, slog.Any("error", err))
+	}
+	return err
+}
+
+func (s *Service) sleep(d time.Duration) (running bool) {
+	select {
+	case <-time.After(d):
+		return true
+	case <-s.ctx.Done():
+		return false
+	}
+}
+
+// backoff doubles first for each try after the first, up to limit.
+func backoff(tries int, first, limit time.Duration) time.Duration {
+	return min(first<<min(max(tries-1, 0), 20), limit)
+}
+
+func now() int64 { return time.Now().UnixMicro() }
+
+// earliest returns the earlier of two times, where 0 means never.
+func earliest(a, b int64) int64 {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
+}

@@ -1,0 +1,52 @@
+package shard
+
+import (
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+)
+
+// A Local hands messages to the entities that run on this node, without routing or buffering. It
+// is extension API for packages that keep the messages elsewhere until they are handled.
+type Local[M any] struct{ r *router[M] }
+
+// LocalOf returns the Local of a type.
+func LocalOf[M any](e *Entities[M]) Local[M] { return Local[M]{e.r} }
+
+// A LocalReceipt follows a message given to [Local.Offer]. Exactly one of its methods is called,
+// and must not block.
+type LocalReceipt interface {
+	actor.Receipt
+	// Returned means that the entity stopped first. err is set if it failed.
+	Returned(err error)
+}
+
+// Locate returns the node that owns an entity. If none is known, it returns the zero ID and has the
+// shard allocated. An error means that the ID is invalid.
+func (l Local[M]) Locate(id string) (owner troupe.ID, err error) {
+	s, err := l.r.slotOf(id)
+	if err != nil {
+		return owner, err
+	}
+	if rt := s.direct.Load(); rt != nil {
+		return rt.home, nil
+	}
+	l.r.wantNumbered(s.number)
+	return owner, nil
+}
+
+// Offer puts m in an entity's mailbox, starting the entity if necessary. It reports false if the
+// shard is not open on this node or the entity cannot take a message now.
+func (l Local[M]) Offer(id string, m M, receipt LocalReceipt) bool {
+	s, err := l.r.slotOf(id)
+	if err != nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rt := s.direct.Load()
+	if rt == nil || rt.host == nil || l.r.ended.Load() {
+		return false
+	}
+	e, err := rt.host.entity(id)
+	return err == nil && e.pending.Load() == nil && e.cell.Load().DeliverWith(m, receipt) == nil
+}
