@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/discover"
 	"github.com/troupe-go/troupe/internal/gossip"
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/node/bootstrap"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
@@ -60,7 +61,8 @@ type Config struct {
 	Contacts discover.Seeds
 	// RequiredContacts is how many nodes, including this one, are needed to bootstrap a cluster.
 	// More than half of the started nodes rules out a second cluster. It defaults to a majority of
-	// a [discover.Static] list, is required for other contacts, and is unused with a Store.
+	// a [discover.Static] list and to 1 for a [discover.Registry], is required for other contacts,
+	// and is unused with a Store.
 	RequiredContacts int
 	// Roles this node has: entity types and rules may ask for one. A role does
 	// not start with "dc-" and has no space or comma. At most 64, of 255 bytes each.
@@ -317,6 +319,8 @@ func (c Config) resolveContacts(s *settings, problem func(format string, args ..
 		problem("RequiredContacts is %d, and there are no Contacts to count: set them, or leave it out", c.RequiredContacts)
 	case c.RequiredContacts > 0 && c.Store != nil:
 		problem("RequiredContacts is %d, and the Store chooses the bootstrap node: leave it out", c.RequiredContacts)
+	case bootstrap.Complete(c.Contacts):
+		s.RequiredContacts = max(c.RequiredContacts, 1)
 	case c.RequiredContacts == 0 && c.Contacts != nil && c.Store == nil && !isStatic:
 		problem("RequiredContacts must say how many nodes are needed to bootstrap: use more than half of those that are started")
 	case isStatic:

@@ -40,6 +40,9 @@ func (n *Node) Why() Why {
 	for _, more := range [][]Wait{n.pause.Waits(), n.discovery.Waits(), certificateWaits(links.Certificate), n.progress.Waits()} {
 		w.Waits = append(w.Waits, more...)
 	}
+	if n.cfg.ownLeases { // discovery reports a failing Store
+		w.Waits = append(w.Waits, n.lease.Waits()...)
+	}
 	w.Waits = append(w.Waits, n.Blocked()...)
 	return w
 }

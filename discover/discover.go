@@ -28,6 +28,16 @@ type Seeds interface {
 	Find(ctx context.Context) ([]Address, error)
 }
 
+// A Registry is a source that can list every running node, such as an orchestrator's API. A cluster
+// is then bootstrapped only when all listed nodes have answered that they are in none, so a
+// partition cannot cause a second one, and no number of required contacts is needed.
+type Registry interface {
+	Seeds
+	// Complete reports whether Find returns each running node exactly once, never from a stale
+	// cache. The result must not change.
+	Complete() bool
+}
+
 // Static is a list of host:port that never changes.
 type Static []string
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -69,6 +70,7 @@ type nodeFlags struct {
 	listen, seeds        string
 	role, style, downing string
 	tls                  transport.TLS
+	k8sAccount, nodeName string
 	secretFile           string
 	store, placement     string
 	level                slog.Level
@@ -101,9 +103,11 @@ func (f *nodeFlags) addressFlags(i int) {
 func (f *nodeFlags) clusterFlags() {
 	s, h := f.set.Section("cluster"), &f.opts.house
 	s.StringVar(&h.Cluster.Name, "cluster", "dadbot", "`name` of the cluster")
-	s.StringVar(&f.seeds, "seeds", strings.Join(defaultSeeds(), ","), "`addresses` of nodes to join through; the first founds the cluster. Or where to look them up: dns:NAME:PORT or srv:NAME")
+	s.StringVar(&f.seeds, "seeds", strings.Join(defaultSeeds(), ","), "`addresses` of nodes to join through; the first founds the cluster. Or where to look them up: dns:NAME:PORT, srv:NAME or k8s:SELECTOR")
 	f.set.AllowList("seeds")
 	s.IntVar(&h.Cluster.RequiredContacts, "required-contacts", 0, "how many nodes must find each other before one of them founds the cluster, no seed being special; more than half of all")
+	s.StringVar(&f.k8sAccount, "k8s-account", "", "`directory` with token, ca.crt and namespace for -seeds k8s: (default: the pod's service account)")
+	s.StringVar(&f.nodeName, "name", "", "`name` of this node in chats and logs (default: node-I)")
 	f.storeFlag(s)
 	s.StringVar(&h.Cluster.Scheme, "scheme", "troupe", "`scheme` of addresses in the management API")
 	f.placementFlags(s)
@@ -127,8 +131,9 @@ func (f *nodeFlags) managementFlags() {
 
 func (f *nodeFlags) resolverFlags() {
 	s, c := f.set.Section("split-brain-resolver"), &f.opts.house.Cluster
-	s.StringVar(&f.downing, "downing", "", "who survives a partition: keep-majority, static-quorum:N, keep-oldest, keep-oldest:down-if-alone, down-all, or with a -store lease-majority (default keep-majority, with a -store lease-majority)")
+	s.StringVar(&f.downing, "downing", "", "who survives a partition: keep-majority, static-quorum:N, keep-oldest, keep-oldest:down-if-alone, down-all, or with a -store or k8s seeds lease-majority (default: lease-majority where possible, else keep-majority)")
 	s.BoolVar(&c.Downing.DryRun, "downing-dry-run", false, "decide who survives a partition and tell it, but down nobody")
+	s.BoolVar(&c.NoFastFailover, "no-fast-failover", false, "with a -store, do not let the others evict this node after 3 s of silence")
 	s.BoolVar(&c.NoCrashDetection, "no-crash-detection", false, "wait for silence instead; for networks that refuse connections in the name of living nodes")
 }
 
@@ -220,14 +225,17 @@ func (f *nodeFlags) seedList() []string {
 	return seeds
 }
 
-// looksUp tells whether the seeds are to be found in DNS.
+// looksUp tells whether the seeds are to be found in DNS or Kubernetes.
 func (f *nodeFlags) looksUp() bool {
 	kind, _, _ := strings.Cut(f.seeds, ":")
-	return kind == "dns" || kind == "srv"
+	return kind == "dns" || kind == "srv" || kind == "k8s"
 }
 
 // contacts are nil where the seeds are a list whose first one founds.
 func (f *nodeFlags) contacts() (discover.Seeds, error) {
+	if selector, ok := strings.CutPrefix(f.seeds, "k8s:"); ok {
+		return f.pods(selector)
+	}
 	required := f.opts.house.Cluster.RequiredContacts
 	switch {
 	case required == 0 && !f.looksUp():
@@ -247,6 +255,7 @@ func (f *nodeFlags) apply() error {
 	h := &f.opts.house
 	f.opts.level = new(slog.LevelVar)
 	f.opts.level.Set(f.level)
+	f.opts.name = cmp.Or(f.nodeName, f.opts.name)
 	h.Name = f.opts.name
 	h.Cluster.Listen = f.listen
 	h.Cluster.Seeds = f.seedList()

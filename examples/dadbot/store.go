@@ -41,7 +41,7 @@ func (f *nodeFlags) checkStore() (err error) {
 	c := f.opts.house.Cluster
 	_, lease := c.Downing.Strategy.(sbr.LeaseMajority)
 	switch {
-	case f.store == "" && lease:
+	case f.store == "" && lease && c.Leases == nil:
 		return badUsage("-downing %s needs a database that all nodes share: name it with -store", f.downing)
 	case f.store == "":
 		return nil

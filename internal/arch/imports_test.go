@@ -51,6 +51,7 @@ var rules = []rule{
 	{at: "store/sqlite", may: "store store/internal/puts", libs: "github.com/ncruces/go-sqlite3 github.com/pressly/goose/v3 golang.org/x/sys"},
 	{at: "store/postgres", may: "store store/internal/puts", libs: "github.com/jackc/pgx/v5 github.com/pressly/goose/v3"},
 	{at: "store/postgres/postgrestest", may: "store store/postgres", libs: "github.com/jackc/pgx/v5"},
+	{at: "k8s", may: "discover internal/wake store"},
 	{at: "internal/node", may: "internal/drops internal/gossip internal/member transport"},
 	{at: "internal/node/pause", may: "internal/member internal/membership internal/node transport"},
 	{at: "internal/node/mux", may: "actor internal/member internal/node internal/node/pause internal/wake transport"},
@@ -93,6 +94,7 @@ var rules = []rule{
 	// For tests only: nothing above imports them.
 	{at: "internal/member/membertest", may: "internal/member"},
 	{at: "internal/vectortest"},
+	{at: "internal/servertest", may: "transport/certtest"},
 	{at: "internal/sim", may: "internal/member internal/margin internal/phi internal/gossip internal/membership sbr"},
 	{at: "shard/internal/shardsim", may: "internal/member placement " +
 		"internal/lease store shard/internal/protocol shard/internal/coordinator shard/internal/region shard/internal/ring"},

@@ -27,7 +27,8 @@ func (m *Machine) joinContacts(in JoinContacts) {
 		return
 	}
 	m.join.required, m.join.only = min(in.Required, maxSeeds), in.ID
-	m.join.dualStack = in.DualStack
+	m.join.dualStack, m.join.unanimous = in.DualStack, in.Unanimous
+	m.join.unlisted = !slices.Contains(in.Contacts, m.cfg.Self.Address)
 	m.listSeeds(in.Contacts)
 	if m.phase == idle {
 		m.ask()
@@ -76,7 +77,8 @@ func (m *Machine) agree() {
 	m.join.seeds = slices.DeleteFunc(m.join.seeds, func(s seed) bool { return !s.listed && !m.looksToo(s) })
 	votes, required := m.votes()
 	switch {
-	case m.choice() != m.cfg.Self.Address || votes < required:
+	case m.choice() != m.cfg.Self.Address || votes < required,
+		m.join.unanimous && (m.join.unlisted || votes <= len(m.join.seeds)):
 		m.join.agreed = time.Time{}
 	case m.join.agreed.IsZero():
 		m.join.agreed = m.now

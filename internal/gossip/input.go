@@ -44,6 +44,7 @@ type (
 	JoinContacts struct {
 		Contacts  []member.Address
 		Required  int
+		Unanimous bool             // bootstrap only if this node is listed and all contacts have chosen it
 		DualStack bool             // a node may be listed by both an IPv4 and an IPv6 address
 		ID        member.ClusterID // the only one to join; zero for any
 	}

@@ -21,6 +21,8 @@ type joining struct {
 	// Of those who found together: see contacts.go.
 	required  int
 	dualStack bool
+	unanimous bool
+	unlisted  bool      // this node is not among the contacts
 	agreed    time.Time // since when this node is the one to found; zero: it is not
 }
 

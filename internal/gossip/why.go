@@ -56,6 +56,12 @@ func (m *Machine) asks() member.Wait {
 		w.Why = "this node looks for members in the store, and may bootstrap the cluster when the store has had none for a while: " +
 			"after the end of all nodes about 20 s"
 		w.Act = "if it lasts, see in this node's log what the store answers, and in that of the nodes below why they do not let it in"
+	case m.join.unanimous && m.join.unlisted:
+		w.Why += fmt.Sprintf("; it cannot bootstrap one, because discovery does not list its address %v", m.cfg.Self.Address)
+		w.Act = "check the selector, and advertise the address by which this node is listed"
+	case m.join.unanimous:
+		w.Why += fmt.Sprintf("; one is bootstrapped when all listed nodes, and at least %d, agree that there is none", m.join.required)
+		w.Act = "repair the nodes that do not answer, or delete them if they have stopped"
 	case m.join.way == byContacts:
 		w.Why += fmt.Sprintf("; the one with the lowest address bootstraps one if %d agree that there is none", m.join.required)
 		w.Act = "start as many nodes as must agree, or see why they do not answer each other"

@@ -2,11 +2,13 @@ package nodetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -120,4 +122,38 @@ func TestFirstSeedBehindASidecar(t *testing.T) {
 			}
 		}
 	}
+}
+
+type registry struct {
+	discover.Static
+	failing *atomic.Bool
+}
+
+func (registry) Complete() bool { return true }
+
+func (r registry) Find(ctx context.Context) ([]discover.Address, error) {
+	if r.failing.Load() {
+		return nil, errors.New("permission denied")
+	}
+	return r.Static.Find(ctx)
+}
+
+func TestRegistryBootstrapsOnlyWhenAllListedNodesAgree(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		r := registry{discover.Static{"n1:2552", "n2:2552", "n3:2552"}, new(atomic.Bool)}
+		use := func(c *troupe.Config) { c.Seeds, c.Contacts = nil, r }
+		nodes := []*troupe.Node{w.startWith("n1", use), w.startWith("n2", use)}
+		wantWaiting := func(text string) {
+			time.Sleep(20 * time.Second)
+			if why := nodes[0].Why(); why.Status != 0 || !strings.Contains(why.String(), text) {
+				t.Fatalf("want no cluster because of %q:\n%s", text, why)
+			}
+		}
+		wantWaiting("all listed nodes")
+		r.failing.Store(true)
+		nodes = append(nodes, w.startWith("n3", use))
+		wantWaiting("permission denied")
+		r.failing.Store(false)
+		w.sees(20*time.Second, nodes, nodes)
+	})
 }

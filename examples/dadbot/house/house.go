@@ -70,7 +70,7 @@ func Open(ctx context.Context, c Config) (*House, error) {
 	}
 	dads, err := shard.Join(n, shard.Type[dad.Msg]{
 		Name: TypeName, Start: start, Protocol: dad.Protocol,
-		Shards: c.Shards, Role: DadRole, Ring: c.ring(), Idle: idle(c.Dad),
+		Shards: c.Shards, Role: DadRole, Ring: c.ring(), Idle: idle(c.Dad), FastFailover: c.Cluster.Store != nil,
 	})
 	if err != nil {
 		n.Kill()

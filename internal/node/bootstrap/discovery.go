@@ -88,7 +88,11 @@ func (n *Discovery) Close(ctx context.Context, crash bool) {
 // seekContacts tells the membership which contacts there are.
 func (n *Discovery) seekContacts(ctx context.Context) time.Duration {
 	found := n.listed(ctx)
-	_ = n.Submit(ctx, gossip.JoinContacts{Contacts: found, Required: n.cfg.RequiredContacts, DualStack: n.Dynamic()}) // fails only at the end
+	in := gossip.JoinContacts{Contacts: found, Required: n.cfg.RequiredContacts, DualStack: n.Dynamic(), Unanimous: Complete(n.cfg.Contacts)}
+	if in.Unanimous && n.lastError != "" { // an outdated list is good for joining only
+		in.Contacts = slices.DeleteFunc(slices.Clone(found), func(a member.Address) bool { return a == n.Self.Address })
+	}
+	_ = n.Submit(ctx, in) // fails only at the end
 	if _, joined := n.View().SelfMember(); joined {
 		return recheckEvery
 	}
@@ -114,6 +118,12 @@ func (n *Discovery) listed(ctx context.Context) []member.Address {
 	}
 	n.contacts, n.lastError = n.withoutAliases(found), ""
 	return n.contacts
+}
+
+// Complete reports whether contacts lists every running node.
+func Complete(contacts discover.Seeds) bool {
+	r, ok := contacts.(discover.Registry)
+	return ok && r.Complete()
 }
 
 // Dynamic reports whether contacts are looked up, so that a node may appear under two addresses.

@@ -34,7 +34,8 @@ type Client struct {
 	cancel  context.CancelFunc
 	work    sync.WaitGroup
 
-	returning atomic.Int32 // how many answers are being given back
+	returning atomic.Int32                // how many answers are being given back
+	failure   atomic.Pointer[member.Wait] // nil: the lease can be read
 	history   leaseHistory
 
 	// Owned by the owner goroutine.
@@ -250,6 +251,7 @@ func (a *Client) Watch(paused func() bool) {
 // Observe keeps track of the downing lease while all members are reachable.
 func (a *Client) Observe(ctx context.Context, paused func() bool) {
 	h, err := a.holder(ctx, leaseTry)
+	a.report(err)
 	if err != nil || paused() {
 		return
 	}
@@ -260,6 +262,31 @@ func (a *Client) Observe(ctx context.Context, paused func() bool) {
 		}
 	}
 	a.history.observe(h)
+}
+
+func (a *Client) report(err error) {
+	if err == nil || a.ctx.Err() != nil {
+		a.failure.Store(nil)
+		return
+	}
+	w := &member.Wait{
+		What: member.WaitStore, Since: time.Now(), Why: "cannot read the downing lease: " + err.Error(),
+		Act: "restore access: until then a partition stops the smaller side and pauses the larger one",
+	}
+	if before := a.failure.Load(); before != nil {
+		w.Since = before.Since
+	} else {
+		a.env.Log.Warn("cannot read the downing lease", slog.Any("error", err))
+	}
+	a.failure.Store(w)
+}
+
+// Waits reports that the lease cannot be read.
+func (a *Client) Waits() []member.Wait {
+	if w := a.failure.Load(); w != nil && !a.env.IsEnding() {
+		return []member.Wait{*w}
+	}
+	return nil
 }
 
 // Answered steps the core with an answer.

@@ -1,0 +1,11 @@
+# Create the secret dadbot-link first; see docs/operations/kubernetes.md.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+  - rbac.yaml
+  - deployment.yaml
+  - service.yaml
+images:
+  - name: dadbot
+    newName: dadbot
+    newTag: dev
