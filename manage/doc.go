@@ -11,6 +11,8 @@
 //	GET    /cluster/shards/{type}      the shards of one type that live here
 //	GET    /cluster/shards/{type}/stats  those of all nodes, each of which is asked
 //	GET    /cluster/shards/{type}/slow   entities here that are at one message for ?over= (1s), and its type
+//	GET    /projections                the lag and progress of each projection, read from the store
+//	GET    /projections/{name}         one of them
 //	GET    /bootstrap/seed-nodes       whom a new node can join through
 //	GET    /ready                      may traffic come?
 //	GET    /alive                      should the process go on?
@@ -26,6 +28,7 @@
 //	DELETE /cluster/members/{address}  it leaves
 //	PUT    /cluster                    operation=prepare-for-full-shutdown
 //	PUT    /cluster/shards/{type}/{shard}  operation=Move and to=A, or Release
+//	PUT    /projections/{name}         operation=Pause, Resume, Rebuild or Retire
 //	PUT    /loglevel/slog              ?level=L
 //
 // Responses come from local snapshots, and a change does not wait for gossip. The stats and entity

@@ -106,6 +106,8 @@ func (h *handler) route(path string) target {
 		return target{read: h.domainEvents}
 	case "/bootstrap/seed-nodes":
 		return target{read: h.seedNodes}
+	case "/projections":
+		return routeProjections(h.node, "")
 	case "/why":
 		return target{read: h.why}
 	case "/ready", "/alive", "/startup":
@@ -121,6 +123,9 @@ func (h *handler) route(path string) target {
 			return func(w http.ResponseWriter, r *http.Request) { serve(w, r, sent) }
 		}
 		return target{read: on(h.member), writes: writes{http.MethodPut: on(h.changeMember), http.MethodDelete: on(h.deleteMember)}}
+	}
+	if sent, ok := strings.CutPrefix(path, "/projections/"); ok {
+		return routeProjections(h.node, unescape(sent))
 	}
 	if sent, ok := strings.CutPrefix(path, "/cluster/shards/"); ok {
 		return h.routeShards(sent)

@@ -191,6 +191,7 @@ func (b *bank) run(restartDatabase func() error) {
 		if got.Balance != b.balance[id].Load() || got.Seq != b.events[id].Load() || got.Seq == 0 {
 			b.t.Errorf("account %d is %+v; acknowledged: balance %d, %d payments", id, got, b.balance[id].Load(), b.events[id].Load())
 		}
+		b.checkStatement(fmt.Sprint(id))
 	}
 }
 

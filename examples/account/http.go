@@ -60,7 +60,7 @@ func statusOf(err error) int {
 	switch {
 	case errors.Is(err, errFunds):
 		return http.StatusConflict
-	case errors.Is(err, errBody), errors.Is(err, errAmount), errors.Is(err, entity.ErrKeyReused):
+	case errors.Is(err, errBody), errors.Is(err, errAfter), errors.Is(err, errAmount), errors.Is(err, entity.ErrKeyReused):
 		return http.StatusBadRequest
 	case errors.Is(err, persist.ErrUnreadable):
 		return http.StatusInternalServerError

@@ -21,6 +21,7 @@ type nodeOptions struct {
 	cluster      troupe.Config
 	sharding     entity.Sharding
 	database     nodeapp.Database
+	databaseURL  string
 }
 
 func parseNode(i int, args []string) (o nodeOptions, err error) {
@@ -49,6 +50,7 @@ func parseNode(i int, args []string) (o nodeOptions, err error) {
 		return o, nodeapp.BadUsage("-placement %q is unknown: use coordinator or ring", *placement)
 	}
 	o.cluster.Seeds = strings.Fields(strings.ReplaceAll(*seeds, ",", " "))
+	o.databaseURL = *database
 	o.database, err = nodeapp.ParseStore(*database)
 	return o, err
 }
@@ -67,6 +69,11 @@ func runNode(ctx context.Context, o nodeOptions) (err error) {
 	if err := errors.Join(apiErr, err); err != nil {
 		return err
 	}
+	db, err := nodeapp.OpenSQL(o.databaseURL)
+	if err != nil {
+		return fmt.Errorf("-store: %w", err)
+	}
+	defer db.Close()
 	node, err := troupe.Start(opening, o.cluster)
 	if err != nil {
 		return nodeapp.OpenError(o.cluster.Listen, err)
@@ -76,11 +83,15 @@ func runNode(ctx context.Context, o nodeOptions) (err error) {
 	if err != nil {
 		return err
 	}
+	handler, err := withStatements(opening, routes(client), node, client, db)
+	if err != nil {
+		return err
+	}
 	ops, err := manage.Handler(node, manage.Options{})
 	if err != nil {
 		return err
 	}
-	servers.Serve(api, routes(client), node.Log())
+	servers.Serve(api, handler, node.Log())
 	servers.Serve(management, ops, node.Log())
 	node.Log().Info("serving", "http", api.Addr(), "manage", management.Addr())
 	select {

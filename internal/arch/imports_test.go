@@ -89,7 +89,8 @@ var rules = []rule{
 	{at: "deliver", may: ". actor internal/inbox shard store wire", libs: "github.com/netresearch/go-cron"},
 	{at: "persist", may: "actor internal/inbox internal/batch internal/drops shard store wire"},
 	{at: "entity", may: ". actor deliver internal/drops persist shard store wire"},
-	{at: "manage", may: "internal/member internal/seldom actor . shard"},
+	{at: "projection", may: ". actor internal/drops persist shard store wire"},
+	{at: "manage", may: "projection internal/member internal/seldom actor . shard"},
 
 	// For tests only: nothing above imports them.
 	{at: "internal/member/membertest", may: "internal/member"},

@@ -1,0 +1,60 @@
+package projection
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Source is an event-sourced type on a node: an *entity.Client or a *persist.Journal.
+type Source interface{ Feed() *persist.Feed }
+
+// An Event is a committed event. Entity and Seq identify it.
+type Event struct {
+	Entity string // the ID as stored: always valid text; see [store.EntityKey]
+	Seq    int64
+	Name   string    // under which it is stored
+	Value  any       // decoded and upcast
+	Time   time.Time // of its commit, by the database's clock; zero from [Events]
+}
+
+func feedOf(s Source) (*persist.Feed, error) {
+	if s == nil || s.Feed() == nil {
+		return nil, ErrNoEvents
+	}
+	return s.Feed(), nil
+}
+
+func decode(feed *persist.Feed, e store.ShardEvent) (Event, error) {
+	value, err := feed.Decode(e.Record)
+	if err != nil {
+		return Event{}, fmt.Errorf("decode event %d of %.80q: %w", e.Seq, e.Entity, err)
+	}
+	return Event{e.Entity, e.Seq, e.Name, value, e.Time}, nil
+}
+
+// Events returns the stored events of one entity after a sequence number, without activating it.
+// It ends after the last one or the first error.
+func Events(ctx context.Context, source Source, id string, after int64) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		feed, err := feedOf(source)
+		if err != nil {
+			yield(Event{}, err)
+			return
+		}
+		key := store.EntityKey(id)
+		for record, err := range feed.Records(ctx, id, after) {
+			var e Event
+			if err == nil {
+				e, err = decode(feed, store.ShardEvent{Record: record, Entity: key})
+			}
+			if !yield(e, err) || err != nil {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package projection
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Handler updates a read model. Workers call it concurrently, each for its own entities, with
+// batches of up to 1,000 events or about 1 MiB.
+//
+// After an error or a panic the events are retried with backoff, in smaller batches. An event that
+// keeps failing blocks its own shard only. It is never skipped; return nil to ignore it.
+type Handler struct {
+	newSink func(p *Projection, worker int) sink
+	resets  bool
+}
+
+// A sink is one worker's connection to a read model.
+type sink interface {
+	// open fences out earlier workers. It returns the sink's offsets, or nil if it stores none.
+	open(ctx context.Context, generation int64, epoch store.Epoch) (map[string]int64, error)
+	// apply handles the events up to the offsets. If uncertain is set, open must be called again.
+	apply(ctx context.Context, events []Event, offsets []store.Offset) (uncertain bool, err error)
+	// reset empties the read model for a new generation.
+	reset(ctx context.Context, generation int64) error
+}
+
+// AtLeastOnce returns a handler whose offsets are saved in the node's store after handle returns.
+// A crash or an error repeats events, so handle must be idempotent. reset empties the read model
+// for [Projection.Rebuild], and may be nil.
+func AtLeastOnce(handle func(context.Context, []Event) error, reset func(context.Context) error) Handler {
+	if handle == nil {
+		return Handler{}
+	}
+	return Handler{func(*Projection, int) sink { return funcSink{handle, reset} }, reset != nil}
+}
+
+type funcSink struct {
+	handle  func(context.Context, []Event) error
+	onReset func(context.Context) error
+}
+
+func (funcSink) open(context.Context, int64, store.Epoch) (none map[string]int64, err error) {
+	return none, nil
+}
+
+func (s funcSink) apply(ctx context.Context, events []Event, _ []store.Offset) (bool, error) {
+	if len(events) == 0 {
+		return false, nil
+	}
+	return false, guard(func() error { return s.handle(ctx, events) })
+}
+
+func (s funcSink) reset(ctx context.Context, _ int64) error {
+	return guard(func() error { return s.onReset(ctx) })
+}
+
+// guard turns a panic in application code into an error.
+func guard(f func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+		}
+	}()
+	return f()
+}

@@ -1,0 +1,151 @@
+package projection
+
+import (
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A progress holds a worker's offsets and decides what it reads next. It does no I/O.
+type progress struct {
+	cursors map[string]*cursor
+	queue   []*cursor // shards that may have unread events, longest waiting first
+	unsaved map[string]store.Offset
+}
+
+type cursor struct {
+	store.Offset // Head is from the last scan
+	queued       bool
+	limit        int // if positive, the shard has failed and is read alone, this many events at a time
+	backoff      time.Duration
+	retryAt      time.Time
+}
+
+// A read is a request for events. Its shards are out of the queue until handled or failed.
+type read struct {
+	after []store.Offset
+	limit int
+}
+
+func newProgress() *progress {
+	return &progress{cursors: map[string]*cursor{}, unsaved: map[string]store.Offset{}}
+}
+
+func nextBackoff(d time.Duration) time.Duration {
+	return min(max(2*d, 100*time.Millisecond), 5*time.Second)
+}
+
+// wake queues a shard. One that no scan has seen is new, and starts at position 0.
+func (p *progress) wake(shard string) {
+	if p.cursors[shard] == nil {
+		p.cursors[shard] = &cursor{Offset: store.Offset{Shard: shard}}
+	}
+	if c := p.cursors[shard]; !c.queued {
+		c.queued, p.queue = true, append(p.queue, c)
+	}
+}
+
+// observe takes a stored offset. A sink's positions, if not nil, override all others.
+func (p *progress) observe(stored store.Offset, sink map[string]int64) {
+	c := p.cursors[stored.Shard]
+	if c == nil {
+		c = &cursor{Offset: stored}
+		p.cursors[c.Shard] = c
+	}
+	if c.Head = stored.Head; sink != nil {
+		c.Position = sink[c.Shard]
+	}
+	if c.Offset != stored {
+		p.unsaved[c.Shard] = c.Offset
+	}
+	if c.Position < c.Head || c.Failure != "" {
+		p.wake(c.Shard)
+	}
+}
+
+// next returns the healthy shards or one failed shard, whichever has waited longer.
+func (p *progress) next(now time.Time) read {
+	r, alone := read{limit: store.MaxPage}, false
+	p.queue = slices.DeleteFunc(p.queue, func(c *cursor) bool {
+		if alone || len(r.after) == store.MaxPage || now.Before(c.retryAt) || c.limit > 0 && len(r.after) > 0 {
+			return false
+		}
+		if alone = c.limit > 0; alone {
+			r.limit = c.limit
+		}
+		c.queued, r.after = false, append(r.after, c.Offset)
+		return true
+	})
+	return r
+}
+
+// delay returns how long until next has work, up to longest.
+func (p *progress) delay(now time.Time, longest time.Duration) time.Duration {
+	for _, c := range p.queue {
+		longest = min(longest, c.retryAt.Sub(now))
+	}
+	return max(longest, 0)
+}
+
+// complete returns how many of the leading shards were read to their end.
+func (r read) complete(pages [][]store.ShardEvent) int {
+	events, size := 0, 0
+	for i, page := range pages {
+		for _, e := range page {
+			events, size = events+1, size+len(e.Data)
+		}
+		if events >= r.limit || size >= store.PageBytes {
+			return i
+		}
+	}
+	return len(pages)
+}
+
+// reached returns the offsets that change if the pages are handled.
+func (r read) reached(pages [][]store.ShardEvent) (changed []store.Offset) {
+	complete := r.complete(pages)
+	for i, o := range r.after[:min(complete+1, len(pages))] {
+		if n := len(pages[i]); n > 0 {
+			o.Position = pages[i][n-1].Position
+		}
+		if i < complete { // anything else up to Head was deleted before the projection needed it
+			o.Position = max(o.Position, o.Head)
+		}
+		if o.Failure = ""; o != r.after[i] {
+			changed = append(changed, o)
+		}
+	}
+	return changed
+}
+
+func (p *progress) handled(r read, pages [][]store.ShardEvent) {
+	for _, o := range r.reached(pages) {
+		c := p.cursors[o.Shard]
+		c.Offset, c.backoff, p.unsaved[o.Shard] = o, 0, o
+		if c.limit *= 2; c.limit >= store.MaxPage {
+			c.limit = 0
+		}
+	}
+	complete := r.complete(pages)
+	for _, o := range r.after[:complete] {
+		p.cursors[o.Shard].limit = 0
+	}
+	if rest := r.after[complete:]; len(rest) > 0 {
+		for _, o := range rest[1:] {
+			p.wake(o.Shard)
+		}
+		p.wake(rest[0].Shard) // last, so that a busy shard cannot starve the others
+	}
+}
+
+// failed isolates the shards of a failed batch, so that retries narrow down to the failing event.
+func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, now time.Time) {
+	for i, o := range r.after {
+		if c := p.cursors[o.Shard]; len(pages[i]) > 0 {
+			c.Failure, c.limit, c.backoff = reason, 1, nextBackoff(c.backoff)
+			c.retryAt, p.unsaved[c.Shard] = now.Add(c.backoff), c.Offset
+		}
+		p.wake(o.Shard)
+	}
+}

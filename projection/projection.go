@@ -1,0 +1,210 @@
+// Package projection builds read models from the events of an entity type.
+//
+// Call [Join] on every node. Workers spread over the cluster then pass all events of the type to a
+// handler, each entity's in order: [AtLeastOnce] to any destination, or [ExactlyOnce] in a SQL
+// transaction. [Events] reads the history of a single entity.
+package projection
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store"
+)
+
+// Errors of this package.
+const (
+	ErrNoEvents    = actor.Error("projection: the source is not an event-sourced type")
+	ErrUnsupported = actor.Error("projection: the store does not implement store.Projections")
+	ErrNotFound    = actor.Error("projection: not found")
+	ErrNoRebuild   = actor.Error("projection: cannot be rebuilt")
+)
+
+const (
+	maxWorkers   = 256
+	storeTimeout = 10 * time.Second
+)
+
+// A Config declares a projection. It must be the same on all nodes.
+type Config struct {
+	// Name identifies the offsets in the cluster. A new name starts from the first stored event.
+	// It has up to 100 letters, digits, dots, hyphens and underscores.
+	Name string
+	// Handler is made by [AtLeastOnce] or [ExactlyOnce].
+	Handler Handler
+	// Workers is the number of concurrent handler calls in the cluster, at most 256. It cannot
+	// change under one Name. Default 4.
+	Workers int
+	// Role limits the workers to nodes with that role. Default: all nodes.
+	Role string
+	// Timeout is the deadline of one batch or reset. Default 30 s.
+	Timeout time.Duration
+}
+
+var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
+
+func (c Config) check() error {
+	switch {
+	case !validName.MatchString(c.Name):
+		return errors.New("the name must have 1 to 100 letters, digits, dots, - and _, and start with a letter or digit")
+	case c.Handler.newSink == nil:
+		return errors.New("the handler, its function or its database is nil")
+	case c.Workers < 1 || c.Workers > maxWorkers:
+		return fmt.Errorf("%d workers: use 1 to %d", c.Workers, maxWorkers)
+	case c.Timeout < time.Millisecond:
+		return fmt.Errorf("timeout %v is less than 1 ms", c.Timeout)
+	}
+	return nil
+}
+
+// A Projection is one node's handle on a projection. Its methods act on the whole cluster and are
+// safe for concurrent use.
+type Projection struct {
+	config  Config
+	id      store.ProjectionID
+	node    *troupe.Node
+	db      store.Projections
+	feed    *persist.Feed
+	workers *pool
+}
+
+// Join registers a projection in the node's store and lets the node run some of its workers. From
+// then on, deleted events are retained until the projection has handled them, or until [Retire].
+func Join(n *troupe.Node, source Source, c Config) (*Projection, error) {
+	c.Workers, c.Timeout = cmp.Or(c.Workers, 4), cmp.Or(c.Timeout, 30*time.Second)
+	p := &Projection{config: c, id: store.ProjectionID{Cluster: n.Name(), Name: c.Name}, node: n}
+	if err := p.join(source); err != nil {
+		return nil, fmt.Errorf("join projection %.100q: %w", c.Name, err)
+	}
+	return p, nil
+}
+
+func (p *Projection) join(source Source) (err error) {
+	if p.feed, err = feedOf(source); err != nil {
+		return err
+	}
+	p.db, err = storeOf(p.node)
+	if err := cmp.Or(err, p.config.check()); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	defer cancel()
+	err = p.db.RegisterProjection(ctx, store.Projection{ProjectionID: p.id, Type: p.feed.Ring().Type, Workers: p.config.Workers})
+	if errors.Is(err, store.ErrConflict) {
+		return fmt.Errorf("to change the source or Workers, use a new name: %w", err)
+	} else if err != nil {
+		return err
+	}
+	if p.workers, err = startPool(p); err == nil {
+		monitorOf(p.node).add(p)
+	}
+	return err
+}
+
+func storeOf(n *troupe.Node) (store.Projections, error) {
+	if db, ok := n.Store().(store.Projections); ok {
+		return db, nil
+	}
+	return nil, ErrUnsupported
+}
+
+// Status is a projection's saved progress. Head minus Position is the number of unread events.
+type Status = store.ProjectionState
+
+// List returns the status of all projections in the node's cluster.
+func List(ctx context.Context, n *troupe.Node) ([]Status, error) {
+	db, err := storeOf(n)
+	if err != nil {
+		return nil, err
+	}
+	return db.ListProjections(ctx, n.Name())
+}
+
+// Status reads the progress from the store, where workers save it up to four times a second.
+func (p *Projection) Status(ctx context.Context) (Status, error) {
+	all, err := List(ctx, p.node)
+	i := slices.IndexFunc(all, func(s Status) bool { return s.ProjectionID == p.id })
+	if err != nil || i < 0 {
+		return Status{}, cmp.Or[error](err, ErrNotFound)
+	}
+	return all[i], nil
+}
+
+// Pause stops the projection until Resume, even across restarts, and waits for running handlers.
+// If ctx ends during that wait, the pause still takes effect.
+func (p *Projection) Pause(ctx context.Context) error {
+	if err := p.db.SetProjectionMode(ctx, p.id, store.ProjectionPaused); err != nil {
+		return err
+	}
+	if err := p.workers.reload(ctx, 0); err != nil {
+		return fmt.Errorf("projection %s is paused, but a handler may still be running: %w", p.id.Name, err)
+	}
+	return nil
+}
+
+// Resume continues a paused or retired projection from its offsets.
+func (p *Projection) Resume(ctx context.Context) error {
+	defer p.workers.notify()
+	return p.db.SetProjectionMode(ctx, p.id, store.ProjectionRunning)
+}
+
+// Rebuild starts over in the background: all workers stop, the handler's reset function runs, and
+// the stored events are handled again. A paused projection does so when it is resumed. Rebuild
+// returns [ErrNoRebuild] if there is no reset function or the source deletes its old events.
+func (p *Projection) Rebuild(ctx context.Context) error {
+	switch {
+	case !p.config.Handler.resets:
+		return fmt.Errorf("%w: its handler has no reset function", ErrNoRebuild)
+	case p.feed.Prunes():
+		return fmt.Errorf("%w: KeepEvents deletes the old events of %s", ErrNoRebuild, p.feed.Ring().Type)
+	}
+	defer p.workers.notify()
+	return p.db.RewindProjection(ctx, p.id)
+}
+
+// CatchUp waits until all events committed before the call have been handled. It polls the store,
+// so use it in tests and deployments rather than for every request.
+func (p *Projection) CatchUp(ctx context.Context) error {
+	offsets, err := p.db.Offsets(ctx, p.id)
+	heads := make(map[string]int64, len(offsets))
+	for _, o := range offsets {
+		heads[o.Shard] = o.Head
+	}
+	for err == nil && slices.ContainsFunc(offsets, func(o store.Offset) bool { return o.Position < heads[o.Shard] }) {
+		if !sleep(ctx.Done(), checkpointEvery/2) {
+			return ctx.Err()
+		}
+		offsets, err = p.db.Offsets(ctx, p.id)
+	}
+	return err
+}
+
+// Retire stops a projection and stops retaining events for it. It need not be joined on any node.
+// [Join] and [Projection.Resume] continue it, without the events deleted in between.
+func Retire(ctx context.Context, n *troupe.Node, name string) error {
+	db, err := storeOf(n)
+	if err == nil {
+		err = db.SetProjectionMode(ctx, store.ProjectionID{Cluster: n.Name(), Name: name}, store.ProjectionRetired)
+	}
+	if store.Refused(err) {
+		return fmt.Errorf("%w: %.100q", ErrNotFound, name)
+	}
+	return err
+}
+
+func sleep(done <-chan struct{}, d time.Duration) (elapsed bool) {
+	select {
+	case <-time.After(d):
+		return true
+	case <-done:
+		return false
+	}
+}

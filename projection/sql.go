@@ -1,0 +1,167 @@
+package projection
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// OffsetTable is the statement with which [ExactlyOnce] creates its table. If the application's
+// role may not create tables, run it in a migration.
+const OffsetTable = `CREATE TABLE IF NOT EXISTS troupe_offsets (
+	projection text NOT NULL, worker bigint NOT NULL,
+	generation bigint NOT NULL, term bigint NOT NULL, n bigint NOT NULL,
+	batches bigint NOT NULL, offsets text NOT NULL,
+	PRIMARY KEY (projection, worker))`
+
+// ExactlyOnce returns a handler that commits each batch together with its offsets, so that its
+// changes in the transaction take effect once. db is any PostgreSQL or SQLite database. reset
+// empties the read model for [Projection.Rebuild], and may be nil. Neither function may end the
+// transaction.
+func ExactlyOnce(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) error, reset func(context.Context, *sql.Tx) error) Handler {
+	if db == nil || handle == nil {
+		return Handler{}
+	}
+	return Handler{func(p *Projection, worker int) sink {
+		return &sqlSink{
+			db: db, handle: handle, onReset: reset, timeout: p.config.Timeout,
+			name: p.id.Cluster + "/" + p.id.Name, worker: worker, workers: p.config.Workers,
+		}
+	}, reset != nil}
+}
+
+// A sqlSink keeps a worker's offsets in one row. Every change to the row increments its batches
+// column, on which each transaction starts with a compare-and-set.
+//
+// SQLite numbers parameters by first use, so statements must use them in ascending order.
+type sqlSink struct {
+	db              *sql.DB
+	handle          func(context.Context, *sql.Tx, []Event) error
+	onReset         func(context.Context, *sql.Tx) error
+	name            string
+	worker, workers int
+	timeout         time.Duration
+
+	version string // of the database; empty until connected
+	batches int64
+	offsets map[string]int64
+}
+
+var errFenced = errors.New("the row in troupe_offsets belongs to another worker or generation")
+
+func (s *sqlSink) connect(ctx context.Context) error {
+	if s.version == "" {
+		err := s.db.QueryRowContext(ctx, `SELECT version()`).Scan(&s.version)
+		if err != nil && s.db.QueryRowContext(ctx, `SELECT sqlite_version()`).Scan(&s.version) != nil {
+			return err
+		}
+	}
+	if _, err := s.db.ExecContext(ctx, OffsetTable); err != nil { // a concurrent creation, or no privilege
+		if _, missing := s.db.ExecContext(ctx, `SELECT 1 FROM troupe_offsets LIMIT 0`); missing != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *sqlSink) transact(ctx context.Context, f func(*sql.Tx) error) error {
+	tx, err := s.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()            // does nothing after a commit
+	if strings.HasPrefix(s.version, "PostgreSQL") { // a frozen worker must not keep its locks
+		limit := fmt.Sprint("SET LOCAL idle_in_transaction_session_timeout = ", min(s.timeout.Milliseconds(), math.MaxInt32))
+		if _, err := tx.ExecContext(ctx, limit); err != nil {
+			return err
+		}
+	}
+	if err := f(tx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+func (s *sqlSink) open(ctx context.Context, generation int64, epoch store.Epoch) (map[string]int64, error) {
+	if err := s.connect(ctx); err != nil {
+		return nil, err
+	}
+	var text []byte
+	err := s.transact(ctx, func(tx *sql.Tx) error { // the update waits for a commit that is in flight
+		return tx.QueryRowContext(ctx, `INSERT INTO troupe_offsets AS o VALUES ($1, $2, $3, $4, $5, 0, '{}')
+			ON CONFLICT (projection, worker) DO UPDATE SET term = excluded.term, n = excluded.n, batches = o.batches + 1
+			WHERE o.generation = excluded.generation AND (o.term, o.n) <= (excluded.term, excluded.n)
+			RETURNING batches, offsets`, s.name, s.worker, generation, int64(epoch.Term), int64(epoch.N)).Scan(&s.batches, &text)
+	})
+	if errors.Is(err, sql.ErrNoRows) {
+		err = errFenced
+	}
+	s.offsets = map[string]int64{}
+	return s.offsets, cmp.Or(err, json.Unmarshal(text, &s.offsets))
+}
+
+func (s *sqlSink) apply(ctx context.Context, events []Event, offsets []store.Offset) (uncertain bool, err error) {
+	next := make(map[string]int64, len(s.offsets))
+	maps.Copy(next, s.offsets)
+	for _, o := range offsets {
+		next[o.Shard] = o.Position
+	}
+	text, err := json.Marshal(next)
+	if err != nil {
+		return false, err
+	}
+	var rejected error
+	err = s.transact(ctx, func(tx *sql.Tx) error {
+		err := changeRow(ctx, tx, `UPDATE troupe_offsets SET offsets = $1, batches = batches + 1
+			WHERE projection = $2 AND worker = $3 AND batches = $4`, string(text), s.name, s.worker, s.batches)
+		if err == nil && len(events) > 0 {
+			rejected = guard(func() error { return s.handle(ctx, tx, events) })
+		}
+		return cmp.Or(err, rejected)
+	})
+	if err == nil {
+		s.offsets, s.batches = next, s.batches+1
+	}
+	return err != nil && rejected == nil, err
+}
+
+func (s *sqlSink) reset(ctx context.Context, generation int64) error {
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	err := s.transact(ctx, func(tx *sql.Tx) error {
+		for worker := range s.workers {
+			if err := changeRow(ctx, tx, `INSERT INTO troupe_offsets AS o VALUES ($1, $2, $3, 0, 0, 0, '{}')
+				ON CONFLICT (projection, worker) DO UPDATE
+				SET generation = excluded.generation, term = 0, n = 0, batches = o.batches + 1, offsets = '{}'
+				WHERE o.generation < excluded.generation`, s.name, worker, generation); err != nil {
+				return err
+			}
+		}
+		return guard(func() error { return s.onReset(ctx, tx) })
+	})
+	if errors.Is(err, errFenced) { // an earlier attempt committed
+		return nil
+	}
+	return err
+}
+
+func changeRow(ctx context.Context, tx *sql.Tx, statement string, args ...any) error {
+	result, err := tx.ExecContext(ctx, statement, args...)
+	if err != nil {
+		return err
+	}
+	if n, err := result.RowsAffected(); err != nil || n == 0 {
+		return cmp.Or(err, errFenced)
+	}
+	return nil
+}

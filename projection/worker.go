@@ -1,0 +1,308 @@
+package projection
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	checkpointEvery = 250 * time.Millisecond
+	readEvery       = 5 * time.Millisecond // under load, so that events share a query
+	maxReloads      = 64
+)
+
+// A worker moves the events of its shards to a sink. Its actor only receives signals, so that a
+// slow handler builds no backlog of them; everything else belongs to the goroutine of run.
+type worker struct {
+	of       *Projection
+	index    int
+	peers    *pool
+	owner    store.Owner
+	monitor  *monitor
+	warnings *drops.Log
+	changed  *shardSet
+	reloads  chan actor.Reply[bool]
+
+	sink            sink
+	status          Status
+	loaded          bool // status and progress are usable
+	resetFor        int64
+	progress        *progress
+	polled, savedAt time.Time
+}
+
+func startWorker(c *actor.Ctx[signal], p *Projection, peers *pool) (actor.Behavior[signal], error) {
+	owner, err := shard.OwnerOf(c)
+	if err != nil {
+		return nil, err
+	}
+	index, stopped := workerOf(c.Name(), p.config.Workers), make(chan struct{})
+	w := &worker{
+		of: p, index: index, peers: peers, owner: owner, monitor: monitorOf(p.node), warnings: drops.NewLog(c.Log()),
+		changed: newShardSet(), reloads: make(chan actor.Reply[bool], maxReloads),
+		sink: p.config.Handler.newSink(p, index), progress: newProgress(),
+	}
+	ctx, cancel := context.WithCancel(w.monitor.context())
+	go func() {
+		defer close(stopped)
+		w.run(ctx)
+	}()
+	c.Cleanup(func() { cancel(); <-stopped })
+	return w.receive, nil
+}
+
+func (w *worker) receive(c *actor.Ctx[signal], s signal) error {
+	if !s.Reload {
+		w.changed.add(s.Shards...)
+		return s.reply.Send(c, true)
+	}
+	select {
+	case w.reloads <- s.reply:
+		return nil
+	default:
+		return s.reply.Fail(c, actor.ErrFull)
+	}
+}
+
+func (w *worker) run(ctx context.Context) {
+	var backoff time.Duration
+	for ctx.Err() == nil {
+		began := time.Now()
+		err := w.step(ctx)
+		w.monitor.report(w.of.id.Name, w.index, err)
+		switch {
+		case ctx.Err() != nil:
+		case err != nil:
+			w.warnings.Warn("projection worker failed; retrying", "worker", slog.Any("error", err))
+			w.loaded, backoff = false, nextBackoff(backoff)
+			w.wait(ctx, backoff, nil)
+		case !w.active():
+			w.wait(ctx, pollEvery, nil)
+		default:
+			backoff = 0
+			if w.wait(ctx, w.progress.delay(time.Now(), checkpointEvery), w.changed.ready) {
+				sleep(ctx.Done(), readEvery-time.Since(began))
+			}
+		}
+	}
+	w.monitor.report(w.of.id.Name, w.index, nil)
+	last, cancel := context.WithTimeout(w.monitor.context(), time.Second)
+	defer cancel()
+	_ = w.checkpoint(last) // it only spares the next worker some duplicates
+	for len(w.reloads) > 0 {
+		_ = (<-w.reloads).Send(last, true)
+	}
+}
+
+func (w *worker) wait(ctx context.Context, d time.Duration, changed <-chan struct{}) (woken bool) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	case <-changed:
+		return true
+	case reply := <-w.reloads:
+		w.loaded = false
+		_ = w.checkpoint(ctx) // the next step retries it and reports the error
+		_ = reply.Send(ctx, true)
+	}
+	return false
+}
+
+func (w *worker) active() bool {
+	return w.status.Mode == store.ProjectionRunning && !w.status.Resetting && !w.of.node.Paused()
+}
+
+func (w *worker) step(ctx context.Context) error {
+	err := w.poll(ctx)
+	if err == nil && !w.loaded {
+		err = w.load(ctx)
+	}
+	if err == nil && w.active() {
+		err = w.project(ctx)
+	}
+	if err == nil && time.Since(w.savedAt) >= checkpointEvery {
+		err = w.checkpoint(ctx)
+	}
+	return err
+}
+
+// poll makes up for lost signals. It queries the store only if the node's monitor saw a backlog.
+func (w *worker) poll(ctx context.Context) error {
+	s, at := w.monitor.latest(w.of.id.Name)
+	if !w.loaded || !at.After(w.polled) {
+		return nil
+	}
+	w.polled = at
+	w.loaded = s.Mode == w.status.Mode && s.Generation == w.status.Generation && s.Resetting == w.status.Resetting
+	if w.loaded && w.active() && s.Position != s.Head {
+		return w.scan(ctx, nil)
+	}
+	return nil
+}
+
+// claim fences out earlier workers, or stops this one if it was replaced, and reads the status.
+func (w *worker) claim(ctx context.Context) (Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	if err := w.owner.Check(w.of.node.Store().Claim(ctx, w.owner.Owned())); err != nil {
+		return Status{}, err
+	}
+	return w.of.Status(ctx)
+}
+
+func (w *worker) load(ctx context.Context) error {
+	s, err := w.claim(ctx)
+	if err != nil {
+		return err
+	}
+	if s.Generation != w.status.Generation {
+		w.progress = newProgress()
+	}
+	w.status, w.loaded, w.polled = s, true, time.Now()
+	if s.Mode != store.ProjectionRunning || s.Resetting && w.index > 0 {
+		return nil
+	}
+	if s.Resetting {
+		if err := w.reset(ctx); err != nil {
+			return fmt.Errorf("reset: %w", err)
+		}
+	}
+	opening, cancel := context.WithTimeout(ctx, w.of.config.Timeout)
+	defer cancel()
+	positions, err := w.sink.open(opening, s.Generation, w.owner.Owned().Epoch)
+	if err != nil {
+		return fmt.Errorf("open the read model: %w", err)
+	}
+	return w.scan(ctx, positions)
+}
+
+// reset runs on worker 0. Its checkpoint lets the other workers start on the new generation.
+func (w *worker) reset(ctx context.Context) error {
+	if w.resetFor != w.status.Generation {
+		ctx, cancel := context.WithTimeout(ctx, w.of.config.Timeout)
+		defer cancel()
+		if err := w.peers.reload(ctx, 1); err != nil {
+			return err
+		}
+		if err := w.sink.reset(ctx, w.status.Generation); err != nil {
+			return err
+		}
+		w.resetFor = w.status.Generation
+	}
+	if err := w.save(ctx, nil); err != nil {
+		return err
+	}
+	w.status.Resetting = false
+	w.peers.notify()
+	return nil
+}
+
+func (w *worker) scan(ctx context.Context, positions map[string]int64) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	offsets, err := w.of.db.Offsets(ctx, w.of.id)
+	if err != nil {
+		return err
+	}
+	ahead := maps.Clone(positions)
+	for _, o := range offsets {
+		if workerOf(o.Shard, w.of.config.Workers) == w.index && positions[o.Shard] <= o.Head {
+			w.progress.observe(o, positions)
+			delete(ahead, o.Shard)
+		}
+	}
+	if len(ahead) > 0 {
+		return fmt.Errorf("the read model is ahead of the journal in %d shards: rebuild it", len(ahead))
+	}
+	return nil
+}
+
+// project handles one batch. A failure of the handler is recorded with its shards, not returned.
+func (w *worker) project(ctx context.Context) error {
+	for _, shard := range w.changed.take() {
+		w.progress.wake(shard)
+	}
+	r := w.progress.next(time.Now())
+	if len(r.after) == 0 {
+		return nil
+	}
+	reading, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	pages, err := w.of.db.ReadEvents(reading, w.of.feed.Ring(), r.after, r.limit)
+	if err != nil {
+		return err
+	}
+	uncertain, err := w.apply(ctx, slices.Concat(pages...), r.reached(pages))
+	if err == nil {
+		w.progress.handled(r, pages)
+		return nil
+	}
+	if ctx.Err() != nil {
+		return err
+	}
+	w.progress.failed(r, pages, printable(err), time.Now())
+	if uncertain {
+		return err
+	}
+	w.warnings.Warn("projection handler failed; retrying", "handler", slog.Any("error", err))
+	return nil
+}
+
+func (w *worker) apply(ctx context.Context, stored []store.ShardEvent, offsets []store.Offset) (uncertain bool, err error) {
+	if len(offsets) == 0 {
+		return false, nil
+	}
+	events := make([]Event, len(stored))
+	for i, e := range stored {
+		if events[i], err = decode(w.of.feed, e); err != nil {
+			return false, err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, w.of.config.Timeout)
+	defer cancel()
+	if uncertain, err = w.sink.apply(ctx, events, offsets); err != nil && len(stored) == 1 {
+		err = fmt.Errorf("event %d of %.80q: %w", stored[0].Seq, stored[0].Entity, err)
+	}
+	return uncertain, err
+}
+
+func (w *worker) checkpoint(ctx context.Context) error {
+	if len(w.progress.unsaved) == 0 {
+		return nil
+	}
+	err := w.save(ctx, slices.Collect(maps.Values(w.progress.unsaved)))
+	if err == nil {
+		clear(w.progress.unsaved)
+	}
+	return err
+}
+
+func (w *worker) save(ctx context.Context, offsets []store.Offset) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	w.savedAt = time.Now()
+	return w.of.db.SaveOffsets(ctx, store.Checkpoint{
+		ProjectionID: w.of.id, Generation: w.status.Generation, Worker: w.owner.Owned(), Offsets: offsets,
+	})
+}
+
+// printable makes an error's text safe for a database and a terminal.
+func printable(err error) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, fmt.Sprintf("%.500s", err))
+}
