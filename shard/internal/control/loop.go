@@ -284,7 +284,8 @@ func (c *Loop) tick(now time.Time) {
 		c.retrying.Store(false)
 		c.executor.Retry(now)
 	}
-	if due(c.executor.Due(), now) {
+	// Due may return the current time, so read the clock after it.
+	if at, now := c.executor.Due(), time.Now(); due(at, now) {
 		c.executor.Housekeep(now)
 	}
 }
