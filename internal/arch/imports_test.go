@@ -89,6 +89,7 @@ var rules = []rule{
 	{at: "deliver", may: ". actor internal/inbox shard store wire", libs: "github.com/netresearch/go-cron"},
 	{at: "persist", may: "actor internal/inbox internal/batch internal/drops shard store wire"},
 	{at: "entity", may: ". actor deliver internal/drops persist shard store wire"},
+	{at: "deliver/flow", may: ". actor internal/drops internal/window store transport wire"},
 	{at: "projection", may: ". actor internal/drops persist shard store wire"},
 	{at: "manage", may: "projection internal/member internal/seldom actor . shard"},
 

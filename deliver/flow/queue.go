@@ -1,0 +1,142 @@
+package flow
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"log/slog"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/window"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
+)
+
+const storeTimeout = 10 * time.Second
+
+// A queue stores a stream as one entity of the journal. Its events are the messages, and its
+// snapshot lists the acknowledged ranges. The names and encodings here are stored data.
+type queue struct {
+	db       store.Journal
+	ring     store.Ring
+	owner    store.Tenure
+	entity   string
+	ranges   *wire.Value[[]window.Range]
+	warnings *drops.Log
+	writer   string
+	batch    int64
+	head     uint64
+}
+
+// openQueue fences out the last producer and returns its unacknowledged messages.
+func openQueue(ctx context.Context, n *troupe.Node, stream string) (q *queue, pending []item, err error) {
+	db, ok := n.Store().(store.Journal)
+	if !ok {
+		return nil, nil, ErrNoJournal
+	}
+	q = &queue{
+		db: db, ring: store.Ring{Cluster: n.Name(), Type: "troupe.flow"}, entity: store.EntityKey(stream),
+		writer: rand.Text(), warnings: portOf(n).warnings,
+	}
+	if q.ranges, err = wire.NewValue[[]window.Range]("acknowledged", nil); err == nil {
+		err = q.claim(ctx, n.Store())
+	}
+	if err == nil {
+		pending, err = q.load(ctx)
+	}
+	return q, pending, err
+}
+
+// claim takes the next epoch. Of two concurrent claims, one fails.
+func (q *queue) claim(ctx context.Context, state store.State) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	shard := q.ring.Shard(q.entity)
+	last, err := state.Get(ctx, shard, "producer")
+	if err == nil {
+		q.owner = store.Tenure{Shard: shard, Epoch: store.Epoch{Term: 1, N: last.Epoch.N + 1}}
+		_, err = state.Put(ctx, q.owner, "producer", last.Revision, []byte(q.writer))
+	}
+	return err
+}
+
+func (q *queue) page(ctx context.Context, after uint64, snapshot bool) (store.History, error) {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	pages, err := q.db.Load(ctx, q.ring, []store.Query{{Entity: q.entity, After: int64(after), Limit: store.MaxPage, Snapshot: snapshot}})
+	if err != nil {
+		return store.History{}, err
+	}
+	return pages[0], nil
+}
+
+func (q *queue) load(ctx context.Context) (pending []item, err error) {
+	h, err := q.page(ctx, 0, true)
+	if err != nil || h.Head == 0 {
+		return nil, err
+	}
+	acked, _, err := q.ranges.Decode(h.Snapshot.Data)
+	if q.head = uint64(h.Head); err != nil || !intact(h.Snapshot.Record, q.head) {
+		return nil, errors.New("the stored acknowledgements are damaged")
+	}
+	for seq := prefix(acked) + 1; seq <= q.head; seq, h.Events = seq+1, h.Events[1:] {
+		if len(h.Events) == 0 {
+			if h, err = q.page(ctx, seq-1, false); err != nil {
+				return nil, err
+			}
+		}
+		if len(h.Events) == 0 || !intact(h.Events[0], seq) {
+			return nil, fmt.Errorf("stored message %d is missing or damaged", seq)
+		}
+		if len(acked) > 0 && acked[0].Hi < seq {
+			acked = acked[1:]
+		}
+		if len(acked) == 0 || seq < acked[0].Lo {
+			pending = append(pending, item{seq, h.Events[0].Data})
+		}
+	}
+	return pending, nil
+}
+
+// commit repeats one batch until its outcome is known or ctx ends.
+func (q *queue) commit(ctx context.Context, items []item, acked []window.Range) error {
+	data, err := q.ranges.Append(nil, &acked)
+	if err != nil {
+		return err
+	}
+	w := store.Write{Tenure: q.owner, Entity: q.entity, After: int64(q.head), Prune: int64(prefix(acked))}
+	for _, it := range items {
+		w.Events, q.head = append(w.Events, record(it.seq, "message", it.data)), it.seq
+	}
+	w.Snapshot = &store.Snapshot{Record: record(q.head, "acknowledged", data)}
+	q.batch++
+	for backoff := nextBackoff(0); ; backoff = nextBackoff(backoff) {
+		attempt, cancel := context.WithTimeout(ctx, storeTimeout)
+		err := q.db.Commit(attempt, store.Batch{Writer: q.writer, Number: q.batch, Writes: []store.Write{w}})
+		cancel()
+		if err == nil || store.Refused(err) || !sleep(ctx, backoff) {
+			return err
+		}
+		q.warnings.Warn("flow commit failed; retrying", "commit", slog.String("stream", q.entity), slog.Any("error", err))
+	}
+}
+
+// prefix returns the number up to which all messages are acknowledged.
+func prefix(acked []window.Range) uint64 {
+	if len(acked) == 0 || acked[0].Lo > 1 {
+		return 0
+	}
+	return acked[0].Hi
+}
+
+func record(seq uint64, name string, data []byte) store.Record {
+	return store.Record{Seq: int64(seq), Name: name, Data: data, Checksum: crc32.ChecksumIEEE(data)}
+}
+
+func intact(r store.Record, seq uint64) bool {
+	return uint64(r.Seq) == seq && r.Checksum == crc32.ChecksumIEEE(r.Data)
+}
