@@ -39,8 +39,9 @@ const (
 
 // A Type declares that the entities of a shard.Type take durable messages.
 type Type[M any] struct {
-	// Name and Protocol are those of the shard.Type. Messages are stored in the protocol's format.
-	Name     string
+	// Name is that of the shard.Type.
+	Name string
+	// Protocol names and encodes the stored messages. It is usually that of the shard.Type.
 	Protocol *wire.Protocol[M]
 	// Codec is that of the persist.Model, which encodes replies.
 	Codec wire.Codec

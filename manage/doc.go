@@ -11,6 +11,10 @@
 //	GET    /cluster/shards/{type}      the shards of one type that live here
 //	GET    /cluster/shards/{type}/stats  those of all nodes, each of which is asked
 //	GET    /cluster/shards/{type}/slow   entities here that are at one message for ?over= (1s), and its type
+//	GET    /inbox                      the backlog of durable messages, by type
+//	GET    /dead-letters               a page of them: ?after=ID&limit=N; with the token, also their data
+//	GET    /dead-letters/{id}          one of them
+//	PUT    /dead-letters/{id}          operation=Retry or Discard
 //	GET    /projections                the lag and progress of each projection, read from the store
 //	GET    /projections/{name}         one of them
 //	GET    /bootstrap/seed-nodes       whom a new node can join through

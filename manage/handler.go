@@ -130,7 +130,7 @@ func (h *handler) route(path string) target {
 	if sent, ok := strings.CutPrefix(path, "/cluster/shards/"); ok {
 		return h.routeShards(sent)
 	}
-	return target{}
+	return routeInbox(h.node, h.guard, path)
 }
 
 // routeShards finds the target of a type, or of one of its shards.

@@ -73,6 +73,7 @@ func (h *handler) why(w http.ResponseWriter, r *http.Request) {
 	why := h.node.Why()
 	why.Waits = append(why.Waits, troubles(h.types.regions())...)
 	why.Waits = append(why.Waits, projectionWaits(h.node)...)
+	why.Waits = append(why.Waits, inboxWaits(h.node)...)
 	if prefersText(r.Header.Get("Accept")) {
 		writeText(w, http.StatusOK, why.String())
 		return

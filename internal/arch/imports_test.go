@@ -91,7 +91,7 @@ var rules = []rule{
 	{at: "entity", may: ". actor deliver internal/drops persist shard store wire"},
 	{at: "deliver/flow", may: ". actor internal/drops internal/window store transport wire"},
 	{at: "projection", may: ". actor internal/drops persist shard store wire"},
-	{at: "manage", may: "projection internal/member internal/seldom actor . shard"},
+	{at: "manage", may: "deliver projection internal/member internal/seldom actor . shard"},
 
 	// For tests only: nothing above imports them.
 	{at: "internal/member/membertest", may: "internal/member"},
