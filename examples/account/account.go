@@ -26,6 +26,10 @@ func (a *Account) apply(event any) {
 		a.Balance += e.Amount
 	case withdrawn:
 		a.Balance -= e.Amount
+	case received:
+		a.Balance += e.Amount
+	case sent:
+		a.Balance -= e.Amount
 	}
 }
 
@@ -61,6 +65,7 @@ func (a *Account) summarize(c entity.Ctx, _ entity.None) (summary, error) {
 var (
 	accounts = entity.EventSourced("account", (*Account).apply,
 		entity.Event[deposited]("deposited"), entity.Event[withdrawn]("withdrawn"),
+		entity.Event[sent]("sent"), entity.Event[received]("received"),
 		entity.SnapshotEvery(100), entity.Codec(wire.JSON))
 	deposit   = entity.Method(accounts, "deposit", (*Account).deposit)
 	withdraw  = entity.Method(accounts, "withdraw", (*Account).withdraw)

@@ -2,10 +2,12 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/troupe-go/troupe/entity"
 )
@@ -40,6 +42,12 @@ func TestHTTP(t *testing.T) {
 		{"deposit", "", "1}{", "400"},
 		{"deposit", "", "1" + strings.Repeat(" ", maxBody), "400"},
 		{"withdraw", "", "2", `200 {"balance":3}`},
+		{"transfer", "t", `1,"to":"b"`, `200 {"balance":2}`},
+		{"transfer", "t", `1,"to":"b"`, `200 {"balance":2}`},
+		{"transfer", "t", `1,"to":"c"`, "400"},
+		{"transfer", "", `3,"to":"b"`, "409"},
+		{"transfer", "", `1,"to":"a"`, "400"},
+		{"transfer", "", "1", "400"},
 		{"deposit", "k", "5", `200 {"balance":5}`},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/accounts/a/"+tt.op, strings.NewReader(`{"amount":`+tt.amount+"}"))
@@ -50,4 +58,19 @@ func TestHTTP(t *testing.T) {
 			t.Errorf("%.30v: got %s", tt, got)
 		}
 	}
+}
+
+func TestTransferToAFullAccountIsRefunded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sandbox := entity.NewSandbox()
+		defer sandbox.Close()
+		client, _ := accounts.In(sandbox)
+		_, _ = deposit(t.Context(), client, "full", math.MaxInt64)
+		_, _ = deposit(t.Context(), client, "a", 5)
+		_, _ = transfer(t.Context(), client, "a", sent{"full", 2})
+		synctest.Wait()
+		if got, err := summarize(t.Context(), client, "a", entity.None{}); got.Balance != 5 || got.Seq != 3 {
+			t.Errorf("got %+v, %v; want balance 5 after 3 events", got, err)
+		}
+	})
 }

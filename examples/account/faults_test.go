@@ -3,32 +3,22 @@
 package main
 
 import (
-	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/examples/internal/faulttest"
 )
 
-var faults = flag.Bool("faults", false, "run real processes under faults (about a minute)")
-
-const asNode = "ACCOUNT_TEST_NODE"
-
 func TestMain(m *testing.M) {
-	if os.Getenv(asNode) == "" {
+	if os.Getenv(faulttest.NodeVariable) == "" {
 		os.Exit(m.Run())
 	}
 	go func() { // ends with the test, however that ends
@@ -38,180 +28,100 @@ func TestMain(m *testing.M) {
 	main()
 }
 
-// A process is a node that is restarted whenever it exits.
-type process struct {
-	http    string
-	current atomic.Pointer[os.Process]
-}
-
-func (p *process) supervise(t *testing.T, args []string, log io.Writer) {
-	for ; t.Context().Err() == nil; time.Sleep(time.Second) {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
-		cmd.Env, cmd.Stderr = append(os.Environ(), asNode+"=1"), log
-		if _, err := cmd.StdinPipe(); err == nil && cmd.Start() == nil {
-			p.current.Store(cmd.Process)
-			_ = cmd.Wait()
-		}
-	}
-}
-
 // A bank is three processes, and the payments that they have acknowledged.
 type bank struct {
+	*faulttest.Cluster
 	t       *testing.T
-	nodes   [3]process
 	balance [12]atomic.Int64
 	events  [12]atomic.Int64
 }
 
-var lastPort atomic.Int32
-
-// freeAddress avoids ephemeral ports, which a connection might take while a node restarts.
-func freeAddress() string {
-	for {
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", 21000+os.Getpid()%40*50+int(lastPort.Add(1)))); err == nil {
-			l.Close()
-			return l.Addr().String()
-		}
-	}
-}
-
-func newBank(t *testing.T, database, placement string) *bank {
-	b := &bank{t: t}
-	log, err := os.Create(filepath.Join(t.ArtifactDir(), "nodes.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var running sync.WaitGroup
-	t.Cleanup(func() { running.Wait(); log.Close() })
-	for i := range b.nodes {
-		p := &b.nodes[i]
-		p.http = freeAddress()
-		args := []string{"node", "0", "-http", p.http, "-manage", "127.0.0.1:0", "-listen", freeAddress(), "-store", database, "-placement", placement}
-		running.Go(func() { p.supervise(t, args, log) })
+func newBank(t *testing.T, s faulttest.Setup, flags ...string) *bank {
+	b := &bank{Cluster: faulttest.Start(t, os.Args[0], s, flags...), t: t}
+	for id := range b.balance {
+		b.Probes = append(b.Probes, fmt.Sprint("/accounts/", id))
 	}
 	return b
 }
 
-// request retries until it has a definite answer. A negative node means any.
-func (b *bank) request(node int, method, path, key, body string) (s summary, ok bool) {
-	client := http.Client{Timeout: time.Second}
-	for began := time.Now(); time.Since(began) < 2*time.Minute && !b.t.Failed(); time.Sleep(50 * time.Millisecond) {
-		via := node
-		if via < 0 {
-			via = rand.IntN(len(b.nodes))
-		}
-		r, _ := http.NewRequestWithContext(b.t.Context(), method, "http://"+b.nodes[via].http+"/accounts/"+path, strings.NewReader(body))
-		r.Header.Set("Idempotency-Key", key)
-		resp, err := client.Do(r)
-		if err != nil {
-			continue
-		}
-		err = json.NewDecoder(resp.Body).Decode(&s)
-		resp.Body.Close()
-		if err == nil && (resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusConflict) {
-			return s, resp.StatusCode == http.StatusOK
-		}
-	}
-	b.t.Errorf("%s %s: no answer", method, path)
-	return s, false
+func (b *bank) book(id int, amount int64) {
+	b.balance[id].Add(amount)
+	b.events[id].Add(1)
 }
 
 // pay makes random payments. It sends each twice and expects the same answer.
-func (b *bank) pay(client int, stop *atomic.Bool) {
+func (b *bank) pay(client int, ops []string, stop *atomic.Bool) {
 	for n := 0; !stop.Load() && !b.t.Failed(); n++ {
-		id, amount, op, sign := rand.IntN(len(b.balance)), 1+rand.Int64N(100), "/deposit", int64(1)
-		if rand.IntN(2) == 0 {
-			op, sign = "/withdraw", -1
+		ids, amount, op := rand.Perm(len(b.balance)), 1+rand.Int64N(100), ops[rand.IntN(len(ops))]
+		path, key, body := b.Probes[ids[0]]+"/"+op, fmt.Sprint(client, "-", n), fmt.Sprintf(`{"amount":%d,"to":"%d"}`, amount, ids[1])
+		var first, again summary
+		status := b.Request(path, key, body, &first)
+		switch {
+		case status == http.StatusConflict:
+		case status != http.StatusOK:
+			b.t.Errorf("%s: status %d", path, status)
+		case op == "deposit":
+			b.book(ids[0], amount)
+		case op == "transfer":
+			b.book(ids[1], amount)
+			fallthrough
+		default:
+			b.book(ids[0], -amount)
 		}
-		path, key, body := fmt.Sprint(id, op), fmt.Sprint(client, "-", n), fmt.Sprintf(`{"amount":%d}`, amount)
-		first, ok := b.request(-1, http.MethodPost, path, key, body)
-		if ok {
-			b.balance[id].Add(sign * amount)
-			b.events[id].Add(1)
-		}
-		time.Sleep(50 * time.Millisecond)
-		if again, okAgain := b.request(-1, http.MethodPost, path, key, body); again != first || okAgain != ok {
+		time.Sleep(100 * time.Millisecond)
+		if b.Request(path, key, body, &again) != status || again != first {
 			b.t.Errorf("%s with key %s: first %v, then %v", path, key, first, again)
 		}
 	}
 }
 
-// recovered waits until every node answers for every account, and lets some traffic pass.
-func (b *bank) recovered(after string) {
-	began := time.Now()
-	for i := range len(b.nodes) * len(b.balance) {
-		b.request(i%len(b.nodes), http.MethodGet, fmt.Sprint(i/len(b.nodes)), "", "")
-	}
-	b.t.Logf("available %v after %s", time.Since(began).Round(time.Millisecond), after)
-	time.Sleep(time.Second)
-}
-
-func (b *bank) restart(signal syscall.Signal, nodes ...int) {
-	old := map[int]*os.Process{}
-	for _, i := range nodes {
-		old[i] = b.nodes[i].current.Load()
-		_ = old[i].Signal(signal)
-	}
-	for i, p := range old {
-		for b.nodes[i].current.Load() == p {
-			time.Sleep(20 * time.Millisecond)
-		}
-	}
-	b.recovered(fmt.Sprint(signal, nodes))
-}
-
-func (b *bank) run(restartDatabase func() error) {
-	b.recovered("start")
+// run makes payments during faults and a kill of all nodes, and then checks every balance.
+func (b *bank) run(faults func(), ops ...string) {
+	b.Recovered("start")
 	var clients sync.WaitGroup
 	var stop atomic.Bool
 	for i := range 8 {
-		clients.Go(func() { b.pay(i, &stop) })
+		clients.Go(func() { b.pay(i, ops, &stop) })
 	}
-	time.Sleep(time.Second)
-	b.restart(syscall.SIGKILL, 0)
-	paused := b.nodes[1].current.Load()
-	_ = paused.Signal(syscall.SIGSTOP)
-	time.Sleep(20 * time.Second) // long enough to be downed and replaced
-	_ = paused.Signal(syscall.SIGCONT)
-	b.recovered("SIGSTOP")
-	for i := range b.nodes {
-		b.restart(syscall.SIGTERM, i)
-	}
-	if restartDatabase != nil {
-		if err := restartDatabase(); err != nil {
-			b.t.Error(err)
-		}
-		b.recovered("database crash")
-	}
-	b.restart(syscall.SIGKILL, 0, 1, 2)
+	faults()
+	b.Restart(syscall.SIGKILL, 0, 1, 2)
 	stop.Store(true)
 	clients.Wait()
-	for id := range b.balance {
-		got, _ := b.request(-1, http.MethodGet, fmt.Sprint(id), "", "")
-		if got.Balance != b.balance[id].Load() || got.Seq != b.events[id].Load() || got.Seq == 0 {
-			b.t.Errorf("account %d is %+v; acknowledged: balance %d, %d payments", id, got, b.balance[id].Load(), b.events[id].Load())
-		}
-		b.checkStatement(fmt.Sprint(id))
+	for id, path := range b.Probes {
+		b.Eventually(func() error { // the last transfers may still be in an inbox
+			var got summary
+			if b.Request(path, "", "", &got); got.Balance != b.balance[id].Load() || got.Seq != b.events[id].Load() || got.Seq == 0 {
+				return fmt.Errorf("account %d is %+v; acknowledged: balance %d, %d payments", id, got, b.balance[id].Load(), b.events[id].Load())
+			}
+			return nil
+		})
 	}
 }
 
-func TestBalancesAreExactUnderFaults(t *testing.T) {
-	if !*faults {
-		t.Skip("needs -faults; `make integration` runs it")
-	}
-	for _, placement := range []string{"coordinator", "ring"} {
-		t.Run("sqlite/"+placement, func(t *testing.T) {
-			t.Parallel()
-			newBank(t, "sqlite:"+filepath.Join(t.TempDir(), "db"), placement).run(nil)
-		})
-		t.Run("postgres/"+placement, func(t *testing.T) {
-			t.Parallel()
-			server := postgrestest.New(t)
-			url := server.URL()
-			if placement == "ring" {
-				url = server.PgBouncer(t, "transaction")
+// checkStatement waits until an account's statement has each event of its journal once.
+func (b *bank) checkStatement(id int) {
+	var got summary
+	b.Eventually(func() error {
+		var page statement
+		b.Request(fmt.Sprint(b.Probes[id], "/statement?after=", got.Seq), "", "", &page)
+		for _, e := range page.Entries {
+			if got.Seq, got.Balance = got.Seq+1, got.Balance+e.Amount; e.Seq != got.Seq || e.Balance != got.Balance {
+				b.t.Fatalf("statement of %d has %+v, want %+v", id, e, got)
 			}
-			newBank(t, url, placement).run(server.Restart)
-		})
-	}
+		}
+		if want := (summary{Balance: b.balance[id].Load(), Seq: b.events[id].Load()}); got != want {
+			return fmt.Errorf("statement of %d ends at %+v, the account at %+v", id, got, want)
+		}
+		return nil
+	})
+}
+
+func TestBalancesAreExactUnderFaults(t *testing.T) {
+	faulttest.EachSetup(t, func(t *testing.T, s faulttest.Setup) {
+		b := newBank(t, s)
+		b.run(b.Faults, "deposit", "withdraw", "transfer", "transfer")
+		for id := range b.balance {
+			b.checkStatement(id)
+		}
+	})
 }

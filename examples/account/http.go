@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/persist"
 )
@@ -15,28 +16,29 @@ import (
 const (
 	answerWithin = 10 * time.Second
 	maxBody      = 1 << 10
-	errBody      = entity.Error(`the body must be {"amount":N} with a positive integer N`)
+	errBody      = entity.Error(`the body must be {"amount":N} with a positive integer N, and for a transfer "to":"ID"`)
 )
 
 func routes(client *entity.Client[Account]) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("POST /accounts/{id}/deposit", payment(client, deposit))
-	mux.Handle("POST /accounts/{id}/withdraw", payment(client, withdraw))
+	mux.Handle("POST /accounts/{id}/deposit", payment(client, deposit, amountOf))
+	mux.Handle("POST /accounts/{id}/withdraw", payment(client, withdraw, amountOf))
+	mux.Handle("POST /accounts/{id}/transfer", payment(client, transfer, func(b sent) sent { return b }))
 	mux.Handle("GET /accounts/{id}", endpoint(func(ctx context.Context, r *http.Request) (any, error) {
 		return summarize(ctx, client, r.PathValue("id"), entity.None{})
 	}))
 	return http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(mux, maxBody))
 }
 
-func payment(client *entity.Client[Account], op entity.Op[Account, int64, int64]) endpoint {
+func amountOf(body sent) int64 { return body.Amount }
+
+func payment[A any](client *entity.Client[Account], op entity.Op[Account, A, int64], argument func(sent) A) endpoint {
 	return func(ctx context.Context, r *http.Request) (any, error) {
-		var body struct {
-			Amount int64 `json:"amount"`
-		}
+		var body sent
 		if data, err := io.ReadAll(r.Body); err != nil || json.Unmarshal(data, &body) != nil || body.Amount <= 0 {
 			return nil, errBody
 		}
-		balance, err := op(entity.WithKey(ctx, r.Header.Get("Idempotency-Key")), client, r.PathValue("id"), body.Amount)
+		balance, err := op(entity.WithKey(ctx, r.Header.Get("Idempotency-Key")), client, r.PathValue("id"), argument(body))
 		return map[string]int64{"balance": balance}, err
 	}
 }
@@ -60,8 +62,10 @@ func statusOf(err error) int {
 	switch {
 	case errors.Is(err, errFunds):
 		return http.StatusConflict
-	case errors.Is(err, errBody), errors.Is(err, errAfter), errors.Is(err, errAmount), errors.Is(err, entity.ErrKeyReused):
+	case errors.Is(err, errBody), errors.Is(err, errAfter), errors.Is(err, errAmount), errors.Is(err, errRecipient), errors.Is(err, entity.ErrKeyReused):
 		return http.StatusBadRequest
+	case errors.Is(err, deliver.ErrNoInbox):
+		return http.StatusNotImplemented
 	case errors.Is(err, persist.ErrUnreadable):
 		return http.StatusInternalServerError
 	}

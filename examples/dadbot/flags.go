@@ -116,6 +116,7 @@ func (f *nodeFlags) clusterFlags() {
 func (f *nodeFlags) dadFlags() {
 	s, h := f.set.Section("dad"), &f.opts.house
 	s.StringVar(&f.style, "style", string(dad.StateMachine), "how Dad is written: states or loop")
+	s.BoolVar(&h.Durable, "durable", false, "keep messages, transcripts and timers in the -store (default "+defaultStore+"); the same on all nodes")
 	s.DurationVar(&h.Dad.Quiet, "quiet", dad.DefaultQuiet, "how long a chat is quiet before Dad thinks")
 	s.DurationVar(&h.Dad.Think, "think", dad.DefaultThink, "how long Dad thinks")
 	s.StringVar(&f.opts.audit, "audit", "", "`file` to append one line of JSON per event to")
@@ -162,7 +163,10 @@ func (f *nodeFlags) times() []setting {
 	}
 }
 
-const defaultPort = nodeapp.FirstPort
+const (
+	defaultPort  = nodeapp.FirstPort
+	defaultStore = "sqlite:dadbot.db" // with -durable
+)
 
 func local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
@@ -195,6 +199,9 @@ func parseNode(args []string, help io.Writer) (nodeOptions, error) {
 
 // check makes the options of the node, and finds what is wrong with the settings.
 func (f *nodeFlags) check(i int) error {
+	if f.opts.house.Durable && f.store == "" {
+		f.store = defaultStore
+	}
 	return errors.Join(f.checkNumbers(), f.checkNames(), f.checkAddresses(i), f.readToken(), f.secureLinks(), f.apply(), f.checkStore(), f.checkPlacement())
 }
 

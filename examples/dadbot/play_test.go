@@ -32,8 +32,11 @@ func TestThePlay(t *testing.T) {
 		`^Dad for #engineering has entered the chat on node-[12]$`,
 		`^#engineering → shard 320 → node-[12]$`,
 		`^#engineering · DadBot: I would tell you a TCP joke, .+$`,
-		`^node-1 has left$`,
-		`^node-2 has left$`,
+		`^--- node-[12] crashes ---$`,
+		`^#engineering · DadBot: .+$`,
+		`^Dad remembers all [89] lines of #engineering, starting with "Has anybody.+$`,
+		`^node-[12] has left$`,
+		`^node-3 has left$`,
 	}
 	stamp := regexp.MustCompile(`^\d\d:\d\d:\d\d\.\d\d\d  `)
 	for line := range strings.Lines(stdout.String()) {

@@ -7,8 +7,8 @@
 // The path names a chat with or without its "#": /chats/engineering and
 // /chats/%23engineering are the chat #engineering, which is the entity's id.
 //
-// A message is answered 202 as soon as it was handed over for delivery, without
-// waiting for its Dad. After any other status it may be sent again, best with
+// A message is answered 202 as soon as it was handed over for delivery, or with
+// -durable once it is stored, without waiting for its Dad. After any other status it may be sent again, best with
 // the same id: it was not accepted, or, when the node was paused just then,
 // perhaps. Every error is {"error":"reason"}; one that passes by itself is a 503
 // with Retry-After.
@@ -60,6 +60,9 @@ type Edge struct {
 	Up     func() bool    // whether the node is a full member of the cluster
 	Paused func() bool    // whether it does not know at present if it still is one
 	Record audit.Recorder // told of each accepted message
+
+	// Send, if set, replaces Tell. A durable edge stores the message in it.
+	Send func(ctx context.Context, chat string, m dad.Said) error
 
 	gate  gate
 	clock clock
@@ -159,8 +162,13 @@ func (e *Edge) tell(ctx context.Context, chat string, m message) error {
 	if err := e.mayServe(); err != nil {
 		return err
 	}
-	err := e.Dads.Ref(chat).Tell(ctx, dad.Said{ID: m.ID, From: m.From, Text: m.Text, Via: e.Node, At: e.clock.tick()})
-	return cmp.Or(err, e.stillMay())
+	said := dad.Said{ID: m.ID, From: m.From, Text: m.Text, Via: e.Node, At: e.clock.tick()}
+	if e.Send == nil {
+		return cmp.Or(e.Dads.Ref(chat).Tell(ctx, said), e.stillMay())
+	}
+	ctx, cancel := context.WithTimeout(ctx, AskWithin)
+	defer cancel()
+	return cmp.Or(e.Send(ctx, chat, said), e.stillMay())
 }
 
 // history is what GET answers.

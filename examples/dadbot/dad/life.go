@@ -17,6 +17,9 @@ type Config struct {
 	Pun    func(n int) (string, error) // the n-th pun, from 0; default the list of Pun
 	Record audit.Recorder              // told of each fact; default nobody
 
+	// HandOver passes the transcript to his successor in a graceful move.
+	HandOver bool
+
 	// Notebook gives the one of a Dad, in which his predecessors wrote. Default: he has none.
 	Notebook func(c *actor.Ctx[Msg]) (Notebook, error)
 }
@@ -139,6 +142,11 @@ func (l *life) end() {
 		ctx := context.WithoutCancel(l.c) // which is done by now
 		if err := l.c.Self().Tell(ctx, Told{l.told}); err != nil {
 			l.c.Log().Warn("Dad's successor may repeat him", "chat", l.c.Name(), "error", err)
+		}
+	}
+	if l.HandOver && len(l.lines) > 0 && l.c.Stopping() == actor.Requested {
+		if err := l.c.Self().Tell(context.WithoutCancel(l.c), l.handOver()); err != nil {
+			l.c.Log().Warn("the transcript is lost", "chat", l.c.Name(), "error", err)
 		}
 	}
 	l.record(audit.Event{Event: audit.Stopped})

@@ -100,6 +100,9 @@ func (l *loop) take(m Msg) (news bool, err error) {
 		return l.listen(m), nil
 	case Recall:
 		return false, l.answer(m)
+	case transcript:
+		l.resume(m)
+		return false, nil
 	case Told:
 		l.inherit(m)
 		return false, nil

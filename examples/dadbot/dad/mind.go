@@ -26,6 +26,7 @@ type mind struct {
 	open    map[string]bool // the ids of both
 	told    int             // puns that the chat has heard: the next is the first that it has not
 	known   recent
+	carried map[string]bool // open messages that are in lines but have not been redelivered yet
 	lines   []Line
 	size    int // of lines, in bytes
 }
@@ -46,12 +47,47 @@ func (m *mind) hear(s Said) bool {
 		return -1 // of messages said at one time, the one heard first goes first
 	})
 	m.pending = slices.Insert(m.pending, i, s)
-	m.remember(Line{At: s.At, ID: s.ID, From: s.From, Text: s.Text, Via: s.Via})
+	if !m.carried[s.ID] {
+		m.remember(Line{At: s.At, ID: s.ID, From: s.From, Text: s.Text, Via: s.Via})
+	}
+	delete(m.carried, s.ID)
 	return true
 }
 
 // inherit takes note of what predecessors have told.
 func (m *mind) inherit(t Told) { m.told = max(m.told, t.Puns) }
+
+// resume puts a predecessor's transcript before his own lines.
+func (m *mind) resume(t transcript) {
+	own := m.lines
+	m.lines, m.size, m.carried = nil, 0, map[string]bool{}
+	for _, id := range t.Open {
+		m.carried[id] = true
+	}
+	for _, l := range t.Lines {
+		if _, heard := m.known.set[l.ID]; heard {
+			delete(m.carried, l.ID)
+			continue
+		}
+		if m.remember(l); !m.carried[l.ID] {
+			m.known.add(l.ID)
+		}
+	}
+	for _, l := range own {
+		m.remember(l)
+	}
+}
+
+// handOver returns what a successor needs for resume.
+func (m *mind) handOver() transcript {
+	t := transcript{Lines: m.lines}
+	for _, l := range m.lines {
+		if m.open[l.ID] || m.carried[l.ID] {
+			t.Open = append(t.Open, l.ID)
+		}
+	}
+	return t
+}
 
 // curious tells whether something was said that he has not thought about.
 func (m *mind) curious() bool { return len(m.pending) > 0 }

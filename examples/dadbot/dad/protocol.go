@@ -7,7 +7,9 @@
 // share what he knows (mind.go) and what he does (life.go), and both pass the
 // same tests, as plain local actors.
 //
-// # What he promises
+// [Config.Durable] keeps all of him in a database, in both styles.
+//
+// # What he promises in memory
 //
 // Every message that he heard is in exactly one joke of his, or left to his
 // successor: he sets it aside until he has joked about it, so that it counts as
@@ -26,6 +28,7 @@
 // tells nothing either. A crash right behind a joke has a successor tell another one
 // about the same messages: at least once is not exactly once.
 //
+// With Config.HandOver his transcript moves with him, unless his node crashes.
 // His memory is bounded ([Memory]), and so is a batch ([MaxBatch]).
 package dad
 
@@ -60,15 +63,22 @@ type (
 		Puns int `json:"puns"`
 	}
 
+	// transcript passes what a Dad remembers to his successor after a graceful move.
+	transcript struct {
+		Lines []Line   `json:"lines"`
+		Open  []string `json:"open"` // IDs of the messages that are in no joke yet
+	}
+
 	quiet   struct{} // nobody has said anything for a while
 	thought struct{} // he has thought long enough
 )
 
-func (Said) dadMsg()    {}
-func (Recall) dadMsg()  {}
-func (Told) dadMsg()    {}
-func (quiet) dadMsg()   {}
-func (thought) dadMsg() {}
+func (Said) dadMsg()       {}
+func (Recall) dadMsg()     {}
+func (Told) dadMsg()       {}
+func (transcript) dadMsg() {}
+func (quiet) dadMsg()      {}
+func (thought) dadMsg()    {}
 
 // WithReply makes Recall a request that is answered with a [Memory].
 func (m Recall) WithReply(r actor.Reply[Memory]) Msg { m.Reply = r; return m }
@@ -78,9 +88,17 @@ var Protocol = wire.MustProtocol[Msg](
 	wire.Message("dad.said", Said{}),
 	wire.Request[Msg, Memory]("dad.recall", Recall{}),
 	wire.Message("dad.told", Told{}),
+	wire.Message("dad.transcript", transcript{}),
 )
 
-// Memory is what a Dad remembers of this life: the last messages and jokes, at
+// Stored names the messages and reminders that are stored for a durable Dad.
+var Stored = wire.MustProtocol[Msg](
+	wire.Message("dad.said", Said{}),
+	wire.Message("dad.quiet", quiet{}),
+	wire.Message("dad.thought", thought{}),
+)
+
+// Memory is what a Dad remembers: the last messages and jokes, at
 // most MaxLines and MaxMemory bytes of them.
 type Memory struct {
 	Node  string `json:"node"` // where he lives

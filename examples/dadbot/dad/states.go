@@ -31,6 +31,9 @@ func (s *states) idle(c *actor.Ctx[Msg], m Msg) error {
 		return nil
 	case Recall:
 		return s.answer(m)
+	case transcript:
+		s.resume(m)
+		return nil
 	case Told:
 		s.inherit(m)
 		return nil
@@ -49,6 +52,9 @@ func (s *states) collecting(c *actor.Ctx[Msg], m Msg) error {
 		return nil
 	case Recall:
 		return s.answer(m)
+	case transcript:
+		s.resume(m)
+		return nil
 	case Told:
 		s.inherit(m)
 		return nil
@@ -67,6 +73,9 @@ func (s *states) thinking(c *actor.Ctx[Msg], m Msg) error {
 		return nil
 	case Recall:
 		return s.answer(m)
+	case transcript:
+		s.resume(m)
+		return nil
 	case Told:
 		s.inherit(m)
 		return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/examples/dadbot/audit"
 	"github.com/troupe-go/troupe/examples/dadbot/chat"
 	"github.com/troupe-go/troupe/examples/dadbot/dad"
@@ -39,6 +40,7 @@ type Config struct {
 	Cluster   troupe.Config  // its part in the cluster
 	Shards    int            // of all nodes the same; 0 for the default
 	Placement Placement      // of all nodes the same; default Coordinator
+	Durable   bool           // messages and Dads are kept in Cluster.Store; the same on all nodes
 	Style     dad.Style      // how its Dads are written
 	Dad       dad.Config     // how they are; Node and Record come from here
 	Record    audit.Recorder // told of each fact, with time and node
@@ -50,13 +52,14 @@ type House struct {
 	name   string
 	record audit.Recorder
 	dads   *shard.Entities[dad.Msg]
+	inbox  *deliver.Inbox[dad.Msg] // nil unless durable
 }
 
 // Open starts the node and joins the type; both go on in the background. ctx
 // bounds the opening only. A house that could not be opened leaves nothing behind.
 func Open(ctx context.Context, c Config) (*House, error) {
 	record := audit.Stamp(c.Name, c.Record)
-	c.Dad.Node, c.Dad.Record = c.Name, record
+	c.Dad.Node, c.Dad.Record, c.Dad.HandOver = c.Name, record, true
 	if c.Cluster.Store != nil {
 		c.Dad.Notebook = notebookOf
 	}
@@ -68,7 +71,7 @@ func Open(ctx context.Context, c Config) (*House, error) {
 	if err != nil {
 		return nil, err
 	}
-	dads, err := shard.Join(n, shard.Type[dad.Msg]{
+	dads, inbox, err := c.join(n, shard.Type[dad.Msg]{
 		Name: TypeName, Start: start, Protocol: dad.Protocol,
 		Shards: c.Shards, Role: DadRole, Ring: c.ring(), Idle: idle(c.Dad), FastFailover: c.Cluster.Store != nil,
 	})
@@ -76,7 +79,30 @@ func Open(ctx context.Context, c Config) (*House, error) {
 		n.Kill()
 		return nil, err
 	}
-	return &House{Node: n, name: c.Name, record: record, dads: dads}, nil
+	return &House{Node: n, name: c.Name, record: record, dads: dads, inbox: inbox}, nil
+}
+
+// join joins the type, replacing its Dads with durable ones if configured.
+func (c Config) join(n *troupe.Node, typ shard.Type[dad.Msg]) (dads *shard.Entities[dad.Msg], inbox *deliver.Inbox[dad.Msg], err error) {
+	messages := deliver.Type[dad.Msg]{Name: typ.Name, Protocol: dad.Stored}
+	if c.Durable {
+		typ.FastFailover, typ.Backoff = true, shard.Backoff{Max: time.Second}
+		if typ.Start, err = c.Dad.Durable(n, messages, c.Style); err != nil {
+			return nil, nil, err
+		}
+	}
+	if dads, err = shard.Join(n, typ); err == nil && c.Durable {
+		inbox, err = messages.Open(n, dads)
+	}
+	return dads, inbox, err
+}
+
+// Send sends a message to the Dad of a chat. A durable house returns once it is stored.
+func (h *House) Send(ctx context.Context, chat string, m dad.Said) error {
+	if h.inbox != nil {
+		return h.inbox.Send(ctx, chat, m)
+	}
+	return h.Ref(chat).Tell(ctx, m)
 }
 
 // ring is nil for the coordinator.
@@ -111,7 +137,7 @@ func (h *House) Up() bool {
 
 // Edge makes the edge of the chats at this node.
 func (h *House) Edge() *chat.Edge {
-	return &chat.Edge{Node: h.name, Dads: h, Up: h.Up, Paused: h.Paused, Record: h.record}
+	return &chat.Edge{Node: h.name, Dads: h, Up: h.Up, Paused: h.Paused, Record: h.record, Send: h.Send}
 }
 
 // Leave leaves the cluster gracefully, within the LeaveWithin of its node.

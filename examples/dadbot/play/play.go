@@ -1,6 +1,6 @@
 // Package play is the scripted run of DadBot: three nodes in one process, over
-// real sockets, on which two chats live, one node leaves, and the story goes on
-// elsewhere.
+// real sockets, on which two chats live, one node leaves and another crashes.
+// The Dads are durable, in a temporary SQLite file.
 //
 // It waits for what must have happened before a scene goes on, so the lines
 // come in the same order each time, but for jokes of different chats.
@@ -11,6 +11,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -19,9 +21,11 @@ import (
 	"github.com/troupe-go/troupe/examples/dadbot/audit"
 	"github.com/troupe-go/troupe/examples/dadbot/dad"
 	"github.com/troupe-go/troupe/examples/dadbot/house"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/sqlite"
 )
 
-// within bounds the whole play, which takes about 15 s.
+// within bounds the whole play, which takes about 20 s.
 const within = time.Minute
 
 // The chats.
@@ -35,12 +39,22 @@ const (
 func Run(ctx context.Context, p *Paper, style dad.Style) error {
 	playing, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	d := &director{
-		paper: p, style: style,
-		facts: make(chan audit.Event, 256), gone: make(chan struct{}),
-		told: make(map[string]bool), jokes: make(map[string]int), homes: make(map[string]string),
+	dir, err := os.MkdirTemp("", "dadbot")
+	if err != nil {
+		return err
 	}
-	err := d.play(playing)
+	defer os.RemoveAll(dir)
+	db, err := sqlite.Open(playing, sqlite.Config{Path: filepath.Join(dir, "dadbot.db")})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	d := &director{
+		paper: p, style: style, db: db,
+		facts: make(chan audit.Event, 256), gone: make(chan struct{}),
+		told: make(map[string]bool), homes: make(map[string]string),
+	}
+	err = d.play(playing)
 	if err != nil && ctx.Err() != nil {
 		d.breakOff()
 		return errors.Join(fmt.Errorf("the play was interrupted: %w", context.Cause(ctx)), p.err)
@@ -51,21 +65,22 @@ func Run(ctx context.Context, p *Paper, style dad.Style) error {
 // director runs the play and writes down what he sees. Only facts and gone are
 // shared with the nodes.
 type director struct {
-	paper *Paper
-	style dad.Style
-	seeds []string
-	stage []*house.House
+	paper  *Paper
+	style  dad.Style
+	db     store.Store
+	opened int // nodes so far
+	stage  []*house.House
 
 	facts chan audit.Event
 	gone  chan struct{} // closed when he does not look any more
 
-	homes map[string]string // chat → node of its Dad
-	jokes map[string]int    // chat → how many
-	told  map[string]bool   // chat and text
+	homes      map[string]string // chat → node of its Dad
+	unanswered int               // messages that are in no joke yet
+	told       map[string]bool   // chat and text
 }
 
 func (d *director) play(ctx context.Context) error {
-	for _, act := range []func(context.Context) error{d.enter, d.chat, d.move, d.goOn} {
+	for _, act := range []func(context.Context) error{d.enter, d.chat, d.move, d.goOn, d.crash} {
 		if err := act(ctx); err != nil {
 			return err
 		}
@@ -100,7 +115,7 @@ func (d *director) chat(ctx context.Context) error {
 // move lets the node leave on which the Dad of #engineering lives, with a
 // message on his mind that his successor must hear of.
 func (d *director) move(ctx context.Context) error {
-	if err := d.until(ctx, "two jokes", func() bool { return d.jokes[engineering] == 1 && d.jokes[random] == 1 }); err != nil {
+	if err := d.until(ctx, "two jokes", func() bool { return d.unanswered == 0 }); err != nil {
 		return err
 	}
 	home := d.homes[engineering]
@@ -112,6 +127,9 @@ func (d *director) move(ctx context.Context) error {
 		return err
 	}
 	d.stage = slices.Delete(d.stage, i, i+1)
+	if _, err := actor.Ask(ctx, d.stage[0].Ref(engineering), dad.Recall{}); err != nil {
+		return err
+	}
 	return d.until(ctx, "the new Dad of "+engineering, func() bool { return d.homes[engineering] != home })
 }
 
@@ -125,7 +143,30 @@ func (d *director) goOn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.until(ctx, "the last jokes", func() bool { return d.jokes[engineering] == 2 && d.jokes[random] == 2 })
+	return d.until(ctx, "the last jokes", func() bool { return d.unanswered == 0 })
+}
+
+// crash kills the host of #engineering just after it has accepted a message itself, so that only
+// the database has a copy.
+func (d *director) crash(ctx context.Context) error {
+	if err := d.open(ctx); err != nil { // the survivors must be a majority
+		return err
+	}
+	i := slices.IndexFunc(d.stage, func(h *house.House) bool { return h.Name() == d.homes[engineering] })
+	if err := d.say(ctx, line{i, engineering, "Ann", "Is that server supposed to smoke?"}); err != nil {
+		return err
+	}
+	d.paper.line(scene, "--- %s crashes ---", d.stage[i].Name())
+	d.stage[i].Kill()
+	d.stage = slices.Delete(d.stage, i, i+1)
+	if err := d.until(ctx, "a joke after the crash", func() bool { return d.unanswered == 0 }); err != nil {
+		return err
+	}
+	m, err := actor.Ask(ctx, d.stage[0].Ref(engineering), dad.Recall{})
+	if err == nil {
+		d.paper.line(scene, "Dad remembers all %d lines of %s, starting with %q", len(m.Lines), engineering, m.Lines[0].Text)
+	}
+	return err
 }
 
 // line is what somebody says through one of the nodes on the stage.
@@ -143,9 +184,10 @@ func (d *director) say(ctx context.Context, lines ...line) error {
 		at := time.Now()
 		d.paper.line(plain, "%s · %s: %s  (via %s)", l.chat, l.from, l.text, via.Name())
 		m := dad.Said{ID: fmt.Sprint(l.chat, " ", at.UnixNano()), From: l.from, Text: l.text, Via: via.Name(), At: at}
-		if err := via.Ref(l.chat).Tell(ctx, m); err != nil {
+		if err := via.Send(ctx, l.chat, m); err != nil {
 			return err
 		}
+		d.unanswered++
 		resume := at.Add(pace)
 		if err := d.until(ctx, "the next line", func() bool { return !time.Now().Before(resume) }); err != nil {
 			return err
@@ -191,7 +233,7 @@ func (d *director) write(e audit.Event) {
 		d.paper.line(dim, "%s → shard %s → %s", e.Chat, d.stage[0].ShardOf(e.Chat), e.Node)
 	case audit.Joke:
 		d.paper.line(joke, "%s · %s: %s", e.Chat, dad.Bot, e.Text)
-		d.jokes[e.Chat]++
+		d.unanswered -= len(e.IDs)
 		if d.told[e.Chat+e.Text] {
 			d.paper.line(repeat, "Repeated joke in %s!", e.Chat)
 		}
@@ -202,11 +244,12 @@ func (d *director) write(e audit.Event) {
 
 // open starts the next node and waits until it takes part.
 func (d *director) open(ctx context.Context) error {
-	name := fmt.Sprintf("node-%d", len(d.stage))
+	name := fmt.Sprintf("node-%d", d.opened)
+	d.opened++
 	h, err := house.Open(ctx, house.Config{
-		Name: name, Style: d.style, Record: d.tell,
+		Name: name, Style: d.style, Record: d.tell, Durable: true,
 		Cluster: troupe.Config{
-			Name: "dadbot", Seeds: d.seeds, Roles: []string{house.EdgeRole, house.DadRole},
+			Name: "dadbot", Store: d.db, Roles: []string{house.EdgeRole, house.DadRole},
 			Times: quick(), Log: slog.New(slog.DiscardHandler),
 		},
 	})
@@ -214,9 +257,6 @@ func (d *director) open(ctx context.Context) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	d.stage = append(d.stage, h)
-	if d.seeds == nil {
-		d.seeds = []string{h.ID().Address.String()}
-	}
 	if err := d.until(ctx, name+" to take part", func() bool { return h.Up() && h.Registered() }); err != nil {
 		return err
 	}

@@ -1,0 +1,216 @@
+//go:build unix
+
+// Package faulttest runs three processes of an example through crashes, pauses and restarts.
+package faulttest
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+)
+
+var enabled = flag.Bool("faults", false, "run real processes under faults (about a minute)")
+
+// Require skips the test unless -faults is given.
+func Require(t *testing.T) {
+	t.Helper()
+	if !*enabled {
+		t.Skip("needs -faults; `make integration` runs it")
+	}
+}
+
+// A Setup is a database and a placement.
+type Setup struct {
+	Store, Placement string
+	Restart          func() error // crashes and restarts the database; nil for SQLite
+}
+
+// EachSetup runs f in parallel on SQLite and PostgreSQL, with each placement.
+func EachSetup(t *testing.T, f func(*testing.T, Setup)) {
+	t.Helper()
+	Require(t)
+	for _, placement := range []string{"coordinator", "ring"} {
+		t.Run("sqlite/"+placement, func(t *testing.T) {
+			t.Parallel()
+			f(t, Setup{"sqlite:" + filepath.Join(t.TempDir(), "db"), placement, nil})
+		})
+		t.Run("postgres/"+placement, func(t *testing.T) {
+			t.Parallel()
+			server := postgrestest.New(t)
+			url := server.URL()
+			if placement == "ring" {
+				url = server.PgBouncer(t, "transaction")
+			}
+			f(t, Setup{url, placement, server.Restart})
+		})
+	}
+}
+
+// NodeVariable is set in the environment of the nodes. Their standard input ends with the test.
+const NodeVariable = "FAULT_TEST_NODE"
+
+// A process is a node that is restarted whenever it exits.
+type process struct {
+	http    string
+	current atomic.Pointer[os.Process]
+}
+
+func (p *process) supervise(t *testing.T, program string, args []string, log io.Writer) {
+	for ; t.Context().Err() == nil; time.Sleep(time.Second) {
+		cmd := exec.CommandContext(t.Context(), program, args...)
+		cmd.Env, cmd.Stderr = append(os.Environ(), NodeVariable+"=1"), log
+		if _, err := cmd.StdinPipe(); err == nil && cmd.Start() == nil {
+			p.current.Store(cmd.Process)
+			_ = cmd.Wait() // killed by the test
+		}
+	}
+}
+
+var lastPort atomic.Int32
+
+// freeAddress avoids ephemeral ports, which a connection might take while a node restarts.
+func freeAddress() string {
+	for {
+		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", 11000+os.Getpid()%173*50+int(lastPort.Add(1)))); err == nil {
+			_ = l.Close() // nothing was written
+			return l.Addr().String()
+		}
+	}
+}
+
+// A Cluster is three supervised processes.
+type Cluster struct {
+	// Probes are paths that every node must answer before the next fault.
+	Probes []string
+
+	t     *testing.T
+	setup Setup
+	nodes [3]process
+}
+
+// Start runs the node command of a program until the test ends.
+func Start(t *testing.T, program string, s Setup, flags ...string) *Cluster {
+	t.Helper()
+	c := &Cluster{t: t, setup: s}
+	log, err := os.Create(filepath.Join(t.ArtifactDir(), "nodes.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	t.Cleanup(func() {
+		running.Wait()
+		_ = log.Close() // only the nodes wrote to it
+	})
+	for i := range c.nodes {
+		p := &c.nodes[i]
+		p.http = freeAddress()
+		args := []string{"node", fmt.Sprint(i), "-http", p.http, "-manage", "127.0.0.1:0", "-listen", freeAddress(), "-store", s.Store, "-placement", s.Placement}
+		running.Go(func() { p.supervise(t, program, slices.Concat(args, flags), log) })
+	}
+	return c
+}
+
+// Request tries random nodes until one gives a definite answer, decodes that into result and
+// returns its status. It is a GET if body is empty, and otherwise a POST with an idempotency key.
+func (c *Cluster) Request(path, key, body string, result any) (status int) {
+	return c.request(c.nodes[:], path, key, body, result)
+}
+
+func (c *Cluster) request(via []process, path, key, body string, result any) (status int) {
+	client, method := http.Client{Timeout: 2 * time.Second}, http.MethodPost
+	if body == "" {
+		method = http.MethodGet
+	}
+	for began := time.Now(); time.Since(began) < 2*time.Minute && !c.t.Failed(); time.Sleep(50 * time.Millisecond) {
+		r, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+via[rand.IntN(len(via))].http+path, strings.NewReader(body))
+		if err != nil {
+			break
+		}
+		r.Header = http.Header{"Idempotency-Key": {key}, "Content-Type": {"application/json"}}
+		resp, err := client.Do(r)
+		if err != nil {
+			continue
+		}
+		err = json.NewDecoder(resp.Body).Decode(result)
+		if resp.Body.Close() == nil && err == nil && resp.StatusCode < http.StatusInternalServerError {
+			return resp.StatusCode
+		}
+	}
+	c.t.Errorf("%s %s: no answer", method, path)
+	return 0
+}
+
+// Recovered waits until every node answers every probe, and lets some traffic pass.
+func (c *Cluster) Recovered(after string) {
+	began := time.Now()
+	for i := range c.nodes {
+		for _, path := range c.Probes {
+			c.request(c.nodes[i:i+1], path, "", "", new(struct{}))
+		}
+	}
+	c.t.Logf("available %v after %s", time.Since(began).Round(time.Millisecond), after)
+	time.Sleep(time.Second)
+}
+
+// Restart sends a signal to some nodes and waits until they are back.
+func (c *Cluster) Restart(signal syscall.Signal, nodes ...int) {
+	old := map[int]*os.Process{}
+	for _, i := range nodes {
+		old[i] = c.nodes[i].current.Load()
+		_ = old[i].Signal(signal) // it may have exited
+	}
+	for i, p := range old {
+		for c.nodes[i].current.Load() == p {
+			time.Sleep(20 * time.Millisecond)
+		}
+	}
+	c.Recovered(fmt.Sprint(signal, nodes))
+}
+
+// Faults kills one node, pauses another, restarts each in turn and crashes the database.
+func (c *Cluster) Faults() {
+	time.Sleep(time.Second)
+	c.Restart(syscall.SIGKILL, 0)
+	paused := c.nodes[1].current.Load()
+	_ = paused.Signal(syscall.SIGSTOP) // it may have exited
+	time.Sleep(12 * time.Second)       // long enough to be evicted and replaced
+	_ = paused.Signal(syscall.SIGCONT)
+	c.Recovered("SIGSTOP")
+	for i := range c.nodes {
+		c.Restart(syscall.SIGTERM, i)
+	}
+	if c.setup.Restart != nil {
+		if err := c.setup.Restart(); err != nil {
+			c.t.Error(err)
+		}
+		c.Recovered("database crash")
+	}
+}
+
+// Eventually fails the test unless check succeeds within a minute.
+func (c *Cluster) Eventually(check func() error) {
+	c.t.Helper()
+	err := check()
+	for began := time.Now(); err != nil && time.Since(began) < time.Minute && !c.t.Failed(); err = check() {
+		time.Sleep(200 * time.Millisecond)
+	}
+	if err != nil {
+		c.t.Error(err)
+	}
+}
