@@ -45,6 +45,13 @@ chaos: ## real nodes in network namespaces, all scenarios and strategies (needs 
 chaos-quick: ## the short form: the scenarios that find most
 	.ci/chaos -run TestOneSideSurvives -parallel 6 -timeout 10m
 
+.PHONY: chaos-quic bench-transports
+chaos-quic: ## the short form over QUIC
+	.ci/chaos -run TestOneSideSurvives -parallel 6 -timeout 10m -quic
+
+bench-transports: ## ask latency over TCP and QUIC, with and without packet loss (needs root)
+	.ci/chaos -run '^$$' -bench Transports -benchtime 1x
+
 chaos-loss: ## nobody is downed while 5 % of all packets are lost, for DURATION (10m)
 	.ci/chaos -run TestNobodyIsDownedByLoss -timeout 60m -lasting $(DURATION)
 

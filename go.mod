@@ -15,7 +15,15 @@ require (
 	pgregory.net/rapid v1.3.0
 )
 
-require github.com/netresearch/go-cron v0.15.1
+require (
+	github.com/netresearch/go-cron v0.15.1
+	github.com/quic-go/quic-go v0.66.0
+)
+
+require (
+	golang.org/x/crypto v0.58.0 // indirect
+	golang.org/x/net v0.62.0 // indirect
+)
 
 require (
 	github.com/chromedp/cdproto v0.160.1 // indirect

@@ -86,7 +86,7 @@ func (r *rehearsal) flags(n int) []string {
 	for i := range min(n, 3) {
 		seeds = append(seeds, address(i+1))
 	}
-	flags := []string{"-seeds", strings.Join(seeds, ","), "-downing", r.strategy, "-min-members", fmt.Sprint(n)}
+	flags := []string{"-seeds", strings.Join(seeds, ","), "-downing", r.strategy, "-min-members", fmt.Sprint(n), fmt.Sprint("-quic=", *overQUIC)}
 	if r.strategy != oldest {
 		secret := filepath.Join(r.dir, "secret")
 		if err := os.WriteFile(secret, []byte("a secret of a rehearsal, and no more\n"), 0o600); err != nil {

@@ -8,11 +8,12 @@ import (
 	"os"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/transport/internal/native"
 )
 
 // What is wrong with the security of a link, as far as this side can tell.
 const (
-	errTLS    = actor.Error("TLS handshake")
+	errTLS    = native.ErrHandshake
 	errSecret = actor.Error("has not proved that it knows Config.Secret")
 )
 
@@ -61,7 +62,7 @@ func advice(err error) string {
 	case connRefused(err):
 		return "nothing is listening: start the node, or correct the address"
 	case timedOut(err):
-		return "see whether that host runs, and whether a firewall stands between"
+		return "see whether that host runs, and whether a firewall stands between; both nodes must use the same transport"
 	case hungUp(err):
 		return "if it lasts, see whether Config.TLS or Config.Secret is set there and not here"
 	default:

@@ -24,7 +24,7 @@ func (e *endpoint) dial(ctx context.Context, to member.ID, lane Lane, round uint
 		lane: lane, round: round, maxFrame: uint32(e.cfg.MaxFrame),
 	}
 	var a answer
-	conn, err := e.firstOf(ctx, to.Address, func(conn net.Conn) (ch *channel, err error) {
+	conn, err := e.firstOf(e.guard.describeDial(ctx, to, lane), to.Address, func(conn net.Conn) (ch *channel, err error) {
 		ch, a, err = e.greet(ctx, conn, h)
 		return ch, err
 	})

@@ -83,6 +83,9 @@ func listen(ctx context.Context, cfg Config, n network, h Handler) (*endpoint, e
 	self := member.ID{Address: address, UID: cfg.UID}
 	log := cfg.Log.With("transport", self.String())
 	g, err := newGuard(&cfg, address.Host, log)
+	if err == nil {
+		err = g.startTLS(l)
+	}
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -12,6 +13,9 @@ import (
 	"log/slog"
 	"math/big"
 	"net"
+
+	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/transport/internal/native"
 )
 
 // A guard makes streams fit for a cluster's frames, as the configuration says:
@@ -82,12 +86,19 @@ func (g *guard) accept(conn net.Conn) (*channel, error) {
 	if g.plain() {
 		return bare(conn)
 	}
+	if n, ok := conn.(native.Conn); ok {
+		return g.channel(conn, conn, n.Session())
+	}
+	return g.shake(tls.Server(conn, g.serverConfig()), conn)
+}
+
+func (g *guard) serverConfig() *tls.Config {
 	c := g.base()
 	if g.certs != nil {
 		c.ClientAuth = tls.RequireAndVerifyClientCert
 		c.ClientCAs = g.certs.inForce.Load().authorities
 	}
-	return g.shake(tls.Server(conn, c), conn)
+	return c
 }
 
 // dial makes a stream fit that this node has dialed, to a node that advertises
@@ -96,6 +107,32 @@ func (g *guard) dial(conn net.Conn, host string) (*channel, error) {
 	if g.plain() {
 		return bare(conn)
 	}
+	if n, ok := conn.(native.Conn); ok {
+		return g.channel(conn, conn, n.Session())
+	}
+	return g.shake(tls.Client(conn, g.clientConfig(host)), conn)
+}
+
+// describeDial passes to a network with built-in TLS what it needs to connect.
+func (g *guard) describeDial(ctx context.Context, to member.ID, lane Lane) context.Context {
+	return native.WithDial(ctx, native.Dial{Peer: to, Control: lane == Control, TLS: func() *tls.Config { return g.clientConfig(to.Host) }})
+}
+
+// startTLS starts a listener with built-in TLS, which needs a certificate even for plain links.
+func (g *guard) startTLS(l net.Listener) (err error) {
+	n, ok := l.(native.Listener)
+	if !ok {
+		return nil
+	}
+	if g.plain() {
+		if g.standIn, err = newStandIn(); err != nil {
+			return err
+		}
+	}
+	return n.StartTLS(g.serverConfig)
+}
+
+func (g *guard) clientConfig(host string) *tls.Config {
 	c := g.base()
 	if g.certs != nil {
 		c.RootCAs = g.certs.inForce.Load().authorities
@@ -103,7 +140,7 @@ func (g *guard) dial(conn net.Conn, host string) (*channel, error) {
 	} else {
 		c.InsecureSkipVerify = true // a certificate made on the spot proves nothing; the secret does
 	}
-	return g.shake(tls.Client(conn, c), conn)
+	return c
 }
 
 func (g *guard) plain() bool { return g.certs == nil && g.standIn == nil }
@@ -132,12 +169,15 @@ func (g *guard) shake(t *tls.Conn, bare net.Conn) (*channel, error) {
 	if err := t.Handshake(); err != nil {
 		return nil, fmt.Errorf("%w: %w%s", errTLS, err, tlsHint(err))
 	}
-	s := t.ConnectionState()
+	return g.channel(t, bare, t.ConnectionState())
+}
+
+func (g *guard) channel(secured, bare net.Conn, s tls.ConnectionState) (*channel, error) {
 	binding, err := s.ExportKeyingMaterial(bindingLabel, nil, 32)
 	if err != nil {
 		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}
-	ch := &channel{Conn: t, bare: bare, binding: binding}
+	ch := &channel{Conn: secured, bare: bare, binding: binding}
 	if g.certs != nil {
 		ch.peer = s.PeerCertificates[0]
 	}

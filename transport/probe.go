@@ -20,7 +20,7 @@ func (e *endpoint) Probe(ctx context.Context, id member.ID) error {
 	defer context.AfterFunc(e.hard, func() { cancel(ErrClosed) })()
 	defer cancel(nil)
 	if id == e.self {
-		return gone(e.knock(ctx, id.Address), false)
+		return gone(e.knock(e.guard.describeDial(ctx, id, Control), id.Address), false)
 	}
 	conn, _, err := e.dial(ctx, id, Control, 0) // a round that never takes the place of another
 	if err == nil {

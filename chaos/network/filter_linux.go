@@ -29,9 +29,10 @@ func (n *Network) Part(a, b []int) error {
 }
 
 // Refuse answers all that comes from other hosts to a port of a host with a
-// reset in the host's name.
+// reset in the host's name. Here and below, UDP gets an ICMP error instead.
 func (n *Network) Refuse(host, port int) error {
-	return n.filter(host, fmt.Sprintf(`add rule inet chaos in iifname "t0" tcp dport %d reject with tcp reset`, port))
+	return n.filter(host, fmt.Sprintf(`add rule inet chaos in iifname "t0" tcp dport %d reject with tcp reset`, port),
+		fmt.Sprintf(`add rule inet chaos in iifname "t0" udp dport %d reject`, port))
 }
 
 // Reset answers every TCP packet that comes to a host from others or leaves it
@@ -39,6 +40,8 @@ func (n *Network) Refuse(host, port int) error {
 func (n *Network) Reset(host int) error {
 	return n.filter(host,
 		"add rule inet chaos out tcp flags & rst == rst accept", // those of this very rule
+		`add rule inet chaos in iifname "t0" meta l4proto udp reject`,
+		`add rule inet chaos out oifname "t0" meta l4proto udp reject`,
 		`add rule inet chaos in iifname "t0" meta l4proto tcp reject with tcp reset`,
 		`add rule inet chaos out oifname "t0" meta l4proto tcp reject with tcp reset`)
 }
@@ -47,7 +50,8 @@ func (n *Network) Reset(host int) error {
 // leaves what it sends alone. So only the others' ends of its connections
 // break: there NoCrashDetection must be set.
 func (n *Network) ResetInward(host int) error {
-	return n.filter(host, `add rule inet chaos in iifname "t0" meta l4proto tcp reject with tcp reset`)
+	return n.filter(host, `add rule inet chaos in iifname "t0" meta l4proto tcp reject with tcp reset`,
+		`add rule inet chaos in iifname "t0" meta l4proto udp reject`)
 }
 
 // Heal ends all cuts, refusals and resets. Links stay as they are set.

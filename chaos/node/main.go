@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/transport/quic"
 )
 
 func main() {
@@ -35,7 +36,7 @@ func main() {
 // options is the command line.
 type options struct {
 	number, minMembers         int
-	noCrashDetection           bool
+	noCrashDetection, quic     bool
 	record, store, secretFile  string
 	listen, seeds, downing     string
 	heartbeat, pause           time.Duration
@@ -53,6 +54,7 @@ func parse(args []string) (o options, err error) {
 	f.StringVar(&o.seeds, "seeds", "", "`addresses`, separated by commas")
 	f.StringVar(&o.downing, "downing", "keep-majority", "strategy, as sbr.Parse reads it")
 	f.IntVar(&o.minMembers, "min-members", 1, "how many must have joined before the first come up")
+	f.BoolVar(&o.quic, "quic", false, "use QUIC")
 	f.BoolVar(&o.noCrashDetection, "no-crash-detection", false, "wait for silence instead")
 	f.DurationVar(&o.heartbeat, "heartbeat", 0, "0 for the default, as all times")
 	f.DurationVar(&o.pause, "acceptable-pause", 0, "")
@@ -71,6 +73,9 @@ func parse(args []string) (o options, err error) {
 // config is the node's, but for its store.
 func (o options) config(log *slog.Logger) (c troupe.Config, err error) {
 	c = troupe.Config{Name: "chaos", Listen: o.listen, Seeds: strings.Split(o.seeds, ","), Insecure: o.secretFile == "", Log: log}
+	if o.quic {
+		c.Transport = quic.Transport{}
+	}
 	if o.secretFile != "" {
 		if c.Secret, err = transport.ReadSecret(o.secretFile); err != nil {
 			return c, err

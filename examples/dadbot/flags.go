@@ -69,6 +69,7 @@ type nodeFlags struct {
 	set                  *settings.Set
 	listen, seeds        string
 	role, style, downing string
+	transport            string
 	tls                  transport.TLS
 	k8sAccount, nodeName string
 	secretFile           string
