@@ -94,12 +94,12 @@ func measure(ctx context.Context, name string, r *recorder, h projection.Handler
 	peak, began := write(ctx, client, 0), time.Now()
 	p := must(projection.Join(node, client, projection.Config{Name: name, Handler: h}))
 	check(p.CatchUp(ctx))
-	replay := float64(len(r.take())) / time.Since(began).Seconds()
+	replay := float64(len(r.take().stored)) / time.Since(began).Seconds()
 	rate := write(ctx, client, time.Duration(float64(time.Second)/(peak/2)))
 	check(p.CatchUp(ctx))
 	lags := r.take()
-	fmt.Printf("%-16s peak %6.0f/s  catch-up %6.0f/s  at %6.0f/s: lag p50 %5.1f ms, p99 %5.1f ms\n",
-		name, peak, replay, rate, lags[len(lags)/2].Seconds()*1000, lags[len(lags)*99/100].Seconds()*1000)
+	fmt.Printf("%-16s peak %6.0f/s  catch-up %6.0f/s  at %6.0f/s: lag p50 %5.1f ms, p99 %5.1f ms; from Emit p99 %5.1f ms\n",
+		name, peak, replay, rate, percentile(lags.stored, 50), percentile(lags.stored, 99), percentile(lags.emitted, 99))
 }
 
 // write schedules one command for each interval, and returns the rate that it achieved.
@@ -119,9 +119,17 @@ func write(ctx context.Context, client *entity.Client[int], interval time.Durati
 	return float64(calls.Load()) / time.Since(began).Seconds()
 }
 
+// samples are the ages of handled events since their commit began, and since Emit.
+type samples struct{ stored, emitted []time.Duration }
+
+func percentile(all []time.Duration, p int) (ms float64) {
+	slices.Sort(all)
+	return all[len(all)*p/100].Seconds() * 1000
+}
+
 type recorder struct {
 	mu   sync.Mutex
-	lags []time.Duration
+	lags samples
 }
 
 func (r *recorder) record(_ context.Context, events []projection.Event) error {
@@ -129,7 +137,8 @@ func (r *recorder) record(_ context.Context, events []projection.Event) error {
 	defer r.mu.Unlock()
 	now := time.Now().UnixNano()
 	for _, e := range events {
-		r.lags = append(r.lags, time.Duration(now-e.Value.(event).Emitted))
+		r.lags.stored = append(r.lags.stored, time.Duration(now-e.Time.UnixNano()))
+		r.lags.emitted = append(r.lags.emitted, time.Duration(now-e.Value.(event).Emitted))
 	}
 	return nil
 }
@@ -145,10 +154,9 @@ func (r *recorder) insert(ctx context.Context, tx *sql.Tx, events []projection.E
 	return r.record(ctx, events)
 }
 
-func (r *recorder) take() (sorted []time.Duration) {
+func (r *recorder) take() (s samples) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	sorted, r.lags = r.lags, nil
-	slices.Sort(sorted)
-	return sorted
+	s, r.lags = r.lags, samples{}
+	return s
 }
