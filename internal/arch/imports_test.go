@@ -67,6 +67,14 @@ var rules = []rule{
 
 	{at: "troupetest", may: "transport ."},
 
+	{at: "internal/lattice", pure: true, may: "internal/member"},
+	{at: "crdt", may: "internal/lattice internal/member wire"},
+	{at: "crdt/crdttest", may: "crdt internal/member"},
+	{at: "replica/internal/replicator", pure: true, may: "internal/lattice internal/member"},
+	{at: "replica", may: ". actor crdt internal/drops internal/lattice internal/wake replica/internal/replicator store transport"},
+	{at: "topic/internal/interest", pure: true, may: "internal/member"},
+	{at: "topic", may: ". actor internal/drops internal/lattice internal/wake topic/internal/interest transport wire"},
+
 	{at: "singleton/internal/owner", pure: true, may: "internal/member internal/margin"},
 	{at: "singleton", may: ". actor internal/drops internal/layout internal/node/remote internal/wake singleton/internal/owner store transport wire"},
 
