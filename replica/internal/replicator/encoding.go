@@ -1,0 +1,170 @@
+package replicator
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/troupe-go/troupe/internal/lattice"
+)
+
+// version begins every message and every record. Records are also stored.
+const version = 1
+
+// What follows the header of a record.
+const (
+	bodyNone = iota // a tombstone
+	bodyState
+	bodyDelta
+)
+
+func (e *Entry) appendHeader(b []byte, body byte) []byte {
+	b = lattice.AppendString(append(b, version), e.Key)
+	b = lattice.AppendString(lattice.AppendString(b, e.Type.Name), e.Type.Shape)
+	b = binary.AppendVarint(binary.AppendVarint(b, e.Created), e.Expires)
+	return append(e.marks.append(lattice.Flag(e.Durable).Append(b)), body)
+}
+
+// Append appends the entry as a record.
+func (e *Entry) Append(b []byte) []byte {
+	if e.State == nil {
+		return e.appendHeader(b, bodyNone)
+	}
+	return e.State.Append(e.appendHeader(b, bodyState))
+}
+
+func (e *Entry) record() []byte { return e.Append(make([]byte, 0, e.Size)) }
+
+var errUnknownType = errors.New("the type is not opened on this node")
+
+const maxTypes = 4096
+
+// types interns the types of entries, so that they can be compared as pointers.
+type types map[[2]string]*lattice.Type
+
+func (ts types) intern(t lattice.Type) (*lattice.Type, error) {
+	id := [2]string{t.Name, t.Shape}
+	known := ts[id]
+	switch {
+	case known != nil && t.Funcs != nil && t.Funcs != known.Funcs:
+		return nil, fmt.Errorf("%w: two Go types are named %s; give one a TypeName method", ErrType, t.Name)
+	case known != nil:
+		return known, nil
+	case !t.Valid():
+		return nil, errUnknownType
+	case len(ts) >= maxTypes:
+		return nil, fmt.Errorf("more than %d replicated types", maxTypes)
+	}
+	ts[id] = new(t)
+	return ts[id], nil
+}
+
+// decode returns a record's entry, and its delta if it has one instead of a state. With
+// errUnknownType, the entry's header is valid.
+func (ts types) decode(record []byte) (e Entry, d *lattice.Delta, err error) {
+	r := &lattice.Reader{Data: record}
+	r.Require(r.Uint() == version, "unknown record version")
+	key := r.Bytes()
+	t := lattice.Type{Name: string(r.Bytes()), Shape: string(r.Bytes())}
+	e = Entry{Key: string(key), hash: lattice.Hash(key), Created: r.Int(), Expires: r.Int(), Durable: r.Bool(), marks: readMarks(r)}
+	body := r.Uint()
+	if !r.Require(body <= bodyDelta, "unknown record body") {
+		return e, nil, r.Err
+	}
+	if e.Type, err = ts.intern(t); err != nil {
+		e.Type = new(t)
+		return e, nil, err
+	}
+	switch body {
+	case bodyState:
+		e.State = r.State(*e.Type)
+	case bodyDelta:
+		d = new(r.Delta(*e.Type))
+	}
+	return e, d, r.End()
+}
+
+type kind uint64
+
+// The numbers are part of the protocol.
+const (
+	kindHello     kind = iota // asks for an empty kindRecords
+	kindRecords               // records; for a pull, also the spans to examine next
+	kindPull                  // spans of the table called name
+	kindWrite                 // one record
+	kindRead                  // the header of one record, and the digest of the reader's copy
+	kindAck                   // digest; for a read, the record if it differs
+	kindNoType                // the receiver has not opened the type
+	kindOtherType             // the key holds the type called name
+)
+
+type message struct {
+	kind    kind
+	epoch   uint64 // the sender's
+	pulled  uint64 // the receiver's latest epoch in which the sender has pulled all its data
+	id      uint64 // pairs a reply with its request
+	digest  uint64
+	name    string
+	spans   []span
+	records [][]byte
+}
+
+// A span summarizes the entries whose keys hash to lo through hi.
+type span struct {
+	lo, hi  uint64
+	sum     uint64
+	listed  bool // digests has those of all entries
+	digests []uint64
+}
+
+func (m message) encode() []byte {
+	b := []byte{version}
+	for _, n := range [...]uint64{uint64(m.kind), m.epoch, m.pulled, m.id, m.digest} {
+		b = binary.AppendUvarint(b, n)
+	}
+	b = binary.AppendUvarint(lattice.AppendString(b, m.name), uint64(len(m.spans)))
+	for _, s := range m.spans {
+		for _, n := range [...]uint64{s.lo, s.hi, s.sum} {
+			b = binary.BigEndian.AppendUint64(b, n)
+		}
+		b = appendHashes(lattice.Flag(s.listed).Append(b), s.digests)
+	}
+	for _, record := range m.records {
+		b = lattice.AppendString(b, record)
+	}
+	return b
+}
+
+func decodeMessage(data []byte) (message, error) {
+	r := &lattice.Reader{Data: data}
+	r.Require(r.Uint() == version, "unknown protocol version")
+	m := message{kind: kind(r.Uint()), epoch: r.Uint(), pulled: r.Uint(), id: r.Uint(), digest: r.Uint(), name: string(r.Bytes())}
+	for range r.Count(26) {
+		s := span{r.Fixed(), r.Fixed(), r.Fixed(), r.Bool(), readHashes[uint64](r)}
+		r.Require(s.lo <= s.hi, "empty span")
+		m.spans = append(m.spans, s)
+	}
+	for len(r.Data) > 0 {
+		record := r.Bytes()
+		r.Require(len(record) > 0, "empty record")
+		m.records = append(m.records, record)
+	}
+	r.Require(m.kind <= kindOtherType, "unknown message")
+	r.Require(m.kind != kindWrite && m.kind != kindRead || len(m.records) == 1, "request without one record")
+	return m, r.Err
+}
+
+func appendHashes[H ~uint64](b []byte, hashes []H) []byte {
+	b = binary.AppendUvarint(b, uint64(len(hashes)))
+	for _, h := range hashes {
+		b = binary.BigEndian.AppendUint64(b, uint64(h))
+	}
+	return b
+}
+
+func readHashes[H ~uint64](r *lattice.Reader) (hashes []H) {
+	for range r.Count(8) {
+		hashes = append(hashes, H(r.Fixed()))
+	}
+	return hashes
+}
