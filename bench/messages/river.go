@@ -3,14 +3,16 @@ package main
 import (
 	"context"
 	"log/slog"
+	"runtime"
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 	"github.com/riverqueue/river/rivermigrate"
-
-	"github.com/troupe-go/troupe/internal/batch"
 )
 
 type job struct{ Text string }
@@ -36,12 +38,30 @@ func (p peer) throughput(grouped bool) float64 {
 	}))
 	check(client.Start(ctx))
 	defer func() { check(client.Stop(ctx)) }()
-	group := batch.Queue[river.InsertManyParams]{Run: func(jobs []river.InsertManyParams) { must(client.InsertManyFast(ctx, jobs)) }}
-	return throughput(p.pool, `SELECT FROM river_job WHERE state IN ('available', 'running')`, func(int) {
+	queue, stored := make(chan int, senders), make([]sync.WaitGroup, senders)
+	defer close(queue)
+	go insertGroups(client, queue, stored)
+	return throughput(p.pool, `SELECT FROM river_job WHERE state IN ('available', 'running')`, func(sender int) {
 		if grouped {
-			check(group.Do(ctx, river.InsertManyParams{Args: job{payload}}, 0))
+			stored[sender].Add(1)
+			queue <- sender
+			stored[sender].Wait()
 		} else {
 			must(client.Insert(ctx, job{payload}, nil))
 		}
 	})
+}
+
+func insertGroups(client *river.Client[pgx.Tx], queue <-chan int, stored []sync.WaitGroup) {
+	for first := range queue {
+		waiting := []int{first}
+		for len(queue) > 0 {
+			waiting = append(waiting, <-queue)
+		}
+		must(client.InsertManyFast(ctx, slices.Repeat([]river.InsertManyParams{{Args: job{payload}}}, len(waiting))))
+		for _, sender := range waiting {
+			stored[sender].Done()
+		}
+		runtime.Gosched()
+	}
 }
