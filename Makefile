@@ -45,7 +45,11 @@ chaos: ## real nodes in network namespaces, all scenarios and strategies (needs 
 chaos-quick: ## the short form: the scenarios that find most
 	.ci/chaos -run TestOneSideSurvives -parallel 6 -timeout 10m
 
-.PHONY: chaos-quic bench-transports
+.PHONY: chaos-quic bench-transports bench-cassandra
+bench-cassandra: ## durable commands on Cassandra beside plain conditional batches
+	.ci/provision
+	$(GO) test -tags acceptance -v -run '^$$' -bench Append -benchtime 1x ./store/cassandra
+
 chaos-quic: ## the short form over QUIC
 	.ci/chaos -run TestOneSideSurvives -parallel 6 -timeout 10m -quic
 

@@ -16,6 +16,7 @@ require (
 )
 
 require (
+	github.com/apache/cassandra-gocql-driver/v2 v2.1.2
 	github.com/netresearch/go-cron v0.15.1
 	github.com/quic-go/quic-go v0.66.0
 )
@@ -23,6 +24,7 @@ require (
 require (
 	golang.org/x/crypto v0.58.0 // indirect
 	golang.org/x/net v0.62.0 // indirect
+	gopkg.in/inf.v0 v0.9.1 // indirect
 )
 
 require (

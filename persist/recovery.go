@@ -60,7 +60,7 @@ func (r *recovery[S]) run(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	page, err := s.histories.start(store.Query{Entity: s.entity, Limit: store.MaxPage, Snapshot: true})(ctx)
+	page, err := s.histories.start(store.Query{Entity: s.entity, Limit: store.MaxPage, Snapshot: true, Epoch: s.owner.Owned().Epoch})(ctx)
 	if err != nil {
 		return err
 	}

@@ -65,8 +65,11 @@ func (w *writer) settled() error {
 }
 
 func (w *writer) run(commits []*commit) {
-	for len(commits) > 0 {
+	for resend := false; len(commits) > 0; resend = true {
 		err := w.send(commits)
+		if resend && errors.Is(err, errWithdrawn) { // the store may have applied part of the first batch
+			err = fmt.Errorf("%w: the node stopped during a commit", store.ErrUnknown)
+		}
 		refused, _ := errors.AsType[store.Refusals](err)
 		var rest []*commit
 		for i, c := range commits {

@@ -18,6 +18,9 @@ type Journal interface {
 	// Commit applies all writes of a batch or none. If it refuses some, the error is [Refusals]
 	// and the others can be sent in a new batch. After [ErrUnknown], repeat the same batch: if it
 	// was applied, Commit returns nil and changes nothing, even if the shards have new owners.
+	//
+	// A store without transactions across entities may apply the others despite a refusal. It then
+	// accepts them again from the same writer without effect.
 	Commit(ctx context.Context, b Batch) error
 	// Load returns one History for each query.
 	Load(ctx context.Context, r Ring, queries []Query) ([]History, error)
@@ -91,6 +94,9 @@ type Query struct {
 	After    int64
 	Limit    int
 	Snapshot bool // also return the snapshot, and skip the events that it covers
+	// Epoch is set when an owner recovers the entity. A store that fences each entity separately
+	// refuses writes of earlier owners from then on.
+	Epoch Epoch
 }
 
 // A History answers a Query.

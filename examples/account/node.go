@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"github.com/troupe-go/troupe/examples/internal/nodeapp"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -34,6 +37,7 @@ func parseNode(i int, args []string) (o nodeOptions, err error) {
 	nodeapp.AddressFlags(s, i, "the accounts API", &o.http, &o.manage, &o.cluster.Listen)
 	seeds := s.String("seeds", "", "comma-separated `addresses` of nodes to join through (default: found in the store)")
 	database := s.String("store", "sqlite:account.db", "`database` that all nodes share: sqlite:FILE or postgres://USER@HOST/DATABASE")
+	s.StringVar(database, "journal", *database, "`database` instead of -store; may also be cassandra://HOST/KEYSPACE, without transfers and statements")
 	placement := s.String("placement", "coordinator", "coordinator or ring, the same on all nodes")
 	s.BoolVar(&o.cluster.Insecure, "insecure", false, "allow plain links beyond this machine")
 	s.Func("secret-file", "`file` with a shared secret that encrypts links", func(path string) (err error) {
@@ -50,6 +54,12 @@ func parseNode(i int, args []string) (o nodeOptions, err error) {
 		return o, nodeapp.BadUsage("-placement %q is unknown: use coordinator or ring", *placement)
 	}
 	o.cluster.Seeds = strings.Fields(strings.ReplaceAll(*seeds, ",", " "))
+	if strings.HasPrefix(*database, "cassandra:") {
+		o.database = func(ctx context.Context) (store.Store, error) {
+			return cassandra.Open(ctx, cassandra.Config{URL: *database})
+		}
+		return o, nil
+	}
 	o.databaseURL = *database
 	o.database, err = nodeapp.ParseStore(*database)
 	return o, err
@@ -69,11 +79,13 @@ func runNode(ctx context.Context, o nodeOptions) (err error) {
 	if err := errors.Join(apiErr, err); err != nil {
 		return err
 	}
-	db, err := nodeapp.OpenSQL(o.databaseURL)
-	if err != nil {
-		return fmt.Errorf("-store: %w", err)
+	var db *sql.DB
+	if o.databaseURL != "" {
+		if db, err = nodeapp.OpenSQL(o.databaseURL); err != nil {
+			return fmt.Errorf("-store: %w", err)
+		}
+		defer db.Close()
 	}
-	defer db.Close()
 	node, err := troupe.Start(opening, o.cluster)
 	if err != nil {
 		return nodeapp.OpenError(o.cluster.Listen, err)

@@ -56,8 +56,11 @@ func deleteEntries(ctx context.Context, tx *sql.Tx) error {
 	return err
 }
 
-// withStatements starts the projection and adds its route to api.
+// withStatements starts the projection and adds its route to api, if there is an SQL database.
 func withStatements(ctx context.Context, api http.Handler, node *troupe.Node, client *entity.Client[Account], db *sql.DB) (http.Handler, error) {
+	if db == nil {
+		return api, nil
+	}
 	if _, err := db.ExecContext(ctx, statementTable); err != nil { // payments work without it
 		node.Log().Warn("cannot create the statement table; another node may have just done so", "error", err)
 	}

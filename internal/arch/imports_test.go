@@ -53,6 +53,7 @@ var rules = []rule{
 	{at: "store/sqlite", may: "store store/internal/puts", libs: "github.com/ncruces/go-sqlite3 github.com/pressly/goose/v3 golang.org/x/sys"},
 	{at: "store/postgres", may: "store store/internal/puts", libs: "github.com/jackc/pgx/v5 github.com/pressly/goose/v3"},
 	{at: "store/postgres/postgrestest", may: "store store/postgres", libs: "github.com/jackc/pgx/v5"},
+	{at: "store/cassandra", may: "internal/wake store", libs: "github.com/apache/cassandra-gocql-driver/v2"},
 	{at: "k8s", may: "discover internal/wake store"},
 	{at: "internal/node", may: "internal/drops internal/gossip internal/member transport"},
 	{at: "internal/node/pause", may: "internal/member internal/membership internal/node transport"},

@@ -37,7 +37,7 @@ func (w *world) startFleet(size int, volatileIsFast bool, change func(*troupe.Co
 	for i := range size {
 		s := storetest.NewFaulty(db)
 		n := w.startWith(fmt.Sprintf("n%d", i+1), func(c *troupe.Config) { withStore(s)(c); change(c) })
-		d, err1 := durable.Join(n, entity.Sharding{Shards: 16, FastFailover: true})
+		d, err1 := durable.Join(n, entity.Sharding{Shards: 16})
 		v, err2 := volatile.Join(n, entity.Sharding{Shards: 16, FastFailover: volatileIsFast})
 		if err := errors.Join(err1, err2, n.WhenUp(w.t.Context())); err != nil {
 			w.t.Fatal(err)

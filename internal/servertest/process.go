@@ -81,7 +81,7 @@ func installed(t testing.TB, name string) string {
 func freePort(t testing.TB) int {
 	t.Helper()
 	for range 100 {
-		port := 11000 + rand.IntN(8000)
+		port := 3000 + rand.IntN(5000)
 		if l, err := net.Listen("tcp", loopback(port)); err == nil {
 			check(t, l.Close())
 			return port

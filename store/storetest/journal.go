@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -94,6 +96,23 @@ func (j *journalTest) positions(after int64) (all string) {
 	return strings.TrimSpace(all)
 }
 
+// wantEvents checks a page of the shard's events. In a store without positions, it checks the
+// entities' own events if the page is the whole shard.
+func (j *journalTest) wantEvents(after int64, want string) {
+	j.t.Helper()
+	if _, err := j.ShardEvents(wait(j.t), j.owner.Shard, 0, 1); !errors.Is(err, errors.ErrUnsupported) {
+		j.equal(j.positions(after), want)
+	} else if after == 0 {
+		var got []string
+		for _, entity := range []string{"a", "b", "c", "d"} {
+			for _, e := range j.load(entity, false).Events {
+				got = append(got, fmt.Sprint(entity, e.Seq))
+			}
+		}
+		j.equal(got, slices.Sorted(strings.FieldsSeq(regexp.MustCompile(`\d+:`).ReplaceAllString(want, ""))))
+	}
+}
+
 func testSnapshots(_ *testing.T, j *journalTest) {
 	w := j.write("a", 0, 4)
 	w.Snapshot, w.Prune = &store.Snapshot{Record: w.Events[2], Origin: 1}, 2
@@ -106,7 +125,7 @@ func testSnapshots(_ *testing.T, j *journalTest) {
 	j.equal(j.load("a", true).Snapshot.Name, "empty")
 	j.equal(errors.Is(j.commit(j.write("a", 0, 1)), store.ErrConflict), true)
 	j.equal(j.commit(j.write("a", 5, 1)), nil)
-	j.equal(j.positions(0), "1:b1 6:a6")
+	j.wantEvents(0, "1:b1 6:a6")
 }
 
 func testTwoWriters(t *testing.T, j *journalTest) {
@@ -124,7 +143,7 @@ func testTwoWriters(t *testing.T, j *journalTest) {
 	}
 	all.Wait()
 	j.equal(won.Load(), int32(1))
-	j.equal(j.positions(0), "1:a1 2:a2")
+	j.wantEvents(0, "1:a1 2:a2")
 }
 
 func testRefusals(_ *testing.T, j *journalTest) {
@@ -138,7 +157,7 @@ func testRefusals(_ *testing.T, j *journalTest) {
 	refused, _ = errors.AsType[store.Refusals](j.commit(good, good, j.write("\x00", 0, 1)))
 	j.equal(len(refused), 2)
 	j.equal(j.commit(good), nil)
-	j.equal(j.positions(0), "1:a1")
+	j.wantEvents(0, "1:a1")
 }
 
 func testRepeatedBatch(t *testing.T, j *journalTest) {
@@ -147,7 +166,7 @@ func testRepeatedBatch(t *testing.T, j *journalTest) {
 	j.owner = j.claim("1", 2)
 	j.equal(j.commit(j.write("a", 1, 1)), nil)
 	j.equal(j.Commit(wait(t), b), nil)
-	j.equal(j.positions(0), "1:a1 2:a2")
+	j.wantEvents(0, "1:a1 2:a2")
 }
 
 func testDistinctIDs(_ *testing.T, j *journalTest) {
@@ -172,7 +191,7 @@ func testJournalPages(_ *testing.T, j *journalTest) {
 	j.equal(j.commit(j.write("a", 0, 12), large), nil)
 	j.equal(j.load("a", true), store.History{Head: 12, Events: j.write("a", 0, 10).Events})
 	j.equal(len(j.load("b", false).Events), 2)
-	j.equal(j.positions(11), "12:a12 13:b1 14:b2")
+	j.wantEvents(11, "12:a12 13:b1 14:b2")
 }
 
 func testResults(t *testing.T, j *journalTest) {
@@ -185,7 +204,11 @@ func testResults(t *testing.T, j *journalTest) {
 	j.equal([]any{keys, err}, []any{[]string{"short"}, nil})
 	j.pass(2 * time.Second)
 	n, err := j.ExpireResults(wait(t), 10)
-	j.equal([]any{n, err}, []any{1, nil})
+	if j.Advance != nil && n == 0 && err == nil {
+		time.Sleep(2 * time.Second) // the server expires them itself
+	} else {
+		j.equal([]any{n, err}, []any{1, nil})
+	}
 	found, err := j.Results(wait(t), j.ring, []store.CommandID{{Entity: "a", Key: "short"}, {Entity: "a", Key: "long"}, {Entity: "b", Key: "long"}})
 	j.equal([]any{found, err}, []any{[]store.Result{{}, {Key: "long", Data: []byte("first")}, {}}, nil})
 }

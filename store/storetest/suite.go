@@ -24,6 +24,8 @@ type Harness struct {
 	// Tick sets the database's clock to a time of the bubble, which never goes
 	// back in one test. Nil if the driver reads the bubble's clock by itself.
 	Tick func(t testing.TB, now time.Time)
+	// Advance moves the database's clock ahead, for [RunRealTime].
+	Advance func(d time.Duration)
 	// Restart kills the database and starts it again. Nil if there is nothing
 	// that could be restarted without an end of its users.
 	Restart func(t testing.TB)
@@ -142,6 +144,10 @@ func (w *world) open() store.Store {
 // are small beside a ttl.
 func (w *world) pass(d time.Duration) {
 	w.t.Helper()
+	if w.Advance != nil {
+		w.Advance(d)
+		return
+	}
 	if w.Tick == nil {
 		time.Sleep(d)
 		return

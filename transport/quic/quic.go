@@ -8,6 +8,7 @@ package quic
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -74,6 +75,9 @@ func (s *socket) bind(_ context.Context, at netip.AddrPort) (net.Listener, error
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.transport.Conn, s.transport.ConnContext = udp, s.admit
+	// Resets tell a peer at once that a connection has timed out on this side.
+	s.transport.StatelessResetKey = new(quicgo.StatelessResetKey)
+	_, _ = rand.Read(s.transport.StatelessResetKey[:]) // never fails
 	s.transport.VerifySourceAddress = func(net.Addr) bool { return len(s.inbound) >= maxUnproven }
 	return s, nil
 }

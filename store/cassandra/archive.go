@@ -1,0 +1,87 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"hash/crc32"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+)
+
+// These numbers are part of the stored format.
+const (
+	bucketEvents  = 256
+	resultBuckets = 16
+)
+
+const inBucket = ` WHERE cluster = ? AND type = ? AND id = ? AND part = ? AND bucket = ?`
+
+func eventBucket(seq int64) int64 { return (seq - 1) / bucketEvents }
+
+func resultBucket(key string) int64 { return int64(crc32.ChecksumIEEE([]byte(key)) % resultBuckets) }
+
+// An archive holds an entity's older events and results in buckets. Its rows are immutable, so
+// writing them needs no fence.
+type archive struct{ of partition }
+
+func (a archive) args(part string, bucket int64, more ...any) []any {
+	return append([]any{a.of.ring.Cluster, a.of.ring.Type, a.of.id, part, bucket}, more...)
+}
+
+func (a archive) rows(part string, bucket int64, where string, args ...any) *gocql.Query {
+	return a.of.db.session.Query(selectRows+a.of.db.archive+inBucket+` AND `+where, a.args(part, bucket, args...)...)
+}
+
+// copyRows copies the partition's events and results here. It updates h and returns the changes
+// that complete the move.
+func (a archive) copyRows(ctx context.Context, h *entityHeader) (changes []statement, err error) {
+	for _, part := range []string{eventPart, resultPart} {
+		if err := a.copyPart(ctx, part, h.Last); err != nil {
+			return nil, err
+		}
+		changes = append(changes, a.of.remove(`part = ?`, part))
+	}
+	h.Archived, h.Rows, h.Bytes, h.HasArchive = h.Last, 0, 0, true
+	return changes, nil
+}
+
+// copyPart writes with the lowest timestamp, so that a late copy cannot undo a deletion.
+func (a archive) copyPart(ctx context.Context, part string, lastEvent int64) error {
+	db := a.of.db
+	insert := `INSERT INTO ` + db.archive + ` (cluster, type, id, part, bucket, key, seq, name, data, checksum)
+		VALUES (?,?,?,?,?,?,?,?,?,?) USING TTL ? AND TIMESTAMP 1`
+	var batches []*gocql.Batch
+	open, size := map[int64]*gocql.Batch{}, 0
+	err := scan(ctx, a.of.rows(`part = ?`, part), func(r row) bool {
+		bucket := eventBucket(r.Seq)
+		if part == resultPart {
+			bucket = resultBucket(r.key)
+		} else if r.Seq > lastEvent {
+			return false
+		}
+		if size += len(r.Data); size > archiveBytes {
+			open, size = map[int64]*gocql.Batch{}, len(r.Data)
+		}
+		if open[bucket] == nil {
+			open[bucket] = db.session.Batch(gocql.UnloggedBatch)
+			batches = append(batches, open[bucket])
+		}
+		open[bucket].Query(insert, a.args(part, bucket, r.key, r.Seq, r.Name, notNull(r.Data), int64(r.Checksum), r.ttl)...)
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	return unknown(cmp.Or(each(len(batches), func(i int) error { return batches[i].ExecContext(ctx) })...))
+}
+
+// deleteEvents deletes a range of events. It does nothing if last is 0.
+func (a archive) deleteEvents(ctx context.Context, first, last int64) error {
+	if last == 0 {
+		return nil
+	}
+	db, from := a.of.db, eventBucket(first)
+	return unknown(cmp.Or(each(int(eventBucket(last)-from+1), func(i int) error {
+		return db.session.Query(`DELETE FROM `+db.archive+inBucket+` AND key = '' AND seq <= ?`, a.args(eventPart, from+int64(i), last)...).ExecContext(ctx)
+	})...))
+}

@@ -1,0 +1,141 @@
+// Package cassandra is a store on Apache Cassandra. It holds the journal, snapshots and state of
+// durable entities, fenced state, leases and the table of nodes.
+//
+// Every write is a lightweight transaction on one partition. So the journal is fenced per entity
+// and has no order across entities: rings, projections and durable messages are not supported.
+package cassandra
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+//go:embed schema.cql
+var schema string
+
+// A Store implements [store.Store] and [store.Journal]. It is safe for concurrent use.
+type Store struct {
+	leases
+	runners
+	noLocks
+	*state
+	*journal
+	db *database
+}
+
+var (
+	_ store.Store   = (*Store)(nil)
+	_ store.Journal = (*Store)(nil)
+)
+
+// Open connects and creates the tables if they are missing. Let one process do that first:
+// Cassandra does not serialize schema changes.
+func Open(ctx context.Context, cfg Config) (*Store, error) {
+	set, err := cfg.parse()
+	if err != nil {
+		return nil, fmt.Errorf("%w: cassandra: %w", store.ErrBadArgument, err)
+	}
+	session, err := set.cluster.CreateSession()
+	if err != nil {
+		return nil, fmt.Errorf("cassandra: connect to %v: %w", set.cluster.Hosts, err)
+	}
+	db := newDatabase(session, set.keyspace, set.cluster.SerialConsistency)
+	if err = checkCommitLog(ctx, session, set); err == nil {
+		err = createSchema(ctx, db, set)
+	}
+	if err != nil {
+		session.Close()
+		return nil, fmt.Errorf("cassandra: %w", err)
+	}
+	return &Store{leases: leases{db}, runners: runners{db}, state: newState(db), journal: newJournal(db), db: db}, nil
+}
+
+// Close closes the connections.
+func (s *Store) Close() error {
+	s.db.session.Close()
+	return nil
+}
+
+func checkCommitLog(ctx context.Context, s *gocql.Session, set settings) error {
+	if set.anyCommitLog {
+		return nil
+	}
+	var mode string
+	if err := s.Query(`SELECT value FROM system_views.settings WHERE name = 'commitlog_sync'`).ScanContext(ctx, &mode); err != nil {
+		return fmt.Errorf("read commitlog_sync (commitlog=any in the URL skips this): %w", err)
+	}
+	if mode == "periodic" {
+		return errors.New("commitlog_sync is periodic, so a crash can lose acknowledged events and fencing epochs: " +
+			"set it to batch or group, or accept that with commitlog=any in the URL")
+	}
+	return nil
+}
+
+// createSchema needs no permission to create anything once the tables exist.
+func createSchema(ctx context.Context, db *database, set settings) error {
+	var tables int
+	err := db.session.Query(`SELECT count(*) FROM system_schema.tables WHERE keyspace_name = ? AND table_name IN ('troupe_records', 'troupe_archive')`,
+		set.keyspace).ScanContext(ctx, &tables)
+	if err != nil || tables == 2 {
+		return err
+	}
+	script := strings.ReplaceAll(schema, "EXISTS ", `EXISTS "`+set.keyspace+`".`)
+	if set.replication > 0 {
+		script = fmt.Sprintf(`CREATE KEYSPACE IF NOT EXISTS %q WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': %d};`,
+			set.keyspace, set.replication) + script
+	}
+	for statement := range strings.SplitSeq(strings.TrimRight(script, ";\r\n"), ";") {
+		if err := db.session.Query(statement).ExecContext(ctx); err != nil {
+			return fmt.Errorf("create the tables (replication=N in the URL also creates the keyspace): %w", err)
+		}
+	}
+	return nil
+}
+
+func unsupported(what string) error {
+	return fmt.Errorf("%w: %w: the Cassandra store has no %s", store.ErrBadArgument, errors.ErrUnsupported, what)
+}
+
+var errNoLocks = unsupported("ring locks")
+
+// noLocks refuses the part of store.Locks that only a ring uses.
+type noLocks struct{}
+
+// CheckLocks implements [store.LockChecker].
+func (noLocks) CheckLocks() error { return errNoLocks }
+
+// Sit is not supported.
+func (noLocks) Sit(context.Context, store.Ring, store.Seat, time.Duration) (store.Token, error) {
+	return 0, errNoLocks
+}
+
+// Keep is not supported.
+func (noLocks) Keep(context.Context, store.Ring, store.Seat, store.Token, time.Duration) error {
+	return errNoLocks
+}
+
+// Rise is not supported.
+func (noLocks) Rise(context.Context, store.Ring, string, store.Token) error { return errNoLocks }
+
+// Take is not supported.
+func (noLocks) Take(context.Context, store.Ring, string, store.Token, []string) ([]store.Lock, error) {
+	return nil, errNoLocks
+}
+
+// Give is not supported.
+func (noLocks) Give(context.Context, store.Ring, string, store.Token, []store.Lock) error {
+	return errNoLocks
+}
+
+// Table is not supported.
+func (noLocks) Table(context.Context, store.Ring) ([]store.TakenSeat, []store.Lock, error) {
+	return nil, nil, errNoLocks
+}

@@ -1,0 +1,95 @@
+package cassandra
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+)
+
+// Config locates a keyspace.
+type Config struct {
+	// URL is cassandra://[USER:PASSWORD@]HOST[:PORT]/KEYSPACE, with these optional parameters:
+	//
+	//	host=HOST[:PORT]  a further contact point; may be repeated
+	//	replication=N     create the keyspace, with N replicas in each data center
+	//	dc=NAME           use LOCAL_QUORUM and LOCAL_SERIAL there; all nodes must name the same one
+	//	tls=true          use TLS, and verify the servers against the system's authorities
+	//	commitlog=any     do not require that the commit log is synced before a write returns
+	URL string
+	// Configure, if set, adjusts the driver's settings last, such as credentials or certificates.
+	Configure func(*gocql.ClusterConfig)
+}
+
+type settings struct {
+	cluster      *gocql.ClusterConfig
+	keyspace     string
+	replication  int
+	anyCommitLog bool
+}
+
+var keyspaceName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,47}$`)
+
+// parse returns errors that never show the password.
+func (cfg Config) parse() (s settings, err error) {
+	u, err := url.Parse(strings.TrimSpace(cfg.URL))
+	if err != nil || u.Scheme != "cassandra" || u.Hostname() == "" || strings.Contains(u.Host, ",") {
+		return s, errors.New("the URL must have the form cassandra://HOST[:PORT]/KEYSPACE; add further hosts as ?host=HOST")
+	}
+	if s.keyspace = strings.Trim(u.Path, "/"); !keyspaceName.MatchString(s.keyspace) {
+		return s, errors.New("the URL's path must be a keyspace of up to 48 lower-case letters, digits and underscores")
+	}
+	c := gocql.NewCluster(u.Host)
+	c.Consistency, c.SerialConsistency = gocql.Quorum, gocql.Serial
+	c.WriteCoalesceWaitTime, c.ReconnectInterval, c.ConnectTimeout = 0, time.Second, 5*time.Second
+	c.PoolConfig.HostSelectionPolicy = gocql.TokenAwareHostPolicy(gocql.RoundRobinHostPolicy())
+	if port, err := strconv.Atoi(u.Port()); err == nil {
+		c.Port = port
+	}
+	if password, ok := u.User.Password(); ok {
+		c.Authenticator = gocql.PasswordAuthenticator{Username: u.User.Username(), Password: password}
+	}
+	s.cluster = c
+	if err := s.apply(u.RawQuery); err != nil {
+		return s, err
+	}
+	if cfg.Configure != nil {
+		cfg.Configure(c)
+	}
+	local := c.Consistency == gocql.LocalQuorum && c.SerialConsistency == gocql.LocalSerial
+	if !local && (c.Consistency != gocql.Quorum || c.SerialConsistency != gocql.Serial) {
+		return s, errors.New("fencing needs QUORUM with SERIAL, or LOCAL_QUORUM with LOCAL_SERIAL")
+	}
+	return s, nil
+}
+
+func (s *settings) apply(query string) error {
+	parameters, err := url.ParseQuery(query)
+	if err != nil {
+		return errors.New("the URL's parameters are malformed")
+	}
+	for name, values := range parameters {
+		c, value := s.cluster, values[len(values)-1]
+		switch number, _ := strconv.Atoi(value); {
+		case name == "host":
+			c.Hosts = append(c.Hosts, values...)
+		case name == "replication" && number > 0:
+			s.replication = number
+		case name == "dc" && value != "":
+			c.Consistency, c.SerialConsistency, c.HostFilter = gocql.LocalQuorum, gocql.LocalSerial, gocql.DataCenterHostFilter(value)
+		case name == "tls" && value == "true":
+			c.SslOpts = &gocql.SslOptions{EnableHostVerification: true}
+		case name == "tls" && value == "false":
+		case name == "commitlog" && value == "any":
+			s.anyCommitLog = true
+		default:
+			return fmt.Errorf("bad URL parameter %.40q: use host=HOST, replication=N, dc=NAME, tls=true or commitlog=any", name)
+		}
+	}
+	return nil
+}

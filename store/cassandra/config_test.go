@@ -1,0 +1,30 @@
+package cassandra
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+)
+
+func TestURL(t *testing.T) {
+	s, err := Config{URL: "cassandra://ann:p%40ss@[::1]:9142/shop?host=b&host=c:1&dc=east&tls=true&replication=3\n"}.parse()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := s.cluster
+	if auth, _ := c.Authenticator.(gocql.PasswordAuthenticator); auth.Password != "p@ss" || s.keyspace != "shop" || s.replication != 3 ||
+		!slices.Equal(c.Hosts, []string{"[::1]:9142", "b", "c:1"}) || c.SerialConsistency != gocql.LocalSerial || c.SslOpts == nil {
+		t.Errorf("parsed as %+v, %+v", s, c)
+	}
+	for _, rest := range []string{"", "h", "h:x/k", "a,b/k", `h/k";DROP`, "h/k?replication=0", "h/k?tls=yes", "h/k?password=secret", "h/k?%"} {
+		if _, err := (Config{URL: "cassandra://ann:secret@" + rest}).parse(); err == nil || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%q: %v, want an error without the password", rest, err)
+		}
+	}
+	weak := Config{URL: "cassandra://h/k", Configure: func(c *gocql.ClusterConfig) { c.Consistency = gocql.One }}
+	if _, err := weak.parse(); err == nil {
+		t.Error("consistency ONE was accepted")
+	}
+}

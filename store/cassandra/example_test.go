@@ -1,0 +1,26 @@
+package cassandra_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/store/cassandra"
+)
+
+func ExampleOpen() {
+	ctx := context.Background()
+	// For example, cassandra://127.0.0.1/shop?replication=1
+	db, err := cassandra.Open(ctx, cassandra.Config{URL: os.Getenv("CASSANDRA_URL")})
+	if err != nil {
+		panic(err)
+	}
+	defer db.Close()
+	node, err := troupe.Start(ctx, troupe.Config{Name: "shop", Store: db})
+	if err != nil {
+		panic(err)
+	}
+	// Join durable entity types here.
+	fmt.Println(node.WhenUp(ctx), node.Leave(ctx))
+}

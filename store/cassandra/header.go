@@ -1,0 +1,126 @@
+package cassandra
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// The parts of an entity's partition.
+const (
+	eventPart    = "event"
+	resultPart   = "result"
+	snapshotPart = "snapshot"
+	receiptPart  = "receipt"
+)
+
+const (
+	// Events and results move to the archive when a partition has this many.
+	archiveRows  = 512
+	archiveBytes = 4 << 20
+
+	// Below the limits of the protocol and the default max_mutation_size.
+	maxWriteRows  = 60_000
+	maxWriteBytes = 15 << 20
+
+	maxTTL = 10 * 365 * 24 * time.Hour // Cassandra cannot store much later expiry times
+)
+
+// An entityHeader describes an entity's partition. Events above Pruned exist: up to Archived in the
+// archive, and up to Last here.
+type entityHeader struct {
+	Epoch    store.Epoch `json:"epoch"`
+	Commits  int64       `json:"commits,omitzero"`
+	Last     int64       `json:"last,omitzero"`
+	Archived int64       `json:"archived,omitzero"`
+	Pruned   int64       `json:"pruned,omitzero"`
+	Sweep    [2]int64    `json:"sweep,omitzero"` // the first and last pruned event that may still be archived
+	Snapshot int64       `json:"snapshot,omitzero"`
+	Origin   int64       `json:"origin,omitzero"`
+
+	Rows       int  `json:"rows,omitzero"` // written since the last move to the archive
+	Bytes      int  `json:"bytes,omitzero"`
+	Largest    int  `json:"largest,omitzero"` // bytes of an event
+	HasArchive bool `json:"has_archive,omitzero"`
+
+	// The last write. That of an earlier writer is in a receipt row.
+	Writer string `json:"writer,omitzero"`
+	Digest string `json:"digest,omitzero"`
+}
+
+func (h *entityHeader) head() int64 { return max(h.Last, h.Snapshot) }
+
+func (h *entityHeader) full() bool { return h.Rows >= archiveRows || h.Bytes >= archiveBytes }
+
+// apply updates the header for an admitted write and returns the changes to the rows.
+func (h *entityHeader) apply(p partition, w *store.Write, writer, digest string) (changes []statement) {
+	if h.Writer != "" && h.Writer != writer {
+		changes = append(changes, p.insert(receiptPart, row{store.Record{Name: h.Digest}, h.Writer, seconds(store.WriterTTL)}))
+	}
+	h.Epoch, h.Writer, h.Digest, h.Commits = w.Tenure.Epoch, writer, digest, h.Commits+1
+	if w.Prune > h.Pruned {
+		if h.Archived > h.Pruned {
+			h.Sweep = [2]int64{h.Pruned + 1, min(h.Archived, w.Prune)}
+		}
+		if h.Last > h.Pruned {
+			changes = append(changes, p.remove(`part = 'event' AND key = '' AND seq <= ?`, w.Prune))
+		}
+		h.Pruned = w.Prune
+	}
+	add := func(part string, r row) {
+		changes, h.Rows, h.Bytes = append(changes, p.insert(part, r)), h.Rows+1, h.Bytes+len(r.Data)
+	}
+	for _, e := range w.Events {
+		if h.Last, h.Largest = e.Seq, max(h.Largest, len(e.Data)); e.Seq > h.Pruned {
+			add(eventPart, row{Record: e})
+		}
+	}
+	for _, r := range w.Results { // a read takes the earliest commit's row
+		add(resultPart, row{store.Record{Seq: h.Commits, Data: r.Data}, r.Key, seconds(r.TTL)})
+	}
+	if s := w.Snapshot; s != nil {
+		h.Snapshot, h.Origin = s.Seq, s.Origin
+		changes = append(changes, p.insert(snapshotPart, row{Record: store.Record{Name: s.Name, Data: s.Data, Checksum: s.Checksum}}))
+	}
+	return changes
+}
+
+// seconds returns a TTL that lasts at least d. Cassandra counts from the start of the second.
+func seconds(d time.Duration) int {
+	if d > maxTTL {
+		return 0
+	}
+	return int((max(d, 0)+time.Second-1)/time.Second) + 1
+}
+
+// digestOf identifies a write, and refuses one that Cassandra cannot store.
+func digestOf(w *store.Write) (string, error) {
+	if !w.Mail.Empty() {
+		return "", unsupported("durable messages or reminders")
+	}
+	sum, rows, bytes := sha256.New(), 0, 0
+	add := func(seq int64, name string, data []byte) {
+		const rowOverhead = 64
+		fmt.Fprintln(sum, seq, len(name), len(data), name)
+		sum.Write(data)
+		rows, bytes = rows+1, bytes+len(name)+len(data)+len(w.Entity)+rowOverhead
+	}
+	fmt.Fprintln(sum, w.Tenure.Epoch, w.After, w.Prune, len(w.Events))
+	for _, e := range w.Events {
+		add(e.Seq, e.Name, e.Data)
+	}
+	for _, r := range w.Results {
+		add(0, r.Key, r.Data)
+	}
+	if s := w.Snapshot; s != nil {
+		add(s.Seq, s.Name, s.Data)
+	}
+	if rows > maxWriteRows || bytes > maxWriteBytes {
+		return "", fmt.Errorf("%w: a write of %d rows and %d bytes exceeds Cassandra's limit of %d and %d",
+			store.ErrBadArgument, rows, bytes, maxWriteRows, maxWriteBytes)
+	}
+	return base64.RawStdEncoding.EncodeToString(sum.Sum(nil)[:15]), nil
+}

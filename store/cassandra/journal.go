@@ -1,0 +1,123 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// journal spreads a batch over its entities' partitions.
+type journal struct {
+	db      *database
+	headers headerCache
+}
+
+func newJournal(db *database) *journal { return &journal{db: db} }
+
+func (j *journal) stream(r store.Ring, entity string) stream {
+	return stream{partition{j.db, "entity", r, entity}, &j.headers}
+}
+
+// Commit implements [store.Journal]. Each write is a transaction of its own.
+func (j *journal) Commit(ctx context.Context, b store.Batch) error {
+	if err := b.Check(); err != nil {
+		return err
+	}
+	refused := store.Refusals{}
+	for i, err := range each(len(b.Writes), func(i int) error {
+		return j.stream(b.Ring(), b.Writes[i].Entity).commit(ctx, b.Writer, &b.Writes[i])
+	}) {
+		if store.Refused(err) {
+			refused[i] = err
+		} else if err != nil {
+			return err
+		}
+	}
+	if len(refused) > 0 {
+		return refused
+	}
+	return nil
+}
+
+// Load implements [store.Journal]. A query with an Epoch first fences out earlier owners.
+func (j *journal) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	if err := store.CheckLoad(r, queries); err != nil {
+		return nil, err
+	}
+	found := make([]store.History, len(queries))
+	return found, cmp.Or(each(len(queries), func(i int) (err error) {
+		found[i], err = j.stream(r, queries[i].Entity).load(ctx, queries[i])
+		return err
+	})...)
+}
+
+// Results implements [store.Journal]. Rows move to the archive, so that is read last.
+func (j *journal) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+	found := make([]store.Result, len(commands))
+	return found, cmp.Or(each(len(commands), func(i int) error {
+		s, key := j.stream(r, commands[i].Entity), commands[i].Key
+		keep := func(r row) bool { found[i] = store.Result{Key: key, Data: r.Data}; return false }
+		if err := scan(ctx, s.rows(`part = 'result' AND key = ? LIMIT 1`, key), keep); err != nil {
+			return err
+		}
+		return scan(ctx, s.archive().rows(resultPart, resultBucket(key), `key = ? LIMIT 1`, key), keep)
+	})...)
+}
+
+// ResultKeys implements [store.Journal].
+func (j *journal) ResultKeys(ctx context.Context, r store.Ring, entity, after string, limit int) ([]string, error) {
+	s, keys := j.stream(r, entity), map[string]bool{}
+	collect := func(q *gocql.Query) error {
+		it := q.IterContext(ctx)
+		for key := ""; len(keys) < limit && it.Scan(&key); {
+			keys[key] = true
+		}
+		return unknown(it.Close())
+	}
+	err := collect(j.db.session.Query(`SELECT key FROM `+j.db.records+inPartition+` AND part = 'result' AND key > ?`, s.args(after)...).Consistency(j.db.serial))
+	var h entityHeader
+	if err == nil {
+		_, err = s.read(ctx, &h)
+	}
+	for bucket := int64(0); err == nil && h.HasArchive && bucket < resultBuckets; bucket++ {
+		err = collect(j.db.session.Query(`SELECT key FROM `+j.db.archive+inBucket+` AND key > ?`, s.archive().args(resultPart, bucket, after)...))
+	}
+	return slices.Collect(maps.Keys(keys)), err
+}
+
+// ExpireResults deletes nothing: Cassandra expires results by their TTL.
+func (*journal) ExpireResults(context.Context, int) (int, error) { return 0, nil }
+
+// ShardEvents is not supported.
+func (*journal) ShardEvents(context.Context, store.Shard, int64, int) ([]store.ShardEvent, error) {
+	return nil, unsupported("order of events across entities")
+}
+
+// A headerCache saves the read before a write. A stale entry only makes a condition fail. It keeps
+// two generations and drops the older one when the newer is full.
+type headerCache struct {
+	mu           sync.Mutex
+	newer, older map[partition]versioned[entityHeader]
+}
+
+func (c *headerCache) get(p partition) versioned[entityHeader] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return cmp.Or(c.newer[p], c.older[p])
+}
+
+func (c *headerCache) put(p partition, v versioned[entityHeader]) {
+	const generation = 32 << 10
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.newer == nil || len(c.newer) >= generation {
+		c.newer, c.older = map[partition]versioned[entityHeader]{}, c.newer
+	}
+	c.newer[p] = v
+}

@@ -1,0 +1,209 @@
+package cassandra
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/store"
+)
+
+type database struct {
+	session          *gocql.Session
+	serial           gocql.Consistency
+	records, archive string                                   // table names
+	now              func(context.Context) (time.Time, error) // the server's clock
+}
+
+func newDatabase(s *gocql.Session, keyspace string, serial gocql.Consistency) *database {
+	return &database{
+		session: s, serial: serial, records: `"` + keyspace + `".troupe_records`, archive: `"` + keyspace + `".troupe_archive`,
+		now: func(ctx context.Context) (t time.Time, err error) {
+			err = s.Query(`SELECT toTimestamp(now()) FROM system.local WHERE key = 'local'`).ScanContext(ctx, &t)
+			return t, unknown(err)
+		},
+	}
+}
+
+func unknown(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: cassandra: %w", store.ErrUnknown, err)
+}
+
+// A partition of the records table has a JSON header, rows, and a version on which every change to
+// either is conditional.
+type partition struct {
+	db   *database
+	kind string
+	ring store.Ring
+	id   string
+}
+
+// A row belongs to one part of a partition, such as its events.
+type row struct {
+	store.Record
+	key string
+	ttl int // seconds; 0 for none
+}
+
+type statement struct {
+	cql  string
+	args []any
+}
+
+const (
+	inPartition = ` WHERE kind = ? AND cluster = ? AND type = ? AND id = ?`
+	selectRows  = `SELECT key, seq, name, data, checksum, TTL(checksum) FROM `
+)
+
+func (p partition) args(more ...any) []any {
+	return append([]any{p.kind, p.ring.Cluster, p.ring.Type, p.id}, more...)
+}
+
+func (p partition) insert(part string, r row) statement {
+	return statement{
+		`INSERT INTO ` + p.db.records + ` (kind, cluster, type, id, part, key, seq, name, data, checksum) VALUES (?,?,?,?,?,?,?,?,?,?) USING TTL ?`,
+		p.args(part, r.key, r.Seq, r.Name, notNull(r.Data), int64(r.Checksum), r.ttl),
+	}
+}
+
+// notNull avoids the tombstone that a null value is stored as.
+func notNull(b []byte) []byte {
+	if b == nil {
+		return []byte{}
+	}
+	return b
+}
+
+func (p partition) remove(where string, args ...any) statement {
+	return statement{`DELETE FROM ` + p.db.records + inPartition + ` AND ` + where, p.args(args...)}
+}
+
+// rows is a serial read: it completes any transaction whose outcome is still open.
+func (p partition) rows(where string, args ...any) *gocql.Query {
+	return p.db.session.Query(selectRows+p.db.records+inPartition+` AND `+where, p.args(args...)...).Consistency(p.db.serial)
+}
+
+// scan calls yield for each row until it returns false.
+func scan(ctx context.Context, q *gocql.Query, yield func(row) bool) error {
+	for it := q.IterContext(ctx); ; {
+		var r row
+		if !it.Scan(&r.key, &r.Seq, &r.Name, &r.Data, &r.Checksum, &r.ttl) || !yield(r) {
+			return unknown(it.Close())
+		}
+	}
+}
+
+func first(ctx context.Context, q *gocql.Query) (found row, ok bool, err error) {
+	err = scan(ctx, q, func(r row) bool { found, ok = r, true; return false })
+	return found, ok, err
+}
+
+// pageSize bounds the bytes of one response, given the size of the largest value.
+func pageSize(largest int) int { return min(store.MaxPage, 4*store.PageBytes/max(1, largest)) }
+
+// read decodes the header and returns its version, which is 0 if the partition does not exist.
+func (p partition) read(ctx context.Context, header any) (version int64, err error) {
+	var text []byte
+	err = p.db.session.Query(`SELECT DISTINCT version, header FROM `+p.db.records+inPartition, p.args()...).
+		Consistency(p.db.serial).ScanContext(ctx, &version, &text)
+	if errors.Is(err, gocql.ErrNotFound) {
+		return 0, nil
+	} else if err == nil {
+		err = json.Unmarshal(text, header)
+	}
+	return version, unknown(err)
+}
+
+// swap stores the header and applies the changes if the partition is still at the version.
+func (p partition) swap(ctx context.Context, version int64, header any, changes []statement) (applied bool, err error) {
+	text, err := json.Marshal(header)
+	if err != nil {
+		return false, err
+	}
+	var expected *int64
+	if version > 0 {
+		expected = &version
+	}
+	b := p.db.session.Batch(gocql.UnloggedBatch)
+	b.Query(`UPDATE `+p.db.records+` SET version = ?, header = ?`+inPartition+` IF version = ?`, append([]any{version + 1, text}, p.args(expected)...)...)
+	for _, s := range changes {
+		b.Query(s.cql, s.args...)
+	}
+	applied, it, err := b.MapExecCASContext(ctx, map[string]any{})
+	if err == nil {
+		err = it.Close()
+	}
+	return applied && err == nil, unknown(err)
+}
+
+// errUnchanged ends an update successfully without a write.
+var errUnchanged = errors.New("unchanged")
+
+// A versioned is a header as it was read or written.
+type versioned[H any] struct {
+	version int64
+	header  H
+}
+
+// update reads the header, lets change edit it, and writes it. It starts over after a concurrent
+// write.
+func update[H any](ctx context.Context, p partition, change func(*H) ([]statement, error)) (versioned[H], error) {
+	for backoff := 2 * time.Millisecond; ; backoff = min(2*backoff, 100*time.Millisecond) {
+		var v versioned[H]
+		var err error
+		if v.version, err = p.read(ctx, &v.header); err != nil {
+			return v, err
+		}
+		changes, err := change(&v.header)
+		if errors.Is(err, errUnchanged) {
+			return v, nil
+		} else if err != nil {
+			return v, err
+		}
+		if applied, err := p.swap(ctx, v.version, v.header, changes); applied || err != nil {
+			v.version++
+			return v, err
+		}
+		wake.Sleep(ctx, rand.N(backoff))
+	}
+}
+
+// updateAt is update for a header without rows that depends on the server's clock.
+func updateAt[H any](ctx context.Context, p partition, change func(h *H, now time.Time) error) error {
+	_, err := update(ctx, p, func(h *H) ([]statement, error) {
+		now, err := p.db.now(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return nil, change(h, now)
+	})
+	return err
+}
+
+// each calls f for 0 to n-1, a bounded number at a time, and returns the errors by index.
+func each(n int, f func(i int) error) []error {
+	const workers = 64
+	errs := make([]error, n)
+	var next atomic.Int64
+	var all sync.WaitGroup
+	for range min(n, workers) {
+		all.Go(func() {
+			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
+				errs[i] = f(i)
+			}
+		})
+	}
+	all.Wait()
+	return errs
+}

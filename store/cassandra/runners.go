@@ -1,0 +1,133 @@
+package cassandra
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// runners keeps a cluster's ID and nodes in one header, so that bootstrap and registration exclude
+// each other.
+type runners struct{ db *database }
+
+type clusterHeader struct {
+	ID         string                  `json:"id"`
+	Until      time.Time               `json:"until"` // for the first node to register
+	Generation store.Generation        `json:"generation"`
+	Nodes      map[string]registration `json:"nodes"` // by address
+}
+
+type registration struct {
+	Incarnation int64            `json:"incarnation"`
+	Generation  store.Generation `json:"generation"`
+	Until       time.Time        `json:"until"`
+}
+
+func (c *clusterHeader) list(cluster string, now time.Time) (live []store.LiveRunner, lapsed []store.Runner) {
+	for _, address := range slices.Sorted(maps.Keys(c.Nodes)) {
+		n := c.Nodes[address]
+		r := store.Runner{Cluster: cluster, ClusterID: c.ID, Address: address, Incarnation: n.Incarnation}
+		if now.Before(n.Until) {
+			live = append(live, store.LiveRunner{Runner: r, Generation: n.Generation, Left: n.Until.Sub(now)})
+		} else {
+			lapsed = append(lapsed, r)
+		}
+	}
+	return live, lapsed
+}
+
+func (s runners) update(ctx context.Context, cluster string, change func(*clusterHeader, time.Time) error) error {
+	return updateAt(ctx, partition{db: s.db, kind: "cluster", ring: store.Ring{Cluster: cluster}}, change)
+}
+
+// updateAs is update on behalf of a runner, which must have the cluster's ID.
+func (s runners) updateAs(ctx context.Context, r store.Runner, ttl time.Duration, change func(*clusterHeader, time.Time) error) error {
+	if err := store.CheckRunner(r, ttl); err != nil {
+		return err
+	}
+	return s.update(ctx, r.Cluster, func(c *clusterHeader, now time.Time) error {
+		if c.ID != r.ClusterID {
+			return fmt.Errorf("%w: %q is %q, not %q", store.ErrOtherCluster, r.Cluster, c.ID, r.ClusterID)
+		}
+		return change(c, now)
+	})
+}
+
+// Found implements [store.Founding].
+func (s runners) Found(ctx context.Context, cluster, proposal string, ttl time.Duration) (id string, err error) {
+	if err := store.CheckFounding(cluster, proposal, ttl); err != nil {
+		return "", err
+	}
+	err = s.update(ctx, cluster, func(c *clusterHeader, now time.Time) error {
+		if live, _ := c.list(cluster, now); now.Before(c.Until) || len(live) > 0 {
+			id = c.ID
+			return errUnchanged
+		}
+		id, c.ID, c.Until, c.Nodes = proposal, proposal, now.Add(ttl), map[string]registration{}
+		return nil
+	})
+	return id, err
+}
+
+// Register implements [store.Runners].
+func (s runners) Register(ctx context.Context, r store.Runner, ttl time.Duration) (g store.Generation, err error) {
+	err = s.updateAs(ctx, r, ttl, func(c *clusterHeader, now time.Time) error {
+		maps.DeleteFunc(c.Nodes, func(_ string, n registration) bool { return now.Sub(n.Until) > ttl })
+		n, ok := c.Nodes[r.Address]
+		if g = n.Generation; !ok || n.Incarnation != r.Incarnation {
+			c.Generation++
+			g = c.Generation
+		}
+		c.Nodes[r.Address] = registration{r.Incarnation, g, now.Add(ttl)}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	return g, nil
+}
+
+// Refresh implements [store.Runners].
+func (s runners) Refresh(ctx context.Context, r store.Runner, g store.Generation, ttl time.Duration) error {
+	return s.updateAs(ctx, r, ttl, func(c *clusterHeader, now time.Time) error {
+		n, ok := c.Nodes[r.Address]
+		if !ok || n.Generation != g {
+			return fmt.Errorf("%w: refresh %s of generation %d", store.ErrRunnerGone, r.Address, g)
+		}
+		c.Nodes[r.Address] = registration{n.Incarnation, g, now.Add(ttl)}
+		return nil
+	})
+}
+
+// Remove implements [store.Runners].
+func (s runners) Remove(ctx context.Context, r store.Runner, g store.Generation) error {
+	return s.update(ctx, r.Cluster, func(c *clusterHeader, _ time.Time) error {
+		if n, ok := c.Nodes[r.Address]; !ok || n.Generation != g {
+			return errUnchanged
+		}
+		delete(c.Nodes, r.Address)
+		return nil
+	})
+}
+
+// Live implements [store.Runners].
+func (s runners) Live(ctx context.Context, cluster string) (live []store.LiveRunner, err error) {
+	err = s.update(ctx, cluster, func(c *clusterHeader, now time.Time) error {
+		live, _ = c.list(cluster, now)
+		return errUnchanged
+	})
+	return live, err
+}
+
+// Lapsed implements [store.Runners].
+func (s runners) Lapsed(ctx context.Context, cluster string) (lapsed []store.Runner, err error) {
+	err = s.update(ctx, cluster, func(c *clusterHeader, now time.Time) error {
+		_, lapsed = c.list(cluster, now)
+		return errUnchanged
+	})
+	return lapsed, err
+}

@@ -1,0 +1,154 @@
+//go:build acceptance
+
+package cassandra_test
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/servertest"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/storetest"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+type keyspace string // a URL
+
+func startServer(t testing.TB) keyspace {
+	return keyspace("cassandra://" + servertest.StartCassandra(t).Address + "/test?replication=1")
+}
+
+func (k keyspace) open(t testing.TB) *cassandra.Store {
+	s := must(cassandra.Open(t.Context(), cassandra.Config{URL: string(k)}))
+	t.Cleanup(func() { _ = s.Close() })
+	return s
+}
+
+func (k keyspace) node(t testing.TB) *troupe.Node {
+	n := must(troupe.Start(t.Context(), troupe.Config{Store: k.open(t), Log: slog.New(slog.DiscardHandler)}))
+	t.Cleanup(n.Kill)
+	return n
+}
+
+func TestCassandra(t *testing.T) {
+	k := startServer(t)
+	admin := k.open(t).Session()
+	storetest.RunRealTime(t, func(testing.TB) storetest.Harness {
+		must(0, admin.Query("TRUNCATE test.troupe_records").Exec())
+		var shift atomic.Int64
+		return storetest.Harness{
+			Open:    func(t testing.TB) store.Store { s := k.open(t); s.ShiftClock(&shift); return s },
+			Advance: func(d time.Duration) { shift.Add(int64(d)) },
+		}
+	})
+	t.Run("LongJournal", k.longJournal)
+	t.Run("Fencing", k.fencing)
+	t.Run("Entities", k.entities)
+	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(k)); ExampleOpen() })
+}
+
+var ring = store.Ring{Cluster: "own", Type: "t"}
+
+func write(owner store.Tenure, id string, after, events int64) store.Write {
+	w := store.Write{Tenure: owner, Entity: id, After: after}
+	for seq := after + 1; seq <= after+events; seq++ {
+		w.Events = append(w.Events, store.Record{Seq: seq, Name: "e", Data: fmt.Appendf(nil, "%100d", seq), Checksum: uint32(seq)})
+	}
+	return w
+}
+
+func batch(writer string, number int64, writes ...store.Write) store.Batch {
+	return store.Batch{Writer: writer, Number: number, Writes: writes}
+}
+
+// longJournal compares random appends, snapshots and pruning by two processes with store.Memory.
+func (k keyspace) longJournal(t *testing.T) {
+	ctx, random, model := t.Context(), rand.New(rand.NewPCG(1, 1)), store.NewMemory()
+	stores, owner := []*cassandra.Store{k.open(t), k.open(t)}, store.Tenure{Shard: ring.Shard("long"), Epoch: store.Epoch{Term: 1}}
+	must(0, errors.Join(model.Claim(ctx, owner), stores[0].Claim(ctx, owner)))
+	var head, pruned int64
+	for n := int64(1); n <= 120; n++ {
+		s, w := stores[random.IntN(2)], write(owner, "long", head, 1+random.Int64N(150))
+		head += int64(len(w.Events))
+		w.Results = []store.Result{{Key: fmt.Sprint(random.IntN(60)), Data: fmt.Append(nil, n), TTL: time.Hour}}
+		if n%12 == 0 {
+			w.Snapshot, w.Prune = &store.Snapshot{Record: w.Events[len(w.Events)-1]}, max(0, head-[]int64{1500, 0, 200}[n/12%10%3])
+			pruned = max(pruned, w.Prune)
+		}
+		b := batch("w", n, w)
+		must(0, errors.Join(model.Commit(ctx, b), s.Commit(ctx, b), s.Commit(ctx, b)))
+		q := []store.Query{{Entity: "long", After: random.Int64N(head), Limit: 1 + random.IntN(store.MaxPage), Snapshot: n%2 == 0}}
+		read := func(j store.Journal) []any {
+			keys := must(j.ResultKeys(ctx, ring, "long", "2", 100))
+			slices.Sort(keys)
+			return []any{keys, must(j.Results(ctx, ring, []store.CommandID{{Entity: "long", Key: w.Results[0].Key}})), must(j.Load(ctx, ring, q))}
+		}
+		if got, want := read(s), read(model); !reflect.DeepEqual(got, want) {
+			t.Fatalf("write %d, query %+v: got %.500s, want %.500s", n, q, fmt.Sprint(got), fmt.Sprint(want))
+		}
+	}
+	var recent, archived int64
+	const events = ` WHERE id = 'long' AND part = 'event' ALLOW FILTERING`
+	must(0, stores[0].Session().Query(`SELECT count(*) FROM test.troupe_records`+events).Scan(&recent))
+	must(0, stores[0].Session().Query(`SELECT count(*) FROM test.troupe_archive`+events).Scan(&archived))
+	if recent > 512+150 || archived == 0 || recent+archived != head-pruned {
+		t.Errorf("%d recent and %d archived events; want a bounded partition and %d in all", recent, archived, head-pruned)
+	}
+}
+
+func (k keyspace) fencing(t *testing.T) {
+	ctx, a, b := t.Context(), k.open(t), k.open(t)
+	old := store.Tenure{Shard: ring.Shard("1"), Epoch: store.Epoch{Term: 40}}
+	must(0, a.Claim(ctx, old))
+	must(a.Load(ctx, ring, []store.Query{{Entity: "empty", Limit: 1, Epoch: old.Epoch}}))
+	must(0, a.Commit(ctx, batch("a", 1, write(old, "used", 0, 1))))
+	next := store.Tenure{Shard: old.Shard, Epoch: store.Epoch{Term: must(b.RaiseTerm(ctx, ring, 1))}}
+	must(0, b.Claim(ctx, next))
+	for id, head := range map[string]int64{"empty": 0, "used": 1} {
+		must(b.Load(ctx, ring, []store.Query{{Entity: id, Limit: 1, Epoch: next.Epoch}}))
+		if err := a.Commit(ctx, batch("a", 2, write(old, id, head, 1))); !errors.Is(err, store.ErrStaleEpoch) {
+			t.Errorf("append to %q after the new owner's read = %v, want ErrStaleEpoch", id, err)
+		}
+	}
+}
+
+var (
+	counters = entity.Stored[int]("counter")
+	add      = entity.Method(counters, "add", func(n *int, _ entity.Ctx, by int) (int, error) { *n += by; return *n, nil })
+)
+
+func (k keyspace) entities(t *testing.T) {
+	for life := 1; life <= 2; life++ {
+		n := k.node(t)
+		_, ringErr := entity.Stored[int]("ring").Join(n, entity.Sharding{Ring: new(shard.Ring)})
+		_, inboxErr := entity.Stored[int]("inbox", entity.Backlog(1)).Join(n)
+		if !errors.Is(ringErr, errors.ErrUnsupported) || !errors.Is(inboxErr, deliver.ErrNoInbox) {
+			t.Errorf("Join with a ring: %v; with an inbox: %v; want both refused", ringErr, inboxErr)
+		}
+		client := must(counters.Join(n))
+		for key := 1; key <= 20*life; key++ {
+			if got, err := add(entity.WithKey(t.Context(), fmt.Sprint(key)), client, "a", 1); got != key || err != nil {
+				t.Fatalf("life %d: call %d = %d, %v", life, key, got, err)
+			}
+		}
+		must(0, n.Leave(t.Context()))
+	}
+}

@@ -1,0 +1,183 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"hash/maphash"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// state keeps a shard's fence and entries in one partition, and a type's term in another.
+type state struct {
+	db    *database
+	seed  maphash.Seed
+	turns [256]chan struct{} // keep this process's writes to a shard from conflicting
+}
+
+func newState(db *database) *state {
+	s := &state{db: db, seed: maphash.MakeSeed()}
+	for i := range s.turns {
+		s.turns[i] = make(chan struct{}, 1)
+	}
+	return s
+}
+
+type shardHeader struct {
+	Fence   store.Fence `json:"fence"`
+	Largest int         `json:"largest"` // bytes of a value
+}
+
+// entryName is the name column of an entry: its revision and epoch.
+const entryName = "%d@%d.%d"
+
+func shardPartition(db *database, s store.Shard) partition {
+	return partition{db, "shard", store.Ring{Cluster: s.Cluster, Type: s.Type}, s.ID}
+}
+
+func toEntry(r row) (store.Entry, error) {
+	e := store.Entry{Key: r.key, Value: r.Data}
+	_, err := fmt.Sscanf(r.Name, entryName, &e.Revision, &e.Epoch.Term, &e.Epoch.N)
+	return e, unknown(err)
+}
+
+func (h *shardHeader) entry(ctx context.Context, p partition, key string) (store.Entry, error) {
+	r, ok, err := first(ctx, p.rows(`part = 'entry' AND key = ?`, key))
+	if err != nil || !ok {
+		return h.Fence.Absent(key), err
+	}
+	return toEntry(r)
+}
+
+// RaiseTerm implements [store.Locks].
+func (s *state) RaiseTerm(ctx context.Context, r store.Ring, atLeast uint64) (uint64, error) {
+	if err := store.CheckTerm(r, atLeast); err != nil {
+		return 0, err
+	}
+	return s.raise(ctx, r, 1, atLeast)
+}
+
+func (s *state) raise(ctx context.Context, r store.Ring, by, atLeast uint64) (uint64, error) {
+	v, err := update(ctx, partition{db: s.db, kind: "term", ring: r}, func(term *uint64) ([]statement, error) {
+		if by == 0 && *term >= atLeast {
+			return nil, errUnchanged
+		}
+		*term = max(*term+by, atLeast)
+		return nil, nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	return v.header, nil
+}
+
+// fenced applies a change unless the tenure is stale. A new term is recorded for the whole type
+// first, so that RaiseTerm stays above every claim.
+func (s *state) fenced(ctx context.Context, t store.Tenure, change func(partition, *shardHeader) ([]statement, error)) error {
+	turn := s.turns[maphash.Comparable(s.seed, t.Shard)%uint64(len(s.turns))]
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+	case <-ctx.Done():
+		return unknown(ctx.Err())
+	}
+	p := shardPartition(s.db, t.Shard)
+	_, err := update(ctx, p, func(h *shardHeader) (changes []statement, err error) {
+		if t.Epoch.Term > h.Fence.Epoch.Term {
+			if _, err := s.raise(ctx, p.ring, 0, t.Epoch.Term); err != nil {
+				return nil, err
+			}
+		}
+		if h.Fence, err = h.Fence.Admit(t); err != nil {
+			return nil, err
+		}
+		return change(p, h)
+	})
+	return err
+}
+
+// Claim implements [store.State].
+func (s *state) Claim(ctx context.Context, t store.Tenure) error {
+	if err := store.CheckClaim(t); err != nil {
+		return err
+	}
+	return s.fenced(ctx, t, func(partition, *shardHeader) ([]statement, error) { return nil, nil })
+}
+
+// Get implements [store.State].
+func (s *state) Get(ctx context.Context, shard store.Shard, key string) (store.Entry, error) {
+	if err := store.CheckRead(shard, key); err != nil {
+		return store.Entry{}, err
+	}
+	p, h := shardPartition(s.db, shard), new(shardHeader)
+	if _, err := p.read(ctx, h); err != nil {
+		return store.Entry{}, err
+	}
+	return h.entry(ctx, p, key)
+}
+
+// Put implements [store.State].
+func (s *state) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
+	if err := store.CheckWrite(t, key, value); err != nil {
+		return 0, err
+	}
+	err := s.fenced(ctx, t, func(p partition, h *shardHeader) ([]statement, error) {
+		e, err := h.entry(ctx, p, key)
+		if err == nil {
+			e, err = h.Fence.Put(t, e, at, value)
+		}
+		h.Largest = max(h.Largest, len(value))
+		record := store.Record{Name: fmt.Sprintf(entryName, e.Revision, e.Epoch.Term, e.Epoch.N), Data: value}
+		return []statement{p.insert("entry", row{Record: record, key: key})}, err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return at + 1, nil
+}
+
+// Delete implements [store.State].
+func (s *state) Delete(ctx context.Context, t store.Tenure, key string, at store.Revision) (now store.Revision, err error) {
+	if err := store.CheckWrite(t, key, nil); err != nil {
+		return 0, err
+	}
+	err = s.fenced(ctx, t, func(p partition, h *shardHeader) ([]statement, error) {
+		e, err := h.entry(ctx, p, key)
+		if err == nil {
+			h.Fence, err = h.Fence.Delete(t, e, at)
+		}
+		if now = h.Fence.Deleted; !e.Exists() {
+			return nil, err
+		}
+		return []statement{p.remove(`part = 'entry' AND key = ? AND seq = 0`, key)}, err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return now, nil
+}
+
+// List implements [store.State].
+func (s *state) List(ctx context.Context, shard store.Shard, after string, limit int) (page []store.Entry, err error) {
+	if err := store.CheckList(shard, after, limit); err != nil {
+		return nil, err
+	}
+	p, h := shardPartition(s.db, shard), new(shardHeader)
+	if _, err := p.read(ctx, h); err != nil {
+		return nil, err
+	}
+	size, damaged := 0, error(nil)
+	err = scan(ctx, p.rows(`part = 'entry' AND key > ? LIMIT ?`, after, limit).PageSize(pageSize(h.Largest)), func(r row) bool {
+		e, err := toEntry(r)
+		page, size, damaged = append(page, e), size+len(e.Value), err
+		return err == nil && size < store.PageBytes
+	})
+	return page, cmp.Or(err, damaged)
+}
+
+// SampleKeys returns no keys. Sampling is for state that was stored without its shard count, and
+// no version with this store has done that.
+func (*state) SampleKeys(context.Context, store.Ring, string) ([]store.ShardKey, error) {
+	return nil, nil
+}

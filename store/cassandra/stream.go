@@ -1,0 +1,153 @@
+package cassandra
+
+import (
+	"context"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A stream is one entity's journal. Everything that must be atomic happens in its partition; the
+// archive only receives copies of committed rows.
+type stream struct {
+	partition
+	cache *headerCache
+}
+
+func (s stream) archive() archive { return archive{s.partition} }
+
+// commit takes one round trip if the cached header is current and has room.
+func (s stream) commit(ctx context.Context, writer string, w *store.Write) error {
+	digest, err := digestOf(w)
+	if err != nil {
+		return err
+	}
+	v := s.cache.get(s.partition)
+	for cached := true; ; cached = false {
+		if !cached {
+			if v, err = s.refresh(ctx, w.Tenure); err != nil {
+				return err
+			}
+		}
+		h := &v.header
+		switch refusal := w.Admit(h.Epoch, h.head()); {
+		case refusal != nil && !cached:
+			return s.unlessApplied(ctx, h, writer, digest, refusal)
+		case refusal != nil, h.full():
+			continue
+		}
+		if applied, err := s.swap(ctx, v.version, h, h.apply(s.partition, w, writer, digest)); err != nil {
+			return err
+		} else if applied {
+			v.version++
+			return s.remember(ctx, &v)
+		}
+	}
+}
+
+// refresh claims the entity for its shard's current owner, and archives a full partition. If that
+// owner is not t, the claim also stops an earlier attempt of t that may still be in flight.
+func (s stream) refresh(ctx context.Context, t store.Tenure) (v versioned[entityHeader], err error) {
+	var shard shardHeader
+	if _, err := shardPartition(s.db, t.Shard).read(ctx, &shard); err != nil {
+		return v, err
+	}
+	if v, err = s.claim(ctx, shard.Fence.Epoch); err != nil || !v.header.full() {
+		return v, err
+	}
+	next := versioned[entityHeader]{v.version + 1, v.header}
+	changes, err := s.archive().copyRows(ctx, &next.header)
+	if err != nil {
+		return v, err
+	}
+	if applied, err := s.swap(ctx, v.version, next.header, changes); !applied {
+		return v, err
+	}
+	return next, nil
+}
+
+// claim reads the header and raises its epoch, if that is lower.
+func (s stream) claim(ctx context.Context, epoch store.Epoch) (versioned[entityHeader], error) {
+	v, err := update(ctx, s.partition, func(h *entityHeader) ([]statement, error) {
+		if epoch.Compare(h.Epoch) <= 0 {
+			return nil, errUnchanged
+		}
+		h.Epoch = epoch
+		return nil, nil
+	})
+	if err == nil && epoch != (store.Epoch{}) {
+		err = s.remember(ctx, &v)
+	}
+	return v, err
+}
+
+// remember finishes a deletion in the archive, which a crash may have interrupted, and caches v.
+func (s stream) remember(ctx context.Context, v *versioned[entityHeader]) error {
+	if err := s.archive().deleteEvents(ctx, v.header.Sweep[0], v.header.Sweep[1]); err != nil {
+		return err
+	}
+	v.header.Sweep = [2]int64{}
+	s.cache.put(s.partition, *v)
+	return nil
+}
+
+// unlessApplied returns the refusal, unless the write repeats the writer's last one.
+func (s stream) unlessApplied(ctx context.Context, h *entityHeader, writer, digest string, refusal error) error {
+	last := h.Digest
+	if h.Writer != writer {
+		receipt, _, err := first(ctx, s.rows(`part = 'receipt' AND key = ?`, writer))
+		if err != nil {
+			return err
+		}
+		last = receipt.Name
+	}
+	if last == digest {
+		return nil
+	}
+	return refusal
+}
+
+// load starts over if a concurrent write has moved or replaced what it read.
+func (s stream) load(ctx context.Context, q store.Query) (store.History, error) {
+	for {
+		v, err := s.claim(ctx, q.Epoch)
+		h := v.header
+		if err != nil || h.head() == 0 {
+			return store.History{}, err
+		}
+		found := store.History{Head: h.head()}
+		if q.Snapshot && h.Snapshot > 0 {
+			r, _, err := first(ctx, s.rows(`part = 'snapshot'`))
+			if err != nil {
+				return found, err
+			}
+			r.Seq = h.Snapshot
+			found.Snapshot = store.Snapshot{Record: r.Record, Origin: h.Origin}
+		}
+		if found.Events, err = s.events(ctx, &h, max(q.After, found.Snapshot.Seq, h.Pruned), q.Limit); err != nil {
+			return found, err
+		}
+		var now entityHeader
+		if _, err = s.read(ctx, &now); err != nil || now.Archived == h.Archived && now.Pruned == h.Pruned && now.Snapshot == h.Snapshot {
+			return found, err
+		}
+	}
+}
+
+func (s stream) events(ctx context.Context, h *entityHeader, after int64, limit int) (page []store.Record, err error) {
+	const between = `key = '' AND seq > ? AND seq <= ? LIMIT ?`
+	for size, room := 0, true; after < h.Last && room && err == nil; {
+		end := h.Last
+		q := s.rows(`part = 'event' AND `+between, after, end, limit-len(page))
+		if bucket := eventBucket(after + 1); after < h.Archived {
+			end = min(h.Archived, (bucket+1)*bucketEvents)
+			q = s.archive().rows(eventPart, bucket, between, after, end, limit-len(page))
+		}
+		err = scan(ctx, q.PageSize(pageSize(h.Largest)), func(r row) bool {
+			page, size = append(page, r.Record), size+len(r.Data)
+			room = len(page) < limit && size < store.PageBytes
+			return room
+		})
+		after = end
+	}
+	return page, err
+}
