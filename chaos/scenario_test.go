@@ -151,4 +151,10 @@ var scenarios = []scenario{
 		},
 		left: silent("1245"),
 	},
+	{
+		name: "isolation of 3, fast failover", short: true, times: defaultTimes,
+		with: []string{"-fast-failover"},
+		do:   func(r *rehearsal) error { return r.net.Part([]int{3}, []int{1, 2, 4, 5}) },
+		left: silent("1245"),
+	},
 }

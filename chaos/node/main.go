@@ -37,6 +37,7 @@ func main() {
 type options struct {
 	number, minMembers         int
 	noCrashDetection, quic     bool
+	fastFailover               bool
 	record, store, secretFile  string
 	listen, seeds, downing     string
 	heartbeat, pause           time.Duration
@@ -54,6 +55,7 @@ func parse(args []string) (o options, err error) {
 	f.StringVar(&o.seeds, "seeds", "", "`addresses`, separated by commas")
 	f.StringVar(&o.downing, "downing", "keep-majority", "strategy, as sbr.Parse reads it")
 	f.IntVar(&o.minMembers, "min-members", 1, "how many must have joined before the first come up")
+	f.BoolVar(&o.fastFailover, "fast-failover", false, "evict silent nodes, if there is a store")
 	f.BoolVar(&o.quic, "quic", false, "use QUIC")
 	f.BoolVar(&o.noCrashDetection, "no-crash-detection", false, "wait for silence instead")
 	f.DurationVar(&o.heartbeat, "heartbeat", 0, "0 for the default, as all times")
@@ -122,7 +124,7 @@ func run(ctx context.Context, args []string, log *slog.Logger) (err error) {
 	}
 	defer n.Kill() // in vain when it has ended
 	observe(n, w)
-	probes, err := startProbes(n, w)
+	probes, err := startProbes(n, w, o.fastFailover && o.store != "")
 	if err != nil {
 		return err
 	}
