@@ -15,7 +15,7 @@ LINT_VERSION = v2.15.0
 LINT         = bin/golangci-lint-$(LINT_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help acceptance apidiff bench bench-compare bench-quick chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross workloads
+.PHONY: help acceptance apidiff bench bench-compare bench-lag bench-quick chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants projection-soak race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross workloads
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
@@ -78,6 +78,12 @@ fuzz: ## fuzz all decoders for FUZZ (1800) seconds in total
 
 integration: acceptance ## install missing servers (apt-get); run their tests, the other modules and acceptance
 	.ci/integration
+
+bench-lag: ## projection lag on the PostgreSQL database at URL
+	$(GO) run ./bench/lag -url '$(URL)'
+
+projection-soak: ## project a million events while other transactions stay open
+	$(GO) test ./projection -run TestPER09 -events 1000000 -count 1 -v
 
 kills: ## kill KILLS (10) busy nodes of DadBot, and say how soon others answer
 	$(GO) test ./examples/dadbot -run TestCrashIsRecoveredFrom -kills $(KILLS) -timeout 30m -v | grep -v '^=== '

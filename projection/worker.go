@@ -145,7 +145,8 @@ func (w *worker) poll(ctx context.Context) error {
 	}
 	w.polled = at
 	w.loaded = s.Mode == w.status.Mode && s.Generation == w.status.Generation && s.Resetting == w.status.Resetting
-	if w.loaded && w.active() && s.Position != s.Head {
+	recent := s.Lag > 0 && s.Lag < 2*checkpointEvery // probably handled, and not yet saved
+	if w.loaded && w.active() && s.Position != s.Head && !recent {
 		return w.scan(ctx, nil)
 	}
 	return nil

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
@@ -21,6 +23,7 @@ import (
 
 type nodeOptions struct {
 	http, manage string
+	token        string
 	cluster      troupe.Config
 	sharding     entity.Sharding
 	database     nodeapp.Database
@@ -43,6 +46,11 @@ func parseNode(i int, args []string) (o nodeOptions, err error) {
 	s.Func("secret-file", "`file` with a shared secret that encrypts links", func(path string) (err error) {
 		o.cluster.Secret, err = transport.ReadSecret(path)
 		return err
+	})
+	s.Func("manage-token-file", "`file` with the token for changes through the management API (default: read-only)", func(path string) error {
+		text, err := os.ReadFile(path)
+		o.token = strings.TrimSpace(string(text))
+		return cmp.Or(err, manage.CheckToken(o.token))
 	})
 	_ = s.Parse(args) // exits on an error
 	switch {
@@ -99,7 +107,7 @@ func runNode(ctx context.Context, o nodeOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	ops, err := manage.Handler(node, manage.Options{})
+	ops, err := manage.Handler(node, manage.Options{Token: o.token})
 	if err != nil {
 		return err
 	}
