@@ -27,6 +27,8 @@ import (
 var (
 	url      = flag.String("url", "", "a PostgreSQL database with fsync on (required); a temporary schema is created in it")
 	callers  = flag.Int("callers", 64, "concurrent callers, each with its own entity")
+	conns    = flag.Int("conns", 0, "MaxConns of the store (default: that of package postgres)")
+	workers  = flag.Int("workers", 0, "workers of the projection (default: that of package projection)")
 	rounds   = flag.Int("rounds", 3, "number of rounds")
 	duration = flag.Duration("for", 3*time.Second, "length of each measurement")
 )
@@ -83,7 +85,7 @@ func main() {
 
 // measure finds the peak write rate without a projection, and then the lag at half that rate.
 func measure(ctx context.Context, name string, r *recorder, h projection.Handler) {
-	db := must(postgres.Open(ctx, postgres.Config{URL: *url, Schema: schema}))
+	db := must(postgres.Open(ctx, postgres.Config{URL: *url, Schema: schema, MaxConns: *conns}))
 	defer db.Close()
 	node := must(troupe.Start(ctx, troupe.Config{Name: name, Store: db, Log: slog.New(slog.DiscardHandler)}))
 	defer node.Kill()
@@ -92,7 +94,7 @@ func measure(ctx context.Context, name string, r *recorder, h projection.Handler
 		must(emit(ctx, client, strconv.Itoa(i), entity.None{}))
 	}
 	peak, began := write(ctx, client, 0), time.Now()
-	p := must(projection.Join(node, client, projection.Config{Name: name, Handler: h}))
+	p := must(projection.Join(node, client, projection.Config{Name: name, Handler: h, Workers: *workers}))
 	check(p.CatchUp(ctx))
 	replay := float64(len(r.take().stored)) / time.Since(began).Seconds()
 	rate := write(ctx, client, time.Duration(float64(time.Second)/(peak/2)))

@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -81,7 +82,7 @@ func (l *producerLoop) run(ctx context.Context) {
 		err = l.step(ctx, ticker.C)
 	}
 	if l.inFlight {
-		<-l.saved
+		err = cmp.Or(<-l.saved, err)
 	}
 	l.err = fmt.Errorf("%w: %w", ErrClosed, err)
 	if ctx.Err() == nil || l.queue == nil && l.count > 0 {
