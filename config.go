@@ -18,6 +18,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/discover"
+	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/gossip"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/node/bootstrap"
@@ -120,6 +121,8 @@ type Config struct {
 	// handled; it must not block. They are counted in any case: see
 	// [Node.System] and the regions of package shard.
 	DeadLetter func(actor.DeadLetter)
+	// Interceptors run around the sending, handling and committing of messages to entities.
+	Interceptors []intercept.Interceptor
 	// Roundtrip is a switch for tests: messages to local entities and singletons, their replies
 	// and their errors are encoded, checked against MaxFrame and decoded, as remote ones are.
 	Roundtrip bool

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +26,7 @@ import (
 	"github.com/troupe-go/troupe/internal/node/remote"
 	"github.com/troupe-go/troupe/internal/node/sbrlease"
 	"github.com/troupe-go/troupe/internal/node/shutdown"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/seldom"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
@@ -177,6 +179,10 @@ func (n *Node) assemble(links transport.Config) {
 	n.system = actor.NewSystem(actor.Config{
 		Name: n.id.Address.String(), Log: n.log, DeadLetter: s.DeadLetter, Shut: n.pause.Paused, Gate: n.pause.Wait,
 	})
+	if len(s.Interceptors) > 0 {
+		observe.Of(n).Chain = slices.Clone(s.Interceptors)
+		n.system.Observe()
+	}
 	n.mux = mux.New(n.env, n.pause, links)
 	n.members = n.mux.MustOpen("troupe.membership", membersReceiver{n}, true)
 	n.alivePort = n.mux.MustOpen("troupe.alive", n.pause, true)

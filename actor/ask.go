@@ -46,6 +46,9 @@ func Ask[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q) (R, err
 	}
 	if fate := FateOf(err); !answered || fate != Unknown { // from another node what was given up comes like an answer
 		failed := &AskError{To: to.String(), Request: fmt.Sprintf("%T", q), Fate: fate, Err: err}
+		if named, ok := any(q).(interface{ MessageName() string }); ok {
+			failed.Request = named.MessageName()
+		}
 		to.explain(failed, Tracker{p, ask}.Stage())
 		err = failed
 	}

@@ -19,6 +19,7 @@ func (c *Ctx[M]) Go(f func(ctx context.Context) M) {
 	if cell.owner != nil && cell.at != nil {
 		n.ask = Track(cell.at.m)
 	}
+	ctx := c.MessageContext()
 	go func() {
 		returned := false
 		defer func() {
@@ -27,7 +28,7 @@ func (c *Ctx[M]) Go(f func(ctx context.Context) M) {
 			}
 			cell.post(n, 1)
 		}()
-		n.msg = f(c)
+		n.msg = f(ctx)
 		returned = true
 	}()
 }

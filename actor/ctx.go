@@ -3,6 +3,7 @@ package actor
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 )
 
@@ -39,11 +40,12 @@ type Ctx[M any] struct {
 type scope struct {
 	ctx    context.Context
 	cancel context.CancelFunc
+	values atomic.Pointer[context.Context] // of the current message; see Observer
 }
 
 func newScope() *scope {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &scope{ctx, cancel}
+	return &scope{ctx: ctx, cancel: cancel}
 }
 
 func (s *scope) close() {
@@ -93,12 +95,18 @@ func (c *Ctx[M]) Err() error {
 
 type cellKey struct{}
 
-// Value is part of context.Context; see [Current] for what it knows.
+// Value is part of context.Context; it has the values of interceptors, and see [Current].
 func (c *Ctx[M]) Value(key any) any {
 	if key == (cellKey{}) {
 		return c.cell
 	}
-	return c.waited().ctx.Value(key)
+	s := c.waited()
+	if values := s.values.Load(); values != nil {
+		if v := (*values).Value(key); v != nil {
+			return v
+		}
+	}
+	return s.ctx.Value(key)
 }
 
 // Current returns the *Cell[M] of the actor from whose Ctx or Inbox ctx derives, or nil. It is

@@ -24,6 +24,13 @@ func (c *Cell[M]) Busy() (message reflect.Type, since time.Time, ok bool) {
 	return nil, time.Time{}, false
 }
 
+// Queued returns the number of messages in the mailbox, without the batch that is being handled.
+func (c *Cell[M]) Queued() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return int(c.waiting)
+}
+
 // took notes what came out of the mailbox, nil for nothing; the cell's mutex is held.
 func (o *owner[M]) took(k *chunk[M], s *System) {
 	if k == nil {

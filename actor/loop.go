@@ -40,9 +40,10 @@ func (l *loop[M]) signal() {
 // Inbox is a Loop's mailbox and Ctx. Only the loop's goroutine may use it.
 type Inbox[M any] struct {
 	*Ctx[M]
-	loop  *loop[M]
-	timer *time.Timer
-	ask   Tracker // of the current message
+	loop     *loop[M]
+	timer    *time.Timer
+	ask      Tracker // of the current message
+	observed observation[M]
 }
 
 // Next waits for the next message. The error is ErrStopped when the actor is to stop, after what was queued if it is being drained,
@@ -93,6 +94,7 @@ func (in *Inbox[M]) poll(patient bool) (m M, ok bool, err error) {
 		in.ask.Advance(StageNoReply)
 	}
 	in.ask = Tracker{}
+	in.observed.end(c.sys, nil)
 	c.done()
 	for {
 		switch {
@@ -111,7 +113,9 @@ func (in *Inbox[M]) poll(patient bool) (m M, ok bool, err error) {
 		}
 		c.at = s
 		if c.owner != nil {
-			c.show(s)
+			if c.show(s); c.sys.observed.Load() {
+				in.observed.begin(c)
+			}
 		}
 		return s.m, true, nil
 	}
@@ -146,7 +150,10 @@ func (c *Cell[M]) loopOn(l *loop[M]) {
 	}()
 	defer c.catch()
 	c.busy = true
-	err := l.run(&Inbox[M]{Ctx: c.ctx, loop: l})
+	in := &Inbox[M]{Ctx: c.ctx, loop: l}
+	defer in.observed.end(c.sys, errPanicked)
+	err := l.run(in)
+	in.observed.end(c.sys, err)
 	c.busy = false
 	switch {
 	case c.failed():

@@ -235,11 +235,15 @@ func (c *Cell[M]) handle(budget int) int {
 			continue
 		}
 		c.at = s
-		if c.owner != nil {
-			c.show(s)
-		}
 		c.busy = true
-		err := c.behavior(c.ctx, s.m)
+		var err error
+		if c.owner == nil {
+			err = c.behavior(c.ctx, s.m)
+		} else if c.show(s); c.sys.observed.Load() {
+			err = c.behaveObserved()
+		} else {
+			err = c.behavior(c.ctx, s.m)
+		}
 		c.busy = false
 		if err != nil && !c.forgiven(err) {
 			break

@@ -20,6 +20,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -79,13 +80,14 @@ func (t Type[M]) message(id string, m M, options []Option) (stored store.Message
 
 // An Outbox collects the messages of one command. *persist.Tx implements it.
 type Outbox interface {
-	Post(m store.Message, err error) error
+	Post(name string, m store.Message, err error) error
 }
 
 // Post adds a message for an entity of this type to the outbox of any durable entity. It is stored
 // if and only if that command is committed. An error also fails the command.
 func (t Type[M]) Post(tx Outbox, id string, m M, options ...Option) error {
-	return tx.Post(t.message(id, m, options))
+	stored, err := t.message(id, m, options)
+	return tx.Post(observe.NameOf(m), stored, err)
 }
 
 // Remind sets a reminder that sends m to the current entity, which must be of this type. It
@@ -100,7 +102,7 @@ func (t Type[M]) Remind(tx Outbox, name string, s Schedule, m M) error {
 		stored.Reminder, stored.Repeat = name, s.repeat
 		stored.Due, err = s.first(time.Now())
 	}
-	return tx.Post(stored, err)
+	return tx.Post(observe.NameOf(m), stored, err)
 }
 
 // An Inbox sends durable messages from one node. It is safe for concurrent use.
@@ -172,7 +174,7 @@ func (in *Inbox[M]) Send(ctx context.Context, id string, m M, options ...Option)
 	if err != nil {
 		return err
 	}
-	return in.queue.Send(ctx, stored)
+	return in.queue.Send(ctx, observe.NameOf(m), stored)
 }
 
 // AskEncoded is [Ask] for a handler that calls persist.Entity.Handle. It returns that handler's
@@ -182,7 +184,7 @@ func (in *Inbox[M]) AskEncoded(ctx context.Context, id string, m M, options ...O
 	if err != nil {
 		return nil, err
 	}
-	return in.queue.Ask(ctx, stored)
+	return in.queue.Ask(ctx, observe.NameOf(m), stored)
 }
 
 // Ask is [Inbox.Send] that also waits for the result of a handler that calls persist.Respond. After

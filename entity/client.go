@@ -30,6 +30,9 @@ func (m Message) WithReply(r actor.Reply[[]byte]) Message {
 	return m
 }
 
+// MessageName returns the method, which names the message in errors and traces.
+func (m Message) MessageName() string { return m.Method }
+
 var protocol = wire.MustProtocol[Message](wire.Request("call", Message{}))
 
 type idempotencyKey struct{}

@@ -80,7 +80,7 @@ func (c Ctx) Err() error { return c.call.context().Err() }
 
 type callKey struct{}
 
-// Value implements context.Context. The caller's values are not available.
+// Value implements context.Context. It has the values of interceptors, but not the caller's.
 func (c Ctx) Value(key any) any {
 	switch key.(type) {
 	case callKey:
@@ -104,6 +104,7 @@ type call struct {
 	site     *site
 	actor    *actor.Ctx[Message]
 	message  Message
+	parent   context.Context
 	deadline time.Time
 	tx       transaction               // nil in memory
 	durable  interface{ Sync() error } // nil in memory
@@ -121,7 +122,7 @@ type call struct {
 }
 
 func newCall(s *site, a *actor.Ctx[Message], m Message) *call {
-	c := &call{site: s, actor: a, message: m}
+	c := &call{site: s, actor: a, message: m, parent: a.MessageContext()}
 	if p, ok := m.reply.Promise(); ok {
 		c.deadline, _ = p.Deadline()
 	}
@@ -135,7 +136,7 @@ func (c *call) context() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx == nil {
-		if c.ctx, c.cancel = context.WithDeadline(c.actor, c.deadline); c.ended {
+		if c.ctx, c.cancel = context.WithDeadline(c.parent, c.deadline); c.ended {
 			c.cancel()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -98,6 +99,7 @@ func (h *host[S]) handleInMemory(state *S, c *call) {
 			f(c.actor)
 		}
 	}
+	observe.Reject(c.actor.Values(), err)
 	c.reply(data, err)
 }
 

@@ -2,6 +2,7 @@ package persist
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 
@@ -48,6 +49,7 @@ func (d delivery) conclude(w *store.Write, data []byte, err error, duplicate boo
 
 // An outbox collects a command's messages and reminder changes.
 type outbox struct {
+	sender  context.Context
 	service *inbox.Service // nil if the store has no inbox
 	typ, id string         // of the entity; id is empty if it cannot receive messages
 	mail    store.Mail
@@ -55,7 +57,7 @@ type outbox struct {
 	err     error // fails the command
 }
 
-func (o *outbox) post(m store.Message) error {
+func (o *outbox) post(name string, m store.Message) error {
 	if o.service == nil {
 		return inbox.ErrNoInbox
 	}
@@ -65,6 +67,10 @@ func (o *outbox) post(m store.Message) error {
 		}
 		o.cancel(m.Reminder)
 	}
+	return o.service.Intercept(o.sender, name, m, o.add)
+}
+
+func (o *outbox) add(m store.Message) error {
 	o.bytes += inbox.Size(&m)
 	o.mail.Outbox = append(o.mail.Outbox, m)
 	toSelf := m.Type == o.typ && m.Entity == o.id // waiting for its own backlog would never end

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -46,6 +47,8 @@ type output[M any] struct {
 	transient  bool
 	readOnly   bool // nothing changed, and there is no idempotency key
 	effects    []func(context.Context)
+	ctx        context.Context // for the effects
+	committed  func(error)     // of the interceptors; may be nil
 	reply      func([]byte, error)
 	data       []byte
 	err        error
@@ -82,6 +85,14 @@ func (g *gate[M]) hold(w store.Write, o output[M]) (err error) {
 	if o.readOnly && o.message.IsAsk() {
 		w.Results = nil // it is redelivered only if its caller has seen no reply
 	}
+	values := g.actor.Values()
+	observe.Reject(values, o.err)
+	if !w.Empty() {
+		o.committed = observe.Commit(values)
+	}
+	if len(o.effects) > 0 {
+		o.ctx = g.actor.MessageContext()
+	}
 	g.submit(w, o)
 	return nil
 }
@@ -92,6 +103,7 @@ func (g *gate[M]) submit(w store.Write, o output[M]) {
 	switch {
 	case g.failure != nil:
 		g.mu.Unlock()
+		g.report(o, errWithdrawn)
 		o.retry()
 		return
 	case g.flying == nil && w.Empty() && len(o.effects) == 0:
@@ -146,13 +158,21 @@ func gather(answered int) {
 }
 
 func (g *gate[M]) release(o output[M]) {
+	g.report(o, nil)
 	for _, effect := range o.effects {
-		g.guard(func() { effect(g.actor) })
+		g.guard(func() { effect(o.ctx) })
 	}
 	if o.reply != nil {
 		g.guard(func() { o.reply(o.data, o.err) })
 	}
 	o.message.Handled()
+}
+
+// report tells the interceptors the outcome of a commit.
+func (g *gate[M]) report(o output[M], err error) {
+	if o.committed != nil {
+		g.guard(func() { o.committed(err) })
+	}
 }
 
 // guard keeps a panic in one callback from losing the output of other committed commands.
@@ -172,6 +192,7 @@ func (g *gate[M]) discard(err error) {
 	defer g.mu.Unlock()
 	unknown := !store.Refused(err) && !errors.Is(err, errWithdrawn)
 	for i, o := range g.flying.outputs {
+		g.report(o, err)
 		switch {
 		case unknown && !o.identified, errors.Is(err, store.ErrBadArgument):
 			o.message.Fail(err)
@@ -184,6 +205,7 @@ func (g *gate[M]) discard(err error) {
 	g.flying.ended.Done()
 	if g.next != nil {
 		for _, o := range g.next.outputs {
+			g.report(o, errWithdrawn)
 			o.retry()
 		}
 		g.next.ended.Done()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/batch"
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -83,6 +84,7 @@ type backend struct {
 	db         store.Journal
 	inbox      *inbox.Service // nil if the store has no inbox
 	ring       store.Ring
+	observed   *observe.Node
 	log        *slog.Logger
 	seed       maphash.Seed
 	writers    [writersPerType]*writer
@@ -96,7 +98,7 @@ func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
 	ctx, cancel := context.WithCancel(context.Background())
 	b := &backend{
 		node: n, ctx: ctx, db: db, ring: ring, log: n.Log().With(slog.String("type", ring.Type)),
-		seed: maphash.MakeSeed(), recoveries: make(chan struct{}, maxRecoveries),
+		observed: observe.Of(n), seed: maphash.MakeSeed(), recoveries: make(chan struct{}, maxRecoveries),
 	}
 	if full, ok := n.(inbox.Node); ok {
 		b.inbox = inbox.Of(full)
@@ -128,7 +130,11 @@ func (b *backend) writerOf(o store.Owner) *writer {
 func (b *backend) request(f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(b.ctx, storeTimeout)
 	defer cancel()
-	return f(ctx)
+	err := f(ctx)
+	if err != nil && !store.Refused(err) {
+		b.observed.StoreErrors.Add(1)
+	}
+	return err
 }
 
 // retry repeats a request with backoff while its outcome is unknown and again returns true.

@@ -57,11 +57,11 @@ func (tx *Tx[S]) emit(event any) error {
 	return nil
 }
 
-// Post adds an encoded message to the command's commit, or fails the command with err. Use it
-// through deliver.Type.Post and Remind.
-func (tx *Tx[S]) Post(m store.Message, err error) error {
+// Post adds an encoded message to the command's commit, or fails the command with err. name is for
+// interceptors. Use it through deliver.Type.Post and Remind.
+func (tx *Tx[S]) Post(name string, m store.Message, err error) error {
 	if err == nil {
-		err = tx.outbox.post(m)
+		err = tx.outbox.post(name, m)
 	}
 	tx.outbox.err = cmp.Or(tx.outbox.err, err)
 	return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/troupe-go/troupe/internal/batch"
 	"github.com/troupe-go/troupe/internal/drops"
@@ -88,6 +89,7 @@ func (w *writer) send(commits []*commit) error {
 		return errWithdrawn
 	}
 	w.number++
+	began := time.Now()
 	b := store.Batch{Writer: w.name, Number: w.number, Writes: make([]store.Write, len(commits))}
 	for i, c := range commits {
 		b.Writes[i] = c.write
@@ -97,6 +99,7 @@ func (w *writer) send(commits []*commit) error {
 		return true
 	})
 	if err == nil {
+		w.backend.observed.Meter(w.backend.ring.Type).Commit.Add(time.Since(began))
 		w.backend.watchers.committed(b.Writes)
 	}
 	return err

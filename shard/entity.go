@@ -104,7 +104,7 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 			offered.Returned(err)
 			continue
 		}
-		p := message[M]{id: e.id, m: m.Message, receipt: receiptOf[M](m.Receipt)}
+		p := message[M]{id: e.id, m: m.Message, receipt: receiptOf[M](m.Receipt), tag: tagOf(m.Receipt)}
 		if d, ok := m.Receipt.(*deposit); ok {
 			p.size = d.size
 		} else {
@@ -146,8 +146,8 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 
 // put puts a message into the mailbox, with its receipt if it has one.
 func (e *entity[M]) put(p message[M]) error {
-	if p.receipt != nil {
-		return e.cell.Load().DeliverWith(p.m, p.receipt)
+	if p.receipt != nil || p.tag != nil && p.size < largeMessage {
+		return e.cell.Load().DeliverWith(p.m, p.cellReceipt())
 	}
 	if p.size < largeMessage {
 		return e.cell.Load().Deliver(context.Background(), e.id, p.m)
@@ -170,7 +170,7 @@ func (e *entity[M]) offer(p message[M]) error {
 // deposit puts a charged message into the mailbox, or refunds it.
 func (e *entity[M]) deposit(p message[M]) error {
 	r := e.host.s.r
-	err := e.cell.Load().DeliverWith(p.m, &deposit{r.budget, p.id, p.size})
+	err := e.cell.Load().DeliverWith(p.m, &deposit{p.tag, r.budget, p.id, p.size})
 	if err != nil {
 		r.refund(p)
 	}

@@ -37,6 +37,7 @@ type inbound[M any] struct {
 
 // A receipt goes with a message to its entity, and comes back when that has handled it.
 type receipt[M any] struct {
+	*tag
 	from   *inbound[M]
 	ask    *asked // of the sender; nil if it is none
 	number uint64

@@ -142,17 +142,22 @@ func connect[M any](n node, t Type[M], stored *fence.Layout) (*router[M], error)
 	if err != nil {
 		return nil, err
 	}
-	p, err := n.Open("troupe.shard/"+t.Name, r)
+	var p port
+	if r.tags, err = openTagPort(n, t.Name); err == nil {
+		p, err = n.Open("troupe.shard/"+t.Name, r)
+	}
 	if err != nil {
+		r.tags.close()
 		r.authority.End(false)
 		return nil, err
 	}
 	r.port, r.layout = p, stored
 	close(r.ready)
 	go r.control.Run(p, n.Done()) // end waits for it
-	go r.stuck.run(regionOf[M]{r}, &r.count, t.Overdue, r.control.Wake, r.control.Stopped())
+	go r.stuck.run(r.survey, &r.count, t.Overdue, r.control.Wake, r.control.Stopped())
 	if err := r.registerShutdown(); err != nil {
 		p.Close()
+		r.tags.close()
 		r.end()
 		return nil, err
 	}
@@ -186,7 +191,7 @@ func (r *router[M]) registerShutdown() error {
 // newRouter prepares a type that is not connected to the cluster yet.
 func newRouter[M any](n node, t Type[M]) (*router[M], error) {
 	r := &router[M]{
-		node: n, self: n.ID(), typ: t,
+		node: n, self: n.ID(), typ: t, observer: newObserver[M](n, t.Name),
 		log:    n.Log().With(slog.String("type", t.Name)),
 		slots:  make([]atomic.Pointer[slot[M]], 2*t.Shards),
 		ready:  make(chan struct{}),

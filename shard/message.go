@@ -19,6 +19,7 @@ type message[M any] struct {
 	m    M
 	hops uint8 // how often a node passed it on because it was not the home
 	size int   // bytes charged to the budget; constant while it is charged
+	tag  *tag  // nil without metadata
 	*encoding
 
 	// origin is where the ask of another node is answered; nil for a tell and for
@@ -147,10 +148,14 @@ func (p *message[M]) expired(now time.Time) bool {
 
 // cellReceipt returns p's receipt as an interface that is nil if there is none.
 func (p *message[M]) cellReceipt() actor.Receipt {
-	if p.receipt == nil {
-		return nil
+	switch {
+	case p.receipt != nil:
+		p.receipt.tag = p.tag
+		return p.receipt
+	case p.tag != nil:
+		return p.tag
 	}
-	return p.receipt
+	return nil
 }
 
 // remaining is the time until the deadline as it travels: zero means no limit.
@@ -241,6 +246,7 @@ func (p *message[M]) abandoned(why Drop, err error) bool {
 
 // A deposit is the receipt of a large local message: it keeps the message charged until handled.
 type deposit struct {
+	*tag
 	budget *budget.Budget
 	id     string
 	size   int

@@ -238,6 +238,23 @@ func (r *router[M]) Slow(over time.Duration) (slowest []Slow, count int) {
 	return slowest, count
 }
 
+// survey is the background scan. It returns the slow entities and measures the mailboxes.
+func (r *router[M]) survey(over time.Duration) (slowest []Slow) {
+	total, most := 0, 0
+	for s := range r.allSlots() {
+		slowest = longest(append(slowest, s.slow(time.Now().Add(-over))...), maxSlow)
+		for _, e := range s.entities() {
+			if cell := e.cell.Load(); cell != nil {
+				n := cell.Queued()
+				total, most = total+n, max(most, n)
+			}
+		}
+	}
+	r.metrics.Queued.Store(int64(total))
+	r.metrics.LongestQueue.Store(int64(most))
+	return slowest
+}
+
 // longest are the n that began first, in that order.
 func longest(all []Slow, n int) []Slow {
 	slices.SortFunc(all, func(a, b Slow) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.ID, b.ID)) })
@@ -252,7 +269,7 @@ type stuckWatch struct {
 
 // run scans until stop is closed. A scan visits every entity, so large populations are scanned
 // less often.
-func (w *stuckWatch) run(region Region, entities *atomic.Int64, overdue time.Duration, changed func(), stop <-chan struct{}) {
+func (w *stuckWatch) run(survey func(over time.Duration) []Slow, entities *atomic.Int64, overdue time.Duration, changed func(), stop <-chan struct{}) {
 	const perEntity = 10 * time.Microsecond
 	every := max(overdue/6, 100*time.Millisecond)
 	var before []Slow
@@ -262,7 +279,7 @@ func (w *stuckWatch) run(region Region, entities *atomic.Int64, overdue time.Dur
 			return
 		case <-time.After(max(every, time.Duration(entities.Load())*perEntity)):
 		}
-		slow, _ := region.Slow(every)
+		slow := survey(every)
 		var waits []protocol.Waiting
 		for _, e := range slow {
 			if slices.Contains(before, e) { // Since is exact only from the second scan on

@@ -34,7 +34,9 @@ import (
 //
 // Lock order: ackBatch.settling, then one slot's lock, then leaves (budget, limiters, cells).
 type router[M any] struct {
+	observer[M]
 	node      node
+	tags      *tagPort // nil without interceptors
 	port      port
 	self      troupe.ID
 	log       *slog.Logger
@@ -110,6 +112,14 @@ func (r *router[M]) Explain(id string) string {
 // Deliver implements Tell. For an active local entity it checks the message's type, looks up the ID
 // and appends to the mailbox, without the slot's lock.
 func (r *router[M]) Deliver(ctx context.Context, id string, m M) error {
+	var metadata *tag
+	if r.chain != nil {
+		sending, ok := ctx.(intercepted)
+		if !ok {
+			return r.intercept(ctx, id, m, r.Deliver)
+		}
+		metadata = newTag(sending.metadata)
+	}
 	size := 0
 	if t := typeOf(m); !r.small.has(t) {
 		sizer, err := r.check(t, m)
@@ -124,7 +134,7 @@ func (r *router[M]) Deliver(ctx context.Context, id string, m M) error {
 			return r.refuse(id, err)
 		}
 	}
-	if e, cell := r.mailbox(id); cell != nil && size < largeMessage {
+	if e, cell := r.mailbox(id); cell != nil && size < largeMessage && metadata == nil {
 		e.uses.Count()
 		err := cell.Deliver(ctx, id, m)
 		if err == nil {
@@ -142,7 +152,7 @@ func (r *router[M]) Deliver(ctx context.Context, id string, m M) error {
 	if err != nil {
 		return r.refuse(id, err)
 	}
-	return s.tell(ctx, message[M]{id: id, m: m, size: size})
+	return s.tell(ctx, message[M]{id: id, m: m, size: size, tag: metadata})
 }
 
 // check verifies that the protocol names t, the type of m, and returns its sizer.
@@ -316,12 +326,16 @@ func (r *router[M]) Home() actor.Home { return r.node.Home() }
 // DeliverWait implements TellWait. It waits on the mailbox, the budget or the retry timer,
 // whichever refused, and then routes the message again, since the entity may have moved.
 func (r *router[M]) DeliverWait(ctx context.Context, id string, m M) error {
+	sending, ok := ctx.(intercepted)
+	if !ok && r.chain != nil {
+		return r.intercept(ctx, id, m, r.DeliverWait)
+	}
 	err := r.Deliver(ctx, id, m)
 	for errors.Is(err, actor.ErrFull) {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", err, ctx.Err())
 		}
-		if _, cell := r.mailbox(id); cell != nil && r.sizeOf(m) < largeMessage {
+		if _, cell := r.mailbox(id); cell != nil && r.sizeOf(m) < largeMessage && sending.metadata == "" {
 			if err = r.deliverWait(ctx, cell, id, m); !errors.Is(err, actor.ErrStopped) {
 				return r.refuse(id, err)
 			}

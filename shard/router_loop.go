@@ -32,6 +32,7 @@ func (r *router[M]) Do(now time.Time, a region.Action) {
 	case region.Drain:
 		r.on(a.Shard, func(s *slot[M]) {
 			if h := s.end(true); h != nil {
+				r.metrics.Handoffs.Add(1)
 				r.drains = append(r.drains, newDrain(h, now, a.Deadline))
 			}
 		})

@@ -43,7 +43,7 @@ func (r *router[M]) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 	case !ok:
 		r.reject(from, e, DropDisagree, fmt.Errorf("shard %d of %d: %w", e.Shard, r.typ.Shards, ErrDisagree))
 	case e.Kind == envelope.Message, e.Kind == envelope.Relayed:
-		r.receiveMessage(from, s, e, payload)
+		r.receiveMessage(from, s, e, payload, r.tags.take(from, e.Shard, frame))
 	case e.Kind == envelope.Redirect:
 		r.node.Redirect(e.Correlation, e.Node)
 	case e.Kind == envelope.Marker:
@@ -71,8 +71,8 @@ func (r *router[M]) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 // NoPort hears that a node has not joined the type.
 func (r *router[M]) NoPort(from troupe.ID) { r.control.NoPort(from) }
 
-func (r *router[M]) receiveMessage(from troupe.ID, s *slot[M], e envelope.Header, payload []byte) {
-	p := message[M]{id: e.ID, hops: e.Hops, size: len(payload)}
+func (r *router[M]) receiveMessage(from troupe.ID, s *slot[M], e envelope.Header, payload []byte, t *tag) {
+	p := message[M]{tag: t, id: e.ID, hops: e.Hops, size: len(payload)}
 	if e.Remaining > 0 {
 		p.deadline = time.Now().Add(e.Remaining)
 	}

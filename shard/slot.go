@@ -114,6 +114,16 @@ func (s *slot[M]) placeLocked(ctx context.Context, p message[M]) error {
 	}
 }
 
+// transmitLocked gives a message's frame to the link, behind its metadata.
+func (s *slot[M]) transmitLocked(rt *route[M], frame []byte, t *tag) error {
+	if t != nil {
+		if err := s.r.tags.announce(rt.home, s.lane, s.number, frame, t); err != nil {
+			return err
+		}
+	}
+	return s.r.port.Send(rt.home, s.lane, frame)
+}
+
 // sentLocked ends a tell with what came of its send. A full lane refuses the sender; a
 // home that is gone does not, for another will be named.
 func (s *slot[M]) sentLocked(p message[M], err error) error {

@@ -93,15 +93,19 @@ func (s *slot[M]) restart(id string) {
 	}
 }
 
+// entities returns a copy of the list, so that messages do not wait for a search.
+func (s *slot[M]) entities() []*entity[M] {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.host == nil {
+		return nil
+	}
+	return slices.Clone(s.host.entities)
+}
+
 // slow finds the entities of a shard that have been at one thing since before a time.
 func (s *slot[M]) slow(before time.Time) (found []Slow) {
-	var entities []*entity[M]
-	s.mu.Lock()
-	if s.host != nil {
-		entities = slices.Clone(s.host.entities) // so that messages do not wait for the search
-	}
-	s.mu.Unlock()
-	for _, e := range entities {
+	for _, e := range s.entities() {
 		cell := e.cell.Load()
 		if cell == nil {
 			continue

@@ -236,7 +236,7 @@ func (s *slot[M]) receiveCustody(from troupe.ID, e envelope.Header, body []byte)
 	case inner.Flags&envelope.FlagKept == 0:
 		return ErrEnvelope
 	case e.Kind == envelope.ProxyMessage:
-		s.r.receiveMessage(e.Node, s, inner, message)
+		s.r.receiveMessage(e.Node, s, inner, message, nil)
 	case s.hold(e.Node, inner, body):
 		ack := envelope.Header{Kind: envelope.EntrustAck, Shard: e.Shard, Correlation: e.Correlation}
 		_ = s.r.port.Send(from, s.lane, ack.Append(nil)) // the leaving node retries
@@ -301,4 +301,13 @@ func (s *slot[M]) belongs(id string) error {
 		return fmt.Errorf("entity %q in shard %d, which is %d here: %w", id, s.number, number, ErrDisagree)
 	}
 	return nil
+}
+
+// redirect tells a node that asked where its request is now: when that home is
+// removed the ask has ended, and not when this node is.
+func (s *slot[M]) redirect(o origin, home troupe.ID) {
+	frame := envelope.Header{Kind: envelope.Redirect, Shard: int32(s.number), Correlation: o.correlation, Node: home}.Append(nil)
+	if err := s.r.port.Send(o.asker, s.lane, frame); err != nil {
+		s.r.drops.Add(DropRedirect)
+	}
 }

@@ -19,6 +19,7 @@ import (
 type unacked[M any] struct {
 	frame       []byte // as it goes to its home, but for what is filled in when it goes
 	m           M
+	tag         *tag
 	queued      bool // its owner has reported it as queued
 	id          string
 	size        int          // as charged to the budget
@@ -45,7 +46,7 @@ func (s *slot[M]) postLocked(rt *route[M], l unacked[M]) error {
 	n, after := s.out.Add(rt.epoch, l)
 	envelope.SetAddress(l.frame, rt.epoch, l.correlation)
 	envelope.SetNumber(l.frame, n, after)
-	if err := s.r.port.Send(rt.home, s.lane, l.frame); err != nil {
+	if err := s.transmitLocked(rt, l.frame, l.tag); err != nil {
 		s.out.Undo()
 		return err
 	}
@@ -74,7 +75,7 @@ func (s *slot[M]) postNewLocked(rt *route[M], p message[M], frame []byte, head i
 	if err := s.r.charge(p); err != nil {
 		return err
 	}
-	l := unacked[M]{frame: slices.Clone(frame), m: p.m, id: p.id, size: p.size, pending: pending}
+	l := unacked[M]{frame: slices.Clone(frame), m: p.m, tag: p.tag, id: p.id, size: p.size, pending: pending}
 	if pending != nil {
 		s.tidyLocked()
 		if _, elsewhere := pending.Replier().(remote.Forwarded); elsewhere {
@@ -117,7 +118,7 @@ func (s *slot[M]) newUnackedLocked(p *message[M]) unacked[M] {
 		Kind: envelope.Message, Flags: envelope.FlagKept, Shard: int32(s.number),
 		Remaining: remaining(p.deadline, time.Now()), Number: 1, ID: p.id,
 	}
-	l := unacked[M]{m: p.m, id: p.id, size: p.size, pending: p.pending}
+	l := unacked[M]{m: p.m, tag: p.tag, id: p.id, size: p.size, pending: p.pending}
 	if p.origin != nil {
 		e.Kind, e.Node, l.correlation = envelope.Relayed, p.origin.asker, p.origin.correlation
 	} else {
@@ -158,6 +159,7 @@ func (s *slot[M]) redeliverLocked(rt *route[M], now time.Time) bool {
 		switch err := s.redeliverOneLocked(rt, k, after, now); {
 		case err == nil:
 			s.out.Sent(k)
+			s.r.metrics.Redeliveries.Add(1)
 		case retryable(err):
 			return false
 		default:
@@ -171,7 +173,7 @@ func (s *slot[M]) redeliverLocked(rt *route[M], now time.Time) bool {
 func (s *slot[M]) redeliverOneLocked(rt *route[M], k *window.Kept[unacked[M]], after uint64, now time.Time) error {
 	l := &k.Item
 	if rt.host != nil {
-		if !rt.host.take(message[M]{id: l.id, m: l.m}, arrival{s.r.self, k.Number, after, k.Before > 0, false}) {
+		if !rt.host.take(message[M]{id: l.id, m: l.m, tag: l.tag}, arrival{s.r.self, k.Number, after, k.Before > 0, false}) {
 			return actor.ErrFull
 		}
 		return nil
@@ -183,7 +185,7 @@ func (s *slot[M]) redeliverOneLocked(rt *route[M], k *window.Kept[unacked[M]], a
 	}
 	until, _ := l.deadline()
 	binary.BigEndian.PutUint64(l.frame[envelope.AtRemaining:], uint64(remaining(until, now).Microseconds()))
-	err := s.r.port.Send(rt.home, s.lane, l.frame)
+	err := s.transmitLocked(rt, l.frame, l.tag)
 	if err == nil && l.frame[0] == envelope.Relayed {
 		e, _, _ := envelope.Parse(l.frame)
 		s.redirect(origin{e.Node, l.correlation}, rt.home)
@@ -409,7 +411,7 @@ func (s *slot[M]) handOffLocked(rt *route[M], p *message[M]) error {
 	b := s.r.frame()
 	defer s.r.putFrame(b)
 	*b = append(e.Append((*b)[:0]), p.payload...)
-	err := s.r.port.Send(rt.home, s.lane, *b)
+	err := s.transmitLocked(rt, *b, p.tag)
 	if err == nil {
 		p.receipt.from.carried++
 	}
@@ -456,7 +458,7 @@ func (s *slot[M]) tellRemote(ctx context.Context, rt *route[M], p message[M]) er
 		correlation = s.r.node.Expect(rt.home, pending)
 	}
 	envelope.SetAddress(frame, rt.epoch, correlation)
-	err = s.r.port.Send(rt.home, s.lane, frame)
+	err = s.transmitLocked(rt, frame, p.tag)
 	if remote.PeerGone(err) {
 		p.bind(&encoding{payload: slices.Clone(frame[len(head):]), pending: pending, home: rt.home, correlation: correlation})
 	}
@@ -480,18 +482,9 @@ func (s *slot[M]) sendLocked(rt *route[M], p *message[M]) error {
 	b := s.r.frame()
 	defer s.r.putFrame(b)
 	*b = append(e.Append((*b)[:0]), p.payload...)
-	err := s.r.port.Send(rt.home, s.lane, *b)
+	err := s.transmitLocked(rt, *b, p.tag)
 	if err == nil && p.origin != nil {
 		s.redirect(*p.origin, rt.home)
 	}
 	return err
-}
-
-// redirect tells a node that asked where its request is now: when that home is
-// removed the ask has ended, and not when this node is.
-func (s *slot[M]) redirect(o origin, home troupe.ID) {
-	frame := envelope.Header{Kind: envelope.Redirect, Shard: int32(s.number), Correlation: o.correlation, Node: home}.Append(nil)
-	if err := s.r.port.Send(o.asker, s.lane, frame); err != nil {
-		s.r.drops.Add(DropRedirect)
-	}
 }

@@ -66,6 +66,7 @@ type Message struct {
 	ReplyTo      string // identifies an ask, or empty
 	Reminder     string // the reminder's name, or empty
 	Repeat       string // the schedule of a repeating reminder, or empty
+	Metadata     string // of interceptors, URL-encoded
 	Data         []byte
 	Attempts     int    // that have failed
 	Error        string // of the last attempt
@@ -78,6 +79,9 @@ func (m *Message) Check() error {
 		checkRange("idempotency key length", int64(len(m.Key)), 0, MaxKey),
 		checkRange("message size", int64(len(m.Data)), 0, MaxValue),
 		checkRange("due time", m.Due, 0, math.MaxInt64))
+	if m.Metadata != "" {
+		err = cmp.Or(err, checkName("metadata", m.Metadata, MaxValue))
+	}
 	for _, text := range [...]string{m.ReplyTo, m.Reminder, m.Repeat} {
 		if text != "" {
 			err = cmp.Or(err, CheckReminder(text))

@@ -193,7 +193,7 @@ func (m *Memory) RemoveDeadLetter(ctx context.Context, cluster string, id int64,
 		return false, err
 	}
 	if l := letters[at]; retry {
-		m.inbox.add(cluster, Message{Type: l.Type, Entity: l.Entity, Sent: now, Key: l.Key, Data: l.Data})
+		m.inbox.add(cluster, Message{Type: l.Type, Entity: l.Entity, Sent: now, Key: l.Key, Metadata: l.Metadata, Data: l.Data})
 	}
 	m.inbox.dead[cluster] = slices.Delete(letters, at, at+1)
 	return true, nil

@@ -61,8 +61,8 @@ func (s system) throughput(op entity.Op[int, string, int]) float64 {
 // copies of one reminder's row, each for another entity.
 func (s system) lateness(pending int) {
 	must(set(ctx, s.client, "template", time.Now().Add(time.Hour)))
-	must(s.pool.Exec(ctx, `INSERT INTO inbox_messages (due, sent, cluster, type, entity, recipient, key, reminder, data)
-		SELECT due + i * 1000::bigint, sent, cluster, type, 'p' || i, ('p' || i)::bytea, key, reminder, data
+	must(s.pool.Exec(ctx, `INSERT INTO inbox_messages (due, sent, cluster, type, entity, recipient, key, reminder, metadata, data)
+		SELECT due + i * 1000::bigint, sent, cluster, type, 'p' || i, ('p' || i)::bytea, key, reminder, metadata, data
 		FROM inbox_messages, generate_series(1, $1::int) i`, pending))
 	must(s.pool.Exec(ctx, `CHECKPOINT`))
 	first := time.Now().Add(8 * time.Second)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -103,6 +104,11 @@ func (d *Delivery) Settle() {
 	} else if d.state == begun {
 		d.state = settled
 	}
+}
+
+// Carried implements observe.Carrier.
+func (d *Delivery) Carried() (m observe.Metadata, durable bool) {
+	return observe.Metadata(d.Metadata), true
 }
 
 // Handled implements actor.Receipt.

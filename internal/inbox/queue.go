@@ -38,7 +38,7 @@ const (
 
 // Size returns the bytes that a message counts for in a batch.
 func Size(m *store.Message) int {
-	return rowCost + len(m.Entity) + len(m.Key) + len(m.Reminder) + len(m.Data)
+	return rowCost + len(m.Entity) + len(m.Key) + len(m.Reminder) + len(m.Metadata) + len(m.Data)
 }
 
 // A Queue sends messages to the entities of one type.
@@ -84,7 +84,11 @@ func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // Send returns once m is stored. After an error it is not, unless that is a store.ErrUnknown.
-func (q *Queue) Send(ctx context.Context, m store.Message) error {
+func (q *Queue) Send(ctx context.Context, name string, m store.Message) error {
+	return q.service.Intercept(ctx, name, m, func(m store.Message) error { return q.send(ctx, m) })
+}
+
+func (q *Queue) send(ctx context.Context, m store.Message) error {
 	if err := cmp.Or(ctx.Err(), q.service.Admit(&m, false)); err != nil {
 		return err
 	}
@@ -161,13 +165,13 @@ func (q *Queue) wake(entity string, due int64, forward bool) {
 
 // Ask sends m and waits for its reply, which normally comes over the link. It also polls the store,
 // in case the owner crashes after its commit.
-func (q *Queue) Ask(ctx context.Context, m store.Message) ([]byte, error) {
+func (q *Queue) Ask(ctx context.Context, name string, m store.Message) ([]byte, error) {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	address, replies := q.service.link.expect()
 	defer q.service.link.forget(address)
 	m.ReplyTo = address
-	if err := q.Send(ctx, m); err != nil {
+	if err := q.Send(ctx, name, m); err != nil {
 		return nil, err
 	}
 	tick := time.NewTicker(replyPoll)

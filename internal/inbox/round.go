@@ -97,6 +97,7 @@ func (r *round) recordFailure(d *Delivery) outcome {
 	}
 	attrs := []any{slog.String("entity", m.Entity), slog.Int("attempts", m.Attempts), slog.String("error", m.Error)}
 	if !dead {
+		s.observed.Meter(m.Type).Redeliveries.Add(1)
 		s.warnings.Warn("durable message failed; retrying", m.Type, attrs...)
 		return outcome{due: 1, local: true, backoff: backoff(m.Attempts, firstRetry, longestRetry), problem: d.err}
 	}

@@ -15,7 +15,9 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -43,6 +45,7 @@ type Service struct {
 	db       store.Inbox
 	cluster  string
 	node     Node
+	observed *observe.Node
 	ctx      context.Context
 	warnings *drops.Log
 	drops    drops.Counter[string]
@@ -60,9 +63,10 @@ func Of(n Node) *Service {
 	if !ok {
 		return nil
 	}
+	observed := observe.Of(n)
 	return n.Component(serviceKey{}, func() any {
 		ctx, cancel := context.WithCancel(context.Background())
-		s := &Service{db: db, cluster: n.Name(), node: n, ctx: ctx, warnings: drops.NewLog(n.Log())}
+		s := &Service{db: db, cluster: n.Name(), node: n, observed: observed, ctx: ctx, warnings: drops.NewLog(n.Log())}
 		s.link.service, s.scanner.service = s, s
 		s.start = sync.OnceValue(func() error {
 			go s.scanner.run()
@@ -89,6 +93,14 @@ func (s *Service) queue(typ string) *Queue {
 	v, _ := s.queues.Load(typ)
 	q, _ := v.(*Queue)
 	return q
+}
+
+// Intercept runs the node's interceptors around send, which gets m with their metadata.
+func (s *Service) Intercept(ctx context.Context, name string, m store.Message, send func(store.Message) error) error {
+	return s.observed.Chain.Send(ctx, intercept.Message{Type: m.Type, ID: m.Entity, Name: name, Durable: true}, func(md observe.Metadata) error {
+		m.Metadata = string(md)
+		return send(m)
+	})
 }
 
 // Admit validates a new message, and refuses it if the last scan found its type's backlog full.
@@ -137,6 +149,7 @@ func (s *Service) request(what string, f func(context.Context) error) error {
 	defer cancel()
 	err := f(ctx)
 	if err != nil && !store.Refused(err) && s.ctx.Err() == nil {
+		s.observed.StoreErrors.Add(1)
 		s.warnings.Warn("inbox request failed; retrying", what, slog.Any("error", err))
 	}
 	return err

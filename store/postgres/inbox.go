@@ -10,8 +10,8 @@ import (
 var _ store.Inbox = (*Store)(nil)
 
 const (
-	messageColumns = `due, type, recipient, sent, key, reply_to, reminder, repeat, attempts, error, data`
-	dataColumn     = 11 // counting id
+	messageColumns = `due, type, recipient, sent, key, reply_to, reminder, repeat, attempts, error, metadata, data`
+	dataColumn     = 12 // counting id
 )
 
 // message parses id and messageColumns, or only the first five of those.
@@ -19,7 +19,7 @@ func (r *textRow) message() store.Message {
 	m := store.Message{Position: store.Position{ID: r.int(0), Due: r.int(1)}, Type: string(r.values[2]), Entity: string(r.bytes(3)), Sent: r.int(4)}
 	if len(r.values) > dataColumn {
 		m.Key, m.ReplyTo, m.Reminder, m.Repeat = string(r.bytes(5)), string(r.values[6]), string(r.values[7]), string(r.values[8])
-		m.Attempts, m.Error, m.Data = int(r.int(9)), string(r.values[10]), r.bytes(dataColumn)
+		m.Attempts, m.Error, m.Metadata, m.Data = int(r.int(9)), string(r.values[10]), string(r.values[11]), r.bytes(dataColumn)
 	}
 	return m
 }
@@ -121,7 +121,8 @@ func (s *Store) RemoveDeadLetter(ctx context.Context, cluster string, id int64, 
 	sql := `DELETE FROM inbox_dead_letters WHERE cluster = $1 AND id = $2`
 	if retry {
 		sql = `WITH l AS (` + sql + ` RETURNING *)
-INSERT INTO inbox_messages (cluster, type, entity, recipient, key, data, due, sent) SELECT cluster, type, entity, recipient, key, data, 0, $3 FROM l`
+INSERT INTO inbox_messages (cluster, type, entity, recipient, key, metadata, data, due, sent)
+SELECT cluster, type, entity, recipient, key, metadata, data, 0, $3 FROM l`
 	}
 	var q script
 	removed := q.add(sql, cluster, id, max(now, 0))

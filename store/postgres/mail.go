@@ -32,7 +32,7 @@ func insertCall(cluster string, messages []store.Message) (call script) {
 		return call
 	}
 	var payload []byte
-	var typ, entity, due, sent, reply, reminder, repeat, at, recipient, key, data column
+	var typ, entity, due, sent, reply, reminder, repeat, metadata, at, recipient, key, data column
 	for _, m := range messages {
 		typ.text(m.Type)
 		entity.text(store.EntityKey(m.Entity))
@@ -41,13 +41,14 @@ func insertCall(cluster string, messages []store.Message) (call script) {
 		reply.text(m.ReplyTo)
 		reminder.text(m.Reminder)
 		repeat.text(m.Repeat)
+		metadata.text(m.Metadata)
 		at.int(int64(len(payload) + 1))
 		recipient.int(int64(len(m.Entity)))
 		key.int(int64(len(m.Key)))
 		data.int(int64(len(m.Data)))
 		payload = append(append(append(payload, m.Entity...), m.Key...), m.Data...)
 	}
-	call.add(`inbox_insert($1)`, argumentList{cluster, payload, typ, entity, due, sent, reply, reminder, repeat, at, recipient, key, data})
+	call.add(`inbox_insert($1)`, argumentList{cluster, payload, typ, entity, due, sent, reply, reminder, repeat, metadata, at, recipient, key, data})
 	return call
 }
 

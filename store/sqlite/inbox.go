@@ -10,19 +10,19 @@ import (
 var _ store.Inbox = (*Store)(nil)
 
 const (
-	messageColumns = `due, type, recipient, sent, key, reply_to, reminder, repeat, attempts, error, data`
+	messageColumns = `due, type, recipient, sent, key, reply_to, reminder, repeat, attempts, error, metadata, data`
 	ofMessage      = ofEntity + ` AND due = ?4 AND id = ?5`
 )
 
 func messageFields(m *store.Message) []any {
-	return []any{&m.ID, &m.Due, &m.Type, &m.Entity, &m.Sent, &m.Key, &m.ReplyTo, &m.Reminder, &m.Repeat, &m.Attempts, &m.Error, &m.Data}
+	return []any{&m.ID, &m.Due, &m.Type, &m.Entity, &m.Sent, &m.Key, &m.ReplyTo, &m.Reminder, &m.Repeat, &m.Attempts, &m.Error, &m.Metadata, &m.Data}
 }
 
 func insertMessages(q *session, cluster string, messages []store.Message) {
 	for _, m := range messages {
 		q.exec(`INSERT INTO inbox_messages (cluster, entity, `+messageColumns+`)
-			VALUES (?, ?, ?, ?, ?, ?, coalesce(?, x''), ?, ?, ?, 0, '', coalesce(?, x''))`,
-			cluster, store.EntityKey(m.Entity), m.Due, m.Type, []byte(m.Entity), m.Sent, []byte(m.Key), m.ReplyTo, m.Reminder, m.Repeat, m.Data)
+			VALUES (?, ?, ?, ?, ?, ?, coalesce(?, x''), ?, ?, ?, 0, '', ?, coalesce(?, x''))`,
+			cluster, store.EntityKey(m.Entity), m.Due, m.Type, []byte(m.Entity), m.Sent, []byte(m.Key), m.ReplyTo, m.Reminder, m.Repeat, m.Metadata, m.Data)
 	}
 }
 
@@ -148,8 +148,8 @@ func (s *Store) RemoveDeadLetter(ctx context.Context, cluster string, id int64, 
 	const letter = ` FROM inbox_dead_letters WHERE cluster = ?1 AND id = ?2`
 	err = s.session(ctx, "remove a dead letter of", store.Ring{Cluster: cluster}, false, func(q *session) {
 		if retry {
-			q.exec(`INSERT INTO inbox_messages (cluster, type, entity, recipient, key, data, due, sent)
-				SELECT cluster, type, entity, recipient, key, data, 0, ?3`+letter, cluster, id, now)
+			q.exec(`INSERT INTO inbox_messages (cluster, type, entity, recipient, key, metadata, data, due, sent)
+				SELECT cluster, type, entity, recipient, key, metadata, data, 0, ?3`+letter, cluster, id, now)
 		}
 		found = q.exec(`DELETE`+letter, cluster, id) > 0
 	})

@@ -95,7 +95,7 @@ func testEnqueue(j *inboxTest) {
 	}
 	for _, id := range []string{"\x00\xff", `'"\{},$1`, "NULL", strings.Repeat("é", store.MaxKey/2)} {
 		m := message(id, id, 0)
-		m.Key, m.ReplyTo = id, `'"\`
+		m.Key, m.ReplyTo, m.Metadata = id, `'"\`, "a=b"
 		j.equal(j.enqueue(m), nil)
 		got := j.expect(id, id, 0)[0]
 		m.ID = got.ID

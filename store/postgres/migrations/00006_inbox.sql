@@ -15,6 +15,7 @@ CREATE TABLE inbox_messages (
 	reminder  text COLLATE "C" NOT NULL DEFAULT '',
 	repeat    text             NOT NULL DEFAULT '',
 	error     text             NOT NULL DEFAULT '',
+	metadata  text             NOT NULL,
 	data      bytea            NOT NULL,
 	PRIMARY KEY (entity, type, cluster, due, id)
 ) WITH (autovacuum_vacuum_scale_factor = 0.01, vacuum_truncate = false);
@@ -29,16 +30,17 @@ CREATE TABLE inbox_dead_letters (LIKE inbox_messages INCLUDING IDENTITY, PRIMARY
 -- +goose StatementBegin
 CREATE FUNCTION inbox_insert(
 	_cluster text, payload bytea, m_type text[], m_entity text[], m_due bigint[], m_sent bigint[],
-	m_reply text[], m_reminder text[], m_repeat text[], m_at int[], m_recipient_len int[], m_key_len int[], m_data_len int[]
+	m_reply text[], m_reminder text[], m_repeat text[], m_metadata text[],
+	m_at int[], m_recipient_len int[], m_key_len int[], m_data_len int[]
 ) RETURNS boolean LANGUAGE plpgsql SET plan_cache_mode = force_generic_plan
 AS $$
 BEGIN
-	INSERT INTO inbox_messages (cluster, type, entity, due, sent, reply_to, reminder, repeat, recipient, key, data)
-	SELECT _cluster, type, entity, due, sent, reply, reminder, repeat,
+	INSERT INTO inbox_messages (cluster, type, entity, due, sent, reply_to, reminder, repeat, metadata, recipient, key, data)
+	SELECT _cluster, type, entity, due, sent, reply, reminder, repeat, metadata,
 		substr(payload, at, r), substr(payload, at + r, k), substr(payload, at + r + k, d)
 	FROM (SELECT unnest(m_type), unnest(m_entity), unnest(m_due), unnest(m_sent), unnest(m_reply), unnest(m_reminder),
-		unnest(m_repeat), unnest(m_at), unnest(m_recipient_len), unnest(m_key_len), unnest(m_data_len)
-	) m(type, entity, due, sent, reply, reminder, repeat, at, r, k, d);
+		unnest(m_repeat), unnest(m_metadata), unnest(m_at), unnest(m_recipient_len), unnest(m_key_len), unnest(m_data_len)
+	) m(type, entity, due, sent, reply, reminder, repeat, metadata, at, r, k, d);
 	RETURN true;
 END
 $$;

@@ -15,6 +15,7 @@ CREATE TABLE inbox_messages (
 	repeat    TEXT    NOT NULL DEFAULT '',
 	attempts  INTEGER NOT NULL DEFAULT 0,
 	error     TEXT    NOT NULL DEFAULT '',
+	metadata  TEXT    NOT NULL,
 	data      BLOB    NOT NULL
 ) STRICT;
 CREATE INDEX inbox_messages_entity ON inbox_messages (entity, type, cluster, due);
@@ -35,6 +36,7 @@ CREATE TABLE inbox_dead_letters (
 	repeat    TEXT    NOT NULL,
 	attempts  INTEGER NOT NULL,
 	error     TEXT    NOT NULL,
+	metadata  TEXT    NOT NULL,
 	data      BLOB    NOT NULL
 ) STRICT;
 CREATE INDEX inbox_dead_letters_type ON inbox_dead_letters (cluster, type);

@@ -1,0 +1,114 @@
+package actor
+
+import (
+	"context"
+	"time"
+)
+
+// An Observer is a [Door] that follows the handlers of the cells whose CellConfig.Self leads to it,
+// once [System.Observe] has been called. It is extension API. Its methods run on the actor.
+type Observer[M any] interface {
+	// Handling precedes the handler. values, unless nil, are visible in the actor's Ctx until done
+	// is called.
+	Handling(key string, m M, r Receipt) (values context.Context, done func(error))
+	// Handled follows it. err is its failure, if any.
+	Handled(key string, took time.Duration, err error)
+}
+
+// Observe turns on all Observers of the system. It is extension API.
+func (s *System) Observe() { s.observed.Store(true) }
+
+// errPanicked is what an Observer sees of a panic.
+const errPanicked = Error("actor: the handler panicked")
+
+// An observation is an observed run of a handler. The zero value is none.
+type observation[M any] struct {
+	by    Observer[M]
+	key   string
+	began time.Duration
+	scope *scope // that has the values
+	done  func(error)
+}
+
+// begin observes the message in hand of a managed cell, if that has an Observer.
+func (o *observation[M]) begin(c *Cell[M]) {
+	by, ok := c.owner.self.door.(Observer[M])
+	if !ok {
+		return
+	}
+	values, done := by.Handling(c.name, c.at.m, c.at.receipt())
+	*o = observation[M]{by: by, key: c.name, done: done}
+	if values != nil {
+		if s := c.ctx.waited(); s != c.sys.over {
+			s.values.Store(new(values))
+			o.scope = s
+		}
+	}
+	o.began = c.sys.now()
+}
+
+func (o *observation[M]) end(sys *System, err error) {
+	if o.by == nil {
+		return
+	}
+	ended := *o
+	*o = observation[M]{}
+	ended.by.Handled(ended.key, sys.now()-ended.began, err)
+	if ended.scope != nil {
+		ended.scope.values.Store(nil)
+	}
+	if ended.done != nil {
+		ended.done(err)
+	}
+}
+
+// behaveObserved gives the message in hand to the behavior.
+func (c *Cell[M]) behaveObserved() (err error) {
+	var o observation[M]
+	o.begin(c)
+	err = errPanicked
+	defer func() { o.end(c.sys, err) }()
+	return c.behavior(c.ctx, c.at.m)
+}
+
+// Values returns what an [Observer] has attached to the current message, or nil. It is extension
+// API.
+func (c *Ctx[M]) Values() context.Context {
+	if !c.cell.sys.observed.Load() {
+		return nil
+	}
+	c.cell.mu.Lock()
+	defer c.cell.mu.Unlock()
+	if c.scope != nil {
+		if values := c.scope.values.Load(); values != nil {
+			return *values
+		}
+	}
+	return nil
+}
+
+// MessageContext returns a context that ends with c but keeps the values of the current message,
+// such as its trace, while c moves on to later messages. Pass it to goroutines that a handler
+// starts. [Ctx.Go] does so itself.
+func (c *Ctx[M]) MessageContext() context.Context {
+	if values := c.Values(); values != nil {
+		return &messageContext{c.waited().ctx, values, c.cell}
+	}
+	return c
+}
+
+type messageContext struct {
+	context.Context
+	values context.Context
+	cell   any
+}
+
+func (c *messageContext) Value(key any) any {
+	if key == (cellKey{}) {
+		return c.cell
+	}
+	if v := c.values.Value(key); v != nil {
+		return v
+	}
+	return c.Context.Value(key)
+}
