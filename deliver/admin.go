@@ -55,13 +55,21 @@ func Drops(n *troupe.Node) map[string]uint64 {
 
 // The kinds of wait that [Waits] reports.
 const (
+	WaitStore      troupe.WaitKind = "store"
 	WaitInbox      troupe.WaitKind = "inbox"
 	WaitDeadLetter troupe.WaitKind = "dead letters"
 )
 
-// Waits reports the types that have dead letters, or a message that has been due for over 30 s.
+// Waits reports a store outage, and the types that have dead letters or a message that has been
+// due for over 30 s.
 func Waits(n *troupe.Node) (waits []troupe.Wait) {
 	const overdue = 30 * time.Second
+	if o := inbox.Of(n).Outage(); o != nil {
+		waits = append(waits, troupe.Wait{
+			What: WaitStore, Why: "the database is unavailable, so commits and durable messages wait: " + o.Err.Error(), Since: o.Since,
+			Act: "restore the database; the work then resumes by itself",
+		})
+	}
 	for _, b := range Backlogs(n) {
 		if b.Pending > 0 && time.Since(b.Oldest) > overdue {
 			why := fmt.Sprintf("%d durable messages of type %q are pending; the oldest is for %.80q", b.Pending, b.Type, b.Entity)

@@ -11,6 +11,7 @@
 //	GET    /cluster/shards/{type}      the shards of one type that live here
 //	GET    /cluster/shards/{type}/stats  those of all nodes, each of which is asked
 //	GET    /cluster/shards/{type}/slow   entities here that are at one message for ?over= (1s), and its type
+//	GET    /metrics                    Options.Metrics
 //	GET    /inbox                      the backlog of durable messages, by type
 //	GET    /dead-letters               a page of them: ?after=ID&limit=N; with the token, also their data
 //	GET    /dead-letters/{id}          one of them

@@ -42,6 +42,7 @@ type handler struct {
 	guard   guard
 	health  *healthChecks
 	level   *slog.LevelVar
+	metrics http.Handler
 	streams chan struct{} // one place for each stream of events that may be open
 }
 
@@ -51,7 +52,7 @@ func newHandler(n node, ts types, now func() time.Time, o Options) (*handler, er
 	}
 	o = o.withDefaults()
 	return &handler{
-		base: o.BasePath, node: n, types: ts, level: o.Level,
+		base: o.BasePath, node: n, types: ts, level: o.Level, metrics: o.Metrics,
 		guard:   newGuard(o.Token, n.Log(), now),
 		health:  newHealthChecks(n, ts, now, o),
 		streams: make(chan struct{}, o.Streams),
@@ -108,6 +109,10 @@ func (h *handler) route(path string) target {
 		return target{read: h.seedNodes}
 	case "/projections":
 		return routeProjections(h.node, "")
+	case "/metrics":
+		if h.metrics != nil {
+			return target{read: h.metrics.ServeHTTP}
+		}
 	case "/why":
 		return target{read: h.why}
 	case "/ready", "/alive", "/startup":

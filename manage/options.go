@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"strings"
 	"time"
 )
@@ -31,6 +32,8 @@ type Options struct {
 	Token string
 	// Level is what /loglevel/slog shows and changes. Nil: there is no such route.
 	Level *slog.LevelVar
+	// Metrics serves /metrics; see package manage/prometheus. Nil: there is no such route.
+	Metrics http.Handler
 	// RegistrationLimit is how long /ready waits for each entity type's region
 	// to register with a coordinator, counted from the first question after the
 	// node was Up; then the node is ready and the answer names the type as

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/shard"
 )
 
 // Why reports what one node waits for.
@@ -64,16 +65,24 @@ func stamp(t time.Time) string {
 	return t.UTC().Format(time.RFC3339Nano)
 }
 
+// Waits returns the entries of /why.
+func Waits(n *troupe.Node) []troupe.Wait { return whyOf(n, shard.Regions(n)).Waits }
+
+func whyOf(n node, regions []shard.Region) troupe.Why {
+	why := n.Why()
+	why.Waits = append(why.Waits, troubles(regions)...)
+	why.Waits = append(why.Waits, projectionWaits(n)...)
+	why.Waits = append(why.Waits, inboxWaits(n)...)
+	return why
+}
+
 func (h *handler) why(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Vary", "Accept")
 	if query := r.URL.Query(); query.Has("type") || query.Has("id") {
 		h.entityWhy(w, r, query.Get("type"), query.Get("id"))
 		return
 	}
-	why := h.node.Why()
-	why.Waits = append(why.Waits, troubles(h.types.regions())...)
-	why.Waits = append(why.Waits, projectionWaits(h.node)...)
-	why.Waits = append(why.Waits, inboxWaits(h.node)...)
+	why := whyOf(h.node, h.types.regions())
 	if prefersText(r.Header.Get("Accept")) {
 		writeText(w, http.StatusOK, why.String())
 		return

@@ -66,6 +66,15 @@ func (m *monitor) run(n *troupe.Node) {
 	}
 }
 
+// Latest returns the result of this node's last poll of [List], without a query. It is empty on a
+// node that has joined no projection.
+func Latest(n *troupe.Node) []Status {
+	m := monitorOf(n)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.statuses)
+}
+
 func (m *monitor) latest(name string) (Status, time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

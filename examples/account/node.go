@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/examples/internal/nodeapp"
 	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/manage/prometheus"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
@@ -94,6 +95,11 @@ func runNode(ctx context.Context, o nodeOptions) (err error) {
 		}
 		defer db.Close()
 	}
+	traces, err := startTracing(opening, &o.cluster)
+	if err != nil {
+		return err
+	}
+	defer traces.stop()
 	node, err := troupe.Start(opening, o.cluster)
 	if err != nil {
 		return nodeapp.OpenError(o.cluster.Listen, err)
@@ -107,11 +113,11 @@ func runNode(ctx context.Context, o nodeOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	ops, err := manage.Handler(node, manage.Options{Token: o.token})
+	ops, err := manage.Handler(node, manage.Options{Token: o.token, Metrics: prometheus.Handler(node)})
 	if err != nil {
 		return err
 	}
-	servers.Serve(api, handler, node.Log())
+	servers.Serve(api, traces.wrap(handler), node.Log())
 	servers.Serve(management, ops, node.Log())
 	node.Log().Info("serving", "http", api.Addr(), "manage", management.Addr())
 	select {

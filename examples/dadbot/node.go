@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/examples/dadbot/page"
 	"github.com/troupe-go/troupe/examples/internal/nodeapp"
 	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/manage/prometheus"
 )
 
 // startWithin bounds the opening of a node: its store and its ports, not joining.
@@ -54,7 +55,7 @@ func runNode(ctx context.Context, o nodeOptions, log *slog.Logger) (err error) {
 	if err != nil {
 		return nodeapp.OpenError(o.house.Cluster.Listen, err)
 	}
-	ops, err := manage.Handler(h.Node, manage.Options{Token: o.token, Level: o.level})
+	ops, err := manage.Handler(h.Node, manage.Options{Token: o.token, Level: o.level, Metrics: prometheus.Handler(h.Node)})
 	if err != nil {
 		return errors.Join(err, h.Leave())
 	}

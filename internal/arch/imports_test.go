@@ -105,6 +105,8 @@ var rules = []rule{
 	{at: "deliver/flow", may: ". actor internal/drops internal/window store transport wire"},
 	{at: "projection", may: ". actor internal/drops persist shard store wire"},
 	{at: "manage", may: "deliver projection internal/member internal/seldom actor . shard"},
+	{at: "manage/prometheus", may: ". deliver internal/observe manage projection shard store", libs: "github.com/prometheus/client_golang"},
+	{at: "manage/otel", may: "intercept", libs: "go.opentelemetry.io/otel"},
 
 	// For tests only: nothing above imports them.
 	{at: "internal/member/membertest", may: "internal/member"},

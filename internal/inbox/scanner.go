@@ -32,12 +32,19 @@ type Status struct {
 	full map[string]int // the backlog of each entity that is at its limit
 }
 
+// An Outage is a run of failed scans.
+type Outage struct {
+	Since time.Time
+	Err   error
+}
+
 // A scanner lists the messages that are due soon, for all types with one query. It finds what
 // wake-ups have missed, and measures the backlog.
 type scanner struct {
 	service *Service
 	status  atomic.Pointer[map[string]*Status]
 	recount atomic.Bool
+	outage  atomic.Pointer[Outage] // nil after a successful scan
 
 	dead    map[string]int
 	counted time.Time
@@ -54,7 +61,13 @@ func (sc *scanner) run() {
 	for pause := scanEvery / 10; sc.service.sleep(pause); {
 		began := time.Now()
 		pause = scanEvery
-		if all := sc.scan(); all != nil {
+		if all, err := sc.scan(); err != nil {
+			if old := sc.outage.Load(); old != nil {
+				began = old.Since
+			}
+			sc.outage.Store(&Outage{began, err})
+		} else {
+			sc.outage.Store(nil)
 			sc.complete(all)
 			sc.status.Store(&all)
 			pause = min(max(pause, 3*time.Since(began)), 10*scanEvery) // spares a database with a large backlog
@@ -62,16 +75,15 @@ func (sc *scanner) run() {
 	}
 }
 
-// scan returns nil if the store fails.
-func (sc *scanner) scan() map[string]*Status {
+func (sc *scanner) scan() (map[string]*Status, error) {
 	s, all, at := sc.service, map[string]*Status{}, now()
 	for after := (store.Position{}); ; {
 		var page []store.Message
-		if s.request("scan", func(ctx context.Context) (err error) {
+		if err := s.request("scan", func(ctx context.Context) (err error) {
 			page, err = s.db.Pending(ctx, s.cluster, after, at+lookahead.Microseconds(), scanPage)
 			return err
-		}) != nil {
-			return nil
+		}); err != nil {
+			return nil, err
 		}
 		for _, m := range page {
 			if q := s.queue(m.Type); q != nil {
@@ -82,7 +94,7 @@ func (sc *scanner) scan() map[string]*Status {
 			}
 		}
 		if len(page) < scanPage {
-			return all
+			return all, nil
 		}
 	}
 }

@@ -140,6 +140,14 @@ func (s *Service) Committed(typ, entity string, mail store.Mail) {
 // Status returns the result of the last scan, by type. The caller must not change it.
 func (s *Service) Status() map[string]*Status { return s.scanner.last() }
 
+// Outage returns nil unless the last scan failed. s may be nil.
+func (s *Service) Outage() *Outage {
+	if s == nil {
+		return nil
+	}
+	return s.scanner.outage.Load()
+}
+
 // Drops counts the wake-ups and replies that were left to polling.
 func (s *Service) Drops() map[string]uint64 { return s.drops.Read() }
 

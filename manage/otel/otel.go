@@ -1,0 +1,83 @@
+// Package otel traces messages to entities with OpenTelemetry.
+//
+// A send, its handler and the commit become spans of the sender's trace. A durable message or
+// reminder may run much later, so its handler starts a new trace with a link to the send. Work that
+// begins outside any trace creates no spans.
+package otel
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	api "go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/troupe-go/troupe/intercept"
+)
+
+// Interceptor returns the hooks to put in troupe.Config.Interceptors. A nil provider means the
+// global one. Trace context and baggage travel in the W3C formats.
+func Interceptor(provider trace.TracerProvider) intercept.Interceptor {
+	if provider == nil {
+		provider = api.GetTracerProvider()
+	}
+	t := tracing{provider.Tracer("github.com/troupe-go/troupe/manage/otel")}
+	return intercept.Interceptor{Send: t.send, Handle: t.handle, Commit: t.commit}
+}
+
+var propagator = propagation.NewCompositeTextMapPropagator(propagation.TraceContext{}, propagation.Baggage{})
+
+// maxBaggage keeps a client's baggage from making a send fail. URL encoding may triple it.
+const maxBaggage = intercept.MaxMetadata / 4
+
+type tracing struct{ tracer trace.Tracer }
+
+func (t tracing) send(ctx context.Context, m intercept.Message) func(error) {
+	ctx, done := t.start(ctx, "send", m, trace.WithSpanKind(trace.SpanKindProducer))
+	propagator.Inject(ctx, propagation.MapCarrier(m.Metadata))
+	if len(m.Metadata["baggage"]) > maxBaggage {
+		delete(m.Metadata, "baggage")
+		trace.SpanFromContext(ctx).AddEvent("baggage over 4 KiB dropped")
+	}
+	return done
+}
+
+func (t tracing) handle(ctx context.Context, m intercept.Message) (context.Context, func(error)) {
+	ctx = propagator.Extract(ctx, propagation.MapCarrier(m.Metadata))
+	options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindConsumer)}
+	if m.Durable {
+		options = append(options, trace.WithNewRoot(), trace.WithLinks(trace.LinkFromContext(ctx)))
+	}
+	return t.start(ctx, "process", m, options...)
+}
+
+func (t tracing) commit(ctx context.Context, m intercept.Message) func(error) {
+	_, done := t.start(ctx, "commit", m)
+	return done
+}
+
+func (t tracing) start(ctx context.Context, operation string, m intercept.Message, options ...trace.SpanStartOption) (context.Context, func(error)) {
+	if !trace.SpanContextFromContext(ctx).IsValid() {
+		return ctx, nil
+	}
+	ctx, span := t.tracer.Start(ctx, operation+" "+m.Type+"/"+text(m.Name), append(options, trace.WithAttributes(
+		attribute.String("messaging.system", "troupe"),
+		attribute.String("messaging.operation.name", operation),
+		attribute.String("messaging.destination.name", m.Type),
+		attribute.String("troupe.entity.id", text(m.ID)),
+		attribute.Bool("troupe.durable", m.Durable),
+	))...)
+	return ctx, func(err error) {
+		if err != nil {
+			span.SetStatus(codes.Error, text(err.Error()))
+		}
+		span.End()
+	}
+}
+
+// text shortens s and makes it valid UTF-8. One invalid string would fail a whole OTLP export.
+func text(s string) string { return strings.ToValidUTF8(fmt.Sprintf("%.256s", s), "\uFFFD") }

@@ -1,0 +1,43 @@
+# Alerting rules for Troupe. They assume one job for each cluster, scraped at least every 30 s.
+# docs/operations/troubleshooting.md says what to do about each.
+groups:
+  - name: troupe
+    rules:
+      - alert: TroupeHandlerStuck
+        expr: troupe_waits{kind="handler"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A handler on {{ $labels.instance }} is blocked. `troupe why` names the entity.
+      - alert: TroupeStoreUnavailable
+        expr: max by (job) (troupe_waits{kind="store"}) > 0 or sum by (job) (increase(troupe_store_errors_total[1m])) > 0
+        for: 90s
+        labels: {severity: critical}
+        annotations:
+          summary: Database requests are failing. `troupe why` has the error.
+      - alert: TroupeMemberUnreachable
+        expr: max by (job) (max_over_time(troupe_members_unreachable[5m])) > 0 or sum by (job) (increase(troupe_members_downed_total[5m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A member was unreachable or downed in the last five minutes. See `troupe members`.
+      - alert: TroupeDeadLetters
+        expr: max by (job, type) (troupe_dead_letters) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Durable messages for {{ $labels.type }} were given up. See `troupe dead-letters`.
+      - alert: TroupeInboxDelayed
+        expr: max by (job, type) (troupe_inbox_oldest_age_seconds) > 120
+        labels: {severity: warning}
+        annotations:
+          summary: A durable message for {{ $labels.type }} has waited for over two minutes. See `troupe why`.
+      - alert: TroupeProjectionLagging
+        expr: max by (job, projection) (troupe_projection_lag_seconds * troupe_projection_running) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Projection {{ $labels.projection }} is over a minute behind. See `troupe projections`.
+      - alert: TroupeNodeWaiting
+        expr: troupe_waits{kind!~"handler|store|inbox|dead letters|projection|replication"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has waited for "{{ $labels.kind }}" for five minutes. See `troupe why`.'

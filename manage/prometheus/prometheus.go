@@ -1,0 +1,115 @@
+// Package prometheus exports a node's metrics. Label values come from small, fixed sets and from
+// the names of types and projections; they never include an entity ID.
+//
+// A scrape reads counters and the results of background scans. It visits no entity and makes no
+// query. The file alerts.yml has alerting rules.
+package prometheus
+
+import (
+	"net/http"
+	"strings"
+	"sync/atomic"
+
+	prom "github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/observe"
+)
+
+// Handler serves the metrics of n, the Go runtime and the process. Use it as manage.Options.Metrics.
+func Handler(n *troupe.Node) http.Handler {
+	registry := prom.NewRegistry()
+	registry.MustRegister(NewCollector(n), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 8, ErrorHandling: promhttp.ContinueOnError})
+}
+
+// NewCollector returns the metrics of n for your own registry. From this call on, the node times
+// its entities' handlers.
+func NewCollector(n *troupe.Node) prom.Collector {
+	n.System().Observe()
+	c := collector{n, new(atomic.Uint64)}
+	n.Events(func(e troupe.Event) { // for as long as the node lives
+		if removed, ok := e.(troupe.MemberRemoved); ok && removed.Previous != troupe.Exiting && removed.Previous != troupe.Leaving {
+			c.downed.Add(1)
+		}
+	})
+	return c
+}
+
+type collector struct {
+	node   *troupe.Node
+	downed *atomic.Uint64
+}
+
+func (collector) Describe(out chan<- *prom.Desc) {
+	for _, d := range descriptions {
+		out <- d
+	}
+}
+
+func (c collector) Collect(out chan<- prom.Metric) {
+	s := scrape{c.node, out}
+	emit(s, "members_downed_total", c.downed.Load())
+	s.cluster()
+	s.types()
+	s.durable()
+	s.drops()
+}
+
+// descriptions is keyed by the name without its prefix. A name that ends in _total is a counter.
+var descriptions = describe([]struct{ name, labels, help string }{
+	{"members", "status", "Members in this node's view."},
+	{"members_unreachable", "", "Members that are unreachable in this node's view."},
+	{"members_downed_total", "", "Members that were removed without leaving."},
+	{"waits", "kind", "Entries of /why."},
+	{"store_errors_total", "", "Journal and inbox requests that failed or timed out."},
+	{"shards", "type", "Shards hosted on this node."},
+	{"entities", "type", "Active entities on this node."},
+	{"mailbox_messages", "type", "Messages in all mailboxes, at the last background scan."},
+	{"mailbox_max_messages", "type", "Messages in the longest mailbox, at the last background scan."},
+	{"buffered_messages", "type", "Messages that wait for a route or an acknowledgement."},
+	{"handler_duration_seconds", "type", "Time in entity handlers."},
+	{"handler_failures_total", "type", "Handlers that panicked or failed. Error replies do not count."},
+	{"commit_duration_seconds", "type", "Time of journal transactions, including retries."},
+	{"redeliveries_total", "type", "Messages sent again, and retries of durable messages."},
+	{"handoffs_total", "type", "Shards that this node began to hand off."},
+	{"drops_total", "layer type reason", "Dropped messages and frames. Most are sent again."},
+	{"undelivered_messages_total", "reason", "Messages and replies that became dead letters in memory."},
+	{"inbox_messages", "type", "Durable messages that are due, in the whole cluster."},
+	{"inbox_oldest_age_seconds", "type", "How long the oldest durable message has been due."},
+	{"dead_letters", "type", "Stored dead letters, in the whole cluster."},
+	{"projection_lag_seconds", "projection", "Age of the oldest unread event."},
+	{"projection_unread_events", "projection", "Events that the projection has not read."},
+	{"projection_running", "projection", "1 unless the projection is paused or retired."},
+})
+
+func describe(metrics []struct{ name, labels, help string }) map[string]*prom.Desc {
+	all := map[string]*prom.Desc{}
+	for _, m := range metrics {
+		all[m.name] = prom.NewDesc("troupe_"+m.name, m.help, strings.Fields(m.labels), nil)
+	}
+	return all
+}
+
+func emit[N int | int64 | uint64 | float64](s scrape, name string, value N, labels ...string) {
+	kind := prom.GaugeValue
+	if strings.HasSuffix(name, "_total") {
+		kind = prom.CounterValue
+	}
+	m, err := prom.NewConstMetric(descriptions[name], kind, float64(value), labels...)
+	if err != nil {
+		m = prom.NewInvalidMetric(descriptions[name], err)
+	}
+	s.out <- m
+}
+
+func emitHistogram(s scrape, name string, d observe.Distribution, typ string) {
+	buckets, below := make(map[float64]uint64, len(observe.Bounds)), uint64(0)
+	for i, bound := range observe.Bounds {
+		below += d.Counts[i]
+		buckets[bound.Seconds()] = below
+	}
+	s.out <- prom.MustNewConstHistogram(descriptions[name], d.Total, d.Seconds, buckets, typ)
+}

@@ -1,0 +1,190 @@
+package prometheus_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/manage/prometheus"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/storetest"
+	"github.com/troupe-go/troupe/troupetest"
+)
+
+var (
+	jobs = entity.Stored[int]("job")
+	run  = entity.Method(jobs, "run", func(n *int, _ entity.Ctx, d time.Duration) (int, error) {
+		if d < 0 {
+			panic("poison")
+		}
+		time.Sleep(d)
+		*n++
+		return *n, nil
+	})
+)
+
+type node struct {
+	jobs    *entity.Client[int]
+	metrics http.Handler
+}
+
+func (n node) scrape(t testing.TB) string {
+	w := httptest.NewRecorder()
+	n.metrics.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", http.NoBody))
+	return w.Body.String()
+}
+
+type cluster struct {
+	*troupetest.Cluster[node]
+	db *storetest.Faulty
+}
+
+func newCluster(t *testing.T, size int) cluster {
+	t.Cleanup(func() { time.Sleep(2 * time.Hour) }) // lets handlers end
+	db := storetest.NewFaulty(store.NewMemory())
+	return cluster{troupetest.New(t, size, func(n *troupe.Node) (node, error) {
+		client, err := jobs.Join(n, entity.Sharding{Shards: 10})
+		return node{client, prometheus.Handler(n)}, err
+	}, func(_ int, c *troupe.Config) { c.Store = db }), db}
+}
+
+func promtool(t *testing.T, input string, args ...string) {
+	t.Helper()
+	if _, err := exec.LookPath("promtool"); err != nil && os.Getenv("CI") != "true" {
+		t.Skip("promtool is missing; `make integration` installs it")
+	}
+	cmd := exec.CommandContext(t.Context(), "promtool", args...)
+	cmd.Stdin = strings.NewReader(input)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("promtool %v: %v\n%s", args, err, out)
+	}
+}
+
+func TestValues(t *testing.T) {
+	var text string
+	synctest.Test(t, func(t *testing.T) {
+		n := newCluster(t, 1).App(0)
+		for _, d := range []time.Duration{2 * time.Millisecond, -1, time.Second, time.Hour, 0} {
+			_ = run.Send(t.Context(), n.jobs, "secret-id", d)
+			time.Sleep(10 * time.Second)
+		}
+		_ = run.SendDurable(t.Context(), n.jobs, "secret-id", 0)
+		time.Sleep(20 * time.Second)
+		text = n.scrape(t)
+	})
+	for _, want := range []string{
+		`members{status="Up"} 1`, `shards{type="job"} 1`, `entities{type="job"} 1`, `mailbox_messages{type="job"} 2`,
+		`handler_duration_seconds_bucket{type="job",le="0.0025"} 2`, `handler_duration_seconds_count{type="job"} 3`,
+		`handler_failures_total{type="job"} 1`, `commit_duration_seconds_count{type="job"} 2`, `inbox_oldest_age_seconds{type="job"} 20`,
+	} {
+		if !strings.Contains(text, "\ntroupe_"+want+"\n") {
+			t.Errorf("missing: %s", want)
+		}
+	}
+	if t.Failed() || strings.Contains(text, "secret-id") {
+		t.Fatal(text)
+	}
+	t.Run("format", func(t *testing.T) { promtool(t, text, "check", "metrics") })
+}
+
+type object = map[string]any
+
+// record scrapes every running node each 15 s for three minutes. The fault follows the first scrape.
+func record(t *testing.T, fault func(*testing.T, cluster)) (series []object) {
+	values := map[string][]string{}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		for step := range 13 {
+			for i := 0; i < c.Size() && c.Running(i); i++ {
+				for line := range strings.Lines(c.App(i).scrape(t)) {
+					if cut := strings.LastIndex(line, " "); strings.HasPrefix(line, "troupe_") {
+						name, labels, _ := strings.Cut(strings.TrimSuffix(line[:cut], "}"), "{")
+						key := fmt.Sprintf(`%s{job="app",instance="%d",%s}`, name, i, labels)
+						values[key] = append(values[key], strings.Fields(strings.Repeat("_ ", step-len(values[key]))+line[cut:])...)
+					}
+				}
+			}
+			if step == 0 {
+				fault(t, c)
+			}
+			time.Sleep(15 * time.Second)
+		}
+	})
+	for key, v := range values {
+		series = append(series, object{"series": key, "values": strings.Join(v, " ") + " stale"})
+	}
+	return series
+}
+
+// Prometheus evaluates the shipped rules on the real metrics of each drill.
+func TestDrillsFireTheirAlerts(t *testing.T) {
+	drills := map[string]func(*testing.T, cluster){
+		"":                                      func(_ *testing.T, c cluster) { _ = c.Leave(2) },
+		"TroupeHandlerStuck TroupeInboxDelayed": func(t *testing.T, c cluster) { _ = run.SendDurable(t.Context(), c.App(0).jobs, "a", time.Hour) },
+		"TroupeStoreUnavailable":                func(_ *testing.T, c cluster) { c.db.Set(storetest.Hang) },
+		"TroupeMemberUnreachable":               func(_ *testing.T, c cluster) { c.Partition(2) },
+		"TroupeDeadLetters":                     func(t *testing.T, c cluster) { _ = run.SendDurable(t.Context(), c.App(0).jobs, "a", -1) },
+	}
+	tests := []object{expect("TroupeProjectionLagging TroupeNodeWaiting", "6m", []object{
+		{"series": `troupe_projection_lag_seconds{projection="p"}`, "values": "61x30"},
+		{"series": `troupe_projection_running{projection="p"}`, "values": "1x30"},
+		{"series": `troupe_waits{kind="join"}`, "values": "1x30"},
+	})}
+	for alerts, fault := range drills {
+		tests = append(tests, expect(alerts, "3m", record(t, fault)))
+	}
+	rules, _ := filepath.Abs("alerts.yml")
+	data, _ := json.Marshal(object{"rule_files": []string{rules}, "evaluation_interval": "15s", "tests": tests})
+	file := filepath.Join(t.TempDir(), "drills.json")
+	if err := os.WriteFile(file, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	promtool(t, "", "test", "rules", file)
+}
+
+// expect returns a rule test in which exactly the named alerts fire.
+func expect(alerts, at string, series []object) object {
+	var firing []object
+	for name := range strings.FieldsSeq(alerts) {
+		firing = append(firing, object{"labels": fmt.Sprintf("{alertname=%q}", name), "value": 1})
+	}
+	return object{"interval": "15s", "input_series": series, "promql_expr_test": []object{
+		{"expr": `group by (alertname) (ALERTS{alertstate="firing"})`, "eval_time": at, "exp_samples": firing},
+	}}
+}
+
+func BenchmarkScrape(b *testing.B) {
+	typ := entity.InMemory[int]("idle")
+	touch := entity.Method(typ, "touch", func(*int, entity.Ctx, int) (int, error) { return 0, nil })
+	n, err := troupe.Start(b.Context(), troupe.Config{Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer n.Kill()
+	client, err := typ.Join(n)
+	scraped := node{metrics: prometheus.Handler(n)}
+	for _, entities := range []int{10_000, 1_000_000} {
+		for i := 0; i < entities && err == nil; i++ {
+			_, err = touch(b.Context(), client, fmt.Sprint(i), 0)
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.Run(fmt.Sprint(entities), func(b *testing.B) {
+			for b.Loop() {
+				scraped.scrape(b)
+			}
+		})
+	}
+}

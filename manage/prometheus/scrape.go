@@ -1,0 +1,97 @@
+package prometheus
+
+import (
+	"time"
+
+	prom "github.com/prometheus/client_golang/prometheus"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A scrape reads one node once.
+type scrape struct {
+	node *troupe.Node
+	out  chan<- prom.Metric
+}
+
+func (s scrape) cluster() {
+	view, unreachable := s.node.View(), 0
+	members := map[troupe.Status]int{troupe.Joining: 0, troupe.WeaklyUp: 0, troupe.Up: 0, troupe.Leaving: 0, troupe.Exiting: 0, troupe.Down: 0}
+	for _, m := range view.Members {
+		if members[m.Status]++; !view.Reachable(m.ID) {
+			unreachable++
+		}
+	}
+	for status, n := range members {
+		emit(s, "members", n, status.String())
+	}
+	emit(s, "members_unreachable", unreachable)
+	waits := map[troupe.WaitKind]int{troupe.WaitHandler: 0, deliver.WaitStore: 0}
+	for _, w := range manage.Waits(s.node) {
+		waits[w.What]++
+	}
+	for kind, n := range waits {
+		emit(s, "waits", n, string(kind))
+	}
+}
+
+func (s scrape) types() {
+	for _, region := range shard.Regions(s.node) {
+		typ, stats := region.TypeName(), region.Stats()
+		m := observe.Of(s.node).Meter(typ)
+		emit(s, "shards", len(stats.Shards), typ)
+		emit(s, "entities", stats.Entities(), typ)
+		emit(s, "buffered_messages", stats.Waiting, typ)
+		emit(s, "mailbox_messages", m.Queued.Load(), typ)
+		emit(s, "mailbox_max_messages", m.LongestQueue.Load(), typ)
+		emit(s, "handler_failures_total", m.Failures.Load(), typ)
+		emit(s, "redeliveries_total", m.Redeliveries.Load(), typ)
+		emit(s, "handoffs_total", m.Handoffs.Load(), typ)
+		emitHistogram(s, "handler_duration_seconds", m.Handler.Read(), typ)
+		emitHistogram(s, "commit_duration_seconds", m.Commit.Read(), typ)
+		emitDrops(s, "shard", typ, region.Drops())
+	}
+}
+
+func (s scrape) durable() {
+	emit(s, "store_errors_total", observe.Of(s.node).StoreErrors.Load())
+	for _, b := range deliver.Backlogs(s.node) {
+		age := 0.0
+		if b.Pending > 0 {
+			age = max(time.Since(b.Oldest), 0).Seconds()
+		}
+		emit(s, "inbox_messages", b.Pending, b.Type)
+		emit(s, "inbox_oldest_age_seconds", age, b.Type)
+		emit(s, "dead_letters", b.DeadLetters, b.Type)
+	}
+	for _, p := range projection.Latest(s.node) {
+		running := 0
+		if p.Mode == store.ProjectionRunning {
+			running = 1
+		}
+		emit(s, "projection_running", running, p.Name)
+		emit(s, "projection_lag_seconds", p.Lag.Seconds(), p.Name)
+		emit(s, "projection_unread_events", p.Head-p.Position, p.Name)
+	}
+}
+
+func (s scrape) drops() {
+	emitDrops(s, "node", "", s.node.Drops())
+	emitDrops(s, "link", "", s.node.Links().Dropped)
+	emitDrops(s, "inbox", "", deliver.Drops(s.node))
+	for reason, n := range s.node.System().DeadLetters() {
+		emit(s, "undelivered_messages_total", n, string(reason))
+	}
+}
+
+func emitDrops[R ~string](s scrape, layer, typ string, drops map[R]uint64) {
+	for reason, n := range drops {
+		emit(s, "drops_total", n, layer, typ, string(reason))
+	}
+}
