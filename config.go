@@ -190,9 +190,7 @@ func (c Config) resolve() (settings, error) {
 	c.Queue = cmp.Or(c.Queue, 2*min(max(c.MaxFrame, defaultMaxFrame), math.MaxInt/2))
 	c.Log = cmp.Or(c.Log, slog.Default())
 	c.Roles = slices.Compact(slices.Sorted(slices.Values(c.Roles)))
-	if c.Leases == nil {
-		c.Leases = c.Store
-	}
+	c.Leases = cmp.Or[store.Leases](c.Leases, c.Store)
 	c.Downing.Strategy = cmp.Or(c.Downing.Strategy, defaultStrategy(c.Leases))
 	c.Transport = cmp.Or[transport.Transport](c.Transport, transport.TCP{})
 	c.LeaveWithin = cmp.Or(c.LeaveWithin, defaultLeaveWithin)

@@ -3,7 +3,6 @@ package k8s_test
 import (
 	"context"
 	"fmt"
-	"log"
 	"net"
 	"os"
 
@@ -15,7 +14,7 @@ import (
 func Example() {
 	api, err := k8s.New(k8s.Config{})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	node, err := troupe.Start(context.Background(), troupe.Config{
 		Listen:   net.JoinHostPort(os.Getenv("POD_IP"), "25520"),
@@ -24,7 +23,7 @@ func Example() {
 		Leases:   api.Leases(),
 	})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	<-node.Done()
 }

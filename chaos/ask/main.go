@@ -6,7 +6,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"log"
 	"log/slog"
 	"slices"
 	"sync"
@@ -68,7 +67,7 @@ func measure(client *entity.Client[int], callers int, lasting time.Duration) []t
 
 func must[T any](v T, err error) T {
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	return v
 }

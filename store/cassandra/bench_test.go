@@ -49,7 +49,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 	fmt.Println("| Entities | Plain batches/s | Commands/s | Ratio | With keys/s | Ratio |")
 	for _, callers := range []int{len(heads), 1} {
-		const rounds = 7
+		const rounds = 6
 		var mean [3]float64
 		for round := -1; round < rounds; round++ { // the first warms up
 			for i, call := range systems {

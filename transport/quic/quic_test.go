@@ -3,6 +3,7 @@ package quic_test
 import (
 	"context"
 	"errors"
+	"flag"
 	"testing"
 	"time"
 
@@ -11,6 +12,8 @@ import (
 	"github.com/troupe-go/troupe/transport/quic"
 	"github.com/troupe-go/troupe/transport/transporttest"
 )
+
+var eachSecurity = flag.Bool("each-security", false, "run the suite with each kind of link security alone")
 
 type security = func(*transport.Config)
 
@@ -34,7 +37,11 @@ func open(t *testing.T, uid int64, s security) transport.Endpoint {
 
 func TestSuite(t *testing.T) {
 	files := certtest.NewAuthority(t).Issue(t, "127.0.0.1", "node-2.example")
-	for name, s := range map[string]security{"Plain": plain, "Secret": secret("a"), "TLS": certificate(files)} {
+	modes := map[string]security{"TLSSecret": func(c *transport.Config) { certificate(files)(c); secret("a")(c) }}
+	if *eachSecurity {
+		modes = map[string]security{"Plain": plain, "Secret": secret("a"), "TLS": certificate(files)}
+	}
+	for name, s := range modes {
 		t.Run(name, func(t *testing.T) { transporttest.Run(t, func(*testing.T) transport.Transport { return secured(s) }) })
 	}
 }
