@@ -60,7 +60,7 @@ func (f Flag) SwitchOn() Flag { return f.then(lattice.Value{State: lattice.Flag(
 func (f Flag) Value() bool { return bool(as[lattice.Flag](f.v.State)) }
 
 // An LWWRegister holds one value. The write with the highest timestamp wins, and on a tie that of
-// the node with the lowest address.
+// the node with the lowest address, then the value with the greatest encoding.
 type LWWRegister[V any] struct{ base[LWWRegister[V]] }
 
 func (LWWRegister[V]) describe() (lattice.Type, error) {

@@ -37,9 +37,10 @@ type fleet struct {
 
 // how is what differs between the fleets of these tests.
 type how struct {
-	ring    *shard.Ring // nil for a coordinator
-	start   actor.Start[step]
-	durable *durableRegister // replaces start
+	ring       *shard.Ring // nil for a coordinator
+	replicated bool
+	start      actor.Start[step]
+	durable    *durableRegister // replaces start
 }
 
 type place struct {
@@ -87,7 +88,7 @@ func (f *fleet) join(node *troupe.Node) place {
 		}}
 	}
 	registers, err := shard.Join(node, shard.Type[step]{
-		Name: "register", Shards: 20, Protocol: protocol(), Start: f.how.start, Ring: f.how.ring,
+		Name: "register", Shards: 20, Protocol: protocol(), Start: f.how.start, Ring: f.how.ring, Replicated: f.how.replicated,
 	})
 	if err != nil {
 		f.t.Fatal(err)

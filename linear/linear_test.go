@@ -32,7 +32,7 @@ func TestRegistersAreLinearizable(t *testing.T) {
 	for name, ring := range map[string]*shard.Ring{"coordinator": nil, "ring": {}} {
 		t.Run(name, func(t *testing.T) {
 			each(t, func(t *testing.T, seed uint64) {
-				h := storm(t, seed, how{ring: ring, start: newRegister})
+				h := storm(t, seed, how{ring: ring, replicated: ring == nil && seed%2 == 0, start: newRegister})
 				result, info := h.check()
 				if result == porcupine.Ok && len(h.ops) >= 1000 && h.open*50 < len(h.ops) {
 					return

@@ -63,6 +63,9 @@ func joinRooms(t *testing.T, n *troupe.Node, b *notes) *shard.Entities[roomMsg] 
 	return rooms
 }
 
+// replicatedRooms marks the nodes on which roomType is replicated.
+type replicatedRooms struct{}
+
 // roomType has a ring on nodes with a store.
 func roomType(n *troupe.Node, b *notes) shard.Type[roomMsg] {
 	typ := shard.Type[roomMsg]{
@@ -81,6 +84,7 @@ func roomType(n *troupe.Node, b *notes) shard.Type[roomMsg] {
 			}, nil
 		},
 	}
+	typ.Replicated = n.Component(replicatedRooms{}, func() any { return false }).(bool)
 	if n.Store() != nil {
 		typ.Ring = &shard.Ring{}
 	}
@@ -92,6 +96,15 @@ func bothClusters(t *testing.T, f func(t *testing.T, nodes []*troupe.Node)) {
 	t.Helper()
 	t.Run("coordinator", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { f(t, startNodes(t, 4)) })
+	})
+	t.Run("replicated", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := startNodes(t, 4)
+			for _, n := range nodes {
+				n.Component(replicatedRooms{}, func() any { return true })
+			}
+			f(t, nodes)
+		})
 	})
 	t.Run("ring", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"github.com/troupe-go/troupe/placement"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/shard/internal/remember"
-	"github.com/troupe-go/troupe/store"
 )
 
 // remembered is the stored set of a hosted shard's entity IDs. An ID is written before its entity
@@ -42,7 +41,7 @@ func (h *host[M]) remember(e *entity[M]) error {
 
 // enlist has it stored that an entity starts.
 func (h *host[M]) enlist(e *entity[M]) error {
-	if !h.remembered.ids.Start(e.id, store.MaxValue) {
+	if _, limit := h.s.r.replicas.rememberIn(h.s.r.node); !h.remembered.ids.Start(e.id, limit) {
 		h.remove(e)
 		return ErrRememberFull
 	}

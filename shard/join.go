@@ -152,6 +152,9 @@ func connect[M any](n node, t Type[M], stored *fence.Layout) (*router[M], error)
 		return nil, err
 	}
 	r.port, r.layout = p, stored
+	if in := r.replicas.remembered; in != nil {
+		r.layout = fence.Unchecked(in, r.storeRing())
+	}
 	close(r.ready)
 	go r.control.Run(p, n.Done()) // end waits for it
 	go r.stuck.run(r.survey, &r.count, t.Overdue, r.control.Wake, r.control.Stopped())
@@ -225,6 +228,9 @@ func newRouter[M any](n node, t Type[M]) (*router[M], error) {
 		r.options = append(r.options, actor.Mailbox(t.Mailbox))
 	}
 	var err error
+	if r.replicas, err = openReplication(n, t); err != nil {
+		return nil, err
+	}
 	r.authority, err = r.newAuthority(ours)
 	r.control = control.New(control.Config{
 		Self: r.self, Type: t.Name, Overdue: t.Overdue, Authority: r.authority, Log: r.log, Warnings: r.warnings,
@@ -258,7 +264,7 @@ func (r *router[M]) coordinator(ours agreement) *coordinator.Core {
 	t := r.typ
 	return coordinator.New(r.self, coordinator.Settings{
 		Role: t.Role, Agree: ours.text, Exists: ours.exists, Always: r.always.shards(), Strategy: t.Strategy, Retry: t.Retry,
-		HandOffTimeout: t.HandOffTimeout, ShardStartTimeout: t.ShardStartTimeout, FastFailover: t.FastFailover,
+		HandOffTimeout: t.HandOffTimeout, ShardStartTimeout: t.ShardStartTimeout, FastFailover: t.FastFailover, Replicated: t.Replicated,
 		RebalanceEvery: t.RebalanceEvery, RollOut: t.RollOut, Margin: r.node.DowningMargin, Stored: r.node.Store() != nil,
 	})
 }
@@ -367,6 +373,7 @@ func (j *joined) isDrained() bool {
 func (r *router[M]) newAuthority(ours agreement) (authority.Authority, error) {
 	cfg := authority.Config{Self: r.self, Store: r.node.Store(), Ring: r.storeRing(), Log: r.log, Warnings: r.warnings}
 	if r.typ.Ring == nil {
+		cfg.Allocations = r.replicas.allocations
 		return authority.NewCoordinator(r.coordinator(ours), cfg), nil
 	}
 	a, hold, err := authority.NewRing(r.ring(ours), r.typ.Ring.Lease, cfg)

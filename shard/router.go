@@ -44,7 +44,8 @@ type router[M any] struct {
 	options   []actor.Option
 	control   *control.Loop
 	authority authority.Authority // owned by the loop while it runs
-	layout    *fence.Layout       // nil without a store
+	layout    *fence.Layout       // nil if nothing can be stored
+	replicas  replication
 	stuck     stuckWatch
 	ready     chan struct{} // closed when port is set: frames may come before
 

@@ -272,7 +272,8 @@ func (r *router[M]) wantAll() {
 	for n := range r.typ.Shards {
 		r.wantNumbered(n)
 	}
-	r.rememberer.Negative(r.node.Store(), r.storeRing(), r.typ.Shards, r.wantNumbered)
+	in, _ := r.replicas.rememberIn(r.node)
+	r.rememberer.Negative(in, r.storeRing(), r.typ.Shards, r.wantNumbered)
 }
 
 // wantNumbered asks for a shard to be allocated, unless its owner is known.

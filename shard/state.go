@@ -57,7 +57,7 @@ func fenceOf[M any](c *actor.Ctx[M]) (*fence.Fence, error) {
 	if e == nil {
 		return nil, fmt.Errorf("state of %s: %w", r.Describe(c.Name()), ErrNotEntity)
 	}
-	if e.host.fence == nil {
+	if e.host.fence == nil || r.replicas.remembered != nil {
 		return nil, fmt.Errorf("state of %s: %w", r.Describe(e.id), ErrNoStore)
 	}
 	return e.host.fence, nil

@@ -55,6 +55,11 @@ type Type[M any] struct {
 	// Strategy is the coordinator's allocation strategy; a Ring uses Assign instead. Join warns if
 	// it would take minutes to rebalance. Default [placement.LeastShards].
 	Strategy placement.Strategy
+	// Replicated makes the coordinator write each allocation to a majority of the members, so that
+	// its successor can allocate the remaining shards while a member is unreachable. Without a
+	// store, Remember then keeps its IDs in replicated data, until all nodes stop. It allows up to
+	// 8,192 shards and no Ring.
+	Replicated bool
 
 	// Idle is how long an entity lives without a message. Default 2 min; negative
 	// for ever.
@@ -421,8 +426,8 @@ func (t Type[M]) needs(s store.Store) error {
 	if t.FastFailover && t.Role == "" && s == nil {
 		return errors.New("FastFailover needs a database that all nodes share: set troupe.Config.Store")
 	}
-	if t.Remember && t.Role == "" && s == nil {
-		return errors.New("entities cannot be remembered without a database that all nodes share: set troupe.Config.Store (such as sqlite.Open(ctx, sqlite.Config{Path: FILE}) or postgres.Open), or leave Remember out")
+	if t.Remember && !t.Replicated && t.Role == "" && s == nil {
+		return errors.New("entities cannot be remembered without a database that all nodes share: set troupe.Config.Store (such as sqlite.Open(ctx, sqlite.Config{Path: FILE}) or postgres.Open), set Replicated, or leave Remember out")
 	}
 	return nil
 }

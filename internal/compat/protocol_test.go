@@ -9,10 +9,12 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/singleton"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/topic"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -26,9 +28,11 @@ func TestPortNames(t *testing.T) {
 		join(t, node, shard.Type[save]{})
 		_, err := singleton.Join(node, singleton.Type[save]{Name: "audit", Start: startSaver, Protocol: saveProtocol})
 		check(t, err)
+		_, err = topic.Open[int](node, "news")
+		check(t, errors.Join(err, replica.Start(node)))
 		for _, name := range []string{
 			"troupe.membership", "troupe.reply", "troupe.alive", "troupe.actor",
-			"troupe.shard/account", "troupe.singleton/audit",
+			"troupe.shard/account", "troupe.singleton/audit", "troupe.replica", "troupe.topic",
 		} {
 			if _, err := node.Open(name, discard{}); !errors.Is(err, troupe.ErrPortTaken) {
 				t.Errorf("Open(%q) = %v; want the port to be open already", name, err)

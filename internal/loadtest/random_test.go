@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard"
 )
 
 var (
@@ -27,7 +28,8 @@ func TestRandomWorkload(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := &run{app: newApp(t, 4, seed%2 == 1), random: rand.New(rand.NewPCG(uint64(seed), 1))}
+				replicated := func(typ *shard.Type[job]) { typ.Replicated = seed%4 == 2 }
+				r := &run{app: newApp(t, 4, seed%2 == 1, replicated), random: rand.New(rand.NewPCG(uint64(seed), 1))}
 				r.play()
 				r.check()
 			})

@@ -51,6 +51,8 @@ func (o *owners) acts(id string, on troupe.ID) {
 
 // A fleet is a cluster with places for nodes; a node that ends is started anew.
 type fleet struct {
+	replicated bool
+
 	t       *testing.T
 	dice    *rand.Rand
 	net     *transport.Memory
@@ -67,7 +69,8 @@ type fleet struct {
 
 func newFleet(t *testing.T, seed uint64, size int) *fleet {
 	f := &fleet{
-		t: t, dice: rand.New(rand.NewPCG(seed, 0)), net: transport.NewMemory(),
+		replicated: seed%4 >= 2,
+		t:          t, dice: rand.New(rand.NewPCG(seed, 0)), net: transport.NewMemory(),
 		owners: &owners{t: t, last: map[string]troupe.ID{}},
 		nodes:  make([]*troupe.Node, size), gates: make([]*gate, size), types: make([]*shard.Entities[touch], size),
 	}
@@ -101,7 +104,7 @@ func (f *fleet) start(place int) {
 		f.t.Fatal(err)
 	}
 	types, err := shard.Join(node, shard.Type[touch]{
-		Name: "touched", Shards: 20, Protocol: wire.MustProtocol[touch](wire.Request("touch", touch{})),
+		Name: "touched", Shards: 20, Replicated: f.replicated, Protocol: wire.MustProtocol[touch](wire.Request("touch", touch{})),
 		Start: func(c *actor.Ctx[touch]) (actor.Behavior[touch], error) {
 			id := c.Name()
 			f.owners.starts(id, node.ID())

@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/replicated"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -69,12 +70,14 @@ type Config struct {
 	Ring     store.Ring  // names the cluster and the type
 	Log      *slog.Logger
 	Warnings *drops.Log
+
+	Allocations *replicated.Allocations // for a coordinator that records them
 }
 
 // NewCoordinator returns the authority of a type without a ring.
 func NewCoordinator(core *coordinator.Core, cfg Config) Authority {
 	return &coordinatorAuthority{
 		core: core, caller: newStoreCaller(raiseWithin), log: logger{cfg.Log, cfg.Warnings}.logCoordinator,
-		store: coordinatorStore{cfg.Store, cfg.Ring, cfg.Warnings},
+		store: coordinatorStore{cfg.Store, cfg.Ring, cfg.Warnings}, allocations: cfg.Allocations,
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/replicated"
 )
 
 // coordinatorAuthority runs the coordinator core, which is active on one node only.
@@ -19,11 +20,16 @@ type coordinatorAuthority struct {
 	caller *storeCaller
 	store  coordinatorStore
 	log    func(coordinator.Event)
+
+	allocations *replicated.Allocations
 }
 
 // raiseWithin bounds one attempt to raise the term, of which there are several in
 // the time that the core waits.
 const raiseWithin = time.Second
+
+// recordWithin bounds one attempt to replicate allocations.
+const recordWithin = 5 * time.Second
 
 func (a *coordinatorAuthority) step(now time.Time, in coordinator.Input) Output {
 	return a.after(a.core.Step(now, in))
@@ -41,6 +47,15 @@ func (a *coordinatorAuthority) after(out coordinator.Output) Output {
 		a.caller.do(func(ctx context.Context) Completion {
 			saved := a.store.save(ctx, *out.Save)
 			return func(now time.Time) Output { return a.step(now, saved) }
+		})
+	}
+	if out.Record != nil {
+		a.caller.doWithin(recordWithin, func(ctx context.Context) Completion {
+			recorded, err := a.allocations.Record(ctx, *out.Record)
+			if err != nil && !errors.Is(err, troupe.ErrEnding) {
+				a.store.failed(ctx, "cannot replicate shard allocations to a majority; retrying", "allocations", err)
+			}
+			return func(now time.Time) Output { return a.step(now, recorded) }
 		})
 	}
 	for _, e := range out.Events {

@@ -26,9 +26,11 @@ func newStoreCaller(limit time.Duration) *storeCaller {
 }
 
 // do begins a request.
-func (d *storeCaller) do(request func(context.Context) Completion) {
+func (d *storeCaller) do(request func(context.Context) Completion) { d.doWithin(d.limit, request) }
+
+func (d *storeCaller) doWithin(limit time.Duration, request func(context.Context) Completion) {
 	d.work.Go(func() {
-		ctx, cancel := context.WithTimeout(d.ctx, d.limit)
+		ctx, cancel := context.WithTimeout(d.ctx, limit)
 		defer cancel()
 		d.complete(request(ctx))
 	})

@@ -42,6 +42,9 @@ type Settings struct {
 	Stored      bool
 	RaiseWithin time.Duration // 5 s
 
+	// Replicated records allocations in replicated data. The shell carries out Output.Record.
+	Replicated bool
+
 	// Margin is how long a downed node's shards rest after its removal, so that it
 	// has time to notice: longer in a cluster of more members. nil: no time.
 	Margin func(members int) time.Duration
@@ -136,6 +139,9 @@ type Output struct {
 	// Save has the store keep a wish; Saved answers it. The next one is put out when
 	// that has come.
 	Save *protocol.Wish
+
+	// Record is written to a majority; Recorded answers it. One is in flight at a time.
+	Record *Record
 }
 
 // A Packet is a message for a node, perhaps this one: see [protocol.Packet].

@@ -27,6 +27,8 @@ type Core struct {
 	saving  saving
 	retired nodes // leaving members that have ended their part, for a later reign too
 
+	recording *Record // in flight
+
 	box    protocol.Outbox
 	events []Event
 }
@@ -76,11 +78,14 @@ func (c *Core) Step(now time.Time, in Input) Output {
 		c.raised(now, in)
 	case Saved:
 		c.saved(now, in)
+	case Recorded:
+		c.recorded(now, in)
 	case Tick: // beat does all there is
 	}
 	c.settle(now)
 	c.beat(now)
-	out := Output{Send: c.box.Take(), Events: c.events, Wake: c.wake(), Raise: c.raising.take(), Refused: refused, Save: c.save(now)}
+	record := c.record(now)
+	out := Output{Record: record, Send: c.box.Take(), Events: c.events, Wake: c.wake(), Raise: c.raising.take(), Refused: refused, Save: c.save(now)}
 	c.events = nil
 	return out
 }
@@ -226,7 +231,7 @@ func (c *Core) reignWake() time.Time {
 	switch {
 	case c.reign == nil:
 		return time.Time{}
-	case c.pending():
+	case c.mustRecord(), c.pending():
 		return c.beatAt
 	case c.set.RebalanceEvery > 0:
 		if c.reign.rebalanceAt.Before(c.beatAt) {

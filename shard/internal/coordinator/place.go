@@ -15,6 +15,7 @@ import (
 type shard struct {
 	name     string
 	epoch    protocol.Epoch // of the present or the last home; zero when none is known
+	recorded protocol.Epoch // of the last allocation in replicated data
 	started  bool           // the home has confirmed that it hosts it
 	ending   bool           // the home does not run it any longer, or not for long: it must move
 	move     *move          // not nil while the home hands it over
@@ -108,11 +109,11 @@ func (c *Core) placeAll(now time.Time) {
 }
 
 // place gives a homeless shard to a region. Before the survey is over only those
-// may be given that this reign has seen hosted: nobody else can have them.
+// may be given that this reign has seen hosted, or that the replicated record shows to be vacant.
 func (c *Core) place(now time.Time, s *shard, candidates []placement.Region) {
 	r := c.reign
 	_, allocated := c.home(s)
-	if allocated || !r.surveyed && s.epoch.IsZero() || len(candidates) == 0 {
+	if allocated || !r.surveyed && s.epoch.IsZero() && !c.vacant(now, s) || len(candidates) == 0 {
 		return
 	}
 	if others := without(candidates, s.shuns); len(others) > 0 {
@@ -179,7 +180,7 @@ func (c *Core) placementState(regions []placement.Region) placement.State {
 // hostAgain tells the new home of a shard to host it, until it confirms.
 func (c *Core) hostAgain(now time.Time, s *shard) {
 	h, ok := c.home(s)
-	if !ok || s.started || now.Before(s.hostDue) {
+	if !ok || s.started || c.unrecorded(s) || now.Before(s.hostDue) {
 		return
 	}
 	s.hostDue = now.Add(c.set.ShardStartTimeout)

@@ -27,6 +27,7 @@ type reign struct {
 	wishes  map[string]*wish
 	homes   map[string]member.Address // of the wishes that are for an address
 	loads   map[string]placement.Load // what was measured of shards at their homes
+	ledger  ledger
 
 	surveyed    bool // everybody who can host has answered, once
 	rebalanceAt time.Time
@@ -138,6 +139,7 @@ func (r *reign) apply(e StateEvent) {
 	if err := r.state.Apply(e); err != nil {
 		panic(err)
 	}
+	r.ledger.clean = false
 }
 
 // meet takes in a new view: new members are asked for their report, and those
@@ -159,6 +161,7 @@ func (c *Core) meet(now time.Time) {
 		c.withoutTheDead(now, s)
 	}
 	c.notice(now)
+	r.ledger.clean = false
 	c.beatAt = now // claims are due, leaving nodes to be relieved, orphans to be placed
 	c.survey(now)
 }
@@ -292,7 +295,7 @@ func (c *Core) survey(now time.Time) {
 	if slices.ContainsFunc(c.gone.Gone(), func(d margin.Departure) bool { return now.Before(d.Until) && c.unheard(d.Member) }) {
 		return
 	}
-	r.surveyed, c.gap = true, 0
+	r.surveyed, r.ledger.clean, c.gap = true, false, 0
 	c.tell(Surveyed{Term: r.term, Shards: len(r.state.homes)})
 }
 

@@ -60,6 +60,8 @@ func (c *Core) whyUnsettled(s *shard, h protocol.Home) member.Wait {
 		w.What, w.Until = protocol.WaitHome, c.gone.Until(h.Node)
 		w.Why = "its host was removed; waiting for the downing margin before starting it elsewhere"
 		w.On = protocol.Holdups([]member.ID{h.Node}, "may still run it")
+	case !s.started && c.unrecorded(s):
+		w.What, w.Why = protocol.WaitHome, "its allocation has not been replicated to a majority of the members"
 	case !s.started:
 		w.What = protocol.WaitHome
 		w.Why = "the node that was chosen for it has not confirmed that it hosts it"

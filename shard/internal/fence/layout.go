@@ -155,3 +155,10 @@ func OpenLayout(ctx context.Context, in store.State, r store.Ring, f placement.S
 
 // Shards returns the shard count in effect.
 func (l *Layout) Shards() int { return l.shards }
+
+// Unchecked returns the Layout for state whose keys include the layout, and so cannot conflict.
+func Unchecked(in store.State, r store.Ring) *Layout {
+	l := &Layout{in: in, ring: r, busy: make(chan struct{}, 1)}
+	l.recorded.Store(true)
+	return l
+}

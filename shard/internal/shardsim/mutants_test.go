@@ -20,6 +20,7 @@ const (
 	hostSkipsCarry   mutant = "the new host does not hold others back until the old one has carried over"
 	obeysAnyTerm     mutant = "regions obey any coordinator"
 	asksNobody       mutant = "the coordinator gives shards out before all have answered"
+	forgetsRecord    mutant = "the replicated record loses its allocations"
 	skipsMargin      mutant = "the coordinator does not wait for the margin of removed nodes"
 	trustsHandOff    mutant = "the authority takes a shard for stopped when it has only asked for it"
 

@@ -49,7 +49,7 @@ func (w *world) newNode() *node {
 		slots:  map[string]*slot{}, lanes: map[string]time.Time{},
 	}
 	if w.who == byCoordinator {
-		n.coordinator = coordinator.New(id, w.cfg.coordinator)
+		n.coordinator = coordinator.New(id, w.coordinatorSettings(id))
 	} else {
 		n.ring = ring.New(id, w.cfg.ring)
 		n.keeper = newKeeper(n)
@@ -193,6 +193,9 @@ func (n *node) stepCoordinator(in coordinator.Input) {
 	}
 	n.send(out.Send)
 	n.tick(1, out.Wake, coordinator.Tick{})
+	if out.Record != nil {
+		n.record(*out.Record)
+	}
 	if out.Raise != 0 {
 		n.raise(out.Raise)
 	}

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"testing"
 	"time"
+
+	"github.com/troupe-go/troupe/shard/internal/coordinator"
 )
 
 var (
@@ -89,7 +91,7 @@ func TestSeed(t *testing.T) {
 func TestMutants(t *testing.T) {
 	t.Parallel()
 	for who, mutants := range map[authority][]mutant{
-		byCoordinator: {hostSkipsMarkers, hostSkipsCarry, obeysAnyTerm, asksNobody, skipsMargin, trustsHandOff},
+		byCoordinator: {hostSkipsMarkers, hostSkipsCarry, obeysAnyTerm, asksNobody, skipsMargin, trustsHandOff, forgetsRecord},
 		byRing: {
 			hostSkipsMarkers, hostSkipsCarry, trustsHandOff, gateLeftOpen, outlivesSeat, countsFromAnswer,
 			epochNotRaised, givesByName, forgetsAudience, believesReleased,
@@ -122,6 +124,9 @@ func play(who authority, seed uint64, m mutant, tracing bool) *world {
 	}
 	if who == byCoordinator && w.chance(0.5) {
 		w.db, w.cfg.coordinator.Stored = newDatabase(w), true
+	}
+	if who == byCoordinator && (m == none && seed%3 == 2 || m == forgetsRecord) {
+		w.record = &record{writers: map[string]coordinator.Record{}, hosts: map[string]int64{}}
 	}
 	if who == byRing && seed%3 == 0 { // a roll-out, which in some worlds takes too long
 		w.views.versions, w.cfg.ring.RollOut = true, time.Duration(1+seed%100)*time.Second

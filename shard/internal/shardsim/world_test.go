@@ -40,6 +40,8 @@ type faults struct {
 // A world is one run. Everything in it happens in one goroutine, in the order of
 // virtual time, ties in the order of scheduling.
 type world struct {
+	record *record // nil unless allocations are replicated
+
 	seed  uint64
 	rng   *rand.Rand
 	start time.Time
