@@ -18,6 +18,7 @@
 //	PUT    /dead-letters/{id}          operation=Retry or Discard
 //	GET    /projections                the lag and progress of each projection, read from the store
 //	GET    /projections/{name}         one of them
+//	GET    /replicated-data            a page of keys with types and sizes: ?after=KEY&limit=N
 //	GET    /bootstrap/seed-nodes       whom a new node can join through
 //	GET    /ready                      may traffic come?
 //	GET    /alive                      should the process go on?

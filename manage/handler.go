@@ -113,6 +113,8 @@ func (h *handler) route(path string) target {
 		if h.metrics != nil {
 			return target{read: h.metrics.ServeHTTP}
 		}
+	case "/replicated-data":
+		return routeReplicatedData(h.node)
 	case "/why":
 		return target{read: h.why}
 	case "/ready", "/alive", "/startup":

@@ -73,6 +73,7 @@ func whyOf(n node, regions []shard.Region) troupe.Why {
 	why.Waits = append(why.Waits, troubles(regions)...)
 	why.Waits = append(why.Waits, projectionWaits(n)...)
 	why.Waits = append(why.Waits, inboxWaits(n)...)
+	why.Waits = append(why.Waits, replicationWaits(n)...)
 	return why
 }
 
