@@ -44,6 +44,10 @@ func TestThePageInABrowser(t *testing.T) {
 		t.Errorf("above the chat is %q, want where its Dad lives", place)
 	}
 	do("open the page of another node", chromedp.Navigate(nodes[1].http+"/#browser"), chromedp.WaitVisible(chromedp.CSS("#lines .joke")))
+	do("wait for the totals", chromedp.WaitVisible(chromedp.CSS("#stats:not(:empty)")))
+	if stats := text("#stats"); !strings.HasPrefix(stats, "1 message and ") {
+		t.Errorf("another node's page shows the totals %q, want one message", stats)
+	}
 	if again := text("#lines .joke .text"); again != joke {
 		t.Errorf("another node's page shows the joke %q, want %q", again, joke)
 	}

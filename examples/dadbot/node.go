@@ -62,6 +62,7 @@ func runNode(ctx context.Context, o nodeOptions, log *slog.Logger) (err error) {
 	edge := h.Edge()
 	mux := http.NewServeMux()
 	page.Routes(mux)
+	h.Feed().Routes(mux)
 	servers.Serve(chats, edge.Handler(mux), log)
 	servers.Serve(management, ops, log)
 	log.Info("serving", "page", "http://"+chats.Addr().String()+"/", "manage", "http://"+management.Addr().String()+"/cluster/members")

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/examples/dadbot/audit"
 	"github.com/troupe-go/troupe/examples/dadbot/chat"
 	"github.com/troupe-go/troupe/examples/dadbot/dad"
+	"github.com/troupe-go/troupe/examples/dadbot/live"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -51,6 +52,7 @@ type House struct {
 	*troupe.Node
 	name   string
 	record audit.Recorder
+	feed   *live.Feed
 	dads   *shard.Entities[dad.Msg]
 	inbox  *deliver.Inbox[dad.Msg] // nil unless durable
 }
@@ -58,7 +60,8 @@ type House struct {
 // Open starts the node and joins the type; both go on in the background. ctx
 // bounds the opening only. A house that could not be opened leaves nothing behind.
 func Open(ctx context.Context, c Config) (*House, error) {
-	record := audit.Stamp(c.Name, c.Record)
+	var feed *live.Feed // set before any Dad starts
+	record := audit.Stamp(c.Name, func(e audit.Event) { c.Record(e); feed.Record(e) })
 	c.Dad.Node, c.Dad.Record, c.Dad.HandOver = c.Name, record, true
 	if c.Cluster.Store != nil {
 		c.Dad.Notebook = notebookOf
@@ -71,6 +74,10 @@ func Open(ctx context.Context, c Config) (*House, error) {
 	if err != nil {
 		return nil, err
 	}
+	if feed, err = live.Open(n); err != nil {
+		n.Kill()
+		return nil, err
+	}
 	dads, inbox, err := c.join(n, shard.Type[dad.Msg]{
 		Name: TypeName, Start: start, Protocol: dad.Protocol,
 		Shards: c.Shards, Role: DadRole, Ring: c.ring(), Idle: idle(c.Dad), FastFailover: c.Cluster.Store != nil,
@@ -79,7 +86,7 @@ func Open(ctx context.Context, c Config) (*House, error) {
 		n.Kill()
 		return nil, err
 	}
-	return &House{Node: n, name: c.Name, record: record, dads: dads, inbox: inbox}, nil
+	return &House{Node: n, name: c.Name, record: record, dads: dads, inbox: inbox, feed: feed}, nil
 }
 
 // join joins the type, replacing its Dads with durable ones if configured.
@@ -134,6 +141,9 @@ func (h *House) Up() bool {
 	m, ok := h.View().SelfMember()
 	return ok && m.Status.String() == "Up"
 }
+
+// Feed returns the node's source of totals and live updates.
+func (h *House) Feed() *live.Feed { return h.feed }
 
 // Edge makes the edge of the chats at this node.
 func (h *House) Edge() *chat.Edge {

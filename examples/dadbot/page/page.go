@@ -8,7 +8,7 @@ import (
 	"net/http"
 )
 
-//go:embed page.html page.css page.js
+//go:embed page.html page.css page.js live.js
 var files embed.FS
 
 // Routes adds the page's routes to mux.
@@ -16,6 +16,7 @@ func Routes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /{$}", file("page.html"))
 	mux.HandleFunc("GET /page.css", file("page.css"))
 	mux.HandleFunc("GET /page.js", file("page.js"))
+	mux.HandleFunc("GET /live.js", file("live.js"))
 }
 
 func file(name string) http.HandlerFunc {

@@ -1,4 +1,6 @@
-// Asks for the chat's lines each second and shows them; sends what is said.
+// Shows the chat's lines, fetching them whenever they change; sends what is said.
+
+import { connected, follow } from "./live.js";
 
 const $ = (id) => document.getElementById(id);
 const lines = $("lines"), empty = $("empty"), place = $("place"), problem = $("problem");
@@ -25,6 +27,7 @@ function open(name) {
   lines.replaceChildren();
   complain("message", "");
   complain("dad", "");
+  follow(chat, refresh);
   poll(visit);
 }
 
@@ -37,14 +40,30 @@ function complain(about, text) {
   if (problem.textContent !== all) problem.textContent = all;
 }
 
+let lookedAt = 0;
+let refreshing = false, stale = false;
+
+/**
+ * Fetches the chat after a notification, one request at a time.
+ * @returns {Promise<void>}
+ */
+async function refresh() {
+  stale = true;
+  if (refreshing) return;
+  for (refreshing = true; stale; await look(visit)) stale = false;
+  refreshing = false;
+}
+
+// Notifications can be lost, so the page also polls: every 10 s, or every second without them.
 async function poll(mine) {
-  if (!document.hidden) await look(mine);
+  if (!document.hidden && (!connected() || trouble > 0 || Date.now() - lookedAt > 10000)) await look(mine);
   if (mine === visit) setTimeout(poll, 1000, mine);
 }
 
 let trouble = 0;
 
 async function look(mine) {
+  lookedAt = Date.now();
   try {
     const r = await fetch(chatURL(chat), { signal: AbortSignal.timeout(8000) });
     const body = await r.json();
@@ -232,5 +251,5 @@ function fromAddress() {
 }
 
 window.addEventListener("hashchange", () => open(fromAddress()));
-document.addEventListener("visibilitychange", () => { if (!document.hidden) look(visit); });
+document.addEventListener("visibilitychange", () => follow(chat, refresh));
 open(fromAddress());

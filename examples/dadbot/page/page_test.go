@@ -42,7 +42,7 @@ func TestFiles(t *testing.T) {
 // The policy would stop a load from elsewhere, and the page would be broken.
 func TestNothingIsLoadedFromElsewhere(t *testing.T) {
 	outside := regexp.MustCompile(`(?:https?:)?//[a-z0-9]|@import`)
-	for _, path := range []string{"/", "/page.css", "/page.js"} {
+	for _, path := range []string{"/", "/page.css", "/page.js", "/live.js"} {
 		for line := range strings.Lines(get(t, http.MethodGet, path).Body.String()) {
 			if outside.MatchString(line) {
 				t.Errorf("%s refers elsewhere: %s", path, strings.TrimSpace(line))
