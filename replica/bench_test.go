@@ -72,11 +72,16 @@ func (f *fleet) key(node, i int) counter {
 
 // fill gives every counter an entry of each node, which is its largest form.
 func (f *fleet) fill() {
+	var others crdt.GCounter
+	var writers []*crdt.Writer
+	for _, n := range f.nodes {
+		writers = append(writers, crdt.NewWriter(n.ID()))
+	}
+	for _, w := range writers[1:] {
+		others = others.Add(w, 1).ResetDelta()
+	}
 	for i := range f.keys {
-		var full crdt.GCounter
-		for _, n := range f.nodes {
-			full = full.Add(crdt.NewWriter(n.ID()), 1)
-		}
+		full := others.Add(writers[0], 1) // a new value, so that keys share no memory
 		if err := f.key(i%5, i).Update(f.b.Context(), replica.Local, func(*crdt.Writer, crdt.GCounter) crdt.GCounter { return full }); err != nil {
 			f.b.Fatal(err)
 		}

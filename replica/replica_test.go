@@ -248,6 +248,7 @@ func TestOwnTypeAndMembersWithoutAReplicator(t *testing.T) {
 		if err := set(replica.Local, -1); err == nil || !strings.Contains(err.Error(), "negative") {
 			t.Errorf("a panic in Merge returned %v", err)
 		}
+		time.Sleep(time.Second)
 		before := c.Node(0).Links().User
 		if time.Sleep(time.Minute); c.Node(0).Links().User != before {
 			t.Error("a member without a replicator receives background traffic")

@@ -95,7 +95,7 @@ type Core struct {
 
 // New returns a replicator without data whose packets fit maxPayload.
 func New(self member.ID, maxPayload int) *Core {
-	c := &Core{writer: lattice.NewWriter(self), selector: selector{maxOps: maxDeltaOps, logs: map[string]*deltaLog{}}}
+	c := &Core{writer: lattice.NewWriter(self), selector: newSelector(maxDeltaOps)}
 	c.peers = peers{self: member.Member{ID: self}, maxPayload: maxPayload, out: &c.out}
 	c.data = data{peers: &c.peers, out: &c.out, types: types{}, groups: []*group{{table: newTable()}}}
 	c.puller = puller{peers: &c.peers, data: &c.data, turn: int(c.writer.Node >> 48)}

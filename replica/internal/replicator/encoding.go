@@ -65,15 +65,18 @@ func (ts types) decode(record []byte) (e Entry, d *lattice.Delta, err error) {
 	r := &lattice.Reader{Data: record}
 	r.Require(r.Uint() == version, "unknown record version")
 	key := r.Bytes()
-	t := lattice.Type{Name: string(r.Bytes()), Shape: string(r.Bytes())}
+	name, shape := r.Bytes(), r.Bytes()
 	e = Entry{Key: string(key), hash: lattice.Hash(key), Created: r.Int(), Expires: r.Int(), Durable: r.Bool(), marks: readMarks(r)}
 	body := r.Uint()
 	if !r.Require(body <= bodyDelta, "unknown record body") {
 		return e, nil, r.Err
 	}
-	if e.Type, err = ts.intern(t); err != nil {
-		e.Type = new(t)
-		return e, nil, err
+	if e.Type = ts[[2]string{string(name), string(shape)}]; e.Type == nil {
+		t := lattice.Type{Name: string(name), Shape: string(shape)}
+		if e.Type, err = ts.intern(t); err != nil {
+			e.Type = new(t)
+			return e, nil, err
+		}
 	}
 	switch body {
 	case bodyState:
@@ -118,7 +121,11 @@ type span struct {
 }
 
 func (m message) encode() []byte {
-	b := []byte{version}
+	size := 64
+	for _, record := range m.records {
+		size += len(record) + 4
+	}
+	b := append(make([]byte, 0, size), version)
 	for _, n := range [...]uint64{uint64(m.kind), m.epoch, m.pulled, m.id, m.digest} {
 		b = binary.AppendUvarint(b, n)
 	}

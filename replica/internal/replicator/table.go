@@ -18,7 +18,13 @@ type table struct {
 	sum      uint64
 	count    int
 	children *[fanout]table
-	entries  []*Entry // of a leaf, sorted by hash
+	slots    []slot // of a leaf, sorted by hash
+}
+
+// A slot repeats the hash so that a search does not touch the entries.
+type slot struct {
+	hash uint64
+	*Entry
 }
 
 func newTable() *table { return &table{hi: math.MaxUint64} }
@@ -29,7 +35,7 @@ func width(lo, hi uint64) uint64 { return (hi-lo)/fanout + 1 }
 func (t *table) child(hash uint64) *table { return &t.children[(hash-t.lo)/width(t.lo, t.hi)] }
 
 func (t *table) search(hash uint64) int {
-	i, _ := slices.BinarySearchFunc(t.entries, hash, func(e *Entry, h uint64) int { return cmp.Compare(e.hash, h) })
+	i, _ := slices.BinarySearchFunc(t.slots, hash, func(e slot, h uint64) int { return cmp.Compare(e.hash, h) })
 	return i
 }
 
@@ -44,17 +50,20 @@ func (t *table) replace(hash uint64, old, fresh *Entry) {
 	if t.children != nil {
 		t.child(hash).replace(hash, old, fresh)
 		if t.count < leafSize/2 {
-			t.entries, t.children = t.list(t.lo, t.hi), nil
+			for _, e := range t.list(t.lo, t.hi) {
+				t.slots = append(t.slots, slot{e.hash, e})
+			}
+			t.children = nil
 		}
 		return
 	}
-	switch i := slices.Index(t.entries, old); {
+	switch i := slices.Index(t.slots, slot{hash, old}); {
 	case old == nil:
-		t.entries = slices.Insert(t.entries, t.search(hash), fresh)
+		t.slots = slices.Insert(t.slots, t.search(hash), slot{hash, fresh})
 	case fresh == nil:
-		t.entries = slices.Delete(t.entries, i, i+1)
+		t.slots = slices.Delete(t.slots, i, i+1)
 	default:
-		t.entries[i] = fresh
+		t.slots[i].Entry = fresh
 	}
 	if t.count > leafSize && t.lo < t.hi {
 		t.split()
@@ -67,20 +76,20 @@ func (t *table) split() {
 	for i := range uint64(fanout) {
 		t.children[i] = table{lo: t.lo + i*w, hi: t.lo + i*w + w - 1}
 	}
-	for _, e := range t.entries {
-		t.child(e.hash).replace(e.hash, nil, e)
+	for _, e := range t.slots {
+		t.child(e.hash).replace(e.hash, nil, e.Entry)
 	}
-	t.entries = nil
+	t.slots = nil
 }
 
 // each visits the entries of a range in order until f returns false. f must not change the table.
 func (t *table) each(lo, hi uint64, f func(*Entry) bool) bool {
 	if t.children == nil {
-		for _, e := range t.entries[t.search(lo):] {
+		for _, e := range t.slots[t.search(lo):] {
 			if e.hash > hi {
 				break
 			}
-			if !f(e) {
+			if !f(e.Entry) {
 				return false
 			}
 		}

@@ -235,7 +235,7 @@ type selectorCase struct {
 }
 
 func runSelector(t *testing.T, in selectorCase) any {
-	s := selector{maxOps: in.MaxOps, logs: map[string]*deltaLog{}}
+	s := newSelector(in.MaxOps)
 	var targets []member.ID
 	for _, name := range in.Targets {
 		targets = append(targets, in.Nodes.id(name))
