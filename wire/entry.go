@@ -123,8 +123,8 @@ func (told[T]) keepReply(_, to T, _ roundtrip) T     { return to }
 func (told[T]) open() openForm                       { return opened[T]{} }
 
 func (told[T]) append(n *named, dst []byte, m T) ([]byte, error) {
-	if n.message != nil {
-		return n.message.append(append(dst, n.header...), unsafe.Pointer(&m)), nil
+	if out := n.message.encode(append(dst, n.header...), unsafe.Pointer(&m)); out != nil {
+		return out, nil
 	}
 	return n.appendBy(dst, m)
 }
@@ -223,9 +223,9 @@ func (a asked[M, R, Q]) replyOf(q Q) actor.Reply[R] {
 
 func (a asked[M, R, Q]) append(n *named, dst []byte, m M) ([]byte, error) {
 	q := any(m).(Q)
-	switch {
-	case n.message != nil:
-		return n.message.append(append(dst, n.header...), unsafe.Pointer(&q)), nil
+	switch out := n.message.encode(append(dst, n.header...), unsafe.Pointer(&q)); {
+	case out != nil:
+		return out, nil
 	case a.shadow != nil:
 		seen := new(Q)
 		*seen = q

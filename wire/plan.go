@@ -2,30 +2,57 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"math"
 	"reflect"
 	"slices"
+	"strings"
+	"time"
 	"unsafe"
+
+	"github.com/fxamacker/cbor/v2"
 )
 
-// A plan encodes and decodes one Go type as [CBOR] without reflection. It is made once,
-// for types of booleans, integers, strings, []byte and structs of these; others have none.
+// A plan is the fast path of [CBOR] for one Go type. Types with their own marshaler, except times
+// and UUIDs, have none; nor do structs with embedded fields or tag options other than omitempty.
 //
-// What it writes is what the codec's library writes, byte for byte. It reads only
-// what it writes, integers in longer forms too: whoever uses it gives all else
-// to the library, which knows older and newer peers and says what is wrong. So
-// a plan decides nothing about strictness; it is a short cut for the common case.
+// A plan writes the same bytes as the library, and reads only that form. Anything else, such as a
+// message of another version or an invalid one, is left to the library.
 type plan struct {
-	kind   reflect.Kind // Slice is []byte
-	size   uintptr      // of an integer, in bytes
-	fields []planField  // of a struct, in the order of their keys on the wire
+	kind   planKind
+	size   uintptr     // of a value in memory
+	fields []planField // of a struct, in the order of their keys on the wire
+	omits  bool        // one of them has omitempty
+	*collection
 }
 
+type planKind uint8
+
+const (
+	planBool planKind = iota
+	planInt
+	planUint
+	planFloat
+	planString
+	planByteArray
+	planArray
+	planStruct
+
+	// The zero value of the following kinds is encoded as null.
+	planTime
+	planBytes // this and the rest start with a pointer
+	planSlice
+	planPointer
+	planMap
+	planTextMap
+)
+
 type planField struct {
-	key    []byte // encoded
-	offset uintptr
-	plan   *plan
+	key       []byte // encoded
+	offset    uintptr
+	plan      *plan
+	omitEmpty bool
 }
 
 // planner is a codec that has plans.
@@ -45,48 +72,88 @@ func planOf(c Codec, t reflect.Type) *plan {
 func (c *cborCodec) plan(t reflect.Type) *plan { return planFor(t, c.rules(), cborDepth) }
 
 func planFor(t reflect.Type, r rules, depth int) *plan {
-	if r.builtin[t] || r.ownFormOf(t) != nil {
+	switch {
+	case t == reflect.TypeFor[time.Time]():
+		return &plan{kind: planTime, size: t.Size()}
+	case t.PkgPath() == "github.com/google/uuid" && t.Name() == "UUID": // marshals as its bytes
+	case t.Kind() != reflect.Pointer && (r.builtin[t] || r.ownFormOf(t) != nil), t.PkgPath() == reflect.TypeFor[cbor.Tag]().PkgPath():
 		return nil
 	}
-	switch k := t.Kind(); k {
-	case reflect.Bool, reflect.String,
-		reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
-		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		return &plan{kind: k, size: t.Size()}
-	case reflect.Slice:
-		if t.Elem() == reflect.TypeFor[byte]() {
-			return &plan{kind: k}
-		}
+	p := &plan{size: t.Size()}
+	switch t.Kind() {
+	case reflect.Bool:
+		p.kind = planBool
+	case reflect.String:
+		p.kind = planString
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+		p.kind = planInt
+	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
+		p.kind = planUint
+	case reflect.Float32, reflect.Float64:
+		p.kind = planFloat
+	case reflect.Slice, reflect.Array, reflect.Map, reflect.Pointer:
+		return planForCollection(t, r, depth-1)
 	case reflect.Struct:
-		if depth > 0 {
-			return planForStruct(t, r, depth-1)
-		}
-	default: // the library's
+		return planForStruct(t, r, depth-1)
+	default:
+		return nil
 	}
-	return nil
+	return p
+}
+
+func planForCollection(t reflect.Type, r rules, depth int) *plan {
+	if depth < 0 {
+		return nil
+	}
+	p := &plan{size: t.Size(), collection: &collection{typ: t, elem: planFor(t.Elem(), r, depth)}}
+	switch ofBytes := t.Elem().Kind() == reflect.Uint8; {
+	case p.elem == nil:
+		return nil
+	case t.Kind() == reflect.Pointer:
+		p.kind = planPointer
+	case t.ConvertibleTo(reflect.TypeFor[map[string]string]()):
+		p.kind = planTextMap
+	case t.Kind() == reflect.Map:
+		p.kind, p.key = planMap, planFor(t.Key(), r, depth)
+		if p.key == nil || !slices.Contains([]planKind{planInt, planUint, planString, planByteArray}, p.key.kind) {
+			return nil
+		}
+	case ofBytes && t.Elem() != reflect.TypeFor[byte]():
+		return nil
+	case ofBytes && t.Kind() == reflect.Slice:
+		p.kind = planBytes
+	case ofBytes:
+		p.kind = planByteArray
+	case t.Kind() == reflect.Slice:
+		p.kind = planSlice
+	default:
+		p.kind = planArray
+	}
+	return p
 }
 
 func planForStruct(t reflect.Type, r rules, depth int) *plan {
-	p := &plan{kind: reflect.Struct}
+	if depth < 0 {
+		return nil
+	}
+	p := &plan{kind: planStruct, size: t.Size()}
 	for f := range t.Fields() {
 		text := r.tagText(f)
+		name, omitEmpty := strings.CutSuffix(text, ",omitempty")
 		switch {
 		case f.Name == "_" && text != "":
 			return nil // options of the whole struct
 		case f.Name == "_" || text == "-":
 			continue
-		case f.Anonymous || !f.IsExported() || bytes.ContainsRune([]byte(text), ','):
+		case f.Anonymous || !f.IsExported() || strings.Contains(name, ","):
 			return nil
 		}
 		inner := planFor(f.Type, r, depth)
-		if inner == nil {
+		if inner == nil || omitEmpty && (f.Type.Kind() == reflect.Struct || f.Type.Kind() == reflect.Array) {
 			return nil
 		}
-		name := text
-		if name == "" {
-			name = f.Name
-		}
-		p.fields = append(p.fields, planField{append(appendHead(nil, cborText, uint64(len(name))), name...), f.Offset, inner})
+		p.omits = p.omits || omitEmpty
+		p.fields = append(p.fields, planField{appendString(nil, cmp.Or(name, f.Name)), f.Offset, inner, omitEmpty})
 	}
 	slices.SortFunc(p.fields, func(a, b planField) int { return bytes.Compare(a.key, b.key) })
 	return p
@@ -94,14 +161,18 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 
 // Major types and simple values of RFC 8949, section 3.
 const (
-	cborUint  byte = 0 << 5
-	cborNeg   byte = 1 << 5
-	cborBytes byte = 2 << 5
-	cborText  byte = 3 << 5
-	cborMap   byte = 5 << 5
-	cborFalse byte = 0xf4
-	cborTrue  byte = 0xf5
-	cborNull  byte = 0xf6
+	cborUint   byte = 0 << 5
+	cborNeg    byte = 1 << 5
+	cborBytes  byte = 2 << 5
+	cborText   byte = 3 << 5
+	cborArray  byte = 4 << 5
+	cborMap    byte = 5 << 5
+	cborFalse  byte = 0xf4
+	cborTrue   byte = 0xf5
+	cborNull   byte = 0xf6
+	cborHalf   byte = 0xf9
+	cborSingle byte = 0xfa
+	cborDouble byte = 0xfb
 )
 
 // appendHead appends a major type with the shortest form of its argument.
@@ -142,43 +213,102 @@ func cutHead(data []byte) (major byte, n uint64, rest []byte, ok bool) {
 	}
 }
 
-// append appends the value at v, which is of the plan's type.
+// encode is append for a plan that may be nil.
+func (p *plan) encode(dst []byte, v unsafe.Pointer) []byte {
+	if p == nil {
+		return nil
+	}
+	return p.append(dst, v)
+}
+
+// append appends the value at v, which is of the plan's type. It returns nil if the library must
+// encode the value.
 func (p *plan) append(dst []byte, v unsafe.Pointer) []byte {
 	switch p.kind {
-	case reflect.Bool:
+	case planBool:
 		if *(*bool)(v) {
 			return append(dst, cborTrue)
 		}
 		return append(dst, cborFalse)
-	case reflect.String:
-		s := *(*string)(v)
-		return append(appendHead(dst, cborText, uint64(len(s))), s...)
-	case reflect.Slice:
-		b := *(*[]byte)(v)
-		if b == nil {
-			return append(dst, cborNull)
-		}
-		return append(appendHead(dst, cborBytes, uint64(len(b))), b...)
-	case reflect.Struct:
-		dst = appendHead(dst, cborMap, uint64(len(p.fields)))
-		for i := range p.fields {
-			f := &p.fields[i]
-			dst = f.plan.append(append(dst, f.key...), unsafe.Add(v, f.offset))
-		}
-		return dst
-	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+	case planInt:
 		n := loadInt(v, p.size)
 		if n < 0 {
 			return appendHead(dst, cborNeg, uint64(^n))
 		}
 		return appendHead(dst, cborUint, uint64(n))
-	default:
+	case planUint:
 		return appendHead(dst, cborUint, loadUint(v, p.size))
+	case planFloat:
+		return appendFloat(dst, loadFloat(v, p.size))
+	case planString:
+		return appendString(dst, *(*string)(v))
+	case planTime:
+		return appendTime(dst, *(*time.Time)(v))
+	case planByteArray:
+		return append(appendHead(dst, cborBytes, uint64(p.size)), unsafe.Slice((*byte)(v), p.size)...)
+	case planArray:
+		return p.appendList(dst, v, p.typ.Len())
+	case planStruct:
+		return p.appendFields(dst, v)
+	default:
+		return p.appendIndirect(dst, v)
 	}
 }
 
-// decode fills the value at v, which is of the plan's type, from the whole of
-// data, and keeps no part of it. After false v may be filled in part.
+func (p *plan) appendIndirect(dst []byte, v unsafe.Pointer) []byte {
+	switch target := *(*unsafe.Pointer)(v); {
+	case target == nil:
+		return append(dst, cborNull)
+	case p.kind == planBytes:
+		return append(appendHead(dst, cborBytes, uint64(len(*(*[]byte)(v)))), *(*[]byte)(v)...)
+	case p.kind == planSlice:
+		return p.appendList(dst, target, (*sliceHeader)(v).len)
+	case p.kind == planPointer:
+		return p.elem.append(dst, target)
+	case p.kind == planTextMap:
+		return appendTextMap(dst, *(*map[string]string)(v))
+	default:
+		return p.appendMap(dst, target)
+	}
+}
+
+func (p *plan) appendFields(dst []byte, v unsafe.Pointer) []byte {
+	n := len(p.fields)
+	for i := 0; p.omits && i < len(p.fields); i++ {
+		if p.fields[i].omitted(v) {
+			n--
+		}
+	}
+	dst = appendHead(dst, cborMap, uint64(n))
+	for i := 0; i < len(p.fields) && dst != nil; i++ {
+		if f := &p.fields[i]; !f.omitted(v) {
+			dst = f.plan.append(append(dst, f.key...), unsafe.Add(v, f.offset))
+		}
+	}
+	return dst
+}
+
+func (f *planField) omitted(in unsafe.Pointer) bool {
+	return f.omitEmpty && f.plan.empty(unsafe.Add(in, f.offset))
+}
+
+func (p *plan) empty(v unsafe.Pointer) bool {
+	switch p.kind {
+	case planFloat:
+		return loadFloat(v, p.size) == 0
+	case planString:
+		return *(*string)(v) == ""
+	case planBytes, planSlice:
+		return (*sliceHeader)(v).len == 0
+	case planMap, planTextMap:
+		return p.mapLen(*(*unsafe.Pointer)(v)) == 0
+	default:
+		return loadUint(v, p.size) == 0
+	}
+}
+
+// decode fills the zero value at v, which is of the plan's type, from the whole of data, and keeps
+// no part of it. After false v may be filled in part.
 func (p *plan) decode(data []byte, v unsafe.Pointer) bool {
 	if p == nil {
 		return false
@@ -189,114 +319,80 @@ func (p *plan) decode(data []byte, v unsafe.Pointer) bool {
 
 func (p *plan) cut(data []byte, v unsafe.Pointer) (rest []byte, ok bool) {
 	major, n, rest, ok := cutHead(data)
-	if !ok {
-		return nil, false
+	if !ok || data[0] == cborNull {
+		return rest, ok && p.kind >= planTime
 	}
 	switch p.kind {
-	case reflect.Bool:
+	case planBool:
 		*(*bool)(v) = data[0] == cborTrue
 		return rest, data[0] == cborTrue || data[0] == cborFalse
-	case reflect.String:
-		if major != cborText || n > uint64(len(rest)) {
-			return nil, false
-		}
-		*(*string)(v) = string(rest[:n])
-		return rest[n:], true
-	case reflect.Slice:
-		if data[0] == cborNull {
-			*(*[]byte)(v) = nil
-			return rest, true
-		}
-		if major != cborBytes || n > uint64(len(rest)) {
-			return nil, false
-		}
-		b := make([]byte, n)
-		copy(b, rest)
-		*(*[]byte)(v) = b
-		return rest[n:], true
-	case reflect.Struct:
-		if major != cborMap || n != uint64(len(p.fields)) {
-			return nil, false
-		}
-		return p.cutFields(rest, v)
-	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		if n > math.MaxInt64 || major != cborUint && major != cborNeg {
-			return nil, false
-		}
+	case planInt:
 		i := int64(n)
 		if major == cborNeg {
 			i = ^i
 		}
-		return rest, storeInt(v, p.size, i)
-	default:
+		return rest, major <= cborNeg && n <= math.MaxInt64 && storeInt(v, p.size, i)
+	case planUint:
 		return rest, major == cborUint && storeUint(v, p.size, n)
+	case planFloat:
+		return rest, storeFloat(v, p.size, data[0], n)
+	case planTime:
+		return cutTime(data, (*time.Time)(v))
+	case planPointer:
+		target := reflect.New(p.typ.Elem()).UnsafePointer()
+		*(*unsafe.Pointer)(v) = target
+		return p.elem.cut(data, target)
+	default:
+		if major != majorTypes[p.kind] || n > uint64(len(rest)) {
+			return nil, false
+		}
+		return p.cutItems(rest, v, int(n))
 	}
 }
 
-func (p *plan) cutFields(data []byte, v unsafe.Pointer) (rest []byte, ok bool) {
-	for i := range p.fields {
+var majorTypes = [...]byte{
+	planString: cborText, planBytes: cborBytes, planByteArray: cborBytes, planSlice: cborArray, planArray: cborArray,
+	planStruct: cborMap, planMap: cborMap, planTextMap: cborMap,
+}
+
+// cutItems reads the n bytes, elements or entries that follow a head.
+func (p *plan) cutItems(data []byte, v unsafe.Pointer, n int) (rest []byte, ok bool) {
+	switch p.kind {
+	case planString:
+		*(*string)(v) = string(data[:n])
+		return data[n:], true
+	case planBytes:
+		b := make([]byte, n)
+		copy(b, data)
+		*(*[]byte)(v) = b
+		return data[n:], true
+	case planByteArray:
+		return data[n:], copy(unsafe.Slice((*byte)(v), p.size), data) == n && uintptr(n) == p.size
+	case planSlice:
+		*(*sliceHeader)(v) = p.makeSlice(n)
+		return p.cutList(data, (*sliceHeader)(v).data, n)
+	case planArray:
+		rest, ok = p.cutList(data, v, p.typ.Len())
+		return rest, ok && n == p.typ.Len()
+	case planTextMap:
+		return cutTextMap(data, (*map[string]string)(v), n)
+	case planMap:
+		return p.cutMap(data, (*unsafe.Pointer)(v), n)
+	default:
+		return p.cutFields(data, v, n)
+	}
+}
+
+func (p *plan) cutFields(data []byte, v unsafe.Pointer, n int) (rest []byte, ok bool) {
+	for i := 0; i < len(p.fields) && n > 0; i++ {
 		f := &p.fields[i]
 		if !bytes.HasPrefix(data, f.key) {
-			return nil, false
+			continue // a missing field stays zero
 		}
 		if data, ok = f.plan.cut(data[len(f.key):], unsafe.Add(v, f.offset)); !ok {
 			return nil, false
 		}
+		n--
 	}
-	return data, true
-}
-
-func loadInt(v unsafe.Pointer, size uintptr) int64 {
-	switch size {
-	case 1:
-		return int64(*(*int8)(v))
-	case 2:
-		return int64(*(*int16)(v))
-	case 4:
-		return int64(*(*int32)(v))
-	default:
-		return *(*int64)(v)
-	}
-}
-
-func loadUint(v unsafe.Pointer, size uintptr) uint64 {
-	switch size {
-	case 1:
-		return uint64(*(*uint8)(v))
-	case 2:
-		return uint64(*(*uint16)(v))
-	case 4:
-		return uint64(*(*uint32)(v))
-	default:
-		return *(*uint64)(v)
-	}
-}
-
-// storeInt tells whether n has room in size bytes.
-func storeInt(v unsafe.Pointer, size uintptr, n int64) bool {
-	switch size {
-	case 1:
-		*(*int8)(v) = int8(n)
-	case 2:
-		*(*int16)(v) = int16(n)
-	case 4:
-		*(*int32)(v) = int32(n)
-	default:
-		*(*int64)(v) = n
-	}
-	return loadInt(v, size) == n
-}
-
-func storeUint(v unsafe.Pointer, size uintptr, n uint64) bool {
-	switch size {
-	case 1:
-		*(*uint8)(v) = uint8(n)
-	case 2:
-		*(*uint16)(v) = uint16(n)
-	case 4:
-		*(*uint32)(v) = uint32(n)
-	default:
-		*(*uint64)(v) = n
-	}
-	return loadUint(v, size) == n
+	return data, n == 0
 }

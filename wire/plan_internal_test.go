@@ -3,6 +3,8 @@ package wire
 import (
 	"bytes"
 	"math"
+	"math/big"
+	"net/netip"
 	"reflect"
 	"testing"
 	"unsafe"
@@ -103,13 +105,11 @@ func FuzzPlan(f *testing.F) {
 
 func TestPlanIsOnlyForWhatItKnows(t *testing.T) {
 	for _, v := range []any{
-		struct{ F float64 }{},
-		struct{ L []int }{},
-		struct{ P *int }{},
-		struct{ M map[int]int }{},
-		struct{ A [2]byte }{},
+		struct{ N big.Int }{},
+		struct{ A netip.Addr }{},
+		struct{ M map[bool]int }{},
 		struct {
-			O string `cbor:",omitempty"`
+			O inner `cbor:",omitempty"`
 		}{},
 		struct {
 			K int `cbor:"1,keyasint"`
@@ -119,7 +119,6 @@ func TestPlanIsOnlyForWhatItKnows(t *testing.T) {
 			A int
 		}{},
 		struct{ inner }{},
-		struct{ B []word }{},
 	} {
 		if p := planOf(CBOR, reflect.TypeOf(v)); p != nil {
 			t.Errorf("planOf(%T) = %+v, want none", v, p)

@@ -98,8 +98,8 @@ func (a *answerer[R]) Respond(v R) error {
 }
 
 func appendReply[R any](n *named, dst []byte, v R) ([]byte, error) {
-	if n.reply != nil {
-		return n.reply.append(dst, unsafe.Pointer(&v)), nil
+	if out := n.reply.encode(dst, unsafe.Pointer(&v)); out != nil {
+		return out, nil
 	}
 	out, err := appendValue(n.codec, dst, v)
 	if err != nil {

@@ -35,8 +35,8 @@ func NewValue[T any](name string, c Codec) (*Value[T], error) {
 
 // Append appends the encoding of *x to dst. An error wraps [ErrUnencodable].
 func (v *Value[T]) Append(dst []byte, x *T) ([]byte, error) {
-	if v.plan != nil {
-		return v.plan.append(dst, unsafe.Pointer(x)), nil
+	if out := v.plan.encode(dst, unsafe.Pointer(x)); out != nil {
+		return out, nil
 	}
 	out, err := appendValue(v.codec, dst, *x)
 	if err != nil {

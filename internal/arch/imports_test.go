@@ -36,7 +36,7 @@ var rules = []rule{
 	{at: "intercept", may: "actor"},
 	{at: "internal/observe", may: "intercept"},
 	{at: "actor/actortest", may: "actor"},
-	{at: "wire", may: "actor"},
+	{at: "wire", may: "actor", libs: "github.com/x448/float16"},
 	{at: "wire/protobuf", may: "actor wire", libs: "google.golang.org/protobuf"},
 	{at: "wire/wiretest", may: "wire"},
 	{at: "discover", may: "internal/member"},

@@ -1,0 +1,160 @@
+package wire
+
+import (
+	"bytes"
+	"cmp"
+	"reflect"
+	"slices"
+	"sync"
+	"unsafe"
+)
+
+// A collection is the part of a plan for slices, arrays, maps and pointers.
+//
+// Passing the address of a message to package reflect would move every message to the heap. Slices
+// and maps are therefore built in pooled variables, whose headers are then copied.
+type collection struct {
+	key, elem *plan
+	typ       reflect.Type
+	scratch   sync.Pool // of *variables, which hold zero values
+}
+
+type variables struct{ whole, key, elem variable }
+
+type variable struct {
+	reflect.Value
+	at unsafe.Pointer
+}
+
+func newVariable(t reflect.Type) variable {
+	p := reflect.New(t)
+	return variable{p.Elem(), p.UnsafePointer()}
+}
+
+// sliceHeader has the layout of every slice.
+type sliceHeader struct {
+	data     unsafe.Pointer
+	len, cap int
+}
+
+func (c *collection) variables() *variables {
+	s, ok := c.scratch.Get().(*variables)
+	if !ok {
+		if s = (&variables{whole: newVariable(c.typ)}); c.key != nil {
+			s.key, s.elem = newVariable(c.typ.Key()), newVariable(c.typ.Elem())
+		}
+	}
+	return s
+}
+
+func (c *collection) release(s *variables) {
+	if s.whole.SetZero(); c.key != nil {
+		s.key.SetZero()
+		s.elem.SetZero()
+	}
+	c.scratch.Put(s)
+}
+
+func (c *collection) appendList(dst []byte, first unsafe.Pointer, n int) []byte {
+	dst = appendHead(dst, cborArray, uint64(n))
+	for i := 0; i < n && dst != nil; i++ {
+		dst = c.elem.append(dst, unsafe.Add(first, uintptr(i)*c.elem.size))
+	}
+	return dst
+}
+
+func (c *collection) cutList(data []byte, first unsafe.Pointer, n int) (rest []byte, ok bool) {
+	for i := range uintptr(n) {
+		if data, ok = c.elem.cut(data, unsafe.Add(first, i*c.elem.size)); !ok {
+			return nil, false
+		}
+	}
+	return data, true
+}
+
+func (c *collection) makeSlice(n int) sliceHeader {
+	if n == 0 {
+		return sliceHeader{data: reflect.MakeSlice(c.typ, 0, 0).UnsafePointer()}
+	}
+	s := c.variables()
+	s.whole.Grow(n)
+	header := sliceHeader{(*sliceHeader)(s.whole.at).data, n, n}
+	c.release(s)
+	return header
+}
+
+// appendMap sorts the entries by their encoding, which starts with a distinct key.
+func (c *collection) appendMap(dst []byte, m unsafe.Pointer) []byte {
+	s := c.variables()
+	defer c.release(s)
+	*(*unsafe.Pointer)(s.whole.at) = m
+	dst = appendHead(dst, cborMap, uint64(s.whole.Len()))
+	start, entries := len(dst), make([][2]int, 0, 8)
+	for it := s.whole.MapRange(); it.Next(); {
+		from := len(dst)
+		s.key.SetIterKey(it)
+		s.elem.SetIterValue(it)
+		if dst = c.elem.append(c.key.append(dst, s.key.at), s.elem.at); dst == nil {
+			return nil
+		}
+		entries = append(entries, [2]int{from - start, len(dst) - start})
+	}
+	unsorted := append(make([]byte, 0, 256), dst[start:]...)
+	slices.SortFunc(entries, func(a, b [2]int) int { return bytes.Compare(unsorted[a[0]:a[1]], unsorted[b[0]:b[1]]) })
+	dst = dst[:start]
+	for _, e := range entries {
+		dst = append(dst, unsorted[e[0]:e[1]]...)
+	}
+	return dst
+}
+
+func (c *collection) mapLen(m unsafe.Pointer) int {
+	s := c.variables()
+	defer c.release(s)
+	*(*unsafe.Pointer)(s.whole.at) = m
+	return s.whole.Len()
+}
+
+func (c *collection) cutMap(data []byte, into *unsafe.Pointer, n int) (rest []byte, ok bool) {
+	s, m := c.variables(), reflect.MakeMapWithSize(c.typ, n)
+	defer c.release(s)
+	for range n {
+		s.elem.SetZero()
+		if data, ok = c.key.cut(data, s.key.at); ok {
+			data, ok = c.elem.cut(data, s.elem.at)
+		}
+		if !ok {
+			return nil, false
+		}
+		m.SetMapIndex(s.key.Value, s.elem.Value)
+	}
+	*into = m.UnsafePointer()
+	return data, m.Len() == n
+}
+
+// appendTextMap is appendMap for the most common map type, without reflection.
+func appendTextMap(dst []byte, m map[string]string) []byte {
+	entries := make([][2]string, 0, 8)
+	for key, value := range m {
+		entries = append(entries, [2]string{key, value})
+	}
+	slices.SortFunc(entries, func(a, b [2]string) int { return cmp.Or(len(a[0])-len(b[0]), cmp.Compare(a[0], b[0])) })
+	dst = appendHead(dst, cborMap, uint64(len(entries)))
+	for _, e := range entries {
+		dst = appendString(appendString(dst, e[0]), e[1])
+	}
+	return dst
+}
+
+func cutTextMap(data []byte, into *map[string]string, n int) (rest []byte, ok bool) {
+	*into = make(map[string]string, n)
+	for range n {
+		key, rest, _ := cutString(data) // after a failure rest is nil, so the value fails too
+		value, rest, ok := cutString(rest)
+		if !ok {
+			return nil, false
+		}
+		(*into)[string(key)], data = string(value), rest
+	}
+	return data, len(*into) == n
+}

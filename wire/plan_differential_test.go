@@ -1,0 +1,142 @@
+package wire
+
+import (
+	"bytes"
+	"math"
+	"math/rand/v2"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/x448/float16"
+)
+
+// A generator makes random types that have a plan, and random values of them.
+type generator struct{ *rand.Rand }
+
+func pick[T any](g generator, of ...T) T { return of[g.IntN(len(of))] }
+
+func (g generator) typ(depth int) reflect.Type {
+	switch g.IntN(8) * min(depth, 1) {
+	case 1:
+		return reflect.SliceOf(g.typ(depth - 1))
+	case 2:
+		return reflect.ArrayOf(g.IntN(3), g.typ(depth-1))
+	case 3:
+		return reflect.PointerTo(g.typ(depth - 1))
+	case 4:
+		return reflect.MapOf(reflect.TypeOf(pick[any](g, "", word(""), int16(0), uint(0), uuid.Nil)), g.typ(depth-1))
+	case 5, 6, 7:
+		var fields []reflect.StructField
+		for _, name := range []string{"Long", "B", "A", "Ab"}[g.IntN(5):] {
+			f := reflect.StructField{Name: name, Type: g.typ(depth - 1)}
+			if k := f.Type.Kind(); k != reflect.Struct && k != reflect.Array {
+				f.Tag = reflect.StructTag(pick(g, "", `json:",omitempty"`, `cbor:"x`+name+`,omitempty"`))
+			}
+			fields = append(fields, f)
+		}
+		return reflect.StructOf(fields)
+	}
+	return reflect.TypeOf(pick[any](g, false, int8(0), 0, byte(0), uint32(0), float32(0), 0.0, "", time.Time{}, uuid.Nil, map[string]string{}))
+}
+
+func (g generator) fill(v reflect.Value) {
+	switch t, n := v.Type(), g.IntN(4); {
+	case g.IntN(6) == 0:
+	case t == reflect.TypeFor[time.Time]():
+		zone := pick(g, time.UTC, time.FixedZone("", -19800), time.FixedZone("", 17), time.FixedZone("", 90000))
+		v.Set(reflect.ValueOf(time.Unix(g.Int64N(3e11)-7e10, pick[int64](g, 0, 5e8, 123456789)).In(zone)))
+	case v.CanInt():
+		v.SetInt(int64(g.Uint64()) >> g.IntN(64))
+	case v.CanUint():
+		v.SetUint(g.Uint64() >> g.IntN(64))
+	case v.CanFloat():
+		v.SetFloat(pick(g, math.Copysign(0, -1), 1.5, 1e-40, math.Inf(-1), g.NormFloat64(), float64(g.Float32()), 1e300))
+	case t.Kind() == reflect.Bool:
+		v.SetBool(true)
+	case t.Kind() == reflect.String:
+		v.SetString(pick(g, "a", "b", "aa", "\xff", "more than twenty-three bytes"))
+	case t.Kind() == reflect.Pointer:
+		v.Set(g.value(t.Elem()).Addr())
+	case t.Kind() == reflect.Map:
+		for v.Set(reflect.MakeMap(t)); n > 0; n-- {
+			v.SetMapIndex(g.value(t.Key()), g.value(t.Elem()))
+		}
+	case t.Kind() == reflect.Struct:
+		for i := range t.NumField() {
+			g.fill(v.Field(i))
+		}
+	case t.Kind() == reflect.Slice:
+		v.Set(reflect.MakeSlice(t, n, n))
+		fallthrough
+	default:
+		for i := range v.Len() {
+			g.fill(v.Index(i))
+		}
+	}
+}
+
+func (g generator) value(t reflect.Type) reflect.Value {
+	v := reflect.New(t).Elem()
+	g.fill(v)
+	return v
+}
+
+// comparePlan encodes v both ways, and then decodes the result before and after each edit, which is
+// a position and a byte. It reports whether the plan did the work.
+func comparePlan(t *testing.T, v reflect.Value, edits []byte) bool {
+	t.Helper()
+	p := planOf(CBOR, v.Type())
+	data := p.encode(nil, v.Addr().UnsafePointer())
+	if data == nil {
+		return false
+	}
+	if want, err := CBOR.Append(nil, v.Interface()); err != nil || !bytes.Equal(data, want) {
+		t.Fatalf("%#v\nplan    %x\nlibrary %x, %v", v, data, want, err)
+	}
+	read := func() bool {
+		got, want := reflect.New(v.Type()), reflect.New(v.Type())
+		if !p.decode(data, got.UnsafePointer()) {
+			return false
+		}
+		if err := CBOR.Decode(data, want.Interface()); err != nil || !reflect.DeepEqual(got.Interface(), want.Interface()) {
+			t.Fatalf("%x\nplan    %#v\nlibrary %#v, %v", data, got.Elem(), want.Elem(), err)
+		}
+		return true
+	}
+	ok := read()
+	for ; len(edits) > 1; edits = edits[2:] {
+		data[int(edits[0])%len(data)] = edits[1]
+		read()
+	}
+	return ok
+}
+
+func TestPlansOfRandomTypesMatchTheLibrary(t *testing.T) {
+	const types = 3000
+	g, planned := generator{rand.New(rand.NewPCG(1, 2))}, 0
+	for range types {
+		if comparePlan(t, g.value(g.typ(3)), []byte{byte(g.Int()), pick(g, cborNull, byte(g.Int()))}) {
+			planned++
+		}
+	}
+	if planned < types*8/10 {
+		t.Errorf("only %d of %d values took the fast path", planned, types)
+	}
+}
+
+func TestPlanMatchesTheLibraryAroundEveryHalfFloat(t *testing.T) {
+	for bits := range 1 << 16 {
+		f := float16.Frombits(uint16(bits)).Float32()
+		comparePlan(t, reflect.ValueOf(&[3]float32{f, f / 2, math.Nextafter32(f, 0)}).Elem(), nil)
+	}
+}
+
+func FuzzPlansOfRandomTypes(f *testing.F) {
+	f.Add(uint16(1), uint64(2), []byte{3, cborNull})
+	f.Fuzz(func(t *testing.T, typ uint16, value uint64, edits []byte) {
+		of := generator{rand.New(rand.NewPCG(uint64(typ), 0))}.typ(3)
+		comparePlan(t, generator{rand.New(rand.NewPCG(value, 0))}.value(of), edits)
+	})
+}
