@@ -14,7 +14,7 @@ import (
 type Request[M, R any] interface{ WithReply(Reply[R]) M }
 
 // Ask sends q and waits for the reply, or until ctx ends. R and M are inferred from q. Give ctx a
-// deadline: a request that is accepted but never answered ends no other way.
+// deadline, or use [AskWithin]: a request that is accepted but never answered ends no other way.
 //
 // An error passed to [Reply.Fail] is returned as it is. Other failures are an [*AskError], whose
 // Fate says whether the request may have been handled. An entity or singleton skips a request whose
@@ -23,9 +23,28 @@ type Request[M, R any] interface{ WithReply(Reply[R]) M }
 // Ask blocks, so a handler should call it through [Ctx.Go]. A handler that asks its own actor with
 // its own context gets [ErrSelfAsk].
 func Ask[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q) (R, error) {
+	return request(ctx, to, q, 0)
+}
+
+// AskWithin is [Ask] with a timeout, after which its error wraps context.DeadlineExceeded. It is
+// much cheaper than context.WithTimeout, because it creates no context and no timer for each ask.
+// An earlier deadline or a cancellation of ctx still applies. With a timeout that is not positive,
+// q is not sent.
+func AskWithin[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, timeout time.Duration) (R, error) {
+	if timeout == 0 {
+		timeout = -1
+	}
+	return request(ctx, to, q, timeout)
+}
+
+// request implements both. A zero timeout is none.
+func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, timeout time.Duration) (R, error) {
 	p := promiseFor[M, R](to.door)
-	ask := p.begin(ctx)
+	ask := p.begin(ctx, timeout)
 	asker, err := askerOf(ctx, to)
+	if timeout < 0 {
+		err = context.DeadlineExceeded
+	}
 	if p.asker.Load() != asker {
 		p.asker.Store(asker)
 	}
@@ -92,7 +111,8 @@ type promise[R any] struct {
 
 	mu       sync.Mutex
 	deadline time.Time // zero for none
-	hook     func()    // run at the end of the ask; nil for none
+	expiry   expiry
+	hook     func() // run at the end of the ask; nil for none
 }
 
 // The bits of a promise's state.
@@ -142,15 +162,46 @@ func (p *promisePool[R]) get() *promise[R] {
 }
 
 // begin begins an ask and gives its number.
-func (p *promise[R]) begin(ctx context.Context) (ask uint64) {
+func (p *promise[R]) begin(ctx context.Context, timeout time.Duration) (ask uint64) {
 	ask = p.state.Load() + nextAsk
-	if deadline, ok := ctx.Deadline(); ok || p.timed {
+	if deadline, ok := ctx.Deadline(); ok || p.timed || timeout > 0 {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.deadline, p.timed = deadline, ok
+		if p.deadline, p.timed = deadline, ok; timeout > 0 {
+			p.limitLocked(ask, timeout)
+		}
 	}
 	p.state.Store(ask | waits)
 	return ask
+}
+
+// limitLocked applies a timeout, unless the context's deadline is earlier.
+func (p *promise[R]) limitLocked(ask uint64, timeout time.Duration) {
+	deadline := time.Now().Add(timeout)
+	if p.timed && p.deadline.Before(deadline) {
+		return
+	}
+	p.deadline, p.timed, p.expiry.ask = deadline, true, ask
+	if !p.expiry.covers(deadline) {
+		p.expiry.set(deadline, p.expire)
+	}
+}
+
+// expire runs when the expiry's timer fires.
+func (p *promise[R]) expire() {
+	p.mu.Lock()
+	ask, expired := p.expiry.ask, false
+	if p.expiry.at = (time.Time{}); p.open(ask) {
+		if expired = time.Until(p.deadline) <= 0; expired {
+			Tracker{p, ask}.Abandon()
+		} else {
+			p.expiry.set(p.deadline, p.expire)
+		}
+	}
+	p.mu.Unlock()
+	if expired {
+		p.drop(ask, context.DeadlineExceeded)
+	}
 }
 
 // wait gives the end of the ask, which is that of ctx at the latest.
@@ -159,12 +210,12 @@ func (p *promise[R]) wait(ctx context.Context, ask uint64) (v R, answered bool, 
 		runtime.Gosched()
 		p.linger.paid(len(p.done) > 0)
 	}
-	if done := ctx.Done(); done == nil || len(p.done) > 0 {
+	if len(p.done) > 0 || ctx.Done() == nil {
 		<-p.done // much cheaper than a select
 	} else {
 		select {
 		case <-p.done:
-		case <-done:
+		case <-ctx.Done():
 			Tracker{p, ask}.Abandon()
 			p.drop(ask, ctx.Err()) // unless it is being answered right now
 			<-p.done
@@ -180,7 +231,11 @@ func (p *promise[R]) recycle() {
 		var none R
 		p.value, p.err = none, nil
 		p.pool.idle.Put(p)
+		return
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.expiry.stop()
 }
 
 // drop ends an ask that nobody has answered.

@@ -1,11 +1,13 @@
 package entity
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
@@ -18,9 +20,9 @@ import (
 type Message struct {
 	Method  string
 	Arg     []byte
-	Key     string
-	Callers []string // the entities that wait for this call, as type/ID
-	Timer   bool
+	Key     string   `cbor:",omitempty"`
+	Callers []string `cbor:",omitempty"` // the entities that wait for this call, as type/ID
+	Timer   bool     `cbor:",omitempty"`
 	reply   actor.Reply[[]byte]
 }
 
@@ -50,10 +52,22 @@ type Client[S any] struct {
 	of      *Type[S]
 	ref     func(id string) actor.Ref[Message]
 	region  shard.Region
+	timeout time.Duration // 0 unless WithTimeout set it
 	feed    *persist.Feed
 	inbox   *deliver.Inbox[Message] // nil in memory, or if the store has none
 	stores  bool                    // calls go through the inbox; see Op.CallDurable
 	capture *Message                // see Op.message
+}
+
+// WithTimeout returns a client whose calls end after d, or with their context if that is earlier.
+// It costs much less than a context.WithTimeout for each call. Zero restores the default.
+func (c *Client[S]) WithTimeout(d time.Duration) *Client[S] {
+	if c == nil {
+		return nil
+	}
+	limited := *c
+	limited.timeout = d
+	return &limited
 }
 
 // Region returns the type's monitoring and operations interface, or nil in a [Sandbox].
@@ -74,6 +88,11 @@ func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) 
 		if err != nil {
 			return nil, err
 		}
+		if c.timeout != 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, c.timeout)
+			defer cancel()
+		}
 		return d.ask(ctx, id)
 	}
 	from, err := c.prepare(ctx, t, &m)
@@ -89,12 +108,12 @@ func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) 
 			return nil, err
 		}
 	}
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, DefaultTimeout)
-		defer cancel()
+	var data []byte
+	if _, ok := ctx.Deadline(); ok && c.timeout == 0 {
+		data, err = actor.Ask(ctx, c.ref(id), m)
+	} else {
+		data, err = actor.AskWithin(ctx, c.ref(id), m, cmp.Or(c.timeout, DefaultTimeout))
 	}
-	data, err := actor.Ask(ctx, c.ref(id), m)
 	if _, unanswered := errors.AsType[*actor.AskError](err); unanswered && from != nil {
 		from.unanswered.Store(true)
 	}

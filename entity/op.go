@@ -115,7 +115,7 @@ func (op Op[S, A, R]) store(ctx context.Context, to *Client[S], id string, arg A
 // same key to get its result. It cannot be used inside a method.
 func (op Op[S, A, R]) CallDurable(ctx context.Context, to *Client[S], id string, arg A) (R, error) {
 	if to != nil {
-		to = &Client[S]{of: to.of, inbox: to.inbox, stores: true}
+		to = &Client[S]{of: to.of, inbox: to.inbox, timeout: to.timeout, stores: true}
 	}
 	return op(ctx, to, id, arg)
 }
