@@ -27,11 +27,11 @@ acceptance: ## install DadBot, run it behind PgBouncer, and upgrade from the rel
 apidiff: bin/staticcheck ## fail if the exported API is incompatible with the release
 	.ci/apidiff
 
-bench: ## measure beside plain Go and peers; writes docs/performance.md
+bench: ## measure beside plain Go and Pekko (needs Maven); writes docs/performance.md
 	@mkdir -p bin
-	$(GO) run ./bench -page docs/performance.md -json bin/bench.json
+	$(GO) run ./bench -pekko -rounds 3 -page docs/performance.md -json bin/bench.json
 
-bench-quick: ## the same in one round; writes nothing
+bench-quick: ## one round without Pekko; writes nothing
 	$(GO) run ./bench -rounds 1
 
 bench-compare: bin/staticcheck ## benchmarks of the hot paths against a base, which SAVE=1 saves

@@ -48,6 +48,7 @@ type options struct {
 	works, systems *regexp.Regexp
 	within         time.Duration
 	procs          int
+	pekko          bool
 	extra          string
 	json, page     string
 }
@@ -62,6 +63,7 @@ func parse(args []string, usage io.Writer) (o options, err error) {
 	f.DurationVar(&o.within, "within", 2*time.Minute, "limit of one run")
 	f.IntVar(&o.procs, "procs", runtime.NumCPU(), "GOMAXPROCS of each process")
 	f.StringVar(&o.extra, "extra", os.Getenv("BENCH_EXTRA"), "`folder` of executables that are further systems; default $BENCH_EXTRA")
+	f.BoolVar(&o.pekko, "pekko", false, "also measure Apache Pekko; needs Maven and a JDK")
 	f.StringVar(&o.json, "json", "", "write the report to this `file` too, with every run")
 	f.StringVar(&o.page, "page", "", "write the tables into this Markdown `file`, between its markers, and the chart into a folder beside it that is named like it")
 	if err := f.Parse(args); err != nil {
@@ -93,6 +95,14 @@ func bench(ctx context.Context, args []string, out, progress io.Writer) error {
 	plan, err := o.plan(ctx, dir)
 	if err != nil {
 		return err
+	}
+	if o.pekko {
+		systems, stop, err := runner.Pekko(ctx, filepath.Join("bench", "pekko"))
+		if err != nil {
+			return err
+		}
+		defer stop()
+		plan.Systems = append(plan.Systems, systems...)
 	}
 	plan.Progress = func(round int, c report.Cell) { tell(progress, round, o.rounds, c) }
 	cells, stopped := plan.Measure(ctx)

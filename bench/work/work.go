@@ -39,7 +39,7 @@ type Work struct {
 const (
 	Fan     = 1000 // actors in fanout-1000
 	Mailbox = 1024 // messages that may wait for a local actor, where a system has a bound
-	Body    = 100  // bytes in each message and request that leaves its process
+	Body    = 100  // bytes in the messages of benchmarks that do not send an Order
 	Askers  = 64   // concurrent askers, or senders, in the works named -64
 	IDs     = 1000 // entities in the works named sharded-
 	Branch  = 10   // children of each actor in skynet-1m
@@ -53,18 +53,22 @@ func All() []Work {
 		{"fanout-1000", MessagesPerSecond, 5_000_000, 2000, "one sender, rounds of one message to each of a thousand actors"},
 		{"ask-1", Nanoseconds, 1_000_000, 500, "one asker, one ask after the other: time of one"},
 		{"ask-64", AsksPerSecond, 2_000_000, 500, "64 askers, one actor"},
+		{"ask-64-context", AsksPerSecond, 1_000_000, 500, "the same, with context.WithTimeout"},
 		{"pingpong", MessagesPerSecond, 2_000_000, 500, "one ball between two actors: strokes"},
 		{"spawn-1m", ActorsPerSecond, 1_000_000, 500, "spawn actors, each handles one message"},
 		{"idle-bytes", Bytes, 1_000_000, 20_000, "resident memory of one idle actor, without the user's state"},
 		{"skynet-1m", Seconds, 1_000_000, 100, "a tree of actors, ten children each, sums up a million leaves"},
-		{"remote-tell-1-1", MessagesPerSecond, 1_000_000, 500, "two processes: one sender, one actor, 100 B"},
-		{"remote-tell-64-1", MessagesPerSecond, 1_000_000, 500, "two processes: 64 senders, one actor, 100 B"},
-		{"remote-ask-1", Nanoseconds, 20_000, 50, "two processes: one ask after the other, 100 B: p50"},
-		{"remote-ask-64", AsksPerSecond, 300_000, 200, "two processes: 64 askers, one actor, 100 B"},
-		{"remote-ask-64-spread", AsksPerSecond, 300_000, 200, "three processes: 64 askers in one, plain actors in the others, 100 B"},
-		{"sharded-ask-64", AsksPerSecond, 300_000, 200, "three processes: 64 askers in one, entities in the others, 100 B"},
+		{"remote-tell-1-1", MessagesPerSecond, 1_000_000, 500, "two processes: one sender, one actor"},
+		{"remote-tell-64-1", MessagesPerSecond, 1_000_000, 500, "two processes: 64 senders, one actor"},
+		{"remote-ask-1", Nanoseconds, 20_000, 50, "two processes: one ask after the other: p50"},
+		{"remote-ask-64", AsksPerSecond, 300_000, 200, "two processes: 64 askers, one actor"},
+		{"remote-ask-64-spread", AsksPerSecond, 300_000, 200, "three processes: 64 askers in one, plain actors in the others"},
+		{"sharded-ask-64", AsksPerSecond, 300_000, 200, "three processes: 64 askers in one, entities in the others"},
 		{"sharded-ask-64-once", AsksPerSecond, 300_000, 200, "the same, delivered at most once"},
-		{"sharded-tell-64", MessagesPerSecond, 1_000_000, 500, "three processes: 64 senders in one, entities in the others, 100 B"},
+		{"sharded-ask-64-tls", AsksPerSecond, 300_000, 200, "sharded-ask-64 over TLS"},
+		{"sharded-ask-64-entity", AsksPerSecond, 300_000, 200, "sharded-ask-64 through package entity"},
+		{"sharded-ask-64-metrics", AsksPerSecond, 300_000, 200, "sharded-ask-64 with Prometheus metrics"},
+		{"sharded-tell-64", MessagesPerSecond, 1_000_000, 500, "three processes: 64 senders in one, entities in the others"},
 		{"sharded-tell-64-once", MessagesPerSecond, 1_000_000, 500, "the same, delivered at most once"},
 		{"sharded-tell-local", MessagesPerSecond, 5_000_000, 2000, "one sender, one entity of the same process"},
 	})

@@ -3,6 +3,7 @@ package work
 import (
 	"fmt"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -41,4 +42,11 @@ func thousands(n int) string {
 		return fmt.Sprint(n)
 	}
 	return fmt.Sprintf("%s,%03d", thousands(n/1000), n%1000)
+}
+
+func TestPackKeepsTheWholeOrder(t *testing.T) {
+	want := NewOrder()
+	if got := Unpack(want.Pack(nil)); !reflect.DeepEqual(got, want) || !got.Complete() {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
 }

@@ -81,7 +81,7 @@ func (r *Report) judge(b Bar) Result {
 func (r *Report) measure(b Bar) (v float64, ok bool) {
 	at := cmp.Or(b.Than.Work, b.Work)
 	for _, c := range r.Cells {
-		if c.Work != at || b.Than.BestPeer != isPeer(c.System) || !b.Than.BestPeer && c.System != b.Than.System {
+		if c.Work != at || b.Than.BestPeer && !isPeer(c.System) || !b.Than.BestPeer && c.System != b.Than.System {
 			continue
 		}
 		if m, has := c.Median(b.Of); has && (!ok || better(b, m, v)) {

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/troupe-go/troupe/bench/internal/report"
 	"github.com/troupe-go/troupe/bench/work"
@@ -18,8 +19,8 @@ type Plan struct {
 	Progress func(round int, c report.Cell)
 }
 
-// Measure runs every work on every system, interleaved: in each round, for each
-// work, one system after the other, so that what slows the machine for a while
+// Measure runs every work on every system, interleaved: for each work, in each
+// round, one system after the other, so that what slows the machine for a while
 // slows all alike. A system that fails a work is not given it again. When ctx
 // ends, what was measured so far is returned with its error.
 func (p Plan) Measure(ctx context.Context) ([]report.Cell, error) {
@@ -31,6 +32,21 @@ func (p Plan) Measure(ctx context.Context) ([]report.Cell, error) {
 			}
 		}
 	}
+	for rest := cells; len(rest) > 0; {
+		n := 1
+		for n < len(rest) && strings.HasPrefix(rest[n].Work+"-", rest[0].Work+"-") {
+			n++
+		}
+		if err := p.interleave(ctx, rest[:n]); err != nil {
+			return cells, err
+		}
+		rest = rest[n:]
+	}
+	return cells, nil
+}
+
+// interleave runs all rounds of one work and its variants.
+func (p Plan) interleave(ctx context.Context, cells []report.Cell) error {
 	for round := range p.Rounds {
 		for i := range cells {
 			c := &cells[i]
@@ -38,12 +54,12 @@ func (p Plan) Measure(ctx context.Context) ([]report.Cell, error) {
 				continue
 			}
 			if err := p.run(ctx, c); err != nil {
-				return cells, err
+				return err
 			}
 			p.Progress(round, *c)
 		}
 	}
-	return cells, nil
+	return nil
 }
 
 // run adds a run to a cell. The error is that of ctx.

@@ -30,6 +30,9 @@ type Limits struct {
 // Run does one work once in a process of its own; n is the number of
 // operations, 0 for that of the work. The error tells what the system printed.
 func (s System) Run(ctx context.Context, w work.Work, n int, l Limits) (work.Result, error) {
+	if s.run != nil {
+		return s.run(ctx, w, l)
+	}
 	limited, cancel := context.WithTimeout(ctx, l.Within)
 	defer cancel()
 	args := []string{"run", w.Name}

@@ -18,6 +18,7 @@ type System struct {
 	Name  string
 	path  string
 	works map[string]bool
+	run   func(context.Context, work.Work, Limits) (work.Result, error) // replaces a new process, if set
 }
 
 // Can tells whether the system does a work.

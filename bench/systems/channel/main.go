@@ -87,14 +87,11 @@ func ask(r *driver.Run, askers int) error {
 			q.reply <- sum
 		}
 	}()
-	replies := make([]chan int64, askers)
-	for i := range replies {
-		replies[i] = make(chan int64, 1)
-	}
+	replies := driver.NewAnswers[int64](askers)
 	return r.Ask(askers, func(asker, _ int) error {
-		in <- question{1, replies[asker]}
-		<-replies[asker]
-		return nil
+		in <- question{1, replies[asker].C}
+		_, err := replies[asker].Wait()
+		return err
 	})
 }
 

@@ -4,7 +4,6 @@
 package main
 
 import (
-	"fmt"
 	"net"
 
 	"github.com/troupe-go/troupe/bench/driver"
@@ -47,7 +46,7 @@ func counter(in <-chan frame, back *link) {
 	sum := uint64(0)
 	var answer [idBytes]byte
 	for f := range in {
-		if len(f.body) == work.Body {
+		if order := work.Unpack(f.body); order.Complete() {
 			sum++
 		}
 		if f.id != 0 {
@@ -59,7 +58,7 @@ func counter(in <-chan frame, back *link) {
 // client is the asking side. Askers have an id each, from 1.
 type client struct {
 	*link
-	answers []chan uint64
+	answers []driver.Answers[uint64]
 }
 
 func connect(r *driver.Run, askers int) (*client, error) {
@@ -71,28 +70,14 @@ func connect(r *driver.Run, askers int) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &client{link: newLink(conn), answers: make([]chan uint64, askers+1)}
-	for i := range c.answers {
-		c.answers[i] = make(chan uint64, 1)
-	}
-	go func() {
-		defer func() {
-			for _, a := range c.answers { // the askers see that no more will come
-				close(a)
-			}
-		}()
-		_ = c.receive(func(f frame) { c.answers[f.id] <- number(f.body) })
-	}()
+	c := &client{link: newLink(conn), answers: driver.NewAnswers[uint64](askers + 1)}
+	go func() { _ = c.receive(func(f frame) { c.answers[f.id].C <- number(f.body) }) }()
 	return c, nil
 }
 
 func (c *client) ask(id uint64, body []byte) (uint64, error) {
 	c.send(id, body)
-	n, ok := <-c.answers[id]
-	if !ok {
-		return 0, fmt.Errorf("ask %d: the connection has ended", id)
-	}
-	return n, nil
+	return c.answers[id].Wait()
 }
 
 func tell(r *driver.Run, senders int) error {
@@ -100,9 +85,9 @@ func tell(r *driver.Run, senders int) error {
 	if err != nil {
 		return err
 	}
-	body := make([]byte, work.Body)
+	order := work.NewOrder()
 	send := func() error {
-		c.send(0, body)
+		c.send(0, order.Pack(make([]byte, 0, 128)))
 		return nil
 	}
 	return r.Send(senders, send, func() (int, error) {
@@ -116,9 +101,9 @@ func ask(r *driver.Run, askers int) error {
 	if err != nil {
 		return err
 	}
-	body := make([]byte, work.Body)
+	order := work.NewOrder()
 	return r.AskTimed(askers, func(asker, _ int) error {
-		_, err := c.ask(uint64(asker+1), body)
+		_, err := c.ask(uint64(asker+1), order.Pack(make([]byte, 0, 128)))
 		return err
 	})
 }

@@ -20,8 +20,8 @@ func startRemote() *actor.ActorSystem {
 }
 
 // serveCounter is the other process: its actor counts the bodies that came
-// whole, and answers with their number. Messages are protobuf's own wrappers,
-// the same as a generated message with one field.
+// whole, and answers with their number. Messages are protobuf's own wrappers
+// around a packed order.
 func serveCounter([]string) (string, error) {
 	system := startRemote()
 	_, err := system.Root.SpawnNamed(actor.PropsFromProducer(func() actor.Actor {
@@ -31,7 +31,7 @@ func serveCounter([]string) (string, error) {
 			if !ok {
 				return // a message of the framework
 			}
-			if len(m.Value) == work.Body {
+			if order := work.Unpack(m.Value); order.Complete() {
 				sum++
 			}
 			if c.Sender() != nil {
@@ -68,9 +68,9 @@ func remoteTell(r *driver.Run, senders int) error {
 	if err != nil {
 		return err
 	}
-	body := make([]byte, work.Body)
+	order := work.NewOrder()
 	send := func() error {
-		root.Send(pid, &wrapperspb.BytesValue{Value: body})
+		root.Send(pid, &wrapperspb.BytesValue{Value: order.Pack(make([]byte, 0, 128))})
 		return nil
 	}
 	return r.Send(senders, send, func() (int, error) {
@@ -84,9 +84,9 @@ func remoteAsk(r *driver.Run, askers int) error {
 	if err != nil {
 		return err
 	}
-	body := make([]byte, work.Body)
+	order := work.NewOrder()
 	return r.AskTimed(askers, func(int, int) error {
-		_, err := askCounter(root, pid, body)
+		_, err := askCounter(root, pid, order.Pack(make([]byte, 0, 128)))
 		return err
 	})
 }

@@ -15,25 +15,29 @@ import (
 func main() {
 	driver.Main(driver.System{
 		Works: map[string]driver.Func{
-			"tell-1-1":             func(r *driver.Run) error { return tell(r, 1) },
-			"tell-2-1":             func(r *driver.Run) error { return tell(r, 2) },
-			"fanout-1000":          fanout,
-			"ask-1":                func(r *driver.Run) error { return ask(r, 1) },
-			"ask-64":               func(r *driver.Run) error { return ask(r, work.Askers) },
-			"pingpong":             pingpong,
-			"spawn-1m":             spawn,
-			"idle-bytes":           idle,
-			"skynet-1m":            skynet,
-			"remote-tell-1-1":      func(r *driver.Run) error { return remoteTell(r, 1) },
-			"remote-tell-64-1":     func(r *driver.Run) error { return remoteTell(r, work.Askers) },
-			"remote-ask-1":         func(r *driver.Run) error { return remoteAsk(r, 1) },
-			"remote-ask-64":        func(r *driver.Run) error { return remoteAsk(r, work.Askers) },
-			"remote-ask-64-spread": remoteAskSpread,
-			"sharded-ask-64":       func(r *driver.Run) error { return shardedAsk(r, shard.AtLeastOnce) },
-			"sharded-ask-64-once":  func(r *driver.Run) error { return shardedAsk(r, shard.AtMostOnce) },
-			"sharded-tell-64":      func(r *driver.Run) error { return shardedTell(r, shard.AtLeastOnce) },
-			"sharded-tell-64-once": func(r *driver.Run) error { return shardedTell(r, shard.AtMostOnce) },
-			"sharded-tell-local":   shardedTellLocal,
+			"tell-1-1":               func(r *driver.Run) error { return tell(r, 1) },
+			"tell-2-1":               func(r *driver.Run) error { return tell(r, 2) },
+			"fanout-1000":            fanout,
+			"ask-1":                  func(r *driver.Run) error { return ask(r, 1) },
+			"ask-64":                 func(r *driver.Run) error { return ask(r, work.Askers) },
+			"ask-64-context":         func(r *driver.Run) error { return ask(r, work.Askers) },
+			"pingpong":               pingpong,
+			"spawn-1m":               spawn,
+			"idle-bytes":             idle,
+			"skynet-1m":              skynet,
+			"remote-tell-1-1":        func(r *driver.Run) error { return remoteTell(r, 1) },
+			"remote-tell-64-1":       func(r *driver.Run) error { return remoteTell(r, work.Askers) },
+			"remote-ask-1":           func(r *driver.Run) error { return remoteAsk(r, 1) },
+			"remote-ask-64":          func(r *driver.Run) error { return remoteAsk(r, work.Askers) },
+			"remote-ask-64-spread":   remoteAskSpread,
+			"sharded-ask-64":         func(r *driver.Run) error { return shardedAsk(r, shard.AtLeastOnce) },
+			"sharded-ask-64-once":    func(r *driver.Run) error { return shardedAsk(r, shard.AtMostOnce) },
+			"sharded-ask-64-tls":     shardedAskWith(secretVariable),
+			"sharded-ask-64-metrics": shardedAskWith(metricsVariable),
+			"sharded-ask-64-entity":  entityAsk,
+			"sharded-tell-64":        func(r *driver.Run) error { return shardedTell(r, shard.AtLeastOnce) },
+			"sharded-tell-64-once":   func(r *driver.Run) error { return shardedTell(r, shard.AtMostOnce) },
+			"sharded-tell-local":     shardedTellLocal,
 		},
 		Peers: map[string]func([]string) (string, error){
 			"counter":  serveCounter,
@@ -128,8 +132,16 @@ func ask(r *driver.Run, askers int) error {
 		return err
 	}
 	ctx := context.Background()
+	if r.Work.Name == "ask-64-context" {
+		return r.Ask(askers, func(int, int) error {
+			ctx, cancel := context.WithTimeout(ctx, work.Timeout)
+			defer cancel()
+			_, err := actor.Ask(ctx, ref, question{N: 1})
+			return err
+		})
+	}
 	return r.Ask(askers, func(int, int) error {
-		_, err := actor.Ask(ctx, ref, question{N: 1})
+		_, err := actor.AskWithin(ctx, ref, question{N: 1}, work.Timeout)
 		return err
 	})
 }

@@ -4,18 +4,20 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"os"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/bench/driver"
 	"github.com/troupe-go/troupe/bench/work"
+	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
 
 // hit is the message and the request of all works that leave the process.
 type hit struct {
-	Body  []byte
+	Order work.Order
 	Reply actor.Reply[int64]
 }
 
@@ -30,7 +32,7 @@ func newProtocol() *wire.Protocol[hit] {
 func hitCounter(*actor.Ctx[hit]) (actor.Behavior[hit], error) {
 	sum := int64(0)
 	return func(c *actor.Ctx[hit], h hit) error {
-		if len(h.Body) == work.Body {
+		if h.Order.Complete() {
 			sum++
 		}
 		return h.Reply.Send(c, sum)
@@ -45,7 +47,7 @@ func startNode(roles []string, seeds ...string) (*troupe.Node, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	n, err := troupe.Start(ctx, troupe.Config{
-		Name: "bench", Roles: roles, Seeds: seeds, Log: quiet,
+		Name: "bench", Roles: roles, Seeds: seeds, Log: quiet, Secret: transport.Secret(os.Getenv(secretVariable)),
 		Times: troupe.Times{
 			InitialDelay: 50 * time.Millisecond, Gossip: 100 * time.Millisecond,
 			LeaderActions: 100 * time.Millisecond, JoinRetry: 100 * time.Millisecond,
@@ -53,6 +55,9 @@ func startNode(roles []string, seeds ...string) (*troupe.Node, error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	if os.Getenv(metricsVariable) != "" {
+		go scrapeEverySecond(n)
 	}
 	return n, n.WhenUp(ctx)
 }
@@ -96,8 +101,8 @@ func remoteTell(r *driver.Run, senders int) error {
 		return err
 	}
 	ctx := context.Background()
-	body := make([]byte, work.Body)
-	send := func() error { return ref.TellWait(ctx, hit{Body: body}) }
+	order := work.NewOrder()
+	send := func() error { return ref.TellWait(ctx, hit{Order: order}) }
 	return r.Send(senders, send, func() (int, error) {
 		ctx, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
@@ -112,9 +117,9 @@ func remoteAsk(r *driver.Run, askers int) error {
 		return err
 	}
 	ctx := context.Background()
-	body := make([]byte, work.Body)
+	order := work.NewOrder()
 	return r.AskTimed(askers, func(int, int) error {
-		_, err := actor.Ask(ctx, ref, hit{Body: body})
+		_, err := actor.AskWithin(ctx, ref, hit{Order: order}, work.Timeout)
 		return err
 	})
 }

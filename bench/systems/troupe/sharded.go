@@ -37,6 +37,9 @@ func hostEntities(seeds []string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
+	if _, err := orderCounters.Join(n, orderSharding); err != nil {
+		return "", err
+	}
 	for _, d := range []shard.Delivery{shard.AtLeastOnce, shard.AtMostOnce} {
 		counters, err := joinCounters(n, d)
 		if err != nil {
@@ -95,10 +98,10 @@ func shardedAsk(r *driver.Run, d shard.Delivery) error {
 
 func askAtRandom(r *driver.Run, refs []actor.Ref[hit]) error {
 	ctx := context.Background()
-	body := make([]byte, work.Body)
+	order := work.NewOrder()
 	draws := drawing()
 	return r.AskTimed(work.Askers, func(asker, _ int) error {
-		_, err := actor.Ask(ctx, refs[draws[asker].IntN(len(refs))], hit{Body: body})
+		_, err := actor.AskWithin(ctx, refs[draws[asker].IntN(len(refs))], hit{Order: order}, work.Timeout)
 		return err
 	})
 }
@@ -109,23 +112,28 @@ func startAll(counters *shard.Entities[hit]) ([]actor.Ref[hit], error) {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	refs := make([]actor.Ref[hit], work.IDs)
-	region := counters.Region()
-	homes := map[troupe.ID]int{}
 	for i := range refs {
 		id := strconv.Itoa(i)
 		refs[i] = counters.Ref(id)
 		if _, err := actor.Ask(ctx, refs[i], hit{}); err != nil {
 			return nil, fmt.Errorf("start entity %s: %w", id, err)
 		}
-		home, _ := region.Home(region.ShardOf(id))
+	}
+	return refs, checkSpread(counters.Region())
+}
+
+func checkSpread(region shard.Region) error {
+	homes := map[troupe.ID]int{}
+	for i := range work.IDs {
+		home, _ := region.Home(region.ShardOf(strconv.Itoa(i)))
 		homes[home]++
 	}
 	for home, entities := range homes {
 		if len(homes) != 2 || entities < work.IDs/4 {
-			return nil, fmt.Errorf("%s has %d entities of %d: they are to be spread over two processes", home, entities, work.IDs)
+			return fmt.Errorf("%s has %d entities of %d: they are to be spread over two processes", home, entities, work.IDs)
 		}
 	}
-	return refs, nil
+	return nil
 }
 
 // shardedTell tells entities in turn, and counts what all have when it asks them.
@@ -135,9 +143,9 @@ func shardedTell(r *driver.Run, d shard.Delivery) error {
 		return err
 	}
 	ctx := context.Background()
-	body := make([]byte, work.Body)
+	order := work.NewOrder()
 	var next atomic.Uint64
-	send := func() error { return refs[next.Add(1)%work.IDs].TellWait(ctx, hit{Body: body}) }
+	send := func() error { return refs[next.Add(1)%work.IDs].TellWait(ctx, hit{Order: order}) }
 	return r.Send(work.Askers, send, func() (int, error) {
 		ctx, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
