@@ -16,7 +16,6 @@ require (
 	github.com/ncruces/go-sqlite3 v0.37.0 // indirect
 	github.com/ncruces/go-sqlite3-wasm/v6 v6.5.35401 // indirect
 	github.com/ncruces/julianday v1.0.0 // indirect
-	github.com/netresearch/go-cron v0.15.1 // indirect
 	github.com/pressly/goose/v3 v3.30.1 // indirect
 	github.com/quic-go/quic-go v0.66.0 // indirect
 	github.com/sethvargo/go-retry v0.5.0 // indirect

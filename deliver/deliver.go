@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/schedule"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -61,7 +62,7 @@ type Option func(*store.Message)
 func Key(key string) Option { return func(m *store.Message) { m.Key = key } }
 
 // NotBefore delays a message until t. Delayed messages are handled in the order of their times.
-func NotBefore(t time.Time) Option { return func(m *store.Message) { m.Due = micros(t) } }
+func NotBefore(t time.Time) Option { return func(m *store.Message) { m.Due = schedule.Micros(t) } }
 
 func (t Type[M]) message(id string, m M, options []Option) (stored store.Message, err error) {
 	if t.Protocol == nil {
@@ -99,8 +100,8 @@ func (t Type[M]) Remind(tx Outbox, name string, s Schedule, m M) error {
 		err = store.CheckReminder(name)
 	}
 	if err == nil {
-		stored.Reminder, stored.Repeat = name, s.repeat
-		stored.Due, err = s.first(time.Now())
+		stored.Reminder, stored.Repeat = name, schedule.Schedule(s).Rule()
+		stored.Due, err = schedule.Schedule(s).First(time.Now())
 	}
 	return tx.Post(observe.NameOf(m), stored, err)
 }
@@ -153,7 +154,7 @@ type decoder[M any] struct {
 
 func (h decoder[M]) Offer(d *inbox.Delivery) (bool, error) {
 	if d.Repeat != "" {
-		next, err := parseRepeat(d.Repeat)
+		next, err := schedule.Parse(d.Repeat)
 		if err != nil {
 			return false, err
 		}

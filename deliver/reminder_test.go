@@ -10,6 +10,7 @@ import (
 	_ "time/tzdata"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/deliver/cron"
 	"github.com/troupe-go/troupe/entity"
 )
 
@@ -33,7 +34,7 @@ func (a *app) remind(when deliver.Schedule, ring func() error) {
 func TestReminderWakesItsEntityAndCatchesUpOnce(t *testing.T) {
 	bothPlacements(t, func(a *app) {
 		rings := make(chan time.Time, 100)
-		a.remind(deliver.Cron("* * * * *", ""), func() error { rings <- time.Now().UTC(); return nil })
+		a.remind(cron.Schedule("* * * * *", ""), func() error { rings <- time.Now().UTC(); return nil })
 		a.sharding.Idle = time.Second
 		a.start(2)
 		a.send("a", "set")
@@ -111,7 +112,7 @@ func TestCron(t *testing.T) {
 		at, err := time.Parse("2006-01-02T15:04", "2027-"+times[0])
 		for _, want := range times[1:] {
 			if err == nil {
-				at, err = deliver.Cron(tt.expression, tt.zone).Next(at)
+				at, err = cron.Schedule(tt.expression, tt.zone).Next(at)
 			}
 			if got := at.UTC().Format("01-02T15:04"); got != want || err != nil {
 				t.Errorf("%s in %s: got %s, %v; want %s", tt.expression, tt.zone, got, err, want)
@@ -123,8 +124,8 @@ func TestCron(t *testing.T) {
 func TestInvalidSchedules(t *testing.T) {
 	for i, s := range []deliver.Schedule{
 		{},
-		deliver.Every(0), deliver.Every(-time.Hour), deliver.Cron("", ""), deliver.Cron("61 * * * *", ""), deliver.Cron("0 0 30 2 *", ""),
-		deliver.Cron("@daily", "Mars/Olympus"), deliver.Cron("@daily", "Local"), deliver.Cron("TZ=UTC", ""),
+		deliver.Every(0), deliver.Every(-time.Hour), cron.Schedule("", ""), cron.Schedule("61 * * * *", ""), cron.Schedule("0 0 30 2 *", ""),
+		cron.Schedule("@daily", "Mars/Olympus"), cron.Schedule("@daily", "Local"), cron.Schedule("TZ=UTC", ""),
 	} {
 		if _, err := s.Next(time.Now()); !errors.Is(err, deliver.ErrSchedule) {
 			t.Errorf("schedule %d: got %v", i, err)
@@ -137,7 +138,7 @@ func FuzzCron(f *testing.F) {
 	f.Add("@every 90s", uint32(1))
 	f.Fuzz(func(t *testing.T, expression string, second uint32) {
 		now := time.Unix(int64(second), 0)
-		if next, err := deliver.Cron(expression, "Europe/Berlin").Next(now); err == nil && !next.After(now) {
+		if next, err := cron.Schedule(expression, "Europe/Berlin").Next(now); err == nil && !next.After(now) {
 			t.Errorf("%v follows %v", next, now)
 		}
 	})

@@ -11,6 +11,5 @@ require (
 
 require (
 	github.com/fxamacker/cbor/v2 v2.10.0 // indirect
-	github.com/netresearch/go-cron v0.15.1 // indirect
 	github.com/x448/float16 v0.8.4 // indirect
 )
