@@ -45,6 +45,18 @@ chaos: ## real nodes in network namespaces, all scenarios and strategies (needs 
 chaos-quick: ## the short form: the scenarios that find most
 	.ci/chaos -run TestOneSideSurvives -parallel 6 -timeout 10m
 
+.PHONY: bench-replica bench-replica-large soak-replica
+bench-replica: ## replicated data with 100,000 keys on five nodes
+	$(GO) test ./replica -run '^$$' -bench 'Scale/=100000$$' -benchtime 1x
+
+bench-replica-large: ## the same with 1,000,000 keys (needs 4 GB of memory)
+	$(GO) test ./replica -run '^$$' -bench 'Scale/=1000000$$' -benchtime 1x
+
+soak-replica: ## the seeded tests of replicated data and topics at full size
+	$(GO) test ./crdt -run CRD -scale 1000
+	$(GO) test ./replica/internal/replicator -seeds 1500
+	$(GO) test ./topic -run CRD05 -races 100000
+
 .PHONY: chaos-quic bench-transports bench-cassandra
 bench-cassandra: ## durable commands on Cassandra beside plain conditional batches
 	.ci/provision

@@ -3,7 +3,6 @@ package replica_test
 import (
 	"context"
 	"fmt"
-	"log"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
@@ -16,7 +15,7 @@ func Example() {
 		return replica.Open[crdt.GCounter](node, "hits")
 	})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer cluster.Close()
 	ctx := context.Background()
@@ -27,7 +26,7 @@ func Example() {
 			return c.Add(w, 1)
 		})
 		if err != nil {
-			log.Fatal(err)
+			panic(err)
 		}
 	}
 	total, err := cluster.App(0).Get(ctx, replica.Majority)
@@ -40,14 +39,14 @@ func ExampleKey_Subscribe() {
 		return replica.Open[crdt.Flag](node, "launched")
 	})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer cluster.Close()
 	ctx := context.Background()
 
 	err = cluster.App(0).Update(ctx, replica.Local, func(_ *crdt.Writer, f crdt.Flag) crdt.Flag { return f.SwitchOn() })
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	for launched, err := range cluster.App(1).Subscribe(ctx) {
 		if err != nil || launched.Value() {

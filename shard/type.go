@@ -66,7 +66,8 @@ type Type[M any] struct {
 	Idle time.Duration
 	// Remember stores the IDs of started entities in troupe.Config.Store and restarts them without
 	// a message after a move, a crash, a failure or a cluster restart. An entity is forgotten when
-	// it stops itself or is passivated, so Idle defaults to never. IDs are limited to 2 KiB.
+	// it stops itself or is passivated, so Idle defaults to never. IDs are limited to 2 KiB. For a
+	// cluster without a store, see Replicated.
 	Remember bool
 	// Always lists entities that run all the time, without a message or a store. They are not
 	// passivated, and restart after Backoff if they stop. Every node must have the same set, or it

@@ -3,7 +3,6 @@ package topic_test
 import (
 	"context"
 	"fmt"
-	"log"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/topic"
@@ -19,19 +18,19 @@ func Example() {
 		return topic.Open[Price](node, "prices")
 	})
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer cluster.Close()
 	ctx := context.Background()
 
 	sub, err := cluster.App(1).Subscribe(ctx)
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer sub.Close()
 
 	if err := cluster.App(0).Publish(Price{"tea", 250}); err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	fmt.Println(sub.Next(ctx))
 	// Output: {tea 250} <nil>

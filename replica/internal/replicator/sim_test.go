@@ -51,11 +51,10 @@ func newSim(t testing.TB, seed uint64, n int) *sim {
 	return s
 }
 
-func (s *sim) add() *simNode {
+func (s *sim) add() {
 	id := member.ID{Address: member.Address{Host: fmt.Sprint(s.rand.Uint32())}, UID: int64(len(s.nodes))}
 	n := &simNode{Core: New(id, 64<<10), id: id, view: new(member.View), done: map[uint64]bool{}}
 	s.nodes = append(s.nodes, n)
-	return n
 }
 
 func (s *sim) live() []*simNode {
@@ -136,9 +135,13 @@ func (s *sim) until(what string, ok func() bool) {
 	}
 }
 
-// typeOf returns the type of a key, whose first letter is its shape.
+// typeOf returns the type of a key, which begins with its shape.
 func (n *simNode) typeOf(key string) *lattice.Type {
-	t, _ := n.Register(lattice.Type{Name: key[:1], Shape: key[:1]})
+	shape := key[:1]
+	if shape == "m" {
+		shape = key[:2]
+	}
+	t, _ := n.Register(lattice.Type{Name: shape, Shape: shape})
 	return t
 }
 
@@ -385,4 +388,44 @@ func FuzzReceive(f *testing.F) {
 		n.Take()
 		s.run(time.Second) // fails if the node passes on something invalid
 	})
+}
+
+// Merging maps with removed keys depends on the order, but replicas must still end up equal.
+func TestMapsConvergeAndKeepTheirValuesWhenPruned(t *testing.T) {
+	keys := []string{"d", "ms", "mp"}
+	for seed := range *seeds / 12 {
+		s := newSim(t, seed, 4)
+		s.faults = 0.2
+		for range 200 {
+			key, k, e := keys[s.rand.IntN(3)], fmt.Sprint(s.rand.IntN(8)), fmt.Sprint(s.rand.IntN(3))
+			s.update(s.nodes[s.rand.IntN(4)], key, func(w *lattice.Writer, state lattice.State) lattice.Value {
+				switch m, op := state.(lattice.Map), s.rand.IntN(5); {
+				case op == 0:
+					return m.Remove(w, k)
+				case key == "mp":
+					c, _ := m.Get(k).(lattice.PNCounter)
+					return m.Store(w, k, c.Add(w, int64(op-2)).State)
+				case op == 1:
+					return m.Unbind(w, k, e)
+				default:
+					return m.Bind(w, k, e)
+				}
+			})
+			s.run(time.Duration(s.rand.IntN(2)))
+		}
+		s.faults = 0
+		s.run(3 * time.Minute)
+		gone := s.nodes[3]
+		gone.dead = true
+		s.announce(0)
+		s.run(4 * StableAfter)
+		for _, key := range keys {
+			s.want(key, plain(gone.entry(key).State))
+			for _, n := range s.live() {
+				if e := n.entry(key); e.digest != s.nodes[0].entry(key).digest || len(lattice.Remnants(e.State, n.peers.removed)) > 0 {
+					t.Errorf("seed %d: %s differs or is not pruned on node %d", seed, key, n.id.UID)
+				}
+			}
+		}
+	}
 }

@@ -1,0 +1,44 @@
+package shard_test
+
+import (
+	"context"
+	"fmt"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/troupetest"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A remembered entity restarts on another node, without a message or a database.
+func ExampleType_replicated() {
+	started := make(chan troupe.ID, 8)
+	cluster, err := troupetest.Start(2, func(node *troupe.Node) (*shard.Entities[string], error) {
+		return shard.Join(node, shard.Type[string]{
+			Name:       "watcher",
+			Shards:     1,
+			Replicated: true,
+			Remember:   true,
+			Protocol:   wire.MustProtocol[string](wire.Message("watch", "")),
+			Start: func(*actor.Ctx[string]) (actor.Behavior[string], error) {
+				started <- node.ID()
+				return func(*actor.Ctx[string], string) error { return nil }, nil
+			},
+		})
+	})
+	if err != nil {
+		panic(err)
+	}
+	defer cluster.Close()
+
+	if err := cluster.App(0).Ref("door").Tell(context.Background(), "watch"); err != nil {
+		panic(err)
+	}
+	first := <-started
+	if err := cluster.Leave(cluster.Index(first)); err != nil {
+		panic(err)
+	}
+	fmt.Println("moved:", <-started != first)
+	// Output: moved: true
+}
