@@ -1,4 +1,4 @@
-# Everything that is done here has a name; `make` lists them. All but `tools`,
+# Everything that is done here has a name; `make` lists them. All but `tools`, `typecheck`,
 # `integration` and `acceptance` work offline once the modules are there.
 
 GO       ?= go
@@ -11,6 +11,7 @@ DURATION ?= 10m
 BASE     ?= bin/bench-base.txt
 HOT      ?= . ./actor ./shard ./transport ./wire
 
+TSC_VERSION  = 7.1.2
 LINT_VERSION = v2.15.0
 LINT         = bin/golangci-lint-$(LINT_VERSION)
 
@@ -100,7 +101,11 @@ projection-soak: ## project a million events while other transactions stay open
 kills: ## kill KILLS (10) busy nodes of DadBot, and say how soon others answer
 	$(GO) test ./examples/dadbot -run TestCrashIsRecoveredFrom -kills $(KILLS) -timeout 30m -v | grep -v '^=== '
 
-lint: $(LINT) staticcheck vet ## all linters over all modules
+.PHONY: typecheck
+typecheck: ## check the types of the dashboard's JavaScript (needs npm)
+	npx --yes --package typescript@$(TSC_VERSION) tsc --project manage/ui
+
+lint: $(LINT) staticcheck typecheck vet ## all linters over all modules
 	@for module in $(MODULES); do (cd $$module && $(CURDIR)/$(LINT) run ./...) || exit; done
 
 race: ## the tests of concurrent code with the race detector

@@ -4,6 +4,8 @@
 // [Handler] serves the routes and JSON shapes that existing probes, scripts and
 // dashboards of the JVM clusters know, under one optional base path:
 //
+//	GET    /ui/                        the dashboard
+//	GET    /cluster/overview           an [Overview] of all nodes; ?measure=true starts timing handlers
 //	GET    /cluster/members            all members, as this node sees them
 //	GET    /cluster/members/{address}  one of them
 //	GET    /cluster/domain-events      changes as server-sent events; ?type= selects
@@ -29,6 +31,7 @@
 //
 // and with [Options.Token]:
 //
+//	GET    /journal?type=T&id=ID       a page of stored events as JSON: &after=SEQ&limit=N
 //	POST   /cluster/members            address=A: this node joins through A
 //	PUT    /cluster/members/{address}  operation=Leave or Down; Drain or Resume
 //	DELETE /cluster/members/{address}  it leaves
@@ -37,8 +40,8 @@
 //	PUT    /projections/{name}         operation=Pause, Resume, Rebuild or Retire
 //	PUT    /loglevel/slog              ?level=L
 //
-// Responses come from local snapshots, and a change does not wait for gossip. The stats and entity
-// routes query other nodes, and name those that do not answer in 2 s. A shard operation that the
+// Responses come from local snapshots, and a change does not wait for gossip. The overview, stats
+// and entity routes query other nodes, and name those that do not answer in 2 s. A shard operation that the
 // authority refuses returns 409. Lists are sorted, and unknown values are omitted. HEAD is supported.
 //
 // An {address} is NAME@host:port, with the cluster's name, or the whole URI. Where
@@ -51,7 +54,7 @@
 // "Authorization: Bearer TOKEN". Without one the answer is 401 with a challenge,
 // with a wrong one 401 with error="invalid_token" (RFC 6750, section 3), before
 // anything is looked up. While no token is set, changes are not there: 405 with
-// the methods that are, 403 for the log level and 404 for /cluster, as the tools
+// the methods that are, 403 for the log level and the journal, and 404 for /cluster, as the tools
 // expect of a read-only node. Changes and refusals are logged, the latter
 // at most every ten seconds; tokens never are.
 //

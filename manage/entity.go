@@ -1,8 +1,12 @@
 package manage
 
 import (
+	"cmp"
+	"context"
 	"net/http"
+	"slices"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/shard"
 )
@@ -57,11 +61,33 @@ func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id
 		return
 	}
 	why := region.Why(r.Context(), id)
+	if n, ok := h.node.(*troupe.Node); ok {
+		addHandlerWait(r.Context(), n, &why)
+	}
 	if prefersText(r.Header.Get("Accept")) {
 		writeText(w, http.StatusOK, why.String())
 		return
 	}
 	writeJSON(w, http.StatusOK, EntityWhyOf(h.node, why))
+}
+
+// addHandlerWait adds the entity's own slow handler to the waits, which are those of its shard.
+func addHandlerWait(ctx context.Context, n *troupe.Node, why *shard.Why) {
+	host := slices.IndexFunc(why.Accounts, func(a shard.Account) bool { return a.Node == why.Home && a.Err == nil })
+	if host < 0 {
+		return
+	}
+	r := askReport(ctx, n, why.Home, reportRequest{Entity: []byte(why.ID)})
+	for _, t := range r.Types {
+		for _, e := range t.Slow {
+			if t.Name == why.Type && e.ID == why.ID {
+				why.Accounts[host].Waits = append(why.Accounts[host].Waits, troupe.Wait{
+					What: shard.WaitHandler, Why: "the entity is still handling " + cmp.Or(e.Message, "its start"),
+					Since: why.At.Add(e.Since.Sub(r.At)), Act: "if it lasts, find the blocking call in a goroutine dump",
+				})
+			}
+		}
+	}
 }
 
 // troubles are what the types of a node wait for, for longer than they may, among

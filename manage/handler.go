@@ -12,11 +12,16 @@ import (
 	"github.com/troupe-go/troupe"
 )
 
-// Handler serves n. It keeps no goroutine beyond its requests, and may outlive
+// Handler serves n. It also makes n report to the dashboards of other nodes. It may outlive
 // n: then /alive, /ready and /startup answer 500. It is an error when the
 // options cannot work.
 func Handler(n *troupe.Node, o Options) (http.Handler, error) {
-	return newHandler(n, typesOf(n), time.Now, o)
+	h, err := newHandler(n, typesOf(n), time.Now, o)
+	if err != nil {
+		return nil, err
+	}
+	gathererOf(n)
+	return h, nil
 }
 
 // node is what the handler reads of a [*troupe.Node], and does with it.
@@ -136,6 +141,9 @@ func (h *handler) route(path string) target {
 	}
 	if sent, ok := strings.CutPrefix(path, "/cluster/shards/"); ok {
 		return h.routeShards(sent)
+	}
+	if t := routeDashboard(h.node, h.guard, path); t.read != nil {
+		return t
 	}
 	return routeInbox(h.node, h.guard, path)
 }

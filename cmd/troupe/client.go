@@ -1,0 +1,99 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/manage"
+)
+
+const (
+	requestTimeout = 15 * time.Second
+	maxResponse    = 64 << 20
+)
+
+// A client calls one node's management API.
+type client struct {
+	transport       http.RoundTripper
+	addr, tokenFile string
+	timeout         time.Duration
+}
+
+// A message is the response to most changes and errors.
+type message struct {
+	Message string `json:"message"`
+}
+
+func (c *client) overview(ctx context.Context) (o manage.Overview, err error) {
+	err = c.get(ctx, "/cluster/overview", &o)
+	if err == nil && o.Self == "" {
+		err = fmt.Errorf("%s is not a management port", c.addr)
+	}
+	return o, err
+}
+
+// get reads a route without sending the token.
+func (c *client) get(ctx context.Context, path string, into any) error {
+	return c.do(ctx, http.MethodGet, path, "", nil, into)
+}
+
+// authorized makes a request with the token, if there is one.
+func (c *client) authorized(ctx context.Context, method, path string, form url.Values, into any) error {
+	token := os.Getenv("TROUPE_TOKEN")
+	if c.tokenFile != "" {
+		data, err := os.ReadFile(c.tokenFile)
+		if err != nil {
+			return fail(exitUsage, "--token-file: %w", err)
+		}
+		token = strings.TrimPrefix(string(data), "\uFEFF")
+	}
+	return c.do(ctx, method, path, strings.TrimSpace(token), form, into)
+}
+
+func (c *client) do(ctx context.Context, method, path, token string, form url.Values, into any) error {
+	base := strings.TrimSuffix(strings.TrimRight(c.addr, "/"), "/ui")
+	if !strings.Contains(base, "://") {
+		base = "http://" + base
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, requestTimeout))
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, method, base+path, strings.NewReader(form.Encode()))
+	if err != nil || req.URL.Host == "" {
+		return fail(exitUsage, "--addr %q: use HOST:PORT or a URL", c.addr)
+	}
+	if form != nil {
+		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	// Redirects are not followed: one could turn a change into a successful GET.
+	resp, err := c.transport.RoundTrip(req)
+	if err != nil {
+		return fmt.Errorf("no answer from %s (set --addr to a management port): %w", req.URL.Host, err)
+	}
+	defer resp.Body.Close()
+	body := json.NewDecoder(io.LimitReader(resp.Body, maxResponse))
+	switch resp.StatusCode {
+	case http.StatusOK:
+		if err := body.Decode(into); err != nil {
+			return fmt.Errorf("read the response of %s: %w", req.URL.Redacted(), err)
+		}
+		return nil
+	case http.StatusUnauthorized:
+		return fail(exitDenied, "the token is missing or wrong: set TROUPE_TOKEN or --token-file")
+	case http.StatusForbidden, http.StatusMethodNotAllowed:
+		return fail(exitDenied, "the node is read-only: start it with a management token")
+	}
+	var m message
+	_ = body.Decode(&m) // an unknown route answers in plain text
+	return fmt.Errorf("%s: %s", resp.Status, cmp.Or(m.Message, "check that --addr is the management port and base path of a current node, and for a change, that the node has a token"))
+}

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"context"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/postgres"
+	"github.com/troupe-go/troupe/store/sqlite"
+)
+
+const databaseURLs = "postgres://USER@HOST/DATABASE, sqlite:FILE or cassandra://HOST/KEYSPACE"
+
+func migrateCommand(a *app) *cobra.Command {
+	var schema string
+	cmd := command("migrate URL", "Create or upgrade the tables of a database", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		ctx, cancel := context.WithTimeout(ctx, a.timeout)
+		defer cancel()
+		if err := migrate(ctx, args[0], schema); err != nil {
+			return err
+		}
+		return a.done("the schema is up to date")
+	})
+	cmd.Long = cmd.Short + ". It needs no running node and is safe to repeat.\n\nURL is " + databaseURLs + ".\nPGPASSWORD keeps a PostgreSQL password off the command line."
+	cmd.Flags().StringVar(&schema, "schema", "", "PostgreSQL schema `name` (default troupe)")
+	return cmd
+}
+
+func migrate(ctx context.Context, url, schema string) (err error) {
+	var db io.Closer
+	switch kind, rest, _ := strings.Cut(url, ":"); {
+	case (kind == "postgres" || kind == "postgresql") && strings.HasPrefix(rest, "//"):
+		return postgres.Migrate(ctx, postgres.Config{URL: url, Schema: schema})
+	case schema != "":
+		return fail(exitUsage, "--schema needs a postgres:// URL")
+	case kind == "sqlite" && rest != "" && !strings.HasPrefix(rest, "//"):
+		db, err = sqlite.Open(ctx, sqlite.Config{Path: rest})
+	case kind == "cassandra":
+		db, err = cassandra.Open(ctx, cassandra.Config{URL: url})
+	default:
+		return fail(exitUsage, "unknown database: use %s", databaseURLs)
+	}
+	if err != nil {
+		return err
+	}
+	return db.Close()
+}

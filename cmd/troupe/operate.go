@@ -1,0 +1,152 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/troupe-go/troupe/manage"
+)
+
+type memberOperation struct {
+	name, short, warning, result string
+	// reached reports whether the operation is complete. If nil, it is once the member is removed.
+	reached func(manage.NodeOverview) bool
+}
+
+var memberOperations = []memberOperation{
+	{name: "drain", short: "Move all shards off a member", result: "is drained", reached: func(n manage.NodeOverview) bool {
+		return shardsKnown(n) && len(placements(n)) == 0
+	}},
+	{name: "resume", short: "Let a drained member host shards again", result: "accepts shards", reached: func(n manage.NodeOverview) bool { return !n.Drained }},
+	{name: "leave", short: "Remove a member gracefully", warning: "The node will hand off its shards and stop."},
+	{name: "down", short: "Remove a member without a handoff", warning: "The node's in-memory state and messages will be lost. If it is unreachable, stop its process first."},
+}
+
+func findMember(ctx context.Context, a *app, name string) (manage.Overview, manage.NodeOverview, error) {
+	o, err := a.overview(ctx)
+	if err != nil {
+		return o, manage.NodeOverview{}, err
+	}
+	for _, n := range o.Nodes {
+		if qualified := o.Cluster + "@" + n.Address; name == n.Address || name == qualified || strings.HasSuffix(name, "://"+qualified) {
+			return o, n, nil
+		}
+	}
+	return o, manage.NodeOverview{}, fmt.Errorf("unknown member %q: the cluster has %s", name, strings.Join(addresses(o), ", "))
+}
+
+func memberCommand(a *app, op memberOperation) *cobra.Command {
+	return command(op.name+" NODE", op.short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		before, target, err := findMember(ctx, a, args[0])
+		if err != nil {
+			return err
+		}
+		name := before.Cluster + "@" + target.Address
+		if err := a.confirm(ctx, op.name+" "+name, op.warning); err != nil {
+			return err
+		}
+		if err := a.authorized(ctx, http.MethodPut, "/cluster/members/"+url.PathEscape(name), url.Values{"operation": {op.name}}, new(message)); err != nil {
+			return err
+		}
+		return await(ctx, a, func(ctx context.Context) (string, bool) {
+			o, err := a.overview(ctx)
+			switch {
+			case err != nil && ctx.Err() == nil && op.reached == nil && target.Address == before.Self:
+				return target.Address + " accepted the request and no longer answers; another node can confirm its removal", true
+			case err != nil:
+				return err.Error(), false
+			}
+			i := slices.IndexFunc(o.Nodes, func(n manage.NodeOverview) bool { return n.Address == target.Address && n.UID == target.UID })
+			switch {
+			case i < 0:
+				return target.Address + " was removed", true
+			case op.reached != nil && op.reached(o.Nodes[i]):
+				return target.Address + " " + op.result, true
+			case !shardsKnown(o.Nodes[i]):
+				return target.Address + " is " + o.Nodes[i].Status, false
+			}
+			return fmt.Sprintf("%s is %s; shards left: %d", target.Address, o.Nodes[i].Status, len(placements(o.Nodes[i]))), false
+		})
+	}, a.nodeNames)
+}
+
+func moveCommand(a *app) *cobra.Command {
+	var release bool
+	check := func(cmd *cobra.Command, args []string) error {
+		if release {
+			return cobra.ExactArgs(2)(cmd, args)
+		}
+		return cobra.ExactArgs(3)(cmd, args)
+	}
+	cmd := command("move TYPE SHARD {NODE | --release}", "Move a shard to a member and pin it there", check, func(ctx context.Context, args []string) error {
+		path, name := "/cluster/shards/"+url.PathEscape(args[0])+"/"+url.PathEscape(args[1]), "shard "+args[1]+" of "+args[0]
+		if release {
+			return change(ctx, a, path, "release")
+		}
+		before, to, err := findMember(ctx, a, args[2])
+		if err != nil {
+			return err
+		}
+		if err := a.authorized(ctx, http.MethodPut, path, url.Values{"operation": {"move"}, "to": {to.Address}}, new(message)); err != nil {
+			return err
+		}
+		isShard := func(s placedShard) bool { return s.Type == args[0] && s.Shard == args[1] }
+		if !slices.ContainsFunc(placements(before.Nodes...), isShard) {
+			return a.done(name + " is pinned to " + to.Address + "; it has no known host, and starts there when a message needs it")
+		}
+		return await(ctx, a, func(ctx context.Context) (string, bool) {
+			o, err := a.overview(ctx)
+			if err != nil {
+				return err.Error(), false
+			}
+			for _, s := range placements(o.Nodes...) {
+				if isShard(s) {
+					return name + " is on " + s.Node, s.Node == to.Address
+				}
+			}
+			return name + " has no host yet", false
+		})
+	}, a.typeNames, nil, a.nodeNames)
+	cmd.Flags().BoolVar(&release, "release", false, "unpin the shard and let the cluster place it")
+	return cmd
+}
+
+// change requests an operation and prints the response.
+func change(ctx context.Context, a *app, path, operation string) error {
+	var m message
+	if err := a.authorized(ctx, http.MethodPut, path, url.Values{"operation": {operation}}, &m); err != nil {
+		return err
+	}
+	return a.done(m.Message)
+}
+
+// await polls until an operation is done, and prints each new state as progress.
+func await(ctx context.Context, a *app, poll func(context.Context) (state string, done bool)) error {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	for previous := ""; ctx.Err() == nil; sleep(ctx, 500*time.Millisecond) {
+		state, done := poll(ctx)
+		if done {
+			return a.done(state)
+		}
+		if state != previous && ctx.Err() == nil {
+			a.note("%s", state)
+		}
+		previous = state
+	}
+	return fmt.Errorf(`stopped waiting, but the operation continues (see "troupe why"): %w`, ctx.Err())
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

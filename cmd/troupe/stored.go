@@ -1,0 +1,127 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/manage"
+)
+
+func journalCommand(a *app) *cobra.Command {
+	type line struct {
+		Kind string `json:"kind"`
+		manage.JournalRecord
+	}
+	var after int64
+	cmd := command("journal TYPE ID", "Print an entity's stored state and events as JSON lines", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+		for {
+			var page manage.Journal
+			query := url.Values{"type": {args[0]}, "id": {args[1]}, "after": {fmt.Sprint(after)}, "limit": {"1000"}}
+			err := a.authorized(ctx, http.MethodGet, "/journal?"+query.Encode(), nil, &page)
+			if err == nil && page.Snapshot != nil {
+				err = a.printJSON(line{"snapshot", *page.Snapshot})
+			}
+			for i := 0; err == nil && i < len(page.Events); i++ {
+				err = a.printJSON(line{"event", page.Events[i]})
+			}
+			if err != nil || page.Next <= after {
+				return err
+			}
+			after = page.Next
+		}
+	}, a.typeNames)
+	cmd.Flags().Int64Var(&after, "after", 0, "print only events after this sequence `number`")
+	return cmd
+}
+
+func deadLettersCommand(a *app) *cobra.Command {
+	var after int64
+	var limit uint
+	cmd := command("dead-letters", "List durable messages that could not be handled", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+		var letters []deliver.DeadLetter
+		for uint(len(letters)) <= limit {
+			var page manage.DeadLetters
+			if err := a.authorized(ctx, http.MethodGet, fmt.Sprint("/dead-letters?after=", after), nil, &page); err != nil {
+				return err
+			}
+			if page.Next <= after {
+				break
+			}
+			letters, after = append(letters, page.Letters...), page.Next
+		}
+		if uint(len(letters)) > limit {
+			a.note("there are more: continue with --after %d", letters[limit].ID-1)
+			letters = letters[:limit]
+		}
+		return table(&a.terminal, letters, "ID TYPE ENTITY SENT ATTEMPTS ERROR", func(d deliver.DeadLetter) []any {
+			summary, _, _ := strings.Cut(d.Error, "\n")
+			return []any{d.ID, d.Type, d.Entity, d.Sent.Local().Format(time.DateTime), d.Attempts, summary}
+		})
+	})
+	cmd.Flags().Int64Var(&after, "after", 0, "list those after this `ID`")
+	cmd.Flags().UintVar(&limit, "limit", 100, "list at most this many")
+	for _, op := range []struct{ name, short, warning string }{
+		{"retry", "Put a message back in its inbox", ""},
+		{"discard", "Delete a message", "The message will be deleted permanently."},
+	} {
+		cmd.AddCommand(command(op.name+" ID", op.short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+			if _, err := strconv.ParseUint(args[0], 10, 63); err != nil {
+				return fail(exitUsage, `%q is not an ID from "troupe dead-letters"`, args[0])
+			}
+			if err := a.confirm(ctx, op.name+" dead letter "+args[0], op.warning); err != nil {
+				return err
+			}
+			return change(ctx, a, "/dead-letters/"+args[0], op.name)
+		}))
+	}
+	return cmd
+}
+
+func projectionsCommand(a *app) *cobra.Command {
+	cmd := command("projections", "List projections with their lag", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+		var list struct{ Projections []manage.Projection }
+		if err := a.get(ctx, "/projections", &list); err != nil {
+			return err
+		}
+		return table(&a.terminal, list.Projections, "NAME TYPE MODE EVENTS UNREAD LAG FAILURE", func(p manage.Projection) []any {
+			return []any{p.Name, p.Type, p.Mode, p.Events, p.Unread, fmt.Sprintf("%.1fs", p.LagSeconds), p.Failure}
+		})
+	})
+	for _, op := range []struct{ name, short, warning string }{
+		{"pause", "Stop reading events", ""},
+		{"resume", "Continue reading events", ""},
+		{"rebuild", "Reset the read model and replay all events", "The read model will be incomplete until all events are replayed."},
+		{"retire", "Stop a projection and release its retained events", "Events that only this projection retains will be deleted."},
+	} {
+		cmd.AddCommand(command(op.name+" NAME", op.short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+			if err := a.confirm(ctx, op.name+" "+args[0], op.warning); err != nil {
+				return err
+			}
+			var p manage.Projection
+			path := "/projections/" + url.PathEscape(args[0])
+			if err := a.authorized(ctx, http.MethodPut, path, url.Values{"operation": {op.name}}, &p); err != nil {
+				return err
+			}
+			if op.name != "rebuild" || p.Mode != "running" {
+				return a.done(p.Name + " is " + p.Mode)
+			}
+			goal := p.Events // a busy projection may never have zero unread events
+			return await(ctx, a, func(ctx context.Context) (string, bool) {
+				if err := a.get(ctx, path, &p); err != nil {
+					return err.Error(), false
+				}
+				read := p.Events - p.Unread
+				return fmt.Sprintf("%s has read %d of %d events", p.Name, read, p.Events), !p.Resetting && read >= goal
+			})
+		}, a.projectionNames))
+	}
+	return cmd
+}

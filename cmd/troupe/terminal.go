@@ -1,0 +1,103 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"unicode"
+)
+
+// A terminal prints results to stdout, and progress and questions to stderr. It escapes all text.
+type terminal struct {
+	stdin          io.Reader
+	stdout, stderr io.Writer
+	json, yes      bool
+}
+
+// escape replaces characters that control a terminal or reorder text by their JSON escapes.
+func escape(s string) string {
+	var b strings.Builder
+	for _, r := range s {
+		if unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp) {
+			fmt.Fprintf(&b, `\u%04x`, r)
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+func (t *terminal) line(format string, args ...any) {
+	fmt.Fprintln(t.stdout, escape(fmt.Sprintf(format, args...)))
+}
+
+func (t *terminal) note(format string, args ...any) {
+	fmt.Fprintln(t.stderr, escape(fmt.Sprintf(format, args...)))
+}
+
+// printJSON prints v on one line.
+func (t *terminal) printJSON(v any) error {
+	var b strings.Builder
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(v); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(t.stdout, escape(strings.TrimSpace(b.String())))
+	return err
+}
+
+// result prints v with --json, and otherwise text.
+func (t *terminal) result(v any, text string) error {
+	if t.json {
+		return t.printJSON(v)
+	}
+	_, err := fmt.Fprintln(t.stdout, escape(text))
+	return err
+}
+
+func (t *terminal) done(text string) error { return t.result(message{text}, text) }
+
+// table prints rows under the words of header, or as a JSON array.
+func table[T any](t *terminal, rows []T, header string, cells func(T) []any) error {
+	if t.json {
+		return t.printJSON(append([]T{}, rows...))
+	}
+	w := tabwriter.NewWriter(t.stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, strings.ReplaceAll(header, " ", "\t"))
+	for _, row := range rows {
+		var texts []string
+		for _, cell := range cells(row) {
+			texts = append(texts, escape(fmt.Sprint(cell)))
+		}
+		fmt.Fprintln(w, strings.Join(texts, "\t"))
+	}
+	return w.Flush()
+}
+
+// confirm asks before an action that has a warning.
+func (t *terminal) confirm(ctx context.Context, action, warning string) error {
+	if t.yes || warning == "" {
+		return nil
+	}
+	fmt.Fprintf(t.stderr, "%s\nReally %s? [y/N] ", warning, escape(action))
+	answer := make(chan string, 1)
+	go func() {
+		lines := bufio.NewScanner(t.stdin)
+		lines.Scan()
+		answer <- strings.ToLower(strings.TrimSpace(lines.Text()))
+	}()
+	select {
+	case word := <-answer:
+		if word == "y" || word == "yes" {
+			return nil
+		}
+	case <-ctx.Done():
+	}
+	return errors.New("not confirmed, so nothing was changed; scripts can pass --yes")
+}

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/troupe-go/troupe/manage"
+)
+
+// recent is how long "why" shows a warning. It matches the alert TroupeMemberUnreachable.
+const recent = 5 * time.Minute
+
+func whyCommand(a *app) *cobra.Command {
+	check := func(_ *cobra.Command, args []string) error {
+		if len(args) != 0 && len(args) != 2 {
+			return errors.New("give both a type and an ID, or neither")
+		}
+		return nil
+	}
+	return command("why [TYPE ID]", "Explain what the cluster, or one entity, is waiting for", check, func(ctx context.Context, args []string) error {
+		if len(args) == 2 {
+			return explainEntity(ctx, a, args[0], args[1])
+		}
+		return explainCluster(ctx, a)
+	}, a.typeNames)
+}
+
+func explainCluster(ctx context.Context, a *app) error {
+	o, err := a.overview(ctx)
+	if err != nil {
+		return err
+	}
+	warnings, unchecked := []manage.TimelineEntry{}, []string{}
+	for _, e := range o.Timeline {
+		if e.Warning && o.At.Sub(e.At) < recent {
+			warnings = append(warnings, e)
+		}
+	}
+	for _, n := range o.Nodes {
+		if n.Error != "" {
+			unchecked = append(unchecked, n.Address)
+			a.note("%s was not checked: %s", n.Address, n.Error)
+		}
+	}
+	if len(o.Problems) > 0 {
+		err = fail(exitProblem, "problems found: %d", len(o.Problems))
+	}
+	if a.json {
+		return cmp.Or(a.printJSON(map[string]any{"problems": append([]manage.Problem{}, o.Problems...), "recent": warnings, "unchecked": unchecked}), err)
+	}
+	if len(o.Problems) == 0 {
+		a.line("No current problems; %d of %d members reported.", len(o.Nodes)-len(unchecked), len(o.Nodes))
+	}
+	for _, p := range o.Problems {
+		printWait(&a.terminal, p.Wait)
+		a.line("  reported by: %s", strings.Join(p.Nodes, ", "))
+	}
+	if len(warnings) > 0 {
+		a.line("In the last %.0f minutes:", recent.Minutes())
+	}
+	for _, e := range warnings {
+		a.line("  %s", entryText(e))
+	}
+	return err
+}
+
+func explainEntity(ctx context.Context, a *app, typ, id string) (err error) {
+	var why manage.EntityWhy
+	if err := a.get(ctx, "/why?"+url.Values{"type": {typ}, "id": {id}}.Encode(), &why); err != nil {
+		return err
+	}
+	for _, account := range why.Accounts {
+		if len(account.Waits) > 0 || account.Error != "" {
+			err = fail(exitProblem, "%s", cmp.Or(account.Error, "the entity is waiting"))
+		}
+	}
+	if why.Problem != "" {
+		err = fail(exitProblem, "%s", why.Problem)
+	}
+	if a.json {
+		return cmp.Or(a.printJSON(why), err)
+	}
+	a.line("%s %q is in shard %s on %s", why.Type, why.ID, why.Shard, cmp.Or(hostPort(why.Home), "no known node"))
+	for _, account := range why.Accounts {
+		a.line("%s (%s): %s", hostPort(account.Node), account.Part, cmp.Or(account.Error, account.State))
+		for _, w := range account.Waits {
+			printWait(&a.terminal, w)
+		}
+	}
+	return err
+}
+
+func printWait(t *terminal, w manage.Wait) {
+	t.line("%s: %s", w.What, w.Why)
+	if since, err := time.Parse(time.RFC3339, w.Since); err == nil {
+		t.line("  since: %s", since.Local().Format(time.DateTime))
+	}
+	for _, on := range w.On {
+		t.line("  waiting for %s: %s", hostPort(on.Node), on.Why)
+	}
+	if w.Act != "" {
+		t.line("  action: %s", w.Act)
+	}
+}
+
+func hostPort(uri string) string { return uri[strings.LastIndex(uri, "@")+1:] }

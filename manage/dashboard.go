@@ -1,0 +1,50 @@
+package manage
+
+import (
+	"cmp"
+	"embed"
+	"net/http"
+	"path"
+	"strings"
+
+	"github.com/troupe-go/troupe"
+)
+
+//go:embed ui/*.html ui/*.css ui/*.js ui/*.svg
+var assets embed.FS
+
+// assetTypes does not depend on the host's MIME table: browsers refuse a module of the wrong type.
+var assetTypes = map[string]string{".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
+
+// routeDashboard finds the dashboard's files and the routes that it shares with the CLI.
+func routeDashboard(n node, g guard, route string) target {
+	switch node, ok := n.(*troupe.Node); {
+	case !ok:
+	case route == "/cluster/overview":
+		return target{read: gathererOf(node).serve}
+	case route == "/journal":
+		return target{read: journalRoute{node, g}.serve}
+	case route == "/ui":
+		return target{read: func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Location", "ui/") // relative, because a proxy may have stripped a prefix
+			w.WriteHeader(http.StatusFound)
+		}}
+	case strings.HasPrefix(route, "/ui/"):
+		return routeAsset(cmp.Or(strings.TrimPrefix(route, "/ui/"), "index.html"))
+	}
+	return target{}
+}
+
+func routeAsset(name string) target {
+	data, err := assets.ReadFile("ui/" + name)
+	if err != nil {
+		return target{}
+	}
+	return target{read: func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", assetTypes[path.Ext(name)]+"; charset=utf-8")
+		w.Header().Set("Content-Security-Policy", "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		w.Header().Set("Cache-Control", "no-cache")
+		_, _ = w.Write(data) // fails only if the client has gone
+	}}
+}

@@ -1,0 +1,145 @@
+package manage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"math/big"
+	"net/http"
+	"strconv"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/store"
+)
+
+// Journal is the response to GET /journal: a page of an entity's stored data.
+type Journal struct {
+	Head     int64           `json:"head"`               // the highest sequence number
+	Snapshot *JournalRecord  `json:"snapshot,omitempty"` // or stored state; only without ?after=
+	Events   []JournalRecord `json:"events"`
+	Next     int64           `json:"next,omitempty"` // the value of ?after= for the next page
+}
+
+// A JournalRecord is an event or a state. The journal does not name its codec, so Data is set if
+// the payload is valid as either JSON or CBOR, and Raw if it is valid as neither or both.
+type JournalRecord struct {
+	Seq  int64           `json:"seq"`
+	Name string          `json:"name"`
+	Data json.RawMessage `json:"data,omitempty"`
+	Raw  []byte          `json:"raw,omitempty"`
+}
+
+type journalRoute struct {
+	node  *troupe.Node
+	guard guard
+}
+
+func (j journalRoute) serve(w http.ResponseWriter, r *http.Request) {
+	if !j.guard.open() {
+		writeMessage(w, http.StatusForbidden, "Stored data needs a token, and this node has none")
+		return
+	}
+	if !j.guard.admits(w, r) {
+		return
+	}
+	q := r.URL.Query()
+	after, afterErr := strconv.ParseInt(cmp.Or(q.Get("after"), "0"), 10, 64)
+	limit, err := strconv.Atoi(cmp.Or(q.Get("limit"), "100"))
+	if afterErr != nil || err != nil || after < 0 || limit < 1 || limit > store.MaxPage || q.Get("type") == "" || !q.Has("id") {
+		writeMessage(w, http.StatusBadRequest, "Use ?type=TYPE&id=ID; after must be a sequence number, and limit from 1 to 1000")
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
+	defer cancel()
+	switch doc, err := j.load(ctx, q.Get("type"), store.Query{Entity: store.EntityKey(q.Get("id")), After: after, Limit: limit}); {
+	case errors.Is(err, store.ErrBadArgument):
+		writeMessage(w, http.StatusBadRequest, err.Error())
+	case err != nil:
+		writeMessage(w, http.StatusServiceUnavailable, err.Error())
+	case doc.Head == 0:
+		writeMessage(w, http.StatusNotFound, fmt.Sprintf("Nothing is stored for %.80q of type %.80q", q.Get("id"), q.Get("type")))
+	default:
+		writeJSON(w, http.StatusOK, doc)
+	}
+}
+
+func (j journalRoute) load(ctx context.Context, typ string, q store.Query) (Journal, error) {
+	doc, ring := Journal{Events: []JournalRecord{}}, store.Ring{Cluster: j.node.Name(), Type: typ}
+	db, ok := j.node.Store().(store.Journal)
+	if !ok {
+		return doc, nil
+	}
+	found, err := db.Load(ctx, ring, []store.Query{q})
+	if err != nil {
+		return doc, err
+	}
+	for _, e := range found[0].Events {
+		doc.Events, doc.Next = append(doc.Events, recordOf(e)), e.Seq
+	}
+	if doc.Head = found[0].Head; doc.Next >= doc.Head {
+		doc.Next = 0
+	}
+	if q.After > 0 {
+		return doc, nil
+	}
+	// A query with a snapshot skips the events before it, so this is a second one.
+	found, err = db.Load(ctx, ring, []store.Query{{Entity: q.Entity, Limit: 1, Snapshot: true}})
+	if err == nil && found[0].Snapshot.Seq > 0 {
+		doc.Snapshot = new(recordOf(found[0].Snapshot.Record))
+	}
+	return doc, err
+}
+
+func recordOf(r store.Record) JournalRecord {
+	doc := JournalRecord{Seq: r.Seq, Name: r.Name}
+	var value any
+	switch isJSON, isCBOR := json.Valid(r.Data), cbor.Unmarshal(r.Data, &value) == nil; {
+	case isJSON && !isCBOR:
+		doc.Data = r.Data
+	case isCBOR && !isJSON:
+		var b bytes.Buffer
+		enc := json.NewEncoder(&b)
+		enc.SetEscapeHTML(false)
+		if enc.Encode(jsonValue(value)) == nil {
+			doc.Data = bytes.TrimSpace(b.Bytes())
+		}
+	}
+	if doc.Data == nil {
+		doc.Raw = r.Data
+	}
+	return doc
+}
+
+// jsonValue converts the parts of a decoded CBOR value that JSON lacks.
+func jsonValue(v any) any {
+	switch v := v.(type) {
+	case map[any]any:
+		object := make(map[string]any, len(v))
+		for key, value := range v {
+			if raw, ok := key.(cbor.ByteString); ok {
+				key = fmt.Sprintf("%x", string(raw))
+			}
+			object[fmt.Sprint(key)] = jsonValue(value)
+		}
+		return object
+	case []any:
+		for i := range v {
+			v[i] = jsonValue(v[i])
+		}
+	case cbor.Tag:
+		return map[string]any{"tag": v.Number, "value": jsonValue(v.Content)}
+	case big.Int:
+		return &v
+	case float64:
+		if math.IsNaN(v) || math.IsInf(v, 0) {
+			return fmt.Sprint(v)
+		}
+	}
+	return v
+}

@@ -1,0 +1,205 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/shard"
+)
+
+// Overview is the response to GET /cluster/overview: the whole cluster, as gathered by one node.
+// Nodes are named host:port, and empty lists are omitted.
+type Overview struct {
+	Cluster     string            `json:"cluster"`
+	Self        string            `json:"self"`
+	At          time.Time         `json:"at"`
+	Nodes       []NodeOverview    `json:"nodes,omitempty"`
+	Problems    []Problem         `json:"problems,omitempty"`
+	Timeline    []TimelineEntry   `json:"timeline,omitempty"` // oldest first
+	Inbox       []deliver.Backlog `json:"inbox,omitempty"`
+	Projections []Projection      `json:"projections,omitempty"`
+	Buckets     []float64         `json:"bucketSeconds"` // upper bounds; histograms have one more count
+}
+
+// NodeOverview describes one member.
+type NodeOverview struct {
+	Address   string         `json:"address"`
+	UID       int64          `json:"uid,string"`
+	Status    string         `json:"status"`
+	Roles     []string       `json:"roles,omitempty"`
+	Leader    bool           `json:"leader"`
+	Reachable bool           `json:"reachable"`
+	Drained   bool           `json:"drained"`
+	At        time.Time      `json:"at,omitzero"`     // of its report, on its own clock
+	Error     string         `json:"error,omitempty"` // why there is no report; Types may still list shards
+	Types     []TypeOverview `json:"types,omitempty"`
+}
+
+// A Problem is an entry of /why, with the nodes that report it.
+type Problem struct {
+	Wait
+	Nodes []string `json:"nodes"`
+}
+
+const (
+	gatherTimeout = 2 * time.Second
+	overviewTTL   = 250 * time.Millisecond
+)
+
+// A gatherer builds overviews. Concurrent requests share one round of reports.
+type gatherer struct {
+	node     *troupe.Node
+	start    sync.Once
+	timeline timeline
+	measure  atomic.Bool
+
+	lock chan struct{} // guards last
+	last Overview
+}
+
+type gathererKey struct{}
+
+// gathererOf returns the node's gatherer. The first call starts answering other nodes.
+func gathererOf(n *troupe.Node) *gatherer {
+	g := n.Component(gathererKey{}, func() any { return &gatherer{node: n, lock: make(chan struct{}, 1)} }).(*gatherer)
+	g.start.Do(func() {
+		n.Events(func(e troupe.Event) { g.timeline.record(n.View(), e) })
+		if err := serveReports(n, &g.timeline); err != nil {
+			n.Log().Warn("this node cannot report to dashboards", "error", err)
+		}
+	})
+	return g
+}
+
+func (g *gatherer) serve(w http.ResponseWriter, r *http.Request) {
+	if isDone(g.node.Done()) {
+		writeMessage(w, http.StatusServiceUnavailable, "This node has stopped: "+cmp.Or(g.node.Err(), errors.New("it left the cluster")).Error())
+		return
+	}
+	if r.URL.Query().Get("measure") == "true" {
+		g.measure.Store(true)
+	}
+	select {
+	case g.lock <- struct{}{}:
+	case <-r.Context().Done():
+		return
+	}
+	if time.Since(g.last.At) >= overviewTTL {
+		g.last = g.gather(context.WithoutCancel(r.Context()))
+	}
+	doc := g.last
+	<-g.lock
+	writeJSON(w, http.StatusOK, doc)
+}
+
+func (g *gatherer) gather(ctx context.Context) Overview {
+	view := g.node.View()
+	members := view.Members
+	if _, joined := view.SelfMember(); !joined {
+		members = append(slices.Clone(members), troupe.Member{ID: view.Self})
+	}
+	reports := make([]report, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		if m.ID != view.Self && !view.Reachable(m.ID) {
+			reports[i].err = errors.New("unreachable")
+			continue
+		}
+		wg.Go(func() { reports[i] = askReport(ctx, g.node, m.ID, reportRequest{Measure: g.measure.Load()}) })
+	}
+	wg.Wait()
+	g.addShardStats(ctx, members, reports)
+	doc := Overview{Cluster: g.node.Name(), Self: view.Self.Address.String(), At: time.Now()}
+	doc.Timeline, _ = g.timeline.read()
+	for _, bound := range observe.Bounds {
+		doc.Buckets = append(doc.Buckets, bound.Seconds())
+	}
+	for i, m := range members {
+		doc.add(view, m, reports[i])
+	}
+	slices.SortStableFunc(doc.Timeline, func(a, b TimelineEntry) int { return a.At.Compare(b.At) })
+	doc.Timeline = last(doc.Timeline, maxTimeline)
+	return doc
+}
+
+// addShardStats fills in the shards of members that serve no reports, by asking their regions.
+func (g *gatherer) addShardStats(ctx context.Context, members []troupe.Member, reports []report) {
+	missing := map[troupe.ID]*report{}
+	for i, m := range members {
+		if errors.Is(reports[i].err, errNoReporter) {
+			missing[m.ID] = &reports[i]
+		}
+	}
+	if len(missing) == 0 {
+		return
+	}
+	regions := shard.Regions(g.node)
+	stats := make([]shard.ClusterStats, len(regions))
+	var wg sync.WaitGroup
+	for i, region := range regions {
+		wg.Go(func() { stats[i] = region.ClusterStats(ctx) })
+	}
+	wg.Wait()
+	for i, region := range regions {
+		for _, s := range stats[i].Regions {
+			if r := missing[s.Node]; r != nil {
+				r.Types = append(r.Types, TypeOverview{Name: region.TypeName(), Shards: shardsOf(s.Shards)})
+			}
+		}
+	}
+}
+
+// add merges a member's report.
+func (o *Overview) add(view *troupe.View, m troupe.Member, r report) {
+	n := NodeOverview{
+		Address: m.Address.String(), UID: m.UID, Status: "NotJoined", Roles: m.Roles, Leader: m.ID == view.Leader,
+		Reachable: m.ID == view.Self || view.Reachable(m.ID), Drained: r.Drained, At: r.At, Types: r.Types,
+	}
+	if m.Status != 0 {
+		n.Status = m.Status.String()
+	}
+	if r.err != nil {
+		n.Error = r.err.Error()
+	}
+	if r.err != nil && !errors.Is(r.err, errNoReporter) && m.Status != troupe.Exiting {
+		o.addProblem(o.Self, Wait{
+			What: "member", Why: n.Address + " does not answer: " + n.Error, On: []Holdup{}, Act: "check its process and the network",
+		})
+	}
+	for _, w := range r.Waits {
+		o.addProblem(n.Address, w)
+	}
+	o.Nodes = append(o.Nodes, n)
+	o.Timeline = append(o.Timeline, r.Decisions...)
+	o.Inbox = union(o.Inbox, r.Inbox, func(b deliver.Backlog) string { return b.Type })
+	o.Projections = union(o.Projections, r.Projections, func(p Projection) string { return p.Name })
+}
+
+func (o *Overview) addProblem(node string, w Wait) {
+	for i, p := range o.Problems {
+		if p.What == w.What && p.Why == w.Why && slices.Equal(p.On, w.On) {
+			o.Problems[i].Nodes = append(p.Nodes, node)
+			return
+		}
+	}
+	o.Problems = append(o.Problems, Problem{w, []string{node}})
+}
+
+// union appends the elements of more whose keys are not in list.
+func union[T any](list, more []T, key func(T) string) []T {
+	for _, x := range more {
+		if !slices.ContainsFunc(list, func(y T) bool { return key(x) == key(y) }) {
+			list = append(list, x)
+		}
+	}
+	return list
+}

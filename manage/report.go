@@ -1,0 +1,184 @@
+package manage
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// TypeOverview describes one entity type on one node. Handlers are measured from the first request
+// with ?measure=true, or once metrics are enabled.
+type TypeOverview struct {
+	Name    string       `json:"name"`
+	Shards  []Shard      `json:"shards"`
+	Queued  int64        `json:"queued"`            // messages in mailboxes
+	Handler []uint64     `json:"handler,omitempty"` // counts for Overview.Buckets
+	Commit  []uint64     `json:"commit,omitempty"`
+	Hot     []HotEntity  `json:"hot,omitempty"`
+	Slow    []SlowEntity `json:"slow,omitempty"`
+}
+
+// HotEntity is an entity's message rate, estimated by sampling.
+type HotEntity struct {
+	ID        string  `json:"id"`
+	PerSecond float64 `json:"perSecond"`
+}
+
+// A report is one node's part of an Overview. It is sent as JSON, so versions may add fields.
+type report struct {
+	At          time.Time
+	Drained     bool
+	Types       []TypeOverview
+	Waits       []Wait
+	Decisions   []TimelineEntry
+	Inbox       []deliver.Backlog
+	Projections []Projection
+
+	err error // of the request
+}
+
+type reportRequest struct {
+	Measure bool
+	Entity  []byte // an ID to list if it is slow, even beyond maxEntities
+	Reply   actor.Reply[[]byte]
+}
+
+func (q reportRequest) WithReply(r actor.Reply[[]byte]) reportRequest { q.Reply = r; return q }
+
+const (
+	reporterName = "troupe.manage"
+	maxEntities  = 8  // hot or slow, for each type and node
+	maxWaits     = 10 // of each kind, for each node
+)
+
+var (
+	reportProtocol = wire.MustProtocol[reportRequest](wire.Request[reportRequest, []byte]("report", reportRequest{}))
+	errNoReporter  = errors.New("it runs an older version or has no management handler")
+)
+
+func askReport(ctx context.Context, n *troupe.Node, at troupe.ID, q reportRequest) (r report) {
+	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
+	defer cancel()
+	data, err := actor.Ask(ctx, troupe.Remote(n, at, reporterName, reportProtocol), q)
+	switch {
+	case err == nil:
+		err = json.Unmarshal(data, &r)
+	case errors.Is(err, troupe.ErrNobody):
+		err = errNoReporter
+	case ctx.Err() != nil:
+		err = fmt.Errorf("timeout after %v", gatherTimeout)
+	}
+	r.err = err
+	return r
+}
+
+func serveReports(n *troupe.Node, t *timeline) error {
+	ref, err := actor.Spawn(n.System(), reporterName, func(*actor.Ctx[reportRequest]) (actor.Behavior[reportRequest], error) {
+		var scanner slowScanner
+		return func(c *actor.Ctx[reportRequest], q reportRequest) error {
+			if q.Measure {
+				n.System().Observe()
+			}
+			r := reportOf(n, scanner.latest(shard.Regions(n)), string(q.Entity))
+			_, r.Decisions = t.read()
+			data, err := json.Marshal(r)
+			if err != nil {
+				return err
+			}
+			_ = q.Reply.Send(c, data) // the asker reports a lost reply
+			return nil
+		}, nil
+	}, actor.Restart(10))
+	if err != nil {
+		return err
+	}
+	return troupe.Serve(n, reporterName, ref, reportProtocol)
+}
+
+func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) report {
+	r := report{Drained: shard.Drained(n), Inbox: deliver.Backlogs(n)}
+	counts := map[string]int{}
+	for _, w := range waitsOf(n, Waits(n)) {
+		if counts[w.What]++; counts[w.What] <= maxWaits {
+			r.Waits = append(r.Waits, w)
+		} else if counts[w.What] == maxWaits+1 {
+			r.Waits = append(r.Waits, Wait{What: w.What, Why: "there are more of this kind", On: []Holdup{}, Act: "read /why on the node"})
+		}
+	}
+	for _, p := range projection.Latest(n) {
+		r.Projections = append(r.Projections, ProjectionOf(p))
+	}
+	r.At = time.Now()
+	for _, region := range shard.Regions(n) {
+		name := region.TypeName()
+		m := observe.Of(n).Meter(name)
+		handler, commit := m.Handler.Read(), m.Commit.Read()
+		t := TypeOverview{
+			Name: name, Shards: shardsOf(region.Hosted()), Queued: m.Queued.Load(),
+			Handler: handler.Counts[:], Commit: commit.Counts[:],
+		}
+		for i, e := range slow[name] {
+			if i < maxEntities || e.ID == entity {
+				t.Slow = append(t.Slow, e)
+			}
+		}
+		for _, rate := range m.Hot.Top(maxEntities) {
+			if home, _ := region.Home(region.ShardOf(rate.ID)); home == n.ID() {
+				t.Hot = append(t.Hot, HotEntity(rate))
+			}
+		}
+		r.Types = append(r.Types, t)
+	}
+	return r
+}
+
+// A slowScanner finds slow entities. A scan visits every entity, so it runs in the background and
+// for at most 2 % of the time.
+type slowScanner struct {
+	running chan slowScan
+	last    slowScan
+}
+
+type slowScan struct {
+	byType  map[string][]SlowEntity
+	expires time.Time
+}
+
+// latest returns a new result if one is due and ready soon, and otherwise the previous one.
+func (s *slowScanner) latest(regions []shard.Region) map[string][]SlowEntity {
+	if time.Now().Before(s.last.expires) {
+		return s.last.byType
+	}
+	if s.running == nil {
+		done := make(chan slowScan, 1)
+		s.running = done
+		go func() { done <- scanSlow(regions) }()
+	}
+	select {
+	case s.last = <-s.running:
+		s.running = nil
+	case <-time.After(50 * time.Millisecond):
+	}
+	return s.last.byType
+}
+
+func scanSlow(regions []shard.Region) slowScan {
+	began, byType := time.Now(), map[string][]SlowEntity{}
+	for _, r := range regions {
+		slowest, _ := r.Slow(shard.SlowAfter)
+		for _, e := range slowest {
+			byType[r.TypeName()] = append(byType[r.TypeName()], SlowEntity(e))
+		}
+	}
+	return slowScan{byType, began.Add(50 * time.Since(began))}
+}

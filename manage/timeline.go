@@ -1,0 +1,92 @@
+package manage
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/sbr"
+)
+
+// A TimelineEntry is a membership change or a node's decision.
+type TimelineEntry struct {
+	At      time.Time `json:"at"` // on the clock of the node that recorded it
+	Text    string    `json:"text"`
+	Warning bool      `json:"warning"`
+}
+
+const (
+	maxTimeline  = 200
+	maxDecisions = 10
+)
+
+// A timeline keeps a node's latest events.
+type timeline struct {
+	mu        sync.Mutex
+	changes   []TimelineEntry // which every node sees
+	decisions []TimelineEntry // which only this node knows
+}
+
+func (t *timeline) record(v *troupe.View, e troupe.Event) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if text, warning := describeChange(v, e); text != "" {
+		t.changes = last(append(t.changes, TimelineEntry{time.Now(), text, warning}), maxTimeline)
+	} else if text := describeDecision(e); text != "" {
+		t.decisions = last(append(t.decisions, TimelineEntry{time.Now(), fmt.Sprintf("%s %.1000s", v.Self.Address, text), true}), maxDecisions)
+	}
+}
+
+func (t *timeline) read() (changes, decisions []TimelineEntry) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Clone(t.changes), slices.Clone(t.decisions)
+}
+
+func last[T any](list []T, n int) []T { return list[max(len(list)-n, 0):] }
+
+func describeChange(v *troupe.View, e troupe.Event) (text string, warning bool) {
+	switch e := e.(type) {
+	case troupe.MemberChanged:
+		return fmt.Sprintf("%s is %s", e.Member.Address, e.Member.Status), e.Member.Status == troupe.Down
+	case troupe.MemberRemoved:
+		switch {
+		case e.Previous == troupe.Exiting:
+			return fmt.Sprintf("%s has left", e.Member.Address), false
+		case slices.Contains(v.Evicted, e.Member.ID):
+			return fmt.Sprintf("%s was removed: it stopped answering and was evicted", e.Member.Address), true
+		}
+		return fmt.Sprintf("%s was removed without leaving", e.Member.Address), true
+	case troupe.UnreachableMember:
+		return fmt.Sprintf("%s is unreachable", e.Member.Address), e.Member.Status != troupe.Exiting
+	case troupe.ReachableMember:
+		return fmt.Sprintf("%s is reachable again", e.Member.Address), false
+	case troupe.LeaderChanged:
+		if e.Leader.IsZero() {
+			return "the cluster has no leader", true
+		}
+		return fmt.Sprintf("%s is the leader", e.Leader.Address), false
+	default:
+		return "", false
+	}
+}
+
+func describeDecision(e troupe.Event) string {
+	switch e := e.(type) {
+	case troupe.Downing:
+		if d, ok := e.News.(sbr.Decision); ok {
+			return "ran the split brain resolver: " + d.String()
+		}
+		return ""
+	case troupe.CrashConfirmed:
+		return fmt.Sprintf("confirmed the crash of %s with %d of %d votes", e.Suspect.Address, len(e.By), e.Members)
+	case troupe.Stalled:
+		return fmt.Sprintf("was paused for %v", e.By.Round(time.Millisecond))
+	case troupe.JoinerRefused:
+		return fmt.Sprintf("refused %s: %s", e.Joiner.Address, e.Text)
+	default:
+		return ""
+	}
+}

@@ -1,0 +1,51 @@
+// The management API. The types mirror those of the Go package.
+
+/**
+ * @typedef {{shardId: string, numEntities: number}} Shard
+ * @typedef {{name: string, shards: Shard[], queued: number, handler?: number[], commit?: number[],
+ *   hot?: {id: string, perSecond: number}[],
+ *   slow?: {id: string, messageType?: string, since: string}[]}} EntityType
+ * @typedef {{address: string, uid: string, status: string, roles?: string[], leader: boolean,
+ *   reachable: boolean, drained: boolean, at?: string, error?: string, types?: EntityType[]}} Member
+ * @typedef {{what: string, why: string, since?: string, act?: string,
+ *   on: {node: string, why: string}[], nodes?: string[]}} Wait
+ * @typedef {{at: string, text: string, warning: boolean}} Entry
+ * @typedef {{name: string, mode: string, unread: number, lagSeconds: number,
+ *   failure?: string}} Projection
+ * @typedef {{cluster: string, self: string, at: string, nodes: Member[], problems?: Wait[],
+ *   timeline?: Entry[], inbox?: {pending: number, deadLetters: number}[],
+ *   projections?: Projection[], bucketSeconds: number[]}} Overview
+ * @typedef {{id: number, type: string, entity: string, error: string}} DeadLetter
+ * @typedef {{shardId?: string, home?: string, problem?: string, at: string,
+ *   accounts: {node: string, part: string, state?: string, error?: string, waits: Wait[]}[]}} Why
+ */
+
+/**
+ * Returns the body of a successful response, and throws otherwise.
+ * @param {string} path relative to the base path
+ * @param {RequestInit} [options]
+ */
+export async function request(path, options) {
+  const response = await fetch(`../${path}`, { ...options, signal: AbortSignal.timeout(10_000) });
+  const text = await response.text();
+  if (response.status === 405) throw new Error("This node is read-only: it has no token.");
+  if (!response.ok) throw new Error(messageOf(text) ?? `${response.status} ${text.slice(0, 200)}`);
+  return text;
+}
+
+/** @param {string} body @returns {string | undefined} */
+export function messageOf(body) {
+  return body.startsWith('{"message":') ? JSON.parse(body).message : undefined;
+}
+
+/** @param {unknown} error */
+export const reason = (error) => (error instanceof Error ? error.message : String(error));
+
+/** @returns {Promise<Overview>} */
+export const overview = async () => JSON.parse(await request("cluster/overview?measure=true"));
+
+/** @returns {Promise<DeadLetter[]>} */
+export const deadLetters = async () => JSON.parse(await request("dead-letters?limit=20")).deadLetters;
+
+/** @param {string} type @param {string} id @returns {Promise<Why>} */
+export const why = async (type, id) => JSON.parse(await request(`why?${new URLSearchParams({ type, id })}`));
