@@ -22,6 +22,7 @@ import (
 
 const playUsage = `Usage:
   dadbot [-style states|loop]   play a scripted run with three nodes in this process
+  dadbot demo [-port N]         run three nodes with generated traffic and a dashboard
   dadbot node I [flags]         run one real node, named node-I (I from 0 to 99)
 
 "dadbot node -help" lists the flags of a node.
@@ -46,7 +47,7 @@ func parsePlay(args []string, help io.Writer) (dad.Style, error) {
 		return "", err
 	}
 	if len(rest) > 0 {
-		return "", badUsage("%q is no command%s", rest[0], settings.Suggest(rest[0], []string{"node"}, `use "dadbot" or "dadbot node I"`))
+		return "", badUsage("%q is no command%s", rest[0], settings.Suggest(rest[0], []string{"node", "demo"}, `use "dadbot" or "dadbot node I"`))
 	}
 	return checkStyle(*style)
 }

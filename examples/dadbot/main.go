@@ -3,6 +3,7 @@
 // was said. See package dad for him.
 //
 //	dadbot           plays a scripted run: three nodes in one process
+//	dadbot demo      runs three nodes with generated traffic, for the dashboard
 //	dadbot node I    runs one real node, named node-I
 package main
 
@@ -50,6 +51,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 func dispatch(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	args = helpFlag(args)
+	if len(args) > 0 && args[0] == "demo" {
+		return runDemo(ctx, args[1:], os.Stdin, stdout)
+	}
 	if len(args) > 0 && args[0] == "node" {
 		opts, err := parseNode(args[1:], stdout)
 		if err != nil {

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/troupe-go/troupe/manage"
+)
+
+func TestDemo(t *testing.T) {
+	t.Parallel()
+	d := new(demo)
+	eventually(t, "free ports", func() error { return d.parse([]string{"-port", fmt.Sprint(lastPort.Add(30) - 29)}) })
+	var out strings.Builder
+	dir := t.TempDir()
+	cmd := exec.Command(binary, "demo", "-port", fmt.Sprint(d.port))
+	cmd.Stdout, cmd.Stderr, cmd.Env = &out, &out, append(os.Environ(), "TMPDIR="+dir)
+	in, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		fmt.Fprintln(in, "quit")
+		if err := cmd.Wait(); err != nil || t.Failed() || !strings.Contains(out.String(), "http://"+d.manage(2)+"/ui/") {
+			t.Errorf("the demo ended with %v:\n%s", err, &out)
+		}
+		left, _ := os.ReadDir(dir)
+		if _, _, err := get("http://" + d.manage(0) + "/alive"); err == nil || len(left) > 0 {
+			t.Errorf("a node or the files %v outlived the demo", left)
+		}
+	}()
+	busy := func(nodes int) func() error {
+		return func() error {
+			var o manage.Overview
+			_, body, _ := get("http://" + d.manage(0) + "/cluster/overview")
+			if json.Unmarshal([]byte(body), &o) != nil || len(o.Nodes) != nodes || !strings.Contains(body, `"numEntities":1`) {
+				return fmt.Errorf("the overview is %s", body)
+			}
+			return nil
+		}
+	}
+	eventually(t, "three nodes with traffic", busy(3))
+	fmt.Fprintln(in, "crash 2")
+	eventually(t, "two nodes", busy(2))
+	fmt.Fprintln(in, "restart 2")
+	eventually(t, "three nodes again", busy(3))
+}
