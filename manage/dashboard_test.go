@@ -126,6 +126,10 @@ func TestDashboardInChromium(t *testing.T) {
 	server := httptest.NewServer(mux)
 	defer server.Close()
 	defer p.offline.Store(true)
+
+	p.do(chromedp.Navigate(server.URL + "/large/ops/ui/"))
+	checkLargeCluster(p)
+
 	go func() {
 		for i := 0; t.Context().Err() == nil; i++ {
 			_ = write.Send(t.Context(), first.notes, fmt.Sprint(i%50), "")
@@ -133,10 +137,6 @@ func TestDashboardInChromium(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}()
-
-	p.do(chromedp.Navigate(server.URL + "/large/ops/ui/"))
-	checkLargeCluster(p)
-
 	p.do(chromedp.Navigate(server.URL + "/proxy/ops/ui"))
 	p.await(`all(".node:has(.shard)").length == 3 && all(".node .shard").length == 12`)
 	p.do(chromedp.KeyEvent("/"), chromedp.SetValue(chromedp.CSS("#id"), markup), chromedp.KeyEvent("\r"))
