@@ -112,7 +112,7 @@ type promise[R any] struct {
 	mu       sync.Mutex
 	deadline time.Time // zero for none
 	expiry   expiry
-	hook     func() // run at the end of the ask; nil for none
+	hook     hookList // run at the end of the ask
 }
 
 // The bits of a promise's state.
@@ -177,7 +177,7 @@ func (p *promise[R]) begin(ctx context.Context, timeout time.Duration) (ask uint
 
 // limitLocked applies a timeout, unless the context's deadline is earlier.
 func (p *promise[R]) limitLocked(ask uint64, timeout time.Duration) {
-	deadline := time.Now().Add(timeout)
+	deadline := p.expiry.after(timeout)
 	if p.timed && p.deadline.Before(deadline) {
 		return
 	}
@@ -252,24 +252,22 @@ func (p *promise[R]) end(ask uint64, v R, err error, answered bool) bool {
 	}
 	p.value, p.err, p.answered = v, err, answered
 	p.done <- struct{}{}
-	if hook != nil {
-		hook()
-	}
+	hook.run()
 	return true
 }
 
 // claim gives the right to end the ask to the first who comes.
-func (p *promise[R]) claim(ask uint64) (hook func(), ok bool) {
+func (p *promise[R]) claim(ask uint64) (hook hookList, ok bool) {
 	if p.state.CompareAndSwap(ask|waits, ask) {
-		return nil, true
+		return hook, true
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.state.CompareAndSwap(ask|waits|hooked, ask) {
-		hook, p.hook = p.hook, nil
+		hook, p.hook = p.hook, hookList{}
 		return hook, true
 	}
-	return nil, false
+	return hook, false
 }
 
 // onEnd has f run at the end of the ask.
@@ -286,7 +284,7 @@ func (p *promise[R]) hooks(ask uint64, f func()) bool {
 	if !p.state.CompareAndSwap(ask|waits, ask|waits|hooked) && p.state.Load() != ask|waits|hooked {
 		return false
 	}
-	p.hook = after(p.hook, f)
+	p.hook.add(f)
 	return true
 }
 
@@ -317,3 +315,17 @@ func (p *promise[R]) deadlineOf(ask uint64) (time.Time, bool) {
 }
 
 func (*promise[R]) responder() Responder[R] { return nil }
+
+// A hookList is functions to run in order. Two, as a sharded ask has, need no allocation.
+type hookList struct{ earlier, last func() }
+
+func (h *hookList) add(f func()) { h.earlier, h.last = after(h.earlier, h.last), f }
+
+func (h hookList) run() {
+	if h.earlier != nil {
+		h.earlier()
+	}
+	if h.last != nil {
+		h.last()
+	}
+}

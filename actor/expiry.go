@@ -14,6 +14,15 @@ type expiry struct {
 // maxExpiry bounds how long a timer keeps an unused promise alive.
 const maxExpiry = 10 * time.Second
 
+// after returns the time d from now. While the timer is set, it reads only the monotonic clock,
+// which takes half as long as time.Now.
+func (e *expiry) after(d time.Duration) time.Time {
+	if e.at.IsZero() || d > time.Hour { // the sum below must not overflow
+		return time.Now().Add(d)
+	}
+	return e.at.Add(time.Since(e.at) + d)
+}
+
 // covers reports whether the timer fires by the deadline.
 func (e *expiry) covers(deadline time.Time) bool { return !e.at.IsZero() && !deadline.Before(e.at) }
 

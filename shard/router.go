@@ -121,13 +121,12 @@ func (r *router[M]) Deliver(ctx context.Context, id string, m M) error {
 		}
 		metadata = newTag(sending.metadata)
 	}
-	size := 0
-	if t := typeOf(m); !r.small.has(t) {
-		sizer, err := r.check(t, m)
-		if err != nil {
+	t := typeOf(m)
+	small := r.small.has(t)
+	if !small && !r.known.has(t) {
+		if err := r.check(t, m); err != nil {
 			return r.refuse(id, err)
 		}
-		size = layout.Size(sizer, m, r.maxMessage)
 	}
 	if r.roundtrip {
 		var err error
@@ -135,7 +134,7 @@ func (r *router[M]) Deliver(ctx context.Context, id string, m M) error {
 			return r.refuse(id, err)
 		}
 	}
-	if e, cell := r.mailbox(id); cell != nil && size < largeMessage && metadata == nil {
+	if e, cell := r.mailbox(id); cell != nil && metadata == nil && (small || r.sizeOf(m) < largeMessage) {
 		e.uses.Count()
 		err := cell.Deliver(ctx, id, m)
 		if err == nil {
@@ -153,16 +152,20 @@ func (r *router[M]) Deliver(ctx context.Context, id string, m M) error {
 	if err != nil {
 		return r.refuse(id, err)
 	}
-	return s.tell(ctx, message[M]{id: id, m: m, size: size, tag: metadata})
+	p, rt := message[M]{id: id, m: m, tag: metadata}, s.direct.Load()
+	if rt != nil && rt.host == nil {
+		return s.tellRemote(ctx, rt, p) // which learns the size by encoding
+	}
+	if !small {
+		p.size = r.sizeOf(m)
+	}
+	return s.tell(ctx, rt, p)
 }
 
-// check verifies that the protocol names t, the type of m, and returns its sizer.
-func (r *router[M]) check(t *byte, m M) (*layout.Sizer, error) {
-	if r.known.has(t) {
-		return layout.SizerOf(reflect.TypeOf(m)), nil
-	}
+// check verifies that the protocol names t, the type of m, and remembers it.
+func (r *router[M]) check(t *byte, m M) error {
 	if err := r.typ.Protocol.Check(m); err != nil {
-		return nil, err
+		return err
 	}
 	sizer := layout.SizerOf(reflect.TypeOf(m))
 	if size, ok := sizer.Constant(); ok && size < largeMessage {
@@ -170,7 +173,7 @@ func (r *router[M]) check(t *byte, m M) (*layout.Sizer, error) {
 	} else {
 		r.known.add(t)
 	}
-	return sizer, nil
+	return nil
 }
 
 // sizeOf estimates the size of a message without encoding it.

@@ -71,16 +71,13 @@ type notice struct {
 	epoch protocol.Epoch
 }
 
-// tell takes a sender's message that found no direct route. nil means accepted.
-func (s *slot[M]) tell(ctx context.Context, p message[M]) error {
-	switch rt := s.direct.Load(); {
-	case rt == nil, rt.host != nil && p.size+len(p.id) > s.r.maxMessage/16:
+// tell takes a sender's message whose route rt is local or nil. A nil error means accepted.
+func (s *slot[M]) tell(ctx context.Context, rt *route[M], p message[M]) error {
+	if rt == nil || p.size+len(p.id) > s.r.maxMessage/16 {
 		// It will be buffered or is very large, so encode and check it now, outside the lock.
 		if err := s.r.encode(&p); err != nil {
 			return s.r.refuse(p.id, err)
 		}
-	case rt.host == nil:
-		return s.tellRemote(ctx, rt, p)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -30,7 +30,7 @@ type unacked[M any] struct {
 // asks reports whether a kept message is an ask of this node, also one that others have passed
 // back to it: the owner confirms that, too, only by its answer.
 func (s *slot[M]) asks(l *unacked[M]) bool {
-	if l.frame[0] != envelope.Relayed {
+	if l.correlation == 0 || l.frame[0] != envelope.Relayed {
 		return l.correlation != 0
 	}
 	e, _, _ := envelope.Parse(l.frame)

@@ -2,9 +2,9 @@ package wire
 
 import (
 	"bytes"
-	"cmp"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"unsafe"
 )
@@ -138,7 +138,12 @@ func appendTextMap(dst []byte, m map[string]string) []byte {
 	for key, value := range m {
 		entries = append(entries, [2]string{key, value})
 	}
-	slices.SortFunc(entries, func(a, b [2]string) int { return cmp.Or(len(a[0])-len(b[0]), cmp.Compare(a[0], b[0])) })
+	slices.SortFunc(entries, func(a, b [2]string) int {
+		if d := len(a[0]) - len(b[0]); d != 0 {
+			return d
+		}
+		return strings.Compare(a[0], b[0])
+	})
 	dst = appendHead(dst, cborMap, uint64(len(entries)))
 	for _, e := range entries {
 		dst = appendString(appendString(dst, e[0]), e[1])

@@ -13,6 +13,7 @@ type Value[T any] struct {
 	codec  Codec
 	plan   *plan
 	schema string
+	named  *named
 }
 
 // NewValue checks, as [NewProtocol] does, that the codec encodes all of T. A nil codec means
@@ -30,11 +31,23 @@ func NewValue[T any](name string, c Codec) (*Value[T], error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Value[T]{c, p.only.message, "value" + p.schema[len("tell"):]}, nil
+	return &Value[T]{c, p.only.message, "value" + p.schema[len("tell"):], &p.only.named}, nil
 }
 
 // Append appends the encoding of *x to dst. An error wraps [ErrUnencodable].
 func (v *Value[T]) Append(dst []byte, x *T) ([]byte, error) {
+	if dst != nil {
+		return v.append(dst, x)
+	}
+	// Encoding into a reused buffer makes the result one allocation, not one for each doubling.
+	b := v.named.buffer()
+	defer v.named.keep(b)
+	out, err := v.append((*b)[:0], x)
+	*b = out
+	return append(dst, out...), err
+}
+
+func (v *Value[T]) append(dst []byte, x *T) ([]byte, error) {
 	if out := v.plan.encode(dst, unsafe.Pointer(x)); out != nil {
 		return out, nil
 	}

@@ -126,10 +126,21 @@ func referenced(v reflect.Value, limit, depth int) (size int) {
 		}
 	case reflect.Map:
 		size = v.Len() * int(v.Type().Key().Size()+v.Type().Elem().Size())
+		if v.Type() == reflect.TypeFor[map[string]string]() && v.CanInterface() {
+			return size + textLength(v.Interface().(map[string]string))
+		}
 		for it := v.MapRange(); size < limit && it.Next(); {
 			size += referenced(it.Key(), limit-size, depth) + referenced(it.Value(), limit-size, depth)
 		}
 	default:
 	}
 	return size
+}
+
+// textLength avoids the allocations that reflection makes for each entry.
+func textLength(m map[string]string) (n int) {
+	for key, value := range m {
+		n += len(key) + len(value)
+	}
+	return n
 }

@@ -191,6 +191,11 @@ func (o *Out[P]) cut() {
 // find gives the place of the first message with that number or a higher one.
 func (o *Out[P]) find(n uint64) int {
 	i, j := o.head, len(o.kept)
+	if i < j { // numbers are usually consecutive
+		if ahead := n - o.kept[i].Number; ahead < uint64(j-i) && o.kept[i+int(ahead)].Number == n {
+			return i + int(ahead)
+		}
+	}
 	for i < j {
 		if m := int(uint(i+j) / 2); o.kept[m].Number < n {
 			i = m + 1
