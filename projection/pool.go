@@ -48,7 +48,7 @@ func startPool(p *Projection) (*pool, error) {
 	defer close(joined)
 	entities, err := shard.Join(p.node, shard.Type[signal]{
 		Name: "projection." + p.id.Name, Protocol: protocol, Role: p.config.Role,
-		Always: ids, Shards: len(ids), ShardOf: workerOf,
+		Always: ids, Shards: len(ids), ShardOf: workerOf, FastFailover: true,
 		Start: func(c *actor.Ctx[signal]) (actor.Behavior[signal], error) {
 			<-joined
 			return startWorker(c, p, workers)

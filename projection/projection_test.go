@@ -202,6 +202,22 @@ func TestNoEventIsSkippedUnderFaults(t *testing.T) {
 	})
 }
 
+func TestWorkersLeaveASilentHostWithinFiveSeconds(t *testing.T) {
+	for silent := range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			m := newTally(t)
+			c := start(t, 3, store.NewMemory(), projection.Config{Handler: m.handler()})
+			time.Sleep(time.Minute)
+			c.Partition(silent)
+			c.Kill(silent)
+			began := time.Now()
+			c.App((silent+1)%3).sellIn(t, 50, 1)
+			time.Sleep(5*time.Second - time.Since(began))
+			equal(t, m.events.Load(), 50)
+		})
+	}
+}
+
 func TestFailingEventBlocksOnlyItsShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var fixed atomic.Bool
