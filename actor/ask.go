@@ -68,7 +68,9 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 		if named, ok := any(q).(interface{ MessageName() string }); ok {
 			failed.Request = named.MessageName()
 		}
-		to.explain(failed, Tracker{p, ask}.Stage())
+		if timeout >= 0 { // otherwise it was never sent
+			to.explain(failed, Tracker{p, ask}.Stage())
+		}
 		err = failed
 	}
 	p.recycle()

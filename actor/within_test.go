@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,7 +65,7 @@ func TestAskWithinEndsOnTime(t *testing.T) {
 		if _, err := actor.AskWithin(t.Context(), ref, nap{length: 1}, math.MaxInt64); err != nil {
 			t.Error(err)
 		}
-		if _, err := actor.AskWithin(t.Context(), ref, nap{}, 0); actor.FateOf(err) != actor.NotHandled {
+		if _, err := actor.AskWithin(t.Context(), ref, nap{}, 0); actor.FateOf(err) != actor.NotHandled || strings.Contains(err.Error(), "queued") {
 			t.Errorf("a zero timeout: %v", err)
 		}
 	})

@@ -35,8 +35,9 @@ type app struct {
 // A slowStore takes a millisecond before and after each commit and read, so that they overlap.
 type slowStore struct {
 	*storetest.Faulty
-	queries   atomic.Int64
-	committed atomic.Pointer[func()]
+	queries     atomic.Int64
+	enqueueTime time.Duration
+	committed   atomic.Pointer[func()]
 }
 
 func (s *slowStore) Commit(ctx context.Context, b store.Batch) error {
@@ -46,6 +47,11 @@ func (s *slowStore) Commit(ctx context.Context, b store.Batch) error {
 		defer (*f)()
 	}
 	return s.Faulty.Commit(ctx, b)
+}
+
+func (s *slowStore) Enqueue(ctx context.Context, b store.MessageBatch) error {
+	time.Sleep(s.enqueueTime)
+	return s.Faulty.Enqueue(ctx, b)
 }
 
 func (s *slowStore) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {

@@ -278,3 +278,21 @@ func TestIdleNodeMakesOneQueryASecond(t *testing.T) {
 		a.equal(a.db.queries.Load() <= 61, true)
 	})
 }
+
+func TestClientTimeoutLimitsDurableMessages(t *testing.T) {
+	inBubble(t, func(a *app) {
+		const timeout = 200 * time.Millisecond
+		a.db.enqueueTime = time.Second
+		a.start(1)
+		ctx, client := a.t.Context(), a.App(0).WithTimeout(timeout)
+		for _, send := range []func() error{
+			func() error { return a.add.SendDurable(ctx, client, "a", "x") },
+			func() error { return a.add.SendAt(ctx, client, "a", time.Now(), "x") },
+			func() error { _, err := a.add.CallDurable(ctx, client, "a", "x"); return err },
+		} {
+			began := time.Now()
+			a.is(send(), context.DeadlineExceeded)
+			a.equal(time.Since(began), timeout)
+		}
+	})
+}

@@ -88,11 +88,6 @@ func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) 
 		if err != nil {
 			return nil, err
 		}
-		if c.timeout != 0 {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, c.timeout)
-			defer cancel()
-		}
 		return d.ask(ctx, id)
 	}
 	from, err := c.prepare(ctx, t, &m)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/troupe-go/troupe/deliver"
 )
@@ -18,6 +19,7 @@ type durableMessage struct {
 	from    *call // the sending method, if any
 	message Message
 	options []deliver.Option
+	timeout time.Duration // zero for the default
 }
 
 func newDurableMessage[S any](ctx context.Context, t *Type[S], c *Client[S], m Message, options ...deliver.Option) (d durableMessage, err error) {
@@ -31,13 +33,15 @@ func newDurableMessage[S any](ctx context.Context, t *Type[S], c *Client[S], m M
 		return d, deliver.ErrNoInbox
 	}
 	options, m.Key = append(options, deliver.Key(m.Key)), ""
-	return durableMessage{t.delivery(), c.inbox, d.from, m, options}, nil
+	return durableMessage{t.delivery(), c.inbox, d.from, m, options, c.timeout}, nil
 }
 
 func (d durableMessage) send(ctx context.Context, id string) error {
 	if posted, err := d.from.post(func(tx transaction) error { return d.to.Post(tx, id, d.message, d.options...) }); posted {
 		return err
 	}
+	ctx, cancel := d.limit(ctx)
+	defer cancel()
 	return d.inbox.Send(ctx, id, d.message, d.options...)
 }
 
@@ -45,5 +49,14 @@ func (d durableMessage) ask(ctx context.Context, id string) ([]byte, error) {
 	if d.from != nil && d.from.running() {
 		return nil, errors.New("entity: a method cannot wait for a durable call; use SendDurable, and have the recipient send its result back")
 	}
+	ctx, cancel := d.limit(ctx)
+	defer cancel()
 	return d.inbox.AskEncoded(ctx, id, d.message, d.options...)
+}
+
+func (d durableMessage) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	if d.timeout == 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, d.timeout)
 }
