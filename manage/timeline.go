@@ -15,6 +15,7 @@ type TimelineEntry struct {
 	At      time.Time `json:"at"` // on the clock of the node that recorded it
 	Text    string    `json:"text"`
 	Warning bool      `json:"warning"`
+	Removed string    `json:"removed,omitempty"` // the address of a removed member; with Warning, it did not leave
 }
 
 const (
@@ -33,9 +34,13 @@ func (t *timeline) record(v *troupe.View, e troupe.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if text, warning := describeChange(v, e); text != "" {
-		t.changes = last(append(t.changes, TimelineEntry{time.Now(), text, warning}), maxTimeline)
+		entry := TimelineEntry{At: time.Now(), Text: text, Warning: warning}
+		if removed, ok := e.(troupe.MemberRemoved); ok {
+			entry.Removed = removed.Member.Address.String()
+		}
+		t.changes = last(append(t.changes, entry), maxTimeline)
 	} else if text := describeDecision(e); text != "" {
-		t.decisions = last(append(t.decisions, TimelineEntry{time.Now(), fmt.Sprintf("%s %.1000s", v.Self.Address, text), true}), maxDecisions)
+		t.decisions = last(append(t.decisions, TimelineEntry{At: time.Now(), Text: fmt.Sprintf("%s %.1000s", v.Self.Address, text), Warning: true}), maxDecisions)
 	}
 }
 

@@ -68,7 +68,9 @@ func membersCommand(a *app) *cobra.Command {
 			if n.Leader {
 				notes = append(notes, "leader")
 			}
-			if n.Drained {
+			if n.Drained && len(placements(n)) > 0 {
+				notes = append(notes, "draining")
+			} else if n.Drained {
 				notes = append(notes, "drained")
 			}
 			if n.Error != "" {

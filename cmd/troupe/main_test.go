@@ -140,6 +140,16 @@ func TestDrillStuckHandler(t *testing.T) {
 	})
 }
 
+func TestLeaveFailsIfTheNodeIsDowned(t *testing.T) {
+	withCluster(t, 3, func(c *cluster) {
+		for i := range 30 {
+			c.check(work.Send(c.t.Context(), c.App(0), fmt.Sprint("job-", i), "hang"))
+		}
+		time.Sleep(time.Second)
+		c.want("leave -y "+node2, exitFailure, node2+" was downed")
+	})
+}
+
 func TestDrillDatabaseOutage(t *testing.T) {
 	withCluster(t, 3, func(c *cluster) {
 		c.db.Set(storetest.Hang)

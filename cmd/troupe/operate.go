@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -27,6 +28,25 @@ var memberOperations = []memberOperation{
 	{name: "resume", short: "Let a drained member host shards again", result: "accepts shards", reached: func(n manage.NodeOverview) bool { return !n.Drained }},
 	{name: "leave", short: "Remove a member gracefully", warning: "The node will hand off its shards and stop."},
 	{name: "down", short: "Remove a member without a handoff", warning: "The node's in-memory state and messages will be lost. If it is unreachable, stop its process first."},
+}
+
+// progress describes how far an operation that began at the given time has come.
+func (op memberOperation) progress(target manage.NodeOverview, began time.Time, o manage.Overview) (string, progress) {
+	i := slices.IndexFunc(o.Nodes, func(n manage.NodeOverview) bool { return n.Address == target.Address && n.UID == target.UID })
+	downed := i >= 0 && o.Nodes[i].Status == "Down" || slices.ContainsFunc(o.Timeline, func(e manage.TimelineEntry) bool {
+		return e.Removed == target.Address && e.Warning && e.At.After(began)
+	})
+	switch {
+	case downed && op.name != "down":
+		return target.Address + " was downed; shards that it did not hand off recover as after a crash", failed
+	case i < 0:
+		return target.Address + " was removed", succeeded
+	case op.reached != nil && op.reached(o.Nodes[i]):
+		return target.Address + " " + op.result, succeeded
+	case !shardsKnown(o.Nodes[i]):
+		return target.Address + " is " + o.Nodes[i].Status, pending
+	}
+	return fmt.Sprintf("%s is %s; shards left: %d", target.Address, o.Nodes[i].Status, len(placements(o.Nodes[i]))), pending
 }
 
 func findMember(ctx context.Context, a *app, name string) (manage.Overview, manage.NodeOverview, error) {
@@ -55,24 +75,15 @@ func memberCommand(a *app, op memberOperation) *cobra.Command {
 		if err := a.authorized(ctx, http.MethodPut, "/cluster/members/"+url.PathEscape(name), url.Values{"operation": {op.name}}, new(message)); err != nil {
 			return err
 		}
-		return await(ctx, a, func(ctx context.Context) (string, bool) {
+		return await(ctx, a, func(ctx context.Context) (string, progress) {
 			o, err := a.overview(ctx)
 			switch {
 			case err != nil && ctx.Err() == nil && op.reached == nil && target.Address == before.Self:
-				return target.Address + " accepted the request and no longer answers; another node can confirm its removal", true
+				return target.Address + " accepted the request and no longer answers; another node can confirm its removal", succeeded
 			case err != nil:
-				return err.Error(), false
+				return err.Error(), pending
 			}
-			i := slices.IndexFunc(o.Nodes, func(n manage.NodeOverview) bool { return n.Address == target.Address && n.UID == target.UID })
-			switch {
-			case i < 0:
-				return target.Address + " was removed", true
-			case op.reached != nil && op.reached(o.Nodes[i]):
-				return target.Address + " " + op.result, true
-			case !shardsKnown(o.Nodes[i]):
-				return target.Address + " is " + o.Nodes[i].Status, false
-			}
-			return fmt.Sprintf("%s is %s; shards left: %d", target.Address, o.Nodes[i].Status, len(placements(o.Nodes[i]))), false
+			return op.progress(target, before.At, o)
 		})
 	}, a.nodeNames)
 }
@@ -101,17 +112,19 @@ func moveCommand(a *app) *cobra.Command {
 		if !slices.ContainsFunc(placements(before.Nodes...), isShard) {
 			return a.done(name + " is pinned to " + to.Address + "; it has no known host, and starts there when a message needs it")
 		}
-		return await(ctx, a, func(ctx context.Context) (string, bool) {
+		return await(ctx, a, func(ctx context.Context) (string, progress) {
 			o, err := a.overview(ctx)
 			if err != nil {
-				return err.Error(), false
+				return err.Error(), pending
 			}
 			for _, s := range placements(o.Nodes...) {
-				if isShard(s) {
-					return name + " is on " + s.Node, s.Node == to.Address
+				if isShard(s) && s.Node == to.Address {
+					return name + " is on " + s.Node, succeeded
+				} else if isShard(s) {
+					return name + " is on " + s.Node, pending
 				}
 			}
-			return name + " has no host yet", false
+			return name + " has no host yet", pending
 		})
 	}, a.typeNames, nil, a.nodeNames)
 	cmd.Flags().BoolVar(&release, "release", false, "unpin the shard and let the cluster place it")
@@ -127,16 +140,26 @@ func change(ctx context.Context, a *app, path, operation string) error {
 	return a.done(m.Message)
 }
 
+type progress int
+
+const (
+	pending progress = iota
+	succeeded
+	failed
+)
+
 // await polls until an operation is done, and prints each new state as progress.
-func await(ctx context.Context, a *app, poll func(context.Context) (state string, done bool)) error {
+func await(ctx context.Context, a *app, poll func(context.Context) (string, progress)) error {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	for previous := ""; ctx.Err() == nil; sleep(ctx, 500*time.Millisecond) {
-		state, done := poll(ctx)
-		if done {
+		state, p := poll(ctx)
+		switch {
+		case p == succeeded:
 			return a.done(state)
-		}
-		if state != previous && ctx.Err() == nil {
+		case p == failed:
+			return errors.New(state)
+		case state != previous && ctx.Err() == nil:
 			a.note("%s", state)
 		}
 		previous = state

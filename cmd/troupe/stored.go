@@ -114,12 +114,16 @@ func projectionsCommand(a *app) *cobra.Command {
 				return a.done(p.Name + " is " + p.Mode)
 			}
 			goal := p.Events // a busy projection may never have zero unread events
-			return await(ctx, a, func(ctx context.Context) (string, bool) {
+			return await(ctx, a, func(ctx context.Context) (string, progress) {
 				if err := a.get(ctx, path, &p); err != nil {
-					return err.Error(), false
+					return err.Error(), pending
 				}
 				read := p.Events - p.Unread
-				return fmt.Sprintf("%s has read %d of %d events", p.Name, read, p.Events), !p.Resetting && read >= goal
+				state := fmt.Sprintf("%s has read %d of %d events", p.Name, read, p.Events)
+				if p.Resetting || read < goal {
+					return state, pending
+				}
+				return state, succeeded
 			})
 		}, a.projectionNames))
 	}
