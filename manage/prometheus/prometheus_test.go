@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/manage/prometheus"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
+	"github.com/troupe-go/troupe/topic"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -74,7 +75,10 @@ func promtool(t *testing.T, input string, args ...string) {
 func TestValues(t *testing.T) {
 	var text string
 	synctest.Test(t, func(t *testing.T) {
-		n := newCluster(t, 1).App(0)
+		c := newCluster(t, 1)
+		n := c.App(0)
+		prices, _ := topic.Open[int](c.Node(0), "prices")
+		_ = prices.Publish(1)
 		for _, d := range []time.Duration{2 * time.Millisecond, -1, time.Second, time.Hour, 0} {
 			_ = run.Send(t.Context(), n.jobs, "secret-id", d)
 			time.Sleep(10 * time.Second)
@@ -84,6 +88,7 @@ func TestValues(t *testing.T) {
 		text = n.scrape(t)
 	})
 	for _, want := range []string{
+		`drops_total{layer="topic",reason="no_subscribers",type=""} 1`,
 		`members{status="Up"} 1`, `shards{type="job"} 1`, `entities{type="job"} 1`, `mailbox_messages{type="job"} 2`,
 		`handler_duration_seconds_bucket{type="job",le="0.0025"} 2`, `handler_duration_seconds_count{type="job"} 3`,
 		`handler_failures_total{type="job"} 1`, `commit_duration_seconds_count{type="job"} 2`, `inbox_oldest_age_seconds{type="job"} 20`,

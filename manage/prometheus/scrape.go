@@ -10,8 +10,10 @@ import (
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/topic"
 )
 
 // A scrape reads one node once.
@@ -85,6 +87,8 @@ func (s scrape) drops() {
 	emitDrops(s, "node", "", s.node.Drops())
 	emitDrops(s, "link", "", s.node.Links().Dropped)
 	emitDrops(s, "inbox", "", deliver.Drops(s.node))
+	emitDrops(s, "replica", "", replica.StatsOf(s.node).Drops)
+	emitDrops(s, "topic", "", topic.Drops(s.node))
 	for reason, n := range s.node.System().DeadLetters() {
 		emit(s, "undelivered_messages_total", n, string(reason))
 	}
