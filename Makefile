@@ -102,7 +102,7 @@ kills: ## kill KILLS (10) busy nodes of DadBot, and say how soon others answer
 	$(GO) test ./examples/dadbot -run TestCrashIsRecoveredFrom -kills $(KILLS) -timeout 30m -v | grep -v '^=== '
 
 .PHONY: typecheck
-typecheck: ## check the types of the dashboard's JavaScript (needs npm)
+typecheck: ## check the types of the pages' JavaScript (needs npm)
 	npx --yes --package typescript@$(TSC_VERSION) tsc --project manage/ui
 
 lint: $(LINT) staticcheck typecheck vet ## all linters over all modules
