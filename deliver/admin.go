@@ -83,7 +83,7 @@ func Waits(n *troupe.Node) (waits []troupe.Wait) {
 		if b.DeadLetters > 0 {
 			waits = append(waits, troupe.Wait{
 				What: WaitDeadLetter, Why: fmt.Sprintf("%d durable messages of type %q could not be handled", b.DeadLetters, b.Type),
-				Act: "read the errors at /dead-letters, then retry or discard each message",
+				Act: "read the errors with troupe dead-letters or at /dead-letters, then retry or discard each message",
 			})
 		}
 	}

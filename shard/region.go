@@ -286,7 +286,7 @@ func (w *stuckWatch) run(survey func(over time.Duration) []Slow, entities *atomi
 				waits = append(waits, protocol.Waiting{Shard: e.Shard, Wait: troupe.Wait{
 					What: protocol.WaitHandler, Since: e.Since,
 					Why: fmt.Sprintf("entity %.80q is blocked in %s", e.ID, cmp.Or(e.Message, "Start")),
-					Act: "find the blocking call in a goroutine dump; give it a deadline or move it to Ctx.Go",
+					Act: "find the blocking call in a goroutine dump; give it a deadline or run it outside the handler",
 				}})
 			}
 		}
