@@ -32,7 +32,7 @@ func parse(text string) (schedule.Recurrence, error) {
 	if err != nil {
 		return nil, err
 	}
-	times, err := cron.NewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.DowOrDom).Parse(expression)
+	times, err := cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.DowOrDom).Parse(expression)
 	if err != nil {
 		return nil, err
 	}
