@@ -149,7 +149,7 @@ tools: bin/staticcheck $(LINT) ## build the tools into bin
 vet: ## go vet over all modules
 	$(GO) vet -tags acceptance $(PACKAGES)
 
-vet-cross: UNOPTIMIZED = -gcflags='all=-N -l -dwarf=false'
+vet-cross: UNOPTIMIZED = -gcflags='all=-l -dwarf=false'
 vet-cross: ## go vet of the root module for macOS and Windows
 	GOOS=darwin GOARCH=arm64 $(GO) vet $(UNOPTIMIZED) ./...
 	GOOS=windows GOARCH=amd64 $(GO) vet $(UNOPTIMIZED) ./...
