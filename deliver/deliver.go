@@ -1,7 +1,7 @@
 // Package deliver stores messages and reminders for durable entities. Package entity offers the
 // same through its operations; use deliver with your own message types.
 //
-// Declare a [Type] beside the shard.Type, and [Type.Open] it on every node. The entity must pass
+// Declare a [Type] beside the shard.Type, and [Open] it on every node. The entity must pass
 // each such message to persist.Entity.Handle or persist.Respond, and must not stash it. The commit
 // of its changes also acknowledges the message, so the message takes effect once. If one send
 // returned before another began, the entity handles them in that order.
@@ -114,7 +114,7 @@ type Inbox[M any] struct {
 }
 
 // Open starts to deliver stored messages to the type's entities on this node.
-func (t Type[M]) Open(n *troupe.Node, entities *shard.Entities[M]) (*Inbox[M], error) {
+func Open[M any](n *troupe.Node, t Type[M], entities *shard.Entities[M]) (*Inbox[M], error) {
 	if entities == nil || entities.Region().TypeName() != t.Name {
 		return nil, fmt.Errorf("deliver: type %q needs the result of shard.Join for that name", t.Name)
 	}

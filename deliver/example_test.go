@@ -100,7 +100,7 @@ func ExampleType_Open() {
 		}, err
 	}
 	entities := must(shard.Join(node, shard.Type[Add]{Name: counters.Name, Protocol: counters.Protocol, Start: start}))
-	inbox := must(counters.Open(node, entities))
+	inbox := must(deliver.Open(node, counters, entities))
 
 	fmt.Println(inbox.Send(ctx, "a", Add{N: 2}))
 	fmt.Println(deliver.Ask(ctx, inbox, "a", Add{N: 3}, deliver.Key("k")))

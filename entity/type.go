@@ -104,11 +104,29 @@ func (t *Type[S]) Join(n *troupe.Node, sharding ...Sharding) (*Client[S], error)
 	typ.Backoff = cmp.Or(typ.Backoff, shard.Backoff{Max: 5 * time.Second, Wakes: true})
 	typ.FastFailover = typ.FastFailover || t.durable
 	defer close(h.joined)
-	entities, err := shard.Join(n, typ)
+	entities, err := joinShards(n, typ)
 	if err != nil {
 		return nil, err
 	}
-	return h.publish(&Client[S]{of: t, ref: entities.Ref, region: entities.Region()}, n, shard.LocalOf(entities))
+	return h.publish(&Client[S]{of: t, ref: entities.ref, region: entities.region}, n, entities.local)
+}
+
+type sharded struct {
+	ref    func(id string) actor.Ref[Message]
+	region shard.Region
+	local  deliver.Host[Message]
+}
+
+// joinShards is neither generic nor inlined, so that an application's packages do not each compile
+// their own instance of package shard.
+//
+//go:noinline
+func joinShards(n *troupe.Node, typ Sharding) (sharded, error) {
+	entities, err := shard.Join(n, typ)
+	if err != nil {
+		return sharded{}, err
+	}
+	return sharded{entities.Ref, entities.Region(), shard.LocalOf(entities)}, nil
 }
 
 func (t *Type[S]) delivery() deliver.Type[Message] {

@@ -13,7 +13,7 @@ const maxReplicatedShards = 8192
 
 // replication is a type's replicated data. It is zero unless Type.Replicated is set.
 type replication struct {
-	allocations *replicated.Allocations
+	allocations replicated.Allocations
 	remembered  *replicated.State // nil if the node has a store
 }
 

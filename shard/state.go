@@ -49,13 +49,20 @@ func OwnerOf[M any](c *actor.Ctx[M]) (store.Owner, error) {
 }
 
 func fenceOf[M any](c *actor.Ctx[M]) (*fence.Fence, error) {
-	r, ok := c.Self().Door().(*router[M])
+	// Naming router[M] here would make every calling package compile its own instance of it.
+	r, ok := c.Self().Door().(interface {
+		fenceOf(id string) (*fence.Fence, error)
+	})
 	if !ok {
 		return nil, fmt.Errorf("state of actor %s: %w", c.Name(), ErrNotEntity)
 	}
-	e := r.active.find(c.Name())
+	return r.fenceOf(c.Name())
+}
+
+func (r *router[M]) fenceOf(id string) (*fence.Fence, error) {
+	e := r.active.find(id)
 	if e == nil {
-		return nil, fmt.Errorf("state of %s: %w", r.Describe(c.Name()), ErrNotEntity)
+		return nil, fmt.Errorf("state of %s: %w", r.Describe(id), ErrNotEntity)
 	}
 	if e.host.fence == nil || r.replicas.remembered != nil {
 		return nil, fmt.Errorf("state of %s: %w", r.Describe(e.id), ErrNoStore)

@@ -99,7 +99,7 @@ func (c Config) join(n *troupe.Node, typ shard.Type[dad.Msg]) (dads *shard.Entit
 		}
 	}
 	if dads, err = shard.Join(n, typ); err == nil && c.Durable {
-		inbox, err = messages.Open(n, dads)
+		inbox, err = deliver.Open(n, messages, dads)
 	}
 	return dads, inbox, err
 }

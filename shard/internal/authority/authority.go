@@ -71,7 +71,7 @@ type Config struct {
 	Log      *slog.Logger
 	Warnings *drops.Log
 
-	Allocations *replicated.Allocations // for a coordinator that records them
+	Allocations replicated.Allocations // for a coordinator that records them
 }
 
 // NewCoordinator returns the authority of a type without a ring.

@@ -21,7 +21,7 @@ type coordinatorAuthority struct {
 	store  coordinatorStore
 	log    func(coordinator.Event)
 
-	allocations *replicated.Allocations
+	allocations replicated.Allocations
 }
 
 // raiseWithin bounds one attempt to raise the term, of which there are several in

@@ -76,11 +76,16 @@ const (
 func recorderField(uid int64) string { return "@" + strconv.FormatInt(uid, 36) }
 
 // Allocations is the record of which node hosts each shard.
-type Allocations struct{ key *replica.Key[cells] }
+type Allocations interface {
+	// Record stores a batch. The interface keeps importers from compiling the generic types behind it.
+	Record(context.Context, coordinator.Record) (coordinator.Recorded, error)
+}
+
+type allocations struct{ key *replica.Key[cells] }
 
 // Open registers this node as one that records allocations. Nodes share data only if they have the
 // same data center, type name and layout.
-func Open(n *troupe.Node, typeName, layout string) (*Allocations, *State, error) {
+func Open(n *troupe.Node, typeName, layout string) (Allocations, *State, error) {
 	prefix := store.Key(fmt.Sprintf("troupe.shard/%q/%q/%s/", typeName, n.View().DataCenter, layout), replica.MaxKey/2)
 	key, err := replica.Open[cells](n, prefix+"allocations")
 	if err != nil {
@@ -89,11 +94,11 @@ func Open(n *troupe.Node, typeName, layout string) (*Allocations, *State, error)
 	err = key.Update(context.Background(), replica.Local, func(w *crdt.Writer, m cells) cells {
 		return m.Update(w, recorderField(n.ID().UID), cell{}.Merge)
 	})
-	return &Allocations{key}, &State{n, prefix}, err
+	return &allocations{key}, &State{n, prefix}, err
 }
 
 // Record writes to a majority and then reads from one.
-func (a *Allocations) Record(ctx context.Context, r coordinator.Record) (out coordinator.Recorded, err error) {
+func (a *allocations) Record(ctx context.Context, r coordinator.Record) (out coordinator.Recorded, err error) {
 	if err := a.key.Update(ctx, replica.Majority, func(w *crdt.Writer, m cells) cells { return withRecord(w, m, r) }); err != nil {
 		return out, err
 	}

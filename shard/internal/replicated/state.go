@@ -27,11 +27,11 @@ const epochField = ""
 // MaxValue returns the size limit of an entry.
 func (s *State) MaxValue() int { return min(replica.MaxValue, s.node.MaxPayload()/4) - replica.MaxKey }
 
-func (s *State) index(shard store.Shard) (*replica.Key[cells], error) {
+func openIndex(s *State, shard store.Shard) (*replica.Key[cells], error) {
 	return replica.Open[cells](s.node, s.prefix+shard.ID)
 }
 
-func (s *State) entry(shard store.Shard, key string) (*replica.Key[cell], error) {
+func openEntry(s *State, shard store.Shard, key string) (*replica.Key[cell], error) {
 	return replica.Open[cell](s.node, s.prefix+shard.ID+"/"+key)
 }
 
@@ -52,7 +52,7 @@ func setField(ctx context.Context, index *replica.Key[cells], name string, c cel
 // Claim implements store.State. It rewrites each entry under the new epoch, so that a late write of
 // the previous owner loses.
 func (s *State) Claim(ctx context.Context, t store.Tenure) error {
-	index, err := s.index(t.Shard)
+	index, err := openIndex(s, t.Shard)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (s *State) adopt(ctx context.Context, t store.Tenure, key string) error {
 }
 
 func (s *State) read(ctx context.Context, shard store.Shard, key string, level replica.Level) (store.Entry, error) {
-	k, err := s.entry(shard, key)
+	k, err := openEntry(s, shard, key)
 	if err != nil {
 		return store.Entry{}, err
 	}
@@ -95,7 +95,7 @@ func (s *State) read(ctx context.Context, shard store.Shard, key string, level r
 }
 
 func (s *State) write(ctx context.Context, t store.Tenure, key string, value []byte) (revision store.Revision, err error) {
-	k, err := s.entry(t.Shard, key)
+	k, err := openEntry(s, t.Shard, key)
 	if err != nil {
 		return 0, err
 	}
@@ -110,7 +110,7 @@ func (s *State) write(ctx context.Context, t store.Tenure, key string, value []b
 // Put implements store.State. It checks the epoch before the write, once the entry is in the index,
 // so that a newer owner adopts the entry; and after it, so that a newer owner has read the value.
 func (s *State) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
-	index, err := s.index(t.Shard)
+	index, err := openIndex(s, t.Shard)
 	if err == nil && at == 0 {
 		if err = setField(ctx, index, key, cell{}); err == nil {
 			_, err = admit(ctx, index, t)
@@ -132,7 +132,7 @@ func (s *State) Get(ctx context.Context, shard store.Shard, key string) (store.E
 
 // List implements store.State.
 func (s *State) List(ctx context.Context, shard store.Shard, after string, limit int) (entries []store.Entry, err error) {
-	index, err := s.index(shard)
+	index, err := openIndex(s, shard)
 	if err != nil {
 		return nil, err
 	}
