@@ -18,6 +18,8 @@ func Loop[M any](run func(in *Inbox[M]) error) Start[M] {
 
 // loop is the cell's side of a Loop. While it runs, its goroutine is the cell's runner.
 type loop[M any] struct {
+	observed observation[M] // owned by the Loop function
+
 	run      func(in *Inbox[M]) error
 	wake     chan struct{} // one token: look again
 	patient  bool          // will wait if there is nothing; the loop's own
@@ -40,10 +42,9 @@ func (l *loop[M]) signal() {
 // Inbox is a Loop's mailbox and Ctx. Only the loop's goroutine may use it.
 type Inbox[M any] struct {
 	*Ctx[M]
-	loop     *loop[M]
-	timer    *time.Timer
-	ask      Tracker // of the current message
-	observed observation[M]
+	loop  *loop[M]
+	timer *time.Timer
+	ask   Tracker // of the current message
 }
 
 // Next waits for the next message. The error is ErrStopped when the actor is to stop, after what was queued if it is being drained,
@@ -94,7 +95,7 @@ func (in *Inbox[M]) poll(patient bool) (m M, ok bool, err error) {
 		in.ask.Advance(StageNoReply)
 	}
 	in.ask = Tracker{}
-	in.observed.end(c.sys, nil)
+	in.loop.observed.end(c.sys, nil)
 	c.done()
 	for {
 		switch {
@@ -114,7 +115,7 @@ func (in *Inbox[M]) poll(patient bool) (m M, ok bool, err error) {
 		c.at = s
 		if c.owner != nil {
 			if c.show(s); c.sys.observed.Load() {
-				in.observed.begin(c)
+				in.loop.observed.begin(c)
 			}
 		}
 		return s.m, true, nil
@@ -151,9 +152,9 @@ func (c *Cell[M]) loopOn(l *loop[M]) {
 	defer c.catch()
 	c.busy = true
 	in := &Inbox[M]{Ctx: c.ctx, loop: l}
-	defer in.observed.end(c.sys, errPanicked)
+	defer in.loop.observed.end(c.sys, errPanicked)
 	err := l.run(in)
-	in.observed.end(c.sys, err)
+	in.loop.observed.end(c.sys, err)
 	c.busy = false
 	switch {
 	case c.failed():
