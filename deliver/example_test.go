@@ -83,7 +83,7 @@ type Add struct {
 
 func (m Add) WithReply(r actor.Reply[int]) Add { m.Reply = r; return m }
 
-func ExampleType_Open() {
+func ExampleOpen() {
 	ctx := context.Background()
 	node := must(troupe.Start(ctx, troupe.Config{Store: store.NewMemory(), Log: slog.New(slog.DiscardHandler)}))
 	defer node.Kill()
