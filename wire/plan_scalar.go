@@ -100,7 +100,7 @@ func loadUint(v unsafe.Pointer, size uintptr) uint64 {
 	}
 }
 
-// storeInt tells whether n has room in size bytes.
+// storeInt reports whether n fits in size bytes.
 func storeInt(v unsafe.Pointer, size uintptr, n int64) bool {
 	switch size {
 	case 1:

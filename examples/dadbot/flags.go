@@ -234,7 +234,7 @@ func (f *nodeFlags) seedList() []string {
 	return seeds
 }
 
-// looksUp tells whether the seeds are to be found in DNS or Kubernetes.
+// looksUp reports whether the seeds come from DNS or Kubernetes.
 func (f *nodeFlags) looksUp() bool {
 	kind, _, _ := strings.Cut(f.seeds, ":")
 	return kind == "dns" || kind == "srv" || kind == "k8s"

@@ -99,7 +99,7 @@ func (p *Guard) isCut(now time.Duration) bool {
 	return at != 0 && int64(now) >= at || expiry != 0 && int64(now) >= expiry
 }
 
-// Paused reports whether the node may not act now. It reads the clock anew, so
+// Paused reports whether the node may not act now. It reads the clock on each call, so
 // that it is right on any goroutine of a process that has just woken.
 func (p *Guard) Paused() bool { return p.pausedAt(time.Now()) }
 
