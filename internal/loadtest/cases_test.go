@@ -213,6 +213,7 @@ func TestForwardedAsksAreNotSkipped(t *testing.T) {
 	fromBoth(t, func(t *testing.T, a *app, from, host int) {
 		for _, next := range []string{neighbour, a.elsewhere(host)} {
 			a.tell(from, next, 0, 1, job{Takes: 2 * time.Second})
+			time.Sleep(100 * ms) // messages from different nodes have no order, so let this one start
 			_, err := a.ask(from, busy, job{Forward: next}, time.Second)
 			time.Sleep(3 * time.Second)
 			if got := a.seen(stream{"forwarded", next}); err == nil || len(got) != 1 {
