@@ -191,7 +191,7 @@ func (n *Node) assemble(links transport.Config) {
 	n.lease = sbrlease.New(n.env, s.Name, s.Leases)
 	failover := evict.Config{Cluster: s.Name, Timeout: max(times.AcceptablePause, minFailoverTimeout), Margin: s.Downing.Margin, PauseAt: n.pause.ExpireAt, Offer: n.offer}
 	if _, used := s.Downing.Strategy.(sbr.LeaseMajority); used {
-		n.lease.Watch(n.Paused)
+		n.lease.Watch(s.Downing, n.Paused)
 		if !s.Downing.DryRun {
 			failover.Leases = s.Store
 		}

@@ -11,7 +11,7 @@ const maxAcquireDelay = time.Minute
 
 // LeaseMajority lets a lease decide, which only one side can get: it needs a store that both sides
 // can reach, and is then safe whatever the sides count. The smaller side asks later, so that the
-// larger one usually survives. If the store does not answer, the smaller side is downed down and
+// larger one usually survives. If the store does not answer, the smaller side is downed and
 // the larger one pauses until it does.
 type LeaseMajority struct {
 	// Role, if set, counts only the members that have it.

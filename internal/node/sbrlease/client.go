@@ -37,6 +37,7 @@ type Client struct {
 	returning atomic.Int32                // how many answers are being given back
 	failure   atomic.Pointer[member.Wait] // nil: the lease can be read
 	history   leaseHistory
+	priority  priority
 
 	// Owned by the owner goroutine.
 	asked    int       // how often; answers to earlier questions do not count
@@ -68,6 +69,7 @@ const (
 // New returns an idle client. leases may be nil if the strategy uses none.
 func New(env *node.Env, cluster string, leases store.Leases) *Client {
 	a := &Client{env: env, leases: leases, name: cluster + "/downing", Answers: make(chan Answer), withdraw: func() {}}
+	a.priority = priority{leases: leases, name: a.name + "/priority"}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	return a
 }
@@ -120,13 +122,24 @@ func (a *Client) yield(ctx context.Context, owner string, at time.Time) error {
 		_, err := a.leases.Acquire(try, a.name+"/probe", owner, time.Millisecond)
 		cancel()
 		if err == nil || store.Refused(err) {
-			wake.Sleep(ctx, delay)
+			for wake.Sleep(ctx, delay) && a.largerSideWillAsk(ctx) {
+				delay = leaseRead
+			}
 			return ctx.Err()
 		}
 		if !wake.Sleep(ctx, leasePause) {
 			return err
 		}
 	}
+}
+
+// largerSideWillAsk reports whether the other side holds the priority and has not won yet.
+func (a *Client) largerSideWillAsk(ctx context.Context) bool {
+	if !a.priority.heldByOtherSide(ctx, a.env.View()) {
+		return false
+	}
+	h, err := a.holder(ctx, leaseRead)
+	return err != nil || h.Owner == ""
 }
 
 func (a *Client) holder(ctx context.Context, timeout time.Duration) (store.Holding, error) {
@@ -236,12 +249,15 @@ func (a *Client) Apply(core *membership.Core, out membership.Output, set sbr.Set
 	}
 }
 
-// Watch calls Observe periodically, from when the node is a member until Close.
-func (a *Client) Watch(paused func() bool) {
+// Watch calls Observe and updates the priority periodically, from when the node is a member until Close.
+func (a *Client) Watch(set sbr.Settings, paused func() bool) {
 	a.work.Go(func() {
 		for pause := observeEvery / 6; wake.Sleep(a.ctx, pause); {
 			if _, joined := a.env.View().SelfMember(); joined {
 				a.Observe(a.ctx, paused)
+				if !set.DryRun {
+					a.priority.update(a.ctx, set.Strategy, a.env.View())
+				}
 				pause = observeEvery
 			}
 		}

@@ -75,7 +75,7 @@ func TestDWN02TimedOutLeaseIsUnknown(t *testing.T) {
 				if !inTime {
 					outage *= 4
 				}
-				sides[i] = New(testEnv(), "c", nil)
+				sides[i] = New(testEnv(), "c", shared)
 				sides[i].leases = &farStore{shared, rand.New(rand.NewPCG(seed, uint64(i))), time.Now().Add(outage), 3 * time.Second}
 				at := time.Now().Add(time.Duration(r.Int64N(int64(time.Second))))
 				sides[i].ask(member.ID{UID: int64(i + 1)}, sbr.Acquire{At: at}, ttl)
