@@ -203,6 +203,47 @@ func TestBacklogIsBoundedAndVisible(t *testing.T) {
 	}, entity.Backlog(3))
 }
 
+func TestSlowRecipientCausesNoDeadLetters(t *testing.T) {
+	inBubble(t, func(a *app) {
+		a.on = func(c entity.Ctx, text string) error {
+			if c.ID() == "slow" {
+				time.Sleep(20 * time.Second)
+			} else if text != "local" {
+				return a.add.Send(c, a.typ.On(c), "slow", text)
+			}
+			return nil
+		}
+		a.start(2)
+		a.send("slow", "1")
+		a.send("burst", "2", "3", "4")
+		a.send("burst2", "5", "6", "7")
+		a.send("burst3", "8", "9")
+		time.Sleep(3 * time.Second)
+		a.send("sender", "x", "local", "y")
+		time.Sleep(10 * time.Minute)
+		a.equal([]any{a.lines("sender"), len(a.lines("slow")), len(a.deadLetters())}, "[[x local y] 11 0]")
+	}, entity.Backlog(4))
+}
+
+func TestCycleOfFullInboxesEnds(t *testing.T) {
+	inBubble(t, func(a *app) {
+		a.on = func(c entity.Ctx, text string) error {
+			if text == "done" {
+				return nil
+			}
+			time.Sleep(5 * time.Second) // until a scan has seen both backlogs
+			return a.add.Send(c, a.typ.On(c), text, "done")
+		}
+		a.start(1)
+		a.send("a", "b")
+		a.send("b", "a")
+		time.Sleep(time.Minute)
+		a.equal(strings.Contains(deliver.Waits(a.Node(0))[0].Why, "backlog"), true)
+		time.Sleep(time.Hour)
+		a.equal([]any{a.stored(), len(a.deadLetters()) > 0}, "[0 true]")
+	}, entity.Backlog(1), entity.Attempts(2))
+}
+
 func TestInvalidSendsStoreNothing(t *testing.T) {
 	inBubble(t, func(a *app) {
 		a.on = func(c entity.Ctx, text string) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/inbox"
@@ -32,6 +33,20 @@ func (d delivery) countPanic() {
 		d.Settle()
 		panic(p)
 	}
+}
+
+// maxPostponement is how long a message may wait for room in another entity's inbox before its
+// failures count. It ends the deadlock of full inboxes that wait for each other.
+const maxPostponement = time.Hour
+
+// postpone reports whether err is backpressure. It then leaves the message unsettled, so that it is
+// delivered again, before the later ones, without using up an attempt.
+func (d delivery) postpone(err error) bool {
+	if !errors.Is(err, store.ErrBacklog) || time.Since(time.UnixMicro(max(d.Due, d.Sent))) > maxPostponement {
+		return false
+	}
+	d.Fail(err, false)
+	return true
 }
 
 // conclude acknowledges the message in w, or fails it. An ask's error is its reply, unless it is

@@ -73,8 +73,10 @@ func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error),
 	}
 	defer d.countPanic()
 	w, o, duplicate := e.handleOnce(d.command(cmd), handler)
-	d.conclude(&w, o.data, o.err, duplicate)
-	o.reply, o.identified = d.settle, true
+	if o.identified = true; !d.postpone(o.err) {
+		d.conclude(&w, o.data, o.err, duplicate)
+		o.reply = d.settle
+	}
 	return e.gate.hold(w, o)
 }
 
