@@ -91,6 +91,7 @@ func Waits(n *troupe.Node) (waits []troupe.Wait) {
 }
 
 // A DeadLetter is a stored message that was given up. It stays until it is retried or discarded.
+// That of a repeating reminder is replaced when a later occurrence fails too.
 type DeadLetter struct {
 	ID       int64     `json:"id"`
 	Type     string    `json:"type"`

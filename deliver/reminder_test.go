@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 	_ "time/tzdata"
@@ -75,11 +76,13 @@ func TestCancelledReminderNeverRuns(t *testing.T) {
 
 func TestFailingOccurrenceKeepsTheSchedule(t *testing.T) {
 	inBubble(t, func(a *app) {
-		a.remind(deliver.Every(10*time.Second), func() error { return entity.ErrTemporary })
+		var attempts atomic.Int64
+		a.remind(deliver.Every(10*time.Second), func() error { return fmt.Errorf("%w %d", entity.ErrTemporary, attempts.Add(1)) })
 		a.start(1)
 		a.send("a", "set")
 		time.Sleep(35 * time.Second)
-		a.equal([]any{len(a.deadLetters()), a.deadLetters()[0].Reminder, a.stored()}, "[3 alarm 1]")
+		a.equal([]any{len(a.deadLetters()), a.deadLetters()[0].Reminder, a.stored()}, "[1 alarm 1]")
+		a.equal(a.deadLetters()[0].Error, "temporary failure 6") // of the third occurrence
 		_, err := a.add.CallDurable(a.t.Context(), a.App(0), "a", "ring")
 		a.is(err, deliver.ErrDeadLetter)
 	}, entity.Attempts(2))

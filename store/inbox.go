@@ -27,6 +27,7 @@ type Inbox interface {
 	Pending(ctx context.Context, cluster string, after Position, until int64, limit int) ([]Message, error)
 	// RecordFailure stores the Attempts and Error of a message, if it still exists. If dead is set,
 	// the message becomes a dead letter with a new ID, and is acknowledged with next as Ack.Next.
+	// That of a repeating reminder replaces the entity's earlier one with the same Reminder and Data.
 	RecordFailure(ctx context.Context, cluster string, m Message, dead bool, next int64) error
 	// DeadLetters returns a page, limited as in [State.List], of dead letters with IDs above after.
 	DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]Message, error)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"slices"
@@ -151,6 +152,12 @@ func (m *Memory) RecordFailure(ctx context.Context, cluster string, failed Messa
 	in.queues[q][at].Attempts, in.queues[q][at].Error = failed.Attempts, failed.Error
 	if letter := in.queues[q][at]; dead {
 		in.apply(q, Mail{Acks: []Ack{{failed.Position, next}}})
+		if letter.Repeat != "" {
+			in.dead[cluster] = slices.DeleteFunc(in.dead[cluster], func(old Message) bool {
+				return old.Entity == letter.Entity && old.Type == letter.Type && old.Repeat != "" &&
+					old.Reminder == letter.Reminder && bytes.Equal(old.Data, letter.Data)
+			})
+		}
 		in.lastID++
 		letter.ID = in.lastID
 		in.dead[cluster] = append(in.dead[cluster], letter)

@@ -87,6 +87,8 @@ func (s *Store) RecordFailure(ctx context.Context, cluster string, m store.Messa
 	q, args := indexed(), []any{cluster, m.Type, store.EntityKey(m.Entity), m.Due, m.ID, m.Attempts, m.Error, next}
 	q.add(`UPDATE inbox_messages SET attempts = $6, error = $7`+ofMessage, args...) // also locks the row
 	if dead {
+		q.add(`DELETE FROM inbox_dead_letters WHERE cluster = $1 AND type = $2 AND entity = $3 AND repeat <> ''
+AND (reminder, data) = (SELECT reminder, data FROM inbox_messages`+ofMessage+` AND repeat <> '')`, args...)
 		q.add(`INSERT INTO inbox_dead_letters (cluster, entity, `+messageColumns+`)
 SELECT cluster, entity, `+messageColumns+` FROM inbox_messages`+ofMessage, args...)
 		q.add(`DELETE FROM inbox_messages`+ofMessage+` AND $8 = 0`, args...)

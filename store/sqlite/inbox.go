@@ -109,6 +109,8 @@ func (s *Store) RecordFailure(ctx context.Context, cluster string, m store.Messa
 	return s.session(ctx, "record a failure of", r, false, func(q *session) {
 		q.exec(`UPDATE inbox_messages SET attempts = ?6, error = ?7`+ofMessage, cluster, m.Type, entity, m.Due, m.ID, m.Attempts, m.Error)
 		if dead {
+			q.exec(`DELETE FROM inbox_dead_letters WHERE cluster = ?1 AND type = ?2 AND entity = ?3 AND repeat <> ''
+				AND (reminder, data) = (SELECT reminder, data FROM inbox_messages`+ofMessage+` AND repeat <> '')`, cluster, m.Type, entity, m.Due, m.ID)
 			q.exec(`INSERT INTO inbox_dead_letters (cluster, entity, `+messageColumns+`)
 				SELECT cluster, entity, `+messageColumns+` FROM inbox_messages`+ofMessage, cluster, m.Type, entity, m.Due, m.ID)
 			acknowledge(q, r, entity, store.Ack{Position: m.Position, Next: next})

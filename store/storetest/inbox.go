@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -17,6 +18,7 @@ func ofInbox() []test {
 		{"InboxMailIsAtomic", onInbox(testMail)},
 		{"InboxReminders", onInbox(testReminders)},
 		{"InboxDeadLetters", onInbox(testDeadLetters)},
+		{"InboxRepeatedDeadLetters", onInbox(testRepeatedDeadLetters)},
 	}
 }
 
@@ -176,4 +178,30 @@ func testDeadLetters(j *inboxTest) {
 		}
 	}
 	j.equal(j.expect("a", "2 1", 300)[1].Attempts, 0)
+}
+
+func testRepeatedDeadLetters(j *inboxTest) {
+	ctx := wait(j.t)
+	repeating := func(entity, name, data string) store.Message {
+		m := message(entity, data, 9)
+		m.Reminder, m.Repeat = name, "every 1s"
+		return m
+	}
+	for i, m := range []store.Message{
+		reminder("r", 9), repeating("a", "r", "r"), repeating("b", "r", "r"), repeating("a", "other", "r"),
+		repeating("a", "r", "changed"), repeating("a", "r", "r"), reminder("r", 9),
+	} {
+		j.equal(j.enqueue(m), nil)
+		m = j.expect(m.Entity, string(m.Data), 0)[0]
+		m.Error = strconv.Itoa(i)
+		for range 2 { // a repeated call must not delete the letter of the first
+			j.equal(j.in.RecordFailure(ctx, "c", m, true, 0), nil)
+		}
+	}
+	letters, err := j.in.DeadLetters(ctx, "c", 0, 10)
+	var kept string
+	for _, l := range letters {
+		kept += l.Error
+	}
+	j.equal([]any{kept, err}, []any{"023456", nil})
 }

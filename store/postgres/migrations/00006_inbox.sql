@@ -24,6 +24,7 @@ CREATE INDEX inbox_messages_due ON inbox_messages (cluster, due, id) WHERE sent 
 CREATE INDEX inbox_messages_reminder ON inbox_messages (entity, type, cluster, reminder) WHERE reminder <> '';
 
 CREATE TABLE inbox_dead_letters (LIKE inbox_messages INCLUDING IDENTITY, PRIMARY KEY (cluster, id));
+CREATE INDEX inbox_dead_letters_reminder ON inbox_dead_letters (entity, type, cluster, reminder) WHERE repeat <> '';
 
 -- The functions follow the conventions of journal_commit.
 

@@ -40,6 +40,7 @@ CREATE TABLE inbox_dead_letters (
 	data      BLOB    NOT NULL
 ) STRICT;
 CREATE INDEX inbox_dead_letters_type ON inbox_dead_letters (cluster, type);
+CREATE INDEX inbox_dead_letters_reminder ON inbox_dead_letters (entity, type, cluster, reminder) WHERE repeat <> '';
 
 -- +goose Down
 
