@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe"
@@ -115,8 +116,11 @@ func (c *consumerLoop[T]) call(ctx context.Context, m Message[T], data []byte) (
 			err = fmt.Errorf("panic: %v", p)
 		}
 	}()
-	if m.Value, _, err = c.codec.Decode(data); err != nil {
-		return err
+	if m.Value, _, err = c.codec.Decode(data); err == nil {
+		return c.handler(ctx, m)
 	}
-	return c.handler(ctx, m)
+	if f := c.stream.Undecodable; f != nil {
+		return f(ctx, Message[[]byte]{slices.Clone(data), m.Producer, m.Seq, m.Attempt}, err)
+	}
+	return err
 }

@@ -233,6 +233,34 @@ func TestActorRestartRedelivers(t *testing.T) {
 	})
 }
 
+func TestUndecodableMessageCanBeSkipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := start(t, 2, store.NewMemory())
+		old := must(flow.Stream[string]{Name: "s", Durable: true}.Produce(ctx, c.Node(0)))
+		must(old.Send(ctx, "old"))
+		old.Close()
+
+		var r recorder
+		s := flow.Stream[int]{Name: "s", Durable: true}
+		p, blocked := must(s.Produce(ctx, c.Node(0))), must(s.Consume(ctx, c.Node(1), r.taking(0)))
+		sendAll(ctx, p, 7, 8)
+		time.Sleep(time.Minute)
+		equal(t, p.Stats().Unacknowledged, 3)
+		blocked.Close()
+
+		s.Undecodable = func(_ context.Context, m flow.Message[[]byte], err error) error {
+			if m.Attempt == 1 || err == nil || !strings.HasSuffix(string(m.Value), "old") {
+				return errors.New("not yet")
+			}
+			r.add(-int(m.Seq))
+			return nil
+		}
+		must(s.Consume(ctx, c.Node(1), r.taking(0)))
+		check(p.Flush(ctx))
+		equal(t, fmt.Sprint(r.all()), "[-1 7 8]")
+	})
+}
+
 func TestLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := start(t, 2, nil)

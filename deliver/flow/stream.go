@@ -57,6 +57,10 @@ type Stream[T any] struct {
 	Window int
 	// Codec encodes messages. Default [wire.CBOR].
 	Codec wire.Codec
+	// Undecodable runs in place of a consumer's handler for a message that it cannot decode, as
+	// after an incompatible change to T. Returning nil acknowledges the message. By default it is
+	// retried until a consumer can decode it.
+	Undecodable func(ctx context.Context, m Message[[]byte], err error) error
 }
 
 // compile fills in the defaults and validates s.
