@@ -137,7 +137,7 @@ func explain(s Status) (why, act string) {
 	case s.Failure != "":
 		return "is failing: " + s.Failure, "fix the handler or its database; the event is retried until it succeeds"
 	case s.Resetting:
-		return "waits for its reset", ""
+		return "waits for its reset", "if this lasts, read the error in /why on the node that runs worker 0"
 	case s.Lag > overdue:
 		return "is behind", "if it is not catching up, look for a blocked handler; retire it if no node runs it any more"
 	}

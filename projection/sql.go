@@ -33,7 +33,7 @@ func ExactlyOnce(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) erro
 	}
 	return Handler{func(p *Projection, worker int) sink {
 		return &sqlSink{
-			db: db, handle: handle, onReset: reset, timeout: p.config.Timeout,
+			db: db, handle: handle, onReset: reset, timeout: p.config.Timeout, status: p.Status,
 			name: p.id.Cluster + "/" + p.id.Name, worker: worker, workers: p.config.Workers,
 		}
 	}, reset != nil}
@@ -47,6 +47,7 @@ type sqlSink struct {
 	db              *sql.DB
 	handle          func(context.Context, *sql.Tx, []Event) error
 	onReset         func(context.Context, *sql.Tx) error
+	status          func(context.Context) (Status, error)
 	name            string
 	worker, workers int
 	timeout         time.Duration
@@ -56,7 +57,10 @@ type sqlSink struct {
 	offsets map[string]int64
 }
 
-var errFenced = errors.New("the row in troupe_offsets belongs to another worker or generation")
+var (
+	errFenced     = errors.New("the row in troupe_offsets belongs to another worker or generation; if this lasts, rebuild the projection")
+	errSuperseded = errors.New("another worker has done it, or a later rebuild has begun")
+)
 
 func (s *sqlSink) connect(ctx context.Context) error {
 	if s.version == "" {
@@ -134,25 +138,32 @@ func (s *sqlSink) apply(ctx context.Context, events []Event, offsets []store.Off
 	return err != nil && rejected == nil, err
 }
 
+// reset ignores the stored generations, which may be those of another journal, as after a restore.
+// It checks that the rebuild is still pending, and commits only if worker 0's row has not changed
+// since. The check precedes the transaction, whose lock on SQLite would block the store.
 func (s *sqlSink) reset(ctx context.Context, generation int64) error {
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
-	err := s.transact(ctx, func(tx *sql.Tx) error {
+	var batches int64
+	if err := s.db.QueryRowContext(ctx, `SELECT coalesce(max(batches), -1) FROM troupe_offsets
+		WHERE projection = $1 AND worker = 0`, s.name).Scan(&batches); err != nil {
+		return err
+	}
+	if now, err := s.status(ctx); err != nil || !now.Resetting || now.Generation != generation {
+		return cmp.Or(err, errSuperseded)
+	}
+	return s.transact(ctx, func(tx *sql.Tx) error {
 		for worker := range s.workers {
 			if err := changeRow(ctx, tx, `INSERT INTO troupe_offsets AS o VALUES ($1, $2, $3, 0, 0, 0, '{}')
 				ON CONFLICT (projection, worker) DO UPDATE
 				SET generation = excluded.generation, term = 0, n = 0, batches = o.batches + 1, offsets = '{}'
-				WHERE o.generation < excluded.generation`, s.name, worker, generation); err != nil {
+				WHERE o.worker > 0 OR o.batches = $4`, s.name, worker, generation, batches); err != nil {
 				return err
 			}
 		}
 		return guard(func() error { return s.onReset(ctx, tx) })
 	})
-	if errors.Is(err, errFenced) { // an earlier attempt committed
-		return nil
-	}
-	return err
 }
 
 func changeRow(ctx context.Context, tx *sql.Tx, statement string, args ...any) error {

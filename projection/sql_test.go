@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -107,6 +108,41 @@ func TestReplacedWorkerCannotCommit(t *testing.T) {
 	c.App(0).sellIn(t, 1, 1)
 	eventually(t, func() bool { return strings.Contains(fmt.Sprint(projection.Waits(c.Node(0))), "open the read model") })
 	equal(t, total(t, db), 1)
+}
+
+// The read model outlives the journal, as it does when only the journal is restored from a backup.
+func TestRebuildRepairsAReadModelOfAnotherJournal(t *testing.T) {
+	t.Parallel()
+	db := must(sql.Open("sqlite3", filepath.Join(t.TempDir(), "db")))
+	t.Cleanup(func() { db.Close() })
+	must(db.ExecContext(t.Context(), salesTable))
+	for i, rebuilds := range []int{2, 1, 1} { // the stored generation is later, and then the same
+		c := start(t, 1, store.NewMemory(), projection.Config{Handler: projection.ExactlyOnce(db, addSales, clearSales)})
+		a := c.App(0)
+		a.sellIn(t, 4, 5-i)
+		for range rebuilds {
+			check(a.Rebuild(t.Context()))
+			a.catchUp(t)
+		}
+		equal(t, total(t, db), 4*(5-i))
+		c.Kill(0)
+	}
+}
+
+func TestUnavailableReadModelIsReported(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "missing")
+	db := must(sql.Open("sqlite3", filepath.Join(dir, "db")))
+	t.Cleanup(func() { db.Close() })
+	a := start(t, 1, store.NewMemory(), projection.Config{Handler: projection.ExactlyOnce(db, addSales, nil)}).App(0)
+	a.sellIn(t, 8, 1)
+	eventually(t, func() bool { return strings.Contains(must(a.Status(t.Context())).Failure, "open the read model") })
+
+	check(os.Mkdir(dir, 0o700))
+	must(db.ExecContext(t.Context(), salesTable))
+	a.catchUp(t)
+	equal(t, total(t, db), 8)
+	equal(t, must(a.Status(t.Context())).Failure, "")
 }
 
 // One transaction takes a position first and commits last. Another stays open throughout.

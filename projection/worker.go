@@ -179,13 +179,37 @@ func (w *worker) load(ctx context.Context) error {
 			return fmt.Errorf("reset: %w", err)
 		}
 	}
+	if err = w.open(ctx); err != nil {
+		w.publish(ctx, err)
+	}
+	return err
+}
+
+func (w *worker) open(ctx context.Context) error {
 	opening, cancel := context.WithTimeout(ctx, w.of.config.Timeout)
 	defer cancel()
-	positions, err := w.sink.open(opening, s.Generation, w.owner.Owned().Epoch)
+	positions, err := w.sink.open(opening, w.status.Generation, w.owner.Owned().Epoch)
 	if err != nil {
 		return fmt.Errorf("open the read model: %w", err)
 	}
 	return w.scan(ctx, positions)
+}
+
+// publish stores why the worker's unread shards wait, so that every node can report it.
+func (w *worker) publish(ctx context.Context, cause error) {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	offsets, err := w.of.db.Offsets(ctx, w.of.id)
+	var failed []store.Offset
+	for _, o := range offsets {
+		if workerOf(o.Shard, w.of.config.Workers) == w.index && o.Position < o.Head {
+			o.Failure = printable(cause)
+			failed = append(failed, o)
+		}
+	}
+	if err == nil && len(failed) > 0 {
+		_ = w.save(ctx, failed) // the caller reports the cause locally, and retries
+	}
 }
 
 // reset runs on worker 0. Its checkpoint lets the other workers start on the new generation.
