@@ -12,7 +12,8 @@ type Cassandra struct {
 	Address string // host:port for clients
 }
 
-// StartCassandra starts an empty server.
+// StartCassandra starts an empty server. A read fails beyond 200 tombstones instead of 100,000, so
+// that a short test can reach the limit.
 func StartCassandra(t testing.TB) *Cassandra {
 	t.Helper()
 	lib, dir, port := installed(t, "cassandra-5.0.9"), t.TempDir(), freePort(t)
@@ -22,6 +23,7 @@ num_tokens: 1
 commitlog_sync: batch
 paxos_variant: v2
 auto_snapshot: false
+tombstone_failure_threshold: 200
 listen_address: 127.0.0.1
 rpc_address: 127.0.0.1
 native_transport_port: %d

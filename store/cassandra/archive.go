@@ -29,7 +29,7 @@ func (a archive) args(part string, bucket int64, more ...any) []any {
 }
 
 func (a archive) rows(part string, bucket int64, where string, args ...any) *gocql.Query {
-	return a.of.db.session.Query(selectRows+a.of.db.archive+inBucket+` AND `+where, a.args(part, bucket, args...)...)
+	return a.of.db.session.Query(selectRows+a.of.db.archive[part]+inBucket+` AND `+where, a.args(part, bucket, args...)...)
 }
 
 // copyRows copies the partition's events and results here. It updates h and returns the changes
@@ -48,7 +48,7 @@ func (a archive) copyRows(ctx context.Context, h *entityHeader) (changes []state
 // copyPart writes with the lowest timestamp, so that a late copy cannot undo a deletion.
 func (a archive) copyPart(ctx context.Context, part string, lastEvent int64) error {
 	db := a.of.db
-	insert := `INSERT INTO ` + db.archive + ` (cluster, type, id, part, bucket, key, seq, name, data, checksum)
+	insert := `INSERT INTO ` + db.archive[part] + ` (cluster, type, id, part, bucket, key, seq, name, data, checksum)
 		VALUES (?,?,?,?,?,?,?,?,?,?) USING TTL ? AND TIMESTAMP 1`
 	var batches []*gocql.Batch
 	open, size := map[int64]*gocql.Batch{}, 0
@@ -82,6 +82,6 @@ func (a archive) deleteEvents(ctx context.Context, first, last int64) error {
 	}
 	db, from := a.of.db, eventBucket(first)
 	return unknown(cmp.Or(each(int(eventBucket(last)-from+1), func(i int) error {
-		return db.session.Query(`DELETE FROM `+db.archive+inBucket+` AND key = '' AND seq <= ?`, a.args(eventPart, from+int64(i), last)...).ExecContext(ctx)
+		return db.session.Query(`DELETE FROM `+db.archive[eventPart]+inBucket+` AND key = '' AND seq <= ?`, a.args(eventPart, from+int64(i), last)...).ExecContext(ctx)
 	})...))
 }

@@ -37,13 +37,13 @@ var (
 )
 
 // Open connects and creates the tables if they are missing. Let one process do that first:
-// Cassandra does not serialize schema changes.
+// Cassandra does not serialize schema changes. Open fails if too few replicas are up for a quorum.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
 	set, err := cfg.parse()
 	if err != nil {
 		return nil, fmt.Errorf("%w: cassandra: %w", store.ErrBadArgument, err)
 	}
-	session, err := set.cluster.CreateSession()
+	session, err := connect(ctx, set.cluster)
 	if err != nil {
 		return nil, fmt.Errorf("cassandra: connect to %v: %w", set.cluster.Hosts, err)
 	}
@@ -51,11 +51,38 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err = checkCommitLog(ctx, session, set); err == nil {
 		err = createSchema(ctx, db, set)
 	}
+	if err == nil {
+		err = checkQuorum(ctx, db)
+	}
 	if err != nil {
 		session.Close()
 		return nil, fmt.Errorf("cassandra: %w", err)
 	}
 	return &Store{leases: leases{db}, runners: runners{db}, state: newState(db), journal: newJournal(db), db: db}, nil
+}
+
+// connect returns when ctx ends. The driver takes no context, so its attempt continues until its own
+// timeout.
+func connect(ctx context.Context, c *gocql.ClusterConfig) (*gocql.Session, error) {
+	var session *gocql.Session
+	done := make(chan error)
+	go func() {
+		var err error
+		session, err = c.CreateSession()
+		select {
+		case done <- err:
+		case <-ctx.Done():
+			if err == nil {
+				session.Close()
+			}
+		}
+	}()
+	select {
+	case err := <-done:
+		return session, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // Close closes the connections.
@@ -79,12 +106,23 @@ func checkCommitLog(ctx context.Context, s *gocql.Session, set settings) error {
 	return nil
 }
 
+// checkQuorum detects a keyspace with more replicas than servers. Transactions can succeed in it, so
+// the first failure would otherwise come when an entity's rows move to the archive.
+func checkQuorum(ctx context.Context, db *database) error {
+	err := archive{partition{db: db}}.rows(eventPart, 0, `key = ''`).ExecContext(ctx)
+	if e, ok := errors.AsType[*gocql.RequestErrUnavailable](err); ok {
+		return fmt.Errorf("a quorum is %d replicas, and %d are up: start more servers, or lower the keyspace's replication factor: %w",
+			e.Required, e.Alive, err)
+	}
+	return err
+}
+
 // createSchema needs no permission to create anything once the tables exist.
 func createSchema(ctx context.Context, db *database, set settings) error {
 	var tables int
-	err := db.session.Query(`SELECT count(*) FROM system_schema.tables WHERE keyspace_name = ? AND table_name IN ('troupe_records', 'troupe_archive')`,
+	err := db.session.Query(`SELECT count(*) FROM system_schema.tables WHERE keyspace_name = ? AND table_name IN ('troupe_records', 'troupe_archive', 'troupe_results')`,
 		set.keyspace).ScanContext(ctx, &tables)
-	if err != nil || tables == 2 {
+	if err != nil || tables == 3 {
 		return err
 	}
 	script := strings.ReplaceAll(schema, "EXISTS ", `EXISTS "`+set.keyspace+`".`)

@@ -1,9 +1,13 @@
 package cassandra
 
 import (
+	"context"
+	"errors"
+	"net"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 )
@@ -26,5 +30,18 @@ func TestURL(t *testing.T) {
 	weak := Config{URL: "cassandra://h/k", Configure: func(c *gocql.ClusterConfig) { c.Consistency = gocql.One }}
 	if _, err := weak.parse(); err == nil {
 		t.Error("consistency ONE was accepted")
+	}
+}
+
+func TestOpenEndsWithItsContext(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if _, err := Open(ctx, Config{URL: "cassandra://" + silent.Addr().String() + "/k"}); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("Open = %v, want the context's error", err)
 	}
 }

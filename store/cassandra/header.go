@@ -102,11 +102,12 @@ func digestOf(w *store.Write) (string, error) {
 		return "", unsupported("durable messages or reminders")
 	}
 	sum, rows, bytes := sha256.New(), 0, 0
+	// Each row's statement has about 100 bytes of framing, and repeats the partition key.
+	overhead := 128 + len(w.Tenure.Shard.Cluster) + len(w.Tenure.Shard.Type) + len(w.Entity)
 	add := func(seq int64, name string, data []byte) {
-		const rowOverhead = 64
 		fmt.Fprintln(sum, seq, len(name), len(data), name)
 		sum.Write(data)
-		rows, bytes = rows+1, bytes+len(name)+len(data)+len(w.Entity)+rowOverhead
+		rows, bytes = rows+1, bytes+len(name)+len(data)+overhead
 	}
 	fmt.Fprintln(sum, w.Tenure.Epoch, w.After, w.Prune, len(w.Events))
 	for _, e := range w.Events {

@@ -17,15 +17,18 @@ import (
 )
 
 type database struct {
-	session          *gocql.Session
-	serial           gocql.Consistency
-	records, archive string                                   // table names
-	now              func(context.Context) (time.Time, error) // the server's clock
+	session *gocql.Session
+	serial  gocql.Consistency
+	records string                                   // a table name
+	archive map[string]string                        // table names by part
+	now     func(context.Context) (time.Time, error) // the server's clock
 }
 
 func newDatabase(s *gocql.Session, keyspace string, serial gocql.Consistency) *database {
+	prefix := `"` + keyspace + `".troupe_`
 	return &database{
-		session: s, serial: serial, records: `"` + keyspace + `".troupe_records`, archive: `"` + keyspace + `".troupe_archive`,
+		session: s, serial: serial, records: prefix + "records",
+		archive: map[string]string{eventPart: prefix + "archive", resultPart: prefix + "results"},
 		now: func(ctx context.Context) (t time.Time, err error) {
 			err = s.Query(`SELECT toTimestamp(now()) FROM system.local WHERE key = 'local'`).ScanContext(ctx, &t)
 			return t, unknown(err)

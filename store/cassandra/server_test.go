@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -62,6 +64,10 @@ func TestCassandra(t *testing.T) {
 	t.Run("LongJournal", k.longJournal)
 	t.Run("Fencing", k.fencing)
 	t.Run("Entities", k.entities)
+	t.Run("DeletedEntries", k.deletedEntries)
+	t.Run("ExpiredResults", k.expiredResults)
+	t.Run("LargestWrite", k.largestWrite)
+	t.Run("TooFewServers", k.tooFewServers)
 	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(k)); ExampleOpen() })
 }
 
@@ -127,6 +133,76 @@ func (k keyspace) fencing(t *testing.T) {
 		if err := a.Commit(ctx, batch("a", 2, write(old, id, head, 1))); !errors.Is(err, store.ErrStaleEpoch) {
 			t.Errorf("append to %q after the new owner's read = %v, want ErrStaleEpoch", id, err)
 		}
+	}
+}
+
+// deletedEntries deletes more entries than a read may skip tombstones.
+func (k keyspace) deletedEntries(t *testing.T) {
+	ctx, s, random := t.Context(), k.open(t), rand.New(rand.NewPCG(2, 2))
+	owner, live := store.Tenure{Shard: ring.Shard("churn"), Epoch: store.Epoch{Term: 50}}, map[string]store.Revision{}
+	must(0, s.Claim(ctx, owner))
+	for deleted := 0; deleted < 300; {
+		keys := slices.Sorted(maps.Keys(live))
+		if len(keys) > random.IntN(8) {
+			key := keys[random.IntN(len(keys))]
+			must(s.Delete(ctx, owner, key, live[key]))
+			delete(live, key)
+			deleted++
+		} else {
+			key := fmt.Sprint(random.IntN(5000))
+			live[key] = must(s.Put(ctx, owner, key, must(s.Get(ctx, owner.Shard, key)).Revision, nil))
+		}
+		page, err := s.List(ctx, owner.Shard, "", 100)
+		got := map[string]store.Revision{}
+		for _, e := range page {
+			got[e.Key] = e.Revision
+		}
+		if err != nil || !maps.Equal(got, live) {
+			t.Fatalf("after %d deletions: List = %v, %v; want %v", deleted, got, err, live)
+		}
+	}
+}
+
+// expiredResults archives more results than a read may skip tombstones, and lets them expire.
+func (k keyspace) expiredResults(t *testing.T) {
+	ctx, s := t.Context(), k.open(t)
+	owner := store.Tenure{Shard: ring.Shard("expired"), Epoch: store.Epoch{Term: 50}}
+	var grace int
+	must(0, s.Session().Query(`SELECT gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = 'test' AND table_name = 'troupe_results'`).Scan(&grace))
+	must(0, s.Session().Query(fmt.Sprint(`ALTER TABLE test.troupe_results WITH gc_grace_seconds = `, grace/3600)).Exec()) // an hour is a second
+	w := write(owner, "expired", 0, 1)
+	for i := range 2000 {
+		w.Results = append(w.Results, store.Result{Key: fmt.Sprint(i), TTL: 4 * time.Second})
+	}
+	w.Results = append(w.Results, store.Result{Key: "kept", TTL: time.Hour})
+	must(0, s.Claim(ctx, owner))
+	must(0, s.Commit(ctx, batch("w", 1, w)))
+	must(0, s.Commit(ctx, batch("w", 2, write(owner, "expired", 1, 1))))
+	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+		keys, err := s.ResultKeys(ctx, ring, "expired", "", 5000)
+		if err == nil && slices.Equal(keys, []string{"kept"}) {
+			return
+		} else if time.Since(began) > time.Minute {
+			t.Fatalf("ResultKeys = %d keys, %v; want the one that has not expired", len(keys), err)
+		}
+	}
+}
+
+// largestWrite exceeds the server's limit only with the names that each row repeats. Unless the store
+// refuses it, the caller retries it for ever.
+func (k keyspace) largestWrite(t *testing.T) {
+	names := store.Ring{Cluster: strings.Repeat("c", 100), Type: strings.Repeat("t", 100)}
+	s, owner := k.open(t), store.Tenure{Shard: names.Shard("1"), Epoch: store.Epoch{Term: 1}}
+	must(0, s.Claim(t.Context(), owner))
+	if err := s.Commit(t.Context(), batch("w", 1, write(owner, "large", 0, 50_000))); !errors.Is(err, store.ErrBadArgument) {
+		t.Errorf("Commit = %v, want ErrBadArgument", err)
+	}
+}
+
+func (k keyspace) tooFewServers(t *testing.T) {
+	url := strings.Replace(string(k), "/test?replication=1", "/three?replication=3", 1)
+	if _, err := cassandra.Open(t.Context(), cassandra.Config{URL: url}); err == nil || !strings.Contains(err.Error(), "replication factor") {
+		t.Errorf("Open with three replicas on one server = %v, want an error about the replication factor", err)
 	}
 }
 

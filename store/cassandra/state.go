@@ -147,15 +147,30 @@ func (s *state) Delete(ctx context.Context, t store.Tenure, key string, at store
 		if err == nil {
 			h.Fence, err = h.Fence.Delete(t, e, at)
 		}
-		if now = h.Fence.Deleted; !e.Exists() {
+		if now = h.Fence.Deleted; err != nil || !e.Exists() {
 			return nil, err
 		}
-		return []statement{p.remove(`part = 'entry' AND key = ? AND seq = 0`, key)}, err
+		return removeEntry(ctx, p, key)
 	})
 	if err != nil {
 		return 0, err
 	}
 	return now, nil
+}
+
+// removeEntry deletes the whole range between an entry's neighbors. That range replaces the earlier
+// ones within it, so a shard has at most one tombstone more than entries. With one for each deleted
+// key, List would exceed the server's tombstone limit.
+func removeEntry(ctx context.Context, p partition, key string) ([]statement, error) {
+	before, _, err := first(ctx, p.rows(`part = 'entry' AND key < ? ORDER BY part DESC, key DESC LIMIT 1`, key))
+	if err != nil {
+		return nil, err
+	}
+	after, ok, err := first(ctx, p.rows(`part = 'entry' AND key > ? LIMIT 1`, key))
+	if !ok {
+		return []statement{p.remove(`part = 'entry' AND key > ?`, before.key)}, err
+	}
+	return []statement{p.remove(`part = 'entry' AND key > ? AND key < ?`, before.key, after.key)}, err
 }
 
 // List implements [store.State].
