@@ -29,6 +29,7 @@ const (
 	maxInbound   = 8192 // connections, including handshakes
 	maxUnproven  = 256  // beyond this many, a caller must first prove its source address
 	idleTimeout  = 10 * time.Second
+	firstPacket  = 1200 // bytes; quic-go's default does not fit an MTU of 1280, and it never shrinks
 )
 
 // Transport is a [transport.Transport]. Without certificates or a secret its links are encrypted
@@ -46,7 +47,7 @@ func (Transport) Listen(ctx context.Context, cfg transport.Config, h transport.H
 // cannot block another.
 func settings(incomingStreams int64) *quicgo.Config {
 	return &quicgo.Config{
-		MaxIdleTimeout: idleTimeout, KeepAlivePeriod: idleTimeout / 5,
+		MaxIdleTimeout: idleTimeout, KeepAlivePeriod: idleTimeout / 5, InitialPacketSize: firstPacket,
 		MaxIncomingStreams: incomingStreams, MaxIncomingUniStreams: -1, MaxStreamReceiveWindow: streamWindow,
 		InitialConnectionReceiveWindow: maxStreams * streamWindow, MaxConnectionReceiveWindow: maxStreams * streamWindow,
 	}
