@@ -59,7 +59,7 @@ func New(cfg Config) (*Client, error) {
 		}
 		cfg.Server = "https://" + net.JoinHostPort(host, port)
 	}
-	if u, err := url.Parse(cfg.Server); err != nil || u.Scheme != "https" || u.Host == "" {
+	if u, err := url.Parse(cfg.Server); err != nil || u.Scheme != "https" || u.Host == "" || strings.ContainsAny(cfg.Server, "?#") {
 		return nil, errors.New("k8s: Config.Server must have the form https://HOST:PORT")
 	}
 	dir := cmp.Or(cfg.AccountDir, defaultAccountDir)

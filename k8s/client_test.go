@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/pem"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/k8s"
 )
 
@@ -80,11 +82,33 @@ func TestBadConfigurationIsExplained(t *testing.T) {
 	for want, c := range map[string]k8s.Config{
 		"not in a pod":                 {AccountDir: config.AccountDir},
 		"https://":                     {Server: "http://127.0.0.1", AccountDir: config.AccountDir},
+		"HOST:PORT":                    {Server: config.Server + "/?x", AccountDir: config.AccountDir},
 		"automountServiceAccountToken": {Server: config.Server, AccountDir: t.TempDir()},
 		"no PEM":                       config,
 	} {
 		if _, err := k8s.New(c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("New(%+v) = %v, want an error with %q", c, err, want)
 		}
+	}
+}
+
+func TestShutdownIsNotLoggedAsAFailedLookup(t *testing.T) {
+	asked, log := make(chan struct{}, 1), new(strings.Builder)
+	config, stop := stubServer(func(_ http.ResponseWriter, r *http.Request) {
+		select {
+		case asked <- struct{}{}:
+		default:
+		}
+		<-r.Context().Done()
+	})
+	defer stop()
+	n := must(troupe.Start(t.Context(), troupe.Config{
+		Contacts: must(k8s.New(config)).Pods("a=b", 1), Log: slog.New(slog.NewTextHandler(log, nil)),
+	}))
+	<-asked
+	n.Kill()
+	<-n.Done()
+	if strings.Contains(log.String(), context.Canceled.Error()) {
+		t.Errorf("the log has a cancellation:\n%s", log)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
@@ -18,6 +19,8 @@ const (
 	leaseAPI    = "/apis/coordination.k8s.io/v1"
 	microTime   = "2006-01-02T15:04:05.000000Z"
 	maxObserved = 4096
+
+	checkTimeout = time.Second
 )
 
 // Leases implements [store.Leases] with Lease objects.
@@ -26,7 +29,8 @@ const (
 // expired once this process has seen it unchanged for its whole duration, which is rounded up to
 // seconds. The fencing token is spec.leaseTransitions, so deleting the object resets it.
 type Leases struct {
-	client *Client
+	client   *Client
+	writable atomic.Bool // the permissions to write have been checked
 
 	mu   sync.Mutex
 	seen map[string]observation
@@ -102,9 +106,37 @@ func (l *Leases) Release(ctx context.Context, name, owner string, token store.To
 	return err
 }
 
-// Holder implements [store.Leases].
+// Holder implements [store.Leases]. It also fails if the service account may not write leases. A
+// node only reads the downing lease until there is a partition, which is too late to find out.
 func (l *Leases) Holder(ctx context.Context, name string) (store.Holding, error) {
-	return l.update(ctx, name, func(store.Holding, bool) (*store.Holding, error) { return nil, nil })
+	h, err := l.update(ctx, name, func(store.Holding, bool) (*store.Holding, error) { return nil, nil })
+	if err == nil && !l.writable.Load() {
+		if err := l.checkPermissions(ctx, objectName(name)); err != nil {
+			return store.Holding{}, fmt.Errorf("%w: %w", store.ErrUnknown, err)
+		}
+	}
+	return h, err
+}
+
+// checkPermissions creates and updates a lease as a dry run. The server authorizes a request before
+// it compares versions, so only a 403 is a failure. Without a clear answer, the next call checks again.
+func (l *Leases) checkPermissions(ctx context.Context, object string) error {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	body := fmt.Appendf(nil, `{"metadata":{"name":%q}}`, object)
+	for _, r := range []request{
+		{method: http.MethodPost, verb: "create", api: leaseAPI, resource: "leases", suffix: "?dryRun=All", body: body},
+		{method: http.MethodPut, verb: "update", api: leaseAPI, resource: "leases", suffix: "/" + object + "?dryRun=All", body: body},
+	} {
+		switch err := l.client.try(ctx, r, new(lease)); {
+		case hasStatus(err, http.StatusForbidden):
+			return err
+		case err != nil && !hasStatus(err, http.StatusConflict) && !hasStatus(err, http.StatusUnprocessableEntity):
+			return nil
+		}
+	}
+	l.writable.Store(true)
+	return nil
 }
 
 // update reads a lease and writes what decide returns, if anything. It starts over on a conflict.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -43,7 +44,7 @@ func TestKubernetesAPI(t *testing.T) {
 	t.Run("running", func(t *testing.T) {
 		for name, test := range map[string]func(*testing.T){
 			"pods": a.pods, "expiry": a.expiry, "contention": a.contention, "permissions": a.permissions,
-			"lost responses": a.lostResponses, "singleton": a.singleton,
+			"lost responses": a.lostResponses, "singleton": a.singleton, "write permissions": a.writePermissions,
 		} {
 			t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 		}
@@ -96,6 +97,11 @@ func (a api) expiry(t *testing.T) {
 	acquire(t, second, name, "b", time.Hour, 2)
 	must(0, first.Release(t.Context(), name, "a", 1))
 	acquire(t, second, name, "b", time.Hour, 2)
+	for range 2 {
+		if h, err := first.Holder(t.Context(), name); err != nil || h.Owner != "b" {
+			t.Errorf("Holder = %+v, %v; want b", h, err)
+		}
+	}
 }
 
 func (a api) contention(t *testing.T) {
@@ -130,6 +136,28 @@ func (a api) permissions(t *testing.T) {
 	}
 	write(a.account, "token", a.Kubectl(t, "create", "token", "dadbot"))
 	acquire(t, c.Leases(), "rotated", "a", time.Hour, 1)
+}
+
+// writePermissions checks that a node reports a missing permission before it needs the lease.
+func (a api) writePermissions(t *testing.T) {
+	for missing, verbs := range map[string]string{"create": "get,update", "update": "get,create"} {
+		name := "no-" + missing
+		a.Kubectl(t, "create", "serviceaccount", name)
+		a.Kubectl(t, "create", "role", name, "--verb", verbs, "--resource", "leases")
+		a.Kubectl(t, "create", "rolebinding", name, "--role", name, "--serviceaccount", "default:"+name)
+		a.account = a.Account(t, "default", name)
+		n := must(troupe.Start(t.Context(), troupe.Config{Name: name, Leases: a.client().Leases(), Log: slog.New(slog.DiscardHandler)}))
+		defer n.Kill()
+		want := fmt.Sprintf(`allows %q on "leases"`, missing)
+		for began := time.Now(); !strings.Contains(n.Why().String(), want); time.Sleep(50 * time.Millisecond) {
+			if time.Since(began) > 30*time.Second {
+				t.Fatalf("without %s, Why = %v", missing, n.Why())
+			}
+		}
+	}
+	if leases := a.Kubectl(t, "get", "leases"); strings.Contains(leases, "troupe-no-") {
+		t.Errorf("the check created a lease:\n%s", leases)
+	}
 }
 
 // lostResponses applies every third write and reports it as failed.

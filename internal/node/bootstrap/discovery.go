@@ -105,13 +105,13 @@ func (n *Discovery) listed(ctx context.Context) []member.Address {
 	if n.cfg.Contacts == nil {
 		return n.cfg.Seeds
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	try, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	found, err := n.cfg.Contacts.Find(ctx)
+	found, err := n.cfg.Contacts.Find(try)
 	n.explainLookup(len(found), err)
 	if err != nil {
-		if text := err.Error(); text != n.lastError {
-			n.lastError = text
+		before := n.lastError
+		if n.lastError = err.Error(); n.lastError != before && ctx.Err() == nil { // a shutdown is no failure
 			n.Log.Warn("discovery failed; using the previous contacts", slog.Any("error", err))
 		}
 		return n.contacts
