@@ -127,7 +127,12 @@ func declaredName(t reflect.Type) string {
 	if named, ok := reflect.TypeAssert[interface{ TypeName() string }](reflect.New(t)); ok {
 		return named.TypeName()
 	}
-	return t.Name()
+	// The arguments of a generic type are qualified by their import paths.
+	name := t.Name()
+	for dot := strings.LastIndexByte(name, '.'); dot >= 0; dot = strings.LastIndexByte(name, '.') {
+		name = name[:strings.LastIndexAny(name[:dot], "[]*, ")+1] + name[dot+1:]
+	}
+	return name
 }
 
 func codec[E any]() (*wire.Value[E], error) {

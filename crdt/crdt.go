@@ -7,10 +7,12 @@
 // no clock.
 //
 // Elements, map keys and register values are held encoded, by the rules of [wire.CBOR], and are
-// equal if their encodings are. Using a type that cannot be encoded panics; replica.Open and
-// [Marshal] return an error for it. Iteration follows the order of the encodings, which for strings
-// is byte order, and skips entries that another version of the program wrote with incompatible
-// field types.
+// equal if their encodings are. Elements and keys omit zero fields, so they stay equal when their
+// struct gains a field. Iteration follows the order of the encodings, which for strings is byte
+// order, and skips entries that another version of the program wrote with incompatible field types.
+//
+// A method panics if its argument cannot be encoded. replica.Open and [Marshal] return an error for
+// such a type, and replica's Update for such a value.
 package crdt
 
 import (

@@ -4,10 +4,14 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/internal/lattice"
+	"github.com/troupe-go/troupe/wire"
 )
 
 // ErrMalformed means that data is damaged, has an unknown format version, or is of another type.
 var ErrMalformed = lattice.ErrMalformed
+
+// ErrUnencodable means that an element or value cannot be encoded, such as a time after the year 9999.
+const ErrUnencodable = wire.ErrUnencodable
 
 // formatVersion is the first byte of an encoding. The type's name and the state follow.
 const formatVersion = 1

@@ -15,10 +15,10 @@ type keyed[T any, K comparable] struct{ tracked[T] }
 
 func (m keyed[T, K]) state() lattice.Map { return m.value().State.(lattice.Map) }
 
-func (m keyed[T, K]) at(k K) lattice.State { return m.state().Get(encode(k)) }
+func (m keyed[T, K]) at(k K) lattice.State { return m.state().Get(identify(k)) }
 
 func (m keyed[T, K]) store(w *Writer, k K, s lattice.State) T {
-	return m.then(m.state().Store(w.raw(), encode(k), s))
+	return m.then(m.state().Store(w.raw(), identify(k), s))
 }
 
 // Len returns the number of keys.
@@ -28,7 +28,7 @@ func (m keyed[T, K]) Len() int { return m.state().Len() }
 func (m keyed[T, K]) Contains(k K) bool { return m.at(k) != nil }
 
 // Remove returns the map without k. See [ORMap] for concurrent changes of k.
-func (m keyed[T, K]) Remove(w *Writer, k K) T { return m.then(m.state().Remove(w.raw(), encode(k))) }
+func (m keyed[T, K]) Remove(w *Writer, k K) T { return m.then(m.state().Remove(w.raw(), identify(k))) }
 
 func entries[K, V any](m lattice.Map, value func(lattice.State) (V, bool)) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
@@ -83,7 +83,7 @@ func (m ORMap[K, V]) Put(w *Writer, k K, v V) (ORMap[K, V], error) {
 	if err != nil {
 		return m, err
 	}
-	next, err := m.state().Put(w.raw(), encode(k), inner.State)
+	next, err := m.state().Put(w.raw(), identify(k), inner.State)
 	return m.then(next), err
 }
 
@@ -168,24 +168,24 @@ func (m multi[T, K, E]) All() iter.Seq2[K, []E] { return entries[K](m.state(), b
 
 // AddBinding adds e to the elements of k.
 func (m multi[T, K, E]) AddBinding(w *Writer, k K, e E) T {
-	return m.then(m.state().Bind(w.raw(), encode(k), encode(e)))
+	return m.then(m.state().Bind(w.raw(), identify(k), identify(e)))
 }
 
 // RemoveBinding removes e from the elements of k, and removes k if none are left.
 func (m multi[T, K, E]) RemoveBinding(w *Writer, k K, e E) T {
-	return m.then(m.state().Unbind(w.raw(), encode(k), encode(e)))
+	return m.then(m.state().Unbind(w.raw(), identify(k), identify(e)))
 }
 
 // ReplaceBinding replaces one element of k.
 func (m multi[T, K, E]) ReplaceBinding(w *Writer, k K, from, to E) T {
-	return m.then(m.state().Rebind(w.raw(), encode(k), encode(from), encode(to)))
+	return m.then(m.state().Rebind(w.raw(), identify(k), identify(from), identify(to)))
 }
 
 // Put replaces all elements of k.
 func (m multi[T, K, E]) Put(w *Writer, k K, elements ...E) T {
 	encoded := make([]string, len(elements))
 	for i, e := range elements {
-		encoded[i] = encode(e)
+		encoded[i] = identify(e)
 	}
-	return m.then(m.state().BindOnly(w.raw(), encode(k), encoded))
+	return m.then(m.state().BindOnly(w.raw(), identify(k), encoded))
 }

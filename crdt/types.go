@@ -113,10 +113,10 @@ func (GSet[E]) describe() (lattice.Type, error) { return describe("GSet", "g", e
 func (s GSet[E]) state() lattice.GSet { return as[lattice.GSet](s.v.State) }
 
 // Add returns the set with e.
-func (s GSet[E]) Add(e E) GSet[E] { return s.then(s.state().Add(encode(e))) }
+func (s GSet[E]) Add(e E) GSet[E] { return s.then(s.state().Add(identify(e))) }
 
 // Contains reports whether e is in the set.
-func (s GSet[E]) Contains(e E) bool { return s.state().Has(encode(e)) }
+func (s GSet[E]) Contains(e E) bool { return s.state().Has(identify(e)) }
 
 // Len returns the number of elements.
 func (s GSet[E]) Len() int { return s.state().Len() }
@@ -133,11 +133,11 @@ func (ORSet[E]) describe() (lattice.Type, error) { return describe("ORSet", "s",
 func (s ORSet[E]) state() lattice.Set { return as[lattice.Set](s.v.State) }
 
 // Add returns the set with e.
-func (s ORSet[E]) Add(w *Writer, e E) ORSet[E] { return s.then(s.state().Add(w.raw(), encode(e))) }
+func (s ORSet[E]) Add(w *Writer, e E) ORSet[E] { return s.then(s.state().Add(w.raw(), identify(e))) }
 
 // Remove returns the set without e.
 func (s ORSet[E]) Remove(w *Writer, e E) ORSet[E] {
-	return s.then(s.state().Remove(w.raw(), encode(e)))
+	return s.then(s.state().Remove(w.raw(), identify(e)))
 }
 
 // Clear removes all elements. Unlike the zero ORSet, the result also removes them from the replicas
@@ -145,7 +145,7 @@ func (s ORSet[E]) Remove(w *Writer, e E) ORSet[E] {
 func (s ORSet[E]) Clear() ORSet[E] { return s.then(s.state().Clear()) }
 
 // Contains reports whether e is in the set.
-func (s ORSet[E]) Contains(e E) bool { return s.state().Has(encode(e)) }
+func (s ORSet[E]) Contains(e E) bool { return s.state().Has(identify(e)) }
 
 // Len returns the number of elements.
 func (s ORSet[E]) Len() int { return s.state().Len() }
