@@ -196,14 +196,15 @@ func (k *Key[T]) state(ctx context.Context, level Level) (s lattice.State, err e
 
 // Update calls change once with this node's value, merges the result into it, and waits until the
 // nodes that level requires have it. It does not read from other nodes first. On a timeout after
-// the change, the error wraps [ErrUnconfirmed].
+// the change, the error wraps [ErrUnconfirmed]. If change uses a value that cannot be encoded,
+// nothing changes and the error wraps [crdt.ErrUnencodable].
 //
 // A node runs the changes of one key one at a time, so change must not update that key. It must not
 // keep the Writer.
 func (k *Key[T]) Update(ctx context.Context, level Level, change func(*crdt.Writer, T) T) error {
 	return k.call(ctx, "update", level, func(ctx context.Context) error {
 		err := k.s.edit(ctx, k.name, k.typ, func(e *replicator.Edit) error {
-			v, err := k.binding.Unwrap(change((*crdt.Writer)(&e.Writer), k.binding.Wrap(e.State)))
+			v, err := k.apply(change, e)
 			e.State, e.Delta, e.TTL, e.Durable, e.Gossip = v.State, v.Delta, k.ttl, k.durable, level == Local
 			return err
 		})
@@ -212,6 +213,19 @@ func (k *Key[T]) Update(ctx context.Context, level Level, change func(*crdt.Writ
 		}
 		return k.confirm(ctx, level)
 	})
+}
+
+// apply runs change. The methods of package crdt panic on an argument that cannot be encoded, which
+// may be a client's input.
+func (k *Key[T]) apply(change func(*crdt.Writer, T) T, e *replicator.Edit) (v lattice.Value, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			if err, _ = p.(error); !errors.Is(err, crdt.ErrUnencodable) {
+				panic(p)
+			}
+		}
+	}()
+	return k.binding.Unwrap(change((*crdt.Writer)(&e.Writer), k.binding.Wrap(e.State)))
 }
 
 // Delete deletes the key on all nodes. It wins against concurrent updates and is idempotent. Get

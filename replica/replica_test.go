@@ -283,6 +283,27 @@ func TestSlowUpdateAndInvalidCalls(t *testing.T) {
 	})
 }
 
+func TestUnencodableValueIsAnError(t *testing.T) {
+	inCluster(t, 1, func(t *testing.T, c cluster) {
+		type seen = crdt.LWWMap[string, time.Time]
+		k := open[seen](t, c.Node(0), "seen")
+		put := func(at time.Time) error {
+			return k.Update(t.Context(), replica.Local, func(w *crdt.Writer, m seen) seen { return m.Put(w, at.String(), at) })
+		}
+		wantError(t, put(time.Unix(time.Now().UnixMilli(), 0)), crdt.ErrUnencodable, "year")
+		check(t, put(time.Now()))
+		if n := get(t, k, replica.Local).Len(); n != 1 {
+			t.Errorf("%d entries, want 1", n)
+		}
+		defer func() {
+			if p := recover(); p != "bug" {
+				t.Errorf("recovered %v, want the function's own panic", p)
+			}
+		}()
+		_ = k.Update(t.Context(), replica.Local, func(*crdt.Writer, seen) seen { panic("bug") })
+	})
+}
+
 func TestMEM07DataStaysInItsCluster(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c cluster) {
 		c.Kill(2)
