@@ -32,7 +32,8 @@ const (
 )
 
 // A frame is a message (Topic, Body, and ID if it is to be acknowledged), its acknowledgement (ID,
-// Accepted), an announcement, or the acknowledgement of one (Version).
+// and Accepted or Refused), an announcement, the acknowledgement of one (Version), or notice that a
+// refused message will not be sent again (Abandoned). Refused and Abandoned name the topic.
 type frame struct {
 	Topic        string                 `cbor:"1,keyasint,omitempty"`
 	Body         []byte                 `cbor:"2,keyasint,omitempty"`
@@ -40,6 +41,8 @@ type frame struct {
 	Accepted     uint32                 `cbor:"4,keyasint,omitempty"`
 	Announcement *interest.Announcement `cbor:"5,keyasint,omitempty"`
 	Version      uint64                 `cbor:"6,keyasint,omitempty"`
+	Refused      string                 `cbor:"7,keyasint,omitempty"`
+	Abandoned    string                 `cbor:"8,keyasint,omitempty"`
 }
 
 // A receipt collects the acknowledgements of one message.
@@ -47,11 +50,14 @@ type receipt struct {
 	Result
 	id      uint64
 	missing map[troupe.ID]bool
+	refused []troupe.ID // nodes on which no subscriber accepted it
 	done    chan struct{}
 }
 
 func (r *receipt) add(from troupe.ID, subscribers int) {
-	delete(r.missing, from)
+	if delete(r.missing, from); subscribers == 0 {
+		r.refused = append(r.refused, from)
+	}
 	r.Nodes, r.Subscribers = r.Nodes+min(subscribers, 1), r.Subscribers+subscribers
 }
 
@@ -159,7 +165,7 @@ func (h *hub) announce(retry bool) {
 	}
 }
 
-// send sends an announcement or an acknowledgement.
+// send sends a frame other than a message.
 func (h *hub) send(to troupe.ID, f frame) {
 	if data, err := h.codec.Append(nil, &f); err != nil || h.port.Send(to, h.port.Lane(0), data) != nil {
 		h.drops.Add(dropNotSent)
@@ -217,16 +223,50 @@ func (h *hub) unsubscribe(name string, q *queue) {
 	}
 }
 
-// deliver returns the number of local subscribers that accepted the message.
-func (h *hub) deliver(name string, body []byte) (accepted int) {
+// deliver returns the number of local subscribers that accepted the message. If none did and the
+// publisher may retry, nothing is dropped yet: see abandon.
+func (h *hub) deliver(name string, body []byte, mayRetry bool) (accepted int) {
+	var full []*queue
 	for q := range h.queues[name] {
 		if q.offer(body) {
 			accepted++
 		} else {
-			h.drops.Add(dropSlow)
+			full = append(full, q)
+		}
+	}
+	if accepted > 0 || !mayRetry {
+		for _, q := range full {
+			h.drop(q)
 		}
 	}
 	return accepted
+}
+
+func (h *hub) drop(q *queue) {
+	q.dropped.Add(1)
+	h.drops.Add(dropSlow)
+}
+
+// abandon makes the nodes that refused the last attempt at a message count it as dropped.
+func (h *hub) abandon(name string, refused []troupe.ID) {
+	h.lock()
+	defer h.mu.Unlock()
+	for _, id := range refused {
+		if id == h.node.ID() {
+			h.abandoned(name)
+		} else {
+			h.send(id, frame{Abandoned: name})
+		}
+	}
+}
+
+// abandoned counts a drop for each subscriber that has refused a message.
+func (h *hub) abandoned(name string) {
+	for q := range h.queues[name] {
+		if q.hasRefused() {
+			h.drop(q)
+		}
+	}
 }
 
 // publish sends a message. If r is not nil, it collects the acknowledgements.
@@ -255,7 +295,7 @@ func (h *hub) publish(name string, body []byte, r *receipt) error {
 			r.missing[to] = true
 		}
 	}
-	if accepted := h.deliver(name, body); r != nil {
+	if accepted := h.deliver(name, body, r != nil); r != nil {
 		h.receipts[r.id] = r
 		r.add(h.node.ID(), accepted)
 		r.check(h.table)
@@ -265,7 +305,8 @@ func (h *hub) publish(name string, body []byte, r *receipt) error {
 	return nil
 }
 
-func (h *hub) publishAcknowledged(ctx context.Context, name string, body []byte) (Result, error) {
+// publishAcknowledged makes one attempt. If it sends the message, it sets refused.
+func (h *hub) publishAcknowledged(ctx context.Context, name string, body []byte, refused *[]troupe.ID) (Result, error) {
 	r := &receipt{id: h.lastID.Add(1), missing: map[troupe.ID]bool{}, done: make(chan struct{}, 1)}
 	// A member whose subscriptions are unknown may have opened no topic, and would not acknowledge.
 	for backoff := time.Millisecond; !h.informed(); backoff = min(2*backoff, maxBackoff) {
@@ -284,6 +325,7 @@ func (h *hub) publishAcknowledged(ctx context.Context, name string, body []byte)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.receipts, r.id)
+	*refused = r.refused
 	if len(r.missing) > 0 {
 		return r.Result, fmt.Errorf("%w: no acknowledgement from %v", ErrUnconfirmed, slices.SortedFunc(maps.Keys(r.missing), troupe.ID.Compare))
 	}
@@ -307,11 +349,16 @@ func (h *hub) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
 	defer h.mu.Unlock()
 	switch r := h.receipts[f.ID]; {
 	case f.Topic != "":
-		if accepted := h.deliver(f.Topic, f.Body); f.ID != 0 {
+		switch accepted := h.deliver(f.Topic, f.Body, f.ID != 0); {
+		case f.ID != 0 && accepted == 0:
+			h.send(from, frame{ID: f.ID, Refused: f.Topic})
+		case f.ID != 0:
 			h.send(from, frame{ID: f.ID, Accepted: uint32(accepted)})
-		} else if len(h.queues[f.Topic]) == 0 {
+		case len(h.queues[f.Topic]) == 0:
 			h.drops.Add(dropNoSubscribers)
 		}
+	case f.Abandoned != "":
+		h.abandoned(f.Abandoned)
 	case f.Announcement != nil:
 		if version := h.table.Apply(from, *f.Announcement); version > 0 {
 			h.send(from, frame{Version: version})
@@ -323,6 +370,8 @@ func (h *hub) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
 	case r != nil && r.missing[from]:
 		r.add(from, int(f.Accepted))
 		r.check(h.table)
+	case f.Refused != "": // the publisher has stopped waiting
+		h.send(from, frame{Abandoned: f.Refused})
 	}
 }
 

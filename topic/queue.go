@@ -17,6 +17,7 @@ type queue struct {
 	mu       sync.Mutex
 	messages [][]byte
 	bytes    int
+	refused  bool // its buffer has been full
 	err      error
 }
 
@@ -28,12 +29,18 @@ func (q *queue) offer(body []byte) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if n := len(q.messages); n >= q.maxCount || n > 0 && q.bytes+len(body) > q.maxBytes {
-		q.dropped.Add(1)
+		q.refused = true
 		return false
 	}
 	q.messages, q.bytes = append(q.messages, body), q.bytes+len(body)
 	wake.Offer(q.ready, struct{}{})
 	return true
+}
+
+func (q *queue) hasRefused() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.refused
 }
 
 func (q *queue) close(err error) {

@@ -87,8 +87,10 @@ func (t *Topic[T]) PublishWait(ctx context.Context, m T) (r Result, err error) {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	body, err := t.codec.Append(nil, &m)
+	var refused []troupe.ID
+	defer func() { t.hub.abandon(t.name, refused) }()
 	for backoff := time.Millisecond; err == nil; backoff = min(2*backoff, maxBackoff) {
-		if r, err = t.hub.publishAcknowledged(ctx, t.name, body); err != nil || r.Subscribers > 0 {
+		if r, err = t.hub.publishAcknowledged(ctx, t.name, body, &refused); err != nil || r.Subscribers > 0 {
 			break
 		}
 		if !wake.Sleep(ctx, backoff) {
@@ -153,7 +155,7 @@ func (s *Subscription[T]) Next(ctx context.Context) (m T, err error) {
 	return m, s.topic.failed("receive from", err)
 }
 
-// Dropped returns the number of messages that did not fit the buffer.
+// Dropped returns the number of messages that the subscriber has missed because its buffer was full.
 func (s *Subscription[T]) Dropped() uint64 { return s.queue.dropped.Load() }
 
 // Close ends the subscription and discards its buffer. It is idempotent.

@@ -82,6 +82,47 @@ func TestOneCopyPerNodeAndSlowSubscribers(t *testing.T) {
 	})
 }
 
+func TestPublishWaitCountsOnlyLostMessages(t *testing.T) {
+	for node := range 2 { // the publisher's, then another
+		inCluster(t, 3, func(t *testing.T, c cluster) {
+			slow := subscribe(t, c.App(node), topic.Buffer(1, 100))
+			publish := func(m string, want error, dropped uint64) {
+				t.Helper()
+				_, err := c.App(0).PublishWait(t.Context(), m)
+				wantError(t, err, want)
+				time.Sleep(time.Second)
+				if total := topic.Drops(c.Node(node))["slow_subscriber"]; slow.Dropped() != dropped || total != dropped {
+					t.Fatalf("after %q: Dropped = %d and Drops = %d, want %d", m, slow.Dropped(), total, dropped)
+				}
+			}
+			publish("fills the buffer", nil, 0)
+			time.AfterFunc(time.Second, func() { expect(t, slow, "fills the buffer") })
+			publish("accepted on a retry", nil, 0)
+			publish("times out", topic.ErrNoSubscribers, 1)
+			subscribe(t, c.App(2))
+			publish("accepted on another node", nil, 2)
+			subscribe(t, c.App(node))
+			publish("accepted on the same node", nil, 3)
+			expect(t, slow, "accepted on a retry")
+		})
+	}
+}
+
+func TestRefusalAfterTheDeadlineIsCounted(t *testing.T) {
+	inCluster(t, 2, func(t *testing.T, c cluster) {
+		slow := subscribe(t, c.App(1), topic.Buffer(1, 100))
+		wantError(t, c.App(0).Publish("fills the buffer"), nil)
+		c.Network().Delay(c.Address(0), c.Address(1), 200*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_, err := c.App(0).PublishWait(ctx, "late")
+		wantError(t, err, topic.ErrUnconfirmed)
+		if time.Sleep(2 * time.Second); slow.Dropped() != 1 {
+			t.Errorf("Dropped = %d, want 1", slow.Dropped())
+		}
+	})
+}
+
 func TestCRD04SubscriptionsOfARemovedNode(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c cluster) {
 		s := subscribe(t, c.App(3))
