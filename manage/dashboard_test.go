@@ -163,6 +163,7 @@ func checkLargeCluster(p *page) {
 	p.await(`all(".node").length == 50 && all(".node .shard").length == 1000`)
 	p.await(`["#cluster", "#problems", "#nodes", "#timeline", "#slow", "#letters", "#projections"].every(s => text(s).includes(%q))`, markup)
 	p.await(`all("img").length == 1 && all('.shard[tabindex="0"]').length == 50`)
+	p.await(`text("#slow").includes("\\u001b\\u202e") && !/[\u001b\u202e]/.test(document.body.outerHTML)`)
 	// Focus survives an update.
 	p.do(chromedp.Focus(chromedp.CSS(".node:first-child .shard:first-child")), chromedp.KeyEvent(kb.ArrowRight))
 	p.await(`window.before = all(".node .shard")[19].title`)
@@ -201,7 +202,7 @@ func largeCluster(assets http.Handler) http.Handler {
 			Projections: []manage.Projection{{Name: "totals", Mode: "running", Failure: markup}},
 		}
 		for i := range 50 {
-			typ := manage.TypeOverview{Name: "note", Handler: []uint64{uint64(10 * round), 0}, Slow: []manage.SlowEntity{{ID: markup, Since: began}}}
+			typ := manage.TypeOverview{Name: "note", Handler: []uint64{uint64(10 * round), 0}, Slow: []manage.SlowEntity{{ID: markup + "\x1b\u202e", Since: began}}}
 			for s := range 19 {
 				typ.Shards = append(typ.Shards, manage.Shard{ShardID: fmt.Sprint(i*19 + s), NumEntities: i * s % 40})
 			}

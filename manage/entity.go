@@ -78,9 +78,10 @@ func addHandlerWait(ctx context.Context, n *troupe.Node, why *shard.Why) {
 		return
 	}
 	r := askReport(ctx, n, why.Home, reportRequest{Entity: []byte(why.ID)})
+	id := string([]rune(why.ID)) // the report is JSON, which replaces bytes that are not UTF-8
 	for _, t := range r.Types {
 		for _, e := range t.Slow {
-			if t.Name == why.Type && e.ID == why.ID {
+			if t.Name == why.Type && e.ID == id {
 				why.Accounts[host].Waits = append(why.Accounts[host].Waits, troupe.Wait{
 					What: shard.WaitHandler, Why: "the entity is still handling " + cmp.Or(e.Message, "its start"),
 					Since: why.At.Add(e.Since.Sub(r.At)), Act: "if it lasts, find the blocking call in a goroutine dump",

@@ -2,7 +2,7 @@
 
 /** @import {Overview} from "./api.js" */
 import { messageOf, reason, request } from "./api.js";
-import { byId, h, render } from "./dom.js";
+import { byId, h, render, visible } from "./dom.js";
 
 /** @typedef {{label: string, effect: string, form?: Record<string, string>, danger?: boolean}} Action */
 
@@ -36,10 +36,10 @@ function open(title, path, actions) {
     try {
       const body = await request(path, form ? { headers, method: "PUT", body: new URLSearchParams(form) } : { headers });
       // Stored data is not parsed, because that would round 64-bit integers.
-      outcome.textContent = form ? (messageOf(body) ?? "Done") : body.replaceAll('{"seq":', '\n{"seq":');
+      outcome.textContent = visible(form ? (messageOf(body) ?? "Done") : body.replaceAll('{"seq":', '\n{"seq":'));
       outcome.classList.remove("bad");
     } catch (error) {
-      outcome.textContent = reason(error);
+      outcome.textContent = visible(reason(error));
       outcome.classList.add("bad");
     }
     confirm.disabled = false;

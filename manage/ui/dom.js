@@ -11,11 +11,15 @@ export function byId(id, kind) {
   return element;
 }
 
+/** Escapes characters that are invisible or reorder the text around them, as the CLI does. @param {string} text */
+export const visible = (text) =>
+  text.replace(/(?!\n)[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
 /** @param {string} tag @param {Record<string, string | number>} attributes @param {Child[]} children */
 export function h(tag, attributes, ...children) {
   const element = svgTags.has(tag) ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, String(value));
-  for (const child of children) if (child) element.append(child);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, name === "title" ? visible(String(value)) : String(value));
+  for (const child of children) if (child) element.append(typeof child === "string" ? visible(child) : child);
   return element;
 }
 
