@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/troupe-go/troupe/manage"
 )
@@ -31,6 +32,13 @@ type client struct {
 type message struct {
 	Message string `json:"message"`
 }
+
+// A stoppedError is the answer of a node that has stopped while its process still runs.
+type stoppedError struct{ reason string }
+
+func (e *stoppedError) Error() string { return "This node has stopped: " + e.reason }
+
+func (e *stoppedError) left() bool { return e.reason == "it left the cluster" }
 
 func (c *client) overview(ctx context.Context) (o manage.Overview, err error) {
 	err = c.get(ctx, "/cluster/overview", &o)
@@ -55,7 +63,10 @@ func (c *client) authorized(ctx context.Context, method, path string, form url.V
 		}
 		token = strings.TrimPrefix(string(data), "\uFEFF")
 	}
-	return c.do(ctx, method, path, strings.TrimSpace(token), form, into)
+	if token = strings.TrimSpace(token); strings.ContainsFunc(token, unicode.IsControl) {
+		return fail(exitDenied, "the token must be one line of text: check TROUPE_TOKEN or --token-file")
+	}
+	return c.do(ctx, method, path, token, form, into)
 }
 
 func (c *client) do(ctx context.Context, method, path, token string, form url.Values, into any) error {
@@ -66,8 +77,8 @@ func (c *client) do(ctx context.Context, method, path, token string, form url.Va
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, requestTimeout))
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, base+path, strings.NewReader(form.Encode()))
-	if err != nil || req.URL.Host == "" {
-		return fail(exitUsage, "--addr %q: use HOST:PORT or a URL", c.addr)
+	if err != nil || req.URL.Host == "" || req.URL.Scheme != "http" && req.URL.Scheme != "https" || strings.ContainsAny(base, "?#") {
+		return fail(exitUsage, "--addr %q: use HOST:PORT or an HTTP URL without a query", c.addr)
 	}
 	if form != nil {
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -95,5 +106,8 @@ func (c *client) do(ctx context.Context, method, path, token string, form url.Va
 	}
 	var m message
 	_ = body.Decode(&m) // an unknown route answers in plain text
+	if reason, ok := strings.CutPrefix(m.Message, "This node has stopped: "); ok {
+		return &stoppedError{reason}
+	}
 	return fmt.Errorf("%s: %s", resp.Status, cmp.Or(m.Message, "check that --addr is the management port and base path of a current node, and for a change, that the node has a token"))
 }

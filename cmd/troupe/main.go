@@ -75,9 +75,16 @@ func run(ctx context.Context, transport http.RoundTripper, args []string, stdin 
 	for _, op := range memberOperations {
 		root.AddCommand(memberCommand(a, op))
 	}
+	root.PersistentPreRunE = func(*cobra.Command, []string) error {
+		if a.timeout <= 0 {
+			return fmt.Errorf("--timeout must be positive, not %v", a.timeout)
+		}
+		return nil
+	}
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
+	requireShell(root)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return 0
@@ -89,6 +96,18 @@ func run(ctx context.Context, transport http.RoundTripper, args []string, stdin 
 	a.note("troupe: %s", strings.Join(strings.Fields(err.Error()), " "))
 	a.note("Usage: %s (see --help)", cmd.UseLine())
 	return exitUsage
+}
+
+// requireShell makes "completion" fail for an unknown shell. By default it prints its help to
+// stdout and succeeds, and a user's redirection would install that as the script.
+func requireShell(root *cobra.Command) {
+	root.InitDefaultCompletionCmd()
+	for _, cmd := range root.Commands() {
+		if cmd.Name() == "completion" {
+			cmd.Args = cobra.ArbitraryArgs
+			cmd.RunE = func(*cobra.Command, []string) error { return errors.New("name a shell: bash, fish, powershell or zsh") }
+		}
+	}
 }
 
 // command builds a subcommand. Each completer suggests the argument at its position.

@@ -137,6 +137,9 @@ func TestDrillStuckHandler(t *testing.T) {
 		}
 		c.want("why job job-7", exitProblem, `job "job-7" is in shard`)
 		c.want("why job job-8", 0, "on 127.0.0.1:")
+		c.check(work.Send(c.t.Context(), c.App(0), "job-\xff\xfe", "hang"))
+		time.Sleep(5 * time.Second)
+		c.want("why job job-\xff\xfe", exitProblem, "still handling")
 	})
 }
 
@@ -147,6 +150,46 @@ func TestLeaveFailsIfTheNodeIsDowned(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		c.want("leave -y "+node2, exitFailure, node2+" was downed")
+	})
+}
+
+// The node's management port may be the only one that the operator can reach.
+func TestLeaveThroughTheNodeItself(t *testing.T) {
+	// after replaces the node's overview from the change on.
+	after := func(c *cluster, node int, overview http.HandlerFunc) {
+		handler, changed := c.handlers[node], false
+		c.handlers[node] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if changed {
+				overview(w, r)
+				return
+			}
+			changed = r.Method == http.MethodPut
+			handler.ServeHTTP(w, r)
+		})
+	}
+	withCluster(t, 3, func(c *cluster) {
+		handler := c.handlers[2]
+		for i := range 30 {
+			c.check(work.Send(c.t.Context(), c.App(0), fmt.Sprint("job-", i), "hang"))
+		}
+		time.Sleep(time.Second)
+		after(c, 2, func(w http.ResponseWriter, r *http.Request) {
+			<-c.Node(2).Done() // no poll sees the status Down
+			handler.ServeHTTP(w, r)
+		})
+		c.want("leave -y --addr 2/ops "+node2, exitFailure, "without a complete handoff")
+	})
+	withCluster(t, 3, func(c *cluster) {
+		after(c, 1, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) })
+		c.want("leave -y --addr 1/ops "+node1, 0, "no longer answers")
+	})
+}
+
+func TestDrainOfTheLastHost(t *testing.T) {
+	withCluster(t, 3, func(c *cluster) {
+		c.want("drain "+node2, 0)
+		c.want("drain "+node1, 0)
+		c.want("drain --timeout 5s "+node0, exitTimeout, "no other member can host job")
 	})
 }
 
@@ -202,7 +245,7 @@ func TestOperations(t *testing.T) {
 		c.input = "y\n"
 		c.want("down "+node2, 0, "was removed")
 		c.want("drain --timeout 100ms "+node0, exitTimeout, "the operation continues")
-		c.want("leave "+node0, 0, "no longer answers")
+		c.want("leave "+node0, 0, "has left")
 	})
 }
 
@@ -280,6 +323,17 @@ func TestMistakes(t *testing.T) {
 		c.want("drain --addr 1 "+node1, exitDenied, "read-only")
 		c.want("membres", exitUsage, "members")
 		c.want("why job", exitUsage)
+		c.want("members --timeout 0", exitUsage, "positive")
+		c.want("members --addr ftp://0/ops", exitUsage, "--addr")
+		c.want("members --addr 0/ops/ui/#id", exitUsage, "--addr")
+		c.want("journal job job-1 --after -1", exitUsage, "--after")
+		c.want("dead-letters --after -1", exitUsage, "--after")
+		c.want("completion zhs", exitUsage, "zsh")
+		if script := c.want("completion zsh", 0); !strings.HasPrefix(script, "#compdef") {
+			c.t.Errorf("the script begins with %.20q", script)
+		}
+		c.check(os.WriteFile(wrong, []byte(token+"\nsecond line\n"), 0o600))
+		c.want("drain "+node1+" --token-file "+wrong, exitDenied, "one line")
 		c.want("dead-letters retry x", exitUsage)
 		c.want("drain nobody", exitFailure, node1)
 		c.want("shards jobs", exitFailure, `["job"]`)

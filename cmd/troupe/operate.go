@@ -43,10 +43,45 @@ func (op memberOperation) progress(target manage.NodeOverview, began time.Time, 
 		return target.Address + " was removed", succeeded
 	case op.reached != nil && op.reached(o.Nodes[i]):
 		return target.Address + " " + op.result, succeeded
-	case !shardsKnown(o.Nodes[i]):
+	case op.name == "resume":
+		return target.Address + " is still drained", pending
+	case op.name == "down" || !shardsKnown(o.Nodes[i]):
 		return target.Address + " is " + o.Nodes[i].Status, pending
 	}
-	return fmt.Sprintf("%s is %s; shards left: %d", target.Address, o.Nodes[i].Status, len(placements(o.Nodes[i]))), pending
+	state := fmt.Sprintf("%s is %s; shards left: %d", target.Address, o.Nodes[i].Status, len(placements(o.Nodes[i])))
+	if typ := strandedType(o.Nodes[i], o); op.name == "drain" && typ != "" {
+		state += "; no other member can host " + typ + ", so resume or add one"
+	}
+	return state, pending
+}
+
+// progressOfSelf interprets an error from the node that is also the operation's target.
+func (op memberOperation) progressOfSelf(target manage.NodeOverview, err error) (string, progress) {
+	stopped, answered := errors.AsType[*stoppedError](err)
+	switch {
+	case answered && stopped.left():
+		return target.Address + " has left", succeeded
+	case answered && op.name == "down":
+		return target.Address + " has stopped", succeeded
+	case answered:
+		return target.Address + " stopped without a complete handoff: " + stopped.reason, failed
+	case op.reached != nil || errors.Is(err, context.DeadlineExceeded):
+		return err.Error(), pending
+	}
+	return target.Address + " accepted the request and no longer answers; another node can confirm its removal", succeeded
+}
+
+// strandedType returns a type of which n hosts shards that no other member could take, if any.
+func strandedType(n manage.NodeOverview, o manage.Overview) string {
+	for _, t := range n.Types {
+		if len(t.Shards) > 0 && !slices.ContainsFunc(o.Nodes, func(other manage.NodeOverview) bool {
+			hasType := slices.ContainsFunc(other.Types, func(u manage.TypeOverview) bool { return u.Name == t.Name })
+			return other.Address != n.Address && !other.Drained && (hasType || !shardsKnown(other))
+		}) {
+			return t.Name
+		}
+	}
+	return ""
 }
 
 func findMember(ctx context.Context, a *app, name string) (manage.Overview, manage.NodeOverview, error) {
@@ -78,12 +113,12 @@ func memberCommand(a *app, op memberOperation) *cobra.Command {
 		return await(ctx, a, func(ctx context.Context) (string, progress) {
 			o, err := a.overview(ctx)
 			switch {
-			case err != nil && ctx.Err() == nil && op.reached == nil && target.Address == before.Self:
-				return target.Address + " accepted the request and no longer answers; another node can confirm its removal", succeeded
-			case err != nil:
-				return err.Error(), pending
+			case err == nil:
+				return op.progress(target, before.At, o)
+			case target.Address == before.Self && ctx.Err() == nil:
+				return op.progressOfSelf(target, err)
 			}
-			return op.progress(target, before.At, o)
+			return err.Error(), pending
 		})
 	}, a.nodeNames)
 }

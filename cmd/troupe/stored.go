@@ -15,6 +15,8 @@ import (
 	"github.com/troupe-go/troupe/manage"
 )
 
+var errNegativeAfter = fail(exitUsage, "--after must not be negative")
+
 func journalCommand(a *app) *cobra.Command {
 	type line struct {
 		Kind string `json:"kind"`
@@ -22,6 +24,9 @@ func journalCommand(a *app) *cobra.Command {
 	}
 	var after int64
 	cmd := command("journal TYPE ID", "Print an entity's stored state and events as JSON lines", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+		if after < 0 {
+			return errNegativeAfter
+		}
 		for {
 			var page manage.Journal
 			query := url.Values{"type": {args[0]}, "id": {args[1]}, "after": {fmt.Sprint(after)}, "limit": {"1000"}}
@@ -46,6 +51,9 @@ func deadLettersCommand(a *app) *cobra.Command {
 	var after int64
 	var limit uint
 	cmd := command("dead-letters", "List durable messages that could not be handled", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+		if after < 0 {
+			return errNegativeAfter
+		}
 		var letters []deliver.DeadLetter
 		for uint(len(letters)) <= limit {
 			var page manage.DeadLetters
