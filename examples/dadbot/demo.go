@@ -9,9 +9,11 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/troupe-go/troupe/examples/dadbot/settings"
@@ -46,6 +48,11 @@ func runDemo(ctx context.Context, args []string, in io.Reader, out io.Writer) (e
 	d := &demo{out: out, exited: make(chan int, demoNodes)}
 	if err := d.parse(args); err != nil {
 		return err
+	}
+	if !signal.Ignored(syscall.SIGHUP) { // closing the terminal must not leave nodes or files behind
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
 	}
 	if d.dir, err = os.MkdirTemp("", "dadbot-demo"); err != nil {
 		return err

@@ -2,10 +2,14 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/troupe-go/troupe/manage"
@@ -13,6 +17,34 @@ import (
 
 func TestDemo(t *testing.T) {
 	t.Parallel()
+	withDemo(t, func(d *demo, _ *os.Process, in io.Writer) {
+		fmt.Fprintln(in, "crash 2")
+		eventually(t, "two nodes", busy(d, 2))
+		fmt.Fprintln(in, "restart 2")
+		eventually(t, "three nodes again", busy(d, 3))
+	})
+}
+
+func TestDemoCleansUpWhenItsTerminalCloses(t *testing.T) {
+	if signal.Ignored(syscall.SIGHUP) {
+		t.Skip("the demo would inherit that SIGHUP is ignored")
+	}
+	t.Parallel()
+	withDemo(t, func(d *demo, p *os.Process, _ io.Writer) {
+		if err := p.Signal(syscall.SIGHUP); err != nil {
+			t.Skip(err)
+		}
+		eventually(t, "the nodes to stop", func() error {
+			if _, _, err := get("http://" + d.manage(0) + "/alive"); err == nil {
+				return errors.New("node 0 answers")
+			}
+			return nil
+		})
+	})
+}
+
+// withDemo runs test against a demo with traffic, and checks that the demo leaves nothing behind.
+func withDemo(t *testing.T, test func(*demo, *os.Process, io.Writer)) {
 	d := new(demo)
 	eventually(t, "free ports", func() error { return d.parse([]string{"-port", fmt.Sprint(lastPort.Add(30) - 29)}) })
 	var out strings.Builder
@@ -36,19 +68,17 @@ func TestDemo(t *testing.T) {
 			t.Errorf("a node or the files %v outlived the demo", left)
 		}
 	}()
-	busy := func(nodes int) func() error {
-		return func() error {
-			var o manage.Overview
-			_, body, _ := get("http://" + d.manage(0) + "/cluster/overview")
-			if json.Unmarshal([]byte(body), &o) != nil || len(o.Nodes) != nodes || !strings.Contains(body, `"numEntities":1`) {
-				return fmt.Errorf("the overview is %s", body)
-			}
-			return nil
+	eventually(t, "three nodes with traffic", busy(d, 3))
+	test(d, cmd.Process, in)
+}
+
+func busy(d *demo, nodes int) func() error {
+	return func() error {
+		var o manage.Overview
+		_, body, _ := get("http://" + d.manage(0) + "/cluster/overview")
+		if json.Unmarshal([]byte(body), &o) != nil || len(o.Nodes) != nodes || !strings.Contains(body, `"numEntities":1`) {
+			return fmt.Errorf("the overview is %s", body)
 		}
+		return nil
 	}
-	eventually(t, "three nodes with traffic", busy(3))
-	fmt.Fprintln(in, "crash 2")
-	eventually(t, "two nodes", busy(2))
-	fmt.Fprintln(in, "restart 2")
-	eventually(t, "three nodes again", busy(3))
 }
