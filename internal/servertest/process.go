@@ -77,11 +77,17 @@ func installed(t testing.TB, name string) string {
 	return path
 }
 
-// freePort returns a port below the ephemeral range, which stays free while a server restarts.
+// freePort returns a port below the ephemeral range, which stays free while a server starts or
+// restarts. It holds the UDP port of the same number as a lock against other tests and processes.
 func freePort(t testing.TB) int {
 	t.Helper()
 	for range 100 {
 		port := 3000 + rand.IntN(5000)
+		lock, err := net.ListenPacket("udp", loopback(port))
+		if err != nil {
+			continue
+		}
+		t.Cleanup(func() { _ = lock.Close() })
 		if l, err := net.Listen("tcp", loopback(port)); err == nil {
 			check(t, l.Close())
 			return port
