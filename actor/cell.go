@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"reflect"
 	"sync/atomic"
 	"time"
 )
@@ -34,7 +33,7 @@ type owner[M any] struct {
 	ended func(left []Leftover[M], reason StopReason, err error)
 	seen  atomic.Int64 // when the last message was taken, since the system's start
 
-	inHand reflect.Type // of the message; nil for none. The runner writes it, under mu
+	inHand any // the message's reflect.Type or label; nil for none. The runner writes it, under mu
 
 	monitor
 	backlog atomic.Pointer[backlog[M]] // nil until Curtail

@@ -1,6 +1,7 @@
 package actor
 
 import (
+	"fmt"
 	"reflect"
 	"time"
 )
@@ -9,6 +10,25 @@ import (
 // false if it is idle. since is [Cell.IdleSince], so it may include up to 63 earlier messages of
 // the same batch. After a call, the next message records its own time.
 func (c *Cell[M]) Busy() (message reflect.Type, since time.Time, ok bool) {
+	work, since, ok := c.Working()
+	if message, _ = work.(reflect.Type); message == nil && work != nil {
+		message = reflect.TypeFor[M]()
+	}
+	return message, since, ok
+}
+
+// Label names the current message in [Cell.Working], for a behavior whose messages all have one Go
+// type. It is extension API.
+func (c *Ctx[M]) Label(name fmt.Stringer) {
+	if o := c.cell.owner; o != nil {
+		c.cell.mu.Lock()
+		o.inHand = name
+		c.cell.mu.Unlock()
+	}
+}
+
+// Working is [Cell.Busy], but returns the message's label in place of its type if it has one.
+func (c *Cell[M]) Working() (message fmt.Stringer, since time.Time, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -19,7 +39,8 @@ func (c *Cell[M]) Busy() (message reflect.Type, since time.Time, ok bool) {
 		if c.owner.inHand != nil {
 			c.owner.flags.Or(flagWatched)
 		}
-		return c.owner.inHand, c.IdleSince(), c.owner.inHand != nil
+		message, ok = c.owner.inHand.(fmt.Stringer)
+		return message, c.IdleSince(), ok
 	}
 	return nil, time.Time{}, false
 }
@@ -43,7 +64,7 @@ func (o *owner[M]) took(k *chunk[M], s *System) {
 
 // show makes known what is in the hands of a managed cell. That takes a lock only if it differs from the message before.
 func (c *Cell[M]) show(s *slot[M]) {
-	if t := reflect.TypeOf(s.m); t != c.owner.inHand {
+	if t := reflect.TypeOf(s.m); any(t) != c.owner.inHand {
 		c.mu.Lock()
 		c.owner.inHand = t
 		c.mu.Unlock()

@@ -84,6 +84,7 @@ func (h *host[S]) invoke(state *S, c *call) ([]byte, error) {
 	if !ok { // temporary, so that a retry succeeds once the node is upgraded
 		return nil, temporaryError{fmt.Errorf("%w: %.80q of %s", ErrUnknownMethod, c.message.Method, h.name)}
 	}
+	c.actor.Label(m.name)
 	data, err := m.run(state, Ctx{c}, c.message.Arg)
 	return data, cmp.Or(c.err, err)
 }

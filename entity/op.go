@@ -21,7 +21,12 @@ type Op[S, A, R any] func(ctx context.Context, to *Client[S], id string, arg A) 
 type method[S any] struct {
 	run    func(*S, Ctx, []byte) ([]byte, error)
 	schema string
+	name   fmt.Stringer
 }
+
+type methodName string
+
+func (n methodName) String() string { return string(n) }
 
 // Method declares an operation. Its name identifies it between nodes. If f returns an error, the
 // caller receives it, and a durable entity's state is unchanged. A panic restarts the entity.
@@ -37,7 +42,7 @@ func Method[S, A, R any](t *Type[S], name string, f func(*S, Ctx, A) (R, error))
 		t.err = errors.Join(t.err, invalid)
 		return func(context.Context, *Client[S], string, A) (r R, err error) { return r, invalid }
 	}
-	t.methods[name] = method[S]{schema: args.Schema() + results.Schema(), run: func(s *S, c Ctx, data []byte) ([]byte, error) {
+	t.methods[name] = method[S]{name: methodName(name), schema: args.Schema() + results.Schema(), run: func(s *S, c Ctx, data []byte) ([]byte, error) {
 		arg, _, err := args.Decode(data)
 		if err != nil {
 			return nil, err

@@ -33,6 +33,25 @@ func threeNodes(t *testing.T, typ *entity.Type[Wallet]) *troupetest.Cluster[*ent
 	return troupetest.New(t, 3, join, func(_ int, cfg *troupe.Config) { cfg.Store = db })
 }
 
+func TestSlowEntityNamesItsMethod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		typ := entity.Stored[Wallet]("wallet")
+		deposit, refund := entity.Method(typ, "deposit", slowDeposit), entity.Method(typ, "refund", slowDeposit)
+		c, ctx := threeNodes(t, typ), t.Context()
+		_, err := deposit(ctx, c.App(0), "ann", 0)
+		equal(t, err, nil)
+		host := c.App(c.Index(c.App(0).Region().Why(ctx, "ann").Home))
+		equal(t, deposit.Send(ctx, host, "ann", 4*time.Second), nil)
+		equal(t, refund.Send(ctx, host, "ann", 4*time.Second), nil)
+		for _, want := range []string{"deposit", "refund"} {
+			time.Sleep(3 * time.Second)
+			if slow, _ := host.Region().Slow(time.Second); len(slow) != 1 || slow[0].Message != want {
+				t.Errorf("Slow = %+v, want ann in %s", slow, want)
+			}
+		}
+	})
+}
+
 func TestMethodCancelledByALeaveRunsAgain(t *testing.T) {
 	for sender := range 2 { // the host itself, then another node
 		synctest.Test(t, func(t *testing.T) {

@@ -214,7 +214,7 @@ func (r *router[M]) inquireStats(ctx context.Context, at troupe.ID) (RegionStats
 // Slow describes an entity that has been in one handler or Start for a long time.
 type Slow struct {
 	ID, Shard string
-	Message   string // the Go type of the current message, as "chat.Say"; empty if the entity is in its Start
+	Message   string // the Go type of the current message, as "chat.Say", or the method of package entity; empty during Start
 	// Since is when it took the message out of its mailbox, together with up to 63
 	// in front of it, or when it began to start.
 	Since time.Time

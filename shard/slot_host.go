@@ -110,7 +110,7 @@ func (s *slot[M]) slow(before time.Time) (found []Slow) {
 		if cell == nil {
 			continue
 		}
-		if message, since, ok := cell.Busy(); ok && !since.After(before) {
+		if message, since, ok := cell.Working(); ok && !since.After(before) {
 			one := Slow{ID: e.id, Shard: s.shard, Since: since}
 			if message != nil {
 				one.Message = message.String()

@@ -133,7 +133,7 @@ func TestDrillStuckHandler(t *testing.T) {
 		c.check(work.Send(c.t.Context(), c.App(0), "job-7", "hang"))
 		time.Sleep(45 * time.Second)
 		for i := range 3 {
-			c.want(fmt.Sprintf("why --addr %d/ops", i), exitProblem, "handler:", `"job-7"`, "is blocked in")
+			c.want(fmt.Sprintf("why --addr %d/ops", i), exitProblem, "handler:", `"job-7"`, "is blocked in work")
 		}
 		c.want("why job job-7", exitProblem, `job "job-7" is in shard`)
 		c.want("why job job-8", 0, "on 127.0.0.1:")
