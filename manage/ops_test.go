@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -16,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/singleton"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -152,6 +154,26 @@ func TestOPS01TrafficBeforeTheNodeCanRoute(t *testing.T) {
 		}
 		if !fresh.ready() {
 			t.Error("not ready any more")
+		}
+	})
+}
+
+func TestWhyListsASingletonWithoutAnInstance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := (&fleet{t: t, net: transport.NewMemory()}).start("n1")
+		start := func(*actor.Ctx[ping]) (actor.Behavior[ping], error) {
+			return func(*actor.Ctx[ping], ping) error { return nil }, nil
+		}
+		for name, role := range map[string]string{"running": "", "stranded": "office"} {
+			if _, err := singleton.Join(s.Node, singleton.Type[ping]{Name: name, Role: role, Start: start, Protocol: pings}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute)
+		w := httptest.NewRecorder()
+		s.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1/why", http.NoBody))
+		if why := w.Body.String(); !strings.Contains(why, "stranded") || strings.Contains(why, "running") {
+			t.Errorf("/why = %s, want only the stranded singleton", why)
 		}
 	})
 }

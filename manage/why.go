@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/singleton"
 )
 
 // Why reports what one node waits for.
@@ -71,6 +72,9 @@ func Waits(n *troupe.Node) []troupe.Wait { return whyOf(n, shard.Regions(n)).Wai
 func whyOf(n node, regions []shard.Region) troupe.Why {
 	why := n.Why()
 	why.Waits = append(why.Waits, troubles(regions)...)
+	if node, ok := n.(*troupe.Node); ok {
+		why.Waits = append(why.Waits, singleton.Waits(node)...)
+	}
 	why.Waits = append(why.Waits, projectionWaits(n)...)
 	why.Waits = append(why.Waits, inboxWaits(n)...)
 	why.Waits = append(why.Waits, replicationWaits(n)...)

@@ -27,6 +27,7 @@ func Join[M any](n *troupe.Node, t Type[M]) (*Singleton[M], error) {
 	if err := s.open(); err != nil {
 		return nil, fmt.Errorf("join singleton %q: %w", t.Name, err)
 	}
+	registryOf(n).add(s.control)
 	return &Singleton[M]{s}, nil
 }
 

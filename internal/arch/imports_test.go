@@ -107,7 +107,7 @@ var rules = []rule{
 	{at: "entity", may: "internal/observe . actor deliver internal/drops persist shard store wire"},
 	{at: "deliver/flow", may: ". actor internal/drops internal/window store transport wire"},
 	{at: "projection", may: ". actor internal/drops persist shard store wire"},
-	{at: "manage", may: "internal/observe sbr store wire replica deliver projection internal/member internal/seldom actor . shard"},
+	{at: "manage", may: "internal/observe sbr store wire replica deliver projection internal/member internal/seldom actor . shard singleton"},
 	{at: "manage/prometheus", may: ". deliver internal/observe manage projection replica shard store topic", libs: "github.com/prometheus/client_golang"},
 	{at: "manage/otel", may: "intercept", libs: "go.opentelemetry.io/otel"},
 	{at: "cmd/troupe", may: "deliver manage store/cassandra store/postgres store/sqlite", libs: "github.com/spf13/cobra"},
