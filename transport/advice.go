@@ -60,7 +60,7 @@ func advice(err error) string {
 	case lookup:
 		return "correct the name, or see why it cannot be looked up here"
 	case connRefused(err):
-		return "nothing is listening: start the node, or correct the address"
+		return "nothing is listening: start the node, or correct the address; both nodes must use the same transport"
 	case timedOut(err):
 		return "see whether that host runs, and whether a firewall stands between; both nodes must use the same transport"
 	case hungUp(err):
