@@ -140,6 +140,11 @@ func (n *Node) Replier(asker ID, correlation uint64) wire.Replier {
 	return n.remote.Replier(asker, correlation)
 }
 
+// Reply is the Reply method of [Node.Replier], without allocating a replier.
+func (n *Node) Reply(asker ID, correlation uint64, payload []byte) error {
+	return n.remote.Replier(asker, correlation).Reply(payload)
+}
+
 // FollowAsk is for components that deliver a request from another node to a local actor. Until its
 // handler returns, the asker learns its stage, which explains a timeout, and the request is skipped
 // if the asker stops waiting first. Both take up to 100 ms and a round trip.

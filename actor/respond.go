@@ -2,7 +2,7 @@ package actor
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,24 +18,24 @@ type Responder[R any] interface {
 func ReplyTo[R any](r Responder[R]) Reply[R] { return Reply[R]{to: &distant[R]{to: r}} }
 
 // distant is the end of an asker elsewhere. It sees to it that its Responder is called once.
+//
+// It has 48 bytes. In an entity's size class of 64, its garbage would fragment their memory.
 type distant[R any] struct {
 	progress
-	to    Responder[R]
-	mu    sync.Mutex
-	ended bool
-	hook  func() // run at the end; nil for none
+	to   Responder[R]
+	hook atomic.Pointer[func()] // run at the end; nil for none, &finished afterwards
 }
+
+// finished is used only for its address.
+var finished func()
 
 // finish ends it; false if it had ended before.
 func (d *distant[R]) finish() bool {
-	d.mu.Lock()
-	first, hook := !d.ended, d.hook
-	d.ended, d.hook = true, nil
-	d.mu.Unlock()
-	if hook != nil {
-		hook()
+	hook := d.hook.Swap(&finished)
+	if hook != nil && hook != &finished {
+		(*hook)()
 	}
-	return first
+	return hook != &finished
 }
 
 func (d *distant[R]) answer(c context.Context, _ uint64, v R) error {
@@ -75,22 +75,19 @@ func (d *distant[R]) end(_ uint64, v R, err error, _ bool) bool {
 	return true
 }
 
-func (d *distant[R]) open(uint64) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return !d.ended
-}
+func (d *distant[R]) open(uint64) bool { return d.hook.Load() != &finished }
 
 func (d *distant[R]) onEnd(_ uint64, f func()) {
-	d.mu.Lock()
-	ended := d.ended
-	if !ended {
-		d.hook = after(d.hook, f)
+	for old := d.hook.Load(); old != &finished; old = d.hook.Load() {
+		all := f
+		if old != nil {
+			all = after(*old, f)
+		}
+		if d.hook.CompareAndSwap(old, &all) {
+			return
+		}
 	}
-	d.mu.Unlock()
-	if ended {
-		f()
-	}
+	f()
 }
 
 // after gives a function that runs both, the first one if there is one.

@@ -51,7 +51,7 @@ func (e *entity[M]) incarnate() error {
 	r := e.host.s.r
 	e.started = false
 	cell, err := actor.NewCell(r.node, actor.CellConfig[M]{
-		Name: e.id, Start: r.start, Self: r.ref(e.id), Options: r.options, Ended: e.ended,
+		Name: e.id, Start: r.starter, Self: r.ref(e.id), Options: r.options, Ended: e.ended,
 	})
 	if err != nil {
 		return err

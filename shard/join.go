@@ -81,6 +81,7 @@ type node interface {
 	Awaits(correlation uint64) bool
 	Redirect(correlation uint64, to troupe.ID)
 	Replier(asker troupe.ID, correlation uint64) wire.Replier
+	Reply(asker troupe.ID, correlation uint64, payload []byte) error
 	OnLeave(name string, f func(context.Context) error) error
 	AfterHandoff(name string, f func(context.Context) error) error
 	MaxPayload() int
@@ -205,6 +206,7 @@ func newRouter[M any](n node, t Type[M]) (*router[M], error) {
 	ours := agreed(t)
 	r.warnings = drops.NewLog(r.log)
 	r.active.init()
+	r.starter = r.start
 	r.limit, r.backoffs = newLimits(t), newBackoffs(t.Backoff)
 	if t.Remember {
 		r.rememberer, r.allocateAt = remember.New(t.Retry, r.warnings), time.Now()

@@ -78,7 +78,7 @@ func (a *asked) Reply(payload []byte) error {
 		a.payload = append(a.short[:0], payload...) // not nil
 	}
 	a.answered.Store(true)
-	return a.node.Replier(a.asker, a.correlation).Reply(payload)
+	return a.node.Reply(a.asker, a.correlation, payload)
 }
 
 // Fail implements wire.Replier.

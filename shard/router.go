@@ -42,6 +42,7 @@ type router[M any] struct {
 	log       *slog.Logger
 	typ       Type[M]
 	options   []actor.Option
+	starter   actor.Start[M] // the method value of start, which would cost each entity 24 bytes
 	control   *control.Loop
 	authority authority.Authority // owned by the loop while it runs
 	layout    *fence.Layout       // nil if nothing can be stored

@@ -352,6 +352,10 @@ func (n *fakeNode) Replier(asker troupe.ID, correlation uint64) wire.Replier {
 	return fakeReplier{n, asker, correlation}
 }
 
+func (n *fakeNode) Reply(asker troupe.ID, correlation uint64, payload []byte) error {
+	return n.Replier(asker, correlation).Reply(payload)
+}
+
 type fakeReplier struct {
 	by          *fakeNode
 	asker       member.ID
