@@ -69,7 +69,7 @@ public final class Lean implements Style {
 
   Lean(ActorSystem system) { this.system = system; }
 
-  private Counters counters(ActorRef ref, IntFunction<Object> told, IntFunction<Object> asked, IntFunction<Object> report) {
+  private Counters counters(ActorRef ref, String dispatcher, IntFunction<Object> told, IntFunction<Object> asked, IntFunction<Object> report) {
     class Asking extends UntypedAbstractActor {
       Asker asker;
       long deadline = Long.MAX_VALUE;
@@ -91,7 +91,7 @@ public final class Lean implements Style {
         if (to >= 0) ref.tell(asked.apply(to), getSelf());
       }
     }
-    Props asking = Props.create(Asking.class, () -> new Asking());
+    Props asking = Props.create(Asking.class, () -> new Asking()).withDispatcher(dispatcher);
     Map<Integer, ActorRef> askers = new HashMap<>(); // kept, so that Artery compresses their paths
     return new Counters() {
       public void tell(int to) { ref.tell(told.apply(to), ActorRef.noSender()); }
@@ -101,12 +101,14 @@ public final class Lean implements Style {
   }
 
   private Counters hits(ActorRef ref) {
-    return counters(ref, i -> new Hit(Works.id(i), Order.SAMPLE, false), i -> new Hit(Works.id(i), Order.SAMPLE, true),
+    return counters(ref, "pekko.actor.default-dispatcher", i -> new Hit(Works.id(i), Order.SAMPLE, false), i -> new Hit(Works.id(i), Order.SAMPLE, true),
         i -> new Hit(Works.id(i), null, true));
   }
 
+  /** On one thread: with two, 64 askers sometimes stall the fork-join pool of JDK 25. */
   @Override public Counters local() {
-    return counters(system.actorOf(COUNTER), i -> new Add(1, false), i -> new Add(1, true), i -> new Add(0, true));
+    return counters(system.actorOf(COUNTER.withDispatcher("one-thread")), "one-thread",
+        i -> new Add(1, false), i -> new Add(1, true), i -> new Add(0, true));
   }
 
   @Override public IntConsumer pingpong() {
