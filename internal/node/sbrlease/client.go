@@ -60,6 +60,11 @@ const (
 	leaseRead  = 250 * time.Millisecond  // short, so that a retry comes before the smaller side's turn
 	leasePause = 100 * time.Millisecond  // after one that failed at once
 
+	// denialDelay postpones a denial on the larger side, whose members may disagree on their leader.
+	// If the holder is one of them, its decision arrives by gossip and cancels the request. It is
+	// shorter than sbr.AskWithin, so the margin covers it.
+	denialDelay = 3 * time.Second
+
 	observeEvery = 3 * time.Second
 
 	giveBackWithin = 30 * time.Second // then the lease has run out, or nearly
@@ -94,6 +99,11 @@ func (a *Client) ask(self member.ID, req sbr.Acquire, ttl time.Duration) {
 		defer cancel()
 		if ans.err = a.yield(ctx, ans.owner, req.At); ans.err == nil {
 			ans.holding, ans.err = a.acquire(ctx, ans.owner, ttl)
+		}
+		if req.Patient && errors.Is(ans.err, store.ErrHeld) {
+			if left := time.Until(req.At.Add(denialDelay)); left > 0 {
+				wake.Sleep(ctx, left)
+			}
 		}
 		ans.late = time.Since(req.At) > sbr.AskWithin
 		select {

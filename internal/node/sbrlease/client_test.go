@@ -188,3 +188,24 @@ func TestOnlyAnAbandonedLeaseIsWaitedFor(t *testing.T) {
 		})
 	}
 }
+
+// A node that can send but not receive accuses the leader, so a second member of the same side asks.
+func TestLargerSideWaitsForTheHoldersDecision(t *testing.T) {
+	for _, gossip := range []time.Duration{2 * time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			shared := store.NewMemory()
+			a := New(testEnv(), "c", shared)
+			defer a.Close(t.Context())
+			if _, err := shared.Acquire(t.Context(), a.name, "the first leader", time.Minute); err != nil {
+				t.Fatal(err)
+			}
+			began := time.Now()
+			a.ask(member.ID{UID: 4}, sbr.Acquire{At: began, Patient: true}, time.Minute)
+			defer time.AfterFunc(gossip, a.withdraw).Stop()
+			granted, _ := a.settle(<-a.Answers, false)
+			if took := time.Since(began); granted || took < 2*time.Second || took > min(gossip, sbr.AskWithin) {
+				t.Errorf("gossip after %v: granted = %v after %v", gossip, granted, took)
+			}
+		})
+	}
+}
