@@ -140,6 +140,7 @@ func TestRefusedNodeStopsActingBeforeItIsDowned(t *testing.T) {
 func TestRefusedNodeHandlesNothingLocal(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		nodes := w.startAll(3)
+		synctest.Wait() // for handshakes in progress
 		var handled atomic.Int64
 		ref, err := actor.Spawn(nodes[2], "local", func(*actor.Ctx[greeting]) (actor.Behavior[greeting], error) {
 			return func(*actor.Ctx[greeting], greeting) error { handled.Add(1); return nil }, nil
