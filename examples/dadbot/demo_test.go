@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,13 +27,16 @@ func TestDemo(t *testing.T) {
 }
 
 func TestDemoCleansUpWhenItsTerminalCloses(t *testing.T) {
-	if signal.Ignored(syscall.SIGHUP) {
-		t.Skip("the demo would inherit that SIGHUP is ignored")
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows cannot send SIGHUP")
 	}
 	t.Parallel()
+	if signal.Ignored(syscall.SIGHUP) { // as under nohup; a child inherits that, but not a handler
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 	withDemo(t, func(d *demo, p *os.Process, _ io.Writer) {
 		if err := p.Signal(syscall.SIGHUP); err != nil {
-			t.Skip(err)
+			t.Fatal(err)
 		}
 		eventually(t, "the nodes to stop", func() error {
 			if _, _, err := get("http://" + d.manage(0) + "/alive"); err == nil {
