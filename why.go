@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -44,6 +45,7 @@ func (n *Node) Why() Why {
 		w.Waits = append(w.Waits, n.lease.Waits()...)
 	}
 	w.Waits = append(w.Waits, n.Blocked()...)
+	w.Waits = append(w.Waits, observe.Of(n).Reporters.Waits()...)
 	return w
 }
 

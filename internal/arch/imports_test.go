@@ -34,7 +34,7 @@ var rules = []rule{
 	{at: "internal/batch"},
 	{at: "actor", may: "internal/layout"},
 	{at: "intercept", may: "actor"},
-	{at: "internal/observe", may: "intercept"},
+	{at: "internal/observe", may: "intercept internal/member"},
 	{at: "actor/actortest", may: "actor"},
 	{at: "wire", may: "actor", libs: "github.com/x448/float16"},
 	{at: "wire/protobuf", may: "actor wire", libs: "google.golang.org/protobuf"},

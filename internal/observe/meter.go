@@ -15,6 +15,7 @@ import (
 type Node struct {
 	Chain       Chain // set before the node starts
 	StoreErrors atomic.Uint64
+	Reporters   Reporters
 	meters      sync.Map // type name to *Meter
 }
 
