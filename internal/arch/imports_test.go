@@ -31,6 +31,7 @@ var rules = []rule{
 	{at: "internal/margin", pure: true, may: "internal/member"},
 
 	{at: "internal/layout"},
+	{at: "internal/printable"},
 	{at: "internal/batch"},
 	{at: "actor", may: "internal/layout"},
 	{at: "intercept", may: "actor"},
@@ -41,6 +42,7 @@ var rules = []rule{
 	{at: "wire/wiretest", may: "wire"},
 	{at: "discover", may: "internal/member"},
 	{at: "internal/seldom"},
+	{at: "internal/dsn"},
 	{at: "internal/wake"},
 	{at: "internal/drops", may: "internal/seldom"},
 	{at: "transport/internal/native", may: "actor internal/member"},
@@ -53,9 +55,9 @@ var rules = []rule{
 	{at: "store/internal/puts", may: "internal/batch store"},
 	{at: "store/storetest", may: "store"},
 	{at: "store/sqlite", may: "store store/internal/puts", libs: "github.com/ncruces/go-sqlite3 github.com/pressly/goose/v3 golang.org/x/sys"},
-	{at: "store/postgres", may: "store store/internal/puts", libs: "github.com/jackc/pgx/v5 github.com/pressly/goose/v3"},
+	{at: "store/postgres", may: "internal/dsn store store/internal/puts", libs: "github.com/jackc/pgx/v5 github.com/pressly/goose/v3"},
 	{at: "store/postgres/postgrestest", may: "store store/postgres", libs: "github.com/jackc/pgx/v5"},
-	{at: "store/cassandra", may: "internal/wake store", libs: "github.com/apache/cassandra-gocql-driver/v2"},
+	{at: "store/cassandra", may: "internal/dsn internal/wake store", libs: "github.com/apache/cassandra-gocql-driver/v2"},
 	{at: "k8s", may: "discover internal/wake store"},
 	{at: "internal/node", may: "internal/drops internal/gossip internal/member transport"},
 	{at: "internal/node/pause", may: "internal/member internal/membership internal/node transport"},
@@ -110,7 +112,7 @@ var rules = []rule{
 	{at: "manage", may: "internal/observe sbr store wire replica deliver projection internal/member internal/seldom actor . shard singleton"},
 	{at: "manage/prometheus", may: ". deliver internal/observe manage projection replica shard store topic", libs: "github.com/prometheus/client_golang"},
 	{at: "manage/otel", may: "intercept", libs: "go.opentelemetry.io/otel"},
-	{at: "cmd/troupe", may: "deliver manage store/cassandra store/postgres store/sqlite", libs: "github.com/spf13/cobra"},
+	{at: "cmd/troupe", may: "deliver internal/dsn manage store/cassandra store/postgres store/sqlite", libs: "github.com/spf13/cobra"},
 
 	// For tests only: nothing above imports them.
 	{at: "internal/member/membertest", may: "internal/member"},

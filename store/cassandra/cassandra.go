@@ -15,6 +15,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
+	"github.com/troupe-go/troupe/internal/dsn"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -45,7 +46,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	}
 	session, err := connect(ctx, set.cluster)
 	if err != nil {
-		return nil, fmt.Errorf("cassandra: connect to %v: %w", set.cluster.Hosts, err)
+		return nil, fmt.Errorf("cassandra: %w", dsn.Error(strings.TrimSpace(cfg.URL), fmt.Errorf("connect to %v: %w", set.cluster.Hosts, err)))
 	}
 	db := newDatabase(session, set.keyspace, set.cluster.SerialConsistency)
 	if err = checkCommitLog(ctx, session, set); err == nil {

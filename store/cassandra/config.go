@@ -10,6 +10,8 @@ import (
 	"time"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/internal/dsn"
 )
 
 // Config locates a keyspace.
@@ -56,7 +58,7 @@ func (cfg Config) parse() (s settings, err error) {
 	}
 	s.cluster = c
 	if err := s.apply(u.RawQuery); err != nil {
-		return s, err
+		return s, dsn.Error(strings.TrimSpace(cfg.URL), err)
 	}
 	if cfg.Configure != nil {
 		cfg.Configure(c)

@@ -27,6 +27,11 @@ func TestURL(t *testing.T) {
 			t.Errorf("%q: %v, want an error without the password", rest, err)
 		}
 	}
+	for _, text := range []string{"cassandra://ann:1/k?secret@h/k", "cassandra://h/k?password:secret"} {
+		if _, err := Open(t.Context(), Config{URL: text}); err == nil || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%q: %v, want an error without the password", text, err)
+		}
+	}
 	weak := Config{URL: "cassandra://h/k", Configure: func(c *gocql.ClusterConfig) { c.Consistency = gocql.One }}
 	if _, err := weak.parse(); err == nil {
 		t.Error("consistency ONE was accepted")

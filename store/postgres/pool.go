@@ -22,13 +22,15 @@ type pool struct {
 var errReadOnly = errors.New("the server is read only")
 
 // preamble returns the two statements that start every transaction. The first column of the
-// second tells whether the server is read only. Only remote_apply is stronger than on.
+// second tells whether the server is read only. Only remote_apply is stronger than on. With the
+// server's encoding as the client's, text is read as the bytes that [appendString] wrote.
 func preamble(schema string, timeout time.Duration) string {
 	var s script
 	s.add(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED`)
 	s.add(`SELECT current_setting('transaction_read_only'),
 	set_config('search_path', $1, true), set_config('statement_timeout', $2, true),
 	set_config('intervalstyle', 'postgres', true), set_config('bytea_output', 'hex', true),
+	set_config('client_encoding', getdatabaseencoding(), true),
 	set_config('synchronous_commit',
 		CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, true)`,
 		pgx.Identifier{schema}.Sanitize(), strconv.FormatInt(timeout.Milliseconds(), 10))

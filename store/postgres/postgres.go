@@ -5,6 +5,9 @@
 // behind PgBouncer. Leases, membership and shard locks use two reserved connections. Read-only
 // servers are refused; list several hosts in the URL to follow a failover.
 //
+// The database's encoding must be UTF8 or a single-byte encoding such as LATIN1 or SQL_ASCII. The
+// client encoding does not matter.
+//
 // Leases expire by the server's clock_timestamp(). If that clock jumps forward by more than a
 // lease's margin, two nodes may believe they hold the lease until the next renewal. Fencing tokens
 // still tell them apart, provided no commit is lost: failover needs synchronous replication.
@@ -20,6 +23,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/troupe-go/troupe/internal/dsn"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/internal/puts"
 )
@@ -78,6 +82,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	return s, nil
 }
 
+// newStore connects to a database that can hold the store.
 func newStore(ctx context.Context, c Config) (*Store, error) {
 	settings, err := c.settings()
 	if err != nil {
@@ -98,7 +103,28 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 			return nil, fmt.Errorf("connect to PostgreSQL: %w", err)
 		}
 	}
+	if err := s.checkEncoding(ctx, settings.ConnString()); err != nil {
+		_ = s.Close() // never fails
+		return nil, err
+	}
 	return s, nil
+}
+
+// checkEncoding refuses a database that cannot store all text. The store writes and reads UTF-8
+// bytes without conversion, which UTF8 and every single-byte encoding accept. This is the first
+// query, so it is the one that fails if the connection string is wrong.
+func (s *Store) checkEncoding(ctx context.Context, connString string) error {
+	var q script
+	var encoding string
+	var width int
+	q.add(`SELECT e, pg_encoding_max_length(pg_char_to_encoding(e)) FROM getdatabaseencoding() e`).into(&encoding, &width)
+	if err := s.control.run(ctx, &q); err != nil {
+		return fmt.Errorf("connect to PostgreSQL: %w", dsn.Error(connString, err))
+	}
+	if width > 1 && encoding != "UTF8" {
+		return fmt.Errorf("%w: the database's encoding %s cannot store every entity ID: use a database created with ENCODING 'UTF8'", store.ErrBadArgument, encoding)
+	}
+	return nil
 }
 
 // settings returns the configuration of the pools that the store opens itself.
@@ -116,7 +142,7 @@ func (c Config) settings() (*pgxpool.Config, error) {
 	}
 	p, err := c.parse()
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", store.ErrBadArgument, err) // without the password
+		return nil, fmt.Errorf("%w: %w", store.ErrBadArgument, dsn.Error(c.URL, err))
 	}
 	p.PingTimeout = cmp.Or(p.PingTimeout, timeout/5) // a hung connection leaves time for another
 	conn := p.ConnConfig

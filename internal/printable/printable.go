@@ -1,0 +1,35 @@
+// Package printable prepares entity IDs, which often come from a program's users, for errors, logs
+// and other text.
+package printable
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+const (
+	whole = 128 // bytes of the longest ID that is shown in full
+	start = 64  // bytes shown of a longer one
+)
+
+// ID returns a short, printable ID unchanged, and any other as [Quote] does.
+func ID(id string) string {
+	if len(id) <= whole && utf8.ValidString(id) && !strings.ContainsFunc(id, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return id
+	}
+	return Quote(id)
+}
+
+// Quote returns id as a Go string literal. Of a long ID it gives the start and the length.
+func Quote(id string) string {
+	if len(id) <= whole {
+		return strconv.Quote(id)
+	}
+	n := start
+	for n > start-utf8.UTFMax && !utf8.RuneStart(id[n]) {
+		n--
+	}
+	return fmt.Sprintf("%q... (%d bytes)", id[:n], len(id))
+}
