@@ -4,6 +4,8 @@ import (
 	"container/list"
 	"sync"
 	"sync/atomic"
+
+	"github.com/troupe-go/troupe/internal/printable"
 )
 
 // phase is where a cell is in its life. Only its runner changes it, under the cell's mutex.
@@ -94,7 +96,7 @@ func (c *core) path() string {
 	if c.parent == nil {
 		return c.name
 	}
-	return c.parent.path() + "/" + c.name
+	return c.parent.path() + "/" + printable.ID(c.name)
 }
 
 // enqueue hands the cell to the scheduler if its caller has just marked it as queued. It must not hold mu.

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/printable"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/shard/internal/limit"
 )
@@ -64,7 +65,7 @@ func (e *entity[M]) incarnate() error {
 // become takes e a step on in its life.
 func (e *entity[M]) become(next life.State) {
 	if remembered := e.host.remembered != nil; !e.state.MayBecome(next, remembered) {
-		panic(fmt.Sprintf("shard: entity %q cannot go from %v to %v; remembered: %t", e.id, e.state, next, remembered))
+		panic(fmt.Sprintf("shard: entity %s cannot go from %v to %v; remembered: %t", printable.Quote(e.id), e.state, next, remembered))
 	}
 	e.state = next
 }

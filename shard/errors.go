@@ -18,6 +18,8 @@ const (
 	ErrEnded = control.ErrEnded
 	// ErrNoID refuses an empty entity id.
 	ErrNoID = actor.Error("shard: empty entity id")
+	// ErrLongID refuses an entity ID of more than [MaxID] bytes.
+	ErrLongID = actor.Error("shard: entity id too long")
 	// ErrShardNumber means that ShardOf gave a number that is not a shard, or panicked.
 	ErrShardNumber = shardid.ErrShardNumber
 	// ErrDisagree means that nodes declare the type differently. The node that differs from the

@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/layout"
 	"github.com/troupe-go/troupe/internal/node/remote"
+	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/budget"
@@ -99,8 +100,8 @@ type router[M any] struct {
 
 func (r *router[M]) ref(id string) actor.Ref[M] { return actor.NewRef[M](r, id) }
 
-// Describe names an entity, as type/id.
-func (r *router[M]) Describe(id string) string { return r.typ.Name + "/" + id }
+// Describe names an entity, as type/id. A long or unprintable ID is shortened and quoted.
+func (r *router[M]) Describe(id string) string { return r.typ.Name + "/" + printable.ID(id) }
 
 // Explain says how an entity's shard stands here, to an ask that has waited in vain.
 func (r *router[M]) Explain(id string) string {
@@ -234,8 +235,8 @@ func typeOf[M any](m M) *byte {
 
 // slotOf finds the slot of an entity's shard.
 func (r *router[M]) slotOf(id string) (*slot[M], error) {
-	if id == "" {
-		return nil, ErrNoID
+	if err := CheckID(id); err != nil {
+		return nil, err
 	}
 	number, err := shardid.Of(r.typ.ShardOf, id, r.typ.Shards)
 	if err == nil {
@@ -247,7 +248,7 @@ func (r *router[M]) slotOf(id string) (*slot[M], error) {
 	if s, ok := r.slotNumbered(number); ok {
 		return s, nil
 	}
-	return nil, fmt.Errorf("ShardOf gives %d for %q, with %d shards: %w", number, id, r.typ.Shards, ErrShardNumber)
+	return nil, fmt.Errorf("ShardOf gives %d for %s, with %d shards: %w", number, printable.Quote(id), r.typ.Shards, ErrShardNumber)
 }
 
 func (r *router[M]) slotNumbered(number int) (*slot[M], bool) {

@@ -8,6 +8,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/window"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -298,7 +299,7 @@ func (s *slot[M]) belongs(id string) error {
 		return errors.Join(err, ErrDisagree)
 	}
 	if number != s.number {
-		return fmt.Errorf("entity %q in shard %d, which is %d here: %w", id, s.number, number, ErrDisagree)
+		return fmt.Errorf("entity %s in shard %d, which is %d here: %w", printable.Quote(id), s.number, number, ErrDisagree)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/store"
 )
@@ -54,7 +55,7 @@ func fenceOf[M any](c *actor.Ctx[M]) (*fence.Fence, error) {
 		fenceOf(id string) (*fence.Fence, error)
 	})
 	if !ok {
-		return nil, fmt.Errorf("state of actor %s: %w", c.Name(), ErrNotEntity)
+		return nil, fmt.Errorf("state of actor %s: %w", printable.ID(c.Name()), ErrNotEntity)
 	}
 	return r.fenceOf(c.Name())
 }

@@ -12,6 +12,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
@@ -356,8 +357,11 @@ func (t Type[M]) misnamed() error {
 		if id == "" {
 			return fmt.Errorf("[%d] is empty: %w", i, ErrNoID)
 		}
+		if err := CheckID(id); err != nil {
+			return fmt.Errorf("[%d]: %w", i, err)
+		}
 		if at, twice := first[id]; twice {
-			return fmt.Errorf("[%d] and [%d] are both %q: name each id once", at, i, id)
+			return fmt.Errorf("[%d] and [%d] are both %s: name each id once", at, i, printable.Quote(id))
 		}
 		first[id] = i
 		if t.Shards < 1 || t.Shards > shardid.MaxShards {
@@ -367,7 +371,7 @@ func (t Type[M]) misnamed() error {
 		case err != nil:
 			return fmt.Errorf("[%d]: %w", i, err)
 		case n < -t.Shards || n >= t.Shards:
-			return fmt.Errorf("[%d]: ShardOf gives %d for %q, with %d shards: %w", i, n, id, t.Shards, ErrShardNumber)
+			return fmt.Errorf("[%d]: ShardOf gives %d for %s, with %d shards: %w", i, n, printable.Quote(id), t.Shards, ErrShardNumber)
 		}
 	}
 	return nil

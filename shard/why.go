@@ -9,6 +9,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -141,7 +142,7 @@ func (w *Why) add(node troupe.ID, part string, a account, err error) {
 // String formats the explanation as several lines.
 func (w Why) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s/%s", w.Type, w.ID)
+	fmt.Fprintf(&b, "%s/%s", w.Type, printable.ID(w.ID))
 	switch {
 	case w.Problem != "":
 		fmt.Fprintf(&b, ": %s\n", w.Problem)

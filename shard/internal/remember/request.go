@@ -51,7 +51,7 @@ func readIDs(ctx context.Context, t *fence.Fence) (b life.Book, err error) {
 				err = b.Load(n, uint64(e.Revision), e.Value)
 			}
 			if err != nil {
-				return b, fmt.Errorf("remembered entities of shard %v, key %q: %w", t.Shard, e.Key, err)
+				return b, fmt.Errorf("remembered entities of shard %v, key %.80q: %w", t.Shard, e.Key, err)
 			}
 			after = e.Key
 		}
