@@ -18,6 +18,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
 	"github.com/troupe-go/troupe/internal/lattice"
+	"github.com/troupe-go/troupe/internal/reserved"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 )
 
@@ -38,6 +39,8 @@ var (
 	ErrDeleted = replicator.ErrDeleted
 	// ErrTooLarge means that an update was refused because the value would exceed [MaxValue].
 	ErrTooLarge = replicator.ErrTooLarge
+	// ErrReserved means that a key's name begins with "troupe.". Such keys hold shard placement.
+	ErrReserved = errors.New(`replica: names that begin with "troupe." are reserved`)
 	// ErrUnconfirmed means that a write was applied on this node, but the other nodes or the store
 	// did not confirm it in time. It continues to spread; repeating it would apply it twice. To wait
 	// for it again, call [Key.Update] with a function that changes nothing.
@@ -64,9 +67,12 @@ func Nodes(n int) Level { return Level(max(n, 0)) }
 type Option func(*options)
 
 type options struct {
-	ttl     time.Duration
-	durable bool
+	ttl      time.Duration
+	durable  bool
+	reserved bool
 }
+
+func init() { reserved.Option = Option(func(o *options) { o.reserved = true }) }
 
 // TTL makes the key expire when it has not been updated for d, which must be well above the
 // difference between the nodes' clocks. It then reads as empty. Zero means no expiry. An update
@@ -95,7 +101,7 @@ func Start(n *troupe.Node) error {
 
 // Open returns a handle on a key, without waiting for other nodes. The first update creates the key
 // and fixes its type. Open returns [ErrType] if this node already knows of another type; otherwise
-// a later call does. Names that begin with "troupe." are reserved.
+// a later call does. A name that begins with "troupe." is refused with [ErrReserved].
 func Open[T crdt.Value[T]](n *troupe.Node, name string, opts ...Option) (*Key[T], error) {
 	k := &Key[T]{name: name}
 	for _, o := range opts {
@@ -111,6 +117,8 @@ func (k *Key[T]) open(n *troupe.Node) (err error) {
 	switch {
 	case k.name == "" || len(k.name) > MaxKey || !utf8.ValidString(k.name) || strings.ContainsRune(k.name, 0):
 		return fmt.Errorf("a key must be 1 to %d bytes of UTF-8 without NUL", MaxKey)
+	case strings.HasPrefix(k.name, "troupe.") && !k.reserved:
+		return ErrReserved
 	case k.ttl != 0 && k.ttl < time.Millisecond:
 		return fmt.Errorf("TTL is %v; it must be zero or at least 1ms", k.ttl)
 	case k.durable && n.Store() == nil:

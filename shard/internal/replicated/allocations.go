@@ -11,6 +11,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
+	"github.com/troupe-go/troupe/internal/reserved"
 	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/store"
@@ -81,13 +82,16 @@ type Allocations interface {
 	Record(context.Context, coordinator.Record) (coordinator.Recorded, error)
 }
 
+// ownKey allows the reserved names of this package.
+var ownKey = reserved.Option.(replica.Option)
+
 type allocations struct{ key *replica.Key[cells] }
 
 // Open registers this node as one that records allocations. Nodes share data only if they have the
 // same data center, type name and layout.
 func Open(n *troupe.Node, typeName, layout string) (Allocations, *State, error) {
 	prefix := store.Key(fmt.Sprintf("troupe.shard/%q/%q/%s/", typeName, n.View().DataCenter, layout), replica.MaxKey/2)
-	key, err := replica.Open[cells](n, prefix+"allocations")
+	key, err := replica.Open[cells](n, prefix+"allocations", ownKey)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -28,11 +28,11 @@ const epochField = ""
 func (s *State) MaxValue() int { return min(replica.MaxValue, s.node.MaxPayload()/4) - replica.MaxKey }
 
 func openIndex(s *State, shard store.Shard) (*replica.Key[cells], error) {
-	return replica.Open[cells](s.node, s.prefix+shard.ID)
+	return replica.Open[cells](s.node, s.prefix+shard.ID, ownKey)
 }
 
 func openEntry(s *State, shard store.Shard, key string) (*replica.Key[cell], error) {
-	return replica.Open[cell](s.node, s.prefix+shard.ID+"/"+key)
+	return replica.Open[cell](s.node, s.prefix+shard.ID+"/"+key, ownKey)
 }
 
 // admit reads the index from a majority, and fails if the shard has a newer owner.
