@@ -31,7 +31,7 @@
 //
 // and with [Options.Token]:
 //
-//	GET    /journal?type=T&id=ID       a page of stored events as JSON: &after=SEQ&limit=N
+//	GET    /journal?type=T&id=ID       a page of stored events as JSON: &after=SEQ&limit=N; "missing" counts pruned ones
 //	POST   /cluster/members            address=A: this node joins through A
 //	PUT    /cluster/members/{address}  operation=Leave or Down; Drain or Resume
 //	DELETE /cluster/members/{address}  it leaves

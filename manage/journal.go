@@ -24,6 +24,9 @@ type Journal struct {
 	Snapshot *JournalRecord  `json:"snapshot,omitempty"` // or stored state; only without ?after=
 	Events   []JournalRecord `json:"events"`
 	Next     int64           `json:"next,omitempty"` // the value of ?after= for the next page
+	// Missing counts the events directly after ?after= that were pruned or deleted. It is 0 without
+	// ?after=.
+	Missing int64 `json:"missing,omitempty"`
 }
 
 // A JournalRecord is an event or a state. The journal does not name its codec, so Data is set if
@@ -86,6 +89,9 @@ func (j journalRoute) load(ctx context.Context, typ string, q store.Query) (Jour
 		doc.Next = 0
 	}
 	if q.After > 0 {
+		if doc.Missing = max(0, doc.Head-q.After); len(doc.Events) > 0 {
+			doc.Missing = doc.Events[0].Seq - q.After - 1
+		}
 		return doc, nil
 	}
 	// A query with a snapshot skips the events before it, so this is a second one.

@@ -39,6 +39,10 @@ func decode(feed *persist.Feed, e store.ShardEvent) (Event, error) {
 
 // Events returns the stored events of one entity after a sequence number, without activating it.
 // It ends after the last one or the first error.
+//
+// after is 0, to start at the oldest stored event, or the Seq of an event that was read before.
+// From there Events never skips one: if the next event was pruned or the entity was deleted, before
+// or during the read, it ends with [ErrGap].
 func Events(ctx context.Context, source Source, id string, after int64) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		feed, err := feedOf(source)
@@ -47,7 +51,7 @@ func Events(ctx context.Context, source Source, id string, after int64) iter.Seq
 			return
 		}
 		key := store.EntityKey(id)
-		for record, err := range feed.Records(ctx, id, after) {
+		for record, err := range consecutive(ctx, feed, id, after) {
 			var e Event
 			if err == nil {
 				e, err = decode(feed, store.ShardEvent{Record: record, Entity: key})

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -27,6 +29,7 @@ func journalCommand(a *app) *cobra.Command {
 		if after < 0 {
 			return errNegativeAfter
 		}
+		var gap error
 		for {
 			var page manage.Journal
 			query := url.Values{"type": {args[0]}, "id": {args[1]}, "after": {fmt.Sprint(after)}, "limit": {"1000"}}
@@ -37,8 +40,11 @@ func journalCommand(a *app) *cobra.Command {
 			for i := 0; err == nil && i < len(page.Events); i++ {
 				err = a.printJSON(line{"event", page.Events[i]})
 			}
+			if page.Missing > 0 && gap == nil {
+				gap = fmt.Errorf("events %d to %d were pruned or deleted", after+1, after+page.Missing)
+			}
 			if err != nil || page.Next <= after {
-				return err
+				return cmp.Or(err, gap)
 			}
 			after = page.Next
 		}
@@ -71,7 +77,7 @@ func deadLettersCommand(a *app) *cobra.Command {
 		}
 		return table(&a.terminal, letters, "ID TYPE ENTITY SENT ATTEMPTS ERROR", func(d deliver.DeadLetter) []any {
 			summary, _, _ := strings.Cut(d.Error, "\n")
-			return []any{d.ID, d.Type, d.Entity, d.Sent.Local().Format(time.DateTime), d.Attempts, summary}
+			return []any{d.ID, d.Type, printable.ID(escape(d.Entity)), d.Sent.Local().Format(time.DateTime), d.Attempts, summary}
 		})
 	})
 	cmd.Flags().Int64Var(&after, "after", 0, "list those after this `ID`")
