@@ -71,6 +71,7 @@ func (in inboxRoutes) read(w http.ResponseWriter, r *http.Request, after int64, 
 		return nil, false
 	}
 	for i := 0; !authorized && i < len(page); i++ {
+		page[i].Error = withoutKey(page[i].Error, page[i].Key)
 		page[i].Key, page[i].Data = "", nil
 	}
 	return page, true
