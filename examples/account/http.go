@@ -1,22 +1,28 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/shard"
 )
 
 const (
 	answerWithin = 10 * time.Second
 	maxBody      = 1 << 10
 	errBody      = entity.Error(`the body must be {"amount":N} with a positive integer N, and for a transfer "to":"ID"`)
+	errEncoding  = entity.Error("the body must be UTF-8, without U+FFFD or unpaired surrogates")
+	errLargeBody = entity.Error("the body must not exceed 1 KiB")
 )
 
 func routes(client *entity.Client[Account]) http.Handler {
@@ -34,13 +40,30 @@ func amountOf(body sent) int64 { return body.Amount }
 
 func payment[A any](client *entity.Client[Account], op entity.Op[Account, A, int64], argument func(sent) A) endpoint {
 	return func(ctx context.Context, r *http.Request) (any, error) {
-		var body sent
-		if data, err := io.ReadAll(r.Body); err != nil || json.Unmarshal(data, &body) != nil || body.Amount <= 0 {
-			return nil, errBody
+		body, err := readPayment(r.Body)
+		if err != nil {
+			return nil, err
 		}
 		balance, err := op(entity.WithKey(ctx, r.Header.Get("Idempotency-Key")), client, r.PathValue("id"), argument(body))
 		return map[string]int64{"balance": balance}, err
 	}
+}
+
+// readPayment decodes a request body. Package json replaces invalid text by U+FFFD, which would
+// name another account than the client meant.
+func readPayment(r io.Reader) (body sent, err error) {
+	data, err := io.ReadAll(r)
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		return body, errLargeBody
+	case err == nil && !utf8.Valid(data):
+		return body, errEncoding
+	case err != nil || json.Unmarshal(bytes.TrimPrefix(data, []byte("\uFEFF")), &body) != nil || body.Amount <= 0:
+		return body, errBody
+	case strings.ContainsRune(body.To, utf8.RuneError):
+		return body, errEncoding
+	}
+	return body, nil
 }
 
 // An endpoint returns the JSON body of a response.
@@ -64,6 +87,10 @@ func statusOf(err error) int {
 		return http.StatusConflict
 	case errors.Is(err, errBody), errors.Is(err, errAfter), errors.Is(err, errAmount), errors.Is(err, errRecipient), errors.Is(err, entity.ErrKeyReused):
 		return http.StatusBadRequest
+	case errors.Is(err, errEncoding), errors.Is(err, shard.ErrLongID):
+		return http.StatusBadRequest
+	case errors.Is(err, errLargeBody):
+		return http.StatusRequestEntityTooLarge
 	case errors.Is(err, deliver.ErrNoInbox):
 		return http.StatusNotImplemented
 	case errors.Is(err, persist.ErrUnreadable):
