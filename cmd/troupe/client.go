@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/troupe-go/troupe/internal/dsn"
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -43,7 +44,7 @@ func (e *stoppedError) left() bool { return e.reason == "it left the cluster" }
 func (c *client) overview(ctx context.Context) (o manage.Overview, err error) {
 	err = c.get(ctx, "/cluster/overview", &o)
 	if err == nil && o.Self == "" {
-		err = fmt.Errorf("%s is not a management port", c.addr)
+		err = fmt.Errorf("%s is not a management port", dsn.Mask(c.addr))
 	}
 	return o, err
 }

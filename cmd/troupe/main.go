@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/troupe-go/troupe/internal/dsn"
 )
 
 const help = `Inspect and operate a Troupe cluster through the management port of any node.
@@ -90,10 +92,14 @@ func run(ctx context.Context, transport http.RoundTripper, args []string, stdin 
 		return 0
 	}
 	if exit, ok := errors.AsType[exitError](err); ok {
-		a.note("troupe: %v", err)
+		text := err.Error()
+		if exit.code == exitUsage { // it may quote an argument
+			text = dsn.Mask(text)
+		}
+		a.note("troupe: %s", text)
 		return exit.code
 	}
-	a.note("troupe: %s", strings.Join(strings.Fields(err.Error()), " "))
+	a.note("troupe: %s", dsn.Mask(strings.Join(strings.Fields(err.Error()), " ")))
 	a.note("Usage: %s (see --help)", cmd.UseLine())
 	return exitUsage
 }

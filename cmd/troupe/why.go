@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -86,7 +87,7 @@ func explainEntity(ctx context.Context, a *app, typ, id string) (err error) {
 	if a.json {
 		return cmp.Or(a.printJSON(why), err)
 	}
-	a.line("%s %q is in shard %s on %s", why.Type, why.ID, why.Shard, cmp.Or(hostPort(why.Home), "no known node"))
+	a.line("%s %s is in shard %s on %s", why.Type, printable.Quote(why.ID), why.Shard, cmp.Or(hostPort(why.Home), "no known node"))
 	for _, account := range why.Accounts {
 		a.line("%s (%s): %s", hostPort(account.Node), account.Part, cmp.Or(account.Error, account.State))
 		for _, w := range account.Waits {

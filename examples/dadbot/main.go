@@ -18,6 +18,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/examples/dadbot/play"
+	"github.com/troupe-go/troupe/internal/dsn"
 )
 
 func main() {
@@ -61,7 +62,7 @@ func dispatch(ctx context.Context, args []string, stdout, stderr io.Writer) erro
 		}
 		log := newLog(stderr, opts.level)
 		for _, w := range opts.warnings {
-			log.Warn("a setting is ignored", "problem", w)
+			log.Warn("a setting is ignored", "problem", dsn.Mask(w.Error()))
 		}
 		if opts.settings.PrintWanted() {
 			return opts.settings.Print(stdout)

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net/url"
 	"strings"
 
 	"github.com/troupe-go/troupe/examples/internal/nodeapp"
+	"github.com/troupe-go/troupe/internal/dsn"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 )
@@ -24,15 +24,7 @@ func withoutPassword(text string) string {
 	if strings.HasPrefix(text, "sqlite:") {
 		return text
 	}
-	u, err := url.Parse(text)
-	if err != nil {
-		return ""
-	}
-	u.RawQuery = "" // it may hold a password too
-	if u.User != nil {
-		u.User = url.User(u.User.Username())
-	}
-	return u.String()
+	return dsn.Public(text)
 }
 
 // checkStore reads the flag, and checks the others that say how a cluster is

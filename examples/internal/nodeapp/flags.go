@@ -4,6 +4,8 @@ package nodeapp
 import (
 	"flag"
 	"fmt"
+
+	"github.com/troupe-go/troupe/internal/dsn"
 )
 
 // FirstPort is the default cluster port of node 0.
@@ -17,10 +19,10 @@ func AddressFlags(s *flag.FlagSet, i int, serves string, http, manage, listen *s
 	s.StringVar(listen, "listen", local(FirstPort), "`address` for other nodes")
 }
 
-// A UsageError is a mistake on the command line.
+// A UsageError is a mistake on the command line. Its text hides passwords in quoted arguments.
 type UsageError struct{ Err error }
 
-func (e UsageError) Error() string { return e.Err.Error() }
+func (e UsageError) Error() string { return dsn.Mask(e.Err.Error()) }
 
 // BadUsage formats a UsageError.
 func BadUsage(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }

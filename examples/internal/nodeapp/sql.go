@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/ncruces/go-sqlite3/driver"
+
+	"github.com/troupe-go/troupe/internal/dsn"
 )
 
 // OpenSQL opens a database that [ParseStore] has accepted, for the application's own tables.
@@ -22,7 +24,7 @@ func OpenSQL(text string) (*sql.DB, error) {
 	}
 	config, err := pgxpool.ParseConfig(text)
 	if err != nil {
-		return nil, err
+		return nil, dsn.Error(text, err)
 	}
 	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // works through a transaction pooler
 	const connections = 6

@@ -19,6 +19,8 @@ func ParseStore(text string) (Database, error) {
 	const use = "use sqlite:FILE or postgres://USER@HOST/DATABASE"
 	kind, rest, named := strings.Cut(text, ":")
 	switch {
+	case strings.ContainsAny(kind, "=@;") || !named && strings.Contains(text, " "):
+		return nil, BadUsage("-store: this is no URL: %s", use)
 	case !named:
 		return nil, BadUsage("-store: %.40q names no database: %s", text, use)
 	case kind == "sqlite" && (rest == "" || strings.HasPrefix(rest, "//")):
