@@ -36,32 +36,22 @@ func parse(text string) (schedule.Recurrence, error) {
 	if err != nil {
 		return nil, err
 	}
+	var next func(time.Time) time.Time
+	switch times := times.(type) {
+	case *cron.SpecSchedule:
+		next = newCalendar(times, zone).next
+	case cron.ConstantDelaySchedule: // @every
+		next = func(t time.Time) time.Time { return t.Truncate(time.Second).Add(times.Delay) }
+	default:
+		return nil, actor.Error("the descriptor names no times")
+	}
 	return func(last, now time.Time) int64 {
 		if now.Before(last) {
 			now = last
 		}
-		next := times.Next(now.In(zone))
-		for !next.IsZero() && !hourly(times) && repeatedHour(next) {
-			next = times.Next(next)
+		if due := next(now); !due.IsZero() {
+			return schedule.Micros(due)
 		}
-		if next.IsZero() {
-			return 0
-		}
-		return schedule.Micros(next)
+		return 0
 	}, nil
-}
-
-// hourly reports whether a schedule is independent of the hour of the day.
-func hourly(s cron.Schedule) bool {
-	const allHours = 1<<24 - 1
-	spec, ok := s.(*cron.SpecSchedule)
-	return !ok || spec.Hour&allHours == allHours
-}
-
-// repeatedHour reports whether clocks were set back and show t for the second time.
-func repeatedHour(t time.Time) bool {
-	change, _ := t.ZoneBounds()
-	_, before := change.Add(-time.Second).Zone()
-	_, after := t.Zone()
-	return !change.IsZero() && t.Sub(change) < time.Duration(before-after)*time.Second
 }
