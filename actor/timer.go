@@ -41,6 +41,20 @@ func (c *Ctx[M]) Cancel(key string) bool {
 	return true
 }
 
+// CancelAll is [Ctx.Cancel] for every timer and ticker that has a key.
+func (c *Ctx[M]) CancelAll() {
+	if c.cell.own == nil {
+		return
+	}
+	for n := c.cell.own.notes.last; n != nil; {
+		before := n.before
+		if n.keyed {
+			c.cell.undo(n)
+		}
+		n = before
+	}
+}
+
 func (c *Cell[M]) time(n *note[M], d time.Duration) error {
 	if d < 0 {
 		return fmt.Errorf("timer of %v: %w", d, ErrBadDuration)

@@ -60,6 +60,10 @@ const (
 	WaitDeadLetter troupe.WaitKind = "dead letters"
 )
 
+// WaitStoredWork is the kind of the entries in troupe.Node.Why for stored messages and reminders
+// that will fail when they are due, such as those for a method that no node declares.
+const WaitStoredWork = inbox.WaitStoredWork
+
 // Waits reports a store outage, and the types that have dead letters or a message that has been
 // due for over 30 s.
 func Waits(n *troupe.Node) (waits []troupe.Wait) {

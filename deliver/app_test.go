@@ -36,6 +36,7 @@ type app struct {
 type slowStore struct {
 	*storetest.Faulty
 	queries     atomic.Int64
+	failures    atomic.Int64 // calls of RecordFailure
 	enqueueTime time.Duration
 	committed   atomic.Pointer[func()]
 }

@@ -7,10 +7,12 @@
 // returned before another began, the entity handles them in that order.
 //
 // A message whose handler fails is retried with backoff, ahead of the entity's later messages, and
-// then becomes a [DeadLetter].
+// then becomes a [DeadLetter]. So does a message that keeps crashing its process. A failing reminder
+// delays nothing else.
 package deliver
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"reflect"
@@ -52,6 +54,9 @@ type Type[M any] struct {
 	// Attempts is how often a message may fail before it becomes a dead letter. The delay between
 	// attempts doubles from 100 ms up to 30 s. Default 10, which takes about 50 s.
 	Attempts int
+	// RollOut is how long a message of a type that its entity's node lacks may wait without using
+	// attempts, while another member declares that type. Default 15 min.
+	RollOut time.Duration
 }
 
 // An Option changes how one message is sent.
@@ -95,6 +100,35 @@ func (t Type[M]) Post(tx Outbox, id string, m M, options ...Option) error {
 // replaces any reminder of that name, as part of the command's commit. An error also fails the
 // command. See also persist.Tx.CancelReminder.
 func (t Type[M]) Remind(tx Outbox, name string, s Schedule, m M) error {
+	stored, err := t.reminder(name, s, m)
+	return tx.Post(observe.NameOf(m), stored, err)
+}
+
+// A ReminderOutbox is an Outbox that knows its entity's reminders. *persist.Tx implements it.
+type ReminderOutbox interface {
+	Outbox
+	Reminder(name string) (store.Message, error)
+}
+
+// EnsureReminder is [Type.Remind] unless the entity has that reminder with the same schedule. Then
+// the reminder keeps its due time, and only its message is replaced if that differs. It reads the
+// store.
+func (t Type[M]) EnsureReminder(tx ReminderOutbox, name string, s Schedule, m M) error {
+	var old store.Message
+	stored, err := t.reminder(name, s, m)
+	if err == nil {
+		old, err = tx.Reminder(name)
+	}
+	if due := inbox.Scheduled(&old); old.Reminder != "" && schedule.Schedule(s).Same(old.Repeat, old.Sent, due) {
+		if bytes.Equal(old.Data, stored.Data) && old.Type == stored.Type {
+			return nil
+		}
+		stored.Sent, stored.Due = old.Sent, due
+	}
+	return tx.Post(observe.NameOf(m), stored, err)
+}
+
+func (t Type[M]) reminder(name string, s Schedule, m M) (store.Message, error) {
 	stored, err := t.message("", m, nil)
 	if err == nil {
 		err = store.CheckReminder(name)
@@ -103,7 +137,7 @@ func (t Type[M]) Remind(tx Outbox, name string, s Schedule, m M) error {
 		stored.Reminder, stored.Repeat = name, schedule.Schedule(s).Rule()
 		stored.Due, err = schedule.Schedule(s).First(time.Now())
 	}
-	return tx.Post(observe.NameOf(m), stored, err)
+	return stored, err
 }
 
 // An Inbox sends durable messages from one node. It is safe for concurrent use.
@@ -139,32 +173,11 @@ func (t Type[M]) OpenHost(n Node, h Host[M]) (*Inbox[M], error) {
 	case t.Protocol == nil || t.Backlog < 0 || t.Attempts < 0:
 		return nil, fmt.Errorf("deliver: type %q needs a Protocol, and Backlog and Attempts must not be negative", t.Name)
 	}
-	q, err := service.Open(t.Name, decoder[M]{h, t.Protocol}, inbox.Limits{Backlog: t.Backlog, Attempts: t.Attempts})
+	q, err := service.Open(t.Name, decoder[M]{h, t.Protocol}, inbox.Limits{Backlog: t.Backlog, Attempts: t.Attempts, RollOut: t.RollOut})
 	if err != nil {
 		return nil, err
 	}
 	return &Inbox[M]{typ: t, queue: q}, nil
-}
-
-// A decoder offers stored messages to a Host.
-type decoder[M any] struct {
-	Host[M]
-	protocol *wire.Protocol[M]
-}
-
-func (h decoder[M]) Offer(d *inbox.Delivery) (bool, error) {
-	if d.Repeat != "" {
-		next, err := schedule.Parse(d.Repeat)
-		if err != nil {
-			return false, err
-		}
-		d.Next = func(now time.Time) int64 { return next(time.UnixMicro(d.Due), now) }
-	}
-	m, err := h.protocol.Decode(d.Data, nil)
-	if err == nil {
-		_, err = h.Locate(d.Entity)
-	}
-	return err == nil && h.Host.Offer(d.Entity, m, d), err
 }
 
 // Send returns nil once the message is stored. After an error it is not stored, unless the error

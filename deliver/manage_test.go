@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/manage"
 )
@@ -15,7 +16,14 @@ import (
 func TestManagementRoutes(t *testing.T) {
 	const token = "0123456789abcdef"
 	inBubble(t, func(a *app) {
-		a.on = func(entity.Ctx, string) error { return entity.Error("closed") }
+		a.on = func(c entity.Ctx, text string) error {
+			if text != "set" {
+				return entity.Error("closed")
+			}
+			a.add.Remind(c, "a b", deliver.Every(time.Hour), "ring")
+			a.add.Remind(c, "c", deliver.After(time.Hour), "ring")
+			return nil
+		}
 		a.start(1)
 		a.send("a", "x")
 		handler, err := manage.Handler(a.Node(0), manage.Options{Token: token})
@@ -34,7 +42,18 @@ func TestManagementRoutes(t *testing.T) {
 			{"PUT /dead-letters/2 operation=Retry", token, `^404`},
 			{"PUT /dead-letters/4 operation=Discard", token, `^200`},
 			{"GET /dead-letters ", "", `^200 {"deadLetters":\[]}`},
+			{"GET /reminders?type=notes&id=r/1&limit=1 ", "", `^200 {"reminders":\[{"name":"a b","due":"[^"]*","repeat":"every 1h0m0s"}],"next":"a b"}`},
+			{"GET /reminders?type=notes&id=r/1&after=a+b ", "", `^200 {"reminders":\[{"name":"c",`},
+			{"GET /reminders?type=notes ", "", `^400`},
+			{"GET /reminders?type=notes&id=r/1&after=%00 ", "", `^400`},
+			{"DELETE /reminders?type=notes&id=r/1&name=c ", "", `^401`},
+			{"DELETE /reminders?type=notes&id=r/1&name= ", token, `^400`},
+			{"DELETE /reminders?type=notes&id=r/1&name=c ", token, `^200`},
+			{"DELETE /reminders?type=notes&id=r/1&name=c ", token, `^404`},
 		} {
+			if strings.Contains(tt.request, "/reminders") && a.stored() == 0 {
+				a.send("r/1", "set")
+			}
 			time.Sleep(2 * time.Second)
 			parts, w := strings.Split(tt.request, " "), httptest.NewRecorder()
 			r := httptest.NewRequestWithContext(a.t.Context(), parts[0], parts[1], strings.NewReader(parts[2]))

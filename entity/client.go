@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -49,14 +48,15 @@ func WithKey(ctx context.Context, key string) context.Context {
 
 // A Client reaches the entities of one type from one node. It is safe for concurrent use.
 type Client[S any] struct {
-	of      *Type[S]
-	ref     func(id string) actor.Ref[Message]
-	region  shard.Region
-	timeout time.Duration // 0 unless WithTimeout set it
-	feed    *persist.Feed
-	inbox   *deliver.Inbox[Message] // nil in memory, or if the store has none
-	stores  bool                    // calls go through the inbox; see Op.CallDurable
-	capture *Message                // see Op.message
+	of        *Type[S]
+	ref       func(id string) actor.Ref[Message]
+	region    shard.Region
+	timeout   time.Duration         // 0 unless WithTimeout set it
+	checkSize func(bytes int) error // nil in a Sandbox
+	feed      *persist.Feed
+	inbox     *deliver.Inbox[Message] // nil in memory, or if the store has none
+	stores    bool                    // calls go through the inbox; see Op.CallDurable
+	capture   *Message                // see Op.message
 }
 
 // WithTimeout returns a client whose calls end after d, or with their context if that is earlier.
@@ -73,34 +73,40 @@ func (c *Client[S]) WithTimeout(d time.Duration) *Client[S] {
 // Region returns the type's monitoring and operations interface, or nil in a [Sandbox].
 func (c *Client[S]) Region() shard.Region { return c.region }
 
-func (c *Client[S]) prepare(ctx context.Context, t *Type[S], m *Message) (from *call, err error) {
+// messageOverhead is a generous bound on the bytes around a call's argument, ID and key.
+const messageOverhead = 1024
+
+func (c *Client[S]) prepare(ctx context.Context, t *Type[S], id string, m *Message) (from *call, err error) {
 	if c == nil || c.of != t {
 		return nil, fmt.Errorf("%w: %s", ErrNotJoined, t.model.Name)
 	}
 	m.Key, _ = ctx.Value(idempotencyKey{}).(string)
+	if len(m.Arg) > compactAbove && c.checkSize != nil && c.checkSize(len(m.Arg)+len(id)+len(m.Key)+messageOverhead) != nil {
+		*m = t.compact(*m)
+	}
 	from, _ = ctx.Value(callKey{}).(*call)
 	return from, nil
 }
 
 func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) ([]byte, error) {
 	if c != nil && c.stores {
-		d, err := newDurableMessage(ctx, t, c, m)
+		d, err := newDurableMessage(ctx, t, c, id, m)
 		if err != nil {
-			return nil, err
+			return nil, withOutcome(err, NotHandled)
 		}
 		return d.ask(ctx, id)
 	}
-	from, err := c.prepare(ctx, t, &m)
+	from, err := c.prepare(ctx, t, id, &m)
 	if err != nil {
 		return nil, err
 	}
 	if from != nil && from.running() {
 		m.Callers = append(slices.Clip(from.message.Callers), from.site.name+"/"+from.actor.Name())
 		if callee := t.model.Name + "/" + id; slices.Contains(m.Callers, callee) {
-			return nil, fmt.Errorf("%w: %.100q", ErrCycle, append(m.Callers, callee))
+			return nil, withOutcome(fmt.Errorf("%w: %.100q", ErrCycle, append(m.Callers, callee)), NotHandled)
 		}
 		if err := from.sync(); err != nil {
-			return nil, err
+			return nil, withOutcome(err, NotHandled)
 		}
 	}
 	var data []byte
@@ -109,14 +115,14 @@ func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) 
 	} else {
 		data, err = actor.AskWithin(ctx, c.ref(id), m, cmp.Or(c.timeout, DefaultTimeout))
 	}
-	if _, unanswered := errors.AsType[*actor.AskError](err); unanswered && from != nil {
-		from.unanswered.Store(true)
+	if err != nil {
+		err = from.observe(askFailed(err, c.ref(id), m.Method))
 	}
 	return data, err
 }
 
 func (c *Client[S]) send(ctx context.Context, t *Type[S], id string, m Message) error {
-	from, err := c.prepare(ctx, t, &m)
+	from, err := c.prepare(ctx, t, id, &m)
 	if err != nil {
 		return err
 	}
@@ -133,13 +139,16 @@ func (c *Client[S]) send(ctx context.Context, t *Type[S], id string, m Message) 
 	}) {
 		return nil
 	}
-	return c.ref(id).Tell(ctx, m)
+	if err = c.ref(id).Tell(ctx, m); timedOut(err) {
+		err = fmt.Errorf("not queued: %w", err)
+	}
+	return sendFailed(err, NotHandled, t.model.Name, id, m.Method)
 }
 
 func (c *Client[S]) sendDurable(ctx context.Context, t *Type[S], id string, m Message, options ...deliver.Option) error {
-	d, err := newDurableMessage(ctx, t, c, m, options...)
+	d, err := newDurableMessage(ctx, t, c, id, m, options...)
 	if err != nil {
-		return err
+		return withOutcome(err, NotHandled)
 	}
 	return d.send(ctx, id)
 }

@@ -3,6 +3,7 @@ package entity
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -12,6 +13,8 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -47,8 +50,31 @@ func (c Ctx) Emit(event any) {
 	c.call.tx.Emit(event)
 }
 
-// Delete erases the entity's state, events and reminders if the method succeeds.
+// Delete erases the entity's state, events and reminders, and ends its timers, if the method
+// succeeds. That includes what the same method has set.
 func (c Ctx) Delete() { c.call.deleted = true }
+
+// Sync waits until the changes of the entity's earlier methods are durable. A method sees them
+// before that, so call Sync before you pass state to an outside service. If it fails, return its
+// error, which is temporary. Calls and sends to other entities, and [Ctx.AfterCommit], need no Sync.
+func (c Ctx) Sync() error {
+	if c.call.durable == nil {
+		return nil
+	}
+	done := make(chan error, 1)
+	go func() { done <- c.call.sync() }() // ends with the commit, or when the entity stops
+	var err error
+	select {
+	case err = <-done:
+	case <-c.Done():
+		err = c.Err()
+	}
+	if err != nil {
+		c.call.unanswered.Store(true)
+		err = persist.Portable(fmt.Errorf("wait for the earlier commits of %s: %w", c.call.describe(), err), true)
+	}
+	return err
+}
 
 // AfterCommit runs f once the method has succeeded and its changes are durable, before the reply.
 // A crash may skip f, and a duplicate call does not repeat it. Later methods may be running, so f
@@ -96,7 +122,7 @@ type transaction interface {
 	Seq() int64
 	Emit(event any)
 	CancelReminder(name string)
-	deliver.Outbox
+	deliver.ReminderOutbox
 }
 
 // A call is one run of a method.
@@ -112,7 +138,7 @@ type call struct {
 	deleted  bool
 	err      error // from misuse of the Ctx
 
-	unanswered atomic.Bool // a nested call got no reply
+	unanswered atomic.Bool // a nested call failed in a way that a retry may not
 
 	mu      sync.Mutex
 	effects []func(context.Context)
@@ -198,7 +224,32 @@ func (c *call) sync() error {
 	return c.durable.Sync()
 }
 
+// observe notes the error of a call that c, which may be nil, has made, and returns it.
+func (c *call) observe(err error) error {
+	if c != nil && OutcomeOf(err) != Rejected {
+		c.unanswered.Store(true)
+	}
+	return err
+}
+
+// conclude returns the method's error. After a temporary failure it is temporary, even if the method
+// did not wrap the cause.
+func (c *call) conclude(err error) error {
+	if err = persist.Portable(cmp.Or(c.err, err), false); err == nil {
+		return nil
+	}
+	_, unhandled := err.(unhandledError) //nolint:errorlint // not that of a nested call
+	return persist.Portable(err, unhandled || c.unanswered.Load() || errors.Is(err, ErrNotJoined) || !time.Now().Before(c.deadline))
+}
+
+func (c *call) describe() string { return c.site.name + "/" + printable.ID(c.actor.Name()) }
+
+// startTimers applies the method's changes to the timers.
 func (c *call) startTimers() {
+	if c.deleted {
+		c.actor.CancelAll()
+		return
+	}
 	for _, f := range c.timers {
 		f()
 	}
@@ -211,11 +262,16 @@ func (c *call) dropped(to string, m Message, err error) {
 }
 
 func (c *call) reply(data []byte, err error) {
+	_, unhandled := errors.AsType[unhandledError](err)
 	switch to := c.message.reply; {
 	case err == nil:
 		_ = to.Send(c.actor, data) // an undeliverable reply is counted as a dead letter
 	case to == actor.Reply[[]byte]{}:
-		c.dropped(c.site.name+"/"+c.actor.Name(), c.message, err)
+		c.dropped(c.describe(), c.message, err)
+	case unhandled:
+		if ask, open := to.Promise(); open {
+			ask.Reject(actor.Fated(wire.DecodeError(wire.AppendError(nil, err)), actor.NotHandled))
+		}
 	default:
 		_ = to.Fail(c.actor, wire.DecodeError(wire.AppendError(nil, err)))
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/store"
 )
 
 // ErrNotDurable means that a durable message or a reminder involves an in-memory type.
@@ -22,8 +23,8 @@ type durableMessage struct {
 	timeout time.Duration // zero for the default
 }
 
-func newDurableMessage[S any](ctx context.Context, t *Type[S], c *Client[S], m Message, options ...deliver.Option) (d durableMessage, err error) {
-	d.from, err = c.prepare(ctx, t, &m)
+func newDurableMessage[S any](ctx context.Context, t *Type[S], c *Client[S], id string, m Message, options ...deliver.Option) (d durableMessage, err error) {
+	d.from, err = c.prepare(ctx, t, id, &m)
 	switch {
 	case err != nil:
 		return d, err
@@ -32,26 +33,38 @@ func newDurableMessage[S any](ctx context.Context, t *Type[S], c *Client[S], m M
 	case c.inbox == nil:
 		return d, deliver.ErrNoInbox
 	}
+	if m.Key == "" || len(m.Arg) > store.MaxValue-messageOverhead {
+		m = t.compact(m)
+	}
 	options, m.Key = append(options, deliver.Key(m.Key)), ""
 	return durableMessage{t.delivery(), c.inbox, d.from, m, options, c.timeout}, nil
 }
 
 func (d durableMessage) send(ctx context.Context, id string) error {
 	if posted, err := d.from.post(func(tx transaction) error { return d.to.Post(tx, id, d.message, d.options...) }); posted {
-		return err
+		return withOutcome(err, NotHandled)
 	}
 	ctx, cancel := d.limit(ctx)
 	defer cancel()
-	return d.inbox.Send(ctx, id, d.message, d.options...)
+	if err := d.inbox.Send(ctx, id, d.message, d.options...); errors.Is(err, store.ErrUnknown) {
+		return d.from.observe(sendFailed(err, Unknown, d.to.Name, id, d.message.Method))
+	} else if err != nil {
+		return d.from.observe(sendFailed(err, NotHandled, d.to.Name, id, d.message.Method))
+	}
+	return nil
 }
 
 func (d durableMessage) ask(ctx context.Context, id string) ([]byte, error) {
 	if d.from != nil && d.from.running() {
-		return nil, errors.New("entity: a method cannot wait for a durable call; use SendDurable, and have the recipient send its result back")
+		return nil, withOutcome(errors.New("entity: a method cannot wait for a durable call; use SendDurable, and have the recipient send its result back"), NotHandled)
 	}
 	ctx, cancel := d.limit(ctx)
 	defer cancel()
-	return d.inbox.AskEncoded(ctx, id, d.message, d.options...)
+	data, err := d.inbox.AskEncoded(ctx, id, d.message, d.options...)
+	if err != nil {
+		err = sendFailed(err, durableOutcome(err), d.to.Name, id, d.message.Method)
+	}
+	return data, err
 }
 
 func (d durableMessage) limit(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -2,8 +2,8 @@ package entity
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -11,7 +11,9 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -29,34 +31,51 @@ type site struct {
 	node      troupe.ID
 	component components
 	warnings  *drops.Log
+
+	unknownFields func(in string, fields []string)
 }
 
 // A host runs the entities of one type on one node.
 type host[S any] struct {
 	site
-	of      *Type[S]
-	journal *persist.Journal[S] // nil in memory
-	load    func(*actor.Ctx[Message], *persist.Journal[S]) (*persist.Entity[Message, S], error)
-	joined  chan struct{} // closed once Type.On works
+	of       *Type[S]
+	journal  *persist.Journal[S] // nil in memory
+	versions *versions           // nil in memory
+	load     func(*actor.Ctx[Message], *persist.Journal[S]) (*persist.Entity[Message, S], error)
+	joined   chan struct{} // closed once Type.On works
 }
 
 func newHost[S any](t *Type[S], n persist.Node, id troupe.ID, all components) (h *host[S], err error) {
 	if err := cmp.Or(t.err, t.settings.check(t.durable, n.Store())); err != nil {
 		return nil, fmt.Errorf("entity type %q: %w", t.model.Name, err)
 	}
+	observed := observe.Of(n)
+	unknownFields := func(in string, fields []string) { observed.Unknown.Add(n.Log(), t.model.Name, in, fields) }
 	h = &host[S]{
-		site: site{t.model.Name, id, all, drops.NewLog(n.Log())},
+		site: site{t.model.Name, id, all, drops.NewLog(n.Log()), unknownFields},
 		of:   t, load: persist.Recover[Message, S], joined: make(chan struct{}),
 	}
-	if t.durable {
-		h.journal, err = persist.Open(n, t.model)
+	for _, field := range (structure.Declaration{Methods: t.signatures()}).Hidden() {
+		n.Log().Warn(`a field with the tag json:"-" is not sent`,
+			slog.String("type", t.model.Name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
+	}
+	if !t.durable {
+		return h, nil
+	}
+	if h.journal, err = persist.Open(n, t.model); err == nil {
+		h.versions = newVersions(n, t.model.Name, t.version())
+		h.versions.publish()
 	}
 	return h, err
 }
 
-func (h *host[S]) publish(c *Client[S], n deliver.Node, entities deliver.Host[Message]) (_ *Client[S], err error) {
+func (h *host[S]) publish(c *Client[S], n deliver.Node, entities deliver.Host[Message], rollOut time.Duration) (_ *Client[S], err error) {
 	if _, ok := n.Store().(store.Inbox); ok && h.of.durable {
-		if c.inbox, err = h.of.delivery().OpenHost(n, entities); err != nil {
+		methods := h.component(methodsKey(h.name), func() any { return &methodHost{Host: entities, typ: h.name} }).(*methodHost)
+		methods.declares.Store(new(h.of.declares))
+		delivery := h.of.delivery()
+		delivery.RollOut = rollOut
+		if c.inbox, err = delivery.OpenHost(n, methods); err != nil {
 			return nil, err
 		}
 	}
@@ -80,13 +99,13 @@ func (h *host[S]) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) 
 
 func (h *host[S]) invoke(state *S, c *call) ([]byte, error) {
 	defer c.end()
-	m, ok := h.of.methods[c.message.Method]
-	if !ok { // temporary, so that a retry succeeds once the node is upgraded
-		return nil, temporaryError{fmt.Errorf("%w: %.80q of %s", ErrUnknownMethod, c.message.Method, h.name)}
+	m, ok := h.of.method(c.message.Method)
+	if !ok {
+		return nil, c.conclude(unhandledError{unknownMethod(h.name, c.message.Method)})
 	}
 	c.actor.Label(m.name)
 	data, err := m.run(state, Ctx{c}, c.message.Arg)
-	return data, cmp.Or(c.err, err)
+	return data, c.conclude(err)
 }
 
 func (h *host[S]) handleInMemory(state *S, c *call) {
@@ -106,17 +125,17 @@ func (h *host[S]) handleInMemory(state *S, c *call) {
 
 func (h *host[S]) handleDurable(e *persist.Entity[Message, S], c *call) error {
 	cmd := persist.Command{Key: c.message.Key, Name: c.message.Method, Payload: c.message.Arg, Transient: c.message.Timer}
+	if cmd.Key != "" || inbox.Current(c.actor) != nil {
+		cmd.Variants = func(match func(string, []byte) bool) error { return h.variants(c.message, match) }
+	}
 	return e.Handle(cmd, func(tx *persist.Tx[S]) ([]byte, error) {
 		c.tx, c.durable = tx, e
 		data, err := h.invoke(tx.State, c)
-		if err != nil && (c.unanswered.Load() || errors.Is(err, ErrNotJoined) || !time.Now().Before(c.deadline)) {
-			err = temporaryError{err} // even if the method did not wrap the cause
-		}
 		if c.deleted {
 			tx.Delete()
 		}
-		for _, f := range c.timers {
-			tx.OnSuccess(f)
+		if c.deleted || len(c.timers) > 0 {
+			tx.OnSuccess(c.startTimers)
 		}
 		for _, f := range c.effects {
 			tx.AfterCommit(f)
@@ -125,9 +144,38 @@ func (h *host[S]) handleDurable(e *persist.Entity[Message, S], c *call) error {
 	}, c.reply)
 }
 
-// A temporaryError matches ErrTemporary, and keeps the text and identity of the error it wraps.
-type temporaryError struct{ error }
+func (h *host[S]) variants(call Message, match func(string, []byte) bool) error {
+	var argument *structure.Schema
+	if m, ok := h.of.method(call.Method); ok {
+		argument = m.argument()
+	}
+	return h.versions.variants(call, argument, match)
+}
 
-func (e temporaryError) Unwrap() error { return e.error }
+// An unhandledError means that this version of the program cannot run a call. It is temporary, so
+// that a retry succeeds once the node is upgraded.
+type unhandledError struct{ error }
 
-func (temporaryError) Is(target error) bool { return target == ErrTemporary }
+func (e unhandledError) Unwrap() error { return e.error }
+
+func unknownMethod(typ, name string) error {
+	return fmt.Errorf("%w: %.80q of %s", ErrUnknownMethod, name, typ)
+}
+
+// A methodHost tells the inbox which methods a type has on this node.
+type methodHost struct {
+	deliver.Host[Message]
+	typ      string
+	declares atomic.Pointer[func(string) bool] // a Sandbox can declare a type again
+}
+
+type methodsKey string
+
+func (h *methodHost) Declares(method string) bool { return (*h.declares.Load())(method) }
+
+func (h *methodHost) CheckMethod(m Message) error {
+	if h.Declares(m.Method) {
+		return nil
+	}
+	return &inbox.UndeclaredError{Name: m.Method, Err: unknownMethod(h.typ, m.Method)}
+}

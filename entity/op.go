@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -22,7 +23,13 @@ type method[S any] struct {
 	run    func(*S, Ctx, []byte) ([]byte, error)
 	schema string
 	name   fmt.Stringer
+
+	argument, result func() *structure.Schema
 }
+
+// compactAbove is the size above which a result is sent without its unset fields, so that adding a
+// field cannot take it over a limit.
+const compactAbove = 512
 
 type methodName string
 
@@ -35,39 +42,66 @@ func Method[S, A, R any](t *Type[S], name string, f func(*S, Ctx, A) (R, error))
 	args, argErr := wire.NewValue[A](name+"/argument", t.model.Codec)
 	results, resultErr := wire.NewValue[R](name+"/result", t.model.Codec)
 	invalid := errors.Join(argErr, resultErr)
-	if _, taken := t.methods[name]; taken || f == nil {
+	if t.declares(name) || f == nil {
 		invalid = fmt.Errorf("method %q is nil or declared twice", name)
 	}
 	if invalid != nil {
 		t.err = errors.Join(t.err, invalid)
-		return func(context.Context, *Client[S], string, A) (r R, err error) { return r, invalid }
+		return func(context.Context, *Client[S], string, A) (r R, err error) {
+			return r, withOutcome(invalid, NotHandled)
+		}
 	}
-	t.methods[name] = method[S]{name: methodName(name), schema: args.Schema() + results.Schema(), run: func(s *S, c Ctx, data []byte) ([]byte, error) {
-		arg, _, err := args.Decode(data)
+	run := func(s *S, c Ctx, data []byte) ([]byte, error) {
+		arg, unknown, err := args.Decode(data)
 		if err != nil {
-			return nil, err
+			return nil, unhandledError{err}
+		} else if unknown {
+			c.call.site.unknownFields("an argument of "+name, args.Dropped(data))
 		}
 		r, err := f(s, c, arg)
 		if err != nil {
 			return nil, err
 		}
-		return results.Append(nil, &r)
-	}}
+		if data, err = results.Append(nil, &r); len(data) > compactAbove {
+			data = results.Fields().Compact(data)
+		}
+		return data, err
+	}
+	t.methods[name] = method[S]{run, args.Schema() + results.Schema(), methodName(name), args.Fields, results.Fields}
 	return func(ctx context.Context, to *Client[S], id string, arg A) (r R, err error) {
 		m := Message{Method: name}
-		if m.Arg, err = args.Append(nil, &arg); err != nil {
-			return r, err
-		}
+		m.Arg, err = args.Append(nil, &arg)
 		if to != nil && to.capture != nil {
 			to.of, *to.capture = t, m
-			return r, nil
+		}
+		if err != nil || to != nil && to.capture != nil {
+			return r, withOutcome(err, NotHandled)
 		}
 		data, err := to.call(ctx, t, id, m)
-		if err == nil {
-			r, _, err = results.Decode(data)
+		if err != nil {
+			return r, err
 		}
-		return r, err
+		r, _, err = results.Decode(data)
+		return r, withOutcome(err, Unknown)
 	}
+}
+
+// Alias gives the method further names, and returns op. Calls, stored messages, reminders and
+// idempotency keys under those names count as the method's. Use it in the declaration, to rename a
+// method.
+func (op Op[S, A, R]) Alias(names ...string) Op[S, A, R] {
+	t, m, _ := op.message(context.Background(), *new(A)) // the argument is not used
+	if t == nil {
+		return op // Join reports the invalid method
+	}
+	for _, name := range names {
+		if name == "" || t.declares(name) {
+			t.err = errors.Join(t.err, fmt.Errorf("alias %q of method %q is empty or declared twice", name, m.Method))
+		} else {
+			t.aliases[name] = m.Method
+		}
+	}
+	return op
 }
 
 // message returns what the Op would send. An Op is a function, so the way to ask is to call it.
@@ -129,15 +163,29 @@ func (op Op[S, A, R]) CallDurable(ctx context.Context, to *Client[S], id string,
 // that name. The reminder is part of the current method's commit. It survives restarts and starts a
 // passivated entity. An invalid name or schedule fails the current method.
 func (op Op[S, A, R]) Remind(c Ctx, name string, when deliver.Schedule, arg A) {
+	op.remind(c, arg, func(t deliver.Type[Message], tx transaction, m Message) error { return t.Remind(tx, name, when, m) })
+}
+
+// EnsureReminder is [Op.Remind] unless the entity already has that reminder with the same schedule.
+// Then it keeps its due time, and only a different method or argument is replaced. Use it for a
+// reminder that is set repeatedly, such as at each start of the program. It waits for the entity's
+// earlier commits and reads the store.
+func (op Op[S, A, R]) EnsureReminder(c Ctx, name string, when deliver.Schedule, arg A) {
+	op.remind(c, arg, func(t deliver.Type[Message], tx transaction, m Message) error {
+		return t.EnsureReminder(tx, name, when, m)
+	})
+}
+
+func (op Op[S, A, R]) remind(c Ctx, arg A, set func(deliver.Type[Message], transaction, Message) error) {
 	t, m, err := op.message(c, arg)
 	if c.call.fail(err); err == nil {
-		c.call.remind(func(tx transaction) error { return t.delivery().Remind(tx, name, when, m) })
+		c.call.remind(func(tx transaction) error { return set(t.delivery(), tx, t.compact(m)) })
 	}
 }
 
 // After calls the method on the current entity after d, replacing any timer of that name. The
 // timer starts if the current method succeeds. It is not stored: it ends when the entity moves,
-// fails or is passivated.
+// fails, is passivated or is deleted.
 func (op Op[S, A, R]) After(c Ctx, timer string, d time.Duration, arg A) {
 	op.schedule(c, arg, func(a *actor.Ctx[Message], m Message) error { return a.Schedule(timer, max(d, 0), m) })
 }

@@ -2,11 +2,13 @@ package entity
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -14,7 +16,7 @@ import (
 
 // A Sandbox runs entities for unit tests, on a memory store and without a node or a network.
 // Encoding, recovery, deduplication, timers, durable messages and reminders work as in a cluster.
-// It works in testing/synctest.
+// It works in testing/synctest. A method that changes event-sourced state without Emit fails.
 type Sandbox struct {
 	node   *sandboxNode
 	starts sync.Map // type name to the actor.Start of its latest declaration
@@ -36,6 +38,8 @@ func (n *sandboxNode) Log() *slog.Logger     { return slog.Default() }
 func (n *sandboxNode) Done() <-chan struct{} { return n.done }
 
 func (n *sandboxNode) ID() troupe.ID { return troupe.ID{UID: 1} }
+
+func (n *sandboxNode) Roundtrip() bool { return true }
 
 func (n *sandboxNode) Component(key any, create func() any) any {
 	v, ok := n.components.Load(key)
@@ -76,7 +80,7 @@ func (t *Type[S]) In(s *Sandbox) (*Client[S], error) {
 	}
 	s.starts.Store(h.name, actor.Start[Message](h.start))
 	door := &sandboxDoor{s, h.name}
-	return h.publish(&Client[S]{of: t, ref: func(id string) actor.Ref[Message] { return actor.NewRef[Message](door, id) }}, s.node, door)
+	return h.publish(&Client[S]{of: t, ref: func(id string) actor.Ref[Message] { return actor.NewRef[Message](door, id) }}, s.node, door, 0)
 }
 
 // Restart stops all entities and discards their queued messages. The next call to an entity
@@ -108,7 +112,7 @@ type sandboxDoor struct {
 	name string
 }
 
-func (d *sandboxDoor) Describe(id string) string { return d.name + "/" + id }
+func (d *sandboxDoor) Describe(id string) string { return d.name + "/" + printable.ID(id) }
 
 func (d *sandboxDoor) Deliver(ctx context.Context, id string, m Message) error {
 	cell, err := d.cell(id)
@@ -126,6 +130,9 @@ func (d *sandboxDoor) Offer(id string, m Message, receipt shard.LocalReceipt) bo
 }
 
 func (d *sandboxDoor) cell(id string) (cell *actor.Cell[Message], err error) {
+	if err := shard.CheckID(id); errors.Is(err, shard.ErrLongID) {
+		return nil, err
+	}
 	s, key := d.in, [2]string{d.name, id}
 	s.mu.Lock()
 	defer s.mu.Unlock()

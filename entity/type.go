@@ -20,12 +20,14 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 )
 
 // Error is a constant error that errors.Is recognizes in the caller. Other errors keep only their
-// text, unless they are registered with wire.RegisterError.
+// text, unless they are registered with wire.RegisterError. Troupe's own errors have this type too;
+// use [OutcomeOf] to recognize a method's rejection.
 type Error = actor.Error
 
 // Errors of a call.
@@ -52,12 +54,13 @@ type Type[S any] struct {
 	settings settings
 	durable  bool
 	methods  map[string]method[S]
+	aliases  map[string]string // to their methods
 	err      error
 }
 
 // InMemory declares entities that lose their state when they move, fail or are passivated.
 func InMemory[S any](name string, options ...Option) *Type[S] {
-	t := &Type[S]{model: persist.Model[S]{Name: name}, methods: map[string]method[S]{}}
+	t := &Type[S]{model: persist.Model[S]{Name: name}, methods: map[string]method[S]{}, aliases: map[string]string{}}
 	t.settings.Options = &t.model.Options
 	for _, o := range options {
 		o(&t.settings)
@@ -108,7 +111,7 @@ func (t *Type[S]) Join(n *troupe.Node, sharding ...Sharding) (*Client[S], error)
 	if err != nil {
 		return nil, err
 	}
-	return h.publish(&Client[S]{of: t, ref: entities.ref, region: entities.region}, n, entities.local)
+	return h.publish(&Client[S]{of: t, ref: entities.ref, region: entities.region, checkSize: n.CheckSize}, n, entities.local, typ.RollOut)
 }
 
 type sharded struct {
@@ -129,6 +132,36 @@ func joinShards(n *troupe.Node, typ Sharding) (sharded, error) {
 	return sharded{entities.Ref, entities.Region(), shard.LocalOf(entities)}, nil
 }
 
+// method finds a method by its name or an alias.
+func (t *Type[S]) method(name string) (m method[S], ok bool) {
+	if m, ok = t.methods[name]; !ok {
+		m, ok = t.methods[t.aliases[name]]
+	}
+	return m, ok
+}
+
+func (t *Type[S]) declares(name string) bool {
+	_, ok := t.method(name)
+	return ok
+}
+
+// compact removes the unset fields from an argument, so that adding one cannot exceed a limit. A call
+// with an idempotency key needs them where they fit, because released nodes compare its bytes.
+func (t *Type[S]) compact(m Message) Message {
+	m.Arg = t.methods[m.Method].argument().Compact(m.Arg)
+	return m
+}
+
+func (t *Type[S]) version() version {
+	v := version{Arguments: map[string]*structure.Schema{}, Aliases: t.aliases}
+	for name, m := range t.methods {
+		if m.argument().HasFields() {
+			v.Arguments[name] = m.argument()
+		}
+	}
+	return v
+}
+
 func (t *Type[S]) delivery() deliver.Type[Message] {
 	return deliver.Type[Message]{Name: t.model.Name, Protocol: protocol, Backlog: t.settings.backlog, Attempts: t.settings.attempts}
 }
@@ -136,8 +169,8 @@ func (t *Type[S]) delivery() deliver.Type[Message] {
 // On returns the type's client on the node that runs a method, for calls between entities.
 func (t *Type[S]) On(c Ctx) *Client[S] { return clientSlot(c.call.site.component, t).Load() }
 
-// Schema validates the declaration and describes its operations and stored formats. Compare it
-// with a checked-in copy to notice incompatible changes.
+// Schema validates the declaration and describes its operations and stored formats. To fail a
+// test on incompatible changes only, use entitytest.CheckSchema.
 func (t *Type[S]) Schema() (text string, err error) {
 	if t.durable {
 		text, err = t.model.Schema()
@@ -146,4 +179,23 @@ func (t *Type[S]) Schema() (text string, err error) {
 		text += t.methods[name].schema
 	}
 	return "entity " + t.model.Name + "\n" + text, errors.Join(t.err, err)
+}
+
+// Declaration is [Type.Schema] as a structure. It is for Troupe's own packages.
+func (t *Type[S]) Declaration() (d structure.Declaration, err error) {
+	d = structure.Declaration{Name: t.model.Name, Storage: structure.InMemory}
+	if t.durable {
+		d, err = t.model.Declaration()
+	}
+	d.Methods = t.signatures()
+	return d, errors.Join(t.err, err)
+}
+
+func (t *Type[S]) signatures() map[string]structure.Method {
+	all := map[string]structure.Method{}
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(t.methods)), maps.Keys(t.aliases)) {
+		m, _ := t.method(name)
+		all[name] = structure.Method{Argument: m.argument(), Result: m.result()}
+	}
+	return all
 }

@@ -18,6 +18,7 @@
 //	GET    /dead-letters               a page of them: ?after=ID&limit=N; with the token, also their data
 //	GET    /dead-letters/{id}          one of them
 //	PUT    /dead-letters/{id}          operation=Retry or Discard
+//	GET    /reminders?type=T&id=ID     a page of an entity's reminders: &after=NAME&limit=N
 //	GET    /projections                the lag and progress of each projection, read from the store
 //	GET    /projections/{name}         one of them
 //	GET    /replicated-data            a page of keys with types and sizes: ?after=KEY&limit=N
@@ -37,6 +38,7 @@
 //	DELETE /cluster/members/{address}  it leaves
 //	PUT    /cluster                    operation=prepare-for-full-shutdown
 //	PUT    /cluster/shards/{type}/{shard}  operation=Move and to=A, or Release
+//	DELETE /reminders?type=T&id=ID&name=N  cancels a reminder
 //	PUT    /projections/{name}         operation=Pause, Resume, Rebuild or Retire
 //	PUT    /loglevel/slog              ?level=L
 //

@@ -38,6 +38,8 @@ func routeInbox(n node, g guard, path string) target {
 	case !ok:
 	case path == "/inbox":
 		return target{read: in.backlogs}
+	case path == "/reminders":
+		return reminderRoutes{node}.target()
 	case path == "/dead-letters":
 		return target{read: in.list}
 	case err == nil && strings.HasPrefix(path, "/dead-letters/"):

@@ -13,6 +13,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/observe"
 )
 
 // Errors that errors.Is recognizes on every node.
@@ -23,9 +24,16 @@ const (
 	ErrKeyReused = actor.Error("persist: idempotency key reused with a different command")
 	// ErrTooLarge rejects a command with an event, state or reply over 1 MiB, or 4 MiB of events.
 	ErrTooLarge = actor.Error("persist: too large")
+	// ErrUnjournaled fails a command that changes event-sourced state other than through Emit. It is
+	// detected only with troupe.Config.Roundtrip, and in an entity.Sandbox.
+	ErrUnjournaled = actor.Error("persist: event-sourced state was changed without Emit")
 	// ErrUnreadable means that an entity's stored data has a gap, is damaged or is of unknown type.
 	ErrUnreadable = actor.Error("persist: unreadable stored data")
 )
+
+// WaitUnknownField is the kind of the entries in troupe.Node.Why for fields that hold stored data
+// and that this version of the program does not declare.
+const WaitUnknownField = observe.WaitUnknownField
 
 // A RecoveryError names the record that stopped a recovery. It is an [ErrUnreadable].
 type RecoveryError struct {

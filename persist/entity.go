@@ -73,10 +73,8 @@ func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error),
 	}
 	defer d.countPanic()
 	w, o, duplicate := e.handleOnce(d.command(cmd), handler)
-	if o.identified = true; !d.postpone(o.err) {
-		d.conclude(&w, o.data, o.err, duplicate)
-		o.reply = d.settle
-	}
+	o.identified, o.reply = true, d.settle
+	d.conclude(&w, o.data, o.err, duplicate)
 	return e.gate.hold(w, o)
 }
 
@@ -110,7 +108,7 @@ func (e *Entity[M, S]) handleOnce(cmd Command, handler func(*Tx[S]) ([]byte, err
 func (e *Entity[M, S]) results(cmd Command, key string, w *store.Write, o *output[M]) []store.Result {
 	ttl := deliveryTTL
 	switch {
-	case o.err != nil && temporary(o.err):
+	case o.err != nil && Temporary(o.err):
 		return nil
 	case cmd.Key != "":
 		ttl = max(ttl, e.journal.model.KeyTTL)
@@ -145,35 +143,53 @@ func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M
 	if e.gate.owner.Owned().Shard.ID != singletonShard {
 		tx.outbox.id = e.gate.actor.Name()
 	}
+	tx.entity, tx.check = e, newStateCheck(e.journal.node, tx.model, tx.State)
 	data, err := handler(tx)
-	if err = cmp.Or(tx.err, tx.outbox.err, err, checkSize("reply", len(data), store.MaxValue-resultHeader)); err == nil {
+	unjournaled := tx.check.verify(tx.State)
+	if err = cmp.Or(unjournaled, Portable(cmp.Or(tx.err, tx.outbox.err, err), false), checkSize("reply", len(data), store.MaxValue-resultHeader)); err == nil {
 		err = tx.finish(&e.gate.stream)
 	}
 	if o.err = err; err != nil {
-		return unchanged, e.rollBack(unchanged.After)
+		return unchanged, e.rollBack(unjournaled != nil || e.image.seq != unchanged.After)
 	}
 	for _, f := range tx.accept {
 		f()
 	}
-	o.data, o.effects, tx.write.Mail = data, tx.effects, tx.outbox.mail
+	o.data, o.effects, tx.write.Mail = data, tx.effects, tx.outbox.close()
 	return tx.write, nil
 }
 
-func (e *Entity[M, S]) rollBack(seq int64) (err error) {
+// rollBack undoes a handler's changes. applied says whether event-sourced state has any.
+func (e *Entity[M, S]) rollBack(applied bool) (err error) {
 	m, im := e.journal.model, &e.image
 	if m.Apply == nil {
-		if data, failed := m.encodeState(&im.state); failed != nil || !bytes.Equal(data, im.saved) {
+		if data, failed := m.state.Append(nil, &im.state); failed != nil || !bytes.Equal(data, im.saved) {
 			im.state, _, err = m.state.Decode(im.saved)
 		}
 		return err
 	}
-	if im.seq == seq {
+	if !applied {
 		return nil
 	}
 	if err = e.gate.sync(); err == nil { // Apply cannot be undone
 		*im, err = load(e.gate.actor, m, &e.gate.stream)
 	}
 	return err
+}
+
+// reminder returns a committed reminder, as it will be once the current message is acknowledged.
+func (e *Entity[M, S]) reminder(name string) (store.Message, error) {
+	g := &e.gate
+	if g.inbox == nil {
+		return store.Message{}, inbox.ErrNoInbox
+	}
+	if d := inbox.Current(g.actor); d != nil && d.Reminder == name {
+		return d.Following(), nil
+	}
+	if err := g.sync(); err != nil {
+		return store.Message{}, err
+	}
+	return g.inbox.Reminder(g.actor, g.ring.Type, g.actor.Name(), name)
 }
 
 // Respond is [Entity.Handle] for a request with a typed reply.
@@ -192,7 +208,11 @@ func Respond[M, S, R any](e *Entity[M, S], cmd Command, to actor.Reply[R], handl
 		if err != nil {
 			return nil, err
 		}
-		return codec.Append(nil, &r)
+		data, err := codec.Append(nil, &r)
+		if len(data) > store.MaxValue-resultHeader {
+			data = codec.Fields().Compact(data)
+		}
+		return data, err
 	}, func(data []byte, err error) {
 		var r R
 		if err == nil {

@@ -43,6 +43,7 @@ func Open[S any](n Node, m Model[S]) (*Journal[S], error) {
 	if err := store.CheckRing(ring); err != nil {
 		return nil, err
 	}
+	compiled.reportTo(n)
 	return &Journal[S]{backend: newBackend(n, db, ring), model: compiled}, nil
 }
 

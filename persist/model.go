@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -54,7 +57,8 @@ type Format struct {
 type format struct {
 	name, schema string
 	encode       func(any) ([]byte, error) // nil for an old version
-	decode       func([]byte) (any, error)
+	decode       func([]byte) (value any, dropped []string, err error)
+	fields       func() *structure.Schema
 }
 
 // Event declares that events of type E are stored under name.
@@ -74,12 +78,15 @@ func newFormat[Old, New any](name string, convert func(Old) New, current bool) F
 		if err != nil {
 			return format{}, err
 		}
-		f := format{name: name, schema: v.Schema(), decode: func(data []byte) (any, error) {
-			old, _, err := v.Decode(data)
+		f := format{name: name, schema: v.Schema(), fields: v.Fields, decode: func(data []byte) (_ any, dropped []string, err error) {
+			old, unknown, err := v.Decode(data)
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
-			return convert(old), nil
+			if unknown && current { // an upcast leaves fields out on purpose
+				dropped = v.Dropped(data)
+			}
+			return convert(old), dropped, nil
 		}}
 		if current {
 			f.encode = func(e any) ([]byte, error) {
@@ -101,13 +108,14 @@ type model[S any] struct {
 	events    map[string]format
 	oldStates map[string]format
 	byType    map[reflect.Type]format
+	dropped   func(in string, fields []string) // reports unknown fields that hold data
 }
 
 func (m Model[S]) compile() (*model[S], error) {
 	m.StateName = cmp.Or(m.StateName, "state")
 	m.SnapshotEvery = cmp.Or(m.SnapshotEvery, 1000)
 	m.KeyTTL = cmp.Or(m.KeyTTL, 24*time.Hour)
-	c := &model[S]{m, nil, map[string]format{}, map[string]format{}, map[reflect.Type]format{}}
+	c := &model[S]{m, nil, map[string]format{}, map[string]format{}, map[reflect.Type]format{}, nil}
 	var err error
 	if m.Apply == nil || m.SnapshotEvery > 0 {
 		c.state, err = wire.NewValue[S](m.StateName, m.Codec)
@@ -173,6 +181,42 @@ func (m Model[S]) Schema() (text string, err error) {
 	return text, nil
 }
 
+// Declaration validates the model and returns the structure of its stored formats. It is for
+// Troupe's own packages.
+func (m Model[S]) Declaration() (structure.Declaration, error) {
+	d := structure.Declaration{Name: m.Name, Storage: structure.Stored, States: map[string]*structure.Schema{}, Events: map[string]*structure.Schema{}}
+	c, err := m.compile()
+	if err != nil {
+		return d, err
+	}
+	if m.KeepEvents > 0 && m.Apply != nil {
+		d.Storage = structure.Pruned
+	} else if m.Apply != nil {
+		d.Storage = structure.EventSourced
+	}
+	if c.state != nil {
+		d.States[c.StateName] = c.state.Fields()
+	}
+	for name, f := range c.oldStates {
+		d.States[name] = f.fields()
+	}
+	for name, f := range c.events {
+		d.Events[name] = f.fields()
+	}
+	return d, nil
+}
+
+// reportTo makes the model warn of stored fields that it drops.
+func (m *model[S]) reportTo(n Node) {
+	observed := observe.Of(n)
+	m.dropped = func(in string, fields []string) { observed.Unknown.Add(n.Log(), m.Name, in, fields) }
+	d, _ := m.Declaration() // already validated
+	for _, field := range d.Hidden() {
+		n.Log().Warn(`a field with the tag json:"-" is not stored`,
+			slog.String("type", m.Name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
+	}
+}
+
 var errChecksum = errors.New("checksum mismatch")
 
 func (m *model[S]) decodeEvent(r store.Record) (any, error) {
@@ -183,10 +227,15 @@ func (m *model[S]) decodeEvent(r store.Record) (any, error) {
 	if r.Checksum != checksum(r) {
 		return nil, errChecksum
 	}
-	return f.decode(r.Data)
+	event, dropped, err := f.decode(r.Data)
+	if len(dropped) > 0 {
+		m.dropped("event "+r.Name, dropped)
+	}
+	return event, err
 }
 
-// decodeState is strict about a snapshot's fields, because replay can rebuild a renamed one.
+// decodeState is strict about a snapshot's fields, because replay can rebuild a renamed one. Where
+// events are deleted, it accepts unknown fields that are unset.
 func (m *model[S]) decodeState(r store.Record) (state S, err error) {
 	defer catch(&err)
 	switch old, isOld := m.oldStates[r.Name]; {
@@ -195,22 +244,24 @@ func (m *model[S]) decodeState(r store.Record) (state S, err error) {
 	case r.Name == tombstone:
 		return state, nil
 	case isOld:
-		v, err := old.decode(r.Data)
+		v, _, err := old.decode(r.Data)
 		state, _ = v.(S)
 		return state, err
 	case r.Name != m.StateName || m.state == nil:
 		return state, fmt.Errorf("unknown state format %.80q", r.Name)
 	}
 	state, unknown, err := m.state.Decode(r.Data)
-	if unknown && m.Apply != nil {
-		err = wire.ErrUnknownFields
+	if !unknown {
+		return state, err
+	}
+	dropped := m.state.Dropped(r.Data)
+	if m.Apply == nil || m.KeepEvents > 0 {
+		m.dropped("the state", dropped)
+	}
+	if m.Apply != nil && (len(dropped) > 0 || m.KeepEvents == 0) {
+		err = fmt.Errorf("%w: %.200q", wire.ErrUnknownFields, dropped)
 	}
 	return state, err
-}
-
-func (m *model[S]) encodeState(state *S) ([]byte, error) {
-	data, err := m.state.Append(nil, state)
-	return data, cmp.Or(err, checkSize("state", len(data), store.MaxValue))
 }
 
 func checkSize(what string, size, limit int) error {

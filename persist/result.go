@@ -5,13 +5,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"hash/maphash"
 	"time"
 
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -27,6 +25,9 @@ type Command struct {
 	// are unset, a durable message is compared as a whole.
 	Name    string
 	Payload []byte
+	// Variants, if set, is called when the key was used with another Name or Payload. It passes to
+	// match what other versions of the program would send for this command, until that returns true.
+	Variants func(match func(name string, payload []byte) bool) error
 	// Transient marks a message that must not outlive this incarnation, such as a timer's.
 	Transient bool
 }
@@ -80,28 +81,36 @@ func (c Command) encodeResult(reply []byte, err error) []byte {
 }
 
 func (c Command) decodeResult(data []byte) ([]byte, error) {
-	switch sum := c.fingerprint(); {
-	case len(data) < resultHeader || binary.BigEndian.Uint32(data) != crc32.Checksum(data[crc32.Size:], castagnoli):
+	if len(data) < resultHeader || binary.BigEndian.Uint32(data) != crc32.Checksum(data[crc32.Size:], castagnoli) {
 		return nil, fmt.Errorf("%w: the command was handled before, but its stored reply is damaged", ErrUnreadable)
-	case !bytes.HasPrefix(data[crc32.Size:], sum[:fingerprintSize]):
-		return nil, fmt.Errorf("%w: %.80q", ErrKeyReused, c.Key)
-	case data[resultHeader-1] != 0:
+	}
+	if err := c.verify(data[crc32.Size:]); err != nil {
+		return nil, err
+	}
+	if data[resultHeader-1] != 0 {
 		return nil, wire.DecodeError(data[resultHeader:])
 	}
 	return data[resultHeader:], nil
 }
 
-// ErrTemporary, wrapped in a handler's error, keeps that error from being stored under the
-// command's key. A retry then runs the handler again.
-const ErrTemporary = actor.Error("temporary failure")
-
-// temporary reports whether a handler failed on a timeout, an unanswered ask or a full backlog.
-// Such an error is not stored, so that a retry with the same key runs the handler again.
-func temporary(err error) bool {
-	var ask *actor.AskError
-	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
-		errors.Is(err, store.ErrUnknown) || errors.Is(err, ErrTemporary) || errors.Is(err, store.ErrBacklog) ||
-		errors.As(err, &ask)
+// verify checks that stored begins with the fingerprint of the command or of a variant. Its errors
+// omit the key, which may be a secret.
+func (c Command) verify(stored []byte) error {
+	matched := false
+	match := func(name string, payload []byte) bool {
+		sum := Command{Key: c.Key, Name: name, Payload: payload}.fingerprint()
+		matched = matched || bytes.HasPrefix(stored, sum[:fingerprintSize])
+		return matched
+	}
+	if !match(c.Name, c.Payload) && c.Variants != nil {
+		if err := c.Variants(match); err != nil {
+			return temporaryError{fmt.Errorf("compare the command with an earlier one that has its key: %w", err)}
+		}
+	}
+	if !matched {
+		return ErrKeyReused
+	}
+	return nil
 }
 
 // A keyFilter has the hashes of all of an entity's idempotency keys, so that a new key needs no

@@ -16,14 +16,19 @@ type Tx[S any] struct {
 	// State is the entity's state. An event-sourced entity must change it only through Emit.
 	State *S
 
-	model   *model[S]
-	image   *image[S]
+	model  *model[S]
+	image  *image[S]
+	entity interface {
+		reminder(name string) (store.Message, error)
+	}
+	check   *stateCheck[S]
 	write   store.Write
 	bytes   int
 	outbox  outbox
 	effects []func(context.Context)
 	accept  []func()
 	deleted bool
+	compact bool // the events would not fit with their unset fields
 	err     error
 }
 
@@ -44,17 +49,32 @@ func (tx *Tx[S]) emit(event any) error {
 		return fmt.Errorf("persist: %T is not a declared event of %s", event, tx.model.Name)
 	}
 	data, err := f.encode(event)
-	tx.bytes += rowCost + len(data)
-	if err := cmp.Or(err, checkSize("event", len(data), store.MaxValue), checkSize("events", tx.bytes, maxHeldBytes)); err != nil {
+	if tx.compact || len(data) > store.MaxValue {
+		data = f.fields().Compact(data)
+	}
+	if tx.bytes += rowCost + len(data); tx.bytes > maxHeldBytes && !tx.compact && err == nil {
+		tx.compactEvents()
+		return tx.emit(event)
+	}
+	if err := cmp.Or(err, tx.check.verify(tx.State), checkSize("event", len(data), store.MaxValue), checkSize("events", tx.bytes, maxHeldBytes)); err != nil {
 		return err
 	}
-	if event, err = f.decode(data); err != nil { // Apply sees exactly what a replay will
+	if event, _, err = f.decode(data); err != nil { // Apply sees exactly what a replay will
 		return err
 	}
 	tx.image.seq++
 	tx.write.Events = append(tx.write.Events, newRecord(tx.image.seq, f.name, data))
 	tx.model.Apply(&tx.image.state, event)
+	tx.check.accept(tx.State)
 	return nil
+}
+
+func (tx *Tx[S]) compactEvents() {
+	tx.compact, tx.bytes = true, 0
+	for i, e := range tx.write.Events {
+		tx.write.Events[i] = newRecord(e.Seq, e.Name, tx.model.events[e.Name].fields().Compact(e.Data))
+		tx.bytes += rowCost + len(tx.write.Events[i].Data)
+	}
 }
 
 // Post adds an encoded message to the command's commit, or fails the command with err. name is for
@@ -65,6 +85,15 @@ func (tx *Tx[S]) Post(name string, m store.Message, err error) error {
 	}
 	tx.outbox.err = cmp.Or(tx.outbox.err, err)
 	return err
+}
+
+// Reminder returns the named reminder, or the zero Message if there is none. It waits for earlier
+// commits and reads the store. Use it through deliver.Type.EnsureReminder.
+func (tx *Tx[S]) Reminder(name string) (store.Message, error) {
+	if m, changed := tx.outbox.reminder(name); changed {
+		return m, nil
+	}
+	return tx.entity.reminder(name)
 }
 
 // CancelReminder deletes the named reminder, if it exists and the handler succeeds. It does not run
@@ -95,7 +124,7 @@ func (tx *Tx[S]) finish(s *stream) (err error) {
 		fresh := image[S]{seq: im.seq + 1, origin: im.seq + 1}
 		if m.Apply != nil {
 			tx.write.Prune = fresh.seq
-		} else if fresh.saved, err = m.encodeState(&fresh.state); err != nil {
+		} else if fresh.saved, err = m.state.Append(nil, &fresh.state); err != nil {
 			return err
 		}
 		*im = fresh
@@ -113,22 +142,32 @@ func (tx *Tx[S]) finish(s *stream) (err error) {
 }
 
 func (tx *Tx[S]) saveState() error {
-	data, err := tx.model.encodeState(&tx.image.state)
-	if err != nil || bytes.Equal(data, tx.image.saved) {
+	codec := tx.model.state
+	full, err := codec.Append(nil, &tx.image.state)
+	if err != nil || bytes.Equal(full, tx.image.saved) {
 		return err
 	}
-	if _, _, err := tx.model.state.Decode(data); err != nil {
+	data := full
+	if len(full) > store.MaxValue {
+		data = codec.Fields().Compact(full)
+	}
+	if err := checkSize("state", len(data), store.MaxValue); err != nil {
+		return err
+	}
+	if _, _, err := codec.Decode(data); err != nil {
 		return err
 	}
 	tx.image.seq++
-	tx.image.saved = data
+	tx.image.saved = full
 	tx.snapshot(tx.model.StateName, data)
 	return nil
 }
 
+// saveSnapshot omits unset fields, because a version that lacks one would not trust the snapshot.
 func (tx *Tx[S]) saveSnapshot() error {
-	data, err := tx.model.encodeState(&tx.image.state)
-	if err != nil {
+	data, err := tx.model.state.Append(nil, &tx.image.state)
+	data = tx.model.state.Fields().Compact(data)
+	if err := cmp.Or(err, checkSize("state", len(data), store.MaxValue)); err != nil {
 		return err
 	}
 	if keep := int64(tx.model.KeepEvents); keep > 0 {

@@ -118,10 +118,22 @@ func (m *Mail) Cancelled(name string) bool {
 	return name != "" && (slices.Contains(m.Cancels, name) || slices.Contains(m.Cancels, AllReminders))
 }
 
+// cancelled returns Cancelled in a form that takes constant time for each message.
+func (m *Mail) cancelled() func(Message) bool {
+	if len(m.Cancels) <= 8 {
+		return func(o Message) bool { return m.Cancelled(o.Reminder) }
+	}
+	names := make(map[string]bool, len(m.Cancels))
+	for _, name := range m.Cancels {
+		names[name] = true
+	}
+	return func(o Message) bool { return o.Reminder != "" && (names[o.Reminder] || names[AllReminders]) }
+}
+
 // Merge adds the changes of a later command.
 func (m *Mail) Merge(later Mail) {
 	if len(later.Cancels) > 0 {
-		m.Outbox = slices.DeleteFunc(m.Outbox, func(o Message) bool { return later.Cancelled(o.Reminder) })
+		m.Outbox = slices.DeleteFunc(m.Outbox, later.cancelled())
 		m.Cancels = slices.Compact(append(m.Cancels, later.Cancels...))
 	}
 	m.Acks, m.Outbox = append(m.Acks, later.Acks...), append(m.Outbox, later.Outbox...)

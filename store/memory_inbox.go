@@ -40,11 +40,21 @@ func (in *memoryInbox) insert(q streamID, m Message) {
 	in.set(q, slices.Insert(in.queues[q], at, m))
 }
 
+// add appends messages, and sorts each queue at most once.
 func (in *memoryInbox) add(cluster string, messages ...Message) {
+	unsorted := map[streamID]bool{}
 	for _, m := range messages {
 		in.lastID++
-		m.ID, m.Data = in.lastID, slices.Clone(m.Data)
-		in.insert(recipient(cluster, m), m)
+		m.ID, m.Data, m.Attempts, m.Error = in.lastID, slices.Clone(m.Data), 0, ""
+		q := recipient(cluster, m)
+		if n := len(in.queues[q]); len(messages) == 1 {
+			in.insert(q, m)
+		} else if in.queues[q] = append(in.queues[q], m); n > 0 && in.queues[q][n-1].Due > m.Due {
+			unsorted[q] = true
+		}
+	}
+	for q := range unsorted {
+		slices.SortFunc(in.queues[q], func(a, b Message) int { return a.Compare(b.Position) })
 	}
 }
 
@@ -68,7 +78,7 @@ func (in *memoryInbox) apply(q streamID, mail Mail) {
 		}
 	}
 	if len(mail.Cancels) > 0 {
-		in.set(q, slices.DeleteFunc(in.queues[q], func(m Message) bool { return mail.Cancelled(m.Reminder) }))
+		in.set(q, slices.DeleteFunc(in.queues[q], mail.cancelled()))
 	}
 	in.add(q.ring.Cluster, mail.Outbox...)
 }

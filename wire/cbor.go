@@ -15,7 +15,8 @@ import (
 
 // CBOR is the codec that is used unless an entry says otherwise: RFC 8949 in
 // its deterministic form, fields by their cbor tag, else their json tag, else
-// their name. Strings travel byte for byte. A time keeps its instant, to the nanosecond, and its
+// their name. A field also decodes from its name, and from another spelling of its key, such as
+// on_hand for OnHand. Strings travel byte for byte. A time keeps its instant, to the nanosecond, and its
 // zone offset in whole minutes, but not the zone's name; its year must be 0 to 9999.
 //
 // Lists and maps are limited only by the size of the message. The decoder refuses a length that

@@ -1,7 +1,10 @@
 package wire
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"reflect"
 	"runtime/debug"
 
 	"github.com/troupe-go/troupe/actor"
@@ -52,8 +55,27 @@ func appendValue(c Codec, dst []byte, v any) (out []byte, err error) {
 	return out, err
 }
 
-// decodeValue is c.Decode, a panic being an error.
-func decodeValue(c Codec, data []byte, into any) (err error) {
+// decodeValue is c.Decode that also finds the fields whose tags have changed.
+func decodeValue(c Codec, data []byte, into any) error {
+	err := decodeCaught(c, data, into)
+	if _, builtIn := c.(structural); !builtIn || !errors.Is(err, ErrUnknownFields) {
+		return err
+	}
+	target := reflect.ValueOf(into).Elem()
+	retagged := describe(c, target.Type()).Retag(data)
+	if bytes.Equal(retagged, data) {
+		return err
+	}
+	second := reflect.New(target.Type())
+	if again := decodeCaught(c, retagged, second.Interface()); again == nil || errors.Is(again, ErrUnknownFields) {
+		target.Set(second.Elem())
+		return again
+	}
+	return err // a field of another type only has a similar name
+}
+
+// decodeCaught is c.Decode, a panic being an error.
+func decodeCaught(c Codec, data []byte, into any) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = &PanicError{r, debug.Stack()}

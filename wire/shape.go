@@ -217,6 +217,11 @@ type fieldTag struct {
 	note string // what else changes the bytes
 }
 
+const (
+	noteIntKey = " (key as int)"
+	noteQuoted = " (as a string)"
+)
+
 func (t fieldTag) keyOr(name string) string {
 	if t.key == "" {
 		return name
@@ -244,9 +249,9 @@ func (w *walk) tagOf(f reflect.StructField) fieldTag {
 	for o := range strings.SplitSeq(options, ",") {
 		switch {
 		case o == "keyasint" && w.rules.tags[0] == "cbor":
-			t.note = " (key as int)"
+			t.note = noteIntKey
 		case o == "string" && w.rules.tags[0] == "json":
-			t.note = " (as a string)"
+			t.note = noteQuoted
 		}
 	}
 	return t

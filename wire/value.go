@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"reflect"
 	"unsafe"
+
+	"github.com/troupe-go/troupe/internal/structure"
 )
 
 // A Value encodes one Go type without a message name, as stored data needs. It is safe for
@@ -73,6 +75,22 @@ func (v *Value[T]) Decode(data []byte) (x T, unknownFields bool, err error) {
 
 // Schema describes the encoding, like [Protocol.Schema].
 func (v *Value[T]) Schema() string { return v.schema }
+
+// Fields returns the structure of the encoding. It is for Troupe's own packages.
+func (v *Value[T]) Fields() *structure.Schema { return describe(v.codec, reflect.TypeFor[T]()) }
+
+// Dropped names the fields that hold data and that Decode skips. Call it if Decode reports some.
+func (v *Value[T]) Dropped(data []byte) []string {
+	s := v.Fields()
+	if _, builtIn := v.codec.(structural); !builtIn {
+		return []string{s.Root.Name + ".?"}
+	}
+	retagged := s.Retag(data)
+	if err := decodeCaught(v.codec, retagged, new(T)); err == nil || errors.Is(err, ErrUnknownFields) {
+		data = retagged
+	}
+	return s.Unknown(data)
+}
 
 // checkFallback validates the types of an entry that its codec passes on to a built-in one.
 func checkFallback(e Entry) error {

@@ -250,6 +250,15 @@ func (p *Protocol[M]) listedIn(data []byte) (n *listed[M], payload []byte, err e
 	return n, payload, nil
 }
 
+// Declares reports whether the protocol has a message of that wire name.
+func (p *Protocol[M]) Declares(name string) bool { return p.byName[name] != nil }
+
+// MessageName returns the wire name of an encoded message, or "" if it has none.
+func MessageName(data []byte) string {
+	name, _, _ := cutName(data)
+	return string(name)
+}
+
 func cutName(data []byte) (name, payload []byte, err error) {
 	size, n := binary.Uvarint(data)
 	if n <= 0 || size == 0 || size > maxName || size > uint64(len(data)-n) {

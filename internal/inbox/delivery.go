@@ -19,8 +19,9 @@ type Delivery struct {
 	// Next returns the occurrence of a repeating reminder that follows now, or 0. It may be nil.
 	Next func(now time.Time) int64
 
-	round *round
-	index int
+	round  *round
+	index  int
+	marked bool // its start is stored; see trial
 
 	// The round's lock guards the rest while the entity holds the delivery.
 	state deliveryState
@@ -76,6 +77,15 @@ func (d *Delivery) ack() store.Ack {
 	return store.Ack{Position: d.Position, Next: d.next}
 }
 
+// Following returns the next occurrence of a repeating reminder, or the zero Message.
+func (d *Delivery) Following() (m store.Message) {
+	if d.Next != nil {
+		m = *d.Message
+		m.Due, m.Error = d.Next(time.Now()), ""
+	}
+	return m
+}
+
 // Acknowledge adds the acknowledgement to w and, for an ask, the reply.
 func (d *Delivery) Acknowledge(w *store.Write, data []byte, err error) {
 	w.Mail.Acks = append(w.Mail.Acks, d.ack())
@@ -89,7 +99,14 @@ func (d *Delivery) Acknowledge(w *store.Write, data []byte, err error) {
 func (d *Delivery) Fail(err error, final bool) {
 	d.round.mu.Lock()
 	defer d.round.mu.Unlock()
-	d.err, d.final, d.round.broken = err, final, true
+	d.err, d.final, d.round.broken = err, final, d.round.broken || d.Reminder == ""
+}
+
+// Interrupt skips the rest of the round, because the entity is about to restart.
+func (d *Delivery) Interrupt() {
+	d.round.mu.Lock()
+	defer d.round.mu.Unlock()
+	d.round.broken = true
 }
 
 // Settle makes the result count, and sends the reply.
@@ -123,8 +140,8 @@ func (d *Delivery) end(state deliveryState, err error) {
 	defer r.open.Done()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.broken = r.broken || d.state != settled && (d.state != failed || d.Reminder == "")
 	if d.state == offered {
 		d.state, d.err = state, err
 	}
-	r.broken = r.broken || d.state != settled
 }

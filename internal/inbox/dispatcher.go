@@ -41,6 +41,7 @@ type reader struct {
 	problem error // why the last of them made none, if known
 	forward bool  // wake the owner, if that is another node
 	timer   *time.Timer
+	trial   trial
 	round   *round // nil unless ready or running
 }
 
@@ -95,7 +96,7 @@ func (d *dispatcher) scheduleLocked(r *reader) {
 		})
 		return
 	}
-	r.due, r.round = 0, &round{queue: d.queue, entity: r.entity}
+	r.due, r.round = 0, &round{queue: d.queue, entity: r.entity, trial: &r.trial}
 	if d.workers >= maxWorkers {
 		d.ready = append(d.ready, r)
 		return

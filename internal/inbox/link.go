@@ -12,13 +12,16 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// A frame is a wake-up or, if ReplyTo is set, a reply.
+// A frame is a wake-up or, if ReplyTo is set, a reply. The last two fields are for [peers].
 type frame struct {
 	Type    string
 	Entity  []byte
 	Due     int64
 	ReplyTo string
 	Reply   []byte
+
+	Question *method `cbor:",omitempty"`
+	Declared *method `cbor:",omitempty"`
 }
 
 // A link exchanges frames with other nodes. A lost frame is made up for by polling.
@@ -32,9 +35,6 @@ type link struct {
 }
 
 func (l *link) open() (err error) {
-	if l.node, _ = l.service.node.(*troupe.Node); l.node == nil {
-		return nil
-	}
 	if l.frames, err = wire.NewValue[frame]("frame", nil); err == nil {
 		l.port, err = l.node.Open("troupe.inbox", l)
 	}
@@ -49,9 +49,11 @@ func (l *link) send(to troupe.ID, f frame) {
 }
 
 // Receive implements troupe.PortHandler.
-func (l *link) Receive(_ troupe.ID, _ transport.Lane, payload []byte) {
+func (l *link) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
 	f, _, err := l.frames.Decode(payload)
-	if q := l.service.queue(f.Type); err == nil && q != nil {
+	if f.Question != nil || f.Declared != nil {
+		l.service.peers.receive(from, f)
+	} else if q := l.service.queue(f.Type); err == nil && q != nil {
 		q.wake(string(f.Entity), f.Due, false)
 	} else if err != nil || !l.resolve(f.ReplyTo, f.Reply) {
 		l.service.drops.Add("no recipient")

@@ -21,14 +21,22 @@ type Host interface {
 	// Offer sets d.Next, decodes the message and reports whether its entity took it, with d as its
 	// receipt. An error counts as a failed attempt.
 	Offer(d *Delivery) (bool, error)
+	// Check returns the error that Offer would, such as an *UndeclaredError.
+	Check(m *store.Message) error
+	// Declares reports whether this node has the named method or message type.
+	Declares(name string) bool
 }
 
 // Limits are the settings of a type. See deliver.Type.
-type Limits struct{ Backlog, Attempts int }
+type Limits struct {
+	Backlog, Attempts int
+	RollOut           time.Duration
+}
 
 const (
 	defaultBacklog  = 10_000
 	defaultAttempts = 10
+	defaultRollOut  = 15 * time.Minute
 	maxBacklogBytes = 256 << 20 // of one entity
 	maxTypeBacklog  = 1_000_000
 	defaultTimeout  = 30 * time.Second
@@ -69,7 +77,7 @@ type poll struct {
 func newQueue(s *Service, typ string, host Host, l Limits) *Queue {
 	q := &Queue{
 		service: s, ring: store.Ring{Cluster: s.cluster, Type: typ}, host: host, writer: rand.Text(),
-		limits: Limits{cmp.Or(l.Backlog, defaultBacklog), cmp.Or(l.Attempts, defaultAttempts)},
+		limits: Limits{cmp.Or(l.Backlog, defaultBacklog), cmp.Or(l.Attempts, defaultAttempts), cmp.Or(l.RollOut, defaultRollOut)},
 	}
 	q.sends.Run, q.polls.Run = q.store, q.readReplies
 	q.dispatcher.init(q)
@@ -85,12 +93,26 @@ func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // Send returns once m is stored. After an error it is not, unless that is a store.ErrUnknown.
 func (q *Queue) Send(ctx context.Context, name string, m store.Message) error {
-	return q.service.Intercept(ctx, name, m, func(m store.Message) error { return q.send(ctx, m) })
+	outcome := actor.NotHandled
+	err := q.service.Intercept(ctx, name, m, func(m store.Message) error {
+		err := q.send(ctx, m)
+		if err == nil || errors.Is(err, store.ErrUnknown) {
+			outcome = actor.Unknown
+		}
+		return err
+	})
+	if err != nil && outcome == actor.Unknown && !errors.Is(err, store.ErrUnknown) { // an interceptor failed afterwards
+		err = fmt.Errorf("%w: %w", store.ErrUnknown, err)
+	}
+	return actor.Fated(err, outcome)
 }
 
 func (q *Queue) send(ctx context.Context, m store.Message) error {
-	if err := cmp.Or(ctx.Err(), q.service.Admit(&m, false)); err != nil {
+	if err := q.service.Admit(&m, false); err != nil {
 		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("store a message for %s %.80q: %w", m.Type, m.Entity, err)
 	}
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
@@ -103,7 +125,7 @@ func (q *Queue) send(ctx context.Context, m store.Message) error {
 	}
 	err := fmt.Errorf("store a message for %s %.80q: %w", m.Type, m.Entity, ctx.Err())
 	if q.sends.Cancel(ticket) {
-		return actor.Fated(err, actor.NotHandled)
+		return err
 	}
 	return fmt.Errorf("%w: %w", store.ErrUnknown, err)
 }

@@ -1,10 +1,7 @@
 package inbox
 
 import (
-	"context"
-	"fmt"
-	"log/slog"
-	"strings"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,10 +9,12 @@ import (
 )
 
 // A round delivers one page of an entity's inbox and waits for the results. After a message that
-// does not succeed, the rest are skipped and read again, which keeps their order.
+// does not succeed, the rest are skipped and read again, which keeps their order. A reminder that
+// fails is postponed instead, and delays nothing.
 type round struct {
 	queue  *Queue
 	entity string
+	trial  *trial
 	open   sync.WaitGroup // deliveries that the entity holds
 
 	mu        sync.Mutex
@@ -32,12 +31,9 @@ type outcome struct {
 	problem error
 	local   bool // the entity was on this node
 	moved   bool // it is on another
-}
 
-const (
-	firstRetry   = 100 * time.Millisecond
-	longestRetry = 30 * time.Second
-)
+	undelivered bool // a message neither succeeded nor failed
+}
 
 func (r *round) run() outcome {
 	q := r.queue
@@ -55,56 +51,55 @@ func (r *round) run() outcome {
 		return outcome{due: 1, stalled: true, problem: one.err}
 	}
 	defer q.dispatcher.held.Add(-one.bytes)
-	o := outcome{due: one.page.Next, local: true}
-	for i, d := range r.deliver(one.page.Messages) {
-		switch {
-		case d.state == failed:
-			return r.recordFailure(d)
-		case d.state != settled:
-			return outcome{due: 1, local: true, stalled: i == 0, problem: d.err}
+	if s := q.service; s.link.node != nil && slices.ContainsFunc(one.page.Messages, func(m store.Message) bool { return s.crashes.late(&m) }) {
+		return r.runLate(one.page)
+	}
+	return r.handle(one.page, false)
+}
+
+// handle delivers a page and stores its failures. marked is for [Delivery].
+func (r *round) handle(page store.MessagePage, marked bool) outcome {
+	o := outcome{due: page.Next, local: true}
+	for i, d := range r.deliver(page.Messages, marked) {
+		switch d.state {
+		case settled:
+			o.due = earliest(o.due, d.next)
+		case failed:
+			after, passed := r.queue.fail(d)
+			if !passed {
+				after.stalled = after.stalled && i == 0
+				return after
+			}
+			if o.due = earliest(o.due, after.due); d.Reminder == "" {
+				return o
+			}
+		default:
+			return outcome{due: 1, local: true, stalled: i == 0, problem: d.err, undelivered: true}
 		}
-		o.due = earliest(o.due, d.next)
 	}
 	return o
 }
 
-func (r *round) deliver(messages []store.Message) (all []*Delivery) {
+func (r *round) deliver(messages []store.Message, marked bool) (all []*Delivery) {
 	defer r.open.Wait() // an entity that stops returns what it holds
+	offers := 0
 	for i := range messages {
-		d := &Delivery{Message: &messages[i], round: r, index: i}
+		d := &Delivery{Message: &messages[i], round: r, index: offers, marked: marked}
 		all = append(all, d)
 		r.open.Add(1)
-		if taken, err := r.queue.host.Offer(d); !taken {
-			if d.err = err; err != nil {
-				d.state = failed
-			}
-			r.open.Done()
+		taken, err := r.queue.host.Offer(d)
+		if taken {
+			offers++
+			continue
+		}
+		if d.err = err; err != nil {
+			d.state = failed
+		}
+		if r.open.Done(); err == nil || d.Reminder == "" {
 			break
 		}
 	}
 	return all
-}
-
-func (r *round) recordFailure(d *Delivery) outcome {
-	s, m := r.queue.service, *d.Message
-	m.Attempts++
-	m.Error = strings.ReplaceAll(strings.ToValidUTF8(fmt.Sprintf("%.1000v", d.err), "\uFFFD"), "\x00", "\uFFFD")
-	dead := d.final || m.Attempts >= r.queue.limits.Attempts
-	if err := s.request("record a failure", func(ctx context.Context) error {
-		return s.db.RecordFailure(ctx, s.cluster, m, dead, d.ack().Next)
-	}); err != nil {
-		return outcome{due: 1, stalled: true, problem: err}
-	}
-	attrs := []any{slog.String("entity", m.Entity), slog.Int("attempts", m.Attempts), slog.String("error", m.Error)}
-	if !dead {
-		s.observed.Meter(m.Type).Redeliveries.Add(1)
-		s.warnings.Warn("durable message failed; retrying", m.Type, attrs...)
-		return outcome{due: 1, local: true, backoff: backoff(m.Attempts, firstRetry, longestRetry), problem: d.err}
-	}
-	s.warnings.Warn("durable message became a dead letter", m.Type, attrs...)
-	s.link.reply(m.ReplyTo, encodeReply(nil, fmt.Errorf("%w after %d attempts: %s", ErrDeadLetter, m.Attempts, m.Error)))
-	s.scanner.recount.Store(true)
-	return outcome{due: 1, local: true}
 }
 
 func (r *round) cancel(names []string) {

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/intercept"
@@ -23,9 +25,10 @@ import (
 
 // Errors that package deliver exports.
 const (
-	ErrNoInbox    = actor.Error("deliver: troupe.Config.Store is nil or does not implement store.Inbox")
-	ErrDeadLetter = actor.Error("deliver: the message became a dead letter")
-	ErrPending    = actor.Error("deliver: the message is stored but has no reply yet")
+	ErrNoInbox     = actor.Error("deliver: troupe.Config.Store is nil or does not implement store.Inbox")
+	ErrNoReminders = actor.Error("deliver: troupe.Config.Store does not implement store.Reminders")
+	ErrDeadLetter  = actor.Error("deliver: the message became a dead letter")
+	ErrPending     = actor.Error("deliver: the message is stored but has no reply yet")
 )
 
 const storeTimeout = 10 * time.Second
@@ -42,17 +45,22 @@ type Node interface {
 
 // A Service is one node's part in durable messaging. It ends with the node.
 type Service struct {
-	db       store.Inbox
-	cluster  string
-	node     Node
-	observed *observe.Node
-	ctx      context.Context
-	warnings *drops.Log
-	drops    drops.Counter[string]
-	queues   sync.Map // type name to *Queue
-	link     link
-	scanner  scanner
-	start    func() error
+	db        store.Inbox
+	reminders store.Reminders // nil if the store is not one
+	cluster   string
+	node      Node
+	observed  *observe.Node
+	ctx       context.Context
+	warnings  *drops.Log
+	drops     drops.Counter[string]
+	queues    sync.Map // type name to *Queue
+	link      link
+	scanner   scanner
+	peers     peers
+	audit     audit
+	crashes   crashLog
+	isolation *semaphore.Weighted // see trial
+	start     func() error
 }
 
 type serviceKey struct{}
@@ -67,11 +75,12 @@ func Of(n Node) *Service {
 	return n.Component(serviceKey{}, func() any {
 		ctx, cancel := context.WithCancel(context.Background())
 		s := &Service{db: db, cluster: n.Name(), node: n, observed: observed, ctx: ctx, warnings: drops.NewLog(n.Log())}
-		s.link.service, s.scanner.service = s, s
-		s.start = sync.OnceValue(func() error {
-			go s.scanner.run()
-			return s.link.open()
-		})
+		s.link.service, s.scanner.service, s.audit.service, s.peers.link = s, s, s, &s.link
+		s.link.node, _ = n.(*troupe.Node)
+		s.reminders, _ = db.(store.Reminders)
+		s.crashes.service, s.crashes.started, s.crashes.lock = s, now(), make(chan struct{}, 1)
+		s.isolation = semaphore.NewWeighted(exclusive)
+		s.start = sync.OnceValue(s.begin)
 		go func() {
 			<-n.Done()
 			cancel()
@@ -80,12 +89,38 @@ func Of(n Node) *Service {
 	}).(*Service)
 }
 
+func (s *Service) begin() error {
+	go s.scanner.run()
+	if s.link.node == nil {
+		return nil
+	}
+	if err := s.link.open(); err != nil {
+		return err
+	}
+	if s.reminders != nil {
+		s.observed.Reporters.Add(s.audit.report)
+		go s.audit.run()
+	}
+	go func() {
+		for s.sleep(lateAfter) {
+			_ = s.request("delete the crash marker", func(ctx context.Context) error { return s.crashes.tidy(ctx, false) }) // logged
+		}
+	}()
+	return s.link.node.AfterHandoff("inbox", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, lateAfter/2)
+		defer cancel()
+		_ = s.crashes.tidy(ctx, true) // must not fail the leave: a leftover marker only counts as one crash
+		return nil
+	})
+}
+
 // Open starts to deliver the messages of an entity type. A second call returns the same Queue.
 func (s *Service) Open(typ string, host Host, limits Limits) (*Queue, error) {
 	if err := s.start(); err != nil {
 		return nil, err
 	}
 	q, _ := s.queues.LoadOrStore(typ, newQueue(s, typ, host, limits))
+	s.audit.request()
 	return q.(*Queue), nil
 }
 
@@ -161,6 +196,24 @@ func (s *Service) request(what string, f func(context.Context) error) error {
 		s.warnings.Warn("inbox request failed; retrying", what, slog.Any("error", err))
 	}
 	return err
+}
+
+func (s *Service) recordFailure(m store.Message, dead bool, next int64) error {
+	return s.request("record a failure", func(ctx context.Context) error { return s.db.RecordFailure(ctx, s.cluster, m, dead, next) })
+}
+
+// Reminder returns an entity's stored reminder of that name, or the zero Message.
+func (s *Service) Reminder(ctx context.Context, typ, entity, name string) (m store.Message, err error) {
+	if s.reminders == nil {
+		return m, ErrNoReminders
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	page, err := s.reminders.Reminders(ctx, store.Ring{Cluster: s.cluster, Type: typ}, entity, name, 1)
+	if err == nil && len(page) == 1 && page[0].Reminder == name {
+		m = page[0]
+	}
+	return m, err
 }
 
 func (s *Service) sleep(d time.Duration) (running bool) {

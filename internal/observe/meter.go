@@ -16,6 +16,7 @@ type Node struct {
 	Chain       Chain // set before the node starts
 	StoreErrors atomic.Uint64
 	Reporters   Reporters
+	Unknown     UnknownFields
 	meters      sync.Map // type name to *Meter
 }
 

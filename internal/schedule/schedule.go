@@ -46,6 +46,17 @@ func (s Schedule) First(now time.Time) (int64, error) {
 	return 0, fmt.Errorf("%w: %q never occurs", ErrInvalid, s.repeat)
 }
 
+// Same reports whether s is the schedule of a reminder that has the given rule, was set at set and
+// is due at due.
+func (s Schedule) Same(rule string, set, due int64) bool {
+	if s.once == nil || rule != "" {
+		return s.repeat == rule
+	}
+	then, later := Micros(s.once(time.UnixMicro(set))), Micros(s.once(time.UnixMicro(set).Add(time.Hour)))
+	const slack = 100_000 // a relative schedule is evaluated shortly after set
+	return due == then || later != then && due > then && due-then < slack
+}
+
 // Micros returns t as a due time: positive, rounded up, and at most the year 10000.
 func Micros(t time.Time) int64 {
 	const lastSecond = 253402300800

@@ -17,6 +17,7 @@ func ofInbox() []test {
 		{"InboxPages", onInbox(testInboxPages)},
 		{"InboxMailIsAtomic", onInbox(testMail)},
 		{"InboxReminders", onInbox(testReminders)},
+		{"InboxReminderEdits", onInbox(testReminderEdits)},
 		{"InboxDeadLetters", onInbox(testDeadLetters)},
 		{"InboxRepeatedDeadLetters", onInbox(testRepeatedDeadLetters)},
 	}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/manage"
+)
+
+func remindersCommand(a *app) *cobra.Command {
+	cmd := command("reminders TYPE ID", "List an entity's reminders", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+		var all []deliver.Reminder
+		for after := ""; ; {
+			var page manage.Reminders
+			query := url.Values{"type": {args[0]}, "id": {args[1]}, "after": {after}, "limit": {"1000"}}
+			if err := a.get(ctx, "/reminders?"+query.Encode(), &page); err != nil {
+				return err
+			}
+			if page.Next <= after {
+				break
+			}
+			all, after = append(all, page.Reminders...), page.Next
+		}
+		return table(&a.terminal, all, "NAME DUE REPEAT ATTEMPTS ERROR", func(r deliver.Reminder) []any {
+			return []any{r.Name, r.Due.Local().Format(time.DateTime), r.Repeat, r.Attempts, r.Error}
+		})
+	}, a.typeNames)
+	cmd.AddCommand(command("cancel TYPE ID NAME", "Delete a reminder", cobra.ExactArgs(3), func(ctx context.Context, args []string) error {
+		if err := a.confirm(ctx, fmt.Sprintf("cancel reminder %.80q of %s %.80q", args[2], args[0], args[1]), "The reminder will not run again."); err != nil {
+			return err
+		}
+		var m message
+		query := url.Values{"type": {args[0]}, "id": {args[1]}, "name": {args[2]}}
+		if err := a.authorized(ctx, http.MethodDelete, "/reminders?"+query.Encode(), nil, &m); err != nil {
+			return err
+		}
+		return a.done(m.Message)
+	}, a.typeNames))
+	return cmd
+}

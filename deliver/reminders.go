@@ -1,0 +1,69 @@
+package deliver
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/store"
+)
+
+// Errors of the functions that read stored reminders.
+const (
+	// ErrNoReminders means that the node's store cannot list reminders.
+	ErrNoReminders = inbox.ErrNoReminders
+	// ErrNoReminder means that the entity has no reminder of that name.
+	ErrNoReminder = actor.Error("deliver: no such reminder")
+)
+
+// A Reminder describes a stored reminder.
+type Reminder struct {
+	Name     string    `json:"name"`
+	Due      time.Time `json:"due"`                // of the next run, or retry
+	Repeat   string    `json:"repeat,omitempty"`   // "every DURATION" or "cron ZONE EXPRESSION"
+	Attempts int       `json:"attempts,omitempty"` // that have failed for this occurrence
+	Error    string    `json:"error,omitempty"`    // why it has not run
+}
+
+// Reminders returns up to limit, and at most 1,000, of an entity's reminders whose names sort after
+// the given one. It does not start the entity. Only an empty page is the last.
+func Reminders(ctx context.Context, n *troupe.Node, typ, id, after string, limit int) (all []Reminder, err error) {
+	db, r, err := reminderStore(n, typ)
+	if err == nil && after != "" {
+		err, after = store.CheckReminder(after), after+"\x01" // no name contains a zero byte
+	}
+	if err != nil {
+		return nil, err
+	}
+	page, err := db.Reminders(ctx, r, id, after, min(limit, store.MaxPage))
+	for _, m := range page {
+		all = append(all, Reminder{m.Reminder, time.UnixMicro(m.Due).UTC(), m.Repeat, m.Attempts, inbox.LastError(&m)})
+	}
+	return all, err
+}
+
+// CancelReminder deletes a reminder without starting its entity. If it is running, its changes are
+// not committed.
+func CancelReminder(ctx context.Context, n *troupe.Node, typ, id, name string) error {
+	db, r, err := reminderStore(n, typ)
+	if err != nil {
+		return err
+	}
+	found, err := db.DeleteReminder(ctx, r, id, name)
+	if err == nil && !found {
+		err = fmt.Errorf("%w: %.80q", ErrNoReminder, name)
+	}
+	return err
+}
+
+func reminderStore(n *troupe.Node, typ string) (store.Reminders, store.Ring, error) {
+	r := store.Ring{Cluster: n.Name(), Type: typ}
+	db, ok := n.Store().(store.Reminders)
+	if !ok {
+		return nil, r, ErrNoReminders
+	}
+	return db, r, store.CheckRing(r)
+}

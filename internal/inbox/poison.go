@@ -1,0 +1,95 @@
+package inbox
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A trial finds a message that kills its process, among those of one entity.
+//
+// A page that has outlived two crashes is delivered one message at a time, and each start is stored
+// first. A message with an unfinished start runs while no other late message does, and becomes a
+// dead letter if those runs do not finish either. Other messages cause no writes.
+type trial struct {
+	opened   bool
+	suspects []int64 // IDs
+}
+
+// exclusive is the weight of an isolated delivery in Service.isolation. Other late rounds have 1.
+const exclusive = 1 << 30
+
+// maxIsolatedCrashes is how often a message may crash a node on its own, if Attempts allows.
+const maxIsolatedCrashes = 2
+
+// next returns the message of a page that must be delivered alone, or nil.
+func (t *trial) next(page []store.Message, suspectBefore int64) *store.Message {
+	if slices.ContainsFunc(page, func(m store.Message) bool {
+		return !t.opened && dueSince(&m) < suspectBefore || len(t.suspects) == 0 && noteOf(&m).starts > 0
+	}) {
+		t.opened = true
+		for _, m := range page {
+			t.suspects = append(t.suspects, m.ID)
+		}
+	}
+	if at := slices.IndexFunc(page, func(m store.Message) bool { return slices.Contains(t.suspects, m.ID) }); at >= 0 {
+		return &page[at]
+	}
+	t.suspects = nil
+	return nil
+}
+
+// runLate delivers a page that has late messages.
+func (r *round) runLate(page store.MessagePage) outcome {
+	s := r.queue.service
+	suspect := r.trial.next(page.Messages, s.crashes.enter())
+	defer s.crashes.leave()
+	if suspect == nil {
+		defer s.isolate(1)()
+		return r.handle(page, false)
+	}
+	m, n, self := *suspect, noteOf(suspect), uint64(s.node.ID().UID)
+	if n.node == self { // this node is alive, so its last delivery ended
+		n.starts--
+	}
+	if n.starts > min(max(r.queue.limits.Attempts-1, 1), maxIsolatedCrashes) {
+		m.Attempts += n.starts
+		m.Error = fmt.Sprintf("the process crashed during each of the last %d deliveries of this message", n.starts)
+		o, _ := r.queue.bury(m, 0)
+		return o
+	}
+	weight := int64(1)
+	if n.starts > 0 {
+		weight = exclusive
+	}
+	defer s.isolate(weight)()
+	unmarked := m
+	unmarked.Error = note{scheduled: n.scheduled, text: n.text}.String()
+	n.starts, n.node = n.starts+1, self
+	m.Error = n.String()
+	if err := s.recordFailure(m, false, 0); err != nil {
+		return outcome{due: 1, stalled: true, problem: err}
+	}
+	o := r.handle(store.MessagePage{Messages: []store.Message{m}, Next: 1}, true)
+	if o.undelivered {
+		_ = s.recordFailure(unmarked, false, 0) // logged; this node recognizes its own mark
+	}
+	return o
+}
+
+// isolate waits for a share of the node. So that a stuck handler cannot keep it, it ends by itself
+// once the handler's deadline has passed.
+func (s *Service) isolate(weight int64) (release func()) {
+	if s.isolation.Acquire(s.ctx, weight) != nil {
+		return func() {}
+	}
+	free := sync.OnceFunc(func() { s.isolation.Release(weight) })
+	timer := time.AfterFunc(defaultTimeout, free)
+	return func() {
+		timer.Stop()
+		free()
+	}
+}

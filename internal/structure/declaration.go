@@ -1,0 +1,175 @@
+package structure
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A Declaration is what other versions of a program depend on in an entity type.
+type Declaration struct {
+	Name    string
+	Storage Storage
+	States  map[string]*Schema // the current and the upcast ones, by stored name
+	Events  map[string]*Schema // the same
+	Methods map[string]Method  // by name and alias
+}
+
+// A Method has the schemas of a call.
+type Method struct{ Argument, Result *Schema }
+
+// Storage says how an entity type is stored.
+type Storage string
+
+// The kinds of storage.
+const (
+	InMemory     Storage = "in memory"
+	Stored       Storage = "stored"
+	EventSourced Storage = "event-sourced"
+	Pruned       Storage = "event-sourced with KeepEvents"
+)
+
+// A Summary is the readable form of a Declaration, to be checked in as JSON. Each value maps the
+// paths in it, such as ".Items[].SKU", to their encoded forms.
+type Summary struct {
+	Name      string                       `json:"entity"`
+	Storage   Storage                      `json:"storage"`
+	States    map[string]map[string]string `json:"states,omitempty"`
+	Events    map[string]map[string]string `json:"events,omitempty"`
+	Arguments map[string]map[string]string `json:"arguments,omitempty"`
+	Results   map[string]map[string]string `json:"results,omitempty"`
+}
+
+// Summary returns the summary of d.
+func (d Declaration) Summary() Summary {
+	arguments, results := map[string]*Schema{}, map[string]*Schema{}
+	for name, m := range d.Methods {
+		arguments[name], results[name] = m.Argument, m.Result
+	}
+	return Summary{d.Name, d.Storage, summarize(d.States), summarize(d.Events), summarize(arguments), summarize(results)}
+}
+
+// Hidden returns the fields that [Schema.Hidden] finds anywhere in d.
+func (d Declaration) Hidden() (fields []string) {
+	all := slices.AppendSeq(slices.Collect(maps.Values(d.States)), maps.Values(d.Events))
+	for _, m := range slices.Collect(maps.Values(d.Methods)) {
+		all = append(all, m.Argument, m.Result)
+	}
+	for _, s := range all {
+		fields = append(fields, s.Hidden()...)
+	}
+	slices.Sort(fields)
+	return slices.Compact(fields)
+}
+
+// HiddenAdvice says what to do about a field that Hidden returns.
+const HiddenAdvice = `add the tag cbor:"FieldName" to store and send it, or cbor:"-" to confirm that it is left out`
+
+func summarize(schemas map[string]*Schema) map[string]map[string]string {
+	all := map[string]map[string]string{}
+	for name, s := range schemas {
+		all[name] = map[string]string{}
+		s.Root.flatten("", all[name])
+		all[name][""] = string(s.Codec) + " " + all[name][""]
+	}
+	return all
+}
+
+func (t *Type) flatten(path string, into map[string]string) {
+	switch into[path] = t.Name; t.Kind {
+	case Pointer: // encoded as its target
+		t.Elem.flatten(path, into)
+	case List, Map:
+		t.Elem.flatten(path+"[]", into)
+	case Struct:
+		into[path] = "struct"
+		for _, f := range t.Fields {
+			f.Type.flatten(path+"."+f.Key, into)
+		}
+	case Tuple:
+		into[path] = fmt.Sprintf("tuple of %d", len(t.Fields))
+		for i, f := range t.Fields {
+			f.Type.flatten(fmt.Sprintf("%s.%d", path, i), into)
+		}
+	case Leaf:
+	}
+}
+
+// Breaks describes each change from old to s that loses data or fails calls, and what to do.
+func (s Summary) Breaks(old Summary) (breaks []string) {
+	if old.Name != s.Name {
+		breaks = append(breaks, fmt.Sprintf("the type %q is now %q, so its entities start empty: keep the name", old.Name, s.Name))
+	}
+	if was, is := strings.Fields(string(old.Storage)), strings.Fields(string(s.Storage)); old.Storage != InMemory && !slices.Equal(was[:min(1, len(was))], is[:1]) {
+		return append(breaks, fmt.Sprintf("the type was %s and is now %s: declare a new type and copy the entities", old.Storage, s.Storage))
+	}
+	if old.Storage != EventSourced || s.Storage != EventSourced { // otherwise replay replaces a snapshot
+		breaks = append(breaks, compare("state", old.States, s.States,
+			"keep the name, or add an entity.Upcast for it", "name the new version with entity.StateName and add an entity.Upcast for the old one")...)
+	}
+	const newMethod = "declare a new method and keep the old one"
+	return slices.Concat(breaks,
+		compare("event", old.Events, s.Events,
+			"keep the name, or add an entity.Upcast for it", "give the new version another name and add an entity.Upcast for the old one"),
+		compare("method", old.Arguments, s.Arguments,
+			"pending messages, reminders and retries may use it: keep it, or give its name to entity.Method as an alias", newMethod),
+		compare("the result of", old.Results, s.Results, "", newMethod))
+}
+
+// compare checks the values of one role. With empty advice for that, a missing one is not reported.
+func compare(role string, old, current map[string]map[string]string, ifMissing, ifChanged string) (breaks []string) {
+	for _, name := range slices.Sorted(maps.Keys(old)) {
+		if current[name] == nil {
+			if ifMissing != "" {
+				breaks = append(breaks, fmt.Sprintf("%s %q is gone: %s", role, name, ifMissing))
+			}
+			continue
+		}
+		folded := map[string]string{}
+		for _, path := range slices.Sorted(maps.Keys(current[name])) {
+			if old[name][path] == "" {
+				folded[fold(path)] = current[name][path]
+			}
+		}
+		var reported []string // what lies below these needs no line of its own
+		for _, path := range slices.Sorted(maps.Keys(old[name])) {
+			was, is := old[name][path], current[name][path]
+			if is == "" {
+				is = folded[fold(path)]
+			}
+			if readable(was, is) || slices.ContainsFunc(reported, func(p string) bool { return strings.HasPrefix(path, p+".") || strings.HasPrefix(path, p+"[") }) {
+				continue
+			}
+			reported = append(reported, path)
+			breaks = append(breaks, fmt.Sprintf("%s %q: %s; or %s", role, name, describe(path, was, is), ifChanged))
+		}
+	}
+	return breaks
+}
+
+func describe(path, was, is string) string {
+	switch key := path[strings.LastIndex(path, ".")+1:]; {
+	case path == "":
+		return fmt.Sprintf("it was %s and is now %s: change it back", was, is)
+	case is == "":
+		return fmt.Sprintf("field %s is gone: if it was renamed or has a new tag, keep its key with the tag cbor:%q (json with the JSON codec)", path[1:], key)
+	default:
+		return fmt.Sprintf("field %s was %s and is now %s: add a new field instead", strings.TrimPrefix(path, "."), was, is)
+	}
+}
+
+var number = regexp.MustCompile(`^(.*?)\b(u?int|float)(\d+)(\]?)$`)
+
+// readable reports whether a value of one form always decodes as another: the same, or a wider number.
+func readable(was, is string) bool {
+	a, b := number.FindStringSubmatch(was), number.FindStringSubmatch(is)
+	if was == is || a == nil || b == nil || a[1] != b[1] || a[4] != b[4] {
+		return was == is
+	}
+	from, _ := strconv.Atoi(a[3])
+	to, _ := strconv.Atoi(b[3])
+	return to > from && (a[2] == b[2] || a[2] == "uint" && b[2] == "int")
+}

@@ -1,0 +1,240 @@
+package structure
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"math"
+	"slices"
+	"strconv"
+)
+
+// An item is an encoded element of a list, or an entry of a map or struct.
+type item struct {
+	key, value []byte
+	original   []byte // the value before any rewriting
+	field      *Field // nil unless this is a known field of a struct
+	retagged   bool   // key is not that of the field
+}
+
+// The major types of RFC 8949, section 3.1.
+const (
+	cborUint byte = iota << 5
+	cborNegative
+	cborBytes
+	cborText
+	cborArray
+	cborMap
+	cborTag
+	cborSimple
+)
+
+// split returns the items of a list or map. ok is false for other or invalid data.
+func (c Codec) split(data []byte) (items []item, isMap, ok bool) {
+	if c == JSON {
+		return splitJSON(data)
+	}
+	major, n, rest, ok := cutHead(data)
+	if !ok || major != cborArray && major != cborMap || n > uint64(len(rest)) {
+		return nil, false, false
+	}
+	items = make([]item, 0, min(n, 1024))
+	for range n {
+		var it item
+		if major == cborMap {
+			it.key, rest = cutValue(rest)
+		}
+		if it.value, rest = cutValue(rest); it.value == nil {
+			return nil, false, false
+		}
+		items = append(items, it)
+	}
+	return items, major == cborMap, len(rest) == 0
+}
+
+func cutHead(data []byte) (major byte, n uint64, rest []byte, ok bool) {
+	if len(data) == 0 {
+		return 0, 0, nil, false
+	}
+	major, info, rest := data[0]&0xe0, data[0]&0x1f, data[1:]
+	if info < 24 {
+		return major, uint64(info), rest, true
+	}
+	size := 1 << (info - 24)
+	if info > 27 || len(rest) < size {
+		return 0, 0, nil, false
+	}
+	for _, b := range rest[:size] {
+		n = n<<8 | uint64(b)
+	}
+	return major, n, rest[size:], true
+}
+
+// cutValue splits off the first CBOR value. Both results are nil if there is none.
+func cutValue(data []byte) (value, rest []byte) {
+	rest = data
+	for missing := uint64(1); missing > 0; missing-- {
+		major, n, after, ok := cutHead(rest)
+		if rest = after; !ok || major >= cborBytes && major <= cborMap && n > uint64(len(rest)) {
+			return nil, nil
+		}
+		switch major {
+		case cborBytes, cborText:
+			rest = rest[n:]
+		case cborArray:
+			missing += n
+		case cborMap:
+			missing += 2 * n
+		case cborTag:
+			missing++
+		}
+	}
+	return data[:len(data)-len(rest)], rest
+}
+
+func splitJSON(data []byte) (items []item, isMap, ok bool) {
+	d := json.NewDecoder(bytes.NewReader(data))
+	open, _ := d.Token()
+	if isMap = open == json.Delim('{'); !isMap && open != json.Delim('[') {
+		return nil, false, false
+	}
+	for d.More() {
+		var it item
+		if from := d.InputOffset(); isMap {
+			if _, err := d.Token(); err != nil {
+				return nil, false, false
+			}
+			it.key = bytes.TrimLeft(data[from:d.InputOffset()], ", \t\r\n")
+		}
+		if d.Decode((*json.RawMessage)(&it.value)) != nil {
+			return nil, false, false
+		}
+		items = append(items, it)
+	}
+	_, err := d.Token()
+	return items, isMap, err == nil && d.InputOffset() == int64(len(data))
+}
+
+// join is the inverse of split. size is a hint.
+func (c Codec) join(items []item, isMap bool, size int) []byte {
+	data := make([]byte, 0, size)
+	if c == CBOR {
+		if isMap {
+			data = appendHead(data, cborMap, uint64(len(items)))
+		} else {
+			data = appendHead(data, cborArray, uint64(len(items)))
+		}
+		for _, it := range items {
+			data = append(append(data, it.key...), it.value...)
+		}
+		return data
+	}
+	brackets := "[]"
+	if isMap {
+		brackets = "{}"
+	}
+	data = append(data, brackets[0])
+	for i, it := range items {
+		if i > 0 {
+			data = append(data, ',')
+		}
+		if isMap {
+			data = append(append(data, it.key...), ':')
+		}
+		data = append(data, it.value...)
+	}
+	return append(data, brackets[1])
+}
+
+func appendHead(dst []byte, major byte, n uint64) []byte {
+	switch {
+	case n < 24:
+		return append(dst, major|byte(n))
+	case n <= math.MaxUint8:
+		return append(dst, major|24, byte(n))
+	case n <= math.MaxUint16:
+		return binary.BigEndian.AppendUint16(append(dst, major|25), uint16(n))
+	case n <= math.MaxUint32:
+		return binary.BigEndian.AppendUint32(append(dst, major|26), uint32(n))
+	default:
+		return binary.BigEndian.AppendUint64(append(dst, major|27), n)
+	}
+}
+
+// keyText returns the text or the number in an encoded key.
+func (c Codec) keyText(key []byte) []byte {
+	if c == JSON {
+		var text string
+		_ = json.Unmarshal(key, &text) // split has validated it
+		return []byte(text)
+	}
+	switch major, n, rest, _ := cutHead(key); major {
+	case cborUint:
+		return strconv.AppendUint(nil, n, 10)
+	case cborNegative:
+		return strconv.AppendInt(nil, ^int64(n), 10)
+	default:
+		return rest
+	}
+}
+
+func (c Codec) encodeKey(key string, asInt bool) []byte {
+	n, err := strconv.ParseInt(key, 10, 64)
+	switch {
+	case c == JSON:
+		data, _ := json.Marshal(key) // a string is always encodable
+		return data
+	case !asInt || err != nil:
+		return append(appendHead(nil, cborText, uint64(len(key))), key...)
+	case n < 0:
+		return appendHead(nil, cborNegative, uint64(^n))
+	default:
+		return appendHead(nil, cborUint, uint64(n))
+	}
+}
+
+// order puts fields, given in the order of their declaration, in the order of the encoder.
+func (c Codec) order(fields []item) []item {
+	if c == CBOR {
+		slices.SortFunc(fields, func(a, b item) int { return bytes.Compare(a.key, b.key) })
+	}
+	return fields
+}
+
+// OnlyValue returns the value in an encoded struct with one field, or nil if that was omitted.
+func (c Codec) OnlyValue(data []byte) []byte {
+	if items, _, _ := c.split(data); len(items) == 1 {
+		return items[0].value
+	}
+	return nil
+}
+
+func (c Codec) emptyMap(data []byte) bool {
+	return c == JSON && string(data) == "{}" || c == CBOR && string(data) == "\xa0"
+}
+
+// blank reports whether a value of an unknown type looks like a zero value. A map of blank values
+// may be a struct, so it is blank, unless it is a set.
+func (c Codec) blank(data []byte, depth int) bool {
+	if items, isMap, ok := c.split(data); ok {
+		return len(items) == 0 || isMap && depth < maxDepth && !slices.ContainsFunc(items, func(it item) bool {
+			return c.emptyMap(it.value) || !c.blank(it.value, depth+1)
+		})
+	}
+	if c == JSON {
+		return slices.Contains(blankJSON, string(data))
+	}
+	major, n, rest, _ := cutHead(data)
+	switch {
+	case major == cborBytes:
+		return len(bytes.Trim(rest, "\x00")) == 0
+	case major == cborSimple && len(data) == 1:
+		return n == 20 || n == 22 // false or null
+	default:
+		return n == 0 && major != cborNegative && major != cborTag
+	}
+}
+
+const maxDepth = 16
+
+var blankJSON = []string{`0`, `""`, `"0"`, `false`, `null`, `"0001-01-01T00:00:00Z"`, `"00000000-0000-0000-0000-000000000000"`}

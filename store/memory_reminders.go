@@ -1,0 +1,77 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+)
+
+var _ Reminders = (*Memory)(nil)
+
+// memoryPage returns copies of the first messages in an order.
+func memoryPage(all []*Message, limit int, order func(a, b *Message) int) (page []Message) {
+	slices.SortFunc(all, order)
+	for size := 0; len(page) < min(limit, len(all)) && size < PageBytes; {
+		m := *all[len(page)]
+		m.Data = bytes.Clone(m.Data)
+		page, size = append(page, m), size+len(m.Data)
+	}
+	return page
+}
+
+// Messages implements [Reminders].
+func (m *Memory) Messages(ctx context.Context, cluster string, after Position, limit int) ([]Message, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var found []*Message
+	for q, messages := range m.inbox.queues {
+		for i := 0; q.ring.Cluster == cluster && i < len(messages); i++ {
+			if messages[i].Compare(after) > 0 {
+				found = append(found, &messages[i])
+			}
+		}
+	}
+	return memoryPage(found, limit, func(a, b *Message) int { return a.Compare(b.Position) }), ended(ctx)
+}
+
+// Reminders implements [Reminders].
+func (m *Memory) Reminders(ctx context.Context, r Ring, entity, from string, limit int) ([]Message, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var found []*Message
+	_, timed := m.inbox.split(r, entity)
+	for i := range timed {
+		if name := timed[i].Reminder; name != "" && name >= from {
+			found = append(found, &timed[i])
+		}
+	}
+	return memoryPage(found, limit, func(a, b *Message) int { return cmp.Compare(a.Reminder, b.Reminder) }), ended(ctx)
+}
+
+// PostponeReminder implements [Reminders].
+func (m *Memory) PostponeReminder(ctx context.Context, cluster string, failed Message, due int64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	in, q := &m.inbox, recipient(cluster, failed)
+	if _, pending := in.find(q, failed.Position); !pending || ctx.Err() != nil {
+		return ended(ctx)
+	}
+	in.apply(q, Mail{Acks: []Ack{{failed.Position, due}}})
+	at, _ := in.find(q, Position{due, failed.ID})
+	in.queues[q][at].Attempts, in.queues[q][at].Error = failed.Attempts, failed.Error
+	return nil
+}
+
+// DeleteReminder implements [Reminders].
+func (m *Memory) DeleteReminder(ctx context.Context, r Ring, entity, name string) (bool, error) {
+	if err := cmp.Or(CheckReminder(name), ended(ctx)); err != nil {
+		return false, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	q := streamID{r, EntityKey(entity)}
+	before := len(m.inbox.queues[q])
+	m.inbox.apply(q, Mail{Cancels: []string{name}})
+	return len(m.inbox.queues[q]) < before, nil
+}

@@ -1,0 +1,55 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+var _ store.Reminders = (*Store)(nil)
+
+// messagePage reads up to limit messages that match a condition, in the order of an index.
+func (s *Store) messagePage(ctx context.Context, cluster string, where script, order string, limit int) (page []store.Message, err error) {
+	q := indexed()
+	q.add(`SET LOCAL enable_sort = off`)
+	q.add(`SELECT id, `+messageColumns+` FROM (
+	SELECT *, sum(octet_length(data)) OVER (ORDER BY `+order+` ROWS UNBOUNDED PRECEDING) AS total FROM inbox_messages
+	WHERE cluster = $1 AND $2 ORDER BY `+order+` LIMIT $3
+) m WHERE total - octet_length(data) < $4 ORDER BY `+order, cluster, where, max(limit, 0), store.PageBytes).raw = collectMessages(&page)
+	err = s.query(ctx, "list messages of", cluster, q)
+	return page, err
+}
+
+// Messages implements [store.Reminders].
+func (s *Store) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
+	var where script
+	where.add(`(due, id) > ($1, $2) AND sent <> -1`, after.Due, after.ID)
+	return s.messagePage(ctx, cluster, where, `due, id`, limit)
+}
+
+// Reminders implements [store.Reminders].
+func (s *Store) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
+	var where script
+	where.add(`type = $1 AND entity = $2 AND reminder <> '' AND reminder >= $3`, r.Type, store.EntityKey(entity), from)
+	return s.messagePage(ctx, r.Cluster, where, `reminder`, limit)
+}
+
+// PostponeReminder implements [store.Reminders].
+func (s *Store) PostponeReminder(ctx context.Context, cluster string, m store.Message, due int64) error {
+	q := indexed()
+	q.add(`UPDATE inbox_messages SET attempts = $6, error = $7, due = $8 WHERE cluster = $1 AND type = $2 AND entity = $3 AND due = $4 AND id = $5`,
+		cluster, m.Type, store.EntityKey(m.Entity), m.Due, m.ID, m.Attempts, m.Error, due)
+	return s.query(ctx, "postpone a reminder of", m.Type, q)
+}
+
+// DeleteReminder implements [store.Reminders].
+func (s *Store) DeleteReminder(ctx context.Context, r store.Ring, entity, name string) (bool, error) {
+	if err := store.CheckReminder(name); err != nil {
+		return false, err
+	}
+	q := indexed()
+	deleted := q.add(`DELETE FROM inbox_messages WHERE cluster = $1 AND type = $2 AND entity = $3 AND reminder <> '' AND reminder = $4`,
+		r.Cluster, r.Type, store.EntityKey(entity), name)
+	err := s.query(ctx, "delete a reminder of", r.String(), q)
+	return deleted.rows > 0, err
+}

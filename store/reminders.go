@@ -1,0 +1,19 @@
+package store
+
+import "context"
+
+// Reminders is an [Inbox] that can also list its messages, and move or delete a reminder outside
+// its entity's commit. Without it, a failing reminder delays its entity's other messages.
+//
+// Pages are limited as in [State.List].
+type Reminders interface {
+	// Messages returns a page of the cluster's messages that follow after, ordered by Due and ID.
+	Messages(ctx context.Context, cluster string, after Position, limit int) ([]Message, error)
+	// Reminders returns a page of an entity's reminders, ordered by name, starting at from.
+	Reminders(ctx context.Context, r Ring, entity, from string, limit int) ([]Message, error)
+	// PostponeReminder stores the Attempts and Error of a reminder, if it still exists, and makes it
+	// due at a later time.
+	PostponeReminder(ctx context.Context, cluster string, m Message, due int64) error
+	// DeleteReminder deletes the named reminder and reports whether it existed.
+	DeleteReminder(ctx context.Context, r Ring, entity, name string) (bool, error)
+}

@@ -1,0 +1,54 @@
+package sqlite
+
+import (
+	"context"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+var _ store.Reminders = (*Store)(nil)
+
+// messagePage runs a query for id and messageColumns.
+func (s *Store) messagePage(ctx context.Context, r store.Ring, query string, args ...any) (page []store.Message, err error) {
+	err = s.session(ctx, "list messages of", r, true, func(q *session) {
+		var m store.Message
+		size := 0
+		q.query(query, args, messageFields(&m), func() bool {
+			page, size = append(page, m), size+len(m.Data)
+			return size < store.PageBytes
+		})
+	})
+	return page, err
+}
+
+// Messages implements [store.Reminders].
+func (s *Store) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
+	const read = `SELECT id, ` + messageColumns + ` FROM inbox_messages INDEXED BY inbox_messages_due WHERE cluster = ?1`
+	return s.messagePage(ctx, store.Ring{Cluster: cluster},
+		read+` AND due = ?2 AND id > ?3 UNION ALL `+read+` AND due > ?2 ORDER BY due, id LIMIT ?4`, cluster, after.Due, after.ID, max(limit, 0))
+}
+
+// Reminders implements [store.Reminders].
+func (s *Store) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
+	return s.messagePage(ctx, r, `SELECT id, `+messageColumns+` FROM inbox_messages INDEXED BY inbox_messages_reminder`+ofEntity+`
+		AND reminder <> '' AND reminder >= ?4 ORDER BY reminder LIMIT ?5`, r.Cluster, r.Type, store.EntityKey(entity), from, max(limit, 0))
+}
+
+// PostponeReminder implements [store.Reminders].
+func (s *Store) PostponeReminder(ctx context.Context, cluster string, m store.Message, due int64) error {
+	return s.session(ctx, "postpone a reminder of", store.Ring{Cluster: cluster, Type: m.Type}, false, func(q *session) {
+		q.exec(`UPDATE inbox_messages SET attempts = ?6, error = ?7, due = ?8`+ofMessage,
+			cluster, m.Type, store.EntityKey(m.Entity), m.Due, m.ID, m.Attempts, m.Error, due)
+	})
+}
+
+// DeleteReminder implements [store.Reminders].
+func (s *Store) DeleteReminder(ctx context.Context, r store.Ring, entity, name string) (found bool, err error) {
+	if err := store.CheckReminder(name); err != nil {
+		return false, err
+	}
+	err = s.session(ctx, "delete a reminder of", r, false, func(q *session) {
+		found = q.exec(`DELETE FROM inbox_messages`+ofEntity+` AND reminder <> '' AND reminder = ?4`, r.Cluster, r.Type, store.EntityKey(entity), name) > 0
+	})
+	return found, err
+}

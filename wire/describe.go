@@ -1,0 +1,130 @@
+package wire
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/troupe-go/troupe/internal/structure"
+)
+
+// descriptions caches a *structure.Schema for each described.
+var descriptions sync.Map
+
+type described struct {
+	codec string
+	typ   reflect.Type
+}
+
+// describe returns the schema of a type that [NewProtocol] has accepted.
+func describe(c Codec, t reflect.Type) *structure.Schema {
+	builtIn, ok := c.(structural)
+	if !ok {
+		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}}
+	}
+	key := described{c.Name(), t}
+	s, ok := descriptions.Load(key)
+	if !ok {
+		d := describer{builtIn, walk{rules: builtIn.rules()}}
+		s, _ = descriptions.LoadOrStore(key, &structure.Schema{Codec: structure.Codec(c.Name()), Root: d.typeOf(t, "struct")})
+	}
+	return s.(*structure.Schema)
+}
+
+// A describer builds the schemas of one codec.
+type describer struct {
+	codec structural
+	walk
+}
+
+// typeOf describes t. where names it if it is an anonymous struct.
+func (d describer) typeOf(t reflect.Type, where string) *structure.Type {
+	switch k := t.Kind(); {
+	case d.rules.builtin[t] || k != reflect.Pointer && d.rules.ownFormOf(t) != nil:
+		return &structure.Type{Name: t.Name()}
+	case k == reflect.Pointer:
+		return &structure.Type{Kind: structure.Pointer, Elem: d.typeOf(t.Elem(), where)}
+	case k == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
+		return &structure.Type{Name: "bytes"}
+	case k == reflect.Slice:
+		return &structure.Type{Kind: structure.List, Name: "list", Elem: d.typeOf(t.Elem(), where)}
+	case k == reflect.Array:
+		return &structure.Type{Kind: structure.List, Name: fmt.Sprintf("list of %d", t.Len()), Elem: d.typeOf(t.Elem(), where)}
+	case k == reflect.Map:
+		return &structure.Type{Kind: structure.Map, Name: "map[" + d.keyName(t.Key()) + "]", Elem: d.typeOf(t.Elem(), where)}
+	case k == reflect.Struct:
+		s := &structure.Type{Kind: structure.Struct, Name: where}
+		if t.Name() != "" {
+			s.Name = t.Name()
+		}
+		if d.positional(t) {
+			s.Kind = structure.Tuple
+		}
+		d.addFields(s, t)
+		return s
+	case k == reflect.Int || k == reflect.Uint:
+		return &structure.Type{Name: k.String() + "64"}
+	default:
+		return &structure.Type{Name: k.String()}
+	}
+}
+
+func (d describer) keyName(t reflect.Type) string {
+	key := d.typeOf(t, "struct")
+	if len(key.Fields) == 0 {
+		return key.Name
+	}
+	var keys []string
+	for _, f := range key.Fields {
+		keys = append(keys, f.Key)
+	}
+	slices.Sort(keys)
+	return "{" + strings.Join(keys, ", ") + "}"
+}
+
+func (d describer) addFields(s *structure.Type, t reflect.Type) {
+	for f := range t.Fields() {
+		switch tag := d.tagOf(f); {
+		case tag.skip && (f.IsExported() || f.Anonymous) && d.codec == CBOR && f.Tag.Get("cbor") == "":
+			s.Hidden = append(s.Hidden, f.Name)
+		case tag.skip || f.Name == "_":
+		case f.Anonymous && tag.key == "":
+			d.addFields(s, f.Type)
+		default:
+			field := structure.Field{Key: tag.keyOr(f.Name), Name: f.Name, IntKey: tag.note == noteIntKey, Type: d.typeOf(f.Type, s.Name+"."+f.Name)}
+			if key, _, _ := strings.Cut(f.Tag.Get("json"), ","); key != field.Key {
+				field.JSONKey = key
+			}
+			if tag.note == noteQuoted {
+				field.Type = &structure.Type{Name: field.Type.Name + tag.note}
+			}
+			field.Zero, field.Needed = d.zeroOf(f)
+			s.Fields = append(s.Fields, field)
+		}
+	}
+}
+
+// zeroOf encodes a field's zero value under its tags. The encoding is needed if decoding it makes a
+// map, because code may then rely on that map.
+func (d describer) zeroOf(f reflect.StructField) (zero []byte, needed bool) {
+	alone := reflect.New(reflect.StructOf([]reflect.StructField{{Name: f.Name, Type: f.Type, Tag: f.Tag}}))
+	data, err := appendValue(d.codec, nil, alone.Interface())
+	if err != nil {
+		return nil, false
+	}
+	needed = decodeCaught(d.codec, data, alone.Interface()) == nil && hasMap(alone.Elem())
+	return structure.Codec(d.codec.Name()).OnlyValue(data), needed
+}
+
+func hasMap(v reflect.Value) bool {
+	if v.Kind() == reflect.Struct {
+		for _, field := range v.Fields() {
+			if hasMap(field) {
+				return true
+			}
+		}
+	}
+	return v.Kind() == reflect.Map && !v.IsNil()
+}
