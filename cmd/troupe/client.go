@@ -13,8 +13,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/troupe-go/troupe/internal/dsn"
 	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/store/dsn"
 )
 
 const (

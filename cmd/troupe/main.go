@@ -17,7 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/troupe-go/troupe/internal/dsn"
+	"github.com/troupe-go/troupe/store/dsn"
 )
 
 const help = `Inspect and operate a Troupe cluster through the management port of any node.

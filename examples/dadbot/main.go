@@ -18,7 +18,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/examples/dadbot/play"
-	"github.com/troupe-go/troupe/internal/dsn"
+	"github.com/troupe-go/troupe/store/dsn"
 )
 
 func main() {

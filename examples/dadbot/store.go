@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/troupe-go/troupe/examples/internal/nodeapp"
-	"github.com/troupe-go/troupe/internal/dsn"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/dsn"
 )
 
 // storeFlag declares the database that all nodes share.

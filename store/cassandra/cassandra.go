@@ -15,8 +15,8 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/internal/dsn"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/dsn"
 )
 
 //go:embed schema.cql

@@ -11,7 +11,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/internal/dsn"
+	"github.com/troupe-go/troupe/store/dsn"
 )
 
 // Config locates a keyspace.

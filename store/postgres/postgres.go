@@ -23,8 +23,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/troupe-go/troupe/internal/dsn"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/dsn"
 	"github.com/troupe-go/troupe/store/internal/puts"
 )
 

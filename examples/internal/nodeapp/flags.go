@@ -5,7 +5,7 @@ import (
 	"flag"
 	"fmt"
 
-	"github.com/troupe-go/troupe/internal/dsn"
+	"github.com/troupe-go/troupe/store/dsn"
 )
 
 // FirstPort is the default cluster port of node 0.

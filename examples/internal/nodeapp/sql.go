@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/ncruces/go-sqlite3/driver"
 
-	"github.com/troupe-go/troupe/internal/dsn"
+	"github.com/troupe-go/troupe/store/dsn"
 )
 
 // OpenSQL opens a database that [ParseStore] has accepted, for the application's own tables.
