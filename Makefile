@@ -21,11 +21,11 @@ LINT         = bin/golangci-lint-$(LINT_VERSION)
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
 
-acceptance: ## install DadBot, run it behind PgBouncer, and upgrade from the release
+acceptance: ## install DadBot, run it behind PgBouncer, and upgrade from the releases
 	.ci/provision
 	.ci/acceptance
 
-apidiff: bin/staticcheck ## fail if the exported API is incompatible with the release
+apidiff: bin/staticcheck ## fail if the exported API is incompatible with a release
 	.ci/apidiff
 
 bench: ## measure beside plain Go and Pekko (needs Maven); writes docs/performance.md

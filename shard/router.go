@@ -435,7 +435,7 @@ func (r *router[M]) overdraw(id string, size int) bool {
 // checkSize refuses a message of size encoded bytes that could never be sent or buffered.
 func (r *router[M]) checkSize(id string, size int) error {
 	if limit := r.maxMessage - len(id); size > limit {
-		return fmt.Errorf("message of %d bytes exceeds the limit of %d (troupe.Config.MaxFrame, Type.BufferBytes): %w", size, limit, transport.ErrTooLarge)
+		return &transport.TooLargeError{Size: size, Limit: limit, Setting: "troupe.Config.MaxFrame, Type.BufferBytes"}
 	}
 	return nil
 }

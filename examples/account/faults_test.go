@@ -37,7 +37,11 @@ type bank struct {
 }
 
 func newBank(t *testing.T, s faulttest.Setup, flags ...string) *bank {
-	b := &bank{Cluster: faulttest.Start(t, os.Args[0], s, flags...), t: t}
+	return newBankOf(t, os.Args[0], s, flags...)
+}
+
+func newBankOf(t *testing.T, program string, s faulttest.Setup, flags ...string) *bank {
+	b := &bank{Cluster: faulttest.Start(t, program, s, flags...), t: t}
 	for id := range b.balance {
 		b.Probes = append(b.Probes, fmt.Sprint("/accounts/", id))
 	}

@@ -10,20 +10,53 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/servertest"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
-// The release writes a database and this version continues with it: balances and remembered
-// entities are kept, and fencing tokens keep increasing.
-func TestAcceptanceReleasedDatabases(t *testing.T) {
+// programs returns a program of testdata, built with a release and with this version.
+func programs(t *testing.T, name string) (released, current string) {
+	t.Helper()
 	dir := os.Getenv("TROUPE_RELEASED")
 	if dir == "" {
 		t.Fatal("TROUPE_RELEASED is not set: run `make acceptance`")
 	}
-	released, current := filepath.Join(dir, "bank"), filepath.Join(t.TempDir(), "bank")
-	if out, err := exec.Command("go", "build", "-o", current, "./testdata/bank").CombinedOutput(); err != nil {
+	current = filepath.Join(t.TempDir(), name)
+	if out, err := exec.Command("go", "build", "-o", current, "./testdata/"+name).CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
+	return filepath.Join(dir, name), current
+}
+
+// The second release and this version take turns on a database, and the program's types change in
+// between. Events, snapshots, keys, messages, reminders, offsets and replica keys are all kept.
+func TestAcceptanceDurableEntitiesAcrossReleases(t *testing.T) {
+	t.Parallel()
+	released, current := programs(t, "ledger")
+	for driver, database := range map[string]func(*testing.T) string{
+		"sqlite":   func(t *testing.T) string { return filepath.Join(t.TempDir(), "ledger.db") },
+		"postgres": func(t *testing.T) string { return postgrestest.New(t).URL() },
+		"cassandra": func(t *testing.T) string {
+			return "cassandra://" + servertest.StartCassandra(t).Address + "/ledger?replication=1"
+		},
+	} {
+		t.Run(driver, func(t *testing.T) {
+			t.Parallel()
+			db := database(t)
+			for i, args := range [][]string{{released}, {current}, {released}, {current, "-changed"}, {current}} {
+				cmd := exec.CommandContext(t.Context(), args[0], append(args[1:], "-store", db, "-generation", fmt.Sprint(i+1))...)
+				if out, err := cmd.CombinedOutput(); err != nil {
+					t.Fatalf("generation %d, %v: %v\n%s", i+1, args, err, out)
+				}
+			}
+		})
+	}
+}
+
+// The first release writes a database and this version continues with it: balances and remembered
+// entities are kept, and fencing tokens keep increasing.
+func TestAcceptanceReleasedDatabases(t *testing.T) {
+	released, current := programs(t, "bank")
 	for _, driver := range []string{"sqlite", "postgres"} {
 		for _, tt := range []struct{ name, before, after string }{
 			{"coordinator", "", ""},

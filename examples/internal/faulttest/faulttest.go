@@ -68,12 +68,13 @@ const NodeVariable = "FAULT_TEST_NODE"
 // A process is a node that is restarted whenever it exits.
 type process struct {
 	http    string
+	program atomic.Pointer[string]
 	current atomic.Pointer[os.Process]
 }
 
-func (p *process) supervise(t *testing.T, program string, args []string, log io.Writer) {
+func (p *process) supervise(t *testing.T, args []string, log io.Writer) {
 	for ; t.Context().Err() == nil; time.Sleep(time.Second) {
-		cmd := exec.CommandContext(t.Context(), program, args...)
+		cmd := exec.CommandContext(t.Context(), *p.program.Load(), args...)
 		cmd.Env, cmd.Stderr = append(os.Environ(), NodeVariable+"=1"), log
 		if _, err := cmd.StdinPipe(); err == nil && cmd.Start() == nil {
 			p.current.Store(cmd.Process)
@@ -120,8 +121,9 @@ func Start(t *testing.T, program string, s Setup, flags ...string) *Cluster {
 	for i := range c.nodes {
 		p := &c.nodes[i]
 		p.http = freeAddress()
+		p.program.Store(&program)
 		args := []string{"node", fmt.Sprint(i), "-http", p.http, "-manage", "127.0.0.1:0", "-listen", freeAddress(), "-store", s.Store, "-placement", s.Placement}
-		running.Go(func() { p.supervise(t, program, slices.Concat(args, flags), log) })
+		running.Go(func() { p.supervise(t, slices.Concat(args, flags), log) })
 	}
 	return c
 }
@@ -181,6 +183,12 @@ func (c *Cluster) Restart(signal syscall.Signal, nodes ...int) {
 		}
 	}
 	c.Recovered(fmt.Sprint(signal, nodes))
+}
+
+// Replace is Restart for one node, which comes back as another program.
+func (c *Cluster) Replace(node int, program string, signal syscall.Signal) {
+	c.nodes[node].program.Store(&program)
+	c.Restart(signal, node)
 }
 
 // Faults kills one node, pauses another, restarts each in turn and crashes the database.

@@ -1,0 +1,42 @@
+//go:build acceptance && unix
+
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/troupe-go/troupe/examples/internal/faulttest"
+	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+)
+
+// Under load, with a projection running, released nodes are replaced one by one and then put back.
+func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
+	dir := os.Getenv("TROUPE_RELEASED")
+	if dir == "" {
+		t.Fatal("TROUPE_RELEASED is not set: run `make acceptance`")
+	}
+	released := filepath.Join(dir, "account")
+	for _, placement := range []string{"coordinator", "ring"} {
+		t.Run(placement, func(t *testing.T) {
+			t.Parallel()
+			s := faulttest.Setup{Store: "sqlite:" + filepath.Join(t.TempDir(), "db"), Placement: placement}
+			if placement == "coordinator" {
+				s.Store = postgrestest.New(t).URL()
+			}
+			b := newBankOf(t, released, s)
+			b.run(func() {
+				for i := range 3 {
+					b.Replace(i, os.Args[0], syscall.SIGTERM)
+				}
+				b.Replace(0, released, syscall.SIGKILL)
+				b.Replace(1, released, syscall.SIGTERM)
+			}, "deposit", "withdraw", "transfer", "transfer")
+			for id := range b.balance {
+				b.checkStatement(id)
+			}
+		})
+	}
+}
