@@ -104,7 +104,7 @@ var rules = []rule{
 	{at: "shard/internal/transfer", may: ". shard/internal/control shard/internal/envelope transport"},
 	{at: "shard", may: "intercept internal/printable internal/observe . actor internal/drops internal/layout internal/member internal/node/remote placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/replicated shard/internal/ring shard/internal/shardid shard/internal/transfer internal/window store transport wire"},
 	{at: "internal/schedule", may: "actor"},
-	{at: "internal/inbox", may: "internal/printable intercept internal/observe . actor internal/batch internal/drops internal/schedule store transport wire", libs: "golang.org/x/sync"},
+	{at: "internal/inbox", may: "internal/printable intercept internal/observe . actor internal/batch internal/drops internal/schedule store transport wire"},
 	{at: "deliver", may: "internal/observe . actor internal/inbox internal/schedule shard store wire"},
 	{at: "deliver/cron", may: "actor deliver internal/schedule", libs: "github.com/netresearch/go-cron"},
 	{at: "persist", may: "internal/structure internal/observe actor internal/inbox internal/batch internal/drops shard store wire"},

@@ -19,9 +19,6 @@ type trial struct {
 	suspects []int64 // IDs
 }
 
-// exclusive is the weight of an isolated delivery in Service.isolation. Other late rounds have 1.
-const exclusive = 1 << 30
-
 // maxIsolatedCrashes is how often a message may crash a node on its own, if Attempts allows.
 const maxIsolatedCrashes = 2
 
@@ -48,7 +45,7 @@ func (r *round) runLate(page store.MessagePage) outcome {
 	suspect := r.trial.next(page.Messages, s.crashes.enter())
 	defer s.crashes.leave()
 	if suspect == nil {
-		defer s.isolate(1)()
+		defer s.isolation.enter(false)()
 		return r.handle(page, false)
 	}
 	m, n, self := *suspect, noteOf(suspect), uint64(s.node.ID().UID)
@@ -61,11 +58,7 @@ func (r *round) runLate(page store.MessagePage) outcome {
 		o, _ := r.queue.bury(m, 0)
 		return o
 	}
-	weight := int64(1)
-	if n.starts > 0 {
-		weight = exclusive
-	}
-	defer s.isolate(weight)()
+	defer s.isolation.enter(n.starts > 0)()
 	unmarked := m
 	unmarked.Error = note{scheduled: n.scheduled, text: n.text}.String()
 	n.starts, n.node = n.starts+1, self
@@ -80,16 +73,28 @@ func (r *round) runLate(page store.MessagePage) outcome {
 	return o
 }
 
-// isolate waits for a share of the node. So that a stuck handler cannot keep it, it ends by itself
+// An isolation lets late rounds run together or alone, in the order of their arrival.
+type isolation struct {
+	turn   chan struct{} // of capacity 1
+	shared sync.WaitGroup
+}
+
+// enter waits for a round's turn. So that a stuck handler cannot keep it, the turn ends by itself
 // once the handler's deadline has passed.
-func (s *Service) isolate(weight int64) (release func()) {
-	if s.isolation.Acquire(s.ctx, weight) != nil {
-		return func() {}
+func (s *isolation) enter(alone bool) (leave func()) {
+	s.turn <- struct{}{}
+	end := s.shared.Done
+	if alone {
+		s.shared.Wait()
+		end = func() { <-s.turn }
+	} else {
+		s.shared.Add(1)
+		<-s.turn
 	}
-	free := sync.OnceFunc(func() { s.isolation.Release(weight) })
-	timer := time.AfterFunc(defaultTimeout, free)
+	end = sync.OnceFunc(end)
+	timer := time.AfterFunc(defaultTimeout, end)
 	return func() {
 		timer.Stop()
-		free()
+		end()
 	}
 }

@@ -13,8 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/intercept"
@@ -59,7 +57,7 @@ type Service struct {
 	peers     peers
 	audit     audit
 	crashes   crashLog
-	isolation *semaphore.Weighted // see trial
+	isolation isolation
 	start     func() error
 }
 
@@ -79,7 +77,7 @@ func Of(n Node) *Service {
 		s.link.node, _ = n.(*troupe.Node)
 		s.reminders, _ = db.(store.Reminders)
 		s.crashes.service, s.crashes.started, s.crashes.lock = s, now(), make(chan struct{}, 1)
-		s.isolation = semaphore.NewWeighted(exclusive)
+		s.isolation.turn = make(chan struct{}, 1)
 		s.start = sync.OnceValue(s.begin)
 		go func() {
 			<-n.Done()
