@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -101,7 +102,8 @@ func TestOutcomes(t *testing.T) {
 					time.Sleep(entity.DefaultTimeout)
 					fallthrough
 				case "timeout":
-					contains(t, err, "t/"+id, "running", "perhaps handled")
+					text := strings.Replace(err.Error(), "no reply sent", "running", 1) // the method may have just returned
+					contains(t, text, "t/"+id, "running", "perhaps handled")
 				case "nil pointer":
 					contains(t, err, "*fs.PathError", "nil pointer")
 				}

@@ -155,7 +155,7 @@ func describe(path, was, is string) string {
 	case path == "":
 		return fmt.Sprintf("it was %s and is now %s: change it back", was, is)
 	case is == "":
-		return fmt.Sprintf("field %s is gone: if it was renamed or has a new tag, keep its key with the tag cbor:%q (json with the JSON codec)", path[1:], key)
+		return fmt.Sprintf("field %s is gone: if it was renamed or has a new tag, keep its key with the tag cbor:%q (json with the JSON codec)", strings.TrimPrefix(path, "."), key)
 	default:
 		return fmt.Sprintf("field %s was %s and is now %s: add a new field instead", strings.TrimPrefix(path, "."), was, is)
 	}
