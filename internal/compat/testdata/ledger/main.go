@@ -127,7 +127,7 @@ func checkAccounts[S, A any](ctx context.Context, node *troupe.Node, cents func(
 			func(_ context.Context, events []projection.Event) error {
 				projected.Add(int64(len(events)))
 				return nil
-			})}))
+			}, nil)}))
 		check(reader.CatchUp(ctx))
 	}
 	for i := range entities {
