@@ -24,8 +24,8 @@ func (s *slowStore) RecordFailure(ctx context.Context, cluster string, m store.M
 	return s.Faulty.RecordFailure(ctx, cluster, m, dead, next)
 }
 
-func (a *app) reminders(id string) []deliver.Reminder {
-	all, err := deliver.Reminders(a.t.Context(), a.Node(0), "notes", id, "", 100)
+func (a *app) reminders() []deliver.Reminder {
+	all, err := deliver.Reminders(a.t.Context(), a.Node(0), "notes", "a", "", 100)
 	a.is(err, nil)
 	return all
 }
@@ -121,14 +121,14 @@ func TestFailingReminderDelaysNothingElse(t *testing.T) {
 				a.equal([]any{err, time.Since(asked) < 100*time.Millisecond}, "[<nil> true]")
 				time.Sleep(700 * time.Millisecond)
 			}
-			bad := a.reminders("a")[0]
+			bad := a.reminders()[0]
 			a.equal([]any{ticks.Load(), bad.Name, bad.Attempts > 0, bad.Error != ""}, "[18 bad0 true true]")
 			time.Sleep(52 * time.Second) // the occurrence is given up, and the next one is on the schedule
-			a.equal(a.reminders("a")[0].Due.Sub(began).Round(100*time.Millisecond), 4*time.Minute)
+			a.equal(a.reminders()[0].Due.Sub(began).Round(100*time.Millisecond), 4*time.Minute)
 
 			a.is(deliver.CancelReminder(a.t.Context(), a.Node(0), "notes", "a", "bad0"), nil)
 			a.is(deliver.CancelReminder(a.t.Context(), a.Node(0), "notes", "a", "bad0"), deliver.ErrNoReminder)
-			a.equal(a.reminders("a")[0].Name == "bad0", false)
+			a.equal(a.reminders()[0].Name == "bad0", false)
 		})
 	}
 }
@@ -176,19 +176,19 @@ func TestEnsureReminderKeepsItsTimeAcrossDeploys(t *testing.T) {
 				a.restartAll(0)
 			}
 			a.equal([]any{name, a.lines("a")}, []any{name, "[set set ring set ring]"})
-			due := a.reminders("a")[0].Due
+			due := a.reminders()[0].Due
 
 			text = "other"
 			a.send("a", "set")
 			time.Sleep(time.Second)
-			a.equal(a.reminders("a")[0].Due, due)
+			a.equal(a.reminders()[0].Due, due)
 			time.Sleep(time.Until(due) + time.Second)
 			a.equal(a.lines("a")[6], "other")
 
 			when = deliver.Every(time.Minute)
 			a.send("a", "set")
 			time.Sleep(time.Second)
-			a.equal([]any{a.stored(), a.reminders("a")[0].Repeat}, "[1 every 1m0s]")
+			a.equal([]any{a.stored(), a.reminders()[0].Repeat}, "[1 every 1m0s]")
 		})
 	}
 }

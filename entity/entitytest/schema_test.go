@@ -23,6 +23,7 @@ type recorder struct {
 func (r *recorder) Errorf(format string, args ...any) {
 	r.failures = append(r.failures, fmt.Sprintf(format, args...))
 }
+
 func (r *recorder) Fatalf(format string, args ...any) { r.Errorf(format, args...); runtime.Goexit() }
 func (r *recorder) Fatal(args ...any)                 { r.Fatalf("%v", args...) }
 func (r *recorder) Logf(string, ...any)               {}
