@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 )
 
@@ -11,6 +10,7 @@ import (
 type fencedShard struct {
 	fence   Fence
 	entries map[string]Entry
+	keys    sortedKeys // of entries
 }
 
 // shard is a shard, or what it is before anything was written to it.
@@ -74,6 +74,7 @@ func (m *Memory) Put(ctx context.Context, t Tenure, key string, at Revision, val
 	err := m.fenced(ctx, t, func(s *fencedShard) (err error) {
 		if e, err = s.fence.Put(t, s.entry(key), at, value); err == nil {
 			s.entries[key] = e.clone()
+			s.keys.add(key)
 		}
 		return err
 	})
@@ -90,6 +91,7 @@ func (m *Memory) Delete(ctx context.Context, t Tenure, key string, at Revision) 
 		if fence, err = s.fence.Delete(t, s.entry(key), at); err == nil {
 			s.fence = fence
 			delete(s.entries, key)
+			s.keys.remove(key)
 		}
 		return err
 	})
@@ -107,16 +109,13 @@ func (m *Memory) List(ctx context.Context, s Shard, after string, limit int) ([]
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var page []Entry
-	entries, size := m.shard(s).entries, 0
-	for _, key := range slices.Sorted(maps.Keys(entries)) {
-		if key <= after {
-			continue
-		}
+	shard, size := m.shard(s), 0
+	for key := range shard.keys.after(after) {
 		if len(page) == limit || size >= PageBytes {
 			break
 		}
-		page = append(page, entries[key].clone())
-		size += len(entries[key].Value)
+		page = append(page, shard.entries[key].clone())
+		size += len(shard.entries[key].Value)
 	}
 	return page, nil
 }
@@ -139,8 +138,11 @@ func (m *Memory) SampleKeys(ctx context.Context, r Ring, after string) ([]ShardK
 		if name != r.Shard(name.ID) {
 			continue
 		}
-		keys := slices.DeleteFunc(slices.Sorted(maps.Keys(s.entries)), func(k string) bool { return k <= after })
-		for _, key := range keys[:min(len(keys), SamplePerShard, MaxSample-len(sample))] {
+		end := min(len(sample)+SamplePerShard, MaxSample)
+		for key := range s.keys.after(after) {
+			if len(sample) == end {
+				break
+			}
 			sample = append(sample, ShardKey{name.ID, key})
 		}
 	}
