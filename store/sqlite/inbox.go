@@ -41,7 +41,7 @@ func applyMail(q *session, r store.Ring, w store.Write) error {
 			return store.ErrNoMessage
 		}
 	}
-	const cancel = `DELETE FROM inbox_messages` + ofEntity + ` AND reminder <> ''`
+	const cancel = `DELETE FROM inbox_messages INDEXED BY inbox_messages_reminder` + ofEntity + ` AND reminder <> ''`
 	for _, name := range w.Mail.Cancels {
 		if name == store.AllReminders {
 			q.exec(cancel, r.Cluster, r.Type, w.Entity)
@@ -63,7 +63,7 @@ func (s *Store) Enqueue(ctx context.Context, b store.MessageBatch) error {
 			return
 		}
 		refused := b.Admit(func(entity string) (has store.Backlog) {
-			q.query(`SELECT count(*), coalesce(sum(length(data)), 0) FROM inbox_messages`+ofEntity+` AND due = 0`,
+			q.query(`SELECT messages, bytes FROM inbox_backlogs`+ofEntity,
 				[]any{b.Ring.Cluster, b.Ring.Type, store.EntityKey(entity)}, []any{&has.Messages, &has.Bytes}, nil)
 			return has
 		})

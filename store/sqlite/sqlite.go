@@ -106,6 +106,10 @@ func (s *Store) inPlace() error {
 	return nil
 }
 
+// walLimit is the size to which the WAL is truncated when it starts over, after a long reader or a
+// large transaction made it grow. It is twice the size at which SQLite runs a checkpoint.
+const walLimit = 8 << 20
+
 // source names the file and how to open it.
 func source(path string, busy time.Duration) string {
 	// No authority: in file://C:/a the drive would be a host, and the driver's VFS does not strip
@@ -117,6 +121,7 @@ func source(path string, busy time.Duration) string {
 			fmt.Sprintf("busy_timeout(%d)", busy.Milliseconds()),
 			"fullfsync(on)", // on macOS, fsync alone leaves data in the drive's cache
 			"journal_mode(wal)",
+			fmt.Sprintf("journal_size_limit(%d)", walLimit),
 			"synchronous(full)",
 			"foreign_keys(on)",
 		},

@@ -2,6 +2,9 @@ package storetest
 
 import (
 	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +17,7 @@ func ofInbox() []test {
 	return []test{
 		{"InboxOrderAndRepeats", onInbox(testEnqueue)},
 		{"InboxBacklog", onInbox(testBacklog)},
+		{"InboxBacklogWhileReceiving", onInbox(testBacklogWhileReceiving)},
 		{"InboxPages", onInbox(testInboxPages)},
 		{"InboxMailIsAtomic", onInbox(testMail)},
 		{"InboxReminders", onInbox(testReminders)},
@@ -114,6 +118,46 @@ func testBacklog(j *inboxTest) {
 	refused, _ := errors.AsType[store.Refusals](err)
 	j.equal(len(refused) == 2 && errors.Is(refused[1], store.ErrBacklog) && errors.Is(refused[3], store.ErrBacklog), true)
 	j.expect("c", "", 0)
+}
+
+// testBacklogWhileReceiving keeps two inboxes near their limits, which a cached count must not blur.
+func testBacklogWhileReceiving(j *inboxTest) {
+	j.limit = store.Backlog{Messages: 60, Bytes: 150}
+	random, stored, after := rand.New(rand.NewPCG(1, 1)), map[string][]string{}, int64(0)
+	for step := range 150 {
+		b := store.MessageBatch{Limit: j.limit}
+		for range 1 + random.IntN(8) {
+			b.Messages = append(b.Messages, message([]string{"a", "a", "b"}[random.IntN(3)], strings.Repeat("x", random.IntN(6)), 0))
+		}
+		want := b.Admit(func(entity string) store.Backlog {
+			return store.Backlog{Messages: len(stored[entity]), Bytes: len(strings.Join(stored[entity], ""))}
+		})
+		refused := func(err error) []int {
+			r, _ := errors.AsType[store.Refusals](err)
+			j.equal(err == nil, len(r) == 0)
+			return slices.Sorted(maps.Keys(r))
+		}
+		j.equal(refused(j.enqueue(b.Messages...)), refused(want))
+		for i := 0; want == nil && i < len(b.Messages); i++ {
+			stored[b.Messages[i].Entity] = append(stored[b.Messages[i].Entity], string(b.Messages[i].Data))
+		}
+		if step%4 != 3 {
+			continue
+		}
+		page, err := j.in.Pending(wait(j.t), "c", store.Position{}, 100, 1000)
+		j.equal([]any{len(page), err}, []any{len(stored["a"]) + len(stored["b"]), nil})
+		var mail store.Mail
+		all := j.expect("a", strings.Join(stored["a"], " "), 0)
+		for _, m := range all[:min(len(all), random.IntN(12))] {
+			mail.Acks, stored["a"] = append(mail.Acks, store.Ack{Position: m.Position}), stored["a"][1:]
+		}
+		j.equal(j.mail(after, mail), nil)
+		after++
+		if len(stored["b"]) > 0 {
+			j.equal(j.in.RecordFailure(wait(j.t), "c", j.receive("b").Messages[0], true, int64(step%8/4*200)), nil)
+			stored["b"] = stored["b"][1:]
+		}
+	}
 }
 
 func testInboxPages(j *inboxTest) {
