@@ -177,27 +177,28 @@ func (s *Store) List(ctx context.Context, shard store.Shard, after string, limit
 	if err := store.CheckList(shard, after, limit); err != nil {
 		return nil, err
 	}
-	// The server adds up the sizes, so that it sends no more than is read.
+	// The server adds up the sizes, so that it sends no more than is read. With a join in place of
+	// the subquery it would sort the whole shard.
 	const list = `
 SELECT key, revision, term, n, value
 FROM (
 	SELECT v.*, sum(octet_length(v.value)) OVER (ORDER BY v.key) - octet_length(v.value) AS before
 	FROM (
-		SELECT v.* FROM state v JOIN shards s ON s.id = v.shard
-		WHERE s.cluster = $1 AND s.type = $2 AND s.shard = $3 AND v.key > $4
-		ORDER BY v.key LIMIT $5
+		SELECT * FROM state
+		WHERE shard = (SELECT id FROM shards WHERE cluster = $1 AND type = $2 AND shard = $3) AND key > $4
+		ORDER BY key LIMIT $5
 	) v
 ) v
 WHERE before < $6
 ORDER BY key`
 	var (
-		q    script
+		q    = indexed()
 		page []store.Entry
 		e    store.Entry
 	)
 	q.add(list, shard.Cluster, shard.Type, shard.ID, after, limit, store.PageBytes).
 		into(&e.Key, &e.Revision, &e.Epoch.Term, &e.Epoch.N, &e.Value).each(func() { page = append(page, e) })
-	if err := s.data.run(ctx, &q); err != nil {
+	if err := s.data.run(ctx, q); err != nil {
 		return nil, unknown("list", shard.String(), err)
 	}
 	return page, nil
