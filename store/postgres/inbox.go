@@ -3,6 +3,10 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"errors"
+	"math"
+	"strconv"
+	"time"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -32,53 +36,141 @@ func collectMessages(page *[]store.Message) func([][]byte) error {
 	}
 }
 
+// queryInbox runs the statements that add appends, which depend on the hints in v. It returns the
+// horizon that holds for their snapshots. If valid is false, the hints were wrong and are dropped.
+func (s *Store) queryInbox(ctx context.Context, what, name string, v hintView, add func(*script)) (horizon int64, valid bool, err error) {
+	var q script
+	var state string
+	q.add(`SELECT inbox_state($1)`, strconv.FormatBool(v.probe)).raw = func(values [][]byte) error {
+		state = string(values[0])
+		return nil
+	}
+	add(&q)
+	if err := s.query(ctx, what, name, &q); err != nil {
+		return 0, false, err
+	}
+	horizon, valid = s.hints.observe(v, parseInboxState(state))
+	return horizon, valid, nil
+}
+
 // Enqueue implements [store.Inbox].
 func (s *Store) Enqueue(ctx context.Context, b store.MessageBatch) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
-	var q script
-	admit, recipients := admitCall(&b)
-	q.add(`SELECT CASE WHEN $1 THEN $2 END`, admit, insertCall(b.Ring.Cluster, b.Messages))
-	err := s.query(ctx, "enqueue for", b.Ring.String(), &q)
-	if full := fullBacklogs(err, recipients); len(full) > 0 {
-		return cmp.Or(b.Admit(func(entity string) store.Backlog { return full[entity] }), err)
+	recipients, added := immediateMessages(b.Messages)
+	for recount := false; ; recount = true {
+		v := s.hints.view(b.Ring, recipients, len(b.Messages))
+		if recount {
+			v.forgetCounts()
+		}
+		var admitted bool
+		var report string
+		_, valid, err := s.queryInbox(ctx, "enqueue for", b.Ring.String(), v, func(q *script) {
+			q.add(`SELECT admitted, backlogs, CASE WHEN admitted THEN $2 END FROM $1`,
+				admitCall(&b, recipients, added, v), insertCall(b.Ring.Cluster, b.Messages)).raw = func(values [][]byte) error {
+				admitted, report = string(values[0]) == "t", string(values[1])
+				return nil
+			}
+		})
+		if err != nil || report == repeatedBatch {
+			return err
+		}
+		found := parseBacklogs(report, len(recipients))
+		backlogs, exact := s.hints.counted(v, b.Ring, recipients, found)
+		if admitted {
+			return nil
+		}
+		if valid && exact {
+			return cmp.Or(b.Admit(func(entity string) store.Backlog { return backlogs[store.EntityKey(entity)] }),
+				unknown("enqueue for", b.Ring.String(), errors.New("the server refused a batch that fits")))
+		}
 	}
-	return err
 }
 
 // Receive implements [store.Inbox].
 func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error) {
-	var keys column
-	pages, index := make([]store.MessagePage, len(entities)), make(map[string]int, len(entities))
+	var entity column
+	keys, index := make([]string, len(entities)), make(map[string]int, len(entities))
 	for i, id := range entities {
-		key := store.EntityKey(id)
-		keys.text(key)
-		index[key] = i
+		keys[i] = store.EntityKey(id)
+		entity.text(keys[i])
+		index[keys[i]] = i
 	}
-	var q script
-	args := argumentList{r.Cluster, r.Type, keys, now, store.ReceiveMessages, store.ReceiveBytes, store.PageBytes}
-	q.add(`SELECT id, `+messageColumns+`, entity FROM inbox_receive($1)`, args).raw = func(values [][]byte) error {
-		row, page := textRow{values: values}, &pages[index[string(values[dataColumn+1])]]
-		if m := row.message(); values[dataColumn] == nil {
-			page.Leave(m.Due)
-		} else {
-			page.Messages = append(page.Messages, m)
+	for {
+		v, received := s.hints.view(r, keys, 0), 0
+		pages, heads := make([]store.MessagePage, len(keys)), make([]int64, len(keys))
+		var floors column
+		for _, h := range v.entities {
+			floors.int(h.floor)
 		}
-		return row.err
+		horizon, valid, err := s.queryInbox(ctx, "receive for", r.String(), v, func(q *script) {
+			args := argumentList{r.Cluster, r.Type, entity, floors, now, store.ReceiveMessages, store.ReceiveBytes, store.PageBytes}
+			q.add(`SELECT id, `+messageColumns+`, entity FROM inbox_read($1)`, args).raw = func(values [][]byte) error {
+				row, i := textRow{values: values}, index[string(values[dataColumn+1])]
+				m := row.message()
+				if received++; m.Due == 0 && heads[i] == 0 {
+					heads[i] = m.ID
+				}
+				if values[dataColumn] == nil {
+					pages[i].Leave(m.Due)
+				} else {
+					pages[i].Messages = append(pages[i].Messages, m)
+				}
+				return row.err
+			}
+		})
+		if err != nil {
+			return pages, err
+		} else if valid {
+			s.hints.received(v, r, keys, heads, horizon, received)
+			return pages, nil
+		}
 	}
-	return pages, s.query(ctx, "receive for", r.String(), &q)
 }
 
 // Pending implements [store.Inbox].
-func (s *Store) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) (page []store.Message, err error) {
-	q := indexed()
-	q.add(`SET LOCAL enable_sort = off`)
-	q.add(`SELECT id, due, type, recipient, sent FROM inbox_messages
-WHERE cluster = $1 AND (due, id) > ($2, $3) AND due <= $4 AND sent <> -1 ORDER BY due, id LIMIT $5`,
-		cluster, after.Due, after.ID, until, max(limit, 0)).raw = collectMessages(&page)
-	err = s.query(ctx, "list messages of", cluster, q)
-	return page, err
+func (s *Store) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
+	// The first branch reads the immediate messages in each range of IDs, the second the timed ones.
+	const (
+		read    = `SELECT id, due, type, recipient, sent FROM inbox_messages WHERE cluster = $1 AND sent <> -1 AND `
+		pending = `
+SELECT m.* FROM unnest($6::bigint[], $7::bigint[]) r(first, last),
+	LATERAL (` + read + `due = 0 AND id BETWEEN r.first AND r.last ORDER BY id LIMIT $5) m
+UNION ALL (` + read + `(due, id) > ($2, $3) AND due <= $4 ORDER BY due, id LIMIT $5)
+LIMIT $5`
+	)
+	if limit <= 0 || until < 0 {
+		return nil, nil
+	}
+	from, timed := int64(math.MaxInt64), after
+	if after.Due <= 0 {
+		from, timed = min(after.ID, math.MaxInt64-1)+1, store.Position{ID: math.MaxInt64}
+	}
+	for {
+		began := time.Now()
+		v := s.hints.scanView(cluster, from, began)
+		var page []store.Message
+		var first, last column
+		for _, r := range v.scanned() {
+			first.int(r.first)
+			last.int(r.last)
+		}
+		horizon, valid, err := s.queryInbox(ctx, "list messages of", cluster, v.hintView, func(q *script) {
+			q.add(`SELECT set_config(name, 'off', true) FROM unnest('{enable_seqscan,enable_bitmapscan,enable_sort,jit}'::text[]) name`)
+			q.add(`SET LOCAL max_parallel_workers_per_gather = 0`) // keeps the branches in order
+			q.add(pending, cluster, timed.Due, timed.ID, until, limit, first, last).raw = collectMessages(&page)
+		})
+		if v.audit {
+			s.hints.audited(began, time.Now())
+		}
+		if err != nil {
+			return nil, err
+		} else if valid {
+			s.hints.scanned(v, page, len(page) == limit, horizon)
+			return page, nil
+		}
+	}
 }
 
 // RecordFailure implements [store.Inbox].

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -11,11 +10,8 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// The exceptions of inbox_admit and inbox_acknowledge.
-const (
-	codeBacklog   = "TR003"
-	codeNoMessage = "TR004"
-)
+// codeNoMessage is the exception of inbox_apply.
+const codeNoMessage = "TR004"
 
 // raised returns the items in the detail of an exception with the given code.
 func raised(err error, code string) []string {
@@ -52,38 +48,59 @@ func insertCall(cluster string, messages []store.Message) (call script) {
 	return call
 }
 
+// ackColumns lists the acknowledgements of a batch, with the index of each one's write.
+type ackColumns struct{ write, entity, due, id, next column }
+
+func acksOf(b store.Batch) (c ackColumns) {
+	for i := range b.Writes {
+		for _, a := range b.Writes[i].Mail.Acks {
+			c.write.int(int64(i))
+			c.entity.text(b.Writes[i].Entity)
+			c.due.int(a.Due)
+			c.id.int(a.ID)
+			c.next.int(a.Next)
+		}
+	}
+	return c
+}
+
+// mailCheck returns a text expression that changes nothing: NULL, or a list for missingMail. A
+// commit evaluates it first, because the server logs an exception together with all payloads.
+func mailCheck(b store.Batch) (call script) {
+	if acks, r := acksOf(b), b.Ring(); len(acks.id) == 0 {
+		call.add(`NULL::text`)
+	} else {
+		call.add(`inbox_missing($1)`, argumentList{r.Cluster, r.Type, acks.write, acks.entity, acks.due, acks.id})
+	}
+	return call
+}
+
 // mailCall returns an expression that applies the mail of a batch.
 func mailCall(b store.Batch) (call script) {
-	var write, entity, due, id, next, canceller, name column
+	var canceller, name column
 	var outbox []store.Message
 	for i := range b.Writes {
 		w := &b.Writes[i]
-		for _, a := range w.Mail.Acks {
-			write.int(int64(i))
-			entity.text(w.Entity)
-			due.int(a.Due)
-			id.int(a.ID)
-			next.int(a.Next)
-		}
 		for _, reminder := range w.Mail.Cancels {
 			canceller.text(w.Entity)
 			name.text(reminder)
 		}
 		outbox = append(outbox, w.Mail.Outbox...)
 	}
-	r := b.Ring()
+	acks, r := acksOf(b), b.Ring()
 	insert := insertCall(r.Cluster, outbox)
-	if len(id)+len(name) == 0 {
+	if len(acks.id)+len(name) == 0 {
 		return insert
 	}
-	call.add(`CASE WHEN inbox_acknowledge($1) THEN $2 END`, argumentList{r.Cluster, r.Type, write, entity, due, id, next, canceller, name}, insert)
+	call.add(`CASE WHEN inbox_apply($1) THEN $2 END`,
+		argumentList{r.Cluster, r.Type, acks.write, acks.entity, acks.due, acks.id, acks.next, canceller, name}, insert)
 	return call
 }
 
-// mailRefusals decodes the exception of inbox_acknowledge.
-func mailRefusals(err error) store.Refusals {
+// missingMail refuses the writes in a comma-separated list of indexes.
+func missingMail(list string) store.Refusals {
 	refused := store.Refusals{}
-	for _, item := range raised(err, codeNoMessage) {
+	for item := range strings.SplitSeq(list, ",") {
 		if i, err := strconv.Atoi(item); err == nil {
 			refused[i] = store.ErrNoMessage
 		}
@@ -91,38 +108,75 @@ func mailRefusals(err error) store.Refusals {
 	return refused
 }
 
-// admitCall returns an expression that checks a batch, and the recipients that it checks.
-func admitCall(b *store.MessageBatch) (call script, recipients []string) {
-	added := make(map[string]store.Backlog, len(b.Messages))
-	for _, m := range b.Messages {
+// mailRefusals decodes the exception of inbox_apply.
+func mailRefusals(err error) store.Refusals {
+	return missingMail(strings.Join(raised(err, codeNoMessage), ","))
+}
+
+// immediateMessages returns the keys of the entities that get immediate messages, and how much each.
+func immediateMessages(messages []store.Message) (entities []string, added []store.Backlog) {
+	index := make(map[string]int, len(messages))
+	for _, m := range messages {
 		if m.Due != 0 {
 			continue
 		}
-		sum, seen := added[m.Entity]
+		i, seen := index[m.Entity]
 		if !seen {
-			recipients = append(recipients, m.Entity)
+			i, index[m.Entity] = len(entities), len(entities)
+			entities, added = append(entities, store.EntityKey(m.Entity)), append(added, store.Backlog{})
 		}
-		added[m.Entity] = store.Backlog{Messages: sum.Messages + 1, Bytes: sum.Bytes + len(m.Data)}
+		added[i] = sum(added[i], store.Backlog{Messages: 1, Bytes: len(m.Data)})
 	}
-	var entity, messages, bytes column
-	for _, id := range recipients {
-		entity.text(store.EntityKey(id))
-		messages.int(int64(b.Limit.Messages - added[id].Messages))
-		bytes.int(int64(b.Limit.Bytes - added[id].Bytes))
-	}
-	call.add(`inbox_admit($1)`, argumentList{b.Ring.Cluster, b.Ring.Type, b.Writer, b.Number, entity, messages, bytes})
-	return call, recipients
+	return entities, added
 }
 
-// fullBacklogs decodes the exception of inbox_admit.
-func fullBacklogs(err error, recipients []string) map[string]store.Backlog {
-	full := map[string]store.Backlog{}
-	for _, item := range raised(err, codeBacklog) {
-		var i uint
-		var has store.Backlog
-		if _, err := fmt.Sscan(item, &i, &has.Messages, &has.Bytes); err == nil && i < uint(len(recipients)) {
-			full[recipients[i]] = has
+func sum(a, b store.Backlog) store.Backlog {
+	return store.Backlog{Messages: a.Messages + b.Messages, Bytes: a.Bytes + b.Bytes}
+}
+
+// admitCall returns the call that checks a batch against the backlogs of its recipients.
+func admitCall(b *store.MessageBatch, recipients []string, added []store.Backlog, v hintView) (call script) {
+	var entity, floor, mark, messages, bytes column
+	for i, h := range v.entities {
+		known := sum(added[i], h.count)
+		entity.text(recipients[i])
+		floor.int(h.floor)
+		mark.int(max(h.mark, h.floor-1))
+		messages.int(int64(b.Limit.Messages - known.Messages))
+		bytes.int(int64(b.Limit.Bytes - known.Bytes))
+	}
+	call.add(`inbox_reserve($1)`, argumentList{b.Ring.Cluster, b.Ring.Type, b.Writer, b.Number, v.horizon, entity, floor, mark, messages, bytes})
+	return call
+}
+
+// repeatedBatch is what inbox_reserve reports in place of backlogs for a batch that is stored.
+const repeatedBatch = "repeated"
+
+// parseBacklogs decodes the report of inbox_reserve, which leaves out entities with nothing to say.
+func parseBacklogs(report string, entities int) []backlogReport {
+	found := make([]backlogReport, entities)
+	for item := range strings.SplitSeq(report, ",") {
+		var n [7]int64
+		for i := range n {
+			var field string
+			field, item, _ = strings.Cut(item, " ")
+			n[i], _ = strconv.ParseInt(field, 10, 64)
+		}
+		if i := n[0] - 1; i >= 0 && i < int64(entities) {
+			found[i] = backlogReport{
+				head: n[1], fits: n[2] == 1,
+				added:   store.Backlog{Messages: int(n[3]), Bytes: int(n[4])},
+				settled: store.Backlog{Messages: int(n[5]), Bytes: int(n[6])},
+			}
 		}
 	}
-	return full
+	return found
+}
+
+// parseInboxState decodes the result of inbox_state.
+func parseInboxState(text string) (s inboxState) {
+	fields := strings.Split(text+"||", "|")
+	s.server, s.inserters = fields[0], strings.Fields(fields[2])
+	s.lastID, _ = strconv.ParseInt(fields[1], 10, 64)
+	return s
 }

@@ -64,6 +64,7 @@ type Store struct {
 	borrowed bool // data belongs to the application
 	schema   string
 	puts     *puts.Group
+	hints    inboxHints
 }
 
 var _ store.Store = (*Store)(nil)

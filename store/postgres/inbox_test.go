@@ -1,0 +1,256 @@
+package postgres
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A mailTest sends and handles messages through one store, as a node does.
+type mailTest struct {
+	*Store
+	t      *testing.T
+	config Config
+	sql    *pgx.Conn
+	limit  int
+	number int64
+}
+
+func newMailTest(t *testing.T) *mailTest {
+	c := fresh(t)
+	m := &mailTest{Store: opened(t, c), t: t, config: c, limit: 10_000}
+	m.sql = session(t, m.config)
+	must(t, m.Claim(t.Context(), owner))
+	return m
+}
+
+func (m *mailTest) send(entity, data string, copies int) error {
+	m.number++
+	one := store.Message{Type: wallets.Type, Entity: entity, Data: []byte(data)}
+	return m.Enqueue(m.t.Context(), store.MessageBatch{
+		Ring: wallets, Writer: "sender", Number: m.number,
+		Limit: store.Backlog{Messages: m.limit, Bytes: 1 << 30}, Messages: slices.Repeat([]store.Message{one}, copies),
+	})
+}
+
+func (m *mailTest) commit(entity string, mail store.Mail) error {
+	m.number++ // and a new writer, which keeps the journal's bookkeeping out of the counts
+	return m.Commit(m.t.Context(), store.Batch{
+		Writer: fmt.Sprint("w", m.number), Number: 1, Writes: []store.Write{{Tenure: owner, Entity: entity, Mail: mail}},
+	})
+}
+
+// handle acknowledges a page of messages and returns their data.
+func (m *mailTest) handle(entity string) string {
+	pages, err := m.Receive(m.t.Context(), wallets, []string{entity}, 1)
+	must(m.t, err)
+	var mail store.Mail
+	var data []string
+	for _, one := range pages[0].Messages {
+		mail.Acks, data = append(mail.Acks, store.Ack{Position: one.Position}), append(data, string(one.Data))
+	}
+	must(m.t, m.commit(entity, mail))
+	return strings.Join(data, " ")
+}
+
+func (m *mailTest) scan() (entities string) {
+	page, err := m.Pending(m.t.Context(), wallets.Cluster, store.Position{}, 1, 5000)
+	must(m.t, err)
+	for _, one := range page {
+		entities += one.Entity
+	}
+	return entities
+}
+
+// calls sends and handles n times so many messages of entity a, with a scan now and then.
+func (m *mailTest) calls(n, each int) {
+	for i := range n {
+		must(m.t, m.send("a", strings.Repeat("x", 100), each))
+		if m.handle("a"); i%50 == 0 {
+			m.scan()
+		}
+	}
+}
+
+// growth returns how much f adds to a statistic. A backend reports its counts when it exits.
+func (m *mailTest) growth(query string, f func()) int {
+	read := func() (n int) {
+		m.data.conns.Reset()
+		m.control.conns.Reset()
+		for last := -1; n != last; time.Sleep(20 * time.Millisecond) {
+			last, n = n, scalar[int](m.t, m.sql, query)
+		}
+		return n
+	}
+	before := read()
+	f()
+	return read() - before
+}
+
+// pages returns the pages of some tables and their indexes that f reads.
+func (m *mailTest) pages(f func(), tables ...string) int {
+	return m.growth(`SELECT sum(heap_blks_read + heap_blks_hit + idx_blks_read + idx_blks_hit)::bigint
+		FROM pg_statio_user_tables WHERE relid = ANY ('{`+strings.Join(tables, ",")+`}'::regclass[])`, f)
+}
+
+func TestOldTransactionDoesNotSlowTheInbox(t *testing.T) {
+	m := newMailTest(t)
+	must(t, m.send("stuck", "never handled", 1))
+	m.calls(100, 1)
+	measure := func() int { return m.pages(func() { m.calls(100, 1) }, "inbox_messages", "journal_writers") }
+	before := measure()
+	execute(t, session(t, m.config), `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_current_xact_id(), count(*) FROM inbox_messages`)
+	m.calls(150, 200)
+	m.calls(1000, 1)
+	if after := measure(); after > 2*before {
+		t.Errorf("100 calls read %d pages after 31,000 messages in an open transaction, and %d before", after, before)
+	}
+}
+
+func TestSendToALongBacklogReadsFewPages(t *testing.T) {
+	m := newMailTest(t)
+	measure := func(entity string) int {
+		return m.pages(func() {
+			for range 300 {
+				if err := m.send(entity, "x", 1); err != nil && !errors.Is(err, store.ErrBacklog) {
+					t.Fatal(err)
+				}
+			}
+		}, "inbox_messages")
+	}
+	for range 10 {
+		must(t, m.send("long", strings.Repeat("x", 100), 900))
+		must(t, m.send("full", strings.Repeat("x", 100), 1000))
+	}
+	if short, long, full := measure("short"), measure("long"), measure("full"); max(long, full) > 2*short {
+		t.Errorf("300 sends read %d pages with an empty inbox, %d with 9,000 messages and %d with a full one", short, long, full)
+	}
+}
+
+func TestFullInboxIsNoServerError(t *testing.T) {
+	m := newMailTest(t)
+	m.limit = 1
+	must(t, m.send("a", "first", 1))
+	if n := m.growth(rollbacks, func() {
+		if err := m.send("a", "secret", 1); !errors.Is(err, store.ErrBacklog) {
+			t.Errorf("Enqueue = %v, want ErrBacklog", err)
+		}
+	}); n != 0 {
+		t.Errorf("%d transactions failed", n)
+	}
+}
+
+const rollbacks = `SELECT xact_rollback FROM pg_stat_database WHERE datname = current_database()`
+
+// The open transaction is a sender of an earlier release that has its ID but commits late.
+func TestLateCommitIsNeitherSkippedNorOvertaken(t *testing.T) {
+	m := newMailTest(t)
+	late := session(t, m.config)
+	m.calls(3, 200)
+	execute(t, late, `BEGIN; INSERT INTO inbox_messages (cluster, type, entity, recipient, key, metadata, data, due, sent)
+		VALUES ('c', 'wallet', 'a', 'a', '', '', 'late', 0, 0)`)
+	for range 3 {
+		m.calls(2, 200)
+	}
+	execute(t, late, `COMMIT`)
+	must(t, m.send("a", "next", 1))
+	if scanned, got := m.scan(), m.handle("a"); scanned != "aa" || got != "late next" {
+		t.Errorf("the scan found %q and the entity received %q, want both messages in order", scanned, got)
+	}
+}
+
+func TestRestoredMessagesAreDelivered(t *testing.T) {
+	const putBack = `INSERT INTO inbox_messages OVERRIDING SYSTEM VALUE SELECT * FROM backup`
+	for name, restore := range map[string]func(*mailTest){
+		"table": func(m *mailTest) { execute(m.t, m.sql, `TRUNCATE inbox_messages`, putBack) },
+		"sequence": func(m *mailTest) {
+			execute(m.t, m.sql, putBack, `SELECT setval('inbox_messages_id_seq', 1)`)
+		},
+		"rows only": func(m *mailTest) {
+			execute(m.t, m.sql, putBack)
+			m.hints.nextAudit = time.Time{}
+			m.scan()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMailTest(t)
+			must(t, m.send("a", "old", 1))
+			execute(t, m.sql, `CREATE TABLE backup AS SELECT * FROM inbox_messages`)
+			for range 3 {
+				m.calls(2, 100)
+			}
+			restore(m)
+			must(t, m.send("a", "new", 1))
+			if got := m.handle("a"); got != "old new" {
+				t.Errorf("received %q, want both messages", got)
+			}
+		})
+	}
+}
+
+func TestLockedMessageDelaysNoSend(t *testing.T) {
+	m := newMailTest(t)
+	must(t, m.send("a", "locked", 1))
+	execute(t, session(t, m.config), `BEGIN; SELECT FROM inbox_messages FOR UPDATE`)
+	must(t, errors.Join(m.send("a", "same entity", 1), m.send("b", "other", 1)))
+	if got := m.handle("b"); got != "other" {
+		t.Errorf("received %q, want the other entity's message", got)
+	}
+}
+
+func TestReplacingRemindersIsLinear(t *testing.T) {
+	m := newMailTest(t)
+	measure := func(entity string, n int) int {
+		var mail store.Mail
+		for i := range n {
+			name := strconv.Itoa(i)
+			mail.Cancels = append(mail.Cancels, name)
+			mail.Outbox = append(mail.Outbox, store.Message{Position: store.Position{Due: 9}, Type: wallets.Type, Entity: entity, Reminder: name})
+		}
+		must(t, m.commit(entity, mail))
+		return m.pages(func() { must(t, m.commit(entity, mail)) }, "inbox_messages")
+	}
+	if few, many := measure("a", 1200), measure("b", 12_000); many > 20*few {
+		t.Errorf("replacing 1,200 reminders read %d pages, and 12,000 read %d", few, many)
+	}
+	if n := scalar[int](t, m.sql, `SELECT count(*) FROM inbox_messages`); n != 13_200 {
+		t.Errorf("%d reminders are stored, want 13,200", n)
+	}
+}
+
+func TestListReadsOnlyItsPage(t *testing.T) {
+	m := newMailTest(t)
+	execute(t, m.sql, `INSERT INTO state SELECT id, md5(i::text), 1, 1, 1, '' FROM shards, generate_series(1, 30000) i`)
+	for _, statistics := range []string{`SELECT`, `ANALYZE state, shards`} {
+		execute(t, m.sql, statistics)
+		m.sql.Close(t.Context()) // reports its own reads
+		m.sql = session(t, m.config)
+		if n := m.pages(func() { must(t, errOf(m.List(t.Context(), owner.Shard, "", 10))) }, "state"); n > 40 {
+			t.Errorf("after %s, a page of 10 entries read %d pages", statistics, n)
+		}
+	}
+}
+
+func TestRangesKeepEveryPendingID(t *testing.T) {
+	random, s, pending := rand.New(rand.NewPCG(1, 1)), allIDs, []int64{}
+	for id := int64(1); id < 300_000; id += 1 + random.Int64N(100) {
+		pending = append(pending, id)
+	}
+	for range 200 {
+		first := random.Int64N(300_000)
+		pending = slices.DeleteFunc(pending, func(int64) bool { return random.IntN(50) == 0 })
+		s = s.narrow(idRange{first, first + random.Int64N(300_000)}, pending)
+		if lost := slices.IndexFunc(pending, func(id int64) bool { return !s.contains(id) }); lost >= 0 || len(s) > maxRanges {
+			t.Fatalf("%d ranges, which lack the ID at index %d", len(s), lost)
+		}
+	}
+}
