@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/bench/internal/mark"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
@@ -28,6 +29,9 @@ var (
 	shards      = flag.Int("shards", 0, "number of shards (default: that of package shard)")
 	peer        = flag.String("peer", "", "program that is given a number of entities and prints another system's commands per second")
 	grow        = flag.Bool("grow", true, "repeat one workload with ten times as many stored events")
+	steadyFor   = flag.Duration("steady", 0, "in place of the measurements, run a keyed load for this long and print rates and table sizes")
+	resultLife  = flag.Duration("result-life", time.Minute, "how long results are kept with -steady")
+	hostSchema  = flag.String("host", "", "internal: host entities in this schema; the arguments are seeds")
 )
 
 type measurement struct {
@@ -51,33 +55,52 @@ func main() {
 		flag.Usage()
 		os.Exit(2)
 	}
-	ctx, dir := context.Background(), must(os.MkdirTemp("", "durable"))
+	ctx := context.Background()
+	if *hostSchema != "" {
+		host(must(postgres.Open(ctx, postgres.Config{URL: *databaseURL, Schema: *hostSchema})), flag.Args())
+		return
+	}
+	dir := must(os.MkdirTemp("", "durable"))
 	defer os.RemoveAll(dir)
 	schema := filepath.Base(dir)
-	pg := newSystem(must(postgres.Open(ctx, postgres.Config{URL: *databaseURL, Schema: schema})))
-	sql := newPlain(schema)
+	db, sql := must(postgres.Open(ctx, postgres.Config{URL: *databaseURL, Schema: schema})), newPlain(schema)
 	defer sql.exec("DROP SCHEMA " + schema + " CASCADE")
-	lite := newSystem(must(sqlite.Open(ctx, sqlite.Config{Path: filepath.Join(dir, "db")})))
+	defer db.Close()
+	if *steadyFor > 0 {
+		steady(db, sql, *steadyFor)
+		return
+	}
+	pg := sync.OnceValue(func() *system { return newSystem(db) })
+	lite := sync.OnceValue(func() *system {
+		return newSystem(must(sqlite.Open(ctx, sqlite.Config{Path: filepath.Join(dir, "db")})))
+	})
 	var all []measurement
 	for _, w := range []workload{{1, 1}, {64, 64}, {1000, 1000}, {1, 64}} {
-		add := func(name string, f func(workload) float64) {
-			all = append(all, measurement{fmt.Sprintf("%d entities, %d callers: %s", w.entities, w.callers, name), func() float64 { return f(w) }})
+		add := func(name string, f func() float64) {
+			all = append(all, measurement{fmt.Sprintf("%d entities, %d callers: %s", w.entities, w.callers, name), f})
 		}
-		add("postgres", pg.commands)
-		add("postgres with keys", pg.keyedCommands)
-		add("sqlite", lite.commands)
+		add("postgres", func() float64 { return pg().commands(w) })
+		add("postgres with keys", func() float64 { return pg().keyedCommands(w) })
+		add("sqlite", func() float64 { return lite().commands(w) })
+		if w.entities == 1000 {
+			add("Stored with keys", func() float64 { return pg().keyedSaves(w) })
+			add("three nodes with keys", func() float64 { return remoteCommands(db, schema, w) })
+		}
 		if w.entities == w.callers {
-			add("plain batches", sql.batches)
+			add("plain batches", func() float64 { return sql.batches(w) })
 			if *peer != "" {
-				add("peer", runPeer)
+				add("peer", func() float64 { return runPeer(w) })
 			}
 		}
 	}
 	report(append(all,
-		measurement{"replay: postgres", pg.replay}, measurement{"replay: plain SELECT", sql.replay}, measurement{"replay: sqlite", lite.replay},
-		measurement{"64 State.Put callers: postgres", pg.puts}, measurement{"bytes per idle entity", pg.idle}))
+		measurement{"replay: postgres", func() float64 { return replays(pg(), pg().replay) }},
+		measurement{"replay: plain SELECT", func() float64 { return replays(pg(), sql.replay) }},
+		measurement{"replay: sqlite", func() float64 { return replays(lite(), lite().replay) }},
+		measurement{"64 State.Put callers: postgres", func() float64 { return pg().puts() }},
+		measurement{"bytes per idle entity", func() float64 { return pg().idle() }}))
 	if *grow {
-		wide := func() float64 { return pg.commands(workload{1000, 1000}) }
+		wide := func() float64 { return pg().commands(workload{1000, 1000}) }
 		report([]measurement{{fmt.Sprint("1000 entities, stored events: ", sql.events()), wide}})
 		sql.growTenfold()
 		report([]measurement{{fmt.Sprint("1000 entities, stored events: ", sql.events()), wide}})
@@ -110,14 +133,19 @@ func runPeer(w workload) float64 {
 type workload struct{ entities, callers int }
 
 // rate returns the calls per second of callers that each wait for their previous call. The first
-// calls activate the entities and are not timed.
+// calls activate the entities and load their keys, and are not timed.
 func rate(callers int, call func(caller int)) float64 {
 	var all sync.WaitGroup
 	for i := range callers {
-		all.Go(func() { call(i) })
+		all.Go(func() {
+			for range 12 {
+				call(i)
+			}
+		})
 	}
 	all.Wait()
 	var calls atomic.Int64
+	mark.Start()
 	began := time.Now()
 	for i := range callers {
 		all.Go(func() {
@@ -127,5 +155,23 @@ func rate(callers int, call func(caller int)) float64 {
 		})
 	}
 	all.Wait()
+	mark.Stop(calls.Load())
 	return float64(calls.Load()) / time.Since(began).Seconds()
+}
+
+// replays returns the events per second of repeated reads of a long history.
+func replays(s *system, replay func()) float64 {
+	s.history.Do(func() {
+		for range 10 {
+			must(emit(context.Background(), s.client, "history", historyLength/10))
+		}
+		replay() // the first read of a row also writes its commit status
+	})
+	mark.Start()
+	began, events := time.Now(), int64(0)
+	for ; time.Since(began) < *duration; events += historyLength {
+		replay()
+	}
+	mark.Stop(events)
+	return float64(events) / time.Since(began).Seconds()
 }

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/fxamacker/cbor/v2"
 	"github.com/jackc/pgx/v5"
@@ -64,13 +63,11 @@ func (p *plain) insert(callers []int) {
 	p.exec(`INSERT INTO plain SELECT * FROM unnest($1::text[], $2::bigint[], $3::bytea[])`, ids, seqs, data)
 }
 
-func (p *plain) replay() float64 {
-	began := time.Now()
+func (p *plain) replay() {
 	rows := must(p.pool.Query(context.Background(),
 		`SELECT seq, name, data FROM journal_events WHERE cluster = 'bench' AND type = 'counter' AND entity = 'history' ORDER BY seq`))
 	var r store.Record
-	tag := must(pgx.ForEachRow(rows, []any{&r.Seq, &r.Name, &r.Data}, func() error { return cbor.Unmarshal(r.Data, new(event)) }))
-	return float64(tag.RowsAffected()) / time.Since(began).Seconds()
+	must(pgx.ForEachRow(rows, []any{&r.Seq, &r.Name, &r.Data}, func() error { return cbor.Unmarshal(r.Data, new(event)) }))
 }
 
 func (p *plain) events() (n int64) {

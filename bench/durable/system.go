@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
@@ -21,6 +20,10 @@ import (
 type (
 	counter struct{ N int }
 	event   struct{ Text string }
+	record  struct {
+		N    int
+		Text string
+	}
 )
 
 const historyLength = 100_000
@@ -38,37 +41,45 @@ var (
 		}
 		return s.N, nil
 	})
+	records = entity.Stored[record]("record")
+	save    = entity.Method(records, "save", func(r *record, _ entity.Ctx, text string) (int, error) {
+		*r = record{r.N + 1, text}
+		return r.N, nil
+	})
 )
 
 // A system is one node on one store.
 type system struct {
-	node   *troupe.Node
-	client *entity.Client[counter]
-	epoch  store.Token
+	node    *troupe.Node
+	client  *entity.Client[counter]
+	records *entity.Client[record]
+	history sync.Once // stores the events to replay
+	epoch   store.Token
 }
 
 func newSystem(db store.Store) *system {
 	node := must(troupe.Start(context.Background(), troupe.Config{Name: "bench", Store: db, Log: slog.New(slog.DiscardHandler)}))
-	s := &system{node: node, client: must(counters.Join(node, entity.Sharding{Shards: *shards, Idle: -1}))}
-	for range 10 {
-		must(emit(context.Background(), s.client, "history", historyLength/10))
-	}
-	return s
+	sharding := entity.Sharding{Shards: *shards, Idle: -1}
+	return &system{node: node, client: must(counters.Join(node, sharding)), records: must(records.Join(node, sharding))}
 }
+
+func keyed() context.Context { return entity.WithKey(context.Background(), rand.Text()) }
 
 func (s *system) commands(w workload) float64 {
 	return rate(w.callers, func(i int) { must(emit(context.Background(), s.client, strconv.Itoa(i%w.entities), 1)) })
 }
 
 func (s *system) keyedCommands(w workload) float64 {
-	return rate(w.callers, func(i int) {
-		must(emit(entity.WithKey(context.Background(), rand.Text()), s.client, strconv.Itoa(i%w.entities), 1))
-	})
+	return rate(w.callers, func(i int) { must(emit(keyed(), s.client, strconv.Itoa(i%w.entities), 1)) })
 }
 
-// replay times the recovery that an entity runs when it starts.
-func (s *system) replay() float64 {
-	journal, began := must(persist.Open(s.node, model)), time.Now()
+func (s *system) keyedSaves(w workload) float64 {
+	return rate(w.callers, func(i int) { must(save(keyed(), s.records, strconv.Itoa(i%w.entities), payload)) })
+}
+
+// replay runs the recovery of an entity that starts.
+func (s *system) replay() {
+	journal := must(persist.Open(s.node, model))
 	s.epoch++
 	must(actor.Spawn(s.node, fmt.Sprint("replay", s.epoch), func(c *actor.Ctx[int]) (actor.Behavior[int], error) {
 		if n := must(persist.RecoverAs(c, journal, journal.Singleton(s.epoch), "history")).State().N; n != historyLength {
@@ -76,7 +87,6 @@ func (s *system) replay() float64 {
 		}
 		return func(*actor.Ctx[int], int) error { return nil }, nil
 	}))
-	return historyLength / time.Since(began).Seconds()
 }
 
 func (s *system) puts() float64 {

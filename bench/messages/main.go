@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/troupe-go/troupe/bench/internal/mark"
 )
 
 const (
@@ -63,6 +65,7 @@ func main() {
 	must(pool.Exec(ctx, `CREATE SCHEMA `+schema+` CREATE TABLE plain (id bigserial PRIMARY KEY, data text)`))
 	defer func() { must(pool.Exec(ctx, `DROP SCHEMA `+schema+` CASCADE`)) }()
 	s, peer := newSystem(*url, pool), newPeer(pool)
+	defer s.node.Store().Close() //nolint:errcheck // never fails
 	defer s.node.Kill()
 	report([]measurement{
 		{"Troupe, messages/s", func() float64 { return s.throughput(ignore) }},
@@ -101,6 +104,7 @@ func report(all []measurement) {
 func throughput(pool *pgxpool.Pool, unfinished string, send func(sender int)) float64 {
 	var all sync.WaitGroup
 	var sent atomic.Int64
+	mark.Start()
 	began := time.Now()
 	for i := range senders {
 		all.Go(func() {
@@ -113,17 +117,21 @@ func throughput(pool *pgxpool.Pool, unfinished string, send func(sender int)) fl
 	for must(pool.Exec(ctx, unfinished+` LIMIT 1`)).RowsAffected() > 0 {
 		time.Sleep(20 * time.Millisecond)
 	}
+	mark.Stop(sent.Load())
 	return float64(sent.Load()) / time.Since(began).Seconds()
 }
 
 // latency returns the median of sequential calls, in microseconds.
 func latency(call func()) float64 {
-	took := make([]time.Duration, 500)
+	took := make([]time.Duration, 2000)
+	call()
+	mark.Start()
 	for i := range took {
 		began := time.Now()
 		call()
 		took[i] = time.Since(began)
 	}
+	mark.Stop(int64(len(took)))
 	slices.Sort(took)
 	return float64(took[len(took)/2].Microseconds())
 }

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/postgres"
+)
+
+// shortLived is a store whose results expire after ttl, which no option of an entity allows.
+type shortLived struct {
+	*postgres.Store
+	ttl time.Duration
+}
+
+func (s shortLived) Commit(ctx context.Context, b store.Batch) error {
+	for _, w := range b.Writes {
+		for i := range w.Results {
+			w.Results[i].TTL = s.ttl
+		}
+	}
+	return s.Store.Commit(ctx, b)
+}
+
+// steady runs keyed commands and keyed durable calls side by side, and prints the rates and the
+// sizes of the tables at intervals. Stored entities keep the rest of the database from growing.
+func steady(db *postgres.Store, sql *plain, length time.Duration) {
+	const callers, senders = 1000, 64
+	s, interval := newSystem(shortLived{db, *resultLife}), min(time.Minute, length/2)
+	defer s.node.Kill()
+	var commands, messages atomic.Int64
+	var all sync.WaitGroup
+	var done atomic.Bool
+	for i := range callers + senders {
+		all.Go(func() {
+			for id := strconv.Itoa(i); !done.Load(); {
+				if i < callers {
+					must(save(keyed(), s.records, id, payload))
+					commands.Add(1)
+					continue
+				}
+				check(save.SendDurable(keyed(), s.records, id, payload))
+				must(save.CallDurable(keyed(), s.records, id, payload)) // keeps the backlog short
+				messages.Add(2)
+			}
+		})
+	}
+	fmt.Printf("%8s %11s %11s %11s %11s %11s\n", "time", "commands/s", "messages/s", "results MB", "inbox MB", "database MB")
+	for began, tick, last := time.Now(), time.Tick(interval), time.Now(); last.Sub(began) < length-interval/2; {
+		<-tick
+		seconds := time.Since(last).Seconds()
+		last = time.Now()
+		rates := [...]float64{float64(commands.Swap(0)) / seconds, float64(messages.Swap(0)) / seconds}
+		var results, inbox, database float64
+		check(sql.pool.QueryRow(context.Background(), `SELECT pg_total_relation_size('journal_results') / 1e6,
+			pg_total_relation_size('inbox_messages') / 1e6, pg_database_size(current_database()) / 1e6`).Scan(&results, &inbox, &database))
+		fmt.Printf("%8v %11.0f %11.0f %11.1f %11.1f %11.1f\n", last.Sub(began).Round(time.Second), rates[0], rates[1], results, inbox, database)
+	}
+	done.Store(true)
+	all.Wait()
+}

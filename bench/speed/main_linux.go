@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"syscall"
+	"time"
+)
+
+var (
+	rounds   = flag.Int("rounds", 3, "number of interleaved rounds")
+	limit    = flag.Duration("limit", 570*time.Second, "start no further round that would end after this time")
+	duration = flag.Duration("for", 2*time.Second, "length of each measurement")
+	only     = flag.String("only", "", "regular expression that selects rows")
+	release  = flag.String("release", "86e222c", "commit to compare with; empty for none")
+	usePekko = flag.Bool("pekko", true, "compare with Pekko")
+	steady   = flag.Duration("steady", 0, "in place of the table, run durable -steady for this long; further arguments go to it")
+)
+
+func main() {
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx)
+	if stop(); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context) error {
+	end := time.Now().Add(*limit)
+	selected, err := regexp.Compile(*only)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "speed")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if *steady > 0 {
+		*release = ""
+	}
+	if err := build(ctx, dir); err != nil {
+		return err
+	}
+	db, err := startServer(ctx)
+	if err != nil {
+		return err
+	}
+	defer db.stop()
+	if *steady > 0 {
+		cmd := exec.CommandContext(ctx, filepath.Join(dir, current, "durable"), append([]string{"-url", db.url, "-steady", steady.String()}, flag.Args()...)...)
+		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+		return cmd.Run()
+	}
+	b := &bench{dir: dir, db: db}
+	defer b.stopPekko()
+	rows := slices.DeleteFunc(table(), func(r row) bool { return !selected.MatchString(r.name) })
+	printTable(rows, b.measureAll(ctx, rows, end))
+	if load, err := os.ReadFile("/proc/loadavg"); err == nil {
+		fmt.Printf("\nload average: %s", load)
+	}
+	if b.failures > 0 {
+		return fmt.Errorf("%d measurements failed", b.failures)
+	}
+	return ctx.Err()
+}
+
+// The directories of the programs that build makes.
+const current, released = "current", "released"
+
+// build compiles today's benchmarks against this tree and against the release.
+func build(ctx context.Context, dir string) error {
+	const script = `
+cd bench
+go build -o "$1/current/" ./durable ./messages
+[ -n "$2" ] || exit 0
+mkdir "$1/source"
+git -C .. archive "$2" | tar -x -C "$1/source"
+cp go.mod go.sum "$1"
+export GOWORK=off
+go mod edit -replace "github.com/troupe-go/troupe=$1/source" "$1/go.mod"
+go build -trimpath -mod=mod -modfile "$1/go.mod" -o "$1/released/" ./durable ./messages`
+	if out, err := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script, "build", dir, *release).CombinedOutput(); err != nil {
+		return fmt.Errorf("build the benchmarks: %w\n%s", err, out)
+	}
+	return nil
+}
