@@ -155,7 +155,7 @@ func rate(callers int, call func(caller int)) float64 {
 		})
 	}
 	all.Wait()
-	mark.Stop(calls.Load())
+	defer mark.Stop(calls.Load())
 	return float64(calls.Load()) / time.Since(began).Seconds()
 }
 
@@ -172,6 +172,6 @@ func replays(s *system, replay func()) float64 {
 	for ; time.Since(began) < *duration; events += historyLength {
 		replay()
 	}
-	mark.Stop(events)
+	defer mark.Stop(events)
 	return float64(events) / time.Since(began).Seconds()
 }

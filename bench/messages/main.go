@@ -117,7 +117,7 @@ func throughput(pool *pgxpool.Pool, unfinished string, send func(sender int)) fl
 	for must(pool.Exec(ctx, unfinished+` LIMIT 1`)).RowsAffected() > 0 {
 		time.Sleep(20 * time.Millisecond)
 	}
-	mark.Stop(sent.Load())
+	defer mark.Stop(sent.Load())
 	return float64(sent.Load()) / time.Since(began).Seconds()
 }
 

@@ -5,6 +5,7 @@ package mark
 import (
 	"flag"
 	"fmt"
+	"time"
 )
 
 var enabled = flag.Bool("marks", false, "print a line before and after each timed section")
@@ -16,9 +17,11 @@ func Start() {
 	}
 }
 
-// Stop marks its end, after the given number of operations.
+// Stop marks its end, after the given number of operations. It then pauses, because processes that
+// exit while their CPU times are read would be missed.
 func Stop(operations int64) {
 	if *enabled {
 		fmt.Println("stop", operations)
+		time.Sleep(300 * time.Millisecond)
 	}
 }
