@@ -58,10 +58,14 @@ soak-replica: ## the seeded tests of replicated data and topics at full size
 	$(GO) test ./replica/internal/replicator -seeds 1500
 	$(GO) test ./topic -run CRD05 -races 100000
 
-.PHONY: chaos-quic bench-transports bench-cassandra
+.PHONY: chaos-quic bench-transports bench-cassandra cassandra-replicas
 bench-cassandra: ## durable commands on Cassandra beside plain conditional batches
 	.ci/provision
 	$(GO) test -tags acceptance -v -run '^$$' -bench Append -benchtime 1x ./store/cassandra
+
+cassandra-replicas: ## freeze and kill each of three Cassandra replicas under load (Linux, 3 GB of memory)
+	.ci/provision
+	$(GO) test -tags acceptance -v -count 1 -timeout 15m -run TestReplicas ./store/cassandra -replicas
 
 chaos-quic: ## the short form over QUIC
 	.ci/chaos -run TestOneSideSurvives -parallel 6 -timeout 10m -quic
@@ -91,6 +95,14 @@ fuzz: ## fuzz all decoders for FUZZ (1800) seconds in total
 
 integration: acceptance ## install missing servers (apt-get); run their tests, the other modules and acceptance
 	.ci/integration
+
+.PHONY: bench-speed bench-steady
+bench-speed: ## durable commands and messages beside Pekko, River and the last release (Linux, 8 minutes)
+	$(GO) run ./bench/speed
+
+bench-steady: DURATION = 20m
+bench-steady: ## rates and table sizes each minute under keyed load with expiring results, for DURATION (20m)
+	$(GO) run ./bench/speed -steady $(DURATION)
 
 bench-lag: ## projection lag on the PostgreSQL database at URL
 	$(GO) run ./bench/lag -url '$(URL)'

@@ -2,6 +2,7 @@ package servertest
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 )
@@ -16,7 +17,22 @@ type Cassandra struct {
 // that a short test can reach the limit.
 func StartCassandra(t testing.TB) *Cassandra {
 	t.Helper()
-	lib, dir, port := installed(t, "cassandra-5.0.9"), t.TempDir(), freePort(t)
+	return startCassandra(t, "127.0.0.1", freePort(t), freePort(t), 0)
+}
+
+// StartCassandraCluster starts n servers on 127.0.0.1, 127.0.0.2 and so on, which needs Linux.
+func StartCassandraCluster(t testing.TB, n int) (servers []*Cassandra) {
+	t.Helper()
+	port, storagePort := freePort(t), freePort(t)
+	for i := range n {
+		servers = append(servers, startCassandra(t, fmt.Sprint("127.0.0.", i+1), port, storagePort, math.MaxInt64/int64(n)*int64(2*i-n+1)))
+	}
+	return servers
+}
+
+func startCassandra(t testing.TB, host string, port, storagePort int, token int64) *Cassandra {
+	t.Helper()
+	lib, dir, address := installed(t, "cassandra-5.0.9"), t.TempDir(), fmt.Sprint(host, ":", port)
 	write(t, dir, "cassandra.yaml", fmt.Sprintf(`partitioner: Murmur3Partitioner
 endpoint_snitch: SimpleSnitch
 num_tokens: 1
@@ -24,12 +40,14 @@ commitlog_sync: batch
 paxos_variant: v2
 auto_snapshot: false
 tombstone_failure_threshold: 200
-listen_address: 127.0.0.1
-rpc_address: 127.0.0.1
-native_transport_port: %d
+auto_bootstrap: false
+initial_token: %[4]d
+listen_address: %[3]s
+rpc_address: %[3]s
+native_transport_port: %[1]d
 storage_port: %[2]d
 seed_provider: [{class_name: org.apache.cassandra.locator.SimpleSeedProvider, parameters: [{seeds: "127.0.0.1:%[2]d"}]}]
-`, port, freePort(t)))
+`, port, storagePort, host, token))
 	write(t, dir, "logback.xml", `<configuration><appender name="out" class="ch.qos.logback.core.ConsoleAppender">
 <encoder><pattern>%msg%n</pattern></encoder></appender><root level="WARN"><appender-ref ref="out"/></root></configuration>`)
 	args := []string{
@@ -42,5 +60,5 @@ seed_provider: [{class_name: org.apache.cassandra.locator.SimpleSeedProvider, pa
 		args = append(args, "--add-opens=java.base/"+name+"=ALL-UNNAMED")
 	}
 	args = append(args, "org.apache.cassandra.service.CassandraDaemon")
-	return &Cassandra{start(t, dir, listening(port), args...), loopback(port)}
+	return &Cassandra{start(t, dir, listening(address), args...), address}
 }

@@ -49,7 +49,7 @@ users: [{name: test, user: {token: %q}}]
 `, k.URL, files.CA, k.token))
 	port := freePort(t)
 	etcd, peer := "http://"+loopback(port), "http://"+loopback(freePort(t))
-	start(t, k.dir, listening(port), k.bin+"/etcd", "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
+	start(t, k.dir, listening(loopback(port)), k.bin+"/etcd", "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
 	ready := func() bool { _, err := k.Do(http.MethodGet, "/readyz", ""); return err == nil }
 	k.Server = start(t, k.dir, ready, k.bin+"/kube-apiserver", "--etcd-servers", etcd,

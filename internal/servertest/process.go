@@ -60,6 +60,12 @@ func (p *Process) Kill() {
 	}
 }
 
+// Signal sends a signal to the server, such as SIGSTOP to freeze it.
+func (p *Process) Signal(t testing.TB, signal os.Signal) {
+	t.Helper()
+	check(t, p.cmd.Process.Signal(signal))
+}
+
 // command inherits no environment, so that it cannot find the user's own cluster.
 func command(home string, args ...string) *exec.Cmd {
 	cmd := exec.Command(args[0], args[1:]...)
@@ -99,9 +105,9 @@ func freePort(t testing.TB) int {
 
 func loopback(port int) string { return fmt.Sprint("127.0.0.1:", port) }
 
-func listening(port int) func() bool {
+func listening(address string) func() bool {
 	return func() bool {
-		conn, err := net.Dial("tcp", loopback(port))
+		conn, err := net.Dial("tcp", address)
 		return err == nil && conn.Close() == nil
 	}
 }

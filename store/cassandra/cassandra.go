@@ -29,7 +29,8 @@ type Store struct {
 	noLocks
 	*state
 	*journal
-	db *database
+	db           *database
+	stopWatchdog func()
 }
 
 var (
@@ -44,10 +45,12 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: cassandra: %w", store.ErrBadArgument, err)
 	}
+	watchdog := newWatchdog(set.cluster)
 	session, err := connect(ctx, set.cluster)
 	if err != nil {
 		return nil, fmt.Errorf("cassandra: %w", dsn.Error(strings.TrimSpace(cfg.URL), fmt.Errorf("connect to %v: %w", set.cluster.Hosts, err)))
 	}
+	stop := watchdog.start(session)
 	db := newDatabase(session, set.keyspace, set.cluster.SerialConsistency)
 	if err = checkCommitLog(ctx, session, set); err == nil {
 		err = createSchema(ctx, db, set)
@@ -56,10 +59,11 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		err = checkQuorum(ctx, db)
 	}
 	if err != nil {
+		stop()
 		session.Close()
 		return nil, fmt.Errorf("cassandra: %w", err)
 	}
-	return &Store{leases: leases{db}, runners: runners{db}, state: newState(db), journal: newJournal(db), db: db}, nil
+	return &Store{leases: leases{db}, runners: runners{db}, state: newState(db), journal: newJournal(db), db: db, stopWatchdog: stop}, nil
 }
 
 // connect returns when ctx ends. The driver takes no context, so its attempt continues until its own
@@ -88,6 +92,7 @@ func connect(ctx context.Context, c *gocql.ClusterConfig) (*gocql.Session, error
 
 // Close closes the connections.
 func (s *Store) Close() error {
+	s.stopWatchdog()
 	s.db.session.Close()
 	return nil
 }
