@@ -13,11 +13,12 @@ var _ Inbox = (*Memory)(nil)
 type memoryInbox struct {
 	lastID int64
 	queues map[streamID][]Message // by position
+	bytes  map[streamID]int       // of each queue's immediate messages
 	dead   map[string][]Message   // of each cluster, by ID
 }
 
 func newMemoryInbox() memoryInbox {
-	return memoryInbox{queues: map[streamID][]Message{}, dead: map[string][]Message{}}
+	return memoryInbox{queues: map[streamID][]Message{}, bytes: map[streamID]int{}, dead: map[string][]Message{}}
 }
 
 func recipient(cluster string, m Message) streamID {
@@ -31,6 +32,14 @@ func (in *memoryInbox) find(q streamID, p Position) (int, bool) {
 func (in *memoryInbox) set(q streamID, messages []Message) {
 	if in.queues[q] = messages; len(messages) == 0 {
 		delete(in.queues, q)
+		delete(in.bytes, q)
+	}
+}
+
+// count adds the size of an immediate message to its queue's, or subtracts it if sign is -1.
+func (in *memoryInbox) count(q streamID, m Message, sign int) {
+	if m.Due == 0 {
+		in.bytes[q] += sign * len(m.Data)
 	}
 }
 
@@ -47,6 +56,7 @@ func (in *memoryInbox) add(cluster string, messages ...Message) {
 		in.lastID++
 		m.ID, m.Data, m.Attempts, m.Error = in.lastID, slices.Clone(m.Data), 0, ""
 		q := recipient(cluster, m)
+		in.count(q, m, 1)
 		if n := len(in.queues[q]); len(messages) == 1 {
 			in.insert(q, m)
 		} else if in.queues[q] = append(in.queues[q], m); n > 0 && in.queues[q][n-1].Due > m.Due {
@@ -72,13 +82,21 @@ func (in *memoryInbox) apply(q streamID, mail Mail) {
 	for _, a := range mail.Acks {
 		at, _ := in.find(q, a.Position)
 		m := in.queues[q][at]
+		in.count(q, m, -1)
 		in.set(q, slices.Delete(in.queues[q], at, at+1))
 		if m.Due = a.Next; a.Next != 0 {
 			in.insert(q, m)
 		}
 	}
 	if len(mail.Cancels) > 0 {
-		in.set(q, slices.DeleteFunc(in.queues[q], mail.cancelled()))
+		cancelled := mail.cancelled()
+		in.set(q, slices.DeleteFunc(in.queues[q], func(m Message) bool {
+			gone := cancelled(m)
+			if gone {
+				in.count(q, m, -1)
+			}
+			return gone
+		}))
 	}
 	in.add(q.ring.Cluster, mail.Outbox...)
 }
@@ -99,12 +117,9 @@ func (m *Memory) Enqueue(ctx context.Context, b MessageBatch) error {
 	if m.journal.writers[b.Writer] >= b.Number {
 		return nil
 	}
-	err := b.Admit(func(entity string) (has Backlog) {
+	err := b.Admit(func(entity string) Backlog {
 		immediate, _ := m.inbox.split(b.Ring, entity)
-		for i := range immediate {
-			has = Backlog{has.Messages + 1, has.Bytes + len(immediate[i].Data)}
-		}
-		return has
+		return Backlog{len(immediate), m.inbox.bytes[streamID{b.Ring, EntityKey(entity)}]}
 	})
 	if err == nil {
 		m.journal.writers[b.Writer] = b.Number
