@@ -3,6 +3,7 @@ package inbox
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,13 @@ const (
 	maxHeldBytes = 256 << 20
 )
 
+// Under a stream of sends, reads keep a distance, so that each read and each commit that follows
+// serves several messages of an entity.
+const (
+	lingerFrom = 8 // entities with several messages in one read
+	linger     = 10 * time.Millisecond
+)
+
 var errMemory = errors.New("too many bytes of messages are in mailboxes")
 
 // A dispatcher schedules the reading of inboxes, one round at a time for each entity.
@@ -25,6 +33,7 @@ type dispatcher struct {
 	queue *Queue
 	reads batch.Queue[*read]
 	held  atomic.Int64 // bytes of the pages in use
+	pause time.Time    // the next read waits until then; only for receive
 
 	mu      sync.Mutex
 	readers map[string]*reader
@@ -156,6 +165,7 @@ func (d *dispatcher) problem(entity string) error {
 }
 
 func (d *dispatcher) receive(reads []*read) {
+	time.Sleep(time.Until(d.pause))
 	entities := make([]string, len(reads))
 	for i, r := range reads {
 		entities[i] = r.entity
@@ -178,4 +188,22 @@ func (d *dispatcher) receive(reads []*read) {
 		}
 		d.held.Add(r.bytes)
 	}
+	if err == nil && streaming(pages) {
+		d.pause = time.Now().Add(linger)
+	}
+}
+
+// streaming reports whether a read found senders that do not wait for their messages to be handled,
+// and no ask and no long backlog.
+func streaming(pages []store.MessagePage) bool {
+	busy := 0
+	for _, p := range pages {
+		if p.Next == 1 || slices.ContainsFunc(p.Messages, func(m store.Message) bool { return m.ReplyTo != "" }) {
+			return false
+		}
+		if len(p.Messages) > 1 && p.Messages[1].Due == 0 {
+			busy++
+		}
+	}
+	return busy >= lingerFrom
 }
