@@ -50,16 +50,17 @@ func steady(db *postgres.Store, sql *plain, length time.Duration) {
 			}
 		})
 	}
-	fmt.Printf("%8s %11s %11s %11s %11s %11s\n", "time", "commands/s", "messages/s", "results MB", "inbox MB", "database MB")
+	fmt.Printf("%8s %11s %11s %11s %11s %11s %11s\n", "time", "commands/s", "messages/s", "results MB", "inbox MB", "database MB", "expired")
 	for began, tick, last := time.Now(), time.Tick(interval), time.Now(); last.Sub(began) < length-interval/2; {
 		<-tick
 		seconds := time.Since(last).Seconds()
 		last = time.Now()
 		rates := [...]float64{float64(commands.Swap(0)) / seconds, float64(messages.Swap(0)) / seconds}
-		var results, inbox, database float64
+		var results, inbox, database, expired float64
 		check(sql.pool.QueryRow(context.Background(), `SELECT pg_total_relation_size('journal_results') / 1e6,
-			pg_total_relation_size('inbox_messages') / 1e6, pg_database_size(current_database()) / 1e6`).Scan(&results, &inbox, &database))
-		fmt.Printf("%8v %11.0f %11.0f %11.1f %11.1f %11.1f\n", last.Sub(began).Round(time.Second), rates[0], rates[1], results, inbox, database)
+			pg_total_relation_size('inbox_messages') / 1e6, pg_database_size(current_database()) / 1e6,
+			pg_stat_get_tuples_deleted('journal_results'::regclass)`).Scan(&results, &inbox, &database, &expired))
+		fmt.Printf("%8v %11.0f %11.0f %11.1f %11.1f %11.1f %11.0f\n", last.Sub(began).Round(time.Second), rates[0], rates[1], results, inbox, database, expired)
 	}
 	done.Store(true)
 	all.Wait()

@@ -65,7 +65,7 @@ func main() {
 	must(pool.Exec(ctx, `CREATE SCHEMA `+schema+` CREATE TABLE plain (id bigserial PRIMARY KEY, data text)`))
 	defer func() { must(pool.Exec(ctx, `DROP SCHEMA `+schema+` CASCADE`)) }()
 	s, peer := newSystem(*url, pool), newPeer(pool)
-	defer s.node.Store().Close() //nolint:errcheck // never fails
+	defer s.node.Store().Close()
 	defer s.node.Kill()
 	report([]measurement{
 		{"Troupe, messages/s", func() float64 { return s.throughput(ignore) }},

@@ -2,6 +2,12 @@
 
 package main
 
-import "log"
+import (
+	"fmt"
+	"os"
+)
 
-func main() { log.Fatal("speed reads CPU times from /proc, so it needs Linux") }
+func main() {
+	fmt.Fprintln(os.Stderr, "speed reads CPU times from /proc, so it needs Linux")
+	os.Exit(1)
+}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -44,7 +43,7 @@ func (b *bench) measureAll(ctx context.Context, rows []row, end time.Time) map[w
 		}
 	}
 	if err := b.warmPekko(ctx, works); err != nil {
-		log.Print("Pekko: ", err)
+		fmt.Fprintln(os.Stderr, "Pekko:", err)
 		b.failures++
 		works = slices.DeleteFunc(works, func(w work) bool { return w.build == "" })
 	}
@@ -59,14 +58,14 @@ func (b *bench) measureAll(ctx context.Context, rows []row, end time.Time) map[w
 			if s, err := measure(ctx, w); ctx.Err() != nil {
 				return results
 			} else if err != nil {
-				log.Printf("%s %s: %v", w.build, w.name, err)
+				fmt.Fprintf(os.Stderr, "%s %s: %v\n", w.build, w.name, err)
 				b.failures++
 			} else {
 				results[w] = append(results[w], s)
 			}
 		}
 		took = time.Since(began)
-		log.Printf("round %d took %v", round, took.Round(time.Second))
+		fmt.Fprintf(os.Stderr, "round %d took %v\n", round, took.Round(time.Second))
 	}
 	return results
 }

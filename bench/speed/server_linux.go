@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"net"
 	"os"
 	"os/exec"
@@ -89,7 +88,7 @@ func (s *server) stop() {
 		_, _ = s.cmd.Cancel(), s.cmd.Wait() // its data is discarded
 	}
 	if err := os.RemoveAll(s.dir); err != nil {
-		log.Print(err)
+		fmt.Fprintln(os.Stderr, err)
 	}
 }
 
@@ -122,7 +121,7 @@ func (s *server) usage(ctx context.Context, clientGroup int) (u usage) {
 		}
 	}
 	if err := s.conn.QueryRow(ctx, `SELECT pg_current_wal_insert_lsn() - '0/0'`).Scan(&u.wal); err != nil {
-		log.Print("read the WAL position: ", err)
+		fmt.Fprintln(os.Stderr, "read the WAL position:", err)
 	}
 	return u
 }
