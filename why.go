@@ -47,6 +47,7 @@ func (n *Node) Why() Why {
 	w.Waits = append(w.Waits, n.Blocked()...)
 	w.Waits = append(w.Waits, observe.Of(n).Reporters.Waits()...)
 	w.Waits = append(w.Waits, observe.Of(n).Unknown.Waits()...)
+	w.Waits = append(w.Waits, observe.Of(n).Journal.Waits()...)
 	return w
 }
 

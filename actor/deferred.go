@@ -66,10 +66,7 @@ func (c *Cell[M]) stashRequeued() {
 // Background is [Ctx.Go] without a result message. An error or a panic fails the actor, after the
 // messages that are in its mailbox by then. f must return soon after c is done.
 func (c *Ctx[M]) Background(f func() error) {
-	cell := c.cell
-	cell.mu.Lock()
-	cell.aside++
-	cell.mu.Unlock()
+	c.BeginBackground()
 	go func() {
 		var err error
 		returned := false
@@ -77,16 +74,31 @@ func (c *Ctx[M]) Background(f func() error) {
 			if p := recover(); !returned {
 				err = &panicked{p, debug.Stack()}
 			}
-			if err != nil {
-				cell.post(&note[M]{life: c, err: err}, 1)
-				return
-			}
-			cell.mu.Lock()
-			cell.aside--
-			cell.mu.Unlock()
-			cell.poke()
+			c.EndBackground(err)
 		}()
 		err = f()
 		returned = true
 	}()
+}
+
+// BeginBackground is [Ctx.Background] for work that runs on a goroutine of the caller's choice. It
+// is extension API. Call it on the actor, and call [Ctx.EndBackground] once, soon after c is done
+// at the latest.
+func (c *Ctx[M]) BeginBackground() {
+	c.cell.mu.Lock()
+	c.cell.aside++
+	c.cell.mu.Unlock()
+}
+
+// EndBackground ends the work of [Ctx.BeginBackground], from any goroutine. An error fails the actor.
+func (c *Ctx[M]) EndBackground(err error) {
+	cell := c.cell
+	if err != nil {
+		cell.post(&note[M]{life: c, err: err}, 1)
+		return
+	}
+	cell.mu.Lock()
+	cell.aside--
+	cell.mu.Unlock()
+	cell.poke()
 }

@@ -1,6 +1,7 @@
 package persist
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -21,7 +22,7 @@ const (
 )
 
 // A gate holds an entity's output until its changes are durable. One write is in flight at a time,
-// and later commands are merged into the next. It has a goroutine only while it holds output.
+// and later commands are merged into the next. A plain command needs no goroutine of its own.
 type gate[M any] struct {
 	stream
 	actor *actor.Ctx[M]
@@ -34,8 +35,7 @@ type gate[M any] struct {
 
 // A round is one write and the output that waits for it.
 type round[M any] struct {
-	write   store.Write
-	bytes   int
+	commit
 	outputs []output[M]
 	ended   sync.WaitGroup
 }
@@ -111,41 +111,73 @@ func (g *gate[M]) submit(w store.Write, o output[M]) {
 		g.release(o)
 		return
 	case g.next == nil:
-		g.next = &round[M]{write: store.Write{After: w.After}}
+		g.next = new(round[M])
+		g.next.write.After = w.After
 		g.next.ended.Add(1)
 	}
 	r, ahead := g.next, g.flying
 	r.merge(w, o)
+	full := len(r.outputs) >= maxHeldCommands || r.bytes >= maxHeldBytes
 	if ahead == nil {
 		g.flying, g.next = r, nil
 	}
 	g.mu.Unlock()
 	if ahead == nil {
-		g.actor.Background(func() error { return g.run(r) })
-	} else if len(r.outputs) >= maxHeldCommands || r.bytes >= maxHeldBytes {
+		g.actor.BeginBackground()
+		g.start(r)
+	} else if full {
 		ahead.ended.Wait()
 	}
 }
 
-func (g *gate[M]) run(r *round[M]) error {
-	for r != nil {
-		if err := g.commit(g.actor, r.write, r.bytes); err != nil {
-			g.discard(err)
-			return err
-		}
-		if !r.write.Mail.Empty() {
-			g.inbox.Committed(g.ring.Type, g.actor.Name(), r.write.Mail)
-		}
-		for _, o := range r.outputs {
-			g.release(o)
-		}
-		gather(len(r.outputs))
-		g.mu.Lock()
-		r.ended.Done()
-		r, g.flying, g.next = g.next, g.next, nil
-		g.mu.Unlock()
+// start commits the round in flight. The gate is a background task of its actor until it is idle.
+func (g *gate[M]) start(r *round[M]) {
+	switch {
+	case r.write.Empty():
+		go g.finish(nil)
+	case g.needsSteps(&r.write):
+		go func() { g.finish(g.commitInSteps(g.actor, r.write, r.bytes)) }()
+	default:
+		r.waiter = g
+		g.send(&r.commit)
 	}
-	return nil
+}
+
+func (g *gate[M]) stopped() bool { return g.actor.Err() != nil }
+
+// ended runs on the writer, and keeps all but a single reply off it.
+func (g *gate[M]) ended(err error) {
+	if r := g.flying; err == nil && len(r.outputs) == 1 && len(r.outputs[0].effects) == 0 {
+		g.finish(g.conclude(&r.commit, nil))
+	} else {
+		go func() { g.finish(g.conclude(&r.commit, err)) }()
+	}
+}
+
+// finish releases or discards the round in flight, and starts the next.
+func (g *gate[M]) finish(err error) {
+	if err != nil {
+		g.discard(err)
+		g.actor.EndBackground(err)
+		return
+	}
+	r := g.flying
+	if !r.write.Mail.Empty() {
+		g.inbox.Committed(g.ring.Type, g.actor.Name(), r.write.Mail)
+	}
+	for _, o := range r.outputs {
+		g.release(o)
+	}
+	gather(len(r.outputs))
+	g.mu.Lock()
+	r.ended.Done()
+	r, g.flying, g.next = g.next, g.next, nil
+	g.mu.Unlock()
+	if r != nil {
+		g.start(r)
+	} else {
+		g.actor.EndBackground(nil)
+	}
 }
 
 // gather yields briefly, so that the callers just answered can join the next write. Without it they
@@ -194,6 +226,8 @@ func (g *gate[M]) discard(err error) {
 	for i, o := range g.flying.outputs {
 		g.report(o, err)
 		switch {
+		case errors.Is(err, store.ErrRewound):
+			o.retry()
 		case unknown && !o.identified, errors.Is(err, store.ErrBadArgument):
 			o.message.Fail(err)
 		case i == 0 && errors.Is(err, store.ErrConflict) && o.message.IsAsk():
@@ -224,7 +258,9 @@ func (o output[M]) retry() {
 // sync waits until no output is held.
 func (g *gate[M]) sync() error {
 	for {
-		r, err := g.status()
+		g.mu.Lock()
+		r, err := g.flying, g.failure
+		g.mu.Unlock()
 		if r == nil {
 			return err
 		}
@@ -232,10 +268,11 @@ func (g *gate[M]) sync() error {
 	}
 }
 
+// status returns the round in flight, and an error if the state in memory must not be used.
 func (g *gate[M]) status() (flying *round[M], failure error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.flying, g.failure
+	return g.flying, cmp.Or(g.failure, g.outdated())
 }
 
 // abort lets earlier commands finish and then fails the actor.

@@ -69,13 +69,12 @@ func (o *leaseOwner) Claim(ctx context.Context) error { return o.state.Claim(ctx
 func (o *leaseOwner) Check(err error) error           { return err }
 
 const (
-	writersPerType = 2
-	maxRecoveries  = 64
-	storeTimeout   = 10 * time.Second       // of one request
-	readRetryFor   = 5 * time.Second        // before a failing read fails its entity
-	stopPoll       = 250 * time.Millisecond // polling spares each entity the memory of a Done channel
-	expireEvery    = time.Minute
-	expireBatch    = 5000
+	maxRecoveries = 64
+	storeTimeout  = 10 * time.Second       // of one request
+	readRetryFor  = 5 * time.Second        // before a failing read fails its entity
+	stopPoll      = 250 * time.Millisecond // polling spares each entity the memory of a Done channel
+	expireEvery   = time.Minute
+	expireBatch   = 5000
 )
 
 // A backend batches the store requests of one type on one node.
@@ -88,7 +87,8 @@ type backend struct {
 	observed   *observe.Node
 	log        *slog.Logger
 	seed       maphash.Seed
-	writers    [writersPerType]*writer
+	commits    *committer
+	rewinds    rewinds
 	histories  *reader[store.Query, store.History]
 	results    *reader[store.CommandID, store.Result]
 	recoveries chan struct{} // a semaphore
@@ -104,27 +104,29 @@ func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
 	if full, ok := n.(inbox.Node); ok {
 		b.inbox = inbox.Of(full)
 	}
-	for i := range b.writers {
-		b.writers[i] = newWriter(b)
-	}
+	b.commits = newCommitter(b)
+	b.observed.AddCommits(func() []observe.BlockedCommit { return b.commits.blocked(ring.Type) })
 	b.histories, b.results = newReader(b, db.Load), newReader(b, db.Results)
 	go func() {
 		<-n.Done()
 		cancel()
 	}()
+	go func() {
+		for b.sleep(forgetSuspect) {
+			b.commits.forgetSuspects()
+		}
+	}()
 	go b.expire("expired command results", db.ExpireResults)
 	if p, ok := db.(store.Projections); ok {
 		go b.expire("retained events", func(ctx context.Context, limit int) (int, error) { return p.ReleaseEvents(ctx, ring, limit) })
 	}
-	return b
-}
-
-func (b *backend) writerOf(o store.Owner) *writer {
-	sum := 0
-	for _, c := range []byte(o.Owned().Shard.ID) {
-		sum += int(c)
+	if w, ok := db.(store.Witness); ok {
+		go b.verify(w)
 	}
-	return b.writers[sum%writersPerType]
+	if v, ok := db.(store.Vacuumed); ok {
+		b.observed.WatchVacuum.Do(func() { go b.watchVacuum(v) })
+	}
+	return b
 }
 
 // request makes one call to the store.

@@ -1,7 +1,6 @@
 package persist
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -55,9 +54,7 @@ func (r *recovery[S]) acquire(ctx context.Context) error {
 
 func (r *recovery[S]) run(ctx context.Context) error {
 	s := r.from
-	if err := s.retryBriefly(ctx, func(ctx context.Context) error {
-		return cmp.Or(s.owner.Claim(ctx), s.writerOf(s.owner).settled())
-	}); err != nil {
+	if err := s.retryBriefly(ctx, s.prepare); err != nil {
 		return err
 	}
 	page, err := s.histories.start(store.Query{Entity: s.entity, Limit: store.MaxPage, Snapshot: true, Epoch: s.owner.Owned().Epoch})(ctx)

@@ -2,105 +2,218 @@ package persist
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/batch"
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/store"
 )
 
-// A writer commits the writes of some shards, one batch at a time. It repeats a batch until the
-// outcome is known or the node ends.
+// A shared batch that fails is split to find the cause. These limits keep the search for one write
+// among 1,024 within two seconds.
+const (
+	minPatience    = 800 * time.Millisecond // for a whole batch
+	partOfPatience = 4                      // a part of a batch gets this fraction
+	parts          = 8
+	slowParts      = 3 // if the first parts all time out, no single write is to blame
+)
+
+// A writer sends one batch at a time, and learns its outcome before it sends the next.
 type writer struct {
-	backend  *backend
-	name     string
-	number   int64
-	queue    batch.Queue[*commit]
-	warnings *drops.Log
-	orphans  atomic.Int64 // writes in flight whose entity has stopped waiting
+	backend   *backend
+	committer *committer
+	warnings  *drops.Log
+	role      string // the start of its name
+
+	name       string
+	generation uint32 // a new one gets a new name, since the store may have forgotten the old
+	number     int64
+	applied    atomic.Pointer[appliedBatch]
+
+	// The committer's mutex guards these.
+	waiting, flying []*commit
+	running         bool
+	failure         error // of the batch in flight
 }
 
-type commit struct {
-	write store.Write
-	err   error
+// An appliedBatch is one that the store must not forget.
+type appliedBatch struct {
+	writer     string
+	number     int64
+	generation uint32
+	at         time.Time
 }
 
-// errWithdrawn means that the entity stopped before its write was sent.
-var errWithdrawn = errors.New("persist: stopped before the commit")
-
-func newWriter(b *backend) *writer {
-	w := &writer{backend: b, name: rand.Text(), warnings: drops.NewLog(b.log)}
-	w.queue.Run = w.run
-	return w
+// An abandoned batch has failed, and its writes can be sent again.
+type abandoned struct {
+	error
+	timedOut bool
 }
 
-// commit waits until a write is durable or refused, or ctx ends.
-func (w *writer) commit(ctx context.Context, write store.Write, bytes int) error {
-	c := &commit{write: write}
-	ticket := w.queue.Add(c, bytes)
-	if await(ctx, ticket.Done()) == nil {
-		return c.err
+func newWriter(b *backend, c *committer, role string) *writer {
+	return &writer{backend: b, committer: c, role: role, name: role, warnings: drops.NewLog(b.log)}
+}
+
+func (w *writer) isShared() bool { return w != w.committer.slow && w != w.committer.retrying }
+
+// commit gives each commit an outcome, or marks it as failed.
+func (w *writer) commit(group []*commit) {
+	if !w.isShared() {
+		if one := group[0]; w == w.committer.retrying {
+			one.backoff = min(max(2*one.backoff, 10*time.Millisecond), time.Second)
+			w.backend.sleep(one.backoff - time.Since(one.triedAt))
+		}
+		w.send(group, storeTimeout)
+		return
 	}
-	if w.queue.Cancel(ticket) {
+	if failed, _ := w.send(group, w.patience()); len(failed) > 1 {
+		w.search(failed)
+	}
+}
+
+// search commits the parts of a failed batch, until only single writes fail.
+func (w *writer) search(group []*commit) {
+	var suspects [][]*commit
+	sent, slow := 0, 0
+	for part := range slices.Chunk(group, (len(group)+parts-1)/parts) {
+		failed, timedOut := w.send(part, w.patience()/partOfPatience)
+		if sent++; timedOut {
+			slow++
+		}
+		if slow == slowParts && sent == slowParts {
+			return
+		}
+		if len(failed) > 1 {
+			suspects = append(suspects, failed)
+		}
+	}
+	for _, failed := range suspects {
+		w.search(failed)
+	}
+}
+
+// send commits a group without the writes that the store refuses. It returns the writes of an
+// abandoned batch.
+func (w *writer) send(group []*commit, timeout time.Duration) (failed []*commit, timedOut bool) {
+	for len(group) > 0 {
+		err := w.attempt(group, timeout)
+		refused, _ := errors.AsType[store.Refusals](err)
+		cause, again := errors.AsType[abandoned](err)
+		var rest []*commit
+		for i, c := range group {
+			if c.err, c.failed = err, again; len(refused) > 0 {
+				if c.err = refused[i]; c.err == nil {
+					rest = append(rest, c)
+				}
+			}
+			if c.err != nil && errors.Is(c.err, store.ErrRewound) {
+				w.backend.rewound(c.generation, c.err)
+			}
+		}
+		if again {
+			return group, cause.timedOut
+		}
+		group = rest
+	}
+	return nil, false
+}
+
+// attempt sends one batch. Its outcome stays unknown only if the node ends.
+func (w *writer) attempt(group []*commit, timeout time.Duration) error {
+	if w.backend.ctx.Err() != nil {
+		if slices.ContainsFunc(group, func(c *commit) bool { return !c.triedAt.IsZero() }) { // a part may be applied
+			return fmt.Errorf("%w: the node stopped during a commit", store.ErrUnknown)
+		}
 		return errWithdrawn
 	}
-	w.orphans.Add(1)
-	go func() {
-		<-ticket.Done()
-		w.orphans.Add(-1)
-	}()
-	return fmt.Errorf("%w: the entity stopped during a commit", store.ErrUnknown)
-}
-
-// settled returns an error while a recovery could miss a write of an earlier incarnation.
-func (w *writer) settled() error {
-	if w.orphans.Load() > 0 {
-		return fmt.Errorf("%w: an earlier commit is still in flight", store.ErrUnknown)
+	began, b := time.Now(), w.nextBatch(group)
+	var err error
+	if splitter, ok := w.backend.db.(store.Splitter); ok {
+		b.Timeout = timeout
+		err = w.commitOrAbandon(splitter, b)
+	} else {
+		err = w.repeat(b)
 	}
+	now := time.Now()
+	if err != nil {
+		for _, c := range group {
+			c.triedAt = now
+		}
+		return err
+	}
+	w.applied.Store(&appliedBatch{b.Writer, b.Number, w.generation, now})
+	w.backend.observed.Meter(w.backend.ring.Type).Commit.Add(now.Sub(began))
+	w.backend.watchers.committed(b.Writes)
 	return nil
 }
 
-func (w *writer) run(commits []*commit) {
-	for resend := false; len(commits) > 0; resend = true {
-		err := w.send(commits)
-		if resend && errors.Is(err, errWithdrawn) { // the store may have applied part of the first batch
-			err = fmt.Errorf("%w: the node stopped during a commit", store.ErrUnknown)
-		}
-		refused, _ := errors.AsType[store.Refusals](err)
-		var rest []*commit
-		for i, c := range commits {
-			if len(refused) == 0 {
-				c.err = err
-			} else if c.err = refused[i]; c.err == nil {
-				rest = append(rest, c)
-			}
-		}
-		commits = rest
-	}
+// repeat sends a batch until its outcome is known.
+func (w *writer) repeat(b store.Batch) error {
+	return w.backend.retry(func(ctx context.Context) error { return w.backend.db.Commit(ctx, b) }, w.failing)
 }
 
-func (w *writer) send(commits []*commit) error {
-	if w.backend.ctx.Err() != nil {
-		return errWithdrawn
+func (w *writer) nextBatch(group []*commit) store.Batch {
+	if g := w.backend.rewinds.generation.Load(); g != w.generation {
+		w.generation, w.name = g, fmt.Sprint(w.role, ".", g)
 	}
 	w.number++
-	began := time.Now()
-	b := store.Batch{Writer: w.name, Number: w.number, Writes: make([]store.Write, len(commits))}
-	for i, c := range commits {
+	b := store.Batch{Writer: w.name, Number: w.number, Writes: make([]store.Write, len(group))}
+	for i, c := range group {
 		b.Writes[i] = c.write
 	}
-	err := w.backend.retry(func(ctx context.Context) error { return w.backend.db.Commit(ctx, b) }, func(err error) bool {
-		w.warnings.Warn("journal commit failed; retrying", "commit", slog.Int("entities", len(commits)), slog.Any("error", err))
-		return true
+	return b
+}
+
+func (w *writer) commitOrAbandon(db store.Splitter, b store.Batch) error {
+	began := time.Now()
+	cause := w.backend.request(func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, b.Timeout+b.Timeout/4) // the store's own error says more
+		defer cancel()
+		return w.backend.db.Commit(ctx, b)
 	})
-	if err == nil {
-		w.backend.observed.Meter(w.backend.ring.Type).Commit.Add(time.Since(began))
-		w.backend.watchers.committed(b.Writes)
+	took := time.Since(began)
+	if cause == nil || store.Refused(cause) {
+		if took < minPatience/partOfPatience {
+			w.committer.patience.Store(int64(minPatience))
+		}
+		return cause
 	}
-	return err
+	w.failing(cause)
+	w.number++
+	var applied bool
+	err := w.backend.retry(func(ctx context.Context) (err error) {
+		began = time.Now()
+		applied, err = db.Abandon(ctx, b)
+		return err
+	}, w.failing)
+	if err == nil { // Abandon changes no entity, so it shows whether every commit is slow
+		w.committer.patience.Store(int64(min(max(2*partOfPatience*time.Since(began), minPatience), storeTimeout)))
+	}
+	switch {
+	case err != nil:
+		return err
+	case applied: // only Commit acknowledges a batch, and for a repeated one it changes nothing
+		return w.repeat(b)
+	}
+	return abandoned{cause, took >= b.Timeout}
+}
+
+func (w *writer) patience() time.Duration { return time.Duration(w.committer.patience.Load()) }
+
+// failing publishes the error of the batch in flight.
+func (w *writer) failing(err error) (again bool) {
+	w.committer.mu.Lock()
+	w.failure = err
+	entities, first := len(w.flying), w.flying[0].write.Entity
+	w.committer.mu.Unlock()
+	about := slog.Int("entities", entities)
+	if entities == 1 {
+		about = slog.String("entity", first)
+	}
+	w.warnings.Warn("journal commit failed; retrying", "commit", about, slog.Any("error", err))
+	return true
 }

@@ -12,10 +12,13 @@ type progress struct {
 	cursors map[string]*cursor
 	queue   []*cursor // shards that may have unread events, longest waiting first
 	unsaved map[string]store.Offset
+
+	movedBack map[string]int64 // by a repair, until the sink has followed
 }
 
 type cursor struct {
-	store.Offset // Head is from the last scan
+	store.Offset                 // Head is from the last scan
+	time         store.EventTime // of the event at Position; zero until known
 	queued       bool
 	limit        int // if positive, the shard has failed and is read alone, this many events at a time
 	backoff      time.Duration
@@ -29,7 +32,7 @@ type read struct {
 }
 
 func newProgress() *progress {
-	return &progress{cursors: map[string]*cursor{}, unsaved: map[string]store.Offset{}}
+	return &progress{cursors: map[string]*cursor{}, unsaved: map[string]store.Offset{}, movedBack: map[string]int64{}}
 }
 
 func nextBackoff(d time.Duration) time.Duration {
@@ -53,8 +56,8 @@ func (p *progress) observe(stored store.Offset, sink map[string]int64) {
 		c = &cursor{Offset: stored}
 		p.cursors[c.Shard] = c
 	}
-	if c.Head = stored.Head; sink != nil {
-		c.Position = sink[c.Shard]
+	if c.Head = stored.Head; sink != nil && sink[c.Shard] != c.Position {
+		c.Position, c.time = sink[c.Shard], 0
 	}
 	if c.Offset != stored {
 		p.unsaved[c.Shard] = c.Offset
@@ -62,6 +65,18 @@ func (p *progress) observe(stored store.Offset, sink map[string]int64) {
 	if c.Position < c.Head || c.Failure != "" {
 		p.wake(c.Shard)
 	}
+}
+
+func (p *progress) offsets() (all []store.Offset) {
+	for _, c := range p.cursors {
+		all = append(all, c.Offset)
+	}
+	return all
+}
+
+func (p *progress) moveBack(c *cursor, position int64) {
+	c.Position, c.time = position, 0
+	p.unsaved[c.Shard], p.movedBack[c.Shard] = c.Offset, position
 }
 
 // next returns the healthy shards or one failed shard, whichever has waited longer.
@@ -122,9 +137,17 @@ func (r read) reached(pages [][]store.ShardEvent) (changed []store.Offset) {
 func (p *progress) handled(r read, pages [][]store.ShardEvent) {
 	for _, o := range r.reached(pages) {
 		c := p.cursors[o.Shard]
+		if o.Position != c.Position {
+			c.time = store.EventDeleted // unless it is in a page
+		}
 		c.Offset, c.backoff, p.unsaved[o.Shard] = o, 0, o
 		if c.limit *= 2; c.limit >= store.MaxPage {
 			c.limit = 0
+		}
+	}
+	for i, page := range pages {
+		if c, n := p.cursors[r.after[i].Shard], len(page); n > 0 && page[n-1].Position == c.Position {
+			c.time = store.EventTime(page[n-1].Time.UnixMicro())
 		}
 	}
 	complete := r.complete(pages)

@@ -155,7 +155,7 @@ func TestPER09(t *testing.T) {
 	check(s.Claim(ctx, store.Tenure{Shard: a.client.Feed().Ring().Shard("late"), Epoch: store.Epoch{Term: 1}}))
 	unrelated, late := must(db.BeginTx(ctx, nil)), must(db.BeginTx(ctx, nil))
 	must(unrelated.ExecContext(ctx, `INSERT INTO sales VALUES ('open', 1)`))
-	must(late.ExecContext(ctx, `WITH s AS (UPDATE troupe.shards SET position = 1 WHERE shard = 'late' RETURNING id)
+	must(late.ExecContext(ctx, `WITH s AS (SELECT id FROM troupe.shards WHERE shard = 'late' FOR UPDATE)
 		INSERT INTO troupe.journal_events SELECT cluster, type, 'late', 1, s.id, 1, written, checksum, name, data FROM troupe.journal_events, s`))
 	var writers sync.WaitGroup
 	for i := range 100 {

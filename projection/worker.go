@@ -1,7 +1,9 @@
 package projection
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -159,7 +161,12 @@ func (w *worker) claim(ctx context.Context) (Status, error) {
 	if err := w.owner.Check(w.of.node.Store().Claim(ctx, w.owner.Owned())); err != nil {
 		return Status{}, err
 	}
-	return w.of.Status(ctx)
+	s, err := w.of.Status(ctx)
+	if errors.Is(err, ErrNotFound) { // the database was restored to a time before Join
+		registered := store.Projection{ProjectionID: w.of.id, Type: w.of.feed.Ring().Type, Workers: w.of.config.Workers}
+		err = cmp.Or(w.of.db.RegisterProjection(ctx, registered), err)
+	}
+	return s, err
 }
 
 func (w *worker) load(ctx context.Context) error {
@@ -186,13 +193,22 @@ func (w *worker) load(ctx context.Context) error {
 }
 
 func (w *worker) open(ctx context.Context) error {
+	if err := w.repair(ctx); err != nil {
+		return err
+	}
 	opening, cancel := context.WithTimeout(ctx, w.of.config.Timeout)
 	defer cancel()
 	positions, err := w.sink.open(opening, w.status.Generation, w.owner.Owned().Epoch)
+	if err == nil {
+		err = w.lowerSink(opening, positions)
+	}
 	if err != nil {
 		return fmt.Errorf("open the read model: %w", err)
 	}
-	return w.scan(ctx, positions)
+	if err := w.scan(ctx, positions); err != nil {
+		return err
+	}
+	return w.verify(ctx, w.progress.offsets())
 }
 
 // publish stores why the worker's unread shards wait, so that every node can report it.
@@ -241,6 +257,7 @@ func (w *worker) scan(ctx context.Context, positions map[string]int64) error {
 		return err
 	}
 	ahead := maps.Clone(positions)
+	maps.DeleteFunc(ahead, func(_ string, position int64) bool { return position == 0 })
 	for _, o := range offsets {
 		if workerOf(o.Shard, w.of.config.Workers) == w.index && positions[o.Shard] <= o.Head {
 			w.progress.observe(o, positions)
@@ -265,6 +282,9 @@ func (w *worker) project(ctx context.Context) error {
 	reading, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	pages, err := w.of.db.ReadEvents(reading, w.of.feed.Ring(), r.after, r.limit)
+	if err == nil {
+		err = w.verifyRead(ctx, r, pages)
+	}
 	if err != nil {
 		return err
 	}
@@ -306,7 +326,11 @@ func (w *worker) checkpoint(ctx context.Context) error {
 	if len(w.progress.unsaved) == 0 {
 		return nil
 	}
-	err := w.save(ctx, slices.Collect(maps.Values(w.progress.unsaved)))
+	offsets := slices.Collect(maps.Values(w.progress.unsaved))
+	err := w.verify(ctx, offsets)
+	if err == nil {
+		err = w.save(ctx, offsets)
+	}
 	if err == nil {
 		clear(w.progress.unsaved)
 	}

@@ -42,6 +42,9 @@ type Batch struct {
 	Writer string
 	Number int64
 	Writes []Write
+	// Timeout, if positive, asks the store to give up after this time, and sooner if it waits for
+	// a lock. The error is then [ErrUnknown].
+	Timeout time.Duration
 }
 
 // WriterTTL is how long a batch can be repeated.
@@ -62,6 +65,18 @@ type Write struct {
 // Empty reports whether w stores nothing.
 func (w *Write) Empty() bool {
 	return w.Snapshot == nil && len(w.Events)+len(w.Results) == 0 && w.Mail.Empty()
+}
+
+// Head returns the entity's highest sequence number after w.
+func (w *Write) Head() int64 {
+	head := w.After
+	if n := len(w.Events); n > 0 {
+		head = w.Events[n-1].Seq
+	}
+	if w.Snapshot != nil {
+		head = max(head, w.Snapshot.Seq)
+	}
+	return head
 }
 
 // A Record is an encoded event or state.
@@ -130,16 +145,21 @@ func (r Refusals) Unwrap() (errs []error) {
 }
 
 // Admit checks w against the stored epoch and sequence number. It returns a [StaleEpochError], an
-// [ErrConflict], or [ErrBadArgument] for a tenure that was never claimed.
+// [ErrConflict], or [ErrBadArgument] for a tenure that was never claimed. If the store is behind
+// the writer, the error is also [ErrRewound].
 func (w *Write) Admit(claimed Epoch, head int64) error {
 	switch t := w.Tenure; {
 	case t.Epoch.Compare(claimed) < 0:
 		return &StaleEpochError{Shard: t.Shard, Epoch: t.Epoch, Highest: claimed}
 	case t.Epoch != claimed:
-		return fmt.Errorf("%w: epoch %v of shard %v was not claimed", ErrBadArgument, t.Epoch, t.Shard)
+		return rewound{fmt.Errorf("%w: epoch %v of shard %v was not claimed", ErrBadArgument, t.Epoch, t.Shard)}
 	case w.After != head:
-		return fmt.Errorf("%w: %s %.80q is at sequence number %d, not %d, under epoch %v",
+		err := fmt.Errorf("%w: %s %.80q is at sequence number %d, not %d, under epoch %v",
 			ErrConflict, t.Shard.Type, w.Entity, head, w.After, claimed)
+		if w.After > head {
+			return rewound{err}
+		}
+		return err
 	}
 	return nil
 }

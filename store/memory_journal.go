@@ -110,6 +110,27 @@ func (m *Memory) Commit(ctx context.Context, b Batch) error {
 	return nil
 }
 
+// Abandon implements [Splitter].
+func (m *Memory) Abandon(ctx context.Context, b Batch) (applied bool, err error) {
+	if err := cmp.Or(b.Check(), ended(ctx)); err != nil {
+		return false, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	last := m.journal.writers[b.Writer]
+	if last < b.Number {
+		m.journal.writers[b.Writer] = b.Number + 1
+	}
+	return last == b.Number, nil
+}
+
+// LastBatch implements [Witness].
+func (m *Memory) LastBatch(ctx context.Context, writer string) (int64, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.journal.writers[writer], ended(ctx)
+}
+
 // Load implements [Journal].
 func (m *Memory) Load(ctx context.Context, r Ring, queries []Query) ([]History, error) {
 	if err := cmp.Or(CheckLoad(r, queries), ended(ctx)); err != nil {

@@ -172,6 +172,22 @@ func (m *Memory) ReadEvents(ctx context.Context, r Ring, after []Offset, limit i
 	return pages, ended(ctx)
 }
 
+// EventTimes implements [Witness].
+func (m *Memory) EventTimes(ctx context.Context, r Ring, at []Offset) ([]EventTime, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	times := make([]EventTime, len(at))
+	for i, o := range at {
+		log := m.journal.logs[r.Shard(o.Shard)]
+		if e := log.after(o.Position-1, 1); len(e) > 0 && e[0].Position == o.Position {
+			times[i] = EventTime(e[0].Time.UnixMicro())
+		} else if o.Position <= log.position {
+			times[i] = EventDeleted
+		}
+	}
+	return times, ended(ctx)
+}
+
 // ReleaseEvents implements [Projections].
 func (m *Memory) ReleaseEvents(ctx context.Context, r Ring, limit int) (n int, err error) {
 	m.mu.Lock()

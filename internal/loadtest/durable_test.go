@@ -32,6 +32,9 @@ func (l *ledger) apply(event any) {
 	l.Seen[e.Sender] = append(l.Seen[e.Sender], e.N)
 }
 
+// poisoned is an entity whose writes the store rejects or never finishes, throughout a run.
+var poisoned = entityIn(0, 1)
+
 // flakyJournal has slow commits, of which some lose their request or their answer.
 type flakyJournal struct {
 	*store.Memory
@@ -40,6 +43,12 @@ type flakyJournal struct {
 
 func (j *flakyJournal) Commit(ctx context.Context, b store.Batch) (err error) {
 	n := j.commits.Add(1)
+	if slices.ContainsFunc(b.Writes, func(w store.Write) bool { return w.Entity == poisoned }) {
+		if n%2 == 0 {
+			<-ctx.Done()
+		}
+		return store.ErrUnknown
+	}
 	time.Sleep(time.Duration(n%7) * 10 * time.Millisecond)
 	if n%11 != 0 {
 		err = j.Memory.Commit(ctx, b)
@@ -68,6 +77,10 @@ func TestRandomDurableWorkload(t *testing.T) {
 				var checks []func()
 				for sender := range len(ledger{}.Seen) {
 					checks = append(checks, r.startDurableSender(sender))
+				}
+				if seed%3 == 0 {
+					time.Sleep(r.upTo(time.Second))
+					_ = r.record.Send(t.Context(), r.client(r.Node(0)), poisoned, entry{})
 				}
 				time.Sleep(r.upTo(2 * time.Second))
 				r.disturb(5 * time.Millisecond)

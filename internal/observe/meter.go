@@ -17,7 +17,8 @@ type Node struct {
 	StoreErrors atomic.Uint64
 	Reporters   Reporters
 	Unknown     UnknownFields
-	meters      sync.Map // type name to *Meter
+	Journal
+	meters sync.Map // type name to *Meter
 }
 
 type nodeKey struct{}

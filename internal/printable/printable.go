@@ -33,3 +33,14 @@ func Quote(id string) string {
 	}
 	return fmt.Sprintf("%q... (%d bytes)", id[:n], len(id))
 }
+
+// Text returns the first 500 characters of a message, such as a database's error, with a space for
+// each one that is not printable.
+func Text(message string) string {
+	return strings.Map(func(r rune) rune {
+		if !strconv.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, fmt.Sprintf("%.500s", message))
+}

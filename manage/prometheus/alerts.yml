@@ -14,6 +14,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Database requests are failing. `troupe why` has the error.
+      - alert: TroupeCommitBlocked
+        expr: troupe_blocked_commit_seconds > 30
+        labels: {severity: warning}
+        annotations:
+          summary: 'The database does not write {{ $labels.type }} {{ $labels.entity }}: {{ $labels.error }}'
+      - alert: TroupeDatabaseRewound
+        expr: max by (job) (troupe_waits{kind="database rewound"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The database has lost acknowledged commits. See `troupe why`.
+      - alert: TroupeOldTransaction
+        expr: max by (job) (troupe_database_oldest_transaction_seconds) > 900
+        labels: {severity: warning}
+        annotations:
+          summary: A transaction has held back vacuum for 15 minutes. `troupe why` names it.
       - alert: TroupeMemberUnreachable
         expr: max by (job) (max_over_time(troupe_members_unreachable[5m])) > 0 or sum by (job) (increase(troupe_members_downed_total[5m])) > 0
         labels: {severity: warning}
@@ -36,7 +51,7 @@ groups:
         annotations:
           summary: Projection {{ $labels.projection }} is over a minute behind. See `troupe projections`.
       - alert: TroupeNodeWaiting
-        expr: troupe_waits{kind!~"handler|store|inbox|dead letters|projection|replication"} > 0
+        expr: troupe_waits{kind!~"handler|store|commit|database rewound|old transaction|inbox|dead letters|projection|replication"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:

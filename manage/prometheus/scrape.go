@@ -8,6 +8,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/replica"
@@ -63,6 +64,7 @@ func (s scrape) types() {
 
 func (s scrape) durable() {
 	emit(s, "store_errors_total", observe.Of(s.node).StoreErrors.Load())
+	s.journal(&observe.Of(s.node).Journal)
 	for _, b := range deliver.Backlogs(s.node) {
 		age := 0.0
 		if b.Pending > 0 {
@@ -80,6 +82,19 @@ func (s scrape) durable() {
 		emit(s, "projection_running", running, p.Name)
 		emit(s, "projection_lag_seconds", p.Lag.Seconds(), p.Name)
 		emit(s, "projection_unread_events", p.Head-p.Position, p.Name)
+	}
+}
+
+func (s scrape) journal(j *observe.Journal) {
+	emit(s, "database_rewinds_total", j.Rewinds())
+	emit(s, "database_oldest_transaction_seconds", j.OldestTransaction().Seconds())
+	blocked, _ := j.Blocked()
+	seen := map[[2]string]bool{} // a registry refuses a repeated series
+	for _, b := range blocked {
+		if key := [2]string{b.Type, printable.ID(b.Entity)}; !seen[key] {
+			seen[key] = true
+			emit(s, "blocked_commit_seconds", time.Since(b.Since).Seconds(), key[0], key[1], b.Cause())
+		}
 	}
 }
 

@@ -31,7 +31,7 @@ func (j *journal) Commit(ctx context.Context, b store.Batch) error {
 	}
 	refused := store.Refusals{}
 	for i, err := range each(len(b.Writes), func(i int) error {
-		return j.stream(b.Ring(), b.Writes[i].Entity).commit(ctx, b.Writer, &b.Writes[i])
+		return j.stream(b.Ring(), b.Writes[i].Entity).commit(ctx, writerGroup(b.Writer), &b.Writes[i])
 	}) {
 		if store.Refused(err) {
 			refused[i] = err

@@ -20,7 +20,9 @@ func (c *column) text(s string) {
 	*c = b
 }
 
-func (c *column) literal() string { return "{" + string((*c)[min(1, len(*c)):]) + "}" }
+func (c column) appendLiteral(b []byte) []byte {
+	return append(appendEscaped(append(b, `E'{`...), c[min(1, len(c)):]), `}'`...)
+}
 
 // blobs are the columns that locate byte strings in a shared payload.
 type blobs struct{ at, size column }
@@ -33,3 +35,12 @@ func (b *blobs) add(payload *[]byte, data []byte) {
 
 // An argumentList is written as its elements, separated by commas.
 type argumentList []any
+
+// A functionCall is written as a call with these arguments. The name must be trusted text.
+type functionCall struct {
+	name string
+	args argumentList
+}
+
+// A boolean is written as true or false.
+type boolean bool

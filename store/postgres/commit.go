@@ -2,9 +2,26 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/troupe-go/troupe/store"
+)
+
+var (
+	_ store.Splitter = (*Store)(nil)
+	_ store.Witness  = (*Store)(nil)
+)
+
+const (
+	codeOutdated = "TR005" // see migration 8
+	codeUnique   = "23505"
+
+	maxAttempts = 5 // each further one needs another concurrent claim or write
+	maxLockWait = 500 * time.Millisecond
 )
 
 // Commit implements [store.Journal].
@@ -12,124 +29,71 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
-	q := script{sql: make([]byte, 0, 1024+400*len(b.Writes))} // enough for small events
-	q.add(`SELECT CASE WHEN journal_commit($1) THEN $2 END`, commitArguments(b), mailCall(b))
-	err := s.data.run(ctx, &q)
-	if err == nil {
-		return nil
+	w := s.writers.take(b.Writer, b.Ring())
+	defer s.writers.put(b.Writer, w)
+	if w.last >= b.Number {
+		w.last = 0 // the database decides whether this is a repetition
+		w.forget()
 	}
-	if refused := refusals(b, err); len(refused) > 0 {
-		return refused
+	err, resultsMayExist := errOutdated, false
+	for n := 0; n < maxAttempts && errors.Is(err, errOutdated); n++ {
+		a := newAttempt(w, &b, resultsMayExist)
+		var outcome string
+		q := s.limited(b.Timeout)
+		a.addTo(q).into(&outcome)
+		if err = s.data.run(ctx, q); err == nil {
+			err = a.conclude(outcome)
+		} else if refused := mailRefusals(err); len(refused) > 0 {
+			return refused
+		} else if e, ok := errors.AsType[*pgconn.PgError](err); ok && (e.Code == codeOutdated || e.Code == codeUnique && !resultsMayExist) {
+			w.forget()
+			err, resultsMayExist = fmt.Errorf("%w: %w", errOutdated, err), true
+		}
 	}
-	if refused := mailRefusals(err); len(refused) > 0 {
-		return refused
+	if err == nil || store.Refused(err) {
+		return err
 	}
 	return unknown("commit to", b.Ring().String(), err)
 }
 
-// refusals decodes the exception with which journal_commit rolls a batch back.
-func refusals(b store.Batch, err error) store.Refusals {
-	refused := store.Refusals{}
-	for _, item := range raised(err, "TR001") {
-		var i, tenure int
-		var head int64
-		var claimed store.Epoch
-		if _, err := fmt.Sscan(item, &i, &head, &tenure, &claimed.Term, &claimed.N); err != nil || i < 0 || i >= len(b.Writes) {
-			return nil
-		}
-		if err := b.Writes[i].Admit(claimed, head); err != nil {
-			refused[i] = err
-		}
+// limited starts a script that gives up after timeout, if that is positive.
+func (s *Store) limited(timeout time.Duration) *script {
+	q := new(script)
+	if timeout > 0 {
+		q.add(`SET LOCAL lock_timeout = $1`, milliseconds(min(timeout/4, maxLockWait)))
+		q.add(`SET LOCAL statement_timeout = $1`, milliseconds(min(timeout, s.timeout)))
 	}
-	return refused
+	return q
 }
 
-type recordColumns struct {
-	entity, seq, name, sum column
-	blobs
-}
+func milliseconds(d time.Duration) string { return fmt.Sprint(max(d.Milliseconds(), 1)) }
 
-func (c *recordColumns) record(payload *[]byte, entity string, r store.Record) {
-	c.entity.text(entity)
-	c.seq.int(r.Seq)
-	c.name.text(r.Name)
-	c.sum.int(int64(r.Checksum))
-	c.add(payload, r.Data)
-}
-
-func (c *recordColumns) arguments() argumentList {
-	return argumentList{c.entity, c.seq, c.name, c.sum, c.at, c.size}
-}
-
-// tenureColumns lists the distinct tenures of a batch, and counts the events of each.
-type tenureColumns struct {
-	shard, term, n column
-	index          map[store.Tenure]int64
-	events         []int64
-}
-
-// add returns the index of t, counted from 1.
-func (c *tenureColumns) add(t store.Tenure) int64 {
-	i, ok := c.index[t]
-	if !ok {
-		c.shard.text(t.Shard.ID)
-		c.term.int(int64(t.Epoch.Term))
-		c.n.int(int64(t.Epoch.N))
-		c.events = append(c.events, 0)
-		i = int64(len(c.events))
-		c.index[t] = i
+// Abandon implements [store.Splitter].
+func (s *Store) Abandon(ctx context.Context, b store.Batch) (applied bool, err error) {
+	if err := b.Check(); err != nil {
+		return false, err
 	}
-	return i
+	w := s.writers.take(b.Writer, b.Ring())
+	defer s.writers.put(b.Writer, w)
+	var last int64
+	q := indexed()
+	q.add(`SELECT journal_last($1)`, b.Writer).into(&last)
+	q.add(`UPDATE journal_batches SET batch = $2 + 1, written = now()
+WHERE writer = $1 AND batch = (SELECT batch FROM journal_batches WHERE writer = $1 ORDER BY batch DESC LIMIT 1) AND batch < $2`, b.Writer, b.Number)
+	if err := s.query(ctx, "abandon a commit to", b.Ring().String(), q); err != nil {
+		return false, err
+	}
+	err = w.observe(last)
+	if last < b.Number {
+		w.last = b.Number + 1
+	}
+	return last == b.Number, err
 }
 
-func (c *tenureColumns) arguments() argumentList {
-	var events column
-	for _, n := range c.events {
-		events.int(n)
-	}
-	return argumentList{c.shard, c.term, c.n, events}
-}
-
-func commitArguments(b store.Batch) argumentList {
-	var (
-		payload                            []byte
-		tenures                            = tenureColumns{index: make(map[store.Tenure]int64, len(b.Writes))}
-		entity, tenure, after              column
-		events, snapshots                  recordColumns
-		eventTenure, offset, origin, prune column
-		resultEntity, key, ttl             column
-		results                            blobs
-	)
-	payload = make([]byte, 0, 128*len(b.Writes))
-	for _, w := range b.Writes {
-		t := tenures.add(w.Tenure)
-		entity.text(w.Entity)
-		tenure.int(t)
-		after.int(w.After)
-		for _, e := range w.Events {
-			tenures.events[t-1]++
-			events.record(&payload, w.Entity, e)
-			eventTenure.int(t)
-			offset.int(tenures.events[t-1])
-		}
-		if w.Snapshot != nil {
-			snapshots.record(&payload, w.Entity, w.Snapshot.Record)
-			origin.int(w.Snapshot.Origin)
-			prune.int(w.Prune)
-		}
-		for _, r := range w.Results {
-			resultEntity.text(w.Entity)
-			key.text(r.Key)
-			ttl.int(r.TTL.Milliseconds())
-			results.add(&payload, r.Data)
-		}
-	}
-	return argumentList{
-		b.Ring().Cluster, b.Ring().Type, b.Writer, b.Number, payload,
-		tenures.arguments(),
-		entity, tenure, after,
-		events.arguments(), eventTenure, offset,
-		snapshots.arguments(), origin, prune,
-		resultEntity, key, ttl, results.at, results.size,
-	}
+// LastBatch implements [store.Witness].
+func (s *Store) LastBatch(ctx context.Context, writer string) (last int64, err error) {
+	q := indexed()
+	q.add(`SELECT batch FROM journal_batches WHERE writer = $1 ORDER BY batch DESC LIMIT 1`, writer).into(&last)
+	err = s.query(ctx, "read the last batch of", writer, q)
+	return last, err
 }

@@ -27,6 +27,9 @@ func Migrate(ctx context.Context, c Config) error {
 	if err == nil && version < len(steps()) {
 		err = m.apply(ctx)
 	}
+	if err == nil {
+		err = m.buildIndexes(ctx, indexesOf(steps()))
+	}
 	if err != nil {
 		return fmt.Errorf("migrate schema %q in PostgreSQL: %w", s.schema, err)
 	}
@@ -83,13 +86,16 @@ func (m migrator) prepare(ctx context.Context, migrate bool) error {
 		err = m.checkMisplaced(ctx)
 	}
 	switch {
-	case err != nil || version >= latest:
+	case err != nil || version >= latest && !migrate:
 		return err
 	case !migrate:
 		return fmt.Errorf("%w (version %d, need %d)", ErrNotMigrated, version, latest)
-	default:
-		return m.apply(ctx)
+	case version < latest:
+		if err := m.apply(ctx); err != nil {
+			return err
+		}
 	}
+	return m.buildIndexes(ctx, indexesOf(steps()))
 }
 
 // checkMisplaced recognizes what an earlier release left behind a pooler that ignored its

@@ -63,8 +63,10 @@ type Store struct {
 	control  pool // leases, membership and shard locks, which must not queue behind writes
 	borrowed bool // data belongs to the application
 	schema   string
+	timeout  time.Duration
 	puts     *puts.Group
 	hints    inboxHints
+	writers  writerStates
 }
 
 var _ store.Store = (*Store)(nil)
@@ -89,7 +91,7 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{schema: cmp.Or(c.Schema, "troupe"), borrowed: c.Pool != nil}
+	s := &Store{schema: cmp.Or(c.Schema, "troupe"), borrowed: c.Pool != nil, timeout: cmp.Or(c.Timeout, defaultTimeout)}
 	s.puts = puts.New(2*cmp.Or(c.Timeout, defaultTimeout), s.putMany)
 	start := preamble(s.schema, cmp.Or(c.Timeout, defaultTimeout))
 	s.data, s.control = pool{c.Pool, start}, pool{nil, start}

@@ -70,9 +70,14 @@ WITH p AS (
 
 // offsetsOfP selects the progress of projection p in each shard.
 const offsetsOfP = `LATERAL (
-	SELECT s.id, s.shard, s.position AS head, coalesce(o.position, 0) AS position, coalesce(o.failure, '') AS failure
-	FROM shards s LEFT JOIN LATERAL (SELECT * FROM projection_offsets WHERE projection = p.id AND shard = s.id LIMIT 1) o ON true
-	WHERE s.cluster = p.cluster AND s.type = p.type AND s.position > 0) o`
+	SELECT s.id, s.shard, s.head, coalesce(o.position, 0) AS position, coalesce(o.failure, '') AS failure
+	FROM (SELECT id, shard, ` + headOfS + ` AS head FROM shards s WHERE cluster = p.cluster AND type = p.type OFFSET 0) s
+	LEFT JOIN LATERAL (SELECT * FROM projection_offsets WHERE projection = p.id AND shard = s.id LIMIT 1) o ON true
+	WHERE s.head > 0) o`
+
+// headOfS is the last position of shard s. It equals s.position, which costs a function call.
+const headOfS = `coalesce((SELECT position FROM journal_events WHERE shard = s.id AND position > s.position_floor
+	ORDER BY position DESC LIMIT 1), s.position_floor)`
 
 // Offsets implements [store.Projections].
 func (s *Store) Offsets(ctx context.Context, id store.ProjectionID) (all []store.Offset, err error) {
@@ -135,6 +140,29 @@ SELECT i, seq, checksum, name, data, entity, position, (date_part('epoch', writt
 		return row.err
 	}
 	return pages, s.query(ctx, "read events of", r.String(), q)
+}
+
+// EventTimes implements [store.Witness].
+func (s *Store) EventTimes(ctx context.Context, r store.Ring, at []store.Offset) ([]store.EventTime, error) {
+	const there = ` WHERE shard = s.id AND position = q.position LIMIT 1`
+	var shard, position column
+	for _, o := range at {
+		shard.text(o.Shard)
+		position.int(o.Position)
+	}
+	times, q := make([]store.EventTime, len(at)), indexed()
+	q.add(`
+SELECT q.i, CASE WHEN e.written IS NOT NULL THEN (date_part('epoch', e.written) * 1000000)::bigint
+	WHEN q.position <= `+headOfS+` THEN $5 ELSE 0 END
+FROM unnest($3::text[], $4::bigint[]) WITH ORDINALITY q(shard, position, i),
+LATERAL (SELECT id, position_floor FROM shards WHERE cluster = $1 AND type = $2 AND shard = q.shard LIMIT 1) s,
+LATERAL (SELECT coalesce((SELECT written FROM journal_events`+there+`), (SELECT written FROM journal_retained`+there+`)) AS written OFFSET 0) e`,
+		r.Cluster, r.Type, shard, position, int64(store.EventDeleted)).raw = func(values [][]byte) error {
+		row := textRow{values: values}
+		times[row.int(0)-1] = store.EventTime(row.int(1))
+		return row.err
+	}
+	return times, s.query(ctx, "read event times of", r.String(), q)
 }
 
 // ReleaseEvents implements [store.Projections].

@@ -3,6 +3,7 @@ package postgres
 import (
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -54,6 +55,9 @@ func (s *script) add(sql string, args ...any) *result {
 	return r
 }
 
+// reserve makes room for n more bytes.
+func (s *script) reserve(n int) { s.sql = slices.Grow(s.sql, n) }
+
 func appendLiteral(b []byte, value any) []byte {
 	switch v := value.(type) {
 	case string:
@@ -69,7 +73,11 @@ func appendLiteral(b []byte, value any) []byte {
 	case script: // a fragment of a statement
 		return append(b, v.sql[:len(v.sql)-len(";\n")]...)
 	case column:
-		return appendString(b, v.literal())
+		return v.appendLiteral(b)
+	case boolean:
+		return strconv.AppendBool(b, bool(v))
+	case functionCall:
+		return append(appendLiteral(append(append(b, v.name...), '('), v.args), ')')
 	case argumentList:
 		for _, arg := range v {
 			b = append(appendLiteral(b, arg), ',')
@@ -87,15 +95,18 @@ func appendLiteral(b []byte, value any) []byte {
 // appendString escapes quotes, backslashes and all bytes outside printable ASCII by number, so
 // neither standard_conforming_strings nor client_encoding affects where the literal ends.
 func appendString(b []byte, s string) []byte {
-	b = append(b, `E'`...)
-	for _, c := range []byte(s) {
+	return append(appendEscaped(append(b, `E'`...), []byte(s)), '\'')
+}
+
+func appendEscaped(b, s []byte) []byte {
+	for _, c := range s {
 		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
 			b = hex.AppendEncode(append(b, `\x`...), []byte{c})
 		} else {
 			b = append(b, c)
 		}
 	}
-	return append(b, '\'')
+	return b
 }
 
 func appendArray[T any](b []byte, values []T, element string) []byte {

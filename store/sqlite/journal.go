@@ -7,7 +7,11 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-var _ store.Journal = (*Store)(nil)
+var (
+	_ store.Journal  = (*Store)(nil)
+	_ store.Splitter = (*Store)(nil)
+	_ store.Witness  = (*Store)(nil)
+)
 
 const ofEntity = ` WHERE cluster = ?1 AND type = ?2 AND entity = ?3`
 
@@ -64,6 +68,30 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 			q.exec(`UPDATE shards SET position = ?2 WHERE id = ?1`, row.id, row.position)
 		}
 	})
+}
+
+func lastBatch(q *session, writer string) (last int64) {
+	q.query(`SELECT batch FROM journal_writers WHERE writer = ?`, []any{writer}, []any{&last}, nil)
+	return last
+}
+
+// Abandon implements [store.Splitter].
+func (s *Store) Abandon(ctx context.Context, b store.Batch) (applied bool, err error) {
+	if err := b.Check(); err != nil {
+		return false, err
+	}
+	err = s.session(ctx, "abandon a commit to", b.Ring(), false, func(q *session) {
+		if applied = lastBatch(q, b.Writer) == b.Number; !applied {
+			repeated(q, b.Writer, b.Number+1, time.Now().UnixMicro())
+		}
+	})
+	return applied, err
+}
+
+// LastBatch implements [store.Witness].
+func (s *Store) LastBatch(ctx context.Context, writer string) (last int64, err error) {
+	err = s.session(ctx, "read the last batch", store.Ring{}, true, func(q *session) { last = lastBatch(q, writer) })
+	return last, err
 }
 
 func apply(q *session, r store.Ring, shard *shardRow, w store.Write, now int64) {

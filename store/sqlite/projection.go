@@ -119,6 +119,19 @@ func (s *Store) ReadEvents(ctx context.Context, r store.Ring, after []store.Offs
 	})
 }
 
+// EventTimes implements [store.Witness].
+func (s *Store) EventTimes(ctx context.Context, r store.Ring, at []store.Offset) ([]store.EventTime, error) {
+	const there = ` WHERE shard = s.id AND position = ?4`
+	times := make([]store.EventTime, len(at))
+	return times, s.session(ctx, "read event times of", r, true, func(q *session) {
+		for i, o := range at {
+			q.query(`SELECT coalesce((SELECT written FROM journal_events`+there+`), (SELECT written FROM journal_retained`+there+`), ?5)
+				FROM shards s WHERE cluster = ?1 AND type = ?2 AND shard = ?3 AND s.position >= ?4`,
+				[]any{r.Cluster, r.Type, o.Shard, o.Position, int64(store.EventDeleted)}, []any{&times[i]}, nil)
+		}
+	})
+}
+
 // ReleaseEvents implements [store.Projections].
 func (s *Store) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (n int, err error) {
 	err = s.session(ctx, "release events of", r, false, func(q *session) {

@@ -24,6 +24,17 @@ func (f *Faulty) Commit(ctx context.Context, b store.Batch) error {
 	return err
 }
 
+// Abandon implements [store.Splitter]. If the underlying journal is none, it repeats the batch.
+func (f *Faulty) Abandon(ctx context.Context, b store.Batch) (applied bool, err error) {
+	return journal(ctx, f, func(ctx context.Context, j store.Journal) (bool, error) {
+		if s, ok := j.(store.Splitter); ok {
+			return s.Abandon(ctx, b)
+		}
+		err := j.Commit(ctx, b)
+		return err == nil, err
+	})
+}
+
 // Load implements [store.Journal].
 func (f *Faulty) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
 	return journal(ctx, f, func(ctx context.Context, j store.Journal) ([]store.History, error) {

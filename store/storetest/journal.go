@@ -23,6 +23,7 @@ func ofJournal() []test {
 		{"JournalPER01TwoWriters", onJournal(testTwoWriters)},
 		{"JournalRefusals", onJournal(testRefusals)},
 		{"JournalRepeatedBatch", onJournal(testRepeatedBatch)},
+		{"JournalAbandon", onJournal(testAbandon)},
 		{"JournalPER07DistinctIDs", onJournal(testDistinctIDs)},
 		{"JournalPages", onJournal(testJournalPages)},
 		{"JournalResults", onJournal(testResults)},
@@ -167,6 +168,30 @@ func testRepeatedBatch(t *testing.T, j *journalTest) {
 	j.equal(j.commit(j.write("a", 1, 1)), nil)
 	j.equal(j.Commit(wait(t), b), nil)
 	j.wantEvents(0, "1:a1 2:a2")
+}
+
+// testAbandon sends the writes of a failed batch through another writer, and then delivers the
+// batch late.
+func testAbandon(t *testing.T, j *journalTest) {
+	s, ok := j.Journal.(store.Splitter)
+	if !ok {
+		t.Skip("the store cannot split batches")
+	}
+	b := store.Batch{Writer: "w/1", Number: 1, Writes: []store.Write{j.write("a", 0, 1), j.write("b", 0, 1)}}
+	for range 2 {
+		applied, err := s.Abandon(wait(t), b)
+		j.equal([]any{applied, err}, []any{false, nil})
+	}
+	j.equal(j.commit(b.Writes[1]), nil)
+	j.equal(j.commit(b.Writes[0]), nil)
+	j.equal(j.Commit(wait(t), b), nil)
+	b.Number, b.Writes = 3, []store.Write{j.write("a", 1, 1)}
+	j.equal(j.Commit(wait(t), b), nil)
+	applied, err := s.Abandon(wait(t), b)
+	if j.equal(err, nil); !applied {
+		j.equal(j.commit(b.Writes...), nil)
+	}
+	j.wantEvents(0, "1:b1 2:a1 3:a2")
 }
 
 func testDistinctIDs(_ *testing.T, j *journalTest) {

@@ -1,0 +1,251 @@
+package persist
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/batch"
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	sharedWriters = 2
+	maxAlone      = 8                     // more slow writes than this suggest a slow database, and share a batch
+	releaseWithin = 20 * time.Millisecond // before a batch's callbacks get a goroutine each
+	forgetSuspect = 10 * time.Minute
+)
+
+var (
+	// errWithdrawn means that the entity stopped before its write was sent.
+	errWithdrawn = errors.New("persist: stopped before the commit")
+	errOrphaned  = fmt.Errorf("%w: the entity stopped during a commit", store.ErrUnknown)
+)
+
+// A commit is a write on its way to the store. An entity has one at a time, which bounds the queues.
+type commit struct {
+	write      store.Write
+	bytes      int
+	large      bool   // expected to be slow
+	generation uint32 // see rewinds
+	waiter     waiter
+
+	// The writer that has taken the commit owns these.
+	err     error     // the outcome
+	failed  bool      // err is no outcome: the write must be sent again
+	triedAt time.Time // when the last attempt failed
+	backoff time.Duration
+
+	// The committer's mutex guards these.
+	since    time.Time
+	cause    error // the last failure of this entity's writes, while they are isolated
+	sent     bool
+	orphaned bool // the entity has stopped waiting
+}
+
+// A waiter receives the outcome of a commit.
+type waiter interface {
+	// stopped reports whether the entity is stopping. It is polled while a commit is overdue.
+	stopped() bool
+	// ended is called once. It delays other entities by releaseWithin at most.
+	ended(err error)
+}
+
+// A committer routes the writes of one type. Most go to a shared writer. A write that fails there
+// moves to the slow writer, and if it fails again, to the one that retries. Its entity keeps using
+// the slow writer until one of its commits is quick.
+type committer struct {
+	shared         [sharedWriters]*writer
+	slow, retrying *writer
+	patience       atomic.Int64 // the timeout of a shared batch
+
+	mu       sync.Mutex
+	suspects map[string]suspect
+	orphans  map[string]int // by entity: commits in flight that nobody waits for
+	watching bool
+}
+
+// A suspect is an entity whose writes stay away from the shared writers.
+type suspect struct {
+	cause error
+	at    time.Time
+}
+
+func newCommitter(b *backend) *committer {
+	c, group := &committer{suspects: map[string]suspect{}, orphans: map[string]int{}}, rand.Text()
+	c.patience.Store(int64(minPatience))
+	for i := range c.shared {
+		c.shared[i] = newWriter(b, c, fmt.Sprint(group, "/", i))
+	}
+	c.slow, c.retrying = newWriter(b, c, group+"/slow"), newWriter(b, c, group+"/retrying")
+	return c
+}
+
+func (c *committer) writers() []*writer { return append([]*writer{c.retrying, c.slow}, c.shared[:]...) }
+
+// submit queues a commit without waiting.
+func (c *committer) submit(one *commit) {
+	sum := 0
+	for _, b := range []byte(one.write.Tenure.Shard.ID) {
+		sum += int(b)
+	}
+	w := c.shared[sum%sharedWriters]
+	one.since = time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if one.cause = c.suspects[one.write.Entity].cause; one.cause != nil || one.large {
+		w = c.slow
+	}
+	c.enqueue(w, one)
+	if !c.watching {
+		c.watching = true
+		time.AfterFunc(stopPoll, c.watch)
+	}
+}
+
+func (c *committer) enqueue(w *writer, one *commit) {
+	w.waiting = append(w.waiting, one)
+	if !w.running {
+		w.running = true
+		go c.work(w)
+	}
+}
+
+// work is a writer's loop. It has a goroutine only while there are commits.
+func (c *committer) work(w *writer) {
+	for group := c.take(w); len(group) > 0; group = c.take(w) {
+		began := time.Now()
+		w.commit(group)
+		if !c.release(w, c.route(w, time.Since(began))) {
+			return
+		}
+	}
+}
+
+// take returns a writer's next batch.
+func (c *committer) take(w *writer) []*commit {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	limit := batch.MaxItems
+	if w == c.retrying || w == c.slow && len(w.waiting) <= maxAlone {
+		limit = 1
+	}
+	n := 0
+	for bytes := 0; n < min(limit, len(w.waiting)) && bytes < batch.MaxBytes; n++ {
+		w.waiting[n].sent, bytes = true, bytes+w.waiting[n].bytes
+	}
+	w.flying, w.running = slices.Clone(w.waiting[:n]), n > 0
+	w.waiting = slices.Delete(w.waiting, 0, n)
+	return w.flying
+}
+
+// route moves the failed commits of a writer's batch on, and returns those that have an outcome.
+func (c *committer) route(w *writer, took time.Duration) (ended []*commit) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ended, next := make([]*commit, 0, len(w.flying)), c.retrying
+	if w.isShared() {
+		next = c.slow
+	}
+	for _, one := range w.flying {
+		entity := one.write.Entity
+		switch {
+		case one.failed:
+			one.failed, one.cause = false, one.err
+			c.suspects[entity] = suspect{one.cause, time.Now()}
+			c.enqueue(next, one)
+			continue
+		case one.cause == nil:
+		case took < time.Duration(c.patience.Load())/partOfPatience:
+			delete(c.suspects, entity)
+		default:
+			c.suspects[entity] = suspect{one.cause, time.Now()}
+		}
+		if !one.orphaned {
+			ended = append(ended, one)
+		} else if c.orphans[entity]--; c.orphans[entity] == 0 {
+			delete(c.orphans, entity)
+		}
+	}
+	w.flying, w.failure = nil, nil
+	return ended
+}
+
+// release reports the outcomes on the writer's goroutine, which spares each command its own. If
+// that takes long, other goroutines take over the rest and the writer's loop, and it returns false.
+func (c *committer) release(w *writer, ended []*commit) (stillWriter bool) {
+	var taken atomic.Int64
+	each := func(f func(*commit)) {
+		for i := taken.Add(1); i <= int64(len(ended)); i = taken.Add(1) {
+			f(ended[i-1])
+		}
+	}
+	takeOver := time.AfterFunc(releaseWithin, func() {
+		each(func(one *commit) { go one.waiter.ended(one.err) })
+		c.work(w)
+	})
+	each(func(one *commit) { one.waiter.ended(one.err) })
+	if !takeOver.Stop() {
+		return false
+	}
+	runtime.Gosched() // lets the callers just answered join the next batch
+	return true
+}
+
+// watch frees the entities that stop while their commit is overdue. A write that was never sent is
+// withdrawn; any other stays until its outcome is known.
+func (c *committer) watch() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.watching = false
+	overdue := time.Now().Add(-stopPoll)
+	withdraw := func(one *commit) bool {
+		if one.orphaned {
+			return false
+		}
+		if one.since.After(overdue) || !one.waiter.stopped() {
+			c.watching = true
+			return false
+		}
+		if !one.sent {
+			go one.waiter.ended(errWithdrawn)
+			return true
+		}
+		one.orphaned = true
+		c.orphans[one.write.Entity]++
+		go one.waiter.ended(errOrphaned)
+		return false
+	}
+	for _, w := range c.writers() {
+		w.waiting = slices.DeleteFunc(w.waiting, withdraw)
+		for _, one := range w.flying {
+			withdraw(one)
+		}
+	}
+	if c.watching {
+		time.AfterFunc(stopPoll, c.watch)
+	}
+}
+
+// settled returns an error while a recovery could miss a write of an earlier incarnation.
+func (c *committer) settled(entity string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.orphans[entity] > 0 {
+		return fmt.Errorf("%w: an earlier commit is still in flight", store.ErrUnknown)
+	}
+	return nil
+}
+
+// forgetSuspects drops the entities that have stopped writing.
+func (c *committer) forgetSuspects() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.suspects, func(_ string, s suspect) bool { return time.Since(s.at) > forgetSuspect })
+}

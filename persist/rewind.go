@@ -1,0 +1,71 @@
+package persist
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+const verifyEvery = 3 * time.Second
+
+var errReload = fmt.Errorf("%w: the entity reloads its state", store.ErrRewound)
+
+// rewinds counts how often the database was found to have returned to an earlier state. An entity
+// that was loaded in an earlier generation restarts before its next command.
+type rewinds struct {
+	generation atomic.Uint32
+	claimed    sync.Map // shard ID to its latest reclaim
+}
+
+type reclaim struct {
+	epoch      store.Epoch
+	generation uint32
+}
+
+// rewound starts a new generation, unless that has happened since the evidence was gathered.
+func (b *backend) rewound(generation uint32, evidence error) {
+	if b.rewinds.generation.CompareAndSwap(generation, generation+1) {
+		b.log.Error("the database has lost acknowledged commits; reloading all entities", slog.Any("error", evidence))
+		b.observed.Rewound("entities of type "+b.ring.Type+" reload their state", evidence)
+	}
+}
+
+// claim claims a shard. After a rewind it does so again, because the claim may be lost.
+func (b *backend) claim(ctx context.Context, owner store.Owner, generation uint32) error {
+	if err := owner.Claim(ctx); err != nil || generation == 0 {
+		return err
+	}
+	t := owner.Owned()
+	if done, _ := b.rewinds.claimed.Load(t.Shard.ID); done == (reclaim{t.Epoch, generation}) {
+		return nil
+	}
+	if err := owner.Check(b.node.Store().Claim(ctx, t)); err != nil {
+		return err
+	}
+	b.rewinds.claimed.Store(t.Shard.ID, reclaim{t.Epoch, generation})
+	return nil
+}
+
+// verify notices a rewind while entities are only read.
+func (b *backend) verify(db store.Witness) {
+	for b.sleep(verifyEvery) {
+		for _, w := range b.commits.writers() {
+			want := w.applied.Load()
+			if want == nil || want.generation != b.rewinds.generation.Load() || time.Since(want.at) > store.WriterTTL/2 {
+				continue
+			}
+			_ = b.request(func(ctx context.Context) error { // request counts a failure
+				last, err := db.LastBatch(ctx, want.writer)
+				if err == nil && last < want.number {
+					b.rewound(want.generation, fmt.Errorf("%w: a writer's last batch is %d, not %d", store.ErrRewound, last, want.number))
+				}
+				return err
+			})
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package projection
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/store"
+)
+
+// After a restore or an asynchronous failover, the database gives the positions of lost events to
+// new ones. A worker therefore confirms that the event at each of its offsets is still the one that
+// it handled, after it reads and before it saves.
+
+// confirm takes the stored time at a cursor's position, and reports whether it is the same event.
+func (c *cursor) confirm(stored store.EventTime) bool {
+	if c.time == store.EventUnwritten {
+		c.time = stored
+	}
+	return stored != store.EventUnwritten && (stored == c.time || stored == store.EventDeleted)
+}
+
+func (w *worker) eventTimes(ctx context.Context, at []store.Offset) ([]store.EventTime, error) {
+	db, ok := w.of.db.(store.Witness)
+	if !ok || len(at) == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	return db.EventTimes(ctx, w.of.feed.Ring(), at)
+}
+
+// diverged returns those of the cursors whose last event the database has lost.
+func (w *worker) diverged(ctx context.Context, at []store.Offset) (lost []*cursor, err error) {
+	at = slices.DeleteFunc(slices.Clone(at), func(o store.Offset) bool { return o.Position == 0 })
+	times, err := w.eventTimes(ctx, at)
+	for i := 0; err == nil && i < len(times); i++ {
+		if c := w.progress.cursors[at[i].Shard]; !c.confirm(times[i]) {
+			lost = append(lost, c)
+		}
+	}
+	return lost, err
+}
+
+// verify returns an error, and so causes a reload, if one of the cursors has diverged.
+func (w *worker) verify(ctx context.Context, at []store.Offset) error {
+	lost, err := w.diverged(ctx, at)
+	if len(lost) > 0 {
+		return lost[0].lostError()
+	}
+	return err
+}
+
+func (c *cursor) lostError() error {
+	return fmt.Errorf("%w: it has lost the event at position %d of shard %.80q", store.ErrRewound, c.Position, c.Shard)
+}
+
+// verifyRead also confirms that the positions which a read passes over are those of deleted events.
+func (w *worker) verifyRead(ctx context.Context, r read, pages [][]store.ShardEvent) error {
+	if err := w.verify(ctx, r.after); err != nil {
+		return err
+	}
+	times, err := w.eventTimes(ctx, r.passedOver(pages))
+	if err == nil && slices.ContainsFunc(times, func(t store.EventTime) bool { return t != store.EventDeleted }) {
+		return errors.New("the last position of a shard has changed")
+	}
+	return err
+}
+
+// passedOver returns the offsets that advance beyond the last event read.
+func (r read) passedOver(pages [][]store.ShardEvent) (passed []store.Offset) {
+	for i, o := range r.after[:r.complete(pages)] {
+		if n := len(pages[i]); n > 0 {
+			o.Position = pages[i][n-1].Position
+		}
+		if o.Head > o.Position {
+			passed = append(passed, store.Offset{Shard: o.Shard, Position: o.Head})
+		}
+	}
+	return passed
+}
+
+// repair moves each diverged cursor back to the last event that the database has kept.
+func (w *worker) repair(ctx context.Context) error {
+	for _, c := range w.progress.cursors {
+		c.Head = 0 // the scan that follows reads it again
+	}
+	lost, err := w.diverged(ctx, w.progress.offsets())
+	if len(lost) == 0 {
+		return err
+	}
+	evidence := lost[0].lostError()
+	w.of.node.Log().Error("the database has lost events that a projection has handled; continuing after the last one kept",
+		slog.String("projection", w.of.id.Name), slog.Int("shards", len(lost)), slog.Any("error", evidence))
+	observe.Of(w.of.node).Rewound("projection "+w.of.id.Name+" goes back, and may have applied events that no longer exist", evidence)
+	reading, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	stored, err := w.of.db.Offsets(reading, w.of.id)
+	if err != nil {
+		return err
+	}
+	saved := map[string]int64{}
+	for _, o := range stored {
+		saved[o.Shard] = min(o.Position, o.Head)
+	}
+	for _, c := range lost {
+		kept, err := w.lastKept(ctx, c, min(saved[c.Shard], c.Position-1))
+		if err != nil {
+			return err
+		}
+		w.progress.moveBack(c, kept)
+	}
+	return nil
+}
+
+// lastKept reads on from a position while the events are no newer than the cursor's lost one.
+func (w *worker) lastKept(ctx context.Context, c *cursor, position int64) (int64, error) {
+	for {
+		reading, cancel := context.WithTimeout(ctx, storeTimeout)
+		pages, err := w.of.db.ReadEvents(reading, w.of.feed.Ring(), []store.Offset{{Shard: c.Shard, Position: position}}, store.MaxPage)
+		cancel()
+		if err != nil || len(pages[0]) == 0 {
+			return position, err
+		}
+		for _, e := range pages[0] {
+			if e.Position >= c.Position || store.EventTime(e.Time.UnixMicro()) > c.time {
+				return position, nil
+			}
+			position = e.Position
+		}
+	}
+}
+
+// lowerSink moves a sink's own offsets back to the repaired ones. It changes positions to match.
+func (w *worker) lowerSink(ctx context.Context, positions map[string]int64) error {
+	var lower []store.Offset
+	for shard, kept := range w.progress.movedBack {
+		if positions[shard] > kept {
+			lower = append(lower, store.Offset{Shard: shard, Position: kept})
+		}
+	}
+	if len(lower) > 0 {
+		if _, err := w.sink.apply(ctx, nil, lower); err != nil {
+			return err
+		}
+	}
+	for _, o := range lower {
+		positions[o.Shard] = o.Position
+	}
+	clear(w.progress.movedBack)
+	return nil
+}

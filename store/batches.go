@@ -1,0 +1,59 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+)
+
+// ErrRewound means that the database lacks something that it has acknowledged, as after a restore
+// or a failover to an asynchronous standby. The refused call had no effect.
+const ErrRewound = actor.Error("store: the database has returned to an earlier state")
+
+// rewound makes a refusal also match ErrRewound.
+type rewound struct{ error }
+
+func (e rewound) Unwrap() []error { return []error{e.error, ErrRewound} }
+
+// A Splitter is a [Journal] whose failed batches can be split, so that a write that is locked,
+// slow or always rejected stops only its entity. Without it a batch is repeated as a whole.
+type Splitter interface {
+	// Abandon ends a batch whose outcome is unknown, and reports whether it was applied. If not, its
+	// writes can be sent in other batches and take effect once. The call uses up the writer's next
+	// number, b.Number+1, and can be repeated.
+	//
+	// The names of those batches' writers agree with b.Writer up to the first slash. A store without
+	// transactions across entities can therefore return false and recognize each repeated write.
+	Abandon(ctx context.Context, b Batch) (applied bool, err error)
+}
+
+// A Witness is a [Journal] that lets nodes notice that it has returned to an earlier state.
+type Witness interface {
+	// LastBatch returns at least the number of the writer's last applied batch, or 0.
+	LastBatch(ctx context.Context, writer string) (int64, error)
+	// EventTimes returns the time of the event at each position, as [Projections.ReadEvents] would.
+	EventTimes(ctx context.Context, r Ring, at []Offset) ([]EventTime, error)
+}
+
+// An EventTime tells apart the events that one position had before and after a restore. It is
+// [ShardEvent.Time] in microseconds since 1970, or one of the constants.
+type EventTime int64
+
+// The values for a position without an event.
+const (
+	EventUnwritten EventTime = 0  // the position is beyond the shard's last one
+	EventDeleted   EventTime = -1 // pruned and released
+)
+
+// An OldTransaction keeps the database from removing dead rows.
+type OldTransaction struct {
+	Name  string    // identifies it for an operator; empty if there is none
+	Began time.Time // by the caller's clock; zero if the database does not reveal it
+}
+
+// A Vacuumed store slows down and grows while a transaction stays open.
+type Vacuumed interface {
+	// OldestTransaction returns the transaction that holds back the removal of dead rows the most.
+	OldestTransaction(ctx context.Context) (OldTransaction, error)
+}

@@ -1,0 +1,376 @@
+package postgres
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// errOutdated means that an attempt had no effect, and that one with the corrected state may succeed.
+var errOutdated = errors.New("shards or entities keep changing during the commit")
+
+// An attempt turns a batch into calls of the functions of migration 8, and their outcome into the
+// writer's next state. It does no I/O.
+type attempt struct {
+	writer          *writerState
+	batch           *store.Batch
+	resultsMayExist bool
+
+	shards   []*shardUse // of each write
+	bound    []*shardUse
+	unbound  []*shardUse
+	probed   []int // the writes whose sequence number is not known to be right
+	added    []int // those whose snapshot is found by its key
+	replaced []int // those whose snapshot is found by its address
+}
+
+// A shardUse is a tenure's part in an attempt.
+type shardUse struct {
+	tenure  *store.Tenure
+	binding *binding // zero until an unbound shard is bound
+	unbound int      // its place in attempt.unbound, from 1; 0 if it is bound
+	events  int64
+}
+
+func newAttempt(w *writerState, b *store.Batch, resultsMayExist bool) *attempt {
+	type key struct {
+		shard string
+		epoch store.Epoch
+	}
+	a := &attempt{writer: w, batch: b, resultsMayExist: resultsMayExist, shards: make([]*shardUse, len(b.Writes))}
+	uses, seen := make([]shardUse, len(b.Writes)), make(map[key]*shardUse, len(b.Writes))
+	for i := range b.Writes {
+		write := &b.Writes[i]
+		k := key{write.Tenure.Shard.ID, write.Tenure.Epoch}
+		use := seen[k]
+		if use == nil {
+			use = &uses[i]
+			seen[k], use.tenure, use.binding = use, &write.Tenure, w.shards[k.shard]
+			if use.binding != nil && use.binding.epoch == k.epoch {
+				a.bound = append(a.bound, use)
+			} else {
+				a.unbound = append(a.unbound, use)
+				use.binding, use.unbound = &binding{epoch: k.epoch}, len(a.unbound)
+			}
+		}
+		a.shards[i] = use
+		known := w.entities[write.Entity]
+		if known.shard != use.binding || known.head != write.After {
+			a.probed, known = append(a.probed, i), entityState{}
+		}
+		switch {
+		case write.Snapshot == nil:
+		case known.address != rowAddress{}:
+			a.replaced = append(a.replaced, i)
+		default:
+			a.added = append(a.added, i)
+		}
+	}
+	return a
+}
+
+// addTo appends the statement. Its value is the reason why nothing was written, or "done" and what
+// the functions return, separated by semicolons.
+func (a *attempt) addTo(q *script) *result {
+	var checks, steps argumentList
+	call := func(list *argumentList, function string, args ...any) {
+		*list = append(*list, functionCall{function, args})
+	}
+	b, r := a.batch, a.batch.Ring()
+	fence, bound := a.bindings()
+	if len(a.probed) > 0 {
+		call(&checks, "journal_check", r.Cluster, r.Type, b.Writer, a.writer.last, a.tenures(), a.probes())
+	}
+	call(&checks, "journal_begin", b.Writer, a.writer.last, b.Number, fence, bound, mailCheck(*b))
+	prune, pruneLater := a.prunes()
+	for _, step := range [...]struct {
+		function string
+		args     argumentList
+	}{
+		{"journal_add_snapshots", a.snapshots(a.added, boolean(len(a.unbound) > 0))},
+		{"journal_replace_snapshots", a.snapshots(a.replaced, a.addresses())},
+		{"journal_add_events", a.events()},
+		{"journal_add_results", a.results()},
+		{"journal_prune", prune},
+	} {
+		if step.args != nil {
+			call(&steps, step.function, r.Cluster, r.Type, step.args)
+		}
+	}
+	steps = append(steps, mailCall(*b))
+	if len(a.unbound) > 0 {
+		call(&steps, "journal_bind", r.Cluster, r.Type, b.Writer, a.tenures(), a.unboundWrites())
+	}
+	if pruneLater != nil {
+		call(&steps, "journal_prune", r.Cluster, r.Type, pruneLater)
+	}
+	call(&steps, "journal_end", b.Writer, fence, bound)
+	q.reserve(1024 + 400*len(b.Writes)) // enough for small events
+	return q.add(`SELECT coalesce($1, concat_ws(';', 'done', $2))`, checks, steps)
+}
+
+// bindings returns the bound shards, and the oldest fence at which one was confirmed.
+func (a *attempt) bindings() (fence int64, ids column) {
+	fence = a.writer.fence
+	for _, use := range a.bound {
+		fence = min(fence, use.binding.fence)
+		ids.int(use.binding.id)
+	}
+	return fence, ids
+}
+
+func (a *attempt) tenures() argumentList {
+	var shard, term, n column
+	for _, use := range a.unbound {
+		shard.text(use.tenure.Shard.ID)
+		term.int(int64(use.tenure.Epoch.Term))
+		n.int(int64(use.tenure.Epoch.N))
+	}
+	return argumentList{shard, term, n}
+}
+
+func (a *attempt) probes() argumentList {
+	var entity, after column
+	for _, i := range a.probed {
+		entity.text(a.batch.Writes[i].Entity)
+		after.int(a.batch.Writes[i].After)
+	}
+	return argumentList{entity, after}
+}
+
+func (a *attempt) unboundWrites() argumentList {
+	var entity, after, snapshot, tenure column
+	for i, use := range a.shards {
+		if w := &a.batch.Writes[i]; use.unbound > 0 {
+			entity.text(w.Entity)
+			after.int(w.After)
+			snapshot.int(snapshotSeq(w))
+			tenure.int(int64(use.unbound))
+		}
+	}
+	return argumentList{entity, after, snapshot, tenure}
+}
+
+func snapshotSeq(w *store.Write) int64 {
+	if w.Snapshot == nil {
+		return 0
+	}
+	return w.Snapshot.Seq
+}
+
+type recordColumns struct {
+	payload                []byte
+	entity, seq, name, sum column
+	blobs
+}
+
+func (c *recordColumns) record(entity string, r *store.Record) {
+	c.entity.text(entity)
+	c.seq.int(r.Seq)
+	c.name.text(r.Name)
+	c.sum.int(int64(r.Checksum))
+	c.add(&c.payload, r.Data)
+}
+
+// arguments returns nil if there is no record.
+func (c *recordColumns) arguments(more ...any) argumentList {
+	if len(c.entity) == 0 {
+		return nil
+	}
+	return append(argumentList{c.payload, c.entity, c.seq, c.name, c.sum, c.at, c.size}, more...)
+}
+
+func (a *attempt) events() argumentList {
+	var c recordColumns
+	var shard, position column
+	size := 0
+	for i := range a.batch.Writes {
+		for _, e := range a.batch.Writes[i].Events {
+			size += len(e.Data)
+		}
+	}
+	c.payload = make([]byte, 0, size)
+	for i, use := range a.shards {
+		w := &a.batch.Writes[i]
+		for j := range w.Events {
+			use.events++
+			c.record(w.Entity, &w.Events[j])
+			shard.int(use.binding.id)
+			position.int(use.binding.position + use.events)
+		}
+	}
+	return c.arguments(shard, position)
+}
+
+func (a *attempt) snapshots(writes []int, last any) argumentList {
+	var c recordColumns
+	var origin, after column
+	for _, i := range writes {
+		w := &a.batch.Writes[i]
+		c.record(w.Entity, &w.Snapshot.Record)
+		origin.int(w.Snapshot.Origin)
+		after.int(w.After)
+	}
+	return c.arguments(origin, after, last)
+}
+
+func (a *attempt) addresses() (c column) {
+	for _, i := range a.replaced {
+		at := a.writer.entities[a.batch.Writes[i].Entity].address
+		c = strconv.AppendUint(append(c, `,"(`...), uint64(at.block), 10)
+		c = append(strconv.AppendUint(append(c, ','), uint64(at.offset), 10), `)"`...)
+	}
+	return c
+}
+
+func (a *attempt) results() argumentList {
+	var payload []byte
+	var entity, key, ttl column
+	var data blobs
+	for i := range a.batch.Writes {
+		w := &a.batch.Writes[i]
+		for _, r := range w.Results {
+			entity.text(w.Entity)
+			key.text(r.Key)
+			ttl.int(r.TTL.Milliseconds())
+			data.add(&payload, r.Data)
+		}
+	}
+	if len(entity) == 0 {
+		return nil
+	}
+	return argumentList{payload, entity, key, ttl, data.at, data.size, boolean(a.resultsMayExist)}
+}
+
+// prunes returns all deletions, and those that include events which journal_bind must number first.
+func (a *attempt) prunes() (all, later argumentList) {
+	var entity, seq, laterEntity, laterSeq column
+	for i, use := range a.shards {
+		w := &a.batch.Writes[i]
+		if w.Prune == 0 {
+			continue
+		}
+		entity.text(w.Entity)
+		seq.int(w.Prune)
+		all = argumentList{entity, seq}
+		if use.unbound > 0 && len(w.Events) > 0 && w.Events[0].Seq <= w.Prune {
+			laterEntity.text(w.Entity)
+			laterSeq.int(w.Prune)
+			later = argumentList{laterEntity, laterSeq}
+		}
+	}
+	return all, later
+}
+
+// An outcome is the statement's value: lists of numbers, each with a label.
+type outcome map[string][]int64
+
+func parseOutcome(text string) outcome {
+	o := outcome{}
+	for part := range strings.SplitSeq(text, ";") {
+		label, rest, _ := strings.Cut(part, " ")
+		numbers := make([]int64, 0, len(rest)/3)
+		for field := range strings.FieldsFuncSeq(rest, func(r rune) bool { return r != '-' && (r < '0' || r > '9') }) {
+			n, _ := strconv.ParseInt(field, 10, 64) // the server has printed an integer
+			numbers = append(numbers, n)
+		}
+		o[label] = numbers
+	}
+	return o
+}
+
+// conclude updates the writer's state and returns the result of Commit, or errOutdated.
+func (a *attempt) conclude(text string) error {
+	if indexes, ok := strings.CutPrefix(text, "mail "); ok {
+		return missingMail(indexes)
+	}
+	switch o := parseOutcome(text); {
+	case o["done"] != nil:
+		a.committed(o)
+		return nil
+	case o["last"] != nil:
+		if err := a.writer.observe(o["last"][0]); err != nil || a.writer.last >= a.batch.Number {
+			return err
+		}
+	case o["lost"] != nil:
+		for _, use := range a.bound {
+			if slices.Contains(o["lost"], use.binding.id) {
+				delete(a.writer.shards, use.tenure.Shard.ID)
+			}
+		}
+	case o["epochs"] != nil:
+		return a.refusals(o["epochs"], o["heads"])
+	default:
+		return fmt.Errorf("unexpected outcome %.80q", text)
+	}
+	return errOutdated
+}
+
+func (a *attempt) refusals(epochs, heads []int64) store.Refusals {
+	claimed, stored := map[*shardUse]store.Epoch{}, map[int]int64{}
+	for e := range slices.Chunk(epochs, 3) {
+		claimed[a.unbound[e[0]]] = epoch(e[1], e[2])
+	}
+	for h := range slices.Chunk(heads, 2) {
+		stored[a.probed[h[0]]] = h[1]
+	}
+	refused := store.Refusals{}
+	for i, use := range a.shards {
+		w := &a.batch.Writes[i]
+		e, ok := claimed[use]
+		if !ok {
+			e = w.Tenure.Epoch
+		}
+		head, ok := stored[i]
+		if !ok {
+			head = w.After
+		}
+		if err := w.Admit(e, head); err != nil {
+			refused[i] = err
+		}
+	}
+	return refused
+}
+
+func (a *attempt) committed(o outcome) {
+	w := a.writer
+	w.last, w.fence = a.batch.Number, o["fence"][0]
+	for i, use := range a.unbound {
+		use.binding.id, use.binding.position = o["bound"][2*i], o["bound"][2*i+1]
+		w.shards[use.tenure.Shard.ID] = use.binding
+	}
+	for _, use := range slices.Concat(a.bound, a.unbound) {
+		use.binding.position, use.binding.fence = use.binding.position+use.events, w.fence
+	}
+	if len(w.entities) > maxKnownEntities {
+		clear(w.entities)
+	}
+	for i, use := range a.shards {
+		write := &a.batch.Writes[i]
+		next := entityState{shard: use.binding, head: write.Head()}
+		if next.head == write.After {
+			if before := w.entities[write.Entity]; before.shard == next.shard && before.head == next.head {
+				next = before
+			}
+		}
+		w.entities[write.Entity] = next
+	}
+	a.remember(a.added, o["added"])
+	a.remember(a.replaced, o["replaced"])
+}
+
+// remember keeps the addresses of snapshots. The next commit verifies the one that it uses.
+func (a *attempt) remember(writes []int, addresses []int64) {
+	for n, i := range writes {
+		write := &a.batch.Writes[i]
+		state := a.writer.entities[write.Entity]
+		if state.address = (rowAddress{}); write.Snapshot.Seq == state.head {
+			state.address = rowAddress{uint32(addresses[2*n]), uint16(addresses[2*n+1])}
+		}
+		a.writer.entities[write.Entity] = state
+	}
+}

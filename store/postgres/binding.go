@@ -1,0 +1,92 @@
+package postgres
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A writerState is what a writer knows from its earlier commits, which spares the next one its
+// probes. It is valid while the database's last batch of that writer is last: a commit requires
+// that, so it cannot build on a lost one.
+type writerState struct {
+	ring     store.Ring
+	last     int64
+	fence    int64
+	shards   map[string]*binding
+	entities map[string]entityState
+	used     time.Time
+}
+
+// A binding lets a writer commit to a shard without reading its row.
+type binding struct {
+	epoch    store.Epoch
+	id       int64
+	position int64
+	fence    int64 // of the writer, when the binding was last confirmed
+}
+
+// An entityState holds while its shard keeps that binding.
+type entityState struct {
+	shard   *binding
+	head    int64
+	address rowAddress // of the snapshot, if that is at head; otherwise zero
+}
+
+// A rowAddress is a ctid. Offsets count from 1.
+type rowAddress struct {
+	block  uint32
+	offset uint16
+}
+
+const (
+	maxKnownEntities = 1 << 15 // for each writer
+	forgetWriter     = time.Hour
+)
+
+func (w *writerState) forget() {
+	clear(w.shards)
+	clear(w.entities)
+}
+
+// observe takes the database's number of the last batch. It returns an error if that has fallen.
+func (w *writerState) observe(last int64) (err error) {
+	if last < w.last {
+		err = fmt.Errorf("%w: a writer's last batch is %d, not %d", store.ErrRewound, last, w.last)
+	}
+	if last != w.last {
+		w.last = last
+		w.forget()
+	}
+	return err
+}
+
+// writerStates lends each state to one call at a time. A concurrent call starts without knowledge.
+type writerStates struct {
+	mu   sync.Mutex
+	idle map[string]*writerState
+}
+
+func (all *writerStates) take(writer string, r store.Ring) *writerState {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	w := all.idle[writer]
+	delete(all.idle, writer)
+	if w != nil && w.ring == r && time.Since(w.used) < store.WriterTTL/2 {
+		return w
+	}
+	maps.DeleteFunc(all.idle, func(_ string, w *writerState) bool { return time.Since(w.used) > forgetWriter })
+	return &writerState{ring: r, shards: map[string]*binding{}, entities: map[string]entityState{}}
+}
+
+func (all *writerStates) put(writer string, w *writerState) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.idle == nil {
+		all.idle = map[string]*writerState{}
+	}
+	w.used, all.idle[writer] = time.Now(), w
+}
