@@ -24,6 +24,8 @@ const (
 	ErrKeyReused = actor.Error("persist: idempotency key reused with a different command")
 	// ErrTooLarge rejects a command with an event, state or reply over 1 MiB, or 4 MiB of events.
 	ErrTooLarge = actor.Error("persist: too large")
+	// ErrGap means that the events after a cursor were pruned or deleted.
+	ErrGap = actor.Error("persist: events after the cursor are no longer stored")
 	// ErrUnjournaled fails a command that changes event-sourced state other than through Emit. It is
 	// detected only with troupe.Config.Roundtrip, and in an entity.Sandbox.
 	ErrUnjournaled = actor.Error("persist: event-sourced state was changed without Emit")

@@ -2,6 +2,7 @@ package persist
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"sync"
 
@@ -36,11 +37,15 @@ func (f *Feed) Decode(r store.Record) (event any, err error) {
 }
 
 // Records returns an entity's stored events after a sequence number. It ends at the first error.
+// After 0 it starts at the oldest one. Otherwise it skips none, and ends with [ErrGap] instead.
 func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[store.Record, error] {
 	return func(yield func(store.Record, error) bool) {
 		query := store.Query{Entity: store.EntityKey(id), After: after, Limit: store.MaxPage}
 		for {
 			page, err := f.backend.histories.start(query)(ctx)
+			if err == nil && query.After > 0 && query.After < page.Head && (len(page.Events) == 0 || page.Events[0].Seq != query.After+1) {
+				err = fmt.Errorf("%w: entity %.80q, cursor %d: read from 0 for the events that are still stored", ErrGap, id, query.After)
+			}
 			if err != nil {
 				yield(store.Record{}, err)
 				return

@@ -51,7 +51,7 @@ func Events(ctx context.Context, source Source, id string, after int64) iter.Seq
 			return
 		}
 		key := store.EntityKey(id)
-		for record, err := range consecutive(ctx, feed, id, after) {
+		for record, err := range feed.Records(ctx, id, after) {
 			var e Event
 			if err == nil {
 				e, err = decode(feed, store.ShardEvent{Record: record, Entity: key})

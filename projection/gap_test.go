@@ -97,15 +97,18 @@ func checkGaps(t *testing.T, node *troupe.Node) {
 	wantHTTP(t, node, http.MethodGet, "/journal?type=short&id=pruned&after=2", `"missing":6`)
 	wantHTTP(t, node, http.MethodGet, "/journal?type=short&id=pruned&after=11", `{"head":11,"events":[]}`)
 	h.want("unknown", 0, "0-0")
+	h.want("unknown", 3, "0-0")
 
 	h.change("deleted", 3, 0)
 	h.want("deleted", 0, "0-0")
 	h.want("deleted", 1, "0-0 gap")
 	h.want("deleted", 3, "0-0 gap")
+	h.want("deleted", 4, "0-0") // the deletion's own number
 	wantHTTP(t, node, http.MethodGet, "/journal?type=short&id=deleted&after=3", `"missing":1`)
 	h.change("deleted", 2)
 	h.want("deleted", 3, "0-0 gap")
 	h.want("deleted", 0, "5-6")
+	h.want("deleted", 4, "5-6")
 	h.want("deleted", 5, "6-6")
 
 	h = newHistory(t, node, "long", 1500) // more than one page

@@ -26,7 +26,7 @@ const (
 	ErrUnsupported = actor.Error("projection: the store does not implement store.Projections")
 	ErrNotFound    = actor.Error("projection: not found")
 	ErrNoRebuild   = actor.Error("projection: cannot be rebuilt")
-	ErrGap         = actor.Error("projection: events after the cursor were pruned or deleted")
+	ErrGap         = persist.ErrGap
 )
 
 const (
