@@ -218,6 +218,22 @@ func TestRollingBackASnapshot(t *testing.T) {
 	})
 }
 
+func TestUnsetFieldsCauseNoWarning(t *testing.T) {
+	type v1 struct{ N int }
+	type v2 struct {
+		N int
+		extras
+	}
+	onSite(t, "", func(t *testing.T, s *site) {
+		edit(s, func(x *v2) { x.N = 1 })
+		equal(t, edit(s, func(*v1) {}).N, 1)
+		equal(t, s.why(persist.WaitUnknownField), "")
+		edit(s, func(x *v2) { x.Grade = 2 })
+		edit(s, func(*v1) {})
+		contains(t, s.why(persist.WaitUnknownField), "v1.Grade")
+	})
+}
+
 func TestUnsetFieldsDoNotCountTowardsLimits(t *testing.T) {
 	type v1 struct{ N int }
 	type v2 struct {

@@ -89,9 +89,11 @@ func newFormat[Old, New any](name string, convert func(Old) New, current bool) F
 			return convert(old), dropped, nil
 		}}
 		if current {
+			disambiguate := v.Fields().Disambiguator()
 			f.encode = func(e any) ([]byte, error) {
 				event := e.(Old)
-				return v.Append(nil, &event)
+				data, err := v.Append(nil, &event)
+				return disambiguate(data), err
 			}
 		}
 		return f, nil
@@ -104,21 +106,24 @@ const tombstone = "(deleted)"
 // A model is a validated Model with its codecs.
 type model[S any] struct {
 	Model[S]
-	state     *wire.Value[S] // nil if the state is never stored
-	events    map[string]format
-	oldStates map[string]format
-	byType    map[reflect.Type]format
-	dropped   func(in string, fields []string) // reports unknown fields that hold data
+	state        *wire.Value[S] // nil if the state is never stored
+	events       map[string]format
+	oldStates    map[string]format
+	byType       map[reflect.Type]format
+	disambiguate func(state []byte) []byte
+	dropped      func(in string, fields []string) // reports unknown fields that hold data
 }
 
 func (m Model[S]) compile() (*model[S], error) {
 	m.StateName = cmp.Or(m.StateName, "state")
 	m.SnapshotEvery = cmp.Or(m.SnapshotEvery, 1000)
 	m.KeyTTL = cmp.Or(m.KeyTTL, 24*time.Hour)
-	c := &model[S]{m, nil, map[string]format{}, map[string]format{}, map[reflect.Type]format{}, nil}
+	c := &model[S]{Model: m, events: map[string]format{}, oldStates: map[string]format{}, byType: map[reflect.Type]format{}}
 	var err error
 	if m.Apply == nil || m.SnapshotEvery > 0 {
-		c.state, err = wire.NewValue[S](m.StateName, m.Codec)
+		if c.state, err = wire.NewValue[S](m.StateName, m.Codec); err == nil {
+			c.disambiguate = c.state.Fields().Disambiguator()
+		}
 	}
 	for _, f := range m.Formats {
 		err = errors.Join(err, c.add(f))

@@ -147,8 +147,8 @@ func (tx *Tx[S]) saveState() error {
 	if err != nil || bytes.Equal(full, tx.image.saved) {
 		return err
 	}
-	data := full
-	if len(full) > store.MaxValue {
+	data := tx.model.disambiguate(full)
+	if len(data) > store.MaxValue {
 		data = codec.Fields().Compact(full)
 	}
 	if err := checkSize("state", len(data), store.MaxValue); err != nil {

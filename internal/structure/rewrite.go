@@ -98,6 +98,20 @@ func (s *Schema) Compact(data []byte) []byte {
 	})
 }
 
+// Disambiguator returns a function that removes the unset fields that a version without them would
+// take for data, such as a zero decimal. It changes no JSON, which other programs may read.
+func (s *Schema) Disambiguator() func([]byte) []byte {
+	misleads := func(f Field) bool { return f.Zero != nil && !f.Needed && !s.Codec.blank(f.Zero, 0) }
+	if s.Codec != CBOR || s.Root.visit(func(t *Type) bool { return !slices.ContainsFunc(t.Fields, misleads) }) {
+		return func(data []byte) []byte { return data }
+	}
+	return func(data []byte) []byte {
+		return s.rewrite(s.Root, data, func(_ *Type, fields []item) []item {
+			return slices.DeleteFunc(fields, func(it item) bool { return it.unset() && misleads(*it.field) })
+		})
+	}
+}
+
 // Unknown returns, as Type.key, up to 16 fields that hold data under a key that the type lacks.
 func (s *Schema) Unknown(data []byte) (unknown []string) {
 	s.rewrite(s.Root, data, func(t *Type, fields []item) []item {
