@@ -136,13 +136,16 @@ func TestSendToALongBacklogReadsFewPages(t *testing.T) {
 	}
 }
 
-func TestFullInboxIsNoServerError(t *testing.T) {
+func TestInboxRefusalsAreNoServerErrors(t *testing.T) {
 	m := newMailTest(t)
 	m.limit = 1
 	must(t, m.send("a", "first", 1))
 	if n := m.growth(rollbacks, func() {
 		if err := m.send("a", "secret", 1); !errors.Is(err, store.ErrBacklog) {
 			t.Errorf("Enqueue = %v, want ErrBacklog", err)
+		}
+		if err := m.commit("a", store.Mail{Acks: []store.Ack{{Position: store.Position{ID: 99}}}}); !errors.Is(err, store.ErrNoMessage) {
+			t.Errorf("Commit = %v, want ErrNoMessage", err)
 		}
 	}); n != 0 {
 		t.Errorf("%d transactions failed", n)
