@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/schedule"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -54,6 +55,14 @@ func (h decoder[M]) Check(m *store.Message) (err error) {
 		_, err = schedule.Parse(m.Repeat)
 	}
 	return err
+}
+
+func (h decoder[M]) Name(stored *store.Message) string {
+	m, err := h.protocol.Decode(stored.Data, nil)
+	if err != nil {
+		return ""
+	}
+	return observe.NameOf(m)
 }
 
 func (h decoder[M]) Declares(name string) bool {

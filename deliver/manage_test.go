@@ -42,7 +42,7 @@ func TestManagementRoutes(t *testing.T) {
 			{"PUT /dead-letters/2 operation=Retry", token, `^404`},
 			{"PUT /dead-letters/4 operation=Discard", token, `^200`},
 			{"GET /dead-letters ", "", `^200 {"deadLetters":\[]}`},
-			{"GET /reminders?type=notes&id=r/1&limit=1 ", "", `^200 {"reminders":\[{"name":"a b","due":"[^"]*","repeat":"every 1h0m0s"}],"next":"a b"}`},
+			{"GET /reminders?type=notes&id=r/1&limit=1 ", "", `^200 {"reminders":\[{"name":"a b","method":"add","due":"[^"]*","repeat":"every 1h0m0s"}],"next":"a b"}`},
 			{"GET /reminders?type=notes&id=r/1&after=a+b ", "", `^200 {"reminders":\[{"name":"c",`},
 			{"GET /reminders?type=notes ", "", `^400`},
 			{"GET /reminders?type=notes&id=r/1&after=%00 ", "", `^400`},

@@ -22,6 +22,7 @@ const (
 // A Reminder describes a stored reminder.
 type Reminder struct {
 	Name     string    `json:"name"`
+	Method   string    `json:"method,omitempty"`   // or message type; empty unless the node has joined the type
 	Due      time.Time `json:"due"`                // of the next run, or retry
 	Repeat   string    `json:"repeat,omitempty"`   // "every DURATION" or "cron ZONE EXPRESSION"
 	Attempts int       `json:"attempts,omitempty"` // that have failed for this occurrence
@@ -40,7 +41,7 @@ func Reminders(ctx context.Context, n *troupe.Node, typ, id, after string, limit
 	}
 	page, err := db.Reminders(ctx, r, id, after, min(limit, store.MaxPage))
 	for _, m := range page {
-		all = append(all, Reminder{m.Reminder, time.UnixMicro(m.Due).UTC(), m.Repeat, m.Attempts, inbox.LastError(&m)})
+		all = append(all, Reminder{m.Reminder, inbox.Of(n).Name(&m), time.UnixMicro(m.Due).UTC(), m.Repeat, m.Attempts, inbox.LastError(&m)})
 	}
 	return all, err
 }

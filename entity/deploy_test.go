@@ -329,6 +329,58 @@ func TestKeysSurviveAChangedArgument(t *testing.T) {
 	})
 }
 
+func TestKeysSurviveOmitempty(t *testing.T) {
+	type plain struct {
+		N    int
+		Tags []string
+	}
+	type omitting struct {
+		N    int      `json:",omitempty"`
+		Tags []string `json:"tags,omitempty"`
+	}
+	bothCodecs(t, func(t *testing.T, s *site, codec entity.Option) {
+		for i, tags := range [][]string{nil, {}, {"x"}} {
+			equal(t, ok(pay(s, fmt.Sprint("up", i), plain{Tags: tags}, codec)), 2*i+1)
+			equal(t, ok(pay(s, fmt.Sprint("up", i), omitting{Tags: tags}, codec)), 2*i+1)
+			equal(t, ok(pay(s, fmt.Sprint("down", i), omitting{Tags: tags}, codec)), 2*i+2)
+			equal(t, ok(pay(s, fmt.Sprint("down", i), plain{Tags: tags}, codec)), 2*i+2)
+		}
+	})
+}
+
+func TestRemovingAFieldFromASnapshot(t *testing.T) {
+	type v1 struct{ Sum, Moves int }
+	type v2 struct{ Sum int }
+	old, current := func(x *v1) int { x.Sum++; x.Moves++; return x.Sum }, func(x *v2) int { x.Sum++; return x.Sum }
+	first := entity.Upcast("state.v2", func(x v2) v1 { return v1{Sum: x.Sum} })
+	second := []entity.Option{entity.StateName("state.v2"), entity.Upcast("state", func(x v2) v2 { return x })}
+	onSite(t, "", func(t *testing.T, s *site) {
+		equal(t, ok(count(s, 5, old, first)), 5)
+		equal(t, ok(count(s, 5, current, second...)), 10)
+		equal(t, ok(count(s, 1, old, first)), 11)
+		equal(t, strings.Contains(s.logged(), "WARN"), false)
+	})
+}
+
+func TestSandboxReportsAFailedRecovery(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		sandbox := entity.NewSandbox()
+		defer sandbox.Close()
+		numbers, texts := entity.Stored[int]("t"), entity.Stored[string]("t")
+		add := entity.Method(numbers, "do", func(n *int, _ entity.Ctx, _ entity.None) (int, error) { *n++; return *n, nil })
+		read := entity.Method(texts, "do", func(*string, entity.Ctx, entity.None) (int, error) { return 0, nil })
+		ok(add(t.Context(), release(sandbox, numbers), "a", entity.None{}))
+		client, began := release(sandbox, texts), time.Now()
+		for range 2 {
+			_, err := read(t.Context(), client, "a", entity.None{})
+			equal(t, errors.Is(err, persist.ErrUnreadable), true)
+			equal(t, entity.OutcomeOf(err), entity.NotHandled)
+		}
+		equal(t, time.Since(began), 0)
+		equal(t, ok(add(t.Context(), release(sandbox, numbers), "a", entity.None{})), 2)
+	})
+}
+
 func TestRenamingAMethod(t *testing.T) {
 	onSite(t, "", func(t *testing.T, s *site) {
 		var pay entity.Op[int, int, int]

@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -137,20 +138,39 @@ func (d *sandboxDoor) cell(id string) (cell *actor.Cell[Message], err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.cells[key] == nil {
-		start, _ := s.starts.Load(d.name)
-		s.cells[key], err = actor.NewCell(s.system, actor.CellConfig[Message]{
-			Name: id, Start: start.(actor.Start[Message]), Options: []actor.Option{actor.Restart(-1)}, Ended: returnUnhandled,
-		})
+		s.cells[key], err = s.newCell(key)
 	}
 	return s.cells[key], err
 }
 
-func returnUnhandled(left []actor.Leftover[Message], _ actor.StopReason, err error) {
+// newCell starts an entity that restarts after a panic. If it cannot recover, its waiting calls
+// fail with the cause, and the next call tries again.
+func (s *Sandbox) newCell(key [2]string) (*actor.Cell[Message], error) {
+	declared, _ := s.starts.Load(key[0])
+	var failure error
+	start := func(a *actor.Ctx[Message]) (behavior actor.Behavior[Message], _ error) {
+		if behavior, failure = declared.(actor.Start[Message])(a); failure != nil {
+			s.mu.Lock()
+			delete(s.cells, key)
+			s.mu.Unlock()
+			a.Stop()
+		}
+		return behavior, nil
+	}
+	return actor.NewCell(s.system, actor.CellConfig[Message]{
+		Name: key[1], Start: start, Options: []actor.Option{actor.Restart(-1)},
+		Ended: func(left []actor.Leftover[Message], _ actor.StopReason, err error) {
+			returnUnhandled(left, cmp.Or(failure, err))
+		},
+	})
+}
+
+func returnUnhandled(left []actor.Leftover[Message], err error) {
 	for _, l := range left {
 		if stored, ok := l.Receipt.(shard.LocalReceipt); ok {
 			stored.Returned(err)
 		} else if ask, ok := l.Message.reply.Promise(); ok {
-			ask.Reject(actor.Fated(actor.ErrNoReply, actor.NotHandled))
+			ask.Reject(actor.Fated(errors.Join(actor.ErrNoReply, err), actor.NotHandled))
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestReminders(t *testing.T) {
 		c.want("reminders cancel job a/b r&7", exitFailure, "not confirmed")
 		c.want("reminders cancel -y job a/b r&7", 0, "cancelled")
 		c.want("reminders cancel -y job a/b r&7", exitFailure, "no such reminder")
-		list := c.want("reminders job a/b", 0, "r&1199", "every 24h0m0s", `\u001b[2J`)
+		list := c.want("reminders job a/b", 0, "r&1199 work", "every 24h0m0s", `\u001b[2J`)
 		if got := strings.Count(list, "r&"); got != 1199 {
 			c.t.Errorf("%d repeating reminders are listed, want 1199", got)
 		}

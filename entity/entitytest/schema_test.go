@@ -104,8 +104,9 @@ func TestChanges(t *testing.T) {
 		"pruned snapshot":  {sourced[item](event, entity.KeepEvents(1)), sourced[other](event), "OnHand is gone"},
 		"removed event":    {sourced[int](event), sourced[int](entity.Event[item]("f")), `event "e" is gone`},
 		"changed event":    {sourced[int](event), sourced[int](entity.Event[other]("e")), "another name"},
-		"renamed method":   {method[item, int]("a"), method[item, int]("b"), "alias"},
+		"renamed method":   {method[item, int]("a"), method[item, int]("b"), "Op.Alias"},
 		"changed argument": {method[item, int]("a"), method[string, int]("a"), "declare a new method"},
+		"wider float":      {method[float32, int]("a"), method[float64, int]("a"), "now cbor float64"},
 		"changed result":   {method[item, int]("a"), method[item, string]("a"), "the result of"},
 	} {
 		path := filepath.Join(t.TempDir(), "new", "schema.json")

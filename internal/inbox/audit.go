@@ -116,7 +116,7 @@ func (a *audit) publish(findings []finding) {
 			if a.service.peers.mayDeclare(f.typ, f.undeclared.Name) {
 				continue
 			}
-			what, act = "no node declares the method of", "declare the method again, or its name as an alias; or cancel the reminders at /reminders"
+			what, act = "no node declares the method of", "declare the method again, or its name as an alias; or cancel the reminders at /reminders, and discard the messages once they are dead letters"
 		}
 		due := time.UnixMicro(cmp.Or(Scheduled(&f.first), f.first.Sent)).UTC().Format(time.RFC3339)
 		waits = append(waits, troupe.Wait{What: WaitStoredWork, Act: act, Why: fmt.Sprintf(

@@ -23,6 +23,8 @@ type Host interface {
 	Offer(d *Delivery) (bool, error)
 	// Check returns the error that Offer would, such as an *UndeclaredError.
 	Check(m *store.Message) error
+	// Name returns the method or type of a message, or "" if it cannot be decoded.
+	Name(m *store.Message) string
 	// Declares reports whether this node has the named method or message type.
 	Declares(name string) bool
 }

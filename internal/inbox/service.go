@@ -200,6 +200,14 @@ func (s *Service) recordFailure(m store.Message, dead bool, next int64) error {
 	return s.request("record a failure", func(ctx context.Context) error { return s.db.RecordFailure(ctx, s.cluster, m, dead, next) })
 }
 
+// Name is Host.Name. It returns "" if the message's type is not open on this node. s may be nil.
+func (s *Service) Name(m *store.Message) string {
+	if s == nil || s.queue(m.Type) == nil {
+		return ""
+	}
+	return s.queue(m.Type).host.Name(m)
+}
+
 // Reminder returns an entity's stored reminder of that name, or the zero Message.
 func (s *Service) Reminder(ctx context.Context, typ, entity, name string) (m store.Message, err error) {
 	if s.reminders == nil {

@@ -58,7 +58,8 @@ func (u *UnknownFields) Waits() (waits []member.Wait) {
 		waits = append(waits, member.Wait{
 			What: WaitUnknownField, Since: f.first, Until: f.last.Add(unknownFieldTTL),
 			Why: fmt.Sprintf("%s of type %q has data in field %q, which this version does not declare", f.in, f.typ, f.field),
-			Act: "unless the field was removed on purpose, deploy it again, or give the renamed field its old key with a cbor tag; an entity's next save drops the data",
+			Act: "declare the field again, or give the renamed field its old key with a cbor tag. Otherwise a stored entity's next save drops the data, " +
+				"and an entity with KeepEvents cannot start until an Upcast reads its snapshot",
 		})
 	}
 	return waits

@@ -115,7 +115,7 @@ func (s Summary) Breaks(old Summary) (breaks []string) {
 		compare("event", old.Events, s.Events,
 			"keep the name, or add an entity.Upcast for it", "give the new version another name and add an entity.Upcast for the old one"),
 		compare("method", old.Arguments, s.Arguments,
-			"pending messages, reminders and retries may use it: keep it, or give its name to entity.Method as an alias", newMethod),
+			"pending messages, reminders and retries may use it: keep it, or give its name to Op.Alias", newMethod),
 		compare("the result of", old.Results, s.Results, "", newMethod))
 }
 
@@ -140,7 +140,8 @@ func compare(role string, old, current map[string]map[string]string, ifMissing, 
 			if is == "" {
 				is = folded[fold(path)]
 			}
-			if readable(was, is) || slices.ContainsFunc(reported, func(p string) bool { return strings.HasPrefix(path, p+".") || strings.HasPrefix(path, p+"[") }) {
+			otherValue := role == "method" && was != is && strings.HasSuffix(was, "float32") // a retry's 0.1 is another number
+			if readable(was, is) && !otherValue || slices.ContainsFunc(reported, func(p string) bool { return strings.HasPrefix(path, p+".") || strings.HasPrefix(path, p+"[") }) {
 				continue
 			}
 			reported = append(reported, path)

@@ -1,6 +1,7 @@
 package structure
 
 import (
+	"bytes"
 	"iter"
 	"slices"
 )
@@ -15,15 +16,12 @@ func Variants(data []byte, versions []*Schema) iter.Seq[[]byte] {
 		seen := map[string]bool{}
 		for _, from := range versions {
 			for _, key := range []func(*Field) string{ownKey, goKey} {
-				set, ok := from.setFields(data, key)
-				if !ok || seen[string(set)] {
-					continue
-				}
-				seen[string(set)] = true
-				for _, to := range versions {
-					if full, ok := to.fill(set); ok && to.Codec == from.Codec && (!yield(full) || !yield(to.Compact(full))) {
+				for _, source := range [][]byte{data, from.withEmpties(data)} {
+					set, ok := from.setFields(source, key)
+					if ok && !seen[string(set)] && !fillEach(set, from.Codec, versions, yield) {
 						return
 					}
+					seen[string(set)] = seen[string(set)] || ok
 				}
 			}
 		}
@@ -31,6 +29,36 @@ func Variants(data []byte, versions []*Schema) iter.Seq[[]byte] {
 			versions[0].guess(full, yield)
 		}
 	}
+}
+
+// fillEach yields the full and the compact encoding of each version, and reports whether to go on.
+func fillEach(set []byte, codec Codec, versions []*Schema, yield func([]byte) bool) bool {
+	for _, to := range versions {
+		if full, ok := to.fill(set); ok && to.Codec == codec && (!yield(full) || !yield(to.Compact(full))) {
+			return false
+		}
+	}
+	return true
+}
+
+// empty returns the encoding of a list or map without items, or nil for another type.
+func (s *Schema) empty(t *Type) []byte {
+	if t.Kind != List && t.Kind != Map {
+		return nil
+	}
+	return s.Codec.join(nil, t.Kind == Map, 2)
+}
+
+// withEmpties assumes that the lists and maps that omitempty left out were empty, and not nil.
+func (s *Schema) withEmpties(data []byte) []byte {
+	return s.rewrite(s.Root, data, func(t *Type, fields []item) []item {
+		for i := range t.Fields {
+			if f := &t.Fields[i]; f.Zero == nil && s.empty(f.Type) != nil && itemOf(fields, f) == nil {
+				fields = append(fields, item{key: s.Codec.encodeKey(f.Key, f.IntKey), value: s.empty(f.Type)})
+			}
+		}
+		return fields
+	})
 }
 
 func ownKey(f *Field) string { return f.Key }
@@ -60,7 +88,7 @@ func (s *Schema) fill(data []byte) (_ []byte, ok bool) {
 		for i := range t.Fields {
 			f := &t.Fields[i]
 			value := f.Zero
-			if it := itemOf(fields, f); it != nil {
+			if it := itemOf(fields, f); it != nil && (f.Zero != nil || !bytes.Equal(it.value, s.empty(f.Type))) {
 				value = it.value
 			}
 			if value != nil {
