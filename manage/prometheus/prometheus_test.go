@@ -1,6 +1,8 @@
 package prometheus_test
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -9,7 +11,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,12 +52,39 @@ func (n node) scrape(t testing.TB) string {
 
 type cluster struct {
 	*troupetest.Cluster[node]
-	db *storetest.Faulty
+	db *drillStore
+}
+
+// A drillStore has the faults of a shared database. It rejects the writes of entity "locked".
+type drillStore struct {
+	*storetest.Faulty
+	store.Witness
+	restored atomic.Bool
+	oldest   atomic.Pointer[store.OldTransaction]
+}
+
+func (s *drillStore) Commit(ctx context.Context, b store.Batch) error {
+	if slices.ContainsFunc(b.Writes, func(w store.Write) bool { return w.Entity == "locked" }) {
+		return fmt.Errorf("%w: lock timeout", store.ErrUnknown)
+	}
+	return s.Faulty.Commit(ctx, b)
+}
+
+func (s *drillStore) LastBatch(ctx context.Context, writer string) (int64, error) {
+	if s.restored.Load() {
+		return 0, nil
+	}
+	return s.Witness.LastBatch(ctx, writer)
+}
+
+func (s *drillStore) OldestTransaction(context.Context) (store.OldTransaction, error) {
+	return *cmp.Or(s.oldest.Load(), &store.OldTransaction{}), nil
 }
 
 func newCluster(t *testing.T, size int) cluster {
 	t.Cleanup(func() { time.Sleep(2 * time.Hour) }) // lets handlers end
-	db := storetest.NewFaulty(store.NewMemory())
+	memory := store.NewMemory()
+	db := &drillStore{Faulty: storetest.NewFaulty(memory), Witness: memory}
 	return cluster{troupetest.New(t, size, func(n *troupe.Node) (node, error) {
 		client, err := jobs.Join(n, entity.Sharding{Shards: 10})
 		return node{client, prometheus.Handler(n)}, err
@@ -103,6 +134,24 @@ func TestValues(t *testing.T) {
 	t.Run("format", func(t *testing.T) { promtool(t, text, "check", "metrics") })
 }
 
+func TestSharedDatabaseFaultsAreNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.db.oldest.Store(&store.OldTransaction{Name: "pg_dump", Began: time.Now()})
+		_ = run.Send(t.Context(), c.App(0).jobs, "locked", 0)
+		time.Sleep(40 * time.Second)
+		text := c.App(0).scrape(t) + c.Node(0).Why().String()
+		for _, want := range []string{
+			`troupe_blocked_commit_seconds{entity="locked",error="store: outcome unknown: lock timeout",type="job"} 40`,
+			"troupe_database_oldest_transaction_seconds 40", "because of pg_dump", `commit of job "locked"`,
+		} {
+			if !strings.Contains(text, want) {
+				t.Errorf("missing: %s", want)
+			}
+		}
+	})
+}
+
 type object = map[string]any
 
 // record scrapes every running node each 15 s for three minutes. The fault follows the first scrape.
@@ -140,6 +189,14 @@ func TestDrillsFireTheirAlerts(t *testing.T) {
 		"TroupeStoreUnavailable":                func(_ *testing.T, c cluster) { c.db.Set(storetest.Hang) },
 		"TroupeMemberUnreachable":               func(_ *testing.T, c cluster) { c.Partition(2) },
 		"TroupeDeadLetters":                     func(t *testing.T, c cluster) { _ = run.SendDurable(t.Context(), c.App(0).jobs, "a", -1) },
+		"TroupeCommitBlocked TroupeStoreUnavailable": func(t *testing.T, c cluster) { _ = run.Send(t.Context(), c.App(0).jobs, "locked", 0) },
+		"TroupeDatabaseRewound": func(t *testing.T, c cluster) {
+			_, _ = run(t.Context(), c.App(0).jobs, "a", 0)
+			c.db.restored.Store(true)
+		},
+		"TroupeOldTransaction": func(_ *testing.T, c cluster) {
+			c.db.oldest.Store(&store.OldTransaction{Name: "pg_dump", Began: time.Now().Add(-time.Hour)})
+		},
 	}
 	tests := []object{expect("TroupeProjectionLagging TroupeNodeWaiting", "6m", []object{
 		{"series": `troupe_projection_lag_seconds{projection="p"}`, "values": "61x30"},
