@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"strings"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -125,6 +126,18 @@ func TestAskOfAnActorThatEnds(t *testing.T) {
 	})
 }
 
+// busyGoroutines counts the goroutines in bubbles, except the idle workers that a scheduler keeps.
+// Their number depends on the machine's load. Unlike runtime.NumGoroutine, it stops the world.
+func busyGoroutines() (n int) {
+	stacks := make([]byte, 1<<20)
+	for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
+		if strings.Contains(stack, "synctest bubble") && !strings.Contains(stack, "(*scheduler).next(") {
+			n++
+		}
+	}
+	return n
+}
+
 func TestACT01TimedOutAsk(t *testing.T) {
 	const asks = 20_000
 	bubble(t, func(t *testing.T) {
@@ -142,8 +155,8 @@ func TestACT01TimedOutAsk(t *testing.T) {
 			kept = append(kept, m.(question).reply)
 			return nil
 		}))
-		const workers = 2 // may come meanwhile
-		before := runtime.NumGoroutine() + workers
+		synctest.Wait()
+		before := busyGoroutines()
 		for i := range asks {
 			if i%2 == 0 {
 				c, cancel := context.WithCancel(t.Context())
@@ -160,8 +173,8 @@ func TestACT01TimedOutAsk(t *testing.T) {
 			cancel()
 		}
 		synctest.Wait()
-		if after := runtime.NumGoroutine(); after > before {
-			t.Errorf("%d goroutines, want at most %d", after, before)
+		if after := busyGoroutines(); after != before || before == 0 {
+			t.Errorf("%d goroutines, want %d", after, before)
 		}
 		actortest.Tell[any](t, ref, "answer")
 		synctest.Wait()
