@@ -30,7 +30,7 @@ type Store struct {
 	*state
 	*journal
 	db           *database
-	stopWatchdog func()
+	stopWatchdog *func() // a pointer keeps Store comparable, as it was released
 }
 
 var (
@@ -63,7 +63,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		session.Close()
 		return nil, fmt.Errorf("cassandra: %w", err)
 	}
-	return &Store{leases: leases{db}, runners: runners{db}, state: newState(db), journal: newJournal(db), db: db, stopWatchdog: stop}, nil
+	return &Store{leases: leases{db}, runners: runners{db}, state: newState(db), journal: newJournal(db), db: db, stopWatchdog: &stop}, nil
 }
 
 // connect returns when ctx ends. The driver takes no context, so its attempt continues until its own
@@ -92,7 +92,7 @@ func connect(ctx context.Context, c *gocql.ClusterConfig) (*gocql.Session, error
 
 // Close closes the connections.
 func (s *Store) Close() error {
-	s.stopWatchdog()
+	(*s.stopWatchdog)()
 	s.db.session.Close()
 	return nil
 }

@@ -65,8 +65,8 @@ type Store struct {
 	schema   string
 	timeout  time.Duration
 	puts     *puts.Group
-	hints    inboxHints
-	writers  writerStates
+	hints    *inboxHints
+	writers  *writerStates
 }
 
 var _ store.Store = (*Store)(nil)
@@ -92,6 +92,7 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{schema: cmp.Or(c.Schema, "troupe"), borrowed: c.Pool != nil, timeout: cmp.Or(c.Timeout, defaultTimeout)}
+	s.hints, s.writers = new(inboxHints), new(writerStates)
 	s.puts = puts.New(2*cmp.Or(c.Timeout, defaultTimeout), s.putMany)
 	start := preamble(s.schema, cmp.Or(c.Timeout, defaultTimeout))
 	s.data, s.control = pool{c.Pool, start}, pool{nil, start}
