@@ -22,7 +22,7 @@ type pool struct {
 var errReadOnly = errors.New("the server is read only")
 
 // preamble returns the two statements that start every transaction. The first column of the
-// second tells whether the server is read only. Only remote_apply is stronger than on. With the
+// second shows if the server is read only. Only remote_apply is stronger than on. With the
 // server's encoding as the client's, text is read as the bytes that [appendString] wrote.
 func preamble(schema string, timeout time.Duration) string {
 	var s script
