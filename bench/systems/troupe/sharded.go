@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
@@ -152,6 +154,10 @@ func shardedTell(r *driver.Run, d shard.Delivery) error {
 		sum := 0
 		for _, ref := range refs {
 			n, err := actor.Ask(ctx, ref, hit{})
+			for errors.Is(err, actor.ErrFull) && ctx.Err() == nil { // the tells still fill the buffer
+				time.Sleep(time.Millisecond)
+				n, err = actor.Ask(ctx, ref, hit{})
+			}
 			if err != nil {
 				return 0, err
 			}
