@@ -33,7 +33,7 @@ func (e *endpoint) accept() {
 			wake.Sleep(e.hard, backoff(failures, 5*time.Millisecond, time.Second, 1))
 			continue
 		}
-		if why := e.begin(conn); why != 0 {
+		if why := e.begin(e.sockets.wrap(conn)); why != 0 {
 			e.noteRefusal(conn, why, "turned away without an answer")
 			hangUp(conn)
 		}

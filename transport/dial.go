@@ -125,7 +125,11 @@ func (e *endpoint) places(ctx context.Context, of member.Address) ([]member.Addr
 func (e *endpoint) connect(ctx context.Context, place member.Address) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.DialTimeout)
 	defer cancel()
-	return e.net.dial(ctx, place)
+	conn, err := e.net.dial(ctx, place)
+	if err != nil {
+		return nil, err
+	}
+	return e.sockets.wrap(conn), nil
 }
 
 // bare greets nobody: it is enough that somebody listens.

@@ -43,6 +43,7 @@ type endpoint struct {
 	log      *slog.Logger
 	count    counters
 	segments segments
+	sockets  sockets
 	rounds   atomic.Uint64 // numbers the rounds of all links
 
 	links atomic.Pointer[map[member.ID]*link] // UID 0: to whoever is at the address
