@@ -144,13 +144,13 @@ func (c *Cell[M]) accept(m M) error {
 }
 
 // acceptLocked puts m into the mailbox, with its receipt if it has one, or refuses it, and lets go of mu, which is held.
-func (c *Cell[M]) acceptLocked(m M, n *note[M]) error {
+func (c *Cell[M]) acceptLocked(m M, r Receipt) error {
 	if c.closed || !c.hasRoom() {
 		defer c.mu.Unlock()
 		return c.refuse()
 	}
 	c.waiting++
-	c.box.push(c.kind.chunks, m, n)
+	c.box.push(c.kind.chunks, m, r)
 	ready := c.arrived()
 	c.mu.Unlock()
 	c.enqueue(ready)

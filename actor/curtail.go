@@ -36,17 +36,13 @@ func (c *Cell[M]) Curtail(t Triage[M]) {
 // Inject adds m to the mailbox even if it is full or draining; r may be nil. It reports false if
 // the cell has ended. It is extension API, for messages that a drain depends on.
 func (c *Cell[M]) Inject(m M, r Receipt) bool {
-	var n *note[M]
-	if r != nil {
-		n = &note[M]{receipt: r}
-	}
 	c.mu.Lock()
 	if c.phase >= ended {
 		c.mu.Unlock()
 		return false
 	}
 	c.waiting++
-	c.box.push(c.kind.chunks, m, n)
+	c.box.push(c.kind.chunks, m, r)
 	ready := c.arrived()
 	c.mu.Unlock()
 	c.enqueue(ready)

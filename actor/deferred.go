@@ -14,11 +14,11 @@ type Deferred[M any] struct {
 // for packages that finish a message asynchronously. Call it once, and do not stash the message.
 func (c *Ctx[M]) Defer() (Deferred[M], error) {
 	s := c.cell.at
-	if s == nil || s.note == c.cell.kind.stashed {
+	if s == nil || s.isStashed() {
 		return Deferred[M]{}, ErrNoMessage
 	}
-	d := Deferred[M]{c.cell, s.m, s.receipt()}
-	s.note = nil
+	d := Deferred[M]{c.cell, s.m, s.with}
+	s.with = nil
 	return d, nil
 }
 
@@ -41,10 +41,6 @@ func (d Deferred[M]) IsAsk() bool { return !Track(d.m).IsZero() }
 // Requeue gives the message to the next incarnation, ahead of the stash and the mailbox. The caller
 // must end this one. A receipt that has a method Requeued() is notified.
 func (d Deferred[M]) Requeue() {
-	s := slot[M]{m: d.m}
-	if d.receipt != nil {
-		s.note = &note[M]{receipt: d.receipt}
-	}
 	if r, ok := d.receipt.(interface{ Requeued() }); ok {
 		r.Requeued()
 	}
@@ -53,7 +49,7 @@ func (d Deferred[M]) Requeue() {
 	defer c.mu.Unlock()
 	before, _ := c.sys.requeued.Load(c)
 	slots, _ := before.([]slot[M])
-	c.sys.requeued.Store(c, append(slots, s))
+	c.sys.requeued.Store(c, append(slots, slot[M]{d.m, d.receipt}))
 }
 
 // stashRequeued runs when an incarnation's Background functions have returned.

@@ -78,7 +78,7 @@ func (c *Cell[M]) skips(s *slot[M], ask *Tracker) bool {
 		c.owner.flags.And(^uint32(flagWatched))
 		c.owner.saw(c.sys)
 	}
-	if s.note != nil && s.note.receipt == nil { // a timer, a watch or a Go result
+	if s.note() != nil { // a timer, a watch or a Go result
 		return false
 	}
 	if b := c.owner.backlog.Load(); b != nil && b.keep(s) {

@@ -2,7 +2,6 @@ package actor
 
 import (
 	"reflect"
-	"sync"
 	"sync/atomic"
 )
 
@@ -10,8 +9,6 @@ import (
 type kind[M any] struct {
 	options
 	chunks    *chunkPool[M]
-	receipts  *sync.Pool           // of *note[M], for messages that come with a receipt
-	stashed   *note[M]             // marks the message in hand as stashed
 	answers   *atomic.Pointer[any] // the promisePool of the first type of answer that was asked for
 	roundtrip func(any) (any, error)
 
@@ -23,7 +20,7 @@ func kindOf[M any](s *System, opts []Option) (*kind[M], error) {
 	plain := shared(s, func() *kind[M] {
 		t := reflect.TypeFor[M]()
 		neverAsked := t.Kind() != reflect.Interface && findReply(t).track == nil
-		return &kind[M]{*s.defaults, new(chunkPool[M]), new(sync.Pool), new(note[M]), new(atomic.Pointer[any]), s.roundtrip, neverAsked}
+		return &kind[M]{*s.defaults, new(chunkPool[M]), new(atomic.Pointer[any]), s.roundtrip, neverAsked}
 	})
 	if len(opts) == 0 {
 		return plain, nil

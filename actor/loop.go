@@ -91,7 +91,7 @@ func (in *Inbox[M]) await(done <-chan struct{}, timeout <-chan time.Time) (m M, 
 func (in *Inbox[M]) poll(patient bool) (m M, ok bool, err error) {
 	in.loop.patient = patient
 	c := in.cell
-	if c.at != nil && c.at.note != c.kind.stashed {
+	if c.at != nil && !c.at.isStashed() {
 		in.ask.Advance(StageNoReply)
 	}
 	in.ask = Tracker{}
@@ -109,7 +109,7 @@ func (in *Inbox[M]) poll(patient bool) (m M, ok bool, err error) {
 			return m, false, nil
 		}
 		s := c.next()
-		if s == nil || c.owner != nil && c.skips(s, &in.ask) || s.note != nil && !c.admit(s) {
+		if s == nil || c.owner != nil && c.skips(s, &in.ask) || s.with != nil && !c.admit(s) {
 			continue
 		}
 		c.at = s

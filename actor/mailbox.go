@@ -12,11 +12,23 @@ const (
 	largeChunk = 64 // all further ones
 )
 
-// slot is one message by value. note is set for the actor's own messages, which are checked again when they are due, and
-// for told ones that came with a receipt.
+// slot is one message by value.
 type slot[M any] struct {
-	m    M
-	note *note[M]
+	m M
+	// with is the receipt of a told message, or nil. It is a *note for the actor's own messages,
+	// which are checked again when they are due, and stashed once the message in hand was stashed.
+	with Receipt
+}
+
+// note returns nil unless s is one of the actor's own messages.
+func (s *slot[M]) note() *note[M] {
+	n, _ := s.with.(*note[M])
+	return n
+}
+
+func (s *slot[M]) isStashed() bool {
+	_, is := s.with.(stashed)
+	return is
 }
 
 // chunk is a run of messages: slots[r:w] are still to be handled.
@@ -40,15 +52,15 @@ type mailbox[M any] struct {
 }
 
 // push appends a message; the bound is the caller's matter.
-func (q *mailbox[M]) push(p *chunkPool[M], m M, n *note[M]) {
+func (q *mailbox[M]) push(p *chunkPool[M], m M, with Receipt) {
 	k := q.last
 	if k == nil || int(k.w) == len(k.slots) {
 		k = q.grow(p)
 	}
 	s := &k.slots[k.w]
-	s.m, s.note = m, n
+	s.m, s.with = m, with
 	k.w++
-	if n == nil || n.receipt != nil {
+	if with == nil || s.note() == nil {
 		k.told++
 	}
 }

@@ -6,8 +6,6 @@ import "time"
 // is checked when it is taken out of the mailbox, so what was cancelled or belongs to a former incarnation is never delivered,
 // however long it has been queued there.
 type note[M any] struct {
-	receipt Receipt // not nil: it goes with a message that was told, and nothing of the rest is used
-
 	life   *Ctx[M] // the incarnation that waits
 	msg    M
 	ask    Tracker // whose handler started the Go function
@@ -25,6 +23,9 @@ type note[M any] struct {
 
 	before, behind *note[M] // in the list of notes
 }
+
+// Handled lets a note take the place of a receipt in its slot.
+func (*note[M]) Handled() {}
 
 // notes are what an incarnation waits for, results of Go functions apart. They are the runner's.
 type notes[M any] struct {
@@ -106,9 +107,9 @@ func (c *Cell[M]) takeBack() {
 
 // admit looks at one of the actor's own messages when it is due, and puts the message into its slot; false drops it.
 func (c *Cell[M]) admit(s *slot[M]) bool {
-	n := s.note
+	n := s.note()
 	switch {
-	case n.receipt != nil:
+	case n == nil:
 		return c.admitReceipt(s)
 	case n.life != c.ctx && n.result:
 		c.tooLate(n, ReasonRestarted)
@@ -123,6 +124,6 @@ func (c *Cell[M]) admit(s *slot[M]) bool {
 	case !n.result:
 		c.own.notes.remove(n)
 	}
-	s.m, s.note = n.msg, nil
+	s.m, s.with = n.msg, nil
 	return true
 }

@@ -47,7 +47,7 @@ func (o *observation[M]) begin(c *Cell[M]) {
 	if !ok {
 		return
 	}
-	values, done := by.Handling(c.name, c.at.m, c.at.receipt())
+	values, done := by.Handling(c.name, c.at.m, c.at.with)
 	*o = observation[M]{by: by, key: c.name, done: done}
 	if values != nil {
 		if s := c.ctx.waited(); s != c.sys.over {

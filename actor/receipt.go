@@ -23,49 +23,34 @@ func (c *Cell[M]) DeliverWith(m M, r Receipt) error {
 			return err
 		}
 	}
-	n, ok := c.kind.receipts.Get().(*note[M])
-	if !ok {
-		n = new(note[M])
-	}
-	n.receipt = r
 	c.mu.Lock()
-	return c.acceptLocked(m, n)
+	return c.acceptLocked(m, r)
 }
 
 // Receipt is what the message in hand came with, nil if it has none or there is no message in hand. It belongs to the
 // actor, like most methods of its Ctx.
 func (c *Cell[M]) Receipt() Receipt {
 	switch s := c.at; {
-	case s == nil || s.note == nil:
+	case s == nil:
 		return nil
-	case s.note == c.kind.stashed: // it is the last in the stash, unless that was let go since
+	case s.isStashed(): // it is the last in the stash, unless that was let go since
 		if len(c.own.stash) == 0 {
 			return nil
 		}
-		return c.own.stash[len(c.own.stash)-1].receipt()
+		return c.own.stash[len(c.own.stash)-1].with
 	default:
-		return s.receipt()
+		return s.with
 	}
-}
-
-func (s *slot[M]) receipt() Receipt {
-	if s.note == nil {
-		return nil
-	}
-	return s.note.receipt
 }
 
 // done lets go of the message in hand, if there is one.
 func (c *Cell[M]) done() {
 	s := c.at
 	c.at = nil
-	if s == nil || s.note == nil || s.note.receipt == nil {
+	if s == nil || s.with == nil {
 		return
 	}
-	n := s.note
-	s.note = nil
-	r := n.receipt
-	n.receipt = nil
-	c.kind.receipts.Put(n)
+	r := s.with
+	s.with = nil
 	r.Handled()
 }

@@ -228,7 +228,7 @@ func (c *Cell[M]) handle(budget int) int {
 		if c.owner != nil && c.owner.flags.Load() != 0 && c.skips(s, &ask) {
 			continue
 		}
-		if s.note != nil && !c.admit(s) {
+		if s.with != nil && !c.admit(s) {
 			if c.failed() {
 				break
 			}
@@ -248,7 +248,7 @@ func (c *Cell[M]) handle(budget int) int {
 		if err != nil && !c.forgiven(err) {
 			break
 		}
-		if !ask.IsZero() && s.note != c.kind.stashed {
+		if !ask.IsZero() && !s.isStashed() {
 			ask.Advance(StageNoReply)
 		}
 		c.done()
@@ -308,7 +308,7 @@ func (c *Cell[M]) giveUp(reason Reason, err error) {
 	if s == nil {
 		return
 	}
-	if s.note != c.kind.stashed {
+	if !s.isStashed() {
 		c.sys.drop(DeadLetter{c.path(), s.m, reason}, Fated(err, Handled))
 	}
 	c.done()

@@ -8,16 +8,21 @@ func (c *Ctx[M]) Stash() error {
 		return ErrNoMessage
 	}
 	o := cell.owned()
-	if cell.at.note == cell.kind.stashed {
+	if cell.at.isStashed() {
 		return nil
 	}
 	if len(o.stash) >= cell.kind.stash {
 		return ErrStashFull
 	}
-	o.stash = append(o.stash, slot[M]{m: cell.at.m, note: cell.at.note})
-	cell.at.note = cell.kind.stashed
+	o.stash = append(o.stash, *cell.at)
+	cell.at.with = stashed{}
 	return nil
 }
+
+// stashed takes the place of the receipt of the message in hand, which has gone to the stash.
+type stashed struct{}
+
+func (stashed) Handled() {}
 
 // Unstash puts all stashed messages, in order, in front of the mailbox.
 func (c *Ctx[M]) Unstash() { c.cell.unstash() }

@@ -23,7 +23,7 @@ func (r askReceipt) Handled() { r.ask.Advance(StageNoReply) }
 
 // admitReceipt reports whether a message with a receipt is to be handled.
 func (c *Cell[M]) admitReceipt(s *slot[M]) bool {
-	r, ok := s.note.receipt.(askReceipt)
+	r, ok := s.with.(askReceipt)
 	if ok && r.ask.Skippable() {
 		c.sys.letters.add(DeadLetter{c.path(), s.m, ReasonExpired})
 		return false

@@ -135,11 +135,9 @@ func (c *Cell[M]) finish() {
 func (c *Cell[M]) leftover(rest mailbox[M]) (left []Leftover[M]) {
 	for {
 		for s := c.next(); s != nil; s = c.next() {
-			switch n := s.note; {
+			switch n := s.note(); {
 			case n == nil:
-				left = append(left, Leftover[M]{Message: s.m})
-			case n.receipt != nil:
-				left = append(left, Leftover[M]{s.m, n.receipt})
+				left = append(left, Leftover[M]{s.m, s.with})
 			case n.result:
 				c.tooLate(n, ReasonStopped)
 			}
