@@ -28,7 +28,6 @@ type inbound[M any] struct {
 	keepUntil time.Time // even after it has left, because its custodians may ask
 	in        window.In
 	carried   uint64       // how many were sent on to the next owner
-	spare     []receipt[M] // for the next messages
 
 	done     []uint64 // about to be acknowledged; see ackBatch
 	answered []answer // and what need not be
@@ -73,20 +72,12 @@ func (from *inbound[M]) keepFor(d time.Duration) {
 	}
 }
 
-// newReceipt makes the receipt of a message. Those of tells are made many at a time; one of
-// an ask would keep the answers of all the others in memory.
+// newReceipt makes the receipt of a message. Only an ask of its sender is acknowledged by its reply.
 func (from *inbound[M]) newReceipt(a arrival, ask *asked) *receipt[M] {
-	if ask != nil && ask.asker == a.sender {
-		return &receipt[M]{from: from, ask: ask, number: a.number, repeat: a.repeat}
+	if ask != nil && ask.asker != a.sender {
+		ask = nil
 	}
-	const many = 32
-	if len(from.spare) == 0 {
-		from.spare = make([]receipt[M], many)
-	}
-	t := &from.spare[0]
-	from.spare = from.spare[1:]
-	*t = receipt[M]{from: from, number: a.number, repeat: a.repeat}
-	return t
+	return &receipt[M]{from: from, ask: ask, number: a.number, repeat: a.repeat}
 }
 
 // How much is kept of the answers that one sender's asks of one shard have had.
@@ -157,14 +148,19 @@ func (from *inbound[M]) answerAgain(first, last uint64) {
 	}
 }
 
-// How long a confirmation waits for others, and how many go at once.
 const (
-	ackEvery    = 5 * time.Millisecond
-	maxAckBatch = 256
+	ackEvery         = 5 * time.Millisecond // the longest that an acknowledgement waits for others
+	maxConfirmations = 256                  // in one frame
 )
+
+// ackBatchSize returns the number of handled messages that are acknowledged without waiting for
+// ackEvery. A large batch has several messages of each shard, which share the shard's work; it must
+// stay a small part of a sender's buffer, or the sender would wait for it.
+func ackBatchSize(buffer int) int { return min(max(buffer/24, 256), 4096) }
 
 // An ackBatch collects the receipts of handled messages. Its lock is a leaf.
 type ackBatch[M any] struct {
+	size     int // see ackBatchSize
 	mu       sync.Mutex
 	receipts []*receipt[M]
 	other    []*receipt[M] // the memory of the batch before
@@ -184,7 +180,7 @@ func (c *ackBatch[M]) add(t *receipt[M]) (enough bool) {
 	if !c.called.Load() && c.called.CompareAndSwap(false, true) {
 		c.wake()
 	}
-	return n >= maxAckBatch
+	return n >= c.size
 }
 
 func (c *ackBatch[M]) take() []*receipt[M] {

@@ -239,7 +239,7 @@ func newRouter[M any](n node, t Type[M]) (*router[M], error) {
 		Region: region.Settings{Role: t.Role, Agree: ours.text, Own: t.Ring != nil, Exists: ours.exists, Retry: t.Retry, HandOffTimeout: t.HandOffTimeout},
 		Drop:   func(reason string) { r.drops.Add(Drop(reason)) }, Observe: r.overdue,
 	}, r)
-	r.acks.wake = r.control.Wake
+	r.acks.wake, r.acks.size = r.control.Wake, ackBatchSize(t.Buffer)
 	return r, err
 }
 

@@ -138,7 +138,7 @@ func (s *slot[M]) entrust(t *transfer.Transfer) (commit func()) {
 	}
 	var last uint64
 	for k := range s.out.All {
-		if !k.Handled && !s.asks(&k.Item) {
+		if !k.Handled && !k.Item.ownAsk() {
 			t.Add(s.lane, s.r.self, k.Item.frame, k.Number, last)
 			last = k.Number
 		}

@@ -34,8 +34,9 @@ func (s *slot[M]) logOwnerLocked(node troupe.ID) *ownerLog {
 }
 
 // claimedLocked records that node has an ask, so that earlier owners owe it no reply.
-func (s *slot[M]) claimedLocked(l *unacked[M], node troupe.ID) {
-	if l.owner == nil {
+func (s *slot[M]) claimedLocked(kept *unacked[M], node troupe.ID) {
+	l := kept.ask
+	if l == nil || l.owner == nil {
 		return
 	}
 	for l.owner.node != node && l.owner.next != nil {
@@ -61,7 +62,10 @@ func (s *slot[M]) claimLocked(t *receipt[M]) {
 // failLostLocked fails an ask whose reply was lost with a former owner, and reports whether it did.
 // It acts on the second beat in a row, because a claim and an acknowledgement use different lanes.
 func (s *slot[M]) failLostLocked(k *window.Kept[unacked[M]], now time.Time) bool {
-	l := &k.Item
+	l := k.Item.ask
+	if l == nil {
+		return false
+	}
 	var former troupe.ID
 	if rt := s.direct.Load(); rt != nil && k.Handled && !l.resent {
 		former = l.owner.lost(s.r.control.View(), rt.home, now, s.r.typ.DeliverWithin)

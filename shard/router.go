@@ -362,7 +362,7 @@ func (r *router[M]) deliverInLine(ctx context.Context, id string, m M, failed er
 	if full := (*FullError)(nil); errors.As(failed, &full) {
 		line = &r.budget.Waiters
 	}
-	p := line.Join(id)
+	p := line.Join(r.budget.KeyOf(id))
 	err := r.Deliver(ctx, id, m) // what it waits for may have come before it was in line
 	if errors.Is(err, actor.ErrFull) {
 		if line == &r.blocked {
@@ -470,7 +470,11 @@ func (r *router[M]) drop(p message[M], why Drop, err error) {
 	if p.encoding != nil && p.pending != nil {
 		p.pending.Reject(r.refuse(p.id, err))
 	}
-	r.node.Home().System().Drop(actor.DeadLetter{To: r.Describe(p.id), Message: p.m, Reason: actor.Reason(why)})
+	letter := actor.DeadLetter{To: r.Describe(p.id), Message: p.m, Reason: actor.Reason(why)}
+	if p.unread != nil {
+		letter.Message = *p.unread
+	}
+	r.node.Home().System().Drop(letter)
 }
 
 // dropUnsent drops what a link will never take; nil means that it was sent.

@@ -211,7 +211,7 @@ func (r *router[M]) sendAcks(to troupe.ID, all []window.Confirmation) {
 		r.receiveAcks(to, all)
 		return
 	}
-	for part := range slices.Chunk(all, maxAckBatch) {
+	for part := range slices.Chunk(all, maxConfirmations) {
 		frame := window.AppendConfirmations([]byte{envelope.Confirm}, part)
 		if err := r.port.Send(to, transport.Control, frame); err != nil {
 			r.drops.Add(DropConfirm)

@@ -239,7 +239,7 @@ func (s *slot[M]) abandon() (gone bool) {
 	s.clearRouteLocked()
 	s.dropWaitingLocked(DropEnded, ErrEnded)
 	s.out.Release(func(k *window.Kept[unacked[M]]) bool {
-		if k.Number <= s.entrusted && !s.asks(&k.Item) {
+		if k.Number <= s.entrusted && !k.Item.ownAsk() {
 			s.releaseLocked(k, "", nil)
 		} else {
 			s.releaseLocked(k, DropUnconfirmed, ErrEnded)

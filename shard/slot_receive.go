@@ -201,18 +201,17 @@ func (s *slot[M]) receiveStatus(from troupe.ID, kind byte, body []byte) {
 	defer s.mu.Unlock()
 	var ended []uint64
 	for _, n := range numbers {
-		k := s.out.Get(n)
-		if k != nil {
-			s.claimedLocked(&k.Item, from)
-		}
-		switch {
-		case k != nil && kind == envelope.Running:
-			actor.Track(k.Item.m).Advance(actor.StageRunning)
-		case k != nil:
-			k.Item.queued = true
-			actor.Track(k.Item.m).Advance(actor.StageQueued)
-		case kind == envelope.Queued:
+		switch k := s.out.Get(n); {
+		case k == nil && kind == envelope.Queued:
 			ended = append(ended, n)
+		case k == nil || k.Item.ask == nil:
+		case kind == envelope.Running:
+			s.claimedLocked(&k.Item, from)
+			k.Item.tracker().Advance(actor.StageRunning)
+		default:
+			s.claimedLocked(&k.Item, from)
+			k.Item.ask.queued = true
+			k.Item.tracker().Advance(actor.StageQueued)
 		}
 	}
 	s.sendNumbers(from, envelope.Cancel, ended)

@@ -15,50 +15,24 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// An unacked is a sent message that is kept, and charged to the budget, until it is acknowledged.
-type unacked[M any] struct {
-	frame       []byte // as it goes to its home, but for what is filled in when it goes
-	m           M
-	tag         *tag
-	owner       *ownerLog // of an ask of this node: the first owner that may hold its reply
-	queued      bool      // its owner has reported it as queued
-	resent      bool      // it has not been acknowledged since it was redelivered
-	suspected   bool      // its reply looked lost at the last beat
-	id          string
-	size        int          // as charged to the budget
-	pending     wire.Pending // nil for a tell
-	correlation uint64       // of an ask, as its own node knows it; 0 for a tell
-}
-
-// asks reports whether a kept message is an ask of this node, also one that others have passed
-// back to it: the owner confirms that, too, only by its answer.
-func (s *slot[M]) asks(l *unacked[M]) bool {
-	if l.correlation == 0 || l.frame[0] != envelope.Relayed {
-		return l.correlation != 0
-	}
-	e, _, _ := envelope.Parse(l.frame)
-	return e.Node == s.r.self
-}
-
 // postLocked keeps a message and sends it, for the first time. An error means that it was
 // not taken, and is not kept either.
 func (s *slot[M]) postLocked(rt *route[M], l unacked[M]) error {
-	if l.pending != nil {
-		l.frame[envelope.AtFlags] |= envelope.FlagStatus | envelope.AskFlags(actor.Track(l.m))
+	if l.pending() != nil {
+		l.frame[envelope.AtFlags] |= envelope.FlagStatus | envelope.AskFlags(l.tracker())
 	}
-	asks := s.asks(&l)
-	if asks {
-		l.owner = s.logOwnerLocked(rt.home)
+	if l.ownAsk() {
+		l.ask.owner = s.logOwnerLocked(rt.home)
 	}
 	n, after := s.out.Add(rt.epoch, l)
-	envelope.SetAddress(l.frame, rt.epoch, l.correlation)
+	envelope.SetAddress(l.frame, rt.epoch, l.correlation())
 	envelope.SetNumber(l.frame, n, after)
 	if err := s.transmitLocked(rt, l.frame, l.tag); err != nil {
 		s.out.Undo()
 		return err
 	}
-	if asks {
-		l.pending.OnEnd(func() { s.release(n) })
+	if l.ownAsk() {
+		l.ask.pending.OnEnd(func() { s.release(n) })
 	}
 	s.r.keepBeating()
 	return nil
@@ -82,18 +56,18 @@ func (s *slot[M]) postNewLocked(rt *route[M], p message[M], frame []byte, head i
 	if err := s.r.charge(p); err != nil {
 		return err
 	}
-	l := unacked[M]{frame: slices.Clone(frame), m: p.m, tag: p.tag, id: p.id, size: p.size, pending: pending}
+	l := s.r.newUnacked(&p, slices.Clone(frame), pending)
 	if pending != nil {
 		s.tidyLocked()
 		if _, elsewhere := pending.Replier().(remote.Forwarded); elsewhere {
 			p.bind(&encoding{payload: l.frame[head:], pending: pending})
 			return s.postedLocked(p, s.postWaitingLocked(rt, &p))
 		}
-		l.correlation = s.r.node.Expect(troupe.ID{}, pending)
+		l.ask.correlation, l.ask.own = s.r.node.Expect(troupe.ID{}, pending), true
 	}
 	err := s.postLocked(rt, l)
 	if remote.PeerGone(err) {
-		p.bind(&encoding{payload: l.frame[head:], pending: pending, correlation: l.correlation})
+		p.bind(&encoding{payload: l.frame[head:], pending: pending, correlation: l.correlation()})
 	}
 	return s.postedLocked(p, err)
 }
@@ -125,14 +99,16 @@ func (s *slot[M]) newUnackedLocked(p *message[M]) unacked[M] {
 		Kind: envelope.Message, Flags: envelope.FlagKept, Shard: int32(s.number),
 		Remaining: remaining(p.deadline, time.Now()), Number: 1, ID: p.id,
 	}
-	l := unacked[M]{m: p.m, tag: p.tag, id: p.id, size: p.size, pending: p.pending}
 	if p.origin != nil {
-		e.Kind, e.Node, l.correlation = envelope.Relayed, p.origin.asker, p.origin.correlation
+		e.Kind, e.Node, e.Correlation = envelope.Relayed, p.origin.asker, p.origin.correlation
 	} else {
-		l.correlation = p.expect(s.r.node, troupe.ID{})
+		e.Correlation = p.expect(s.r.node, troupe.ID{})
 	}
-	e.Correlation = l.correlation
-	l.frame = append(e.Append(make([]byte, 0, envelope.KeptSize+envelope.FixedSize+len(p.id)+len(p.payload)+few)), p.payload...)
+	head := e.Append(make([]byte, 0, envelope.KeptSize+envelope.FixedSize+len(p.id)+len(p.payload)+few))
+	l := s.r.newUnacked(p, append(head, p.payload...), p.pending)
+	if l.ask != nil {
+		l.ask.correlation, l.ask.own = e.Correlation, e.Correlation != 0 && e.Asker(s.r.self) == s.r.self
+	}
 	return l
 }
 
@@ -149,7 +125,7 @@ func (s *slot[M]) tidyLocked() {
 
 // endedLocked reports whether a kept message is an ask of this node that has ended.
 func (s *slot[M]) endedLocked(k *window.Kept[unacked[M]]) bool {
-	return s.asks(&k.Item) && !s.r.node.Awaits(k.Item.correlation)
+	return k.Item.ownAsk() && !s.r.node.Awaits(k.Item.ask.correlation)
 }
 
 // redeliverLocked sends again what the present home has to get again, before anything new;
@@ -179,14 +155,16 @@ func (s *slot[M]) redeliverLocked(rt *route[M], now time.Time) bool {
 // redeliverOneLocked sends one message again, or delivers it if its shard is now local.
 func (s *slot[M]) redeliverOneLocked(rt *route[M], k *window.Kept[unacked[M]], after uint64, now time.Time) error {
 	l := &k.Item
-	l.resent = true
+	if l.ask != nil {
+		l.ask.resent = true
+	}
 	if rt.host != nil {
-		if !rt.host.take(message[M]{id: l.id, m: l.m, tag: l.tag}, arrival{s.r.self, k.Number, after, k.Before > 0, false}) {
+		if !rt.host.take(s.r.restore(l), arrival{s.r.self, k.Number, after, k.Before > 0, false}) {
 			return actor.ErrFull
 		}
 		return nil
 	}
-	envelope.SetAddress(l.frame, rt.epoch, l.correlation)
+	envelope.SetAddress(l.frame, rt.epoch, l.correlation())
 	envelope.SetNumber(l.frame, k.Number, after)
 	if k.Before > 0 {
 		l.frame[envelope.AtFlags] |= envelope.FlagRepeat
@@ -196,17 +174,9 @@ func (s *slot[M]) redeliverOneLocked(rt *route[M], k *window.Kept[unacked[M]], a
 	err := s.transmitLocked(rt, l.frame, l.tag)
 	if err == nil && l.frame[0] == envelope.Relayed {
 		e, _, _ := envelope.Parse(l.frame)
-		s.redirect(origin{e.Node, l.correlation}, rt.home)
+		s.redirect(origin{e.Node, l.correlation()}, rt.home)
 	}
 	return err
-}
-
-// deadline is when the asker gives up, if there is one and it does.
-func (l *unacked[M]) deadline() (time.Time, bool) {
-	if l.pending == nil {
-		return time.Time{}, false
-	}
-	return l.pending.Deadline()
 }
 
 // maxOwners limits how many owners receive a message, in case it crashes them.
@@ -232,25 +202,26 @@ func (s *slot[M]) worthwhileLocked(k *window.Kept[unacked[M]], now time.Time) bo
 // releaseLocked refunds a kept message, and drops it if why is set.
 func (s *slot[M]) releaseLocked(k *window.Kept[unacked[M]], why Drop, err error) {
 	l := &k.Item
-	s.r.budget.Give(l.id, l.size)
-	if l.queued && s.target != nil {
-		if ask := actor.Track(l.m); ask.Stage() == actor.StageQueued && ask.Abandoned() {
+	s.r.budget.GiveTo(l.account, l.size)
+	if l.ask != nil && l.ask.queued && s.target != nil {
+		if ask := l.tracker(); ask.Stage() == actor.StageQueued && ask.Abandoned() {
 			s.sendNumbers(s.target.home, envelope.Cancel, []uint64{k.Number})
 		}
 	}
 	if why == "" || k.Handled {
 		return
 	}
-	e, payload, _ := envelope.Parse(l.frame)
-	s.r.drop(message[M]{id: e.ID, m: l.m, encoding: &encoding{payload: payload, pending: l.pending}}, why, err)
+	p := s.r.restore(l)
+	p.encoding = &encoding{pending: l.pending()}
+	s.r.drop(p, why, err)
 }
 
 // staysLocked reports whether an acknowledged message is still kept: an unanswered ask, which is
 // repeated if its owner crashes.
 func (s *slot[M]) staysLocked(k *window.Kept[unacked[M]]) bool {
-	if s.asks(&k.Item) && s.r.node.Awaits(k.Item.correlation) {
-		k.Item.resent = false
-		actor.Track(k.Item.m).Advance(actor.StageNoReply)
+	if k.Item.ownAsk() && s.r.node.Awaits(k.Item.ask.correlation) {
+		k.Item.ask.resent = false
+		k.Item.tracker().Advance(actor.StageNoReply)
 		return true
 	}
 	s.releaseLocked(k, "", nil)
@@ -297,7 +268,7 @@ func (s *slot[M]) beat(now time.Time) (kept bool) {
 	aged, unreported := s.aged, false // an owner reports on a slow ask within one beat
 	s.out.Release(func(k *window.Kept[unacked[M]]) bool {
 		if s.aged = k.Number; !s.endedLocked(k) && !s.failLostLocked(k, now) {
-			unreported = unreported || k.Number <= aged && s.asks(&k.Item) && actor.Track(k.Item.m).Stage() == actor.StageUnknown
+			unreported = unreported || k.Number <= aged && k.Item.ownAsk() && k.Item.tracker().Stage() == actor.StageUnknown
 			return false
 		}
 		s.releaseLocked(k, "", nil)

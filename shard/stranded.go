@@ -44,7 +44,7 @@ func (s *slot[M]) strand(last bool, view *troupe.View) {
 	}
 	const why = "all hosts are leaving: %w"
 	s.out.Release(func(k *window.Kept[unacked[M]]) bool {
-		fails := s.strandedLocked(k) && k.Item.pending != nil && !s.endedLocked(k)
+		fails := s.strandedLocked(k) && k.Item.pending() != nil && !s.endedLocked(k)
 		if fails {
 			s.releaseLocked(k, DropUnconfirmed, fmt.Errorf(why, ErrUnconfirmed))
 		}
@@ -60,7 +60,7 @@ func (s *slot[M]) strand(last bool, view *troupe.View) {
 
 // strandedLocked reports whether no owner will handle a kept message.
 func (s *slot[M]) strandedLocked(k *window.Kept[unacked[M]]) bool {
-	return k.Number <= s.stranding.upto && !k.Handled && !actor.Track(k.Item.m).Started()
+	return k.Number <= s.stranding.upto && !k.Handled && !k.Item.tracker().Started()
 }
 
 // stays reports whether a node is a member that has not begun to leave.

@@ -35,7 +35,7 @@ type Budget struct {
 
 type stripe struct {
 	mu       sync.Mutex
-	accounts map[string]account
+	accounts map[Key]account
 }
 
 // An account is one entity's usage. Excess usage blocks this entity only.
@@ -74,9 +74,14 @@ func (g *gauge) take(n, own, entities int64) bool {
 	}
 }
 
-func (b *Budget) stripe(id string) *stripe {
-	return &b.stripes[maphash.String(b.seed, id)%uint64(len(b.stripes))]
-}
+// A Key identifies an entity's account: a 64-bit hash of its ID, with a random seed. Whoever keeps
+// many messages keeps their keys, so that a refund need not read the ID again.
+type Key uint64
+
+// KeyOf returns the key of an entity.
+func (b *Budget) KeyOf(id string) Key { return Key(maphash.String(b.seed, id)) }
+
+func (b *Budget) stripe(key Key) *stripe { return &b.stripes[key%Key(len(b.stripes))] }
 
 // Take charges one message of size bytes to an entity, if there is capacity.
 func (b *Budget) Take(id string, size int) Verdict { return b.charge(id, int64(size), false) }
@@ -90,10 +95,11 @@ func (b *Budget) charge(id string, size int64, force bool) Verdict {
 		b.bytes.used.Add(size)
 		return Granted
 	}
-	s := b.stripe(id)
+	key := b.KeyOf(id)
+	s := b.stripe(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a, known := s.accounts[id]
+	a, known := s.accounts[key]
 	verdict := Granted
 	switch entities := b.entities.Load(); {
 	case a.excessCount > 0 || !b.count.take(1, a.count+1, entities):
@@ -117,33 +123,36 @@ func (b *Budget) charge(id string, size int64, force bool) Verdict {
 		b.entities.Add(1)
 	}
 	if s.accounts == nil {
-		s.accounts = map[string]account{}
+		s.accounts = map[Key]account{}
 	}
-	s.accounts[id] = a
+	s.accounts[key] = a
 	return verdict
 }
 
 // Give returns what Take or Force charged, and wakes a blocked sender.
-func (b *Budget) Give(id string, size int) {
+func (b *Budget) Give(id string, size int) { b.GiveTo(b.KeyOf(id), size) }
+
+// GiveTo is [Budget.Give] by key.
+func (b *Budget) GiveTo(key Key, size int) {
 	count, bytes, closed := int64(1), int64(size), true
 	if b.entities.Load() > 0 {
-		count, bytes, closed = b.credit(id, bytes)
+		count, bytes, closed = b.credit(key, bytes)
 	}
 	b.count.used.Add(-count)
 	b.bytes.used.Add(-bytes)
 	b.Waiters.Wake(1)
 	if closed {
-		b.Waiters.wakeFor(id) // the first waiter may be blocked by its own entity
+		b.Waiters.wakeFor(key) // the first waiter may be blocked by its own entity
 	}
 }
 
 // credit takes one message off an entity's account, if it has one. It returns how much of that was
 // not excess, and whether the account is now empty.
-func (b *Budget) credit(id string, size int64) (count, bytes int64, closed bool) {
-	s := b.stripe(id)
+func (b *Budget) credit(key Key, size int64) (count, bytes int64, closed bool) {
+	s := b.stripe(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a, ok := s.accounts[id]
+	a, ok := s.accounts[key]
 	if !ok {
 		return 1, size, true
 	}
@@ -152,10 +161,10 @@ func (b *Budget) credit(id string, size int64) (count, bytes int64, closed bool)
 	b.excess.Add(-excessCount)
 	a = account{a.count - count, max(a.bytes-bytes, 0), a.excessCount - excessCount, a.excessBytes - excessBytes}
 	if a.count+a.excessCount > 0 {
-		s.accounts[id] = a
+		s.accounts[key] = a
 		return count, bytes, false
 	}
-	delete(s.accounts, id)
+	delete(s.accounts, key)
 	b.entities.Add(-1)
 	return count, bytes - a.excessBytes, true // the rest belongs to unattributed messages
 }

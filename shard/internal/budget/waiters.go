@@ -16,12 +16,12 @@ type Waiters struct {
 // A Waiter is a position in [Waiters].
 type Waiter struct {
 	Woken chan struct{} // closed when it is the waiter's turn
-	id    string
+	key   Key
 }
 
-// Join adds a waiter for the entity id, which may be empty.
-func (l *Waiters) Join(id string) *Waiter {
-	w := &Waiter{make(chan struct{}), id}
+// Join adds a waiter for an entity.
+func (l *Waiters) Join(key Key) *Waiter {
+	w := &Waiter{make(chan struct{}), key}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting = append(l.waiting, w)
@@ -50,13 +50,13 @@ func (l *Waiters) Wake(n int) {
 	l.wakeLocked(0, min(n, len(l.waiting)))
 }
 
-func (l *Waiters) wakeFor(id string) {
+func (l *Waiters) wakeFor(key Key) {
 	if l.length.Load() == 0 {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i := slices.IndexFunc(l.waiting, func(w *Waiter) bool { return w.id == id }); i >= 0 {
+	if i := slices.IndexFunc(l.waiting, func(w *Waiter) bool { return w.key == key }); i >= 0 {
 		l.wakeLocked(i, i+1)
 	}
 }
