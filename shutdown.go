@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/node/shutdown"
 	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/transport"
 )
 
 // leaving runs the handoff tasks and bounds the wait for this node's removal.
@@ -76,7 +77,7 @@ func (h *leaving) start(n *Node) {
 const straggle = 250 * time.Millisecond
 
 // runLeaveTasks runs the OnLeave tasks, then the AfterHandoff tasks, and delivers the remaining
-// replies: peers accept nothing from a node that they have removed.
+// replies and frames: peers accept nothing from a node that they have removed.
 func (n *Node) runLeaveTasks(ctx context.Context) error {
 	flush, cancel := context.WithTimeout(ctx, n.plan.Handoff+n.plan.Forward)
 	defer cancel()
@@ -90,7 +91,21 @@ func (n *Node) runLeaveTasks(ctx context.Context) error {
 		err = errors.Join(err, n.runSideBySide(ctx, after, n.plan.Forward))
 	}
 	n.remote.Flush(flush)
+	n.flushLinks(flush)
 	return err
+}
+
+// flushLinks waits until the other nodes have read what was sent to them, such as a handoff backlog.
+func (n *Node) flushLinks(ctx context.Context) {
+	links, ok := n.endpoint.(transport.Flusher)
+	if !ok || ctx.Err() != nil {
+		return
+	}
+	deadline, _ := ctx.Deadline()
+	n.progress.Begin(shutdown.PhaseHandoff, time.Until(deadline), "other nodes to read what this node has sent")
+	if err := links.Flush(ctx); errors.Is(err, context.DeadlineExceeded) {
+		n.log.Warn("other nodes did not read in time what this node has sent; it may be lost", slog.Any("error", err))
+	}
 }
 
 // awaitExiting waits while the node is Leaving. It cannot end before that, so its components may

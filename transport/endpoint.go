@@ -245,6 +245,34 @@ func (e *endpoint) Disconnect(id member.ID) {
 	l.finish(ErrDisconnected)
 }
 
+// Flush implements [Flusher].
+func (e *endpoint) Flush(ctx context.Context) error {
+	joined, err := e.flushLanes(ctx)
+	if joined && err == nil { // any flush from now on began after this call
+		_, err = e.flushLanes(ctx)
+	}
+	return err
+}
+
+func (e *endpoint) flushLanes(ctx context.Context) (joined bool, err error) {
+	var lanes []<-chan struct{}
+	for _, l := range *e.links.Load() {
+		for lane := User; int(lane) < len(l.lanes); lane++ {
+			if done, earlier := l.lanes[lane].beginFlush(); done != nil {
+				lanes, joined = append(lanes, done), joined || earlier
+			}
+		}
+	}
+	for _, done := range lanes {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return joined, fmt.Errorf("transport: flush: %w", context.Cause(ctx))
+		}
+	}
+	return joined, nil
+}
+
 // retire forgets a link that has nothing to send; false means that it has.
 func (e *endpoint) retire(l *link) bool {
 	e.mu.Lock()

@@ -197,6 +197,7 @@ func (l *link) failed(err error) {
 	l.failures++
 	l.mu.Unlock()
 	l.enter(linkDialing, err)
+	defer l.disconnectLanes()
 	if l.ctx.Err() != nil {
 		return
 	}
@@ -348,9 +349,16 @@ func (l *link) end() {
 	}
 	l.sayDropped(dropLevel(why), dropGaveUp, l.gaveUp) // that waited for a removed one, too
 	l.drop(why)
+	l.disconnectLanes()
 	l.kill(ErrClosed)
 	l.e.gone(l)
 	close(l.done)
+}
+
+func (l *link) disconnectLanes() {
+	for i := range l.lanes {
+		l.lanes[i].disconnect()
+	}
 }
 
 func (l *link) drop(why drop) {

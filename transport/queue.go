@@ -24,6 +24,8 @@ type queue struct {
 	writing      bool          // a segment is taken and not released
 	wake         chan struct{} // of whoever found nothing to take; nil when nobody waits
 	ended        bool          // takes no more
+	connected    bool          // a connection carries the lane
+	flush        *flush        // nil unless somebody waits in Flush
 }
 
 // A budget counts the bytes that wait, and tells those who want to add more when
@@ -145,7 +147,9 @@ func (q *queue) take(wake chan struct{}) *segment {
 		s = q.pop()
 		q.partNext = true
 	default:
-		q.wake = wake
+		if q.wake = wake; q.flush != nil { // it began after the writer's flushDue
+			signal(wake)
+		}
 		return nil
 	}
 	q.writing = true
@@ -233,6 +237,60 @@ func (q *queue) reopen() {
 	q.mu.Lock()
 	q.ended = false
 	q.mu.Unlock()
+}
+
+// A flush is a wait until the peer has handled the frames that a queue has taken so far. The writer
+// says goodbye behind them, which the peer answers by closing the connection; a later frame makes
+// a new one.
+type flush struct {
+	upto int // the segments made so far; -1 while large frames hold others back
+	done chan struct{}
+}
+
+// beginFlush returns a channel that closes at the next disconnect, or nil if nothing is under way.
+// joined means that the flush had begun before, so it may not cover the latest frames.
+func (q *queue) beginFlush() (done <-chan struct{}, joined bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.empty() && !q.connected {
+		return nil, false
+	}
+	if joined = q.flush != nil; !joined {
+		q.flush = &flush{upto: -1, done: make(chan struct{})}
+	}
+	signal(q.wake)
+	return q.flush.done, joined
+}
+
+// flushDue reports whether the frames of a flush have all been taken.
+func (q *queue) flushDue() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	f := q.flush
+	if f == nil {
+		return false
+	}
+	if f.upto < 0 && len(q.convoys) == 0 {
+		f.upto = q.made
+	}
+	midFrame := len(q.convoys) > 0 && q.convoys[0].begun > 0
+	return f.upto >= 0 && q.popped >= f.upto && !midFrame
+}
+
+func (q *queue) connect() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.connected = true
+}
+
+// disconnect records that the lane's connection has ended or could not be made, which ends a flush.
+func (q *queue) disconnect() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.connected = false; q.flush != nil {
+		close(q.flush.done)
+		q.flush = nil
+	}
 }
 
 // bytes is what waits, with what is being written.

@@ -43,12 +43,17 @@ func newSession(l *link) *session {
 func (s *session) serve() error {
 	l := s.link
 	s.running.Go(func() { s.run(Control, s.control) })
-	running := make([]bool, len(l.lanes))
+	running := make([]atomic.Bool, len(l.lanes))
 	start := func() {
 		for lane := User; int(lane) < len(l.lanes); lane++ {
-			if !running[lane] && l.lanes[lane].pending(l.work) {
-				running[lane] = true
-				s.running.Go(func() { s.dial(lane) })
+			if s.ctx.Err() == nil && !running[lane].Load() && l.lanes[lane].pending(l.work) {
+				running[lane].Store(true)
+				s.running.Go(func() {
+					s.dial(lane)
+					l.lanes[lane].disconnect()
+					running[lane].Store(false) // after a flush the session goes on
+					signal(l.work)
+				})
 			}
 		}
 	}
@@ -76,6 +81,7 @@ func (s *session) dial(lane Lane) {
 		s.fail(fmt.Errorf("lane %v: %w", lane, err))
 		return
 	}
+	s.link.lanes[lane].connect()
 	s.run(lane, conn)
 }
 
@@ -121,11 +127,11 @@ func (s *session) listen(conn net.Conn) error {
 }
 
 // write sends segments as they come; nil means that the link is finishing and
-// nothing is left.
+// nothing is left, or that a flush is due.
 func (s *session) write(lane Lane, conn net.Conn) error {
 	l := s.link
 	q, wake := &l.lanes[lane], make(chan struct{}, 1)
-	for {
+	for !q.flushDue() {
 		finishing := closed(l.finishing)
 		seg := q.take(wake)
 		if seg != nil {
@@ -158,6 +164,7 @@ func (s *session) write(lane Lane, conn net.Conn) error {
 			return context.Cause(s.ctx)
 		}
 	}
+	return nil
 }
 
 // send writes a segment and counts what became of its frames.

@@ -99,6 +99,15 @@ type Endpoint interface {
 	Stats() Stats
 }
 
+// A Flusher is an [Endpoint] that can wait for its peers. Those of this package are Flushers.
+type Flusher interface {
+	Endpoint
+	// Flush waits until the peers have handled the frames sent so far on ordinary lanes, or until
+	// ctx ends. It does not wait for a link that breaks or cannot be made. The links stay up, and
+	// order holds across the call.
+	Flush(ctx context.Context) error
+}
+
 // A BatchHandler is a [Handler] that wants to know when frames come together.
 type BatchHandler interface {
 	Handler

@@ -38,6 +38,8 @@ func Run(t *testing.T, open func(t *testing.T) transport.Transport) {
 		{"REM06HandlerPanics", handlerPanics},
 		{"REM12PayloadIsOnlyLent", payloadIsOnlyLent},
 		{"DisconnectFlushes", disconnectFlushes},
+		{"Flush", flush},
+		{"FlushEnds", flushEnds},
 		{"CloseFlushes", closeFlushes},
 		{"SHD16CloseIsIdempotent", closeIsIdempotent},
 	} {
