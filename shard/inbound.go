@@ -27,7 +27,7 @@ type inbound[M any] struct {
 	member    bool      // it was one when last looked at
 	keepUntil time.Time // even after it has left, because its custodians may ask
 	in        window.In
-	carried   uint64       // how many were sent on to the next owner
+	carried   uint64 // how many were sent on to the next owner
 
 	done     []uint64 // about to be acknowledged; see ackBatch
 	answered []answer // and what need not be

@@ -135,6 +135,14 @@ func (p *message[M]) bind(s *encoding) {
 	}
 }
 
+// content returns the user's message, or an [Unread] if it could not be decoded.
+func (p *message[M]) content() any {
+	if p.unread != nil {
+		return *p.unread
+	}
+	return p.m
+}
+
 // overdue reports whether the message is this node's and has waited for a home since a time.
 func (p *message[M]) overdue(since time.Time) bool {
 	return p.receipt == nil && !p.since.IsZero() && p.since.Before(since)

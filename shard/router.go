@@ -470,11 +470,7 @@ func (r *router[M]) drop(p message[M], why Drop, err error) {
 	if p.encoding != nil && p.pending != nil {
 		p.pending.Reject(r.refuse(p.id, err))
 	}
-	letter := actor.DeadLetter{To: r.Describe(p.id), Message: p.m, Reason: actor.Reason(why)}
-	if p.unread != nil {
-		letter.Message = *p.unread
-	}
-	r.node.Home().System().Drop(letter)
+	r.node.Home().System().Drop(actor.DeadLetter{To: r.Describe(p.id), Message: p.content(), Reason: actor.Reason(why)})
 }
 
 // dropUnsent drops what a link will never take; nil means that it was sent.
