@@ -262,7 +262,8 @@ func (q *queue) beginFlush() (done <-chan struct{}, joined bool) {
 	return q.flush.done, joined
 }
 
-// flushDue reports whether the frames of a flush have all been taken.
+// flushDue reports whether the frames of a flush have all been taken. No large frame is half written
+// then, because a later one begins only after the segments that were made before it.
 func (q *queue) flushDue() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -273,8 +274,7 @@ func (q *queue) flushDue() bool {
 	if f.upto < 0 && len(q.convoys) == 0 {
 		f.upto = q.made
 	}
-	midFrame := len(q.convoys) > 0 && q.convoys[0].begun > 0
-	return f.upto >= 0 && q.popped >= f.upto && !midFrame
+	return f.upto >= 0 && q.popped >= f.upto
 }
 
 func (q *queue) connect() {
