@@ -16,7 +16,7 @@ const (
 type slot[M any] struct {
 	m M
 	// with is the receipt of a told message, or nil. It is a *note for the actor's own messages,
-	// which are checked again when they are due, and stashed once the message in hand was stashed.
+	// which are checked again when they are due, and a [stashed] after a call of Stash.
 	with Receipt
 }
 

@@ -14,7 +14,7 @@ import (
 // A node may keep a full buffer of tells, so a tell is kept only in its encoded form: the collector
 // need not scan it, and it holds no memory beyond what is charged.
 type unacked[M any] struct {
-	frame   []byte // as it goes to its home, but for what is filled in when it goes
+	frame   []byte // the envelope and payload; each send fills in the epoch and numbers
 	tag     *tag
 	account budget.Key
 	size    int            // as charged to the account
@@ -26,7 +26,7 @@ type unackedAsk[M any] struct {
 	m           M            // has the Reply, which the frame lacks
 	pending     wire.Pending // nil if the Reply does not travel
 	correlation uint64       // as the asking node knows it
-	own         bool         // this node is the asking one, so only the reply acknowledges it
+	own         bool         // this node asked, so it is kept until the reply arrives
 	owner       *ownerLog    // of an own ask: the first owner that may hold its reply
 	queued      bool         // its owner has reported it as queued
 	resent      bool         // it has not been acknowledged since it was redelivered
@@ -84,7 +84,7 @@ func (l *unacked[M]) tracker() actor.Tracker {
 	return actor.Track(l.ask.m)
 }
 
-// deadline is when the asker gives up, if there is one and it does.
+// deadline returns the deadline of an ask, if it has one.
 func (l *unacked[M]) deadline() (time.Time, bool) {
 	if pending := l.pending(); pending != nil {
 		return pending.Deadline()

@@ -245,6 +245,9 @@ func (e *endpoint) Disconnect(id member.ID) {
 	l.finish(ErrDisconnected)
 }
 
+// A node skips the flush of an endpoint that lacks the method, so the compiler must check it.
+var _ Flusher = (*endpoint)(nil)
+
 // Flush implements [Flusher].
 func (e *endpoint) Flush(ctx context.Context) error {
 	joined, err := e.flushLanes(ctx)

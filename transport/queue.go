@@ -25,7 +25,7 @@ type queue struct {
 	wake         chan struct{} // of whoever found nothing to take; nil when nobody waits
 	ended        bool          // takes no more
 	connected    bool          // a connection carries the lane
-	flush        *flush        // nil unless somebody waits in Flush
+	flush        *flush        // nil unless a flush is in progress
 }
 
 // A budget counts the bytes that wait, and tells those who want to add more when
@@ -147,7 +147,7 @@ func (q *queue) take(wake chan struct{}) *segment {
 		s = q.pop()
 		q.partNext = true
 	default:
-		if q.wake = wake; q.flush != nil { // it began after the writer's flushDue
+		if q.wake = wake; q.flush != nil { // a flush began after the writer last called flushDue
 			signal(wake)
 		}
 		return nil
@@ -243,12 +243,13 @@ func (q *queue) reopen() {
 // says goodbye behind them, which the peer answers by closing the connection; a later frame makes
 // a new one.
 type flush struct {
-	upto int // the segments made so far; -1 while large frames hold others back
+	upto int // the number of segments to write first; -1 until no large frame is queued
 	done chan struct{}
 }
 
-// beginFlush returns a channel that closes at the next disconnect, or nil if nothing is under way.
-// joined means that the flush had begun before, so it may not cover the latest frames.
+// beginFlush returns a channel that closes at the next disconnect, or nil if the lane is empty and
+// has no connection. joined means that a flush was already in progress, which may not cover the
+// latest frames.
 func (q *queue) beginFlush() (done <-chan struct{}, joined bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

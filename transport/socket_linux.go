@@ -24,7 +24,7 @@ import (
 // has started. It never sleeps past a timer. Calls therefore bypass the scheduler only while a timer
 // of monitorPeriod is pending.
 type sockets struct {
-	pending atomic.Bool // the timer is
+	pending atomic.Bool // the timer is running
 	used    atomic.Bool // a call was made since the timer was set
 }
 

@@ -74,8 +74,8 @@ func (g *gauge) take(n, own, entities int64) bool {
 	}
 }
 
-// A Key identifies an entity's account: a 64-bit hash of its ID, with a random seed. Whoever keeps
-// many messages keeps their keys, so that a refund need not read the ID again.
+// A Key identifies an entity's account: a 64-bit hash of its ID, with a random seed. It is stored
+// with each unacknowledged message, so that a refund need not hash the ID again.
 type Key uint64
 
 // KeyOf returns the key of an entity.
