@@ -97,7 +97,7 @@ integration: acceptance ## install missing servers (apt-get); run their tests, t
 	.ci/integration
 
 .PHONY: bench-speed bench-steady
-bench-speed: ## durable commands and messages beside Pekko, River and the last release (Linux, 8 minutes)
+bench-speed: ## durable commands and messages beside Pekko, River and release 0.2.0 (Linux, 8 minutes)
 	$(GO) run ./bench/speed
 
 bench-steady: DURATION = 20m

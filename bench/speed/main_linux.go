@@ -18,7 +18,7 @@ var (
 	limit    = flag.Duration("limit", 570*time.Second, "start no further round that would end after this time")
 	duration = flag.Duration("for", 2*time.Second, "length of each measurement")
 	only     = flag.String("only", "", "regular expression that selects rows")
-	release  = flag.String("release", "86e222c", "commit to compare with; empty for none")
+	release  = flag.String("release", "0.2.0", "version or commit to compare with; empty for none")
 	usePekko = flag.Bool("pekko", true, "compare with Pekko")
 	with     = flag.String("with", "", "in place of the table, run this package with the server's -url; further arguments go to it")
 	steady   = flag.Duration("steady", 0, "in place of the table, run durable -steady for this long; further arguments go to it")
@@ -84,8 +84,7 @@ func build(ctx context.Context, dir string) error {
 cd bench
 go build -o "$1/current/" ./durable ./messages
 [ -n "$2" ] || exit 0
-mkdir "$1/source"
-git -C .. archive "$2" | tar -x -C "$1/source"
+../.ci/released "$2" "$1/source"
 cp go.mod go.sum "$1"
 export GOWORK=off
 go mod edit -replace "github.com/troupe-go/troupe=$1/source" "$1/go.mod"

@@ -28,7 +28,7 @@ func programs(t *testing.T, name string) (released, current string) {
 	return filepath.Join(dir, name), current
 }
 
-// The second release and this version take turns on a database, and the program's types change in
+// Release 0.2.0 and this version take turns on a database, and the program's types change in
 // between. Events, snapshots, keys, messages, reminders, offsets and replica keys are all kept.
 func TestAcceptanceDurableEntitiesAcrossReleases(t *testing.T) {
 	t.Parallel()
@@ -53,7 +53,7 @@ func TestAcceptanceDurableEntitiesAcrossReleases(t *testing.T) {
 	}
 }
 
-// The first release writes a database and this version continues with it: balances and remembered
+// Release 0.1.0 writes a database and this version continues with it: balances and remembered
 // entities are kept, and fencing tokens keep increasing.
 func TestAcceptanceReleasedDatabases(t *testing.T) {
 	released, current := programs(t, "bank")

@@ -49,7 +49,7 @@ func TestStoredShardCountIsAdoptedOrRefused(t *testing.T) {
 	})
 }
 
-// storeUnrecorded writes balances of 1 as the first release does.
+// storeUnrecorded writes balances of 1 as 0.1.0 does.
 func storeUnrecorded(t *testing.T, db store.Store, typ string, shards int, ids []string) {
 	for _, id := range ids {
 		s := store.Shard{Cluster: "troupe", Type: typ, ID: strconv.Itoa(placement.JavaHash(id, shards))}
