@@ -47,17 +47,22 @@ func Reminders(ctx context.Context, n *troupe.Node, typ, id, after string, limit
 }
 
 // CancelReminder deletes a reminder without starting its entity. If it is running, its changes are
-// not committed.
+// not committed. The same holds for the result of an open task or request. CancelReminder then waits
+// up to a second for the entity's owner to confirm that it will not start the reminder.
 func CancelReminder(ctx context.Context, n *troupe.Node, typ, id, name string) error {
 	db, r, err := reminderStore(n, typ)
 	if err != nil {
 		return err
 	}
 	found, err := db.DeleteReminder(ctx, r, id, name)
-	if err == nil && !found {
-		err = fmt.Errorf("%w: %.80q", ErrNoReminder, name)
+	if err != nil {
+		return err
 	}
-	return err
+	inbox.Of(n).AnnounceCancellation(ctx, typ, id, name) // also if an earlier call, which failed, has deleted it
+	if !found {
+		return fmt.Errorf("%w: %.80q", ErrNoReminder, name)
+	}
+	return nil
 }
 
 func reminderStore(n *troupe.Node, typ string) (store.Reminders, store.Ring, error) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
@@ -123,22 +124,30 @@ func (c *call) closeTask(task TaskID) {
 }
 
 // takeResult reports whether the current message is the result of an open task, and closes that.
+// An operator can cancel the task at any time, so the commit also requires that it is still open.
 func (c *call) takeResult() (open bool, err error) {
 	r, _, err := encodedResults.Decode(c.message.Arg)
 	if err != nil {
 		return false, err
 	}
-	if _, open = (*c.open)[r.ID]; !open {
-		stored, err := c.tx.Reminder(r.ID.reminder())
-		if open = stored.Reminder != ""; !open {
-			return false, persist.Portable(err, true)
-		}
+	var stored store.Message
+	delivery := inbox.Current(c.actor)
+	if _, known := (*c.open)[r.ID]; known {
+		stored, err = delivery.StoredReminder(c.actor, r.ID.reminder())
+	} else {
+		stored, err = c.tx.Reminder(r.ID.reminder())
 	}
+	if stored.Reminder == "" {
+		delete(*c.open, r.ID)
+		return false, persist.Portable(err, true)
+	}
+	delivery.Require(stored.Position)
 	c.closeTask(r.ID)
 	return true, nil
 }
 
-// openTasks has tasks that this incarnation knows to be open. For others it reads the store.
+// openTasks has tasks that this incarnation has opened and not closed. No commit that is under way
+// changes their reminders, so a result need not wait for those commits before it reads the store.
 type openTasks map[TaskID]struct{}
 
 const maxKnownOpen = 1 << 14

@@ -24,6 +24,8 @@ type Delivery struct {
 	marked bool       // its start is stored; see trial
 	direct *directAsk // nil if the message was read from the store
 
+	required []store.Ack // see Require; only the entity uses it
+
 	// The round's lock guards the rest while the entity holds the delivery.
 	state deliveryState
 	err   error
@@ -71,7 +73,7 @@ func (d *Delivery) Begin() bool {
 	if d.direct != nil {
 		return d.direct.begin()
 	}
-	return d.Reminder == "" || !r.cancelled[d.Reminder] && !r.cancelled[store.AllReminders]
+	return d.Reminder == "" || !r.cancelledLocked(d.Reminder)
 }
 
 func (d *Delivery) ack() store.Ack {
@@ -98,6 +100,7 @@ func (d *Delivery) Acknowledge(w *store.Write, data []byte, err error) {
 	if d.direct == nil || d.ID != 0 {
 		w.Mail.Acks = append(w.Mail.Acks, d.ack())
 	}
+	w.Mail.Acks = append(w.Mail.Acks, d.required...)
 	if d.ReplyTo != "" {
 		d.reply = encodeReply(data, err)
 		w.Results = append(w.Results, store.Result{Key: replyPrefix + d.ReplyTo, Data: d.reply, TTL: replyTTL})

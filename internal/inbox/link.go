@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// A frame is a wake-up or, if ReplyTo is set, a reply. The last two fields are for [peers].
+// A frame is a wake-up or, if ReplyTo is set, a reply. Question and Declared are for [peers].
 type frame struct {
 	Type    string
 	Entity  []byte
@@ -22,12 +22,15 @@ type frame struct {
 
 	Question *method `cbor:",omitempty"`
 	Declared *method `cbor:",omitempty"`
+
+	Cancelled *cancellation `cbor:",omitempty"` // of a reminder of Entity
 }
 
 // A link exchanges frames with other nodes. A lost frame is made up for by polling.
 type link struct {
 	service *Service
 	node    *troupe.Node // nil without a network
+	start   func() error // calls open once
 	port    *troupe.Port
 	frames  *wire.Value[frame]
 	asks    sync.Map // reply address to chan []byte
@@ -53,6 +56,9 @@ func (l *link) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
 	f, _, err := l.frames.Decode(payload)
 	if f.Question != nil || f.Declared != nil {
 		l.service.peers.receive(from, f)
+	} else if c := f.Cancelled; c != nil {
+		l.service.cancelled(f.Type, string(f.Entity), c.Reminder)
+		l.send(from, frame{ReplyTo: c.ReplyTo})
 	} else if q := l.service.queue(f.Type); err == nil && q != nil {
 		q.wake(string(f.Entity), f.Due, false)
 	} else if err != nil || !l.resolve(f.ReplyTo, f.Reply) {

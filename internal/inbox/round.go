@@ -21,7 +21,9 @@ type round struct {
 	mu        sync.Mutex
 	begun     int // deliveries that reached Begin
 	broken    bool
-	cancelled map[string]bool // reminders, since before the page was read
+	cancelled map[string]bool          // reminders, since before the page was read
+	size      int                      // of the page
+	listed    map[string]store.Message // see StoredReminder
 }
 
 // An outcome tells the dispatcher how to continue after a round.
@@ -93,6 +95,7 @@ func (r *round) handle(page store.MessagePage, marked bool) outcome {
 // deliver returns those deliveries that it has tried.
 func (r *round) deliver(all []*Delivery) []*Delivery {
 	defer r.open.Wait() // an entity that stops returns what it holds
+	r.size = len(all)
 	offers := 0
 	for i, d := range all {
 		d.index = offers
@@ -110,15 +113,4 @@ func (r *round) deliver(all []*Delivery) []*Delivery {
 		}
 	}
 	return all
-}
-
-func (r *round) cancel(names []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.cancelled == nil {
-		r.cancelled = map[string]bool{}
-	}
-	for _, name := range names {
-		r.cancelled[name] = true
-	}
 }

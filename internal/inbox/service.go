@@ -82,7 +82,7 @@ func Of(n Node) *Service {
 		s.reminders, _ = db.(store.Reminders)
 		s.crashes.service, s.crashes.started, s.crashes.lock = s, now(), make(chan struct{}, 1)
 		s.isolation.turn = make(chan struct{}, 1)
-		s.start = sync.OnceValue(s.begin)
+		s.start, s.link.start = sync.OnceValue(s.begin), sync.OnceValue(s.link.open)
 		go func() {
 			<-n.Done()
 			cancel()
@@ -96,7 +96,7 @@ func (s *Service) begin() error {
 	if s.link.node == nil {
 		return nil
 	}
-	if err := s.link.open(); err != nil {
+	if err := s.link.start(); err != nil {
 		return err
 	}
 	if s.reminders != nil {
@@ -164,9 +164,7 @@ func (s *Service) Admit(m *store.Message, outbox bool) error {
 // Committed wakes the recipients of an entity's outbox. The caller must treat the cancelled
 // reminders as uncommitted until it returns.
 func (s *Service) Committed(typ, entity string, mail store.Mail) {
-	if q := s.queue(typ); q != nil && len(mail.Cancels) > 0 {
-		q.dispatcher.cancel(entity, mail.Cancels)
-	}
+	s.cancelled(typ, entity, mail.Cancels...)
 	for _, m := range mail.Outbox {
 		if q := s.queue(m.Type); q != nil {
 			q.wake(m.Entity, m.Due, true)
@@ -210,20 +208,6 @@ func (s *Service) Name(m *store.Message) string {
 		return ""
 	}
 	return s.queue(m.Type).host.Name(m)
-}
-
-// Reminder returns an entity's stored reminder of that name, or the zero Message.
-func (s *Service) Reminder(ctx context.Context, typ, entity, name string) (m store.Message, err error) {
-	if s.reminders == nil {
-		return m, ErrNoReminders
-	}
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	page, err := s.reminders.Reminders(ctx, store.Ring{Cluster: s.cluster, Type: typ}, entity, name, 1)
-	if err == nil && len(page) == 1 && page[0].Reminder == name {
-		m = page[0]
-	}
-	return m, err
 }
 
 func (s *Service) sleep(d time.Duration) (running bool) { return pace.Sleep(s.node, d, s.ctx.Done()) }
