@@ -1,12 +1,13 @@
 package app
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"strings"
+
+	"github.com/troupe-go/troupe/internal/textfile"
 )
 
 const maxSecretFile = 64 << 10
@@ -15,7 +16,7 @@ const maxSecretFile = 64 << 10
 // gave it. After a problem the value is empty.
 func (s *settings) secret(name, value, file string) (text, from string) {
 	if file == "" {
-		return strings.TrimSpace(value), name
+		return strings.TrimSpace(textfile.Decode([]byte(value))), name
 	}
 	from = name + "-file"
 	if value != "" {
@@ -27,7 +28,7 @@ func (s *settings) secret(name, value, file string) (text, from string) {
 	return text, from
 }
 
-// readLine reads a file of one line, as any editor saves it in UTF-8.
+// readLine reads a file of one line, as any editor saves it.
 func readLine(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -35,11 +36,11 @@ func readLine(path string) (string, error) {
 	}
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, maxSecretFile+1))
-	switch line := strings.TrimSpace(strings.TrimPrefix(string(data), "\uFEFF")); {
+	switch line := strings.TrimSpace(textfile.Decode(data)); {
 	case err != nil:
 		return "", err
-	case bytes.IndexByte(data, 0) >= 0:
-		return "", errors.New("the file is binary or UTF-16: save it as UTF-8")
+	case strings.ContainsRune(line, 0):
+		return "", errors.New("the file is not text: save it as UTF-8")
 	case line == "":
 		return "", errors.New("the file is empty")
 	case len(data) > maxSecretFile || strings.ContainsAny(line, "\r\n"):

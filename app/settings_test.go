@@ -257,13 +257,14 @@ func TestSecretsAreNeverInErrors(t *testing.T) {
 }
 
 func TestSecretFilesAsEditorsSaveThem(t *testing.T) {
-	for _, text := range []string{password, password + "\r\n", "\uFEFF" + password + "\n\n", "\n  " + password + " \t"} {
+	inUTF16 := "\xff\xfe" + strings.Join(strings.Split(password+"\r\n", ""), "\x00") + "\x00"
+	for _, text := range []string{password, password + "\r\n", "\uFEFF" + password + "\n\n", "\n  " + password + " \t", inUTF16} {
 		if c := mustLoad(t, inMemory, "-manage-token-file "+file(t, text)); c.Management.Token != password {
 			t.Errorf("%q: got %q", text, c.Management.Token)
 		}
 	}
 	for text, want := range map[string]string{
-		"\n": "is empty", "\xff\xfea\x00b\x00": "UTF-16", "# token\n" + password: "one line", strings.Repeat("a", maxSecretFile+1): "64 KiB",
+		"\n": "is empty", "\xff\xfe\x00\x00a\x00\x00\x00": "save it as UTF-8", "# token\n" + password: "one line", strings.Repeat("a", maxSecretFile+1): "64 KiB",
 	} {
 		if _, err := load(inMemory, "-manage-token-file "+file(t, text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: got %v; want %s", text, err, want)

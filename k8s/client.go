@@ -25,6 +25,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/textfile"
 	"github.com/troupe-go/troupe/internal/wake"
 )
 
@@ -88,7 +89,7 @@ func New(cfg Config) (*Client, error) {
 
 func readText(path string) (string, error) {
 	b, err := os.ReadFile(path)
-	text := strings.TrimSpace(strings.TrimPrefix(string(b), "\uFEFF"))
+	text := strings.TrimSpace(textfile.Decode(b))
 	if err == nil && text == "" {
 		err = fmt.Errorf("%s is empty", path)
 	}

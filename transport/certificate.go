@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/textfile"
 )
 
 // TLS makes links mutual TLS 1.3: both sides show a certificate that comes from
@@ -63,9 +65,11 @@ func (t *TLS) read() (c contents, err error) {
 			errs = append(errs, fmt.Errorf("transport: %s is not set: TLS needs a certificate, its key and the authorities", f.setting))
 			continue
 		}
-		if *f.into, err = readBounded(f.file, maxPEM); err != nil {
+		data, err := readBounded(f.file, maxPEM)
+		if err != nil {
 			errs = append(errs, fmt.Errorf("transport: %s: %w", f.setting, err)) // err names the file
 		}
+		*f.into = []byte(textfile.Decode(data))
 	}
 	return c, errors.Join(errs...)
 }

@@ -8,7 +8,8 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"strings"
+
+	"github.com/troupe-go/troupe/internal/textfile"
 )
 
 const (
@@ -23,19 +24,25 @@ type Secret string
 
 // ReadSecret reads a secret from a file, without the white space around it. The
 // error names the file and what to do. To rotate secrets, set Config.SecretFile instead.
+//
+// The result keeps the file's encoding and byte order mark, which nodes up to 0.3.0 need. A node
+// decodes its Config.Secret as [ReadSecrets] does, so it also links with those that have the plain text.
 func ReadSecret(file string) (Secret, error) {
-	b, err := readBounded(file, maxSecret)
+	b, err := readBounded(file, maxSecretFile)
 	if err != nil {
 		return "", fmt.Errorf("transport: secret: %w", err)
 	}
-	if secretList.Match(b) {
+	if secretList.MatchString(textfile.Decode(b)) {
 		return "", fmt.Errorf("transport: %s is a list of secrets: use it as Config.SecretFile", file)
 	}
-	s := Secret(strings.TrimSpace(string(b)))
-	if problem := s.problem(); problem != "" {
+	s := trimSecret(string(b))
+	if problem := s.text.problem(); problem != "" {
 		return "", fmt.Errorf("transport: secret in %s: %s", file, problem)
 	}
-	return s, nil
+	if s.bytes.problem() != "" {
+		return s.text, nil
+	}
+	return s.bytes, nil
 }
 
 // readBounded reads a file that has no reason to be long.

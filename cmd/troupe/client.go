@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/troupe-go/troupe/internal/textfile"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store/dsn"
 )
@@ -90,9 +91,10 @@ func (c *client) token() (string, error) {
 		if err != nil {
 			return "", fail(exitUsage, "--token-file: %w", err)
 		}
-		token = strings.TrimPrefix(string(data), "\uFEFF")
+		token = string(data)
 	}
-	if token = strings.TrimSpace(token); strings.ContainsFunc(token, unicode.IsControl) {
+	token = strings.TrimSpace(textfile.Decode([]byte(token)))
+	if strings.ContainsFunc(token, unicode.IsControl) {
 		return "", fail(exitDenied, "the token must be one line of text: check TROUPE_TOKEN or --token-file")
 	}
 	return token, nil

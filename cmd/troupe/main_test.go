@@ -312,6 +312,18 @@ func TestJournalAndProjections(t *testing.T) {
 	})
 }
 
+func TestTokenFileAsEditorsSaveIt(t *testing.T) {
+	c := client{tokenFile: filepath.Join(t.TempDir(), "token")}
+	for _, content := range []string{"\uFEFFab\r\n", "\xff\xfea\x00b\x00\r\x00\n\x00", "\xfe\xff\x00a\x00b"} {
+		if err := os.WriteFile(c.tokenFile, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := c.token(); got != "ab" {
+			t.Errorf("%q: got %q, %v; want ab", content, got, err)
+		}
+	}
+}
+
 func TestMistakes(t *testing.T) {
 	wrong := filepath.Join(t.TempDir(), "token")
 	withCluster(t, 3, func(c *cluster) {

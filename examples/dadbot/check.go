@@ -11,6 +11,9 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -58,6 +61,10 @@ func (f *nodeFlags) readToken() error {
 		text, err := os.ReadFile(f.tokenFile)
 		if path := new(fs.PathError); errors.As(err, &path) {
 			return fmt.Errorf("%s: %w", flag, path.Err)
+		}
+		// Windows saves text with a byte order mark, in UTF-8 or UTF-16.
+		if text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text); err != nil {
+			return fmt.Errorf("%s: %w", flag, err)
 		}
 		f.opts.token = strings.TrimSpace(string(text))
 	case !f.given("manage-token") && f.opts.requireToken:

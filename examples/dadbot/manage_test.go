@@ -33,7 +33,8 @@ func manageForm(p *process, method, path, form string) (status int, body string,
 func TestANodeAndThenAllLeaveByTheManagementAPI(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(file, []byte(secret+"\n"), 0o600); err != nil {
+	asPowerShellSavesIt := "\xff\xfe" + strings.Join(strings.Split(secret+"\r\n", ""), "\x00") + "\x00"
+	if err := os.WriteFile(file, []byte(asPowerShellSavesIt), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	nodes := startCluster(t, 3, "-manage-token-file", file)
