@@ -28,6 +28,7 @@ type Delivery struct {
 
 	// The round's lock guards the rest while the entity holds the delivery.
 	state deliveryState
+	began int64
 	err   error
 	final bool // err would recur, so the message is not retried
 	next  int64
@@ -69,6 +70,7 @@ func (d *Delivery) Begin() bool {
 		return false
 	}
 	r.begun++
+	d.began = now()
 	d.state, d.next = begun, 1 // unless it is acknowledged, the inbox must be read again
 	if d.direct != nil {
 		return d.direct.begin()

@@ -51,6 +51,7 @@ type reader struct {
 	forward bool  // wake the owner, if that is another node
 	timer   *time.Timer
 	trial   trial
+	blocked blockage
 	round   *round       // nil unless ready or running
 	asks    []*directAsk // for the next round
 }
@@ -130,7 +131,7 @@ func (d *dispatcher) scheduleLocked(r *reader) {
 		})
 		return
 	}
-	r.due, r.round = 0, &round{queue: d.queue, entity: r.entity, trial: &r.trial, asks: asks}
+	r.due, r.round = 0, &round{queue: d.queue, entity: r.entity, trial: &r.trial, blockage: &r.blocked, asks: asks}
 	if d.workers >= maxWorkers {
 		d.ready = append(d.ready, r)
 		return

@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,8 +54,10 @@ func (q *Queue) fail(d *Delivery) (_ outcome, passed bool) {
 	if !excused {
 		m.Attempts++
 	}
-	n := note{scheduled: noteOf(&m).scheduled, text: errorText(d.err)}
+	old := noteOf(&m)
+	n := note{scheduled: old.scheduled, earlier: old.earlier, text: errorText(d.err)}
 	if !excused && (d.final || m.Attempts >= q.limits.Attempts) {
+		d.lose(0)
 		m.Error = n.text
 		return q.bury(m, d.ack().Next)
 	}
@@ -63,6 +66,7 @@ func (q *Queue) fail(d *Delivery) (_ outcome, passed bool) {
 		delay = min(max(time.Since(time.UnixMicro(dueSince(&m)))/4, time.Second), longestWait)
 		s.warnings.Warn("durable message cannot be handled yet; waiting", m.Type, attributes(m, n.text)...)
 	} else {
+		n.earlier = d.lose(delay)
 		s.observed.Meter(m.Type).Redeliveries.Add(1)
 		s.warnings.Warn("durable message failed; retrying", m.Type, attributes(m, n.text)...)
 	}
@@ -76,6 +80,17 @@ func (q *Queue) fail(d *Delivery) (_ outcome, passed bool) {
 		return outcome{due: 1, stalled: true, problem: err}, false
 	}
 	return outcome{due: 1, local: true, backoff: delay, problem: d.err}, false
+}
+
+// lose records that a failed attempt and the delay after it block the inbox. It returns the time
+// that was lost to earlier messages. A reminder blocks nothing.
+func (d *Delivery) lose(delay time.Duration) (earlier span) {
+	if d.Reminder != "" {
+		return span{}
+	}
+	b, at := d.round.blockage, now()
+	b.lost = b.lost.add(d.Message, cmp.Or(d.began, at), at+delay.Microseconds())
+	return b.lost.earlier
 }
 
 // postpone reports whether it has moved a reminder to a later time.

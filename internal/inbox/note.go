@@ -14,29 +14,49 @@ type note struct {
 	scheduled int64  // when a postponed reminder was first due
 	starts    int    // deliveries that began and did not end; see trial
 	node      uint64 // the UID of the node that began the last one
+	earlier   span   // see lostTime
 	text      string // of the last error
 }
 
+// A note has up to two bracketed parts. Released nodes that know the first take the second as text.
 const (
-	notePrefix = "[troupe "
-	noteFormat = notePrefix + "scheduled=%d starts=%d node=%x]"
+	notePrefix    = "[troupe "
+	noteFormat    = notePrefix + "scheduled=%d starts=%d node=%x]"
+	earlierFormat = notePrefix + "lost=%d until=%d]"
 )
 
 func noteOf(m *store.Message) (n note) {
-	if strings.HasPrefix(m.Error, notePrefix) {
-		if _, err := fmt.Sscanf(m.Error, noteFormat, &n.scheduled, &n.starts, &n.node); err == nil {
-			_, n.text, _ = strings.Cut(m.Error, "]")
-			return n
-		}
+	text, ok := cutPart(m.Error, noteFormat, &n.scheduled, &n.starts, &n.node)
+	if !ok {
+		return note{text: m.Error}
 	}
-	return note{text: m.Error}
+	n.text, ok = cutPart(text, earlierFormat, &n.earlier.length, &n.earlier.end)
+	if !ok {
+		n.earlier = span{}
+	}
+	return n
+}
+
+// cutPart parses the bracketed part at the start of text, and returns what follows it.
+func cutPart(text, format string, fields ...any) (rest string, ok bool) {
+	if !strings.HasPrefix(text, notePrefix) {
+		return text, false
+	}
+	if _, err := fmt.Sscanf(text, format, fields...); err != nil {
+		return text, false
+	}
+	_, rest, _ = strings.Cut(text, "]")
+	return rest, true
 }
 
 func (n note) String() string {
-	if n.scheduled == 0 && n.starts == 0 && !strings.HasPrefix(n.text, notePrefix) {
-		return n.text
+	text := n.text
+	if n.earlier.length != 0 || strings.HasPrefix(text, notePrefix) {
+		text = fmt.Sprintf(earlierFormat, n.earlier.length, n.earlier.end) + text
+	} else if n.scheduled == 0 && n.starts == 0 {
+		return text
 	}
-	return fmt.Sprintf(noteFormat, n.scheduled, n.starts, n.node) + n.text
+	return fmt.Sprintf(noteFormat, n.scheduled, n.starts, n.node) + text
 }
 
 // errorText returns an error in a form that every store accepts.

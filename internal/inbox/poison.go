@@ -60,7 +60,7 @@ func (r *round) runLate(page store.MessagePage) outcome {
 	}
 	defer s.isolation.enter(n.starts > 0)()
 	unmarked := m
-	unmarked.Error = note{scheduled: n.scheduled, text: n.text}.String()
+	unmarked.Error = note{scheduled: n.scheduled, earlier: n.earlier, text: n.text}.String()
 	n.starts, n.node = n.starts+1, self
 	m.Error = n.String()
 	if err := s.recordFailure(m, false, 0); err != nil {

@@ -10,13 +10,14 @@ import (
 
 // A round delivers one page of an entity's inbox and waits for the results. After a message that
 // does not succeed, the rest are skipped and read again, which keeps their order. A reminder that
-// fails is postponed instead, and delays nothing.
+// fails is postponed instead, and delays nothing. See [round.runInOrder] for the order of reminders.
 type round struct {
-	queue  *Queue
-	entity string
-	trial  *trial
-	asks   []*directAsk
-	open   sync.WaitGroup // deliveries that the entity holds
+	queue    *Queue
+	entity   string
+	trial    *trial
+	blockage *blockage
+	asks     []*directAsk
+	open     sync.WaitGroup // deliveries that the entity holds
 
 	mu        sync.Mutex
 	begun     int // deliveries that reached Begin
@@ -59,10 +60,14 @@ func (r *round) run() outcome {
 		return r.handleDirect(one.page.Next)
 	}
 	endAll(r.asks)
-	if s := q.service; s.link.node != nil && slices.ContainsFunc(one.page.Messages, func(m store.Message) bool { return s.crashes.late(&m) }) {
-		return r.runLate(one.page)
+	return r.runInOrder(one.page)
+}
+
+func (r *round) runPage(page store.MessagePage) outcome {
+	if s := r.queue.service; s.link.node != nil && slices.ContainsFunc(page.Messages, func(m store.Message) bool { return s.crashes.late(&m) }) {
+		return r.runLate(page)
 	}
-	return r.handle(one.page, false)
+	return r.handle(page, false)
 }
 
 // handle delivers a page and stores its failures. marked is for [Delivery].
