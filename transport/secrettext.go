@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -12,9 +13,14 @@ import (
 // the second form, with its byte order mark, encoding and line endings.
 type savedSecret struct{ text, bytes Secret }
 
+var paddedBreak = regexp.MustCompile(`[ \t]*\n[ \t]*`)
+
 // decodeSecret keeps the bytes as the text if only they have a valid length.
 func decodeSecret(bytes Secret, data string) savedSecret {
 	decoded := textfile.Decode([]byte(data))
+	if utf8.ValidString(decoded) {
+		decoded = paddedBreak.ReplaceAllString(decoded, "\n")
+	}
 	text := Secret(strings.TrimSpace(decoded))
 	if decoded == data || text.problem() != "" && bytes.problem() == "" {
 		text = bytes

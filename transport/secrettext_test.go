@@ -26,6 +26,7 @@ func savedForms(text string) map[string]string {
 	windows := strings.ReplaceAll(text+"\n", "\n", "\r\n")
 	return map[string]string{
 		"plain":           text + "\n",
+		"padded lines":    strings.ReplaceAll(text, "\n", " \t\n"),
 		"CRLF":            windows,
 		"UTF-8 mark":      "\uFEFF" + text,
 		"mark and line":   "\uFEFF\r\n" + windows,
