@@ -51,12 +51,17 @@ func (b *backend) claim(ctx context.Context, owner store.Owner, generation uint3
 	return nil
 }
 
+// remembered reports whether the store must still know a batch, which may be nil.
+func (a *appliedBatch) remembered(generation uint32) bool {
+	return a != nil && a.generation == generation && time.Since(a.at) <= store.WriterTTL/2
+}
+
 // verify notices a rewind while entities are only read.
 func (b *backend) verify(db store.Witness) {
 	for b.sleep(verifyEvery) {
 		for _, w := range b.commits.writers() {
 			want := w.applied.Load()
-			if want == nil || want.generation != b.rewinds.generation.Load() || time.Since(want.at) > store.WriterTTL/2 {
+			if !want.remembered(b.rewinds.generation.Load()) {
 				continue
 			}
 			_ = b.request(func(ctx context.Context) error { // request counts a failure

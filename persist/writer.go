@@ -165,6 +165,9 @@ func (w *writer) nextBatch(group []*commit) store.Batch {
 	}
 	w.number++
 	b := store.Batch{Writer: w.name, Number: w.number, Writes: make([]store.Write, len(group))}
+	if last := w.applied.Load(); last.remembered(w.generation) {
+		b.Previous = last.number
+	}
 	for i, c := range group {
 		b.Writes[i] = c.write
 	}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
@@ -29,11 +30,25 @@ type Splitter interface {
 }
 
 // A Witness is a [Journal] that lets nodes notice that it has returned to an earlier state.
+//
+// If it has lost a batch that it acknowledged, it refuses the writer's next Commit or
+// [Splitter.Abandon] with [ErrRewound], and applies no write. Otherwise that call would raise
+// LastBatch and hide the loss. The writer then goes on under a new name. A driver checks with
+// [Batch.Follows] in the batch's transaction, or remembers the numbers that it has acknowledged.
 type Witness interface {
 	// LastBatch returns at least the number of the writer's last applied batch, or 0.
 	LastBatch(ctx context.Context, writer string) (int64, error)
 	// EventTimes returns the time of the event at each position, as [Projections.ReadEvents] would.
 	EventTimes(ctx context.Context, r Ring, at []Offset) ([]EventTime, error)
+}
+
+// Follows checks b against the stored number of its writer's last batch. It returns [ErrRewound]
+// if the store has lost the previous one.
+func (b Batch) Follows(last int64) error {
+	if last < b.Previous {
+		return fmt.Errorf("%w: a writer's last batch is %d, not %d", ErrRewound, last, b.Previous)
+	}
+	return nil
 }
 
 // An EventTime tells apart the events that one position had before and after a restore. It is

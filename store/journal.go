@@ -21,6 +21,8 @@ type Journal interface {
 	//
 	// A store without transactions across entities may apply the others despite a refusal. It then
 	// accepts them again from the same writer without effect.
+	//
+	// A [Witness] returns [ErrRewound] if it has lost the writer's previous batch.
 	Commit(ctx context.Context, b Batch) error
 	// Load returns one History for each query.
 	Load(ctx context.Context, r Ring, queries []Query) ([]History, error)
@@ -45,6 +47,9 @@ type Batch struct {
 	// Timeout, if positive, asks the store to give up after this time, and sooner if it waits for
 	// a lock. The error is then [ErrUnknown].
 	Timeout time.Duration
+	// Previous is the number of the writer's last batch that Commit has acknowledged, or 0. A
+	// [Witness] refuses this batch if it has lost that one.
+	Previous int64
 }
 
 // WriterTTL is how long a batch can be repeated.

@@ -89,8 +89,9 @@ func (m *Memory) Commit(ctx context.Context, b Batch) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.journal.writers[b.Writer] >= b.Number {
-		return nil
+	last := m.journal.writers[b.Writer]
+	if err := b.Follows(last); err != nil || last >= b.Number {
+		return err
 	}
 	refused := Refusals{}
 	for i, w := range b.Writes {
@@ -119,6 +120,9 @@ func (m *Memory) Abandon(ctx context.Context, b Batch) (applied bool, err error)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	last := m.journal.writers[b.Writer]
+	if err := b.Follows(last); err != nil {
+		return false, err
+	}
 	if last < b.Number {
 		m.journal.writers[b.Writer] = b.Number + 1
 	}

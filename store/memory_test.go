@@ -14,6 +14,9 @@ func BenchmarkLocks(b *testing.B) { storetest.BenchmarkLocks(b, store.NewMemory(
 func TestMemory(t *testing.T) {
 	storetest.Run(t, func(testing.TB) storetest.Harness {
 		m := store.NewMemory()
-		return storetest.Harness{Open: func(testing.TB) store.Store { return m }}
+		return storetest.Harness{
+			Open:   func(testing.TB) store.Store { return m },
+			Backup: func(testing.TB) func() { return store.BackUp(m) },
+		}
 	})
 }

@@ -40,6 +40,7 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 	r := b.Ring()
 	return s.session(ctx, "commit to", r, false, func(q *session) {
 		now := time.Now().UnixMicro()
+		checkPrevious(q, b)
 		if repeated(q, b.Writer, b.Number, now) {
 			return
 		}
@@ -75,12 +76,21 @@ func lastBatch(q *session, writer string) (last int64) {
 	return last
 }
 
+// checkPrevious fails the session if the file has lost the writer's previous batch.
+func checkPrevious(q *session, b store.Batch) {
+	last := lastBatch(q, b.Writer)
+	if q.err == nil {
+		q.err = b.Follows(last)
+	}
+}
+
 // Abandon implements [store.Splitter].
 func (s *Store) Abandon(ctx context.Context, b store.Batch) (applied bool, err error) {
 	if err := b.Check(); err != nil {
 		return false, err
 	}
 	err = s.session(ctx, "abandon a commit to", b.Ring(), false, func(q *session) {
+		checkPrevious(q, b)
 		if applied = lastBatch(q, b.Writer) == b.Number; !applied {
 			repeated(q, b.Writer, b.Number+1, time.Now().UnixMicro())
 		}

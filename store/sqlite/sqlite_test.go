@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ncruces/go-sqlite3"
+
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 )
@@ -43,14 +45,32 @@ func folder(t testing.TB) string {
 func TestStore(t *testing.T) {
 	storetest.Run(t, func(t testing.TB) storetest.Harness {
 		path := filepath.Join(folder(t), "a b?#%.db")
-		return storetest.Harness{Open: func(t testing.TB) store.Store {
-			s, err := open(t.Context(), Config{Path: path}, bubble())
-			if err != nil {
-				t.Fatal(err)
-			}
-			return s
-		}}
+		return storetest.Harness{
+			Open: func(t testing.TB) store.Store {
+				s, err := open(t.Context(), Config{Path: path}, bubble())
+				if err != nil {
+					t.Fatal(err)
+				}
+				return s
+			},
+			Backup: func(t testing.TB) func() { return backUp(t, path) },
+		}
 	})
+}
+
+// backUp uses SQLite's backup API, as another process would.
+func backUp(t testing.TB, path string) (restore func()) {
+	copyWith := func(f func(c *sqlite3.Conn, schema, file string) error) {
+		conn, err := sqlite3.Open(path)
+		if err == nil {
+			err = errors.Join(f(conn, "main", filepath.Join(filepath.Dir(path), "backup")), conn.Close())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	copyWith((*sqlite3.Conn).Backup)
+	return func() { copyWith((*sqlite3.Conn).Restore) }
 }
 
 func BenchmarkPut(b *testing.B)   { bench(b, storetest.BenchmarkPut) }

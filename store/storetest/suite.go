@@ -29,12 +29,15 @@ type Harness struct {
 	// Restart kills the database and starts it again. Nil if there is nothing
 	// that could be restarted without an end of its users.
 	Restart func(t testing.TB)
+	// Backup copies the database, and returns a function that restores the copy
+	// while the stores stay open. If it is nil, [store.Witness] is not tested.
+	Backup func(t testing.TB) (restore func())
 }
 
 // Run runs the suite. Each test calls empty, in its bubble, for a database in
 // which nothing was stored yet.
 func Run(t *testing.T, empty func(t testing.TB) Harness) {
-	for _, test := range slices.Concat(ofLeases(), ofState(), ofLocks(), ofJournal(), ofInbox(), ofProjections(), ofListing()) {
+	for _, test := range slices.Concat(ofLeases(), ofState(), ofLocks(), ofJournal(), ofRestore(), ofInbox(), ofProjections(), ofListing()) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				test.run(t, newWorld(t, empty(t)))

@@ -25,30 +25,13 @@ type restorable struct {
 
 	mu      sync.Mutex
 	changes []func(*store.Memory) error
-	backup  int             // of changes
-	lost    map[string]bool // the writers that have a batch after the backup
+	backup  int // of changes
 }
 
 func newRestorable(ring bool) *restorable {
 	s := &restorable{Memory: store.NewMemory(), ring: ring}
 	s.journal.Store(store.NewMemory())
 	return s
-}
-
-// batch refuses a writer's first batch after a lost one, as the PostgreSQL store does.
-func (s *restorable) batch(writer string, f func(*store.Memory) (bool, error)) (bool, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.restored.Load() && s.lost[writer] {
-		delete(s.lost, writer)
-		return false, store.ErrRewound
-	}
-	s.changes = append(s.changes, func(m *store.Memory) error { _, err := f(m); return err })
-	applied, err := f(s.journal.Load())
-	if s.lost != nil && !s.restored.Load() && err == nil {
-		s.lost[writer] = true
-	}
-	return applied, err
 }
 
 func (s *restorable) change(f func(*store.Memory) error) error {
@@ -59,7 +42,7 @@ func (s *restorable) change(f func(*store.Memory) error) error {
 func (s *restorable) backUp() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.backup, s.lost = len(s.changes), map[string]bool{}
+	s.backup = len(s.changes)
 }
 
 func (s *restorable) restore() {
@@ -83,15 +66,15 @@ func (s *restorable) Claim(ctx context.Context, t store.Tenure) error {
 func (s *restorable) Commit(_ context.Context, b store.Batch) error {
 	time.Sleep(time.Duration(b.Number%7) * 10 * time.Millisecond)
 	defer time.Sleep(time.Duration(b.Number%5) * 20 * time.Millisecond)
-	_, err := s.batch(b.Writer, func(m *store.Memory) (bool, error) { return true, m.Commit(context.Background(), b) })
-	if s.commits.Add(1)%11 == 0 && !errors.Is(err, store.ErrRewound) {
+	err := s.change(func(m *store.Memory) error { return m.Commit(context.Background(), b) })
+	if s.commits.Add(1)%11 == 0 {
 		return store.ErrUnknown
 	}
 	return err
 }
 
 func (s *restorable) Abandon(_ context.Context, b store.Batch) (bool, error) {
-	return s.batch(b.Writer, func(m *store.Memory) (bool, error) { return m.Abandon(context.Background(), b) })
+	return changeFor(s, func(m *store.Memory) (bool, error) { return m.Abandon(context.Background(), b) })
 }
 
 func (s *restorable) LastBatch(ctx context.Context, writer string) (int64, error) {

@@ -1,0 +1,88 @@
+package storetest
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// ofRestore lists the tests of store.Witness.
+func ofRestore() []test {
+	return []test{
+		{"JournalCommitAfterALostBatch", onJournal(testCommitAfterLoss)},
+		{"JournalCommitAfterAllBatchesAreLost", onJournal(testCommitAfterTotalLoss)},
+		{"JournalAbandonAfterALostBatch", onJournal(testAbandonAfterLoss)},
+		{"JournalRestoreThatLosesNothing", onJournal(testRestoreWithoutLoss)},
+	}
+}
+
+func (j *journalTest) backUp() (restore func()) {
+	optional[store.Witness](j)
+	if j.Backup == nil {
+		j.t.Skip("the harness has no Backup")
+	}
+	return j.Backup(j.t)
+}
+
+// batch returns a batch that has the first event of an entity.
+func (j *journalTest) batch(writer string, number, previous int64, entity string) store.Batch {
+	return store.Batch{Writer: writer, Number: number, Previous: previous, Writes: []store.Write{j.write(entity, 0, 1)}}
+}
+
+func (j *journalTest) wantApplied(b store.Batch) {
+	j.t.Helper()
+	j.equal(j.Commit(wait(j.t), b), nil)
+}
+
+// wantRewound checks that err reports a loss, and that the writer's last batch still shows it.
+func (j *journalTest) wantRewound(err error, writer string, last int64) {
+	j.t.Helper()
+	if !errors.Is(err, store.ErrRewound) {
+		j.t.Fatalf("the batch after a lost one: %v; want %v", err, store.ErrRewound)
+	}
+	got, err := optional[store.Witness](j).LastBatch(wait(j.t), writer)
+	j.equal([]any{got, err}, []any{last, nil})
+}
+
+func testCommitAfterLoss(t *testing.T, j *journalTest) {
+	j.wantApplied(j.batch("w", 1, 0, "a"))
+	restore := j.backUp()
+	j.wantApplied(j.batch("w", 2, 1, "b"))
+	restore()
+	j.wantRewound(j.Commit(wait(t), j.batch("w", 3, 2, "c")), "w", 1)
+	j.wantEvents(0, "1:a1")
+	j.wantApplied(j.batch("w.1", 4, 0, "c"))
+	j.wantEvents(0, "1:a1 2:c1")
+}
+
+func testCommitAfterTotalLoss(t *testing.T, j *journalTest) {
+	restore := j.backUp()
+	j.wantApplied(j.batch("w", 1, 0, "a"))
+	restore()
+	j.wantRewound(j.Commit(wait(t), j.batch("w", 2, 1, "b")), "w", 0)
+	j.wantEvents(0, "")
+}
+
+func testAbandonAfterLoss(t *testing.T, j *journalTest) {
+	db := optional[store.Splitter](j)
+	j.wantApplied(j.batch("w", 1, 0, "a"))
+	restore := j.backUp()
+	j.wantApplied(j.batch("w", 2, 1, "b"))
+	restore()
+	applied, err := db.Abandon(wait(t), j.batch("w", 3, 2, "c"))
+	j.equal([]bool{applied, errors.Is(err, store.ErrRewound)}, []bool{false, true})
+	j.wantEvents(0, "1:a1")
+}
+
+// testRestoreWithoutLoss checks that neither a refused batch nor a repeated one looks like a loss.
+func testRestoreWithoutLoss(t *testing.T, j *journalTest) {
+	j.wantApplied(j.batch("w", 1, 0, "a"))
+	restore := j.backUp()
+	j.equal(errors.Is(j.Commit(wait(t), j.batch("w", 2, 1, "a")), store.ErrConflict), true)
+	restore()
+	for range 2 {
+		j.wantApplied(j.batch("w", 3, 1, "b"))
+	}
+	j.wantEvents(0, "1:a1 2:b1")
+}
