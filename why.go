@@ -2,11 +2,13 @@ package troupe
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/outage"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -48,6 +50,8 @@ func (n *Node) Why() Why {
 	w.Waits = append(w.Waits, observe.Of(n).Reporters.Waits()...)
 	w.Waits = append(w.Waits, observe.Of(n).Unknown.Waits()...)
 	w.Waits = append(w.Waits, observe.Of(n).Journal.Waits()...)
+	outages, others := outage.Diagnosis(n.Store())
+	w.Waits = outage.First(slices.Concat(outages, w.Waits, others))
 	return w
 }
 

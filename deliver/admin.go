@@ -10,7 +10,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/outage"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -57,7 +57,7 @@ func Drops(n *troupe.Node) map[string]uint64 {
 // The kinds of wait that [Waits] reports.
 const (
 	WaitStore      troupe.WaitKind = "store"
-	WaitInbox      troupe.WaitKind = "inbox"
+	WaitInbox      troupe.WaitKind = outage.WaitInbox
 	WaitDeadLetter troupe.WaitKind = "dead letters"
 )
 
@@ -70,10 +70,7 @@ const WaitStoredWork = inbox.WaitStoredWork
 func Waits(n *troupe.Node) (waits []troupe.Wait) {
 	const overdue = 30 * time.Second
 	if o := inbox.Of(n).Outage(); o != nil {
-		waits = append(waits, troupe.Wait{
-			What: WaitStore, Why: "the database is unavailable, so commits and durable messages wait: " + printable.Text(o.Err.Error()), Since: o.Since,
-			Act: "restore the database; the work then resumes by itself",
-		})
+		waits = append(waits, outage.Wait(o.Err.Error(), "restore the database; the work then resumes by itself", o.Since))
 	}
 	for _, b := range Backlogs(n) {
 		if b.Pending > 0 && time.Since(b.Oldest) > overdue {

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/outage"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -208,7 +209,11 @@ func entityWaits(n *troupe.Node, typ, id string) (waits []troupe.Wait) {
 	for _, tasks := range observed.Tasks.Sources() {
 		waits = append(waits, tasks.WaitsOf(typ+"/"+printable.ID(id))...)
 	}
-	return waits
+	if len(waits) == 0 {
+		return nil
+	}
+	outages, _ := outage.Diagnosis(n.Store())
+	return outage.First(append(outages, waits...))
 }
 
 // troubles are what the types of a node wait for, for longer than they may, among

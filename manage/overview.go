@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/outage"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -210,7 +211,11 @@ func (o *Overview) addProblem(node string, w Wait) {
 			return
 		}
 	}
-	o.Problems = append(o.Problems, Problem{w, []string{node}})
+	at := len(o.Problems)
+	if outage.Is(w.Why) { // the cause comes before what it causes on any node
+		at = 0
+	}
+	o.Problems = slices.Insert(o.Problems, at, Problem{w, []string{node}})
 }
 
 // union appends the elements of more whose keys are not in list.

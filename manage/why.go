@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/outage"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/singleton"
 )
@@ -78,6 +79,7 @@ func whyOf(n node, regions []shard.Region) troupe.Why {
 	why.Waits = append(why.Waits, projectionWaits(n)...)
 	why.Waits = append(why.Waits, inboxWaits(n)...)
 	why.Waits = append(why.Waits, replicationWaits(n)...)
+	why.Waits = outage.First(why.Waits)
 	return why
 }
 

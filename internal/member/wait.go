@@ -62,6 +62,9 @@ type Holdup struct {
 	Why  string // in plain words, without the node's name
 }
 
+// PausedForLease is the Why of the [WaitStore] of a node that needs the downing lease.
+const PausedForLease = "members are unreachable and the downing lease has not been granted, so this node is paused"
+
 // WaitKind names what is waited for; the texts are for programs to compare.
 type WaitKind string
 

@@ -25,7 +25,7 @@ func (c *Core) Why(now time.Time) []member.Wait {
 	if since := c.PausedSince(); !since.IsZero() {
 		waits = append(waits, member.Wait{
 			What: member.WaitStore, Since: since,
-			Why: "members are unreachable and the downing lease has not been granted, so this node is paused",
+			Why: member.PausedForLease,
 			Act: "restore the store, or down the unreachable members if they have certainly stopped",
 		})
 	}

@@ -40,6 +40,7 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 		a := newAttempt(w, &b, resultsMayExist)
 		var outcome string
 		q := s.limited(b.Timeout)
+		q.replication = alwaysWrites // the writer's row in journal_batches
 		a.addTo(q).into(&outcome)
 		err = s.data.run(ctx, q)
 		if q.release(); err == nil {
@@ -90,6 +91,7 @@ WHERE writer = $1 AND batch = (SELECT batch FROM journal_batches WHERE writer = 
 // LastBatch implements [store.Witness].
 func (s *Store) LastBatch(ctx context.Context, writer string) (last int64, err error) {
 	q := indexed()
+	q.replication = unconfirmed
 	q.add(`SELECT batch FROM journal_batches WHERE writer = $1 ORDER BY batch DESC LIMIT 1`, writer).into(&last)
 	err = s.query(ctx, "read the last batch of", writer, q)
 	return last, err

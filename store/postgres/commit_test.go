@@ -49,18 +49,19 @@ func TestClaimFencesABoundWriter(t *testing.T) {
 func TestIndexBuildResumesAndBlocksNoWrite(t *testing.T) {
 	c, ctx := fresh(t), t.Context()
 	s, writer, observer := opened(t, c), session(t, c), session(t, c)
-	m, all := migrator{s.control, s.schema}, indexesOf([]string{indexDirective + "extra ON journal_writers (written) WHERE batch > 0\n"})
+	builder := s.indexBuilder()
+	builder.indexes = indexesOf([]string{indexDirective + "extra ON journal_writers (written) WHERE batch > 0\n"})
 	execute(t, writer, `BEGIN; INSERT INTO journal_writers VALUES ('a', 1, now())`)
 	interrupted, interrupt := context.WithCancel(ctx)
 	ended := make(chan error)
-	go func() { ended <- m.buildIndexes(interrupted, all) }()
+	go func() { ended <- builder.buildAll(interrupted) }()
 	eventually(t, "the build to start", func() bool { return scalar[bool](t, observer, `SELECT to_regclass('extra') IS NOT NULL`) })
 	execute(t, observer, `INSERT INTO journal_writers VALUES ('b', 1, now())`)
 	if interrupt(); <-ended == nil {
 		t.Fatal("the build did not wait for an open transaction")
 	}
 	execute(t, writer, `COMMIT`)
-	must(t, m.buildIndexes(ctx, all))
+	must(t, builder.buildAll(ctx))
 	if !scalar[bool](t, observer, `SELECT indisvalid FROM pg_index WHERE indexrelid = 'extra'::regclass`) {
 		t.Error("the index is not valid")
 	}

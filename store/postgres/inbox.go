@@ -172,6 +172,7 @@ LIMIT $5`
 			last.int(r.last)
 		}
 		horizon, valid, err := s.queryInbox(ctx, "list messages of", cluster, v.hintView, func(q *script) {
+			q.replication = unconfirmed                            // the page only wakes entities, which then call Receive
 			q.add(`SET LOCAL max_parallel_workers_per_gather = 0`) // keeps the branches in order
 			q.add(pending, cluster, start.Due, start.ID, until, limit, first, last).raw = collectMessages(&page)
 		})
@@ -182,7 +183,7 @@ LIMIT $5`
 			return nil, err
 		} else if valid {
 			s.hints.scanned(v, page, len(page) == limit, horizon)
-			if due, known := firstTimed(page, len(page) == limit, until); known && after.Due <= 0 {
+			if due, known := firstTimed(page, len(page) == limit, until); known && after.Due <= 0 && s.indexes.has(timedIndex) {
 				s.hints.scannedTimed(v, min(due, began.UnixMicro()), horizon) // new messages are rarely due earlier
 			}
 			return page, nil
@@ -228,7 +229,7 @@ func (s *Store) DeadLetters(ctx context.Context, cluster string, after int64, li
 
 // CountDeadLetters implements [store.Inbox].
 func (s *Store) CountDeadLetters(ctx context.Context, cluster string) (map[string]int, error) {
-	var q script
+	q := script{replication: unconfirmed}
 	var typ string
 	var n int
 	counts := map[string]int{}

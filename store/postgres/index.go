@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,13 +10,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 )
 
 // indexDirective starts a line of a migration, and is followed by NAME ON TABLE (COLUMNS) and
 // optional clauses. The index is built after the migration's transaction, without blocking writes.
 const indexDirective = "-- +troupe Index "
 
-const indexPoll = 200 * time.Millisecond
+const indexPoll = 500 * time.Millisecond
 
 type index struct{ name, table, definition string }
 
@@ -30,13 +32,48 @@ func indexesOf(steps []string) (all []index) {
 	return all
 }
 
-// buildIndexes builds those that are missing, and again those whose build was interrupted. The
-// catalog is the only record of progress, so any node can resume. It waits for another node's build.
-func (m migrator) buildIndexes(ctx context.Context, all []index) error {
-	for _, x := range all {
+// An indexBuilder builds the indexes that are missing, and again those whose build was interrupted.
+// The catalog is the only record of progress, so any node can resume.
+type indexBuilder struct {
+	catalog pool
+	builds  *pgxpool.Pool
+	schema  string
+	indexes []index
+}
+
+// An indexState is what the catalog says about an index.
+type indexState struct {
+	exists, valid bool
+	busy          bool   // a session is building or dropping an index of the table
+	blockers      string // the transactions for which that session waits
+}
+
+func (b indexBuilder) state(ctx context.Context, x index) (state indexState, err error) {
+	q := script{replication: unconfirmed}
+	q.add(`
+WITH builders AS (
+	SELECT pid FROM pg_locks WHERE relation = to_regclass($2) AND mode = 'ShareUpdateExclusiveLock'
+		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+		AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
+), blockers AS (
+	SELECT DISTINCT unnest(pg_blocking_pids(pid)) AS pid FROM builders ORDER BY 1 LIMIT 3
+)
+SELECT to_regclass($1) IS NOT NULL, EXISTS (SELECT FROM pg_index WHERE indexrelid = to_regclass($1) AND indisvalid),
+	EXISTS (TABLE builders),
+	(SELECT coalesce(string_agg(CASE WHEN b.pid = 0 THEN 'a prepared transaction'
+		ELSE format('process %s (role %s, application %L)', b.pid, usename, application_name) END, ', ' ORDER BY b.pid), '')
+	FROM blockers b LEFT JOIN pg_stat_activity USING (pid))`, x.name, x.table).
+		into(&state.exists, &state.valid, &state.busy, &state.blockers)
+	err = b.catalog.run(ctx, &q)
+	return state, err
+}
+
+// buildAll returns when all indexes are valid. It waits for another node's build.
+func (b indexBuilder) buildAll(ctx context.Context) error {
+	for _, x := range b.indexes {
 		for done := false; !done; {
 			var err error
-			if done, err = m.advanceIndex(ctx, x); err != nil {
+			if done, err = b.advance(ctx, x); err != nil {
 				return fmt.Errorf("build index %s: %w", x.name, err)
 			}
 		}
@@ -44,31 +81,46 @@ func (m migrator) buildIndexes(ctx context.Context, all []index) error {
 	return nil
 }
 
-func (m migrator) advanceIndex(ctx context.Context, x index) (done bool, err error) {
-	var valid *bool
-	var busy bool
-	var q script
-	q.add(`SELECT (SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass($1)),
-	EXISTS (SELECT FROM pg_locks WHERE relation = to_regclass($2) AND mode = 'ShareUpdateExclusiveLock'
-		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-		AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum))`, x.name, x.table).into(&valid, &busy)
-	switch err := m.pool.run(ctx, &q); {
-	case err != nil || valid != nil && *valid:
+func (b indexBuilder) advance(ctx context.Context, x index) (done bool, err error) {
+	state, err := b.state(ctx, x)
+	switch {
+	case err != nil || state.valid:
 		return err == nil, err
-	case busy:
-		select {
-		case <-time.After(indexPoll):
-		case <-ctx.Done():
-		}
+	case state.busy:
+		sleep(ctx, indexPoll)
 		return false, ctx.Err()
 	}
-	statement := "DROP INDEX CONCURRENTLY IF EXISTS " + pgx.Identifier{m.schema, x.name}.Sanitize()
-	if valid == nil {
-		statement = fmt.Sprintf("CREATE INDEX CONCURRENTLY IF NOT EXISTS %s ON %s %s", x.name, pgx.Identifier{m.schema, x.table}.Sanitize(), x.definition)
+	statement := "DROP INDEX CONCURRENTLY IF EXISTS " + pgx.Identifier{b.schema, x.name}.Sanitize()
+	if !state.exists {
+		statement = fmt.Sprintf("CREATE INDEX CONCURRENTLY IF NOT EXISTS %s ON %s %s", x.name, pgx.Identifier{b.schema, x.table}.Sanitize(), x.definition)
 	}
-	_, err = m.pool.conns.Exec(ctx, statement) // alone in its message, since it cannot run in a transaction
+	err = b.builds.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return withoutTimeouts(ctx, c.Conn().PgConn(), statement) })
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "40P01" {
 		return false, nil // a deadlock with a node that started at the same moment
 	}
 	return false, err
+}
+
+// withoutTimeouts runs a statement that cannot be part of a transaction, so SET LOCAL does not reach
+// it. The session's settings are changed and reset in the same packet: a transaction pooler keeps
+// its server connection until all three are answered, and no other client sees the change.
+func withoutTimeouts(ctx context.Context, conn *pgconn.PgConn, statement string) error {
+	pipeline := conn.StartPipeline(ctx)
+	for _, sql := range []string{
+		`SELECT set_config(name, '0', false)` + fromTimeouts,
+		statement,
+		`SELECT set_config(name, NULL, false)` + fromTimeouts,
+	} {
+		pipeline.SendQueryParams(sql, nil, nil, nil, nil)
+		pipeline.SendPipelineSync()
+	}
+	err := pipeline.Flush()
+	return cmp.Or(err, pipeline.Close())
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
 }

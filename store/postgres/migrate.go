@@ -15,7 +15,7 @@ var ErrNotMigrated = errors.New("postgres: the schema is not up to date: run Mig
 
 // Migrate creates the schema or brings it up to date, then disconnects. Use it to run migrations
 // as a deployment step, under a role with more privileges than the nodes have. It is idempotent
-// and safe to run concurrently.
+// and safe to run concurrently. Unlike [Open], it waits until the indexes are built.
 func Migrate(ctx context.Context, c Config) error {
 	s, err := newStore(ctx, c)
 	if err != nil {
@@ -28,7 +28,10 @@ func Migrate(ctx context.Context, c Config) error {
 		err = m.apply(ctx)
 	}
 	if err == nil {
-		err = m.buildIndexes(ctx, indexesOf(steps()))
+		err = s.indexBuilder().buildAll(ctx)
+	}
+	if err == nil {
+		err = s.control.run(ctx, new(script)) // waits until the standbys have all of that
 	}
 	if err != nil {
 		return fmt.Errorf("migrate schema %q in PostgreSQL: %w", s.schema, err)
@@ -67,7 +70,7 @@ const versionTable = `CASE
 	WHEN to_regclass('runners') IS NOT NULL AND to_regprocedure('clock()') IS NOT NULL THEN 'migrations' END`
 
 func (m migrator) version(ctx context.Context) (version int, err error) {
-	var find, read script
+	find, read := script{replication: unconfirmed}, script{replication: unconfirmed}
 	var table *string
 	find.add(`SELECT ` + versionTable).into(&table)
 	if err := m.pool.run(ctx, &find); err != nil || table == nil {
@@ -86,22 +89,18 @@ func (m migrator) prepare(ctx context.Context, migrate bool) error {
 		err = m.checkMisplaced(ctx)
 	}
 	switch {
-	case err != nil || version >= latest && !migrate:
+	case err != nil || version >= latest:
 		return err
 	case !migrate:
 		return fmt.Errorf("%w (version %d, need %d)", ErrNotMigrated, version, latest)
-	case version < latest:
-		if err := m.apply(ctx); err != nil {
-			return err
-		}
 	}
-	return m.buildIndexes(ctx, indexesOf(steps()))
+	return m.apply(ctx)
 }
 
 // checkMisplaced recognizes what an earlier release left behind a pooler that ignored its
 // search_path: an empty schema, and the tables in public. New tables would hide that data.
 func (m migrator) checkMisplaced(ctx context.Context) error {
-	var s script
+	s := script{replication: unconfirmed}
 	found := s.add(`
 SELECT FROM pg_tables
 WHERE schemaname = 'public' AND tablename IN ('leases', 'runners', 'rings', 'seats')
@@ -111,6 +110,10 @@ HAVING count(*) = 4 AND current_schema() = $1::name AND NOT EXISTS (SELECT FROM 
 	}
 	return errors.New(`it is empty, but schema public has Troupe's tables: set Schema to "public" to use them, or run Migrate to start with new ones`)
 }
+
+// fromTimeouts selects the settings with which a role, a database or the server could end a migration.
+// The last exists from PostgreSQL 17 on.
+const fromTimeouts = ` FROM pg_settings WHERE name IN ('statement_timeout', 'lock_timeout', 'transaction_timeout')`
 
 // apply runs all missing migrations in one transaction.
 func (m migrator) apply(ctx context.Context) error {
@@ -138,7 +141,7 @@ BEGIN
 		EXECUTE format('INSERT INTO %I (version_id, is_applied) VALUES (%s, true)', versions, v);
 	END LOOP;
 END`, m.schema, pgx.Identifier{m.schema}.Sanitize(), steps())
-	s.add(`SET LOCAL statement_timeout = 0`)
+	s.add(`SELECT set_config(name, '0', true)` + fromTimeouts)
 	s.add(`SELECT pg_advisory_xact_lock($1)`, lock)
 	s.add(`DO $1`, string(block.sql))
 	return m.pool.run(ctx, &s)

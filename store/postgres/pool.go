@@ -18,18 +18,23 @@ type pool struct {
 	conns    *pgxpool.Pool
 	preamble string
 	short    string // the preamble of a short script
+	health   *health
 }
 
 const codeReadOnly = "25006"
 
 var errReadOnly = errors.New("the server is read only")
 
-// preamble returns the two statements that start every transaction. The first column of the
-// second shows if the server is read only. Only remote_apply is stronger than on. With the
+// showWarnings keeps a session's settings from hiding the warning of errUnreplicated.
+const showWarnings = `SET LOCAL client_min_messages = warning`
+
+// preamble returns the three statements that start every transaction. The first column of the
+// third shows if the server is read only. Only remote_apply is stronger than on. With the
 // server's encoding as the client's, text is read as the bytes that [appendString] wrote.
 func preamble(schema string, timeout time.Duration) string {
 	var s script
 	s.add(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED`)
+	s.add(showWarnings)
 	s.add(`SELECT current_setting('transaction_read_only'),
 	set_config('search_path', $1, true), set_config('statement_timeout', $2, true),
 	set_config('intervalstyle', 'postgres', true), set_config('bytea_output', 'hex', true),
@@ -40,10 +45,11 @@ func preamble(schema string, timeout time.Duration) string {
 	return string(s.sql)
 }
 
-// shortPreamble returns the two statements that start a short script.
+// shortPreamble returns the three statements that start a short script.
 func shortPreamble(schema string) string {
 	var s script
 	s.add(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED`)
+	s.add(showWarnings)
 	s.add(`SET LOCAL search_path = $1`, schema)
 	return string(s.sql)
 }
@@ -58,11 +64,30 @@ func shortScript(timeout time.Duration) *script {
 
 func milliseconds(d time.Duration) string { return strconv.FormatInt(max(d.Milliseconds(), 1), 10) }
 
-// run executes a script in one round trip. Its results are valid only if the error is nil.
+// barrier ends a script, and makes its commit wait for the synchronous standbys.
 //
-// A read-only server has changed nothing and its data may be stale. Connections to one are
-// discarded, and the script is retried until a new connection has been tried.
+// Only a transaction that writes waits for them. Another one could report what they lack, because a
+// commit becomes visible when its wait is cancelled, its backend is terminated or the server restarts.
+// Standbys receive the log in order, so after the barrier they have all that the script has seen. It
+// is part of the same transaction, since a second one could run on another server.
+const barrier = `SELECT setval('journal_barrier', 1) WHERE current_setting('synchronous_standby_names') <> ''`
+
+// run executes a script in one round trip. Its results are valid only if the error is nil.
 func (p pool) run(ctx context.Context, s *script) error {
+	overdue := time.AfterFunc(suspectAfter, p.health.suspect)
+	err := p.runOnPrimary(ctx, s)
+	overdue.Stop()
+	if err != nil {
+		p.health.suspect()
+	} else if s.replication != unconfirmed {
+		p.health.confirmed()
+	}
+	return err
+}
+
+// runOnPrimary discards connections to a read-only server, which has changed nothing and whose data
+// may be stale. It retries the script until a new connection has been tried.
+func (p pool) runOnPrimary(ctx context.Context, s *script) error {
 	for tries := int32(0); ; tries++ {
 		err := p.conns.AcquireFunc(ctx, func(c *pgxpool.Conn) error {
 			err := p.exchange(ctx, c.Conn(), s)
@@ -80,44 +105,45 @@ func (p pool) run(ctx context.Context, s *script) error {
 	}
 }
 
+// exchange sends a script and reads its results. The server commits before it completes the last
+// statement, so only ReadyForQuery is left for pgx to read.
 func (p pool) exchange(ctx context.Context, conn *pgx.Conn, s *script) error {
-	var readOnly string
-	results := append([]*result{{}, {dest: []any{&readOnly}}}, s.results...)
-	start := p.preamble
+	start, end := p.preamble, ""
+	results := append([]*result{{}, {}, {raw: checkWritable}}, s.results...)
 	if s.short {
 		start = p.short
 	}
-	if s.copy != nil {
-		_, err := conn.PgConn().CopyTo(ctx, s.copy, start+string(s.sql))
-		return err
+	if s.replication == withBarrier {
+		end, results = barrier, append(results, new(result))
 	}
-	reply := conn.PgConn().Exec(ctx, start+string(s.sql))
-	var err error
-	for i := 0; err == nil && i < len(results) && reply.NextResult(); i++ {
-		if err = read(conn, reply.ResultReader(), results[i]); readOnly == "on" {
-			err = errReadOnly
-		}
+	server := conn.PgConn()
+	rest := server.Exec(ctx, start+string(s.sql)+end)
+	if !server.IsBusy() { // nothing was sent
+		return rest.Close()
 	}
-	return cmp.Or(err, reply.Close())
-}
-
-// read scans the leading columns of each row into r.
-func read(conn *pgx.Conn, rows *pgconn.ResultReader, r *result) error {
-	for n := len(r.dest); rows.NextRow(); {
-		if r.raw != nil {
-			if err := r.raw(rows.Values()); err != nil {
-				return err
-			}
-			continue
+	r := reply{types: conn.TypeMap(), pending: results, copy: s.copy}
+	for len(r.pending) > 0 {
+		message, err := server.Frontend().Receive()
+		if err != nil { // pgx meets the same error, cancels the query and closes the connection
+			return cmp.Or(rest.Close(), err)
 		}
-		if err := pgx.ScanRow(conn.TypeMap(), rows.FieldDescriptions()[:n], rows.Values()[:n], r.dest...); err != nil {
+		if err := r.take(message); err != nil {
+			_ = rest.Close() // the first error is the cause
 			return err
 		}
-		if r.onRow != nil {
-			r.onRow()
-		}
 	}
-	tag, err := rows.Close()
-	r.rows = tag.RowsAffected()
-	return err
+	return rest.Close()
+}
+
+func checkWritable(values [][]byte) error {
+	if string(values[0]) == "on" {
+		return errReadOnly
+	}
+	return nil
+}
+
+func (p pool) close() {
+	if p.conns != nil {
+		p.conns.Close()
+	}
 }

@@ -3,7 +3,8 @@
 // Each change is one message to the server and commits synchronously, whatever the server's
 // default. No lock waits for a client and no state is kept in a session, so the store works
 // behind PgBouncer. Leases, membership and shard locks use two reserved connections. Read-only
-// servers are refused; list several hosts in the URL to follow a failover.
+// servers are refused; list several hosts in the URL to follow a failover. With synchronous
+// replication, a call succeeds only when the standbys have what it has written or read.
 //
 // The database's encoding must be UTF8 or a single-byte encoding such as LATIN1 or SQL_ASCII. The
 // client encoding does not matter.
@@ -18,6 +19,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -55,6 +57,8 @@ type Config struct {
 const (
 	defaultConns   = 4
 	reservedConns  = 2
+	spareConns     = 2 // one builds an index, and one diagnoses an outage
+	spareIdle      = 5 * time.Second
 	defaultTimeout = 5 * time.Second
 )
 
@@ -62,6 +66,7 @@ const (
 type Store struct {
 	data     pool // entity state
 	control  pool // leases, membership and shard locks, which must not queue behind writes
+	spare    pool // has no connection while all is well
 	borrowed bool // data belongs to the application
 	schema   string
 	timeout  time.Duration
@@ -69,22 +74,48 @@ type Store struct {
 	hints    *inboxHints
 	credits  *credits
 	writers  *writerStates
+	health   *health
+	indexes  *indexWatch
+
+	stop       context.CancelFunc // ends the background work; nil before Open has succeeded
+	background sync.WaitGroup
 }
 
-var _ store.Store = (*Store)(nil)
+var (
+	_ store.Store     = (*Store)(nil)
+	_ store.Diagnoser = (*Store)(nil)
+)
 
 // Open connects and brings the tables up to date. The context bounds that. It takes no lock when
-// there is nothing to migrate.
+// there is nothing to migrate. Missing indexes are built in the background, until [Store.Close].
 func Open(ctx context.Context, c Config) (*Store, error) {
 	s, err := newStore(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	if err := (migrator{s.control, s.schema}).prepare(ctx, !c.NoMigrate); err != nil {
+	s.indexes = &indexWatch{builder: s.indexBuilder(), mayBuild: !c.NoMigrate}
+	err = migrator{s.control, s.schema}.prepare(ctx, !c.NoMigrate)
+	if err == nil {
+		err = s.indexes.inspect(ctx)
+	}
+	if err != nil {
 		_ = s.Close() // never fails
 		return nil, fmt.Errorf("prepare schema %q in PostgreSQL: %w", s.schema, err)
 	}
+	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	s.background.Go(func() { s.health.watch(ctx, s.diagnose) })
+	s.background.Go(func() { s.indexes.complete(ctx) })
 	return s, nil
+}
+
+func (s *Store) indexBuilder() indexBuilder {
+	return indexBuilder{catalog: s.control, builds: s.spare.conns, schema: s.schema, indexes: indexesOf(steps())}
+}
+
+// Problems implements [store.Diagnoser]. It reports a server that cannot be reached, a missing
+// synchronous standby, and an index that is not built yet.
+func (s *Store) Problems() []store.Problem {
+	return append(s.health.problems(), s.indexes.problems()...)
 }
 
 // newStore connects to a database that can hold the store.
@@ -96,18 +127,12 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	s := &Store{schema: cmp.Or(c.Schema, "troupe"), borrowed: c.Pool != nil, timeout: cmp.Or(c.Timeout, defaultTimeout)}
 	s.hints, s.credits, s.writers = new(inboxHints), new(credits), new(writerStates)
 	s.puts = puts.New(2*cmp.Or(c.Timeout, defaultTimeout), s.putMany)
-	start, short := preamble(s.schema, s.timeout), shortPreamble(s.schema)
-	s.data, s.control = pool{c.Pool, start, short}, pool{nil, start, short}
-	reserved := settings.Copy()
-	reserved.MaxConns, reserved.MinConns, reserved.MinIdleConns = reservedConns, reservedConns, 0
-	if s.control.conns, err = pgxpool.NewWithConfig(ctx, reserved); err != nil {
+	s.health = newHealth()
+	blank := pool{preamble: preamble(s.schema, s.timeout), short: shortPreamble(s.schema), health: s.health}
+	s.data, s.control, s.spare = blank, blank, blank
+	if err := s.connect(ctx, settings, c.Pool); err != nil {
+		_ = s.Close() // never fails
 		return nil, fmt.Errorf("connect to PostgreSQL: %w", err)
-	}
-	if !s.borrowed {
-		if s.data.conns, err = pgxpool.NewWithConfig(ctx, settings); err != nil {
-			s.control.conns.Close()
-			return nil, fmt.Errorf("connect to PostgreSQL: %w", err)
-		}
 	}
 	if err := s.checkEncoding(ctx, settings.ConnString()); err != nil {
 		_ = s.Close() // never fails
@@ -116,11 +141,28 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	return s, nil
 }
 
+// connect opens the pools. data is the application's, or nil.
+func (s *Store) connect(ctx context.Context, settings *pgxpool.Config, data *pgxpool.Pool) (err error) {
+	reserved, spare := settings.Copy(), settings.Copy()
+	reserved.MaxConns, reserved.MinConns, reserved.MinIdleConns = reservedConns, reservedConns, 0
+	spare.MaxConns, spare.MinConns, spare.MinIdleConns = spareConns, 0, 0
+	spare.MaxConnIdleTime, spare.HealthCheckPeriod = spareIdle, spareIdle
+	s.data.conns = data
+	s.control.conns, err = pgxpool.NewWithConfig(ctx, reserved)
+	if err == nil {
+		s.spare.conns, err = pgxpool.NewWithConfig(ctx, spare)
+	}
+	if err == nil && data == nil {
+		s.data.conns, err = pgxpool.NewWithConfig(ctx, settings)
+	}
+	return err
+}
+
 // checkEncoding refuses a database that cannot store all text. The store writes and reads UTF-8
 // bytes without conversion, which UTF8 and every single-byte encoding accept. This is the first
 // query, so it is the one that fails if the connection string is wrong.
 func (s *Store) checkEncoding(ctx context.Context, connString string) error {
-	var q script
+	q := script{replication: unconfirmed}
 	var encoding string
 	var width int
 	q.add(`SELECT e, pg_encoding_max_length(pg_char_to_encoding(e)) FROM getdatabaseencoding() e`).into(&encoding, &width)
@@ -152,12 +194,17 @@ func (c Config) settings() (*pgxpool.Config, error) {
 	}
 	p.PingTimeout = cmp.Or(p.PingTimeout, timeout/5) // a hung connection leaves time for another
 	conn := p.ConnConfig
-	conn.ConnectTimeout = cmp.Or(conn.ConnectTimeout, timeout)
-	conn.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
+	findPrimary(conn, timeout)
 	if params := conn.RuntimeParams; params != nil {
 		params["application_name"] = cmp.Or(params["application_name"], "troupe")
 	}
 	return p, nil
+}
+
+// findPrimary makes a connection pass over the hosts that are read only or do not answer.
+func findPrimary(conn *pgx.ConnConfig, timeout time.Duration) {
+	conn.ConnectTimeout = cmp.Or(conn.ConnectTimeout, timeout)
+	conn.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 }
 
 func (c Config) parse() (*pgxpool.Config, error) {
@@ -182,9 +229,14 @@ func (c Config) parse() (*pgxpool.Config, error) {
 
 // Close waits for the calls at work and closes the connections, except those of [Config.Pool].
 func (s *Store) Close() error {
-	s.control.conns.Close()
+	if s.stop != nil {
+		s.stop()
+	}
+	s.background.Wait()
+	s.control.close()
+	s.spare.close()
 	if !s.borrowed {
-		s.data.conns.Close()
+		s.data.close()
 	}
 	return nil
 }

@@ -21,8 +21,19 @@ type script struct {
 	sql     []byte
 	results []*result // one for each statement
 	short   bool      // see shortScript
-	copy    io.Writer // if set, receives the messages of COPY TO, and no other rows are read
+	copy    io.Writer // receives the messages of COPY TO
+
+	replication replication
 }
+
+// A replication says how a script makes sure that its outcome survives a failover.
+type replication int
+
+const (
+	withBarrier  replication = iota // see barrier
+	alwaysWrites                    // it writes or locks a row whatever its outcome, so it needs no barrier
+	unconfirmed                     // its result is only a hint or a diagnosis, and is needed without a standby too
+)
 
 // A result receives the rows of one statement.
 type result struct {

@@ -13,7 +13,7 @@ var _ store.Vacuumed = (*Store)(nil)
 // transactions of this database, and the feedback of standbys. The server reveals when another
 // role's transaction began only to members of pg_read_all_stats.
 func (s *Store) OldestTransaction(ctx context.Context) (oldest store.OldTransaction, err error) {
-	var q script
+	q := script{replication: unconfirmed}
 	var age *int64
 	q.add(`
 SELECT name, (extract(epoch FROM clock_timestamp() - began) * 1000000)::bigint FROM (
