@@ -87,7 +87,6 @@ const (
 	readRetryFor  = 5 * time.Second        // before a failing read fails its entity
 	stopPoll      = 250 * time.Millisecond // polling spares each entity the memory of a Done channel
 	expireEvery   = time.Minute
-	expireBatch   = 5000
 )
 
 // A backend batches the store requests of one type on one node.
@@ -171,20 +170,6 @@ func (b *backend) retryBriefly(ctx context.Context, f func(context.Context) erro
 }
 
 func (b *backend) sleep(d time.Duration) (running bool) { return pace.Sleep(b.node, d, b.ctx.Done()) }
-
-// expire periodically deletes rows that are no longer needed.
-func (b *backend) expire(what string, remove func(ctx context.Context, limit int) (int, error)) {
-	for deleted := 0; deleted == expireBatch || b.sleep(expireEvery); {
-		err := b.request(func(ctx context.Context) (err error) {
-			deleted, err = remove(ctx, expireBatch)
-			return err
-		})
-		if err != nil {
-			deleted = 0
-			b.log.Warn("journal cleanup failed", slog.String("rows", what), slog.Any("error", err))
-		}
-	}
-}
 
 // await waits for done. It gives up within stopPoll of the end of ctx.
 func await(ctx context.Context, done <-chan struct{}) error {

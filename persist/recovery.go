@@ -83,8 +83,8 @@ func (r *recovery[S]) run(ctx context.Context) error {
 	}
 	if r.model.Apply == nil {
 		s.pruned = max(s.pruned, page.Head) // it has few events, if any, so one write can delete them
-	} else if r.origin > pruneStep { // a crash may have interrupted the deletion
-		if err := s.prune(ctx, page.Head, &page.Snapshot, r.origin-1); err != nil {
+	} else if r.origin > blindPrune { // a crash may have interrupted the deletion
+		if err := s.resumePrune(ctx, page.Head, &page.Snapshot, r.origin-1); err != nil {
 			return err
 		}
 	}

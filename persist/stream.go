@@ -19,8 +19,8 @@ type stream struct {
 }
 
 const (
-	pruneStep = 5000 // events deleted by one write, so that none outlasts the statement timeout
-	rowCost   = 100  // bytes that a row counts for in a batch, besides its data
+	blindPrune = 16  // events that a write may delete whatever their size
+	rowCost    = 100 // bytes that a row counts for in a batch, besides its data
 )
 
 // prepare precedes a recovery. Afterwards only this incarnation can change the entity.
@@ -58,14 +58,18 @@ func (s *stream) conclude(c *commit, err error) error {
 	return nil
 }
 
-// needsSteps reports whether w deletes more events than one commit may.
-func (s *stream) needsSteps(w *store.Write) bool { return w.Prune > s.pruned+pruneStep }
+// needsSteps reports whether w may delete more than one commit should.
+func (s *stream) needsSteps(w *store.Write) bool { return w.Prune > s.pruned+blindPrune }
 
 // commitInSteps commits a write with its first deletions, and then deletes the rest.
 func (s *stream) commitInSteps(ctx context.Context, w store.Write, bytes int) error {
 	target := w.Prune
-	w.Prune = s.pruned + pruneStep
-	if err := s.writeLarge(ctx, w, bytes); err != nil {
+	piece, err := s.nextPiece(ctx, w.After, target)
+	if err != nil { // unlike the read, the write waits for the database
+		piece = prunePiece{end: s.pruned + blindPrune}
+	}
+	w.Prune = piece.end
+	if err := s.write(ctx, &commit{write: w, bytes: bytes + piece.bytes, large: piece.end < target}); err != nil {
 		return err
 	}
 	if err := s.prune(ctx, w.Head(), w.Snapshot, target); err != nil {
@@ -75,32 +79,84 @@ func (s *stream) commitInSteps(ctx context.Context, w store.Write, bytes int) er
 	return nil
 }
 
-// prune deletes the events up to target in steps. snapshot is the stored one.
-func (s *stream) prune(ctx context.Context, head int64, snapshot *store.Snapshot, target int64) error {
-	oldest, err := s.histories.start(store.Query{Entity: s.entity, Limit: 1})(ctx)
-	if err != nil || len(oldest.Events) == 0 {
+// resumePrune is prune for events that are probably gone, so it looks at only one first.
+func (s *stream) resumePrune(ctx context.Context, head int64, snapshot *store.Snapshot, target int64) error {
+	if _, err := s.nextPiece(ctx, head, s.pruned+1); err != nil {
 		return err
 	}
-	for s.pruned = oldest.Events[0].Seq - 1; err == nil && s.pruned < target; {
-		if err = ctx.Err(); err == nil {
-			err = s.writeLarge(ctx, store.Write{After: head, Snapshot: snapshot, Prune: min(target, s.pruned+pruneStep)}, len(snapshot.Data))
-		}
-	}
-	return err
+	return s.prune(ctx, head, snapshot, target)
 }
 
-// writeLarge commits apart from the shared batches, and waits for the outcome or the end of ctx.
-func (s *stream) writeLarge(ctx context.Context, w store.Write, bytes int) error {
+// prune deletes the events up to target in steps. snapshot is the stored one.
+func (s *stream) prune(ctx context.Context, head int64, snapshot *store.Snapshot, target int64) error {
+	for s.pruned < target {
+		piece, err := s.nextPiece(ctx, head, target)
+		if err != nil || s.pruned >= target {
+			return err
+		}
+		w := store.Write{After: head, Snapshot: snapshot, Prune: piece.end}
+		if err := s.write(ctx, &commit{write: w, bytes: len(snapshot.Data) + piece.bytes, large: true}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nextPiece reads the oldest events, because only the store knows their sizes. It advances s.pruned
+// to the first of them. head is the entity's stored sequence number.
+func (s *stream) nextPiece(ctx context.Context, head, target int64) (prunePiece, error) {
+	if err := ctx.Err(); err != nil {
+		return prunePiece{}, err
+	}
+	limit := int(min(target-s.pruned, store.MaxPage))
+	oldest, err := s.histories.start(store.Query{Entity: s.entity, After: s.pruned, Limit: limit})(ctx)
+	if err != nil {
+		return prunePiece{}, err
+	}
+	s.pruned = max(s.pruned, head)
+	if len(oldest.Events) > 0 {
+		s.pruned = oldest.Events[0].Seq - 1
+	}
+	return pieceOf(oldest.Events, head, target), nil
+}
+
+// A prunePiece is what one write deletes.
+type prunePiece struct {
+	end   int64 // its Prune
+	bytes int
+}
+
+// pieceOf limits a deletion to a page of the oldest stored events. The events after head are those of
+// the write itself, whose size is limited already.
+func pieceOf(page []store.Record, head, target int64) prunePiece {
+	piece := prunePiece{end: target}
+	if n := len(page); n > 0 && page[n-1].Seq < min(head, target) {
+		piece.end = page[n-1].Seq
+	}
+	for _, e := range page {
+		if e.Seq <= piece.end {
+			piece.bytes += len(e.Data)
+		}
+	}
+	return piece
+}
+
+// write sends a commit, and waits for the outcome or the end of ctx.
+func (s *stream) write(ctx context.Context, c *commit) error {
 	outcome := make(chan error, 1)
-	c := &commit{write: w, bytes: bytes, large: true, waiter: chanWaiter{ctx.Err, outcome}}
+	c.waiter = chanWaiter{ctx, outcome}
 	s.send(c)
 	return s.conclude(c, <-outcome)
 }
 
 type chanWaiter struct {
-	err     func() error
+	ctx     context.Context
 	outcome chan<- error
 }
 
-func (w chanWaiter) stopped(bool) bool { return w.err() != nil }
-func (w chanWaiter) ended(err error)   { w.outcome <- err }
+func (w chanWaiter) stopped(blocked bool) bool {
+	actor, ok := w.ctx.(interface{ Draining() bool })
+	return w.ctx.Err() != nil || blocked && ok && actor.Draining()
+}
+
+func (w chanWaiter) ended(err error) { w.outcome <- err }

@@ -39,6 +39,7 @@ type Purger interface {
 	// deleted one whose snapshot's data is at most PurgeTime(now), by bytes, and that has no result
 	// but [IDResult] and at most [MaxPurgedEvents] events. The same transaction raises the type's
 	// [History.Floor] to their heads. Events are retained for projections as if they were pruned.
+	// A store may leave an entity whose events have more than 16 MiB.
 	//
 	// next is the key to continue after, or empty at the end.
 	Purge(ctx context.Context, r Ring, after string, limit int, now time.Time) (next string, purged int, err error)

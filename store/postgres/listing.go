@@ -16,6 +16,9 @@ const (
 	ofEntityS  = ` WHERE entity = s.entity AND type = $2 AND cluster = $1`
 )
 
+// maxPurgedBytes keeps the rest of an interrupted deletion from making every purge time out.
+const maxPurgedBytes = 16 * store.MaxValue
+
 // Entities implements [store.Lister].
 func (s *Store) Entities(ctx context.Context, r store.Ring, after string, limit int) (page []store.Listed, err error) {
 	if err := store.CheckEntities(r, after, limit); err != nil {
@@ -55,7 +58,8 @@ WITH page AS MATERIALIZED (
 			SELECT * FROM page s WHERE due
 			AND (SELECT true FROM journal_results`+ofEntityS+` AND key <> $6 LIMIT 1) IS NULL
 			AND (SELECT true FROM journal_events`+ofEntityS+` AND seq > s.seq LIMIT 1) IS NULL
-			AND (SELECT true FROM journal_events`+ofEntityS+` ORDER BY seq OFFSET $7 LIMIT 1) IS NULL OFFSET 0
+			AND (SELECT true FROM journal_events`+ofEntityS+` ORDER BY seq OFFSET $7 LIMIT 1) IS NULL
+			AND (SELECT coalesce(sum(octet_length(data)), 0) FROM (SELECT data FROM journal_events`+ofEntityS+` LIMIT $7) e) <= $8 OFFSET 0
 		) s, LATERAL (SELECT ctid FROM journal_snapshots`+ofEntityS+` AND seq = s.seq AND data <= $5 FOR UPDATE SKIP LOCKED) l))
 	RETURNING entity, seq
 ), events AS (
@@ -68,7 +72,7 @@ WITH page AS MATERIALIZED (
 	INSERT INTO journal_floors AS f SELECT $1, $2, max(seq) FROM gone HAVING count(*) > 0
 	ON CONFLICT (cluster, type) DO UPDATE SET seq = excluded.seq WHERE f.seq < excluded.seq
 ) SELECT CASE WHEN count(*) = $4 THEN max(entity) ELSE '' END, (SELECT count(*) FROM gone) FROM page`,
-		r.Cluster, r.Type, after, limit, store.PurgeTime(now), store.IDResult, store.MaxPurgedEvents).into(&next, &purged)
+		r.Cluster, r.Type, after, limit, store.PurgeTime(now), store.IDResult, store.MaxPurgedEvents, maxPurgedBytes).into(&next, &purged)
 	err = s.query(ctx, "purge entities of", r.String(), q)
 	return next, purged, err
 }
