@@ -23,6 +23,8 @@ type sink interface {
 	open(ctx context.Context, generation int64, epoch store.Epoch) (map[string]int64, error)
 	// apply handles the events up to the offsets. If uncertain is set, open must be called again.
 	apply(ctx context.Context, events []Event, offsets []store.Offset) (uncertain bool, err error)
+	// verify returns an error if the read model has lost a batch that apply has reported as done.
+	verify(ctx context.Context) error
 	// reset empties the read model for a new generation.
 	reset(ctx context.Context, generation int64) error
 }
@@ -52,6 +54,8 @@ func (s funcSink) apply(ctx context.Context, events []Event, _ []store.Offset) (
 	}
 	return false, guard(func() error { return s.handle(ctx, events) })
 }
+
+func (funcSink) verify(context.Context) error { return nil }
 
 func (s funcSink) reset(ctx context.Context, _ int64) error {
 	return guard(func() error { return s.onReset(ctx) })

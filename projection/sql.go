@@ -59,6 +59,7 @@ type sqlSink struct {
 
 var (
 	errFenced     = errors.New("the row in troupe_offsets belongs to another worker or generation; if this lasts, rebuild the projection")
+	errLostBatch  = errors.New("the read model's database has lost a commit, as after a failover; its events are handled again")
 	errSuperseded = errors.New("another worker has done it, or a later rebuild has begun")
 )
 
@@ -100,12 +101,16 @@ func (s *sqlSink) open(ctx context.Context, generation int64, epoch store.Epoch)
 		return nil, err
 	}
 	var text []byte
+	var batches int64
 	err := s.transact(ctx, func(tx *sql.Tx) error { // the update waits for a commit that is in flight
 		return tx.QueryRowContext(ctx, `INSERT INTO troupe_offsets AS o VALUES ($1, $2, $3, $4, $5, 0, '{}')
 			ON CONFLICT (projection, worker) DO UPDATE SET term = excluded.term, n = excluded.n, batches = o.batches + 1
 			WHERE o.generation = excluded.generation AND (o.term, o.n) <= (excluded.term, excluded.n)
-			RETURNING batches, offsets`, s.name, s.worker, generation, int64(epoch.Term), int64(epoch.N)).Scan(&s.batches, &text)
+			RETURNING batches, offsets`, s.name, s.worker, generation, int64(epoch.Term), int64(epoch.N)).Scan(&batches, &text)
 	})
+	if err == nil {
+		s.batches = batches
+	}
 	if errors.Is(err, sql.ErrNoRows) {
 		err = errFenced
 	}
@@ -136,6 +141,20 @@ func (s *sqlSink) apply(ctx context.Context, events []Event, offsets []store.Off
 		s.offsets, s.batches = next, s.batches+1
 	}
 	return err != nil && rejected == nil, err
+}
+
+// verify is needed because database/sql does not show whether a commit has reached a standby.
+func (s *sqlSink) verify(ctx context.Context) error {
+	if s.batches == 0 {
+		return nil
+	}
+	var stored int64
+	err := s.db.QueryRowContext(ctx, `SELECT coalesce(max(batches), 0) FROM troupe_offsets
+		WHERE projection = $1 AND worker = $2`, s.name, s.worker).Scan(&stored)
+	if err == nil && stored < s.batches {
+		return errLostBatch
+	}
+	return err
 }
 
 // reset ignores the stored generations, which may be those of another journal, as after a restore.

@@ -21,6 +21,7 @@ import (
 const (
 	checkpointEvery = 250 * time.Millisecond
 	readEvery       = 5 * time.Millisecond // under load, so that events share a query
+	verifySinkEvery = 3 * time.Second      // without new events
 	maxReloads      = 64
 )
 
@@ -42,6 +43,7 @@ type worker struct {
 	resetFor        int64
 	progress        *progress
 	polled, savedAt time.Time
+	sinkVerified    time.Time
 }
 
 func startWorker(c *actor.Ctx[signal], p *Projection, peers *pool) (actor.Behavior[signal], error) {
@@ -136,7 +138,17 @@ func (w *worker) step(ctx context.Context) error {
 	if err == nil && time.Since(w.savedAt) >= checkpointEvery {
 		err = w.checkpoint(ctx)
 	}
+	if err == nil && w.active() && time.Since(w.sinkVerified) >= verifySinkEvery {
+		err = w.verifySink(ctx)
+	}
 	return err
+}
+
+func (w *worker) verifySink(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, w.of.config.Timeout)
+	defer cancel()
+	w.sinkVerified = time.Now()
+	return w.sink.verify(ctx)
 }
 
 // poll makes up for lost signals. It queries the store only if the node's monitor saw a backlog.
@@ -328,6 +340,9 @@ func (w *worker) checkpoint(ctx context.Context) error {
 	}
 	offsets := slices.Collect(maps.Values(w.progress.unsaved))
 	err := w.verify(ctx, offsets)
+	if err == nil { // saved offsets release events, and end CatchUp
+		err = w.verifySink(ctx)
+	}
 	if err == nil {
 		err = w.save(ctx, offsets)
 	}

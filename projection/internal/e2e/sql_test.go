@@ -174,3 +174,20 @@ func TestPER09(t *testing.T) {
 	equal(t, m.repeats.Load(), 0)
 	check(unrelated.Rollback())
 }
+
+// The read model's database fails over and loses the last batch, and no further event arrives.
+func TestBatchThatTheReadModelLosesIsHandledAgain(t *testing.T) {
+	t.Parallel()
+	db := must(sql.Open("sqlite3", filepath.Join(t.TempDir(), "db")))
+	t.Cleanup(func() { check(db.Close()) })
+	must(db.ExecContext(t.Context(), salesTable))
+	a := start(t, 1, store.NewMemory(), projection.Config{Workers: 1, Handler: projection.ExactlyOnce(db, addSales, nil)}).App(0)
+	a.sellIn(t, 1, 1)
+	a.catchUp(t)
+	must(db.ExecContext(t.Context(), `CREATE TABLE old_sales AS SELECT * FROM sales; CREATE TABLE old_offsets AS SELECT * FROM troupe_offsets`))
+	a.sellIn(t, 1, 1)
+	a.catchUp(t)
+	must(db.ExecContext(t.Context(), `BEGIN IMMEDIATE; DELETE FROM sales; INSERT INTO sales SELECT * FROM old_sales;
+		DELETE FROM troupe_offsets; INSERT INTO troupe_offsets SELECT * FROM old_offsets; COMMIT`))
+	eventually(t, func() bool { return total(t, db) == 2 })
+}
