@@ -76,7 +76,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// gooseOn returns the migration tool as the first release configures it.
+// gooseOn returns the migration tool as release 0.1.0 configures it.
 func gooseOn(t testing.TB, c Config) *goose.Provider {
 	t.Helper()
 	db := stdlib.OpenDB(*session(t, c).Config())
@@ -332,7 +332,7 @@ func TestMigrateAsASeparateStep(t *testing.T) {
 	}
 	must(t, Migrate(t.Context(), c))
 	if applied, err := gooseOn(t, c).Up(t.Context()); err != nil || len(applied) > 0 {
-		t.Errorf("the first release migrates again: %v, %v", applied, err)
+		t.Errorf("release 0.1.0 migrates again: %v, %v", applied, err)
 	}
 	role, schema := fmt.Sprint("node", schemas.Add(1)), pgx.Identifier{c.Schema}.Sanitize()
 	execute(t, session(t, c), `CREATE ROLE `+role+` LOGIN`, `GRANT USAGE ON SCHEMA `+schema+` TO `+role,

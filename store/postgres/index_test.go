@@ -32,6 +32,7 @@ func outdated(t *testing.T) (*postgrestest.Server, Config, *pgx.Conn) {
 const holdSnapshot = `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`
 
 func TestUpgradeBesideALongTransaction(t *testing.T) {
+	t.Parallel()
 	for _, pooling := range []string{"none", "transaction", "statement"} {
 		t.Run(pooling, func(t *testing.T) {
 			t.Parallel()

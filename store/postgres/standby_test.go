@@ -165,6 +165,7 @@ func TestEveryMethodIsTestedWithoutAStandby(t *testing.T) {
 
 // The first round leaves its writes visible on the primary alone. The second repeats and reads them.
 func TestNoCallSucceedsWithoutTheStandby(t *testing.T) {
+	t.Parallel()
 	p := newPair(t)
 	must(t, opened(t, p.config).Claim(t.Context(), owner))
 	app, err := pgxpool.New(t.Context(), p.config.URL)
@@ -193,7 +194,8 @@ func TestNoCallSucceedsWithoutTheStandby(t *testing.T) {
 	must(t, errors.Join(calls["Commit"](), calls["Enqueue"](), calls["Acquire"](), calls["Put"]()))
 	must(t, p.primary.Close())
 	standby := session(t, Config{URL: p.standby.URL(), Schema: "troupe"})
-	execute(t, standby, `SELECT pg_promote()`)
+	execute(t, standby, `SELECT pg_promote(false)`)
+	eventually(t, "the promotion", func() bool { return !scalar[bool](t, standby, `SELECT pg_is_in_recovery()`) })
 	for _, table := range []string{"journal_events", "inbox_messages WHERE sent <> -1", "leases", "state"} {
 		if got := scalar[int](t, standby, `SELECT count(*) FROM `+table); got != 1 {
 			t.Errorf("the promoted standby has %d rows in %s, want 1", got, table)
@@ -203,6 +205,7 @@ func TestNoCallSucceedsWithoutTheStandby(t *testing.T) {
 
 // A restart makes a waiting commit visible too.
 func TestCommitThatARestartRevealsIsNotReported(t *testing.T) {
+	t.Parallel()
 	p := newPair(t)
 	s := opened(t, p.config)
 	must(t, s.Claim(t.Context(), owner))
@@ -230,6 +233,7 @@ func TestCommitThatARestartRevealsIsNotReported(t *testing.T) {
 }
 
 func TestProblemsNameTheOutage(t *testing.T) {
+	t.Parallel()
 	p := newPair(t)
 	s := opened(t, p.config)
 	shows := func(text string) func() bool {
