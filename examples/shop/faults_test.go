@@ -53,7 +53,7 @@ func TestMain(m *testing.M) {
 // flaky refuses a request, drops its connection or answers slowly.
 func (m *market) flaky(w http.ResponseWriter, what string, attempt int) bool {
 	switch n := rand.IntN(10); {
-	case what == "charge held" && !m.released.Load(), n < 2 && attempt <= 4:
+	case what == "charge held" && !m.released.Load(), what == "refund held" && m.noRefund.Load(), n < 2 && attempt <= 4:
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return true
 	case n < 3 && attempt <= 4:
@@ -78,9 +78,37 @@ type market struct {
 	bank     *bank
 	stock    map[string]int64 // as added
 	released atomic.Bool      // the charge of the order "held" may succeed
+	noRefund atomic.Bool      // its refund fails
 
 	mu     sync.Mutex
 	orders []placed
+}
+
+// openMarket starts the shops, adds their stock and places the order "held", which stays open.
+func openMarket(t *testing.T, program string, s faulttest.Setup, flags ...string) *market {
+	m := &market{t: t, stock: map[string]int64{"a0": 9000, "a1": 9000, "a2": 9000, "b": 9000, "scarce": 20}}
+	m.bank = newBank(t, m.flaky)
+	m.Cluster = faulttest.Start(t, program, s, append(flags, "-payments", m.bank.URL, "-confirm-within", "3s")...)
+	for sku, count := range m.stock {
+		m.Probes = append(m.Probes, "/stock/"+sku)
+		m.post("/stock/"+sku+"/add", "first", fmt.Sprintf(`{"count":%d}`, count), http.StatusOK)
+	}
+	m.post("/orders/held", "", `{"items":{"b":1}}`, http.StatusAccepted)
+	m.orders = append(m.orders, placed{id: "held", items: map[string]int64{"b": 1}})
+	m.Recovered("start")
+	return m
+}
+
+func (m *market) startCustomers() (stop func()) {
+	var buying sync.WaitGroup
+	var stopped atomic.Bool
+	for i := range customers {
+		buying.Go(func() { m.buy(i, &stopped) })
+	}
+	return func() {
+		stopped.Store(true)
+		buying.Wait()
+	}
 }
 
 func (m *market) post(path, key, body string, want int) {
@@ -119,29 +147,18 @@ func TestOrdersEndCorrectlyUnderFaults(t *testing.T) {
 		if err != nil || os.Symlink(program, next) != nil {
 			t.Fatal("cannot link the next build", err)
 		}
-		m := &market{t: t, stock: map[string]int64{"a0": 9000, "a1": 9000, "a2": 9000, "b": 9000, "scarce": 20}}
-		m.bank = newBank(t, m.flaky)
-		m.Cluster = faulttest.Start(t, program, s, "-payments", m.bank.URL, "-confirm-within", "3s")
-		for sku, count := range m.stock {
-			m.Probes = append(m.Probes, "/stock/"+sku)
-			m.post("/stock/"+sku+"/add", "first", fmt.Sprintf(`{"count":%d}`, count), http.StatusOK)
-		}
-		m.post("/orders/held", "", `{"items":{"b":1}}`, http.StatusAccepted) // stays open through every fault
-		m.orders = append(m.orders, placed{id: "held", items: map[string]int64{"b": 1}})
-		m.Recovered("start")
-		var buying sync.WaitGroup
-		var stop atomic.Bool
-		for i := range customers {
-			buying.Go(func() { m.buy(i, &stop) })
-		}
+		m := openMarket(t, program, s)
+		stop := m.startCustomers()
 		m.FaultsWithUpgrade(next)
-		stop.Store(true)
-		buying.Wait()
+		stop()
 		m.Probes = nil // from here on, no request wakes an order or its stock
 		m.Restart(syscall.SIGKILL, 0, 1, 2)
 		m.released.Store(true)
 		m.Eventually(m.allEnded)
 		m.audit()
+		if !slices.ContainsFunc(m.orders, func(o placed) bool { return m.bank.before("charge "+o.id, "screen "+o.id) }) {
+			t.Error("want orders that ran on both builds")
+		}
 	})
 }
 
@@ -173,7 +190,7 @@ func (m *market) allEnded() error {
 
 // audit compares each order with the payment service, and the stock with the confirmed orders.
 func (m *market) audit() {
-	outcomes, upgraded := map[string]int{}, 0
+	outcomes := map[string]int{}
 	for _, o := range m.orders {
 		var got OrderStatus
 		m.Request("/orders/"+o.id, "", "", &got)
@@ -192,9 +209,6 @@ func (m *market) audit() {
 			m.t.Errorf("%+v is %q; paid: %t under %d keys; refunded: %t under %d keys", o, got.Status, paid, chargeKeys, refunded, refundKeys)
 		}
 		outcomes[fmt.Sprintf("%s, charges %d, refunds %d", got.Status, chargeKeys, refundKeys)]++
-		if m.bank.before("charge "+o.id, "screen "+o.id) {
-			upgraded++
-		}
 	}
 	for sku, want := range m.stock {
 		var got Level
@@ -202,8 +216,8 @@ func (m *market) audit() {
 			m.t.Errorf("%s: %d are available, want %d", sku, got.Available, want)
 		}
 	}
-	m.t.Logf("%d orders, of which %d ran on both builds: %v", len(m.orders), upgraded, outcomes)
-	if len(outcomes) != 4 || upgraded == 0 {
-		m.t.Error("want orders that are confirmed, short of stock, declined and refunded, and some that ran on both builds")
+	m.t.Logf("%d orders: %v", len(m.orders), outcomes)
+	if len(outcomes) != 4 {
+		m.t.Error("want orders that are confirmed, short of stock, declined and refunded")
 	}
 }

@@ -32,7 +32,8 @@ func TestExportedConstants(t *testing.T) {
 	}
 }
 
-// Unexported constants travel too; the list also has the errors of 0.2.0. They may move or be renamed, so the test searches the source.
+// Unexported constants travel too; the list also has the errors of 0.2.0 and 0.3.0. They may move
+// or be renamed, so the test searches the source.
 func TestUnexportedConstants(t *testing.T) {
 	released, err := os.ReadFile("testdata/constants.txt")
 	if err != nil {

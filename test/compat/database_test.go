@@ -53,6 +53,28 @@ func TestAcceptanceDurableEntitiesAcrossReleases(t *testing.T) {
 	}
 }
 
+// Release 0.3.0 and this version take turns on a database. Each ends the other's workflow runs, tasks
+// and requests, without repeating a stored step or changing an idempotency key.
+func TestAcceptanceWorkflowsAndTasksAcrossReleases(t *testing.T) {
+	t.Parallel()
+	released, current := programs(t, "trips")
+	for _, driver := range []string{"sqlite", "postgres"} {
+		t.Run(driver, func(t *testing.T) {
+			t.Parallel()
+			db, effects := filepath.Join(t.TempDir(), "trips.db"), filepath.Join(t.TempDir(), "effects")
+			if driver == "postgres" {
+				db = postgrestest.New(t).URL()
+			}
+			for i, args := range [][]string{{released}, {current}, {released}, {current, "-last"}} {
+				flags := append(args[1:], "-store", db, "-effects", effects, "-generation", fmt.Sprint(i+1))
+				if out, err := exec.CommandContext(t.Context(), args[0], flags...).CombinedOutput(); err != nil {
+					t.Fatalf("generation %d, %v: %v\n%s", i+1, args, err, out)
+				}
+			}
+		})
+	}
+}
+
 // Release 0.1.0 writes a database and this version continues with it: balances and remembered
 // entities are kept, and fencing tokens keep increasing.
 func TestAcceptanceReleasedDatabases(t *testing.T) {
