@@ -38,7 +38,7 @@ func (c *custody[M]) header(kind byte, epoch protocol.Epoch) []byte {
 // poll asks the owner about the held messages, and reports whether the custody is still needed.
 func (c *custody[M]) poll(now time.Time) bool {
 	s := c.s
-	if now.Sub(c.heard) > s.r.typ.DeliverWithin {
+	if s.silentLocked(now) && now.Sub(c.heard) > s.r.typ.DeliverWithin {
 		c.drop(DropUnconfirmed)
 	}
 	if len(c.held) == 0 {

@@ -79,6 +79,8 @@ type router[M any] struct {
 	acks     ackBatch[M]
 	beating  atomic.Bool // this node keeps messages, or did a moment ago
 
+	heartbeats atomic.Bool // another round of them is needed
+
 	asks openAsks[M]
 
 	// For a leave.
@@ -98,7 +100,7 @@ type router[M any] struct {
 	sweep      sweep
 	loads      *loads // nil: the strategy does not go by them
 
-	ackAt, ackedAt, beatAt time.Time
+	ackAt, ackedAt, beatAt, heartbeatAt time.Time
 }
 
 func (r *router[M]) ref(id string) actor.Ref[M] { return actor.NewRef[M](r, id) }

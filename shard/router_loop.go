@@ -33,6 +33,7 @@ func (r *router[M]) Do(now time.Time, a region.Action) {
 		r.on(a.Shard, func(s *slot[M]) {
 			if h := s.end(true); h != nil {
 				r.metrics.Handoffs.Add(1)
+				r.heartbeats.Store(true)
 				r.drains = append(r.drains, newDrain(h, now, a.Deadline))
 			}
 		})
@@ -96,7 +97,8 @@ func (r *router[M]) Due() time.Time {
 	if at := r.orderDue.at.Load(); at != 0 {
 		earlier(r.began.Add(time.Duration(at)))
 	}
-	earlier(soon(&r.beatAt, r.beating.Load(), r.typ.Retry/beats))
+	earlier(soon(&r.beatAt, r.beating.Load(), r.signEvery()/beats))
+	earlier(soon(&r.heartbeatAt, r.heartbeats.Load(), r.signEvery()))
 	earlier(soon(&r.strandAt, r.leaving.Load(), strandEvery))
 	earlier(r.asks.wake())
 	earlier(r.backoffs.wake())
@@ -125,6 +127,10 @@ func (r *router[M]) Housekeep(now time.Time) {
 	if due(r.beatAt, now) {
 		r.beatAt = time.Time{}
 		r.beat(now)
+	}
+	if due(r.heartbeatAt, now) {
+		r.heartbeatAt = time.Time{}
+		r.sendHeartbeats()
 	}
 	if due(r.asks.scanAt, now) {
 		r.asks.scan()

@@ -52,6 +52,7 @@ type slot[M any] struct {
 	questioned time.Time // of the oldest question that the owner has not answered
 	entrusted  uint64    // custodians have copies of out up to this number
 	stranding  stranding
+	life       liveness
 	custodies  map[troupe.ID]*custody[M]
 	owners     *ownerLog // its last entry
 
@@ -213,17 +214,20 @@ func (s *slot[M]) giveUp() {
 	s.requestHomeLocked()
 }
 
-// expire drops the asks that nobody waits for any more.
+// expire drops the asks that nobody waits for any more, and what has waited too long for a silent shard.
 func (s *slot[M]) expire(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	long := now.Add(-s.r.typ.DeliverWithin)
+	if s.backlog.len()+s.buffer.len() == 0 {
+		return
+	}
+	long, silent := now.Add(-s.r.typ.DeliverWithin), s.silentLocked(now)
 	for _, q := range []*queue[M]{&s.backlog, &s.buffer} {
 		for _, p := range q.takeOut(func(p *message[M]) bool { return p.expired(now) }) {
 			s.r.refund(p)
 			s.r.drop(p, DropExpired, context.DeadlineExceeded)
 		}
-		for _, p := range q.takeOut(func(p *message[M]) bool { return p.overdue(long) }) {
+		for _, p := range q.takeOut(func(p *message[M]) bool { return silent && p.overdue(long) }) {
 			s.r.refund(p)
 			s.r.drop(p, DropHomeless, ErrHomeless)
 		}

@@ -52,6 +52,7 @@ func (s *slot[M]) forgetSendersLocked() {
 func (s *slot[M]) arriveKept(from troupe.ID, e envelope.Header, p message[M]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.arrivedLocked(from)
 	h := s.hostOfLocked(from, e.Epoch)
 	if h == nil {
 		return
@@ -135,10 +136,14 @@ func (s *slot[M]) asked(from troupe.ID, e protocol.Epoch, q window.Question) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := s.hostOfLocked(from, e)
-	if h == nil || !h.await.IsZero() {
+	if h == nil {
 		return
 	}
 	c := window.Confirmation{Shard: int32(s.number)}
+	if !h.await.IsZero() { // it does not know yet
+		s.r.sendAcks(from, []window.Confirmation{c})
+		return
+	}
 	of := s.inboundLocked(from)
 	of.forgetAnswers(0, q.First)
 	of.answerAgain(q.First, q.Last)
@@ -152,6 +157,7 @@ func (s *slot[M]) asked(from troupe.ID, e protocol.Epoch, q window.Question) {
 func (s *slot[M]) arrive(from troupe.ID, e envelope.Header, p message[M]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.arrivedLocked(from)
 	if h := s.host; h != nil && !h.ending && h.epoch == e.Epoch {
 		if h.await.IsZero() || h.await == from {
 			h.accept(p)

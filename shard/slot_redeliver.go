@@ -232,11 +232,15 @@ func (s *slot[M]) staysLocked(k *window.Kept[unacked[M]]) bool {
 func (s *slot[M]) acknowledged(from troupe.ID, c window.Confirmation, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	owner, progress := s.heardLocked(from, now), len(c.Done) > 0 || c.Again > 0
+	if !owner && !progress {
+		return
+	}
 	for _, r := range c.Done {
 		s.out.Confirm(r, s.keeps)
 	}
 	s.questioned = time.Time{}
-	s.out.Heard(len(c.Done) > 0 || c.Again > 0)
+	s.out.Heard(progress)
 	if rt := s.target; c.Again > 0 && rt != nil && rt.home == from && rt.epoch == c.Epoch {
 		s.out.Again(c.Again)
 		s.setDirectLocked(nil)
@@ -244,7 +248,7 @@ func (s *slot[M]) acknowledged(from troupe.ID, c window.Confirmation, now time.T
 	}
 }
 
-// beats is how often what is kept is looked at within Type.Retry.
+// beats is how often what is kept is looked at within router.signEvery.
 const beats = 8
 
 // beat queries a silent owner and drops overdue messages. It reports whether another beat is
@@ -277,10 +281,12 @@ func (s *slot[M]) beat(now time.Time) (kept bool) {
 	if s.host != nil {
 		s.out.Heard(false) // this node is the owner, however slow
 	}
-	s.out.Overdue(now.Add(-s.r.typ.DeliverWithin), func(k *window.Kept[unacked[M]]) {
-		s.releaseLocked(k, DropUnconfirmed, ErrUnconfirmed)
-	})
-	ask := s.out.Tick(now, s.r.typ.Retry/beats, s.r.typ.Retry) || unreported
+	if s.silentLocked(now) {
+		s.out.Overdue(now.Add(-s.r.typ.DeliverWithin), func(k *window.Kept[unacked[M]]) {
+			s.releaseLocked(k, DropUnconfirmed, ErrUnconfirmed)
+		})
+	}
+	ask := s.out.Tick(now, s.r.signEvery()/beats, s.r.signEvery()) || unreported
 	if rt := s.direct.Load(); ask && rt != nil && rt.host == nil {
 		s.inquireLocked(rt)
 	}

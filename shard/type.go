@@ -103,7 +103,8 @@ type Type[M any] struct {
 	// Delivery is the guarantee for messages between nodes. Default [AtLeastOnce].
 	Delivery Delivery
 	// DeliverWithin is how long a message may wait for a home, a silent owner or a failing Start
-	// before it becomes a dead letter. Default 5 min.
+	// before it becomes a dead letter. A handoff that keeps to HandOffTimeout does not count.
+	// Default 5 min.
 	DeliverWithin time.Duration
 	// Order returns a sort key, such as a timestamp, for messages to one entity; ok is false for a
 	// message that needs no order. The host holds each message for OrderWithin and delivers by

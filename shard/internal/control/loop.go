@@ -467,6 +467,9 @@ func (c *Loop) Overdue() uint64 { return c.overdue.Load() }
 // Leaving is [region.Core.Leaving]. Only the Executor may call it.
 func (c *Loop) Leaving(shard string) (protocol.Home, time.Time, bool) { return c.region.Leaving(shard) }
 
+// Moving is [region.Core.Moving]. Only the Executor may call it.
+func (c *Loop) Moving(shard string, now time.Time) bool { return c.region.Moving(shard, now) }
+
 // Last is [region.Core.Last]. Only the Executor may call it.
 func (c *Loop) Last(now time.Time) bool { return c.region.Last(now) }
 

@@ -47,6 +47,7 @@ type shard struct {
 
 	leaving      protocol.Home // the tenure that this hand-over ends
 	leavingSince time.Time
+	opensBy      time.Time // when the next host stops waiting for the backlog
 
 	wanted   bool      // messages wait for a home
 	flushing bool      // a home is known, and the shell still works off what had waited

@@ -19,7 +19,7 @@ func (c *Core) Home(name string) (home member.ID, ok bool) {
 // Leaving returns the other node that is handing a shard off and since when, if there is one.
 func (c *Core) Leaving(name string) (home protocol.Home, since time.Time, ok bool) {
 	s := c.shards[name]
-	if s == nil || !s.home.IsZero() || s.leaving.Epoch != s.known || s.leaving.Node.IsZero() {
+	if s == nil || !s.announced() {
 		return home, since, false
 	}
 	return s.leaving, s.leavingSince, s.leaving.Node != c.self && c.lives(s.leaving.Node)
@@ -64,6 +64,9 @@ func (c *Core) learn(now time.Time, h protocol.Home) {
 	case h.Node != c.self && !c.lives(h.Node):
 		s.askDue = now.Add(c.set.Retry / 8) // our view is behind, or the coordinator's
 		return
+	}
+	if s.announced() && s.known.Less(h.Epoch) {
+		s.opensBy = now.Add(c.set.CarryTimeout)
 	}
 	s.hear(h.Epoch)
 	s.next = nil // over, or given up
