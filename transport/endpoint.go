@@ -259,9 +259,10 @@ func (e *endpoint) Flush(ctx context.Context) error {
 
 func (e *endpoint) flushLanes(ctx context.Context) (joined bool, err error) {
 	var lanes []<-chan struct{}
+	deadline, _ := ctx.Deadline()
 	for _, l := range *e.links.Load() {
 		for lane := User; int(lane) < len(l.lanes); lane++ {
-			if done, earlier := l.lanes[lane].beginFlush(); done != nil {
+			if done, earlier := l.lanes[lane].beginFlush(deadline); done != nil {
 				lanes, joined = append(lanes, done), joined || earlier
 			}
 		}

@@ -245,12 +245,14 @@ func (q *queue) reopen() {
 type flush struct {
 	upto int // the number of segments to write first; -1 until no large frame is queued
 	done chan struct{}
+
+	until time.Time // the latest deadline of those who wait; zero if none has one
 }
 
 // beginFlush returns a channel that closes at the next disconnect, or nil if the lane is empty and
 // has no connection. joined means that a flush was already in progress, which may not cover the
 // latest frames.
-func (q *queue) beginFlush() (done <-chan struct{}, joined bool) {
+func (q *queue) beginFlush(deadline time.Time) (done <-chan struct{}, joined bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.empty() && !q.connected {
@@ -259,8 +261,22 @@ func (q *queue) beginFlush() (done <-chan struct{}, joined bool) {
 	if joined = q.flush != nil; !joined {
 		q.flush = &flush{upto: -1, done: make(chan struct{})}
 	}
+	if deadline.After(q.flush.until) {
+		q.flush.until = deadline
+	}
 	signal(q.wake)
 	return q.flush.done, joined
+}
+
+// timeoutStart returns when a timeout of the lane begins: now, or at the deadline of a flush. A peer
+// that works through what the connection holds shows no progress, and must get that long.
+func (q *queue) timeoutStart(now time.Time) time.Time {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.flush != nil && q.flush.until.After(now) {
+		return q.flush.until
+	}
+	return now
 }
 
 // flushDue reports whether the frames of a flush have all been taken. No large frame is half written

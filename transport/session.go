@@ -102,8 +102,8 @@ func (s *session) run(lane Lane, conn net.Conn) {
 	err := s.write(lane, conn)
 	if err == nil {
 		parting.Store(true)
-		if err = conn.SetReadDeadline(time.Now().Add(s.link.e.cfg.WriteTimeout)); err == nil {
-			_, err = s.put(conn, appendGoodbye(nil))
+		if err = conn.SetReadDeadline(s.deadline(lane)); err == nil {
+			_, err = s.put(lane, conn, appendGoodbye(nil))
 		}
 	}
 	if err != nil {
@@ -176,7 +176,7 @@ func (s *session) send(lane Lane, conn net.Conn, seg *segment) error {
 			"peer", s.peer.String(), "size", seg.large, "limit", limit)
 		return nil
 	}
-	n, err := s.put(conn, seg.buf)
+	n, err := s.put(lane, conn, seg.buf)
 	frames, payload := seg.frames, seg.payload()
 	if err != nil {
 		frames, payload = framesWithin(seg.buf, n)
@@ -190,9 +190,13 @@ func (s *session) send(lane Lane, conn net.Conn, seg *segment) error {
 
 // put writes b; the deadline is for progress, since b is short: a slow link may
 // take its time for a large frame and a stuck one may not.
-func (s *session) put(conn net.Conn, b []byte) (int, error) {
-	if err := conn.SetWriteDeadline(time.Now().Add(s.link.e.cfg.WriteTimeout)); err != nil {
+func (s *session) put(lane Lane, conn net.Conn, b []byte) (int, error) {
+	if err := conn.SetWriteDeadline(s.deadline(lane)); err != nil {
 		return 0, err
 	}
 	return conn.Write(b)
+}
+
+func (s *session) deadline(lane Lane) time.Time {
+	return s.link.lanes[lane].timeoutStart(time.Now()).Add(s.link.e.cfg.WriteTimeout)
 }

@@ -103,9 +103,9 @@ type Endpoint interface {
 type Flusher interface {
 	Endpoint
 	// Flush waits until the peers have handled the frames sent so far on ordinary lanes, or until
-	// ctx ends. It does not wait for a link that breaks or cannot be made; a peer that takes longer
-	// than [Config].WriteTimeout after the last write breaks its link. Otherwise the links stay up,
-	// and order holds across the call.
+	// ctx ends. It does not wait for a link that breaks or cannot be made. A peer has until the
+	// deadline of ctx, if there is one; taking [Config].WriteTimeout longer breaks its link.
+	// Otherwise the links stay up, and order holds across the call.
 	Flush(ctx context.Context) error
 }
 
