@@ -73,7 +73,7 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 			failed.Request = named.MessageName()
 		}
 		if ended == nil { // otherwise it was never sent
-			to.explain(failed, Tracker{p, ask}.Stage())
+			explain(failed, to.door, to.key, Tracker{p, ask}.Stage())
 		}
 		err = failed
 	}
@@ -82,19 +82,19 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 }
 
 // explain adds to e what the door knows about an ask whose context has ended.
-func (r Ref[M]) explain(e *AskError, recorded Stage) {
+func explain(e *AskError, door any, key string, recorded Stage) {
 	if !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, context.Canceled) {
 		return
 	}
-	if d, ok := r.door.(interface{ Explain(key string) string }); ok {
-		e.Waited = d.Explain(r.key)
+	if d, ok := door.(interface{ Explain(key string) string }); ok {
+		e.Waited = d.Explain(key)
 	}
 	if e.Fate == Handled { // the handler returned the error
 		return
 	}
 	e.Stage = recorded
-	if d, ok := r.door.(interface{ Stage(string, Stage) Stage }); ok {
-		e.Stage = d.Stage(r.key, recorded)
+	if d, ok := door.(interface{ Stage(string, Stage) Stage }); ok {
+		e.Stage = d.Stage(key, recorded)
 	}
 }
 

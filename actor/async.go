@@ -10,23 +10,22 @@ import (
 // restarting wait for it. A draining actor still handles the result; after a stop it is a dead
 // letter. A panic in f fails the actor. f may use only the context methods of c. The actor must
 // limit how many functions it runs.
-func (c *Ctx[M]) Go(f func(ctx context.Context) M) {
-	cell := c.cell
-	cell.mu.Lock()
-	cell.aside++
-	cell.mu.Unlock()
-	n := &note[M]{life: c, result: true}
-	if cell.owner != nil && cell.at != nil {
-		n.ask = Track(cell.at.m)
+func (c *Ctx[M]) Go(f func(ctx context.Context) M) { cellOf(c).goAside(c, f) }
+
+func (c *Cell[M]) goAside(life *Ctx[M], f func(context.Context) M) {
+	c.beginBackground()
+	n := &note[M]{life: life, result: true}
+	if c.owner != nil && c.at != nil {
+		n.ask = Track(c.at.m)
 	}
-	ctx := c.MessageContext()
+	ctx := life.MessageContext()
 	go func() {
 		returned := false
 		defer func() {
 			if p := recover(); !returned {
 				n.err = &panicked{p, debug.Stack()}
 			}
-			cell.post(n, 1)
+			c.post(n, 1)
 		}()
 		n.msg = f(ctx)
 		returned = true
@@ -39,7 +38,7 @@ func (c *Cell[M]) tooLate(n *note[M], reason Reason) {
 		n.ask.to.drop(n.ask.ask, Fated(ErrNoReply, Handled))
 	}
 	if n.err != nil {
-		c.ctx.Log().Error("actor's Go function failed", attributes(n.err)...)
+		c.logger().Error("actor's Go function failed", attributes(n.err)...)
 		return
 	}
 	c.sys.drop(DeadLetter{c.path(), n.msg, reason}, ErrNoReply)

@@ -103,7 +103,7 @@ func newCell[M any](home Home, name string, start Start[M], opts []Option) (*Cel
 	}
 	c := &Cell[M]{start: start, kind: k}
 	c.sys, c.parent, c.impl, c.name, c.queued = sys, home.parent, c, name, true
-	c.first.cell = c
+	c.first.base.core = &c.core
 	c.ctx = &c.first
 	return c, nil
 }
@@ -130,9 +130,7 @@ func (c *Cell[M]) Describe(string) string { return c.path() }
 // dead letter; after an error it was not accepted: ErrStopped once the actor is stopping, draining
 // or passivating, ErrFull at the bound. It neither blocks nor allocates. The context is not looked
 // at.
-func (c *Cell[M]) Deliver(_ context.Context, _ string, m M) error { return c.accept(m) }
-
-func (c *Cell[M]) accept(m M) error {
+func (c *Cell[M]) Deliver(_ context.Context, _ string, m M) error {
 	if c.kind.roundtrip != nil {
 		var err error
 		if m, err = c.roundtrip(m); err != nil {
@@ -312,7 +310,7 @@ func (c *Cell[M]) endLocked(reason StopReason) (s *scope, ready bool) {
 	if c.phase == looping {
 		c.own.loop.signal()
 	}
-	return c.ctx.overLocked(), c.wake()
+	return c.ctx.base.overLocked(), c.wake()
 }
 
 // wake marks the cell as queued if something is due and it is not yet; then the caller must queue it. mu is held.

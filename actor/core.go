@@ -69,6 +69,8 @@ type runner interface {
 	address() string
 	// monitored returns the monitor that counts its asks, or nil.
 	monitored() *monitor
+	// converter returns the converter for its message type.
+	converter() any
 }
 
 // kin is who has to do with a cell: its children, and those who wait for something of it.

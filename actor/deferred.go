@@ -5,19 +5,21 @@ import "runtime/debug"
 // A Deferred is a message whose acknowledgement was postponed by [Ctx.Defer]. Call exactly one of
 // its methods, from the actor or one of its Background functions.
 type Deferred[M any] struct {
-	cell    *Cell[M]
+	cell    *core
 	m       M
 	receipt Receipt
 }
 
 // Defer keeps the current message unacknowledged after its handler returns. It is extension API
 // for packages that finish a message asynchronously. Call it once, and do not stash the message.
-func (c *Ctx[M]) Defer() (Deferred[M], error) {
-	s := c.cell.at
+func (c *Ctx[M]) Defer() (Deferred[M], error) { return cellOf(c).deferCurrent() }
+
+func (c *Cell[M]) deferCurrent() (Deferred[M], error) {
+	s := c.at
 	if s == nil || s.isStashed() {
 		return Deferred[M]{}, ErrNoMessage
 	}
-	d := Deferred[M]{c.cell, s.m, s.with}
+	d := Deferred[M]{&c.core, s.m, s.with}
 	s.with = nil
 	return d, nil
 }
@@ -31,38 +33,56 @@ func (d Deferred[M]) Handled() {
 
 // Fail makes the message a dead letter, fails its ask with err, and acknowledges it.
 func (d Deferred[M]) Fail(err error) {
-	d.cell.sys.drop(DeadLetter{d.cell.path(), d.m, ReasonFailed}, err)
+	d.cell.dropFailed(d.m, err)
 	d.Handled()
 }
+
+func (c *core) dropFailed(m any, err error) { c.sys.drop(DeadLetter{c.path(), m, ReasonFailed}, err) }
 
 // IsAsk reports whether the message has a Reply.
 func (d Deferred[M]) IsAsk() bool { return !Track(d.m).IsZero() }
 
 // Requeue gives the message to the next incarnation, ahead of the stash and the mailbox. The caller
 // must end this one. A receipt that has a method Requeued() is notified.
-func (d Deferred[M]) Requeue() {
-	if r, ok := d.receipt.(interface{ Requeued() }); ok {
+func (d Deferred[M]) Requeue() { d.cell.requeue(d.m, d.receipt) }
+
+// A requeued is a slot of any message type.
+type requeued struct {
+	m       any
+	receipt Receipt
+}
+
+func (c *core) requeue(m any, receipt Receipt) {
+	if r, ok := receipt.(interface{ Requeued() }); ok {
 		r.Requeued()
 	}
-	c := d.cell
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	before, _ := c.sys.requeued.Load(c)
-	slots, _ := before.([]slot[M])
-	c.sys.requeued.Store(c, append(slots, slot[M]{d.m, d.receipt}))
+	stored, _ := c.sys.requeued.Load(c)
+	before, _ := stored.([]requeued)
+	c.sys.requeued.Store(c, append(before, requeued{m, receipt}))
 }
 
 // stashRequeued runs when an incarnation's Background functions have returned.
 func (c *Cell[M]) stashRequeued() {
-	if slots, ok := c.sys.requeued.LoadAndDelete(c); ok {
-		c.owned().stash = append(slots.([]slot[M]), c.owned().stash...)
+	all, ok := c.sys.requeued.LoadAndDelete(&c.core)
+	if !ok {
+		return
 	}
+	var slots []slot[M]
+	for _, r := range all.([]requeued) {
+		m, _ := r.m.(M) // fails only for a nil interface, which is the zero M
+		slots = append(slots, slot[M]{m, r.receipt})
+	}
+	c.owned().stash = append(slots, c.owned().stash...)
 }
 
 // Background is [Ctx.Go] without a result message. An error or a panic fails the actor, after the
 // messages that are in its mailbox by then. f must return soon after c is done.
-func (c *Ctx[M]) Background(f func() error) {
-	c.BeginBackground()
+func (c *Ctx[M]) Background(f func() error) { c.base.core.background(f, c.EndBackground) }
+
+func (c *core) background(f func() error, end func(error)) {
+	c.beginBackground()
 	go func() {
 		var err error
 		returned := false
@@ -70,7 +90,7 @@ func (c *Ctx[M]) Background(f func() error) {
 			if p := recover(); !returned {
 				err = &panicked{p, debug.Stack()}
 			}
-			c.EndBackground(err)
+			end(err)
 		}()
 		err = f()
 		returned = true
@@ -80,21 +100,24 @@ func (c *Ctx[M]) Background(f func() error) {
 // BeginBackground is [Ctx.Background] for work that runs on a goroutine of the caller's choice. It
 // is extension API. Call it on the actor, and call [Ctx.EndBackground] once, soon after c is done
 // at the latest.
-func (c *Ctx[M]) BeginBackground() {
-	c.cell.mu.Lock()
-	c.cell.aside++
-	c.cell.mu.Unlock()
+func (c *Ctx[M]) BeginBackground() { c.base.core.beginBackground() }
+
+func (c *core) beginBackground() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.aside++
 }
 
 // EndBackground ends the work of [Ctx.BeginBackground], from any goroutine. An error fails the actor.
-func (c *Ctx[M]) EndBackground(err error) {
-	cell := c.cell
+func (c *Ctx[M]) EndBackground(err error) { cellOf(c).endBackground(c, err) }
+
+func (c *Cell[M]) endBackground(life *Ctx[M], err error) {
 	if err != nil {
-		cell.post(&note[M]{life: c, err: err}, 1)
+		c.post(&note[M]{life: life, err: err}, 1)
 		return
 	}
-	cell.mu.Lock()
-	cell.aside--
-	cell.mu.Unlock()
-	cell.poke()
+	c.mu.Lock()
+	c.aside--
+	c.mu.Unlock()
+	c.poke()
 }

@@ -14,7 +14,7 @@ type ReplyFilter[R any] interface {
 // to make a local reply behave like a remote one.
 func (r Reply[R]) Filtered(f ReplyFilter[R]) Reply[R] {
 	if r.to != nil {
-		r.to = &filtered[R]{r.to, f}
+		r.to = r.to.through(f)
 	}
 	return r
 }
@@ -23,6 +23,10 @@ type filtered[R any] struct {
 	answerer[R]
 	filter ReplyFilter[R]
 }
+
+func (p *promise[R]) through(f ReplyFilter[R]) answerer[R]     { return &filtered[R]{p, f} }
+func (d *distant[R]) through(f ReplyFilter[R]) answerer[R]     { return &filtered[R]{d, f} }
+func (f *filtered[R]) through(next ReplyFilter[R]) answerer[R] { return &filtered[R]{f, next} }
 
 func (f *filtered[R]) answer(c context.Context, ask uint64, v R) error {
 	out, err := f.filter.Value(v)

@@ -19,11 +19,13 @@ func (c *Cell[M]) Busy() (message reflect.Type, since time.Time, ok bool) {
 
 // Label names the current message in [Cell.Working], for a behavior whose messages all have one Go
 // type. It is extension API.
-func (c *Ctx[M]) Label(name fmt.Stringer) {
-	if o := c.cell.owner; o != nil {
-		c.cell.mu.Lock()
+func (c *Ctx[M]) Label(name fmt.Stringer) { c.base.cell().label(name) }
+
+func (c *Cell[M]) label(name fmt.Stringer) {
+	if o := c.owner; o != nil {
+		c.mu.Lock()
 		o.inHand = name
-		c.cell.mu.Unlock()
+		c.mu.Unlock()
 	}
 }
 

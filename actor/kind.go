@@ -11,6 +11,7 @@ type kind[M any] struct {
 	chunks    *chunkPool[M]
 	answers   *atomic.Pointer[any] // the promisePool of the first type of answer that was asked for
 	roundtrip func(any) (any, error)
+	convert   converter[M]
 
 	neverAsked bool // no M contains a Reply
 }
@@ -20,7 +21,8 @@ func kindOf[M any](s *System, opts []Option) (*kind[M], error) {
 	plain := shared(s, func() *kind[M] {
 		t := reflect.TypeFor[M]()
 		neverAsked := t.Kind() != reflect.Interface && findReply(t).track == nil
-		return &kind[M]{*s.defaults, new(chunkPool[M]), new(atomic.Pointer[any]), s.roundtrip, neverAsked}
+		convert := func(r runner) controls[M] { return r.(*Cell[M]) }
+		return &kind[M]{*s.defaults, new(chunkPool[M]), new(atomic.Pointer[any]), s.roundtrip, convert, neverAsked}
 	})
 	if len(opts) == 0 {
 		return plain, nil

@@ -11,7 +11,7 @@ import (
 // handled when the loop asks for the next one.
 func Loop[M any](run func(in *Inbox[M]) error) Start[M] {
 	return func(c *Ctx[M]) (Behavior[M], error) {
-		c.cell.owned().loop = &loop[M]{run: run, wake: make(chan struct{}, 1)}
+		c.base.core.impl.(*Cell[M]).owned().loop = &loop[M]{run: run, wake: make(chan struct{}, 1)}
 		return func(*Ctx[M], M) error { return ErrUnhandled }, nil
 	}
 }
@@ -42,6 +42,7 @@ func (l *loop[M]) signal() {
 // Inbox is a Loop's mailbox and Ctx. Only the loop's goroutine may use it.
 type Inbox[M any] struct {
 	*Ctx[M]
+	cell  *Cell[M]
 	loop  *loop[M]
 	timer *time.Timer
 	ask   Tracker // of the current message
@@ -151,7 +152,7 @@ func (c *Cell[M]) loopOn(l *loop[M]) {
 	}()
 	defer c.catch()
 	c.busy = true
-	in := &Inbox[M]{Ctx: c.ctx, loop: l}
+	in := &Inbox[M]{Ctx: c.ctx, cell: c, loop: l}
 	defer in.loop.observed.end(c.sys, errPanicked)
 	err := l.run(in)
 	in.loop.observed.end(c.sys, err)

@@ -38,7 +38,9 @@ func (c *Cell[M]) Asking() (waiting bool, token uint32) {
 
 // Draining reports whether the actor is a managed cell that was asked to finish, as in a handoff. It
 // is extension API, and safe for concurrent use.
-func (c *Ctx[M]) Draining() bool { return c.cell.owner != nil && c.cell.owner.has(flagDraining) }
+func (c *Ctx[M]) Draining() bool { return c.base.cell().isDraining() }
+
+func (c *Cell[M]) isDraining() bool { return c.owner != nil && c.owner.has(flagDraining) }
 
 // monitored returns the monitor of c or of its nearest managed ancestor, or nil.
 func (c *Cell[M]) monitored() *monitor {
@@ -64,7 +66,7 @@ func askerOf[M any](ctx context.Context, to Ref[M]) (*monitor, error) {
 			to = local
 		}
 	}
-	if c, ok := current.(*Cell[M]); ok && (to == c.ref() || to == c.first.Self()) && onRunner() {
+	if c, ok := current.(*Cell[M]); ok && (to == c.ref() || to == c.self()) && onRunner() {
 		return nil, ErrSelfAsk
 	}
 	return current.monitored(), nil

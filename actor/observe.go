@@ -50,7 +50,7 @@ func (o *observation[M]) begin(c *Cell[M]) {
 	values, done := by.Handling(c.name, c.at.m, c.at.with)
 	*o = observation[M]{by: by, key: c.name, done: done}
 	if values != nil {
-		if s := c.ctx.waited(); s != c.sys.over {
+		if s := c.ctx.base.waited(); s != c.sys.over {
 			s.values.Store(new(values))
 			o.scope = s
 		}
@@ -84,29 +84,12 @@ func (c *Cell[M]) behaveObserved() (err error) {
 
 // Values returns what an [Observer] has attached to the current message, or nil. It is extension
 // API.
-func (c *Ctx[M]) Values() context.Context {
-	if c.cell.sys.observed.Load() == 0 {
-		return nil
-	}
-	c.cell.mu.Lock()
-	defer c.cell.mu.Unlock()
-	if c.scope != nil {
-		if values := c.scope.values.Load(); values != nil {
-			return *values
-		}
-	}
-	return nil
-}
+func (c *Ctx[M]) Values() context.Context { return c.base.values() }
 
 // MessageContext returns a context that ends with c but keeps the values of the current message,
 // such as its trace, while c moves on to later messages. Pass it to goroutines that a handler
 // starts. [Ctx.Go] does so itself.
-func (c *Ctx[M]) MessageContext() context.Context {
-	if values := c.Values(); values != nil {
-		return &messageContext{c.waited().ctx, values, c.cell}
-	}
-	return c
-}
+func (c *Ctx[M]) MessageContext() context.Context { return c.base.messageContext(c) }
 
 type messageContext struct {
 	context.Context

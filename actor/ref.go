@@ -34,14 +34,10 @@ func NewRef[M any](d Door[M], key string) Ref[M] { return Ref[M]{d, key} }
 // confirm processing, use [Ask]. Telling a local actor neither blocks nor allocates, and works with
 // a cancelled context. The zero Ref returns [ErrStopped].
 func (r Ref[M]) Tell(ctx context.Context, m M) error {
-	switch d := r.door.(type) {
-	case *Cell[M]: // spares most tells a dynamic call
-		return d.accept(m)
-	case nil:
+	if r.door == nil {
 		return ErrStopped
-	default:
-		return d.Deliver(ctx, r.key, m)
 	}
+	return r.door.Deliver(ctx, r.key, m)
 }
 
 // Door returns the sink behind r, or nil for the zero Ref. It is extension API.

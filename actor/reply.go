@@ -25,6 +25,8 @@ type answerer[R any] interface {
 	deadlineOf(ask uint64) (time.Time, bool)
 	// responder is who answers elsewhere; nil for an ask of this process.
 	responder() Responder[R]
+	// through adds a filter. It is a method so that a package that names a Reply does not compile that.
+	through(ReplyFilter[R]) answerer[R]
 }
 
 // Send replies. It is not an error if the caller has gone. An error means that the reply could not

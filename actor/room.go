@@ -21,21 +21,17 @@ type PatientDoor[M any] interface {
 // In a handler it blocks only that actor. Actors that wait for each other's mailboxes deadlock
 // until their contexts end, so use a deadline.
 func (r Ref[M]) TellWait(ctx context.Context, m M) error {
-	switch d := r.door.(type) {
-	case *Cell[M]: // as in Tell
-		return d.acceptWait(ctx, m)
-	case nil:
+	if r.door == nil {
 		return ErrStopped
-	default:
-		err := d.Deliver(ctx, r.key, m)
-		if err == nil || !errors.Is(err, ErrFull) {
-			return err
-		}
-		if patient, ok := d.(PatientDoor[M]); ok { // asked for only now, for it costs as much as a message
-			err = patient.DeliverWait(ctx, r.key, m)
-		}
+	}
+	err := r.door.Deliver(ctx, r.key, m)
+	if err == nil || !errors.Is(err, ErrFull) {
 		return err
 	}
+	if patient, ok := r.door.(PatientDoor[M]); ok { // asked for only now, for it costs as much as a message
+		err = patient.DeliverWait(ctx, r.key, m)
+	}
+	return err
 }
 
 // waiter is somebody who waits for room, and his message.
@@ -45,9 +41,7 @@ type waiter[M any] struct {
 }
 
 // DeliverWait implements [PatientDoor]; see [Ref.TellWait].
-func (c *Cell[M]) DeliverWait(ctx context.Context, _ string, m M) error { return c.acceptWait(ctx, m) }
-
-func (c *Cell[M]) acceptWait(ctx context.Context, m M) error {
+func (c *Cell[M]) DeliverWait(ctx context.Context, _ string, m M) error {
 	if c.kind.roundtrip != nil {
 		var err error
 		if m, err = c.roundtrip(m); err != nil {

@@ -296,7 +296,7 @@ func (c *Cell[M]) fail() {
 		message = fmt.Sprintf("%T", c.at.m)
 	}
 	if !launching { // whoever spawns is told by Spawn
-		c.ctx.Log().With("message", message, "restart", o.again).Error("actor failed", attributes(err)...)
+		c.logger().With("message", message, "restart", o.again).Error("actor failed", attributes(err)...)
 	}
 	c.giveUp(ReasonFailed, err)
 	c.leave(Failed)

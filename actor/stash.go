@@ -2,20 +2,21 @@ package actor
 
 // Stash sets the current message aside until Unstash. It is idempotent, and returns ErrStashFull or
 // ErrNoMessage if it cannot. After a restart, stashed messages precede the mailbox.
-func (c *Ctx[M]) Stash() error {
-	cell := c.cell
-	if cell.at == nil {
+func (c *Ctx[M]) Stash() error { return c.base.cell().stash() }
+
+func (c *Cell[M]) stash() error {
+	if c.at == nil {
 		return ErrNoMessage
 	}
-	o := cell.owned()
-	if cell.at.isStashed() {
+	o := c.owned()
+	if c.at.isStashed() {
 		return nil
 	}
-	if len(o.stash) >= cell.kind.stash {
+	if len(o.stash) >= c.kind.stash {
 		return ErrStashFull
 	}
-	o.stash = append(o.stash, *cell.at)
-	cell.at.with = stashed{}
+	o.stash = append(o.stash, *c.at)
+	c.at.with = stashed{}
 	return nil
 }
 
@@ -25,7 +26,7 @@ type stashed struct{}
 func (stashed) Handled() {}
 
 // Unstash puts all stashed messages, in order, in front of the mailbox.
-func (c *Ctx[M]) Unstash() { c.cell.unstash() }
+func (c *Ctx[M]) Unstash() { c.base.cell().unstash() }
 
 func (c *Cell[M]) unstash() {
 	if c.own == nil || len(c.own.stash) == 0 {

@@ -8,28 +8,27 @@ import (
 // After delivers m to the actor once, after d. The timer ends with the incarnation. It returns
 // ErrBadDuration, or ErrStopped if the actor is stopping.
 func (c *Ctx[M]) After(d time.Duration, m M) error {
-	return c.cell.time(&note[M]{life: c, msg: m}, d)
+	return cellOf(c).startTimer(c, timing{delay: d}, m)
 }
 
 // Schedule is After with a name: it replaces the timer or ticker with that key, whose message is not delivered any more even if it
 // is already in the mailbox.
 func (c *Ctx[M]) Schedule(key string, d time.Duration, m M) error {
-	return c.cell.time(&note[M]{life: c, msg: m, key: key, keyed: true}, d)
+	return cellOf(c).startTimer(c, timing{delay: d, key: key, keyed: true}, m)
 }
 
 // Every delivers m at a positive interval d until the key is cancelled or replaced, or the
 // incarnation ends. At most one tick is queued, so a slow actor skips ticks.
 func (c *Ctx[M]) Every(key string, d time.Duration, m M) error {
-	if d == 0 {
-		return fmt.Errorf("every 0s: %w", ErrBadDuration)
-	}
-	return c.cell.time(&note[M]{life: c, msg: m, key: key, keyed: true, period: d}, d)
+	return cellOf(c).startTimer(c, timing{delay: d, key: key, keyed: true, repeats: true}, m)
 }
 
 // Cancel ends the timer or ticker with that key; its message is not delivered any more even if it
 // is already in the mailbox. It reports whether there was one.
-func (c *Ctx[M]) Cancel(key string) bool {
-	o := c.cell.own
+func (c *Ctx[M]) Cancel(key string) bool { return c.base.cell().cancelTimer(key) }
+
+func (c *Cell[M]) cancelTimer(key string) bool {
+	o := c.own
 	if o == nil {
 		return false
 	}
@@ -37,39 +36,51 @@ func (c *Ctx[M]) Cancel(key string) bool {
 	if n == nil {
 		return false
 	}
-	c.cell.undo(n)
+	c.undo(n)
 	return true
 }
 
 // CancelAll is [Ctx.Cancel] for every timer and ticker that has a key.
-func (c *Ctx[M]) CancelAll() {
-	if c.cell.own == nil {
+func (c *Ctx[M]) CancelAll() { c.base.cell().cancelTimers() }
+
+func (c *Cell[M]) cancelTimers() {
+	if c.own == nil {
 		return
 	}
-	for n := c.cell.own.notes.last; n != nil; {
+	for n := c.own.notes.last; n != nil; {
 		before := n.before
 		if n.keyed {
-			c.cell.undo(n)
+			c.undo(n)
 		}
 		n = before
 	}
 }
 
-func (c *Cell[M]) time(n *note[M], d time.Duration) error {
-	if d < 0 {
-		return fmt.Errorf("timer of %v: %w", d, ErrBadDuration)
-	}
-	if c.phase >= unwinding {
+// A timing describes a timer or a ticker.
+type timing struct {
+	delay          time.Duration
+	key            string
+	keyed, repeats bool
+}
+
+func (c *Cell[M]) startTimer(life *Ctx[M], t timing, m M) error {
+	switch {
+	case t.delay == 0 && t.repeats:
+		return fmt.Errorf("every 0s: %w", ErrBadDuration)
+	case t.delay < 0:
+		return fmt.Errorf("timer of %v: %w", t.delay, ErrBadDuration)
+	case c.phase >= unwinding:
 		return &refusal{to: &c.core, err: ErrStopped}
 	}
-	if n.keyed {
-		n.life.Cancel(n.key)
+	n := &note[M]{life: life, msg: m, key: t.key, keyed: t.keyed}
+	if t.keyed {
+		c.cancelTimer(t.key)
 	}
-	if n.period > 0 {
-		n.due = c.sys.now() + d
+	if t.repeats {
+		n.period, n.due = t.delay, c.sys.now()+t.delay
 	}
-	c.arm(n, d, func() {
-		if c := n.life.cell; c.pass() {
+	c.arm(n, t.delay, func() {
+		if c := n.life.base.core.impl.(*Cell[M]); c.pass() { // capturing c would enlarge each timer
 			c.post(n, 0)
 		}
 	})

@@ -57,7 +57,9 @@ type Tracker struct {
 }
 
 // Track returns the Tracker for the first [Reply] in m, a struct or a pointer to one.
-func Track[M any](m M) Tracker {
+func Track[M any](m M) Tracker { return track(m) }
+
+func track(m any) Tracker {
 	field := replyFields.Get(reflect.TypeOf(m), findReply)
 	if field.track == nil {
 		return Tracker{}

@@ -10,7 +10,7 @@ func (c *Cell[M]) leave(reason StopReason) {
 		c.closeLocked()
 		c.ending.CompareAndSwap(uint32(Running), uint32(reason))
 	}
-	scope := c.ctx.overLocked()
+	scope := c.ctx.base.overLocked()
 	c.mu.Unlock()
 	scope.close()
 	for _, child := range c.children() {
@@ -48,7 +48,7 @@ func (c *Cell[M]) cleanUp() {
 		c.guard(f)
 		if err := o.failure; err != nil {
 			o.failure = nil
-			c.ctx.Log().Error("actor cleanup failed", attributes(err)...)
+			c.logger().Error("actor cleanup failed", attributes(err)...)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func (c *Cell[M]) resume() {
 	}
 	c.mu.Lock()
 	c.phase = starting
-	c.ctx = &Ctx[M]{cell: c}
+	c.ctx = &Ctx[M]{incarnation{core: &c.core}}
 	c.mu.Unlock()
 }
 

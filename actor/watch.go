@@ -17,7 +17,7 @@ func Watch[M, N any](c *Ctx[M], ref Ref[N], m M) error {
 	if !ok {
 		return fmt.Errorf("watch %s: %w", ref, ErrNotWatchable)
 	}
-	cell := c.cell
+	cell := c.base.core.impl.(*Cell[M])
 	if cell.phase >= unwinding {
 		return &refusal{to: &cell.core, err: ErrStopped}
 	}
