@@ -13,8 +13,7 @@ import (
 type Entry struct {
 	name    string
 	codec   Codec
-	zero    any          // a T or Q
-	typ     reflect.Type // of zero
+	typ     reflect.Type // T or Q
 	answers reflect.Type // the M that WithReply of a request gives; nil if it is told
 	form    form
 	err     error // what is wrong with it; NewProtocol reports it
@@ -52,7 +51,7 @@ func Request[M, R any, Q actor.Request[M, R]](name string, zero Q, opts ...Entry
 }
 
 func newEntry(name string, zero any, opts []EntryOption) Entry {
-	e := Entry{name: name, codec: CBOR, zero: zero, typ: reflect.TypeOf(zero)}
+	e := Entry{name: name, codec: CBOR, typ: reflect.TypeOf(zero)}
 	for _, o := range opts {
 		o.apply(&e)
 	}

@@ -11,51 +11,87 @@ import (
 
 // A Value encodes one Go type without a message name, as stored data needs. It is safe for
 // concurrent use.
-type Value[T any] struct {
-	codec  Codec
-	plan   *plan
+type Value[T any] struct{ core value }
+
+// A value is the part of a [Value] that does not depend on its type. Its entry is that of a protocol
+// with one message.
+type value struct {
+	entry  *named
 	schema string
-	named  *named
 }
+
+// valueForm is the form of a Value, which is never sent as a message.
+type valueForm struct{ of reflect.Type }
+
+func (f valueForm) types() (message, reply reflect.Type) { return f.of, nil }
 
 // NewValue checks, as [NewProtocol] does, that the codec encodes all of T. A nil codec means
 // [CBOR]. A codec with a method For(reflect.Type) Codec may name another one for T. name appears
 // in errors and in the schema.
 func NewValue[T any](name string, c Codec) (*Value[T], error) {
+	core, err := newValue((*T)(nil), name, c)
+	if err != nil {
+		return nil, err
+	}
+	return &Value[T]{core}, nil
+}
+
+func newValue(pointer any, name string, c Codec) (value, error) {
+	t := reflect.TypeOf(pointer).Elem()
 	if selector, ok := c.(interface{ For(reflect.Type) Codec }); ok {
-		c = selector.For(reflect.TypeFor[T]())
+		c = selector.For(t)
 	}
 	if c == nil {
 		c = CBOR
 	}
-	var zero T
-	p, err := NewProtocol[T](Message(name, zero, With(c)))
-	if err != nil {
-		return nil, err
+	e := newEntry(name, reflect.Zero(t).Interface(), []EntryOption{With(c)})
+	e.form = valueForm{t}
+	var p protocol
+	if err := p.init(t, []Entry{e}); err != nil {
+		return value{}, err
 	}
-	return &Value[T]{c, p.only.message, "value" + p.schema[len("tell"):], &p.only.named}, nil
+	return value{p.only, "value" + p.schema[len("tell"):]}, nil
 }
 
 // Append appends the encoding of *x to dst. An error wraps [ErrUnencodable].
 func (v *Value[T]) Append(dst []byte, x *T) ([]byte, error) {
-	if dst != nil {
-		return v.append(dst, x)
+	if out := v.core.appendByPlan(dst, unsafe.Pointer(x)); out != nil {
+		return out, nil
 	}
-	// Encoding into a reused buffer makes the result one allocation, not one for each doubling.
-	b := v.named.buffer()
-	defer v.named.keep(b)
-	out, err := v.append((*b)[:0], x)
+	return v.core.appendByCodec(dst, *x)
+}
+
+// appendByPlan returns nil if the codec must encode x. Without a dst, it encodes into a reused buffer,
+// which makes the result one allocation, not one for each doubling.
+func (v *value) appendByPlan(dst []byte, x unsafe.Pointer) []byte {
+	if dst != nil || v.entry.message == nil {
+		return v.entry.message.encode(dst, x)
+	}
+	b := v.entry.buffer()
+	defer v.entry.keep(b)
+	out := v.entry.message.encode((*b)[:0], x)
+	if out == nil {
+		return nil
+	}
+	*b = out
+	return append(dst, out...)
+}
+
+func (v *value) appendByCodec(dst []byte, x any) ([]byte, error) {
+	if dst != nil {
+		return v.encode(dst, x)
+	}
+	b := v.entry.buffer()
+	defer v.entry.keep(b)
+	out, err := v.encode((*b)[:0], x)
 	*b = out
 	return append(dst, out...), err
 }
 
-func (v *Value[T]) append(dst []byte, x *T) ([]byte, error) {
-	if out := v.plan.encode(dst, unsafe.Pointer(x)); out != nil {
-		return out, nil
-	}
-	out, err := appendValue(v.codec, dst, *x)
+func (v *value) encode(dst []byte, x any) ([]byte, error) {
+	out, err := appendValue(v.entry.codec, dst, x)
 	if err != nil {
-		return dst, fmt.Errorf("%w: %v: %w", ErrUnencodable, reflect.TypeFor[T](), err)
+		return dst, fmt.Errorf("%w: %v: %w", ErrUnencodable, v.entry.typ, err)
 	}
 	return out, nil
 }
@@ -63,30 +99,46 @@ func (v *Value[T]) append(dst []byte, x *T) ([]byte, error) {
 // Decode returns the value in data, and whether data has fields that T lacks. An error wraps
 // [ErrUndecodable].
 func (v *Value[T]) Decode(data []byte) (x T, unknownFields bool, err error) {
-	if v.plan.decode(data, unsafe.Pointer(&x)) {
+	if v.core.decodeByPlan(data, unsafe.Pointer(&x)) {
 		return x, false, nil
 	}
 	into := new(T)
-	if err = decodeValue(v.codec, data, into); err != nil && !errors.Is(err, ErrUnknownFields) {
-		return x, false, fmt.Errorf("%w: %v: %w", ErrUndecodable, reflect.TypeFor[T](), err)
+	if unknownFields, err = v.core.decodeByCodec(data, into); err != nil {
+		return x, false, err
 	}
-	return *into, err != nil, nil
+	return *into, unknownFields, nil
+}
+
+func (v *value) decodeByPlan(data []byte, into unsafe.Pointer) bool {
+	return v.entry.message.decode(data, into)
+}
+
+func (v *value) decodeByCodec(data []byte, into any) (unknownFields bool, err error) {
+	err = decodeValue(v.entry.codec, data, into)
+	if err != nil && !errors.Is(err, ErrUnknownFields) {
+		return false, fmt.Errorf("%w: %v: %w", ErrUndecodable, v.entry.typ, err)
+	}
+	return err != nil, nil
 }
 
 // Schema describes the encoding, like [Protocol.Schema].
-func (v *Value[T]) Schema() string { return v.schema }
+func (v *Value[T]) Schema() string { return v.core.schema }
 
 // Fields returns the structure of the encoding. It is for Troupe's own packages.
-func (v *Value[T]) Fields() *structure.Schema { return describe(v.codec, reflect.TypeFor[T]()) }
+func (v *Value[T]) Fields() *structure.Schema { return v.core.fields() }
+
+func (v *value) fields() *structure.Schema { return describe(v.entry.codec, v.entry.typ) }
 
 // Dropped names the fields that hold data and that Decode skips. Call it if Decode reports some.
-func (v *Value[T]) Dropped(data []byte) []string {
-	s := v.Fields()
-	if _, builtIn := v.codec.(structural); !builtIn {
+func (v *Value[T]) Dropped(data []byte) []string { return v.core.dropped(data) }
+
+func (v *value) dropped(data []byte) []string {
+	s := v.fields()
+	if _, builtIn := v.entry.codec.(structural); !builtIn {
 		return []string{s.Root.Name + ".?"}
 	}
 	retagged := s.Retag(data)
-	if err := decodeCaught(v.codec, retagged, new(T)); err == nil || errors.Is(err, ErrUnknownFields) {
+	if err := decodeCaught(v.entry.codec, retagged, reflect.New(v.entry.typ).Interface()); err == nil || errors.Is(err, ErrUnknownFields) {
 		data = retagged
 	}
 	return s.Unknown(data)

@@ -60,23 +60,25 @@ func (e *NotNamedError) Unwrap() error { return ErrNotNamed }
 
 // Protocol is the set of messages of one kind of actor that may travel.
 type Protocol[M any] struct {
-	only          *listed[M] // the one there can be, if M is a concrete type
-	byType        map[reflect.Type]*listed[M]
-	byName        map[string]*listed[M]
+	core  protocol
+	forms []messageForm[M] // by named.index
+}
+
+// A protocol is the part of a [Protocol] that does not depend on the message type.
+type protocol struct {
+	of            reflect.Type // M
+	only          *named       // the one there can be, if M is a concrete type
+	byType        map[reflect.Type]*named
+	byName        map[string]*named
 	schema        string
 	unknownNames  atomic.Uint64
 	unknownFields atomic.Uint64
 }
 
-// listed is an entry of a protocol of Ms.
-type listed[M any] struct {
-	named
-	form messageForm[M]
-}
-
 // named is an entry that was found good.
 type named struct {
 	Entry
+	index      int    // among the protocol's entries
 	header     []byte // uvarint length of the name, and the name
 	message    *plan  // nil: the codec does it
 	reply      *plan  // likewise
@@ -90,10 +92,18 @@ type named struct {
 // together: each name and each type is listed once, each type is an M and can
 // travel whole with its codec.
 func NewProtocol[M any](entries ...Entry) (*Protocol[M], error) {
-	p := &Protocol[M]{
-		byType: make(map[reflect.Type]*listed[M], len(entries)),
-		byName: make(map[string]*listed[M], len(entries)),
+	p := &Protocol[M]{forms: make([]messageForm[M], len(entries))}
+	if err := p.core.init(reflect.TypeFor[M](), entries); err != nil {
+		return nil, err
 	}
+	for i, e := range entries {
+		p.forms[i] = formFor[M](e.form)
+	}
+	return p, nil
+}
+
+func (p *protocol) init(of reflect.Type, entries []Entry) error {
+	p.of, p.byType, p.byName = of, make(map[reflect.Type]*named, len(entries)), make(map[string]*named, len(entries))
 	var problems []error
 	for _, e := range entries {
 		if err := p.add(e); err != nil {
@@ -101,17 +111,17 @@ func NewProtocol[M any](entries ...Entry) (*Protocol[M], error) {
 		}
 	}
 	if len(problems) > 0 {
-		return nil, fmt.Errorf("wire: protocol of %v: %w", reflect.TypeFor[M](), errors.Join(problems...))
+		return fmt.Errorf("wire: protocol of %v: %w", of, errors.Join(problems...))
 	}
 	schema, err := schemaOf(slices.SortedFunc(slices.Values(entries), func(a, b Entry) int { return cmp.Compare(a.name, b.name) }))
 	if err != nil {
-		return nil, fmt.Errorf("wire: protocol of %v: %w", reflect.TypeFor[M](), err)
+		return fmt.Errorf("wire: protocol of %v: %w", of, err)
 	}
 	p.schema = schema
-	return p, nil
+	return nil
 }
 
-func (p *Protocol[M]) add(e Entry) error {
+func (p *protocol) add(e Entry) error {
 	if e.err != nil {
 		return e.err
 	}
@@ -124,22 +134,23 @@ func (p *Protocol[M]) add(e Entry) error {
 	if other, taken := p.byType[e.typ]; taken {
 		return fmt.Errorf("%v is listed already, as %q", e.typ, other.name)
 	}
-	if _, ok := e.zero.(M); !ok {
-		return fmt.Errorf("%v is not a %v", e.typ, reflect.TypeFor[M]())
+	if e.typ != p.of && (p.of.Kind() != reflect.Interface || !e.typ.Implements(p.of)) {
+		return fmt.Errorf("%v is not a %v", e.typ, p.of)
 	}
-	if e.answers != nil && e.answers != reflect.TypeFor[M]() {
-		return fmt.Errorf("WithReply of %v gives a %v, not a %v", e.typ, e.answers, reflect.TypeFor[M]())
+	if e.answers != nil && e.answers != p.of {
+		return fmt.Errorf("WithReply of %v gives a %v, not a %v", e.typ, e.answers, p.of)
 	}
 	message, reply := e.form.types()
-	n := &listed[M]{form: formFor[M](e.form), named: named{
+	n := &named{
 		Entry:      e,
+		index:      len(p.byName),
 		header:     append(binary.AppendUvarint(nil, uint64(len(e.name))), e.name...),
 		message:    planOf(e.codec, message),
 		reply:      planOf(e.codec, reply),
 		fieldsSeen: &p.unknownFields,
-	}}
+	}
 	p.byName[e.name], p.byType[e.typ] = n, n
-	if e.typ == reflect.TypeFor[M]() {
+	if e.typ == p.of {
 		p.only = n
 	}
 	return nil
@@ -173,33 +184,32 @@ func checkName(name string) error {
 
 // Check reports whether m may travel, without encoding it: nil, or a [*NotNamedError].
 func (p *Protocol[M]) Check(m M) error {
-	_, err := p.entry(m)
+	_, err := p.core.entry(reflect.TypeOf(m))
 	return err
 }
 
-func (p *Protocol[M]) entry(m M) (*listed[M], error) {
+func (p *protocol) entry(t reflect.Type) (*named, error) {
 	if p.only != nil {
 		return p.only, nil
 	}
-	t := reflect.TypeOf(m)
 	if n, ok := p.byType[t]; ok {
 		return n, nil
 	}
-	return nil, &NotNamedError{Type: fmt.Sprint(t), Of: reflect.TypeFor[M]().String()}
+	return nil, &NotNamedError{Type: fmt.Sprint(t), Of: fmt.Sprint(p.of)}
 }
 
 // Append appends the name and payload of m to dst. pending is the open ask in m, or nil. On error
 // it returns dst unchanged with a [*NotNamedError] or an error wrapping [ErrUnencodable].
 func (p *Protocol[M]) Append(dst []byte, m M) (out []byte, pending Pending, err error) {
-	n, err := p.entry(m)
+	n, err := p.core.entry(reflect.TypeOf(m))
 	if err != nil {
 		return dst, nil, err
 	}
-	out, err = n.form.append(&n.named, dst, m)
+	out, err = p.forms[n.index].append(n, dst, m)
 	if err != nil {
 		return dst, nil, err
 	}
-	return out, n.form.pending(&n.named, m), nil
+	return out, p.forms[n.index].pending(n, m), nil
 }
 
 // appendBy has the codec encode what it is to see of a message.
@@ -221,11 +231,11 @@ func (n *named) appendBy(dst []byte, visible any) ([]byte, error) {
 // learns of it at once.
 func (p *Protocol[M]) Decode(data []byte, r Replier) (M, error) {
 	var none M
-	n, payload, err := p.listedIn(data)
+	n, payload, err := p.core.listedIn(data)
 	if err != nil {
 		return none, err
 	}
-	m, err := n.form.decode(&n.named, payload, r)
+	m, err := p.forms[n.index].decode(n, payload, r)
 	if err != nil {
 		n.undecoded.Add(1)
 		return none, err
@@ -234,7 +244,7 @@ func (p *Protocol[M]) Decode(data []byte, r Replier) (M, error) {
 }
 
 // listedIn gives the entry that data begins with the name of, and what is behind it.
-func (p *Protocol[M]) listedIn(data []byte) (n *listed[M], payload []byte, err error) {
+func (p *protocol) listedIn(data []byte) (n *named, payload []byte, err error) {
 	if only := p.only; only != nil && bytes.HasPrefix(data, only.header) {
 		return only, data[len(only.header):], nil // a comparison in place of a search
 	}
@@ -245,13 +255,13 @@ func (p *Protocol[M]) listedIn(data []byte) (n *listed[M], payload []byte, err e
 	n, ok := p.byName[string(name)]
 	if !ok {
 		p.unknownNames.Add(1)
-		return nil, nil, fmt.Errorf("%w: %q is not in the protocol of %v of this version", ErrUnknownName, name, reflect.TypeFor[M]())
+		return nil, nil, fmt.Errorf("%w: %q is not in the protocol of %v of this version", ErrUnknownName, name, p.of)
 	}
 	return n, payload, nil
 }
 
 // Declares reports whether the protocol has a message of that wire name.
-func (p *Protocol[M]) Declares(name string) bool { return p.byName[name] != nil }
+func (p *Protocol[M]) Declares(name string) bool { return p.core.byName[name] != nil }
 
 // MessageName returns the wire name of an encoded message, or "" if it has none.
 func MessageName(data []byte) string {
@@ -291,11 +301,11 @@ func (p *Protocol[M]) Roundtrip(m M) (M, error) { return p.RoundtripChecked(m, n
 // reply; an error refuses the message or fails the ask. With a nil checkSize it is Roundtrip.
 func (p *Protocol[M]) RoundtripChecked(m M, checkSize func(bytes int) error) (M, error) {
 	var none M
-	n, err := p.entry(m)
+	n, err := p.core.entry(reflect.TypeOf(m))
 	if err != nil {
 		return none, err
 	}
-	data, err := n.form.append(&n.named, nil, m)
+	data, err := p.forms[n.index].append(n, nil, m)
 	if err == nil && checkSize != nil {
 		err = checkSize(len(data))
 	}
@@ -307,13 +317,13 @@ func (p *Protocol[M]) RoundtripChecked(m M, checkSize func(bytes int) error) (M,
 	if err != nil {
 		return none, err
 	}
-	return n.form.keepReply(m, back, roundtrip{&n.named, checkSize}), nil
+	return p.forms[n.index].keepReply(m, back, roundtrip{n, checkSize}), nil
 }
 
 // Schema describes all names, codecs, fields and types of the protocol, sorted,
 // as text for a golden file: package wiretest compares it. A line that changes
 // or goes is a change which peers of the recorded version do not understand.
-func (p *Protocol[M]) Schema() string { return p.schema }
+func (p *Protocol[M]) Schema() string { return p.core.schema }
 
 // Counts holds a protocol's encoding and decoding problems since it was created.
 type Counts struct {
@@ -324,7 +334,9 @@ type Counts struct {
 }
 
 // Counts reads the counters; they are not read at one instant.
-func (p *Protocol[M]) Counts() Counts {
+func (p *Protocol[M]) Counts() Counts { return p.core.counts() }
+
+func (p *protocol) counts() Counts {
 	c := Counts{
 		UnknownNames:  p.unknownNames.Load(),
 		UnknownFields: p.unknownFields.Load(),
