@@ -174,7 +174,7 @@ func BenchmarkTellRemoteEntity(b *testing.B) {
 func benchShell(b *testing.B, start actor.Start[msg]) (r *router[msg], stop func()) {
 	w := &world{log: slog.New(slog.DiscardHandler), nodes: map[member.ID]*fakeNode{}}
 	n := &fakeNode{w: w, id: member.ID{UID: 1}, system: actor.NewSystem(actor.Config{Log: w.log})}
-	typ, err := Type[msg]{Name: "bench", Start: start, Protocol: newProtocol()}.withDefaults()
+	typ, err := config[msg]{Name: "bench", Start: start, Protocol: newProtocol()}.withDefaults()
 	if err != nil {
 		b.Fatal(err)
 	}

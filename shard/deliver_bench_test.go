@@ -64,7 +64,7 @@ func pairOf(b *testing.B, d Delivery, start actor.Start[msg]) (near, far *router
 	var both []*router[msg]
 	for uid := range int64(2) {
 		n := &fakeNode{w: w, id: member.ID{UID: uid + 1}, system: actor.NewSystem(actor.Config{Log: w.log})}
-		typ, err := Type[msg]{Name: "bench", Start: start, Protocol: newProtocol(), Delivery: d, Mailbox: 1 << 20}.withDefaults()
+		typ, err := config[msg]{Name: "bench", Start: start, Protocol: newProtocol(), Delivery: d, Mailbox: 1 << 20}.withDefaults()
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -230,7 +230,7 @@ type limitEntry struct {
 // limits are a type's limiters. Its own precedes its pool's, so that one eviction serves both.
 type limits[M any] []*limit.Limiter
 
-func newLimits[M any](t Type[M]) (ls limits[M]) {
+func newLimits[M any](t config[M]) (ls limits[M]) {
 	if t.limited() {
 		ls = append(ls, limit.New(t.Limit, t.LimitBytes, limit.Policy(t.Evict), limit.OwnShare))
 	}

@@ -245,7 +245,7 @@ func (r *recovery[M]) step(now time.Time) []*entity[M] {
 // always holds the IDs of [Type.Always] by shard. It is immutable, and the same on every node.
 type always map[int][]string
 
-func newAlways[M any](t Type[M]) always {
+func newAlways[M any](t config[M]) always {
 	if len(t.Always) == 0 {
 		return nil
 	}

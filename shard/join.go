@@ -111,9 +111,9 @@ func (n clusterNode) Open(name string, h troupe.PortHandler) (port, error) {
 	return n.Node.Open(name, h)
 }
 
-func join[M any](n node, t Type[M]) (*Entities[M], error) {
-	explicit := t.Shards != 0
-	t, err := t.withDefaults()
+func join[M any](n node, declared Type[M]) (*Entities[M], error) {
+	explicit := declared.Shards != 0
+	t, err := config[M](declared).withDefaults()
 	if err = errors.Join(err, t.Ring.needs(n.Store()), t.needs(n.Store())); err != nil {
 		return nil, fmt.Errorf("join type %q: invalid declaration: %w", t.Name, err)
 	}
@@ -138,7 +138,7 @@ func join[M any](n node, t Type[M]) (*Entities[M], error) {
 
 // connect makes a type that sends and receives, but has not seen the membership yet.
 // After an error nothing of it is left.
-func connect[M any](n node, t Type[M], stored *fence.Layout) (*router[M], error) {
+func connect[M any](n node, t config[M], stored *fence.Layout) (*router[M], error) {
 	r, err := newRouter(n, t)
 	if err != nil {
 		return nil, err
@@ -193,7 +193,7 @@ func (r *router[M]) registerShutdown() error {
 }
 
 // newRouter prepares a type that is not connected to the cluster yet.
-func newRouter[M any](n node, t Type[M]) (*router[M], error) {
+func newRouter[M any](n node, t config[M]) (*router[M], error) {
 	r := &router[M]{
 		node: n, self: n.ID(), typ: t, observer: newObserver[M](n, t.Name),
 		log:    n.Log().With(slog.String("type", t.Name)),
@@ -250,7 +250,7 @@ type agreement struct {
 	exists func(shard string) bool
 }
 
-func agreed[M any](t Type[M]) agreement {
+func agreed[M any](t config[M]) agreement {
 	text := t.division() + t.census()
 	if t.Ring != nil {
 		text += fmt.Sprintf(", ring by %s of group %s", t.Ring.Assign.Name(), t.Ring.Group)
@@ -389,7 +389,7 @@ func (r *router[M]) storeRing() store.Ring {
 
 // openLayout checks t against the store and adopts the stored shard count unless t's is explicit.
 // If the store is unavailable, the check is left to the first access to state.
-func openLayout[M any](n node, t *Type[M], explicit bool) (l *fence.Layout, err error) {
+func openLayout[M any](n node, t *config[M], explicit bool) (l *fence.Layout, err error) {
 	if n.Store() == nil {
 		return nil, nil
 	}

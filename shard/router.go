@@ -41,7 +41,7 @@ type router[M any] struct {
 	port      port
 	self      troupe.ID
 	log       *slog.Logger
-	typ       Type[M]
+	typ       config[M]
 	options   []actor.Option
 	starter   actor.Start[M] // the method value of start, which would cost each entity 24 bytes
 	control   *control.Loop

@@ -162,8 +162,12 @@ const (
 
 var typeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 
+// A config is a Type with its defaults. The methods are its own, because a package that names a Type
+// compiles all methods of that.
+type config[M any] Type[M]
+
 // withDefaults fills in the defaults and reports all problems together.
-func (t Type[M]) withDefaults() (Type[M], error) {
+func (t config[M]) withDefaults() (config[M], error) {
 	if t.Ring != nil {
 		t.Ring = t.Ring.withDefaults()
 		t.Shards = cmp.Or(t.Shards, shardid.DefaultRingShards)
@@ -200,12 +204,12 @@ func (t Type[M]) withDefaults() (Type[M], error) {
 	return t, t.validate()
 }
 
-func (t Type[M]) limited() bool { return t.Limit > 0 || t.LimitBytes > 0 }
+func (t config[M]) limited() bool { return t.Limit > 0 || t.LimitBytes > 0 }
 
 // recovers reports whether entities are started without a message.
-func (t Type[M]) recovers() bool { return t.Remember || len(t.Always) > 0 }
+func (t config[M]) recovers() bool { return t.Remember || len(t.Always) > 0 }
 
-func (t Type[M]) validate() error {
+func (t config[M]) validate() error {
 	var problems []error
 	check := func(ok bool, format string, args ...any) {
 		if !ok {
@@ -339,7 +343,7 @@ func (r *Ring) needs(s store.Store) error {
 }
 
 // census names the ids that always live, whatever their order; empty without any.
-func (t Type[M]) census() string {
+func (t config[M]) census() string {
 	if len(t.Always) == 0 {
 		return ""
 	}
@@ -352,7 +356,7 @@ func (t Type[M]) census() string {
 
 // misnamed tells of the first id in Always that cannot be one, as its index and what
 // is wrong with it; nil if all can.
-func (t Type[M]) misnamed() error {
+func (t config[M]) misnamed() error {
 	first := make(map[string]int, len(t.Always))
 	for i, id := range t.Always {
 		if id == "" {
@@ -379,7 +383,7 @@ func (t Type[M]) misnamed() error {
 }
 
 // alwaysProblems are those of Always and of what does not go with it.
-func (t Type[M]) alwaysProblems() error {
+func (t config[M]) alwaysProblems() error {
 	if len(t.Always) == 0 {
 		return nil
 	}
@@ -400,12 +404,12 @@ func (t Type[M]) alwaysProblems() error {
 }
 
 // division names the way in which the ids are divided.
-func (t Type[M]) division() string {
+func (t config[M]) division() string {
 	return fmt.Sprintf(fence.LayoutFormat, t.Shards, shardid.Fingerprint(t.ShardOf, t.Shards))
 }
 
 // probe tries the ShardFunc on the ids that it is compared by.
-func (t Type[M]) probe() error {
+func (t config[M]) probe() error {
 	if t.Shards < 1 || t.Shards > shardid.MaxShards {
 		return nil // which is a problem of its own
 	}
@@ -420,7 +424,7 @@ func (t Type[M]) probe() error {
 // memorable checks that an id can be remembered if it has to be. The bound is that of
 // a store's keys, far below that of a page of ids: an id beyond it could never be
 // stored, however often that is tried.
-func (t Type[M]) memorable(id string) error {
+func (t config[M]) memorable(id string) error {
 	if t.Remember && len(id) > store.MaxKey {
 		return fmt.Errorf("the id has %d bytes, and at most %d can be remembered: %w", len(id), store.MaxKey, ErrRememberLong)
 	}
@@ -428,7 +432,7 @@ func (t Type[M]) memorable(id string) error {
 }
 
 // needs tells what a node lacks that remembers entities.
-func (t Type[M]) needs(s store.Store) error {
+func (t config[M]) needs(s store.Store) error {
 	if t.FastFailover && t.Role == "" && s == nil {
 		return errors.New("FastFailover needs a database that all nodes share: set troupe.Config.Store")
 	}
@@ -439,13 +443,13 @@ func (t Type[M]) needs(s store.Store) error {
 }
 
 // stops reports whether the entities of the type are told that they have to end.
-func (t Type[M]) stops() bool {
+func (t config[M]) stops() bool {
 	return any(t.Stop) != nil && reflect.TypeFor[M]().Kind() == reflect.Interface
 }
 
 // withoutStop takes the stop message out of what an incarnation has not handled: it
 // was for this one. No other message is of its type, which is not in the protocol.
-func (t Type[M]) withoutStop(left []actor.Leftover[M]) []actor.Leftover[M] {
+func (t config[M]) withoutStop(left []actor.Leftover[M]) []actor.Leftover[M] {
 	if !t.stops() {
 		return left
 	}
@@ -455,6 +459,6 @@ func (t Type[M]) withoutStop(left []actor.Leftover[M]) []actor.Leftover[M] {
 
 // unprompted reports whether an entity of a shard that ends would certainly have ended
 // anyway. One that stops itself may do so for its stop message, unless it has left that.
-func (t Type[M]) unprompted(reason actor.StopReason, leftStop bool) bool {
+func (t config[M]) unprompted(reason actor.StopReason, leftStop bool) bool {
 	return reason == actor.Passivated || reason == actor.Finished && (leftStop || !t.stops())
 }

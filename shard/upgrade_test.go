@@ -119,7 +119,7 @@ func TestUPG01StateOfANewerVersion(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		old := w.start()
-		typ := onNewer.r.typ
+		typ := Type[tallyMsg](onNewer.r.typ)
 		typ.Start = func(c *actor.Ctx[tallyMsg]) (actor.Behavior[tallyMsg], error) {
 			s, err := StateOf(c)
 			if err != nil {
