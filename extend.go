@@ -142,7 +142,7 @@ func (n *Node) Replier(asker ID, correlation uint64) wire.Replier {
 
 // Reply is the Reply method of [Node.Replier], without allocating a replier.
 func (n *Node) Reply(asker ID, correlation uint64, payload []byte) error {
-	return n.remote.Replier(asker, correlation).Reply(payload)
+	return n.remote.Reply(asker, correlation, payload)
 }
 
 // FollowAsk is for components that deliver a request from another node to a local actor. Until its

@@ -107,8 +107,8 @@ type Node struct {
 	env                *node.Env
 	pause              *pause.Guard
 	mux                *mux.Mux
-	remote             *remote.Service
-	discovery          *bootstrap.Discovery
+	remote             remoteService
+	discovery          discoverer
 	failover           *evict.Monitor
 	prober             *probe.Prober
 	lease              *sbrlease.Client
@@ -122,7 +122,7 @@ type Node struct {
 	view     atomic.Pointer[View]
 	watchers watchers // owned by the owner goroutine
 
-	throttle *seldom.Filter[complaint] // in the log
+	throttle complaintFilter // in the log
 
 	plan     shutdown.Plan     // of its end
 	progress shutdown.Progress // of its end

@@ -32,7 +32,9 @@ func (c *Counter[R]) Add(reason R) {
 func (c *Counter[R]) Read() map[R]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return maps.Collect(maps.All(c.by))
+	counts := make(map[R]uint64, len(c.by))
+	maps.Copy(counts, c.by)
+	return counts
 }
 
 // LogEvery is the shortest interval between two warnings with the same message and reason.

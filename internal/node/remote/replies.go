@@ -28,9 +28,11 @@ const ErrReplyLost = actor.Error("troupe: the answer could not be sent")
 // one, by correlation id. Ids go round the parts, so that askers rarely meet on
 // a lock.
 type replies struct {
-	next   atomic.Uint64
-	parts  [replyParts]replyPart
-	timers sync.Map // the peers for which rejectLater has a timer
+	next  atomic.Uint64
+	parts [replyParts]replyPart
+
+	mu     sync.Mutex
+	timers map[member.ID]bool // the peers for which rejectLater has a timer
 }
 
 const replyParts = 64 // a power of two
@@ -161,13 +163,27 @@ func (n *Service) Redirect(correlation uint64, to member.ID) {
 
 // rejectLater fails the asks that are still at a removed peer after redeliveryTimeout.
 func (n *Service) rejectLater(peer member.ID) {
-	if _, running := n.replies.timers.LoadOrStore(peer, true); running {
+	r := &n.replies
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.timers[peer] {
 		return
 	}
+	if r.timers == nil {
+		r.timers = map[member.ID]bool{}
+	}
+	r.timers[peer] = true
 	time.AfterFunc(redeliveryTimeout, func() {
-		n.replies.timers.Delete(peer)
-		n.replies.reject(func(w waiting) bool { return w.to == peer }, ErrPeerRemoved)
+		r.mu.Lock()
+		delete(r.timers, peer)
+		r.mu.Unlock()
+		r.reject(func(w waiting) bool { return w.to == peer }, ErrPeerRemoved)
 	})
+}
+
+// Reply implements troupe.Node.Reply.
+func (n *Service) Reply(asker member.ID, correlation uint64, payload []byte) error {
+	return n.Replier(asker, correlation).Reply(payload)
 }
 
 // Replier implements troupe.Node.Replier.

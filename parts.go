@@ -1,0 +1,42 @@
+package troupe
+
+import (
+	"context"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// These interfaces hide the parts of a Node that have many generic fields, which every package that
+// names a Node would otherwise compile.
+
+// remoteService is a *remote.Service.
+type remoteService interface {
+	Expect(to ID, pending wire.Pending) (correlation uint64)
+	Awaits(correlation uint64) bool
+	Redirect(correlation uint64, to ID)
+	Replier(asker ID, correlation uint64) wire.Replier
+	Reply(asker ID, correlation uint64, payload []byte) error
+	FollowAsk(asker ID, correlation uint64, t actor.Tracker)
+	AskStage(host ID, recorded actor.Stage) actor.Stage
+	ReportBusy(name string, since time.Time)
+	Blocked() []Wait
+	LinkChanged(peer ID)
+	Removed(peer ID)
+	Flush(ctx context.Context)
+	RejectAll()
+	Close()
+}
+
+// discoverer is a *bootstrap.Discovery.
+type discoverer interface {
+	Dynamic() bool
+	Waits() []Wait
+	Close(ctx context.Context, crash bool)
+}
+
+// complaintFilter is a *seldom.Filter.
+type complaintFilter interface {
+	Due(now time.Time, c complaint) (skipped int, due bool)
+}
