@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
@@ -54,19 +56,34 @@ func WithKey(ctx context.Context, key string) context.Context {
 }
 
 // A Client reaches the entities of one type from one node. It is safe for concurrent use.
-type Client[S any] struct {
-	of        *Type[S]
+type Client[S any] client
+
+// A client is a [Client] of any type.
+type client struct {
+	of        *definition
 	ref       func(id string) actor.Ref[Message]
 	region    shard.Region
 	timeout   time.Duration         // 0 unless WithTimeout set it
 	checkSize func(bytes int) error // nil in a Sandbox
 	feed      *persist.Feed
-	journal   *persist.Journal[S] // nil in memory
+	journal   journal // nil in memory
 	locate    func(id string) (troupe.ID, error)
-	watches   *watches                // nil in memory
-	inbox     *deliver.Inbox[Message] // nil in memory, or if the store has none
-	stores    bool                    // calls go through the inbox; see Op.CallDurable
-	capture   *Message                // see Op.message
+	watches   *watches     // nil in memory
+	inbox     durableInbox // nil in memory, or if the store has none
+	stores    bool         // calls go through the inbox; see Op.CallDurable
+	capture   *boundCall   // set in a probe; see bind
+}
+
+// journal hides a *persist.Journal from the compiler of an application's packages.
+type journal interface {
+	IDs(ctx context.Context, after string) iter.Seq2[string, error]
+	Peek(ctx context.Context, id string) (state *erased.Box, seq int64, err error)
+}
+
+// durableInbox hides a *deliver.Inbox in the same way.
+type durableInbox interface {
+	Send(ctx context.Context, id string, m Message, options ...deliver.Option) error
+	AskEncoded(ctx context.Context, id string, m Message, options ...deliver.Option) ([]byte, error)
 }
 
 // WithTimeout returns a client whose calls end after d, or with their context if that is earlier.
@@ -83,12 +100,20 @@ func (c *Client[S]) WithTimeout(d time.Duration) *Client[S] {
 // Region returns the type's monitoring and operations interface, or nil in a [Sandbox].
 func (c *Client[S]) Region() shard.Region { return c.region }
 
+// storing returns a client whose calls go through the inbox.
+func (c *client) storing() *client {
+	if c == nil {
+		return nil
+	}
+	return &client{of: c.of, inbox: c.inbox, timeout: c.timeout, stores: true}
+}
+
 // messageOverhead is a generous bound on the bytes around a call's argument, ID and key.
 const messageOverhead = 1024
 
-func (c *Client[S]) prepare(ctx context.Context, t *Type[S], id string, m *Message) (from *call, err error) {
+func (c *client) prepare(ctx context.Context, t *definition, id string, m *Message) (from *call, err error) {
 	if c == nil || c.of != t {
-		return nil, fmt.Errorf("%w: %s", ErrNotJoined, t.model.Name)
+		return nil, fmt.Errorf("%w: %s", ErrNotJoined, t.name)
 	}
 	m.Key, _ = ctx.Value(idempotencyKey{}).(string)
 	if len(m.Arg) > compactAbove && c.checkSize != nil && c.checkSize(len(m.Arg)+len(id)+len(m.Key)+messageOverhead) != nil {
@@ -98,7 +123,7 @@ func (c *Client[S]) prepare(ctx context.Context, t *Type[S], id string, m *Messa
 	return from, nil
 }
 
-func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) ([]byte, error) {
+func (c *client) call(ctx context.Context, t *definition, id string, m Message) ([]byte, error) {
 	if c != nil && c.stores {
 		d, err := newDurableMessage(ctx, t, c, id, m)
 		if err != nil {
@@ -112,7 +137,7 @@ func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) 
 	}
 	if from != nil && from.running() {
 		m.Callers = append(slices.Clip(from.message.Callers), from.site.name+"/"+from.actor.Name())
-		if callee := t.model.Name + "/" + id; slices.Contains(m.Callers, callee) {
+		if callee := t.name + "/" + id; slices.Contains(m.Callers, callee) {
 			return nil, withOutcome(fmt.Errorf("%w: %.100q", ErrCycle, append(m.Callers, callee)), NotHandled)
 		}
 		if err := from.sync(); err != nil {
@@ -131,7 +156,7 @@ func (c *Client[S]) call(ctx context.Context, t *Type[S], id string, m Message) 
 	return data, err
 }
 
-func (c *Client[S]) send(ctx context.Context, t *Type[S], id string, m Message) error {
+func (c *client) send(ctx context.Context, t *definition, id string, m Message) error {
 	from, err := c.prepare(ctx, t, id, &m)
 	if err != nil {
 		return err
@@ -140,7 +165,7 @@ func (c *Client[S]) send(ctx context.Context, t *Type[S], id string, m Message) 
 		return c.sendDurable(ctx, t, id, m)
 	}
 	if from != nil && from.tx != nil && t.durable {
-		from.site.warnNoInbox(t.model.Name)
+		from.site.warnNoInbox(t.name)
 	}
 	if m.Key == "" && t.durable {
 		m.Key = rand.Text() // no caller will retry after an unknown outcome, so the entity must
@@ -155,10 +180,10 @@ func (c *Client[S]) send(ctx context.Context, t *Type[S], id string, m Message) 
 	if err = c.ref(id).Tell(ctx, m); timedOut(err) {
 		err = fmt.Errorf("not queued: %w", err)
 	}
-	return sendFailed(err, NotHandled, t.model.Name, id, m.Method)
+	return sendFailed(err, NotHandled, t.name, id, m.Method)
 }
 
-func (c *Client[S]) sendDurable(ctx context.Context, t *Type[S], id string, m Message, options ...deliver.Option) error {
+func (c *client) sendDurable(ctx context.Context, t *definition, id string, m Message, options ...deliver.Option) error {
 	d, err := newDurableMessage(ctx, t, c, id, m, options...)
 	if err != nil {
 		return withOutcome(err, NotHandled)

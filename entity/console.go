@@ -3,51 +3,64 @@ package entity
 import (
 	"context"
 	"iter"
+	"reflect"
 
 	"github.com/troupe-go/troupe/internal/console"
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/wire"
 )
 
-func consoleMethod[A, R any](name string, view bool, args argument[A], results *wire.Value[R]) console.Method {
-	m := console.Method{Name: name, View: view, DecodeResult: decodeAny(results.Decode)}
-	if plain, ok := args.(*wire.Value[A]); ok {
-		m.DecodeArgument = decodeAny(plain.Decode)
-		m.Argument = func(fill func(any) error) ([]byte, error) {
-			var arg A
-			if err := fill(&arg); err != nil {
-				return nil, err
-			}
-			return plain.Append(nil, &arg)
-		}
+func (m *method) console() console.Method {
+	described := console.Method{Name: m.name, View: m.view, DecodeResult: decoder(m.result, m.results)}
+	if _, takesResult := m.args.Format.(*resultCodec); takesResult {
+		return described
 	}
-	return m
+	described.DecodeArgument = decoder(m.argument, m.args)
+	described.Argument = func(fill func(any) error) ([]byte, error) {
+		arg := m.argument.New()
+		if err := fill(arg); err != nil {
+			return nil, err
+		}
+		return m.args.Append(nil, arg)
+	}
+	return described
 }
 
-func decodeAny[T any](decode func([]byte) (T, bool, error)) func([]byte) (any, error) {
+func decoder(t erased.Type, c *erased.Codec) func([]byte) (any, error) {
 	return func(data []byte) (any, error) {
-		v, _, err := decode(data)
-		return &v, err
+		v := t.New()
+		_, err := c.Decode(data, v)
+		return v, err
 	}
 }
 
 // registerConsole makes the type known to the management API.
-func (c *Client[S]) registerConsole(to components) {
+func (c *client) registerConsole(to components) {
 	t, methods := c.of, map[string]console.Method{}
 	for name, m := range t.methods {
-		methods[name] = m.console
+		methods[name] = m.console()
 	}
 	for alias, name := range t.aliases {
 		methods[alias] = methods[name]
 	}
-	console.Register(to, t.model.Name, &console.Type{
-		Durable: t.durable, Codec: codecName(t.model.Codec), Methods: methods,
+	console.Register(to, t.name, &console.Type{
+		Durable: t.durable, Codec: codecName(t.settings.Codec), Methods: methods,
 		Call: func(ctx context.Context, id, method string, arg []byte) ([]byte, error) {
 			return c.call(ctx, t, id, Message{Method: method, Arg: arg})
 		},
 		Watch:   c.watches.encoded,
-		Peek:    func(ctx context.Context, id string) (any, int64, error) { return c.journal.Peek(ctx, id) },
+		Peek:    c.peek,
 		Message: func(data []byte) (string, any) { return describeMessage(methods, data) },
 	})
+}
+
+// peek returns a pointer to an entity's stored state. It is a nil pointer if there is none.
+func (c *client) peek(ctx context.Context, id string) (state any, seq int64, err error) {
+	box, seq, err := c.journal.Peek(ctx, id)
+	if box == nil {
+		return reflect.Zero(reflect.PointerTo(c.of.state.Type)).Interface(), seq, err
+	}
+	return box.Pointer(c.of.state), seq, err
 }
 
 func (w *watches) encoded(ctx context.Context, id, view string, arg []byte) iter.Seq2[console.Update, error] {

@@ -16,20 +16,20 @@ const ErrNotDurable = Error("entity: the type is not durable")
 // A durableMessage is a call on its way to the store.
 type durableMessage struct {
 	to      deliver.Type[Message]
-	inbox   *deliver.Inbox[Message]
+	inbox   durableInbox
 	from    *call // the sending method, if any
 	message Message
 	options []deliver.Option
 	timeout time.Duration // zero for the default
 }
 
-func newDurableMessage[S any](ctx context.Context, t *Type[S], c *Client[S], id string, m Message, options ...deliver.Option) (d durableMessage, err error) {
+func newDurableMessage(ctx context.Context, t *definition, c *client, id string, m Message, options ...deliver.Option) (d durableMessage, err error) {
 	d.from, err = c.prepare(ctx, t, id, &m)
 	switch {
 	case err != nil:
 		return d, err
 	case !t.durable:
-		return d, fmt.Errorf("%w: %s", ErrNotDurable, t.model.Name)
+		return d, fmt.Errorf("%w: %s", ErrNotDurable, t.name)
 	case c.inbox == nil:
 		return d, deliver.ErrNoInbox
 	}
@@ -37,7 +37,7 @@ func newDurableMessage[S any](ctx context.Context, t *Type[S], c *Client[S], id 
 		m = t.compact(m)
 	}
 	options, m.Key = append(options, deliver.Key(m.Key)), ""
-	return durableMessage{t.delivery(), c.inbox, d.from, m, options, c.timeout}, nil
+	return durableMessage{deliveryOf(t), c.inbox, d.from, m, options, c.timeout}, nil
 }
 
 func (d durableMessage) send(ctx context.Context, id string) error {

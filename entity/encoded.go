@@ -7,7 +7,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/work"
-	"github.com/troupe-go/troupe/wire"
 )
 
 // This file is extension API, for packages that build on entities, as package workflow does.
@@ -24,16 +23,26 @@ type Raw []byte
 // Encode returns the call that op would make, and a function that decodes its result. It is extension
 // API.
 func (op Op[S, A, R]) Encode(arg A) (_ Encoded, decode func(Raw) (R, error), err error) {
-	t, m, err := op.message(context.Background(), arg)
+	b := bind(context.Background(), op, arg)
+	call, err := b.encoded()
 	if err != nil {
 		return Encoded{}, nil, err
-	} else if !t.durable {
-		return Encoded{}, nil, fmt.Errorf("%w: %s", ErrNotDurable, t.model.Name)
 	}
-	return Encoded{t.model.Name, m.Method, t.compact(m).Arg}, func(data Raw) (R, error) {
-		r, _, err := t.methods[m.Method].results.(*wire.Value[R]).Decode(data)
+	return call, func(data Raw) (r R, err error) {
+		_, err = b.method.results.Decode(data, &r)
 		return r, err
 	}, nil
+}
+
+func (b *boundCall) encoded() (Encoded, error) {
+	if b.err != nil {
+		return Encoded{}, b.err
+	}
+	t := b.method.of
+	if !t.durable {
+		return Encoded{}, fmt.Errorf("%w: %s", ErrNotDurable, t.name)
+	}
+	return Encoded{t.name, b.message.Method, t.compact(b.message).Arg}, nil
 }
 
 // SendEncoded is [Request] for an encoded call, or [Op.SendDurable] in a method if done is nil. It is
@@ -41,7 +50,7 @@ func (op Op[S, A, R]) Encode(arg A) (_ Encoded, decode func(Raw) (R, error), err
 func SendEncoded[S any](c Ctx, call Encoded, id string, done Op[S, Result[Raw], None]) TaskID {
 	m := Message{Method: call.Method, Arg: call.Arg}
 	if done != nil {
-		return c.call.request(newTaskID(""), call.Type, id, m, resultMethod(c, done, nil))
+		return c.call.request(newTaskID(""), call.Type, id, m, resultMethod(c.call, bindResult(c, done), nil))
 	}
 	c.call.remind(func(tx transaction) error { return messagesOf(call.Type).Post(tx, id, m) })
 	return ""
@@ -71,9 +80,12 @@ func PolicyOf(options []Option) (work.Policy, error) {
 // Describe returns the names of an operation's type and method, and whether the type is durable. The
 // names are empty if its declaration is invalid. It is extension API.
 func (op Op[S, A, R]) Describe() (typ, method string, durable bool) {
-	t, m, _ := op.message(context.Background(), *new(A)) // the argument is not used
-	if t == nil {
+	return bind(context.Background(), op, *new(A)).describe() // the argument is not used
+}
+
+func (b *boundCall) describe() (typ, method string, durable bool) {
+	if b.method == nil {
 		return "", "", false
 	}
-	return t.model.Name, m.Method, t.durable
+	return b.method.of.name, b.method.name, b.method.of.durable
 }

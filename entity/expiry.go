@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -34,7 +35,7 @@ func (l lastChange) age() time.Duration { return time.Since(time.UnixMicro(l.At)
 
 // An expiry keeps an incarnation's reminder up to date. A change after a quiet time sets it in the
 // same commit. A run of changes sets it once more, when the entity is quiet again.
-type expiry[S any] struct {
+type expiry struct {
 	after, quiet time.Duration
 	last         lastChange // zero until this incarnation has changed the entity
 	reminded     int64      // the Seq in the reminder, if this incarnation has set it
@@ -43,16 +44,16 @@ type expiry[S any] struct {
 }
 
 // newExpiry returns nil for a type that does not expire.
-func (h *host[S]) newExpiry() *expiry[S] {
+func (h *host) newExpiry() *expiry {
 	d := h.of.settings.expire
 	if d == nil {
 		return nil
 	}
-	return &expiry[S]{after: *d, quiet: min(*d/2, h.waiters.wait)} // shorter than the time to passivation
+	return &expiry{after: *d, quiet: min(*d/2, h.waiters.wait)} // shorter than the time to passivation
 }
 
 // beforeCommit follows a method that has succeeded and has not deleted the entity.
-func (x *expiry[S]) beforeCommit(e *persist.Entity[Message, S], tx *persist.Tx[S], c *call, before int64) {
+func (x *expiry) beforeCommit(e *persist.Entity[Message, erased.Box], tx *persist.Tx[erased.Box], c *call, before int64) {
 	if x.last.age() < x.quiet || c.message.Method == "" { // without a method, it is the timer or the reminder
 		return
 	}
@@ -69,7 +70,7 @@ func (x *expiry[S]) beforeCommit(e *persist.Entity[Message, S], tx *persist.Tx[S
 	x.remind(c, lastChange{seq, time.Now().UnixMicro()})
 }
 
-func (x *expiry[S]) remind(c *call, l lastChange) {
+func (x *expiry) remind(c *call, l lastChange) {
 	due := deliver.At(time.UnixMicro(l.At).Add(x.after))
 	m := Message{Method: expirePrefix, Arg: encode(lastChanges, l)}
 	_ = messagesOf(c.site.name).Remind(c.tx, expiryName, due, m) // an error has failed the transaction
@@ -77,20 +78,20 @@ func (x *expiry[S]) remind(c *call, l lastChange) {
 }
 
 // changed follows a message that has raised the entity's sequence number.
-func (x *expiry[S]) changed(c *call, seq, deleted int64) {
+func (x *expiry) changed(c *call, seq, deleted int64) {
 	if seq == deleted { // that has ended the reminder and the timer
-		*x = expiry[S]{after: x.after, quiet: x.quiet}
+		*x = expiry{after: x.after, quiet: x.quiet}
 	} else if x.last = (lastChange{seq, time.Now().UnixMicro()}); seq != x.reminded && !x.timing {
 		x.wait(c)
 	}
 }
 
-func (x *expiry[S]) wait(c *call) {
+func (x *expiry) wait(c *call) {
 	x.timing = c.actor.Schedule(expiryName, max(x.quiet-x.last.age(), 0), Message{Method: expirePrefix, Timer: true}) == nil
 }
 
 // expire handles the timer and the reminder. A type that no longer expires ignores the reminder.
-func (e *incarnation[S]) expire(_ *S, c *call) ([]byte, error) {
+func (e *incarnation) expire(_ any, c *call) ([]byte, error) {
 	defer c.end()
 	x := e.expiry
 	seq, deleted := e.entity.Seq()
@@ -109,7 +110,7 @@ func (e *incarnation[S]) expire(_ *S, c *call) ([]byte, error) {
 	return nil, nil
 }
 
-func (x *expiry[S]) due(c *call, seq int64) error {
+func (x *expiry) due(c *call, seq int64) error {
 	l, _, err := lastChanges.Decode(c.message.Arg)
 	switch {
 	case err != nil:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/statecheck"
@@ -25,16 +27,20 @@ import (
 // components has the signature of troupe.Node.Component.
 type components = work.Components
 
-func clientSlot[S any](all components, t *Type[S]) *atomic.Pointer[Client[S]] {
-	return all(clientKey[S]{t}, func() any { return new(atomic.Pointer[Client[S]]) }).(*atomic.Pointer[Client[S]])
+type clientKey struct{ of *definition }
+
+func clientSlot(all components, t *definition) *atomic.Pointer[client] {
+	return all(clientKey{t}, func() any { return new(atomic.Pointer[client]) }).(*atomic.Pointer[client])
 }
 
-// A site is the part of a host that does not depend on the state type.
+// A site is the part of a host that its calls and tasks use.
 type site struct {
 	name      string
 	node      troupe.ID
 	component components
-	warnings  *drops.Log
+	warnings  interface {
+		Warn(msg, reason string, attrs ...any)
+	} // a *drops.Log, which has a generic field
 	roundtrip bool
 	log       *slog.Logger
 	noInbox   sync.Once
@@ -59,53 +65,55 @@ func (s *site) warnNoInbox(to string) {
 }
 
 // A host runs the entities of one type on one node.
-type host[S any] struct {
+type host struct {
 	*site
-	of       *Type[S]
-	journal  *persist.Journal[S] // nil in memory
-	versions *versions           // nil in memory
-	waiters  *waiters            // nil in memory
-	load     func(*actor.Ctx[Message], *persist.Journal[S]) (*persist.Entity[Message, S], error)
+	of       *definition
+	journal  *persist.Journal[erased.Box] // nil in memory
+	versions *versions                    // nil in memory
+	waiters  *waiters                     // nil in memory
+	load     func(*actor.Ctx[Message], *persist.Journal[erased.Box]) (*persist.Entity[Message, erased.Box], error)
 	joined   chan struct{} // closed once Type.On works
 }
 
-func newHost[S any](t *Type[S], n persist.Node, id troupe.ID, all components, watchWait time.Duration) (h *host[S], err error) {
+func newHost(t *definition, n persist.Node, id troupe.ID, all components, watchWait time.Duration) (h *host, err error) {
 	if err := cmp.Or(t.err, t.settings.check(t.durable, n.Store()), t.settings.checkRetention(t.durable, n.Store())); err != nil {
-		return nil, fmt.Errorf("entity type %q: %w", t.model.Name, err)
+		return nil, fmt.Errorf("entity type %q: %w", t.name, err)
 	}
-	h = &host[S]{site: newSite(t.model.Name, n, id, all), of: t, load: persist.Recover[Message, S], joined: make(chan struct{})}
+	h = &host{site: newSite(t.name, n, id, all), of: t, load: persist.Recover[Message, erased.Box], joined: make(chan struct{})}
 	for _, field := range (structure.Declaration{Methods: t.signatures()}).Hidden() {
 		n.Log().Warn(`a field with the tag json:"-" is not sent`,
-			slog.String("type", t.model.Name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
+			slog.String("type", t.name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
 	}
 	if !t.durable {
 		return h, nil
 	}
 	meter := observe.Of(n).Meter(h.name)
 	h.waiters = all(waitersKey(h.name), func() any { return &waiters{wait: watchWait, meter: meter, byID: map[string]*waiting{}} }).(*waiters)
-	model := t.model
+	model := modelOf(t)
 	if _, ok := n.Store().(store.Purger); !ok && strings.HasPrefix(h.name, taskPrefix) {
 		model.Purge = false // tasks also run on a store that keeps their rows
 	}
 	if h.journal, err = persist.Open(n, model); err == nil {
-		h.versions = newVersions(n, t.model.Name, t.version())
+		h.versions = newVersions(n, t.name, t.version())
 		h.versions.publish()
 	}
 	return h, err
 }
 
-func (h *host[S]) publish(c *Client[S], n deliver.Node, entities deliver.Host[Message], rollOut time.Duration) (_ *Client[S], err error) {
+func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message], rollOut time.Duration) (_ *client, err error) {
 	if _, ok := n.Store().(store.Inbox); ok && h.of.durable {
 		methods := h.component(methodsKey(h.name), func() any { return &methodHost{Host: entities, typ: h.name} }).(*methodHost)
 		methods.declares.Store(new(h.of.declares))
-		delivery := h.of.delivery()
+		delivery := deliveryOf(h.of)
 		delivery.RollOut = rollOut
 		if c.inbox, err = delivery.OpenHost(n, methods); err != nil {
 			return nil, err
 		}
 		inbox.Of(n).AnswerDeadLetters(answerDeadLetter)
 	}
-	if c.journal, c.feed, c.locate = h.journal, h.journal.Feed(), entities.Locate; h.of.durable {
+	c.locate = entities.Locate
+	if h.of.durable {
+		c.journal, c.feed = h.journal, h.journal.Feed()
 		c.watches = newWatches(n, h.name, c.ref, c.region, max(h.waiters.wait, longestWait))
 		observe.Of(n).Reporters.Add(c.watches.waits)
 	}
@@ -114,20 +122,20 @@ func (h *host[S]) publish(c *Client[S], n deliver.Node, entities deliver.Host[Me
 	return c, nil
 }
 
-func (h *host[S]) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
+func (h *host) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
 	<-h.joined
 	if h.journal == nil {
-		state := new(S)
+		state := h.of.state.New()
 		return func(a *actor.Ctx[Message], m Message) error {
 			h.handleInMemory(state, newCall(h.site, a, m))
 			return nil
 		}, nil
 	}
 	e, err := h.load(a, h.journal)
-	return (&incarnation[S]{host: h, entity: e, expiry: h.newExpiry()}).handle, err
+	return (&incarnation{host: h, entity: e, expiry: h.newExpiry()}).handle, err
 }
 
-func (h *host[S]) invoke(state *S, c *call) (_ []byte, err error) {
+func (h *host) invoke(state any, c *call) (data []byte, err error) {
 	defer func() {
 		if c.end(); !c.missing.Load() {
 			return
@@ -140,20 +148,24 @@ func (h *host[S]) invoke(state *S, c *call) (_ []byte, err error) {
 			panic(p)
 		}
 	}()
-	m, ok := h.of.method(c.message.Method)
-	if !ok {
+	m := h.of.method(c.message.Method)
+	if m == nil {
 		return nil, c.conclude(unhandledError{unknownMethod(h.name, c.message.Method)})
 	}
-	c.actor.Label(m.name)
-	data, err := m.run(state, Ctx{c}, c.message.Arg)
+	c.actor.Label(m)
+	if m.view {
+		data, err = m.runView(state, c)
+	} else {
+		data, err = m.run(state, Ctx{c}, c.message.Arg)
+	}
 	return data, c.conclude(err)
 }
 
-func (h *host[S]) handleInMemory(state *S, c *call) {
+func (h *host) handleInMemory(state any, c *call) {
 	data, err := h.invoke(state, c)
 	if err == nil {
 		if c.deleted {
-			*state = *new(S)
+			reflect.ValueOf(state).Elem().SetZero()
 		}
 		c.succeeded()
 		for _, f := range c.effects {
@@ -164,10 +176,10 @@ func (h *host[S]) handleInMemory(state *S, c *call) {
 	c.reply(data, err)
 }
 
-func (h *host[S]) variants(call Message, match func(string, []byte) bool) error {
+func (h *host) variants(call Message, match func(string, []byte) bool) error {
 	var argument *structure.Schema
-	if m, ok := h.of.method(call.Method); ok {
-		argument = m.argument()
+	if m := h.of.method(call.Method); m != nil {
+		argument = m.args.Fields()
 	}
 	return h.versions.variants(call, argument, match)
 }

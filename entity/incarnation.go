@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -12,18 +13,18 @@ import (
 )
 
 // An incarnation is a durable entity in memory.
-type incarnation[S any] struct {
-	host   *host[S]
-	entity *persist.Entity[Message, S]
+type incarnation struct {
+	host   *host
+	entity *persist.Entity[Message, erased.Box]
 	open   openTasks
-	expiry *expiry[S] // nil without Expire
+	expiry *expiry // nil without Expire
 }
 
-func (e *incarnation[S]) handle(a *actor.Ctx[Message], m Message) (err error) {
+func (e *incarnation) handle(a *actor.Ctx[Message], m Message) (err error) {
 	c := newCall(e.host.site, a, m)
-	method, declared := e.host.of.method(m.Method)
+	method := e.host.of.method(m.Method)
 	prefix, stored := "", inbox.Current(a) != nil
-	if !declared {
+	if method == nil {
 		prefix, c.message.Method = splitMethod(m.Method)
 	}
 	before, _ := e.entity.Seq()
@@ -36,8 +37,8 @@ func (e *incarnation[S]) handle(a *actor.Ctx[Message], m Message) (err error) {
 		err = e.run(c, e.command(c), e.takeResult)
 	case prefix == expirePrefix && (stored || m.Timer):
 		err = e.run(c, e.command(c), e.expire)
-	case method.view && !stored:
-		err = e.entity.Read(func(s *S) ([]byte, error) { return e.host.invoke(s, c) }, c.reply)
+	case method != nil && method.view && !stored:
+		err = e.entity.Read(func(s *erased.Box) ([]byte, error) { return e.host.invoke(e.state(s), c) }, c.reply)
 	default:
 		c.message.Method = m.Method
 		err = e.run(c, e.command(c), e.host.invoke)
@@ -53,7 +54,10 @@ func (e *incarnation[S]) handle(a *actor.Ctx[Message], m Message) (err error) {
 	return err
 }
 
-func (e *incarnation[S]) command(c *call) persist.Command {
+// state returns a pointer to the application's state.
+func (e *incarnation) state(in *erased.Box) any { return in.Pointer(e.host.of.state) }
+
+func (e *incarnation) command(c *call) persist.Command {
 	cmd := persist.Command{Key: c.message.Key, Name: c.message.Method, Payload: c.message.Arg, Transient: c.message.Timer}
 	if cmd.Key != "" || inbox.Current(c.actor) != nil {
 		cmd.Variants = func(match func(string, []byte) bool) error { return e.host.variants(c.message, match) }
@@ -61,11 +65,11 @@ func (e *incarnation[S]) command(c *call) persist.Command {
 	return cmd
 }
 
-func (e *incarnation[S]) run(c *call, cmd persist.Command, invoke func(*S, *call) ([]byte, error)) error {
-	return e.entity.Handle(cmd, func(tx *persist.Tx[S]) ([]byte, error) {
+func (e *incarnation) run(c *call, cmd persist.Command, invoke func(any, *call) ([]byte, error)) error {
+	return e.entity.Handle(cmd, func(tx *persist.Tx[erased.Box]) ([]byte, error) {
 		c.tx, c.durable, c.open = tx, e.entity, &e.open
 		before := tx.Seq()
-		data, err := invoke(tx.State, c)
+		data, err := invoke(e.state(tx.State), c)
 		if c.deleted {
 			tx.Delete()
 		} else if e.expiry != nil && err == nil {
@@ -82,17 +86,17 @@ func (e *incarnation[S]) run(c *call, cmd persist.Command, invoke func(*S, *call
 }
 
 // answer runs the method of a request, and posts its result in the same commit.
-func (e *incarnation[S]) answer(c *call) error {
+func (e *incarnation) answer(c *call) error {
 	r, _, err := requests.Decode(c.message.Arg)
 	if err != nil {
-		return e.run(c, e.command(c), func(*S, *call) ([]byte, error) { return nil, err })
+		return e.run(c, e.command(c), func(any, *call) ([]byte, error) { return nil, err })
 	}
 	c.message.Arg = r.Arg
 	cmd := e.command(c)
 	cmd.Answer = func(data []byte, err error) store.Message {
-		return r.answer(codecName(e.host.of.model.Codec), data, err)
+		return r.answer(codecName(e.host.of.settings.Codec), data, err)
 	}
-	return e.run(c, cmd, func(s *S, c *call) ([]byte, error) {
+	return e.run(c, cmd, func(s any, c *call) ([]byte, error) {
 		data, err := e.host.invoke(s, c)
 		if err == nil {
 			err = checkTaskData("result", data)
@@ -102,7 +106,7 @@ func (e *incarnation[S]) answer(c *call) error {
 }
 
 // takeResult runs the method of a task's result, unless the task is no longer open.
-func (e *incarnation[S]) takeResult(s *S, c *call) ([]byte, error) {
+func (e *incarnation) takeResult(s any, c *call) ([]byte, error) {
 	open, err := c.takeResult()
 	if open {
 		return e.host.invoke(s, c)
@@ -112,11 +116,11 @@ func (e *incarnation[S]) takeResult(s *S, c *call) ([]byte, error) {
 	return nil, err
 }
 
-func (e *incarnation[S]) watch(c *call) error {
+func (e *incarnation) watch(c *call) error {
 	waiting := false
-	return e.entity.Read(func(s *S) ([]byte, error) {
+	return e.entity.Read(func(s *erased.Box) ([]byte, error) {
 		r, _, err := watchRequests.Decode(c.message.Arg)
-		if m, _ := e.host.of.method(c.message.Method); err == nil && c.message.Method != "" && !m.view {
+		if m := e.host.of.method(c.message.Method); err == nil && c.message.Method != "" && (m == nil || !m.view) {
 			err = fmt.Errorf("%w: %s has no view %.80q", ErrUnknownMethod, e.host.name, c.message.Method)
 		}
 		if err != nil {
@@ -129,7 +133,7 @@ func (e *incarnation[S]) watch(c *call) error {
 			return nil, err
 		}
 		if c.message.Arg = r.Arg; c.message.Method != "" && !now.deleted() {
-			now.Value, err = e.host.invoke(s, c)
+			now.Value, err = e.host.invoke(e.state(s), c)
 		}
 		if _, unhandled := errors.AsType[unhandledError](err); unhandled || c.err != nil {
 			return nil, err

@@ -12,6 +12,10 @@ import (
 //
 // It reads a page at a time, and holds no connection in between. An error is the last value.
 func (c *Client[S]) IDs(ctx context.Context, after string) iter.Seq2[string, error] {
+	return (*client)(c).ids(ctx, after)
+}
+
+func (c *client) ids(ctx context.Context, after string) iter.Seq2[string, error] {
 	if c != nil && c.journal != nil {
 		return c.journal.IDs(ctx, after)
 	}
@@ -19,7 +23,7 @@ func (c *Client[S]) IDs(ctx context.Context, after string) iter.Seq2[string, err
 		if c == nil {
 			yield("", ErrNotJoined)
 		} else {
-			yield("", fmt.Errorf("list %s: %w", c.of.model.Name, ErrNotDurable))
+			yield("", fmt.Errorf("list %s: %w", c.of.name, ErrNotDurable))
 		}
 	}
 }
@@ -35,7 +39,7 @@ func Purge() Option { return func(o *settings) { o.Purge = true } }
 
 // watched returns the entity's position for a watcher with a cursor. A purge forgets which IDs were
 // deleted, but a watcher with a cursor above 0 has seen this one stored.
-func (e *incarnation[S]) watched(after int64) (now change) {
+func (e *incarnation) watched(after int64) (now change) {
 	now.Seq, now.Deleted = e.entity.Seq()
 	switch floor := e.entity.Floor(); {
 	case now.Seq == 0 && 0 < after && after <= floor:

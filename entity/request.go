@@ -27,34 +27,44 @@ const MaxTaskData = store.MaxValue - 32<<10
 // Panics and temporary errors are retried. After the callee's [Attempts], the result is a
 // deliver.ErrDeadLetter. A request that cannot be made fails the current method.
 func Request[S, T, A, R, X any](c Ctx, op Op[T, A, R], id string, arg A, done Op[S, Result[R], X]) TaskID {
-	to, m, err := op.message(c, arg)
-	if err == nil && !to.durable {
-		err = fmt.Errorf("%w: %s", ErrNotDurable, to.model.Name)
-	} else if err == nil && to.On(c) == nil {
-		err = fmt.Errorf("%w: %s", ErrNotJoined, to.model.Name)
-	}
-	if c.call.fail(err); err != nil {
-		return ""
-	}
-	return c.call.request(newTaskID(""), to.model.Name, id, to.compact(m), resultMethod(c, done, to.model.Codec))
+	return bind(c, op, arg).request(c, id, bindResult(c, done))
 }
 
-// resultMethod returns the name of the method that takes a result, or fails the call.
-func resultMethod[S, R, X any](c Ctx, done Op[S, Result[R], X], sender wire.Codec) string {
-	if done == nil {
-		c.call.fail(fmt.Errorf("%w: the method for the result is nil", ErrUnknownMethod))
+func (b *boundCall) request(c Ctx, id string, done *boundCall) TaskID {
+	call, err := b.encoded()
+	if err == nil && b.method.of.on(c) == nil {
+		err = fmt.Errorf("%w: %s", ErrNotJoined, call.Type)
+	}
+	if err != nil {
+		c.call.fail(err)
 		return ""
 	}
-	t, m, err := done.message(c, Result[R]{Err: ErrTemporary}) // any R can be left out
-	switch {
-	case err != nil:
-		c.call.fail(err)
-	case t.model.Name != c.call.site.name:
-		c.call.fail(fmt.Errorf("%w: a result for %s cannot go to a method of %s", ErrUnknownMethod, c.call.site.name, t.model.Name))
-	default:
-		c.call.fail(checkCodecs(sender, t.model.Codec))
+	m := Message{Method: call.Method, Arg: call.Arg}
+	return c.call.request(newTaskID(""), call.Type, id, m, resultMethod(c.call, done, b.method.of.settings.Codec))
+}
+
+// bindResult identifies the method that takes a result. It returns nil for nil.
+func bindResult[S, R, X any](c Ctx, done Op[S, Result[R], X]) *boundCall {
+	if done == nil {
+		return nil
 	}
-	return m.Method
+	return bind(c, done, Result[R]{Err: ErrTemporary}) // any R can be left out
+}
+
+// resultMethod returns the name of done, which takes a result, or fails the call.
+func resultMethod(c *call, done *boundCall, sender wire.Codec) string {
+	switch {
+	case done == nil:
+		c.fail(fmt.Errorf("%w: the method for the result is nil", ErrUnknownMethod))
+		return ""
+	case done.err != nil:
+		c.fail(done.err)
+	case done.method.of.name != c.site.name:
+		c.fail(fmt.Errorf("%w: a result for %s cannot go to a method of %s", ErrUnknownMethod, c.site.name, done.method.of.name))
+	default:
+		c.fail(checkCodecs(sender, done.method.of.settings.Codec))
+	}
+	return done.message.Method
 }
 
 // newTaskID starts with the kind of task, which is empty for a request. The time that follows keeps

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync"
 
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -20,39 +22,43 @@ type Result[R any] struct {
 	Err   error // nil after a success; it keeps its text and its [Error] constants
 }
 
-// An argument encodes the argument of a method. *wire.Value implements it.
-type argument[A any] interface {
-	Append(dst []byte, arg *A) ([]byte, error)
-	Decode(data []byte) (arg A, unknownFields bool, err error)
-	Dropped(data []byte) []string
-	Schema() string
-	Fields() *structure.Schema
+// anyResult is a *[Result] of any type.
+type anyResult interface {
+	types() (whole reflect.Type, value erased.Type)
+	fields() (task *TaskID, value any, err *error)
 }
 
-func newArgument[A any](name string, c wire.Codec) (argument[A], error) {
-	if r, ok := any((*A)(nil)).(interface {
-		codec(string, wire.Codec) (any, error)
-	}); ok {
-		codec, err := r.codec(name, c)
-		if own, ok := codec.(argument[A]); ok { // not for a struct that embeds a Result
-			return own, err
-		}
+func (*Result[R]) types() (whole reflect.Type, value erased.Type) {
+	return reflect.TypeFor[Result[R]](), erased.TypeFor[R]()
+}
+
+func (r *Result[R]) fields() (task *TaskID, value any, err *error) { return &r.Task, &r.Value, &r.Err }
+
+// newArgumentCodec is t.NewCodec, except for a Result.
+func newArgumentCodec(t erased.Type, name string, c wire.Codec) (*erased.Codec, error) {
+	r, ok := t.New().(anyResult)
+	if !ok {
+		return t.NewCodec(name, c)
+	}
+	whole, value := r.types()
+	if whole != t.Type { // a struct that embeds a Result
 		return nil, fmt.Errorf("%s: a Result must be the whole argument", name)
 	}
-	return wire.NewValue[A](name, c)
+	results, err := newResultCodec(value, name, c)
+	return &erased.Codec{Format: results, Append: results.append, Decode: results.decode}, err
 }
 
 // A resultCodec encodes a Result as an encodedResult. The value has the codec of its sender, which
 // is the receiver's or a built-in one.
-type resultCodec[R any] struct {
+type resultCodec struct {
 	own    string
-	values map[string]func() (*wire.Value[R], error) // by the codec's name
+	values map[string]func() (*erased.Codec, error) // by the codec's name
 }
 
-func (*Result[R]) codec(name string, own wire.Codec) (any, error) {
-	c := resultCodec[R]{codecName(own), map[string]func() (*wire.Value[R], error){}}
+func newResultCodec(value erased.Type, name string, own wire.Codec) (*resultCodec, error) {
+	c := &resultCodec{codecName(own), map[string]func() (*erased.Codec, error){}}
 	for _, codec := range []wire.Codec{wire.CBOR, wire.JSON, own} {
-		c.values[codecName(codec)] = sync.OnceValues(func() (*wire.Value[R], error) { return wire.NewValue[R](name, codec) })
+		c.values[codecName(codec)] = sync.OnceValues(func() (*erased.Codec, error) { return value.NewCodec(name, codec) })
 	}
 	_, err := c.values[c.own]()
 	if _, fallback := c.values[wire.CBOR.Name()](); err != nil && fallback == nil {
@@ -71,55 +77,59 @@ func checkCodecs(sender, receiver wire.Codec) error {
 	return nil
 }
 
-func (c resultCodec[R]) value(codec string) (*wire.Value[R], error) {
+func (c *resultCodec) value(codec string) (*erased.Codec, error) {
 	if get := c.values[codec]; get != nil {
 		return get()
 	}
 	return nil, fmt.Errorf("%w: a result has the unknown codec %.80q", wire.ErrUndecodable, codec)
 }
 
-func (c resultCodec[R]) Append(dst []byte, r *Result[R]) (_ []byte, err error) {
-	e := encodedResult{ID: r.Task}
-	if r.Err != nil {
-		e.Error = wire.AppendError(nil, r.Err)
+func (c *resultCodec) append(dst []byte, from any) (_ []byte, err error) {
+	task, value, failure := from.(anyResult).fields()
+	e := encodedResult{ID: *task}
+	if *failure != nil {
+		e.Error = wire.AppendError(nil, *failure)
 	} else {
 		v, _ := c.value(c.own) // checked in the declaration
 		e.Codec = c.own
-		e.Value, err = v.Append(nil, &r.Value)
+		e.Value, err = v.Append(nil, value)
 	}
 	dst, failed := encodedResults.Append(dst, &e)
 	return dst, errors.Join(err, failed)
 }
 
-func (c resultCodec[R]) Decode(data []byte) (r Result[R], unknownFields bool, err error) {
+// decode fills a zero Result.
+func (c *resultCodec) decode(data []byte, into any) (unknownFields bool, err error) {
+	task, value, failure := into.(anyResult).fields()
 	e, _, err := encodedResults.Decode(data)
-	if r.Task = e.ID; err != nil {
-		return r, false, err
+	if err != nil {
+		return false, err
 	}
+	*task = e.ID
 	if e.Error != nil {
-		r.Err = wire.DecodeError(e.Error)
-		return r, false, nil
+		*failure = wire.DecodeError(e.Error)
+		return false, nil
 	}
-	if raw, ok := any(&r.Value).(*Raw); ok {
+	if raw, ok := value.(*Raw); ok {
 		*raw = e.Value
-		return r, false, nil
+		return false, nil
 	}
 	v, err := c.value(e.Codec)
-	if err == nil {
-		r.Value, unknownFields, err = v.Decode(e.Value)
+	if err != nil {
+		return false, err
 	}
-	return r, unknownFields, err
+	return v.Decode(e.Value, value)
 }
 
-func (c resultCodec[R]) Dropped(data []byte) []string {
+func (c *resultCodec) Dropped(data []byte) []string {
 	e, _, _ := encodedResults.Decode(data) // Decode has succeeded
 	v, _ := c.value(e.Codec)
 	return v.Dropped(e.Value)
 }
 
-func (c resultCodec[R]) Schema() string {
+func (c *resultCodec) Schema() string {
 	v, _ := c.value(c.own)
 	return v.Schema()
 }
 
-func (resultCodec[R]) Fields() *structure.Schema { return encodedResults.Fields() }
+func (*resultCodec) Fields() *structure.Schema { return encodedResults.Fields() }

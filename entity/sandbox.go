@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/pace"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/persist"
@@ -22,20 +23,28 @@ import (
 // in a cluster. It works in testing/synctest. A method that changes event-sourced state without Emit
 // fails, and so does a view that changes any state.
 type Sandbox struct {
-	node   *sandboxNode
-	starts sync.Map // type name to the actor.Start of its latest declaration
+	node *sandboxNode
 
 	mu      sync.Mutex
 	system  *actor.System
-	cells   map[[2]string]*actor.Cell[Message] // by type and ID
-	dropped []DeadLetter                       // the first maxDropped
+	starts  map[string]actor.Start[Message] // of each type's latest declaration
+	cells   map[[2]string]sandboxCell       // by type and ID
+	dropped []DeadLetter                    // the first maxDropped
+}
+
+// sandboxCell hides an *actor.Cell, which an application's packages would otherwise compile.
+type sandboxCell interface {
+	Deliver(ctx context.Context, id string, m Message) error
+	DeliverWith(m Message, r actor.Receipt) error
 }
 
 type sandboxNode struct {
-	db         *store.Memory
-	done       chan struct{}
-	components sync.Map
-	activity   pace.Activity
+	db       *store.Memory
+	done     chan struct{}
+	activity pace.Activity
+
+	mu         sync.Mutex
+	components map[any]any
 }
 
 func (n *sandboxNode) Name() string          { return "sandbox" }
@@ -50,10 +59,19 @@ func (n *sandboxNode) Activity() *pace.Activity { return &n.activity }
 func (n *sandboxNode) Roundtrip() bool { return true }
 
 func (n *sandboxNode) Component(key any, create func() any) any {
-	v, ok := n.components.Load(key)
-	if !ok {
-		v, _ = n.components.LoadOrStore(key, create())
+	n.mu.Lock()
+	v, ok := n.components[key]
+	n.mu.Unlock()
+	if ok {
+		return v
 	}
+	v = create()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if first, ok := n.components[key]; ok {
+		return first
+	}
+	n.components[key] = v
 	return v
 }
 
@@ -70,8 +88,8 @@ func (o sandboxOwner) Check(err error) error           { return err }
 // NewSandbox returns an empty Sandbox. The caller must call Close.
 func NewSandbox() *Sandbox {
 	return &Sandbox{
-		node:   &sandboxNode{db: store.NewMemory(), done: make(chan struct{})},
-		system: actor.NewSystem(actor.Config{}), cells: map[[2]string]*actor.Cell[Message]{},
+		node:   &sandboxNode{db: store.NewMemory(), done: make(chan struct{}), components: map[any]any{}},
+		system: actor.NewSystem(actor.Config{}), starts: map[string]actor.Start[Message]{}, cells: map[[2]string]sandboxCell{},
 	}
 }
 
@@ -80,6 +98,11 @@ const sandboxWait = 365 * 24 * time.Hour
 
 // In is [Type.Join] for a Sandbox.
 func (t *Type[S]) In(s *Sandbox) (*Client[S], error) {
+	c, err := s.join((*definition)(t))
+	return (*Client[S])(c), err
+}
+
+func (s *Sandbox) join(t *definition) (*client, error) {
 	h, err := newHost(t, s.node, troupe.ID{}, s.node.Component, sandboxWait)
 	if err != nil {
 		return nil, err
@@ -87,12 +110,14 @@ func (t *Type[S]) In(s *Sandbox) (*Client[S], error) {
 	defer close(h.joined)
 	h.dropped = s.addDropped
 	tenure := store.Tenure{Shard: store.Shard{Cluster: s.node.Name(), Type: h.name, ID: "0"}, Epoch: store.Epoch{Term: 1}}
-	h.load = func(a *actor.Ctx[Message], j *persist.Journal[S]) (*persist.Entity[Message, S], error) {
+	h.load = func(a *actor.Ctx[Message], j *persist.Journal[erased.Box]) (*persist.Entity[Message, erased.Box], error) {
 		return persist.RecoverAs(a, j, sandboxOwner{s.node.db, tenure}, a.Name())
 	}
-	s.starts.Store(h.name, actor.Start[Message](h.start))
+	s.mu.Lock()
+	s.starts[h.name] = h.start
+	s.mu.Unlock()
 	door := &sandboxDoor{s, h.name}
-	return h.publish(&Client[S]{of: t, ref: func(id string) actor.Ref[Message] { return actor.NewRef[Message](door, id) }}, s.node, door, 0)
+	return h.publish(&client{of: t, ref: func(id string) actor.Ref[Message] { return actor.NewRef[Message](door, id) }}, s.node, door, 0)
 }
 
 // Component makes a Sandbox a [Host].
@@ -180,7 +205,7 @@ func (d *sandboxDoor) Offer(id string, m Message, receipt shard.LocalReceipt) bo
 	return err == nil && cell.DeliverWith(m, receipt) == nil
 }
 
-func (d *sandboxDoor) cell(id string) (cell *actor.Cell[Message], err error) {
+func (d *sandboxDoor) cell(id string) (cell sandboxCell, err error) {
 	if err := shard.CheckID(id); errors.Is(err, shard.ErrLongID) {
 		return nil, err
 	}
@@ -189,18 +214,21 @@ func (d *sandboxDoor) cell(id string) (cell *actor.Cell[Message], err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.cells[key] == nil {
-		s.cells[key], err = s.newCell(key)
+		if cell, err = s.newCell(key); err != nil {
+			return nil, err
+		}
+		s.cells[key] = cell
 	}
-	return s.cells[key], err
+	return s.cells[key], nil
 }
 
 // newCell starts an entity that restarts after a panic. If it cannot recover, its waiting calls
-// fail with the cause, and the next call tries again.
-func (s *Sandbox) newCell(key [2]string) (*actor.Cell[Message], error) {
-	declared, _ := s.starts.Load(key[0])
+// fail with the cause, and the next call tries again. The caller holds mu.
+func (s *Sandbox) newCell(key [2]string) (sandboxCell, error) {
+	declared := s.starts[key[0]]
 	var failure error
 	start := func(a *actor.Ctx[Message]) (behavior actor.Behavior[Message], _ error) {
-		if behavior, failure = declared.(actor.Start[Message])(a); failure != nil {
+		if behavior, failure = declared(a); failure != nil {
 			s.mu.Lock()
 			delete(s.cells, key)
 			s.mu.Unlock()

@@ -3,35 +3,33 @@ package entity
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/internal/work"
-	"github.com/troupe-go/troupe/wire"
 )
 
 // A Task is a kind of slow work outside an entity, such as a call to another service. An entity
 // starts one with [Start] and goes on answering. The work runs at least once, and is retried until
 // it succeeds or a limit is reached. The entity then gets the [Result] exactly once.
-type Task[A, R any] struct {
-	kind    *taskKind
-	args    *wire.Value[A]
-	results *wire.Value[R]
+type Task[A, R any] struct{ kind taskCore }
+
+// taskCore hides a *taskKind, whose operations an application's packages would otherwise compile.
+type taskCore interface {
+	join(n *troupe.Node, f taskFunc, sharding []Sharding) error
+	in(s *Sandbox, f taskFunc) error
+	declaration() (structure.Declaration, error)
+	request(c *call, arg any, done *boundCall) TaskID
 }
 
 // NewTask declares a kind of task. Its name has letters, digits, - _ and dots. Its options are
 // [Attempts], [RetryFor], [Backoff], [Timeout], [Parallel] and [Codec]. [Task.Join] reports any error
 // in the declaration.
 func NewTask[A, R any](name string, options ...Option) *Task[A, R] {
-	t := &Task[A, R]{kind: newTaskKind(name, options)}
-	var argErr, resultErr error
-	t.args, argErr = wire.NewValue[A](name+"/argument", t.kind.codec)
-	t.results, resultErr = wire.NewValue[R](name+"/result", t.kind.codec)
-	t.kind.err = errors.Join(t.kind.err, argErr, resultErr)
-	return t
+	return &Task[A, R]{declareTask(name, erased.TypeFor[A](), erased.TypeFor[R](), options)}
 }
 
 func validTaskName(name string) bool {
@@ -46,45 +44,26 @@ func validTaskName(name string) bool {
 // f must return when its context ends. Its error is retried, unless it is an [Error] or
 // [Permanent]. A panic is not retried.
 func (t *Task[A, R]) Join(n *troupe.Node, f func(context.Context, A) (R, error), sharding ...Sharding) error {
-	return t.kind.join(n, t.encoded(f), sharding)
+	return t.kind.join(n, eraseTask(f), sharding)
 }
 
 // In is [Task.Join] for a Sandbox. A second call replaces f for later attempts.
 func (t *Task[A, R]) In(s *Sandbox, f func(context.Context, A) (R, error)) error {
-	return t.kind.in(s, t.encoded(f))
+	return t.kind.in(s, eraseTask(f))
 }
 
-func (t *Task[A, R]) encoded(f func(context.Context, A) (R, error)) taskFunc {
+func eraseTask[A, R any](f func(context.Context, A) (R, error)) taskFunc {
 	if f == nil {
 		return nil
 	}
-	return func(ctx context.Context, on *site, data []byte) ([]byte, error) {
-		arg, unknown, err := t.args.Decode(data)
-		if err != nil {
-			return nil, unhandledError{err} // another version of the program may decode it
-		} else if unknown {
-			on.unknownFields("an argument", t.args.Dropped(data))
-		}
-		r, err := f(ctx, arg)
-		if err != nil {
-			return nil, err
-		}
-		if data, err = t.results.Append(nil, &r); err == nil && len(data) > compactAbove {
-			data = t.results.Fields().Compact(data)
-			err = checkTaskData("result", data)
-		}
-		return data, Permanent(err)
+	return func(ctx context.Context, arg any) (any, error) {
+		r, err := f(ctx, *arg.(*A))
+		return &r, err
 	}
 }
 
 // Declaration describes the stored argument and result. It is for Troupe's own packages.
-func (t *Task[A, R]) Declaration() (structure.Declaration, error) {
-	d := structure.Declaration{Name: taskPrefix + t.kind.name, Storage: structure.Stored}
-	if t.kind.err == nil {
-		d.Methods = map[string]structure.Method{t.kind.name: {Argument: t.args.Fields(), Result: t.results.Fields()}}
-	}
-	return d, t.kind.err
-}
+func (t *Task[A, R]) Declaration() (structure.Declaration, error) { return t.kind.declaration() }
 
 // Start starts a task once the current method has committed, and later calls done on the current
 // entity with the result. Pass the ID to [Ctx.CancelTask] to give it up. If the entity is deleted,
@@ -93,20 +72,7 @@ func (t *Task[A, R]) Declaration() (structure.Declaration, error) {
 // If done fails, it is retried like any durable message and then kept as a dead letter. A task that
 // cannot be started fails the current method.
 func Start[S, A, R, X any](c Ctx, task *Task[A, R], arg A, done Op[S, Result[R], X]) TaskID {
-	k := task.kind
-	if k.slot(c.call.site.component).Load() == nil {
-		c.call.fail(fmt.Errorf("%w: task %s", ErrNotJoined, k.name))
-		return ""
-	}
-	data, err := task.args.Append(nil, &arg)
-	if c.call.fail(err); err != nil {
-		return ""
-	}
-	if len(data) > compactAbove {
-		data = task.args.Fields().Compact(data)
-	}
-	id := newTaskID(k.name)
-	return c.call.request(id, taskPrefix+k.name, string(id), Message{Method: startMethod, Arg: data}, resultMethod(c, done, k.codec))
+	return task.kind.request(c.call, &arg, bindResult(c, done))
 }
 
 // TaskKey returns the ID of the task whose context this is. It is the same in every attempt, so pass

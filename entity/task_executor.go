@@ -28,7 +28,7 @@ type executor struct {
 	kind    *taskKind
 	site    *site
 	chain   observe.Chain
-	work    atomic.Pointer[taskFunc]
+	work    atomic.Pointer[taskWork] // nil on a node without the function
 	runner  *work.Runner
 	monitor *work.Monitor
 	cancels cancellations
@@ -37,10 +37,10 @@ type executor struct {
 }
 
 func newExecutor(k *taskKind, n deliver.Node, f taskFunc) *executor {
-	e := &executor{kind: k, site: newSite(k.typ.model.Name, n, n.ID(), n.Component), chain: observe.Of(n).Chain, ready: make(chan struct{})}
-	e.work.Store(&f)
+	e := &executor{kind: k, site: newSite(k.typ.name, n, n.ID(), n.Component), chain: observe.Of(n).Chain, ready: make(chan struct{})}
+	e.work.Store(k.encoded(f))
 	e.runner = work.New(work.Config{
-		Node: n, Type: k.typ.model.Name, Parallel: k.parallel, Do: e.do,
+		Node: n, Type: k.typ.name, Parallel: k.parallel, Do: e.do,
 		Locate: func(id string) (troupe.ID, error) { return e.tasks.locate(id) },
 	})
 	e.cancels = cancellations{local: e.local, gone: e.claimEnds, runs: map[string]*cancellable{}}
@@ -80,11 +80,11 @@ func (e *executor) attempt(ctx context.Context, run work.Run, a attempt) {
 		Chain: e.chain, Message: intercept.Message{Type: e.site.name, ID: run.ID, Name: e.kind.name, Durable: true}, Metadata: a.Metadata,
 	}
 	value, returned, err := call.Do(ctx, func(ctx context.Context) ([]byte, error) {
-		f := *e.work.Load()
+		f := e.work.Load()
 		if f == nil {
 			return nil, fmt.Errorf("node %v has the role of task %s, but has joined it without a function", e.site.node, e.kind.name)
 		}
-		value, err := f(ctx, e.site, a.Request.Arg)
+		value, err := (*f)(ctx, e.site, a.Request.Arg)
 		return value, persist.Portable(err, false)
 	})
 	if cause := context.Cause(ctx); errors.Is(cause, errTaskCancelled) {

@@ -9,21 +9,26 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
 
-// A taskFunc is a task's work, with an encoded argument and result.
-type taskFunc func(context.Context, *site, []byte) ([]byte, error)
+// A taskFunc is a task's work. It takes and returns pointers.
+type taskFunc func(ctx context.Context, arg any) (result any, err error)
 
-// A taskKind is the part of a [Task] that does not depend on its types.
+// A taskKind is a [Task] of any types.
 type taskKind struct {
 	name     string
 	policy   work.Policy
 	parallel int
 	codec    wire.Codec
 	err      error
+
+	argument      erased.Type
+	args, results *erased.Codec
 
 	typ     *Type[taskState]
 	retry   Op[taskState, None, None]
@@ -32,7 +37,7 @@ type taskKind struct {
 	claimed ViewOp[taskState, None, work.Claim]
 }
 
-func newTaskKind(name string, options []Option) *taskKind {
+func declareTask(name string, argument, result erased.Type, options []Option) taskCore {
 	s := apply(options)
 	k := &taskKind{name: name, parallel: cmp.Or(s.parallel, 100), codec: s.Codec, typ: Stored[taskState](taskPrefix+name, Purge())}
 	if k.policy, k.err = s.policy(); !s.forTask() || k.parallel < 0 {
@@ -41,6 +46,11 @@ func newTaskKind(name string, options []Option) *taskKind {
 	if !validTaskName(name) {
 		k.err = errors.New("a task's name has 1 to 100 letters, digits, - _ and dots")
 	}
+	var argErr, resultErr error
+	k.argument = argument
+	k.args, argErr = argument.NewCodec(name+"/argument", k.codec)
+	k.results, resultErr = result.NewCodec(name+"/result", k.codec)
+	k.err = errors.Join(k.err, argErr, resultErr)
 	taskMethod(k, startMethod, taskCall.start).Alias(requestPrefix + startMethod) // it keeps the request to answer it later
 	taskMethod(k, cancelMethod, taskCall.cancel)
 	k.retry = taskMethod(k, retryMethod, taskCall.resume)
@@ -48,6 +58,65 @@ func newTaskKind(name string, options []Option) *taskKind {
 	k.finish = taskMethod(k, "finish", taskCall.finish)
 	k.claimed = View(k.typ, "claimed", func(s *taskState, _ None) (work.Claim, error) { return s.Claim, nil })
 	return k
+}
+
+func (k *taskKind) declaration() (structure.Declaration, error) {
+	d := structure.Declaration{Name: taskPrefix + k.name, Storage: structure.Stored}
+	if k.err == nil {
+		d.Methods = map[string]structure.Method{k.name: {Argument: k.args.Fields(), Result: k.results.Fields()}}
+	}
+	return d, k.err
+}
+
+// request implements [Start].
+func (k *taskKind) request(c *call, arg any, done *boundCall) TaskID {
+	if k.slot(c.site.component).Load() == nil {
+		c.fail(fmt.Errorf("%w: task %s", ErrNotJoined, k.name))
+		return ""
+	}
+	data, err := k.args.Append(nil, arg)
+	if err != nil {
+		c.fail(err)
+		return ""
+	}
+	if len(data) > compactAbove {
+		data = k.args.Fields().Compact(data)
+	}
+	id := newTaskID(k.name)
+	return c.request(id, taskPrefix+k.name, string(id), Message{Method: startMethod, Arg: data}, resultMethod(c, done, k.codec))
+}
+
+// A taskWork is a taskFunc with an encoded argument and result.
+type taskWork func(ctx context.Context, on *site, arg []byte) ([]byte, error)
+
+// encoded returns nil for nil. The function keeps the codecs of k, because a Sandbox can give it to
+// the executor of an earlier declaration.
+func (k *taskKind) encoded(f taskFunc) *taskWork {
+	if f == nil {
+		return nil
+	}
+	return new(taskWork(func(ctx context.Context, on *site, arg []byte) ([]byte, error) { return k.run(ctx, on, f, arg) }))
+}
+
+// run calls f with an encoded argument, and encodes its result.
+func (k *taskKind) run(ctx context.Context, on *site, f taskFunc, data []byte) ([]byte, error) {
+	arg := k.argument.New()
+	unknown, err := k.args.Decode(data, arg)
+	if err != nil {
+		return nil, unhandledError{err} // another version of the program may decode it
+	} else if unknown {
+		on.unknownFields("an argument", k.args.Dropped(data))
+	}
+	result, err := f(ctx, arg)
+	if err != nil {
+		return nil, err
+	}
+	data, err = k.results.Append(nil, result)
+	if err == nil && len(data) > compactAbove {
+		data = k.results.Fields().Compact(data)
+		err = checkTaskData("result", data)
+	}
+	return data, Permanent(err)
 }
 
 type executorKey string
@@ -71,7 +140,7 @@ func (k *taskKind) in(s *Sandbox, f taskFunc) error {
 		return fmt.Errorf("task %q: the function is nil", k.name)
 	}
 	if e := k.slot(s.Component).Load(); e != nil && k.err == nil {
-		e.work.Store(&f)
+		e.work.Store(k.encoded(f))
 		return nil
 	}
 	return k.start(s.node, f, func(*executor) (*Client[taskState], error) { return k.typ.In(s) })

@@ -90,7 +90,7 @@ func (t taskCall) resume(None) (None, error) {
 		return None{}, nil
 	}
 	t.Waiting = false
-	t.kind.retry.Remind(t.Ctx, workReminder, deliver.At(work.Marker(t.kind.typ.model.Name)), None{})
+	t.kind.retry.Remind(t.Ctx, workReminder, deliver.At(work.Marker(t.kind.typ.name)), None{})
 	if claim := t.runner.Add(t.ID()); claim != (work.Claim{}) {
 		t.begin(claim)
 	}

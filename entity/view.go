@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"log/slog"
-	"runtime/debug"
 
-	"github.com/troupe-go/troupe/internal/statecheck"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -28,31 +25,17 @@ type ViewOp[S, A, R any] func(ctx context.Context, to *Client[S], id string, arg
 //
 // A view and a [Method] of the same name and types can replace each other in a rolling update.
 func View[S, A, R any](t *Type[S], name string, f func(*S, A) (R, error)) ViewOp[S, A, R] {
-	if f == nil {
-		return ViewOp[S, A, R](Method[S, A, R](t, name, nil))
+	var read func(*S, Ctx, A) (R, error)
+	if f != nil {
+		read = func(s *S, _ Ctx, arg A) (R, error) { return f(s, arg) }
 	}
-	return ViewOp[S, A, R](declare(t, name, true, func(s *S, c Ctx, arg A) (r R, err error) {
-		var check *statecheck.Check[S]
-		if c.call.site.roundtrip {
-			check = statecheck.New(nil, s)
-		}
-		defer func() {
-			if p := recover(); p != nil {
-				err = fmt.Errorf("%w: %s of %s: %v", ErrViewPanicked, name, c.call.describe(), p)
-				c.call.site.warnings.Warn("view panicked", name, slog.Any("error", err), slog.String("stack", string(debug.Stack())))
-			}
-			if check.Changed(s) {
-				err = fmt.Errorf("%w: %s of %s; declare it with Method", ErrViewChanged, name, t.model.Name)
-				c.call.err = err
-			}
-		}()
-		return f(s, arg)
-	}))
+	return declare(t, name, true, read)
 }
 
 // Alias is [Op.Alias] for a view.
 func (v ViewOp[S, A, R]) Alias(names ...string) ViewOp[S, A, R] {
-	return ViewOp[S, A, R](Op[S, A, R](v).Alias(names...))
+	bind(context.Background(), v, *new(A)).alias(names) // the argument is not used
+	return v
 }
 
 // An Update is a view's result at one committed sequence number of its entity.
@@ -72,31 +55,46 @@ type Update[R any] struct {
 // including that of ctx, is the last.
 func (v ViewOp[S, A, R]) Watch(ctx context.Context, to *Client[S], id string, arg A, after int64) iter.Seq2[Update[R], error] {
 	return func(yield func(Update[R], error) bool) {
-		t, m, err := Op[S, A, R](v).message(ctx, arg)
-		if err == nil {
-			err = to.checkWatch(ctx, t)
+		bind(ctx, v, arg).watch(ctx, (*client)(to), id, after, func(u Update[any], err error) bool {
+			typed := Update[R]{Seq: u.Seq, Deleted: u.Deleted}
+			if u.Value != nil {
+				typed.Value = *u.Value.(*R)
+			}
+			return yield(typed, err)
+		})
+	}
+}
+
+// watch implements [ViewOp.Watch]. The value of an update is a pointer, or nil.
+func (b *boundCall) watch(ctx context.Context, to *client, id string, after int64, yield func(Update[any], error) bool) {
+	err := b.err
+	if err == nil {
+		err = to.checkWatch(ctx, b.method.of)
+	}
+	if err != nil {
+		yield(Update[any]{}, withOutcome(err, NotHandled))
+		return
+	}
+	for c, err := range to.watches.changes(ctx, id, b.message, after) {
+		u := Update[any]{Seq: c.Seq, Deleted: c.deleted()}
+		if c.Error != nil {
+			err = withOutcome(wire.DecodeError(c.Error), Rejected)
+		} else if err == nil && !u.Deleted {
+			u.Value = b.method.result.New()
+			_, err = b.method.results.Decode(c.Value, u.Value)
 		}
-		if err != nil {
-			yield(Update[R]{}, withOutcome(err, NotHandled))
+		if !yield(u, err) || err != nil && c.Error == nil {
 			return
-		}
-		results := t.methods[m.Method].results.(*wire.Value[R])
-		for c, err := range to.watches.changes(ctx, id, m, after) {
-			u := Update[R]{Seq: c.Seq, Deleted: c.deleted()}
-			if c.Error != nil {
-				err = withOutcome(wire.DecodeError(c.Error), Rejected)
-			} else if err == nil && !u.Deleted {
-				u.Value, _, err = results.Decode(c.Value)
-			}
-			if !yield(u, err) || err != nil && c.Error == nil {
-				return
-			}
 		}
 	}
 }
 
 // Heads is [ViewOp.Watch] without a view. projection.Follow builds on it.
 func (c *Client[S]) Heads(ctx context.Context, id string, after int64) iter.Seq2[persist.Head, error] {
+	return (*client)(c).heads(ctx, id, after)
+}
+
+func (c *client) heads(ctx context.Context, id string, after int64) iter.Seq2[persist.Head, error] {
 	return func(yield func(persist.Head, error) bool) {
 		err := error(ErrNotJoined)
 		if c != nil {
@@ -114,14 +112,14 @@ func (c *Client[S]) Heads(ctx context.Context, id string, after int64) iter.Seq2
 	}
 }
 
-func (c *Client[S]) checkWatch(ctx context.Context, t *Type[S]) error {
+func (c *client) checkWatch(ctx context.Context, t *definition) error {
 	switch from, err := c.prepare(ctx, t, "", new(Message)); {
 	case err != nil:
 		return err
 	case !t.durable:
-		return fmt.Errorf("watch %s: %w", t.model.Name, ErrNotDurable)
+		return fmt.Errorf("watch %s: %w", t.name, ErrNotDurable)
 	case from != nil && from.running():
-		return fmt.Errorf("entity: a method cannot watch %s, because it would block its own entity; use a task", t.model.Name)
+		return fmt.Errorf("entity: a method cannot watch %s, because it would block its own entity; use a task", t.name)
 	}
 	return nil
 }

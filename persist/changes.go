@@ -3,6 +3,7 @@ package persist
 import (
 	"cmp"
 
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -37,5 +38,5 @@ func (m *model[S]) decodeChange(r store.Record) (any, error) {
 	case r.Name == tombstone:
 		return Deleted{}, nil
 	}
-	return state, nil
+	return erased.Elem(m.pointer(&state)), nil
 }

@@ -171,7 +171,7 @@ func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M
 		tx.outbox.id = e.gate.actor.Name()
 	}
 	if tx.entity = e; tx.model.Apply != nil && statecheck.Enabled(e.journal.node) {
-		tx.check = statecheck.New(tx.model.state, tx.State)
+		tx.check = statecheck.New(tx.model.stateType, tx.model.state, tx.state())
 	}
 	data, err := handler(tx)
 	unjournaled := tx.unjournaled()
@@ -195,8 +195,8 @@ func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M
 func (e *Entity[M, S]) rollBack(applied bool) (err error) {
 	m, im := e.journal.model, &e.image
 	if m.Apply == nil {
-		if data, failed := m.state.Append(nil, &im.state); failed != nil || !bytes.Equal(data, im.saved) {
-			im.state, _, err = m.state.Decode(im.saved)
+		if data, failed := m.encodeState(&im.state); failed != nil || !bytes.Equal(data, im.saved) {
+			_, err = m.state.Decode(im.saved, m.pointer(&im.state))
 		}
 		return err
 	}

@@ -11,10 +11,23 @@ import (
 
 // A Feed reads the committed events of one type. Package projection builds on it.
 type Feed struct {
-	backend *backend
-	decode  func(store.Record) (any, error)
-	prunes  bool
-	sparse  bool // a version without Changes may have left out events
+	source feedSource
+	decode func(store.Record) (any, error)
+	prunes bool
+	sparse bool // a version without Changes may have left out events
+}
+
+// feedSource hides a *backend, whose generic fields an application's packages would otherwise compile.
+type feedSource interface {
+	address() store.Ring
+	page(ctx context.Context, q store.Query) (store.History, error)
+	watch(notify func(shards []string))
+}
+
+func (b *backend) address() store.Ring { return b.ring }
+
+func (b *backend) page(ctx context.Context, q store.Query) (store.History, error) {
+	return b.pages.start(q)(ctx)
 }
 
 // A Head is an entity's latest committed sequence number.
@@ -33,7 +46,7 @@ func (j *Journal[S]) Feed() *Feed {
 }
 
 // Ring returns the address of the type in the store.
-func (f *Feed) Ring() store.Ring { return f.backend.ring }
+func (f *Feed) Ring() store.Ring { return f.source.address() }
 
 // Prunes reports whether the model deletes old events; see [Options].
 func (f *Feed) Prunes() bool { return f.prunes }
@@ -60,9 +73,9 @@ func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[st
 			return fmt.Errorf("%w: entity %.80q, cursor %d: read from 0 for the events that are still stored", ErrGap, id, query.After)
 		}
 		for {
-			page, err := f.backend.pages.start(query)(ctx)
+			page, err := f.source.page(ctx, query)
 			if err == nil && query.After > 0 && page.Head == 0 { // the entity may have been purged
-				page, err = f.backend.pages.start(store.Query{Entity: query.Entity, Limit: 1, Snapshot: true})(ctx)
+				page, err = f.source.page(ctx, store.Query{Entity: query.Entity, Limit: 1, Snapshot: true})
 				if err == nil && page.Head > 0 {
 					continue
 				}
@@ -93,7 +106,7 @@ func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[st
 // lastGap returns the highest sequence number that has no event although an earlier one has, or 0.
 func (f *Feed) lastGap(ctx context.Context, query store.Query) (gap int64, _ error) {
 	for {
-		page, err := f.backend.pages.start(query)(ctx)
+		page, err := f.source.page(ctx, query)
 		if err != nil {
 			return 0, err
 		} else if len(page.Events) == 0 && query.After > 0 {
@@ -133,8 +146,10 @@ func (b *backend) loadDistinct(ctx context.Context, r store.Ring, queries []stor
 
 // Watch calls notify after each commit on this node, with the shard of each write that has events.
 // notify must not block or change the slice.
-func (f *Feed) Watch(notify func(shards []string)) {
-	w := &f.backend.watchers
+func (f *Feed) Watch(notify func(shards []string)) { f.source.watch(notify) }
+
+func (b *backend) watch(notify func(shards []string)) {
+	w := &b.watchers
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.all = append(w.all, notify)

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/store"
@@ -112,7 +113,8 @@ const tombstone = "(deleted)"
 // A model is a validated Model with its codecs.
 type model[S any] struct {
 	Model[S]
-	state        *wire.Value[S] // nil if the state is never stored
+	stateType    erased.Type   // S, or the content of an erased.Box
+	state        *erased.Codec // nil if the state is never stored
 	events       map[string]format
 	oldStates    map[string]format
 	byType       map[reflect.Type]format
@@ -126,9 +128,13 @@ func (m Model[S]) compile() (*model[S], error) {
 	m.SnapshotEvery = cmp.Or(m.SnapshotEvery, 1000)
 	m.KeyTTL = cmp.Or(m.KeyTTL, 24*time.Hour)
 	c := &model[S]{Model: m, events: map[string]format{}, oldStates: map[string]format{}, byType: map[reflect.Type]format{}}
+	c.stateType = erased.TypeFor[S]()
+	if boxed, ok := m.Codec.(erased.BoxCodec); ok {
+		c.stateType, c.Codec = boxed.Content, boxed.Codec
+	}
 	var err error
 	if m.Apply == nil || m.SnapshotEvery > 0 {
-		if c.state, err = wire.NewValue[S](m.StateName, m.Codec); err == nil {
+		if c.state, err = c.stateType.NewCodec(m.StateName, c.Codec); err == nil {
 			c.disambiguate = c.state.Fields().Disambiguator()
 		}
 	}
@@ -136,7 +142,7 @@ func (m Model[S]) compile() (*model[S], error) {
 		err = errors.Join(err, c.add(f))
 	}
 	for _, f := range m.Formats {
-		if _, ok := c.byType[f.yields]; !ok && err == nil && f.yields != reflect.TypeFor[S]() {
+		if _, ok := c.byType[f.yields]; !ok && err == nil && f.yields != c.stateType.Type {
 			err = fmt.Errorf("%q is upcast to %v, which is neither a declared event nor the state", f.name, f.yields)
 		}
 	}
@@ -154,6 +160,18 @@ func (m Model[S]) compile() (*model[S], error) {
 	return nil, fmt.Errorf("persist: model %q: %w", m.Name, err)
 }
 
+// pointer returns a pointer to the application's state, as the codec takes it.
+func (m *model[S]) pointer(state *S) any {
+	if box, ok := any(state).(*erased.Box); ok {
+		return box.Pointer(m.stateType)
+	}
+	return state
+}
+
+func (m *model[S]) encodeState(state *S) ([]byte, error) {
+	return m.state.Append(nil, m.pointer(state))
+}
+
 func (m *model[S]) add(declared Format) error {
 	if declared.compile == nil {
 		return errors.New("zero Format")
@@ -164,7 +182,7 @@ func (m *model[S]) add(declared Format) error {
 		return err
 	case f.name == m.StateName || m.events[f.name].name != "" || m.oldStates[f.name].name != "":
 		return fmt.Errorf("name %q is declared twice", f.name)
-	case f.encode == nil && declared.yields == reflect.TypeFor[S]():
+	case f.encode == nil && declared.yields == m.stateType.Type:
 		m.oldStates[f.name] = f
 	case f.encode == nil:
 		m.events[f.name] = f
@@ -196,34 +214,37 @@ func (m Model[S]) Schema() (text string, err error) {
 // Declaration validates the model and returns the structure of its stored formats. It is for
 // Troupe's own packages.
 func (m Model[S]) Declaration() (structure.Declaration, error) {
-	d := structure.Declaration{Name: m.Name, Storage: structure.Stored, States: map[string]*structure.Schema{}, Events: map[string]*structure.Schema{}}
 	c, err := m.compile()
 	if err != nil {
-		return d, err
+		c = &model[S]{Model: Model[S]{Name: m.Name}}
 	}
+	return c.declaration(), err
+}
+
+func (m *model[S]) declaration() structure.Declaration {
+	d := structure.Declaration{Name: m.Name, Storage: structure.Stored, States: map[string]*structure.Schema{}, Events: map[string]*structure.Schema{}}
 	if m.KeepEvents > 0 && m.Apply != nil {
 		d.Storage = structure.Pruned
 	} else if m.Apply != nil {
 		d.Storage = structure.EventSourced
 	}
-	if c.state != nil {
-		d.States[c.StateName] = c.state.Fields()
+	if m.state != nil {
+		d.States[m.StateName] = m.state.Fields()
 	}
-	for name, f := range c.oldStates {
+	for name, f := range m.oldStates {
 		d.States[name] = f.fields()
 	}
-	for name, f := range c.events {
+	for name, f := range m.events {
 		d.Events[name] = f.fields()
 	}
-	return d, nil
+	return d
 }
 
 // reportTo makes the model warn of stored fields that it drops.
 func (m *model[S]) reportTo(n Node) {
 	observed := observe.Of(n)
 	m.dropped = func(in string, fields []string) { observed.Unknown.Add(n.Log(), m.Name, in, fields) }
-	d, _ := m.Declaration() // already validated
-	for _, field := range d.Hidden() {
+	for _, field := range m.declaration().Hidden() {
 		n.Log().Warn(`a field with the tag json:"-" is not stored`,
 			slog.String("type", m.Name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
 	}
@@ -257,12 +278,14 @@ func (m *model[S]) decodeState(r store.Record) (state S, err error) {
 		return state, nil
 	case isOld:
 		v, _, err := old.decode(r.Data)
-		state, _ = v.(S)
+		if v != nil {
+			reflect.ValueOf(m.pointer(&state)).Elem().Set(reflect.ValueOf(v))
+		}
 		return state, err
 	case r.Name != m.StateName || m.state == nil:
 		return state, fmt.Errorf("unknown state format %.80q", r.Name)
 	}
-	state, unknown, err := m.state.Decode(r.Data)
+	unknown, err := m.state.Decode(r.Data, m.pointer(&state))
 	if !unknown {
 		return state, err
 	}

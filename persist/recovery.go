@@ -44,7 +44,7 @@ func load[S any](ctx context.Context, m *model[S], s *stream) (image[S], error) 
 	defer func() { <-s.recoveries }()
 	err := r.run(ctx)
 	if err == nil && m.Apply == nil {
-		r.saved, err = m.state.Append(nil, &r.state)
+		r.saved, err = m.encodeState(&r.state)
 	}
 	return r.image, err
 }

@@ -23,7 +23,7 @@ type Tx[S any] struct {
 	entity interface {
 		reminder(name string) (store.Message, error)
 	}
-	check   *statecheck.Check[S] // nil unless the node has Roundtrip set
+	check   *statecheck.Check // nil unless the node has Roundtrip set
 	write   store.Write
 	bytes   int
 	outbox  outbox
@@ -44,7 +44,7 @@ func (tx *Tx[S]) Seq() int64 { return tx.image.seq }
 func (tx *Tx[S]) FinalSeq() int64 {
 	changed := tx.deleted
 	if !changed && tx.model.Apply == nil {
-		full, err := tx.model.state.Append(nil, &tx.image.state)
+		full, err := tx.model.encodeState(&tx.image.state)
 		changed = err == nil && !bytes.Equal(full, tx.image.saved)
 	}
 	if changed {
@@ -96,14 +96,17 @@ func (tx *Tx[S]) emit(event any) error {
 	tx.advance()
 	tx.write.Events = append(tx.write.Events, newRecord(tx.image.seq, f.name, data))
 	tx.model.Apply(&tx.image.state, event)
-	tx.check.Accept(tx.State)
+	tx.check.Accept(tx.state())
 	return nil
 }
 
+// state returns a pointer to the application's state.
+func (tx *Tx[S]) state() any { return tx.model.pointer(tx.State) }
+
 // unjournaled returns an error if event-sourced state was changed other than through Emit.
 func (tx *Tx[S]) unjournaled() error {
-	if tx.check.Changed(tx.State) {
-		return fmt.Errorf("%w: a restart would lose that change to %T; make it in Apply", ErrUnjournaled, *tx.State)
+	if tx.check.Changed(tx.state()) {
+		return fmt.Errorf("%w: a restart would lose that change to %v; make it in Apply", ErrUnjournaled, tx.model.stateType.Type)
 	}
 	return nil
 }
@@ -164,7 +167,7 @@ func (tx *Tx[S]) finish(s *stream) (err error) {
 		fresh := image[S]{seq: im.next(), origin: im.next()}
 		if m.Apply != nil {
 			tx.write.Prune = fresh.seq
-		} else if fresh.saved, err = m.state.Append(nil, &fresh.state); err != nil {
+		} else if fresh.saved, err = m.encodeState(&fresh.state); err != nil {
 			return err
 		}
 		*im = fresh
@@ -188,7 +191,7 @@ func (tx *Tx[S]) finish(s *stream) (err error) {
 
 func (tx *Tx[S]) saveState() error {
 	codec := tx.model.state
-	full, err := codec.Append(nil, &tx.image.state)
+	full, err := tx.model.encodeState(&tx.image.state)
 	if err != nil || bytes.Equal(full, tx.image.saved) {
 		return err
 	}
@@ -199,7 +202,7 @@ func (tx *Tx[S]) saveState() error {
 	if err := checkSize("state", len(data), store.MaxValue); err != nil {
 		return err
 	}
-	if _, _, err := codec.Decode(data); err != nil {
+	if _, err := codec.Decode(data, nil); err != nil {
 		return err
 	}
 	tx.advance()
@@ -211,13 +214,13 @@ func (tx *Tx[S]) saveState() error {
 
 // saveSnapshot omits unset fields, because a version that lacks one would not trust the snapshot.
 func (tx *Tx[S]) saveSnapshot() error {
-	data, err := tx.model.state.Append(nil, &tx.image.state)
+	data, err := tx.model.encodeState(&tx.image.state)
 	data = tx.model.state.Fields().Compact(data)
 	if err := cmp.Or(err, checkSize("state", len(data), store.MaxValue)); err != nil {
 		return err
 	}
 	if keep := int64(tx.model.KeepEvents); keep > 0 {
-		if _, _, err := tx.model.state.Decode(data); err != nil {
+		if _, err := tx.model.state.Decode(data, nil); err != nil {
 			return err
 		}
 		tx.write.Prune = max(0, tx.image.seq-keep)

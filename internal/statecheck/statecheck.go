@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/troupe-go/troupe/wire"
+	"github.com/troupe-go/troupe/internal/erased"
 )
 
 // Enabled reports whether a node has Roundtrip set.
@@ -16,9 +16,11 @@ func Enabled(node any) bool {
 	return ok && test.Roundtrip()
 }
 
-// A Check compares a state with an accepted one. A nil Check finds no change.
-type Check[S any] struct {
-	codec   *wire.Value[S] // nil if the state cannot be encoded
+// A Check compares a state with an accepted one. It takes states as pointers. A nil Check finds no
+// change.
+type Check struct {
+	typ     erased.Type
+	codec   *erased.Codec // nil if the state cannot be encoded
 	last    []byte
 	changed bool
 }
@@ -29,35 +31,35 @@ type Exempt struct{}
 func (Exempt) exempt() {}
 
 // New accepts the current state. codec may be nil.
-func New[S any](codec *wire.Value[S], state *S) *Check[S] {
-	if _, ok := any(state).(interface{ exempt() }); ok {
+func New(typ erased.Type, codec *erased.Codec, state any) *Check {
+	if _, ok := state.(interface{ exempt() }); ok {
 		return nil
 	}
-	c := &Check[S]{codec: codec}
+	c := &Check{typ: typ, codec: codec}
 	if c.codec == nil {
-		c.codec, _ = wire.NewValue[S]("state", nil)
+		c.codec, _ = typ.NewCodec("state", nil)
 	}
 	c.Accept(state)
 	return c
 }
 
-func (c *Check[S]) encode(state *S) []byte {
+func (c *Check) encode(state any) []byte {
 	if c.codec == nil {
-		return fmt.Appendf(nil, "%#v", *state)
+		return fmt.Appendf(nil, "%#v", erased.Elem(state))
 	}
 	data, _ := c.codec.Append(nil, state) // becoming unencodable is a change too
 	return data
 }
 
 // Accept records a state that was changed in a permitted way.
-func (c *Check[S]) Accept(state *S) {
+func (c *Check) Accept(state any) {
 	if c != nil {
 		c.last = c.encode(state)
 	}
 }
 
 // Changed reports whether the state is not the accepted one, or was not at an earlier call.
-func (c *Check[S]) Changed(state *S) bool {
+func (c *Check) Changed(state any) bool {
 	if c == nil {
 		return false
 	}
@@ -66,11 +68,12 @@ func (c *Check[S]) Changed(state *S) bool {
 }
 
 // same allows for a codec that is not deterministic.
-func (c *Check[S]) same(a, b []byte) bool {
+func (c *Check) same(a, b []byte) bool {
 	if c.codec == nil || bytes.Equal(a, b) {
 		return bytes.Equal(a, b)
 	}
-	x, _, errA := c.codec.Decode(a)
-	y, _, errB := c.codec.Decode(b)
+	x, y := c.typ.New(), c.typ.New()
+	_, errA := c.codec.Decode(a, x)
+	_, errB := c.codec.Decode(b, y)
 	return errA == nil && errB == nil && reflect.DeepEqual(x, y)
 }

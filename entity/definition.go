@@ -1,0 +1,131 @@
+package entity
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/structure"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/shard"
+)
+
+// A definition is a [Type] of any state. The functions that take a state get a pointer to it.
+//
+// An application's packages compile each generic type in its fields and in the signatures of its
+// methods, so modelOf and deliveryOf are functions. The same holds for client and call.
+type definition struct {
+	name     string
+	state    erased.Type
+	apply    func(state, event any) // nil unless the type is event-sourced
+	settings settings
+	durable  bool
+	methods  map[string]*method
+	aliases  map[string]string // to their methods
+	err      error
+}
+
+func define(name string, state erased.Type, durable bool, options []Option) *definition {
+	return &definition{
+		name: name, state: state, settings: apply(options), durable: durable,
+		methods: map[string]*method{}, aliases: map[string]string{},
+	}
+}
+
+func modelOf(t *definition) persist.Model[erased.Box] {
+	m := persist.Model[erased.Box]{Name: t.name, Options: *t.settings.Options}
+	m.Codec = erased.BoxCodec{Codec: t.settings.Codec, Content: t.state}
+	if t.apply != nil {
+		m.Apply = func(state *erased.Box, event any) { t.apply(state.Pointer(t.state), event) }
+	}
+	return m
+}
+
+func deliveryOf(t *definition) deliver.Type[Message] {
+	return deliver.Type[Message]{Name: t.name, Protocol: protocol, Backlog: t.settings.backlog, Attempts: t.settings.attempts}
+}
+
+func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) {
+	var typ Sharding
+	if len(sharding) > 1 {
+		return nil, fmt.Errorf("join %q: more than one Sharding", t.name)
+	} else if len(sharding) == 1 {
+		typ = sharding[0]
+	}
+	h, err := newHost(t, n, n.ID(), n.Component, renewal(typ.Idle))
+	if err != nil {
+		return nil, err
+	}
+	typ.Name, typ.Start, typ.Protocol = t.name, h.start, protocol
+	typ.Backoff = cmp.Or(typ.Backoff, shard.Backoff{Max: 5 * time.Second, Wakes: true})
+	typ.FastFailover = typ.FastFailover || t.durable
+	defer close(h.joined)
+	entities, err := shard.Join(n, typ)
+	if err != nil {
+		return nil, err
+	}
+	return h.publish(&client{of: t, ref: entities.Ref, region: entities.Region(), checkSize: n.CheckSize}, n, shard.LocalOf(entities), typ.RollOut)
+}
+
+func (t *definition) on(c Ctx) *client { return clientSlot(c.call.site.component, t).Load() }
+
+// method finds a method by its name or an alias. It returns nil if there is none.
+func (t *definition) method(name string) *method {
+	if m := t.methods[name]; m != nil {
+		return m
+	}
+	return t.methods[t.aliases[name]]
+}
+
+func (t *definition) declares(name string) bool { return t.method(name) != nil }
+
+// compact removes the unset fields from an argument, so that adding one cannot exceed a limit. A call
+// with an idempotency key needs them where they fit, because released nodes compare its bytes.
+func (t *definition) compact(m Message) Message {
+	m.Arg = t.method(m.Method).args.Fields().Compact(m.Arg)
+	return m
+}
+
+func (t *definition) version() version {
+	v := version{Arguments: map[string]*structure.Schema{}, Aliases: t.aliases}
+	for name, m := range t.methods {
+		if fields := m.args.Fields(); fields.HasFields() {
+			v.Arguments[name] = fields
+		}
+	}
+	return v
+}
+
+func (t *definition) schema() (text string, err error) {
+	if t.durable {
+		text, err = modelOf(t).Schema()
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.methods)) {
+		text += t.methods[name].args.Schema() + t.methods[name].results.Schema()
+	}
+	return "entity " + t.name + "\n" + text, errors.Join(t.err, err)
+}
+
+func (t *definition) declaration() (d structure.Declaration, err error) {
+	d = structure.Declaration{Name: t.name, Storage: structure.InMemory}
+	if t.durable {
+		d, err = modelOf(t).Declaration()
+	}
+	d.Methods = t.signatures()
+	return d, errors.Join(t.err, err)
+}
+
+func (t *definition) signatures() map[string]structure.Method {
+	all := map[string]structure.Method{}
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(t.methods)), maps.Keys(t.aliases)) {
+		m := t.method(name)
+		all[name] = structure.Method{Argument: m.args.Fields(), Result: m.results.Fields()}
+	}
+	return all
+}

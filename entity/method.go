@@ -1,0 +1,103 @@
+package entity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+
+	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/statecheck"
+)
+
+// A method is an operation or a view of any types.
+type method struct {
+	of               *definition
+	name             string
+	view             bool
+	argument, result erased.Type
+	args, results    *erased.Codec
+	err              error // of the declaration; the method is then not part of its type
+
+	// run decodes an argument, calls the application's function and encodes its result.
+	run func(state any, c Ctx, arg []byte) ([]byte, error)
+}
+
+// compactAbove is the size above which a result is sent without its unset fields, so that adding a
+// field cannot take it over a limit.
+const compactAbove = 512
+
+// declare adds a method to the type, or its error. The caller sets its run.
+func (t *definition) declare(name string, view, hasFunction bool, argument, result erased.Type) *method {
+	m := &method{of: t, name: name, view: view, argument: argument, result: result}
+	var argErr, resultErr error
+	m.args, argErr = newArgumentCodec(argument, name+"/argument", t.settings.Codec)
+	m.results, resultErr = result.NewCodec(name+"/result", t.settings.Codec)
+	invalid := errors.Join(argErr, resultErr)
+	if t.declares(name) || !hasFunction {
+		invalid = fmt.Errorf("method %q is nil or declared twice", name)
+	}
+	if invalid != nil {
+		t.err, m.err = errors.Join(t.err, invalid), withOutcome(invalid, NotHandled)
+	} else {
+		t.methods[name] = m
+	}
+	return m
+}
+
+// String makes a method the label of a message.
+func (m *method) String() string { return m.name }
+
+// call sends an encoded argument, unless its encoding has failed or to is a probe.
+func (m *method) call(ctx context.Context, to *client, id string, arg []byte, unencodable error) (result []byte, replied bool, err error) {
+	message := Message{Method: m.name, Arg: arg}
+	probing := to != nil && to.capture != nil
+	if probing {
+		to.capture.method, to.capture.message = m, message
+	}
+	if unencodable != nil || probing {
+		return nil, false, withOutcome(unencodable, NotHandled)
+	}
+	if m.view && ctx.Value(idempotencyKey{}) != nil {
+		ctx = WithKey(ctx, "")
+	}
+	result, err = to.call(ctx, m.of, id, message)
+	return result, err == nil, err
+}
+
+// reportArgument reports an argument that could not be decoded, or that has unknown fields. It
+// returns the error of the call, if any.
+func (m *method) reportArgument(c Ctx, arg []byte, undecodable error) error {
+	if undecodable != nil {
+		return unhandledError{undecodable}
+	}
+	c.call.site.unknownFields("an argument of "+m.name, m.args.Dropped(arg))
+	return nil
+}
+
+func (m *method) compactResult(data []byte, err error) ([]byte, error) {
+	if len(data) > compactAbove {
+		data = m.results.Fields().Compact(data)
+	}
+	return data, err
+}
+
+// runView is run for a view, which must not panic or change the state.
+func (m *method) runView(state any, c *call) (data []byte, err error) {
+	var check *statecheck.Check
+	if c.site.roundtrip {
+		check = statecheck.New(m.of.state, nil, state)
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("%w: %s of %s: %v", ErrViewPanicked, m.name, c.describe(), p)
+			c.site.warnings.Warn("view panicked", m.name, slog.Any("error", err), slog.String("stack", string(debug.Stack())))
+		}
+		if check.Changed(state) {
+			data, err = nil, fmt.Errorf("%w: %s of %s; declare it with Method", ErrViewChanged, m.name, m.of.name)
+			c.err = err
+		}
+	}()
+	return m.run(state, Ctx{c}, c.message.Arg)
+}
