@@ -33,7 +33,7 @@ const (
 type command struct {
 	h *history
 	c entity.Ctx
-	m *Manager
+	m *manager
 }
 
 type startRequest struct {

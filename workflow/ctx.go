@@ -20,7 +20,7 @@ type Ctx struct {
 // A function is the state of the application's code in one execution.
 type function struct {
 	scheduler
-	kind    *kind
+	def     *definition
 	node    work.Node
 	id      string
 	h       *history
@@ -150,7 +150,7 @@ func (f *function) main(b *branch) {
 	w := Ctx{f, b}
 	var value []byte
 	err := w.scope(false, func(w Ctx) (err error) {
-		value, err = f.kind.run(w, f.h.log[0].Data)
+		value, err = f.def.run(w, f.h.log[0].Data)
 		return err
 	})
 	failure := f.h.failure

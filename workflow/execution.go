@@ -21,7 +21,7 @@ import (
 
 // An execution runs a run's function from its start until it finishes, stalls or is suspended.
 type execution struct {
-	m    *Manager
+	m    *manager
 	run  work.Run
 	ctx  context.Context // of its steps; ends with it
 	over chan struct{}   // closed once it takes no more results
@@ -42,7 +42,7 @@ type attemptResult struct {
 	problem error
 }
 
-func (m *Manager) execute(run work.Run) {
+func (m *manager) execute(run work.Run) {
 	ctx, cancel := context.WithCancel(run.Working)
 	defer cancel()
 	defer m.monitor.Stuck(run.ID, nil)
@@ -50,7 +50,7 @@ func (m *Manager) execute(run work.Run) {
 	defer close(x.over)
 	held, err := x.call(run.Working, func() (news, error) { return m.kind.claim(run.Working, m.client, run.ID, run.Claim) })
 	if held {
-		x.f = &function{kind: m.declared.Load(), node: m.node, id: run.ID, h: &x.h, initial: len(x.h.log), names: map[string]bool{}}
+		x.f = &function{def: m.declared.Load(), node: m.node, id: run.ID, h: &x.h, initial: len(x.h.log), names: map[string]bool{}}
 		x.f.yielded = make(chan struct{}, 1)
 		x.f.spawn(nil, x.f.main).unsure = x.h.unclean
 		err = x.loop()

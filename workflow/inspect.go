@@ -48,10 +48,7 @@ type QueuedSignal struct {
 	Value Payload
 }
 
-// Inspect reads a run from the store, or returns [ErrNotFound]. It does not activate the run, and
-// works while the run's node is down. A [Step] is stored only once an attempt has ended; see
-// [Manager.Executing].
-func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
+func (m *manager) inspect(ctx context.Context, id string) (Detail, error) {
 	h, err := m.peek(ctx, id)
 	if err != nil {
 		return Detail{}, err
@@ -78,10 +75,7 @@ func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
 	return d, err
 }
 
-func (m *Manager) peek(ctx context.Context, id string) (*history, error) {
-	if m == nil {
-		return nil, errNotJoined
-	}
+func (m *manager) peek(ctx context.Context, id string) (*history, error) {
 	state, _, err := console.Find(m.node.Component, TypePrefix+m.kind.name).Peek(ctx, id)
 	if h, _ := state.(*history); err == nil && h != nil && h.status != "" {
 		return h, nil
@@ -90,7 +84,7 @@ func (m *Manager) peek(ctx context.Context, id string) (*history, error) {
 }
 
 // codecOf returns the codec of a step's result.
-func (m *Manager) codecOf(s *step) string {
+func (m *manager) codecOf(s *step) string {
 	switch s.first.StepKind {
 	case KindSignal:
 		return wire.CBOR.Name()
@@ -123,11 +117,7 @@ func attemptsOf(h *history) map[string][]Attempt {
 	return all
 }
 
-// Executing returns the steps of a run whose functions are running on this node.
-func (m *Manager) Executing(id string) (steps []StepInfo) {
-	if m == nil {
-		return nil
-	}
+func (m *manager) executing(id string) (steps []StepInfo) {
 	for _, a := range m.monitor.Running(m.caller(id)) {
 		steps = append(steps, StepInfo{Name: a.Task, Kind: KindStep, Began: a.Since.UTC(), Failures: a.Number - 1})
 	}

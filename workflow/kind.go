@@ -1,25 +1,22 @@
 package workflow
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"slices"
-	"sync"
 	"time"
 
+	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 )
 
-// A kind is the part of a [Workflow] that does not depend on its types.
+// A kind is the entity type of a workflow's runs.
 type kind struct {
-	settings
-	name string
-	run  func(Ctx, []byte) ([]byte, error)
-	err  error
-
-	values sync.Map // by reflect.Type; see valueFor
+	*definition
 
 	typ        *entity.Type[history]
 	start      entity.Op[history, startRequest, entity.None]
@@ -39,9 +36,9 @@ type kind struct {
 }
 
 // newKind declares the entity type of the runs. The names are stored.
-func newKind(name string, s settings) *kind {
-	k := &kind{settings: s, name: name}
-	k.typ = entity.EventSourced(TypePrefix+name, func(h *history, e any) { h.apply(e.(event)) },
+func newKind(d *definition) *kind {
+	k := &kind{definition: d}
+	k.typ = entity.EventSourced(TypePrefix+d.name, func(h *history, e any) { h.apply(e.(event)) },
 		entity.Event[event]("event"), entity.SnapshotEvery(-1), entity.Purge())
 	k.start = method(k, "start", command.start)
 	k.signal = method(k, "signal", command.signal)
@@ -86,7 +83,45 @@ func (k *kind) marker(s Status) time.Time {
 	return work.Marker(TypePrefix + k.name).Add(time.Duration(slices.Index(statuses, s)) * time.Microsecond)
 }
 
-func (k *kind) join(n work.Node, join func(*Manager) (*entity.Client[history], error)) (_ *Manager, err error) {
+func (k *kind) encodeStart(r startRequest) (entity.Encoded, error) {
+	call, _, err := k.start.Encode(r)
+	return call, err
+}
+
+func (k *kind) join(n *troupe.Node, sharding []entity.Sharding) (*Manager, error) {
+	sharding = slices.Clone(sharding)
+	if len(sharding) == 0 {
+		sharding = []entity.Sharding{{}}
+	}
+	return k.open(n, func(m *manager) (*entity.Client[history], error) {
+		s := &sharding[0]
+		s.Shards, s.Idle, s.Observe = cmp.Or(s.Shards, 128), cmp.Or(s.Idle, 15*time.Second), m.runner.Observer(s.Observe)
+		return k.typ.Join(n, sharding...)
+	})
+}
+
+func (k *kind) in(s *entity.Sandbox) (*Manager, error) {
+	if m := slot(s.Component, k.name).Load(); m != nil && k.err == nil {
+		m.declared.Store(k.definition)
+		return m.public, nil
+	}
+	return k.open(s.Node(), func(*manager) (*entity.Client[history], error) { return k.typ.In(s) })
+}
+
+func (k *kind) on(c entity.Ctx) *Manager {
+	if m := managerOf(c, k.name); m != nil {
+		return m.public
+	}
+	return nil
+}
+
+// open starts the workflow's manager on a node. join joins the entity type.
+func (k *kind) open(n work.Node, join func(*manager) (*entity.Client[history], error)) (_ *Manager, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("workflow %q: %w", k.name, err)
+		}
+	}()
 	_, hasInbox := n.Store().(store.Inbox)
 	switch _, hasReminders := n.Store().(store.Reminders); {
 	case k.err != nil:
@@ -105,5 +140,5 @@ func (k *kind) join(n work.Node, join func(*Manager) (*entity.Client[history], e
 		slot(n.Component, k.name).Store(nil)
 		return nil, err
 	}
-	return m, m.begin()
+	return m.public, m.begin()
 }

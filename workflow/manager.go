@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -19,11 +20,11 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A Manager reaches the runs of one workflow from one node, without knowing their input and result
-// types. It is safe for concurrent use.
-type Manager struct {
+// A manager is the implementation of a [Manager].
+type manager struct {
+	public   *Manager
 	kind     *kind
-	declared atomic.Pointer[kind] // its function and settings; a Sandbox can replace them
+	declared atomic.Pointer[definition] // its function and settings; a Sandbox can replace them
 	node     work.Node
 	chain    observe.Chain
 	warnings *drops.Log
@@ -36,17 +37,18 @@ type Manager struct {
 
 type managerKey string
 
-func slot(all work.Components, name string) *atomic.Pointer[Manager] {
-	return all(managerKey(name), func() any { return new(atomic.Pointer[Manager]) }).(*atomic.Pointer[Manager])
+func slot(all work.Components, name string) *atomic.Pointer[manager] {
+	return all(managerKey(name), func() any { return new(atomic.Pointer[manager]) }).(*atomic.Pointer[manager])
 }
 
-func managerOf(c entity.Ctx, name string) *Manager {
+func managerOf(c entity.Ctx, name string) *manager {
 	return slot(c.Value(work.ComponentsKey{}).(work.Components), name).Load()
 }
 
-func newManager(k *kind, n work.Node) *Manager {
-	m := &Manager{kind: k, node: n, chain: observe.Of(n).Chain, warnings: drops.NewLog(n.Log().With(slog.String("workflow", k.name))), ready: make(chan struct{})}
-	m.declared.Store(k)
+func newManager(k *kind, n work.Node) *manager {
+	m := &manager{kind: k, node: n, chain: observe.Of(n).Chain, warnings: drops.NewLog(n.Log().With(slog.String("workflow", k.name))), ready: make(chan struct{})}
+	m.public = &Manager{m}
+	m.declared.Store(k.definition)
 	m.runner = work.New(work.Config{
 		Node: n, Type: TypePrefix + k.name, Parallel: k.parallel, Do: m.execute,
 		Locate: func(id string) (troupe.ID, error) { return m.client.Locate(id) },
@@ -55,17 +57,15 @@ func newManager(k *kind, n work.Node) *Manager {
 	return m
 }
 
-func (m *Manager) begin() error {
+func (m *manager) begin() error {
 	m.monitor.Publish()
 	m.publish()
 	return m.runner.Start()
 }
 
-func (m *Manager) manager() *Manager { return m }
+func (m *manager) caller(id string) string { return TypePrefix + m.kind.name + "/" + printable.ID(id) }
 
-func (m *Manager) caller(id string) string { return TypePrefix + m.kind.name + "/" + printable.ID(id) }
-
-func (m *Manager) logStall(id string, problem error) {
+func (m *manager) logStall(id string, problem error) {
 	attrs := []any{slog.String("run", m.caller(id)), slog.Any("error", problem)}
 	if p, ok := errors.AsType[*work.Panic](problem); ok {
 		attrs = append(attrs, slog.String("stack", string(p.Stack)))
@@ -73,60 +73,72 @@ func (m *Manager) logStall(id string, problem error) {
 	m.warnings.Warn("run stalled", "stalled", attrs...)
 }
 
-var errNotJoined = fmt.Errorf("%w: join the workflow on every node that uses it", entity.ErrNotJoined)
-
 // send calls a run's entity, or inside a method posts the call with its commit.
-func send[A any](ctx context.Context, m *Manager, method func(*kind) entity.Op[history, A, entity.None], id string, arg A) error {
-	if m == nil {
-		return errNotJoined
-	} else if len(id) > store.MaxKey {
+func send[A any](ctx context.Context, m *manager, method entity.Op[history, A, entity.None], id string, arg A) error {
+	if len(id) > store.MaxKey {
 		return fmt.Errorf("%w: a run's ID has at most %d bytes", store.ErrBadArgument, store.MaxKey)
 	}
 	if entity.InMethod(ctx) {
-		return method(m.kind).SendDurable(ctx, m.client, id, arg)
+		return method.SendDurable(ctx, m.client, id, arg)
 	}
-	_, err := method(m.kind)(ctx, m.client, id, arg)
+	_, err := method(ctx, m.client, id, arg)
 	return err
 }
 
-// Cancel asks a run to stop. Its waits and later steps return [ErrCancelled], while a step or a call
-// that has begun finishes first. A stalled run is executed again. Cancel does not wait for any of
-// that. It may return [ErrNotFound] or [ErrFinished].
-func (m *Manager) Cancel(ctx context.Context, id string) error {
-	return send(ctx, m, func(k *kind) entity.Op[history, entity.None, entity.None] { return k.cancel }, id, none)
+func (m *manager) start(ctx context.Context, id string, input []byte) error {
+	return send(entity.WithKey(ctx, ""), m, m.kind.start, id, startRequest{Input: input})
 }
 
-// Retry executes a stalled run again. It may return [ErrNotFound] or [ErrNotStalled].
-func (m *Manager) Retry(ctx context.Context, id string) error {
-	return send(ctx, m, func(k *kind) entity.Op[history, entity.None, entity.None] { return k.retry }, id, none)
-}
-
-// Status describes a run, or returns [ErrNotFound].
-func (m *Manager) Status(ctx context.Context, id string) (Run, error) {
-	if m == nil {
-		return Run{}, errNotJoined
+func (m *manager) signal(ctx context.Context, id string, e event) error {
+	if !entity.InMethod(ctx) && len(id) <= store.MaxKey {
+		// A refusal by the method would be stored under the key, and repeated after the start.
+		if _, err := m.kind.events(entity.WithKey(ctx, ""), m.client, id, math.MaxInt32); err != nil {
+			return err
+		}
 	}
+	return send(ctx, m, m.kind.signal, id, e)
+}
+
+// result waits until a run has finished, and returns its encoded result.
+func (m *manager) result(ctx context.Context, id string) ([]byte, error) {
+	m.runner.Await(ctx, id, time.Second) // a watch would make a request for each step
+	for u, err := range m.kind.outcome.Watch(ctx, m.client, id, none, 0) {
+		switch {
+		case err != nil:
+			return nil, err
+		case u.Deleted:
+			return nil, ErrNotFound
+		case u.Value.Status == Succeeded:
+			return u.Value.Data, nil
+		case u.Value.Status.Finished():
+			return nil, errorOf(u.Value.Error)
+		}
+	}
+	return nil, ctx.Err()
+}
+
+func (m *manager) cancel(ctx context.Context, id string) error {
+	return send(ctx, m, m.kind.cancel, id, none)
+}
+
+func (m *manager) retry(ctx context.Context, id string) error {
+	return send(ctx, m, m.kind.retry, id, none)
+}
+
+func (m *manager) status(ctx context.Context, id string) (Run, error) {
 	return m.kind.describe(entity.WithKey(ctx, ""), m.client, id, none)
 }
 
-// Watch is entity.ViewOp.Watch for [Manager.Status]. It lists a [Step] only once an attempt has failed.
-func (m *Manager) Watch(ctx context.Context, id string, after int64) iter.Seq2[entity.Update[Run], error] {
-	if m == nil {
-		return func(yield func(entity.Update[Run], error) bool) { yield(entity.Update[Run]{}, errNotJoined) }
-	}
+func (m *manager) watch(ctx context.Context, id string, after int64) iter.Seq2[entity.Update[Run], error] {
 	return m.kind.summary.Watch(ctx, m.client, id, none, after)
 }
 
-// Steps returns the stored steps of a run, in the order in which they began.
-func (m *Manager) Steps(ctx context.Context, id string) ([]StepInfo, error) {
+func (m *manager) steps(ctx context.Context, id string) ([]StepInfo, error) {
 	h, err := m.history(ctx, id)
 	return stepsOf(h, func(*step) bool { return true }), err
 }
 
-func (m *Manager) history(ctx context.Context, id string) (*history, error) {
-	if m == nil {
-		return new(history), errNotJoined
-	}
+func (m *manager) history(ctx context.Context, id string) (*history, error) {
 	for h := new(history); ; {
 		events, err := m.kind.events(ctx, m.client, id, len(h.log))
 		if err != nil || len(events) == 0 {
@@ -138,16 +150,7 @@ func (m *Manager) history(ctx context.Context, id string) (*history, error) {
 	}
 }
 
-// An Entry is a run in a list.
-type Entry struct {
-	ID     string    `json:"id"`
-	Since  time.Time `json:"since"` // when it got its status
-	Cursor int64     `json:"cursor,string"`
-}
-
-// List yields the runs with a status, in the order in which they got it. after is 0 or the Cursor of
-// an entry. It activates no run. One whose status changes meanwhile may be missed or repeated.
-func (m *Manager) List(ctx context.Context, status Status, after int64) iter.Seq2[Entry, error] {
+func (m *manager) list(ctx context.Context, status Status, after int64) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		for next := after; next >= 0; {
 			entries, last, err := m.page(ctx, status, next)
@@ -165,10 +168,8 @@ func (m *Manager) List(ctx context.Context, status Status, after int64) iter.Seq
 }
 
 // page returns the cursor of the next page, or -1.
-func (m *Manager) page(ctx context.Context, status Status, after int64) (entries []Entry, next int64, err error) {
-	if m == nil {
-		return nil, -1, errNotJoined
-	} else if !slices.Contains(statuses, status) {
+func (m *manager) page(ctx context.Context, status Status, after int64) (entries []Entry, next int64, err error) {
+	if !slices.Contains(statuses, status) {
 		return nil, -1, fmt.Errorf("%w: %.80q is not one of the statuses %v", store.ErrBadArgument, status, statuses)
 	}
 	due := m.kind.marker(status).UnixMicro()

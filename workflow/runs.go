@@ -1,22 +1,18 @@
 package workflow
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"slices"
+	"iter"
 	"time"
 
-	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 )
 
 // Runs reaches the runs of one workflow from one node. It is safe for concurrent use.
 type Runs[I, R any] struct {
 	*Manager
-	of *Workflow[I, R]
+	of *definition
 }
 
 // Start returns once the run is stored. Starting an ID again with the same input does nothing, so a
@@ -24,49 +20,164 @@ type Runs[I, R any] struct {
 //
 // With the Ctx of a durable entity it does not wait: the start is part of that method's commit.
 func (r *Runs[I, R]) Start(ctx context.Context, id string, input I) error {
-	data, err := r.of.encodeInput(input)
+	return startRun(ctx, r.Manager, r.of, id, &input)
+}
+
+func startRun(ctx context.Context, m *Manager, of *definition, id string, input any) error {
+	data, err := of.encodeInput(input)
 	if err != nil {
 		return err
+	} else if m == nil {
+		return errNotJoined
 	}
-	return send(entity.WithKey(ctx, ""), r.Manager, func(k *kind) entity.Op[history, startRequest, entity.None] { return k.start }, id, startRequest{Input: data})
+	return m.core.start(ctx, id, data)
 }
 
 // Result waits until a run has finished, and returns what its function returned. It goes on waiting
 // while the run is stalled. It may also return [ErrNotFound] or the error of ctx.
 func (r *Runs[I, R]) Result(ctx context.Context, id string) (result R, err error) {
-	if r.Manager == nil {
-		return result, errNotJoined
-	}
-	r.runner.Await(ctx, id, time.Second) // a watch would make a request for each step
-	for u, err := range r.kind.outcome.Watch(ctx, r.client, id, none, 0) {
-		switch {
-		case err != nil:
-			return result, err
-		case u.Deleted:
-			return result, ErrNotFound
-		case u.Value.Status == Succeeded:
-			result, _, err = r.of.results.Decode(u.Value.Data)
-			return result, err
-		case u.Value.Status.Finished():
-			return result, errorOf(u.Value.Error)
-		}
-	}
-	return result, ctx.Err()
+	err = awaitResult(ctx, r.Manager, r.of, id, &result)
+	return result, err
 }
 
-// An export is the JSON form of a run's history.
-type export struct {
-	Workflow string  `json:"workflow"`
-	Events   []event `json:"events"`
+func awaitResult(ctx context.Context, m *Manager, of *definition, id string, into any) error {
+	if m == nil {
+		return errNotJoined
+	}
+	data, err := m.core.result(ctx, id)
+	if err == nil {
+		_, err = of.results.Decode(data, into)
+	}
+	return err
+}
+
+// A Manager reaches the runs of one workflow from one node, without knowing their input and result
+// types. It is safe for concurrent use.
+type Manager struct{ core managerCore }
+
+// managerCore hides a *manager, whose generic fields an application's packages would otherwise compile.
+type managerCore interface {
+	start(ctx context.Context, id string, input []byte) error
+	signal(ctx context.Context, id string, e event) error
+	result(ctx context.Context, id string) ([]byte, error)
+	name() string
+	cancel(ctx context.Context, id string) error
+	retry(ctx context.Context, id string) error
+	status(ctx context.Context, id string) (Run, error)
+	watch(ctx context.Context, id string, after int64) iter.Seq2[entity.Update[Run], error]
+	steps(ctx context.Context, id string) ([]StepInfo, error)
+	list(ctx context.Context, status Status, after int64) iter.Seq2[Entry, error]
+	inspect(ctx context.Context, id string) (Detail, error)
+	executing(id string) []StepInfo
+	stats() Stats
+	export(ctx context.Context, id string) ([]byte, error)
+	replay(ctx context.Context, id string, exported []byte) (Run, error)
+}
+
+func (m *Manager) manager() *Manager { return m }
+
+var errNotJoined = fmt.Errorf("%w: join the workflow on every node that uses it", entity.ErrNotJoined)
+
+func notJoined[T any](yield func(T, error) bool) { yield(*new(T), errNotJoined) }
+
+// Name returns the workflow's name.
+func (m *Manager) Name() string {
+	if m == nil {
+		return ""
+	}
+	return m.core.name()
+}
+
+// Cancel asks a run to stop. Its waits and later steps return [ErrCancelled], while a step or a call
+// that has begun finishes first. A stalled run is executed again. Cancel does not wait for any of
+// that. It may return [ErrNotFound] or [ErrFinished].
+func (m *Manager) Cancel(ctx context.Context, id string) error {
+	if m == nil {
+		return errNotJoined
+	}
+	return m.core.cancel(ctx, id)
+}
+
+// Retry executes a stalled run again. It may return [ErrNotFound] or [ErrNotStalled].
+func (m *Manager) Retry(ctx context.Context, id string) error {
+	if m == nil {
+		return errNotJoined
+	}
+	return m.core.retry(ctx, id)
+}
+
+// Status describes a run, or returns [ErrNotFound].
+func (m *Manager) Status(ctx context.Context, id string) (Run, error) {
+	if m == nil {
+		return Run{}, errNotJoined
+	}
+	return m.core.status(ctx, id)
+}
+
+// Watch is entity.ViewOp.Watch for [Manager.Status]. It lists a [Step] only once an attempt has failed.
+func (m *Manager) Watch(ctx context.Context, id string, after int64) iter.Seq2[entity.Update[Run], error] {
+	if m == nil {
+		return notJoined[entity.Update[Run]]
+	}
+	return m.core.watch(ctx, id, after)
+}
+
+// Steps returns the stored steps of a run, in the order in which they began.
+func (m *Manager) Steps(ctx context.Context, id string) ([]StepInfo, error) {
+	if m == nil {
+		return nil, errNotJoined
+	}
+	return m.core.steps(ctx, id)
+}
+
+// An Entry is a run in a list.
+type Entry struct {
+	ID     string    `json:"id"`
+	Since  time.Time `json:"since"` // when it got its status
+	Cursor int64     `json:"cursor,string"`
+}
+
+// List yields the runs with a status, in the order in which they got it. after is 0 or the Cursor of
+// an entry. It activates no run. One whose status changes meanwhile may be missed or repeated.
+func (m *Manager) List(ctx context.Context, status Status, after int64) iter.Seq2[Entry, error] {
+	if m == nil {
+		return notJoined[Entry]
+	}
+	return m.core.list(ctx, status, after)
+}
+
+// Inspect reads a run from the store, or returns [ErrNotFound]. It does not activate the run, and
+// works while the run's node is down. A [Step] is stored only once an attempt has ended; see
+// [Manager.Executing].
+func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
+	if m == nil {
+		return Detail{}, errNotJoined
+	}
+	return m.core.inspect(ctx, id)
+}
+
+// Executing returns the steps of a run whose functions are running on this node.
+func (m *Manager) Executing(id string) (steps []StepInfo) {
+	if m == nil {
+		return nil
+	}
+	return m.core.executing(id)
+}
+
+// Stats returns the current values. It makes no query.
+func (m *Manager) Stats() Stats {
+	if m == nil {
+		return Stats{Stalled: -1}
+	}
+	return m.core.stats()
 }
 
 // Export returns a run's history as JSON, for [Manager.Replay]. It includes the input and all results.
 func (m *Manager) Export(ctx context.Context, id string) ([]byte, error) {
-	h, err := m.history(ctx, id)
-	if err != nil {
-		return nil, err
+	if m == nil {
+		return nil, errNotJoined
 	}
-	return json.MarshalIndent(export{m.kind.name, h.log}, "", "\t")
+	return m.core.export(ctx, id)
 }
 
 // Replay tests the current code with an exported run, in a Sandbox. The run goes on under the given ID
@@ -75,77 +186,6 @@ func (m *Manager) Export(ctx context.Context, id string) ([]byte, error) {
 func (m *Manager) Replay(ctx context.Context, id string, exported []byte) (Run, error) {
 	if m == nil {
 		return Run{}, errNotJoined
-	} else if _, onNode := m.node.(*troupe.Node); onNode {
-		return Run{}, errors.New("workflow: Replay works only in a Sandbox")
 	}
-	events, outcome, err := parseExport(m.kind.name, exported)
-	if err != nil {
-		return Run{}, err
-	}
-	if _, err := m.Status(ctx, id); !errors.Is(err, ErrNotFound) {
-		return Run{}, errors.Join(fmt.Errorf("workflow: Replay needs an unused ID, not %.80q", id), err)
-	}
-	for more := true; more; events = events[len(page(events)):] {
-		if _, err := m.kind.restore(ctx, m.client, id, page(events)); err != nil {
-			return Run{}, err
-		}
-		more = len(events) > 0
-	}
-	for u, err := range m.Watch(ctx, id, 0) {
-		switch status := u.Value.Status; {
-		case err != nil:
-			return Run{}, err
-		case status == Stalled:
-			return u.Value, fmt.Errorf("workflow: the replay has stalled: %s", u.Value.Error)
-		case status == Running:
-		case outcome.Kind == finished:
-			return u.Value, m.compare(ctx, id, status, outcome)
-		default:
-			return u.Value, nil
-		}
-	}
-	return Run{}, ctx.Err()
-}
-
-func (m *Manager) compare(ctx context.Context, id string, status Status, stored event) error {
-	replayed, err := m.kind.outcome(ctx, m.client, id, none)
-	switch {
-	case err != nil:
-		return err
-	case status != stored.Status:
-		return fmt.Errorf("workflow: the run has %s, but its replay is %s", stored.Status, status)
-	case !bytes.Equal(replayed.Data, stored.Data):
-		return errors.New("workflow: the replay has another result than the run")
-	}
-	return nil
-}
-
-// parseExport returns the events to restore, and the one that finished the run, if any.
-func parseExport(name string, data []byte) (events []event, outcome event, err error) {
-	var e export
-	if err := json.Unmarshal(data, &e); err != nil {
-		return nil, outcome, fmt.Errorf("workflow: read the exported run: %w", err)
-	} else if e.Workflow != name || len(e.Events) == 0 {
-		return nil, outcome, fmt.Errorf("workflow: the exported run is of %.80q and has %d events, but this workflow is %q", e.Workflow, len(e.Events), name)
-	}
-	var h history
-	for i, ev := range e.Events {
-		of := ev.StepKind
-		if s := h.steps[ev.Step]; s != nil {
-			of = s.first.StepKind
-		}
-		takesSignal := ev.Kind == ended && of == KindSignal && ev.Error == nil
-		if (ev.Kind == started) != (i == 0) || ev.Number < 0 || !h.accepts(ev) || takesSignal && !slices.Contains(h.signals, ev.Number) {
-			return nil, outcome, fmt.Errorf("workflow: event %d of the exported run does not follow from the earlier ones", i)
-		}
-		switch ev.Kind {
-		case finished:
-			return h.log, ev, nil
-		case attached, stalled: // neither applies here; the others keep their indexes
-			ev = event{Kind: woken, At: ev.At}
-		default:
-		}
-		h.apply(ev)
-	}
-	return h.log, outcome, nil
+	return m.core.replay(ctx, id, exported)
 }

@@ -58,19 +58,11 @@ func Managers(n *troupe.Node) []*Manager {
 	return slices.SortedFunc(slices.Values(list.all), func(a, b *Manager) int { return strings.Compare(a.Name(), b.Name()) })
 }
 
-// Name returns the workflow's name.
-func (m *Manager) Name() string {
-	if m == nil {
-		return ""
-	}
+func (m *manager) name() string {
 	return m.kind.name
 }
 
-// Stats returns the current values. It makes no query.
-func (m *Manager) Stats() Stats {
-	if m == nil {
-		return Stats{Stalled: -1}
-	}
+func (m *manager) stats() Stats {
 	c := &m.counters
 	s := Stats{c.started.Load(), c.succeeded.Load(), c.failed.Load(), c.cancelled.Load(), -1}
 	if found := c.stalled.Load(); found != nil {
@@ -80,7 +72,7 @@ func (m *Manager) Stats() Stats {
 }
 
 // count adds the start or the end of a run to the metrics, once it is committed.
-func (m *Manager) count(c entity.Ctx, e *event) {
+func (m *manager) count(c entity.Ctx, e *event) {
 	var counter *atomic.Uint64
 	switch {
 	case e.Kind == started:
@@ -98,11 +90,11 @@ func (m *Manager) count(c entity.Ctx, e *event) {
 }
 
 // publish adds the workflow to its node's list and /why.
-func (m *Manager) publish() {
+func (m *manager) publish() {
 	list := managersOf(m.node.Component)
 	list.mu.Lock()
 	defer list.mu.Unlock()
-	list.all = append(list.all, m)
+	list.all = append(list.all, m.public)
 	observe.Of(m.node).Reporters.Add(m.stalledWaits)
 	go func() {
 		for pace.Sleep(m.node, 5*time.Second, m.node.Done()) {
@@ -112,7 +104,7 @@ func (m *Manager) publish() {
 }
 
 // findStalled reads the stalled runs, without activating any. If the store fails, the old result stays.
-func (m *Manager) findStalled() {
+func (m *manager) findStalled() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	all, _, err := m.page(ctx, Stalled, 0)
@@ -131,7 +123,7 @@ func (m *Manager) findStalled() {
 	m.counters.stalled.Store(found)
 }
 
-func (m *Manager) stalledWaits() []troupe.Wait {
+func (m *manager) stalledWaits() []troupe.Wait {
 	found := m.counters.stalled.Load()
 	if found == nil || found.count == 0 {
 		return nil

@@ -4,16 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
-	"reflect"
-	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/wire"
 )
 
 // Step runs f, stores its result under name and returns that. f may have any effect. It runs at least
@@ -22,7 +19,16 @@ import (
 // Errors are retried as those of an entity.Task, with the options entity.Attempts, RetryFor, Backoff
 // and Timeout. A panic stalls the run. A step that has begun is not interrupted by a cancellation.
 func Step[R any](w Ctx, name string, f func(context.Context) (R, error), options ...entity.Option) (r R, err error) {
-	values, err := valueFor[R](w.f.kind)
+	err = w.step(name, erased.TypeFor[R](), &r, options, func(ctx context.Context) (any, error) {
+		r, err := f(ctx)
+		return &r, err
+	})
+	return r, err
+}
+
+// step is [Step] with pointers to the result.
+func (w Ctx) step(name string, result erased.Type, into any, options []entity.Option, f func(context.Context) (any, error)) error {
+	codec, err := w.f.def.stepCodec(result)
 	policy, invalid := entity.PolicyOf(options)
 	if err != nil || invalid != nil {
 		w.stall(fmt.Errorf("step %q: %w", name, cmp.Or(err, invalid)))
@@ -32,42 +38,32 @@ func Step[R any](w Ctx, name string, f func(context.Context) (R, error), options
 		if err != nil {
 			return nil, persist.Portable(err, false)
 		}
-		data, err := encode(values, "result", r)
+		data, err := encode(codec, "result", r)
 		if err != nil {
 			return nil, unstorable{err}
 		}
 		return data, nil
 	}})
-	if err != nil {
-		return r, err
+	if err == nil {
+		w.decode(s, codec, into)
 	}
-	return decode(w, s, values), nil
+	return err
 }
 
 // An unstorable is the error of a step that has succeeded, but whose result cannot be stored.
 type unstorable struct{ error }
 
-func valueFor[R any](k *kind) (*wire.Value[R], error) {
-	get, ok := k.values.Load(reflect.TypeFor[R]())
-	if !ok {
-		get, _ = k.values.LoadOrStore(reflect.TypeFor[R](), sync.OnceValues(func() (*wire.Value[R], error) { return wire.NewValue[R]("step", k.codec) }))
-	}
-	return get.(func() (*wire.Value[R], error))()
-}
-
-func decode[R any](w Ctx, s *step, values *wire.Value[R]) R {
-	r, err := read(w, "a step's result", values, w.f.h.result(s))
-	w.checkDecoded(s, err)
-	return r
+func (w Ctx) decode(s *step, c *erased.Codec, into any) {
+	w.checkDecoded(s, w.read("a step's result", c, w.f.h.result(s), into))
 }
 
 // read decodes a stored value, and reports the fields that this version of the code ignores.
-func read[T any](w Ctx, in string, values *wire.Value[T], data []byte) (T, error) {
-	v, unknown, err := values.Decode(data)
+func (w Ctx) read(in string, c *erased.Codec, data []byte, into any) error {
+	unknown, err := c.Decode(data, into)
 	if unknown {
-		observe.Of(w.f.node).Unknown.Add(w.f.node.Log(), TypePrefix+w.f.kind.name, in, values.Dropped(data))
+		observe.Of(w.f.node).Unknown.Add(w.f.node.Log(), TypePrefix+w.f.def.name, in, c.Dropped(data))
 	}
-	return v, err
+	return err
 }
 
 func (w Ctx) checkDecoded(s *step, err error) {
@@ -80,13 +76,20 @@ func (w Ctx) checkDecoded(s *step, err error) {
 // the run is interrupted. Its result or error is stored under name.
 func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string, arg A) (r R, err error) {
 	call, decodeResult, err := method.Encode(arg)
-	s, err := w.send(&op{name: name, kind: KindCall, call: call, id: id}, err)
-	if err != nil {
-		return r, err
+	err = w.call(name, call, id, err, func(data entity.Raw) (err error) {
+		r, err = decodeResult(data)
+		return err
+	})
+	return r, err
+}
+
+// call is [Call] for an encoded call, or the error of its encoding.
+func (w Ctx) call(name string, call entity.Encoded, id string, invalid error, decode func(entity.Raw) error) error {
+	s, err := w.send(&op{name: name, kind: KindCall, call: call, id: id}, invalid)
+	if err == nil {
+		w.checkDecoded(s, decode(s.last.Data))
 	}
-	r, err = decodeResult(s.last.Data)
-	w.checkDecoded(s, err)
-	return r, nil
+	return err
 }
 
 // send performs a call or a child. One that cannot be sent is an error of the step, because its ID
@@ -107,21 +110,27 @@ func (w Ctx) send(o *op, invalid error) (*step, error) {
 // Child starts a run of another workflow and waits for its result. If that run exists with the same
 // input, Child waits for it. A cancellation is passed on, and Child then returns the child's outcome.
 func Child[I, R any](w Ctx, name string, child *Workflow[I, R], id string, input I) (r R, err error) {
+	err = w.child(name, child.def, id, &input, &r)
+	return r, err
+}
+
+// child is [Child] with pointers to the input and the result.
+func (w Ctx) child(name string, child *definition, id string, input, result any) error {
 	w.f.enter(w.b)
 	var call entity.Encoded
 	data, err := child.encodeInput(input)
 	if err == nil {
-		parent := event{Kind: attached, Type: TypePrefix + w.f.kind.name, Entity: []byte(w.f.id), Step: name, Began: w.f.h.log[0].At}
-		call, _, err = child.kind.start.Encode(startRequest{data, &parent})
+		parent := event{Kind: attached, Type: TypePrefix + w.f.def.name, Entity: []byte(w.f.id), Step: name, Began: w.f.h.log[0].At}
+		call, err = child.runs.encodeStart(startRequest{data, &parent})
 	}
-	if child.kind.name == w.f.kind.name && id == w.f.id {
+	if child.name == w.f.def.name && id == w.f.id {
 		err = fmt.Errorf("%w: a run cannot be its own child", entity.ErrCycle)
 	}
 	s, err := w.send(&op{name: name, kind: KindChild, call: call, id: id}, err)
-	if err != nil {
-		return r, err
+	if err == nil {
+		w.decode(s, child.results, result)
 	}
-	return decode(w, s, child.results), nil
+	return err
 }
 
 // Sleep waits for d from the time that the run first reaches it. Its only error is [ErrCancelled].
@@ -131,34 +140,41 @@ func Sleep(w Ctx, name string, d time.Duration) error {
 }
 
 // A Signal is a kind of message to runs, with a value of type V.
-type Signal[V any] struct {
+type Signal[V any] struct{ core signalKind }
+
+// A signalKind is a [Signal] of any type. Its values are pointers.
+type signalKind struct {
 	name   string
-	values *wire.Value[V]
+	values *erased.Codec
 	err    error
 }
 
 // NewSignal declares a signal. Its name has letters, digits, - _ and dots. Its value is encoded as
 // CBOR.
 func NewSignal[V any](name string) *Signal[V] {
-	s := &Signal[V]{name: name}
-	s.values, s.err = wire.NewValue[V](name, nil)
-	return s
+	values, err := erased.NewCodec[V](name, nil)
+	return &Signal[V]{signalKind{name, values, err}}
 }
 
 // Name returns the signal's name.
-func (s *Signal[V]) Name() string { return s.name }
+func (s *Signal[V]) Name() string { return s.core.name }
 
 // Wait takes the oldest signal of this kind, even one that was sent before. After timeout, which may
 // be entity.Forever, it returns [ErrTimeout].
 func (s *Signal[V]) Wait(w Ctx, name string, timeout time.Duration) (v V, err error) {
+	err = s.core.wait(w, name, timeout, &v)
+	return v, err
+}
+
+func (s *signalKind) wait(w Ctx, name string, timeout time.Duration, into any) error {
 	if s.err != nil {
 		w.stall(s.err)
 	}
 	stored, err := w.perform(&op{name: name, kind: KindSignal, signal: s.name, duration: timeout})
-	if err != nil {
-		return v, err
+	if err == nil {
+		w.decode(stored, s.values, into)
 	}
-	return decode(w, stored, s.values), nil
+	return err
 }
 
 // A Recipient is the [Runs] of any workflow.
@@ -170,6 +186,10 @@ type Recipient interface{ manager() *Manager }
 // With the Ctx of a durable entity it does not wait: the signal is part of that method's commit, and
 // becomes a dead letter if it is refused.
 func (s *Signal[V]) Send(ctx context.Context, to Recipient, id string, v V) error {
+	return s.core.send(ctx, to, id, &v)
+}
+
+func (s *signalKind) send(ctx context.Context, to Recipient, id string, v any) error {
 	if s.err != nil {
 		return s.err
 	}
@@ -178,13 +198,10 @@ func (s *Signal[V]) Send(ctx context.Context, to Recipient, id string, v V) erro
 		return err
 	}
 	m := to.manager()
-	if m != nil && !entity.InMethod(ctx) && len(id) <= store.MaxKey {
-		// A refusal by the method would be stored under the key, and repeated after the start.
-		if _, err := m.kind.events(entity.WithKey(ctx, ""), m.client, id, math.MaxInt32); err != nil {
-			return err
-		}
+	if m == nil {
+		return errNotJoined
 	}
-	return send(ctx, m, func(k *kind) entity.Op[history, event, entity.None] { return k.signal }, id, event{Name: s.name, Data: data})
+	return m.core.signal(ctx, id, event{Name: s.name, Data: data})
 }
 
 // A Future is the result of a branch.
@@ -198,10 +215,14 @@ type Future[R any] struct {
 // but their own code runs one branch at a time, in an order that may differ in a replay. When the
 // function returns, the remaining branches are cancelled and awaited.
 func Go[R any](w Ctx, f func(Ctx) (R, error)) *Future[R] {
-	w.f.enter(w.b)
 	future := new(Future[R])
-	future.b = w.f.spawn(w.b, func(b *branch) { future.value, future.err = f(Ctx{w.f, b}) })
+	future.b = w.fork(func(w Ctx) { future.value, future.err = f(w) })
 	return future
+}
+
+func (w Ctx) fork(f func(Ctx)) *branch {
+	w.f.enter(w.b)
+	return w.f.spawn(w.b, func(b *branch) { f(Ctx{w.f, b}) })
 }
 
 // Get waits for the branch and returns its result.

@@ -10,16 +10,12 @@
 package workflow
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
-	"slices"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/structure"
-	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -76,101 +72,45 @@ func Parallel(n int) Option { return func(s *settings) { s.parallel = n } }
 func Codec(c wire.Codec) Option { return func(s *settings) { s.codec = c } }
 
 // A Workflow is a kind of process with input I and result R.
-type Workflow[I, R any] struct {
-	kind    *kind
-	inputs  *wire.Value[I]
-	results *wire.Value[R]
-}
+type Workflow[I, R any] struct{ def *definition }
 
 // New declares a workflow. Its name has letters, digits, - _ and dots. [Workflow.Join] reports any
 // error in the declaration.
 func New[I, R any](name string, f func(Ctx, I) (R, error), options ...Option) *Workflow[I, R] {
-	var s settings
-	for _, o := range options {
-		o(&s)
-	}
-	s.parallel, s.retention = cmp.Or(s.parallel, 1000), cmp.Or(s.retention, 7*24*time.Hour)
-	w := &Workflow[I, R]{kind: newKind(name, s)}
-	var inputErr, resultErr error
-	w.inputs, inputErr = wire.NewValue[I](name+"/input", s.codec)
-	w.results, resultErr = wire.NewValue[R](name+"/result", s.codec)
-	if w.kind.err = errors.Join(inputErr, resultErr); f == nil || name == "" || s.parallel < 0 || s.retention < 0 {
-		w.kind.err = errors.New("it needs a name and a function, and no option may be negative")
-	}
-	w.kind.run = func(c Ctx, data []byte) ([]byte, error) {
-		input, err := read(c, "the input", w.inputs, data)
-		if err != nil {
-			c.stall(fmt.Errorf("decode the input: %w", err))
+	var run func(Ctx, any) (any, error)
+	if f != nil {
+		run = func(c Ctx, input any) (any, error) {
+			r, err := f(c, *input.(*I))
+			return &r, err
 		}
-		r, err := f(c, input)
-		if err != nil {
-			return nil, err
-		}
-		if data, err = encode(w.results, "result", r); err != nil {
-			c.stall(err)
-		}
-		return data, nil
 	}
-	return w
+	return &Workflow[I, R]{define(name, erased.TypeFor[I](), erased.TypeFor[R](), run, options)}
 }
 
 // Join registers the workflow on a node, whose store must have an inbox. At most one Sharding may be
 // given; its Role limits the nodes that execute runs.
 func (w *Workflow[I, R]) Join(n *troupe.Node, sharding ...entity.Sharding) (*Runs[I, R], error) {
-	sharding = slices.Clone(sharding)
-	if len(sharding) == 0 {
-		sharding = []entity.Sharding{{}}
+	m, err := w.def.runs.join(n, sharding)
+	if err != nil {
+		return nil, err
 	}
-	return w.runs(w.kind.join(n, func(m *Manager) (*entity.Client[history], error) {
-		s := &sharding[0]
-		s.Shards, s.Idle, s.Observe = cmp.Or(s.Shards, 128), cmp.Or(s.Idle, 15*time.Second), m.runner.Observer(s.Observe)
-		return w.kind.typ.Join(n, sharding...)
-	}))
+	return &Runs[I, R]{m, w.def}, nil
 }
 
 // In is [Workflow.Join] for a Sandbox. Another workflow of the same name replaces the function and
 // the version for later executions, as a deployment would.
 func (w *Workflow[I, R]) In(s *entity.Sandbox) (*Runs[I, R], error) {
-	if m := slot(s.Component, w.kind.name).Load(); m != nil && w.kind.err == nil {
-		m.declared.Store(w.kind)
-		return w.runs(m, nil)
+	m, err := w.def.runs.in(s)
+	if err != nil {
+		return nil, err
 	}
-	return w.runs(w.kind.join(s.Node(), func(*Manager) (*entity.Client[history], error) { return w.kind.typ.In(s) }))
+	return &Runs[I, R]{m, w.def}, nil
 }
 
 // On returns the runs on the node of a method, so that it can start or signal one with its commit.
 func (w *Workflow[I, R]) On(c entity.Ctx) *Runs[I, R] {
-	return &Runs[I, R]{managerOf(c, w.kind.name), w}
-}
-
-func (w *Workflow[I, R]) runs(m *Manager, err error) (*Runs[I, R], error) {
-	if err != nil {
-		return nil, fmt.Errorf("workflow %q: %w", w.kind.name, err)
-	}
-	return &Runs[I, R]{m, w}, nil
+	return &Runs[I, R]{w.def.runs.on(c), w.def}
 }
 
 // Declaration describes the stored input and result. It is for Troupe's own packages.
-func (w *Workflow[I, R]) Declaration() (structure.Declaration, error) {
-	d := structure.Declaration{Name: TypePrefix + w.kind.name, Storage: structure.Stored}
-	if w.kind.err == nil {
-		d.Methods = map[string]structure.Method{w.kind.name: {Argument: w.inputs.Fields(), Result: w.results.Fields()}}
-	}
-	return d, w.kind.err
-}
-
-func (w *Workflow[I, R]) encodeInput(input I) ([]byte, error) {
-	if w.kind.err != nil {
-		return nil, w.kind.err
-	}
-	data, err := encode(w.inputs, "input", input)
-	return w.inputs.Fields().Compact(data), err // so that a version with more fields sends the same bytes
-}
-
-func encode[T any](v *wire.Value[T], what string, value T) ([]byte, error) {
-	data, err := v.Append(nil, &value)
-	if err == nil && len(data) > entity.MaxTaskData {
-		err = fmt.Errorf("%w: %s of %d bytes, limit %d", persist.ErrTooLarge, what, len(data), entity.MaxTaskData)
-	}
-	return data, err
-}
+func (w *Workflow[I, R]) Declaration() (structure.Declaration, error) { return w.def.declaration() }

@@ -1,0 +1,106 @@
+package workflow
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+	"sync"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/structure"
+	"github.com/troupe-go/troupe/persist"
+)
+
+// A definition is a [Workflow] of any types. Its input and result are pointers.
+type definition struct {
+	settings
+	name            string
+	f               func(c Ctx, input any) (result any, err error)
+	input           erased.Type
+	inputs, results *erased.Codec
+	err             error
+	runs            runType
+
+	mu    sync.Mutex
+	steps map[reflect.Type]*erased.Codec // by the type of the result
+}
+
+// runType hides a *kind, whose operations an application's packages would otherwise compile.
+type runType interface {
+	join(n *troupe.Node, sharding []entity.Sharding) (*Manager, error)
+	in(s *entity.Sandbox) (*Manager, error)
+	on(c entity.Ctx) *Manager
+	encodeStart(r startRequest) (entity.Encoded, error)
+}
+
+func define(name string, input, result erased.Type, f func(Ctx, any) (any, error), options []Option) *definition {
+	d := &definition{name: name, f: f, input: input, steps: map[reflect.Type]*erased.Codec{}}
+	for _, o := range options {
+		o(&d.settings)
+	}
+	d.parallel, d.retention = cmp.Or(d.parallel, 1000), cmp.Or(d.retention, 7*24*time.Hour)
+	var inputErr, resultErr error
+	d.inputs, inputErr = input.NewCodec(name+"/input", d.codec)
+	d.results, resultErr = result.NewCodec(name+"/result", d.codec)
+	d.err = errors.Join(inputErr, resultErr)
+	if f == nil || name == "" || d.parallel < 0 || d.retention < 0 {
+		d.err = errors.New("it needs a name and a function, and no option may be negative")
+	}
+	d.runs = newKind(d)
+	return d
+}
+
+// run calls the workflow's function with an encoded input, and encodes its result.
+func (d *definition) run(c Ctx, data []byte) ([]byte, error) {
+	input := d.input.New()
+	if err := c.read("the input", d.inputs, data, input); err != nil {
+		c.stall(fmt.Errorf("decode the input: %w", err))
+	}
+	result, err := d.f(c, input)
+	if err != nil {
+		return nil, err
+	}
+	if data, err = encode(d.results, "result", result); err != nil {
+		c.stall(err)
+	}
+	return data, nil
+}
+
+func (d *definition) declaration() (structure.Declaration, error) {
+	declared := structure.Declaration{Name: TypePrefix + d.name, Storage: structure.Stored}
+	if d.err == nil {
+		declared.Methods = map[string]structure.Method{d.name: {Argument: d.inputs.Fields(), Result: d.results.Fields()}}
+	}
+	return declared, d.err
+}
+
+// stepCodec returns the codec for the results of a [Step].
+func (d *definition) stepCodec(result erased.Type) (c *erased.Codec, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if c = d.steps[result.Type]; c == nil {
+		c, err = result.NewCodec("step", d.codec)
+		d.steps[result.Type] = c
+	}
+	return c, err
+}
+
+func (d *definition) encodeInput(input any) ([]byte, error) {
+	if d.err != nil {
+		return nil, d.err
+	}
+	data, err := encode(d.inputs, "input", input)
+	return d.inputs.Fields().Compact(data), err // so that a version with more fields sends the same bytes
+}
+
+func encode(c *erased.Codec, what string, from any) ([]byte, error) {
+	data, err := c.Append(nil, from)
+	if err == nil && len(data) > entity.MaxTaskData {
+		err = fmt.Errorf("%w: %s of %d bytes, limit %d", persist.ErrTooLarge, what, len(data), entity.MaxTaskData)
+	}
+	return data, err
+}
