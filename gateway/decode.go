@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,7 +45,7 @@ func (x *exchange) readBody() (body []byte, err error) {
 // decode reads JSON into what arg points to, and validates that. It refuses what package json would
 // silently change or drop: invalid text, repeated and misspelt names, missing fields and misplaced nulls.
 // It may overwrite data.
-func decode[A any](data []byte, schema *jsonschema.Schema, arg *A) error {
+func decode(data []byte, schema *jsonschema.Schema, arg any) error {
 	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 	if len(bytes.TrimSpace(data)) == 0 {
 		if schema.Type != "object" {
@@ -75,11 +76,11 @@ func decode[A any](data []byte, schema *jsonschema.Schema, arg *A) error {
 	return validate(arg)
 }
 
-func validate[A any](arg *A) error {
+func validate(arg any) error {
 	type validator interface{ Validate() error }
-	v, ok := any(arg).(validator)
-	if !ok {
-		v, ok = any(*arg).(validator) // A is a pointer, and the schema has refused null
+	v, ok := arg.(validator)
+	if target := reflect.ValueOf(arg).Elem(); !ok && (target.Kind() == reflect.Pointer || target.Kind() == reflect.Interface) {
+		v, ok = target.Interface().(validator) // the schema has refused null
 	}
 	if ok {
 		if err := v.Validate(); err != nil {

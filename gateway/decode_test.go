@@ -62,7 +62,7 @@ func samples() [][]byte {
 }
 
 func TestSchemasDescribeWhatPackageJSONWrites(t *testing.T) {
-	schema := schemaFor[kinds]()
+	schema := schemaOf(reflect.TypeFor[kinds]())
 	resolved, err := schema.Resolve(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func TestSchemasDescribeWhatPackageJSONWrites(t *testing.T) {
 			t.Errorf("%s: got %v, want %s", change[1], err, want)
 		}
 	}
-	if err := decode([]byte("null"), argumentSchema[*tree](), new(*tree)); err == nil {
+	if err := decode([]byte("null"), argumentSchema(reflect.TypeFor[*tree]()), new(*tree)); err == nil {
 		t.Error("null became a nil argument")
 	}
 }
@@ -104,7 +104,7 @@ func FuzzDecode(f *testing.F) {
 		From int
 		Text *string
 	}
-	kindsSchema, treeSchema, querySchema := schemaFor[kinds](), schemaFor[tree](), schemaFor[query]()
+	kindsSchema, treeSchema, querySchema := schemaOf(reflect.TypeFor[kinds]()), schemaOf(reflect.TypeFor[tree]()), schemaOf(reflect.TypeFor[query]())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		_ = decode(bytes.Clone(data), kindsSchema, new(kinds))
 		if object, err := queryAsJSON(string(data), querySchema); err == nil {

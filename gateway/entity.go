@@ -3,8 +3,8 @@ package gateway
 import (
 	"context"
 	"errors"
-	"iter"
 	"net/http"
+	"reflect"
 	"strings"
 
 	"github.com/troupe-go/troupe/deliver"
@@ -17,43 +17,65 @@ import (
 // The header Idempotency-Key becomes entity.WithKey. With "Prefer: respond-async", a call of a durable
 // entity is stored and answered with 202.
 func Post[S, A, R any](api *API, path string, to *entity.Client[S], op entity.Op[S, A, R], options ...Option) {
-	addOperation(api, http.MethodPost, path, to, op, options)
+	api.addOperation(http.MethodPost, path, bind(to, op), options)
 }
 
 // Put is [Post] with the verb PUT.
 func Put[S, A, R any](api *API, path string, to *entity.Client[S], op entity.Op[S, A, R], options ...Option) {
-	addOperation(api, http.MethodPut, path, to, op, options)
+	api.addOperation(http.MethodPut, path, bind(to, op), options)
 }
 
 // Patch is [Post] with the verb PATCH.
 func Patch[S, A, R any](api *API, path string, to *entity.Client[S], op entity.Op[S, A, R], options ...Option) {
-	addOperation(api, http.MethodPatch, path, to, op, options)
+	api.addOperation(http.MethodPatch, path, bind(to, op), options)
 }
 
 // Delete is [Post] with the verb DELETE.
 func Delete[S, A, R any](api *API, path string, to *entity.Client[S], op entity.Op[S, A, R], options ...Option) {
-	addOperation(api, http.MethodDelete, path, to, op, options)
+	api.addOperation(http.MethodDelete, path, bind(to, op), options)
 }
 
-func addOperation[S, A, R any](api *API, verb, path string, to *entity.Client[S], op entity.Op[S, A, R], options []Option) {
-	typ, method, durable := op.Describe()
-	r := &route{call: Call{Type: typ, Method: method}, result: schemaFor[R](), accepts: durable, keyed: durable}
-	serveWrite(r, func(ctx context.Context, x *exchange, arg A) error {
-		if durable && lists(x.r.Header["Prefer"], "respond-async") {
-			if err := op.SendDurable(ctx, to, x.id, arg); err == nil {
+// An operation is an entity.Op of any types, bound to its client. Its argument and result are pointers.
+type operation struct {
+	call             Call
+	durable          bool
+	argument, result reflect.Type
+	invoke           invoker
+	store            func(ctx context.Context, id string, arg any) error
+}
+
+// An invoker makes a call. It takes and returns pointers.
+type invoker func(ctx context.Context, id string, arg any) (result any, err error)
+
+func bind[S, A, R any](to *entity.Client[S], op entity.Op[S, A, R]) operation {
+	o := operation{argument: reflect.TypeFor[A](), result: reflect.TypeFor[R]()}
+	o.call.Type, o.call.Method, o.durable = op.Describe()
+	o.invoke = func(ctx context.Context, id string, arg any) (any, error) {
+		result, err := op(ctx, to, id, *arg.(*A))
+		return &result, err
+	}
+	o.store = func(ctx context.Context, id string, arg any) error { return op.SendDurable(ctx, to, id, *arg.(*A)) }
+	return o
+}
+
+func (a *API) addOperation(verb, path string, op operation, options []Option) {
+	r := &route{call: op.call, result: schemaOf(op.result), accepts: op.durable, keyed: op.durable}
+	r.serveWrite(op.argument, func(ctx context.Context, x *exchange, arg any) error {
+		if op.durable && lists(x.r.Header["Prefer"], "respond-async") {
+			if err := op.store(ctx, x.id, arg); err == nil {
 				x.w.Header().Set("Preference-Applied", "respond-async")
 				return x.accept(nil)
 			} else if !errors.Is(err, deliver.ErrNoInbox) { // a preference may be ignored
 				return err
 			}
 		}
-		result, err := op(ctx, to, x.id, arg)
+		result, err := op.invoke(ctx, x.id, arg)
 		if err != nil {
 			return err
 		}
-		return x.respond(http.StatusOK, &result)
+		return x.respond(http.StatusOK, result)
 	})
-	api.add(verb, path, r, options)
+	a.add(verb, path, r, options)
 }
 
 // Get exposes a view. Its argument is entity.None, or a struct of strings, numbers and booleans that the
@@ -62,14 +84,23 @@ func addOperation[S, A, R any](api *API, verb, path string, to *entity.Client[S]
 // A client that accepts text/event-stream gets the result of a durable entity's view after each change,
 // as an event whose id is the entity's Seq. Last-Event-ID resumes the stream, on any node.
 func Get[S, A, R any](api *API, path string, to *entity.Client[S], view entity.ViewOp[S, A, R], options ...Option) {
-	typ, method, durable := entity.Op[S, A, R](view).Describe()
-	r := &route{call: Call{Type: typ, Method: method}, streams: durable}
-	serveRead(r,
-		func(ctx context.Context, id string, arg A) (R, error) { return view(ctx, to, id, arg) },
-		func(ctx context.Context, id string, arg A, after int64) iter.Seq2[entity.Update[R], error] {
-			return view.Watch(ctx, to, id, arg, after)
-		})
-	api.add(http.MethodGet, path, r, options)
+	api.addView(path, bind(to, entity.Op[S, A, R](view)), options, func(ctx context.Context, id string, arg any, after int64, yield func(update) bool) {
+		for u, err := range view.Watch(ctx, to, id, *arg.(*A), after) {
+			if !yield(update{u.Seq, &u.Value, u.Deleted, err}) {
+				return
+			}
+		}
+	})
+}
+
+// A watcher passes the updates of a view to yield, as a source does. arg is a pointer.
+type watcher func(ctx context.Context, id string, arg any, after int64, yield func(update) bool)
+
+// addView adds a GET route. It streams if the view is durable.
+func (a *API) addView(path string, view operation, options []Option, watch watcher) {
+	r := &route{call: view.call, streams: view.durable}
+	r.serveRead(view, watch)
+	a.add(http.MethodGet, path, r, options)
 	if !fitsQuery(r.argument) {
 		r.refuse("the view's argument must be entity.None, or a struct of strings, numbers and booleans")
 	}
@@ -78,18 +109,18 @@ func Get[S, A, R any](api *API, path string, to *entity.Client[S], view entity.V
 // maxKey is the size limit of an idempotency key, in bytes.
 const maxKey = 255
 
-// serveWrite makes a route decode its body and pass it to call, which responds unless it fails.
-func serveWrite[A any](r *route, call func(context.Context, *exchange, A) error) {
-	r.argument = argumentSchema[A]()
+// serveWrite makes a route decode its body and pass a pointer to it to call, which responds unless it fails.
+func (r *route) serveWrite(argument reflect.Type, call func(context.Context, *exchange, any) error) {
+	r.argument = argumentSchema(argument)
 	r.serve = func(x *exchange) error {
 		if err := admit(&x.api.requests, x.api.MaxRequests); err != nil {
 			return err
 		}
 		defer x.api.requests.Add(-1)
-		var arg A
+		arg := reflect.New(argument).Interface()
 		if body, err := x.readBody(); err != nil {
 			return err
-		} else if err := decode(body, r.argument, &arg); err != nil {
+		} else if err := decode(body, r.argument, arg); err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(x.traced(), x.api.Timeout)
@@ -104,26 +135,20 @@ func serveWrite[A any](r *route, call func(context.Context, *exchange, A) error)
 	}
 }
 
-// serveRead makes a route answer with the result of get, or with the updates of watch.
-func serveRead[A, R any](r *route, get func(context.Context, string, A) (R, error),
-	watch func(ctx context.Context, id string, arg A, after int64) iter.Seq2[entity.Update[R], error],
-) {
-	r.argument, r.result = argumentSchema[A](), schemaFor[R]()
+// serveRead makes a route answer with the result of view, or with the updates of watch.
+func (r *route) serveRead(view operation, watch watcher) {
+	r.argument, r.result = argumentSchema(view.argument), schemaOf(view.result)
 	r.serve = func(x *exchange) error {
-		var arg A
+		arg := reflect.New(view.argument).Interface()
 		if query, err := queryAsJSON(x.r.URL.RawQuery, r.argument); err != nil {
 			return err
-		} else if err := decode(query, r.argument, &arg); err != nil {
+		} else if err := decode(query, r.argument, arg); err != nil {
 			return err
 		}
 		x.w.Header().Add("Vary", "Accept")
 		if r.streams && x.r.Method == http.MethodGet && lists(x.r.Header["Accept"], streamType) {
 			return x.stream(func(ctx context.Context, after int64, yield func(update) bool) {
-				for u, err := range watch(ctx, x.id, arg, after) {
-					if !yield(update{u.Seq, &u.Value, u.Deleted, err}) {
-						return
-					}
-				}
+				watch(ctx, x.id, arg, after, yield)
 			})
 		}
 		if err := admit(&x.api.requests, x.api.MaxRequests); err != nil {
@@ -132,11 +157,11 @@ func serveRead[A, R any](r *route, get func(context.Context, string, A) (R, erro
 		defer x.api.requests.Add(-1)
 		ctx, cancel := context.WithTimeout(x.traced(), x.api.Timeout)
 		defer cancel()
-		result, err := get(ctx, x.id, arg)
+		result, err := view.invoke(ctx, x.id, arg)
 		if err != nil {
 			return err
 		}
-		return x.respond(http.StatusOK, &result)
+		return x.respond(http.StatusOK, result)
 	}
 }
 

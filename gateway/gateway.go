@@ -57,7 +57,9 @@ type API struct {
 
 	requests, streams atomic.Int64
 	refused           drops.Counter[string]
-	shutdowns         sync.Map // *http.Server to a function that returns its shutdown channel
+
+	mu        sync.Mutex
+	shutdowns map[*http.Server]chan struct{} // each is closed when its server begins to shut down
 }
 
 // New returns an API without routes. authorize sees each request before its body is read or an entity
@@ -70,6 +72,7 @@ func New(authorize func(*http.Request, Call) error) *API {
 	a := &API{
 		Title: "API", Version: "1", Timeout: 10 * time.Second, MaxBody: 256 << 10, MaxRequests: 4096, MaxStreams: 16384,
 		Log: slog.Default(), CrossOrigin: http.NewCrossOriginProtection(), authorize: authorize,
+		shutdowns: map[*http.Server]chan struct{}{},
 	}
 	a.warnings = sync.OnceValue(func() *drops.Log { return drops.NewLog(a.Log) })
 	a.document = sync.OnceValues(a.describe)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,7 +51,7 @@ func (a *API) describe() ([]byte, error) {
 		"info":       object{"title": a.Title, "version": a.Version},
 		"servers":    []object{{"url": "."}}, // relative to the document, so it holds under any prefix
 		"paths":      paths,
-		"components": object{"schemas": object{"Problem": schemaFor[problem]()}},
+		"components": object{"schemas": object{"Problem": schemaOf(reflect.TypeFor[problem]())}},
 	}, "", "  ")
 }
 
@@ -109,7 +110,7 @@ func (r *route) responses(read bool) object {
 		all[strconv.Itoa(status)] = object{"description": description, "content": content(problemType, &jsonschema.Schema{Ref: "#/components/schemas/Problem"})}
 	}
 	if r.accepts {
-		all["202"] = object{"description": "The request is stored.", "content": content(jsonType, schemaFor[entity.None]())}
+		all["202"] = object{"description": "The request is stored.", "content": content(jsonType, schemaOf(reflect.TypeFor[entity.None]()))}
 	}
 	if r.result != nil {
 		media, description := content(jsonType, r.result), "The result."

@@ -12,17 +12,15 @@ import (
 	"github.com/google/jsonschema-go/jsonschema"
 )
 
-// schemaFor describes the JSON form of a type.
-func schemaFor[T any]() *jsonschema.Schema { return schemaOf(reflect.TypeFor[T]()) }
-
 // argumentSchema describes a pointer as its target, so that null cannot become a nil argument.
-func argumentSchema[A any]() *jsonschema.Schema {
-	if t := reflect.TypeFor[A](); t.Kind() == reflect.Pointer {
+func argumentSchema(t reflect.Type) *jsonschema.Schema {
+	if t.Kind() == reflect.Pointer {
 		return schemaOf(t.Elem())
 	}
-	return schemaFor[A]()
+	return schemaOf(t)
 }
 
+// schemaOf describes the JSON form of a type.
 func schemaOf(t reflect.Type) *jsonschema.Schema {
 	d := describer{overrides: map[reflect.Type]*jsonschema.Schema{}, open: map[reflect.Type]bool{}}
 	d.visit(t)

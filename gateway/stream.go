@@ -36,12 +36,16 @@ func (x *exchange) shutdown() <-chan struct{} {
 	if !ok {
 		return nil
 	}
-	register, _ := x.api.shutdowns.LoadOrStore(server, sync.OnceValue(func() <-chan struct{} {
-		closing := make(chan struct{})
+	a := x.api
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	closing := a.shutdowns[server]
+	if closing == nil {
+		closing = make(chan struct{})
 		server.RegisterOnShutdown(sync.OnceFunc(func() { close(closing) }))
-		return closing
-	}))
-	return register.(func() <-chan struct{})()
+		a.shutdowns[server] = closing
+	}
+	return closing
 }
 
 // stream sends server-sent events. An EventSource gives up after any status but 200, so an outage or a

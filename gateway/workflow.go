@@ -3,8 +3,8 @@ package gateway
 import (
 	"context"
 	"errors"
-	"iter"
 	"net/http"
+	"reflect"
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/workflow"
@@ -13,56 +13,63 @@ import (
 // Start exposes the start of a run as a POST, whose body is the input, checked as by [Post]. It answers
 // 202 once the run is stored. A repeat is the same run, and another input for its ID gets 409.
 func Start[I, R any](api *API, path string, runs *workflow.Runs[I, R], options ...Option) {
-	r := &route{call: callOf(runs.Name(), "start"), accepts: true}
-	serveWrite(r, func(ctx context.Context, x *exchange, input I) error {
-		return x.accept(runs.Start(ctx, x.id, input))
-	})
-	api.add(http.MethodPost, path, r, options)
+	api.addCommand(path, &route{call: callOf(runs.Name(), "start")}, reflect.TypeFor[I](), options,
+		func(ctx context.Context, id string, input any) error { return runs.Start(ctx, id, *input.(*I)) })
 }
 
 // Signal exposes a signal as a POST, whose body is its value, checked as by [Post]. It answers 202 once
 // the signal is stored, 404 before the run's start and 409 after its end. To accept a late signal, pass
 // OnError(workflow.ErrFinished, http.StatusAccepted).
 func Signal[I, R, V any](api *API, path string, runs *workflow.Runs[I, R], signal *workflow.Signal[V], options ...Option) {
-	r := &route{call: callOf(runs.Name(), "signal:"+signal.Name()), accepts: true, keyed: true}
-	serveWrite(r, func(ctx context.Context, x *exchange, value V) error {
-		return x.accept(signal.Send(ctx, runs, x.id, value))
-	})
-	api.add(http.MethodPost, path, r, options)
+	api.addCommand(path, &route{call: callOf(runs.Name(), "signal:"+signal.Name()), keyed: true}, reflect.TypeFor[V](), options,
+		func(ctx context.Context, id string, value any) error { return signal.Send(ctx, runs, id, *value.(*V)) })
+}
+
+// addCommand adds a POST route that answers 202 once store has stored its argument.
+func (a *API) addCommand(path string, r *route, argument reflect.Type, options []Option, store func(ctx context.Context, id string, arg any) error) {
+	r.accepts = true
+	r.serveWrite(argument, func(ctx context.Context, x *exchange, arg any) error { return x.accept(store(ctx, x.id, arg)) })
+	a.add(http.MethodPost, path, r, options)
 }
 
 // Status exposes a run as a GET, which streams as that of [Get] does. An unknown run gets 404. The response
 // is what body returns; result is zero unless the run has succeeded. The texts of errors in a run may be
 // internal, so do not return it whole to clients that you do not trust.
 func Status[I, R, B any](api *API, path string, runs *workflow.Runs[I, R], body func(run workflow.Run, result R) B, options ...Option) {
-	describe := func(ctx context.Context, id string, run workflow.Run, err error) (b B, _ error) {
+	api.addStatus(path, runs.Manager, reflect.TypeFor[B](), options, func(ctx context.Context, id string, run workflow.Run) (_ any, err error) {
 		var result R
-		if err == nil && run.Status == workflow.Succeeded {
-			result, err = runs.Result(ctx, id)
+		if run.Status == workflow.Succeeded {
+			if result, err = runs.Result(ctx, id); err != nil {
+				return nil, err
+			}
 		}
-		if err != nil {
-			return b, err
-		}
-		return body(run, result), nil
-	}
-	r := &route{call: callOf(runs.Name(), "status"), streams: true}
-	serveRead(r, func(ctx context.Context, id string, _ entity.None) (B, error) {
+		return new(body(run, result)), nil
+	})
+}
+
+// addStatus adds the route of [Status]. describe returns a pointer to a body.
+func (a *API) addStatus(path string, runs *workflow.Manager, body reflect.Type, options []Option, describe func(context.Context, string, workflow.Run) (any, error)) {
+	view := operation{call: callOf(runs.Name(), "status"), durable: true, argument: reflect.TypeFor[entity.None](), result: body}
+	view.invoke = func(ctx context.Context, id string, _ any) (any, error) {
 		run, err := runs.Status(ctx, id)
-		return describe(ctx, id, run, err)
-	}, func(ctx context.Context, id string, _ entity.None, after int64) iter.Seq2[entity.Update[B], error] {
-		return func(yield func(entity.Update[B], error) bool) {
-			for u, err := range runs.Watch(ctx, id, after) {
-				if u.Deleted {
-					err = workflow.ErrNotFound
-				}
-				b, err := describe(ctx, id, u.Value, err)
-				if !yield(entity.Update[B]{Seq: u.Seq, Value: b}, err) {
-					return
-				}
+		if err != nil {
+			return nil, err
+		}
+		return describe(ctx, id, run)
+	}
+	a.addView(path, view, options, func(ctx context.Context, id string, _ any, after int64, yield func(update) bool) {
+		for u, err := range runs.Watch(ctx, id, after) {
+			var value any
+			if u.Deleted {
+				err = workflow.ErrNotFound
+			} else if err == nil {
+				value, err = describe(ctx, id, u.Value)
+			}
+			if !yield(update{seq: u.Seq, value: value, err: err}) {
+				return
 			}
 		}
 	})
-	api.add(http.MethodGet, path, r, options)
 }
 
 func callOf(name, method string) Call {
