@@ -107,6 +107,10 @@ bench-steady: ## rates and table sizes each minute under keyed load with expirin
 bench-tasks: ## tasks, views, watches and listing on PostgreSQL (Linux, 5 minutes)
 	$(GO) run ./bench/speed -with ./bench/tasks
 
+.PHONY: bench-compile
+bench-compile: ## archive size and compiler CPU of an application's package, beside release 0.3.0
+	$(GO) run ./test/compilecost
+
 .PHONY: bench-workflows
 bench-workflows: ## workflows on PostgreSQL beside DBOS Transact, and their recovery (Linux, 3 minutes)
 	$(GO) run ./bench/speed -with ./bench/workflows

@@ -142,6 +142,7 @@ var rules = []rule{
 	{at: "test/stormtest", may: "internal/member transport"},
 	{at: "test/nodetest"},
 	{at: "test/loadtest"},
+	{at: "test/compilecost", may: "internal/testing/compiletest"},
 	{at: "test/arch"},
 	{at: "test/compat"},
 }

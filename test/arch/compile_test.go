@@ -1,0 +1,26 @@
+package arch
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/troupe-go/troupe/internal/testing/compiletest"
+)
+
+// The archive's size stands in for the compiler's time, because it does not depend on the machine.
+func TestAnApplicationsPackageCompilesLittleOfTroupe(t *testing.T) {
+	for dir, limit := range map[string]int64{
+		"testdata/compile/small": 2_500_000,
+		"testdata/compile/large": 10_000_000,
+		"examples/quickstart":    3_300_000,
+	} {
+		cost, err := compiletest.Measure(t.Context(), root(t), filepath.Join(root(t), dir))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if cost.Archive > limit {
+			t.Errorf("%s compiles into %d bytes, want at most %d: a field, a signature or a generic function of the API "+
+				"reaches more generic code; see docs/adr/0037-generic-code-is-a-thin-shell.md", dir, cost.Archive, limit)
+		}
+	}
+}
