@@ -59,11 +59,15 @@ func closeAfter(t testing.TB, f func() error) {
 // Start starts a server and waits until it accepts connections. The error wraps [ErrUnavailable]
 // if PostgreSQL is not installed.
 func Start() (*Server, error) {
-	return start("initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C")
+	empty, err := emptyDatabase()
+	if err != nil {
+		return nil, fmt.Errorf("start PostgreSQL: %w", err)
+	}
+	return start(empty.copyTo)
 }
 
-// start creates a data directory with one of PostgreSQL's tools and starts a server on it.
-func start(tool string, args ...string) (*Server, error) {
+// start starts a server on the directory that createData makes.
+func start(createData func(*process) error) (*Server, error) {
 	p, err := newProcess("postgres")
 	if err != nil {
 		return nil, err
@@ -73,7 +77,8 @@ func start(tool string, args ...string) (*Server, error) {
 		"-c", "max_connections=100", "-c", "shared_buffers=32MB", "-c", "autovacuum=off",
 		"-c", "dynamic_shared_memory_type=mmap", // in the directory, so a crash leaks nothing
 	}
-	if err = p.runTool(tool, append(args, "-D", "data", "--no-sync")...); err == nil {
+	err = createData(p)
+	if err == nil {
 		err = p.start()
 	}
 	s := &Server{p: p}
@@ -87,7 +92,9 @@ func start(tool string, args ...string) (*Server, error) {
 // SELECT pg_promote().
 func (s *Server) Standby(t testing.TB) *Server {
 	t.Helper()
-	standby, err := start("pg_basebackup", "-d", s.URL(), "-R", "--checkpoint=fast")
+	standby, err := start(func(p *process) error {
+		return p.runTool("pg_basebackup", "-d", s.URL(), "-R", "--checkpoint=fast", "-D", "data", "--no-sync")
+	})
 	Require(t, err)
 	closeAfter(t, standby.Close)
 	return standby
