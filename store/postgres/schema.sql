@@ -1,0 +1,1092 @@
+-- The current schema, for readers. The store applies the migrations instead, whose comments explain
+-- each part. To update this file, run: go test ./store/postgres -run TestSchemaFile -schema.update
+
+CREATE TABLE clusters (
+	name text NOT NULL,
+	id text NOT NULL,
+	generation bigint NOT NULL,
+	until timestamp with time zone NOT NULL,
+	PRIMARY KEY (name)
+);
+
+CREATE TABLE inbox_dead_letters (
+	id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
+	due bigint NOT NULL,
+	sent bigint NOT NULL,
+	attempts integer NOT NULL,
+	cluster text COLLATE "C" NOT NULL,
+	type text COLLATE "C" NOT NULL,
+	entity text COLLATE "C" NOT NULL,
+	recipient bytea NOT NULL,
+	key bytea NOT NULL,
+	reply_to text NOT NULL,
+	reminder text COLLATE "C" NOT NULL,
+	repeat text NOT NULL,
+	error text NOT NULL,
+	metadata text NOT NULL,
+	data bytea NOT NULL,
+	PRIMARY KEY (cluster, id)
+);
+CREATE INDEX inbox_dead_letters_reminder ON inbox_dead_letters USING btree (entity, type, cluster, reminder) WHERE (repeat <> ''::text);
+
+CREATE TABLE inbox_messages (
+	id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
+	due bigint NOT NULL,
+	sent bigint NOT NULL,
+	attempts integer NOT NULL DEFAULT 0,
+	cluster text COLLATE "C" NOT NULL,
+	type text COLLATE "C" NOT NULL,
+	entity text COLLATE "C" NOT NULL,
+	recipient bytea NOT NULL,
+	key bytea NOT NULL,
+	reply_to text NOT NULL DEFAULT ''::text,
+	reminder text COLLATE "C" NOT NULL DEFAULT ''::text,
+	repeat text NOT NULL DEFAULT ''::text,
+	error text NOT NULL DEFAULT ''::text,
+	metadata text NOT NULL,
+	data bytea NOT NULL,
+	PRIMARY KEY (entity, type, cluster, due, id)
+) WITH (autovacuum_vacuum_scale_factor=0.01, vacuum_truncate=false);
+CREATE INDEX inbox_messages_due ON inbox_messages USING btree (cluster, due, id) WHERE (sent <> '-1'::integer);
+CREATE INDEX inbox_messages_reminder ON inbox_messages USING btree (entity, type, cluster, reminder) WHERE (reminder <> ''::text);
+CREATE INDEX inbox_messages_timed ON inbox_messages USING btree (cluster, id) WHERE (due <> 0);
+
+CREATE SEQUENCE journal_barrier;
+
+CREATE TABLE journal_batches (
+	writer text COLLATE "C" NOT NULL,
+	batch bigint NOT NULL,
+	written timestamp with time zone NOT NULL,
+	PRIMARY KEY (writer, batch)
+) WITH (vacuum_truncate=false);
+
+CREATE TABLE journal_events (
+	cluster text COLLATE "C" NOT NULL,
+	type text COLLATE "C" NOT NULL,
+	entity text COLLATE "C" NOT NULL,
+	seq bigint NOT NULL,
+	shard bigint NOT NULL,
+	"position" bigint NOT NULL,
+	written timestamp with time zone NOT NULL DEFAULT now(),
+	checksum bigint NOT NULL,
+	name text NOT NULL,
+	data bytea NOT NULL,
+	PRIMARY KEY (entity, type, cluster, seq)
+);
+CREATE INDEX journal_events_first ON journal_events USING btree (cluster, type, entity) WHERE (seq = 1);
+CREATE INDEX journal_events_position ON journal_events USING btree (shard, "position");
+
+CREATE TABLE journal_fences (
+	writer text COLLATE "C" NOT NULL,
+	fence bigint NOT NULL,
+	PRIMARY KEY (writer)
+);
+
+CREATE TABLE journal_floors (
+	cluster text COLLATE "C" NOT NULL,
+	type text COLLATE "C" NOT NULL,
+	seq bigint NOT NULL,
+	PRIMARY KEY (cluster, type)
+);
+
+CREATE TABLE journal_results (
+	cluster text COLLATE "C" NOT NULL,
+	type text COLLATE "C" NOT NULL,
+	entity text COLLATE "C" NOT NULL,
+	key text COLLATE "C" NOT NULL,
+	expires timestamp with time zone NOT NULL,
+	data bytea NOT NULL,
+	PRIMARY KEY (entity, type, cluster, key)
+);
+CREATE INDEX journal_results_expires ON journal_results USING btree (expires);
+
+CREATE TABLE journal_retained (
+	shard bigint NOT NULL,
+	"position" bigint NOT NULL,
+	entity text COLLATE "C" NOT NULL,
+	seq bigint NOT NULL,
+	written timestamp with time zone NOT NULL,
+	checksum bigint NOT NULL,
+	name text NOT NULL,
+	data bytea NOT NULL,
+	PRIMARY KEY (shard, "position")
+);
+
+CREATE TABLE journal_snapshots (
+	cluster text COLLATE "C" NOT NULL,
+	type text COLLATE "C" NOT NULL,
+	entity text COLLATE "C" NOT NULL,
+	seq bigint NOT NULL,
+	origin bigint NOT NULL,
+	checksum bigint NOT NULL,
+	name text NOT NULL,
+	data bytea NOT NULL,
+	PRIMARY KEY (entity, type, cluster)
+) WITH (fillfactor=70);
+CREATE INDEX journal_snapshots_type ON journal_snapshots USING btree (cluster, type, entity);
+
+CREATE TABLE journal_writers (
+	writer text COLLATE "C" NOT NULL,
+	batch bigint NOT NULL,
+	written timestamp with time zone NOT NULL,
+	PRIMARY KEY (writer)
+);
+
+CREATE TABLE leases (
+	name text NOT NULL,
+	owner text NOT NULL,
+	token bigint NOT NULL,
+	until timestamp with time zone NOT NULL,
+	PRIMARY KEY (name)
+);
+
+CREATE TABLE locks (
+	ring bigint NOT NULL,
+	shard text COLLATE "C" NOT NULL,
+	token bigint NOT NULL,
+	term bigint NOT NULL,
+	n bigint NOT NULL,
+	FOREIGN KEY (ring) REFERENCES rings(id),
+	PRIMARY KEY (ring, shard)
+);
+
+CREATE TABLE projection_offsets (
+	projection bigint NOT NULL,
+	shard bigint NOT NULL,
+	"position" bigint NOT NULL,
+	failure text NOT NULL,
+	PRIMARY KEY (projection, shard)
+) WITH (fillfactor=40);
+
+CREATE TABLE projections (
+	id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
+	cluster text NOT NULL,
+	name text COLLATE "C" NOT NULL,
+	type text NOT NULL,
+	workers bigint NOT NULL,
+	mode text NOT NULL DEFAULT 'running'::text,
+	generation bigint NOT NULL DEFAULT 1,
+	resetting boolean NOT NULL DEFAULT false,
+	PRIMARY KEY (id),
+	UNIQUE (cluster, name)
+);
+
+CREATE TABLE rings (
+	id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
+	cluster text NOT NULL,
+	type text NOT NULL,
+	term bigint NOT NULL,
+	token bigint NOT NULL,
+	PRIMARY KEY (id),
+	UNIQUE (cluster, type)
+);
+
+CREATE TABLE runners (
+	cluster text NOT NULL,
+	address text NOT NULL,
+	incarnation bigint NOT NULL,
+	generation bigint NOT NULL,
+	until timestamp with time zone NOT NULL,
+	FOREIGN KEY (cluster) REFERENCES clusters(name),
+	PRIMARY KEY (cluster, address)
+);
+
+CREATE TABLE seats (
+	ring bigint NOT NULL,
+	runner text COLLATE "C" NOT NULL,
+	token bigint NOT NULL,
+	note bytea NOT NULL,
+	until timestamp with time zone NOT NULL,
+	FOREIGN KEY (ring) REFERENCES rings(id),
+	PRIMARY KEY (ring, runner),
+	UNIQUE (ring, token)
+);
+
+CREATE TABLE shards (
+	id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
+	cluster text NOT NULL,
+	type text NOT NULL,
+	shard text NOT NULL,
+	term bigint NOT NULL,
+	n bigint NOT NULL,
+	deleted bigint NOT NULL,
+	position_floor bigint NOT NULL DEFAULT 0,
+	writer text COLLATE "C",
+	PRIMARY KEY (id),
+	UNIQUE (cluster, type, shard)
+) WITH (fillfactor=40);
+
+CREATE TABLE state (
+	shard bigint NOT NULL,
+	key text COLLATE "C" NOT NULL,
+	revision bigint NOT NULL,
+	term bigint NOT NULL,
+	n bigint NOT NULL,
+	value bytea NOT NULL,
+	FOREIGN KEY (shard) REFERENCES shards(id),
+	PRIMARY KEY (shard, key)
+);
+
+CREATE OR REPLACE FUNCTION clock()
+ RETURNS timestamp with time zone
+ LANGUAGE sql
+AS $function$SELECT clock_timestamp()$function$;
+
+CREATE OR REPLACE FUNCTION inbox_acknowledge(_cluster text, _type text, a_write integer[], a_entity text[], a_due bigint[], a_id bigint[], a_next bigint[], c_entity text[], c_name text[])
+ RETURNS boolean
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE
+	refused int[];
+BEGIN
+	FOR i IN 1 .. cardinality(a_id) LOOP
+		IF a_next[i] = 0 THEN
+			DELETE FROM inbox_messages
+			WHERE entity = a_entity[i] AND type = _type AND cluster = _cluster AND due = a_due[i] AND id = a_id[i];
+		ELSE
+			UPDATE inbox_messages SET due = a_next[i], attempts = 0, error = ''
+			WHERE entity = a_entity[i] AND type = _type AND cluster = _cluster AND due = a_due[i] AND id = a_id[i];
+		END IF;
+		IF NOT FOUND THEN
+			refused := refused || a_write[i];
+		END IF;
+	END LOOP;
+	IF refused IS NOT NULL THEN
+		RAISE 'messages are not pending' USING ERRCODE = 'TR004', DETAIL = array_to_string(refused, ',');
+	END IF;
+	FOR i IN 1 .. cardinality(c_name) LOOP
+		IF c_name[i] = '' THEN
+			DELETE FROM inbox_messages WHERE entity = c_entity[i] AND type = _type AND cluster = _cluster AND reminder <> '';
+		ELSE
+			DELETE FROM inbox_messages WHERE entity = c_entity[i] AND type = _type AND cluster = _cluster AND reminder <> ''
+				AND reminder = c_name[i];
+		END IF;
+	END LOOP;
+	RETURN true;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_admit(_cluster text, _type text, _writer text, _batch bigint, e_entity text[], e_messages bigint[], e_bytes bigint[])
+ RETURNS boolean
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE
+	refused text;
+BEGIN
+	INSERT INTO journal_writers AS w VALUES (_writer, _batch, now())
+	ON CONFLICT (writer) DO UPDATE SET batch = _batch, written = now() WHERE w.batch < _batch;
+	IF NOT FOUND THEN
+		RETURN false;
+	END IF;
+	SELECT string_agg(concat_ws(' ', e.i - 1, has.messages, has.bytes), ',') INTO refused
+	FROM unnest(e_entity, e_messages, e_bytes) WITH ORDINALITY e(entity, messages, bytes, i),
+	LATERAL (SELECT count(*), coalesce(sum(octet_length(data)), 0) FROM inbox_messages
+		WHERE entity = e.entity AND type = _type AND cluster = _cluster AND due = 0) has(messages, bytes)
+	WHERE has.messages > e.messages OR has.bytes > e.bytes;
+	IF refused IS NOT NULL THEN
+		RAISE 'inbox backlog is full' USING ERRCODE = 'TR003', DETAIL = refused;
+	END IF;
+	RETURN true;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_apply(_cluster text, _type text, a_write integer[], a_entity text[], a_due bigint[], a_id bigint[], a_next bigint[], c_entity text[], c_name text[])
+ RETURNS boolean
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET enable_sort TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE
+	places tid[];
+	deleted bigint[];
+	others int[];
+	refused int[];
+	i int;
+BEGIN
+	-- One statement deletes the usual messages. A join might get a plan that scans the table.
+	WITH gone AS (
+		DELETE FROM inbox_messages WHERE ctid = ANY (ARRAY(
+			SELECT (SELECT ctid FROM inbox_messages WHERE entity = a.entity AND type = _type AND cluster = _cluster AND due = a.due AND id = a.id)
+			FROM (SELECT unnest(a_entity), unnest(a_due), unnest(a_id), unnest(a_next)) a(entity, due, id, next) WHERE a.next = 0))
+		RETURNING id
+	) SELECT coalesce(array_agg(id), '{}') INTO deleted FROM gone;
+	IF cardinality(deleted) < cardinality(a_id) THEN
+		-- The rest repeat, were updated meanwhile, or are missing. So is a second acknowledgement.
+		others := ARRAY(SELECT generate_subscripts(a_id, 1) EXCEPT
+			SELECT min(n) FROM unnest(a_id, a_next) WITH ORDINALITY a(id, next, n)
+			WHERE next = 0 AND (id IN (SELECT unnest(deleted))) IS TRUE GROUP BY id ORDER BY 1);
+		FOREACH i IN ARRAY others LOOP
+			IF a_next[i] = 0 THEN
+				DELETE FROM inbox_messages
+				WHERE entity = a_entity[i] AND type = _type AND cluster = _cluster AND due = a_due[i] AND id = a_id[i];
+			ELSE
+				UPDATE inbox_messages SET due = a_next[i], attempts = 0, error = ''
+				WHERE entity = a_entity[i] AND type = _type AND cluster = _cluster AND due = a_due[i] AND id = a_id[i];
+			END IF;
+			IF NOT FOUND THEN
+				refused := refused || a_write[i];
+			END IF;
+		END LOOP;
+	END IF;
+	IF refused IS NOT NULL THEN
+		RAISE 'messages are not pending' USING ERRCODE = 'TR004', DETAIL = array_to_string(refused, ',');
+	END IF;
+	IF cardinality(c_name) > 0 THEN
+		-- The order makes the lookups use the index of reminders. The primary key would read all of an
+		-- entity's rows for each name. The locks keep the rows in their places.
+		places := ARRAY(
+			SELECT m.ctid FROM unnest(c_entity, c_name) c(entity, name), LATERAL (
+				SELECT ctid FROM inbox_messages WHERE entity = c.entity AND type = _type AND cluster = _cluster AND reminder <> ''
+					AND reminder BETWEEN c.name AND c.name ORDER BY reminder FOR UPDATE) m WHERE c.name <> ''
+			UNION ALL
+			SELECT m.ctid FROM unnest(c_entity, c_name) c(entity, name), LATERAL (
+				SELECT ctid FROM inbox_messages WHERE entity = c.entity AND type = _type AND cluster = _cluster AND reminder <> ''
+				ORDER BY reminder FOR UPDATE) m WHERE c.name = '');
+		DELETE FROM inbox_messages WHERE ctid = ANY (places);
+	END IF;
+	RETURN true;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_begin(_writer text, _previous bigint, _batch bigint, _fence bigint, bound bigint[], _cluster text, _type text, a_write integer[], a_entity text[], a_due bigint[], a_id bigint[], a_next bigint[], c_entity text[], c_name text[], k_entity text[], k_name text[], k_due bigint[])
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	outcome text;
+	applied boolean;
+	setting text;
+	places tid[];
+BEGIN
+	outcome := journal_begin(_writer, _previous, _batch, _fence, bound, NULL);
+	IF outcome IS NULL AND cardinality(a_id) + cardinality(c_name) > 0 THEN
+		applied := inbox_apply(_cluster, _type, a_write, a_entity, a_due, a_id, a_next, c_entity, c_name);
+	END IF;
+	IF outcome IS NULL AND cardinality(k_name) > 0 THEN
+		-- The index of reminders leads through every deleted row of that name. The primary key starts
+		-- after them, but reads the entity's other reminders, so it is used only if they are few.
+		setting := set_config('enable_sort', 'off', true);
+		places := ARRAY(SELECT m.place FROM (
+			SELECT k.*, EXISTS (SELECT FROM inbox_messages
+				WHERE entity = k.entity AND type = _type AND cluster = _cluster AND due >= k.due OFFSET 8) AS many
+			FROM unnest(k_entity, k_name, k_due) k(entity, name, due) OFFSET 0
+		) k, LATERAL (
+			SELECT * FROM (SELECT ctid FROM inbox_messages WHERE NOT k.many AND entity = k.entity AND type = _type AND cluster = _cluster
+				AND due >= k.due AND (reminder = k.name) IS TRUE FOR UPDATE) by_time
+			UNION ALL
+			SELECT * FROM (SELECT ctid FROM inbox_messages WHERE k.many AND entity = k.entity AND type = _type AND cluster = _cluster
+				AND reminder <> '' AND reminder BETWEEN k.name AND k.name ORDER BY reminder FOR UPDATE) by_name
+		) m(place));
+		setting := set_config('enable_sort', 'on', true);
+		DELETE FROM inbox_messages WHERE ctid = ANY (places);
+	END IF;
+	RETURN outcome;
+EXCEPTION WHEN SQLSTATE 'TR004' THEN
+	GET STACKED DIAGNOSTICS outcome = PG_EXCEPTION_DETAIL;
+	RETURN 'mail ' || outcome;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_insert(_cluster text, payload bytea, m_type text[], m_entity text[], m_due bigint[], m_sent bigint[], m_reply text[], m_reminder text[], m_repeat text[], m_metadata text[], m_at integer[], m_recipient_len integer[], m_key_len integer[], m_data_len integer[])
+ RETURNS boolean
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+AS $function$
+BEGIN
+	INSERT INTO inbox_messages (cluster, type, entity, due, sent, reply_to, reminder, repeat, metadata, recipient, key, data)
+	SELECT _cluster, type, entity, due, sent, reply, reminder, repeat, metadata,
+		substr(payload, at, r), substr(payload, at + r, k), substr(payload, at + r + k, d)
+	FROM (SELECT unnest(m_type), unnest(m_entity), unnest(m_due), unnest(m_sent), unnest(m_reply), unnest(m_reminder),
+		unnest(m_repeat), unnest(m_metadata), unnest(m_at), unnest(m_recipient_len), unnest(m_key_len), unnest(m_data_len)
+	) m(type, entity, due, sent, reply, reminder, repeat, metadata, at, r, k, d);
+	RETURN true;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_missing(_cluster text, _type text, a_write integer[], a_entity text[], a_due bigint[], a_id bigint[])
+ RETURNS text
+ LANGUAGE plpgsql
+ STABLE
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+	RETURN (SELECT string_agg(a.write::text, ',') FROM (SELECT unnest(a_write), unnest(a_entity), unnest(a_due), unnest(a_id)) a(write, entity, due, id)
+		WHERE (SELECT true FROM inbox_messages
+			WHERE entity = a.entity AND type = _type AND cluster = _cluster AND due = a.due AND id = a.id) IS NULL);
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_pages(_cluster text, _type text, entities text[], floors bigint[], timed_floor bigint, _now bigint, most bigint, most_bytes bigint, room bigint)
+ RETURNS SETOF inbox_messages
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+DECLARE
+	_entity text;
+	m inbox_messages;
+	i int := 0;
+	first_id bigint;
+	taken int;
+	bytes bigint;
+BEGIN
+	FOREACH _entity IN ARRAY entities LOOP
+		i := i + 1;
+		first_id := floors[i];
+		<<scan>> LOOP
+			taken := 0;
+			bytes := 0;
+			FOR m IN
+				(SELECT * FROM inbox_messages WHERE entity = _entity AND type = _type AND cluster = _cluster
+					AND due = 0 AND id >= first_id ORDER BY id)
+				UNION ALL
+				(SELECT * FROM inbox_messages WHERE entity = _entity AND type = _type AND cluster = _cluster
+					AND due >= timed_floor ORDER BY due, id)
+			LOOP
+				IF m.due > _now OR taken >= most OR bytes >= most_bytes OR room <= 0 THEN
+					m.data := NULL;
+					RETURN NEXT m;
+					EXIT scan WHEN m.due > 0;
+					first_id := NULL; -- a long backlog must not starve reminders
+					CONTINUE scan;
+				END IF;
+				taken := taken + 1;
+				bytes := bytes + octet_length(m.data);
+				room := room - octet_length(m.data);
+				RETURN NEXT m;
+			END LOOP;
+			EXIT;
+		END LOOP;
+	END LOOP;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_read(_cluster text, _type text, entities text[], floors bigint[], _now bigint, most bigint, most_bytes bigint, room bigint)
+ RETURNS SETOF inbox_messages
+ LANGUAGE plpgsql
+ STABLE
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET enable_sort TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE
+	_entity text;
+	m inbox_messages;
+	i int := 0;
+	first_due bigint;
+	first_id bigint;
+	taken int;
+	bytes bigint;
+BEGIN
+	FOREACH _entity IN ARRAY entities LOOP
+		i := i + 1;
+		first_due := 0;
+		first_id := floors[i];
+		<<scan>> LOOP
+			taken := 0;
+			bytes := 0;
+			FOR m IN SELECT * FROM inbox_messages
+				WHERE entity = _entity AND type = _type AND cluster = _cluster AND (due, id) >= (first_due, first_id) ORDER BY due, id
+			LOOP
+				IF m.due > _now OR taken >= most OR bytes >= most_bytes OR room <= 0 THEN
+					m.data := NULL;
+					RETURN NEXT m;
+					EXIT scan WHEN m.due > 0;
+					first_due := 1; -- a long backlog must not starve reminders
+					first_id := 0;
+					CONTINUE scan;
+				END IF;
+				taken := taken + 1;
+				bytes := bytes + octet_length(m.data);
+				room := room - octet_length(m.data);
+				RETURN NEXT m;
+			END LOOP;
+			EXIT;
+		END LOOP;
+	END LOOP;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_receive(_cluster text, _type text, entities text[], _now bigint, most bigint, most_bytes bigint, room bigint)
+ RETURNS SETOF inbox_messages
+ LANGUAGE plpgsql
+ STABLE
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET enable_sort TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE
+	_entity text;
+	m inbox_messages;
+	first_due bigint;
+	taken int;
+	bytes bigint;
+BEGIN
+	FOREACH _entity IN ARRAY entities LOOP
+		first_due := 0;
+		<<scan>> LOOP
+			taken := 0;
+			bytes := 0;
+			FOR m IN SELECT * FROM inbox_messages
+				WHERE entity = _entity AND type = _type AND cluster = _cluster AND due >= first_due ORDER BY due, id
+			LOOP
+				IF m.due > _now OR taken >= most OR bytes >= most_bytes OR room <= 0 THEN
+					m.data := NULL;
+					RETURN NEXT m;
+					EXIT scan WHEN m.due > 0;
+					first_due := 1; -- a long backlog must not starve reminders
+					CONTINUE scan;
+				END IF;
+				taken := taken + 1;
+				bytes := bytes + octet_length(m.data);
+				room := room - octet_length(m.data);
+				RETURN NEXT m;
+			END LOOP;
+			EXIT;
+		END LOOP;
+	END LOOP;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_reserve(_cluster text, _type text, _writer text, _batch bigint, horizon bigint, e_entity text[], e_floor bigint[], e_mark bigint[], e_messages bigint[], e_bytes bigint[], OUT admitted boolean, OUT backlogs text)
+ RETURNS record
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET enable_sort TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE
+	-- The batch number is part of the writer's key. Updates under one key would form a chain of row
+	-- versions that every lookup follows, for as long as an old transaction is open.
+	prefix text := _writer || E'\x01';
+	latest text;
+	stored bigint;
+BEGIN
+	PERFORM pg_advisory_xact_lock(hashtextextended(prefix, 0)); -- waits for an earlier attempt
+	SELECT writer, batch INTO latest, stored FROM journal_writers
+	WHERE writer > prefix AND writer < prefix || ':' ORDER BY writer DESC LIMIT 1;
+	IF stored >= _batch THEN
+		admitted := false;
+		backlogs := 'repeated';
+		RETURN;
+	END IF;
+	SELECT coalesce(bool_and(fits), true),
+		string_agg(concat_ws(' ', i, head, fits::int, messages, bytes, settled, settled_bytes), ',') FILTER (WHERE head > 0)
+	INTO admitted, backlogs
+	FROM (
+		SELECT e.i, has.*, has.messages <= e.messages AND has.bytes <= e.bytes AS fits,
+			coalesce(CASE WHEN e.floor <= e.mark THEN (
+				SELECT id FROM inbox_messages WHERE entity = e.entity AND type = _type AND cluster = _cluster AND due = 0
+					AND id BETWEEN e.floor AND e.mark ORDER BY id LIMIT 1) END, has.first) AS head
+		FROM unnest(e_entity, e_floor, e_mark, e_messages, e_bytes) WITH ORDINALITY e(entity, floor, mark, messages, bytes, i),
+		LATERAL (
+			SELECT min(id), count(*), coalesce(sum(octet_length(data)), 0),
+				count(*) FILTER (WHERE id <= horizon), coalesce(sum(octet_length(data)) FILTER (WHERE id <= horizon), 0)
+			FROM inbox_messages WHERE entity = e.entity AND type = _type AND cluster = _cluster AND due = 0 AND id > e.mark
+		) has(first, messages, bytes, settled, settled_bytes) OFFSET 0
+	) e;
+	IF NOT admitted THEN
+		RETURN;
+	END IF;
+	UPDATE journal_writers SET writer = prefix || lpad(_batch::text, 19, '0'), batch = _batch, written = now() WHERE writer = latest;
+	IF NOT FOUND THEN
+		INSERT INTO journal_writers (writer, batch, written) VALUES (prefix || lpad(_batch::text, 19, '0'), _batch, now());
+	END IF;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_start(probe boolean, _cluster text, _after bigint)
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	setting text := journal_plan() || set_config('enable_sort', 'off', true);
+	state text := inbox_state(probe); -- first, so that the query below sees every settled ID
+	m record;
+	n int := 0;
+	earliest bigint;
+BEGIN
+	IF current_setting('bytea_output') <> 'hex' OR pg_client_encoding() <> getdatabaseencoding() THEN
+		setting := set_config('bytea_output', 'hex', true) || set_config('client_encoding', getdatabaseencoding(), true);
+	END IF;
+	IF _after IS NULL THEN
+		RETURN state;
+	END IF;
+	FOR m IN SELECT due FROM inbox_messages WHERE cluster = _cluster AND due <> 0 AND id > _after ORDER BY id LIMIT 1000 LOOP
+		n := n + 1;
+		earliest := least(earliest, m.due);
+	END LOOP;
+	RETURN concat(state, '|', n, '|', CASE WHEN n < 1000 THEN earliest ELSE 0 END);
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION inbox_state(probe boolean)
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	last_id bigint := 0;
+	inserters text;
+BEGIN
+	IF has_sequence_privilege('inbox_messages_id_seq'::regclass, 'SELECT') THEN
+		last_id := coalesce(pg_sequence_last_value('inbox_messages_id_seq'::regclass), 0);
+	END IF;
+	IF probe THEN
+		SELECT string_agg(virtualtransaction, ' ') INTO inserters FROM (
+			SELECT virtualtransaction FROM pg_locks
+			WHERE relation IN ('inbox_messages'::regclass, 'inbox_messages_id_seq'::regclass) AND mode = 'RowExclusiveLock'
+				AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+			GROUP BY virtualtransaction HAVING min(relation) <> max(relation)
+		) l;
+	END IF;
+	RETURN concat(date_part('epoch', pg_postmaster_start_time()), ' ', pg_relation_filepath('inbox_messages'), '|', last_id, '|', inserters);
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_add_events(_cluster text, _type text, payload bytea, e_entity text[], e_seq bigint[], e_name text[], e_sum bigint[], e_at integer[], e_len integer[], e_shard bigint[], e_position bigint[])
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+	INSERT INTO journal_events (cluster, type, entity, seq, shard, position, checksum, name, data)
+	SELECT _cluster, _type, entity, seq, shard, position, sum, name, substr(payload, at, len)
+	FROM (SELECT unnest(e_entity), unnest(e_seq), unnest(e_name), unnest(e_sum), unnest(e_at), unnest(e_len),
+		unnest(e_shard), unnest(e_position)) e(entity, seq, name, sum, at, len, shard, position);
+	RETURN NULL;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_add_results(_cluster text, _type text, payload bytea, r_entity text[], r_key text[], r_ttl bigint[], r_at integer[], r_len integer[], may_exist boolean)
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	_now timestamptz := clock();
+BEGIN
+	IF may_exist THEN
+		INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+		SELECT _cluster, _type, entity, key, _now + ttl * interval '1 millisecond', substr(payload, at, len)
+		FROM unnest(r_entity, r_key, r_ttl, r_at, r_len) r(entity, key, ttl, at, len) ON CONFLICT DO NOTHING;
+	ELSE
+		INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+		SELECT _cluster, _type, entity, key, _now + ttl * interval '1 millisecond', substr(payload, at, len)
+		FROM (SELECT unnest(r_entity), unnest(r_key), unnest(r_ttl), unnest(r_at), unnest(r_len)) r(entity, key, ttl, at, len);
+	END IF;
+	RETURN NULL;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_add_snapshots(_cluster text, _type text, payload bytea, s_entity text[], s_seq bigint[], s_name text[], s_sum bigint[], s_at integer[], s_len integer[], s_origin bigint[], s_after bigint[], unbound boolean)
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	addresses tid[];
+BEGIN
+	WITH written AS (
+		INSERT INTO journal_snapshots AS stored (cluster, type, entity, seq, origin, checksum, name, data)
+		SELECT _cluster, _type, entity, seq, origin, sum, name, substr(payload, at, len)
+		FROM unnest(s_entity, s_seq, s_name, s_sum, s_at, s_len, s_origin) s(entity, seq, name, sum, at, len, origin)
+		ON CONFLICT (entity, type, cluster) DO UPDATE SET seq = excluded.seq, origin = excluded.origin,
+			checksum = excluded.checksum, name = excluded.name, data = excluded.data
+		WHERE NOT unbound OR stored.seq <= s_after[array_position(s_entity, stored.entity)]
+		RETURNING ctid
+	) SELECT array_agg(ctid) INTO addresses FROM written;
+	IF cardinality(addresses) IS DISTINCT FROM cardinality(s_entity) THEN
+		RAISE 'a snapshot was changed concurrently' USING ERRCODE = 'TR005';
+	END IF;
+	RETURN 'added ' || array_to_string(addresses, ' ');
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_append(_writer text, _previous bigint, _batch bigint, _fence bigint, bound bigint[], _cluster text, _type text, e_payload bytea, e_entity text[], e_seq bigint[], e_name text[], e_sum bigint[], e_at integer[], e_len integer[], e_shard bigint[], e_position bigint[], r_payload bytea, r_entity text[], r_key text[], r_ttl bigint[], r_at integer[], r_len integer[])
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	setting text := set_config('plan_cache_mode', 'force_generic_plan', true)
+		|| set_config('enable_seqscan', 'off', true) || set_config('enable_bitmapscan', 'off', true);
+	_now timestamptz := clock();
+	refused text;
+BEGIN
+	IF current_setting('synchronous_commit') <> 'on' THEN
+		setting := journal_plan();
+	END IF;
+	UPDATE journal_batches SET batch = _batch, written = now() WHERE writer = _writer AND batch = _previous
+		AND EXISTS (SELECT FROM journal_fences WHERE writer = _writer AND fence = _fence);
+	IF NOT FOUND THEN
+		refused := journal_begin(_writer, _previous, _batch, _fence, bound, NULL);
+		IF refused IS NOT NULL THEN
+			RETURN refused;
+		END IF;
+	END IF;
+
+	INSERT INTO journal_events (cluster, type, entity, seq, shard, position, checksum, name, data)
+	SELECT _cluster, _type, entity, seq, shard, position, sum, name, substr(e_payload, at, len)
+	FROM (SELECT unnest(e_entity), unnest(e_seq), unnest(e_name), unnest(e_sum), unnest(e_at), unnest(e_len),
+		unnest(e_shard), unnest(e_position)) e(entity, seq, name, sum, at, len, shard, position);
+	IF r_key IS NOT NULL THEN
+		INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+		SELECT _cluster, _type, entity, key, _now + ttl * interval '1 millisecond', substr(r_payload, at, len)
+		FROM (SELECT unnest(r_entity), unnest(r_key), unnest(r_ttl), unnest(r_at), unnest(r_len)) r(entity, key, ttl, at, len);
+	END IF;
+
+	PERFORM FROM journal_fences WHERE writer = _writer AND fence = _fence FOR SHARE;
+	IF FOUND THEN
+		RETURN 'done;fence ' || _fence::text;
+	END IF;
+	RETURN 'done;' || journal_end(_writer, _fence, bound);
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_begin(_writer text, _previous bigint, _batch bigint, _fence bigint, bound bigint[], missing_mail text)
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	planned text := journal_plan();
+	lost text;
+	last bigint;
+BEGIN
+	LOOP
+		UPDATE journal_batches SET batch = _batch, written = now() WHERE writer = _writer AND batch = _previous
+			AND missing_mail IS NULL AND (lost IS NOT NULL OR EXISTS (SELECT FROM journal_fences WHERE writer = _writer AND fence = _fence));
+		IF FOUND THEN
+			RETURN NULL;
+		END IF;
+		last := journal_last(_writer);
+		IF last <> _previous THEN
+			RETURN 'last ' || last;
+		ELSIF missing_mail IS NOT NULL THEN
+			RETURN 'mail ' || missing_mail;
+		END IF;
+		lost := coalesce(journal_lost(_writer, bound), '');
+		IF lost <> '' THEN
+			RETURN 'lost ' || lost;
+		END IF;
+	END LOOP;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_bind(_cluster text, _type text, _writer text, t_shard text[], t_term bigint[], t_n bigint[], w_entity text[], w_after bigint[], w_snapshot bigint[], w_tenure integer[])
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	ids bigint[];
+	bases bigint[];
+	writers text[];
+BEGIN
+	SELECT array_agg(s.id ORDER BY t.i), array_agg(s.writer) INTO ids, writers
+	FROM (SELECT * FROM unnest(t_shard, t_term, t_n) WITH ORDINALITY t(shard, term, n, i) ORDER BY shard OFFSET 0) t,
+	LATERAL (SELECT id, writer FROM shards
+		WHERE cluster = _cluster AND type = _type AND shard = t.shard AND term = t.term AND n = t.n FOR NO KEY UPDATE) s;
+	IF cardinality(ids) IS DISTINCT FROM cardinality(t_shard) THEN
+		RAISE 'a shard was claimed concurrently' USING ERRCODE = 'TR005';
+	END IF;
+	PERFORM FROM journal_fences WHERE writer = ANY (writers || _writer) ORDER BY writer FOR NO KEY UPDATE;
+	UPDATE shards SET writer = _writer WHERE id = ANY (ids) AND writer IS DISTINCT FROM _writer;
+
+	IF EXISTS (SELECT FROM unnest(w_entity, w_after, w_snapshot) w(entity, after, snapshot) WHERE coalesce(
+		(SELECT true FROM journal_events WHERE entity = w.entity AND type = _type AND cluster = _cluster AND seq > w.after AND shard <> 0 LIMIT 1),
+		(SELECT seq > greatest(w.after, w.snapshot) FROM journal_snapshots WHERE entity = w.entity AND type = _type AND cluster = _cluster)))
+	THEN
+		RAISE 'an entity was changed concurrently' USING ERRCODE = 'TR005';
+	END IF;
+	SELECT array_agg((SELECT s.position FROM shards s WHERE id = b.id) ORDER BY i) INTO bases FROM unnest(ids) WITH ORDINALITY b(id, i);
+	FOR i IN 1 .. cardinality(w_entity) LOOP
+		UPDATE journal_events SET shard = ids[w_tenure[i]], position = bases[w_tenure[i]] + position
+		WHERE entity = w_entity[i] AND type = _type AND cluster = _cluster AND seq > w_after[i];
+	END LOOP;
+	RETURN 'bound ' || (SELECT string_agg(id || ' ' || base, ' ' ORDER BY i) FROM unnest(ids, bases) WITH ORDINALITY b(id, base, i));
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_check(_cluster text, _type text, _writer text, _previous bigint, t_shard text[], t_term bigint[], t_n bigint[], w_entity text[], w_after bigint[])
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	planned text := journal_plan();
+	epochs text;
+	heads text;
+	last bigint;
+BEGIN
+	SELECT string_agg(concat_ws(' ', t.i - 1, coalesce(s.term, 0), coalesce(s.n, 0)), ' ') INTO epochs
+	FROM unnest(t_shard, t_term, t_n) WITH ORDINALITY t(shard, term, n, i)
+	LEFT JOIN LATERAL (SELECT term, n FROM shards WHERE cluster = _cluster AND type = _type AND shard = t.shard LIMIT 1) s ON true
+	WHERE (s.term, s.n) IS DISTINCT FROM (t.term, t.n);
+
+	SELECT string_agg(concat_ws(' ', w.i - 1, w.head), ' ') INTO heads
+	FROM (
+		SELECT w.*, greatest(0,
+			-- Without a lower bound, the probe compares every entry of the entity on its index page.
+			coalesce(
+				(SELECT seq FROM journal_events WHERE entity = w.entity AND type = _type AND cluster = _cluster AND seq >= w.after
+					ORDER BY seq DESC LIMIT 1),
+				(SELECT seq FROM journal_events WHERE entity = w.entity AND type = _type AND cluster = _cluster
+					ORDER BY seq DESC LIMIT 1)),
+			(SELECT seq FROM journal_snapshots WHERE entity = w.entity AND type = _type AND cluster = _cluster)) AS head
+		FROM unnest(w_entity, w_after) WITH ORDINALITY w(entity, after, i) OFFSET 0
+	) w WHERE w.head <> w.after;
+
+	IF epochs IS NULL AND heads IS NULL THEN
+		RETURN NULL;
+	END IF;
+	last := journal_last(_writer); -- a repeated batch conflicts with itself
+	RETURN CASE WHEN last = _previous THEN concat('epochs ', epochs, ';heads ', heads) ELSE 'last ' || last END;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_commit(_cluster text, _type text, _writer text, _batch bigint, payload bytea, t_shard text[], t_term bigint[], t_n bigint[], t_events integer[], w_entity text[], w_tenure integer[], w_after bigint[], e_entity text[], e_seq bigint[], e_name text[], e_sum bigint[], e_at integer[], e_len integer[], e_tenure integer[], e_offset integer[], s_entity text[], s_seq bigint[], s_name text[], s_sum bigint[], s_at integer[], s_len integer[], s_origin bigint[], s_prune bigint[], r_entity text[], r_key text[], r_ttl bigint[], r_at integer[], r_len integer[])
+ RETURNS boolean
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET enable_hashjoin TO 'off'
+ SET enable_mergejoin TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE
+	ids bigint[];
+	bases bigint[];
+	_id bigint;
+	_base bigint;
+	refused text;
+BEGIN
+	-- This also waits for an earlier attempt at the same batch.
+	INSERT INTO journal_writers AS w VALUES (_writer, _batch, now())
+	ON CONFLICT (writer) DO UPDATE SET batch = _batch, written = now() WHERE w.batch < _batch;
+	IF NOT FOUND THEN
+		RETURN false;
+	END IF;
+
+	FOR i IN 1 .. cardinality(t_shard) LOOP
+		SELECT id INTO _id FROM shards
+		WHERE cluster = _cluster AND type = _type AND shard = t_shard[i] AND term = t_term[i] AND n = t_n[i] FOR NO KEY UPDATE;
+		UPDATE shards SET writer = NULL WHERE id = _id AND writer IS NOT NULL;
+		SELECT s.position INTO _base FROM shards s WHERE id = _id;
+		ids[i] := coalesce(_id, 0);
+		bases[i] := coalesce(_base, 0);
+	END LOOP;
+
+	SELECT string_agg(concat_ws(' ', w.i - 1, w.head, w.tenure), ',') INTO refused
+	FROM (
+		SELECT w.*, greatest(0,
+			-- Without a lower bound, the probe compares every entry of the entity on its index page.
+			coalesce(
+				(SELECT seq FROM journal_events WHERE entity = w.entity AND type = _type AND cluster = _cluster AND seq >= w.after
+					ORDER BY seq DESC LIMIT 1),
+				(SELECT seq FROM journal_events WHERE entity = w.entity AND type = _type AND cluster = _cluster
+					ORDER BY seq DESC LIMIT 1)),
+			(SELECT seq FROM journal_snapshots WHERE entity = w.entity AND type = _type AND cluster = _cluster)) AS head
+		FROM unnest(w_entity, w_tenure, w_after) WITH ORDINALITY w(entity, tenure, after, i) OFFSET 0
+	) w WHERE w.head <> w.after OR ids[w.tenure] = 0;
+	IF refused IS NOT NULL THEN
+		-- For each refused write: its index, the entity's sequence number, its tenure, the shard's epoch.
+		SELECT string_agg(r || ' ' || coalesce((SELECT term || ' ' || n FROM shards
+			WHERE cluster = _cluster AND type = _type AND shard = t_shard[split_part(r, ' ', 3)::int]), '0 0'), ',')
+		INTO refused FROM unnest(string_to_array(refused, ',')) r;
+		RAISE 'journal writes refused' USING ERRCODE = 'TR001', DETAIL = refused;
+	END IF;
+
+	IF cardinality(e_entity) > 0 THEN
+		INSERT INTO journal_events (cluster, type, entity, seq, shard, position, checksum, name, data)
+		SELECT _cluster, _type, entity, seq, ids[tenure], bases[tenure] + off, sum, name, substr(payload, at, len)
+		FROM (SELECT unnest(e_entity), unnest(e_seq), unnest(e_name), unnest(e_sum), unnest(e_at), unnest(e_len),
+			unnest(e_tenure), unnest(e_offset)) e(entity, seq, name, sum, at, len, tenure, off);
+	END IF;
+	IF cardinality(s_entity) > 0 THEN
+		INSERT INTO journal_snapshots (cluster, type, entity, seq, origin, checksum, name, data)
+		SELECT _cluster, _type, entity, seq, origin, sum, name, substr(payload, at, len)
+		FROM unnest(s_entity, s_seq, s_name, s_sum, s_at, s_len, s_origin) s(entity, seq, name, sum, at, len, origin)
+		ON CONFLICT (entity, type, cluster) DO UPDATE SET seq = excluded.seq, origin = excluded.origin,
+			checksum = excluded.checksum, name = excluded.name, data = excluded.data;
+		FOR i IN 1 .. cardinality(s_entity) LOOP
+			CONTINUE WHEN s_prune[i] = 0;
+			DELETE FROM journal_events WHERE entity = s_entity[i] AND type = _type AND cluster = _cluster AND seq <= s_prune[i];
+		END LOOP;
+	END IF;
+	IF cardinality(r_entity) > 0 THEN
+		INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+		SELECT _cluster, _type, entity, key, (SELECT clock()) + ttl * interval '1 millisecond', substr(payload, at, len)
+		FROM unnest(r_entity, r_key, r_ttl, r_at, r_len) r(entity, key, ttl, at, len)
+		ON CONFLICT DO NOTHING;
+	END IF;
+	RETURN true;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_end(_writer text, _fence bigint, bound bigint[])
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	latest bigint;
+BEGIN
+	SELECT fence INTO STRICT latest FROM journal_fences WHERE writer = _writer FOR SHARE;
+	IF latest <> _fence AND journal_lost(_writer, bound) IS NOT NULL THEN
+		RAISE 'a shard was lost during the commit' USING ERRCODE = 'TR005';
+	END IF;
+	RETURN 'fence ' || latest;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_last(_writer text)
+ RETURNS bigint
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	last bigint;
+BEGIN
+	INSERT INTO journal_fences VALUES (_writer, 0) ON CONFLICT DO NOTHING;
+	SELECT batch INTO last FROM journal_batches WHERE writer = _writer ORDER BY batch DESC LIMIT 1 FOR UPDATE;
+	IF NOT FOUND THEN
+		INSERT INTO journal_batches VALUES (_writer, 0, now());
+	END IF;
+	RETURN coalesce(last, 0);
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_lost(_writer text, bound bigint[])
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+	RETURN (SELECT string_agg(b::text, ' ') FROM unnest(bound) b
+		WHERE (SELECT writer FROM shards WHERE id = b) IS DISTINCT FROM _writer);
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_plan()
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	setting text;
+BEGIN
+	IF current_setting('transaction_read_only') = 'on' THEN
+		RAISE read_only_sql_transaction;
+	END IF;
+	IF current_setting('synchronous_commit') <> 'on' AND current_setting('synchronous_commit') <> 'remote_apply' THEN
+		setting := set_config('synchronous_commit', 'on', true);
+	END IF;
+	RETURN set_config('plan_cache_mode', 'force_generic_plan', true) || set_config('jit', 'off', true)
+		|| set_config('enable_seqscan', 'off', true) || set_config('enable_bitmapscan', 'off', true)
+		|| set_config('enable_hashjoin', 'off', true) || set_config('enable_mergejoin', 'off', true);
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_prune(_cluster text, _type text, p_entity text[], p_seq bigint[])
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+	FOR i IN 1 .. cardinality(p_entity) LOOP
+		DELETE FROM journal_events
+		WHERE entity = p_entity[i] AND type = _type AND cluster = _cluster AND seq <= p_seq[i] AND shard <> 0;
+	END LOOP;
+	RETURN NULL;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_replace_snapshots(_cluster text, _type text, payload bytea, s_entity text[], s_seq bigint[], s_name text[], s_sum bigint[], s_at integer[], s_len integer[], s_origin bigint[], s_after bigint[], s_address tid[])
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	addresses tid[];
+BEGIN
+	WITH written AS (
+		UPDATE journal_snapshots stored
+		SET seq = s.seq, origin = s.origin, checksum = s.sum, name = s.name, data = substr(payload, s.at, s.len)
+		FROM (SELECT unnest(s_entity), unnest(s_seq), unnest(s_name), unnest(s_sum), unnest(s_at), unnest(s_len),
+			unnest(s_origin), unnest(s_after), unnest(s_address)) s(entity, seq, name, sum, at, len, origin, after, address)
+		WHERE stored.ctid = s.address
+			AND (stored.entity = s.entity AND stored.type = _type AND stored.cluster = _cluster AND stored.seq = s.after) IS TRUE
+		RETURNING stored.ctid
+	) SELECT array_agg(ctid) INTO addresses FROM written;
+	IF cardinality(addresses) IS DISTINCT FROM cardinality(s_entity) THEN
+		RAISE 'a snapshot has moved' USING ERRCODE = 'TR005';
+	END IF;
+	RETURN 'replaced ' || array_to_string(addresses, ' ');
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_retain()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SET search_path TO 'pg_catalog'
+AS $function$
+DECLARE
+	gone record;
+BEGIN
+	PERFORM set_config('search_path', quote_ident(TG_TABLE_SCHEMA), true); -- until the function returns
+	INSERT INTO journal_retained
+	SELECT shard, position, entity, seq, written, checksum, name, data FROM deleted e
+	WHERE EXISTS (
+		SELECT FROM projections p WHERE p.cluster = e.cluster AND p.type = e.type AND p.mode <> 'retired'
+		AND e.position > coalesce((SELECT position FROM projection_offsets WHERE projection = p.id AND shard = e.shard), 0))
+	ON CONFLICT DO NOTHING;
+	FOR gone IN SELECT shard, max(position) AS position FROM deleted GROUP BY shard LOOP
+		UPDATE shards s SET position_floor = gone.position WHERE id = gone.shard AND s.position < gone.position;
+	END LOOP;
+	RETURN NULL;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_unbind()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SET search_path TO 'pg_catalog'
+AS $function$
+BEGIN
+	PERFORM set_config('search_path', quote_ident(TG_TABLE_SCHEMA), true); -- until the function returns
+	UPDATE journal_fences SET fence = fence + 1 WHERE writer = OLD.writer;
+	IF TG_OP = 'DELETE' THEN
+		RETURN OLD;
+	END IF;
+	NEW.writer := nullif(NEW.writer, OLD.writer);
+	RETURN NEW;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION "position"(s shards)
+ RETURNS bigint
+ LANGUAGE plpgsql
+ STABLE
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+	RETURN coalesce((SELECT position FROM journal_events WHERE shard = s.id AND position > s.position_floor
+		ORDER BY position DESC LIMIT 1), s.position_floor);
+END
+$function$;
+
+CREATE TRIGGER journal_retain AFTER DELETE ON journal_events REFERENCING OLD TABLE AS deleted FOR EACH STATEMENT EXECUTE FUNCTION journal_retain();
+
+CREATE TRIGGER journal_unbind BEFORE UPDATE ON shards FOR EACH ROW WHEN (old.writer IS NOT NULL AND (old.term IS DISTINCT FROM new.term OR old.n IS DISTINCT FROM new.n OR old.writer IS DISTINCT FROM new.writer)) EXECUTE FUNCTION journal_unbind();
+
+CREATE TRIGGER journal_unbind_deleted BEFORE DELETE ON shards FOR EACH ROW EXECUTE FUNCTION journal_unbind();
