@@ -97,6 +97,14 @@ func (w *writerState) forget() {
 	w.entities, w.reminders = recent[string, entityState]{}, recent[reminderID, reminderState]{}
 }
 
+// expect takes the writer's own number of its last batch, in case this state is newer than the writer.
+func (w *writerState) expect(previous int64) {
+	if w.last < previous {
+		w.last = previous
+		w.forget()
+	}
+}
+
 // observe takes the database's number of the last batch. It returns an error if that has fallen.
 func (w *writerState) observe(last int64) (err error) {
 	if last < w.last {

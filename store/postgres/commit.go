@@ -35,6 +35,7 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 		w.last = 0 // the database decides whether this is a repetition
 		w.forget()
 	}
+	w.expect(b.Previous)
 	err, resultsMayExist := errOutdated, false
 	for n := 0; n < maxAttempts && errors.Is(err, errOutdated); n++ {
 		a := newAttempt(w, &b, resultsMayExist)
@@ -73,6 +74,7 @@ func (s *Store) Abandon(ctx context.Context, b store.Batch) (applied bool, err e
 	}
 	w := s.writers.take(b.Writer, b.Ring())
 	defer s.writers.put(b.Writer, w)
+	w.expect(b.Previous)
 	var last int64
 	q := indexed()
 	q.add(`SELECT journal_last($1)`, b.Writer).into(&last)

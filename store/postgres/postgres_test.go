@@ -39,8 +39,9 @@ func TestStore(t *testing.T) {
 		w := &watch{t: t, config: c}
 		w.install()
 		return storetest.Harness{
-			Open: func(t testing.TB) store.Store { return connect(t, c) },
-			Tick: w.set,
+			Open:   func(t testing.TB) store.Store { return connect(t, c) },
+			Tick:   w.set,
+			Backup: func(t testing.TB) func() { return backUp(t, c) },
 			Restart: func(t testing.TB) {
 				if err := shared.Restart(); err != nil {
 					t.Fatal(err)
@@ -48,6 +49,25 @@ func TestStore(t *testing.T) {
 			},
 		}
 	})
+}
+
+// backUp copies the rows of a schema's tables, and returns a function that puts them back.
+func backUp(t testing.TB, c Config) (restore func()) {
+	forEachTable := func(statements string) {
+		conn, err := pgx.Connect(t.Context(), c.URL)
+		must(t, err)
+		defer conn.Close(t.Context())
+		_, err = conn.Exec(t.Context(), `SET search_path = `+pgx.Identifier{c.Schema}.Sanitize()+`;
+			SET session_replication_role = replica;
+			DO $$ DECLARE name text; BEGIN
+				FOREACH name IN ARRAY '{shards,journal_events,journal_batches,journal_fences}'::text[] LOOP
+					EXECUTE format('`+statements+`', name, 'backup_' || name);
+				END LOOP;
+			END $$`)
+		must(t, err)
+	}
+	forEachTable(`CREATE TABLE %2$I AS TABLE %1$I`)
+	return func() { forEachTable(`DELETE FROM %1$I; INSERT INTO %1$I OVERRIDING SYSTEM VALUE TABLE %2$I`) }
 }
 
 // A watch replaces the clock of a schema by one that the test sets.
