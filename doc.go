@@ -1,8 +1,15 @@
 // Package troupe runs one node of a cluster of stateful entities.
 //
-// Applications need [Config], [Start], [Node.Leave] and [UntilSignal]. They add entities with
-// package entity or shard, and an HTTP API with package manage. [Node.View], [Node.Events] and
-// [Node.Why] show the cluster's state.
+// Most applications start in other packages:
+//
+//   - [github.com/troupe-go/troupe/entity] turns a struct with methods into a durable entity.
+//   - [github.com/troupe-go/troupe/workflow] runs a process of several steps across crashes.
+//   - [github.com/troupe-go/troupe/gateway] serves both over HTTP.
+//   - [github.com/troupe-go/troupe/app] runs a node as a service, with settings, a store and a dashboard.
+//
+// The README has a complete service. Use this package to embed a node in a program that has its own
+// main function: see [Config], [Start], [Node.Leave] and [UntilSignal]. [Node.View], [Node.Events]
+// and [Node.Why] show the cluster's state. Packages actor and shard are the level below entity.
 //
 // # Concurrency
 //
