@@ -1,8 +1,8 @@
 version: "2"
 
 run:
-  timeout: 10m
-  build-tags: [chaos]
+  timeout: 60m # CI runs it at the lowest priority
+  build-tags: [acceptance, chaos]
 
 linters:
   default: none

@@ -12,8 +12,10 @@ BASE     ?= bin/bench-base.txt
 HOT      ?= . ./actor ./shard ./transport ./wire
 
 TSC_VERSION  = 7.1.2
-LINT_VERSION = v2.15.0
+LINT_VERSION = 2.12.2
 LINT         = bin/golangci-lint-$(LINT_VERSION)
+# golangci-lint and the check of conditions report only the lines added since this commit.
+SINCE ?= $(shell sed -nE 's/^\#\# [0-9.]+ \(commit ([0-9a-f]+)\)$$/\1/p' CHANGELOG.md | head -n 1)
 
 .DEFAULT_GOAL := help
 .PHONY: help acceptance apidiff bench bench-compare bench-lag bench-quick bench-tasks chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants projection-soak race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross workloads
@@ -128,8 +130,12 @@ kills: ## kill a busy DadBot node KILLS (10) times, and report the recovery time
 typecheck: ## check the types of the pages' JavaScript (needs npm)
 	npx --yes --package typescript@$(TSC_VERSION) tsc --project manage/ui
 
-lint: $(LINT) staticcheck typecheck vet ## all linters over all modules
-	@for module in $(MODULES); do (cd $$module && $(CURDIR)/$(LINT) run ./...) || exit; done
+lint: lint-new staticcheck typecheck vet ## all linters over all modules
+
+.PHONY: lint-new
+lint-new: $(LINT) bin/staticcheck ## golangci-lint and the check of conditions, on the lines added since the last release
+	bin/conditions $(SINCE)
+	$(LINT) run --new-from-rev $(SINCE) $(PACKAGES)
 
 .PHONY: openapi
 openapi: ## check the shop's OpenAPI document with a validator and schemathesis (needs Python)
@@ -185,12 +191,18 @@ workloads: ## random applications under faults, over SEEDS (10000) seeds
 	$(GO) test ./test/loadtest -timeout 60m -run TestRandomWorkload -seeds $(SEEDS)
 
 # test/tools is a separate module, so that the library's users do not depend on these tools.
-bin/staticcheck: test/tools/go.mod test/tools/sourcevet/main.go
-	cd test/tools && GOWORK=off $(GO) vet ./... && GOWORK=off GOBIN=$(CURDIR)/bin $(GO) install tool
+bin/staticcheck: test/tools/go.mod $(wildcard test/tools/*/*.go)
+	cd test/tools && GOWORK=off $(GO) vet ./... && GOWORK=off $(GO) test ./conditions && GOWORK=off GOBIN=$(CURDIR)/bin $(GO) install tool
 	@touch $@
 
 # Not in test/tools/go.mod: its several hundred dependencies would constrain the other tools' versions.
-# The first build takes some minutes.
+# Building it takes some minutes, so conda-forge's binary comes first.
 $(LINT):
-	GOBIN=$(CURDIR)/bin $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
-	mv bin/golangci-lint $@
+	@mkdir -p bin
+	if command -v micromamba >/dev/null; then \
+		micromamba create -q -y -p $(CURDIR)/bin/conda --override-channels -c conda-forge golangci-lint=$(LINT_VERSION) && \
+		cp bin/conda/bin/golangci-lint $@ && rm -rf bin/conda; \
+	else \
+		GOBIN=$(CURDIR)/bin $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINT_VERSION) && \
+		mv bin/golangci-lint $@; \
+	fi

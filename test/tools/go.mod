@@ -3,6 +3,7 @@ module github.com/troupe-go/troupe/test/tools
 go 1.26.0
 
 tool (
+	github.com/troupe-go/troupe/test/tools/conditions
 	github.com/troupe-go/troupe/test/tools/sourcevet
 	golang.org/x/exp/cmd/apidiff
 	golang.org/x/perf/cmd/benchstat
