@@ -76,9 +76,12 @@ type Store struct {
 	writers  *writerStates
 	health   *health
 	indexes  *indexWatch
+	work     *backgroundWork // nil before Open has succeeded
+}
 
-	stop       context.CancelFunc // ends the background work; nil before Open has succeeded
-	background sync.WaitGroup
+type backgroundWork struct {
+	sync.WaitGroup
+	stop context.CancelFunc
 }
 
 var (
@@ -102,9 +105,10 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		_ = s.Close() // never fails
 		return nil, fmt.Errorf("prepare schema %q in PostgreSQL: %w", s.schema, err)
 	}
-	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
-	s.background.Go(func() { s.health.watch(ctx, s.diagnose) })
-	s.background.Go(func() { s.indexes.complete(ctx) })
+	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	s.work = &backgroundWork{stop: stop}
+	s.work.Go(func() { s.health.watch(ctx, s.diagnose) })
+	s.work.Go(func() { s.indexes.complete(ctx) })
 	return s, nil
 }
 
@@ -229,10 +233,10 @@ func (c Config) parse() (*pgxpool.Config, error) {
 
 // Close waits for the calls at work and closes the connections, except those of [Config.Pool].
 func (s *Store) Close() error {
-	if s.stop != nil {
-		s.stop()
+	if s.work != nil {
+		s.work.stop()
+		s.work.Wait()
 	}
-	s.background.Wait()
 	s.control.close()
 	s.spare.close()
 	if !s.borrowed {
