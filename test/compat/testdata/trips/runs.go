@@ -122,7 +122,8 @@ func joinRuns(ctx context.Context, node *troupe.Node) runs {
 func (r runs) awaitListed(id string, status workflow.Status) {
 	await(r.ctx, id+" is listed as "+string(status), true, func() any {
 		for entry, err := range r.trips.List(r.ctx, status, 0) {
-			if check(err); entry.ID == id {
+			check(err)
+			if entry.ID == id {
 				return true
 			}
 		}
