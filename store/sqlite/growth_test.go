@@ -64,10 +64,8 @@ func TestMigrationCountsStoredMessages(t *testing.T) {
 		Limit: store.Backlog{Messages: 3, Bytes: 100}, Messages: []store.Message{m, m},
 	}
 	succeed(t, s.Enqueue(ctx, b))
-	p, err := provider(s.db)
-	succeed(t, err)
-	_, err = p.DownTo(ctx, 6)
-	succeed(t, errors.Join(err, s.Close()))
+	downTo(t, s, 6)
+	succeed(t, s.Close())
 	s, err = Open(ctx, c)
 	succeed(t, err)
 	defer s.Close()

@@ -12,11 +12,8 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"embed"
 	"errors"
 	"fmt"
-	"io/fs"
-	"log/slog"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -25,7 +22,6 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/driver"
-	"github.com/pressly/goose/v3"
 
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/internal/puts"
@@ -58,9 +54,6 @@ type Store struct {
 }
 
 var _ store.Store = (*Store)(nil)
-
-//go:embed migrations/*.sql
-var migrations embed.FS
 
 // Open opens the file and brings its tables up to date. The context bounds that.
 func Open(ctx context.Context, c Config) (*Store, error) {
@@ -136,69 +129,6 @@ func (c clock) register(conn *sqlite3.Conn) error {
 		conn.CreateFunction("boot", 0, sqlite3.DETERMINISTIC, func(ctx sqlite3.Context, _ ...sqlite3.Value) { ctx.ResultText(c.boot) }),
 		conn.CreateFunction("clock", 0, 0, func(ctx sqlite3.Context, _ ...sqlite3.Value) { ctx.ResultInt64(c.now().Microseconds()) }),
 	)
-}
-
-// migrate makes the tables. Several processes may try it at once: all but one
-// then find a table that is there already, and look again.
-func migrate(ctx context.Context, db *sql.DB) (err error) {
-	const tries = 5
-	for range tries {
-		if err = migrateOnce(ctx, db); err == nil || ctx.Err() != nil {
-			break
-		}
-	}
-	return err
-}
-
-func migrateOnce(ctx context.Context, db *sql.DB) error {
-	table, err := versionTable(ctx, db)
-	if err != nil {
-		return fmt.Errorf("find the schema version: %w", err)
-	}
-	p, err := provider(db, goose.WithTableName(table))
-	if err != nil {
-		return fmt.Errorf("read the migrations: %w", err)
-	}
-	if _, err := p.Up(ctx); err != nil {
-		return fmt.Errorf("bring the tables up to date: %w", err)
-	}
-	return nil
-}
-
-// versionTable returns "migrations", unless the application has a table of that name. Ours has
-// goose's columns, and no version above 0 until our other tables exist.
-func versionTable(ctx context.Context, db *sql.DB) (string, error) {
-	const (
-		foreign = `
-SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'troupe_migrations'),
-	count(*), count(*) FILTER (WHERE name = 'version_id') FROM pragma_table_info('migrations')`
-		used = `
-SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'troupe_migrations')
-	OR EXISTS (SELECT 1 FROM migrations WHERE version_id > 0)
-	AND NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'runners')`
-	)
-	var taken bool
-	var columns, versions int
-	err := db.QueryRowContext(ctx, foreign).Scan(&taken, &columns, &versions)
-	if err == nil && versions > 0 {
-		err = db.QueryRowContext(ctx, used).Scan(&taken)
-	}
-	if taken || columns > 0 && versions == 0 {
-		return "troupe_migrations", err
-	}
-	return "migrations", err
-}
-
-func provider(db *sql.DB, more ...goose.ProviderOption) (*goose.Provider, error) {
-	files, err := fs.Sub(migrations, "migrations")
-	if err != nil {
-		return nil, err
-	}
-	return goose.NewProvider(goose.DialectSQLite3, db, files, append([]goose.ProviderOption{
-		goose.WithTableName("migrations"),
-		goose.WithDisableGlobalRegistry(true),
-		goose.WithSlog(slog.New(slog.DiscardHandler)),
-	}, more...)...)
 }
 
 // Close closes the file when the calls at work are done.

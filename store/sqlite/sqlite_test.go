@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -121,14 +122,8 @@ func TestMigrations(t *testing.T) {
 	if _, err := s.Acquire(t.Context(), "lease", "a", time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	p, err := provider(s.db)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, version := range []int64{2, 1, 0} {
-		if _, err := p.DownTo(t.Context(), version); err != nil {
-			t.Fatalf("down to version %d: %v", version, err)
-		}
+	for _, version := range []int{2, 1, 0} {
+		downTo(t, s, version)
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -138,9 +133,6 @@ func TestMigrations(t *testing.T) {
 		}
 		if err := s.Claim(t.Context(), tenure(1)); err != nil {
 			t.Errorf("Claim in a file of version %d = %v", version, err)
-		}
-		if p, err = provider(s.db); err != nil {
-			t.Fatal(err)
 		}
 	}
 	if err := s.Close(); err != nil {
@@ -294,4 +286,14 @@ func TestMachineClock(t *testing.T) {
 // tenure is the n-th ownership of the shard of these tests.
 func tenure(n uint64) store.Tenure {
 	return store.Tenure{Shard: store.Shard{Cluster: "c", Type: "Dad", ID: "7"}, Epoch: store.Epoch{Term: 1, N: n}}
+}
+
+// downTo takes back the migrations above a version.
+func downTo(t *testing.T, s *Store, version int) {
+	t.Helper()
+	all := steps()
+	for v := len(all); v > version; v-- {
+		_, err := s.db.ExecContext(t.Context(), fmt.Sprint(all[v-1].down, "DELETE FROM migrations WHERE version_id = ", v))
+		succeed(t, err)
+	}
 }

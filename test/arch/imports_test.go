@@ -58,7 +58,7 @@ var rules = []rule{
 	{at: "store/internal/puts", may: "internal/batch store"},
 	{at: "internal/drivers", may: "discover store"},
 	{at: "store/storetest", may: "store"},
-	{at: "store/sqlite", may: "internal/drivers store store/internal/puts", libs: "github.com/ncruces/go-sqlite3 github.com/pressly/goose/v3 golang.org/x/sys"},
+	{at: "store/sqlite", may: "internal/drivers store store/internal/puts", libs: "github.com/ncruces/go-sqlite3 golang.org/x/sys"},
 	{at: "internal/outage", may: "internal/member internal/observe internal/printable store"},
 	{at: "store/postgres", may: "internal/drivers store/dsn store store/internal/puts", libs: "github.com/jackc/pgx/v5 github.com/pressly/goose/v3"},
 	{at: "store/postgres/postgrestest", may: "store store/postgres", libs: "github.com/jackc/pgx/v5"},
