@@ -166,7 +166,7 @@ func (m *Manager) Executing(id string) (steps []StepInfo) {
 
 // Stats returns the current values. It makes no query.
 func (m *Manager) Stats() Stats {
-	if m == nil {
+	if m == nil || m.core == nil {
 		return Stats{Stalled: -1}
 	}
 	return m.core.stats()
