@@ -8,7 +8,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -27,7 +26,8 @@ var samples = []string{"testdata/compile/small", "testdata/compile/large", "exam
 func main() {
 	flag.Parse()
 	if err := run(context.Background()); err != nil {
-		log.Fatal(err)
+		fmt.Fprintln(os.Stderr, "compilecost:", err)
+		os.Exit(1)
 	}
 }
 
