@@ -12,7 +12,7 @@ import (
 // limit how many functions it runs.
 func (c *Ctx[M]) Go(f func(ctx context.Context) M) { cellOf(c).goAside(c, f) }
 
-func (c *Cell[M]) goAside(life *Ctx[M], f func(context.Context) M) {
+func (c *Cell[M]) goAside(life *Ctx[M], f func(context.Context) M) { //nolint:unused // called through controls
 	c.beginBackground()
 	n := &note[M]{life: life, result: true}
 	if c.owner != nil && c.at != nil {

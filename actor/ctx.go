@@ -118,7 +118,7 @@ func (c *Cell[M]) logger() *slog.Logger {
 // Become handles the following messages with b. In a Loop, and in Start, whose result counts, it has no effect.
 func (c *Ctx[M]) Become(b Behavior[M]) { cellOf(c).become(b) }
 
-func (c *Cell[M]) become(b Behavior[M]) { c.behavior = b }
+func (c *Cell[M]) become(b Behavior[M]) { c.behavior = b } //nolint:unused // called through controls
 
 // Stop ends the actor after this message (reason Finished). It takes no more messages from here on.
 func (c *Ctx[M]) Stop() { c.base.core.impl.end(Finished) }

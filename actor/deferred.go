@@ -14,7 +14,7 @@ type Deferred[M any] struct {
 // for packages that finish a message asynchronously. Call it once, and do not stash the message.
 func (c *Ctx[M]) Defer() (Deferred[M], error) { return cellOf(c).deferCurrent() }
 
-func (c *Cell[M]) deferCurrent() (Deferred[M], error) {
+func (c *Cell[M]) deferCurrent() (Deferred[M], error) { //nolint:unused // called through controls
 	s := c.at
 	if s == nil || s.isStashed() {
 		return Deferred[M]{}, ErrNoMessage
@@ -111,7 +111,7 @@ func (c *core) beginBackground() {
 // EndBackground ends the work of [Ctx.BeginBackground], from any goroutine. An error fails the actor.
 func (c *Ctx[M]) EndBackground(err error) { cellOf(c).endBackground(c, err) }
 
-func (c *Cell[M]) endBackground(life *Ctx[M], err error) {
+func (c *Cell[M]) endBackground(life *Ctx[M], err error) { //nolint:unused // called through controls
 	if err != nil {
 		c.post(&note[M]{life: life, err: err}, 1)
 		return

@@ -24,9 +24,9 @@ type filtered[R any] struct {
 	filter ReplyFilter[R]
 }
 
-func (p *promise[R]) through(f ReplyFilter[R]) answerer[R]     { return &filtered[R]{p, f} }
-func (d *distant[R]) through(f ReplyFilter[R]) answerer[R]     { return &filtered[R]{d, f} }
-func (f *filtered[R]) through(next ReplyFilter[R]) answerer[R] { return &filtered[R]{f, next} }
+func (p *promise[R]) through(f ReplyFilter[R]) answerer[R]     { return &filtered[R]{p, f} }    //nolint:unused // called through answerer
+func (d *distant[R]) through(f ReplyFilter[R]) answerer[R]     { return &filtered[R]{d, f} }    //nolint:unused // called through answerer
+func (f *filtered[R]) through(next ReplyFilter[R]) answerer[R] { return &filtered[R]{f, next} } //nolint:unused // called through answerer
 
 func (f *filtered[R]) answer(c context.Context, ask uint64, v R) error {
 	out, err := f.filter.Value(v)

@@ -63,7 +63,7 @@ type timing struct {
 	keyed, repeats bool
 }
 
-func (c *Cell[M]) startTimer(life *Ctx[M], t timing, m M) error {
+func (c *Cell[M]) startTimer(life *Ctx[M], t timing, m M) error { //nolint:unused // called through controls
 	switch {
 	case t.delay == 0 && t.repeats:
 		return fmt.Errorf("every 0s: %w", ErrBadDuration)
