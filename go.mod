@@ -12,7 +12,6 @@ require (
 	github.com/pressly/goose/v3 v3.30.1
 	go.yaml.in/yaml/v4 v4.0.0
 	golang.org/x/sys v0.50.0
-	pgregory.net/rapid v1.3.0
 )
 
 require (

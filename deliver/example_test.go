@@ -9,7 +9,6 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/deliver/cron"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
@@ -109,10 +108,4 @@ func ExampleOpen() {
 	// <nil>
 	// 5 <nil>
 	// 5 <nil>
-}
-
-func ExampleSchedule_cron() {
-	next := must(cron.Schedule("30 9 * * MON-FRI", "Europe/Berlin").Next(time.Date(2027, 1, 2, 0, 0, 0, 0, time.UTC)))
-	fmt.Println(next.UTC())
-	// Output: 2027-01-04 08:30:00 +0000 UTC
 }

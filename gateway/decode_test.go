@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"net/netip"
 	"reflect"
@@ -9,8 +10,6 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
-
-	"github.com/google/uuid"
 )
 
 type (
@@ -37,13 +36,26 @@ type (
 		Bytes    []byte
 		Pair     [2]float64
 		ByNumber map[int]string
-		ID       uuid.UUID
+		ID       hexID
 		Address  *netip.Addr
 		At       time.Time
 		Raw      *json.RawMessage
 		Tree     tree
 	}
 )
+
+// A hexID is an array that travels as text, as a UUID does.
+type hexID [16]byte
+
+func (id hexID) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, id[:]), nil }
+
+func (id *hexID) UnmarshalText(text []byte) error {
+	if len(text) != 2*len(id) {
+		return hex.ErrLength
+	}
+	_, err := hex.Decode(id[:], text)
+	return err
+}
 
 func samples() [][]byte {
 	raw, address, small := json.RawMessage(`{"a":[1]}`), netip.IPv6Loopback(), uint8(7)
@@ -54,7 +66,7 @@ func samples() [][]byte {
 		"s", 0, 1 << 62, &small, []byte("bytes"),
 		[2]float64{1, 2.5},
 		map[int]string{-1: "é"},
-		uuid.Max, &address, time.Unix(1, 5).UTC(), &raw,
+		hexID{0xff, 1}, &address, time.Unix(1, 5).UTC(), &raw,
 		tree{"root", []*tree{{Name: "leaf"}, nil}},
 	})
 	zero, _ := json.Marshal(kinds{})

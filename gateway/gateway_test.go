@@ -9,20 +9,14 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	sdk "go.opentelemetry.io/otel/sdk/trace"
-	"go.opentelemetry.io/otel/sdk/trace/tracetest"
-
-	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
-	"github.com/troupe-go/troupe/manage/otel"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -299,21 +293,6 @@ func TestWorkflowRoutes(t *testing.T) {
 		s.want(202, "{}", "POST /polls/q/vote", `"c"`)
 		events.await(`event: problem|data: {"title":"Internal Server Error"`)
 		events.want("EOF")
-	})
-}
-
-func TestACallContinuesTheClientsTrace(t *testing.T) {
-	spans := tracetest.NewSpanRecorder()
-	provider := sdk.NewTracerProvider(sdk.WithSpanProcessor(spans))
-	onNode(t, setup{node: func(c *troupe.Config) { c.Interceptors = append(c.Interceptors, otel.Interceptor(provider)) }}, func(s *server) {
-		const trace = "0af7651916cd43dd8448eb211c80319c"
-		s.want(200, "1", "POST /notes/a/write", hello, "Traceparent: 00-"+trace+"-b7ad6b7169203331-01")
-		synctest.Wait()
-		if !slices.ContainsFunc(spans.Ended(), func(span sdk.ReadOnlySpan) bool {
-			return span.Name() == "process note/write" && span.SpanContext().TraceID().String() == trace
-		}) {
-			t.Errorf("none of %d spans is the method's, in the client's trace", len(spans.Ended()))
-		}
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
+	"github.com/troupe-go/troupe/internal/testing/seeded"
 )
 
 // measured makes a state of n regions whose shards, 0 and up, have these loads
@@ -108,36 +108,36 @@ func TestLeastLoadWithoutMeasurements(t *testing.T) {
 // in few rounds, with no shard lost or doubled and none that moves again and
 // again, and then every shard that could still narrow a gap is tolerated.
 func TestLeastLoadSettlesFromAnywhere(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		s := cluster(rapid.IntRange(1, 12).Draw(rt, "regions"))
+	seeded.Check(t, func(draw seeded.Source) {
+		s := cluster(draw.Int(1, 12))
 		s.Loads = map[string]Load{}
-		shards := rapid.IntRange(0, 150).Draw(rt, "shards")
+		shards := draw.Int(0, 150)
 		for shard := range shards {
-			i := rapid.IntRange(0, len(s.Regions)-1).Draw(rt, "region")
+			i := draw.Int(0, len(s.Regions)-1)
 			s.Regions[i].Shards = append(s.Regions[i].Shards, ShardText(shard))
-			load := math.Exp(rapid.Float64Range(0, 8).Draw(rt, "log load"))
+			load := math.Exp(draw.Float(0, 8))
 			s.Loads[ShardText(shard)] = Load{Messages: load, Over: time.Hour}
 		}
-		limit := rapid.IntRange(1, 20).Draw(rt, "limit")
+		limit := draw.Int(1, 20)
 		strategy := LeastLoad{Limit: limit}
 		before, rounds := strategy.spread(s), 0
 		for ; ; rounds++ {
 			if rounds > 3*shards {
-				rt.Fatalf("still moving after %d rounds", rounds)
+				t.Fatalf("still moving after %d rounds", rounds)
 			}
 			r := rebalanceOnce(t, strategy, &s)
 			if len(r.Moved) > limit {
-				rt.Fatalf("%d moves in a round, want at most %d", len(r.Moved), limit)
+				t.Fatalf("%d moves in a round, want at most %d", len(r.Moved), limit)
 			}
 			if len(r.Moved) == 0 {
 				break
 			}
 		}
 		if rounds > 2*(shards/limit+1)+20 {
-			rt.Fatalf("%d rounds for %d shards, %d a round", rounds, shards, limit)
+			t.Fatalf("%d rounds for %d shards, %d a round", rounds, shards, limit)
 		}
 		if after := strategy.spread(s); after > before*1.000001 {
-			rt.Fatalf("spread %v became %v", before, after)
+			t.Fatalf("spread %v became %v", before, after)
 		}
 		var all []string
 		for _, r := range s.Regions {
@@ -145,7 +145,7 @@ func TestLeastLoadSettlesFromAnywhere(t *testing.T) {
 		}
 		slices.Sort(all)
 		if len(all) != shards || len(slices.Compact(all)) != shards {
-			rt.Fatalf("%d shards became %v", shards, all)
+			t.Fatalf("%d shards became %v", shards, all)
 		}
 	})
 }

@@ -7,9 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/testing/seeded"
 )
 
 func runnersOf(n int) []Runner {
@@ -21,26 +20,26 @@ func runnersOf(n int) []Runner {
 }
 
 // drawRunners draws runners with different addresses, some of them weighted.
-func drawRunners(t *rapid.T, label string, least int) []Runner {
-	n := rapid.IntRange(least, 30).Draw(t, label)
+func drawRunners(draw seeded.Source, least int) []Runner {
+	n := draw.Int(least, 30)
 	runners := runnersOf(n)
 	for i := range runners {
 		runners[i].Groups = []string{DefaultGroup, "billing"}
 	}
-	if rapid.Bool().Draw(t, "weighted") {
+	if draw.Bool() {
 		for i := range runners {
-			runners[i].Weight = rapid.Float64Range(0.1, 5).Draw(t, "weight")
+			runners[i].Weight = draw.Float(0.1, 5)
 		}
 	}
 	return runners
 }
 
-func drawGroup(t *rapid.T) Group {
-	return Group{Name: rapid.SampledFrom([]string{"", "billing"}).Draw(t, "group"), Shards: rapid.IntRange(0, 400).Draw(t, "shards")}
+func drawGroup(draw seeded.Source) Group {
+	return Group{Name: seeded.OneOf(draw, "", "billing"), Shards: draw.Int(0, 400)}
 }
 
-func drawOne(t *rapid.T, runners []Runner) int {
-	return rapid.IntRange(0, len(runners)-1).Draw(t, "one")
+func drawOne(draw seeded.Source, runners []Runner) int {
+	return draw.Int(0, len(runners)-1)
 }
 
 func without(runners []Runner, i int) []Runner { return slices.Delete(slices.Clone(runners), i, i+1) }
@@ -56,13 +55,13 @@ func tally(homes []member.Address) map[member.Address]int {
 // Whatever the locks say: every shard has one of the runners, and each runner
 // has its quota, which for runners of one weight is an even share.
 func TestLeastMovementIsBalancedFromAnywhere(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		g, runners := drawGroup(t), drawRunners(t, "runners", 1)
+	seeded.Check(t, func(draw seeded.Source) {
+		g, runners := drawGroup(draw), drawRunners(draw, 1)
 		gone := member.Address{Host: "gone", Port: 1}
-		holders := make([]member.Address, rapid.IntRange(0, g.Shards+5).Draw(t, "holders"))
-		few := rapid.IntRange(1, len(runners)).Draw(t, "few")
+		holders := make([]member.Address, draw.Int(0, g.Shards+5))
+		few := draw.Int(1, len(runners))
 		for i := range holders {
-			switch k := rapid.IntRange(-2, few-1).Draw(t, "holder"); k {
+			switch k := draw.Int(-2, few-1); k {
 			case -2:
 			case -1:
 				holders[i] = gone
@@ -108,9 +107,9 @@ func even(runners []Runner) bool {
 }
 
 func TestSHD13LeastMovementWhenOneJoinsOrLeaves(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		g, all := drawGroup(t), drawRunners(t, "runners", 2)
-		one := drawOne(t, all)
+	seeded.Check(t, func(draw seeded.Source) {
+		g, all := drawGroup(draw), drawRunners(draw, 2)
+		one := drawOne(draw, all)
 		fewer, it := without(all, one), all[one].Address
 
 		small := LeastMovement{}.Assign(g, fewer, nil)
@@ -134,11 +133,11 @@ func TestSHD13LeastMovementWhenOneJoinsOrLeaves(t *testing.T) {
 
 // A runner whose weight grows only takes; the others only give.
 func TestLeastMovementWhenAWeightGrows(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		g, runners := drawGroup(t), drawRunners(t, "runners", 2)
+	seeded.Check(t, func(draw seeded.Source) {
+		g, runners := drawGroup(draw), drawRunners(draw, 2)
 		before := LeastMovement{}.Assign(g, runners, nil)
-		one := drawOne(t, runners)
-		runners[one].Weight = runners[one].weight() + rapid.Float64Range(0, 5).Draw(t, "more")
+		one := drawOne(draw, runners)
+		runners[one].Weight = runners[one].weight() + draw.Float(0, 5)
 		for shard, home := range (LeastMovement{}).Assign(g, runners, before) {
 			if home != before[shard] && home != runners[one].Address {
 				t.Fatalf("%v gets heavier: shard %d moves from %v to %v", runners[one].Address, shard, before[shard], home)
@@ -150,28 +149,28 @@ func TestLeastMovementWhenAWeightGrows(t *testing.T) {
 // In the middle of a change every shard is where it was, or released, or where
 // it goes: whoever reads that wants what was wanted at first.
 func TestLeastMovementStaysTheSameWhileItIsCarriedOut(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		g := drawGroup(t)
-		before := drawRunners(t, "before", 1)
+	seeded.Check(t, func(draw seeded.Source) {
+		g := drawGroup(draw)
+		before := drawRunners(draw, 1)
 		holders := LeastMovement{}.Assign(g, before, nil)
 		for i := range holders { // and what an operator moved, or nobody asked for yet
-			switch rapid.IntRange(0, 9).Draw(t, "stray") {
+			switch draw.Int(0, 9) {
 			case 0:
 				holders[i] = member.Address{}
 			case 1:
-				holders[i] = before[drawOne(t, before)].Address
+				holders[i] = before[drawOne(draw, before)].Address
 			}
 		}
-		after := drawRunners(t, "after", 1)
-		after = after[rapid.IntRange(0, len(after)-1).Draw(t, "gone"):]
+		after := drawRunners(draw, 1)
+		after = after[draw.Int(0, len(after)-1):]
 		want := LeastMovement{}.Assign(g, after, holders)
 		now := slices.Clone(holders)
 		for i := range now {
 			switch {
 			case now[i] == want[i]: // it stays: nobody lets it go
-			case rapid.Bool().Draw(t, "taken"):
+			case draw.Bool():
 				now[i] = want[i]
-			case rapid.Bool().Draw(t, "released"):
+			case draw.Bool():
 				now[i] = member.Address{}
 			}
 		}
@@ -227,8 +226,8 @@ func slowQuotas(servers []server, shards int, rank []uint64) []int {
 }
 
 func TestQuotasAreWebsters(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		g, servers := drawGroup(t), Group{}.servers(drawRunners(t, "runners", 1))
+	seeded.Check(t, func(draw seeded.Source) {
+		g, servers := drawGroup(draw), Group{}.servers(drawRunners(draw, 1))
 		rank := newMarks(g.name(), servers, 0).servers
 		got, want := quotas(servers, g.Shards, rank), slowQuotas(servers, g.Shards, rank)
 		if !slices.Equal(got, want) {

@@ -7,9 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/testing/seeded"
 )
 
 // three nodes with a hundred shards each, and a fourth.
@@ -161,21 +160,21 @@ func TestPlanWarns(t *testing.T) {
 // from how it was to how it will be.
 func TestPlanIsCarriedOut(t *testing.T) {
 	strategies := []Strategy{LeastShards{}, LeastShards{AbsoluteLimit: 5}, LeastShardsLegacy{}, ConsistentHashing{}, LeastLoad{}, External{}}
-	rapid.Check(t, func(rt *rapid.T) {
-		s := cluster(rapid.IntRange(2, 12).Draw(rt, "nodes"))
-		joining := rapid.IntRange(0, len(s.Regions)-1).Draw(rt, "joining")
+	seeded.Check(t, func(draw seeded.Source) {
+		s := cluster(draw.Int(2, 12))
+		joining := draw.Int(0, len(s.Regions)-1)
 		c := Change{Join: slices.Clone(s.Members[len(s.Members)-joining:])}
 		s.Members, s.Regions = s.Members[:len(s.Members)-joining], s.Regions[:len(s.Regions)-joining]
-		shards := rapid.IntRange(0, 200).Draw(rt, "shards")
+		shards := draw.Int(0, 200)
 		fill(t, LeastShards{}, &s, shards)
-		if rapid.Bool().Draw(rt, "leave") {
+		if draw.Bool() {
 			c.Leave = []member.ID{s.Regions[0].ID}
 		}
-		strategy := rapid.SampledFrom(strategies).Draw(rt, "strategy")
+		strategy := seeded.OneOf(draw, strategies...)
 		before := s.Describe()
 		p := PlanChange(strategy, s, c, Pace{})
 		if s.Describe() != before {
-			rt.Fatalf("the plan changed the state: %s, was %s", s.Describe(), before)
+			t.Fatalf("the plan changed the state: %s, was %s", s.Describe(), before)
 		}
 		homes := map[string]member.Address{}
 		for _, r := range s.Regions {
@@ -185,7 +184,7 @@ func TestPlanIsCarriedOut(t *testing.T) {
 		}
 		for _, m := range p.Moves {
 			if homes[m.Shard] != m.From || m.Round > p.Rounds {
-				rt.Fatalf("move %+v of a shard that is at %v", m, homes[m.Shard])
+				t.Fatalf("move %+v of a shard that is at %v", m, homes[m.Shard])
 			}
 			homes[m.Shard] = m.To
 		}
@@ -198,15 +197,15 @@ func TestPlanIsCarriedOut(t *testing.T) {
 			if counts[n.Address] != n.After {
 				lost := len(c.Leave) == len(s.Regions) && joining == 0
 				if !lost {
-					rt.Fatalf("the moves leave %d shards at %v, the plan says %+v", counts[n.Address], n.Address, n)
+					t.Fatalf("the moves leave %d shards at %v, the plan says %+v", counts[n.Address], n.Address, n)
 				}
 			}
 		}
 		if len(c.Leave) < len(s.Regions)+joining && sum != shards {
-			rt.Fatalf("%d shards become %d", shards, sum)
+			t.Fatalf("%d shards become %d", shards, sum)
 		}
 		if !p.Settled {
-			rt.Fatalf("does not settle: %v", p)
+			t.Fatalf("does not settle: %v", p)
 		}
 	})
 }

@@ -4,8 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"pgregory.net/rapid"
-
+	"github.com/troupe-go/troupe/internal/testing/seeded"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -100,7 +99,7 @@ func TestFenceDeletes(t *testing.T) {
 // TestRevisionsNeverReturn: whatever happens to a shard, a key has a revision for
 // one state only, and each is above those before.
 func TestRevisionsNeverReturn(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	seeded.Check(t, func(draw seeded.Source) {
 		fence := store.Fence{Epoch: store.Epoch{Term: 1}}
 		keys := []string{"a", "b", "c"}
 		entries, highest, as := map[string]store.Entry{}, map[string]store.Revision{}, tenure(1, 0)
@@ -110,13 +109,13 @@ func TestRevisionsNeverReturn(t *testing.T) {
 			}
 			return fence.Absent(key)
 		}
-		for step := range rapid.IntRange(1, 40).Draw(t, "steps") {
-			key := rapid.SampledFrom(keys).Draw(t, "key")
-			found, at := find(key), store.Revision(rapid.IntRange(0, 12).Draw(t, "at"))
-			if rapid.Bool().Draw(t, "knows") {
+		for step := range draw.Int(1, 40) {
+			key := seeded.OneOf(draw, keys...)
+			found, at := find(key), store.Revision(draw.Int(0, 12))
+			if draw.Bool() {
 				at = found.Revision
 			}
-			if rapid.Bool().Draw(t, "put") {
+			if draw.Bool() {
 				if e, err := fence.Put(as, found, at, []byte{byte(step)}); err == nil {
 					entries[key] = e
 				}

@@ -2,12 +2,12 @@ package wire_test
 
 import (
 	"bytes"
+	"math"
 	"runtime"
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
+	"github.com/troupe-go/troupe/internal/testing/seeded"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -92,23 +92,24 @@ func TestREM05HugeCountIsRefusedBeforeAllocation(t *testing.T) {
 
 func TestPropertyRoundtrip(t *testing.T) {
 	p := wire.MustProtocol[Msg](wire.Message("c", everything{}))
-	lines := rapid.Custom(func(t *rapid.T) line {
-		return line{Who: rapid.String().Draw(t, "who"), Size: rapid.Ptr(rapid.Int(), true).Draw(t, "size")}
-	})
-	rapid.Check(t, func(t *rapid.T) {
+	seeded.Check(t, func(draw seeded.Source) {
+		drawLine := func() line { return line{Who: draw.Text(), Size: seeded.OneOf(draw, nil, new(int(draw.Bits())))} }
 		m := everything{
-			Bool:    rapid.Bool().Draw(t, "bool"),
-			Ints:    rapid.SliceOf(rapid.Int64()).Draw(t, "ints"),
-			Uints:   rapid.MapOf(rapid.Uint8(), rapid.Uint64()).Draw(t, "uints"),
-			Floats:  [2]float64{rapid.Float64().Draw(t, "float"), 0.5},
-			Text:    string(rapid.SliceOf(rapid.Byte()).Draw(t, "text")), // any bytes
-			Bytes:   rapid.SliceOf(rapid.Byte()).Draw(t, "bytes"),
-			Line:    rapid.Ptr(lines, true).Draw(t, "line"),
-			Lines:   rapid.SliceOf(lines).Draw(t, "lines"),
-			ByName:  rapid.MapOf(rapid.String(), lines).Draw(t, "by name"),
-			Waits:   time.Duration(rapid.Int64().Draw(t, "waits")),
-			Omitted: rapid.String().Draw(t, "omitted"),
-			Int:     rapid.Int32().Draw(t, "int"),
+			Bool:    draw.Bool(),
+			Ints:    seeded.SliceOf(draw, 30, func() int64 { return int64(draw.Bits()) }),
+			Uints:   map[uint8]uint64{},
+			Floats:  [2]float64{math.Ldexp(draw.Float(-1, 1), draw.Int(-1080, 1023)), 0.5},
+			Text:    string(draw.Bytes()), // any bytes
+			Bytes:   draw.Bytes(),
+			Line:    seeded.OneOf(draw, nil, new(drawLine())),
+			Lines:   seeded.SliceOf(draw, 30, drawLine),
+			ByName:  map[string]line{},
+			Waits:   time.Duration(draw.Bits()),
+			Omitted: draw.Text(),
+			Int:     int32(draw.Bits()),
+		}
+		for range draw.Int(0, 30) {
+			m.Uints[uint8(draw.Bits())], m.ByName[draw.Text()] = draw.Bits(), drawLine()
 		}
 		back, err := p.Roundtrip(m)
 		if err != nil || !equal(back, m) {

@@ -73,11 +73,14 @@ func planOf(c Codec, t reflect.Type) *plan {
 
 func (c *cborCodec) plan(t reflect.Type) *plan { return planFor(t, c.rules(), cborDepth) }
 
+// uuidPackage is a variable for the tests, which do not import it.
+var uuidPackage = "github.com/google/uuid"
+
 func planFor(t reflect.Type, r rules, depth int) *plan {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		return &plan{kind: planTime, size: t.Size()}
-	case t.PkgPath() == "github.com/google/uuid" && t.Name() == "UUID": // marshals as its bytes
+	case t.PkgPath() == uuidPackage && t.Name() == "UUID": // marshals as its bytes
 	case t.Kind() != reflect.Pointer && (r.builtin[t] || r.ownFormOf(t) != nil), t.PkgPath() == reflect.TypeFor[cbor.Tag]().PkgPath():
 		return nil
 	}

@@ -2,15 +2,30 @@ package wire
 
 import (
 	"bytes"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"reflect"
 	"testing"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/x448/float16"
 )
+
+// A UUID has the binary encoding of uuid.UUID. Package internal/e2e tests the real type.
+type UUID [16]byte
+
+func init() { uuidPackage = reflect.TypeFor[UUID]().PkgPath() }
+
+func (u UUID) MarshalBinary() ([]byte, error) { return u[:], nil }
+
+func (u *UUID) UnmarshalBinary(data []byte) error {
+	if len(data) != len(u) {
+		return errors.New("invalid UUID")
+	}
+	copy(u[:], data)
+	return nil
+}
 
 // A generator makes random types that have a plan, and random values of them.
 type generator struct{ *rand.Rand }
@@ -26,7 +41,7 @@ func (g generator) typ(depth int) reflect.Type {
 	case 3:
 		return reflect.PointerTo(g.typ(depth - 1))
 	case 4:
-		return reflect.MapOf(reflect.TypeOf(pick[any](g, "", word(""), int16(0), uint(0), uuid.Nil)), g.typ(depth-1))
+		return reflect.MapOf(reflect.TypeOf(pick[any](g, "", word(""), int16(0), uint(0), UUID{})), g.typ(depth-1))
 	case 5, 6, 7:
 		var fields []reflect.StructField
 		for _, name := range []string{"Long", "B", "A", "Ab"}[g.IntN(5):] {
@@ -40,7 +55,7 @@ func (g generator) typ(depth int) reflect.Type {
 		}
 		return reflect.StructOf(fields)
 	}
-	return reflect.TypeOf(pick[any](g, false, int8(0), 0, byte(0), uint32(0), float32(0), 0.0, "", time.Time{}, uuid.Nil, map[string]string{}))
+	return reflect.TypeOf(pick[any](g, false, int8(0), 0, byte(0), uint32(0), float32(0), 0.0, "", time.Time{}, UUID{}, map[string]string{}))
 }
 
 func (g generator) fill(v reflect.Value) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"unsafe"
 
-	"pgregory.net/rapid"
+	"github.com/troupe-go/troupe/internal/testing/seeded"
 )
 
 type word string
@@ -40,20 +40,15 @@ type planned struct {
 	Longer string `cbor:"a key with more than twenty-three bytes"`
 }
 
-func drawPlanned(t *rapid.T) planned {
-	v := planned{
-		Bool: rapid.Bool().Draw(t, "bool"),
-		I:    rapid.Int().Draw(t, "i"), I8: rapid.Int8().Draw(t, "i8"), I16: rapid.Int16().Draw(t, "i16"),
-		I32: rapid.Int32().Draw(t, "i32"), I64: rapid.Int64().Draw(t, "i64"),
-		U: rapid.Uint().Draw(t, "u"), U8: rapid.Uint8().Draw(t, "u8"), U16: rapid.Uint16().Draw(t, "u16"),
-		U32: rapid.Uint32().Draw(t, "u32"), U64: rapid.Uint64().Draw(t, "u64"),
-		Text:  string(rapid.SliceOf(rapid.Byte()).Draw(t, "text")),
-		Inner: inner{Yes: rapid.Bool().Draw(t, "yes"), Word: word(rapid.String().Draw(t, "word"))},
+func drawPlanned(draw seeded.Source) planned {
+	return planned{
+		Bool: draw.Bool(),
+		I:    int(draw.Bits()), I8: int8(draw.Bits()), I16: int16(draw.Bits()), I32: int32(draw.Bits()), I64: int64(draw.Bits()),
+		U: uint(draw.Bits()), U8: uint8(draw.Bits()), U16: uint16(draw.Bits()), U32: uint32(draw.Bits()), U64: draw.Bits(),
+		Text:  string(draw.Bytes()),
+		Inner: inner{Yes: draw.Bool(), Word: word(draw.Text())},
+		Bytes: seeded.OneOf(draw, nil, draw.Bytes()),
 	}
-	if rapid.Bool().Draw(t, "some") {
-		v.Bytes = rapid.SliceOfN(rapid.Byte(), 0, 300).Draw(t, "bytes")
-	}
-	return v
 }
 
 func TestPropertyPlanWritesAndReadsAsTheLibrary(t *testing.T) {
@@ -61,8 +56,8 @@ func TestPropertyPlanWritesAndReadsAsTheLibrary(t *testing.T) {
 	if p == nil {
 		t.Fatal("planned has no plan")
 	}
-	rapid.Check(t, func(t *rapid.T) {
-		v := drawPlanned(t)
+	seeded.Check(t, func(draw seeded.Source) {
+		v := drawPlanned(draw)
 		got := p.append(nil, unsafe.Pointer(&v))
 		want, err := CBOR.Append(nil, v)
 		if err != nil || !bytes.Equal(got, want) {

@@ -135,6 +135,7 @@ var rules = []rule{
 	{at: "internal/member/membertest", may: "internal/member"},
 	{at: "internal/testing/vectortest"},
 	{at: "internal/testing/compiletest"},
+	{at: "internal/testing/seeded"},
 	{at: "internal/testing/servertest", may: "transport/certtest"},
 	{at: "internal/testing/sim", may: "internal/member internal/margin internal/phi internal/gossip internal/membership sbr"},
 	{at: "shard/internal/shardsim", may: "internal/member placement " +

@@ -1,5 +1,5 @@
-// Package e2e measures the gateway on an SQL store. In package gateway's own tests, that import
-// would make `go mod tidy` download the driver for every user.
+// Package e2e tests the gateway with an SQL store and with tracing. In package gateway's own tests,
+// those imports would make `go mod tidy` download their modules for every user.
 package e2e
 
 import (

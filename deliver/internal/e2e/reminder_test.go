@@ -1,4 +1,4 @@
-package deliver_test
+package e2e
 
 import (
 	"errors"
