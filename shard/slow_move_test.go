@@ -148,7 +148,8 @@ func (d *depot) handle(id string, p parcel) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	key := fmt.Sprint(id, p.From)
-	if d.handled[key]++; d.handled[key] != p.N {
+	d.handled[key]++
+	if d.handled[key] != p.N {
 		d.wrong++
 	}
 }
@@ -169,7 +170,8 @@ func (d *depot) tell(from, n int, p parcel) {
 func (d *depot) move(how string) {
 	ctx := d.t.Context()
 	d.must(shard.Resume(ctx, d.Node(2), d.Node(1).ID()))
-	switch old := d.Node(0); how {
+	old := d.Node(0)
+	switch how {
 	case "drain":
 		d.must(shard.Drain(ctx, d.Node(2), old.ID()))
 	case "leave":
