@@ -16,10 +16,9 @@ import (
 
 // An Entity is the durable state of one actor incarnation. Only that actor may call its methods.
 type Entity[M, S any] struct {
-	journal *Journal[S]
-	gate    gate[M]
-	keys    keyFilter
-	image   image[S]
+	gate  gate[M]
+	keys  keyFilter
+	image image[S]
 }
 
 // Recover loads the state of a sharded entity. Call it in Start, and return its error.
@@ -36,7 +35,7 @@ func RecoverAs[M, S any](c *actor.Ctx[M], j *Journal[S], owner store.Owner, id s
 	if s := owner.Owned().Shard; s != j.ring.Shard(s.ID) {
 		return nil, fmt.Errorf("persist: model %q must have the name of its entity type, %q", j.ring.Type, s.Type)
 	}
-	e := &Entity[M, S]{journal: j}
+	e := new(Entity[M, S])
 	e.gate.actor, e.gate.stream = c, stream{backend: j.backend, owner: owner, entity: store.EntityKey(id)}
 	var err error
 	if e.image, err = load(c, j.model, &e.gate.stream); err != nil {
@@ -44,6 +43,8 @@ func RecoverAs[M, S any](c *actor.Ctx[M], j *Journal[S], owner store.Owner, id s
 	}
 	return e, nil
 }
+
+func (e *Entity[M, S]) journal() *Journal[S] { return e.gate.journal.(*Journal[S]) }
 
 // State returns the state, which may have uncommitted changes. Do not modify it.
 func (e *Entity[M, S]) State() *S { return &e.image.state }
@@ -138,7 +139,7 @@ func (e *Entity[M, S]) results(cmd Command, key string, w *store.Write, o *outpu
 	case o.err != nil && Temporary(o.err):
 		return nil
 	case cmd.Key != "":
-		ttl = max(ttl, e.journal.model.KeyTTL)
+		ttl = max(ttl, e.journal().model.KeyTTL)
 	default:
 		o.readOnly = w.Empty() && len(o.effects) == 0
 	}
@@ -165,12 +166,12 @@ func (e *Entity[M, S]) lookup(key string, filtered bool) (store.Result, error) {
 // execute runs a handler and puts its result in o. An error means that the state is unusable.
 func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M]) (store.Write, error) {
 	unchanged := store.Write{After: e.image.seq}
-	tx := &Tx[S]{State: &e.image.state, model: e.journal.model, image: &e.image, write: unchanged}
+	tx := &Tx[S]{State: &e.image.state, model: e.journal().model, image: &e.image, write: unchanged}
 	tx.outbox = outbox{sender: e.gate.actor, service: e.gate.inbox, typ: e.gate.ring.Type}
 	if e.gate.owner.Owned().Shard.ID != singletonShard {
 		tx.outbox.id = e.gate.actor.Name()
 	}
-	if tx.entity = e; tx.model.Apply != nil && statecheck.Enabled(e.journal.node) {
+	if tx.entity = e; tx.model.Apply != nil && statecheck.Enabled(e.gate.node) {
 		tx.check = statecheck.New(tx.model.stateType, tx.model.state, tx.state())
 	}
 	data, err := handler(tx)
@@ -193,7 +194,7 @@ func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M
 
 // rollBack undoes a handler's changes. applied says whether event-sourced state has any.
 func (e *Entity[M, S]) rollBack(applied bool) (err error) {
-	m, im := e.journal.model, &e.image
+	m, im := e.journal().model, &e.image
 	if m.Apply == nil {
 		if data, failed := m.encodeState(&im.state); failed != nil || !bytes.Equal(data, im.saved) {
 			_, err = m.state.Decode(im.saved, m.pointer(&im.state))
@@ -226,14 +227,14 @@ func (e *Entity[M, S]) reminder(name string) (store.Message, error) {
 
 // Respond is [Entity.Handle] for a request with a typed reply.
 func Respond[M, S, R any](e *Entity[M, S], cmd Command, to actor.Reply[R], handler func(*Tx[S]) (R, error)) error {
-	cached, _ := e.journal.replies.Load(reflect.TypeFor[R]())
+	cached, _ := e.journal().replies.Load(reflect.TypeFor[R]())
 	codec, ok := cached.(*wire.Value[R])
 	if !ok {
 		var err error
-		if codec, err = wire.NewValue[R]("reply", e.journal.model.Codec); err != nil {
+		if codec, err = wire.NewValue[R]("reply", e.journal().model.Codec); err != nil {
 			return err
 		}
-		e.journal.replies.Store(reflect.TypeFor[R](), codec)
+		e.journal().replies.Store(reflect.TypeFor[R](), codec)
 	}
 	return e.Handle(cmd, func(tx *Tx[S]) ([]byte, error) {
 		r, err := handler(tx)

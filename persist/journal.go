@@ -54,6 +54,7 @@ func Open[S any](n Node, m Model[S]) (*Journal[S], error) {
 	compiled.purgeable = purgeable
 	compiled.reportTo(n)
 	j := &Journal[S]{backend: newBackend(n, db, ring), model: compiled}
+	j.journal = j
 	if m.Purge {
 		go j.purge(purger)
 	}
@@ -91,6 +92,7 @@ const (
 
 // A backend batches the store requests of one type on one node.
 type backend struct {
+	journal    any // its *Journal[S]; a field for that would enlarge every Entity
 	node       Node
 	ctx        context.Context // ends with the node
 	db         store.Journal
