@@ -66,7 +66,8 @@ func samples() [][]byte {
 		"s", 0, 1 << 62, &small, []byte("bytes"),
 		[2]float64{1, 2.5},
 		map[int]string{-1: "é"},
-		hexID{0xff, 1}, &address, time.Unix(1, 5).UTC(), &raw,
+		hexID{0xff, 1},
+		&address, time.Unix(1, 5).UTC(), &raw,
 		tree{"root", []*tree{{Name: "leaf"}, nil}},
 	})
 	zero, _ := json.Marshal(kinds{})
