@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/console"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/outage"
@@ -172,8 +173,11 @@ func addReportedWaits(why *shard.Why, view *troupe.View, reports []report) {
 		for j := range waits {
 			waits[j].Since = why.At.Add(waits[j].Since.Sub(r.At))
 		}
-		if node == why.Home {
+		switch inOutage := len(waits) > 0 && outage.Is(waits[0].Why); {
+		case node == why.Home && !inOutage: // in an outage, a slow handler waits for the database
 			waits = append(handlerWaits(why, r), waits...)
+		case inOutage && node != cmp.Or(why.Home, view.Self): // one node says it
+			waits = waits[1:]
 		}
 		if at := slices.IndexFunc(why.Accounts, func(a shard.Account) bool { return a.Node == node }); at >= 0 {
 			why.Accounts[at].Waits = append(why.Accounts[at].Waits, waits...)
@@ -198,7 +202,8 @@ func handlerWaits(why *shard.Why, host report) (waits []troupe.Wait) {
 	return waits
 }
 
-// entityWaits returns an entity's overdue commit and its failing tasks on this node.
+// entityWaits returns an entity's overdue commit and its failing tasks on this node, or the outage
+// that causes them.
 func entityWaits(n *troupe.Node, typ, id string) (waits []troupe.Wait) {
 	observed := observe.Of(n)
 	for _, b := range observed.AllBlocked() {
@@ -209,8 +214,9 @@ func entityWaits(n *troupe.Node, typ, id string) (waits []troupe.Wait) {
 	for _, tasks := range observed.Tasks.Sources() {
 		waits = append(waits, tasks.WaitsOf(typ+"/"+printable.ID(id))...)
 	}
-	if len(waits) == 0 {
-		return nil
+	declared := console.Find(n.Component, typ)
+	if managerOf(n, typ) == nil && (declared == nil || !declared.Durable) {
+		return waits
 	}
 	outages, _ := outage.Diagnosis(n.Store())
 	return outage.First(append(outages, waits...))

@@ -1,6 +1,8 @@
 package observe
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -150,8 +152,12 @@ func (b BlockedCommit) Wait() member.Wait {
 	if b.Others > 0 {
 		who += fmt.Sprintf(" and %d other entities", b.Others)
 	}
+	act := "remove the lock or other cause in the database"
+	if b.Err == nil || errors.Is(b.Err, context.DeadlineExceeded) { // the database has named no cause
+		act = "check that the database answers and is not overloaded"
+	}
 	return member.Wait{
 		What: WaitCommit, Since: b.Since, Why: "the commit of " + who + " is not done: " + b.Cause(),
-		Act: "remove the lock or other cause in the database; the write is retried until it succeeds",
+		Act: act + "; the write is retried until it succeeds",
 	}
 }

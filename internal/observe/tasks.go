@@ -71,3 +71,6 @@ func (t *Tasks) Read() (all []TaskStats) {
 	slices.SortFunc(all, func(a, b TaskStats) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
+
+// CannotStore is in the text of the entry of /why for tasks or steps whose commits fail.
+const CannotStore = "cannot store their progress"

@@ -68,5 +68,5 @@ func follows(w member.Wait) bool {
 	case member.WaitStore:
 		return w.Why != member.PausedForLease // unreachable members are a second cause
 	}
-	return strings.Contains(w.Why, store.ErrUnknown.Error())
+	return strings.Contains(w.Why, store.ErrUnknown.Error()) || strings.Contains(w.Why, observe.CannotStore)
 }

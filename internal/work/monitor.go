@@ -210,7 +210,7 @@ func (m *Monitor) waits() (waits []troupe.Wait) {
 	if t := oldest(m.stuck); len(m.stuck) > 0 && time.Since(t.Since) >= slowAttempt {
 		waits = append(waits, troupe.Wait{
 			What: m.kind, Since: t.Since,
-			Why: fmt.Sprintf("%d %s cannot store their progress; the first is %s: %s", len(m.stuck), m.noun, printable.Quote(t.Task), t.Error),
+			Why: fmt.Sprintf("%d %s %s; the first is %s: %s", len(m.stuck), m.noun, observe.CannotStore, printable.Quote(t.Task), t.Error),
 		})
 	}
 	return waits

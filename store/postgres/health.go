@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	suspectAfter  = 500 * time.Millisecond // a call that takes longer starts a diagnosis
-	diagnoseEvery = 250 * time.Millisecond // at most
+	suspectAfter   = 500 * time.Millisecond // a call that takes longer starts a diagnosis
+	diagnoseEvery  = 250 * time.Millisecond // at most
+	diagnoseWithin = 2 * time.Second
 )
 
 // A health finds out why calls fail or hang. It asks the server only while none succeeds.
@@ -87,9 +88,19 @@ func (h *health) problems() []store.Problem {
 	return []store.Problem{*h.outage}
 }
 
+// explain adds a missing standby to a call's error, which otherwise only shows a timeout.
+func (h *health) explain(err error) error {
+	for _, p := range h.problems() {
+		if strings.HasPrefix(p.Why, standbyMissing) {
+			return fmt.Errorf("%w; %s", err, p.Why)
+		}
+	}
+	return err
+}
+
 // diagnose looks for an outage. Any role sees the waits of its own sessions and the names of standbys.
 func (s *Store) diagnose(ctx context.Context) *store.Problem {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	ctx, cancel := context.WithTimeout(ctx, diagnoseWithin)
 	defer cancel()
 	var waiting bool
 	var required, connected string
@@ -115,6 +126,8 @@ SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND que
 	return nil
 }
 
+const standbyMissing = "a synchronous standby is missing or does not confirm commits"
+
 func missingStandby(required, connected string) *store.Problem {
 	standbys := "no standby is connected"
 	if connected != "" {
@@ -122,7 +135,7 @@ func missingStandby(required, connected string) *store.Problem {
 	}
 	return &store.Problem{
 		Outage: true,
-		Why:    fmt.Sprintf("a synchronous standby is missing or does not confirm commits (synchronous_standby_names is '%s'; %s)", required, standbys),
+		Why:    fmt.Sprintf("%s (synchronous_standby_names is '%s'; %s)", standbyMissing, required, standbys),
 		Act:    "start or repair that standby, or name another in synchronous_standby_names; the work then resumes by itself",
 	}
 }

@@ -112,3 +112,17 @@ func TestNoMigrateReportsAMissingIndex(t *testing.T) {
 	must(t, Migrate(t.Context(), c))
 	eventually(t, "the problem to end", func() bool { return len(s.Problems()) == 0 })
 }
+
+func TestMigrationNamesTheTransactionThatHoldsItsTable(t *testing.T) {
+	c := fresh(t)
+	must(t, Migrate(t.Context(), c))
+	must(t, errOf(gooseOn(t, c).DownTo(t.Context(), 6)))
+	backup := session(t, c)
+	execute(t, backup, `BEGIN; SELECT FROM shards`)
+	want := fmt.Sprintf("process %d ", backup.PgConn().PID())
+	if err := Migrate(t.Context(), c); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("Migrate = %v, want an error that names %s", err, want)
+	}
+	execute(t, backup, `COMMIT`)
+	must(t, Migrate(t.Context(), c))
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // ErrNotMigrated is returned by [Open] with [Config.NoMigrate] if tables are missing or outdated.
@@ -59,6 +60,8 @@ type migrator struct {
 	pool   pool
 	schema string
 }
+
+const codeLockTimeout = "55P03"
 
 // lock is the advisory lock that serializes migrations.
 const lock int64 = 7_310_579_624_011
@@ -144,5 +147,21 @@ END`, m.schema, pgx.Identifier{m.schema}.Sanitize(), steps())
 	s.add(`SELECT set_config(name, '0', true)` + fromTimeouts)
 	s.add(`SELECT pg_advisory_xact_lock($1)`, lock)
 	s.add(`DO $1`, string(block.sql))
-	return m.pool.run(ctx, &s)
+	err := m.pool.run(ctx, &s)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeLockTimeout {
+		return fmt.Errorf("%s holds a table that the migration must alter; try again when it has ended: %w", m.oldestHolder(ctx), err)
+	}
+	return err
+}
+
+// oldestHolder describes the oldest other transaction with a lock in the schema.
+func (m migrator) oldestHolder(ctx context.Context) string {
+	holder, q := "another transaction", script{replication: unconfirmed}
+	q.add(`
+SELECT format('process %s (role %s, application %L)', pid, usename, application_name)
+FROM pg_locks l JOIN pg_class c ON c.oid = l.relation JOIN pg_stat_activity USING (pid)
+WHERE c.relnamespace = to_regnamespace(quote_ident($1)) AND datname = current_database() AND pid <> pg_backend_pid()
+ORDER BY xact_start NULLS FIRST LIMIT 1`, m.schema).into(&holder)
+	_ = m.pool.run(ctx, &q) // the name is only a help
+	return holder
 }

@@ -79,10 +79,12 @@ func (p pool) run(ctx context.Context, s *script) error {
 	overdue.Stop()
 	if err != nil {
 		p.health.suspect()
-	} else if s.replication != unconfirmed {
+		return p.health.explain(err)
+	}
+	if s.replication != unconfirmed {
 		p.health.confirmed()
 	}
-	return err
+	return nil
 }
 
 // runOnPrimary discards connections to a read-only server, which has changed nothing and whose data

@@ -252,6 +252,11 @@ func TestProblemsNameTheOutage(t *testing.T) {
 		})
 	}
 	eventually(t, "the standby to be named", shows("'ANY 1 (walreceiver)'; no standby is connected"))
+	brief, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if err := s.Claim(brief, owner); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "walreceiver") {
+		t.Errorf("Claim = %v, want a timeout that names the standby", err)
+	}
 	must(t, p.standby.Restart())
 	calls.Wait()
 	if problems := s.Problems(); len(problems) > 0 {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -241,6 +242,11 @@ func TestAcknowledgementsSurviveAFailover(t *testing.T) {
 		for _, n := range nodes {
 			wantStandbyNamed(t, n.Node.Node)
 		}
+		until(t, "an entity's /why to name the standby, once", func() bool {
+			why, err := io.ReadAll(request(t, http.MethodGet, nodes[0].ManageURL+"/why?type=ledger&id=call", ""))
+			check(t, err)
+			return strings.Count(string(why), "commits and durable messages wait: a synchronous standby") == 1 && !strings.Contains(string(why), "goroutine dump")
+		})
 		before := map[string]int{}
 		for way := range submissions {
 			before[way] = l.count(way)
