@@ -132,10 +132,11 @@ typecheck: ## check the types of the pages' JavaScript (needs npm)
 
 lint: lint-new staticcheck typecheck vet ## all linters over all modules
 
+# The targets vet and staticcheck run the linters that are disabled here, on all lines.
 .PHONY: lint-new
 lint-new: $(LINT) bin/staticcheck ## golangci-lint and the check of conditions, on the lines added since the last release
 	bin/conditions $(SINCE)
-	$(LINT) run --new-from-rev $(SINCE) $(PACKAGES)
+	$(LINT) run --disable govet,staticcheck,unused --new-from-rev $(SINCE) $(PACKAGES)
 
 .PHONY: openapi
 openapi: ## check the shop's OpenAPI document with a validator and schemathesis (needs Python)

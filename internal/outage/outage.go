@@ -67,6 +67,7 @@ func follows(w member.Wait) bool {
 		return true
 	case member.WaitStore:
 		return w.Why != member.PausedForLease // unreachable members are a second cause
+	default:
+		return strings.Contains(w.Why, store.ErrUnknown.Error()) || strings.Contains(w.Why, observe.CannotStore)
 	}
-	return strings.Contains(w.Why, store.ErrUnknown.Error()) || strings.Contains(w.Why, observe.CannotStore)
 }
