@@ -171,7 +171,8 @@ func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M
 	if e.gate.owner.Owned().Shard.ID != singletonShard {
 		tx.outbox.id = e.gate.actor.Name()
 	}
-	if tx.entity = e; tx.model.Apply != nil && statecheck.Enabled(e.gate.node) {
+	tx.entity = e
+	if tx.model.Apply != nil && statecheck.Enabled(e.gate.node) {
 		tx.check = statecheck.New(tx.model.stateType, tx.model.state, tx.state())
 	}
 	data, err := handler(tx)
