@@ -8,12 +8,12 @@ import (
 // An incarnation is the part of a [Ctx] that does not depend on the message type.
 type incarnation struct {
 	core  *core
-	scope *scope // nil until somebody waits; guarded by the cell's mutex
+	scope *scope // nil until it is first waited on; guarded by the cell's mutex
 }
 
 func (in *incarnation) cell() plainControls { return in.core.impl.(plainControls) }
 
-// scope is the standard library's context behind a Ctx that somebody waits on; derived contexts find it there and need no goroutine.
+// scope is the standard library's context behind a Ctx that is waited on; derived contexts find it there and need no goroutine.
 type scope struct {
 	ctx    context.Context
 	cancel context.CancelFunc
