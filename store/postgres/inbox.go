@@ -172,7 +172,9 @@ LIMIT $5`
 			last.int(r.last)
 		}
 		horizon, valid, err := s.queryInbox(ctx, "list messages of", cluster, v.hintView, func(q *script) {
-			q.replication = unconfirmed                            // the page only wakes entities, which then call Receive
+			if after.Due <= 0 { // this only wakes entities, which then call Receive; timed pages also list runs
+				q.replication = unconfirmed
+			}
 			q.add(`SET LOCAL max_parallel_workers_per_gather = 0`) // keeps the branches in order
 			q.add(pending, cluster, start.Due, start.ID, until, limit, first, last).raw = collectMessages(&page)
 		})

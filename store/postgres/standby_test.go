@@ -129,6 +129,7 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 			})
 		},
 		"Receive":          func() error { return errOf(s.Receive(ctx, wallets, []string{"a"}, 0)) },
+		"Pending":          func() error { return errOf(s.Pending(ctx, "c", store.Position{Due: 5}, 5, 9)) },
 		"RecordFailure":    func() error { return s.RecordFailure(ctx, "c", message, true, 0) },
 		"DeadLetters":      func() error { return errOf(s.DeadLetters(ctx, "c", 0, 9)) },
 		"RemoveDeadLetter": func() error { return errOf(s.RemoveDeadLetter(ctx, "c", 9, true, 0)) },
@@ -154,7 +155,7 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 }
 
 func TestEveryMethodIsTestedWithoutAStandby(t *testing.T) {
-	hints := []string{"Close", "Problems", "Pending", "LastBatch", "CountDeadLetters", "OldestTransaction"}
+	hints := []string{"Close", "Problems", "LastBatch", "CountDeadLetters", "OldestTransaction"}
 	calls := everyCall(t.Context(), nil)
 	for m := range reflect.TypeFor[*Store]().Methods() {
 		if calls[m.Name] == nil && !slices.Contains(hints, m.Name) {
