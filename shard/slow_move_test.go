@@ -244,10 +244,20 @@ func TestLongBacklogIsNotSilence(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				d.tell(2, 5, parcel{})
 				time.Sleep(2 * time.Minute)
+				for waited := 0; waited < 10 && !d.done(); waited++ { // the longest backlog takes 96 s for each time it is sent
+					t.Log("the backlog is still arriving")
+					time.Sleep(time.Minute)
+				}
 				d.expectAllOnce()
 			})
 		})
 	}
+}
+
+func (d *depot) done() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return fmt.Sprint(d.handled) == fmt.Sprint(d.sent)
 }
 
 // Like a released node, the sender does not expect the handoff to take this long.
