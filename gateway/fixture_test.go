@@ -194,7 +194,10 @@ func newServer(t *testing.T, n *troupe.Node, o setup) (*server, error) {
 			s.API.ServeHTTP(w, r)
 		}
 	})}
-	s.client = &http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return s.dial(), nil }}}
+	s.client = &http.Client{Transport: &http.Transport{
+		DialContext:           func(context.Context, string, string) (net.Conn, error) { return s.dial(), nil },
+		ExpectContinueTimeout: time.Minute, // without one, it writes a body that the server has refused
+	}}
 	go func() { _ = s.http.Serve(s) }() // until Close
 	t.Cleanup(func() { s.http.Close() })
 	return s, nil
