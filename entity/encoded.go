@@ -72,7 +72,7 @@ func (s *Sandbox) Node() work.Node { return s.node }
 func PolicyOf(options []Option) (work.Policy, error) {
 	s := apply(options)
 	if s.parallel != 0 || !s.forTask() || s.Codec != nil {
-		return work.Policy{}, errors.New("the options of a step are Attempts, RetryFor, Backoff and Timeout")
+		return work.Policy{}, errors.New("the options of a step are Attempts, RetryFor, Backoff, Timeout and Interruptible")
 	}
 	return s.policy()
 }

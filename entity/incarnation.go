@@ -1,11 +1,13 @@
 package entity
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -59,8 +61,17 @@ func (e *incarnation) state(in *erased.Box) any { return in.Pointer(e.host.of.st
 
 func (e *incarnation) command(c *call) persist.Command {
 	cmd := persist.Command{Key: c.message.Key, Name: c.message.Method, Payload: c.message.Arg, Transient: c.message.Timer}
-	if cmd.Key != "" || inbox.Current(c.actor) != nil {
-		cmd.Variants = func(match func(string, []byte) bool) error { return e.host.variants(c.message, match) }
+	stored := inbox.Current(c.actor)
+	if cmd.Key == "" && stored == nil {
+		return cmd
+	}
+	cmd.Variants = func(match func(string, []byte) bool) error { return e.host.variants(c.message, match) }
+	if stored != nil {
+		cmd.Key = cmp.Or(cmd.Key, stored.Key)
+	}
+	if scoper, ok := e.state(e.entity.State()).(extension.KeyScoper); ok && cmd.Key != "" {
+		seq, _ := e.entity.Seq()
+		cmd.Key = scoper.KeyScope(seq) + cmd.Key
 	}
 	return cmd
 }

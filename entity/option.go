@@ -25,6 +25,8 @@ type settings struct {
 
 func (s settings) check(durable bool, db store.Store) error {
 	switch _, hasInbox := db.(store.Inbox); {
+	case s.retry.Interruptible:
+		return errors.New("the option Interruptible is for the steps of workflows")
 	case s.retry != work.Policy{} || s.parallel != 0:
 		return errors.New("the options RetryFor, Backoff, Timeout and Parallel are for tasks")
 	case s.backlog < 0 || s.attempts < 0:

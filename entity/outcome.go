@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/errtree"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -43,8 +44,8 @@ func OutcomeOf(err error) Outcome {
 	if err == nil {
 		return Succeeded
 	}
-	if known, ok := errors.AsType[*outcomeError](err); ok {
-		return known.outcome
+	if known, ok := leastKnown(err); ok && (known != Rejected || !unresolved(err)) {
+		return known
 	}
 	ask, asked := errors.AsType[*actor.AskError](err)
 	switch {
@@ -55,12 +56,28 @@ func OutcomeOf(err error) Outcome {
 	case store.Refused(err) || errors.Is(err, ErrNotJoined):
 		return NotHandled
 	}
-	for ; err != nil; err = errors.Unwrap(err) {
-		if sentinel(err) {
-			return Rejected
-		}
+	found := false
+	errtree.Walk(err, func(e error) bool {
+		found = found || sentinel(e)
+		return !found
+	})
+	if found {
+		return Rejected
 	}
 	return Unknown
+}
+
+// leastKnown returns the least certain of the outcomes that are recorded in an error's tree.
+func leastKnown(err error) (least Outcome, ok bool) {
+	least = Succeeded
+	errtree.Walk(err, func(e error) bool {
+		known, is := e.(*outcomeError) //nolint:errorlint // one node of the tree
+		if is {
+			least = min(least, known.outcome)
+		}
+		return !is
+	})
+	return least, least != Succeeded
 }
 
 // unresolved reports whether an error cannot be a method's final answer.

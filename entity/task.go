@@ -97,12 +97,23 @@ type permanentError struct{ error }
 func (e permanentError) Unwrap() error { return e.error }
 
 // IsPermanent reports whether an error ends a task at once: it is [Permanent], or an [Error] that is
-// neither temporary nor Troupe's own.
+// neither temporary nor Troupe's own. It looks at all errors that err wraps.
 func IsPermanent(err error) bool {
 	_, marked := errors.AsType[permanentError](err)
 	_, unhandled := errors.AsType[unhandledError](err)
 	_, constant := errors.AsType[Error](err)
-	return marked || !unhandled && constant && OutcomeOf(err) == Rejected
+	_, delayed := errors.AsType[work.Delayed](err)
+	return marked || !unhandled && !delayed && constant && OutcomeOf(err) == Rejected
+}
+
+// RetryAfter has the next attempt of a task or a step begin after d instead of its [Backoff], as for
+// a Retry-After header. [Attempts] and [RetryFor] still decide whether there is one. It makes an
+// [Error] worth retrying too, and returns nil for nil.
+func RetryAfter(d time.Duration, err error) error {
+	if err == nil {
+		return nil
+	}
+	return work.Delayed{After: max(d, time.Microsecond), Err: err}
 }
 
 const (

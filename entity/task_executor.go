@@ -124,7 +124,7 @@ func (e *executor) judge(value []byte, err, cause error) report {
 	case cause != nil:
 		return report{Interrupted: true}
 	}
-	return report{Error: wire.AppendError(nil, err), Permanent: IsPermanent(err)}
+	return report{Error: wire.AppendError(nil, err), Permanent: IsPermanent(err), After: work.DelayOf(err)}
 }
 
 func (e *executor) report(ctx context.Context, run work.Run, a attempt, r report) {

@@ -40,7 +40,8 @@ type taskKind struct {
 func declareTask(name string, argument, result erased.Type, options []Option) taskCore {
 	s := apply(options)
 	k := &taskKind{name: name, parallel: cmp.Or(s.parallel, 100), codec: s.Codec, typ: Stored[taskState](taskPrefix+name, Purge())}
-	if k.policy, k.err = s.policy(); !s.forTask() || k.parallel < 0 {
+	k.policy, k.err = s.policy()
+	if !s.forTask() || k.parallel < 0 || k.policy.Interruptible {
 		k.err = errors.New("a task's options are Attempts, RetryFor, Backoff, Timeout, Parallel and Codec, and none may be negative")
 	}
 	if !validTaskName(name) {

@@ -27,6 +27,13 @@ func Timeout(d time.Duration) Option { return func(o *settings) { o.retry.Timeou
 // Parallel sets how many tasks of a kind may run at once on each node. The default is 100.
 func Parallel(n int) Option { return func(o *settings) { o.parallel = n } }
 
+// Interruptible lets a cancellation, a lost race or its run's deadline end the context and the retries
+// of a workflow's step. It is not an option of tasks, which [Ctx.CancelTask] always interrupts.
+func Interruptible() Option { return func(o *settings) { o.retry.Interruptible = true } }
+
+// Uninterruptible undoes [Interruptible] for one step of a workflow that has made that its default.
+func Uninterruptible() Option { return func(o *settings) { o.retry.Interruptible = false } }
+
 func apply(options []Option) settings {
 	s := settings{Options: new(persist.Options)}
 	for _, o := range options {

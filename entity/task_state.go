@@ -2,6 +2,7 @@ package entity
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -52,7 +53,8 @@ type report struct {
 	Value       []byte
 	Error       []byte
 	Permanent   bool
-	Interrupted bool // the node is stopping, so the attempt does not count
+	After       time.Duration `cbor:",omitempty"` // see RetryAfter
+	Interrupted bool          // the node is stopping, so the attempt does not count
 }
 
 // A verdict is the answer to a report.
@@ -153,6 +155,7 @@ func (t taskCall) finish(r report) (verdict, error) {
 	err := wire.DecodeError(r.Error)
 	t.Failures, t.Lost = t.Failures+1, 0
 	after, ok := t.kind.policy.Retry(t.Failures, time.Since(time.UnixMicro(t.Began)), rand.Float64())
+	after = cmp.Or(r.After, after)
 	if r.Permanent {
 		return verdict{Accepted: true}, t.conclude(nil, err)
 	} else if !ok {

@@ -136,7 +136,7 @@ func (e *Entity[M, S]) handleOnce(cmd Command, handler func(*Tx[S]) ([]byte, err
 func (e *Entity[M, S]) results(cmd Command, key string, w *store.Write, o *output[M]) []store.Result {
 	ttl := deliveryTTL
 	switch {
-	case o.err != nil && Temporary(o.err):
+	case o.err != nil && !recorded(o.err):
 		return nil
 	case cmd.Key != "":
 		ttl = max(ttl, e.journal().model.KeyTTL)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -22,6 +23,12 @@ func Temporary(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
 		errors.Is(err, store.ErrUnknown) || errors.Is(err, ErrTemporary) || errors.Is(err, store.ErrBacklog) ||
 		errors.Is(err, actor.ErrNoReply) || errors.As(err, &ask)
+}
+
+// recorded reports whether a handler's error is stored as its command's result.
+func recorded(err error) bool {
+	_, unrecorded := errors.AsType[extension.Unrecorded](err)
+	return !unrecorded && !Temporary(err)
 }
 
 // Portable returns a handler's error in a form that other nodes understand. If it is [Temporary], or

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/store"
 )
@@ -18,7 +19,16 @@ type outbox struct {
 	mail      store.Mail     // a cancelled reminder leaves a zero Message in its Outbox
 	reminders map[string]int // each name in mail.Cancels, with its index in mail.Outbox or -1
 	bytes     int
+	large     bool  // see extension.Large
 	err       error // fails the command
+}
+
+// limit returns how many bytes of messages, and of events, the command may store.
+func (o *outbox) limit() int {
+	if o.large {
+		return extension.LargeBytes
+	}
+	return maxHeldBytes
 }
 
 func (o *outbox) post(name string, m store.Message) error {
@@ -41,7 +51,7 @@ func (o *outbox) add(m store.Message) error {
 	o.bytes += inbox.Size(&m)
 	o.mail.Outbox = append(o.mail.Outbox, m)
 	toSelf := m.Type == o.typ && m.Entity == o.id // waiting for its own backlog would never end
-	return cmp.Or(o.service.Admit(&m, !toSelf), checkSize("outbox", o.bytes, maxHeldBytes))
+	return cmp.Or(o.service.Admit(&m, !toSelf), checkSize("outbox", o.bytes, o.limit()))
 }
 
 func (o *outbox) cancel(name string) {

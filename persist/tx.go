@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/statecheck"
 	"github.com/troupe-go/troupe/store"
 )
@@ -75,6 +76,15 @@ func (tx *Tx[S]) Emit(event any) {
 }
 
 func (tx *Tx[S]) emit(event any) error {
+	switch event.(type) {
+	case extension.Truncate:
+		tx.write.Prune, tx.outbox.large = tx.image.seq, true
+		tx.snapshot(tombstone, neverPurge)
+		return nil
+	case extension.Large:
+		tx.outbox.large = true
+		return nil
+	}
 	f, ok := tx.model.byType[reflect.TypeOf(event)]
 	if !ok {
 		return fmt.Errorf("persist: %T is not a declared event of %s", event, tx.model.Name)
@@ -83,11 +93,12 @@ func (tx *Tx[S]) emit(event any) error {
 	if tx.compact || len(data) > store.MaxValue {
 		data = f.fields().Compact(data)
 	}
-	if tx.bytes += rowCost + len(data); tx.bytes > maxHeldBytes && !tx.compact && err == nil {
+	tx.bytes += rowCost + len(data)
+	if tx.bytes > tx.outbox.limit() && !tx.compact && err == nil {
 		tx.compactEvents()
 		return tx.emit(event)
 	}
-	if err := cmp.Or(err, tx.unjournaled(), checkSize("event", len(data), store.MaxValue), checkSize("events", tx.bytes, maxHeldBytes)); err != nil {
+	if err := cmp.Or(err, tx.unjournaled(), checkSize("event", len(data), store.MaxValue), checkSize("events", tx.bytes, tx.outbox.limit())); err != nil {
 		return err
 	}
 	if event, _, err = f.decode(data); err != nil { // Apply sees exactly what a replay will

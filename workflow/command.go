@@ -2,105 +2,177 @@ package workflow
 
 import (
 	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	mathrand "math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/wire"
 )
 
-// The limits of one run.
-const (
-	maxSteps   = 10_000
-	maxBytes   = 32 << 20
-	maxSignals = 1000 // not yet taken
-	maxParents = 100
-)
-
 // These names are stored.
 const (
-	statusReminder = "status" // a marker; see kind.marker
-	timerReminder  = "timer"  // wakes a suspended run, or deletes a finished one
+	statusReminder   = "status"  // a marker; see kind.marker
+	failingReminder  = "failing" // another
+	timerReminder    = "timer"   // wakes a suspended run, or deletes a finished one
+	deadlineReminder = "deadline"
+	signalReminder   = "signal:" // and a random text; holds a signal that waits for room
+)
+
+// A signal from the inbox that finds no room is tried again for a while, and is then a dead letter.
+const (
+	postponeBy  = 5 * time.Second
+	postponeFor = time.Hour
 )
 
 // A command is one call of a run's entity. The methods are short: an execution runs the function.
 type command struct {
-	h *history
-	c entity.Ctx
-	m *manager
+	h  *history
+	c  entity.Ctx
+	m  *manager
+	at int64
 }
 
 type startRequest struct {
 	Input  []byte `cbor:"1,keyasint"`
 	Parent *event `cbor:"2,keyasint,omitempty"` // an attached event
+	Again  bool   `cbor:"3,keyasint,omitempty"` // the parent repeats its step
 }
 
-// progress is what an execution reports.
-type progress struct {
-	Claim   work.Claim
-	Known   int // the length of its copy of the log
-	Events  []event
-	Ahead   int  // so many of the last events are dropped if the log is longer than Known
-	Suspend bool // unless the log is longer than Known
-	Due     int64
+type signalOrStart struct {
+	Input  []byte `cbor:"1,keyasint"`
+	Signal event  `cbor:"2,keyasint"`
 }
 
-// news is the answer to an execution.
-type news struct {
-	Held   bool // its claim is still the run's
-	Seq    int64
-	Total  int     // the length of the log
-	Events []event // a page of those that it lacks
+// A receipt answers a signal. If one of the run's timers was due, the run may be about to end
+// without the signal, and Token identifies that for [verdictOn].
+type receipt struct {
+	Token uint64 `cbor:"1,keyasint,omitempty"`
+	At    int64  `cbor:"2,keyasint,omitempty"`
 }
 
 var none entity.None
 
-func now() int64 { return time.Now().UnixMicro() }
-
+// emit stores an event, by default with the command's time.
 func (c command) emit(e event) {
-	e.At = now()
-	c.c.Emit(e)
+	if e.At == 0 {
+		e.At = c.at
+	}
+	c.store(e)
 	c.m.count(c.c, &e)
+}
+
+func (c command) store(e event) {
+	if e.extended() {
+		c.c.Emit(extendedEvent(e))
+	} else {
+		c.c.Emit(e)
+	}
+}
+
+// rewrite replaces the log.
+func (c command) rewrite(log []entry) {
+	c.c.Emit(extension.Truncate{})
+	for i := range log {
+		c.store(log[i].event)
+	}
+}
+
+// stored returns the current message if it has come through the inbox, and otherwise nil.
+func (c command) stored() *inbox.Delivery { return inbox.Current(c.c) }
+
+// arrival returns when the current message was committed, which for one from the inbox may be long ago.
+// It keeps the order of the inbox, whatever the senders' clocks say.
+func (c command) arrival() int64 {
+	if d := c.stored(); d != nil && d.Due == 0 {
+		return min(max(d.Sent, c.h.arrived), c.at)
+	}
+	return c.at
 }
 
 func (c command) mark() {
 	c.m.kind.timer.Remind(c.c, statusReminder, deliver.At(c.m.kind.marker(c.h.status)), none)
 }
 
+// markFailing updates the run's second marker, if the command has changed what it says.
+func (c command) markFailing(was bool) {
+	if is := c.h.isFailing(); is && !was {
+		c.m.kind.timer.Remind(c.c, failingReminder, deliver.At(c.m.kind.marker(Failing)), none)
+	} else if was && !is {
+		c.c.CancelReminder(failingReminder)
+	}
+}
+
 func (c command) start(r startRequest) (entity.None, error) {
-	switch {
-	case c.h.status == "":
-		e := event{Kind: started, Data: r.Input, Number: c.m.declared.Load().version}
-		execute := intercept.Message{Type: TypePrefix + c.m.kind.name, ID: c.c.ID(), Name: "execute", Durable: true}
-		if err := c.m.chain.Send(c.c, execute, func(md observe.Metadata) error { e.Metadata = string(md); return nil }); err != nil {
+	existed := c.h.status != ""
+	if !existed {
+		if err := c.create(r.Input); err != nil {
 			return none, err
 		}
-		c.emit(e)
-		c.schedule()
-	case !bytes.Equal(c.h.log[0].Data, r.Input):
+	} else if !startedWith(c.h, r.Input) {
 		return none, ErrOtherInput
 	}
-	switch {
-	case r.Parent == nil:
-	case c.h.status.Finished():
-		return none, c.tell(*r.Parent)
-	case len(c.h.parents) >= maxParents:
-		return none, fmt.Errorf("%w: %d parents wait for it", ErrFull, maxParents)
-	default:
-		c.emit(*r.Parent)
+	if r.Parent != nil {
+		return none, relatives(c).attach(r, existed)
+	}
+	if c.h.family.owned() && !c.h.status.Finished() {
+		c.emit(event{Kind: kept})
 	}
 	return none, nil
+}
+
+func startedWith(h *history, input []byte) bool {
+	if h.start.Digest != nil {
+		return bytes.Equal(h.start.Digest, digest(input))
+	}
+	return bytes.Equal(h.start.Data, input)
+}
+
+func digest(input []byte) []byte {
+	sum := sha256.Sum256(input)
+	return sum[:]
+}
+
+func (c command) create(input []byte) error {
+	def := c.m.declared.Load()
+	e := event{Kind: started, Data: input, Number: def.version, Token: uint64(c.c.Seq()), Due: c.setDeadline()}
+	execute := intercept.Message{Type: TypePrefix + def.name, ID: c.c.ID(), Name: "execute", Durable: true}
+	if err := c.m.chain.Send(c.c, execute, func(md observe.Metadata) error { e.Metadata = string(md); return nil }); err != nil {
+		return err
+	}
+	c.emit(e)
+	c.schedule()
+	return nil
+}
+
+// setDeadline returns the deadline of a run that starts now, or 0.
+func (c command) setDeadline() int64 {
+	d := c.m.declared.Load().deadline
+	if d == 0 || d == entity.Forever {
+		return 0
+	}
+	due := time.UnixMicro(c.at).Add(d)
+	c.m.kind.deadline.Remind(c.c, deadlineReminder, deliver.At(due), none)
+	return due.UnixMicro()
 }
 
 // schedule has a running run executed. If a slot is free, the same commit stores the claim.
 func (c command) schedule() {
 	c.mark()
+	if c.m.refuses(c.c.ID(), c.h) {
+		return
+	}
 	if claim := c.m.runner.Add(c.c.ID()); claim != (work.Claim{}) {
 		c.emit(event{Kind: claimed, Token: claim.Token, Node: claim.Node})
 	}
@@ -109,10 +181,14 @@ func (c command) schedule() {
 // wake resumes a suspended run. A running one learns of the change by itself.
 func (c command) wake() {
 	if c.h.status == Waiting {
-		c.emit(event{Kind: woken})
-		c.c.CancelReminder(timerReminder)
-		c.schedule()
+		c.resume()
 	}
+}
+
+func (c command) resume() {
+	c.emit(event{Kind: woken})
+	c.c.CancelReminder(timerReminder)
+	c.schedule()
 }
 
 func (c command) checkOpen() error {
@@ -124,34 +200,104 @@ func (c command) checkOpen() error {
 	return nil
 }
 
-func (c command) signal(e event) (entity.None, error) {
-	if err := c.checkOpen(); err != nil {
-		return none, err
-	}
-	if len(c.h.signals) >= maxSignals || c.h.bytes >= maxBytes {
-		return none, fmt.Errorf("%w: %d signals wait, and it has stored %d bytes", ErrFull, len(c.h.signals), c.h.bytes)
-	}
-	c.emit(event{Kind: signalled, Name: e.Name, Data: e.Data})
+func (c command) wakeUp(entity.None) (entity.None, error) {
 	c.wake()
-	return none, nil
+	return none, c.checkOpen()
+}
+
+func (c command) signal(e event) (r receipt, _ error) {
+	if err := c.checkOpen(); err != nil {
+		return r, err
+	}
+	direct, q := c.stored() == nil, &c.h.signals
+	if count := len(q.kinds[e.Name].entries); !q.hasRoom(e.Name) || direct && count >= maxSignals {
+		if direct || e.Began != 0 && c.at-e.Began > postponeFor.Microseconds() {
+			return r, fmt.Errorf("%w: %d signals %q wait, and all have %d bytes", ErrFull, count, e.Name, q.bytes)
+		}
+		if e.Began == 0 {
+			e.Began = c.at
+		}
+		c.m.kind.signal.Remind(c.c, signalReminder+rand.Text(), deliver.After(postponeBy), e)
+		return r, nil
+	}
+	if direct && awaits(c.h, e.Name) && overdue(c.h, c.at) {
+		r = receipt{mathrand.Uint64() | 1, c.at}
+	}
+	c.emit(event{Kind: signalled, At: c.arrival(), Name: e.Name, Data: e.Data, Token: r.Token})
+	c.wake()
+	return r, nil
+}
+
+func (c command) signalOrStart(r signalOrStart) (receipt, error) {
+	if c.h.status == "" {
+		if err := c.create(r.Input); err != nil {
+			return receipt{}, err
+		}
+	}
+	return c.signal(r.Signal)
+}
+
+// awaits reports whether a wait for a kind of signal is pending.
+func awaits(h *history, name string) bool {
+	for _, s := range h.open {
+		if s.kind() == KindSignal && s.first.Name == name {
+			return true
+		}
+	}
+	return false
+}
+
+// overdue reports whether a timer was due by a time, and an execution is about to end it.
+func overdue(h *history, by int64) bool {
+	for _, s := range h.open {
+		if due := s.first.Due; s.first.Kind == began && due != 0 && due <= by && due >= h.executions.suspended.At {
+			return h.status == Running || h.status == Waiting
+		}
+	}
+	return false
+}
+
+// verdictOn reports whether the run has got past the timers that were due at a signal's arrival. It
+// returns [ErrFinished] if the run has ended without the signal.
+func verdictOn(h *history, r receipt) (settled bool, _ error) {
+	if h.status.Finished() && slices.ContainsFunc(h.signals.all(), func(e *entry) bool { return e.Token == r.Token }) {
+		return true, ErrFinished
+	}
+	return !overdue(h, r.At), nil
 }
 
 func (c command) cancel(entity.None) (entity.None, error) {
-	if err := c.checkOpen(); err != nil || c.h.cancelled {
+	if err := c.checkOpen(); err != nil {
 		return none, err
 	}
-	if c.emit(event{Kind: cancelled}); c.h.status == Stalled {
-		return c.retry(none)
-	}
-	c.wake()
+	c.cancelWith(event{At: c.arrival()})
 	return none, nil
 }
 
-func (c command) cancelQuietly(entity.None) (entity.None, error) {
-	if c.checkOpen() != nil {
-		return none, nil
+func (c command) cancelWith(e event) {
+	if c.h.cancel != nil {
+		return
 	}
-	return c.cancel(none)
+	e.Kind = cancelled
+	c.emit(e)
+	if c.h.status != Running {
+		c.resume()
+	}
+}
+
+// expire cancels a run whose deadline has passed.
+func (c command) expire() {
+	if c.checkOpen() == nil && c.h.start.Due != 0 && c.h.start.Due <= c.at {
+		c.cancelWith(event{At: c.h.start.Due, Error: wire.AppendError(nil, errDeadline)})
+	}
+}
+
+func (c command) deadline(entity.None) (entity.None, error) {
+	if c.h.start != nil {
+		c.at = max(c.at, c.h.start.Due) // in case this node's clock is behind
+	}
+	c.expire()
+	return none, nil
 }
 
 func (c command) retry(entity.None) (entity.None, error) {
@@ -160,8 +306,7 @@ func (c command) retry(entity.None) (entity.None, error) {
 	} else if c.h.status != Stalled {
 		return none, ErrNotStalled
 	}
-	c.emit(event{Kind: retried})
-	c.schedule()
+	c.resume()
 	return none, nil
 }
 
@@ -173,145 +318,110 @@ func (c command) timer(entity.None) (entity.None, error) {
 	return none, nil
 }
 
-// answered takes the result of a call, or the answer to the start of a child.
-func (c command) answered(r entity.Result[entity.Raw]) (entity.None, error) {
-	name, open := c.h.tasks[r.Task]
-	switch {
-	case !open:
-	case r.Err != nil:
-		c.end(name, nil, wire.AppendError(nil, r.Err))
-	case c.h.steps[name].first.StepKind == KindCall:
-		c.end(name, r.Value, nil)
+// finish stores the end of the run.
+func (c command) finish(e event) (err error) {
+	c.c.Emit(extension.Large{}) // each parent gets the result
+	c.emit(e)
+	c.mark()
+	c.m.kind.timer.Remind(c.c, timerReminder, deliver.After(c.m.declared.Load().retention), none)
+	if c.h.start.Due != 0 {
+		c.c.CancelReminder(deadlineReminder)
 	}
-	return none, nil
+	for _, parent := range c.h.family.parents {
+		err = errors.Join(err, relatives(c).tell(&parent.event, e.Data, e.Error))
+	}
+	return err
 }
 
-func (c command) childEnded(e event) (entity.None, error) {
-	if s := c.h.steps[e.Step]; s != nil && !s.done() && e.Began == c.h.log[0].At {
-		c.end(e.Step, e.Data, e.Error)
+func (c command) terminate(reason string) (entity.None, error) {
+	if err := c.checkOpen(); err != nil {
+		return none, err
 	}
-	return none, nil
+	cause := error(ErrTerminated)
+	if reason != "" {
+		cause = fmt.Errorf("%w: %s", ErrTerminated, reason)
+	}
+	err := c.finish(event{Kind: finished, Status: Terminated, Error: wire.AppendError(nil, cause)})
+	for _, s := range sortedSteps(c.h) {
+		if s.kind() == KindChild && !s.done() {
+			err = errors.Join(err, relatives(c).stopChild(s, stopRequest{Terminate: true, Reason: reason}))
+		}
+	}
+	c.evict()
+	return none, err
 }
 
-func (c command) end(name string, data, failure []byte) {
+// evict drops what this node has kept of the run in memory.
+func (c command) evict() {
+	id := c.c.ID()
+	c.m.outdated.forget(id)
+	c.m.suspects.forget(id)
+	c.m.monitor.ForgetCaller(c.m.caller(id))
+	c.c.AfterCommit(func(context.Context) { c.m.cache.evict(id) })
+}
+
+func (c command) delete(entity.None) (_ entity.None, err error) {
+	if c.h.status == "" {
+		return none, ErrNotFound
+	}
 	if !c.h.status.Finished() {
-		c.emit(event{Kind: ended, Step: name, Data: data, Error: failure})
-		c.wake()
+		_, err = c.terminate("it was deleted")
 	}
+	// The time of its start identifies a run in its steps' keys, so the next one needs a later time.
+	time.Sleep(min(time.Until(time.UnixMicro(c.h.start.At+1)), time.Second))
+	c.c.Delete()
+	return none, err
 }
 
-// tell sends the outcome to a parent.
-func (c command) tell(parent event) error {
-	call, _, err := c.m.kind.childEnded.Encode(event{Step: parent.Step, Began: parent.Began, Data: c.h.outcome.Data, Error: c.h.outcome.Error})
-	if call.Type = parent.Type; err == nil {
-		entity.SendEncoded[history](c.c, call, string(parent.Entity), nil)
+func (c command) restart(r restartRequest) (entity.None, error) {
+	p, err := planRestart(c.h, r)
+	if err == nil {
+		c.restartAs(p)
 	}
-	return err
+	return none, err
 }
 
-// claim begins an execution, unless another node has one. It can be repeated.
-func (c command) claim(claim work.Claim) (news, error) {
-	old := c.h.claim
-	switch other := old != (work.Claim{}) && old != claim; {
-	case c.h.status != Running, other && old.Node != claim.Node && c.m.runner.Alive(old):
-		return news{}, nil
-	case other && !c.m.runner.Alive(old) && c.m.runner.Left(c.c, old):
-		c.emit(event{Kind: released})
-	case other && c.h.lost+1 >= work.MaxLost:
-		return news{}, c.apply(stall(fmt.Errorf("the process ended during each of the last %d executions", work.MaxLost)))
+func (c command) restartAs(p restart) {
+	start := c.h.start.event
+	if p.all {
+		start.Number = c.m.declared.Load().version
 	}
-	if c.h.claim != claim {
-		c.emit(event{Kind: claimed, Token: claim.Token, Node: claim.Node})
+	if !p.undoing && !c.m.declared.Load().retired {
+		c.c.CancelReminder(deadlineReminder)
+		start.Due = c.setDeadline()
 	}
-	return c.news(claim, 0), nil
-}
-
-func stall(problem error) event {
-	return event{Kind: stalled, Status: Stalled, Error: wire.AppendError(nil, problem)}
-}
-
-func (c command) news(claim work.Claim, known int) news {
-	if c.h.claim != claim || known > len(c.h.log) {
-		return news{}
-	}
-	return news{true, c.c.Seq(), len(c.h.log), page(c.h.log[known:])}
-}
-
-// record stores an execution's progress. It can be repeated.
-func (c command) record(p progress) (news, error) {
-	if c.h.claim != p.Claim {
-		return news{}, nil
-	} else if p.Known > len(c.h.log) { // the database was restored
-		return news{}, c.apply(event{Kind: released})
-	}
-	informed := p.Known == len(c.h.log) // the one check that prevents a lost wake-up
-	if !informed {
-		p.Events = p.Events[:len(p.Events)-p.Ahead]
-	}
-	for _, e := range p.Events {
-		if !c.h.accepts(e) {
-			continue
-		}
-		if err := c.apply(e); err != nil {
-			return news{}, err
-		}
-	}
-	if p.Suspend && informed {
-		c.emit(event{Kind: suspended})
-		if c.mark(); p.Due != 0 {
-			c.m.kind.timer.Remind(c.c, timerReminder, deliver.At(time.UnixMicro(p.Due)), none)
-		}
-	}
-	return c.news(p.Claim, p.Known), nil
-}
-
-// apply stores an execution's event together with the messages that it causes.
-func (c command) apply(e event) (err error) {
-	if e.Kind == began && e.Type != "" {
-		e.Task = entity.SendEncoded(c.c, entity.Encoded{Type: e.Type, Method: e.Name, Arg: e.Data}, string(e.Entity), c.m.kind.answered)
-		e.Data = nil
-	}
-	switch c.emit(e); e.Kind {
-	case cancelling:
-		child := c.h.steps[e.Step].first
-		call, _, _ := c.m.kind.cancel.Encode(none) // None always encodes
-		entity.SendEncoded[history](c.c, entity.Encoded{Type: child.Type, Method: cancelChild, Arg: call.Arg}, string(child.Entity), nil)
-	case released:
-		c.m.runner.Add(c.c.ID())
-	case stalled:
-		c.mark()
-	case finished:
-		c.mark()
-		c.m.kind.timer.Remind(c.c, timerReminder, deliver.After(c.m.declared.Load().retention), none)
-		for _, parent := range c.h.parents {
-			err = errors.Join(err, c.tell(parent))
-		}
-	default:
-	}
-	return err
+	c.rewrite(p.log(start))
+	c.c.CancelReminder(timerReminder)
+	c.evict()
+	c.schedule()
 }
 
 // restore appends a page of another run's events, and with an empty one executes the result.
 func (c command) restore(events []event) (entity.None, error) {
 	for _, e := range events {
-		c.c.Emit(e)
+		c.store(e)
 	}
 	if len(events) == 0 {
 		c.emit(event{Kind: released})
-		c.emit(event{Kind: woken})
-		c.schedule()
+		c.resume()
 	}
 	return none, nil
 }
 
-// describe adds the steps that this node is running, which are not stored.
+// describe adds what only this node knows: the steps that it is running, and the latest progress.
 func (c command) describe(entity.None) (Run, error) {
-	r, err := summarize(c.h)
+	r, err := c.m.summarize(c.h)
+	if err != nil || r.Status.Finished() {
+		return r, err
+	}
 	for _, a := range c.m.monitor.Running(c.m.caller(c.c.ID())) {
 		if s := c.h.steps[a.Task]; s == nil {
 			r.Pending = append(r.Pending, StepInfo{Name: a.Task, Kind: KindStep, Began: a.Since.UTC()})
 		}
 	}
 	slices.SortFunc(r.Pending, StepInfo.compare)
-	return r, err
+	if latest, ok := c.m.progress.Load(c.h.executions.holder()); ok {
+		r.Progress = latest.([]byte)
+	}
+	return r, nil
 }

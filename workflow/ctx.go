@@ -1,67 +1,72 @@
 package workflow
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"unicode/utf8"
 
-	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/wire"
 )
 
 // Ctx is one branch of a run's function. Only that branch may use it, and not inside a [Step].
 type Ctx struct {
-	f *function
-	b *branch
-}
-
-// A function is the state of the application's code in one execution.
-type function struct {
-	scheduler
-	def     *definition
-	node    work.Node
-	id      string
-	h       *history
-	initial int // the length of the log when the execution began
-
-	names         map[string]bool
-	visited       int // stored steps that it has reached
-	compensations []compensation
-	registered    int     // stored compensations that it has reached
-	sawCancel     bool    // a step has returned ErrCancelled
-	unstored      []event // for the next commit
-	outcome       *event  // set when it has finished
-}
-
-type compensation struct {
-	name string
-	run  func(Ctx) error
+	f      *function
+	b      *branch
+	prefix string // of the names; see Each
 }
 
 // ID returns the run's ID.
 func (w Ctx) ID() string { return w.f.id }
 
-// Version returns the workflow's [Version] at the time that the run was started.
+// Version returns the workflow's [Version] at the time that the run was started, or last continued.
 func (w Ctx) Version() int {
 	w.f.enter(w.b)
-	return w.f.h.log[0].Number
+	return w.f.h.start.Number
 }
 
-// OnFailure registers a compensation. If the function returns an error, its compensations run in
-// reverse order, each to its end once. Their steps ignore a cancellation. If one returns an error the
-// run stalls, and a retry repeats its failed steps.
-func (w Ctx) OnFailure(name string, undo func(Ctx) error) {
-	f := w.f
-	if w.claimName(name); w.b.undo {
-		w.stall(fmt.Errorf("compensation %q is registered inside a compensation", name))
+const maxProgress = 16 << 10
+
+// SetProgress sets [Run.Progress] to v as JSON, of at most 16 KiB. It is stored with the run's next
+// commit, and causes none. A value that cannot be stored stalls the run.
+func (w Ctx) SetProgress(v any) {
+	w.f.enter(w.b)
+	data, err := json.Marshal(v)
+	if len(data) > maxProgress {
+		err = fmt.Errorf("%w: %d bytes, limit %d", persist.ErrTooLarge, len(data), maxProgress)
 	}
-	if f.compensations = append(f.compensations, compensation{name, undo}); f.h.compensations[name] {
-		f.registered++
-	} else {
-		f.unstored = append(f.unstored, event{Kind: registered, Step: name})
+	if err != nil {
+		w.stall(fmt.Errorf("encode the progress: %w", err))
 	}
+	w.f.progress = data
+}
+
+// Continue returns an error that, when the function returns it, starts the run again with the given
+// input and no steps. That is how a loop goes on without end.
+//
+// The run keeps its ID, its deadline, the signals that it has not taken, and those who wait for it. It
+// gets the current [Version]. Its compensations are dropped, and those of [Ctx.Finally] run. A run that
+// was cancelled ends instead. I must be the type of the workflow's input.
+func Continue[I any](w Ctx, input I) error { return w.next(&input) }
+
+// next is [Continue] with a pointer to the input.
+func (w Ctx) next(input any) error {
+	w.f.enter(w.b)
+	def := w.f.def
+	if given := reflect.TypeOf(input).Elem(); given != def.input.Type {
+		w.stall(fmt.Errorf("the input of Continue has the type %v, not %v", given, def.input.Type))
+	}
+	if w.b.undo {
+		w.stall(errors.New("a compensation has called Continue"))
+	}
+	data, err := def.encodeInput(input)
+	if err != nil {
+		return w.stallUnlessCancelled(err)
+	}
+	return continuation{data}
 }
 
 // stall stops the run until it is retried. It does not return.
@@ -71,122 +76,96 @@ func (w Ctx) stall(problem error) {
 	w.f.block(w.b, &op{})
 }
 
+// stallUnlessCancelled is for a value that a cancelled run does not need. It returns that run's error.
+func (w Ctx) stallUnlessCancelled(problem error) error {
+	w.f.enter(w.b)
+	err := cancellationOf(w.f.h)
+	if err == nil {
+		w.stall(problem)
+	}
+	return err
+}
+
 const maxName = 256
 
-func (w Ctx) claimName(name string) {
-	switch w.f.enter(w.b); {
-	case name == "" || len(name) > maxName || !utf8.ValidString(name):
-		w.stall(fmt.Errorf("the name %.80q is not 1 to %d bytes of UTF-8", name, maxName))
-	case w.f.names[name]:
-		w.stall(fmt.Errorf("the name %q is used twice; in a loop, add the index or a key to it", name))
+// claimName returns the name under which a step is stored.
+func (w Ctx) claimName(name string) string {
+	w.f.enter(w.b)
+	full := w.prefix + name
+	switch {
+	case name == "" || len(full) > maxName || !utf8.ValidString(full):
+		w.stall(fmt.Errorf("the name %.80q is not 1 to %d bytes of UTF-8", full, maxName))
+	case w.f.names[full]:
+		w.stall(fmt.Errorf("the name %q is used twice; in a loop, add the index or a key to it", full))
 	}
-	w.f.names[name] = true
+	w.f.names[full] = true
+	return full
 }
 
 // perform returns the stored result of a step, once it has one.
 func (w Ctx) perform(o *op) (*step, error) {
-	w.claimName(o.name)
-	f := w.f
-	s := f.h.steps[o.name]
-	if s != nil {
-		if f.visited++; s.first.StepKind != o.kind {
-			w.stall(fmt.Errorf("%q is stored as a %s, but is now a %s; give it a new name", o.name, s.first.StepKind, o.kind))
-		}
+	f, b := w.f, w.b
+	o.name = w.claimName(o.name)
+	if err := f.checkCount(b, o.name); err != nil {
+		w.stall(err)
 	}
+	s := f.h.steps[o.name]
+	if s != nil && s.kind() != o.kind {
+		w.stall(fmt.Errorf("%q is stored as a %s, but is now a %s; give it a new name", o.name, s.kind(), o.kind))
+	}
+	stored := s != nil
+	if stored {
+		f.visited++
+	}
+	f.audit.reach(b, o.name)
 	if !s.done() {
-		f.block(w.b, o)
-		if s == nil {
-			f.visited++
-		}
-		s = f.h.steps[o.name]
+		f.block(b, o)
+		s = cmp.Or(o.unstored, f.h.steps[o.name])
+	}
+	if !stored {
+		f.visited++
 	}
 	err := errorOf(s.last.Error)
-	w.b.unsure = w.b.unsure && s.index < f.initial
+	b.last, b.rank, b.stored = s, b.rank.at(&s.moment), max(b.stored, s.last.order)
+	b.unsure = b.unsure && s.last.order <= f.initial
 	f.sawCancel = f.sawCancel || errors.Is(err, ErrCancelled)
+	f.audit.pass(b, s, err)
+	if b.undo {
+		f.undo.add(o.name, err)
+	}
 	return s, err
+}
+
+func (w Ctx) fork(f func(Ctx)) *branch {
+	const maxBranches = 5 * maxSteps
+	w.f.enter(w.b)
+	if w.f.live >= maxBranches {
+		w.stall(fmt.Errorf("the function has started %d branches that have not returned", maxBranches))
+	}
+	return w.f.spawn(w.b, func(b *branch) { f(Ctx{w.f, b, w.prefix}) })
 }
 
 // join waits until a branch has returned.
 func (w Ctx) join(b *branch) {
-	if w.f.enter(w.b); b.order == 0 {
+	w.f.enter(w.b)
+	if !b.returned {
 		w.f.block(w.b, &op{branches: []*branch{b}})
 	}
-	w.b.unsure = w.b.unsure && b.unsure
-}
-
-// unblock makes the branches runnable whose ops are complete, and reports whether there are any.
-func (f *function) unblock() bool {
-	for _, b := range f.branches {
-		if o := b.waiting; o != nil && !o.running && (f.h.steps[o.name].done() || o.name == "" && winner(o.branches) >= 0) {
-			f.runnable = append(f.runnable, b)
-		}
-	}
-	return len(f.runnable) > 0
-}
-
-// catchingUp reports whether the replay has yet to reach stored compensations. A step that a
-// deployment has added before them must then run in spite of a cancellation.
-func (f *function) catchingUp() bool {
-	return !f.sawCancel && f.registered < len(f.h.compensations) && f.visited < len(f.h.steps)
+	w.b.follow(b)
 }
 
 // scope runs body as a branch, and then cancels and awaits the branches that it has left behind.
 func (w Ctx) scope(undo bool, body func(Ctx) error) (err error) {
-	b := w.f.spawn(w.b, func(b *branch) { err = persist.Portable(body(Ctx{w.f, b}), false) })
+	b := w.fork(func(w Ctx) { err = persist.Portable(body(w), false) })
 	b.undo = undo
 	w.join(b)
-	b.cancelled = true
-	for {
-		i := slices.IndexFunc(w.f.branches, func(other *branch) bool { return other != w.b && other.order == 0 })
-		if i < 0 {
-			return err
-		}
-		w.join(w.f.branches[i])
-	}
-}
-
-// main runs the application's function and, if that fails, its compensations.
-func (f *function) main(b *branch) {
-	w := Ctx{f, b}
-	var value []byte
-	err := w.scope(false, func(w Ctx) (err error) {
-		value, err = f.def.run(w, f.h.log[0].Data)
-		return err
-	})
-	failure := f.h.failure
-	if failure == nil && err == nil {
-		f.outcome = &event{Kind: finished, Status: Succeeded, Data: value}
-		return
-	} else if failure == nil {
-		failure = wire.AppendError(nil, err)
-		f.unstored = append(f.unstored, event{Kind: failing, Error: failure})
-	}
-	w.compensate()
-	f.outcome = &event{Kind: finished, Status: Failed, Error: failure}
-	if f.h.cancelled && errors.Is(errorOf(failure), ErrCancelled) {
-		f.outcome.Status = Cancelled
-	}
-}
-
-func (w Ctx) compensate() {
-	f := w.f
-	declared := map[string]bool{}
-	for _, c := range f.compensations {
-		declared[c.name] = true
-	}
-	for _, e := range f.h.log {
-		if e.Kind == registered && !declared[e.Step] && !f.h.steps[e.Step].done() {
-			w.stall(fmt.Errorf("the stored compensation %q is no longer registered", e.Step))
+	for w.f.live > 1 {
+		w.f.cancel(b, b.stored+1)
+		for _, other := range slices.Clone(w.f.branches) {
+			if other != w.b {
+				w.join(other)
+			}
 		}
 	}
-	w.b.undo = true
-	for _, c := range slices.Backward(f.compensations) {
-		if f.h.steps[c.name].done() {
-			continue
-		}
-		if err := w.scope(true, c.run); err != nil {
-			w.stall(fmt.Errorf("compensation %q failed: %w", c.name, err))
-		}
-		f.block(w.b, &op{name: c.name, kind: KindCompensation})
-	}
+	return err
 }

@@ -47,7 +47,10 @@ func define(name string, input, result erased.Type, f func(Ctx, any) (any, error
 	d.inputs, inputErr = input.NewCodec(name+"/input", d.codec)
 	d.results, resultErr = result.NewCodec(name+"/result", d.codec)
 	d.err = errors.Join(inputErr, resultErr)
-	if f == nil || name == "" || d.parallel < 0 || d.retention < 0 {
+	if _, err := entity.PolicyOf(d.stepOptions); err != nil {
+		d.err = errors.Join(d.err, fmt.Errorf("StepDefaults: %w", err))
+	}
+	if f == nil && !d.retired || name == "" || d.parallel < 0 || d.retention < 0 || d.deadline < 0 {
 		d.err = errors.New("it needs a name and a function, and no option may be negative")
 	}
 	d.runs = newKind(d)
@@ -64,8 +67,9 @@ func (d *definition) run(c Ctx, data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if data, err = encode(d.results, "result", result); err != nil {
-		c.stall(err)
+	data, err = encode(d.results, "result", result)
+	if err != nil {
+		return nil, c.stallUnlessCancelled(err)
 	}
 	return data, nil
 }

@@ -1,233 +1,361 @@
 package workflow
 
 import (
+	"bytes"
+	"cmp"
+	"fmt"
 	"slices"
 
-	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/statecheck"
 	"github.com/troupe-go/troupe/internal/work"
 )
 
-// A Status is the stage of a run. Its values are stored.
-type Status string
-
-// The statuses. The last three are final.
-const (
-	Running   Status = "running"   // it executes, or waits for a slot
-	Waiting   Status = "waiting"   // it is suspended until a timer, a signal or a result
-	Stalled   Status = "stalled"   // it cannot go on until it is retried
-	Succeeded Status = "succeeded" // its function returned no error
-	Failed    Status = "failed"    // its function returned an error, and its compensations have run
-	Cancelled Status = "cancelled" // as Failed, with ErrCancelled after a cancellation
-)
-
-// statuses has the order of their markers' due times, which are stored.
-var statuses = []Status{Running, Waiting, Stalled, Succeeded, Failed, Cancelled}
-
-// Finished reports whether the status is final.
-func (s Status) Finished() bool { return s == Succeeded || s == Failed || s == Cancelled }
-
-// A StepKind names the function that made a step. Its values are stored.
-type StepKind string
-
-// The kinds of step.
-const (
-	KindStep         StepKind = "step"
-	KindCall         StepKind = "call"
-	KindSleep        StepKind = "sleep"
-	KindSignal       StepKind = "signal"
-	KindChild        StepKind = "child"
-	KindRace         StepKind = "race"
-	KindCompensation StepKind = "compensation"
-)
-
-// An eventKind is stored.
-type eventKind string
-
-const (
-	// Of the run.
-	started   eventKind = "started"
-	attached  eventKind = "attached" // a parent waits for it
-	signalled eventKind = "signalled"
-	cancelled eventKind = "cancelled"
-	failing   eventKind = "failing" // the function has returned an error
-	stalled   eventKind = "stalled"
-	retried   eventKind = "retried"
-	finished  eventKind = "finished"
-
-	// Of its executions.
-	woken     eventKind = "woken"
-	claimed   eventKind = "claimed"
-	released  eventKind = "released" // the execution was interrupted
-	suspended eventKind = "suspended"
-
-	// Of its steps.
-	began      eventKind = "began" // not stored for KindStep, so that it costs one commit
-	retrying   eventKind = "retrying"
-	cancelling eventKind = "cancelling" // a child
-	ended      eventKind = "ended"
-	registered eventKind = "registered" // a compensation
-)
-
-// An event is stored. Times are Unix microseconds.
-type event struct {
-	Kind     eventKind     `cbor:"1,keyasint" json:"kind"`
-	At       int64         `cbor:"2,keyasint" json:"at"`
-	Step     string        `cbor:"3,keyasint,omitempty" json:"step,omitempty"`
-	StepKind StepKind      `cbor:"4,keyasint,omitempty" json:"stepKind,omitempty"`
-	Data     []byte        `cbor:"5,keyasint,omitempty" json:"data,omitempty"`
-	Error    []byte        `cbor:"6,keyasint,omitempty" json:"error,omitempty"`
-	Began    int64         `cbor:"7,keyasint,omitempty" json:"began,omitempty"` // of the step, or of a parent's run
-	Due      int64         `cbor:"8,keyasint,omitempty" json:"due,omitempty"`
-	Number   int           `cbor:"9,keyasint,omitempty" json:"number,omitempty"` // a version, an attempt, a winner, or a signal's index in the log
-	Name     string        `cbor:"10,keyasint,omitempty" json:"name,omitempty"`  // of a signal or a method
-	Type     string        `cbor:"11,keyasint,omitempty" json:"type,omitempty"`  // of a callee, a child or a parent
-	Entity   []byte        `cbor:"12,keyasint,omitempty" json:"entity,omitempty"`
-	Task     entity.TaskID `cbor:"13,keyasint,omitempty" json:"task,omitempty"`
-	Undo     bool          `cbor:"14,keyasint,omitempty" json:"undo,omitempty"` // the step is part of a compensation
-	Status   Status        `cbor:"15,keyasint,omitempty" json:"status,omitempty"`
-	Metadata string        `cbor:"16,keyasint,omitempty" json:"-"` // of the interceptors
-	Token    uint64        `cbor:"17,keyasint,omitempty" json:"-"` // of a claim
-	Node     int64         `cbor:"18,keyasint,omitempty" json:"-"`
-	Clean    bool          `cbor:"19,keyasint,omitempty" json:"-"` // a stalled execution has stored every step that it began
+// An entry is an event in a history.
+type entry struct {
+	event
+	index int // in the log, which a compaction changes
+	order int // among all that this copy of the history has had
 }
 
-// size is at least the length of the encoded event.
-func (e *event) size() int {
-	return 200 + len(e.Step) + len(e.Data) + len(e.Error) + len(e.Name) + len(e.Type) + len(e.Entity) + len(e.Metadata)
-}
+func (e *entry) assumed() bool { return e.order >= assumedOrder }
+
+// keptAttempts is how many of a step's failed attempts stay stored: the first and the latest.
+const keptAttempts = 5
 
 // A step is what is stored under one name.
 type step struct {
-	first, last event
-	index       int // of last in the log
-	failures    int
-	cancelling  bool
+	first, last *entry
+	attempts    []*entry
+	cancelling  *entry
+	signal      *entry // that it has taken
+	returned    *entry
+	moment      moment // of its result
 }
 
 func (s *step) done() bool { return s != nil && s.last.Kind == ended }
 
-// A history is the state of a run's entity. An execution keeps a copy.
-type history struct {
-	statecheck.Exempt
-	log   []event
-	bytes int
+func (s *step) kind() StepKind { return s.first.StepKind }
 
-	status  Status // empty if the run was not started
-	claim   work.Claim
-	unclean bool // an earlier execution may have begun steps that it did not store
-	lost    int  // consecutive executions that ended with a crash and made no progress
-
-	steps         map[string]*step
-	tasks         map[entity.TaskID]string // to their steps
-	signals       []int                    // indexes in the log of those not yet taken
-	parents       []event
-	compensations map[string]bool
-	cancelled     bool
-	failure       []byte // the function's error
-	outcome       event  // stalled or finished, if that is the status
-}
-
-func (h *history) apply(e event) {
-	h.log, h.bytes = append(h.log, e), h.bytes+e.size()
-	switch e.Kind {
-	case started:
-		h.status, h.steps, h.tasks, h.compensations = Running, map[string]*step{}, map[entity.TaskID]string{}, map[string]bool{}
-	case attached:
-		h.parents = append(h.parents, e)
-	case signalled:
-		h.signals = append(h.signals, len(h.log)-1)
-	case cancelled:
-		h.cancelled = true
-	case failing:
-		h.failure = e.Error
-	case stalled, finished:
-		h.status, h.outcome, h.claim, h.unclean = e.Status, e, work.Claim{}, h.unclean || !e.Clean
-	case retried:
-		h.status, h.outcome, h.lost = Running, event{}, 0
-		for name, s := range h.steps { // a compensation's failed steps get another chance
-			if s.done() && s.first.Undo && s.last.Error != nil {
-				delete(h.steps, name)
-			}
-		}
-	case woken:
-		h.status = Running
-	case claimed:
-		if h.claim != (work.Claim{}) {
-			h.unclean, h.lost = true, h.lost+1
-		}
-		h.claim = work.Claim{Token: e.Token, Node: e.Node}
-	case released:
-		h.claim, h.unclean = work.Claim{}, true
-	case suspended:
-		h.status, h.claim, h.unclean, h.lost = Waiting, work.Claim{}, false, 0
-	case registered:
-		h.compensations[e.Step] = true
-	case cancelling:
-		h.steps[e.Step].cancelling = true
-	case began, retrying, ended:
-		h.applyToStep(e)
+// failures returns the number of attempts that were retried.
+func (s *step) failures() int {
+	if s == nil || len(s.attempts) == 0 {
+		return 0
 	}
+	return s.attempts[len(s.attempts)-1].Number
 }
 
-func (h *history) applyToStep(e event) {
-	s := h.steps[e.Step]
-	if s == nil {
-		s = &step{first: e}
-		h.steps[e.Step] = s
-	}
-	s.last, s.index, h.lost = e, len(h.log)-1, 0
-	switch {
-	case e.Kind == retrying:
-		s.failures = e.Number
-	case e.Task != "":
-		h.tasks[e.Task] = e.Step
-	case e.Kind == ended && s.first.StepKind == KindSignal && e.Error == nil:
-		h.signals = slices.DeleteFunc(h.signals, func(i int) bool { return i == e.Number })
-	case e.Kind == ended:
-		delete(h.tasks, s.first.Task)
-	}
-}
-
-// assume lets the function continue with the result of a step that is about to be stored.
-func (h *history) assume(e event) {
-	h.applyToStep(e)
-	h.steps[e.Step].index = len(h.log)
-}
+func (s *step) began() int64 { return cmp.Or(s.first.Began, s.first.At) }
 
 // result returns the value of a step that has succeeded.
-func (h *history) result(s *step) []byte {
-	if s.first.StepKind == KindSignal {
-		return h.log[s.last.Number].Data
+func (s *step) result() []byte {
+	if s.signal != nil {
+		return s.signal.Data
 	}
 	return s.last.Data
 }
 
-// signal returns the index in the log of the oldest signal that arrived by due, or 0. due may be 0.
-func (h *history) signal(name string, due int64, taken map[int]bool) int {
-	for _, i := range h.signals {
-		if e := &h.log[i]; e.Name == name && !taken[i] && (due == 0 || e.At <= due) {
-			return i
-		}
-	}
-	return 0
+// listed reports whether the step makes its run [Failing].
+func (s *step) listed() bool { return s.last.Kind == retrying && s.last.Clean }
+
+// timer returns the moment at which a sleep ends, or a wait times out.
+func (s *step) timer() moment { return moment{s.first.Due, timerOrder + s.first.order} }
+
+// A history is the state of a run's entity. An execution keeps a copy.
+type history struct {
+	statecheck.Exempt
+	log      []*entry
+	logBytes int
+	orders   int // the highest so far
+
+	status     Status // empty if the run was not started
+	outcome    event  // stalled or finished, if that is the status
+	generation int64  // changes when the log is rewritten, and when the run continues
+	executions executions
+	turn
+
+	signals  signalQueues
+	arrived  int64 // the time of the latest signal or answer; all earlier ones are in the log
+	family   family
+	cancel   *entry
+	progress *entry
 }
 
-// accepts reports whether an execution's event is neither a repeat nor overtaken by a signal.
+// A turn is the part of a history that [Continue] empties.
+type turn struct {
+	start         *entry
+	steps, open   map[string]*step
+	tasks         map[string]*step // the open requests, by their TaskID
+	compensations map[string]*entry
+	resets        map[string]*entry
+	failure       *entry // has the function's error
+	bytes         int    // of the input and the steps, without failed attempts
+	retrying      int    // steps that are listed
+	mayRepeat     bool   // the run was retried, and no compensation's step has failed since
+}
+
+// executions is what a history knows of those that have executed the run.
+type executions struct {
+	claim     *entry // nil unless one is in progress
+	lost      int    // consecutive ones that ended with a crash and made no progress
+	unclean   bool   // one may have begun steps that it did not store
+	since     int    // the order of that one's claim, or 0
+	suspended suspension
+}
+
+// A suspension identifies the end of the last execution, if that has suspended the run.
+type suspension struct {
+	Token  uint64
+	Length int // of the log
+	At     int64
+}
+
+func (x *executions) holder() work.Claim {
+	if x.claim == nil {
+		return work.Claim{}
+	}
+	return work.Claim{Token: x.claim.Token, Node: x.claim.Node}
+}
+
+// end records the end of the current execution, if there is one.
+func (x *executions) end(clean bool) {
+	if !clean && !x.unclean {
+		x.unclean, x.since = true, 0
+		if x.claim != nil {
+			x.since = x.claim.order
+		}
+	}
+	x.claim, x.suspended = nil, suspension{}
+}
+
+// A family is a run's parents.
+type family struct {
+	parents   []*entry
+	hadParent bool
+	kept      *entry
+}
+
+// owned reports whether the run exists only for its parents.
+func (f *family) owned() bool { return f.hadParent && f.kept == nil }
+
+func (f *family) index(parent *event) int {
+	return slices.IndexFunc(f.parents, func(p *entry) bool {
+		return p.Type == parent.Type && bytes.Equal(p.Entity, parent.Entity) && p.Step == parent.Step && p.Began == parent.Began
+	})
+}
+
+// KeyScope keeps the idempotency keys of runs with the same ID apart. Those of an ID's first run have
+// no prefix, as in release 0.3.0.
+func (h *history) KeyScope(seq int64) string {
+	if h.start != nil {
+		seq = int64(h.start.Token)
+	}
+	if seq == 0 {
+		return ""
+	}
+	return fmt.Sprintf("run %d/", seq)
+}
+
+// isFailing reports whether the run is listed as [Failing].
+func (h *history) isFailing() bool {
+	return h.retrying > 0 && (h.status == Running || h.status == Waiting)
+}
+
+// events returns a page of the log.
+func (h *history) events(from int) (events []event) {
+	bytes := 0
+	for _, e := range h.log[from:] {
+		bytes += e.size()
+		if len(events) > 0 && bytes > pageBytes {
+			break
+		}
+		events = append(events, e.event)
+	}
+	return events
+}
+
+func (h *history) apply(e event) { h.add(&entry{event: e, order: h.orders + 1}) }
+
+func (h *history) add(e *entry) {
+	if e.Kind == started {
+		*h = history{}
+	}
+	e.index = len(h.log)
+	h.log = append(h.log, e)
+	h.logBytes += e.size()
+	h.orders = max(h.orders, e.order)
+	switch x := &h.executions; e.Kind {
+	case started, continued:
+		h.begin(e)
+	case signalled:
+		h.signals.add(e)
+		h.arrived = max(h.arrived, e.At)
+	case cancelled:
+		h.cancel = e
+	case failing:
+		h.failure = e
+	case progressed:
+		h.progress = e
+	case stalled, finished:
+		h.status, h.outcome = e.Status, e.event
+		x.end(e.Clean)
+	case retried:
+		h.resume()
+		h.dropFailedUndoSteps()
+	case woken:
+		h.mayRepeat = h.mayRepeat || h.status == Stalled
+		h.resume()
+	case claimed:
+		if x.claim != nil {
+			x.lost++
+			x.end(false)
+		}
+		x.claim = e
+	case released:
+		x.end(e.Clean)
+	case suspended:
+		h.status = Waiting
+		*x = executions{suspended: suspension{x.holder().Token, len(h.log), e.At}}
+	case attached:
+		h.family.parents, h.family.hadParent = append(h.family.parents, e), true
+	case detached:
+		if i := h.family.index(&e.event); i >= 0 {
+			h.family.parents = slices.Delete(h.family.parents, i, i+1)
+		}
+	case kept:
+		h.family.kept = e
+	case registered:
+		h.compensations[e.Step] = e
+	case reset:
+		h.resets[e.Step] = e
+	case began, retrying, cancelling, ended, returned:
+		x.lost = 0
+		h.applyToStep(e)
+	}
+}
+
+func (h *history) begin(start *entry) {
+	h.status, h.generation, h.executions.lost = Running, start.Node, 0
+	h.family.hadParent = h.family.hadParent || start.Undo
+	h.turn = turn{
+		start: start, bytes: start.size(), steps: map[string]*step{}, open: map[string]*step{}, tasks: map[string]*step{},
+		compensations: map[string]*entry{}, resets: map[string]*entry{},
+	}
+}
+
+func (h *history) resume() {
+	if h.status == Stalled {
+		h.executions.lost = 0
+	}
+	h.status, h.outcome = Running, event{}
+}
+
+func (h *history) dropFailedUndoSteps() {
+	for name, s := range h.steps {
+		if s.done() && s.first.Undo && s.last.Error != nil {
+			delete(h.steps, name)
+		}
+	}
+}
+
+// assume lets the function continue with the end of a step that is about to be stored.
+func (h *history) assume(e event, order int) {
+	h.applyToStep(&entry{event: e, order: assumedOrder + order})
+}
+
+func (h *history) applyToStep(e *entry) {
+	s := h.steps[e.Step]
+	switch {
+	case e.Kind == cancelling:
+		s.cancelling = e
+		return
+	case e.Kind == returned:
+		s.returned = e
+		h.signals.add(s.signal)
+		return
+	case s == nil:
+		s = &step{first: e}
+		h.steps[e.Step], h.open[e.Step] = s, s
+	case s.done(): // it was assumed
+		if s.first == s.last {
+			s.first = e
+		}
+		s.last = e
+		s.moment = momentOf(s)
+		return
+	case s.listed():
+		h.retrying--
+	}
+	s.last = e
+	switch e.Kind {
+	case retrying:
+		h.addAttempt(s)
+	case ended:
+		h.endStep(s)
+	default:
+		h.bytes += e.size()
+		if e.Task != "" {
+			h.tasks[string(e.Task)] = s
+		}
+	}
+}
+
+func (h *history) addAttempt(s *step) {
+	s.attempts = append(s.attempts, s.last)
+	if len(s.attempts) > keptAttempts {
+		s.attempts = slices.Delete(s.attempts, 1, 2)
+	}
+	if s.listed() {
+		h.retrying++
+	}
+}
+
+func (h *history) endStep(s *step) {
+	e := s.last
+	delete(h.open, e.Step)
+	delete(h.tasks, string(s.first.Task))
+	h.bytes += e.size()
+	h.mayRepeat = h.mayRepeat && (e.Error == nil || !s.first.Undo)
+	switch {
+	case s.kind() == KindSignal && e.Error == nil:
+		s.signal = h.log[e.Number]
+		h.signals.remove(s.signal)
+		h.bytes += s.signal.size()
+	case s.kind().request() && e.StepKind == "": // the entity has stored it, not an execution
+		h.arrived = max(h.arrived, e.At)
+	}
+	s.moment = momentOf(s)
+}
+
+// momentOf returns when a step that has ended has got its result.
+func momentOf(s *step) moment {
+	e := s.last
+	switch {
+	case s.signal != nil:
+		return moment{s.signal.At, s.signal.order}
+	case s.first.Due != 0 && s.first.Kind == began && (e.Error == nil || bytes.Equal(e.Error, timedOut)):
+		return s.timer()
+	case e.Due != 0:
+		return moment{at: e.Due}
+	}
+	return moment{e.At, e.order}
+}
+
+// accepts reports whether an execution's event is possible, and not a repeat.
 func (h *history) accepts(e event) bool {
 	s := h.steps[e.Step]
 	switch e.Kind {
 	case began:
 		return s == nil
 	case retrying:
-		return s == nil || !s.done() && e.Number > s.failures
+		return !s.done() && e.Number > s.failures()
 	case cancelling:
-		return s != nil && !s.done() && !s.cancelling
+		return s != nil && !s.done() && s.cancelling == nil
 	case ended:
-		timeout := s != nil && e.StepKind == KindSignal && e.Error != nil
-		return !s.done() && (!timeout || h.signal(s.first.Name, s.first.Due, nil) == 0)
+		return !s.done()
+	case returned:
+		return s != nil && s.signal != nil && s.returned == nil
 	case registered:
-		return !h.compensations[e.Step]
+		return h.compensations[e.Step] == nil
 	case failing:
 		return h.failure == nil
 	default:
@@ -235,15 +363,9 @@ func (h *history) accepts(e event) bool {
 	}
 }
 
-// pageBytes keeps a page of events within the limit of a reply. A page has at least one.
-const pageBytes = entity.MaxTaskData
-
-func page(events []event) []event {
-	bytes := 0
-	for i := range events {
-		if bytes += events[i].size(); i > 0 && bytes > pageBytes {
-			return events[:i]
-		}
-	}
-	return events
+// overtaken reports whether an event times out a wait whose signal has arrived in time.
+func (h *history) overtaken(e event) bool {
+	s := h.open[e.Step]
+	return s != nil && e.Kind == ended && bytes.Equal(e.Error, timedOut) && s.kind() == KindSignal &&
+		h.signals.oldest(s.first.Name, s.first.Due-1) != nil
 }

@@ -3,6 +3,7 @@ package workflow
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -29,13 +30,13 @@ type Payload struct {
 type StepDetail struct {
 	StepInfo
 	Result  Payload
-	Retried []Attempt // the failed attempts that were retried
+	Retried []Attempt // the first and the last four of the failed attempts that were retried
 }
 
 // An Attempt is a failed attempt of a step.
 type Attempt struct {
 	Number int       `json:"number"`
-	Began  time.Time `json:"began"` // after the first attempt, when it was due
+	Began  time.Time `json:"began"` // after the first attempt, when it was due; Ended if that is not kept
 	Ended  time.Time `json:"ended"`
 	Retry  time.Time `json:"retry"` // when the next one was due
 	Error  string    `json:"error"`
@@ -50,37 +51,50 @@ type QueuedSignal struct {
 
 func (m *manager) inspect(ctx context.Context, id string) (Detail, error) {
 	h, err := m.peek(ctx, id)
+	if errors.Is(err, ErrNotFound) { // not for long, because it must work while the run's node is down
+		brief, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_ = m.mail.awaitDelivery(brief, id) // a method may have committed its start
+		h, err = m.peek(ctx, id)
+	}
 	if err != nil {
 		return Detail{}, err
 	}
 	codec := cmp.Or(m.kind.codec, wire.CBOR).Name()
-	d := Detail{Input: Payload{h.log[0].Data, codec}, Result: Payload{h.outcome.Data, codec}}
-	if d.Run, err = summarize(h); h.status == Stalled {
+	d := Detail{Input: Payload{h.start.Data, codec}, Result: Payload{h.outcome.Data, codec}}
+	d.Run, err = m.summarize(h)
+	if h.status == Stalled {
 		d.Since = timeOf(h.outcome.At)
 	}
-	retried := attemptsOf(h)
-	for _, info := range stepsOf(h, func(*step) bool { return true }) {
-		detail := StepDetail{StepInfo: info, Retried: retried[info.Name]}
-		if s := h.steps[info.Name]; s.done() && s.last.Error == nil {
-			detail.Result = Payload{h.result(s), m.codecOf(s)}
+	unhosted := m.unhosted(ctx, h)
+	for i := range d.Pending {
+		d.Pending[i].Unhosted = unhosted[d.Pending[i].Name]
+	}
+	for _, info := range stepsOf(h.steps, func(*step) bool { return true }) {
+		s := h.steps[info.Name]
+		info.Unhosted = unhosted[info.Name]
+		detail := StepDetail{StepInfo: info, Retried: attemptsOf(s)}
+		if s.done() && s.last.Error == nil {
+			detail.Result = Payload{s.result(), m.codecOf(s)}
 		}
 		d.Steps = append(d.Steps, detail)
 	}
 	slices.SortStableFunc(d.Steps, func(a, b StepDetail) int {
-		return cmp.Or(a.Began.Compare(b.Began), h.steps[a.Name].index-h.steps[b.Name].index)
+		return cmp.Or(a.Began.Compare(b.Began), byOrder(h.steps[a.Name].last, h.steps[b.Name].last))
 	})
-	for _, i := range h.signals {
-		d.Signals = append(d.Signals, QueuedSignal{h.log[i].Name, timeOf(h.log[i].At), Payload{h.log[i].Data, wire.CBOR.Name()}})
+	for _, e := range h.signals.all() {
+		d.Signals = append(d.Signals, QueuedSignal{e.Name, timeOf(e.At), Payload{e.Data, wire.CBOR.Name()}})
 	}
 	return d, err
 }
 
-func (m *manager) peek(ctx context.Context, id string) (*history, error) {
-	state, _, err := console.Find(m.node.Component, TypePrefix+m.kind.name).Peek(ctx, id)
-	if h, _ := state.(*history); err == nil && h != nil && h.status != "" {
-		return h, nil
+// unhosted returns the names of the pending requests that no member can answer.
+func (m *manager) unhosted(ctx context.Context, h *history) map[string]bool {
+	names := map[string]bool{}
+	for _, s := range h.tasks {
+		names[s.first.Step] = !h.status.Finished() && !m.mail.hosted(ctx, s)
 	}
-	return nil, cmp.Or[error](err, ErrNotFound)
+	return names
 }
 
 // codecOf returns the codec of a step's result.
@@ -100,19 +114,15 @@ func (m *manager) codecOf(s *step) string {
 	}
 }
 
-// attemptsOf returns the retried attempts by step.
-func attemptsOf(h *history) map[string][]Attempt {
-	all := map[string][]Attempt{}
-	for i := range h.log {
-		e := &h.log[i]
-		if s := h.steps[e.Step]; e.Kind != retrying || s == nil || e.At < s.first.At { // a run's retry forgets some steps
-			continue
-		}
+func attemptsOf(s *step) (all []Attempt) {
+	for i, e := range s.attempts {
 		a := Attempt{e.Number, timeOf(e.Began), timeOf(e.At), timeOf(e.Due), errorText(e.Error)}
-		if earlier := all[e.Step]; len(earlier) > 0 {
-			a.Began = earlier[len(earlier)-1].Retry
+		if i > 0 && all[i-1].Number == e.Number-1 && !all[i-1].Retry.IsZero() {
+			a.Began = all[i-1].Retry
+		} else if i > 0 {
+			a.Began = a.Ended
 		}
-		all[e.Step] = append(all[e.Step], a)
+		all = append(all, a)
 	}
 	return all
 }
@@ -124,6 +134,3 @@ func (m *manager) executing(id string) (steps []StepInfo) {
 	slices.SortFunc(steps, StepInfo.compare)
 	return steps
 }
-
-// Statuses returns all statuses, with the final ones last.
-func Statuses() []Status { return slices.Clone(statuses) }

@@ -10,6 +10,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 )
@@ -18,70 +19,109 @@ import (
 type kind struct {
 	*definition
 
-	typ        *entity.Type[history]
-	start      entity.Op[history, startRequest, entity.None]
-	signal     entity.Op[history, event, entity.None]
-	cancel     entity.Op[history, entity.None, entity.None]
-	retry      entity.Op[history, entity.None, entity.None]
-	restore    entity.Op[history, []event, entity.None]
-	describe   entity.Op[history, entity.None, Run]
-	claim      entity.Op[history, work.Claim, news]
-	record     entity.Op[history, progress, news]
-	timer      entity.Op[history, entity.None, entity.None]
+	typ *entity.Type[history]
+
+	start         entity.Op[history, startRequest, entity.None]
+	signal        entity.Op[history, event, receipt]
+	signalOrStart entity.Op[history, signalOrStart, receipt]
+	terminate     entity.Op[history, string, entity.None]
+	restart       entity.Op[history, restartRequest, entity.None]
+	restore       entity.Op[history, []event, entity.None]
+	describe      entity.Op[history, entity.None, Run]
+
+	cancel, retry, wake, delete, timer, deadline entity.Op[history, entity.None, entity.None]
+
+	claim                  entity.Op[history, work.Claim, news]
+	resume                 entity.Op[history, resumption, news]
+	record, recordExtended entity.Op[history, progress, news]
+
 	answered   entity.Op[history, entity.Result[entity.Raw], entity.None]
 	childEnded entity.Op[history, event, entity.None]
-	summary    entity.ViewOp[history, entity.None, Run]
-	outcome    entity.ViewOp[history, entity.None, event]
-	events     entity.ViewOp[history, int, []event]
+	stop       entity.Op[history, stopRequest, entity.None]
+
+	summary entity.ViewOp[history, entity.None, Run]
+	outcome entity.ViewOp[history, entity.None, event]
+	events  entity.ViewOp[history, int, []event]
+	verdict entity.ViewOp[history, receipt, bool]
 }
+
+// claimMethod is declared by the nodes that can execute a workflow's runs.
+const claimMethod = "claim"
 
 // newKind declares the entity type of the runs. The names are stored.
 func newKind(d *definition) *kind {
 	k := &kind{definition: d}
-	k.typ = entity.EventSourced(TypePrefix+d.name, func(h *history, e any) { h.apply(e.(event)) },
-		entity.Event[event]("event"), entity.SnapshotEvery(-1), entity.Purge())
+	k.typ = entity.EventSourced(TypePrefix+d.name, applyStored,
+		entity.Event[event]("event"), entity.Event[extendedEvent]("extended-event"), entity.SnapshotEvery(-1), entity.Purge())
 	k.start = method(k, "start", command.start)
 	k.signal = method(k, "signal", command.signal)
-	k.cancel = method(k, "cancel", command.cancel)
-	k.retry = method(k, "retry", command.retry)
+	k.signalOrStart = method(k, "signal-or-start", command.signalOrStart)
+	k.terminate = method(k, "terminate", command.terminate)
+	k.restart = method(k, "restart", command.restart)
 	k.restore = method(k, "restore", command.restore)
 	k.describe = method(k, "describe", command.describe)
-	k.claim = method(k, "claim", command.claim)
-	k.record = method(k, "record", command.record)
+	k.cancel = method(k, "cancel", command.cancel)
+	k.retry = method(k, "retry", command.retry)
+	k.wake = method(k, "wake", command.wakeUp)
+	k.delete = method(k, "delete", command.delete)
 	k.timer = method(k, "timer", command.timer)
-	k.answered = method(k, "answered", command.answered)
-	k.childEnded = method(k, "child-ended", command.childEnded)
-	method(k, cancelChild, command.cancelQuietly)
+	k.deadline = method(k, "deadline", command.deadline)
+	if !d.retired {
+		k.claim = method(k, claimMethod, recorder.claim)
+	}
+	k.resume = method(k, "resume", recorder.resume)
+	k.record = method(k, "record", recorder.record)
+	k.recordExtended = method(k, "record-extended", recorder.record) // release 0.3.0 would store its events as plain ones
+	k.answered = method(k, "answered", relatives.answered)
+	k.childEnded = method(k, "child-ended", relatives.childEnded)
+	k.stop = method(k, "cancel-child", relatives.stop)
 	k.summary = entity.View(k.typ, "summary", func(h *history, _ entity.None) (Run, error) { return summarize(h) })
-	k.outcome = entity.View(k.typ, "outcome", func(h *history, _ entity.None) (event, error) {
-		if h.status == "" {
-			return event{}, ErrNotFound
-		}
-		return h.outcome, nil
-	})
-	k.events = entity.View(k.typ, "events", func(h *history, from int) ([]event, error) {
-		if h.status == "" {
-			return nil, ErrNotFound
-		}
-		return page(h.log[min(max(from, 0), len(h.log)):]), nil
-	})
+	k.outcome = entity.View(k.typ, "outcome", outcomeOf)
+	k.events = entity.View(k.typ, "events", eventsOf)
+	k.verdict = entity.View(k.typ, "verdict", verdictOn)
 	return k
 }
 
-const cancelChild = "cancel-child"
+func applyStored(h *history, stored any) {
+	if e, ok := stored.(extendedEvent); ok {
+		stored = event(e)
+	}
+	h.apply(stored.(event))
+}
 
-func method[A, R any](k *kind, name string, f func(command, A) (R, error)) entity.Op[history, A, R] {
-	return entity.Method(k.typ, name, func(h *history, c entity.Ctx, arg A) (R, error) {
-		m := managerOf(c, k.name)
+func outcomeOf(h *history, _ entity.None) (event, error) {
+	e := h.outcome
+	if h.status == "" {
+		return e, ErrNotFound
+	} else if e.Status == Terminated {
+		e.Status = Failed // which release 0.3.0 knows to be final
+	}
+	return e, nil
+}
+
+func eventsOf(h *history, from int) ([]event, error) {
+	if h.status == "" {
+		return nil, ErrNotFound
+	}
+	return h.events(min(max(from, 0), len(h.log))), nil
+}
+
+// method declares a command. A refusal is not stored under its key, because it may not hold later.
+func method[C command | recorder | relatives, A, R any](k *kind, name string, f func(C, A) (R, error)) entity.Op[history, A, R] {
+	return entity.Method(k.typ, name, func(h *history, ctx entity.Ctx, arg A) (R, error) {
+		m := managerOf(ctx, k.name)
 		<-m.ready
-		return f(command{h, c, m}, arg)
+		c, failing := command{h, ctx, m, now()}, h.isFailing()
+		r, err := f(C(c), arg)
+		if err != nil {
+			return r, extension.Unrecorded{Err: err}
+		}
+		c.markFailing(failing)
+		return r, nil
 	})
 }
 
-// marker returns the due time of the reminders that list the runs with a status.
-func (k *kind) marker(s Status) time.Time {
-	return work.Marker(TypePrefix + k.name).Add(time.Duration(slices.Index(statuses, s)) * time.Microsecond)
-}
+func (k *kind) marker(s Status) time.Time { return marker(TypePrefix+k.name, s) }
 
 func (k *kind) encodeStart(r startRequest) (entity.Encoded, error) {
 	call, _, err := k.start.Encode(r)
@@ -96,6 +136,7 @@ func (k *kind) join(n *troupe.Node, sharding []entity.Sharding) (*Manager, error
 	return k.open(n, func(m *manager) (*entity.Client[history], error) {
 		s := &sharding[0]
 		s.Shards, s.Idle, s.Observe = cmp.Or(s.Shards, 128), cmp.Or(s.Idle, 15*time.Second), m.runner.Observer(s.Observe)
+		m.cache.every = max(s.Idle/3, 0)
 		return k.typ.Join(n, sharding...)
 	})
 }
@@ -103,6 +144,7 @@ func (k *kind) join(n *troupe.Node, sharding []entity.Sharding) (*Manager, error
 func (k *kind) in(s *entity.Sandbox) (*Manager, error) {
 	if m := slot(s.Component, k.name).Load(); m != nil && k.err == nil {
 		m.declared.Store(k.definition)
+		m.runner.Rescan()
 		return m.public, nil
 	}
 	return k.open(s.Node(), func(*manager) (*entity.Client[history], error) { return k.typ.In(s) })

@@ -1,23 +1,26 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
 	"math"
-	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/console"
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/work"
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/wire"
 )
 
 // A manager is the implementation of a [Manager].
@@ -33,6 +36,14 @@ type manager struct {
 	client   *entity.Client[history]
 	ready    chan struct{} // closed once client is set
 	counters counters
+	mail     mail
+	listing
+	cache    cache
+	stacks   stacks
+	progress sync.Map // by work.Claim: what an execution has set and may not have stored
+	audits   sync.Map // by ID, during a Replay
+
+	outdated, blocked, suspects notes
 }
 
 type managerKey string
@@ -47,7 +58,12 @@ func managerOf(c entity.Ctx, name string) *manager {
 
 func newManager(k *kind, n work.Node) *manager {
 	m := &manager{kind: k, node: n, chain: observe.Of(n).Chain, warnings: drops.NewLog(n.Log().With(slog.String("workflow", k.name))), ready: make(chan struct{})}
-	m.public = &Manager{m}
+	m.public = &Manager{control{m}}
+	m.mail, m.listing = mail{n, TypePrefix + k.name}, listing{n, TypePrefix + k.name}
+	m.cache.done, m.cache.touch = n.Done(), m.touch
+	m.outdated.problem, m.outdated.act = "that this node's code must not execute", "deploy the workflow's newer version, or run: troupe workflows terminate "+k.name+" ID"
+	m.blocked.problem, m.blocked.act = "whose code blocks outside a step", "move what blocks into a step, or wait with Get, Sleep or Wait; the run stalls otherwise"
+	m.suspects.problem = "waiting to execute apart from others, because one of them may be crashing its process"
 	m.declared.Store(k.definition)
 	m.runner = work.New(work.Config{
 		Node: n, Type: TypePrefix + k.name, Parallel: k.parallel, Do: m.execute,
@@ -73,114 +89,140 @@ func (m *manager) logStall(id string, problem error) {
 	m.warnings.Warn("run stalled", "stalled", attrs...)
 }
 
-// send calls a run's entity, or inside a method posts the call with its commit.
-func send[A any](ctx context.Context, m *manager, method entity.Op[history, A, entity.None], id string, arg A) error {
-	if len(id) > store.MaxKey {
-		return fmt.Errorf("%w: a run's ID has at most %d bytes", store.ErrBadArgument, store.MaxKey)
+const notDeclared = "its workflow is no longer declared"
+
+// blocker returns why this node does not execute a run, or "".
+func (m *manager) blocker(h *history) string {
+	switch def := m.declared.Load(); {
+	case def.retired:
+		return notDeclared
+	case h.start.Number > def.version:
+		return fmt.Sprintf("it has version %d, and waits for a node whose code is not older; this one has version %d", h.start.Number, def.version)
 	}
-	if entity.InMethod(ctx) {
-		return method.SendDurable(ctx, m.client, id, arg)
-	}
-	_, err := method(ctx, m.client, id, arg)
-	return err
+	return ""
 }
 
-func (m *manager) start(ctx context.Context, id string, input []byte) error {
-	return send(entity.WithKey(ctx, ""), m, m.kind.start, id, startRequest{Input: input})
+// refuses reports whether this node must not execute a run. The run keeps its marker, so a node with
+// other code resumes it.
+func (m *manager) refuses(id string, h *history) bool {
+	problem := m.blocker(h)
+	if problem != "" {
+		m.outdated.note(id, problem)
+	}
+	return problem != ""
 }
 
-func (m *manager) signal(ctx context.Context, id string, e event) error {
-	if !entity.InMethod(ctx) && len(id) <= store.MaxKey {
-		// A refusal by the method would be stored under the key, and repeated after the start.
-		if _, err := m.kind.events(entity.WithKey(ctx, ""), m.client, id, math.MaxInt32); err != nil {
-			return err
-		}
+// summarize adds why this node would not execute a run.
+func (m *manager) summarize(h *history) (Run, error) {
+	r, err := summarize(h)
+	if r.Status == Running && h.executions.claim == nil {
+		r.Error = cmp.Or(m.blocker(h), r.Error)
 	}
-	return send(ctx, m, m.kind.signal, id, e)
+	return r, err
+}
+
+// touch keeps a run's entity active, if it is on this node.
+func (m *manager) touch(id string) (local bool) {
+	if owner, _ := m.client.Locate(id); owner != m.node.ID() {
+		return false
+	}
+	_, err := m.kind.events(context.Background(), m.client, id, math.MaxInt32)
+	return err == nil
+}
+
+// onceStarted calls f. If that finds no run, it waits for a start that a method has committed, and calls
+// f again.
+func (m *manager) onceStarted(ctx context.Context, id string, f func() error) error {
+	if err := f(); !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	if err := m.mail.awaitDelivery(ctx, id); err != nil {
+		return err
+	}
+	return f()
+}
+
+func (m *manager) exists(ctx context.Context, id string) error {
+	return m.onceStarted(ctx, id, func() error {
+		_, err := m.kind.events(ctx, m.client, id, math.MaxInt32)
+		return err
+	})
 }
 
 // result waits until a run has finished, and returns its encoded result.
 func (m *manager) result(ctx context.Context, id string) ([]byte, error) {
 	m.runner.Await(ctx, id, time.Second) // a watch would make a request for each step
+	var outcome event
+	err := m.onceStarted(ctx, id, func() (err error) {
+		outcome, err = m.awaitOutcome(ctx, id)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return outcome.Data, errorOf(outcome.Error)
+}
+
+// awaitOutcome returns [ErrNotFound] if there is no run at first, and as the outcome if it is deleted.
+func (m *manager) awaitOutcome(ctx context.Context, id string) (event, error) {
+	found := false
 	for u, err := range m.kind.outcome.Watch(ctx, m.client, id, none, 0) {
 		switch {
-		case err != nil:
-			return nil, err
+		case u.Deleted && found:
+			return event{Error: wire.AppendError(nil, ErrNotFound)}, nil
 		case u.Deleted:
-			return nil, ErrNotFound
-		case u.Value.Status == Succeeded:
-			return u.Value.Data, nil
-		case u.Value.Status.Finished():
-			return nil, errorOf(u.Value.Error)
+			return event{}, ErrNotFound
+		case err != nil || u.Value.Status.Finished():
+			return u.Value, err
 		}
+		found = true
 	}
-	return nil, ctx.Err()
+	return event{}, ctx.Err()
 }
 
-func (m *manager) cancel(ctx context.Context, id string) error {
-	return send(ctx, m, m.kind.cancel, id, none)
-}
-
-func (m *manager) retry(ctx context.Context, id string) error {
-	return send(ctx, m, m.kind.retry, id, none)
-}
-
-func (m *manager) status(ctx context.Context, id string) (Run, error) {
-	return m.kind.describe(entity.WithKey(ctx, ""), m.client, id, none)
+func (m *manager) status(ctx context.Context, id string) (r Run, err error) {
+	err = m.onceStarted(ctx, id, func() (err error) {
+		r, err = m.kind.describe(entity.WithKey(ctx, ""), m.client, id, none)
+		return err
+	})
+	return r, err
 }
 
 func (m *manager) watch(ctx context.Context, id string, after int64) iter.Seq2[entity.Update[Run], error] {
-	return m.kind.summary.Watch(ctx, m.client, id, none, after)
+	return func(yield func(entity.Update[Run], error) bool) {
+		if after == 0 {
+			_ = m.exists(ctx, id) // waits for a start in the inbox; the watch has its own errors
+		}
+		m.kind.summary.Watch(ctx, m.client, id, none, after)(yield)
+	}
 }
 
 func (m *manager) steps(ctx context.Context, id string) ([]StepInfo, error) {
 	h, err := m.history(ctx, id)
-	return stepsOf(h, func(*step) bool { return true }), err
+	if err != nil {
+		return nil, err
+	}
+	return stepsOf(h.steps, func(*step) bool { return true }), nil
 }
 
-func (m *manager) history(ctx context.Context, id string) (*history, error) {
-	for h := new(history); ; {
-		events, err := m.kind.events(ctx, m.client, id, len(h.log))
-		if err != nil || len(events) == 0 {
-			return h, err
-		}
-		for _, e := range events {
-			h.apply(e)
-		}
-	}
+// history reads a run from the store.
+func (m *manager) history(ctx context.Context, id string) (h *history, err error) {
+	err = m.onceStarted(ctx, id, func() (err error) {
+		h, err = m.peek(ctx, id)
+		return err
+	})
+	return h, err
 }
 
-func (m *manager) list(ctx context.Context, status Status, after int64) iter.Seq2[Entry, error] {
-	return func(yield func(Entry, error) bool) {
-		for next := after; next >= 0; {
-			entries, last, err := m.page(ctx, status, next)
-			if next = last; err != nil {
-				yield(Entry{}, err)
-				return
-			}
-			for _, e := range entries {
-				if !yield(e, nil) {
-					return
-				}
-			}
+func (m *manager) peek(ctx context.Context, id string) (*history, error) {
+	const tries = 5 // a compaction may delete the events between two pages
+	for try := 1; ; try++ {
+		state, _, err := console.Find(m.node.Component, TypePrefix+m.kind.name).Peek(ctx, id)
+		if h, _ := state.(*history); err == nil && h != nil && h.status != "" {
+			return h, nil
+		}
+		if try == tries || !errors.Is(err, persist.ErrUnreadable) {
+			return nil, cmp.Or[error](err, ErrNotFound)
 		}
 	}
-}
-
-// page returns the cursor of the next page, or -1.
-func (m *manager) page(ctx context.Context, status Status, after int64) (entries []Entry, next int64, err error) {
-	if !slices.Contains(statuses, status) {
-		return nil, -1, fmt.Errorf("%w: %.80q is not one of the statuses %v", store.ErrBadArgument, status, statuses)
-	}
-	due := m.kind.marker(status).UnixMicro()
-	markers, err := m.node.Store().(store.Inbox).Pending(ctx, m.node.Name(), store.Position{Due: due, ID: after}, due, store.MaxPage)
-	for _, marker := range markers {
-		if next = marker.ID; marker.Type == TypePrefix+m.kind.name {
-			entries = append(entries, Entry{marker.Entity, timeOf(marker.Sent), marker.ID})
-		}
-	}
-	if len(markers) < store.MaxPage {
-		next = -1
-	}
-	return entries, next, err
 }

@@ -1,8 +1,11 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -10,155 +13,373 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
+// This file decides what happens to the blocked branches of a function. It changes nothing.
+
+// The limits of one turn of a run. Compensations and cancelled steps have as much again.
+const (
+	maxSteps = 10_000
+	maxBytes = 32 << 20
+)
+
 // linger is how long an execution stays in memory for a timer or a result, instead of replaying later.
 const linger = int64(time.Second / time.Microsecond)
+
+var timedOut = wire.AppendError(nil, ErrTimeout)
 
 // An op is what a branch waits for.
 type op struct {
 	name string // empty for a join
 	kind StepKind
 
-	do       func(context.Context) ([]byte, error) // of a step
-	policy   work.Policy
-	running  bool
-	duration time.Duration // of a sleep or a wait
-	signal   string
-	call     entity.Encoded // of a call or a child
-	id       string
-	branches []*branch // of a race or a join
+	do        func(context.Context) ([]byte, error) // of a step
+	policy    work.Policy
+	interrupt context.CancelCauseFunc // set while an attempt runs
+	duration  time.Duration           // of a sleep or a wait
+	signal    string
+	call      entity.Encoded // of a request
+	id        string
+	callee    calleeState
+	branches  []*branch // of a race or a join
+	unstored  *step     // the result of a step beyond the limits
 }
 
-// A plan is what an execution does next.
-type plan struct {
-	events   []event
-	starts   []*branch
-	due      int64 // of the earliest timer; 0 for none
-	lingerTo int64
-	external bool // something waits for a change of the entity
-	busy     bool // the execution cannot be suspended
-	problem  error
-
-	h     *history
-	now   int64
-	taken map[int]bool // signals
+// A calleeState says whether a cancelled request can still be answered.
+type calleeState struct {
+	checkAt   int64 // when to ask again
+	missing   bool  // no member has its type
+	withdrawn bool  // and the request was taken back
 }
 
-// decide returns the plan for branches whose ops are not complete. It changes nothing. With deferCancel,
-// a cancellation of the run does not stop a new step.
-func decide(h *history, branches []*branch, now int64, deferCancel bool) plan {
-	p := plan{h: h, now: now, taken: map[int]bool{}}
-	steps := len(h.steps)
+// A horizon says up to when an execution knows what has happened to its run.
+type horizon struct {
+	log   int64 // it has all events up to this time
+	inbox int64 // and nothing that was sent by this time is still in the inbox
+	ahead bool  // it has assumed results that are not stored, and does not know what precedes them
+}
+
+// A need is what keeps an execution from making the next decision.
+type need uint8
+
+const (
+	needsNothing need = iota
+	needsLog
+	needsInbox
+)
+
+// A planner looks at a function's branches at one time.
+type planner struct {
+	h       *history
+	now     int64
+	horizon horizon
+	initial int // the highest order when the execution began
+	// deferCancel means that a cancellation of the run does not stop a new step.
+	deferCancel bool
+}
+
+// A decision ends the op of a branch.
+type decision struct {
+	b        *branch
+	rank     rank
+	event    event
+	ordered  bool // something that the execution has not seen could precede it
+	timer    bool
+	unstored bool
+}
+
+// A cancellation is why a branch should stop.
+type cancellation struct {
+	err   error   // nil if it should not
+	order int     // of the event that has caused it
+	at    *moment // nil unless it is that of the whole run, which follows what has happened before it
+}
+
+func (p *planner) cancellation(b *branch, s *step) (c cancellation) {
+	order, lost := b.cancellation()
+	if lost {
+		c = cancellation{err: ErrCancelled, order: order}
+	}
+	switch run := p.h.cancel; {
+	case b.undo || s == nil && p.deferCancel:
+	case run != nil && lost:
+		c.order = min(c.order, run.order)
+	case run != nil:
+		return cancellation{cmp.Or(errorOf(run.Error), error(ErrCancelled)), run.order, &moment{run.At, run.order}}
+	case p.h.failure != nil && !lost:
+		return cancellation{err: ErrCancelled, order: p.h.failure.order}
+	}
+	return c
+}
+
+// mayHaveBegun reports whether an earlier execution may have begun a step that it did not store. It has
+// not, if it knew of the cancellation by the time that the branch got there.
+func (p *planner) mayHaveBegun(b *branch, c cancellation) bool {
+	return b.unsure && max(b.stored, p.h.executions.since) < c.order
+}
+
+// full reports whether a branch can store no new step. pending are those that are about to be.
+func (p *planner) full(b *branch, pending int) bool {
+	if b.undo {
+		return p.h.bytes > 2*maxBytes
+	}
+	return len(p.h.steps)+pending >= maxSteps || p.h.bytes > maxBytes
+}
+
+// decisions returns what can be decided, in the order in which it has happened.
+func (p *planner) decisions(branches []*branch) (all []decision) {
 	for _, b := range branches {
-		o := b.waiting
-		if p.busy = p.busy || o.running; o.running || o.name == "" {
-			continue
+		if d, ok := p.decide(b); ok {
+			all = append(all, d)
 		}
-		s := h.steps[o.name]
-		cancel := b.isCancelled() || !b.undo && (h.cancelled || h.failure != nil) && (s != nil || !deferCancel)
-		if s == nil && !cancel && !b.undo {
-			if steps++; steps > maxSteps || h.bytes > maxBytes {
-				p.problem = fmt.Errorf("step %q exceeds a run's limit of %d steps and %d MiB; cancel the run", o.name, maxSteps, maxBytes>>20)
-				continue
-			}
-		}
-		p.add(b, s, cancel)
 	}
-	if len(p.events)+len(p.starts) == 0 && !p.external && !p.busy && p.problem == nil {
-		p.problem = fmt.Errorf("all %d branches wait for each other", len(branches))
-	}
-	return p
+	slices.SortStableFunc(all, func(a, b decision) int { return a.rank.compare(b.rank) })
+	return all
 }
 
-func (p *plan) add(b *branch, s *step, cancel bool) {
+func (p *planner) decide(b *branch) (d decision, ok bool) {
 	o := b.waiting
-	e := event{Kind: ended, Step: o.name, StepKind: o.kind, Undo: b.undo}
-	var due int64
-	if s != nil {
-		due = s.last.Due
+	if o == nil || o.name == "" || o.interrupt != nil {
+		return d, false
 	}
-	if o.kind == KindSignal {
-		if e.Name, e.Number = o.signal, p.h.signal(o.signal, due, p.taken); e.Number > 0 {
-			p.taken[e.Number] = true
-			p.end(e, nil)
-			return
-		}
-	}
-	timed := o.kind == KindSleep || o.kind == KindSignal
+	s := p.h.steps[o.name]
+	c := p.cancellation(b, s)
+	full := s == nil && p.full(b, 0)
+	d = decision{b: b, rank: beginning, event: event{Kind: ended, At: p.now, Step: o.name, StepKind: o.kind, Undo: b.undo}}
 	switch {
 	case o.kind == KindCompensation:
-		p.end(e, nil)
-	case o.kind == KindRace:
-		if e.Number = winner(o.branches); e.Number >= 0 {
-			p.end(e, nil)
+		return d, true
+	case s.done() || full && c.err == nil:
+		return d, false
+	case o.kind == KindRace || o.kind == KindSelect:
+		return decideRace(d)
+	case o.kind == KindSleep || o.kind == KindSignal:
+		if natural, ok := p.decideWait(d, s); ok && !full && (c.err == nil || c.at != nil && natural.rank.clock.compare(c.at) < 0) {
+			return natural, true
 		}
-	case o.kind == KindStep && (s != nil || b.unsure || !cancel): // one that may have begun must finish
-		if due > p.now {
-			p.await(due)
-		} else {
-			p.starts, p.busy = append(p.starts, b), true
-		}
-	case o.kind == KindSleep && s != nil && due <= p.now:
-		p.end(e, nil)
-	case o.kind == KindSignal && s != nil && due != 0 && due <= p.now:
-		p.end(e, ErrTimeout)
-	case cancel && (s == nil || timed):
-		p.end(e, ErrCancelled)
-	case s == nil:
-		p.begin(e, o, timed)
-	case timed:
-		p.await(due)
-	case cancel && o.kind == KindChild && !s.cancelling:
-		e.Kind = cancelling
-		p.events, p.busy = append(p.events, e), true
-	default:
-		p.external, p.lingerTo = true, max(p.lingerTo, s.first.At+linger)
+	case o.kind == KindStep && (s != nil || p.mayHaveBegun(b, c)): // one that has begun must finish
+		c.err = interruption(o, s, c.err)
+	case s != nil: // so must a request
+		return d, false
 	}
+	if c.err == nil {
+		return d, false
+	}
+	if c.at != nil {
+		d.rank = b.rank.at(c.at)
+	}
+	d.event.Error, d.unstored = wire.AppendError(nil, c.err), full
+	return d, true
 }
 
-func (p *plan) begin(e event, o *op, timed bool) {
-	if e.Kind = began; !timed {
-		e.Type, e.Name, e.Data, e.Entity, p.busy = o.call.Type, o.call.Method, o.call.Arg, []byte(o.id), true
-	} else if o.duration != entity.Forever {
+// interruption returns the error with which a cancellation ends a step that has begun, or nil if the
+// step goes on.
+func interruption(o *op, s *step, cancelled error) error {
+	switch {
+	case cancelled == nil:
+		return nil
+	case s != nil && s.last.Status == Stalled:
+		return fmt.Errorf("%w; %w: %s", cancelled, ErrInterrupted, errorText(s.last.Error))
+	case o.policy.Interruptible:
+		return fmt.Errorf("%w; %w", cancelled, ErrInterrupted)
+	}
+	return nil
+}
+
+func decideRace(d decision) (_ decision, ok bool) {
+	branches := d.b.waiting.branches
+	first := winner(branches)
+	if first < 0 {
+		return d, false
+	}
+	d.rank, d.ordered = branches[first].rank, true
+	d.event.Number, d.event.Due = first, max(d.rank.clock.at, 1)
+	return d, true
+}
+
+// decideWait returns how a sleep or a wait ends unless it is cancelled. s may be nil.
+func (p *planner) decideWait(d decision, s *step) (_ decision, ok bool) {
+	o, due := d.b.waiting, int64(0)
+	if s != nil {
+		due = s.first.Due
+	}
+	d.ordered = true
+	if signal := p.h.signals.oldest(o.signal, due); o.kind == KindSignal && signal != nil {
+		d.rank = d.b.rank.at(&moment{signal.At, signal.order})
+		d.event.Name, d.event.Number = o.signal, signal.index
+		return d, true
+	}
+	if due == 0 || due > p.now {
+		return d, false
+	}
+	d.rank, d.timer = d.b.rank.at(new(s.timer())), true
+	if o.kind == KindSignal {
+		d.event.Error = timedOut
+	}
+	return d, true
+}
+
+// need returns what the execution must learn before it makes a decision.
+func (p *planner) need(d decision, branches []*branch) need {
+	if !d.ordered {
+		return needsNothing
+	}
+	at := d.rank.clock.at
+	if d.timer {
+		at = d.rank.last.at + 1 // a message that was sent at the due time is in time
+	}
+	takes := !d.timer && d.event.StepKind == KindSignal
+	switch {
+	case p.horizon.ahead && (!takes || len(p.h.open) > 1 || waiters(branches) > 1):
+		return needsLog
+	case takes:
+		return needsNothing
+	case at > max(p.horizon.inbox+1, p.h.arrived) && p.h.cancel == nil && slices.ContainsFunc(branches, awaitsInbox):
+		return needsInbox
+	case d.timer && d.rank.last.at > p.horizon.log:
+		return needsLog
+	}
+	return needsNothing
+}
+
+// waiters counts the branches that wait for a step, up to 2.
+func waiters(branches []*branch) (n int) {
+	for i := 0; i < len(branches) && n < 2; i++ {
+		if o := branches[i].waiting; o != nil && o.name != "" {
+			n++
+		}
+	}
+	return n
+}
+
+func awaitsInbox(b *branch) bool {
+	return b.waiting != nil && (b.waiting.kind == KindSignal || b.waiting.kind.request())
+}
+
+// A plan is what an execution does once it has made its decisions.
+type plan struct {
+	events     []event
+	starts     []*branch
+	interrupts []func()
+	unchecked  []*op // cancelled requests, whose callees must be looked for
+	due        int64 // of the earliest timer; 0 for none
+	lingerTo   int64
+	external   bool // something waits for a change of the entity
+	busy       bool // the execution cannot be suspended
+	problem    error
+}
+
+// plan returns the plan for the blocked branches. next is the decision that must wait, or nil.
+func (p *planner) plan(branches []*branch, next *decision) (result plan) {
+	limit := &moment{at: math.MaxInt64}
+	if next != nil {
+		limit = next.rank.clock
+		result.await(p.now + linger)
+	}
+	added := 0
+	for _, b := range branches {
+		o := b.waiting
+		if o == nil || o.name == "" {
+			continue
+		}
+		s := p.h.steps[o.name]
+		c := p.cancellation(b, s)
+		switch _, decided := p.decide(b); {
+		case o.interrupt != nil:
+			result.busy = true
+			if err := interruption(o, s, c.err); err != nil && o.policy.Interruptible {
+				result.interrupts = append(result.interrupts, func() { o.interrupt(err) })
+			}
+		case decided:
+		case s == nil && c.err == nil && p.full(b, added):
+			result.problem = fmt.Errorf("step %q exceeds a run's limit of %d steps and %d MiB; cancel the run", o.name, maxSteps, maxBytes>>20)
+		case o.kind == KindRace || o.kind == KindSelect:
+		case s != nil:
+			p.resume(&result, b, s, c)
+		case b.rank.clock.compare(limit) < 0: // otherwise the next decision may cancel it
+			added++
+			p.begin(&result, b)
+		}
+	}
+	if !result.external && !result.busy && result.problem == nil {
+		result.problem = fmt.Errorf("all %d branches wait for each other", len(branches))
+	}
+	return result
+}
+
+// begin plans an op that is not stored.
+func (p *planner) begin(result *plan, b *branch) {
+	o := b.waiting
+	e := event{Kind: began, Step: o.name, StepKind: o.kind, Undo: b.undo}
+	switch {
+	case o.kind == KindStep:
+		result.starts, result.busy = append(result.starts, b), true
+		return
+	case o.kind.request():
+		e.Type, e.Name, e.Data, e.Entity = o.call.Type, o.call.Method, o.call.Arg, []byte(o.id)
+		result.busy = true
+	case o.duration != entity.Forever:
 		e.Due = p.now + max(o.duration.Microseconds(), 0)
-	} else if o.kind == KindSleep {
+	case o.kind == KindSleep:
 		e.Due = work.Never.UnixMicro()
 	}
-	p.events = append(p.events, e)
-	p.await(e.Due)
+	e.Name = cmp.Or(e.Name, o.signal)
+	result.events = append(result.events, e)
+	result.await(e.Due)
 }
 
-func (p *plan) end(e event, err error) {
-	if err != nil {
-		e.Error = wire.AppendError(nil, err)
+// resume plans an op that is stored and has not ended.
+func (p *planner) resume(result *plan, b *branch, s *step, c cancellation) {
+	switch o := b.waiting; {
+	case s.last.Status == Stalled && s.last.order > p.initial:
+		result.problem = fmt.Errorf("step %q: %w", o.name, errorOf(s.last.Error))
+	case o.kind == KindStep && s.last.Due <= p.now:
+		result.starts, result.busy = append(result.starts, b), true
+	case !o.kind.request():
+		result.await(s.last.Due)
+	case c.err != nil:
+		p.abandon(result, o, s)
+	default:
+		result.external, result.lingerTo = true, max(result.lingerTo, s.first.At+linger)
 	}
-	p.events, p.busy = append(p.events, e), true
+}
+
+// abandon plans a request whose branch is cancelled.
+func (p *planner) abandon(result *plan, o *op, s *step) {
+	if o.callee.checkAt <= p.now {
+		result.unchecked, result.busy = append(result.unchecked, o), true
+		return
+	}
+	result.await(o.callee.checkAt)
+	result.lingerTo = max(result.lingerTo, s.first.At+linger)
+	if o.kind != KindChild || o.callee.withdrawn {
+		return
+	}
+	e := event{Kind: cancelling, Step: o.name, StepKind: o.kind, Undo: s.first.Undo}
+	if s.cancelling == nil {
+		result.events, result.busy = append(result.events, e), true
+	}
+	if o.callee.missing { // the child gets its cancellation if its workflow comes back
+		e.Kind, e.Error = ended, wire.AppendError(nil, unhosted(s))
+		result.events, result.busy = append(result.events, e), true
+	}
 }
 
 func (p *plan) await(due int64) {
-	if p.external = true; due != 0 && (p.due == 0 || due < p.due) {
+	p.external = true
+	if due != 0 && (p.due == 0 || due < p.due) {
 		p.due = due
 	}
 }
 
-func (p *plan) suspends() bool {
-	return !p.busy && p.lingerTo <= p.now && (p.due == 0 || p.due > p.now+linger)
+// suspends reports whether the execution has nothing to do for long enough. While other runs wait for its
+// slot, it does not stay for a timer.
+func (p *plan) suspends(now int64, contended bool) bool {
+	return !p.busy && p.lingerTo <= now && (p.due == 0 || p.due > now+linger || contended)
 }
 
 // next returns when to decide again, or 0.
-func (p *plan) next() int64 {
-	if p.lingerTo > p.now && (p.due == 0 || p.lingerTo < p.due) {
+func (p *plan) next(now int64) int64 {
+	if p.lingerTo > now && (p.due == 0 || p.lingerTo < p.due) {
 		return p.lingerTo
 	}
 	return p.due
-}
-
-// winner returns the index of the branch that returned first, or -1.
-func winner(branches []*branch) int {
-	first := -1
-	for i, b := range branches {
-		if b.order > 0 && (first < 0 || b.order < branches[first].order) {
-			first = i
-		}
-	}
-	return first
 }

@@ -22,20 +22,40 @@ func (m *manager) export(ctx context.Context, id string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.MarshalIndent(export{m.kind.name, h.log}, "", "\t")
+	return json.MarshalIndent(export{m.kind.name, logOf(h)}, "", "\t")
+}
+
+func logOf(h *history) []event {
+	events := make([]event, len(h.log))
+	for i, e := range h.log {
+		events[i] = e.event
+	}
+	return events
 }
 
 func (m *manager) replay(ctx context.Context, id string, exported []byte) (Run, error) {
 	if _, onNode := m.node.(*troupe.Node); onNode {
 		return Run{}, errors.New("workflow: Replay works only in a Sandbox")
 	}
-	events, outcome, err := parseExport(m.kind.name, exported)
+	h, outcome, err := parseExport(m.kind.name, exported)
 	if err != nil {
 		return Run{}, err
+	}
+	if problem := m.blocker(h); problem != "" {
+		return Run{}, errors.New("workflow: the exported run cannot be replayed: " + problem)
 	}
 	if _, err := m.status(ctx, id); !errors.Is(err, ErrNotFound) {
 		return Run{}, errors.Join(fmt.Errorf("workflow: Replay needs an unused ID, not %.80q", id), err)
 	}
+	a := newAudit(h, outcome.Kind == finished)
+	m.audits.Store(id, a)
+	defer m.audits.Delete(id)
+	run, err := m.restore(ctx, id, logOf(h), outcome)
+	return run, errors.Join(err, a.err())
+}
+
+// restore stores a run's events under another ID, and waits until it no longer runs.
+func (m *manager) restore(ctx context.Context, id string, events []event, outcome event) (Run, error) {
 	for more := true; more; events = events[len(page(events)):] {
 		if _, err := m.kind.restore(ctx, m.client, id, page(events)); err != nil {
 			return Run{}, err
@@ -71,32 +91,43 @@ func (m *manager) compare(ctx context.Context, id string, status Status, stored 
 	return nil
 }
 
-// parseExport returns the events to restore, and the one that finished the run, if any.
-func parseExport(name string, data []byte) (events []event, outcome event, err error) {
+// parseExport returns the history to restore, and the event with which the function has ended, if any.
+func parseExport(name string, data []byte) (h *history, outcome event, err error) {
 	var e export
 	if err := json.Unmarshal(data, &e); err != nil {
 		return nil, outcome, fmt.Errorf("workflow: read the exported run: %w", err)
 	} else if e.Workflow != name || len(e.Events) == 0 {
 		return nil, outcome, fmt.Errorf("workflow: the exported run is of %.80q and has %d events, but this workflow is %q", e.Workflow, len(e.Events), name)
 	}
-	var h history
+	h = new(history)
 	for i, ev := range e.Events {
-		of := ev.StepKind
-		if s := h.steps[ev.Step]; s != nil {
-			of = s.first.StepKind
-		}
-		takesSignal := ev.Kind == ended && of == KindSignal && ev.Error == nil
-		if (ev.Kind == started) != (i == 0) || ev.Number < 0 || !h.accepts(ev) || takesSignal && !slices.Contains(h.signals, ev.Number) {
+		if (ev.Kind == started) != (i == 0) || !follows(h, ev) {
 			return nil, outcome, fmt.Errorf("workflow: event %d of the exported run does not follow from the earlier ones", i)
 		}
-		switch ev.Kind {
-		case finished:
-			return h.log, ev, nil
-		case attached, stalled: // neither applies here; the others keep their indexes
+		switch {
+		case ev.Status == Terminated:
+			return h, outcome, nil
+		case ev.Kind == finished:
+			return h, ev, nil
+		case ev.Kind == started || ev.Kind == continued:
+			ev.Due = 0 // the deadline is on another clock
+		case ev.Kind == attached || ev.Kind == stalled: // neither applies here; the others keep their indexes
 			ev = event{Kind: woken, At: ev.At}
-		default:
 		}
 		h.apply(ev)
 	}
-	return h.log, outcome, nil
+	return h, outcome, nil
+}
+
+// follows reports whether a history can have an event next.
+func follows(h *history, e event) bool {
+	kind := e.StepKind
+	if s := h.steps[e.Step]; s != nil {
+		kind = s.kind()
+	}
+	if e.Kind == ended && kind == KindSignal && e.Error == nil {
+		waiting := e.Number >= 0 && e.Number < len(h.log) && slices.Contains(h.signals.kinds[h.log[e.Number].Name].entries, h.log[e.Number])
+		return waiting && h.accepts(e)
+	}
+	return e.Number >= 0 && h.accepts(e)
 }

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,8 +19,14 @@ type Run struct {
 	Started    time.Time  `json:"started"`
 	Ended      time.Time  `json:"ended,omitzero"`
 	Cancelling bool       `json:"cancelling,omitempty"` // it was cancelled and has not finished
-	Error      string     `json:"error,omitempty"`      // why it is stalled, or else the function's error
+	Error      string     `json:"error,omitempty"`      // why it does not go on, or else the function's error
 	Pending    []StepInfo `json:"pending,omitempty"`    // the first 100 steps that have begun and not ended
+
+	Failing   bool            `json:"failing,omitempty"`  // a step is being retried
+	Progress  json.RawMessage `json:"progress,omitempty"` // see Ctx.SetProgress
+	Deadline  time.Time       `json:"deadline,omitzero"`
+	Continued int             `json:"continued,omitempty"` // how often
+	Untaken   int             `json:"untaken,omitempty"`   // signals, also after its end
 }
 
 // A StepInfo describes one step of a run.
@@ -32,6 +39,7 @@ type StepInfo struct {
 	Due      time.Time `json:"due,omitzero"`       // of its timer, its timeout or its next attempt
 	Failures int       `json:"failures,omitempty"` // attempts that were retried
 	Error    string    `json:"error,omitempty"`    // its result, or that of its last attempt
+	Unhosted bool      `json:"unhosted,omitempty"` // no member has its workflow or method; only set by Inspect
 }
 
 func (s StepInfo) compare(o StepInfo) int {
@@ -47,6 +55,9 @@ func (s StepInfo) String() string {
 	if !s.Due.IsZero() {
 		text += " until " + s.Due.Format(time.RFC3339)
 	}
+	if s.Unhosted {
+		text += ", whose workflow or method no member has"
+	}
 	if s.Error != "" {
 		text += ": " + printable.Text(s.Error)
 	}
@@ -59,31 +70,43 @@ func summarize(h *history) (Run, error) {
 	if h.status == "" {
 		return Run{}, ErrNotFound
 	}
-	r := Run{Status: h.status, Version: h.log[0].Number, Started: timeOf(h.log[0].At), Error: errorText(h.failure)}
+	start := h.start
+	r := Run{
+		Status: h.status, Version: start.Number, Started: timeOf(cmp.Or(start.Began, start.At)), Deadline: timeOf(start.Due),
+		Continued: start.Turn, Untaken: h.signals.count, Error: errorText(h.outcome.Error),
+	}
+	if h.progress != nil {
+		r.Progress = h.progress.Data
+	}
+	if h.failure != nil {
+		r.Error = cmp.Or(r.Error, errorText(h.failure.Error))
+	}
 	if h.status.Finished() {
 		r.Ended = timeOf(h.outcome.At)
 		return r, nil
 	}
-	r.Cancelling, r.Error = h.cancelled, cmp.Or(errorText(h.outcome.Error), r.Error)
-	r.Pending = stepsOf(h, func(s *step) bool { return !s.done() })
+	r.Cancelling = h.cancel != nil
+	r.Pending = stepsOf(h.open, func(*step) bool { return true })
+	r.Failing = h.status != Stalled && slices.ContainsFunc(r.Pending, func(s StepInfo) bool { return s.Failures > 0 })
 	r.Pending = r.Pending[:min(len(r.Pending), maxPending)]
 	return r, nil
 }
 
-func stepsOf(h *history, wanted func(*step) bool) (all []StepInfo) {
-	for name, s := range h.steps {
+func stepsOf(steps map[string]*step, wanted func(*step) bool) (all []StepInfo) {
+	for name, s := range steps {
 		if !wanted(s) {
 			continue
 		}
 		info := StepInfo{
-			Name: name, Kind: s.first.StepKind, Target: s.first.Name, Began: timeOf(cmp.Or(s.first.Began, s.first.At)),
-			Due: timeOf(s.last.Due), Failures: s.failures, Error: errorText(s.last.Error),
+			Name: name, Kind: s.kind(), Target: s.first.Name, Began: timeOf(s.began()), Failures: s.failures(), Error: errorText(s.last.Error),
 		}
 		if s.first.Type != "" {
 			info.Target = s.first.Type + "/" + printable.ID(string(s.first.Entity))
 		}
 		if s.done() {
-			info.Ended = timeOf(s.last.At)
+			info.Ended = timeOf(max(s.last.At, s.began()))
+		} else {
+			info.Due = timeOf(s.last.Due)
 		}
 		all = append(all, info)
 	}

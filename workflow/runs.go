@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"time"
 
 	"github.com/troupe-go/troupe/entity"
 )
@@ -59,10 +58,16 @@ type Manager struct{ core managerCore }
 type managerCore interface {
 	start(ctx context.Context, id string, input []byte) error
 	signal(ctx context.Context, id string, e event) error
+	signalOrStart(ctx context.Context, id string, e event, input any) error
 	result(ctx context.Context, id string) ([]byte, error)
 	name() string
 	cancel(ctx context.Context, id string) error
 	retry(ctx context.Context, id string) error
+	wake(ctx context.Context, id string) error
+	terminate(ctx context.Context, id, reason string) error
+	delete(ctx context.Context, id string) error
+	restart(ctx context.Context, id string, o restartOptions) ([]StepInfo, error)
+	find(ctx context.Context, f Filter) iter.Seq2[Entry, error]
 	status(ctx context.Context, id string) (Run, error)
 	watch(ctx context.Context, id string, after int64) iter.Seq2[entity.Update[Run], error]
 	steps(ctx context.Context, id string) ([]StepInfo, error)
@@ -89,7 +94,7 @@ func (m *Manager) Name() string {
 }
 
 // Cancel asks a run to stop. Its waits and later steps return [ErrCancelled], while a step or a call
-// that has begun finishes first. A stalled run is executed again. Cancel does not wait for any of
+// that has begun finishes first, unless it is interruptible. A stalled run is executed again. Cancel does not wait for any of
 // that. It may return [ErrNotFound] or [ErrFinished].
 func (m *Manager) Cancel(ctx context.Context, id string) error {
 	if m == nil {
@@ -104,6 +109,72 @@ func (m *Manager) Retry(ctx context.Context, id string) error {
 		return errNotJoined
 	}
 	return m.core.retry(ctx, id)
+}
+
+// Wake executes a waiting run once, for example after a deployment has removed what it waits for. It does
+// nothing to one that is running or stalled, and may return [ErrNotFound] or [ErrFinished].
+func (m *Manager) Wake(ctx context.Context, id string) error {
+	if m == nil {
+		return errNotJoined
+	}
+	return m.core.wake(ctx, id)
+}
+
+// Terminate ends a run at once, whatever its code does. No compensation runs, the contexts of its steps
+// end, and its own children are terminated too. Its result is [ErrTerminated] with the reason, of which
+// 1,000 characters are kept. It may return [ErrNotFound] or [ErrFinished].
+func (m *Manager) Terminate(ctx context.Context, id, reason string) error {
+	if m == nil {
+		return errNotJoined
+	}
+	return m.core.terminate(ctx, id, reason)
+}
+
+// Delete terminates a run unless it has finished, and erases its input, results and signals. Its ID is then
+// free. Its children are runs of their own, and stay stored. It may return [ErrNotFound].
+func (m *Manager) Delete(ctx context.Context, id string) error {
+	if m == nil {
+		return errNotJoined
+	}
+	return m.core.delete(ctx, id)
+}
+
+// A RestartOption changes [Manager.Restart].
+type RestartOption func(*restartOptions)
+
+type restartOptions struct {
+	restartRequest
+	dryRun bool
+}
+
+// From makes a restart repeat the named step, and those that followed it.
+func From(step string) RestartOption {
+	return func(o *restartOptions) { o.restartRequest = restartRequest{From: step} }
+}
+
+// FromBeginning makes a restart keep no step. The run gets the current [Version].
+func FromBeginning() RestartOption {
+	return func(o *restartOptions) { o.restartRequest = restartRequest{Beginning: true} }
+}
+
+// DryRun makes a restart change nothing.
+func DryRun() RestartOption { return func(o *restartOptions) { o.dryRun = true } }
+
+// Restart executes a run of any status again, by default from the step that has failed, and takes back its
+// cancellation. It returns the steps and calls that had succeeded and are now repeated.
+//
+// A repeated step gets a new idempotency key, unless its outcome is unknown. A signal that a repeated wait
+// has taken is there to take again. Restart returns [ErrCannotRestart] if it would keep a step whose
+// compensation may have run, and may return [ErrNotFound].
+func (m *Manager) Restart(ctx context.Context, id string, options ...RestartOption) (repeated []StepInfo, err error) {
+	if m == nil {
+		return nil, errNotJoined
+	}
+	var o restartOptions
+	for _, set := range options {
+		set(&o)
+	}
+	return m.core.restart(ctx, id, o)
 }
 
 // Status describes a run, or returns [ErrNotFound].
@@ -130,13 +201,6 @@ func (m *Manager) Steps(ctx context.Context, id string) ([]StepInfo, error) {
 	return m.core.steps(ctx, id)
 }
 
-// An Entry is a run in a list.
-type Entry struct {
-	ID     string    `json:"id"`
-	Since  time.Time `json:"since"` // when it got its status
-	Cursor int64     `json:"cursor,string"`
-}
-
 // List yields the runs with a status, in the order in which they got it. after is 0 or the Cursor of
 // an entry. It activates no run. One whose status changes meanwhile may be missed or repeated.
 func (m *Manager) List(ctx context.Context, status Status, after int64) iter.Seq2[Entry, error] {
@@ -144,6 +208,15 @@ func (m *Manager) List(ctx context.Context, status Status, after int64) iter.Seq
 		return notJoined[Entry]
 	}
 	return m.core.list(ctx, status, after)
+}
+
+// Find is [Manager.List] with a filter, and also reads when each run was started. A run with a step that is
+// being retried is found as [Failing], not as running or waiting. A Prefix does not make it faster.
+func (m *Manager) Find(ctx context.Context, f Filter) iter.Seq2[Entry, error] {
+	if m == nil {
+		return notJoined[Entry]
+	}
+	return m.core.find(ctx, f)
 }
 
 // Inspect reads a run from the store, or returns [ErrNotFound]. It does not activate the run, and
@@ -182,7 +255,8 @@ func (m *Manager) Export(ctx context.Context, id string) ([]byte, error) {
 
 // Replay tests the current code with an exported run, in a Sandbox. The run goes on under the given ID
 // until it waits or finishes, so steps that it has not stored are executed. Replay returns an error if
-// it stalls, or if it had finished and now ends differently.
+// it stalls, if it had finished and now ends differently, or if it executes a new step at a place that
+// the run had passed.
 func (m *Manager) Replay(ctx context.Context, id string, exported []byte) (Run, error) {
 	if m == nil {
 		return Run{}, errNotJoined

@@ -3,6 +3,7 @@ package workflow
 import (
 	"context"
 	"errors"
+	"math"
 	"runtime"
 	"slices"
 	"sync/atomic"
@@ -11,13 +12,15 @@ import (
 	"github.com/troupe-go/troupe/internal/work"
 )
 
-// A scheduler runs the branches of one execution, one at a time. The execution's data belongs to the
+// A scheduler runs the branches of one function, one at a time. The function's data belongs to the
 // branch that runs, and otherwise to the goroutine that calls run.
 type scheduler struct {
-	branches []*branch // that have not returned
+	branches []*branch // includes some that have returned, until prune
+	live     int       // those that have not
 	runnable []*branch
-	returned int
+	changed  []*branch // since it was last emptied: those that have blocked, or whose race may be won
 	yielded  chan struct{}
+	ticks    *time.Timer
 	current  atomic.Pointer[branch]
 	ended    atomic.Bool
 	problem  error // stalls the run
@@ -28,25 +31,40 @@ type branch struct {
 	parent    *branch
 	resume    chan bool // false ends it
 	exited    chan struct{}
+	goroutine atomic.Uint64
 	waiting   *op
-	order     int  // among the branches that have returned, from 1; 0 until then
-	cancelled bool // also applies to the branches that it has started
+	joiners   []*branch // that have waited for it
+	returned  bool
 	undo      bool // it is part of a compensation
+	rank      rank
+
+	// cancelled is the order of the event that has led to its cancellation, or 0. It also applies to the
+	// branches that this one has started.
+	cancelled int
 	// unsure means that an earlier execution may have begun its next step without storing that.
 	unsure bool
+	stored int // the highest order of the results that it has waited for
+
+	last     *step // that it has performed
+	selected bool  // it was given to a Select
+	read     bool  // it has won one, or its result was read
+	added    *addedStep
 }
 
 var errWrongGoroutine = errors.New("a workflow.Ctx was used inside a step, or on a goroutine other than its branch's")
 
 // spawn makes f runnable. A panic stalls the run.
 func (s *scheduler) spawn(parent *branch, f func(*branch)) *branch {
-	b := &branch{parent: parent, resume: make(chan bool), exited: make(chan struct{})}
+	b := &branch{parent: parent, resume: make(chan bool), exited: make(chan struct{}), rank: beginning}
 	if parent != nil {
-		b.undo, b.unsure = parent.undo, parent.unsure
+		b.undo, b.unsure, b.stored, b.added = parent.undo, parent.unsure, parent.stored, parent.added
+		b.rank = rank{parent.rank.clock, parent.rank.clock}
 	}
 	s.branches, s.runnable = append(s.branches, b), append(s.runnable, b)
+	s.live++
 	go func() {
 		defer close(b.exited)
+		b.goroutine.Store(goroutineID())
 		returned := false
 		defer func() {
 			p := recover()
@@ -56,8 +74,7 @@ func (s *scheduler) spawn(parent *branch, f func(*branch)) *branch {
 			if !returned {
 				s.fail(work.Recovered(p))
 			}
-			s.returned++
-			b.order = s.returned
+			s.finish(b)
 			s.yielded <- struct{}{}
 		}()
 		if <-b.resume {
@@ -68,13 +85,34 @@ func (s *scheduler) spawn(parent *branch, f func(*branch)) *branch {
 	return b
 }
 
+// finish records that a branch has returned.
+func (s *scheduler) finish(b *branch) {
+	b.returned = true
+	s.live--
+	for _, joiner := range b.joiners {
+		switch o := joiner.waiting; {
+		case o == nil || !slices.Contains(o.branches, b):
+		case o.name == "":
+			s.wake(joiner)
+		default:
+			s.changed = append(s.changed, joiner)
+		}
+	}
+	b.joiners = nil
+}
+
+func (s *scheduler) wake(b *branch) {
+	b.waiting = nil
+	s.runnable = append(s.runnable, b)
+}
+
 func (s *scheduler) fail(err error) {
 	if s.problem == nil {
 		s.problem = err
 	}
 }
 
-// enter checks that b may use the execution. After the end it does not return.
+// enter checks that b may use the function. After the end it does not return.
 func (s *scheduler) enter(b *branch) {
 	if s.ended.Load() {
 		runtime.Goexit()
@@ -84,41 +122,76 @@ func (s *scheduler) enter(b *branch) {
 	}
 }
 
-// block hands control back until o is complete. If the execution ends first, so does the goroutine:
+// block hands control back until o is complete. If the function is ended first, so is the goroutine:
 // unlike a panic or an error, the application's code cannot recover from that.
 func (s *scheduler) block(b *branch, o *op) {
 	b.waiting = o
+	s.changed = append(s.changed, b)
+	for _, other := range o.branches {
+		if n := len(other.joiners); !other.returned && (n == 0 || other.joiners[n-1] != b) {
+			other.joiners = append(other.joiners, b)
+		}
+	}
 	s.yielded <- struct{}{}
 	if !<-b.resume {
 		runtime.Goexit()
 	}
 }
 
-// run runs the branches until all are blocked. If ctx ends while one runs, it reports false, and
-// only end may be called afterwards.
-func (s *scheduler) run(ctx context.Context) bool {
+// A watchdog is called for each second in which a branch has not handed control back. Its error
+// abandons the branch.
+type watchdog func(b *branch, seconds int) error
+
+// run runs the branches until all are blocked. After an error, only end may be called.
+func (s *scheduler) run(ctx context.Context, slow watchdog) error {
 	for len(s.runnable) > 0 && s.problem == nil {
 		b := s.runnable[0]
-		s.runnable, b.waiting = s.runnable[1:], nil
+		s.runnable = s.runnable[1:]
 		s.current.Store(b)
 		b.resume <- true
-		select {
-		case <-s.yielded:
-		case <-ctx.Done():
-			return false
+		if err := s.await(ctx, b, slow); err != nil {
+			return err
 		}
 		s.current.Store(nil)
 	}
-	s.branches = slices.DeleteFunc(s.branches, func(b *branch) bool { return b.order > 0 })
-	return true
+	return nil
 }
 
-// end ends the goroutines, one at a time so that their deferred functions do not race.
-func (s *scheduler) end() {
-	if s.current.Load() != nil {
-		<-s.yielded
+// await counts ticks and not time, so that a pause of the process is not blamed on the branch.
+func (s *scheduler) await(ctx context.Context, b *branch, slow watchdog) error {
+	if s.ticks == nil {
+		s.ticks = time.NewTimer(time.Second)
 	}
+	defer s.ticks.Stop()
+	for seconds := 1; ; seconds++ {
+		s.ticks.Reset(time.Second)
+		select {
+		case <-s.yielded:
+			return nil
+		case <-ctx.Done():
+			return work.ErrStopping
+		case <-s.ticks.C:
+		}
+		if err := slow(b, seconds); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *scheduler) prune() {
+	s.branches = slices.DeleteFunc(s.branches, func(b *branch) bool { return b.returned })
+}
+
+// end ends the goroutines, one at a time so that their deferred functions do not race. If a branch was
+// abandoned, the others wait for it.
+func (s *scheduler) end() {
 	s.ended.Store(true)
+	if b := s.current.Load(); b != nil {
+		select {
+		case <-s.yielded:
+		case <-b.exited:
+		}
+	}
 	for _, b := range slices.Backward(s.branches) {
 		close(b.resume)
 		select {
@@ -128,4 +201,21 @@ func (s *scheduler) end() {
 	}
 }
 
-func (b *branch) isCancelled() bool { return b != nil && (b.cancelled || b.parent.isCancelled()) }
+// cancellation returns the lowest order at which the branch or an ancestor was cancelled.
+func (b *branch) cancellation() (order int, cancelled bool) {
+	order = math.MaxInt
+	for ; b != nil; b = b.parent {
+		if b.cancelled != 0 {
+			order, cancelled = min(order, b.cancelled), true
+		}
+	}
+	return order, cancelled
+}
+
+// follow records that b has waited for another branch.
+func (b *branch) follow(other *branch) {
+	b.unsure = b.unsure && other.unsure
+	b.stored = max(b.stored, other.stored)
+	b.rank = b.rank.after(other.rank)
+	b.added = b.added.with(other.added)
+}

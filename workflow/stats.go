@@ -25,11 +25,13 @@ type Stats struct {
 	// Stalled counts the stalled runs of the whole cluster, up to 1,000. It is read from the store every
 	// 5 s, and is -1 until that has first succeeded.
 	Stalled int
+	// Terminated counts the runs whose termination this node has committed.
+	Terminated uint64
 }
 
 type counters struct {
-	started, succeeded, failed, cancelled atomic.Uint64
-	stalled                               atomic.Pointer[stalledRuns]
+	started, succeeded, failed, cancelled, terminated atomic.Uint64
+	stalled                                           atomic.Pointer[stalledRuns]
 }
 
 type stalledRuns struct {
@@ -64,7 +66,7 @@ func (m *manager) name() string {
 
 func (m *manager) stats() Stats {
 	c := &m.counters
-	s := Stats{c.started.Load(), c.succeeded.Load(), c.failed.Load(), c.cancelled.Load(), -1}
+	s := Stats{c.started.Load(), c.succeeded.Load(), c.failed.Load(), c.cancelled.Load(), -1, c.terminated.Load()}
 	if found := c.stalled.Load(); found != nil {
 		s.Stalled = found.count
 	}
@@ -81,6 +83,8 @@ func (m *manager) count(c entity.Ctx, e *event) {
 		return
 	case e.Status == Succeeded:
 		counter = &m.counters.succeeded
+	case e.Status == Terminated:
+		counter = &m.counters.terminated
 	case e.Status == Cancelled:
 		counter = &m.counters.cancelled
 	default:
@@ -95,7 +99,10 @@ func (m *manager) publish() {
 	list.mu.Lock()
 	defer list.mu.Unlock()
 	list.all = append(list.all, m.public)
-	observe.Of(m.node).Reporters.Add(m.stalledWaits)
+	observe.Of(m.node).Reporters.Add(func() []troupe.Wait {
+		name := m.kind.name
+		return slices.Concat(m.stalledWaits(), m.outdated.waits(name), m.blocked.waits(name), m.suspects.waits(name))
+	})
 	go func() {
 		for pace.Sleep(m.node, 5*time.Second, m.node.Done()) {
 			m.findStalled()
@@ -128,12 +135,7 @@ func (m *manager) stalledWaits() []troupe.Wait {
 	if found == nil || found.count == 0 {
 		return nil
 	}
-	count := fmt.Sprint(found.count, " stalled runs")
-	if found.count == 1 {
-		count = "1 stalled run"
-	} else if found.count >= store.MaxPage {
-		count = "at least " + count
-	}
+	count := countRuns(found.count, store.MaxPage, "stalled ")
 	return []troupe.Wait{{
 		What: WaitStalled, Since: found.first.Since, Act: "deploy a fix, and then run: troupe workflows retry " + m.kind.name + " ID",
 		Why: fmt.Sprintf("workflow %q has %s; the first is %s: %s", m.kind.name, count, printable.Quote(found.first.ID), found.cause),

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -17,7 +18,8 @@ import (
 // once, so pass entity.TaskKey(ctx) to an outside service as the idempotency key.
 //
 // Errors are retried as those of an entity.Task, with the options entity.Attempts, RetryFor, Backoff
-// and Timeout. A panic stalls the run. A step that has begun is not interrupted by a cancellation.
+// and Timeout. A panic stalls the run. A cancellation waits for a step that has begun, unless that has
+// the option entity.Interruptible.
 func Step[R any](w Ctx, name string, f func(context.Context) (R, error), options ...entity.Option) (r R, err error) {
 	err = w.step(name, erased.TypeFor[R](), &r, options, func(ctx context.Context) (any, error) {
 		r, err := f(ctx)
@@ -29,7 +31,7 @@ func Step[R any](w Ctx, name string, f func(context.Context) (R, error), options
 // step is [Step] with pointers to the result.
 func (w Ctx) step(name string, result erased.Type, into any, options []entity.Option, f func(context.Context) (any, error)) error {
 	codec, err := w.f.def.stepCodec(result)
-	policy, invalid := entity.PolicyOf(options)
+	policy, invalid := entity.PolicyOf(slices.Concat(w.f.def.stepOptions, options))
 	if err != nil || invalid != nil {
 		w.stall(fmt.Errorf("step %q: %w", name, cmp.Or(err, invalid)))
 	}
@@ -54,7 +56,7 @@ func (w Ctx) step(name string, result erased.Type, into any, options []entity.Op
 type unstorable struct{ error }
 
 func (w Ctx) decode(s *step, c *erased.Codec, into any) {
-	w.checkDecoded(s, w.read("a step's result", c, w.f.h.result(s), into))
+	w.checkDecoded(s, w.read("a step's result", c, s.result(), into))
 }
 
 // read decodes a stored value, and reports the fields that this version of the code ignores.
@@ -95,8 +97,9 @@ func (w Ctx) call(name string, call entity.Encoded, id string, invalid error, de
 // send performs a call or a child. One that cannot be sent is an error of the step, because its ID
 // and its argument may come from the input.
 func (w Ctx) send(o *op, invalid error) (*step, error) {
-	switch w.f.enter(w.b); {
-	case w.f.h.steps[o.name] != nil:
+	w.f.enter(w.b)
+	switch {
+	case w.f.h.steps[w.prefix+o.name] != nil:
 	case invalid != nil:
 		return nil, invalid
 	case o.id == "" || len(o.id) > store.MaxKey:
@@ -108,26 +111,40 @@ func (w Ctx) send(o *op, invalid error) (*step, error) {
 }
 
 // Child starts a run of another workflow and waits for its result. If that run exists with the same
-// input, Child waits for it. A cancellation is passed on, and Child then returns the child's outcome.
+// input, Child waits for it.
+//
+// A cancellation is passed on, and Child then returns the child's outcome. If another parent still waits
+// for the child, or it was also started by other means, it goes on and Child returns [ErrCancelled].
 func Child[I, R any](w Ctx, name string, child *Workflow[I, R], id string, input I) (r R, err error) {
 	err = w.child(name, child.def, id, &input, &r)
 	return r, err
 }
 
-// child is [Child] with pointers to the input and the result.
+// Detach starts a run of another workflow, once, and returns when that is stored. The run is independent:
+// it outlives this one, and is not cancelled or terminated with it.
+func Detach[I, R any](w Ctx, name string, workflow *Workflow[I, R], id string, input I) error {
+	return w.child(name, workflow.def, id, &input, nil)
+}
+
+// child is [Child] with pointers to the input and the result, or [Detach] without a result.
 func (w Ctx) child(name string, child *definition, id string, input, result any) error {
-	w.f.enter(w.b)
-	var call entity.Encoded
+	f := w.f
+	f.enter(w.b)
+	o := &op{name: name, kind: KindDetach, id: id}
 	data, err := child.encodeInput(input)
-	if err == nil {
-		parent := event{Kind: attached, Type: TypePrefix + w.f.def.name, Entity: []byte(w.f.id), Step: name, Began: w.f.h.log[0].At}
-		call, err = child.runs.encodeStart(startRequest{data, &parent})
+	request := startRequest{Input: data}
+	if result != nil {
+		o.kind = KindChild
+		request.Parent, request.Again = parentEvent(f.def.name, f.id, f.h, w.prefix+name), f.h.resets[w.prefix+name] != nil
 	}
-	if child.name == w.f.def.name && id == w.f.id {
+	if err == nil {
+		o.call, err = child.runs.encodeStart(request)
+	}
+	if child.name == f.def.name && id == f.id {
 		err = fmt.Errorf("%w: a run cannot be its own child", entity.ErrCycle)
 	}
-	s, err := w.send(&op{name: name, kind: KindChild, call: call, id: id}, err)
-	if err == nil {
+	s, err := w.send(o, err)
+	if err == nil && result != nil {
 		w.decode(s, child.results, result)
 	}
 	return err
@@ -137,121 +154,4 @@ func (w Ctx) child(name string, child *definition, id string, input, result any)
 func Sleep(w Ctx, name string, d time.Duration) error {
 	_, err := w.perform(&op{name: name, kind: KindSleep, duration: d})
 	return err
-}
-
-// A Signal is a kind of message to runs, with a value of type V.
-type Signal[V any] struct{ core signalKind }
-
-// A signalKind is a [Signal] of any type. Its values are pointers.
-type signalKind struct {
-	name   string
-	values *erased.Codec
-	err    error
-}
-
-// NewSignal declares a signal. Its name has letters, digits, - _ and dots. Its value is encoded as
-// CBOR.
-func NewSignal[V any](name string) *Signal[V] {
-	values, err := erased.NewCodec[V](name, nil)
-	return &Signal[V]{signalKind{name, values, err}}
-}
-
-// Name returns the signal's name.
-func (s *Signal[V]) Name() string { return s.core.name }
-
-// Wait takes the oldest signal of this kind, even one that was sent before. After timeout, which may
-// be entity.Forever, it returns [ErrTimeout].
-func (s *Signal[V]) Wait(w Ctx, name string, timeout time.Duration) (v V, err error) {
-	err = s.core.wait(w, name, timeout, &v)
-	return v, err
-}
-
-func (s *signalKind) wait(w Ctx, name string, timeout time.Duration, into any) error {
-	if s.err != nil {
-		w.stall(s.err)
-	}
-	stored, err := w.perform(&op{name: name, kind: KindSignal, signal: s.name, duration: timeout})
-	if err == nil {
-		w.decode(stored, s.values, into)
-	}
-	return err
-}
-
-// A Recipient is the [Runs] of any workflow.
-type Recipient interface{ manager() *Manager }
-
-// Send returns once the signal is stored with the run. It returns [ErrNotFound] before the run's start
-// and [ErrFinished] after its end. To retry safely, use entity.WithKey.
-//
-// With the Ctx of a durable entity it does not wait: the signal is part of that method's commit, and
-// becomes a dead letter if it is refused.
-func (s *Signal[V]) Send(ctx context.Context, to Recipient, id string, v V) error {
-	return s.core.send(ctx, to, id, &v)
-}
-
-func (s *signalKind) send(ctx context.Context, to Recipient, id string, v any) error {
-	if s.err != nil {
-		return s.err
-	}
-	data, err := encode(s.values, "signal", v)
-	if err != nil {
-		return err
-	}
-	m := to.manager()
-	if m == nil {
-		return errNotJoined
-	}
-	return m.core.signal(ctx, id, event{Name: s.name, Data: data})
-}
-
-// A Future is the result of a branch.
-type Future[R any] struct {
-	b     *branch
-	value R
-	err   error
-}
-
-// Go starts a branch, which must use the Ctx that it is given. The branches' steps run in parallel,
-// but their own code runs one branch at a time, in an order that may differ in a replay. When the
-// function returns, the remaining branches are cancelled and awaited.
-func Go[R any](w Ctx, f func(Ctx) (R, error)) *Future[R] {
-	future := new(Future[R])
-	future.b = w.fork(func(w Ctx) { future.value, future.err = f(w) })
-	return future
-}
-
-func (w Ctx) fork(f func(Ctx)) *branch {
-	w.f.enter(w.b)
-	return w.f.spawn(w.b, func(b *branch) { f(Ctx{w.f, b}) })
-}
-
-// Get waits for the branch and returns its result.
-func (f *Future[R]) Get(w Ctx) (R, error) {
-	w.join(f.b)
-	return f.value, f.err
-}
-
-// A Branch is a *[Future] of any type.
-type Branch interface{ branch() *branch }
-
-func (f *Future[R]) branch() *branch { return f.b }
-
-// Race waits until one of the branches has returned, stores its index under name, and cancels the
-// others. Keep their order while runs are in progress.
-func Race(w Ctx, name string, branches ...Branch) (winner int) {
-	o := &op{name: name, kind: KindRace}
-	for _, b := range branches {
-		o.branches = append(o.branches, b.branch())
-	}
-	if len(branches) == 0 {
-		w.stall(fmt.Errorf("race %q has no branches", name))
-	}
-	s, _ := w.perform(o) // a cancellation reaches the branches instead
-	if winner = s.last.Number; winner >= len(branches) {
-		w.stall(fmt.Errorf("race %q was won by branch %d, but now has %d branches", name, winner, len(branches)))
-	}
-	for i, b := range o.branches {
-		b.cancelled = b.cancelled || i != winner
-	}
-	return winner
 }

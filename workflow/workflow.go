@@ -10,6 +10,8 @@
 package workflow
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -24,6 +26,13 @@ const (
 	// ErrCancelled is the error of each step that begins or waits after its run was cancelled, or
 	// after its branch has lost a [Race] or outlived the function.
 	ErrCancelled = entity.Error("workflow: cancelled")
+	// ErrInterrupted is wrapped together with ErrCancelled if an attempt of the step may have begun, and
+	// so may have had its effect. See entity.Interruptible.
+	ErrInterrupted = entity.Error("workflow: the step was interrupted, and may have had its effect")
+	// ErrDeadline is wrapped together with ErrCancelled once the run's [Deadline] has passed.
+	ErrDeadline = entity.Error("workflow: the run's deadline has passed")
+	// ErrTerminated is the result of a run that was terminated, or deleted before its end.
+	ErrTerminated = entity.Error("workflow: terminated")
 	// ErrTimeout means that no signal arrived in time.
 	ErrTimeout = entity.Error("workflow: timed out waiting for a signal")
 	// ErrNotFound means that no run with that ID was started, or that it has expired.
@@ -34,13 +43,17 @@ const (
 	ErrFinished = entity.Error("workflow: the run has finished")
 	// ErrNotStalled refuses a retry.
 	ErrNotStalled = entity.Error("workflow: the run is not stalled")
+	// ErrCannotRestart refuses a restart. The error that wraps it says why.
+	ErrCannotRestart = entity.Error("workflow: the run cannot be restarted there")
 	// ErrFull refuses a signal, or another parent, because the run holds too many.
 	ErrFull = entity.Error("workflow: the run is full")
 )
 
+var errDeadline = fmt.Errorf("%w; %w", ErrCancelled, ErrDeadline)
+
 // The kinds of the entries in troupe.Node.Why, and in /why for one run.
 const (
-	WaitWorkflow troupe.WaitKind = "workflow"    // failing steps
+	WaitWorkflow troupe.WaitKind = "workflow"    // failing steps, and runs that this node does not execute
 	WaitStalled  troupe.WaitKind = "stalled run" // runs that need a retry
 	WaitPending  troupe.WaitKind = "pending"     // one run's timer, signal, call or child; not a problem
 )
@@ -52,16 +65,28 @@ const TypePrefix = "workflow."
 type Option func(*settings)
 
 type settings struct {
-	version, parallel int
-	retention         time.Duration
-	codec             wire.Codec
+	version, parallel   int
+	retention, deadline time.Duration
+	codec               wire.Codec
+	stepOptions         []entity.Option
+	retired             bool
 }
 
-// Version sets the number that new runs store, and [Ctx.Version] returns. The default is 0.
+// Version sets the number that new runs store, and [Ctx.Version] returns. The default is 0. A node
+// does not execute a run whose number is higher than its own.
 func Version(n int) Option { return func(s *settings) { s.version = n } }
 
 // Retention sets how long a finished run is kept. The default is 7 days.
 func Retention(d time.Duration) Option { return func(s *settings) { s.retention = d } }
+
+// Deadline cancels each new run that has not finished d after its start. Its steps' errors then also match
+// [ErrDeadline], and it ends as [Failed]. By default there is none.
+func Deadline(d time.Duration) Option { return func(s *settings) { s.deadline = d } }
+
+// StepDefaults sets options for every [Step], which its own options override.
+func StepDefaults(options ...entity.Option) Option {
+	return func(s *settings) { s.stepOptions = slices.Concat(s.stepOptions, options) }
+}
 
 // Parallel sets how many runs may execute at once on each node. Suspended runs do not count. The
 // default is 1,000.
@@ -95,6 +120,13 @@ func (w *Workflow[I, R]) Join(n *troupe.Node, sharding ...entity.Sharding) (*Run
 		return nil, err
 	}
 	return &Runs[I, R]{m, w.def}, nil
+}
+
+// JoinRetired hosts the runs of a workflow that the program no longer declares, so that they can be read,
+// terminated and deleted. It executes none. Give it the Sharding that the workflow had, if any.
+func JoinRetired(n *troupe.Node, name string, sharding ...entity.Sharding) (*Manager, error) {
+	unknown, retire := erased.TypeFor[entity.None](), func(s *settings) { s.retired = true }
+	return define(name, unknown, unknown, nil, []Option{retire}).runs.join(n, sharding)
 }
 
 // In is [Workflow.Join] for a Sandbox. Another workflow of the same name replaces the function and

@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -21,6 +22,7 @@ type peers struct {
 
 type inquiry struct {
 	began, asked time.Time
+	denied       time.Time // when a caller last gave up waiting for an answer
 	declarer     troupe.ID // an incarnation's declarations never change
 }
 
@@ -80,4 +82,41 @@ func (p *peers) receive(from troupe.ID, f frame) {
 	if q := p.inquiries[*f.Declared]; q != nil {
 		q.declarer = from
 	}
+}
+
+// await asks the other members, and reports whether one declares the method.
+func (p *peers) await(ctx context.Context, m method) bool {
+	node := p.link.node
+	if node == nil || len(node.View().Members) < 2 || p.link.start() != nil {
+		return false
+	}
+	for began := time.Now(); ctx.Err() == nil; time.Sleep(answerWithin / 100) {
+		p.mayDeclare(m.Type, m.Name)
+		declared, asking := p.answered(m, began)
+		if declared || !asking {
+			return declared
+		}
+	}
+	return true // it is not known, which must not pass for a no
+}
+
+// answered reports whether a member has declared the method, and otherwise whether one still may.
+// A recent no is shared, so that many callers do not each wait for it.
+func (p *peers) answered(m method, asked time.Time) (declared, asking bool) {
+	const validFor = 5 * time.Second
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q := p.inquiries[m]
+	switch {
+	case q == nil:
+		return false, true
+	case !q.declarer.IsZero():
+		return true, false
+	case time.Since(q.denied) < validFor:
+		return false, false
+	case time.Since(asked) < answerWithin:
+		return false, true
+	}
+	q.denied = time.Now()
+	return false, false
 }

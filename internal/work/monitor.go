@@ -115,6 +115,11 @@ func (m *Monitor) Retry(s Subject, number int, delay time.Duration, err error) {
 // Forget drops the last failure of work that was cancelled.
 func (m *Monitor) Forget(s Subject) { m.locked(func() { delete(m.failing, s) }) }
 
+// ForgetCaller does that for all the work of one caller.
+func (m *Monitor) ForgetCaller(caller string) {
+	m.locked(func() { maps.DeleteFunc(m.failing, func(s Subject, _ tracked) bool { return s.Caller == caller }) })
+}
+
 // GaveUp counts work whose result is a failure.
 func (m *Monitor) GaveUp() { m.locked(func() { m.givenUp++ }) }
 

@@ -17,6 +17,25 @@ const MaxLost = 10
 type Policy struct {
 	Attempts                          int
 	RetryFor, First, Longest, Timeout time.Duration
+	Interruptible                     bool
+}
+
+const century = 100 * 365 * 24 * time.Hour // keeps sums from overflowing
+
+// A Delayed error chooses the delay before the next attempt.
+type Delayed struct {
+	After time.Duration
+	Err   error
+}
+
+func (d Delayed) Error() string { return d.Err.Error() }
+
+func (d Delayed) Unwrap() error { return d.Err }
+
+// DelayOf returns the delay that an error has chosen, or 0.
+func DelayOf(err error) time.Duration {
+	d, _ := errors.AsType[Delayed](err)
+	return min(d.After, century)
 }
 
 // Complete validates p and fills in its defaults.
@@ -27,7 +46,6 @@ func (p Policy) Complete() (Policy, error) {
 	if p.Attempts == 0 {
 		p.Attempts, p.RetryFor = math.MaxInt, cmp.Or(p.RetryFor, 24*time.Hour)
 	}
-	const century = 100 * 365 * 24 * time.Hour // keeps sums from overflowing
 	p.RetryFor = cmp.Or(p.RetryFor, Forever)
 	p.First = cmp.Or(p.First, min(time.Second, cmp.Or(p.Longest, time.Second)))
 	p.Longest = min(cmp.Or(p.Longest, max(time.Minute, p.First)), century)

@@ -74,6 +74,7 @@ type Runner struct {
 	cluster    *troupe.Node // nil without other members
 	finder     finder
 	departures *departures
+	suspects   *suspects
 	working    context.Context
 	interrupt  context.CancelCauseFunc
 	reporting  context.Context
@@ -102,6 +103,7 @@ const (
 func New(c Config) *Runner {
 	r := &Runner{config: c, known: map[string]status{}, ends: map[string]chan struct{}{}, departures: newDepartures(c.Node, c.Type)}
 	r.cluster, _ = c.Node.(*troupe.Node)
+	r.suspects = suspectsOf(c.Node)
 	r.reporting, r.abandon = context.WithCancel(context.Background())
 	r.working, r.interrupt = context.WithCancelCause(context.Background())
 	r.finder = finder{Config: c, db: c.Node.Store().(store.Inbox), requested: make(chan struct{}, 1), found: func(id string) bool {
@@ -194,6 +196,27 @@ func (r *Runner) add(id string) (_ Claim, accepted bool) {
 	return Claim{}, true
 }
 
+// Admit reports whether an entity's run may take over work whose last runs, lost in number, have ended
+// with their process. If not, the entity is added again later.
+func (r *Runner) Admit(id string, lost int) bool {
+	if lost < suspectFrom {
+		return true
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.known[id] >= running && r.suspects.admit(suspect{r, id}, lost)
+}
+
+// Survived reports that an entity's run has made progress. Its end counts as that too.
+func (r *Runner) Survived(id string) {
+	for _, next := range r.suspects.release(suspect{r, id}) {
+		next.runner.Add(next.id)
+	}
+}
+
+// Rescan looks for marked work now.
+func (r *Runner) Rescan() { r.finder.request() }
+
 func (r *Runner) enqueueLocked(id string) {
 	r.known[id], r.queue, r.bytes = queued, append(r.queue, id), r.bytes+len(id)
 }
@@ -205,6 +228,7 @@ func (r *Runner) beginLocked(id string) Run {
 
 func (r *Runner) work(run Run) {
 	for r.config.Do(run); ; {
+		r.Survived(run.ID)
 		var more bool
 		if run, more = r.next(run.ID); !more {
 			return

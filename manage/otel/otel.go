@@ -18,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/errtree"
 )
 
 // Interceptor returns the hooks to put in troupe.Config.Interceptors. A nil provider means the
@@ -95,10 +96,7 @@ func errorType(err error) string {
 	case errors.Is(err, context.Canceled):
 		return "canceled"
 	}
-	for cause := err; cause != nil; cause = errors.Unwrap(cause) {
-		err = cause
-	}
-	return fmt.Sprintf("%T", err)
+	return fmt.Sprintf("%T", errtree.FirstLeaf(err))
 }
 
 // text shortens s and makes it valid UTF-8. One invalid string would fail a whole OTLP export.

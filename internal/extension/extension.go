@@ -1,0 +1,29 @@
+// Package extension has what package workflow needs of packages entity and persist beyond their API.
+package extension
+
+// Truncate, when an event-sourced entity emits it, deletes the events so far with the same commit.
+// The entity keeps its reminders and its state in memory, and is not reported as deleted. The events
+// that follow must rebuild the state from its zero value. It implies [Large].
+//
+// It is stored as the snapshot of a deletion, which every release can load.
+type Truncate struct{}
+
+// Large, when an entity emits it, raises the limits on the events and the outbox of the current
+// command to [LargeBytes]. It is not stored.
+type Large struct{}
+
+// LargeBytes is the limit of a [Large] command.
+const LargeBytes = 256 << 20
+
+// An Unrecorded error is not stored under its command's idempotency key, so a repeat runs again.
+type Unrecorded struct{ Err error }
+
+func (e Unrecorded) Error() string { return e.Err.Error() }
+
+func (e Unrecorded) Unwrap() error { return e.Err }
+
+// A KeyScoper is a state that chooses a prefix for the idempotency keys of its entity's commands.
+type KeyScoper interface {
+	// KeyScope returns the prefix. seq is the entity's sequence number.
+	KeyScope(seq int64) string
+}

@@ -1,0 +1,73 @@
+package inbox
+
+import (
+	"context"
+	"slices"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// Withdrawn is the error text of a message that its sender has taken back.
+const Withdrawn = "no member can handle it, and its sender has withdrawn it"
+
+// Declared reports whether this node, or a member that answers within a second, has the type and its
+// method.
+func (s *Service) Declared(ctx context.Context, typ, name string) bool {
+	if q := s.queue(typ); q != nil && q.host.Declares(name) {
+		return true
+	}
+	return s.peers.await(ctx, method{typ, name})
+}
+
+// Immediate returns the first page of an entity's messages that have no due time, and whether more
+// may follow.
+func (s *Service) Immediate(ctx context.Context, typ, entity string) (_ []store.Message, more bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	pages, err := s.db.Receive(ctx, store.Ring{Cluster: s.cluster, Type: typ}, []string{entity}, 1)
+	if err != nil {
+		return nil, false, err
+	}
+	return pages[0].Messages, pages[0].Next == 1, nil
+}
+
+// Withdraw makes dead letters of an entity's immediate messages that match, unless they are handled
+// first. A request among them is then answered with [ErrDeadLetter] and the text [Withdrawn].
+func (s *Service) Withdraw(ctx context.Context, typ, entity string, match func(*store.Message) bool) error {
+	return s.eachImmediate(ctx, typ, entity, func(m store.Message) error {
+		if !match(&m) {
+			return nil
+		}
+		m.Error = Withdrawn
+		defer s.scanner.recount.Store(true)
+		return s.recordFailure(m, true, 0)
+	})
+}
+
+func (s *Service) eachImmediate(ctx context.Context, typ, entity string, f func(store.Message) error) error {
+	page, more, err := s.Immediate(ctx, typ, entity)
+	for err == nil && len(page) > 0 {
+		for _, m := range page {
+			if m.Type != typ || m.Entity != entity {
+				continue
+			}
+			if err := f(m); err != nil {
+				return err
+			}
+		}
+		if !more || s.reminders == nil {
+			return nil
+		}
+		page, err = s.immediateAfter(page[len(page)-1].Position)
+	}
+	return err
+}
+
+// immediateAfter returns a page of all entities' immediate messages.
+func (s *Service) immediateAfter(after store.Position) (page []store.Message, err error) {
+	err = s.request("list messages", func(ctx context.Context) (err error) {
+		page, err = s.reminders.Messages(ctx, s.cluster, after, store.MaxPage)
+		return err
+	})
+	return slices.DeleteFunc(page, func(m store.Message) bool { return m.Due != 0 }), err
+}

@@ -1,0 +1,190 @@
+package workflow
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// attempts runs the functions of an execution's steps.
+type attempts struct {
+	m    *manager
+	run  work.Run
+	ctx  context.Context
+	over chan struct{} // closed once it takes no more results
+
+	running  int // those whose result has not arrived
+	results  chan attemptResult
+	unstored []attemptResult
+	unclean  bool // an attempt has ended with nothing to store
+}
+
+type attemptResult struct {
+	op      *op
+	event   event // zero if there is nothing to store
+	problem error
+}
+
+func newAttempts(ctx context.Context, m *manager, run work.Run) *attempts {
+	return &attempts{m: m, run: run, ctx: ctx, over: make(chan struct{}), results: make(chan attemptResult)}
+}
+
+func (a *attempts) close() { close(a.over) }
+
+// stepKey returns the idempotency key of a step. It is stored by outside services.
+func stepKey(cluster, typ, id string, h *history, name string) string {
+	text := fmt.Appendf(nil, "%q %q %q %d %q", cluster, typ, id, h.start.At, name)
+	if e := h.resets[name]; e != nil && e.Token > 0 {
+		text = fmt.Appendf(text, " %d", e.Token)
+	}
+	sum := sha256.Sum256(text)
+	return fmt.Sprintf("%x", sum[:16])
+}
+
+// start begins an attempt of a branch's step.
+func (a *attempts) start(h *history, b *branch) {
+	o, m := b.waiting, a.m
+	e := event{Kind: ended, Step: o.name, StepKind: KindStep, Undo: b.undo, Began: now(), Number: 1}
+	if s := h.steps[o.name]; s != nil {
+		e.Began, e.Number = s.first.Began, s.failures()+1
+	}
+	typ := TypePrefix + m.kind.name
+	attempt := &work.Attempt{
+		Key: stepKey(m.node.Name(), typ, a.run.ID, h, o.name), Number: e.Number, Timeout: o.policy.Timeout, Components: m.node.Component,
+		Chain: m.chain, Message: intercept.Message{Type: typ, ID: a.run.ID, Name: o.name}, Metadata: h.start.Metadata,
+	}
+	ctx, interrupt := context.WithCancelCause(a.ctx)
+	o.interrupt = interrupt
+	a.running++
+	go func() {
+		defer interrupt(nil)
+		subject := work.Subject{Name: o.name, Caller: m.caller(a.run.ID)}
+		defer m.monitor.Begin(subject, attempt.Number, attempt.Timeout)()
+		value, returned, err := attempt.Do(ctx, o.do)
+		e.Data = value
+		select {
+		case a.results <- a.judge(o, subject, e, err, context.Cause(ctx)):
+		case <-a.over:
+		}
+		select {
+		case <-returned:
+		case <-a.run.Reporting.Done():
+		}
+	}()
+}
+
+// judge turns the end of an attempt into the event to store. It runs on the attempt's goroutine. cause is
+// that of the attempt's context.
+func (a *attempts) judge(o *op, subject work.Subject, e event, err, cause error) attemptResult {
+	monitor := a.m.monitor
+	_, panicked := errors.AsType[*work.Panic](err)
+	_, tooLarge := errors.AsType[unstorable](err)
+	permanent := entity.IsPermanent(err)
+	e.At = now()
+	switch {
+	case err == nil:
+		monitor.Count(subject, work.Succeeded)
+		return attemptResult{o, e, nil}
+	case a.ctx.Err() != nil:
+		monitor.Count(subject, work.Interrupted)
+		return attemptResult{op: o}
+	case tooLarge:
+		monitor.Count(subject, work.Failed)
+		e.Kind, e.Status, e.Error = retrying, Stalled, wire.AppendError(nil, err)
+		return attemptResult{o, e, nil}
+	case cause != nil && (!permanent || errors.Is(err, ErrInterrupted)):
+		monitor.Count(subject, work.Cancelled)
+		e.Error = wire.AppendError(nil, cause)
+		return attemptResult{o, e, nil}
+	case panicked:
+		monitor.Count(subject, work.Failed)
+		return attemptResult{op: o, problem: fmt.Errorf("step %q: %w", o.name, err)}
+	}
+	delay, retry := o.policy.Retry(e.Number, time.Since(time.UnixMicro(e.Began)), rand.Float64())
+	delay, retry = cmp.Or(work.DelayOf(err), delay), retry && !permanent
+	if retry {
+		monitor.Retry(subject, e.Number, delay, err)
+		e.Kind, e.Due, err = retrying, e.At+delay.Microseconds(), fmt.Errorf("%.300v", err.Error())
+	} else {
+		monitor.Count(subject, work.Failed)
+		monitor.GaveUp()
+	}
+	a.m.warnings.Warn("step failed", "failed", slog.String("run", subject.Caller), slog.String("step", o.name),
+		slog.Int("attempt", e.Number), slog.Bool("retry", retry), slog.Any("error", err))
+	e.Error, e.Clean = wire.AppendError(nil, err), permanent
+	return attemptResult{o, e, nil}
+}
+
+// collect takes the results that have arrived, and reports whether there were any.
+func (a *attempts) collect(f *function) (some bool) {
+	for a.running > 0 {
+		select {
+		case r := <-a.results:
+			a.take(f, r)
+			some = true
+		default:
+			return some
+		}
+	}
+	return some
+}
+
+// take gives a result to the function. The branch of a step that has ended can go on at once.
+func (a *attempts) take(f *function, r attemptResult) {
+	a.note(r)
+	switch r.event.Kind {
+	case ended:
+		r.op.interrupt = nil
+		f.assume(r.event)
+	case retrying:
+		f.store(r.event)
+	default:
+		f.fail(r.problem)
+	}
+}
+
+func (a *attempts) note(r attemptResult) {
+	a.running--
+	if r.event.Kind == "" {
+		a.unclean = true
+	} else {
+		a.unstored = append(a.unstored, r)
+	}
+}
+
+// ahead reports whether the function has results that are not stored.
+func (a *attempts) ahead() bool { return len(a.unstored) > 0 }
+
+// stored records that all results are.
+func (a *attempts) stored() {
+	for _, r := range a.unstored {
+		r.op.interrupt = nil
+	}
+	a.unstored = nil
+}
+
+// drain waits for the attempts that run, and returns the results that are not stored.
+func (a *attempts) drain() (events []event) {
+	for ctx := a.run.Reporting; a.running > 0 && ctx.Err() == nil; {
+		select {
+		case r := <-a.results:
+			a.note(r)
+		case <-ctx.Done():
+		}
+	}
+	a.unclean = a.unclean || a.running > 0
+	for _, r := range a.unstored {
+		events = append(events, r.event)
+	}
+	return events
+}

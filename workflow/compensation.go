@@ -1,0 +1,119 @@
+package workflow
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/troupe-go/troupe/internal/errtree"
+)
+
+type compensation struct {
+	name, prefix string
+	always       bool // also after a success
+	run          func(Ctx) error
+}
+
+// OnFailure registers a compensation. If the function returns an error, its compensations run in
+// reverse order, each to its end once. Their steps ignore a cancellation. If one returns an error the
+// run stalls, and a retry repeats the steps whose errors it has returned.
+func (w Ctx) OnFailure(name string, undo func(Ctx) error) { w.register(name, false, undo) }
+
+// Finally is [Ctx.OnFailure] for a function that also runs after a success, and before the run
+// continues. It does not run if the run is terminated.
+func (w Ctx) Finally(name string, f func(Ctx) error) { w.register(name, true, f) }
+
+func (w Ctx) register(name string, always bool, run func(Ctx) error) {
+	f := w.f
+	name = w.claimName(name)
+	switch {
+	case w.b.undo:
+		w.stall(fmt.Errorf("compensation %q is registered inside a compensation", name))
+	case len(f.compensations) >= 2*maxSteps:
+		w.stall(fmt.Errorf("compensation %q exceeds a run's limit of %d", name, 2*maxSteps))
+	case f.h.compensations[name] != nil:
+		f.registered++
+	default: // it waits for a commit that is needed anyway
+		f.unstored = append(f.unstored, event{Kind: registered, Step: name, Undo: always})
+	}
+	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run})
+}
+
+// compensate runs the compensations or, unless the function has failed, those of [Ctx.Finally].
+func (w Ctx) compensate(failed bool) {
+	f := w.f
+	declared := map[string]bool{}
+	for _, c := range f.compensations {
+		declared[c.name] = true
+	}
+	for _, e := range slices.SortedFunc(maps.Values(f.h.compensations), byOrder) {
+		if (failed || e.Undo) && !declared[e.Step] && !f.h.steps[e.Step].done() {
+			w.stall(fmt.Errorf("the stored compensation %q is no longer registered", e.Step))
+		}
+	}
+	w.b.undo = true
+	for _, c := range slices.Backward(f.compensations) {
+		if !failed && !c.always || f.h.steps[c.name].done() {
+			continue
+		}
+		f.undo, w.prefix = undoLog{}, c.prefix
+		if err := w.scope(true, c.run); err != nil {
+			w.failCompensation(c.name, err)
+		}
+		f.block(w.b, &op{name: c.name, kind: KindCompensation})
+	}
+}
+
+// failCompensation stalls the run or, if it was retried after the steps had failed, has them repeated. It
+// does not return.
+func (w Ctx) failCompensation(name string, err error) {
+	f := w.f
+	if causes := f.undo.causes(err); f.h.mayRepeat && len(causes) > 0 {
+		f.repeat = causes
+		f.block(w.b, &op{})
+	}
+	w.stall(fmt.Errorf("compensation %q failed: %w", name, err))
+}
+
+// An undoLog has the failed steps of one compensation.
+type undoLog struct {
+	failures   []stepFailure
+	lastFailed bool // the last step that it has performed
+}
+
+type stepFailure struct {
+	name string
+	err  error
+}
+
+func (l *undoLog) add(name string, err error) {
+	l.lastFailed = err != nil
+	if err != nil {
+		l.failures = append(l.failures, stepFailure{name, err})
+	}
+}
+
+// causes returns the steps that have made the compensation return err: those whose errors it wraps, or
+// else the latest whose text it has, or else the last step if that has failed. The compensation has
+// handled the other failures, so repeating those could do its work twice.
+func (l *undoLog) causes(err error) (names []string) {
+	rest := slices.Clone(l.failures)
+	slices.Reverse(rest)
+	errtree.Walk(err, func(e error) bool {
+		i := slices.IndexFunc(rest, func(f stepFailure) bool { return f.err == e }) //nolint:errorlint // one node of the tree
+		if i >= 0 {
+			names = append(names, rest[i].name)
+			rest = slices.Delete(rest, i, i+1)
+		}
+		return i < 0
+	})
+	if names != nil {
+		return names
+	}
+	i := slices.IndexFunc(rest, func(f stepFailure) bool { return strings.Contains(err.Error(), f.err.Error()) })
+	if i < 0 && !l.lastFailed {
+		return nil
+	}
+	return []string{rest[max(i, 0)].name}
+}

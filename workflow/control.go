@@ -1,0 +1,179 @@
+package workflow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+)
+
+// control sends the commands of a [Manager] to the runs' entities.
+type control struct{ *manager }
+
+// send calls a run's entity, or inside a method posts the call with its commit.
+func send[A, R any](ctx context.Context, m *manager, method entity.Op[history, A, R], id string, arg A) (r R, err error) {
+	if len(id) > store.MaxKey {
+		return r, fmt.Errorf("%w: a run's ID has at most %d bytes", store.ErrBadArgument, store.MaxKey)
+	}
+	if entity.InMethod(ctx) {
+		return r, method.SendDurable(ctx, m.client, id, arg)
+	}
+	return method(ctx, m.client, id, arg)
+}
+
+// order is send for a run that must exist.
+func order[A any](ctx context.Context, m *manager, method entity.Op[history, A, entity.None], id string, arg A) error {
+	return m.onceStarted(ctx, id, func() error {
+		_, err := send(ctx, m, method, id, arg)
+		return err
+	})
+}
+
+func (c control) start(ctx context.Context, id string, input []byte) error {
+	_, err := send(entity.WithKey(ctx, ""), c.manager, c.kind.start, id, startRequest{Input: input})
+	return err
+}
+
+func (c control) signal(ctx context.Context, id string, e event) error {
+	if !entity.InMethod(ctx) && len(id) <= store.MaxKey {
+		// Release 0.3.0 would store a refusal under the key, and repeat it after the start.
+		if err := c.exists(ctx, id); err != nil {
+			return err
+		}
+		if err := c.mail.awaitDelivery(ctx, id); err != nil {
+			return err
+		}
+	}
+	r, err := send(ctx, c.manager, c.kind.signal, id, e)
+	if err != nil {
+		return err
+	}
+	return c.confirm(ctx, id, r)
+}
+
+func (c control) signalOrStart(ctx context.Context, id string, e event, input any) error {
+	def := c.declared.Load()
+	typed := def.input.New()
+	given := reflect.ValueOf(input)
+	switch {
+	case def.retired:
+		return errNotJoined
+	case given.IsValid() && given.Type().AssignableTo(def.input.Type):
+		reflect.ValueOf(typed).Elem().Set(given)
+	case given.IsValid() || !slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map}, def.input.Kind()):
+		return fmt.Errorf("%w: the input of workflow %q has the type %v, not %T", store.ErrBadArgument, def.name, def.input.Type, input)
+	}
+	data, err := def.encodeInput(typed)
+	if err == nil && !entity.InMethod(ctx) {
+		err = c.mail.awaitDelivery(ctx, id)
+	}
+	if err != nil {
+		return err
+	}
+	r, err := send(ctx, c.manager, c.kind.signalOrStart, id, signalOrStart{data, e})
+	if err != nil {
+		return err
+	}
+	return c.confirm(ctx, id, r)
+}
+
+// confirm returns [ErrFinished] if a timer that was due at a signal's arrival ends the run without it. If
+// the run does not get to that timer in a few seconds, the signal stays accepted.
+func (c control) confirm(ctx context.Context, id string, r receipt) error {
+	if r.Token == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for u, err := range c.kind.verdict.Watch(ctx, c.client, id, r, 0) {
+		if errors.Is(err, ErrFinished) {
+			return ErrFinished
+		} else if err != nil || u.Value || u.Deleted {
+			break
+		}
+	}
+	return nil
+}
+
+func (c control) cancel(ctx context.Context, id string) error {
+	return order(ctx, c.manager, c.kind.cancel, id, none)
+}
+
+func (c control) retry(ctx context.Context, id string) error {
+	return order(ctx, c.manager, c.kind.retry, id, none)
+}
+
+func (c control) wake(ctx context.Context, id string) error {
+	return order(ctx, c.manager, c.kind.wake, id, none)
+}
+
+const maxReason = 1000
+
+func (c control) terminate(ctx context.Context, id, reason string) error {
+	reason = string([]rune(fmt.Sprintf("%.*s", maxReason, reason))) // valid UTF-8
+	if err := order(ctx, c.manager, c.kind.terminate, id, reason); err != nil || entity.InMethod(ctx) {
+		return err
+	}
+	return c.withdraw(ctx, id)
+}
+
+// withdraw takes back the requests of a run that no member can answer.
+func (c control) withdraw(ctx context.Context, id string) error {
+	h, err := c.peek(ctx, id)
+	if err != nil {
+		return nil //nolint:nilerr // the run has ended, and only its leftovers are not known
+	}
+	_, err = c.mail.withdraw(ctx, slices.Collect(maps.Values(h.tasks)))
+	return err
+}
+
+func (c control) delete(ctx context.Context, id string) error {
+	if entity.InMethod(ctx) {
+		return order(ctx, c.manager, c.kind.delete, id, none)
+	}
+	err := c.terminate(entity.WithKey(ctx, ""), id, "it was deleted")
+	if err != nil && !errors.Is(err, ErrFinished) && !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	if err := c.mail.awaitDelivery(ctx, id); err != nil { // so that none reaches a new run
+		return err
+	}
+	_, err = send(ctx, c.manager, c.kind.delete, id, none)
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	return cmp.Or(c.mail.discardDeadLetters(ctx, id), err)
+}
+
+func (c control) restart(ctx context.Context, id string, o restartOptions) (repeated []StepInfo, err error) {
+	if o.dryRun || !entity.InMethod(ctx) {
+		repeated, err = c.repeatedBy(ctx, id, o.restartRequest)
+	}
+	if o.dryRun {
+		return repeated, err
+	}
+	// The entity decides, and recognizes a repeat by its key.
+	if err := order(ctx, c.manager, c.kind.restart, id, o.restartRequest); err != nil {
+		return nil, err
+	}
+	return repeated, nil
+}
+
+func (c control) repeatedBy(ctx context.Context, id string, r restartRequest) ([]StepInfo, error) {
+	h, err := c.history(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	p, err := planRestart(h, r)
+	if err != nil {
+		return nil, err
+	}
+	return p.repeated(), nil
+}

@@ -1,0 +1,209 @@
+package workflow
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A function is the state of the application's code in one turn of a run. It may outlast a suspension.
+type function struct {
+	scheduler
+	def     *definition
+	node    work.Node
+	id      string
+	h       *history
+	initial int // the highest order in h when it began
+
+	names         map[string]bool
+	performed     [2]int // steps outside and inside compensations
+	visited       int    // stored steps that it has reached
+	compensations []compensation
+	registered    int  // stored compensations that it has reached
+	sawCancel     bool // a step has returned ErrCancelled
+	cancels       int  // counts the cancellations of branches
+	undo          undoLog
+	selected      []*branch
+	audit         *audit // nil outside a Replay
+	progress      []byte // nil unless it has set one
+
+	unstored []event // for the next commit, in order
+	urgent   bool    // they must be stored before anything else takes effect
+	assumed  int
+	outcome  *event   // set when it has finished, or continues
+	repeat   []string // set when a retry must repeat these steps
+}
+
+func newFunction(def *definition, node work.Node, id string, h *history, unsure bool) *function {
+	f := &function{def: def, node: node, id: id, h: h, initial: h.orders, names: map[string]bool{}}
+	f.yielded = make(chan struct{}, 1)
+	f.spawn(nil, f.main).unsure = unsure
+	return f
+}
+
+func (f *function) over() bool { return f.problem != nil || f.outcome != nil || f.repeat != nil }
+
+func (f *function) planner(known horizon) *planner {
+	return &planner{h: f.h, now: now(), horizon: known, initial: f.initial, deferCancel: f.catchingUp()}
+}
+
+// catchingUp reports whether the replay has yet to reach stored compensations. A step that a
+// deployment has added before them must then run in spite of a cancellation.
+func (f *function) catchingUp() bool {
+	return !f.sawCancel && f.registered < len(f.h.compensations) && f.visited < len(f.h.steps)
+}
+
+// advance runs the branches, and ends their waits one at a time, until it can make no more decisions.
+// It returns the next one, if that must wait, and what it needs.
+func (f *function) advance(ctx context.Context, known horizon, slow watchdog) (*decision, need, error) {
+	for _, b := range f.branches {
+		if o := b.waiting; o != nil && o.interrupt == nil && f.h.steps[o.name].done() {
+			f.wake(b)
+		}
+	}
+	if err := f.run(ctx, slow); err != nil {
+		return nil, needsNothing, err
+	}
+	for again := true; again && !f.over(); {
+		f.prune()
+		p := f.planner(known)
+		decisions := p.decisions(f.branches)
+		again = len(decisions) > 0
+		for _, d := range decisions {
+			if d.event.Number > 0 && d.event.StepKind == KindSignal && f.h.signals.oldest(d.event.Name, 0) != f.h.log[d.event.Number] {
+				break // another wait has taken its signal
+			}
+			if n := p.need(d, f.branches); n != needsNothing {
+				return &d, n, nil
+			}
+			undisturbed, err := f.make(ctx, p, d, slow)
+			if err != nil {
+				return nil, needsNothing, err
+			}
+			if !undisturbed {
+				break
+			}
+		}
+	}
+	f.prune()
+	return nil, needsNothing, nil
+}
+
+// make applies a decision and runs the branches. It reports whether the later decisions still hold.
+func (f *function) make(ctx context.Context, p *planner, d decision, slow watchdog) (undisturbed bool, _ error) {
+	cancels := f.cancels
+	f.changed = f.changed[:0]
+	if d.unstored {
+		e := &entry{event: d.event}
+		d.b.waiting.unstored = &step{first: e, last: e}
+	} else {
+		f.assume(d.event)
+	}
+	f.wake(d.b)
+	if err := f.run(ctx, slow); err != nil {
+		return false, err
+	}
+	decidable := func(b *branch) bool {
+		_, ok := p.decide(b)
+		return ok
+	}
+	return !f.over() && f.cancels == cancels && p.deferCancel == f.catchingUp() && !slices.ContainsFunc(f.changed, decidable), nil
+}
+
+// assume lets a branch go on with the end of its step, so that one commit stores that together with what
+// follows it. Nothing takes effect before that commit.
+func (f *function) assume(e event) {
+	f.assumed++
+	f.h.assume(e, f.assumed)
+	f.store(e)
+}
+
+func (f *function) store(e event) { f.unstored, f.urgent = append(f.unstored, e), true }
+
+// pending returns the events for the next commit.
+func (f *function) pending() []event {
+	if f.progress == nil || f.h.progress != nil && bytes.Equal(f.h.progress.Data, f.progress) {
+		return f.unstored
+	}
+	return append(slices.Clip(f.unstored), event{Kind: progressed, Data: f.progress})
+}
+
+// cancel stops a branch's waits and later steps. order is that of the event which has led to it.
+func (f *function) cancel(b *branch, order int) {
+	if b.cancelled == 0 {
+		b.cancelled = max(order, 1)
+		f.cancels++
+	}
+}
+
+// main runs the application's function, and then its compensations.
+func (f *function) main(b *branch) {
+	w := Ctx{f: f, b: b}
+	outcome := event{Kind: finished, Status: Succeeded}
+	err := w.scope(false, func(w Ctx) (err error) {
+		outcome.Data, err = f.def.run(w, f.h.start.Data)
+		return err
+	})
+	if next, ok := errors.AsType[continuation](err); ok {
+		outcome, err = event{Kind: continued, Data: next.input, Number: f.def.version}, cancellationOf(f.h)
+	}
+	switch {
+	case f.h.failure != nil:
+		outcome = event{Kind: finished, Status: Failed, Error: f.h.failure.Error}
+	case err != nil:
+		outcome = event{Kind: finished, Status: Failed, Error: wire.AppendError(nil, err)}
+		f.store(event{Kind: failing, Error: outcome.Error})
+	}
+	w.compensate(outcome.Error != nil)
+	if c := f.h.cancel; c != nil && c.Error == nil && errors.Is(errorOf(outcome.Error), ErrCancelled) {
+		outcome.Status = Cancelled
+	}
+	f.returnUnread()
+	f.outcome = &outcome
+}
+
+// cancellationOf returns the error of a run that was cancelled, and otherwise nil.
+func cancellationOf(h *history) error {
+	switch {
+	case h.cancel == nil:
+		return nil
+	case h.cancel.Error != nil:
+		return errorOf(h.cancel.Error)
+	}
+	return ErrCancelled
+}
+
+// returnUnread gives back the signals with which futures have ended after a Select had passed them over.
+func (f *function) returnUnread() {
+	for _, b := range f.selected {
+		if !b.read && b.last != nil && b.last.signal != nil {
+			f.store(event{Kind: returned, Step: b.last.first.Step})
+		}
+	}
+}
+
+// A continuation is the error that [Continue] returns.
+type continuation struct{ input []byte }
+
+func (continuation) Error() string {
+	return "workflow: the run continues if its function returns this error"
+}
+
+// checkCount returns an error once the function has gone on far beyond the limit, as it can with steps
+// that are cancelled.
+func (f *function) checkCount(b *branch, name string) error {
+	count := &f.performed[0]
+	if b.undo {
+		count = &f.performed[1]
+	}
+	*count++
+	if *count <= 2*maxSteps {
+		return nil
+	}
+	return fmt.Errorf("step %q exceeds a run's limit of %d steps; if the function ignores ErrCancelled, terminate the run", name, maxSteps)
+}

@@ -1,0 +1,136 @@
+package workflow
+
+import (
+	"errors"
+	"fmt"
+)
+
+// A Future is the result of a branch.
+type Future[R any] struct {
+	b     *branch
+	value R
+	err   error
+}
+
+// Go starts a branch, which must use the Ctx that it is given. The branches' steps run in parallel,
+// but their own code runs one branch at a time, in an order that may differ in a replay. When the
+// function returns, the remaining branches are cancelled and awaited.
+func Go[R any](w Ctx, f func(Ctx) (R, error)) *Future[R] {
+	future := new(Future[R])
+	future.b = w.fork(func(w Ctx) { future.value, future.err = f(w) })
+	return future
+}
+
+// Get waits for the branch and returns its result.
+func (f *Future[R]) Get(w Ctx) (R, error) {
+	w.get(f.b)
+	return f.value, f.err
+}
+
+func (w Ctx) get(b *branch) {
+	w.join(b)
+	b.read = true
+}
+
+// A Branch is a *[Future] of any type.
+type Branch interface{ branch() *branch }
+
+func (f *Future[R]) branch() *branch { return f.b }
+
+// Race waits until one of the branches has returned, stores its index under name, and cancels the
+// others. A wait that is pending in one of those takes no signal. Keep their order while runs are in
+// progress.
+//
+// The branch whose signals, results and timers came first wins, however late the run executes.
+func Race(w Ctx, name string, branches ...Branch) (winner int) {
+	o, s := w.first(name, KindRace, branches)
+	for i, b := range o.branches {
+		if i != s.last.Number {
+			w.f.cancel(b, s.last.order)
+		}
+	}
+	return s.last.Number
+}
+
+// Select is [Race] without the cancellation: the other branches go on, and can be selected again. Leave
+// out or replace the one that has won, or it wins again.
+//
+// If a branch that was passed over ends with a wait, and the function returns or continues without
+// selecting it or getting its result, its signal counts as not taken.
+func Select(w Ctx, name string, branches ...Branch) (first int) {
+	o, s := w.first(name, KindSelect, branches)
+	for _, b := range o.branches {
+		if !b.selected {
+			b.selected = true
+			w.f.selected = append(w.f.selected, b)
+		}
+	}
+	o.branches[s.last.Number].read = true
+	return s.last.Number
+}
+
+func (w Ctx) first(name string, kind StepKind, branches []Branch) (*op, *step) {
+	o := &op{name: name, kind: kind}
+	for _, b := range branches {
+		o.branches = append(o.branches, b.branch())
+	}
+	if len(branches) == 0 {
+		w.stall(fmt.Errorf("%s %q has no branches", kind, name))
+	}
+	s, _ := w.perform(o) // a cancellation reaches the branches instead
+	if s.last.Number >= len(branches) {
+		w.stall(fmt.Errorf("%s %q was won by branch %d, but now has %d branches", kind, name, s.last.Number, len(branches)))
+	}
+	return o, s
+}
+
+// Each calls f for all items, in at most limit branches at once, and returns the results in the items'
+// order. An error does not stop the other items; Each returns the first ten.
+//
+// The names of f's steps and compensations get the prefix "name/INDEX/", so they need no index of their
+// own. Keep the order of the items while runs are in progress.
+func Each[T, R any](w Ctx, name string, items []T, limit int, f func(Ctx, T) (R, error)) ([]R, error) {
+	results := make([]R, len(items))
+	err := w.each(name, len(items), limit, func(w Ctx, i int) (err error) {
+		results[i], err = f(w, items[i])
+		return err
+	})
+	return results, err
+}
+
+// each is [Each] by index. It does not stop at an error, because a replay would not know which of the
+// other items had begun by then.
+func (w Ctx) each(name string, count, limit int, f func(Ctx, int) error) error {
+	name = w.claimName(name)
+	if limit < 1 {
+		w.stall(fmt.Errorf("the limit of %q is %d, not at least 1", name, limit))
+	}
+	failures, next, stored := make([]error, count), 0, w.b.stored
+	workers := make([]*branch, min(limit, count))
+	for i := range workers {
+		workers[i] = w.fork(func(w Ctx) {
+			for next < count {
+				item := next
+				next++
+				w.b.stored = stored // a replay gives the items to other workers
+				w.prefix = fmt.Sprintf("%s/%d/", name, item)
+				failures[item] = f(w, item)
+			}
+		})
+	}
+	for _, b := range workers {
+		w.join(b)
+	}
+	return firstErrors(name, failures)
+}
+
+func firstErrors(name string, failures []error) error {
+	const atMost = 10
+	var first []error
+	for i, err := range failures {
+		if err != nil && len(first) < atMost {
+			first = append(first, fmt.Errorf("%s/%d: %w", name, i, err))
+		}
+	}
+	return errors.Join(first...)
+}

@@ -1,0 +1,141 @@
+package workflow
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/store"
+)
+
+// mail looks at the durable messages to and from the runs of one workflow. They may be committed long
+// before they are delivered.
+type mail struct {
+	node work.Node
+	typ  string
+}
+
+func (m mail) service() *inbox.Service { return inbox.Of(m.node) }
+
+// deliveredUpTo returns a time by which no message to a run was sent that is still in its inbox, or 0.
+func (m mail) deliveredUpTo(ctx context.Context, id string) int64 {
+	upTo := now()
+	waiting, _, err := m.service().Immediate(ctx, m.typ, id)
+	if err != nil {
+		return 0
+	}
+	for _, message := range waiting {
+		upTo = min(upTo, message.Sent-1)
+	}
+	return upTo
+}
+
+// awaitDelivery waits until a run has handled the messages that were committed before the call.
+func (m mail) awaitDelivery(ctx context.Context, id string) error {
+	if id == "" || len(id) > store.MaxKey {
+		return nil // no message can have that recipient
+	}
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, entity.DefaultTimeout)
+		defer cancel()
+	}
+	asked, lastID, truncated := now(), int64(0), false
+	for delay := time.Millisecond; ; delay = min(2*delay, 100*time.Millisecond) {
+		waiting, more, err := m.service().Immediate(ctx, m.typ, id)
+		switch {
+		case err != nil:
+		case len(waiting) == 0:
+			return nil
+		case lastID == 0:
+			lastID, truncated = waiting[len(waiting)-1].ID, more
+		case waiting[0].ID > lastID && (!truncated || waiting[0].Sent > asked):
+			return nil
+		}
+		select {
+		case <-time.After(delay):
+		case <-m.node.Done():
+			return fmt.Errorf("wait for the run's earlier messages: %w: %w", entity.ErrTemporary, work.ErrStopping)
+		case <-ctx.Done():
+			return fmt.Errorf("wait for the run's earlier messages: %w", errors.Join(ctx.Err(), err))
+		}
+	}
+}
+
+// hosted reports whether a member can answer a step's request. A node that has only retired a workflow
+// cannot.
+func (m mail) hosted(ctx context.Context, s *step) bool {
+	method := s.first.Name
+	if s.kind() != KindCall {
+		method = claimMethod
+	}
+	return m.service().Declared(ctx, s.first.Type, method)
+}
+
+// withdraw takes back those requests of the steps that no member can answer, and returns the state of
+// each step's callee. A request that it has withdrawn is answered with an error.
+func (m mail) withdraw(ctx context.Context, steps []*step) (states map[*step]calleeState, err error) {
+	type recipient struct{ typ, id string }
+	states = map[*step]calleeState{}
+	unanswered := map[recipient][]*step{}
+	for _, s := range steps {
+		if !m.hosted(ctx, s) {
+			to := recipient{s.first.Type, string(s.first.Entity)}
+			states[s], unanswered[to] = calleeState{missing: true}, append(unanswered[to], s)
+		}
+	}
+	for to, theirs := range unanswered {
+		err = errors.Join(err, m.service().Withdraw(ctx, to.typ, to.id, func(message *store.Message) bool {
+			i := slices.IndexFunc(theirs, func(s *step) bool { return bytes.Contains(message.Data, []byte(s.first.Task)) })
+			if i >= 0 {
+				states[theirs[i]] = calleeState{missing: true, withdrawn: true}
+			}
+			return i >= 0
+		}))
+	}
+	return states, err
+}
+
+// checkCallees finds out whether the cancelled requests of ops can be answered.
+func (m mail) checkCallees(ctx context.Context, h *history, ops []*op) {
+	const soonest, latest = 10 * linger, 600 * linger
+	steps := make([]*step, len(ops))
+	for i, o := range ops {
+		steps[i] = h.steps[o.name]
+	}
+	states, err := m.withdraw(ctx, steps)
+	for i, o := range ops {
+		o.callee = states[steps[i]]
+		o.callee.checkAt = now() + min(max((now()-steps[i].first.At)/4, soonest), latest)
+		if err != nil { // logged; a request that may be in the inbox must not end without an answer
+			o.callee = calleeState{checkAt: now() + linger, withdrawn: o.callee.missing}
+		}
+	}
+}
+
+// discardDeadLetters deletes a run's dead letters, which have its refused signals.
+func (m mail) discardDeadLetters(ctx context.Context, id string) error {
+	db, cluster := m.node.Store().(store.Inbox), m.node.Name()
+	counts, err := db.CountDeadLetters(ctx, cluster)
+	for after := int64(0); err == nil && counts[m.typ] > 0; {
+		var page []store.Message
+		page, err = db.DeadLetters(ctx, cluster, after, store.MaxPage)
+		if len(page) == 0 {
+			break
+		}
+		for _, dead := range page {
+			after = dead.ID
+			if dead.Type == m.typ && dead.Entity == id {
+				_, failed := db.RemoveDeadLetter(ctx, cluster, dead.ID, false, now())
+				err = errors.Join(err, failed)
+			}
+		}
+	}
+	return err
+}

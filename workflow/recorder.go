@@ -1,0 +1,215 @@
+package workflow
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A recorder is a command from an execution.
+type recorder command
+
+// progress is what an execution reports.
+type progress struct {
+	Claim   work.Claim
+	Known   int // the length of its copy of the log
+	Events  []event
+	Ahead   int  // so many of the last events are dropped if the log is longer than Known
+	Suspend bool // unless the log is longer than Known
+	Due     int64
+
+	Generation int64    `cbor:",omitempty"` // of its copy
+	Compact    bool     `cbor:",omitempty"` // afterwards
+	Repeat     []string `cbor:",omitempty"` // steps to drop; that ends the execution
+}
+
+// news is the answer to an execution.
+type news struct {
+	Held   bool // its claim is still the run's
+	Seq    int64
+	Total  int     // the length of the log
+	Events []event // a page of those that it lacks
+
+	Suspended bool `cbor:",omitempty"` // by this call
+	Compacted int  `cbor:",omitempty"` // the length of the log after its compaction, which follows Events
+}
+
+// A resumption is a claim by an execution that has kept the function since a suspension.
+type resumption struct {
+	Claim      work.Claim
+	Suspension suspension
+}
+
+// claim begins an execution, unless another node has one. It can be repeated.
+func (r recorder) claim(claim work.Claim) (news, error) {
+	err := r.acquire(claim)
+	return r.news(claim, 0), err
+}
+
+// resume is claim with only the events since the suspension, if nothing has executed the run since.
+func (r recorder) resume(request resumption) (news, error) {
+	err := r.acquire(request.Claim)
+	if r.h.executions.suspended != request.Suspension {
+		return r.news(request.Claim, 0), err
+	}
+	return r.news(request.Claim, request.Suspension.Length), err
+}
+
+func (r recorder) acquire(claim work.Claim) error {
+	c, runner, x := command(r), r.m.runner, &r.h.executions
+	old := x.holder()
+	other := old != (work.Claim{}) && old != claim
+	switch {
+	case r.h.status != Running, other && old.Node != claim.Node && runner.Alive(old):
+		return nil
+	case old == claim:
+		c.expire()
+		return nil
+	case claim.Node != r.m.node.ID().UID: // the shard has moved, and only this node's version is known
+		runner.Add(r.c.ID())
+		return nil
+	case r.m.refuses(r.c.ID(), r.h):
+		return nil
+	case other && !runner.Alive(old) && runner.Left(r.c, old):
+		c.emit(event{Kind: released})
+	case other && x.lost+1 >= work.MaxLost:
+		return r.apply(stall(fmt.Errorf("the process ended during each of the last %d executions", work.MaxLost)))
+	case other && !runner.Admit(r.c.ID(), x.lost+1):
+		r.m.suspects.note(r.c.ID(), fmt.Sprintf("its process has ended during each of its last %d executions", x.lost+1))
+		return nil
+	}
+	r.m.suspects.forget(r.c.ID())
+	r.m.outdated.forget(r.c.ID())
+	c.expire()
+	c.emit(event{Kind: claimed, Token: claim.Token, Node: claim.Node})
+	return nil
+}
+
+func stall(problem error) event {
+	return event{Kind: stalled, Status: Stalled, Error: wire.AppendError(nil, problem)}
+}
+
+func (r recorder) news(claim work.Claim, known int) news {
+	if r.h.executions.holder() != claim || known > len(r.h.log) {
+		return news{}
+	}
+	return news{Held: true, Seq: r.c.Seq(), Total: len(r.h.log), Events: r.h.events(known)}
+}
+
+// record stores an execution's progress. It can be repeated.
+func (r recorder) record(p progress) (news, error) {
+	c, h := command(r), r.h
+	switch {
+	case h.status == "" || h.executions.holder() != p.Claim:
+		return news{}, nil
+	case p.Known > len(h.log) || p.Generation != h.generation: // the database was restored, or this is a repeat
+		return news{}, r.apply(event{Kind: released})
+	case p.Repeat != nil:
+		r.repeat(p.Repeat)
+		return news{}, nil
+	}
+	c.expire()
+	informed := p.Known == len(h.log) // the one check that prevents a lost wake-up
+	if !informed {
+		p.Events = p.Events[:len(p.Events)-p.Ahead]
+	}
+	for _, e := range p.Events {
+		if h.overtaken(e) { // the function has gone on without the signal
+			return news{}, r.apply(event{Kind: released})
+		}
+		if !h.accepts(e) {
+			continue
+		}
+		if err := r.apply(e); err != nil {
+			return news{}, err
+		}
+	}
+	n := r.news(p.Claim, p.Known)
+	if n.Held && p.Suspend && informed {
+		r.suspend(p.Due)
+		n = news{Suspended: true, Total: len(h.log), Events: h.events(p.Known)}
+	}
+	if p.Compact && (n.Held || n.Suspended) && p.Known+len(n.Events) == len(h.log) {
+		c.rewrite(compacted(h))
+		n.Seq, n.Compacted = r.c.Seq(), len(h.log)
+	}
+	return n, nil
+}
+
+func (r recorder) suspend(due int64) {
+	c := command(r)
+	c.emit(event{Kind: suspended})
+	c.mark()
+	if due != 0 {
+		r.m.kind.timer.Remind(r.c, timerReminder, deliver.At(time.UnixMicro(due)), none)
+	}
+}
+
+// repeat drops the steps that have failed a compensation, and has the run executed again.
+func (r recorder) repeat(names []string) {
+	named := func(s *step) bool { return s.first.Undo && slices.Contains(names, s.first.Step) }
+	command(r).rewrite(without(r.h, r.h.start.event, map[*entry]bool{}, named, false))
+	r.m.runner.Add(r.c.ID())
+}
+
+// apply stores an execution's event together with the messages that it causes.
+func (r recorder) apply(e event) error {
+	c := command(r)
+	e.At = r.at
+	switch e.Kind {
+	case began:
+		r.begin(e)
+	case retrying:
+		e.Clean = e.Status == ""
+		c.emit(e)
+	case cancelling:
+		c.emit(e)
+		return relatives(r).stopChild(r.h.steps[e.Step], stopRequest{})
+	case continued:
+		c.emit(nextTurn(r.h, e))
+	case released:
+		c.emit(e)
+		r.m.runner.Add(r.c.ID())
+	case stalled:
+		c.emit(e)
+		c.mark()
+	case finished:
+		return c.finish(e)
+	default:
+		c.emit(e)
+	}
+	return nil
+}
+
+func (r recorder) begin(e event) {
+	if e.StepKind == KindSignal && e.Due != 0 {
+		e.Due = max(e.Due, r.at) // so that even a wait of no length takes what has arrived
+	}
+	if e.Type != "" {
+		r.c.Emit(extension.Large{}) // each request has the run's ID several times
+		call := entity.Encoded{Type: e.Type, Method: e.Name, Arg: e.Data}
+		e.Task = entity.SendEncoded(r.c, call, string(e.Entity), r.m.kind.answered)
+		e.Data = nil
+	}
+	command(r).emit(e)
+}
+
+// nextTurn completes a continued event, which has the input and the version.
+func nextTurn(h *history, e event) event {
+	next := h.start.event
+	if next.Digest == nil {
+		next.Digest = digest(next.Data)
+	}
+	next.Began = cmp.Or(next.Began, next.At)
+	next.At = max(e.At, next.At+1) // it is part of the steps' keys
+	next.Kind, next.Data, next.Number, next.Node = continued, e.Data, e.Number, h.generation+1
+	next.Turn++
+	return next
+}

@@ -1,0 +1,223 @@
+package workflow
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/troupe-go/troupe/entity"
+)
+
+// This file decides which steps a restart keeps. It changes nothing.
+
+// A restartRequest says where a run is restarted. The zero value means at the step that has failed.
+type restartRequest struct {
+	From      string `cbor:"1,keyasint,omitempty"`
+	Beginning bool   `cbor:"2,keyasint,omitempty"`
+}
+
+// A restart divides the steps of a run.
+type restart struct {
+	h       *history
+	from    *step // nil if all steps are kept, or none
+	all     bool  // none is kept
+	undoing bool  // from is part of a compensation, so the run goes on failing
+}
+
+func planRestart(h *history, r restartRequest) (restart, error) {
+	p := restart{h: h, all: r.Beginning}
+	switch {
+	case h.status == "":
+		return p, ErrNotFound
+	case r.Beginning:
+		return p, nil
+	case r.From != "":
+		p.from = h.steps[r.From]
+		if p.from == nil {
+			return p, fmt.Errorf("%w: it has stored no step %.300q", ErrCannotRestart, r.From)
+		}
+	case h.status == Succeeded:
+		return p, fmt.Errorf("%w: it has succeeded, so name the step to restart from", ErrCannotRestart)
+	default:
+		p.from = failedStep(h)
+	}
+	p.undoing = p.from != nil && p.from.first.Undo
+	undone := p.undone()
+	if undone == "" {
+		return p, nil
+	}
+	advice := "its beginning"
+	if earlier := p.earlier(); !earlier.all {
+		advice = fmt.Sprintf("%q or an earlier step", earlier.from.first.Step)
+	}
+	return p, fmt.Errorf("%w: compensation %q has run, and may have undone a step that would be kept; restart from %s", ErrCannotRestart, undone, advice)
+}
+
+// earlier returns the latest restart before p that keeps no compensated step.
+func (p restart) earlier() restart {
+	const tries = 100 // each reads all steps
+	candidates := slices.DeleteFunc(sortedSteps(p.h), func(s *step) bool { return !s.kind().effect() || !s.done() || p.drops(s) })
+	for _, s := range slices.Backward(candidates[:min(len(candidates), tries)]) {
+		if other := (restart{h: p.h, from: s}); other.undone() == "" {
+			return other
+		}
+	}
+	return restart{h: p.h, all: true}
+}
+
+func sortedSteps(h *history) []*step {
+	return slices.SortedFunc(maps.Values(h.steps), func(a, b *step) int { return byOrder(a.first, b.first) })
+}
+
+// failedStep returns the step that has made the function fail, or the first that a cancellation has
+// stopped. It returns nil if there is none.
+func failedStep(h *history) (failed *step) {
+	for _, s := range sortedSteps(h) {
+		switch {
+		case s.first.Undo || !s.done() || s.last.Error == nil:
+		case errors.Is(errorOf(s.last.Error), ErrCancelled):
+			if h.cancel != nil && s.last.order > h.cancel.order {
+				return cmp.Or(failed, s)
+			}
+		case h.failure != nil && strings.Contains(errorText(h.failure.Error), errorText(s.last.Error)):
+			failed = s
+		}
+	}
+	if failed != nil || h.failure == nil {
+		return failed
+	}
+	return lastIfFailed(h)
+}
+
+// lastIfFailed returns the last step before the compensations, if that has failed.
+func lastIfFailed(h *history) *step {
+	for _, s := range slices.Backward(sortedSteps(h)) {
+		switch {
+		case s.first.Undo || !s.done() || errors.Is(errorOf(s.last.Error), ErrCancelled):
+		case s.last.Error != nil:
+			return s
+		default:
+			return nil
+		}
+	}
+	return nil
+}
+
+// drops reports whether a step is forgotten, so that it is executed again. A request that is on its way
+// stays, so that it is applied once. So does a step that ran beside the first dropped one.
+func (p restart) drops(s *step) bool {
+	switch {
+	case !s.done() && s.kind().request():
+		return s.kind() == KindChild && p.h.status == Terminated
+	case p.all || s == p.from || s.first.Undo && !p.undoing:
+		return true
+	case !s.done() && s.kind() == KindStep:
+		return true // for a full set of attempts
+	case p.from == nil:
+		return p.stopped(s)
+	case s.last.order < p.from.first.order:
+		return p.stopped(s)
+	case s.done() && errors.Is(errorOf(s.last.Error), ErrCancelled):
+		return true
+	}
+	return p.from.done() && s.first.order > p.from.last.order && s.began() >= p.from.last.At
+}
+
+// stopped reports whether a step has ended because of the cancellation that the restart takes back.
+func (p restart) stopped(s *step) bool {
+	cancel := p.h.cancel
+	return !p.undoing && cancel != nil && s.done() && s.last.order > cancel.order && errors.Is(errorOf(s.last.Error), ErrCancelled)
+}
+
+// undone returns the name of a compensation that has run and may belong to a step that is kept. That is
+// ruled out only if it was registered after a dropped step which follows all that are kept.
+func (p restart) undone() string {
+	var lastKept, firstDropped *step
+	compensated := false
+	for _, s := range sortedSteps(p.h) {
+		compensated = compensated || s.first.Undo
+		switch {
+		case s.first.Undo || !s.kind().effect() || !s.done():
+		case !p.drops(s):
+			if lastKept == nil || s.last.order > lastKept.last.order {
+				lastKept = s
+			}
+		case firstDropped == nil:
+			firstDropped = s
+		}
+	}
+	if p.undoing || !compensated || lastKept == nil {
+		return ""
+	}
+	follows := firstDropped != nil && firstDropped.first.order > lastKept.last.order && firstDropped.began() >= lastKept.last.At
+	registered := slices.SortedFunc(maps.Values(p.h.compensations), byOrder)
+	for i, e := range registered {
+		// They run in reverse order, so one has begun once all later ones have ended.
+		begun := i == len(registered)-1 || p.h.steps[registered[i+1].Step].done() || p.h.steps[e.Step].done()
+		if begun && (!follows || e.order < firstDropped.last.order) {
+			return e.Step
+		}
+	}
+	return ""
+}
+
+// repeated returns the steps and calls that have succeeded, and that the restart executes again.
+func (p restart) repeated() []StepInfo {
+	return stepsOf(p.h.steps, func(s *step) bool {
+		return s.done() && s.last.Error == nil && (s.kind() == KindStep || s.kind() == KindCall) && s.first.Undo == p.undoing && p.drops(s)
+	})
+}
+
+// log returns the events of the restarted run, which has the given start.
+func (p restart) log(start event) []entry {
+	h := p.h
+	forgotten := map[*entry]bool{h.cancel: !p.undoing, h.failure: !p.undoing, h.progress: true}
+	for _, e := range h.compensations {
+		forgotten[e] = !p.undoing && (p.all || p.from != nil && e.order > p.from.first.order)
+	}
+	for _, s := range h.steps {
+		forgotten[s.returned] = true // the function may still read that signal
+	}
+	for _, parent := range h.family.parents {
+		forgotten[parent] = h.status.Finished() // it has had its answer
+	}
+	return without(h, start, forgotten, p.drops, true)
+}
+
+// without returns a log that lacks the forgotten entries and some steps. The signals that those have
+// taken wait again. With newKeys, a dropped step whose outcome is known gets another idempotency key.
+func without(h *history, start event, forgotten map[*entry]bool, drops func(*step) bool, newKeys bool) []entry {
+	var resets []entry
+	for _, s := range sortedSteps(h) {
+		if !drops(s) {
+			continue
+		}
+		for _, e := range s.entries() {
+			forgotten[e] = e != s.signal
+		}
+		e := event{Kind: reset, At: s.last.At, Step: s.first.Step}
+		if earlier := h.resets[e.Step]; earlier != nil {
+			e.Token, forgotten[earlier] = earlier.Token, true
+		}
+		if newKeys && s.kind() == KindStep && outcomeKnown(s) {
+			e.Token++
+		}
+		if e.Token > 0 || s.kind() == KindChild {
+			resets = append(resets, entry{event: e})
+		}
+	}
+	log := rewritten(h, start, slices.DeleteFunc(needed(h), func(e *entry) bool { return forgotten[e] }))
+	if h.executions.unclean || h.executions.claim != nil && newKeys {
+		log = append(log, entry{event: event{Kind: released, At: start.At}})
+	}
+	return relinked(h, append(log, resets...))
+}
+
+// outcomeKnown reports whether a step has succeeded, or was refused for good.
+func outcomeKnown(s *step) bool {
+	err := errorOf(s.last.Error)
+	return s.done() && (err == nil || s.last.Clean || entity.IsPermanent(err) && !errors.Is(err, ErrCancelled))
+}
