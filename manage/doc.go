@@ -22,7 +22,7 @@
 //	GET    /projections                the lag and progress of each projection, read from the store
 //	GET    /projections/{name}         one of them
 //	GET    /workflows                  the number of runs of each workflow, by status
-//	GET    /workflows/{name}?status=S  a page of runs: &after=NEXT&limit=N
+//	GET    /workflows/{name}?status=S  a page of runs; S may be "failing": &prefix=P&after=NEXT&limit=N
 //	GET    /workflows/{name}/run?id=ID a [Run] and a page of its steps: &after=NEXT&limit=N&steps=troubled
 //	GET    /replicated-data            a page of keys with types and sizes: ?after=KEY&limit=N
 //	GET    /bootstrap/seed-nodes       whom a new node can join through
@@ -39,7 +39,8 @@
 //	GET    /journal?type=T&id=ID       a page of stored events as JSON: &after=SEQ&limit=N; "missing" counts pruned ones
 //	GET    /entity?type=T&id=ID        its state, recent events, reminders and pending messages
 //	POST   /call?type=T&id=ID&method=M with Options.AllowCalls; a JSON body, &key=K, &timeout=D or &watch=true
-//	PUT    /workflows/{name}/run?id=ID operation=Cancel or Retry
+//	PUT    /workflows/{name}/run?id=ID operation=Cancel, Retry, Wake, Delete, Terminate (reason=TEXT) or
+//	                                   Restart (from=STEP or fromBeginning=true, dryRun=true); see [RunRestart]
 //	POST   /cluster/members            address=A: this node joins through A
 //	PUT    /cluster/members/{address}  operation=Leave or Down; Drain or Resume
 //	DELETE /cluster/members/{address}  it leaves

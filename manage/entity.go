@@ -96,6 +96,7 @@ func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id
 type storedFacts struct {
 	empty  bool
 	status workflow.Status // of a run
+	cause  string          // the run's error
 }
 
 // summary returns EntityWhy.Summary.
@@ -113,6 +114,8 @@ func (f storedFacts) summary(w shard.Why) string {
 		return "nothing is stored under this ID; " + place
 	case f.status == workflow.Succeeded, f.status == workflow.Failed:
 		return "the run has " + string(f.status)
+	case f.status == workflow.Terminated:
+		return "the run was terminated" + printable.Text(strings.TrimPrefix(f.cause, workflow.ErrTerminated.Error()))
 	case f.status != "" && f.status != workflow.Running && w.Idle:
 		return "the run is " + string(f.status) + ", and not in memory"
 	case f.status != "":
@@ -134,7 +137,8 @@ func askAboutEntity(ctx context.Context, n *troupe.Node, view *troupe.View, typ,
 	return reports
 }
 
-// addEntityWaits adds the entity's own waits to those of its shard. It does not activate the entity.
+// addEntityWaits adds the entity's own waits to those of its shard. It activates no entity, except that of a
+// running run without a running step.
 func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedFacts {
 	view, asked := n.View(), make(chan []report, 1)
 	go func() { asked <- askAboutEntity(ctx, n, view, why.Type, why.ID) }()
@@ -158,13 +162,16 @@ func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedF
 		// The stored run has the failing steps too.
 		reports[i].EntityWaits = slices.DeleteFunc(reports[i].EntityWaits, func(w troupe.Wait) bool { return w.What == workflow.WaitWorkflow })
 	}
+	if len(executing) == 0 {
+		detail = withHostView(ctx, m, why.ID, detail)
+	}
 	if err == nil {
 		*own = append(*own, runWaits(m.Name(), detail, executing)...)
 	} else if !errors.Is(err, workflow.ErrNotFound) {
 		*own = append(*own, troupe.Wait{What: deliver.WaitStore, Why: "the run cannot be read: " + printable.Text(err.Error())})
 	}
 	addReportedWaits(why, view, reports)
-	return storedFacts{errors.Is(err, workflow.ErrNotFound), detail.Status}
+	return storedFacts{errors.Is(err, workflow.ErrNotFound), detail.Status, detail.Error}
 }
 
 func addReportedWaits(why *shard.Why, view *troupe.View, reports []report) {

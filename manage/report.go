@@ -48,13 +48,18 @@ type report struct {
 	Inbox       []deliver.Backlog
 	Projections []Projection
 
+	Retires     bool     // it handles reportRequest.Retire
+	Retired     []string // the workflows among Types that it has joined only for their stored runs
+	RetireError string
+
 	err error // of the request
 }
 
 type reportRequest struct {
 	Measure bool
-	Entity  []byte // an ID to list if it is slow, even beyond maxEntities
-	Type    string `cbor:",omitempty"` // of Entity
+	Entity  []byte      // an ID to list if it is slow, even beyond maxEntities
+	Type    string      `cbor:",omitempty"` // of Entity
+	Retire  *retirement `cbor:",omitempty"` // a workflow to join first
 	Reply   actor.Reply[[]byte]
 }
 
@@ -100,7 +105,14 @@ func serveReports(n *troupe.Node, t *timeline) error {
 					expiry = time.AfterFunc(measureFor, n.System().StartObserving())
 				}
 			}
+			var retireErr error
+			if q.Retire != nil {
+				retireErr = retiredOf(n).joinHere(*q.Retire)
+			}
 			r := reportOf(n, scanner.latest(shard.Regions(n)), string(q.Entity))
+			if retireErr != nil {
+				r.RetireError = retireErr.Error()
+			}
 			_, r.Decisions = t.read()
 			if q.Type != "" {
 				r.EntityWaits = entityWaits(n, q.Type, string(q.Entity))
@@ -157,6 +169,7 @@ func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) repor
 		}
 		r.Types = append(r.Types, t)
 	}
+	r.Retires, r.Retired = true, retiredOf(n).list()
 	return r
 }
 

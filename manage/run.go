@@ -1,18 +1,26 @@
 package manage
 
 import (
+	"context"
+	"encoding/json"
 	"fmt"
+	"math"
+	"net/url"
 	"slices"
+	"strconv"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
 
 // A Run is the response to GET /workflows/{name}/run: one run, with a page of its steps. Inputs,
-// results and the values of signals are included only for a request with the token.
+// results, the progress and the values of signals are included only for a request with the token.
 type Run struct {
 	At         time.Time       `json:"at"` // of the request
 	Status     workflow.Status `json:"status"`
@@ -21,7 +29,7 @@ type Run struct {
 	Ended      time.Time       `json:"ended,omitzero"`
 	Stalled    time.Time       `json:"stalled,omitzero"` // since when
 	Cancelling bool            `json:"cancelling,omitempty"`
-	Error      string          `json:"error,omitempty"` // why it is stalled, or else the function's error
+	Error      string          `json:"error,omitempty"` // why it does not go on, or else the function's error
 	Payloads   bool            `json:"payloads"`        // the request had the token
 	Input      *Excerpt        `json:"input,omitempty"`
 	Result     *Excerpt        `json:"result,omitempty"`
@@ -31,14 +39,23 @@ type Run struct {
 	Troubled   int             `json:"troubled"`          // steps that have an error, were retried or have not ended
 	Steps      []RunStep       `json:"steps"`             // in the order in which they began
 	Next       int64           `json:"next,omitempty"`    // the value of ?after= for the next page
+
+	Failing   bool      `json:"failing,omitempty"` // a step is being retried
+	Held      bool      `json:"held,omitempty"`    // its node's code must not execute it; Error says why
+	Progress  *Excerpt  `json:"progress,omitempty"`
+	Deadline  time.Time `json:"deadline,omitzero"`
+	Continued int       `json:"continued,omitempty"` // how often
 }
 
 // A RunStep is a step of a [Run].
 type RunStep struct {
 	workflow.StepInfo
 	Executing time.Time          `json:"executing,omitzero"` // the start of an attempt that is running
-	Retried   []workflow.Attempt `json:"retried,omitempty"`  // the last 10 attempts that were retried
+	Retried   []workflow.Attempt `json:"retried,omitempty"`  // the first and the last four attempts that were retried
 	Result    *Excerpt           `json:"result,omitempty"`   // or the value of its signal
+	// The entity type of a callee or a child, and its ID escaped for ?id=.
+	TargetType string `json:"targetType,omitempty"`
+	TargetID   string `json:"targetQueryId,omitempty"`
 }
 
 // A RunSignal is a signal that a [Run] has not taken.
@@ -48,10 +65,7 @@ type RunSignal struct {
 	Value *Excerpt  `json:"value,omitempty"`
 }
 
-const (
-	maxAttempts = 10
-	maxError    = 2000 // characters
-)
+const maxError = 8000 // characters; enough for the stack of a blocked branch
 
 // A runView selects what a request sees of a run.
 type runView struct {
@@ -62,6 +76,57 @@ type runView struct {
 }
 
 func shortError(text string) string { return fmt.Sprintf("%.*s", maxError, text) }
+
+// oneLine is printable.Text for a run's error, which may hold a stack.
+func oneLine(text string) string {
+	return strings.Map(func(r rune) rune {
+		if !strconv.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, shortError(text))
+}
+
+// held reports whether a run waits for other code. A run that executes its compensations is also running
+// with an error, and only the text tells them apart.
+func held(r workflow.Run) bool {
+	newer := strings.HasPrefix(r.Error, fmt.Sprintf("it has version %d, and waits for a node", r.Version))
+	return r.Status == workflow.Running && (newer || r.Error == "its workflow is no longer declared")
+}
+
+// addTargets sets the type and the exact ID of each callee and child.
+func addTargets(ctx context.Context, m *workflow.Manager, run string, steps []RunStep) {
+	exact := sync.OnceValue(func() map[[2]string]string { return exportedTargets(ctx, m, run) })
+	for i, s := range steps {
+		typ, id, _ := strings.Cut(s.Target, "/")
+		if strings.HasPrefix(id, `"`) { // Target may have quoted or shortened it
+			id = exact()[[2]string{s.Name, s.Target}]
+		}
+		if id != "" {
+			steps[i].TargetType, steps[i].TargetID = typ, url.QueryEscape(id)
+		}
+	}
+}
+
+// exportedTargets returns the IDs that a run has sent requests to, by the name and the Target of the step.
+// It is empty if the run cannot be read.
+func exportedTargets(ctx context.Context, m *workflow.Manager, run string) map[[2]string]string {
+	var exported struct {
+		Events []struct {
+			Step, Type string
+			Entity     []byte
+		}
+	}
+	data, err := m.Export(ctx, run)
+	if err != nil || json.Unmarshal(data, &exported) != nil {
+		return nil
+	}
+	ids := map[[2]string]string{}
+	for _, e := range exported.Events {
+		ids[[2]string{e.Step, e.Type + "/" + printable.ID(string(e.Entity))}] = string(e.Entity)
+	}
+	return ids
+}
 
 func untroubled(s workflow.StepDetail) bool {
 	return s.Error == "" && s.Failures == 0 && !s.Ended.IsZero()
@@ -79,6 +144,8 @@ func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.T
 		At: now, Status: d.Status, Version: d.Version, Started: d.Started, Ended: d.Ended, Stalled: d.Since, Cancelling: d.Cancelling,
 		Error: shortError(d.Error), Payloads: v.payloads, Input: v.excerpt(d.Input, longExcerpt), Result: v.excerpt(d.Result, longExcerpt),
 		Queued: len(d.Signals), Steps: []RunStep{},
+		Failing: d.Failing, Held: held(d.Run), Deadline: d.Deadline, Continued: d.Continued,
+		Progress: v.excerpt(workflow.Payload{Data: d.Progress, Codec: wire.JSON.Name()}, longExcerpt),
 	}
 	for _, s := range d.Signals[:min(len(d.Signals), storedItems)] {
 		doc.Signals = append(doc.Signals, RunSignal{s.Name, s.Sent, v.excerpt(s.Value, shortExcerpt)})
@@ -92,7 +159,7 @@ func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.T
 		steps, doc.Next = steps[:v.limit], v.after+int64(v.limit)
 	}
 	for _, s := range steps {
-		step := RunStep{StepInfo: s.StepInfo, Retried: last(s.Retried, maxAttempts), Result: v.excerpt(s.Result, shortExcerpt)}
+		step := RunStep{StepInfo: s.StepInfo, Retried: s.Retried, Result: v.excerpt(s.Result, shortExcerpt)}
 		if step.Error = shortError(s.Error); s.Ended.IsZero() {
 			step.Executing = running[s.Name]
 		}
@@ -122,17 +189,22 @@ func withExecuting(stored []workflow.StepDetail, executing []workflow.StepInfo) 
 func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (waits []troupe.Wait) {
 	if d.Status == workflow.Stalled {
 		return []troupe.Wait{{
-			What: workflow.WaitStalled, Since: d.Since, Why: printable.Text(d.Error),
+			What: workflow.WaitStalled, Since: d.Since, Why: oneLine(d.Error),
 			Act: "deploy a fix, and then run: troupe workflows retry " + name + " ID",
 		}}
 	} else if d.Status.Finished() {
 		return nil
+	} else if held(d.Run) {
+		return []troupe.Wait{{
+			What: workflow.WaitWorkflow, Why: "the run is not executed: " + oneLine(d.Error),
+			Act: fmt.Sprintf("deploy the workflow with version %d or later, or run: troupe workflows terminate %s ID", d.Version, name),
+		}}
 	}
 	steps, running := withExecuting(d.Steps, executing)
 	steps = slices.DeleteFunc(steps, func(s workflow.StepDetail) bool { return !s.Ended.IsZero() })
-	slices.SortStableFunc(steps, func(a, b workflow.StepDetail) int { return b.Failures - a.Failures })
+	slices.SortStableFunc(steps, func(a, b workflow.StepDetail) int { return urgency(b.StepInfo) - urgency(a.StepInfo) })
 	for _, s := range steps[:min(len(steps), maxWaits)] {
-		waits = append(waits, stepWait(s.StepInfo, running[s.Name]))
+		waits = append(waits, stepWait(name, s.StepInfo, running[s.Name]))
 	}
 	if len(steps) > maxWaits {
 		waits = append(waits, troupe.Wait{What: workflow.WaitPending, Why: fmt.Sprintf("the run waits for %d more steps", len(steps)-maxWaits)})
@@ -142,10 +214,19 @@ func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (wa
 	return waits
 }
 
+func urgency(s workflow.StepInfo) int {
+	if s.Unhosted {
+		return math.MaxInt32
+	}
+	return s.Failures
+}
+
 // stepWait describes an unfinished step. running is zero unless an attempt is.
-func stepWait(s workflow.StepInfo, running time.Time) troupe.Wait {
+func stepWait(name string, s workflow.StepInfo, running time.Time) troupe.Wait {
 	w := troupe.Wait{What: workflow.WaitPending, Since: s.Began, Why: "the run waits for " + s.String()}
 	switch {
+	case s.Unhosted:
+		w.What, w.Act = workflow.WaitWorkflow, "deploy that workflow or method, or run: troupe workflows cancel "+name+" ID"
 	case s.Failures > 0:
 		w.What, w.Act = workflow.WaitWorkflow, "remove the cause of the error; the step is retried"
 		w.Why = fmt.Sprintf("the run waits for attempt %d of step %s, which has failed with: %s", s.Failures+1, printable.Quote(s.Name), printable.Text(s.Error))

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -22,7 +22,8 @@ type Workflows struct {
 	Workflows []Workflow `json:"workflows"`
 }
 
-// A Workflow counts its runs in the whole cluster.
+// A Workflow counts its runs in the whole cluster. A run with a step that is being retried counts as
+// workflow.Failing, and not as running or waiting.
 type Workflow struct {
 	Name string                  `json:"name"`
 	Runs map[workflow.Status]int `json:"runs"` // counting stops at MaxRunCount
@@ -32,7 +33,7 @@ type Workflow struct {
 const MaxRunCount = store.MaxPage
 
 // Runs is the response to GET /workflows/{name}: a page of the runs with one status, in the order in
-// which they got it.
+// which they got it. A page may be short, or even empty, although Next is set.
 type Runs struct {
 	Runs []ListedRun `json:"runs"`
 	Next int64       `json:"next,omitempty,string"` // the value of ?after= for the next page
@@ -43,41 +44,63 @@ type ListedRun struct {
 	ID      string          `json:"id"`      // as in EntityIDs
 	QueryID string          `json:"queryId"` // the ID, escaped for ?id=
 	Status  workflow.Status `json:"status"`
-	Since   time.Time       `json:"since"` // when it got its status
+	Since   time.Time       `json:"since"`            // when it got its status
+	Started time.Time       `json:"started,omitzero"` // absent if it could not be read
 }
 
 // workflowRoutes serves the workflows of a node, or one of them.
 type workflowRoutes struct {
-	node    *troupe.Node
-	guard   guard
-	manager *workflow.Manager
+	node  *troupe.Node
+	guard guard
+	name  string // as in the path; it may have workflow.TypePrefix
 }
 
 // routeWorkflows finds the target of what follows /workflows/ in a path.
 func routeWorkflows(n *troupe.Node, g guard, rest string) target {
 	name, sub, _ := strings.Cut(rest, "/")
-	name = unescape(name)
-	routes := workflowRoutes{n, g, cmp.Or(managerOf(n, workflow.TypePrefix+name), managerOf(n, name))}
-	joined := func(serve func(http.ResponseWriter, *http.Request)) func(http.ResponseWriter, *http.Request) {
+	routes := workflowRoutes{n, g, unescape(name)}
+	withID := func(serve http.HandlerFunc) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
-			if routes.manager == nil {
-				writeMessage(w, http.StatusNotFound, fmt.Sprintf("This node has not joined a workflow %.80q", name))
-			} else if sub == "run" && r.URL.Query().Get("id") == "" {
+			if r.URL.Query().Get("id") == "" {
 				writeMessage(w, http.StatusBadRequest, "id is required")
-			} else {
-				serve(w, r)
+				return
 			}
+			serve(w, r)
 		}
 	}
 	switch {
 	case rest == "":
 		return target{read: routes.count}
 	case sub == "":
-		return target{read: joined(routes.list)}
+		return target{read: routes.list}
 	case sub == "run":
-		return target{read: joined(routes.show), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: joined(routes.change)}}
+		return target{read: withID(routes.show), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: withID(routes.change)}}
 	}
 	return target{}
+}
+
+// find returns the workflow of the path, or writes an error and returns nil. If retired is set, that may be
+// one that no member declares, which a request with the token has the node join.
+func (wr workflowRoutes) find(w http.ResponseWriter, r *http.Request, retired bool) *workflow.Manager {
+	m := cmp.Or(managerOf(wr.node, workflow.TypePrefix+wr.name), managerOf(wr.node, wr.name))
+	missing := fmt.Sprintf("This node has not joined a workflow %.80q", wr.name)
+	switch {
+	case m != nil && !retired && slices.Contains(retiredOf(wr.node).list(), m.Name()):
+		writeMessage(w, http.StatusConflict, fmt.Sprintf("This node does not declare workflow %q: deploy it again, or terminate or delete the run", m.Name()))
+		return nil
+	case m != nil:
+		return m
+	case !retired || !wr.guard.valid(r):
+		writeMessage(w, http.StatusNotFound, missing+"; if no member declares it any more, its runs can be listed, shown, terminated and deleted with the token")
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
+	defer cancel()
+	m, err := retiredOf(wr.node).join(ctx, strings.TrimPrefix(wr.name, workflow.TypePrefix))
+	if err != nil {
+		writeMessage(w, workflowErrorStatus(err), missing+": "+err.Error())
+	}
+	return m
 }
 
 // managerOf returns the workflow whose runs have an entity type, or nil.
@@ -90,35 +113,6 @@ func managerOf(n *troupe.Node, typ string) *workflow.Manager {
 	return nil
 }
 
-func (wr workflowRoutes) count(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	doc := Workflows{[]Workflow{}}
-	for _, m := range workflow.Managers(wr.node) {
-		counts := map[workflow.Status]int{}
-		for _, status := range workflow.Statuses() {
-			entries, err := firstRuns(ctx, m, status, 0, MaxRunCount)
-			if counts[status] = len(entries); err != nil {
-				writeWorkflowError(w, err)
-				return
-			}
-		}
-		doc.Workflows = append(doc.Workflows, Workflow{m.Name(), counts})
-	}
-	writeJSON(w, http.StatusOK, doc)
-}
-
-func firstRuns(ctx context.Context, m *workflow.Manager, status workflow.Status, after int64, n int) (entries []workflow.Entry, _ error) {
-	for e, err := range m.List(ctx, status, after) {
-		if err != nil {
-			return nil, err
-		} else if entries = append(entries, e); len(entries) == n {
-			break
-		}
-	}
-	return entries, nil
-}
-
 // pageOf reads ?after= and ?limit=, or writes an error.
 func pageOf(w http.ResponseWriter, q url.Values) (after int64, limit int, ok bool) {
 	after, afterErr := strconv.ParseInt(cmp.Or(q.Get("after"), "0"), 10, 64)
@@ -127,30 +121,6 @@ func pageOf(w http.ResponseWriter, q url.Values) (after int64, limit int, ok boo
 		writeMessage(w, http.StatusBadRequest, `after must be the "next" of a page, and limit from 1 to 1000`)
 	}
 	return after, limit, ok
-}
-
-func (wr workflowRoutes) list(w http.ResponseWriter, r *http.Request) {
-	after, limit, ok := pageOf(w, r.URL.Query())
-	if !ok {
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	status := workflow.Status(r.URL.Query().Get("status"))
-	entries, err := firstRuns(ctx, wr.manager, status, after, limit+1)
-	if err != nil {
-		writeWorkflowError(w, err)
-		return
-	}
-	doc, size := Runs{Runs: []ListedRun{}}, 0
-	for i, e := range entries {
-		if i == limit || size > store.PageBytes {
-			doc.Next = entries[i-1].Cursor
-			break
-		}
-		doc.Runs, size = append(doc.Runs, ListedRun{exactText(e.ID), url.QueryEscape(e.ID), status, e.Since}), size+len(e.ID)
-	}
-	writeJSON(w, http.StatusOK, doc)
 }
 
 func (wr workflowRoutes) show(w http.ResponseWriter, r *http.Request) {
@@ -163,60 +133,58 @@ func (wr workflowRoutes) show(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
+	m := wr.find(w, r, true)
+	if m == nil {
+		return
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
-	detail, err := wr.manager.Inspect(ctx, q.Get("id"))
+	detail, err := m.Inspect(ctx, q.Get("id"))
 	if err != nil {
 		writeWorkflowError(w, err)
 		return
 	}
 	var executing []workflow.StepInfo
 	if detail.Status == workflow.Running {
-		for _, r := range askAboutEntity(ctx, wr.node, wr.node.View(), workflow.TypePrefix+wr.manager.Name(), q.Get("id")) {
+		for _, r := range askAboutEntity(ctx, wr.node, wr.node.View(), workflow.TypePrefix+m.Name(), q.Get("id")) {
 			executing = append(executing, r.Executing...)
 		}
 	}
+	if payloads || len(executing) == 0 {
+		detail = withHostView(ctx, m, q.Get("id"), detail)
+	}
 	view := runView{payloads: payloads, troubled: q.Get("steps") == "troubled", after: after, limit: limit}
-	writeJSON(w, http.StatusOK, view.of(detail, executing, time.Now()))
+	doc := view.of(detail, executing, time.Now())
+	addTargets(ctx, m, q.Get("id"), doc.Steps)
+	writeJSON(w, http.StatusOK, doc)
 }
 
-func (wr workflowRoutes) change(w http.ResponseWriter, r *http.Request) {
-	form, ok := readForm(w, r)
-	if !ok {
-		return
+// withHostView asks the host of a running run, which alone knows whether its code may execute the run, and
+// has the latest progress. That activates the run's entity.
+func withHostView(ctx context.Context, m *workflow.Manager, id string, stored workflow.Detail) workflow.Detail {
+	if stored.Status != workflow.Running {
+		return stored
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	var done string
-	var err error
-	switch id := r.URL.Query().Get("id"); strings.ToLower(form("operation")) {
-	case "cancel":
-		done, err = "The run is being cancelled", wr.manager.Cancel(ctx, id)
-	case "retry":
-		done, err = "The run is being executed again", wr.manager.Retry(ctx, id)
-	default:
-		notSupported(w, "Cancel or Retry")
-		return
+	if run, err := m.Status(ctx, id); err == nil && run.Status == workflow.Running {
+		stored.Error, stored.Progress = run.Error, run.Progress
 	}
-	switch {
-	case err == nil:
-		writeMessage(w, http.StatusOK, done)
-	case entity.OutcomeOf(err) == entity.Unknown:
-		writeMessage(w, http.StatusServiceUnavailable, "The request may still take effect: "+err.Error())
-	default:
-		writeWorkflowError(w, err)
-	}
+	return stored
 }
 
 func writeWorkflowError(w http.ResponseWriter, err error) {
-	status := http.StatusServiceUnavailable
+	writeMessage(w, workflowErrorStatus(err), err.Error())
+}
+
+func workflowErrorStatus(err error) int {
 	switch {
-	case errors.Is(err, workflow.ErrNotFound):
-		status = http.StatusNotFound
-	case errors.Is(err, workflow.ErrFinished), errors.Is(err, workflow.ErrNotStalled):
-		status = http.StatusConflict
+	case errors.Is(err, workflow.ErrNotFound), errors.Is(err, errNoRuns), errors.Is(err, errDeclared):
+		return http.StatusNotFound
+	case errors.Is(err, workflow.ErrFinished), errors.Is(err, workflow.ErrNotStalled), errors.Is(err, workflow.ErrCannotRestart), errors.Is(err, errJoinInProgram):
+		return http.StatusConflict
 	case errors.Is(err, store.ErrBadArgument):
-		status = http.StatusBadRequest
+		return http.StatusBadRequest
 	}
-	writeMessage(w, status, err.Error())
+	return http.StatusServiceUnavailable
 }

@@ -30,6 +30,7 @@ type client struct {
 	addr, tokenFile string
 	timeout         time.Duration
 	readsNeedToken  bool
+	knownToken      string // once it has been read; the file may be a pipe
 }
 
 // A message is the response to most changes and errors.
@@ -46,6 +47,22 @@ type stoppedError struct {
 const stoppedPrefix = "This node has stopped: "
 
 func (e *stoppedError) Error() string { return stoppedPrefix + e.reason }
+
+// A statusError is a node's refusal.
+type statusError struct {
+	code            int
+	status, message string
+}
+
+func (e *statusError) Error() string { return e.status + ": " + e.message }
+
+// statusOf returns the HTTP status of a refusal, and otherwise 0.
+func statusOf(err error) int {
+	if refusal, ok := errors.AsType[*statusError](err); ok {
+		return refusal.code
+	}
+	return 0
+}
 
 // An errorBody is the response to a failed request.
 type errorBody struct{ Message, Code string }
@@ -85,6 +102,9 @@ func (c *client) get(ctx context.Context, path string, into any) error {
 
 // token returns the management token, which may be empty.
 func (c *client) token() (string, error) {
+	if c.knownToken != "" {
+		return c.knownToken, nil
+	}
 	token := os.Getenv("TROUPE_TOKEN")
 	if c.tokenFile != "" {
 		data, err := os.ReadFile(c.tokenFile)
@@ -97,6 +117,7 @@ func (c *client) token() (string, error) {
 	if strings.ContainsFunc(token, unicode.IsControl) {
 		return "", fail(exitDenied, "the token must be one line of text: check TROUPE_TOKEN or --token-file")
 	}
+	c.knownToken = token
 	return token, nil
 }
 
@@ -157,5 +178,5 @@ func (c *client) do(ctx context.Context, method, path, token string, form url.Va
 	if stopped := m.stopped(); stopped != nil {
 		return stopped
 	}
-	return fmt.Errorf("%s: %s", resp.Status, cmp.Or(m.Message, "check that --addr is the management port and base path of a current node, and for a change, that the node has a token"))
+	return &statusError{resp.StatusCode, resp.Status, cmp.Or(m.Message, "check that --addr is the management port and base path of a current node, and for a change, that the node has a token")}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -16,16 +17,19 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
+// listedStatuses are those that runs are counted and listed by.
+var listedStatuses = slices.Insert(workflow.Statuses(), 2, workflow.Failing)
+
 func workflowsCommand(a *app) *cobra.Command {
 	cmd := command("workflows", "Count the runs of each workflow by status", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		var doc manage.Workflows
 		if err := a.get(ctx, "/workflows", &doc); err != nil {
 			return err
 		}
-		header := "NAME " + strings.ToUpper(strings.Trim(fmt.Sprint(workflow.Statuses()), "[]"))
+		header := "NAME " + strings.ToUpper(strings.Trim(fmt.Sprint(listedStatuses), "[]"))
 		return table(&a.terminal, doc.Workflows, header, func(w manage.Workflow) []any {
 			cells := []any{w.Name}
-			for _, status := range workflow.Statuses() {
+			for _, status := range listedStatuses {
 				if n := w.Runs[status]; n < manage.MaxRunCount {
 					cells = append(cells, n)
 				} else {
@@ -38,9 +42,10 @@ func workflowsCommand(a *app) *cobra.Command {
 	cmd.AddCommand(listRunsCommand(a),
 		command("show NAME ID", "Show a run and its steps; with the token, also its input and results", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			return showRun(ctx, a, args[0], args[1])
-		}, a.workflowNames),
-		changeRunCommand(a, "cancel", "Cancel a run", "The run will stop after its current steps, and run its compensations."),
-		changeRunCommand(a, "retry", "Execute a stalled run again", ""))
+		}, a.workflowNames))
+	for _, op := range runOperations {
+		cmd.AddCommand(changeRunsCommand(a, op))
+	}
 	return cmd
 }
 
@@ -58,11 +63,11 @@ func runPath(name, id string) string {
 }
 
 func listRunsCommand(a *app) *cobra.Command {
-	var status string
+	var status, prefix string
 	var after int64
 	var limit int
 	cmd := command("list NAME", "List a workflow's runs, oldest first", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
-		statuses := workflow.Statuses()
+		statuses := listedStatuses
 		switch {
 		case status != "" && !slices.Contains(statuses, workflow.Status(status)):
 			return fail(exitUsage, "--status must be one of %v", statuses)
@@ -72,25 +77,52 @@ func listRunsCommand(a *app) *cobra.Command {
 			statuses = []workflow.Status{workflow.Status(status)}
 		}
 		var all []manage.ListedRun
-		for _, status := range statuses {
-			runs, err := listRuns(ctx, a, args[0], status, after, limit)
-			if all = append(all, runs...); err != nil {
+		for _, s := range statuses {
+			runs, err := listRuns(ctx, a, runFilter{args[0], s, prefix}, after, limit)
+			if err != nil && (status != "" || !errors.Is(err, errOlderNode)) {
 				return err
 			}
+			all = append(all, runs...)
 		}
-		return table(&a.terminal, all, "ID STATUS SINCE", func(r manage.ListedRun) []any { return []any{r.ID, r.Status, localTime(r.Since)} })
+		return table(&a.terminal, all, "ID STATUS SINCE STARTED", func(r manage.ListedRun) []any {
+			return []any{r.ID, r.Status, localTime(r.Since), localTime(r.Started)}
+		})
 	}, a.workflowNames)
-	cmd.Flags().StringVar(&status, "status", "", fmt.Sprintf("only this `status` of %v", workflow.Statuses()))
+	cmd.Flags().StringVar(&status, "status", "", fmt.Sprintf("only this `status` of %v", listedStatuses))
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only runs whose ID begins with this `text`")
 	cmd.Flags().Int64Var(&after, "after", 0, "continue a list at this `cursor`")
 	cmd.Flags().IntVar(&limit, "limit", 100, "the most runs of each status")
 	return cmd
 }
 
-func listRuns(ctx context.Context, a *app, name string, status workflow.Status, after int64, limit int) (runs []manage.ListedRun, _ error) {
+var errOlderNode = errors.New("the node runs an older version of Troupe")
+
+// A runFilter selects runs of one workflow.
+type runFilter struct {
+	name   string
+	status workflow.Status
+	prefix string
+}
+
+// page reads one page of the runs.
+func (f runFilter) page(ctx context.Context, a *app, after int64, limit int) (page manage.Runs, _ error) {
+	path := fmt.Sprintf("/workflows/%s?status=%s&prefix=%s&after=%d&limit=%d", url.PathEscape(f.name), f.status, url.QueryEscape(f.prefix), after, limit)
+	err := a.get(ctx, path, &page)
+	if statusOf(err) == http.StatusNotFound { // with the token, the node also finds a workflow that is no longer declared
+		err = a.authorized(ctx, http.MethodGet, path, nil, &page)
+	}
+	if statusOf(err) == http.StatusBadRequest && (f.status == workflow.Failing || f.status == workflow.Terminated) {
+		err = fmt.Errorf("%w, which has no status %s: set --addr to an upgraded node", errOlderNode, f.status)
+	}
+	// An older node ignores the prefix.
+	page.Runs = slices.DeleteFunc(page.Runs, func(r manage.ListedRun) bool { return !strings.HasPrefix(r.QueryID, url.QueryEscape(f.prefix)) })
+	return page, err
+}
+
+func listRuns(ctx context.Context, a *app, f runFilter, after int64, limit int) (runs []manage.ListedRun, _ error) {
 	for len(runs) < limit {
-		var page manage.Runs
-		path := fmt.Sprintf("/workflows/%s?status=%s&after=%d&limit=%d", url.PathEscape(name), status, after, min(limit-len(runs), 1000))
-		if err := a.get(ctx, path, &page); err != nil {
+		page, err := f.page(ctx, a, after, min(limit-len(runs), manage.MaxRunCount))
+		if err != nil {
 			return nil, err
 		}
 		if runs = append(runs, page.Runs...); page.Next <= after {
@@ -98,21 +130,8 @@ func listRuns(ctx context.Context, a *app, name string, status workflow.Status, 
 		}
 		after = page.Next
 	}
-	a.note("there are more: continue with --status %s --after %d", status, after)
+	a.note("there are more: continue with --status %s --after %d", f.status, after)
 	return runs, nil
-}
-
-func changeRunCommand(a *app, operation, short, warning string) *cobra.Command {
-	return command(operation+" NAME ID", short, cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
-		if err := a.confirm(ctx, fmt.Sprintf("%s run %s of %s", operation, printable.Quote(args[1]), args[0]), warning); err != nil {
-			return err
-		}
-		var m message
-		if err := a.authorized(ctx, http.MethodPut, runPath(args[0], args[1]), url.Values{"operation": {operation}}, &m); err != nil {
-			return err
-		}
-		return a.done(m.Message)
-	}, a.workflowNames)
 }
 
 func showRun(ctx context.Context, a *app, name, id string) error {
@@ -132,7 +151,7 @@ func showRun(ctx context.Context, a *app, name, id string) error {
 	}
 	printRun(&a.terminal, name, id, run)
 	if !run.Payloads {
-		a.note("the input, results and signal values need the token")
+		a.note("the input, results, progress and signal values need the token")
 	}
 	return table(&a.terminal, run.Steps, "STEP KIND BEGAN STATE RETRIES DETAIL", func(s manage.RunStep) []any {
 		detail, _, _ := strings.Cut(s.Error, "\n")
@@ -145,6 +164,12 @@ func showRun(ctx context.Context, a *app, name, id string) error {
 
 func printRun(t *terminal, name, id string, run manage.Run) {
 	status := string(run.Status)
+	if run.Failing {
+		status = string(workflow.Failing)
+	}
+	if run.Held {
+		status += ", not executed"
+	}
 	if run.Cancelling {
 		status += ", being cancelled"
 	}
@@ -152,20 +177,36 @@ func printRun(t *terminal, name, id string, run manage.Run) {
 	for _, field := range [][2]string{
 		{"version", fmt.Sprint(run.Version)},
 		{"started", localTime(run.Started)},
+		{"deadline", localTime(run.Deadline)},
+		{"continued", times(run.Continued)},
 		{"stalled", localTime(run.Stalled)},
 		{"ended", localTime(run.Ended)},
 		{"error", run.Error},
 		{"input", excerptText(run.Input)},
+		{"progress", excerptText(run.Progress)},
 		{"result", excerptText(run.Result)},
 	} {
 		if field[1] != "" {
-			t.line("%-8s %s", field[0]+":", field[1])
+			t.line("%-10s %s", field[0]+":", field[1])
 		}
 	}
 	for _, s := range run.Signals {
-		t.line("signal:  %s, sent %s and not taken %s", s.Name, localTime(s.Sent), excerptText(s.Value))
+		t.line("signal:    %s, sent %s and not taken %s", s.Name, localTime(s.Sent), excerptText(s.Value))
+	}
+	if more := run.Queued - len(run.Signals); more > 0 {
+		t.line("signal:    %d more were not taken", more)
 	}
 	t.line("")
+}
+
+func times(n int) string {
+	switch n {
+	case 0:
+		return ""
+	case 1:
+		return "once"
+	}
+	return fmt.Sprint(n, " times")
 }
 
 func stepState(s manage.RunStep, run workflow.Status) string {
@@ -178,6 +219,8 @@ func stepState(s manage.RunStep, run workflow.Status) string {
 		return "running"
 	case run.Finished() || run == workflow.Stalled:
 		return "not finished"
+	case s.Unhosted:
+		return "no member has it"
 	case s.Due.IsZero():
 		return "waiting"
 	case s.Kind == workflow.KindStep:

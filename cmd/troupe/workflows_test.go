@@ -53,7 +53,7 @@ func TestWorkflowsListAndShow(t *testing.T) {
 		}
 		c.check(confirmed.Send(c.t.Context(), runs, "o-0", "secret \u202e"))
 		time.Sleep(time.Minute)
-		c.want("workflows", 0, "NAME RUNNING WAITING STALLED SUCCEEDED FAILED CANCELLED order 0 5 0 1 0 0")
+		c.want("workflows", 0, "NAME RUNNING WAITING FAILING STALLED SUCCEEDED FAILED CANCELLED TERMINATED order 0 5 0 0 1 0 0 0")
 		c.want("workflows list order", 0, "o-0 succeeded", "o-5 waiting")
 		c.want("workflows list workflow.order", 0, "o-0 succeeded")
 		c.want("why order o-0", exitFailure, "the type of a workflow's runs is workflow.order")

@@ -125,6 +125,7 @@ func (s scrape) workflows() {
 		emit(s, "workflow_runs_finished_total", stats.Succeeded, name, string(workflow.Succeeded))
 		emit(s, "workflow_runs_finished_total", stats.Failed, name, string(workflow.Failed))
 		emit(s, "workflow_runs_finished_total", stats.Cancelled, name, string(workflow.Cancelled))
+		emit(s, "workflow_runs_finished_total", stats.Terminated, name, string(workflow.Terminated))
 		if stats.Stalled >= 0 { // a 0 from a node that has just started would resolve the alert
 			emit(s, "workflow_runs_stalled", stats.Stalled, name)
 		}

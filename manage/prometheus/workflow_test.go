@@ -19,12 +19,12 @@ func TestWorkflowValues(t *testing.T) {
 			t.Error("the node reports stalled runs before it has read them")
 		}
 		var err error
-		for i, input := range []string{"", "", "fail", "stall", "stall", "sleep", "sleep"} {
+		for i, input := range []string{"", "", "fail", "stall", "stall", "sleep", "sleep", "sleep"} {
 			for range 2 { // a repeat is the same run
 				err = errors.Join(err, runs.Start(t.Context(), fmt.Sprint("secret-", i), input))
 			}
 		}
-		if err = errors.Join(err, runs.Cancel(t.Context(), "secret-6")); err != nil {
+		if err = errors.Join(err, runs.Cancel(t.Context(), "secret-6"), runs.Terminate(t.Context(), "secret-7", "")); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
@@ -32,8 +32,9 @@ func TestWorkflowValues(t *testing.T) {
 		time.Sleep(time.Minute)
 		text := c.App(0).scrape(t)
 		for _, want := range []string{
-			`started_total{workflow="import"} 7`, `stalled{workflow="import"} 2`, `finished_total{status="succeeded",workflow="import"} 2`,
+			`started_total{workflow="import"} 8`, `stalled{workflow="import"} 2`, `finished_total{status="succeeded",workflow="import"} 2`,
 			`finished_total{status="failed",workflow="import"} 1`, `finished_total{status="cancelled",workflow="import"} 1`,
+			`finished_total{status="terminated",workflow="import"} 1`,
 		} {
 			if !strings.Contains(text, "\ntroupe_workflow_runs_"+want+"\n") {
 				t.Errorf("missing %s", want)

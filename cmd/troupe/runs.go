@@ -1,0 +1,148 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// A runOperation changes a run of a workflow.
+type runOperation struct {
+	name, short, warning string
+	statuses             []workflow.Status // of the runs that it applies to
+}
+
+var unfinished = slices.DeleteFunc(slices.Clone(listedStatuses), workflow.Status.Finished)
+
+var runOperations = []runOperation{
+	{"cancel", "Cancel runs", "A run will stop after its current steps, and run its compensations.", unfinished},
+	{"retry", "Execute stalled runs again", "", []workflow.Status{workflow.Stalled}},
+	{"wake", "Execute waiting runs once", "", []workflow.Status{workflow.Waiting, workflow.Failing}},
+	{"terminate", "End runs at once, without compensations", "A run and its children will end at once. No compensation will run.", unfinished},
+	{"delete", "Terminate runs and erase their data", "A run will be terminated, and its input, results and signals erased permanently.", listedStatuses},
+	{"restart", "Execute runs again from a step", "The effects of a repeated step or call will happen again.", listedStatuses},
+}
+
+// A runChange is an operation with its flags.
+type runChange struct {
+	runOperation
+	filter                runFilter
+	reason, from          string
+	fromBeginning, dryRun bool
+}
+
+func changeRunsCommand(a *app, op runOperation) *cobra.Command {
+	c := &runChange{runOperation: op}
+	var cmd *cobra.Command
+	cmd = command(op.name+" NAME {ID | --status STATUS | --prefix TEXT}", op.short, cobra.RangeArgs(1, 2), func(ctx context.Context, args []string) error {
+		for _, flag := range []string{"status", "prefix", "from"} { // an unset shell variable must not select more runs or other steps
+			if f := cmd.Flags().Lookup(flag); f != nil && f.Changed && f.Value.String() == "" {
+				return fail(exitUsage, "--%s must not be empty", flag)
+			}
+		}
+		c.filter.name = args[0]
+		if err := c.checkUsage(len(args) == 2); err != nil {
+			return err
+		}
+		if len(args) == 1 {
+			return changeInBulk(ctx, a, c)
+		}
+		return c.changeOne(ctx, a, args[1])
+	}, a.workflowNames)
+	flags := cmd.Flags()
+	flags.StringVar((*string)(&c.filter.status), "status", "", fmt.Sprintf("in place of an ID: all runs with this `status` of %v", op.statuses))
+	flags.StringVar(&c.filter.prefix, "prefix", "", "in place of an ID: all runs whose ID begins with this `text`")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "print what would be changed, and change nothing")
+	switch op.name {
+	case "terminate":
+		flags.StringVar(&c.reason, "reason", "", "a `text` that becomes part of the run's error")
+	case "restart":
+		flags.StringVar(&c.from, "from", "", "repeat this `step` and those after it; by default, the one that has failed")
+		flags.BoolVar(&c.fromBeginning, "from-beginning", false, "keep no step")
+	}
+	return cmd
+}
+
+func (c *runChange) checkUsage(hasID bool) error {
+	switch bulk := c.filter.status != "" || c.filter.prefix != ""; {
+	case c.filter.name == "":
+		return fail(exitUsage, "give the name of a workflow")
+	case hasID == bulk:
+		return fail(exitUsage, "give either an ID, or --status, --prefix or both")
+	case c.filter.status != "" && !slices.Contains(c.statuses, c.filter.status):
+		return fail(exitUsage, "for %s, --status must be one of %v", c.name, c.statuses)
+	case c.from != "" && c.fromBeginning:
+		return fail(exitUsage, "give --from or --from-beginning, not both")
+	case c.dryRun && hasID && c.name != "restart":
+		return fail(exitUsage, "for %s, --dry-run needs --status or --prefix", c.name)
+	}
+	return nil
+}
+
+// send makes the request for one run. more has further fields of the form.
+func (c *runChange) send(ctx context.Context, a *app, token, id string, more url.Values) (answer manage.RunRestart, _ error) {
+	form := url.Values{"operation": {c.name}, "reason": {c.reason}, "from": {c.from}, "fromBeginning": {fmt.Sprint(c.fromBeginning)}}
+	maps.Copy(form, more)
+	err := a.do(ctx, http.MethodPut, runPath(c.filter.name, id), token, form, &answer)
+	if refusal, ok := errors.AsType[*statusError](err); ok && refusal.message == "Operation not supported" {
+		err = fmt.Errorf("%w, which cannot %s a run: set --addr to an upgraded node", errOlderNode, c.name)
+	}
+	return answer, err
+}
+
+func (c *runChange) changeOne(ctx context.Context, a *app, id string) error {
+	token, err := a.token()
+	if err != nil {
+		return err
+	}
+	if c.name == "restart" && (c.dryRun || !a.yes) {
+		plan, err := c.send(ctx, a, token, id, url.Values{"dryRun": {"true"}})
+		if err != nil {
+			return err
+		}
+		if c.dryRun {
+			return printRestart(&a.terminal, plan)
+		}
+		printRepeated(a.note, plan)
+	}
+	if err := a.confirm(ctx, fmt.Sprintf("%s run %s of %s", c.name, printable.Quote(id), c.filter.name), c.warning); err != nil {
+		return err
+	}
+	answer, err := c.send(ctx, a, token, id, nil)
+	if err != nil {
+		return err
+	}
+	if c.name == "restart" {
+		return printRestart(&a.terminal, answer)
+	}
+	return a.done(answer.Message)
+}
+
+func printRestart(t *terminal, r manage.RunRestart) error {
+	if err := t.result(r, r.Message); err != nil || t.json {
+		return err
+	}
+	printRepeated(t.line, r)
+	return nil
+}
+
+func printRepeated(line func(string, ...any), r manage.RunRestart) {
+	line("Completed steps and calls to repeat: %d", r.Total)
+	for _, s := range r.Repeated {
+		line("  %s", strings.TrimSpace(fmt.Sprintf("%s %s %s", s.Kind, printable.Quote(s.Name), s.Target)))
+	}
+	if more := r.Total - len(r.Repeated); more > 0 {
+		line("  and %d more", more)
+	}
+}

@@ -1,0 +1,369 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// A billing has a workflow that reserves, and then does what its input says.
+type billing struct {
+	*cluster
+	runs     *workflow.Runs[string, string]
+	reserved atomic.Int64
+	release  chan struct{}
+}
+
+var undeployed = workflow.New("undeployed", func(workflow.Ctx, int) (int, error) { return 0, nil })
+
+func (b *billing) bill(w workflow.Ctx, do string) (_ string, err error) {
+	if _, err := workflow.Step(w, "reserve", func(context.Context) (int64, error) { return b.reserved.Add(1), nil }); err != nil {
+		return "", err
+	}
+	switch do {
+	case "wait":
+		w.SetProgress("secret half")
+		return confirmed.Wait(w, "confirmation", 24*time.Hour)
+	case "fail":
+		_, err = workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, errors.New("declined") }, entity.Attempts(1))
+	case "flaky":
+		_, err = workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, errors.New("503") }, entity.Backoff(time.Minute, time.Minute))
+	case "orphan":
+		_, err = workflow.Child(w, "ship", undeployed, "parcel", 0)
+	case "block":
+		b.blockInADeepStackOfCalls(11)
+	case "undo":
+		w.OnFailure("release", func(w workflow.Ctx) error {
+			_, err := workflow.Step(w, "slow", func(context.Context) (int, error) { time.Sleep(time.Hour); return 0, nil }, entity.Timeout(2*time.Hour))
+			return err
+		})
+		err = errors.New("declined")
+	}
+	return "", err
+}
+
+func (b *billing) join(node int, s entity.Sharding, options ...workflow.Option) {
+	var err error
+	b.runs, err = workflow.New("bill", b.bill, options...).Join(b.Node(node), s)
+	b.check(err)
+}
+
+func withBilling(t *testing.T, s entity.Sharding, test func(*billing)) {
+	withCluster(t, 3, func(c *cluster) {
+		b := &billing{cluster: c}
+		for i := range 3 {
+			b.join(i, s, workflow.Version(2))
+		}
+		test(b)
+	})
+}
+
+// start starts runs whose IDs are the prefix and a number, and lets them settle.
+func (b *billing) start(prefix, do string, n int) {
+	for i := range n {
+		b.check(b.runs.Start(b.t.Context(), fmt.Sprint(prefix, i), do))
+	}
+	time.Sleep(10 * time.Second)
+}
+
+// deploy replaces one node after another. join declares the workflows of each.
+func (b *billing) deploy(join func(node int)) {
+	for i := range 3 {
+		b.check(b.Leave(i))
+		b.check(b.Restart(i))
+		join(i)
+		var err error
+		b.handlers[i], err = manage.Handler(b.Node(i), manage.Options{BasePath: "/ops", Token: token})
+		b.check(err)
+		time.Sleep(10 * time.Second)
+	}
+}
+
+// onChange calls f before each change that is sent to node 0.
+func (b *billing) onChange(f func(id string)) {
+	var mu sync.Mutex
+	b.first = handlerTransport(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut {
+			mu.Lock()
+			f(r.URL.Query().Get("id"))
+			mu.Unlock()
+		}
+		b.handlers[0].ServeHTTP(w, r)
+	})
+}
+
+type handlerTransport http.HandlerFunc
+
+func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	h(w, r)
+	return w.Result(), nil
+}
+
+var fewShards = entity.Sharding{Shards: 6}
+
+func TestControlOneRun(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		b.start("a/%", "wait", 1)
+		b.start("f", "fail", 1)
+		b.check(workflow.NewSignal[int]("unread").Send(b.t.Context(), b.runs, "a/%0", 7))
+		b.want("workflows wake bill a/%0", 0)
+		b.want("workflows wake bill f0", exitFailure, "409", "has finished")
+		b.want("workflows terminate bill a/%0", exitFailure, "not confirmed")
+		b.want("workflows terminate bill a/%0 -y --token-file /dev/null", exitDenied)
+		b.want("workflows terminate bill a/%0 -y --reason fraud", 0, "is terminated")
+		b.want("workflows show bill a/%0", 0, ": terminated", "fraud", `progress: "secret half"`, "signal: unread")
+		if out := b.want("workflows show bill a/%0 --token-file /dev/null", 0); strings.Contains(out, "secret") {
+			t.Errorf("the progress without the token: %s", out)
+		}
+		b.want("why workflow.bill a/%0", 0, "the run was terminated: fraud")
+
+		b.want("workflows restart bill f0 --dry-run", 0, "nothing was changed", "to repeat: 0")
+		b.want("workflows restart bill f0 --dry-run --from reserve", 0, `to repeat: 1 step "reserve"`)
+		b.want("workflows restart bill f0 --from-beginning", exitFailure, `step "reserve"`, "not confirmed")
+		b.want("workflows restart bill f0 --dry-run --from typo", exitFailure, "409", `no step "typo"`)
+		b.want("workflows restart bill f0 -y --from-beginning", 0, "is restarted", `step "reserve"`)
+		time.Sleep(time.Minute)
+		if n := b.reserved.Load(); n != 3 {
+			t.Errorf("%d reservations, want one for each start and one for the restart", n)
+		}
+
+		b.want("workflows delete bill f0 -y", 0, "is deleted")
+		b.want("workflows delete bill f0 -y", exitFailure, "404", "no such run")
+		for _, line := range []string{
+			"delete bill", "delete bill f0 --status failed", "delete bill --status failed --prefix=", "delete bill f0 --dry-run",
+			"terminate bill --status succeeded", "restart bill f0 --from a --from-beginning",
+		} {
+			b.want("workflows "+line+" -y", exitUsage)
+		}
+	})
+}
+
+func TestFailingRunsAreNotWaiting(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		began := localTime(time.Now())
+		b.start("x", "flaky", 2)
+		b.start("w", "wait", 3)
+		time.Sleep(10 * time.Minute)
+		b.want("workflows", 0, "bill 0 3 2 0")
+		b.want("workflows show bill x0", 0, `"x0": failing`)
+		if out := b.want("workflows list bill --status waiting", 0, "w2"); strings.Contains(out, "x0") {
+			t.Error("a failing run is listed as waiting")
+		}
+		if out := b.want("workflows list bill --prefix x1", 0, "x1 failing"); strings.Count(out, "\n") != 2 || !strings.HasSuffix(out, began+"\n") {
+			t.Errorf("want one run that was started at %s", began)
+		}
+	})
+}
+
+func TestBulkChangesEachRunOnce(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		b.start("a/f", "fail", 1010) // two pages
+		b.start("a/w", "wait", 20)
+		b.start("b/w", "wait", 3)
+		b.start("a/ok", "", 2)
+		changes := map[string]int{}
+		b.onChange(func(id string) { changes[id]++ })
+		for _, step := range []struct {
+			line        string
+			code, count int
+			text        string
+		}{
+			{"delete bill --prefix a/ --dry-run", 0, 0, "would delete 1032 of 1032 runs"},
+			{"delete bill --prefix a/", exitFailure, 0, "Really delete 1032 runs of bill?"},
+			{"restart bill --status failed -y", 0, 1010, "restart: 1010 of 1010 runs done"},
+			{"wake bill --status waiting -y", 0, 23, "wake: 23 of 23 runs done"},
+			{"restart bill --prefix a/ok --from reserve --dry-run", 0, 2, `step "reserve"`},
+			{"restart bill --prefix a/ok --from typo -y", exitFailure, 2, "0 of 2 runs done, 0 skipped, 2 failed"},
+			{"cancel bill --prefix b/ -y --json", 0, 3, `"selected":3,"done":3`},
+			{"terminate bill --prefix a/ -y", 0, 20, "20 of 20"},
+			{"terminate bill --prefix a/ -y", 0, 0, "0 of 0"},
+			{"delete bill --prefix a/w1 --status terminated -y", 0, 11, "11 of 11"},
+		} {
+			clear(changes)
+			b.want("workflows "+step.line, step.code, step.text)
+			total := 0
+			for _, n := range changes {
+				total += n
+			}
+			if total != step.count || len(changes) != total {
+				t.Errorf("%s: %d requests for %d runs, want %d", step.line, total, len(changes), step.count)
+			}
+			time.Sleep(10 * time.Second)
+		}
+		b.want("workflows", 0, "bill 0 0 0 0 2 1000+ 3 9")
+		b.want("workflows delete bill --status failed -y --token-file /dev/null", exitDenied, "0 of 1010")
+	})
+}
+
+// readerFunc lets a test act while a command asks for confirmation.
+type readerFunc func()
+
+func (f readerFunc) Read([]byte) (int, error) { f(); return 0, io.EOF }
+
+func TestBulkSkipsChangedRunsAndCanBeInterrupted(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		b.start("w", "wait", 50)
+		ctx, interrupt := context.WithCancel(b.t.Context())
+		defer interrupt()
+		stdin := io.MultiReader(readerFunc(func() {
+			if err := confirmed.Send(ctx, b.runs, "w0", ""); err != nil {
+				t.Error(err)
+			}
+			time.Sleep(time.Second)
+		}), strings.NewReader("y\n"))
+		var out strings.Builder
+		if code := run(ctx, b, strings.Fields("workflows delete bill --status waiting --prefix w0"), stdin, &out, &out); code != 0 || !strings.Contains(out.String(), "1 skipped") {
+			t.Errorf("exit code %d: %s", code, &out)
+		}
+		b.want("workflows show bill w0", 0, "succeeded")
+
+		var sent atomic.Int64
+		b.first = handlerTransport(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPut {
+				time.Sleep(2 * time.Second)
+				if sent.Add(1) == 10 {
+					interrupt()
+				}
+			}
+			b.handlers[0].ServeHTTP(w, r)
+		})
+		out.Reset()
+		code := run(ctx, b, strings.Fields("workflows terminate bill --status waiting -y"), nil, &out, &out)
+		done := sent.Load()
+		for _, text := range []string{"terminate: 0 of 49", "terminate: 8 of 49", fmt.Sprint("terminate: ", done, " of 49"), "interrupted"} {
+			if code != exitFailure || !strings.Contains(out.String(), text) {
+				t.Errorf("exit code %d, and want %q in:\n%s", code, text, &out)
+			}
+		}
+		b.want("workflows terminate bill --status waiting -y", 0, fmt.Sprintf("%d of %[1]d runs done", 49-done))
+	})
+}
+
+func TestRunCommandsAgainstAReleasedNode(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		b.start("a", "wait", 2)
+		b.start("b", "wait", 2)
+		b.first = handlerTransport(func(w http.ResponseWriter, r *http.Request) {
+			q := r.URL.Query()
+			switch op, status := r.PostFormValue("operation"), q.Get("status"); {
+			case op != "" && op != "cancel" && op != "retry":
+				http.Error(w, `{"message":"Operation not supported"}`, http.StatusBadRequest)
+			case status == "failing" || status == "terminated":
+				http.Error(w, `{"message":"not one of the statuses"}`, http.StatusBadRequest)
+			default:
+				q.Del("prefix")
+				r.URL.RawQuery = q.Encode()
+				b.handlers[0].ServeHTTP(w, r)
+			}
+		})
+		for _, line := range []string{"terminate bill a0", "restart bill a0 --dry-run", "delete bill --prefix a", "list bill --status failing"} {
+			b.want("workflows "+line+" -y", exitFailure, "older version", "an upgraded node")
+		}
+		b.want("workflows cancel bill --prefix a -y", 0, "2 of 2")
+		time.Sleep(time.Minute)
+		b.want("workflows list bill", 0, "a0 cancelled", "b0 waiting")
+	})
+}
+
+func TestWhyNamesMissingCode(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		b.start("o", "orphan", 1)
+		b.start("u", "undo", 1)
+		b.start("w", "wait", 1)
+		time.Sleep(time.Minute)
+		b.want("why workflow.bill o0", exitProblem, "whose workflow or method no member has", "deploy that workflow or method, or run: troupe workflows cancel bill ID")
+		b.want("workflows show bill o0", 0, "no member has it")
+		b.want("why", exitProblem, `type "workflow.undeployed" are pending`)
+		b.want("why workflow.bill u0", 0, `step "slow"`) // its error is not a reason to wait
+
+		b.want("workflows terminate bill u0 -y", 0)
+		b.deploy(func(node int) { b.join(node, fewShards, workflow.Version(1)) })
+		b.want("workflows wake bill w0", 0)
+		b.want("why workflow.bill w0", exitProblem, "the run is not executed: it has version 2", "deploy the workflow with version 2 or later")
+		b.want("workflows show bill w0", 0, "running, not executed")
+	})
+}
+
+func TestWhyHasTheStackOfABlockedRun(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		b.release = make(chan struct{})
+		defer close(b.release)
+		b.start("b", "block", 1)
+		time.Sleep(time.Minute)
+		for _, line := range []string{"why workflow.bill b0", "workflows show bill b0"} {
+			var out strings.Builder
+			run(b.t.Context(), b, strings.Fields(line), nil, &out, &out)
+			if strings.Count(out.String(), "blockInADeepStackOfCalls") != 11 || !strings.Contains(out.String(), ").bill (runs_test.go") {
+				t.Errorf("%s lacks a part of the stack: %s", line, &out)
+			}
+		}
+	})
+}
+
+func (b *billing) blockInADeepStackOfCalls(depth int) {
+	if depth > 1 {
+		b.blockInADeepStackOfCalls(depth - 1)
+	}
+	<-b.release
+}
+
+func TestRetiredWorkflowWithItsOwnShardFunction(t *testing.T) {
+	withBilling(t, entity.Sharding{Shards: 6, ShardOf: func(id string, n int) int { return len(id) % n }}, func(b *billing) {
+		b.start("w", "wait", 1)
+		b.deploy(func(int) {})
+		b.want("workflows list bill --addr 2/ops", exitFailure, "409", "call workflow.JoinRetired with the Sharding")
+	})
+}
+
+func TestRunsOfARetiredWorkflow(t *testing.T) {
+	for _, sharding := range []entity.Sharding{{}, fewShards} {
+		withBilling(t, sharding, func(b *billing) {
+			b.start("w", "wait", 6)
+			b.start("keep", "wait", 6)
+			b.deploy(func(node int) {
+				if node == 1 {
+					b.want("workflows list bill", exitFailure, "404", "send the request to a member that has")
+				}
+			})
+			b.want("workflows list bill --token-file /dev/null", exitFailure, "has not joined", "with the token")
+			b.want("workflows list bull", exitFailure, "the store has no runs of it")
+			b.Partition(2)
+			b.want("workflows list bill", exitFailure, "503", "may declare it")
+			b.Heal()
+			time.Sleep(10 * time.Second)
+			if joined := workflow.Managers(b.Node(0)); len(joined) > 0 {
+				t.Fatalf("a refused request has joined %s", joined[0].Name())
+			}
+
+			b.want("workflows terminate bill w0 -y --addr 2/ops", 0) // which is not the oldest
+			b.want("why", 0)
+			b.want("workflows show bill w0 --addr 1/ops", 0, "terminated")
+			b.want("workflows list bill", 0, "w0 terminated", "w5 waiting")
+			b.want("workflows cancel bill w1 -y", exitFailure, "does not declare")
+			b.want("workflows delete bill --prefix w -y", 0, "6 of 6")
+			b.check(confirmed.Send(b.t.Context(), workflow.Managers(b.Node(0))[0], "keep0", ""))
+			b.want("why workflow.bill keep0", exitProblem, "no longer declared")
+
+			b.deploy(func(node int) { b.join(node, sharding, workflow.Version(2)) })
+			for i := 1; i < 6; i++ {
+				b.check(confirmed.Send(b.t.Context(), b.runs, fmt.Sprint("keep", i), ""))
+			}
+			b.start("w", "", 6)
+			time.Sleep(time.Minute)
+			b.want("workflows", 0, "bill 0 0 0 0 12 0 0 0")
+		})
+	}
+}

@@ -1,0 +1,146 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// RunRestart is the response to the operation Restart.
+type RunRestart struct {
+	Message  string              `json:"message"`
+	Repeated []workflow.StepInfo `json:"repeated"` // the first 1,000 steps and calls that had succeeded and are repeated
+	Total    int                 `json:"total"`    // all of those
+}
+
+// A runChange is the form of PUT /workflows/{name}/run.
+type runChange struct {
+	operation, reason, from string
+	fromBeginning, dryRun   bool
+	expect                  workflow.Status // the run must have it; empty for a request that names one run
+}
+
+// anyStatus expects no certain status, only a run to which the operation still applies.
+const anyStatus workflow.Status = "any"
+
+var (
+	runOperations  = []string{"cancel", "retry", "wake", "terminate", "delete", "restart"}
+	errOtherStatus = errors.New("the run has another status now")
+)
+
+func parseRunChange(form func(string) string) (runChange, error) {
+	c := runChange{operation: strings.ToLower(form("operation")), reason: form("reason"), from: form("from"), expect: workflow.Status(form("expect"))}
+	var beginningErr, dryErr error
+	c.fromBeginning, beginningErr = strconv.ParseBool(cmp.Or(form("fromBeginning"), "false"))
+	c.dryRun, dryErr = strconv.ParseBool(cmp.Or(form("dryRun"), "false"))
+	switch {
+	case beginningErr != nil || dryErr != nil:
+		return c, errors.New("fromBeginning and dryRun must be true or false")
+	case c.operation != "restart" && (c.from != "" || c.fromBeginning || c.dryRun):
+		return c, errors.New("only Restart takes from, fromBeginning and dryRun")
+	case c.from != "" && c.fromBeginning:
+		return c, errors.New("give from or fromBeginning, not both")
+	case !slices.Contains(append(workflow.Statuses(), workflow.Failing, anyStatus, ""), c.expect):
+		return c, fmt.Errorf("expect must be any, failing or one of %v", workflow.Statuses())
+	}
+	return c, nil
+}
+
+// needsCode reports whether the operation has a run executed.
+func (c runChange) needsCode() bool { return c.operation != "terminate" && c.operation != "delete" }
+
+// check compares the run's status with the expected one. The run can still change before the operation.
+func (c runChange) check(ctx context.Context, m *workflow.Manager, id string) error {
+	if c.expect == "" || c.expect == anyStatus {
+		return nil
+	}
+	run, err := m.Inspect(ctx, id)
+	if err != nil || run.Status == c.expect || run.Failing && c.expect == workflow.Failing {
+		return err
+	}
+	return fmt.Errorf("%w: %s", errOtherStatus, run.Status)
+}
+
+// apply returns the response.
+func (c runChange) apply(ctx context.Context, m *workflow.Manager, id string) (any, error) {
+	if err := c.check(ctx, m, id); err != nil {
+		return nil, err
+	}
+	done := func(text string, err error) (any, error) { return map[string]string{"message": text}, err }
+	switch c.operation {
+	case "cancel":
+		return done("The run is being cancelled", m.Cancel(ctx, id))
+	case "retry":
+		return done("The run is being executed again", m.Retry(ctx, id))
+	case "wake":
+		return done("The run is being executed once, if it was waiting", m.Wake(ctx, id))
+	case "terminate":
+		return done("The run is terminated", m.Terminate(ctx, id, c.reason))
+	case "delete":
+		return done("The run is deleted", m.Delete(ctx, id))
+	}
+	return c.restart(ctx, m, id)
+}
+
+func (c runChange) restart(ctx context.Context, m *workflow.Manager, id string) (RunRestart, error) {
+	var options []workflow.RestartOption
+	text := "The run is restarted"
+	if c.from != "" {
+		options = append(options, workflow.From(c.from))
+	}
+	if c.fromBeginning {
+		options = append(options, workflow.FromBeginning())
+	}
+	if c.dryRun {
+		options, text = append(options, workflow.DryRun()), "The run can be restarted; nothing was changed"
+	}
+	repeated, err := m.Restart(ctx, id, options...)
+	return RunRestart{text, append([]workflow.StepInfo{}, repeated[:min(len(repeated), store.MaxPage)]...), len(repeated)}, err
+}
+
+// outdated reports whether an error means that the run has changed since the client selected it.
+func (c runChange) outdated(err error) bool {
+	causes := []error{errOtherStatus, workflow.ErrNotFound, workflow.ErrFinished, workflow.ErrNotStalled}
+	return c.expect != "" && slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}
+
+func (wr workflowRoutes) change(w http.ResponseWriter, r *http.Request) {
+	form, ok := readForm(w, r)
+	if !ok {
+		return
+	}
+	c, err := parseRunChange(form)
+	if !slices.Contains(runOperations, c.operation) {
+		notSupported(w, "Cancel, Retry, Wake, Terminate, Delete or Restart")
+		return
+	}
+	if err != nil {
+		writeMessage(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	m := wr.find(w, r, !c.needsCode())
+	if m == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
+	defer cancel()
+	switch doc, err := c.apply(ctx, m, r.URL.Query().Get("id")); {
+	case err == nil:
+		writeJSON(w, http.StatusOK, doc)
+	case c.outdated(err):
+		writeMessage(w, http.StatusPreconditionFailed, err.Error())
+	case workflowErrorStatus(err) == http.StatusServiceUnavailable && !c.dryRun && entity.OutcomeOf(err) == entity.Unknown:
+		writeMessage(w, http.StatusServiceUnavailable, "The request may still take effect: "+err.Error())
+	default:
+		writeWorkflowError(w, err)
+	}
+}
