@@ -39,7 +39,7 @@ type world struct {
 	t     *testing.T
 	log   *slog.Logger
 	delay time.Duration // of each frame
-	queue int           // how many frames a lane holds, 0 for 100,000; their memory is taken at once
+	queue int           // how many frames a lane holds, 0 for 100,000
 	store store.Store   // of all nodes; nil for none
 	ring  *Ring         // of the type, unless a coordinator has it
 
@@ -63,7 +63,7 @@ func (w *world) start(roles ...string) *fakeNode {
 	id := member.ID{Address: member.Address{Host: "node", Port: w.age}, UID: int64(w.age)}
 	n := &fakeNode{
 		w: w, id: id, system: actor.NewSystem(actor.Config{Name: id.String(), Log: w.log}),
-		done: make(chan struct{}), links: map[laneKey]chan sent{}, ports: map[string]troupe.PortHandler{},
+		done: make(chan struct{}), links: map[laneKey]*fakeLane{}, ports: map[string]troupe.PortHandler{},
 		asks: map[uint64]fakeAsk{}, components: map[any]any{},
 	}
 	w.nodes[id] = n
@@ -152,7 +152,7 @@ type fakeNode struct {
 	once         sync.Once
 	way          *storetest.Faulty // to the store
 	watchers     []func(*troupe.View)
-	links        map[laneKey]chan sent
+	links        map[laneKey]*fakeLane
 	ports        map[string]troupe.PortHandler
 	asks         map[uint64]fakeAsk
 	asked        uint64
@@ -258,23 +258,64 @@ func (p *fakePort) Send(to troupe.ID, lane transport.Lane, frame []byte) error {
 	}
 	n.frames.Add(1)
 	l := laneKey{to, p.name, lane}
-	ch, ok := n.links[l]
+	link, ok := n.links[l]
 	if !ok {
-		ch = make(chan sent, cmp.Or(n.w.queue, 100_000))
-		n.links[l] = ch
-		n.wg.Go(func() { n.carry(l, ch) })
+		link = &fakeLane{ready: make(chan struct{}, 1)}
+		n.links[l] = link
+		n.wg.Go(func() { n.carry(l, link) })
 	}
-	select {
-	case ch <- sent{time.Now(), slices.Clone(frame)}:
-		return nil
-	default:
+	if !link.put(sent{time.Now(), slices.Clone(frame)}, cmp.Or(n.w.queue, 100_000)) {
 		return transport.ErrFull
+	}
+	return nil
+}
+
+// A fakeLane is a queue that grows on demand. A channel would allocate its whole capacity at once,
+// which is slow under the race detector.
+type fakeLane struct {
+	ready chan struct{} // closed when the sender ends
+
+	mu     sync.Mutex
+	frames []sent
+}
+
+func (l *fakeLane) put(f sent, limit int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.frames) >= limit {
+		return false
+	}
+	l.frames = append(l.frames, f)
+	if len(l.frames) == 1 && len(l.ready) == 0 {
+		l.ready <- struct{}{}
+	}
+	return true
+}
+
+func (l *fakeLane) take() (f sent, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.frames) == 0 {
+		return f, false
+	}
+	f, l.frames = l.frames[0], l.frames[1:]
+	return f, true
+}
+
+// all yields the frames in order, until the sender has ended and none is left.
+func (l *fakeLane) all(yield func(sent) bool) {
+	for range l.ready {
+		for f, ok := l.take(); ok; f, ok = l.take() {
+			if !yield(f) {
+				return
+			}
+		}
 	}
 }
 
 // carry is one lane of one link.
-func (n *fakeNode) carry(l laneKey, frames <-chan sent) {
-	for f := range frames {
+func (n *fakeNode) carry(l laneKey, link *fakeLane) {
+	for f := range link.all {
 		time.Sleep(time.Until(f.at.Add(n.w.delay)))
 		frame := f.frame
 		if n.w.loses != nil && n.w.loses(frame) {
@@ -440,10 +481,10 @@ func (n *fakeNode) gone() {
 func (n *fakeNode) end() {
 	n.mu.Lock()
 	n.ended = true
-	for _, ch := range n.links {
-		close(ch)
+	for _, link := range n.links {
+		close(link.ready)
 	}
-	n.links = map[laneKey]chan sent{}
+	n.links = map[laneKey]*fakeLane{}
 	n.mu.Unlock()
 	for _, f := range n.onEnd {
 		f()
