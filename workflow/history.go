@@ -69,7 +69,7 @@ type history struct {
 
 	status     Status // empty if the run was not started
 	outcome    event  // stalled or finished, if that is the status
-	generation int64  // changes when the log is rewritten, and when the run continues
+	generation int64  // changes when the log is rewritten
 	executions executions
 	turn
 

@@ -115,7 +115,7 @@ func (m *manager) refuses(id string, h *history) bool {
 // summarize adds why this node would not execute a run.
 func (m *manager) summarize(h *history) (Run, error) {
 	r, err := summarize(h)
-	if r.Status == Running && h.executions.claim == nil {
+	if r.Status == Running && !m.runner.Alive(h.executions.holder()) {
 		r.Error = cmp.Or(m.blocker(h), r.Error)
 	}
 	return r, err

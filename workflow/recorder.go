@@ -26,6 +26,7 @@ type progress struct {
 	Due     int64
 
 	Generation int64    `cbor:",omitempty"` // of its copy
+	Turn       int      `cbor:",omitempty"` // to which the events belong
 	Compact    bool     `cbor:",omitempty"` // afterwards
 	Repeat     []string `cbor:",omitempty"` // steps to drop; that ends the execution
 }
@@ -109,7 +110,8 @@ func (r recorder) record(p progress) (news, error) {
 	switch {
 	case h.status == "" || h.executions.holder() != p.Claim:
 		return news{}, nil
-	case p.Known > len(h.log) || p.Generation != h.generation: // the database was restored, or this is a repeat
+	case p.Known > len(h.log) || p.Generation != h.generation || len(p.Events) > 0 && p.Turn != h.start.Turn:
+		// The database was restored, or this repeats a call that has compacted the log or ended the turn.
 		return news{}, r.apply(event{Kind: released})
 	case p.Repeat != nil:
 		r.repeat(p.Repeat)
@@ -209,7 +211,7 @@ func nextTurn(h *history, e event) event {
 	}
 	next.Began = cmp.Or(next.Began, next.At)
 	next.At = max(e.At, next.At+1) // it is part of the steps' keys
-	next.Kind, next.Data, next.Number, next.Node = continued, e.Data, e.Number, h.generation+1
+	next.Kind, next.Data, next.Number = continued, e.Data, e.Number
 	next.Turn++
 	return next
 }

@@ -22,7 +22,7 @@ type replica struct {
 	horizon   horizon
 	compactor compactor
 	heads     chan int64 // nil until it watches the entity
-	suspended bool       // the execution has suspended the run, and h has that
+	suspended bool       // h ends with a suspension
 	due       int64      // of that suspension
 }
 
@@ -40,6 +40,10 @@ func (r *replica) claim(kept *history) error {
 		return k.claim(ctx, r.m.client, r.run.ID, r.run.Claim)
 	})
 	r.h = kept
+	if err == nil && !n.Held {
+		r.suspended = kept != nil // a scan may have found the run just before its suspension
+		return errOver
+	}
 	if kept == nil || len(n.Events) > 0 && n.Events[0].Kind == started {
 		r.h = new(history)
 	}
@@ -59,6 +63,9 @@ func (r *replica) insist(ctx context.Context, call func() (news, error)) (news, 
 
 func (r *replica) send(ctx context.Context, p progress) (news, error) {
 	p.Claim, p.Known, p.Generation = r.run.Claim, len(r.h.log), r.h.generation
+	if r.h.start != nil {
+		p.Turn = r.h.start.Turn
+	}
 	record := r.m.kind.record
 	if p.Repeat != nil || anyExtended(p.Events) {
 		record = r.m.kind.recordExtended
