@@ -1,8 +1,10 @@
 package workflow
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -13,6 +15,7 @@ type compensation struct {
 	name, prefix string
 	always       bool // also after a success
 	run          func(Ctx) error
+	branch       *branch // that has registered it
 }
 
 // OnFailure registers a compensation. If the function returns an error, its compensations run in
@@ -37,7 +40,7 @@ func (w Ctx) register(name string, always bool, run func(Ctx) error) {
 	default: // it waits for a commit that is needed anyway
 		f.unstored = append(f.unstored, event{Kind: registered, Step: name, Undo: always})
 	}
-	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run})
+	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run, w.b})
 }
 
 // compensate runs the compensations or, unless the function has failed, those of [Ctx.Finally].
@@ -53,7 +56,7 @@ func (w Ctx) compensate(failed bool) {
 		}
 	}
 	w.b.undo = true
-	for _, c := range slices.Backward(f.compensations) {
+	for _, c := range slices.Backward(f.orderedCompensations()) {
 		if !failed && !c.always || f.h.steps[c.name].done() {
 			continue
 		}
@@ -63,6 +66,26 @@ func (w Ctx) compensate(failed bool) {
 		}
 		f.block(w.b, &op{name: c.name, kind: KindCompensation})
 	}
+}
+
+// orderedCompensations returns the compensations in the order of their first registration, because a replay
+// runs the branches in another order. One that a deployment has added keeps its place in its branch.
+func (f *function) orderedCompensations() []compensation {
+	type sequence struct {
+		branch *branch
+		prefix string // a replay gives the items of Each to other branches
+	}
+	orders, following := map[string]int{}, map[sequence]int{}
+	for _, c := range slices.Backward(f.compensations) {
+		in := sequence{c.branch, c.prefix}
+		order := cmp.Or(following[in], math.MaxInt)
+		if e := f.h.compensations[c.name]; e != nil {
+			order = min(order, e.order)
+		}
+		orders[c.name], following[in] = order, order
+	}
+	byFirst := func(a, b compensation) int { return cmp.Compare(orders[a.name], orders[b.name]) }
+	return slices.SortedStableFunc(slices.Values(f.compensations), byFirst)
 }
 
 // failCompensation stalls the run or, if it was retried after the steps had failed, has them repeated. It

@@ -150,7 +150,7 @@ func (f *function) main(b *branch) {
 		return err
 	})
 	if next, ok := errors.AsType[continuation](err); ok {
-		outcome, err = event{Kind: continued, Data: next.input, Number: f.def.version}, cancellationOf(f.h)
+		outcome, err = event{Kind: continued, Data: next.input, Number: f.def.version}, f.cancellationOfTurn(b)
 	}
 	switch {
 	case f.h.failure != nil:
@@ -176,6 +176,16 @@ func cancellationOf(h *history) error {
 		return errorOf(h.cancel.Error)
 	}
 	return ErrCancelled
+}
+
+// cancellationOfTurn returns the error with which a function ends instead of continuing. A cancellation
+// that may have arrived during [Ctx.Finally] is left to the next turn, as it is without a replay.
+func (f *function) cancellationOfTurn(b *branch) error {
+	finally := slices.ContainsFunc(f.compensations, func(c compensation) bool { return c.always })
+	if c := f.h.cancel; c != nil && finally && c.order > max(b.stored, f.h.start.order) {
+		return nil
+	}
+	return cancellationOf(f.h)
 }
 
 // returnUnread gives back the signals with which futures have ended after a Select had passed them over.

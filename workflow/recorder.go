@@ -77,6 +77,9 @@ func (r recorder) acquire(claim work.Claim) error {
 		runner.Add(r.c.ID())
 		return nil
 	case r.m.refuses(r.c.ID(), r.h):
+		if other { // so that its status says why it waits
+			c.emit(event{Kind: released})
+		}
 		return nil
 	case other && !runner.Alive(old) && runner.Left(r.c, old):
 		c.emit(event{Kind: released})

@@ -1,0 +1,77 @@
+package workflow_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// These are the smallest cases of what TestAgainstModel checks with few of its seeds.
+
+func TestCompensationsOfBranchesKeepTheirOrderInAReplay(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		book := func(w workflow.Ctx, minutes int) (int, error) {
+			name := (time.Duration(minutes) * time.Minute).String()
+			err := workflow.Sleep(w, "book "+name, time.Duration(minutes)*time.Minute)
+			l.undo(w, name)
+			return 0, err
+		}
+		l.start(func(w workflow.Ctx) (string, error) {
+			beside := workflow.Go(w, func(w workflow.Ctx) (int, error) { return book(w, 2) })
+			_, _ = workflow.Each(w, "each", []int{4, 1, 5}, 2, book)
+			_, _ = beside.Get(w)
+			_ = workflow.Sleep(w, "later", time.Hour)
+			return "", errDeclined
+		})
+		time.Sleep(2 * time.Hour)
+		l.expect(workflow.Failed, "5m0s 4m0s 2m0s 1m0s")
+	})
+}
+
+func TestCancelDuringFinallyReachesTheNextTurnAlsoInAReplay(t *testing.T) {
+	for _, pause := range []time.Duration{time.Second / 2, time.Hour} { // only the second suspends the run
+		inLab(t, func(t *testing.T, l *lab) {
+			l.deploy(func(w workflow.Ctx) (string, error) {
+				if err := l.do(w, "work"); err != nil {
+					return "", err
+				}
+				l.undo(w, "undo")
+				w.Finally("unlock", func(w workflow.Ctx) error { return workflow.Sleep(w, "pause", pause) })
+				return "", workflow.Continue(w, none)
+			})
+			check(l.Start(t.Context(), "a", none))
+			time.Sleep(pause / 2)
+			check(l.Cancel(t.Context(), "a"))
+			time.Sleep(pause)
+			equal(t, l.expect(workflow.Cancelled, "work").Continued, 1)
+		})
+	}
+}
+
+func TestRunThatWasInAStepShowsThatItWaitsForNewerCode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, version := store.NewMemory(), 2
+		c := troupetest.New(t, 1, func(n *troupe.Node) (*workflow.Runs[int, int], error) {
+			return workflow.New("w", func(w workflow.Ctx, _ int) (int, error) {
+				return workflow.Step(w, "hang", func(ctx context.Context) (int, error) {
+					<-ctx.Done()
+					return 0, ctx.Err()
+				})
+			}, workflow.Version(version)).Join(n, entity.Sharding{Shards: 1})
+		}, func(_ int, c *troupe.Config) { c.Store = db })
+		check(c.App(0).Start(t.Context(), "a", 0))
+		time.Sleep(time.Second)
+		c.Kill(0)
+		version = 1
+		check(c.Restart(0))
+		time.Sleep(time.Minute)
+		contains(t, ok(c.App(0).Status(t.Context(), "a")).Error, "it has version 2")
+	})
+}
