@@ -184,3 +184,35 @@ func TestDeleteEndsTimers(t *testing.T) {
 		})
 	}
 }
+
+func TestErrorsAreClassifiedByTheirWholeTree(t *testing.T) {
+	sandbox := entity.NewSandbox()
+	defer sandbox.Close()
+	typ := entity.InMemory[int]("tree")
+	refuse := entity.Method(typ, "refuse", func(*int, entity.Ctx, int) (int, error) { return 0, errors.New("no") })
+	client, err := typ.In(sandbox)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cause := errors.New("cause")
+	_, rejected := refuse(t.Context(), client, "a", 0)
+	_, notHandled := refuse(t.Context(), nil, "a", 0)
+	for _, c := range []struct {
+		err       error
+		outcome   entity.Outcome
+		permanent bool
+	}{
+		{fmt.Errorf("%w: %w", ErrFunds, cause), entity.Rejected, true},
+		{errors.Join(cause, fmt.Errorf("pay: %w", errors.Join(cause, ErrFunds))), entity.Rejected, true},
+		{errors.Join(ErrFunds, rejected), entity.Rejected, true},
+		{errors.Join(ErrFunds, entity.ErrTemporary), entity.Unknown, false},
+		{errors.Join(ErrFunds, rejected, entity.ErrTemporary), entity.Unknown, false},
+		{errors.Join(rejected, context.DeadlineExceeded), entity.Unknown, false},
+		{errors.Join(ErrFunds, notHandled), entity.NotHandled, false},
+		{errors.Join(cause, cause), entity.Unknown, false},
+	} {
+		if outcome, permanent := entity.OutcomeOf(c.err), entity.IsPermanent(c.err); outcome != c.outcome || permanent != c.permanent {
+			t.Errorf("%q is %v, and permanent is %v", c.err, outcome, permanent)
+		}
+	}
+}

@@ -589,3 +589,33 @@ func TestRequestReturnsEveryResult(t *testing.T) {
 		s.expectNoRows()
 	})
 }
+
+func TestATasksErrorChoosesItsRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sandbox := entity.NewSandbox()
+		defer sandbox.Close()
+		s, began := newShop(t), time.Now()
+		attempts := make(chan time.Duration, 10)
+		client, err := s.typ.In(sandbox)
+		err = errors.Join(err, s.charge.In(sandbox, func(ctx context.Context, _ string) (string, error) {
+			attempts <- time.Since(began)
+			if entity.TaskAttempt(ctx) == 1 {
+				return "", entity.RetryAfter(time.Hour, ErrFunds)
+			}
+			return "", fmt.Errorf("%w: %w", ErrFunds, errors.New("cause"))
+		}))
+		if err == nil {
+			_, err = s.pay(t.Context(), client, "a", "card")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Hour)
+		if first, second := <-attempts, <-attempts; first != 0 || second != time.Hour || len(attempts) > 0 {
+			t.Errorf("attempts at %v and %v, and %d more", first, second, len(attempts))
+		}
+		if err := entity.NewTask[int, int]("task", entity.Interruptible()).In(sandbox, func(context.Context, int) (int, error) { return 0, nil }); err == nil {
+			t.Error("a task has the option Interruptible")
+		}
+	})
+}

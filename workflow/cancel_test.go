@@ -189,6 +189,22 @@ func TestNoStepBeginsAfterACancellationThatAStoppingNodeHasSeen(t *testing.T) {
 	}
 }
 
+func TestNoStepBeginsAfterACancellationBesideOneThatRetries(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(func(w workflow.Ctx) (string, error) {
+			l.undo(w, "undo")
+			workflow.Go(w, func(w workflow.Ctx) (int, error) {
+				return workflow.Step(w, "retries", func(context.Context) (int, error) { return 0, errors.New("busy") }, entity.RetryFor(3*time.Minute))
+			})
+			check(pause(w, "slow", 2*time.Minute))
+			return "", l.do(w, "too late")
+		})
+		check(l.Cancel(t.Context(), "a"))
+		time.Sleep(5 * time.Minute)
+		l.expect(workflow.Cancelled, "undo")
+	})
+}
+
 func TestAParentStopsOnlyAChildThatNobodyElseWants(t *testing.T) {
 	for _, how := range []string{"cancel", "terminate"} {
 		t.Run(how, func(t *testing.T) {

@@ -36,7 +36,7 @@ func (w Ctx) register(name string, always bool, run func(Ctx) error) {
 	case len(f.compensations) >= 2*maxSteps:
 		w.stall(fmt.Errorf("compensation %q exceeds a run's limit of %d", name, 2*maxSteps))
 	case f.h.compensations[name] != nil:
-		f.registered++
+		f.unreached.compensations--
 	default: // it waits for a commit that is needed anyway
 		f.unstored = append(f.unstored, event{Kind: registered, Step: name, Undo: always})
 	}

@@ -113,17 +113,13 @@ func (w Ctx) perform(o *op) (*step, error) {
 	if s != nil && s.kind() != o.kind {
 		w.stall(fmt.Errorf("%q is stored as a %s, but is now a %s; give it a new name", o.name, s.kind(), o.kind))
 	}
-	stored := s != nil
-	if stored {
-		f.visited++
+	if s != nil {
+		f.unreached.steps--
 	}
 	f.audit.reach(b, o.name)
 	if !s.done() {
 		f.block(b, o)
 		s = cmp.Or(o.unstored, f.h.steps[o.name])
-	}
-	if !stored {
-		f.visited++
 	}
 	err := errorOf(s.last.Error)
 	b.last, b.rank, b.stored = s, b.rank.at(&s.moment), max(b.stored, s.last.order)

@@ -22,11 +22,10 @@ type function struct {
 
 	names         map[string]bool
 	performed     [2]int // steps outside and inside compensations
-	visited       int    // stored steps that it has reached
 	compensations []compensation
-	registered    int  // stored compensations that it has reached
-	sawCancel     bool // a step has returned ErrCancelled
-	cancels       int  // counts the cancellations of branches
+	unreached     struct{ steps, compensations int } // of those that were stored when it began
+	sawCancel     bool                               // a step has returned ErrCancelled
+	cancels       int                                // counts the cancellations of branches
 	undo          undoLog
 	selected      []*branch
 	audit         *audit // nil outside a Replay
@@ -41,6 +40,7 @@ type function struct {
 
 func newFunction(def *definition, node work.Node, id string, h *history, unsure bool) *function {
 	f := &function{def: def, node: node, id: id, h: h, initial: h.orders, names: map[string]bool{}}
+	f.unreached.steps, f.unreached.compensations = len(h.steps), len(h.compensations)
 	f.yielded = make(chan struct{}, 1)
 	f.spawn(nil, f.main).unsure = unsure
 	return f
@@ -55,7 +55,7 @@ func (f *function) planner(known horizon) *planner {
 // catchingUp reports whether the replay has yet to reach stored compensations. A step that a
 // deployment has added before them must then run in spite of a cancellation.
 func (f *function) catchingUp() bool {
-	return !f.sawCancel && f.registered < len(f.h.compensations) && f.visited < len(f.h.steps)
+	return !f.sawCancel && f.unreached.compensations > 0 && f.unreached.steps > 0
 }
 
 // advance runs the branches, and ends their waits one at a time, until it can make no more decisions.
