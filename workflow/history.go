@@ -183,7 +183,8 @@ func (h *history) add(e *entry) {
 	h.log = append(h.log, e)
 	h.logBytes += e.size()
 	h.orders = max(h.orders, e.order)
-	switch x := &h.executions; e.Kind {
+	x := &h.executions
+	switch e.Kind {
 	case started, continued:
 		h.begin(e)
 	case signalled:

@@ -12,13 +12,13 @@ func TestCompletePolicy(t *testing.T) {
 		given, want Policy
 		endless     bool
 	}{
-		"defaults":      {Policy{}, Policy{math.MaxInt, day, time.Second, time.Minute, 10 * time.Minute}, false},
-		"attempts":      {Policy{Attempts: 3}, Policy{3, Forever, time.Second, time.Minute, 10 * time.Minute}, false},
-		"both limits":   {Policy{Attempts: 3, RetryFor: time.Hour}, Policy{3, time.Hour, time.Second, time.Minute, 10 * time.Minute}, false},
-		"no limit":      {Policy{RetryFor: Forever}, Policy{math.MaxInt, Forever, time.Second, time.Minute, 10 * time.Minute}, true},
-		"a long first":  {Policy{First: time.Hour}, Policy{math.MaxInt, day, time.Hour, time.Hour, 10 * time.Minute}, false},
-		"a short limit": {Policy{Longest: time.Millisecond}, Policy{math.MaxInt, day, time.Millisecond, time.Millisecond, 10 * time.Minute}, false},
-		"huge times":    {Policy{Longest: Forever, Timeout: Forever}, Policy{math.MaxInt, day, time.Second, century, century}, false},
+		"defaults":      {Policy{}, Policy{Attempts: math.MaxInt, RetryFor: day, First: time.Second, Longest: time.Minute, Timeout: 10 * time.Minute}, false},
+		"attempts":      {Policy{Attempts: 3}, Policy{Attempts: 3, RetryFor: Forever, First: time.Second, Longest: time.Minute, Timeout: 10 * time.Minute}, false},
+		"both limits":   {Policy{Attempts: 3, RetryFor: time.Hour}, Policy{Attempts: 3, RetryFor: time.Hour, First: time.Second, Longest: time.Minute, Timeout: 10 * time.Minute}, false},
+		"no limit":      {Policy{RetryFor: Forever}, Policy{Attempts: math.MaxInt, RetryFor: Forever, First: time.Second, Longest: time.Minute, Timeout: 10 * time.Minute}, true},
+		"a long first":  {Policy{First: time.Hour}, Policy{Attempts: math.MaxInt, RetryFor: day, First: time.Hour, Longest: time.Hour, Timeout: 10 * time.Minute}, false},
+		"a short limit": {Policy{Longest: time.Millisecond}, Policy{Attempts: math.MaxInt, RetryFor: day, First: time.Millisecond, Longest: time.Millisecond, Timeout: 10 * time.Minute}, false},
+		"huge times":    {Policy{Longest: Forever, Timeout: Forever}, Policy{Attempts: math.MaxInt, RetryFor: day, First: time.Second, Longest: century, Timeout: century}, false},
 	} {
 		if got, err := c.given.Complete(); got != c.want || err != nil || got.Endless() != c.endless {
 			t.Errorf("%s: got %+v, %v, endless %v; want %+v, endless %v", name, got, err, got.Endless(), c.want, c.endless)
