@@ -3,18 +3,21 @@
 package compat
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
-// programs returns a program of testdata, built with a release and with this version.
+// programs returns a program of testdata, built with a release and with this version. Its files with the
+// build tag "unreleased" use what no release has.
 func programs(t *testing.T, name string) (released, current string) {
 	t.Helper()
 	dir := os.Getenv("TROUPE_RELEASED")
@@ -22,7 +25,7 @@ func programs(t *testing.T, name string) (released, current string) {
 		t.Fatal("TROUPE_RELEASED is not set: run `make acceptance`")
 	}
 	current = filepath.Join(t.TempDir(), name)
-	if out, err := exec.Command("go", "build", "-o", current, "./testdata/"+name).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-tags", "unreleased", "-o", current, "./testdata/"+name).CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	return filepath.Join(dir, name), current
@@ -54,24 +57,51 @@ func TestAcceptanceDurableEntitiesAcrossReleases(t *testing.T) {
 }
 
 // Release 0.3.0 and this version take turns on a database. Each ends the other's workflow runs, tasks
-// and requests, without repeating a stored step or changing an idempotency key.
+// and requests, without repeating a stored step or changing an idempotency key. The release leaves
+// alone the runs that use what it lacks. Then the two replace each other in one cluster.
 func TestAcceptanceWorkflowsAndTasksAcrossReleases(t *testing.T) {
 	t.Parallel()
 	released, current := programs(t, "trips")
 	for _, driver := range []string{"sqlite", "postgres"} {
 		t.Run(driver, func(t *testing.T) {
 			t.Parallel()
-			db, effects := filepath.Join(t.TempDir(), "trips.db"), filepath.Join(t.TempDir(), "effects")
-			if driver == "postgres" {
-				db = postgrestest.New(t).URL()
-			}
+			run := tripsOn(t, driver)
 			for i, args := range [][]string{{released}, {current}, {released}, {current, "-last"}} {
-				flags := append(args[1:], "-store", db, "-effects", effects, "-generation", fmt.Sprint(i+1))
-				if out, err := exec.CommandContext(t.Context(), args[0], flags...).CombinedOutput(); err != nil {
-					t.Fatalf("generation %d, %v: %v\n%s", i+1, args, err, out)
-				}
+				check(t, run(t.Context(), i+1, args))
 			}
 		})
+		t.Run(driver+" in one cluster", func(t *testing.T) {
+			t.Parallel()
+			run := tripsOn(t, driver)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			var all sync.WaitGroup
+			for i, args := range [][]string{{released}, {current}, {released, "-last"}} {
+				all.Go(func() {
+					if err := run(ctx, i+1, append(args, "-overlap")); err != nil {
+						t.Error(err)
+						cancel()
+					}
+				})
+			}
+			all.Wait()
+		})
+	}
+}
+
+// tripsOn returns a function that runs a generation of testdata/trips, on one new database.
+func tripsOn(t *testing.T, driver string) func(ctx context.Context, generation int, args []string) error {
+	t.Helper()
+	db, effects := filepath.Join(t.TempDir(), "trips.db"), filepath.Join(t.TempDir(), "effects")
+	if driver == "postgres" {
+		db = postgrestest.New(t).URL()
+	}
+	return func(ctx context.Context, generation int, args []string) error {
+		flags := append(args[1:], "-store", db, "-effects", effects, "-generation", fmt.Sprint(generation))
+		if out, err := exec.CommandContext(ctx, args[0], flags...).CombinedOutput(); err != nil {
+			return fmt.Errorf("generation %d, %v: %w\n%s", generation, args, err, out)
+		}
+		return nil
 	}
 }
 

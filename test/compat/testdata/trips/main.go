@@ -26,6 +26,7 @@ var (
 	effects    = flag.String("effects", "", "the file that stands for the outside world")
 	generation = flag.Int("generation", 1, "counts from 1")
 	last       = flag.Bool("last", false, "leave nothing open")
+	overlap    = flag.Bool("overlap", false, "share a cluster with the previous and the next generation")
 )
 
 func main() {
@@ -33,9 +34,14 @@ func main() {
 	slog.SetLogLoggerLevel(slog.LevelError)
 	ctx, cancel := context.WithTimeout(context.Background(), 90*time.Second)
 	defer cancel()
+	if *overlap {
+		roll(ctx)
+		return
+	}
 	db := must(open(ctx))
 	node := must(troupe.Start(ctx, troupe.Config{Name: "trips", Store: db}))
 	desks, runs := joinDesks(ctx, node), joinRuns(ctx, node)
+	tours := joinTours(runs, node)
 	if *generation > 1 {
 		desks.finish(*generation - 1)
 		runs.finish(*generation - 1)
@@ -44,10 +50,12 @@ func main() {
 		desks.verify(g)
 		runs.verify(g)
 	}
+	tours.play()
 	if !*last {
 		desks.begin()
 		runs.begin()
 	}
+	tours.beforeLeaving()
 	check(node.Leave(ctx))
 	check(db.Close())
 }
@@ -71,9 +79,7 @@ type effect struct {
 
 // attempt records its idempotency key, and returns the generation in which it succeeds.
 func attempt(ctx context.Context, e effect) (int, error) {
-	f := must(os.OpenFile(*effects, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))
-	must(fmt.Fprintf(f, "%s\t%q\n", e.Name, entity.TaskKey(ctx)))
-	check(f.Close())
+	record(e.Name, entity.TaskKey(ctx))
 	switch {
 	case *generation >= e.Until:
 		return *generation, nil
@@ -82,6 +88,12 @@ func attempt(ctx context.Context, e effect) (int, error) {
 		return 0, ctx.Err()
 	}
 	return 0, errors.New("not yet")
+}
+
+func record(name, key string) {
+	f := must(os.OpenFile(*effects, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))
+	must(fmt.Fprintf(f, "%s\t%q\n", name, key))
+	check(f.Close())
 }
 
 // keysOf returns the key of each attempt of an effect, in all generations.

@@ -1,0 +1,213 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// Tours are runs that meet what only one of the two versions has. The odd generations are release 0.3.0.
+// The even ones are built with the tag "unreleased"; see tours_unreleased.go.
+
+var (
+	tour      = workflow.New("tour", travelOn)
+	timedTour = workflow.New("timed-tour", travelOn, withDeadline...)
+
+	// A courier sends a signal with its commit.
+	couriers = entity.Stored[int]("courier")
+	carry    = entity.Method(couriers, "carry", func(_ *int, c entity.Ctx, kind string) (entity.None, error) {
+		of := tour
+		if kind == "deadline" {
+			of = timedTour
+		}
+		return entity.None{}, seat.Send(c, of.On(c), kind, *generation)
+	})
+)
+
+// extended lists the tours that release 0.3.0 must not load, and that are left waiting for a timer.
+var extended = []string{"continue", "select", "detach", "finally", "deadline", "restarted"}
+
+// manyAttempts have a log compacted.
+const manyAttempts = 160
+
+// refusable is a step that is refused for good before a generation.
+func refusable(w workflow.Ctx, name string, until int) error {
+	_, err := workflow.Step(w, name, func(ctx context.Context) (int, error) {
+		n, err := attempt(ctx, effect{Name: w.ID() + " " + name, Until: until})
+		if err != nil {
+			return 0, errSoldOut
+		}
+		return n, nil
+	})
+	return err
+}
+
+// travelOn is a tour, whose ID is its kind.
+func travelOn(w workflow.Ctx, p plan) (int, error) {
+	record(fmt.Sprint(p.Kind, " executed in ", *generation), "")
+	if _, err := step(w, effect{Name: "reserve"}); err != nil {
+		return 0, err
+	}
+	switch p.Kind {
+	case "keyed":
+		return twoSeats(w, nil)
+	case "compacted":
+		return twoSeats(w, func() error { return retryOften(w) })
+	case "terminated", "deleted":
+		undo(w, effect{Name: "release"})
+		return workflow.Child(w, "leg", leg, p.Kind, p)
+	case "sharing-1", "sharing-2", "sharing-3":
+		return workflow.Child(w, "leg", leg, "shared", plan{})
+	case "voucher-1", "voucher-2":
+		w.OnFailure("refund", func(w workflow.Ctx) error { return refund(w, p.From) })
+		return 0, errSoldOut
+	case "restarted":
+		if err := refusable(w, "pay", 2); err != nil {
+			return 0, err
+		}
+	}
+	return useNewFeature(w, p)
+}
+
+// twoSeats returns the values of two signals as digits.
+func twoSeats(w workflow.Ctx, between func() error) (int, error) {
+	first, err := seat.Wait(w, "first", month)
+	if err == nil && between != nil {
+		err = between()
+	}
+	if err != nil {
+		return 0, err
+	}
+	second, err := seat.Wait(w, "second", month)
+	return 10*first + second, err
+}
+
+// retryOften fails quickly at first, and then slowly until generation 3.
+func retryOften(w workflow.Ctx) error {
+	_, err := workflow.Step(w, "pay", func(ctx context.Context) (int, error) {
+		n, err := attempt(ctx, effect{Name: w.ID() + " pay", Until: 3, Hangs: entity.TaskAttempt(ctx) > manyAttempts})
+		if err != nil {
+			return 0, fmt.Errorf("%w%s", err, strings.Repeat(".", 300))
+		}
+		return n, nil
+	}, entity.Backoff(time.Millisecond, time.Millisecond))
+	return err
+}
+
+// refund sends a voucher because the card is refused, and is then stalled by its notice. Both would
+// succeed if they were repeated.
+func refund(w workflow.Ctx, from int) error {
+	once := func(name string) int { return *generation + 1 - len(keysOf(w.ID()+" "+name)) }
+	if refusable(w, "card", once("card")) != nil {
+		if _, err := step(w, effect{Name: "voucher"}); err != nil {
+			return err
+		}
+	}
+	if err := refusable(w, "notice", once("notice")); err != nil {
+		return err
+	}
+	_, err := step(w, effect{Name: "close", Until: from + 1})
+	return err
+}
+
+type tours struct {
+	runs     // with tours as its trips
+	timed    *workflow.Runs[plan, int]
+	couriers *entity.Client[int]
+	node     *troupe.Node
+}
+
+func joinTours(r runs, node *troupe.Node) tours {
+	r.trips = must(tour.Join(node, sharding))
+	return tours{r, must(timedTour.Join(node, sharding)), must(couriers.Join(node, sharding)), node}
+}
+
+func (t tours) of(kind string) *workflow.Runs[plan, int] {
+	if kind == "deadline" {
+		return t.timed
+	}
+	return t.trips
+}
+
+func (t tours) start(kinds ...string) {
+	for _, kind := range kinds {
+		check(t.of(kind).Start(t.ctx, kind, plan{kind, *generation}))
+	}
+}
+
+func (t tours) wantResult(kind string, want int, wantErr error) {
+	got, err := t.of(kind).Result(t.ctx, kind)
+	equal(fmt.Sprintf("result of %s (%v)", kind, err), []any{got, errors.Is(err, wantErr)}, []any{want, true})
+}
+
+func (t tours) wantRefund(kind string) {
+	t.wantResult(kind, 0, errSoldOut)
+	wantOnce(kind + " card")
+	wantOnce(kind + " voucher")
+	wantRepeatedUnderOneKey(kind + " notice")
+}
+
+func (t tours) sendKeyed() { check(seat.Send(entity.WithKey(t.ctx, "seat"), t.trips, "keyed", 1)) }
+
+// leaveToUpgrade is generation 1.
+func (t tours) leaveToUpgrade() {
+	t.start("keyed", "terminated", "deleted", "voucher-1", "restarted")
+	t.sendKeyed()
+	t.awaitStep(t.trips, "keyed", "second")
+	t.awaitStep(t.legs, "terminated", "seat")
+	t.awaitStep(t.legs, "deleted", "seat")
+	t.awaitListed("voucher-1", workflow.Stalled)
+	t.wantResult("restarted", 0, errSoldOut)
+}
+
+// rollBack is generation 3. It finishes the runs that use no new feature, and leaves the others alone.
+func (t tours) rollBack() {
+	due := time.Now().Add(nap)
+	for _, kind := range extended {
+		must(carry(t.ctx, t.couriers, kind, kind))
+	}
+	t.wantResult("compacted", 12, nil)
+	wantRepeatedUnderOneKey("compacted pay")
+	t.wantRefund("voucher-2")
+	check(seat.Send(t.ctx, t.legs, "shared", 7))
+	t.wantResult("sharing-1", 7, nil)
+	t.wantResult("sharing-2", 7, nil)
+	t.wantResult("sharing-3", 0, workflow.ErrCancelled)
+
+	time.Sleep(time.Until(due.Add(time.Second))) // for several deliveries of each timer
+	for _, kind := range slices.Concat(extended, []string{"in-a-step", "terminated"}) {
+		brief, cancel := context.WithTimeout(t.ctx, 5*time.Second)
+		_, err := t.of(kind).Steps(brief, kind)
+		cancel()
+		equal(fmt.Sprintf("%s cannot be read (%v)", kind, err), errors.Is(err, persist.ErrUnreadable), true)
+		equal("executions of "+kind, len(keysOf(kind+" executed in 3")), 0)
+	}
+	for _, kind := range extended {
+		t.wantHeld(kind)
+	}
+	equal("dead letters", must(deliver.DeadLetters(t.ctx, t.node, 0, 10)), "[]")
+}
+
+// wantHeld checks that a run's signal is still in the inbox, and that neither it nor its timer uses up attempts.
+func (t tours) wantHeld(kind string) {
+	ring := store.Ring{Cluster: t.node.Name(), Type: workflow.TypePrefix + t.of(kind).Name()}
+	page := must(t.node.Store().(store.Inbox).Receive(t.ctx, ring, []string{kind}, time.Now().UnixMicro()))[0]
+	signals := 0
+	for _, m := range page.Messages {
+		equal(fmt.Sprintf("attempts of a message to %s (%s)", kind, m.Error), m.Attempts, 0)
+		if m.Reminder == "" {
+			signals++
+		}
+	}
+	equal("signals that wait for "+kind, signals, 1)
+}

@@ -1,0 +1,21 @@
+//go:build !unreleased
+
+package main
+
+import "github.com/troupe-go/troupe/workflow"
+
+const role, otherRole = "released", "unreleased"
+
+var withDeadline []workflow.Option
+
+func useNewFeature(workflow.Ctx, plan) (int, error) { panic("release 0.3.0 must not get here") }
+
+func (t tours) play() {
+	if *generation == 1 {
+		t.leaveToUpgrade()
+	} else {
+		t.rollBack()
+	}
+}
+
+func (tours) beforeLeaving() {}
