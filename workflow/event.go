@@ -52,7 +52,7 @@ const (
 //	signalled           Token identifies one that arrived while a timer was due.
 //	retrying            Clean means that the run is listed as Failing for it. Status is Stalled if the
 //	                    attempt succeeded with a result that cannot be stored.
-//	ended               Clean means that the error is permanent. Due is when a race was won.
+//	ended               Clean means that the error is permanent. Due is when a race was won, or lost.
 //	stalled, released   Clean means that the execution has stored every step that it began.
 //	reset               Token counts the changes of the step's idempotency key.
 type event struct {

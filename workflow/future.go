@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -47,6 +48,7 @@ func Race(w Ctx, name string, branches ...Branch) (winner int) {
 	for i, b := range o.branches {
 		if i != s.last.Number {
 			w.f.cancel(b, s.last.order)
+			b.lostAt = cmp.Or(b.lostAt, w.b.rank.clock.at)
 		}
 	}
 	return s.last.Number

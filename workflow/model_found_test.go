@@ -75,3 +75,24 @@ func TestRunThatWasInAStepShowsThatItWaitsForNewerCode(t *testing.T) {
 		contains(t, ok(c.App(0).Status(t.Context(), "a")).Error, "it has version 2")
 	})
 }
+
+func TestAwaitingALoserDoesNotLoseAnOuterRace(t *testing.T) {
+	review := func(w workflow.Ctx) (string, error) {
+		sleeping := func(w workflow.Ctx, name string, d time.Duration) *workflow.Future[int] {
+			return workflow.Go(w, func(w workflow.Ctx) (int, error) { return 0, workflow.Sleep(w, name, d) })
+		}
+		inner := workflow.Go(w, func(w workflow.Ctx) (int, error) {
+			loser := sleeping(w, "loser", 24*time.Hour)
+			workflow.Race(w, "inner", sleeping(w, "winner", time.Hour), loser)
+			return loser.Get(w)
+		})
+		return []string{"inner", "timer"}[workflow.Race(w, "outer", inner, sleeping(w, "timer", 2*time.Hour))], nil
+	}
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(review, workflow.Version(1))
+		l.deploy(review) // so that it executes late
+		time.Sleep(3 * time.Hour)
+		l.deploy(review, workflow.Version(1))
+		equal(t, l.result(), "inner<nil>")
+	})
+}

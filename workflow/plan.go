@@ -165,6 +165,8 @@ func (p *planner) decide(b *branch) (d decision, ok bool) {
 	}
 	if c.at != nil {
 		d.rank = b.rank.at(c.at)
+	} else {
+		d.event.Due = b.lost()
 	}
 	d.event.Error, d.unstored = wire.AppendError(nil, c.err), full
 	return d, true

@@ -41,6 +41,7 @@ type branch struct {
 	// cancelled is the order of the event that has led to its cancellation, or 0. It also applies to the
 	// branches that this one has started.
 	cancelled int
+	lostAt    int64 // when it has lost a race, however late the run executes; or 0
 	// unsure means that an earlier execution may have begun its next step without storing that.
 	unsure bool
 	stored int // the highest order of the results that it has waited for
@@ -212,10 +213,20 @@ func (b *branch) cancellation() (order int, cancelled bool) {
 	return order, cancelled
 }
 
+// lost returns when the branch, or else its nearest ancestor, has lost a race, or 0.
+func (b *branch) lost() (at int64) {
+	for ; b != nil && at == 0; b = b.parent {
+		at = b.lostAt
+	}
+	return at
+}
+
 // follow records that b has waited for another branch.
 func (b *branch) follow(other *branch) {
 	b.unsure = b.unsure && other.unsure
 	b.stored = max(b.stored, other.stored)
-	b.rank = b.rank.after(other.rank)
+	if other.lostAt == 0 || other.rank.clock.compare(b.rank.clock) > 0 { // a loser that ends at once delays nothing
+		b.rank = b.rank.after(other.rank)
+	}
 	b.added = b.added.with(other.added)
 }
