@@ -173,13 +173,17 @@ func (a *attempts) stored() {
 	a.unstored = nil
 }
 
-// drain waits for the attempts that run, and returns the results that are not stored.
-func (a *attempts) drain() (events []event) {
-	for ctx := a.run.Reporting; a.running > 0 && ctx.Err() == nil; {
+// drain waits for the attempts that run, and returns the results that are not stored. It asks every
+// second whether they are still wanted.
+func (a *attempts) drain(wanted func() bool) (events []event) {
+	for waiting := true; waiting && a.running > 0; {
 		select {
 		case r := <-a.results:
 			a.note(r)
-		case <-ctx.Done():
+		case <-time.After(time.Second):
+			waiting = wanted()
+		case <-a.run.Reporting.Done():
+			waiting = false
 		}
 	}
 	a.unclean = a.unclean || a.running > 0

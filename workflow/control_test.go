@@ -48,7 +48,7 @@ func TestOlderCodeDoesNotExecuteANewerRun(t *testing.T) {
 }
 
 func TestTerminateEndsAnyRun(t *testing.T) {
-	for _, how := range []string{"panics", "blocks", "loops", "hangs in a step", "retries", "waits", "compensates"} {
+	for _, how := range []string{"panics", "blocks", "blocks beside a step", "loops", "loops over branches", "hangs in a step", "retries", "waits", "compensates"} {
 		t.Run(how, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {
 				var turns atomic.Int32
@@ -64,6 +64,13 @@ func TestTerminateEndsAnyRun(t *testing.T) {
 						case "blocks":
 							<-release
 							err = l.do(w, "too late")
+						case "blocks beside a step":
+							workflow.Go(w, func(w workflow.Ctx) (int, error) { return 0, pause(w, "step", time.Hour) })
+							check(workflow.Sleep(w, "sleep", time.Second))
+							<-release
+							err = l.do(w, "too late")
+						case "loops over branches":
+							ok(workflow.Go(w, func(workflow.Ctx) (int, error) { time.Sleep(300 * time.Millisecond); return 0, nil }).Get(w))
 						case "loops":
 							_ = pause(w, fmt.Sprint(i), time.Second)
 						case "hangs in a step":
@@ -85,7 +92,7 @@ func TestTerminateEndsAnyRun(t *testing.T) {
 					return fmt.Sprint(errors.Is(err, workflow.ErrTerminated), " ", err), nil
 				})
 				check(l.Start(t.Context(), "a", none))
-				time.Sleep(10500 * time.Millisecond)
+				time.Sleep(map[bool]time.Duration{false: 10, true: 40}[how == "blocks beside a step"]*time.Second + 500*time.Millisecond)
 				check(children.Terminate(t.Context(), "c", "stuck \xff"))
 				time.Sleep(time.Second)
 				before := turns.Load()

@@ -290,13 +290,19 @@ func (e blockedError) Error() string { return string(e) }
 // stalls it. A branch may still be running, so it changes none of the function's data.
 func (x *execution) giveUp(cause error) {
 	last := event{Kind: released}
-	if _, blocked := errors.AsType[blockedError](cause); blocked {
+	_, blocked := errors.AsType[blockedError](cause)
+	if blocked {
 		last = stall(cause)
 		x.m.logStall(x.run.ID, cause)
 	} else if x.run.Working.Err() == nil {
 		last = stall(fmt.Errorf("store the run's progress: %w", cause))
 	}
-	events := x.attempts.drain()
+	events := x.attempts.drain(func() bool {
+		if blocked {
+			x.m.blocked.note(x.run.ID, cause.Error())
+		}
+		return x.replica.stillHeld(x.run.Reporting)
+	})
 	last.Clean = !x.attempts.unclean
 	x.replica.abandon(append(events, last))
 }

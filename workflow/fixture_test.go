@@ -167,7 +167,7 @@ func bubble(t *testing.T, name string, f func(*testing.T)) {
 }
 
 // pause is a step that takes d, or ends with its context.
-func pause(w workflow.Ctx, name string, d time.Duration, options ...entity.Option) error {
+func pause(w workflow.Ctx, name string, d time.Duration) error {
 	_, err := workflow.Step(w, name, func(ctx context.Context) (int, error) {
 		select {
 		case <-time.After(d):
@@ -175,7 +175,7 @@ func pause(w workflow.Ctx, name string, d time.Duration, options ...entity.Optio
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		}
-	}, options...)
+	})
 	return err
 }
 

@@ -289,9 +289,10 @@ func TestContinueHasConstantSizeAndLosesNoSignal(t *testing.T) {
 		s := newSite(t, 1, func(workflow.Ctx) (string, error) { return "", nil })
 		var loops, parents *workflow.Runs[int, int]
 		s.flow.Store(nil)
-		s.extra.Store(new(func(n *troupe.Node) error {
-			loops, parents = ok(loop.Join(n, few)), ok(parent.Join(n, few))
-			return nil
+		s.extra.Store(new(func(n *troupe.Node) (err error) {
+			loops = ok(loop.Join(n, few))
+			parents, err = parent.Join(n, few)
+			return err
 		}))
 		s.redeploy()
 		check(parents.Start(t.Context(), "p", 0))

@@ -164,8 +164,9 @@ func TestWhatAMethodHasCommittedComesFirst(t *testing.T) {
 			"Cancel":    func(id string) error { return runs.Cancel(ctx, id) },
 			"Terminate": func(id string) error { return runs.Terminate(ctx, id, "") },
 			"Result": func(id string) error {
-				_, err := runs.Result(ctx, id)
-				is(t, err, workflow.ErrTimeout)
+				if _, err := runs.Result(ctx, id); !errors.Is(err, workflow.ErrTimeout) {
+					return fmt.Errorf("no timeout: %w", err)
+				}
 				return nil
 			},
 			"Watch": func(id string) error {

@@ -20,7 +20,6 @@ type scheduler struct {
 	runnable []*branch
 	changed  []*branch // since it was last emptied: those that have blocked, or whose race may be won
 	yielded  chan struct{}
-	ticks    *time.Timer
 	current  atomic.Pointer[branch]
 	ended    atomic.Bool
 	problem  error // stalls the run
@@ -127,7 +126,9 @@ func (s *scheduler) enter(b *branch) {
 // unlike a panic or an error, the application's code cannot recover from that.
 func (s *scheduler) block(b *branch, o *op) {
 	b.waiting = o
-	s.changed = append(s.changed, b)
+	if o.name != "" {
+		s.changed = append(s.changed, b)
+	}
 	for _, other := range o.branches {
 		if n := len(other.joiners); !other.returned && (n == 0 || other.joiners[n-1] != b) {
 			other.joiners = append(other.joiners, b)
@@ -139,44 +140,48 @@ func (s *scheduler) block(b *branch, o *op) {
 	}
 }
 
-// A watchdog is called for each second in which a branch has not handed control back. Its error
-// abandons the branch.
+// A watchdog is called for each second in which the branches have not all blocked, with the one that
+// runs. Its error abandons them.
 type watchdog func(b *branch, seconds int) error
 
-// run runs the branches until all are blocked. After an error, only end may be called.
+// run runs the branches until all are blocked. After an error, only end may be called. It counts ticks
+// and not time, so that a pause of the process is not blamed on them.
 func (s *scheduler) run(ctx context.Context, slow watchdog) error {
-	for len(s.runnable) > 0 && s.problem == nil {
-		b := s.runnable[0]
-		s.runnable = s.runnable[1:]
-		s.current.Store(b)
-		b.resume <- true
-		if err := s.await(ctx, b, slow); err != nil {
-			return err
+	if len(s.runnable) == 0 {
+		return nil
+	}
+	ticks := time.NewTicker(time.Second)
+	defer ticks.Stop()
+	for seconds, running := 0, s.resumeNext(); running; {
+		select {
+		case <-s.yielded:
+			s.current.Store(nil)
+			running = s.resumeNext()
+		case <-ctx.Done():
+			return work.ErrStopping
+		case <-ticks.C:
+			seconds++
+			if err := slow(s.current.Load(), seconds); err != nil {
+				return err
+			}
 		}
-		s.current.Store(nil)
 	}
 	return nil
 }
 
-// await counts ticks and not time, so that a pause of the process is not blamed on the branch.
-func (s *scheduler) await(ctx context.Context, b *branch, slow watchdog) error {
-	if s.ticks == nil {
-		s.ticks = time.NewTimer(time.Second)
+// resumeNext reports whether it has resumed a branch.
+func (s *scheduler) resumeNext() bool {
+	if len(s.runnable) == 0 || s.problem != nil {
+		return false
 	}
-	defer s.ticks.Stop()
-	for seconds := 1; ; seconds++ {
-		s.ticks.Reset(time.Second)
-		select {
-		case <-s.yielded:
-			return nil
-		case <-ctx.Done():
-			return work.ErrStopping
-		case <-s.ticks.C:
-		}
-		if err := slow(b, seconds); err != nil {
-			return err
-		}
+	if len(s.branches) > 2*s.live+100 {
+		s.prune()
 	}
+	b := s.runnable[0]
+	s.runnable = s.runnable[1:]
+	s.current.Store(b)
+	b.resume <- true
+	return true
 }
 
 func (s *scheduler) prune() {
