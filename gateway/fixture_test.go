@@ -94,6 +94,7 @@ var (
 	voted = workflow.NewSignal[string]("voted")
 	poll  = workflow.New("poll", func(w workflow.Ctx, question line) (string, error) {
 		first, _ := voted.Wait(w, "first", time.Hour)
+		w.SetProgress(map[string]int{"votes": 1})
 		second, err := voted.Wait(w, "second", time.Hour)
 		return question.Text + first + second, err
 	}, workflow.Retention(time.Minute))
@@ -104,6 +105,7 @@ type server struct {
 	*gateway.API
 	t      *testing.T
 	notes  *entity.Client[note]
+	polls  *workflow.Runs[line, string]
 	http   *http.Server
 	client *http.Client
 	log    lockedBuffer
@@ -179,6 +181,8 @@ func newServer(t *testing.T, n *troupe.Node, o setup) (*server, error) {
 	gateway.Start(s.API, "/polls/{id}", polls)
 	gateway.Signal(s.API, "/polls/{id}/vote", polls, voted)
 	gateway.Signal(s.API, "/polls/{id}/late", polls, voted, gateway.OnError(workflow.ErrFinished, http.StatusAccepted))
+	gateway.Status(s.API, "/polls/{id}/run", polls, func(run workflow.Run, _ string) workflow.Run { return run })
+	s.polls = polls
 	gateway.Status(s.API, "/polls/{id}", polls, func(run workflow.Run, result string) string {
 		if result == "panic" {
 			panic(secret)

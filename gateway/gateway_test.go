@@ -15,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/jsonschema-go/jsonschema"
+
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
 	"github.com/troupe-go/troupe/troupetest"
@@ -264,6 +266,38 @@ func TestShutdownFinishesRequestsAndEndsStreams(t *testing.T) {
 				t.Errorf("resumed with %s", got)
 			}
 			resumed.Close()
+		}
+	})
+}
+
+func TestStatusOfATerminatedRunFitsItsSchema(t *testing.T) {
+	onNode(t, setup{}, func(s *server) {
+		s.want(202, "{}", "POST /polls/p", hello)
+		events := s.stream("/polls/p/run")
+		s.want(202, "{}", "POST /polls/p/vote", `"a"`)
+		events.await(`"progress":{"votes":1}`)
+		check(s.polls.Terminate(s.t.Context(), "p", "fraud"))
+		events.await(`"status":"terminated"`)
+		s.want(200, `"terminated"`, "GET /polls/p", "")
+		s.want(409, "finished", "POST /polls/p/vote", `"b"`)
+
+		var run map[string]any
+		var document struct {
+			Paths map[string]map[string]struct {
+				Responses map[string]struct {
+					Content map[string]struct{ Schema *jsonschema.Schema }
+				}
+			}
+		}
+		for path, into := range map[string]any{"/polls/p/run": &run, "/openapi.json": &document} {
+			response := s.open("GET "+path, "")
+			check(json.NewDecoder(response.Body).Decode(into))
+			check(response.Body.Close())
+		}
+		schema, err := document.Paths["/polls/{id}/run"]["get"].Responses["200"].Content["application/json"].Schema.Resolve(nil)
+		check(err)
+		if err := schema.Validate(run); err != nil || run["progress"] == nil || schema.Schema().Properties["progress"] == nil {
+			t.Errorf("%v: %v", run, err)
 		}
 	})
 }

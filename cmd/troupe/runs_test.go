@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -329,7 +330,7 @@ func TestRetiredWorkflowWithItsOwnShardFunction(t *testing.T) {
 }
 
 func TestRunsOfARetiredWorkflow(t *testing.T) {
-	for _, sharding := range []entity.Sharding{{}, fewShards} {
+	for _, sharding := range []entity.Sharding{{}, fewShards, {Shards: 6, Ring: &shard.Ring{}}} {
 		withBilling(t, sharding, func(b *billing) {
 			b.start("w", "wait", 6)
 			b.start("keep", "wait", 6)

@@ -84,9 +84,3 @@ export function manageProjection(name) {
     change("Rebuild", "Resets the read model. It is incomplete until all events are replayed.", true),
   ]);
 }
-
-/** @param {string} title @param {string} path @param {boolean} stalled */
-export function manageRun(title, path, stalled) {
-  const cancel = change("Cancel", "The run stops after its current steps, and runs its compensations.", true);
-  open(`Run ${title}`, path, stalled ? [change("Retry", "Executes the run again. Its stored steps are not repeated."), cancel] : [cancel]);
-}

@@ -28,14 +28,17 @@
  *   reminders: {name: string, method?: string, due: string, repeat?: string, attempts?: number, error?: string}[],
  *   messages: {method?: string, argument?: Excerpt, sent: string, due?: string, attempts?: number, error?: string}[]}} Stored
  * @typedef {{name: string, runs: Record<string, number>}} Workflow
- * @typedef {{runs: {id: string, queryId: string, since: string}[], next?: string}} Runs
+ * @typedef {{runs: {id: string, queryId: string, since: string, started?: string}[], next?: string}} Runs
  * @typedef {{name: string, kind: string, target?: string, began: string, ended?: string, due?: string,
  *   failures?: number, error?: string, executing?: string, result?: Excerpt,
+ *   unhosted?: boolean, targetType?: string, targetQueryId?: string,
  *   retried?: {number: number, began: string, ended: string, retry: string, error: string}[]}} Step
  * @typedef {{at: string, status: string, version: number, started: string, ended?: string, stalled?: string,
  *   cancelling?: boolean, error?: string, payloads: boolean, input?: Excerpt, result?: Excerpt,
  *   signals?: {name: string, sent: string, value?: Excerpt}[], queued: number,
+ *   failing?: boolean, held?: boolean, progress?: Excerpt, deadline?: string, continued?: number,
  *   total: number, troubled: number, steps: Step[]}} Run
+ * @typedef {{message: string, repeated?: Step[], total?: number}} Changed
  */
 
 /** The token, once the user has entered it. It is not stored. */
@@ -48,8 +51,17 @@ export function useToken(entered) {
 
 export const hasToken = () => token !== "";
 
-/** The node has no token, so it shows no stored data. */
+/** The node has no token, so it shows no stored data and changes nothing. */
 export class Forbidden extends Error {}
+
+/** Any other response that is not a success. */
+export class Refused extends Error {
+  /** @param {number} status @param {string} message */
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
 
 export class Unauthorized extends Error {
   /** Whether the request carried a token. */
@@ -67,9 +79,9 @@ export async function request(path, options) {
   const text = await response.text();
   // A proxy's own 401 has another challenge.
   if (response.headers.get("WWW-Authenticate")?.includes('realm="troupe"')) throw new Unauthorized(`401 ${text.slice(0, 200)}`);
-  if (response.status === 405) throw new Error("This node is read-only: it has no token.");
+  if (response.status === 405) throw new Forbidden("This node is read-only: it has no token.");
   if (response.status === 403) throw new Forbidden(messageOf(text) ?? `403 ${text.slice(0, 200)}`);
-  if (!response.ok) throw new Error(messageOf(text) ?? `${response.status} ${text.slice(0, 200)}`);
+  if (!response.ok) throw new Refused(response.status, messageOf(text) ?? `${response.status} ${text.slice(0, 200)}`);
   return text;
 }
 
@@ -87,11 +99,11 @@ export const overview = async () => JSON.parse(await request("cluster/overview?m
 /** @returns {Promise<DeadLetter[]>} */
 export const deadLetters = async () => JSON.parse(await request("dead-letters?limit=20")).deadLetters;
 
-/** @param {string} type @param {string} id @returns {Promise<Why>} */
-export const why = async (type, id) => JSON.parse(await request(`why?${new URLSearchParams({ type, id })}`));
+/** @param {string} type @param {string} queryId @returns {Promise<Why>} */
+export const why = async (type, queryId) => JSON.parse(await request(`why?type=${encodeURIComponent(type)}&id=${queryId}`));
 
-/** @param {string} type @param {string} id @returns {Promise<Stored>} */
-export const stored = async (type, id) => JSON.parse(await request(`entity?${new URLSearchParams({ type, id })}`));
+/** @param {string} type @param {string} queryId @returns {Promise<Stored>} */
+export const stored = async (type, queryId) => JSON.parse(await request(`entity?type=${encodeURIComponent(type)}&id=${queryId}`));
 
 /** This and a workflow's name are the entity type of its runs. */
 export const workflowPrefix = "workflow.";
@@ -99,9 +111,27 @@ export const workflowPrefix = "workflow.";
 /** @returns {Promise<Workflow[]>} */
 export const workflows = async () => JSON.parse(await request("workflows")).workflows;
 
-/** @param {string} name @param {string} status @param {string} after @param {number} limit @returns {Promise<Runs>} */
-export const runs = async (name, status, after, limit) =>
-  JSON.parse(await request(`workflows/${encodeURIComponent(name)}?status=${status}&after=${after}&limit=${limit}`));
+/** The statuses that runs are counted and listed by. */
+export const statuses = ["running", "waiting", "failing", "stalled", "succeeded", "failed", "cancelled", "terminated"];
 
-/** @param {string} path @returns {Promise<Run>} */
-export const run = async (path) => JSON.parse(await request(path));
+/** @param {string} entered a token, or "" for that of the page */
+const bearer = (entered) => (entered ? { headers: { Authorization: `Bearer ${entered}` } } : {});
+
+/** @param {string} name @param {string} status @param {string} prefix @param {string} after @param {number} limit @returns {Promise<Runs>} */
+export async function runs(name, status, prefix, after, limit, entered = "") {
+  const query = new URLSearchParams({ status, prefix, after, limit: String(limit) });
+  /** @type {Runs} */
+  const page = JSON.parse(await request(`workflows/${encodeURIComponent(name)}?${query}`, bearer(entered)));
+  // Behind a load balancer, an older node may answer, which ignores the prefix.
+  return { ...page, runs: page.runs.filter((r) => new URLSearchParams(`id=${r.queryId}`).get("id")?.startsWith(prefix)) };
+}
+
+/** @param {string} name @param {string} queryId */
+const runPath = (name, queryId) => `workflows/${encodeURIComponent(name)}/run?id=${queryId}`;
+
+/** @param {string} name @param {string} queryId @param {string} page more of the query @returns {Promise<Run>} */
+export const run = async (name, queryId, page) => JSON.parse(await request(runPath(name, queryId) + page));
+
+/** @param {string} name @param {string} queryId @param {Record<string, string>} form @param {string} entered @returns {Promise<Changed>} */
+export const changeRun = async (name, queryId, form, entered) =>
+  JSON.parse(await request(runPath(name, queryId), { ...bearer(entered), method: "PUT", body: new URLSearchParams(form) }));

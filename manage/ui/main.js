@@ -4,9 +4,11 @@
 import { manageDeadLetter, manageProjection } from "./actions.js";
 import * as api from "./api.js";
 import { renderCharts } from "./charts.js";
-import { button, byId, clock, count, duration, h, plural, render, sum, table } from "./dom.js";
+import { button, byId, clock, count, duration, h, plural, render, sum, table, visible } from "./dom.js";
 import { askForToken } from "./login.js";
-import { search, waitItem } from "./search.js";
+import { currentPlace, entityUrl, escapeId, link } from "./route.js";
+import { hideRun, showRun } from "./run.js";
+import { hideEntity, showEntity, waitItem } from "./search.js";
 import { recentMoves, renderShards } from "./shards.js";
 import { renderTasks } from "./tasks.js";
 import { renderWorkflows } from "./workflows.js";
@@ -21,7 +23,24 @@ let staleTimer = 0;
 let lettersDue = 0;
 
 /** @param {string} type @param {string} id */
-const entityLink = (type, id) => button(id, () => search(type, id), { title: id });
+const entityLink = (type, id) => link(id, entityUrl(type, escapeId(id)));
+
+/** Shows the run or the entity that the URL names. */
+function showPlace() {
+  const { workflow, type, id, queryId } = currentPlace();
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+  hideRun();
+  hideEntity();
+  if (workflow && id) showRun(workflow, queryId);
+  else if (type && id) showEntity(type, queryId);
+  if (latest) renderTitle(latest);
+}
+
+/** @param {Overview} o */
+function renderTitle(o) {
+  const { workflow, type, id } = currentPlace();
+  document.title = visible(`${id && (workflow || type) ? `${workflow || type} ${id} · ` : ""}${o.cluster} · Troupe`);
+}
 
 /** @param {Overview} o */
 function renderTotals(o) {
@@ -107,8 +126,10 @@ function renderStatus(failure) {
 
 /** @param {Overview} o */
 function show(o) {
-  document.title = `${o.cluster} · Troupe`;
+  const first = !latest || document.body.classList.contains("locked"); // before that, the token may be missing
   document.body.classList.remove("locked");
+  renderTitle(o);
+  if (first) showPlace();
   render("cluster", o.cluster);
   renderTotals(o);
   renderShards(o);
@@ -138,4 +159,5 @@ function poll() {
     .finally(() => setTimeout(poll, delay));
 }
 
+addEventListener("hashchange", showPlace);
 poll();

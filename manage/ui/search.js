@@ -4,7 +4,7 @@
 import { hasToken, reason, stored, why, workflowPrefix } from "./api.js";
 import { button, byId, clock, h, moment, render } from "./dom.js";
 import { withToken } from "./login.js";
-import { showRun } from "./run.js";
+import { entityUrl, escapeId, go, link, runUrl, unescapeId } from "./route.js";
 import { storedData } from "./stored.js";
 
 const panel = byId("entity", HTMLElement);
@@ -24,8 +24,13 @@ export function waitItem({ what, why, since, on, act, nodes }) {
 }
 
 function close() {
-  panel.hidden = true;
+  go("");
   input.focus();
+}
+
+export function hideEntity() {
+  searches++;
+  panel.hidden = true;
 }
 
 /** @param {Why} found */
@@ -39,9 +44,9 @@ function place({ problem, summary, shardId, home, idle }) {
 /** @param {unknown} error */
 const failure = (error) => h("p", { class: "bad" }, reason(error));
 
-/** @param {string} type @param {string} id */
-async function explain(type, id) {
-  const found = await why(type, id);
+/** @param {string} type @param {string} queryId */
+async function explain(type, queryId) {
+  const found = await why(type, queryId);
   return h("div", {},
     h("p", {}, ...place(found), h("small", {}, `As of ${clock(found.at)}`)),
     h("p", { class: "bad" }, found.problem),
@@ -50,20 +55,20 @@ async function explain(type, id) {
     ])));
 }
 
-/** @param {string} type @param {string} id */
-export async function search(type, id) {
+/** @param {string} type @param {string} queryId */
+export async function showEntity(type, queryId) {
   const turn = ++searches;
   const workflow = type.startsWith(workflowPrefix) && type.slice(workflowPrefix.length);
-  const title = () => h("h2", {}, `${type} ${id}`, h("small", {},
-    workflow && button("Show the steps", () => showRun(workflow, id, String(new URLSearchParams({ id })).slice("id=".length))), workflow && "·",
-    button("Refresh", () => search(type, id)), "·", button("Close", close)));
+  const title = () => h("h2", {}, `${type} ${unescapeId(queryId)}`, h("small", {},
+    workflow && link("Show the steps", runUrl(workflow, queryId)), workflow && "·",
+    button("Refresh", () => showEntity(type, queryId)), "·", button("Close", close)));
   render("entity-why", title(), "Searching…");
   render("entity-data");
   unlock.hidden = true;
   panel.hidden = false;
   panel.focus();
-  const read = async () => !workflow && hasToken() && storedData(await stored(type, id));
-  const [result, data] = await Promise.all([explain(type, id).catch(failure), withToken(unlock, () => search(type, id), read).catch(failure)]);
+  const read = async () => !workflow && hasToken() && storedData(await stored(type, queryId));
+  const [result, data] = await Promise.all([explain(type, queryId).catch(failure), withToken(unlock, () => showEntity(type, queryId), read).catch(failure)]);
   if (turn !== searches) return;
   render("entity-why", title(), result);
   render("entity-data", data);
@@ -72,7 +77,7 @@ export async function search(type, id) {
 
 byId("search", HTMLFormElement).onsubmit = (event) => {
   event.preventDefault();
-  search(byId("type", HTMLSelectElement).value, input.value);
+  go(entityUrl(byId("type", HTMLSelectElement).value, escapeId(input.value)));
 };
 
 panel.onkeydown = (event) => {

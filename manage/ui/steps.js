@@ -1,7 +1,9 @@
 // Draws a run's steps on a time axis. A wait that would hide everything else is shortened.
 
 /** @import {Run, Step} from "./api.js" */
+import { workflowPrefix } from "./api.js";
 import { button, duration, excerpt, h, moment, plural } from "./dom.js";
+import { entityUrl, link, runUrl } from "./route.js";
 
 /** @typedef {{from: number, to: number, tone: string}} Bar times in milliseconds */
 /** @typedef {{x: (time: number) => number, breaks: Bar[], first: number, last: number}} Axis x is in percent */
@@ -91,14 +93,26 @@ function stateOf(step, run, whole) {
 /** @param {Step} step @param {Run} run */
 function details(step, run) {
   const retried = step.retried ?? [];
-  const omitted = (step.failures ?? 0) - retried.length;
+  /** @param {number} omitted */
+  const gap = (omitted) => omitted > 0 && h("p", {}, `${plural(omitted, "attempt is", "attempts are")} not kept.`);
   return h("div", { class: "details" },
     h("p", {}, `Began ${moment(step.began)}`, step.ended && `, ended ${moment(step.ended)}`,
       step.due && dueOf(step, run) !== undefined && `, due ${moment(step.due)}`, step.target && ` · ${step.target}`),
-    omitted > 0 && h("p", {}, `${plural(omitted, "earlier attempt is", "earlier attempts are")} not shown.`),
-    ...retried.map((a) => h("p", {}, `Attempt ${a.number} failed at ${moment(a.ended)}: `, h("span", { class: "bad" }, a.error))),
+    ...retried.flatMap((a, i) => [
+      gap(a.number - 1 - (retried[i - 1]?.number ?? 0)),
+      h("p", {}, `Attempt ${a.number} failed at ${moment(a.ended)}: `, h("span", { class: "bad" }, a.error)),
+    ]),
     step.ended && step.error && h("pre", { class: "bad" }, step.error),
     step.result && excerpt(step.result));
+}
+
+/** Links to a step's child or callee. @param {Step} step */
+function target({ target = "", targetType, targetQueryId, unhosted }) {
+  if (!targetType || !targetQueryId) return undefined;
+  const isRun = targetType.startsWith(workflowPrefix);
+  return h("p", { class: "target" },
+    link(target, isRun ? runUrl(targetType.slice(workflowPrefix.length), targetQueryId) : entityUrl(targetType, targetQueryId)),
+    unhosted && h("span", { class: "bad" }, ` No member has this ${isRun ? "workflow" : "method"}: deploy it, or cancel the run.`));
 }
 
 /** @param {Run} run @param {Set<string>} open the steps whose details are shown @param {(name: string) => void} toggle */
@@ -113,6 +127,7 @@ export function timeline(run, open, toggle) {
       h("div", { class: "name" }, button(step.name, () => toggle(step.name), { title: step.name, "aria-expanded": String(open.has(step.name)) }), h("small", {}, step.kind)),
       h("svg", { height: 24, "aria-hidden": "true" }, ...[...axis.breaks, ...bars[i]].map((bar) => rect(axis, bar))),
       h("small", { class: step.error ? "state bad" : "state" }, stateOf(step, run, bars[i][0])),
+      target(step),
       open.has(step.name) ? details(step, run) : error && h("p", { class: step.error ? "error bad" : "error warn" }, failures + error.split("\n")[0]));
   }));
 }

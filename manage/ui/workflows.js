@@ -2,12 +2,15 @@
 
 /** @import {Overview, Workflow} from "./api.js" */
 import * as api from "./api.js";
+import { changeMatching } from "./change.js";
 import { ago, button, byId, count, h, moment, render, table } from "./dom.js";
-import { showRun } from "./run.js";
+import { link, runUrl } from "./route.js";
 
-const statuses = ["running", "waiting", "stalled", "succeeded", "failed", "cancelled"];
+const { statuses } = api;
+const prefix = byId("run-prefix", HTMLInputElement);
 const maxCount = 1000;
 const pageSize = 10;
+const maxRequests = 5; // for one page
 const refreshMillis = 5000;
 
 /** @type {Workflow[]} */
@@ -33,13 +36,24 @@ function tabs({ name, runs }) {
   }));
 }
 
+/** Fills a page. The node may answer with a part of one, if few runs have the prefix. @param {typeof selected} list */
+async function read({ name, status, cursors }) {
+  const [wanted, page] = [prefix.value, /** @type {api.Runs} */ ({ runs: [], next: cursors.at(-1) })];
+  for (let requests = 0; page.next && page.runs.length < pageSize && requests < maxRequests; requests++) {
+    const part = await api.runs(name, status, wanted, page.next, pageSize - page.runs.length);
+    page.runs.push(...part.runs);
+    page.next = part.next;
+  }
+  return page;
+}
+
 /** @param {typeof selected} list */
 async function page(list) {
   const { name, status, cursors } = list;
-  const { runs, next } = await api.runs(name, status, cursors.at(-1) ?? "0", pageSize);
+  const { runs, next } = await read(list);
   return h("div", {},
-    table(["Run", "Since", "Age"], runs.map((r) => [button(r.id, () => showRun(name, r.id, r.queryId), { title: r.id }), moment(r.since), ago(r.since)]),
-      `No ${status} runs of ${name}.`),
+    table(["Run", "In this status since", "Age"], runs.map((r) => [link(r.id, runUrl(name, r.queryId)), moment(r.since), r.started && ago(r.started)]),
+      `No ${status} runs of ${name}${prefix.value && " with this prefix"}${next ? " on this page" : ""}.`),
     (next !== undefined || cursors.length > 1) && h("p", { class: "pager" }, h("small", {}, `Page ${cursors.length}, oldest first`),
       button("Previous", () => select({ ...list, cursors: cursors.slice(0, -1) }), cursors.length > 1 ? {} : { disabled: "" }),
       button("Next", () => select({ ...list, cursors: [...cursors, next ?? "0"] }), next ? {} : { disabled: "" })));
@@ -53,14 +67,16 @@ async function load() {
     workflows = await api.workflows();
     if (!selected.name && workflows.length > 0) {
       const { name, runs } = workflows.find((w) => w.runs.stalled > 0) ?? workflows[0];
-      selected = { ...selected, name, status: ["stalled", ...statuses].find((status) => runs[status] > 0) ?? "running" };
+      selected = { ...selected, name, status: ["stalled", "failing", ...statuses].find((status) => runs[status] > 0) ?? "running" };
     }
     list = workflows.length > 0 ? await page(selected) : h("p", { class: "empty" }, "This node has joined no workflow. Open the page on one that has.");
   } catch (error) {
     list = h("p", { class: "bad" }, `Cannot read the runs: ${api.reason(error)}`);
   }
   if (turn !== loads) return;
-  render("runs", ...workflows.map(tabs), list);
+  render("run-tabs", ...workflows.map(tabs));
+  render("run-list", list);
+  byId("run-bulk", HTMLButtonElement).disabled = !selected.name;
   due = performance.now() + refreshMillis;
 }
 
@@ -70,3 +86,6 @@ export function renderWorkflows(o) {
   byId("workflows", HTMLElement).hidden = !any;
   if (any && performance.now() >= due) load();
 }
+
+prefix.oninput = () => select({ ...selected, cursors: ["0"] });
+byId("run-bulk", HTMLElement).onclick = () => changeMatching({ ...selected, prefix: prefix.value }, load);

@@ -10,10 +10,10 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// click waits for a button with a label that matches a regular expression, and clicks it.
+// click waits for an enabled button or a link with a label that matches a regular expression, and clicks it.
 func (p *page) click(within, label string) {
 	p.t.Helper()
-	p.await(`all(%q).filter(b => new RegExp(%q).test(b.innerText)).slice(0, 1).map(b => b.click()).length`, within+" button", label)
+	p.await(`all(%q).filter(b => !b.disabled && b.checkVisibility() && new RegExp(%q).test(b.innerText)).slice(0, 1).map(b => b.click()).length`, within+" :is(button, a)", label)
 }
 
 func (p *page) enter(selector, text string) {
@@ -53,12 +53,117 @@ func TestWorkflowsInDashboardInChromium(t *testing.T) {
 	p.await(`text("#run .failure").includes(%q) && text("#run .steps").includes("prepare")`, "no price for "+markup)
 	p.inBothLayouts("stalled")
 	fixed.Store(true)
-	p.click("#run", "Retry or cancel")
-	p.click("#dialog", "^Retry")
-	p.click("#dialog", "Close")
+	p.click("#run", "^Retry")
+	p.click("#change", "^Retry")
+	p.await(`text("#change-outcome").includes("executed again")`)
+	p.click("#change", "Close")
 	p.await(`text("#run .badge") == "succeeded"`)
 	p.click("#run", "Close")
 	checkEntityPage(p)
+}
+
+// fill sets a field as typing would.
+func (p *page) fill(selector, value string) {
+	p.t.Helper()
+	p.await(`all(%q).filter(e => e.checkVisibility() && !e.disabled).map(e => { e.value = %q; e.dispatchEvent(new Event("input", {bubbles: true})) }).length`, selector, value)
+}
+
+func TestControlOfRunsInChromium(t *testing.T) {
+	t.Parallel()
+	p, s := openBrowser(t), newShops(t, 1, new(atomic.Bool)).App(0)
+	server := httptest.NewServer(s)
+	defer server.Close()
+	defer p.offline.Store(true)
+	const odd = "a/b %2F#é&id=+;\xff"
+	succeed(t, s.orders.Start(t.Context(), odd, plan{Do: "parent"}), unread.Send(t.Context(), s.orders, odd, ""))
+	succeed(t, s.orders.Start(t.Context(), "flaky", plan{Do: "flaky"}))
+	for i := range 15 {
+		succeed(t, s.orders.Start(t.Context(), fmt.Sprint([]string{"acme/", "other/"}[i/12], i), plan{Do: "fail"}))
+	}
+	p.do(chromedp.Navigate(server.URL + "/ui/"))
+	p.click("#runs", "^1 failing")
+	p.await(`text("#run-list a") == "flaky" && /0 running\s*1 waiting\s*1 failing\s*0 stalled\s*0 succeeded\s*15 failed/.test(text("#run-tabs"))`)
+	checkURLs(p)
+	checkOperations(p)
+	checkBulk(p)
+
+	p.offline.Store(true) // the console reports the 404 of the deleted run
+	p.click("#run", "^Delete")
+	p.click("#change", "^Delete")
+	p.await(`text("#change-outcome").includes("is deleted") && text("#run").includes("no such run")`)
+}
+
+func checkURLs(p *page) {
+	const parent = `text("#run:not([hidden]) h2").includes("order a/b %%2F#é&id=+;") && text("#run .badge") == "waiting"`
+	const child = `text("#run:not([hidden]) h2").includes("shipping a/b") && text("#run .steps").includes("transit")`
+	p.click("#runs", "^1 waiting")
+	p.click("#run-list", "a/b")
+	p.await(parent)
+	p.do(chromedp.Reload())
+	p.click("#run .steps", "workflow.shipping/")
+	p.await(child)
+	p.do(chromedp.Reload())
+	p.await(child)
+	p.click("#run", "^Why")
+	p.await(`text("#entity:not([hidden])").includes("transit") && all("#run")[0].hidden`)
+	p.do(chromedp.Reload())
+	p.await(`text("#entity:not([hidden])").includes("transit") && !history.back()`)
+	p.await(child + ` && all("#entity")[0].hidden && !history.back()`)
+	p.await(parent + ` && !history.forward()`)
+	p.await(child + ` && !history.back()`)
+	p.await(parent)
+}
+
+func checkOperations(p *page) {
+	p.enter("#run-token", pageToken)
+	p.await(`["Deadline", "once", "Signals not taken (1)", "shipping the parcel"].every(s => text("#run").includes(s))`)
+	p.inBothLayouts("parent")
+	p.click("#run", "^Wake")
+	p.click("#change", "^Wake")
+	p.await(`text("#change-outcome").includes("executed once")`)
+	p.click("#change", "Close")
+	p.click("#run", "^Terminate")
+	p.fill("#change-reason", markup)
+	p.click("#change", "^Terminate")
+	p.await(`text("#change-outcome").includes("is terminated") && text("#run .badge") == "terminated"`)
+	p.await(`text("#run .failure").includes(%q) && text("#run").includes("Signals not taken (1)")`, markup)
+	p.click("#change", "Close")
+
+	p.click("#run", "^Restart")
+	p.await(`all("#change-confirm")[0].disabled`)
+	p.fill("#change-from", "step")
+	p.fill("#change-step", "pack")
+	p.click("#change", "Dry run")
+	p.await(`/to repeat: 1\s+step pack/.test(text("#change-outcome")) && text("#run .badge") == "terminated"`)
+	p.inBothLayouts("restart")
+	p.click("#change", "^Restart")
+	p.await(`text("#change-outcome").includes("is restarted") && !["", "terminated"].includes(text("#run .badge"))`)
+	p.click("#change", "Close")
+}
+
+func checkBulk(p *page) {
+	p.click("#runs", "^15 failed")
+	p.fill("#run-prefix", "other/")
+	p.await(`all("#run-list tbody tr").length == 3`)
+	p.click("#runs", "Change in bulk")
+	p.fill("#change-operation", "Restart") // they fail again
+	p.click("#change", "Dry run")
+	p.click("#change", "^Restart 3 runs")
+	p.await(`text("#change-outcome") == "3 of 3 done, 0 skipped, 0 failed"`)
+	p.fill("#change-operation", "Delete")
+	p.click("#change", "Dry run")
+	p.await(`text("#change-outcome").includes("Nothing was changed")`)
+	p.fill("#change-prefix", "acme/")
+	p.await(`all("#change-confirm")[0].disabled`)
+	p.fill("#change-status", "")
+	p.click("#change", "Dry run")
+	p.await(`text("#change-outcome").startsWith("12 runs match")`)
+	p.inBothLayouts("bulk")
+	p.click("#change", "^Delete 12 runs")
+	p.await(`text("#change-outcome") == "12 of 12 done, 0 skipped, 0 failed" && all("#change-progress")[0].position == 1`)
+	p.click("#change", "Close")
+	p.fill("#run-prefix", "")
+	p.await(`text("#run-list a").split(",").sort().join() == "other/12,other/13,other/14"`)
 }
 
 func checkTimeline(p *page) {

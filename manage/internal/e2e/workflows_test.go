@@ -113,6 +113,13 @@ func follow(w workflow.Ctx, p plan, fixed *atomic.Bool) (_ string, err error) {
 		_, err = workflow.Call(w, "reserve", book, "blocked", booked{Note: "block"})
 	case "child":
 		_, err = workflow.Child(w, "ship", shipping, "parcel", 0)
+	case "parent":
+		return "", workflow.Continue(w, plan{Do: "continued"})
+	case "continued":
+		_, packErr := pause(w, "pack", 0, 0)
+		w.SetProgress("shipping the parcel")
+		_, err = workflow.Child(w, "ship", shipping, w.ID()+strings.Repeat("x", 200), 0)
+		err = errors.Join(packErr, err)
 	case "slow":
 		_, err = pause(w, "render", 50*time.Minute, 0)
 	case "flaky":
@@ -134,7 +141,7 @@ func follow(w workflow.Ctx, p plan, fixed *atomic.Bool) (_ string, err error) {
 // newShops starts a cluster. Its runs with the plan "stall" stall until fixed is set.
 func newShops(t *testing.T, size int, fixed *atomic.Bool) *troupetest.Cluster[shop] {
 	db := store.NewMemory()
-	order := workflow.New("order", func(w workflow.Ctx, p plan) (string, error) { return follow(w, p, fixed) }, workflow.Retention(12*month))
+	order := workflow.New("order", func(w workflow.Ctx, p plan) (string, error) { return follow(w, p, fixed) }, workflow.Retention(12*month), workflow.Deadline(24*month))
 	return troupetest.New(t, size, func(n *troupe.Node) (s shop, _ error) {
 		var errs [4]error
 		s.ledgers, errs[0] = ledgers.Join(n, entity.Sharding{Shards: 6})
