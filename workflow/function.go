@@ -42,7 +42,11 @@ func newFunction(def *definition, node work.Node, id string, h *history, unsure 
 	f := &function{def: def, node: node, id: id, h: h, initial: h.orders, names: map[string]bool{}}
 	f.unreached.steps, f.unreached.compensations = len(h.steps), len(h.compensations)
 	f.yielded = make(chan struct{}, 1)
-	f.spawn(nil, f.main).unsure = unsure
+	b := f.spawn(nil, f.main)
+	b.unsure = unsure
+	if c := h.cancel; c != nil && h.start.Turn > 0 && c.At <= h.start.At { // so that no wait takes an older signal
+		b.rank = b.rank.at(&moment{c.At, c.order})
+	}
 	return f
 }
 

@@ -39,7 +39,7 @@ func TestCancelDuringFinallyReachesTheNextTurnAlsoInAReplay(t *testing.T) {
 	for _, pause := range []time.Duration{time.Second / 2, time.Hour} { // only the second suspends the run
 		inLab(t, func(t *testing.T, l *lab) {
 			l.deploy(func(w workflow.Ctx) (string, error) {
-				if err := l.do(w, "work"); err != nil {
+				if _, err := ping.Wait(w, "work", entity.Forever); err != nil {
 					return "", err
 				}
 				l.undo(w, "undo")
@@ -47,10 +47,14 @@ func TestCancelDuringFinallyReachesTheNextTurnAlsoInAReplay(t *testing.T) {
 				return "", workflow.Continue(w, none)
 			})
 			check(l.Start(t.Context(), "a", none))
+			l.signal(1)
+			l.signal(2)
 			time.Sleep(pause / 2)
 			check(l.Cancel(t.Context(), "a"))
 			time.Sleep(pause)
-			equal(t, l.expect(workflow.Cancelled, "work").Continued, 1)
+			run := l.expect(workflow.Cancelled, "")
+			equal(t, run.Continued, 1)
+			equal(t, run.Untaken, 1)
 		})
 	}
 }

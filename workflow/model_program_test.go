@@ -366,9 +366,14 @@ func (p modelPlayer) race(o modelOp) (string, error) {
 	return result, err
 }
 
-// selects reads the first n futures, and leaves the others.
+// selects reads the first n futures, and leaves the others. With flag, it gives them time to return first.
 func (p modelPlayer) selects(o modelOp) (results string, _ error) {
 	futures := p.forks(o.blocks)
+	if name := p.name(o) + " later"; o.flag {
+		if err := p.sleep(name, p.scope+name); err != nil {
+			return "", err
+		}
+	}
 	var keys []string
 	for _, ops := range o.blocks {
 		keys = append(keys, p.scope+p.name(ops[0]))
