@@ -1,15 +1,12 @@
 package manage
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
 	"math"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe"
@@ -87,47 +84,6 @@ func oneLine(text string) string {
 	}, shortError(text))
 }
 
-// held reports whether a run waits for other code. A run that executes its compensations is also running
-// with an error, and only the text tells them apart.
-func held(r workflow.Run) bool {
-	newer := strings.HasPrefix(r.Error, fmt.Sprintf("it has version %d, and waits for a node", r.Version))
-	return r.Status == workflow.Running && (newer || r.Error == "its workflow is no longer declared")
-}
-
-// addTargets sets the type and the exact ID of each callee and child.
-func addTargets(ctx context.Context, m *workflow.Manager, run string, steps []RunStep) {
-	exact := sync.OnceValue(func() map[[2]string]string { return exportedTargets(ctx, m, run) })
-	for i, s := range steps {
-		typ, id, _ := strings.Cut(s.Target, "/")
-		if strings.HasPrefix(id, `"`) { // Target may have quoted or shortened it
-			id = exact()[[2]string{s.Name, s.Target}]
-		}
-		if id != "" {
-			steps[i].TargetType, steps[i].TargetID = typ, url.QueryEscape(id)
-		}
-	}
-}
-
-// exportedTargets returns the IDs that a run has sent requests to, by the name and the Target of the step.
-// It is empty if the run cannot be read.
-func exportedTargets(ctx context.Context, m *workflow.Manager, run string) map[[2]string]string {
-	var exported struct {
-		Events []struct {
-			Step, Type string
-			Entity     []byte
-		}
-	}
-	data, err := m.Export(ctx, run)
-	if err != nil || json.Unmarshal(data, &exported) != nil {
-		return nil
-	}
-	ids := map[[2]string]string{}
-	for _, e := range exported.Events {
-		ids[[2]string{e.Step, e.Type + "/" + printable.ID(string(e.Entity))}] = string(e.Entity)
-	}
-	return ids
-}
-
 func untroubled(s workflow.StepDetail) bool {
 	return s.Error == "" && s.Failures == 0 && !s.Ended.IsZero()
 }
@@ -144,7 +100,7 @@ func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.T
 		At: now, Status: d.Status, Version: d.Version, Started: d.Started, Ended: d.Ended, Stalled: d.Since, Cancelling: d.Cancelling,
 		Error: shortError(d.Error), Payloads: v.payloads, Input: v.excerpt(d.Input, longExcerpt), Result: v.excerpt(d.Result, longExcerpt),
 		Queued: len(d.Signals), Steps: []RunStep{},
-		Failing: d.Failing, Held: held(d.Run), Deadline: d.Deadline, Continued: d.Continued,
+		Failing: d.Failing, Held: d.Held, Deadline: d.Deadline, Continued: d.Continued,
 		Progress: v.excerpt(workflow.Payload{Data: d.Progress, Codec: wire.JSON.Name()}, longExcerpt),
 	}
 	for _, s := range d.Signals[:min(len(d.Signals), storedItems)] {
@@ -160,6 +116,10 @@ func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.T
 	}
 	for _, s := range steps {
 		step := RunStep{StepInfo: s.StepInfo, Retried: s.Retried, Result: v.excerpt(s.Result, shortExcerpt)}
+		if s.TargetID != "" {
+			step.TargetType, _, _ = strings.Cut(s.Target, "/")
+			step.TargetID = url.QueryEscape(s.TargetID)
+		}
 		if step.Error = shortError(s.Error); s.Ended.IsZero() {
 			step.Executing = running[s.Name]
 		}
@@ -194,7 +154,7 @@ func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (wa
 		}}
 	} else if d.Status.Finished() {
 		return nil
-	} else if held(d.Run) {
+	} else if d.Held {
 		return []troupe.Wait{{
 			What: workflow.WaitWorkflow, Why: "the run is not executed: " + oneLine(d.Error),
 			Act: fmt.Sprintf("deploy the workflow with version %d or later, or run: troupe workflows terminate %s ID", d.Version, name),

@@ -155,7 +155,6 @@ func (wr workflowRoutes) show(w http.ResponseWriter, r *http.Request) {
 	}
 	view := runView{payloads: payloads, troubled: q.Get("steps") == "troubled", after: after, limit: limit}
 	doc := view.of(detail, executing, time.Now())
-	addTargets(ctx, m, q.Get("id"), doc.Steps)
 	writeJSON(w, http.StatusOK, doc)
 }
 

@@ -35,6 +35,7 @@ func TestOlderCodeDoesNotExecuteANewerRun(t *testing.T) {
 		s.redeploy()
 		time.Sleep(5 * time.Minute)
 		contains(t, s.status("a").Error, "it has version 2")
+		equal(t, s.status("a").Held, true)
 		contains(t, s.why(), `workflow "test" has 1 run that this node's code must not execute; the first is "a": it has version 2`)
 		s.flow.Store(version(2))
 		s.redeploy()
@@ -129,6 +130,32 @@ func TestARetiredWorkflowCanBeTerminatedAndDeleted(t *testing.T) {
 		check(retired.Delete(t.Context(), "a"))
 		equal(t, len(s.events("a")), 0)
 		equal(t, strings.Contains(s.why(), "no longer declared"), false)
+	})
+}
+
+func TestARetiredWorkflowStartsNoRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 2, func(w workflow.Ctx) (string, error) { return fmt.Sprint(w.Version()), nil }, workflow.Version(3))
+		declared := s.flow.Swap(nil)
+		s.extra.Store(new(func(n *troupe.Node) error { _, err := workflow.JoinRetired(n, "test", few); return err }))
+		s.redeploy()
+		s.flow.Store(declared)
+		s.extra.Store(nil)
+		check(s.Leave(0))
+		check(s.Restart(0))
+		refused := 0
+		for i := range 20 {
+			if err := s.App(0).Start(t.Context(), fmt.Sprint(i), none); err != nil {
+				is(t, err, entity.ErrUnknownMethod)
+				refused++
+			}
+		}
+		equal(t, refused > 0, true)
+		s.redeploy()
+		for i := range 20 {
+			s.start(fmt.Sprint(i))
+			equal(t, s.result(fmt.Sprint(i)), "3<nil>")
+		}
 	})
 }
 

@@ -29,8 +29,9 @@ type Payload struct {
 // A StepDetail is a step with its result.
 type StepDetail struct {
 	StepInfo
-	Result  Payload
-	Retried []Attempt // the first and the last four of the failed attempts that were retried
+	TargetID string // the exact ID of a callee or a child, which Target may shorten
+	Result   Payload
+	Retried  []Attempt // the first and the last four of the failed attempts that were retried
 }
 
 // An Attempt is a failed attempt of a step.
@@ -73,7 +74,7 @@ func (m *manager) inspect(ctx context.Context, id string) (Detail, error) {
 	for _, info := range stepsOf(h.steps, func(*step) bool { return true }) {
 		s := h.steps[info.Name]
 		info.Unhosted = unhosted[info.Name]
-		detail := StepDetail{StepInfo: info, Retried: attemptsOf(s)}
+		detail := StepDetail{StepInfo: info, TargetID: string(s.first.Entity), Retried: attemptsOf(s)}
 		if s.done() && s.last.Error == nil {
 			detail.Result = Payload{s.result(), m.codecOf(s)}
 		}

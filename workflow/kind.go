@@ -53,9 +53,7 @@ func newKind(d *definition) *kind {
 	k := &kind{definition: d}
 	k.typ = entity.EventSourced(TypePrefix+d.name, applyStored,
 		entity.Event[event]("event"), entity.Event[extendedEvent]("extended-event"), entity.SnapshotEvery(-1), entity.Purge())
-	k.start = method(k, "start", command.start)
 	k.signal = method(k, "signal", command.signal)
-	k.signalOrStart = method(k, "signal-or-start", command.signalOrStart)
 	k.terminate = method(k, "terminate", command.terminate)
 	k.restart = method(k, "restart", command.restart)
 	k.restore = method(k, "restore", command.restore)
@@ -66,7 +64,9 @@ func newKind(d *definition) *kind {
 	k.delete = method(k, "delete", command.delete)
 	k.timer = method(k, "timer", command.timer)
 	k.deadline = method(k, "deadline", command.deadline)
-	if !d.retired {
+	if !d.retired { // without the declaration, a run would lack its version and its deadline
+		k.start = method(k, "start", command.start)
+		k.signalOrStart = method(k, "signal-or-start", command.signalOrStart)
 		k.claim = method(k, claimMethod, recorder.claim)
 	}
 	k.resume = method(k, "resume", recorder.resume)

@@ -116,7 +116,8 @@ func (m *manager) refuses(id string, h *history) bool {
 func (m *manager) summarize(h *history) (Run, error) {
 	r, err := summarize(h)
 	if r.Status == Running && !m.runner.Alive(h.executions.holder()) {
-		r.Error = cmp.Or(m.blocker(h), r.Error)
+		problem := m.blocker(h)
+		r.Held, r.Error = problem != "", cmp.Or(problem, r.Error)
 	}
 	return r, err
 }

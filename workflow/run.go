@@ -23,6 +23,7 @@ type Run struct {
 	Pending    []StepInfo `json:"pending,omitempty"`    // the first 100 steps that have begun and not ended
 
 	Failing   bool            `json:"failing,omitempty"`  // a step is being retried
+	Held      bool            `json:"held,omitempty"`     // it waits for newer code, as Error says; not set by Watch
 	Progress  json.RawMessage `json:"progress,omitempty"` // see Ctx.SetProgress
 	Deadline  time.Time       `json:"deadline,omitzero"`
 	Continued int             `json:"continued,omitempty"` // how often

@@ -123,7 +123,8 @@ func (w *Workflow[I, R]) Join(n *troupe.Node, sharding ...entity.Sharding) (*Run
 }
 
 // JoinRetired hosts the runs of a workflow that the program no longer declares, so that they can be read,
-// terminated and deleted. It executes none. Give it the Sharding that the workflow had, if any.
+// terminated and deleted. It starts and executes none. Call it on every node, as [Workflow.Join], with the
+// Sharding that the workflow had.
 func JoinRetired(n *troupe.Node, name string, sharding ...entity.Sharding) (*Manager, error) {
 	unknown, retire := erased.TypeFor[entity.None](), func(s *settings) { s.retired = true }
 	return define(name, unknown, unknown, nil, []Option{retire}).runs.join(n, sharding)
