@@ -4,6 +4,8 @@
 GO       ?= go
 MODULES  = $$($(GO) list -m -f '{{.Dir}}')
 PACKAGES = $$($(GO) list -m -f '{{.Dir}}/...')
+# As in .golangci.yml: Go compiles a main package again for each set of tags.
+TAGS     = acceptance,chaos
 FUZZ     ?= 1800
 SEEDS    ?= 1600
 KILLS    ?= 10
@@ -18,7 +20,7 @@ LINT         = bin/golangci-lint-$(LINT_VERSION)
 SINCE ?= $(shell sed -nE 's/^\#\# [0-9.]+ \(commit ([0-9a-f]+)\)$$/\1/p' CHANGELOG.md | head -n 1)
 
 .DEFAULT_GOAL := help
-.PHONY: help acceptance apidiff bench bench-compare bench-lag bench-quick bench-tasks chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants projection-soak race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross workloads
+.PHONY: help acceptance apidiff bench bench-compare bench-lag bench-quick bench-tasks chaos chaos-loss chaos-quick chaos-slow cover field fmt fuzz integration kills lint moves mutants projection-soak race run sbr-graphs scale schedules sim staticcheck test tools vet vet-cross vet-source workloads
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' Makefile
@@ -37,7 +39,7 @@ bench: ## benchmark beside plain Go and Pekko (needs Maven); rewrites docs/bench
 bench-quick: ## one round without Pekko; writes nothing
 	$(GO) run ./bench -rounds 1
 
-bench-compare: bin/staticcheck ## compare the hot paths with a baseline; SAVE=1 saves the baseline
+bench-compare: bin/benchstat ## compare the hot paths with a baseline; SAVE=1 saves the baseline
 	@[ -n "$(SAVE)" ] || [ -f $(BASE) ] || { echo "no base in $(BASE) yet: make bench-compare SAVE=1" >&2; exit 1; }
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime 0.3s -count 6 $(HOT) >bin/bench-new.txt
 	@if [ -n "$(SAVE)" ]; then mv bin/bench-new.txt $(BASE); else bin/benchstat $(BASE) bin/bench-new.txt; fi
@@ -136,7 +138,8 @@ lint: lint-new staticcheck typecheck vet ## all linters over all modules
 .PHONY: lint-new
 lint-new: $(LINT) bin/staticcheck ## golangci-lint and the check of conditions, on the lines added since the last release
 	bin/conditions $(SINCE)
-	$(LINT) run --disable govet,staticcheck,unused --new-from-rev $(SINCE) $(PACKAGES)
+	packages=$$(.ci/changed $(SINCE) $(TAGS)) && \
+		{ [ -z "$$packages" ] || $(LINT) run --disable govet,staticcheck,unused --new-from-rev $(SINCE) $$packages; }
 
 .PHONY: openapi
 openapi: ## check the shop's OpenAPI document with a validator and schemathesis (needs Python)
@@ -173,19 +176,22 @@ sim: ## the seeded simulations over SEEDS (1600) seeds
 		-run '^Test(Storm|StormWhileForming|EveryReachabilityGraph|ToleratedFaultsDownNobody|Seeds)$$'
 
 staticcheck: bin/staticcheck ## staticcheck over all modules
-	bin/staticcheck -tags acceptance $(PACKAGES)
+	bin/staticcheck -tags $(TAGS) $(PACKAGES)
 
 test: ## the tests of the root module; needs only Go
 	$(GO) test ./...
 
-tools: bin/staticcheck $(LINT) ## build the tools into bin
+tools: bin/benchstat bin/staticcheck $(LINT) ## build the tools into bin
 
 vet: ## go vet over all modules
-	$(GO) vet -tags acceptance $(PACKAGES)
+	$(GO) vet -tags $(TAGS) $(PACKAGES)
 
 vet-cross: bin/staticcheck ## go vet of the root module for macOS and Windows
 	GOOS=darwin GOARCH=arm64 bin/sourcevet ./...
 	GOOS=windows GOARCH=amd64 bin/sourcevet ./...
+
+vet-source: bin/staticcheck ## the checks of vet on source code, which is faster with an empty build cache
+	GOFLAGS="$$GOFLAGS -tags=$(TAGS)" bin/sourcevet $(PACKAGES)
 
 workloads: SEEDS = 10000
 workloads: ## random applications under faults, over SEEDS (10000) seeds
@@ -193,7 +199,13 @@ workloads: ## random applications under faults, over SEEDS (10000) seeds
 
 # test/tools is a separate module, so that the library's users do not depend on these tools.
 bin/staticcheck: test/tools/go.mod $(wildcard test/tools/*/*.go)
-	cd test/tools && GOWORK=off $(GO) vet ./... && GOWORK=off $(GO) test ./conditions && GOWORK=off GOBIN=$(CURDIR)/bin $(GO) install tool
+	GOWORK=off GOBIN=$(CURDIR)/bin $(GO) -C test/tools install ./... mvdan.cc/gofumpt
+	cd test/tools && GOWORK=off $(CURDIR)/bin/sourcevet ./... && GOWORK=off $(GO) test ./...
+	GOWORK=off GOBIN=$(CURDIR)/bin $(GO) -C test/tools install honnef.co/go/tools/cmd/staticcheck
+	@touch $@
+
+bin/benchstat: test/tools/go.mod
+	GOWORK=off GOBIN=$(CURDIR)/bin $(GO) -C test/tools install golang.org/x/perf/cmd/benchstat
 	@touch $@
 
 # Not in test/tools/go.mod: its several hundred dependencies would constrain the other tools' versions.
