@@ -62,6 +62,7 @@ func spawn(ctx context.Context, steps chan<- *process) *process {
 			default:
 			}
 		}
+		check(lines.Err())
 		_ = cmd.Wait() // it was killed
 	}()
 	return p
