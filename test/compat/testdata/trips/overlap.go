@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -57,7 +59,12 @@ func roll(ctx context.Context) {
 	db := must(open(ctx))
 	node := must(troupe.Start(ctx, troupe.Config{Name: "trips", Store: db, Roles: []string{role}}))
 	// The shards of rovers move soon after a node has joined, while their runs execute.
-	roving := must(rover.Join(node, entity.Sharding{Shards: 4, RebalanceEvery: 200 * time.Millisecond}))
+	var hosts atomic.Bool
+	roving := must(rover.Join(node, entity.Sharding{Shards: 4, RebalanceEvery: 200 * time.Millisecond, Observe: func(e shard.Event) {
+		if e.Kind == shard.EntityStarted {
+			hosts.Store(true)
+		}
+	}}))
 	families := map[string]runs{}
 	for host, parent := range parents {
 		on := entity.Sharding{Shards: 1, Role: host}
@@ -66,6 +73,8 @@ func roll(ctx context.Context) {
 	if g > 1 {
 		across(families, role, otherRole)
 		across(families, otherRole, role)
+		await(ctx, "a rover has moved to this node", true, func() any { return hosts.Load() })
+		time.Sleep(500 * time.Millisecond) // for steps that execute on one version and are stored by the other
 		record(reached("has joined", g), "")
 		awaitAttempts(ctx, reached("has left", g-1), 1)
 		verifyRovers(ctx, roving, g-1)

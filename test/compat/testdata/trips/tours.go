@@ -192,14 +192,16 @@ func (t tours) rollBack() {
 		equal(fmt.Sprintf("%s cannot be read (%v)", kind, err), errors.Is(err, persist.ErrUnreadable), true)
 		equal("executions of "+kind, len(keysOf(kind+" executed in 3")), 0)
 	}
+	timers := 0
 	for _, kind := range extended {
-		t.wantHeld(kind)
+		timers += t.wantHeld(kind)
 	}
+	equal("timers are due", timers > 0, true) // a run may have been between two naps
 	equal("dead letters", must(deliver.DeadLetters(t.ctx, t.node, 0, 10)), "[]")
 }
 
 // wantHeld checks that a run's signal is still in the inbox, and that neither it nor its timer uses up attempts.
-func (t tours) wantHeld(kind string) {
+func (t tours) wantHeld(kind string) (timers int) {
 	ring := store.Ring{Cluster: t.node.Name(), Type: workflow.TypePrefix + t.of(kind).Name()}
 	page := must(t.node.Store().(store.Inbox).Receive(t.ctx, ring, []string{kind}, time.Now().UnixMicro()))[0]
 	signals := 0
@@ -210,4 +212,5 @@ func (t tours) wantHeld(kind string) {
 		}
 	}
 	equal("signals that wait for "+kind, signals, 1)
+	return len(page.Messages) - signals
 }

@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/troupe-go/troupe/deliver"
@@ -36,9 +37,13 @@ func useNewFeature(w workflow.Ctx, p plan) (_ int, err error) {
 		return step(w, effect{Name: "pay", Until: 4})
 	}
 	_, told := meal.Wait(w, "told", month)
-	slept := workflow.Sleep(w, "nap", nap)
+	for i, awake := 0, 0; awake <= 2 && err == nil; i++ { // in case generation 2 outlasts a nap
+		if err = workflow.Sleep(w, fmt.Sprint("nap ", i), nap); err == nil {
+			awake, err = step(w, effect{Name: fmt.Sprint("wake ", i)})
+		}
+	}
 	n, seated := seat.Wait(w, "seat", month)
-	return n, errors.Join(err, told, slept, seated)
+	return n, errors.Join(err, told, seated)
 }
 
 func (t tours) play() {
@@ -106,7 +111,7 @@ func (t tours) beforeLeaving() {
 		check(meal.Send(t.ctx, t.of(kind), kind, 0))
 	}
 	for _, kind := range extended {
-		t.awaitStep(t.of(kind), kind, "nap")
+		t.awaitStep(t.of(kind), kind, "nap 0")
 	}
 }
 
