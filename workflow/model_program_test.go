@@ -369,7 +369,8 @@ func (p modelPlayer) race(o modelOp) (string, error) {
 // selects reads the first n futures, and leaves the others. With flag, it gives them time to return first.
 func (p modelPlayer) selects(o modelOp) (results string, _ error) {
 	futures := p.forks(o.blocks)
-	if name := p.name(o) + " later"; o.flag {
+	if o.flag {
+		name := p.name(o) + " later"
 		if err := p.sleep(name, p.scope+name); err != nil {
 			return "", err
 		}

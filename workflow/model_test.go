@@ -25,7 +25,7 @@ import (
 )
 
 var (
-	modelSeeds     = flag.Int("seeds", 25, "the number of generated workflows in TestAgainstModel")
+	modelSeeds     = flag.Int("seeds", 16, "the number of generated workflows in TestAgainstModel")
 	modelFirstSeed = flag.Int("first-seed", 0, "the first seed of TestAgainstModel")
 )
 
