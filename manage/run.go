@@ -166,6 +166,9 @@ func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (wa
 	for _, s := range steps[:min(len(steps), maxWaits)] {
 		waits = append(waits, stepWait(name, s.StepInfo, running[s.Name]))
 	}
+	if d.Cancelling {
+		waits = append(waits, troupe.Wait{What: workflow.WaitPending, Why: "the run is cancelled, and ends once its steps and compensations have"})
+	}
 	if len(steps) > maxWaits {
 		waits = append(waits, troupe.Wait{What: workflow.WaitPending, Why: fmt.Sprintf("the run waits for %d more steps", len(steps)-maxWaits)})
 	} else if len(steps) == 0 {

@@ -54,7 +54,8 @@ func stepKey(cluster, typ, id string, h *history, name string) string {
 // start begins an attempt of a branch's step.
 func (a *attempts) start(h *history, b *branch) {
 	o, m := b.waiting, a.m
-	e := event{Kind: ended, Step: o.name, StepKind: KindStep, Undo: b.undo, Began: now(), Number: 1}
+	e := newEvent(ended, b)
+	e.Began, e.Number = now(), 1
 	if s := h.steps[o.name]; s != nil {
 		e.Began, e.Number = s.first.Began, s.failures()+1
 	}

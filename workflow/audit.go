@@ -3,6 +3,7 @@ package workflow
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 )
@@ -16,6 +17,9 @@ type audit struct {
 
 	mu   sync.Mutex
 	past []string
+	// What the function has not reached of the stored steps and compensations, and its new waits.
+	ended, pending, compensations, waits map[string]bool
+	caughtUp                             bool // it has reached a step that the run was waiting for
 }
 
 // An addedStep is a new step that a branch has passed, linked to those before it.
@@ -38,22 +42,56 @@ func (s *addedStep) with(other *addedStep) *addedStep {
 
 func newAudit(h *history, finished bool) *audit {
 	a := &audit{start: h.start.At, stored: map[string]bool{}, finished: finished}
-	for name := range h.steps {
+	a.ended, a.pending, a.compensations, a.waits = map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}
+	for name, s := range h.steps {
 		a.stored[name] = true
+		if s.done() {
+			a.ended[name] = true
+		} else {
+			a.pending[name] = true
+		}
+	}
+	for name := range h.compensations {
+		a.compensations[name] = true
 	}
 	return a
 }
 
 // reach is called when a branch gets to a step.
-func (a *audit) reach(b *branch, name string) {
-	if a != nil && a.stored[name] {
+func (a *audit) reach(b *branch, o *op) {
+	if a == nil {
+		return
+	}
+	if a.stored[o.name] {
 		a.note(b.added)
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.caughtUp = a.caughtUp || a.pending[o.name]
+	delete(a.ended, o.name)
+	if !a.stored[o.name] && o.kind != KindRace && o.kind != KindSelect {
+		a.waits[o.name] = true
+	}
+}
+
+func (a *audit) register(compensation string) {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.compensations, compensation)
 }
 
 // pass is called with the step's result.
 func (a *audit) pass(b *branch, s *step, err error) {
-	if a == nil || a.stored[s.first.Step] || s.kind() == KindRace || s.kind() == KindSelect || errors.Is(err, ErrCancelled) {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	delete(a.waits, s.first.Step)
+	a.mu.Unlock()
+	if a.stored[s.first.Step] || s.kind() == KindRace || s.kind() == KindSelect || errors.Is(err, ErrCancelled) {
 		return
 	}
 	b.added = &addedStep{name: s.first.Step, earlier: [2]*addedStep{b.added}}
@@ -76,13 +114,21 @@ func (a *audit) note(s *addedStep) {
 	}
 }
 
-func (a *audit) err() error {
+// err returns what is wrong with a replay that has ended with a status.
+func (a *audit) err(status Status) error {
 	const shown = 20
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.past) == 0 {
-		return nil
+	past := a.past
+	if status == Waiting && !a.caughtUp && len(a.ended) > 0 { // it waits before steps that the run has passed
+		past = slices.Concat(past, slices.Sorted(maps.Keys(a.waits)))
 	}
-	return fmt.Errorf("workflow: the code executes %d new steps at places that the run had passed: %q; test w.Version() to keep them from older runs",
-		len(a.past), a.past[:min(len(a.past), shown)])
+	switch {
+	case len(past) > 0:
+		return fmt.Errorf("workflow: the code executes %d new steps at places that the run had passed: %q; test w.Version() to keep them from older runs",
+			len(past), past[:min(len(past), shown)])
+	case status == Waiting && a.caughtUp && len(a.compensations) > 0:
+		return fmt.Errorf("workflow: the stored compensation %q is no longer registered, so the run stalls if it fails", slices.Min(slices.Collect(maps.Keys(a.compensations))))
+	}
+	return nil
 }

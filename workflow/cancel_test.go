@@ -439,3 +439,13 @@ func TestFinallyRunsAfterEveryEnd(t *testing.T) {
 		})
 	}
 }
+
+func TestDeadlineIsRecognizedThroughAChild(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		child := workflow.New("child", func(w workflow.Ctx, _ int) (string, error) { return "", workflow.Sleep(w, "sleep", entity.Forever) })
+		ok(child.In(l.sandbox))
+		l.start(func(w workflow.Ctx) (string, error) { return workflow.Child(w, "child", child, "c", 0) }, workflow.Deadline(time.Hour))
+		_, err := l.Result(t.Context(), "a")
+		is(t, err, workflow.ErrDeadline)
+	})
+}

@@ -48,6 +48,7 @@ type startRequest struct {
 	Input  []byte `cbor:"1,keyasint"`
 	Parent *event `cbor:"2,keyasint,omitempty"` // an attached event
 	Again  bool   `cbor:"3,keyasint,omitempty"` // the parent repeats its step
+	Whole  bool   `cbor:"4,keyasint,omitempty"` // although that had succeeded
 }
 
 type signalOrStart struct {

@@ -40,6 +40,7 @@ func (w Ctx) register(name string, always bool, run func(Ctx) error) {
 	default: // it waits for a commit that is needed anyway
 		f.unstored = append(f.unstored, event{Kind: registered, Step: name, Undo: always})
 	}
+	f.audit.register(name)
 	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run, w.b})
 }
 

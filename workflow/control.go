@@ -14,6 +14,8 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
+var errNoID = fmt.Errorf("%w: a run needs an ID", store.ErrBadArgument)
+
 // control sends the commands of a [Manager] to the runs' entities.
 type control struct{ *manager }
 
@@ -37,6 +39,9 @@ func order[A any](ctx context.Context, m *manager, method entity.Op[history, A, 
 }
 
 func (c control) start(ctx context.Context, id string, input []byte) error {
+	if id == "" {
+		return errNoID
+	}
 	_, err := send(entity.WithKey(ctx, ""), c.manager, c.kind.start, id, startRequest{Input: input})
 	return err
 }
@@ -65,6 +70,8 @@ func (c control) signalOrStart(ctx context.Context, id string, e event, input an
 	switch {
 	case def.retired:
 		return errNotJoined
+	case id == "":
+		return errNoID
 	case given.IsValid() && given.Type().AssignableTo(def.input.Type):
 		reflect.ValueOf(typed).Elem().Set(given)
 	case given.IsValid() || !slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map}, def.input.Kind()):

@@ -414,3 +414,72 @@ func TestProgressCostsNoCommit(t *testing.T) {
 		equal(t, fmt.Sprint(seen), `[ {"page":1} {"page":2} {"page":2}]`) // one update for each step
 	})
 }
+
+func TestRestartRepeatsWhatACompensationHasUndone(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		ctx, keys := t.Context(), map[string]bool{}
+		child := workflow.New("child", func(w workflow.Ctx, _ int) (int, error) { return 0, l.do(w, w.ID()) })
+		ok(child.In(l.sandbox))
+		call := func(w workflow.Ctx, name string) error { _, err := workflow.Child(w, name, child, name, 0); return err }
+		l.start(func(w workflow.Ctx) (string, error) {
+			check(call(w, "book"))
+			w.OnFailure("undo booking", func(w workflow.Ctx) error { return call(w, "free") })
+			l.undo(w, "void")
+			return workflow.Step(w, "charge", func(ctx context.Context) (string, error) {
+				keys[entity.TaskKey(ctx)] = true
+				return "", errors.New("no answer")
+			}, entity.Interruptible())
+		})
+		check(l.Cancel(ctx, "a"))
+		l.expect(workflow.Cancelled, "book void free")
+		equal(t, fmt.Sprint(names(ok(l.Restart(ctx, "a", workflow.From("book"))))), "[book]")
+		l.expect(workflow.Waiting, "book void free book")
+		check(l.Cancel(ctx, "a"))
+		l.expect(workflow.Cancelled, "book void free book void free")
+		equal(t, len(keys), 2) // the first was voided
+	})
+}
+
+func TestRestartRepeatsOnlyTheItemsThatFailed(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		broken := set()
+		l.start(func(w workflow.Ctx) (string, error) {
+			_, err := workflow.Each(w, "payouts", []int{0, 1, 2, 3, 4}, 1, func(w workflow.Ctx, i int) (int, error) {
+				if i%2 == 1 {
+					return 0, l.try(w, fmt.Sprint(i), broken)
+				}
+				return 0, l.do(w, fmt.Sprint(i))
+			})
+			return "", errors.Join(err, l.do(w, "report"))
+		})
+		broken.Store(false)
+		equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a")))), "[report]")
+		l.expect(workflow.Succeeded, "0 !1 2 !3 4 report 1 3 report")
+	})
+}
+
+func TestReplayReportsARenamedWaitAndARemovedCompensation(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		version := func(first, undo, last string) function {
+			return func(w workflow.Ctx) (string, error) {
+				ok(ping.Wait(w, first, entity.Forever))
+				l.undo(w, undo)
+				return "", workflow.Sleep(w, last, time.Hour)
+			}
+		}
+		l.start(version("approval", "undo", "sleep"))
+		l.signal(0)
+		synctest.Wait()
+		exported := ok(l.Export(t.Context(), "a"))
+		for want, changed := range map[string]function{
+			`had passed: ["renamed"]`:           version("renamed", "undo", "sleep"),
+			`"on undo" is no longer registered`: version("approval", "other", "sleep"),
+			"<nil>":                             version("approval", "undo", "other"),
+		} {
+			l.deploy(changed)
+			_, err := l.Replay(t.Context(), want, exported)
+			contains(t, err, want)
+		}
+		contains(t, l.Start(t.Context(), "", none), "a run needs an ID")
+	})
+}

@@ -105,7 +105,7 @@ func (w Ctx) claimName(name string) string {
 // perform returns the stored result of a step, once it has one.
 func (w Ctx) perform(o *op) (*step, error) {
 	f, b := w.f, w.b
-	o.name = w.claimName(o.name)
+	o.name, o.item = w.claimName(o.name), len(w.prefix)
 	if err := f.checkCount(b, o.name); err != nil {
 		w.stall(err)
 	}
@@ -116,13 +116,14 @@ func (w Ctx) perform(o *op) (*step, error) {
 	if s != nil {
 		f.unreached.steps--
 	}
-	f.audit.reach(b, o.name)
+	f.audit.reach(b, o)
 	if !s.done() {
 		f.block(b, o)
 		s = cmp.Or(o.unstored, f.h.steps[o.name])
 	}
 	err := errorOf(s.last.Error)
 	b.last, b.rank, b.stored = s, b.rank.at(&s.moment), max(b.stored, s.last.order)
+	b.own = later(b.own, &s.moment)
 	b.unsure = b.unsure && s.last.order <= f.initial
 	f.sawCancel = f.sawCancel || errors.Is(err, ErrCancelled)
 	f.audit.pass(b, s, err)

@@ -54,7 +54,9 @@ const (
 //	                    attempt succeeded with a result that cannot be stored.
 //	ended               Clean means that the error is permanent. Due is when a race was won, or lost.
 //	stalled, released   Clean means that the execution has stored every step that it began.
-//	reset               Token counts the changes of the step's idempotency key.
+//	reset               Token counts the changes of the step's idempotency key. Clean means that it had
+//	                    succeeded.
+//	a step's first      Node is the length of the name's prefix from Each. Token is 1 if it is interruptible.
 type event struct {
 	Kind     eventKind     `cbor:"1,keyasint" json:"kind"`
 	At       int64         `cbor:"2,keyasint" json:"at"`
@@ -92,7 +94,7 @@ func (e *event) extended() bool {
 	case registered:
 		return e.Undo
 	case reset:
-		return e.Token != 0
+		return e.Token != 0 || e.Clean
 	default:
 		return e.Status == Terminated || e.StepKind == KindSelect || e.StepKind == KindDetach
 	}

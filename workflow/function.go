@@ -27,9 +27,9 @@ type function struct {
 	sawCancel     bool                               // a step has returned ErrCancelled
 	cancels       int                                // counts the cancellations of branches
 	undo          undoLog
-	selected      []*branch
-	audit         *audit // nil outside a Replay
-	progress      []byte // nil unless it has set one
+	takers        []*branch // the futures that have returned after taking a signal
+	audit         *audit    // nil outside a Replay
+	progress      []byte    // nil unless it has set one
 
 	unstored []event // for the next commit, in order
 	urgent   bool    // they must be stored before anything else takes effect
@@ -192,10 +192,14 @@ func (f *function) cancellationOfTurn(b *branch) error {
 	return cancellationOf(f.h)
 }
 
-// returnUnread gives back the signals with which futures have ended after a Select had passed them over.
+// returnUnread gives back the signals that were taken for a [Select], and that nothing has read.
 func (f *function) returnUnread() {
-	for _, b := range f.selected {
-		if !b.read && b.last != nil && b.last.signal != nil {
+	selected := map[string]bool{}
+	for _, b := range f.takers {
+		selected[b.signal().Name] = selected[b.signal().Name] || b.selected
+	}
+	for _, b := range f.takers {
+		if !b.read && selected[b.signal().Name] {
 			f.store(event{Kind: returned, Step: b.last.first.Step})
 		}
 	}

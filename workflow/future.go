@@ -18,8 +18,17 @@ type Future[R any] struct {
 // function returns, the remaining branches are cancelled and awaited.
 func Go[R any](w Ctx, f func(Ctx) (R, error)) *Future[R] {
 	future := new(Future[R])
-	future.b = w.fork(func(w Ctx) { future.value, future.err = f(w) })
+	future.b = w.future(func(w Ctx) { future.value, future.err = f(w) })
 	return future
+}
+
+func (w Ctx) future(f func(Ctx)) *branch {
+	return w.fork(func(w Ctx) {
+		f(w)
+		if w.b.signal() != nil {
+			w.f.takers = append(w.f.takers, w.b)
+		}
+	})
 }
 
 // Get waits for the branch and returns its result.
@@ -42,7 +51,8 @@ func (f *Future[R]) branch() *branch { return f.b }
 // others. A wait that is pending in one of those takes no signal. Keep their order while runs are in
 // progress.
 //
-// The branch whose signals, results and timers came first wins, however late the run executes.
+// The branch whose signals, results and timers came first wins, however late the run executes. After a
+// cancellation that is any of them, so check the winner's error.
 func Race(w Ctx, name string, branches ...Branch) (winner int) {
 	o, s := w.first(name, KindRace, branches)
 	for i, b := range o.branches {
@@ -57,15 +67,14 @@ func Race(w Ctx, name string, branches ...Branch) (winner int) {
 // Select is [Race] without the cancellation: the other branches go on, and can be selected again. Leave
 // out or replace the one that has won, or it wins again.
 //
-// If a branch that was passed over ends with a wait, and the function returns or continues without
-// selecting it or getting its result, its signal counts as not taken.
+// Branches count from their signals, results and timers, not from their start, so a loop gets signals of
+// several kinds in their order. If the function returns or continues without selecting a branch that has
+// ended with a wait, or getting its result, that signal counts as not taken. That holds for the branches
+// given to Select, and for their replacements, which wait for the same kinds of signal.
 func Select(w Ctx, name string, branches ...Branch) (first int) {
 	o, s := w.first(name, KindSelect, branches)
 	for _, b := range o.branches {
-		if !b.selected {
-			b.selected = true
-			w.f.selected = append(w.f.selected, b)
-		}
+		b.selected = true
 	}
 	o.branches[s.last.Number].read = true
 	return s.last.Number

@@ -17,8 +17,6 @@ type entry struct {
 	order int // among all that this copy of the history has had
 }
 
-func (e *entry) assumed() bool { return e.order >= assumedOrder }
-
 // keptAttempts is how many of a step's failed attempts stay stored: the first and the latest.
 const keptAttempts = 5
 
@@ -54,6 +52,9 @@ func (s *step) result() []byte {
 	return s.last.Data
 }
 
+// item returns the prefix that Each has given to the step's name, or "".
+func (s *step) item() string { return s.first.Step[:min(max(int(s.first.Node), 0), len(s.first.Step))] }
+
 // listed reports whether the step makes its run [Failing].
 func (s *step) listed() bool { return s.last.Kind == retrying && s.last.Clean }
 
@@ -63,9 +64,10 @@ func (s *step) timer() moment { return moment{s.first.Due, timerOrder + s.first.
 // A history is the state of a run's entity. An execution keeps a copy.
 type history struct {
 	statecheck.Exempt
-	log      []*entry
-	logBytes int
-	orders   int // the highest so far
+	log       []*entry
+	logBytes  int
+	orders    int       // the highest so far
+	compactor compactor // only of an execution's copy, which may outlast that
 
 	status     Status // empty if the run was not started
 	outcome    event  // stalled or finished, if that is the status

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"log/slog"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,6 +71,10 @@ func newManager(k *kind, n work.Node) *manager {
 		Locate: func(id string) (troupe.ID, error) { return m.client.Locate(id) },
 	})
 	m.monitor = work.NewMonitor(m.runner, TypePrefix+k.name, fmt.Sprintf("steps of workflow %q", k.name), WaitWorkflow)
+	m.monitor.Other = func(caller string) []troupe.Wait {
+		matches := func(id string) bool { return m.caller(id) == caller }
+		return slices.Concat(m.blocked.waitsOf(matches), m.suspects.waitsOf(matches))
+	}
 	return m
 }
 

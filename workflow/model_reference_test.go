@@ -49,6 +49,7 @@ type refBranch struct {
 	op     *refOp
 
 	lost, undoing, unread bool
+	selected, read        bool
 	took                  *refSignal
 	returned              int // its place among those that have
 	value                 string
@@ -183,6 +184,11 @@ func (r *refRun) main(b *refBranch, in *modelInput) (result string, err error) {
 }
 
 func (r *refRun) returnUnread() {
+	for _, b := range r.branches { // the engine takes such a branch for a selected one's replacement
+		r.ambiguous = r.ambiguous || b.took != nil && !b.read && !b.selected && slices.ContainsFunc(r.branches, func(o *refBranch) bool {
+			return o.selected && o.took != nil && o.took.kind == b.took.kind
+		})
+	}
 	for _, b := range r.branches {
 		if b.unread && b.took != nil {
 			r.queue, r.taken[b.took.value], b.took = append(r.queue, *b.took), false, nil
@@ -406,7 +412,7 @@ func (b *refBranch) fork(f modelBody) any { return b.spawn(b, f) }
 func (b *refBranch) get(future any) (string, error) {
 	other := future.(*refBranch)
 	b.await(func() bool { return other.returned > 0 })
-	other.unread = false
+	other.unread, other.read = false, true
 	return other.value, other.failure
 }
 
@@ -423,6 +429,7 @@ func (b *refBranch) first(_ string, race bool, futures []any) (winner int) {
 	})
 	for i := range futures {
 		at(i).lost, at(i).unread = race && i != winner, !race
+		at(i).selected = !race
 	}
 	return winner
 }

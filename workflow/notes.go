@@ -70,6 +70,18 @@ func (n *notes) waits(workflow string) []troupe.Wait {
 	}}
 }
 
+// waitsOf returns the notes of the runs that match.
+func (n *notes) waitsOf(matches func(id string) bool) (waits []troupe.Wait) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for id, one := range n.byID {
+		if matches(id) && time.Since(one.renewed) <= noteValid {
+			waits = append(waits, troupe.Wait{What: WaitStalled, Since: one.since, Why: printable.Text(one.text), Act: n.act})
+		}
+	}
+	return waits
+}
+
 // countRuns returns a text such as "2 stalled runs". limit is the highest count that is known.
 func countRuns(count, limit int, adjective string) string {
 	switch {

@@ -47,13 +47,27 @@ func (r rank) at(m *moment) rank { return r.after(rank{m, m}) }
 
 func (r rank) compare(o rank) int { return cmp.Or(r.clock.compare(o.clock), r.last.compare(o.last)) }
 
-// winner returns the index of the branch that returned first, or -1.
-func winner(branches []*branch) int {
-	first := -1
+// later returns the later of two moments, of which one may be nil.
+func later(a, b *moment) *moment {
+	if a == nil || b != nil && b.compare(a) > 0 {
+		return b
+	}
+	return a
+}
+
+// winner returns the index and the rank of the branch that returned first, or -1.
+func winner(branches []*branch, rankOf func(*branch) rank) (first int, best rank) {
+	first = -1
 	for i, b := range branches {
-		if b.returned && (first < 0 || b.rank.compare(branches[first].rank) < 0) {
-			first = i
+		if b.returned && (first < 0 || rankOf(b).compare(best) < 0) {
+			first, best = i, rankOf(b)
 		}
 	}
-	return first
+	return first, best
 }
+
+func raceRank(b *branch) rank { return b.rank }
+
+// selectRank leaves out when a branch was started. A wait that a loop has replaced would otherwise lose
+// to the waits that it has kept, although its signal is older.
+func selectRank(b *branch) rank { return rank{cmp.Or(b.own, b.rank.clock), b.rank.last} }

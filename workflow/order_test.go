@@ -309,3 +309,36 @@ func TestSelectLosesNothing(t *testing.T) {
 		equal(t, ok(runs.Status(t.Context(), "a")).Untaken, 1)
 	})
 }
+
+func TestASelectLoopGetsEverySignalInOrder(t *testing.T) {
+	for _, replace := range []string{"before the step", "after the step"} {
+		t.Run(replace, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				runs := ok(workflow.New("cart", func(w workflow.Ctx, items []int) ([]int, error) {
+					added, done := waitIn(w, ping, "added"), waitIn(w, pong, "done")
+					for turn := range 3 {
+						if workflow.Select(w, fmt.Sprint("next ", turn), added, done) == 1 {
+							return items, nil
+						}
+						items = append(items, ok(added.Get(w)))
+						if replace == "before the step" {
+							added = waitIn(w, ping, fmt.Sprint("added ", turn))
+						}
+						check(pause(w, fmt.Sprint("reserve ", turn), time.Second))
+						if replace == "after the step" {
+							added = waitIn(w, ping, fmt.Sprint("added ", turn))
+						}
+					}
+					return nil, workflow.Continue(w, items)
+				}).In(l.sandbox))
+				check(runs.Start(t.Context(), "a", nil))
+				for n := range 8 {
+					check(ping.Send(t.Context(), runs, "a", n))
+					time.Sleep(100 * time.Millisecond)
+				}
+				check(errors.Join(pong.Send(t.Context(), runs, "a", 0), ping.Send(t.Context(), runs, "a", 99)))
+				equal(t, fmt.Sprint(ok(runs.Result(t.Context(), "a")), ok(runs.Status(t.Context(), "a")).Untaken), "[0 1 2 3 4 5 6 7] 1")
+			})
+		})
+	}
+}

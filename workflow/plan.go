@@ -30,6 +30,7 @@ var timedOut = wire.AppendError(nil, ErrTimeout)
 type op struct {
 	name string // empty for a join
 	kind StepKind
+	item int // the length of its name's prefix from Each
 
 	do        func(context.Context) ([]byte, error) // of a step
 	policy    work.Policy
@@ -41,6 +42,16 @@ type op struct {
 	callee    calleeState
 	branches  []*branch // of a race or a join
 	unstored  *step     // the result of a step beyond the limits
+}
+
+// newEvent returns an event of a branch's op.
+func newEvent(kind eventKind, b *branch) event {
+	o := b.waiting
+	e := event{Kind: kind, Step: o.name, StepKind: o.kind, Undo: b.undo, Node: int64(o.item)}
+	if o.policy.Interruptible {
+		e.Token = 1
+	}
+	return e
 }
 
 // A calleeState says whether a cancelled request can still be answered.
@@ -143,7 +154,8 @@ func (p *planner) decide(b *branch) (d decision, ok bool) {
 	s := p.h.steps[o.name]
 	c := p.cancellation(b, s)
 	full := s == nil && p.full(b, 0)
-	d = decision{b: b, rank: beginning, event: event{Kind: ended, At: p.now, Step: o.name, StepKind: o.kind, Undo: b.undo}}
+	d = decision{b: b, rank: beginning, event: newEvent(ended, b)}
+	d.event.At = p.now
 	switch {
 	case o.kind == KindCompensation:
 		return d, true
@@ -187,13 +199,18 @@ func interruption(o *op, s *step, cancelled error) error {
 }
 
 func decideRace(d decision) (_ decision, ok bool) {
-	branches := d.b.waiting.branches
-	first := winner(branches)
-	if first < 0 {
+	o, rankOf := d.b.waiting, raceRank
+	if o.kind == KindSelect {
+		rankOf = selectRank
+	}
+	d.event.Number, d.rank = winner(o.branches, rankOf)
+	if d.event.Number < 0 {
 		return d, false
 	}
-	d.rank, d.ordered = branches[first].rank, true
-	d.event.Number, d.event.Due = first, max(d.rank.clock.at, 1)
+	d.event.Due, d.ordered = max(d.rank.clock.at, 1), true
+	if o.kind == KindSelect { // after the waits that can take an older signal at once
+		d.rank = d.b.rank.at(d.rank.clock)
+	}
 	return d, true
 }
 
@@ -310,7 +327,7 @@ func (p *planner) plan(branches []*branch, next *decision) (result plan) {
 // begin plans an op that is not stored.
 func (p *planner) begin(result *plan, b *branch) {
 	o := b.waiting
-	e := event{Kind: began, Step: o.name, StepKind: o.kind, Undo: b.undo}
+	e := newEvent(began, b)
 	switch {
 	case o.kind == KindStep:
 		result.starts, result.busy = append(result.starts, b), true

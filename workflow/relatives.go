@@ -32,8 +32,8 @@ func parentEvent(workflow, id string, h *history, step string) *event {
 // attach makes a parent wait for the run, which existed before or was started for it.
 func (r relatives) attach(request startRequest, existed bool) error {
 	c, h := command(r), r.h
-	if request.Again && h.status.Finished() && h.status != Succeeded && h.family.owned() {
-		p, err := planRestart(h, restartRequest{})
+	if request.Again && h.status.Finished() && (h.status != Succeeded || request.Whole) && h.family.owned() {
+		p, err := planRestart(h, restartRequest{Beginning: h.status == Succeeded})
 		if err != nil {
 			p = p.earlier()
 		}

@@ -51,7 +51,7 @@ func (m *manager) replay(ctx context.Context, id string, exported []byte) (Run, 
 	m.audits.Store(id, a)
 	defer m.audits.Delete(id)
 	run, err := m.restore(ctx, id, logOf(h), outcome)
-	return run, errors.Join(err, a.err())
+	return run, errors.Join(err, a.err(run.Status))
 }
 
 // restore stores a run's events under another ID, and waits until it no longer runs.

@@ -20,7 +20,6 @@ type replica struct {
 	h         *history
 	seq       int64
 	horizon   horizon
-	compactor compactor
 	heads     chan int64 // nil until it watches the entity
 	suspended bool       // h ends with a suspension
 	due       int64      // of that suspension
@@ -113,7 +112,7 @@ func (r *replica) record(ctx context.Context, p progress) error {
 			p.Events, p.Ahead, p.Suspend = p.Events[:len(p.Events)-p.Ahead], 0, false
 		}
 	}
-	p.Compact, r.due = r.compactor.due(r.h), p.Due
+	p.Compact, r.due = r.h.compactor.due(r.h), p.Due
 	return r.call(ctx, p)
 }
 

@@ -25,6 +25,8 @@ type restart struct {
 	from    *step // nil if all steps are kept, or none
 	all     bool  // none is kept
 	undoing bool  // from is part of a compensation, so the run goes on failing
+	// alsoFailed has the steps that have failed beside from, and are repeated with it.
+	alsoFailed map[*step]bool
 }
 
 func planRestart(h *history, r restartRequest) (restart, error) {
@@ -43,6 +45,7 @@ func planRestart(h *history, r restartRequest) (restart, error) {
 		return p, fmt.Errorf("%w: it has succeeded, so name the step to restart from", ErrCannotRestart)
 	default:
 		p.from = failedStep(h)
+		p.alsoFailed = failedBeside(h, p.from)
 	}
 	p.undoing = p.from != nil && p.from.first.Undo
 	undone := p.undone()
@@ -92,6 +95,41 @@ func failedStep(h *history) (failed *step) {
 	return lastIfFailed(h)
 }
 
+// failedBeside returns the last steps of the other items of an Each if they have failed, and the steps of
+// other branches whose errors the function has also returned. from may be nil.
+func failedBeside(h *history, from *step) map[*step]bool {
+	failed, lastOfItem := map[*step]bool{}, map[string]*step{}
+	if from == nil || h.failure == nil {
+		return nil
+	}
+	for _, s := range sortedSteps(h) {
+		switch {
+		case s.first.Undo || !s.done():
+		case otherItems(s, from):
+			lastOfItem[s.item()] = s
+		case s.last.Error != nil && s.last.At > from.began() && s.began() < from.last.At:
+			failed[s] = strings.Contains(errorText(h.failure.Error), errorText(s.last.Error))
+		}
+	}
+	for _, s := range lastOfItem {
+		failed[s] = s.last.Error != nil
+	}
+	return failed
+}
+
+// otherItems reports whether two steps belong to different items of one Each, so that neither follows
+// from the other.
+func otherItems(a, b *step) bool {
+	x, y := strings.Split(a.item(), "/"), strings.Split(b.item(), "/")
+	isIndex := func(part string) bool { return part != "" && strings.Trim(part, "0123456789") == "" }
+	for i := range min(len(x), len(y)) {
+		if x[i] != y[i] {
+			return i > 0 && isIndex(x[i]) && isIndex(y[i])
+		}
+	}
+	return false
+}
+
 // lastIfFailed returns the last step before the compensations, if that has failed.
 func lastIfFailed(h *history) *step {
 	for _, s := range slices.Backward(sortedSteps(h)) {
@@ -107,12 +145,13 @@ func lastIfFailed(h *history) *step {
 }
 
 // drops reports whether a step is forgotten, so that it is executed again. A request that is on its way
-// stays, so that it is applied once. So does a step that ran beside the first dropped one.
+// stays, so that it is applied once. So does a step that ran beside the first dropped one, or for another
+// item of its Each.
 func (p restart) drops(s *step) bool {
 	switch {
 	case !s.done() && s.kind().request():
 		return s.kind() == KindChild && p.h.status == Terminated
-	case p.all || s == p.from || s.first.Undo && !p.undoing:
+	case p.all || s == p.from || p.alsoFailed[s] || s.first.Undo && !p.undoing:
 		return true
 	case !s.done() && s.kind() == KindStep:
 		return true // for a full set of attempts
@@ -123,7 +162,7 @@ func (p restart) drops(s *step) bool {
 	case s.done() && errors.Is(errorOf(s.last.Error), ErrCancelled):
 		return true
 	}
-	return p.from.done() && s.first.order > p.from.last.order && s.began() >= p.from.last.At
+	return p.from.done() && !otherItems(s, p.from) && s.first.order > p.from.last.order && s.began() >= p.from.last.At
 }
 
 // stopped reports whether a step has ended because of the cancellation that the restart takes back.
@@ -164,10 +203,10 @@ func (p restart) undone() string {
 	return ""
 }
 
-// repeated returns the steps and calls that have succeeded, and that the restart executes again.
+// repeated returns the steps, calls and children that have succeeded, and that the restart executes again.
 func (p restart) repeated() []StepInfo {
 	return stepsOf(p.h.steps, func(s *step) bool {
-		return s.done() && s.last.Error == nil && (s.kind() == KindStep || s.kind() == KindCall) && s.first.Undo == p.undoing && p.drops(s)
+		return s.done() && s.last.Error == nil && s.kind().effect() && s.kind() != KindDetach && s.first.Undo == p.undoing && p.drops(s)
 	})
 }
 
@@ -191,6 +230,7 @@ func (p restart) log(start event) []entry {
 // taken wait again. With newKeys, a dropped step whose outcome is known gets another idempotency key.
 func without(h *history, start event, forgotten map[*entry]bool, drops func(*step) bool, newKeys bool) []entry {
 	var resets []entry
+	undone := undoneInAdvance(h)
 	for _, s := range sortedSteps(h) {
 		if !drops(s) {
 			continue
@@ -202,9 +242,10 @@ func without(h *history, start event, forgotten map[*entry]bool, drops func(*ste
 		if earlier := h.resets[e.Step]; earlier != nil {
 			e.Token, forgotten[earlier] = earlier.Token, true
 		}
-		if newKeys && s.kind() == KindStep && outcomeKnown(s) {
+		if newKeys && s.kind() == KindStep && (outcomeKnown(s) || undone[s]) {
 			e.Token++
 		}
+		e.Clean = s.kind() == KindChild && s.done() && s.last.Error == nil
 		if e.Token > 0 || s.kind() == KindChild {
 			resets = append(resets, entry{event: e})
 		}
@@ -214,6 +255,28 @@ func without(h *history, start event, forgotten map[*entry]bool, drops func(*ste
 		log = append(log, entry{event: event{Kind: released, At: start.At}})
 	}
 	return relinked(h, append(log, resets...))
+}
+
+// undoneInAdvance returns the steps whose compensation was registered before them, and has run. Whatever
+// their outcome was, it has been undone. A compensation between two steps belongs to the second only if
+// that is interruptible.
+func undoneInAdvance(h *history) map[*step]bool {
+	undone, first := map[*step]bool{}, true
+	ran := slices.DeleteFunc(slices.SortedFunc(maps.Values(h.compensations), byOrder), func(e *entry) bool {
+		return e.Undo || !h.steps[e.Step].done()
+	})
+	for _, s := range sortedSteps(h) {
+		if s.first.Undo || !s.kind().effect() {
+			continue
+		}
+		between := false
+		for ; len(ran) > 0 && ran[0].order < s.first.order; ran = ran[1:] {
+			between = true
+		}
+		undone[s] = between && (first || s.first.Token == 1)
+		first = false
+	}
+	return undone
 }
 
 // outcomeKnown reports whether a step has succeeded, or was refused for good.

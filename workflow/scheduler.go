@@ -36,6 +36,7 @@ type branch struct {
 	returned  bool
 	undo      bool // it is part of a compensation
 	rank      rank
+	own       *moment // the latest that it has waited for itself, or nil
 
 	// cancelled is the order of the event that has led to its cancellation, or 0. It also applies to the
 	// branches that this one has started.
@@ -226,12 +227,20 @@ func (b *branch) lost() (at int64) {
 	return at
 }
 
+// signal returns the signal that the branch's last step has taken, or nil.
+func (b *branch) signal() *entry {
+	if b.last == nil {
+		return nil
+	}
+	return b.last.signal
+}
+
 // follow records that b has waited for another branch.
 func (b *branch) follow(other *branch) {
 	b.unsure = b.unsure && other.unsure
 	b.stored = max(b.stored, other.stored)
 	if other.lostAt == 0 || other.rank.clock.compare(b.rank.clock) > 0 { // a loser that ends at once delays nothing
-		b.rank = b.rank.after(other.rank)
+		b.rank, b.own = b.rank.after(other.rank), later(b.own, other.own)
 	}
 	b.added = b.added.with(other.added)
 }

@@ -3,6 +3,7 @@ package workflow
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -107,7 +108,11 @@ func (w Ctx) send(o *op, invalid error) (*step, error) {
 	case len(o.call.Arg) > entity.MaxTaskData:
 		return nil, fmt.Errorf("%w: the argument of %q has %d bytes, limit %d", persist.ErrTooLarge, o.name, len(o.call.Arg), entity.MaxTaskData)
 	}
-	return w.perform(o)
+	s, err := w.perform(o)
+	if c := w.f.h.cancel; c != nil && c.Error != nil && c.order < s.last.order && !w.b.undo && errors.Is(err, ErrCancelled) {
+		err = fmt.Errorf("%w; %w", err, ErrDeadline) // a child knows only that it was cancelled
+	}
+	return s, err
 }
 
 // Child starts a run of another workflow and waits for its result. If that run exists with the same
@@ -135,7 +140,10 @@ func (w Ctx) child(name string, child *definition, id string, input, result any)
 	request := startRequest{Input: data}
 	if result != nil {
 		o.kind = KindChild
-		request.Parent, request.Again = parentEvent(f.def.name, f.id, f.h, w.prefix+name), f.h.resets[w.prefix+name] != nil
+		request.Parent = parentEvent(f.def.name, f.id, f.h, w.prefix+name)
+		if dropped := f.h.resets[w.prefix+name]; dropped != nil {
+			request.Again, request.Whole = true, dropped.Clean
+		}
 	}
 	if err == nil {
 		o.call, err = child.runs.encodeStart(request)

@@ -33,6 +33,8 @@ type Monitor struct {
 	name, noun string
 	kind       troupe.WaitKind
 	runner     *Runner
+	// Other, if set before Publish, returns further waits of a caller.
+	Other func(caller string) []troupe.Wait
 
 	mu       sync.Mutex
 	running  map[Subject]tracked
@@ -177,6 +179,9 @@ func (m *Monitor) Stats() observe.TaskStats {
 
 // WaitsOf implements observe.TaskSource. It returns at most ten.
 func (m *Monitor) WaitsOf(caller string) (waits []troupe.Wait) {
+	if m.Other != nil {
+		waits = m.Other(caller)
+	}
 	m.locked(func() {
 		for s, t := range m.failing {
 			if s.Caller == caller && len(waits) < 10 && time.Since(t.until) <= retrySlack {
