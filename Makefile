@@ -193,6 +193,10 @@ vet-cross: bin/staticcheck ## go vet of the root module for macOS and Windows
 vet-source: bin/staticcheck ## the checks of vet on source code, which is faster with an empty build cache
 	GOFLAGS="$$GOFLAGS -tags=$(TAGS)" bin/sourcevet $(PACKAGES)
 
+.PHONY: workflows
+workflows: ## generated workflows against their reference model, over SEEDS (1600) seeds
+	$(GO) test ./workflow -timeout 60m -run TestAgainstModel -seeds $(SEEDS)
+
 workloads: SEEDS = 10000
 workloads: ## random applications under faults, over SEEDS (10000) seeds
 	$(GO) test ./test/loadtest -timeout 60m -run TestRandomWorkload -seeds $(SEEDS)
