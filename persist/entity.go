@@ -136,7 +136,7 @@ func (e *Entity[M, S]) handleOnce(cmd Command, handler func(*Tx[S]) ([]byte, err
 func (e *Entity[M, S]) results(cmd Command, key string, w *store.Write, o *output[M]) []store.Result {
 	ttl := deliveryTTL
 	switch {
-	case o.err != nil && !recorded(o.err):
+	case o.repeatable, o.err != nil && !recorded(o.err):
 		return nil
 	case cmd.Key != "":
 		ttl = max(ttl, e.journal().model.KeyTTL)
@@ -189,6 +189,7 @@ func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M
 	if tx.creates && !tx.deleted {
 		tx.write.Results = e.gate.exactID(e.gate.actor.Name())
 	}
+	o.repeatable = tx.repeatable
 	o.data, o.effects, tx.write.Mail = data, tx.effects, tx.outbox.close()
 	return tx.write, nil
 }

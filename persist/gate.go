@@ -46,6 +46,7 @@ type output[M any] struct {
 	identified bool // a second delivery would be recognized
 	transient  bool
 	readOnly   bool // nothing changed, and there is no idempotency key
+	repeatable bool // its reply is not stored
 	effects    []func(context.Context)
 	ctx        context.Context // for the effects
 	committed  func(error)     // of the interceptors; may be nil

@@ -24,16 +24,17 @@ type Tx[S any] struct {
 	entity interface {
 		reminder(name string) (store.Message, error)
 	}
-	check   *statecheck.Check // nil unless the node has Roundtrip set
-	write   store.Write
-	bytes   int
-	outbox  outbox
-	effects []func(context.Context)
-	accept  []func()
-	deleted bool
-	creates bool // it makes the first change, or the first after a deletion
-	compact bool // the events would not fit with their unset fields
-	err     error
+	check      *statecheck.Check // nil unless the node has Roundtrip set
+	write      store.Write
+	bytes      int
+	outbox     outbox
+	effects    []func(context.Context)
+	accept     []func()
+	deleted    bool
+	creates    bool // it makes the first change, or the first after a deletion
+	compact    bool // the events would not fit with their unset fields
+	repeatable bool // see extension.Repeatable
+	err        error
 }
 
 // Seq returns the entity's sequence number: the count of its events, state changes and deletions.
@@ -83,6 +84,9 @@ func (tx *Tx[S]) emit(event any) error {
 		return nil
 	case extension.Large:
 		tx.outbox.large = true
+		return nil
+	case extension.Repeatable:
+		tx.repeatable = true
 		return nil
 	}
 	f, ok := tx.model.byType[reflect.TypeOf(event)]

@@ -197,6 +197,26 @@ func TestDeleteLeavesNothing(t *testing.T) {
 	}
 }
 
+func TestDeleteLeavesNothingOfARunThatHasMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 2, func(w workflow.Ctx) (string, error) {
+			check(pause(w, "the shard moves", time.Minute))
+			text := ok(workflow.Step(w, "step", func(context.Context) (string, error) { return "secret", nil }))
+			return text, pause(w, "last", time.Second)
+		})
+		check(s.Leave(1))
+		for i := range 8 {
+			s.start(fmt.Sprint(i))
+		}
+		check(s.Restart(1))
+		for i := range 8 {
+			equal(t, s.result(fmt.Sprint(i)), "secret<nil>")
+			check(s.App(0).Delete(t.Context(), fmt.Sprint(i)))
+			equal(t, s.stores(fmt.Sprint(i), "secret"), false)
+		}
+	})
+}
+
 func names(steps []workflow.StepInfo) (all []string) {
 	for _, s := range steps {
 		all = append(all, s.Name)

@@ -146,11 +146,15 @@ func (s *site) events(id string) (all []store.Record) {
 	}
 }
 
-// stores reports whether a run's events, a message or a dead letter have a text.
+// stores reports whether a run's events or stored replies, a message or a dead letter have a text.
 func (s *site) stores(id, text string) bool {
 	var data [][]byte
 	for _, e := range s.events(id) {
 		data = append(data, e.Data)
+	}
+	ring := store.Ring{Cluster: s.Node(0).Name(), Type: "workflow.test"}
+	for _, key := range ok(s.db.ResultKeys(s.t.Context(), ring, id, "", store.MaxPage)) {
+		data = append(data, ok(s.db.Results(s.t.Context(), ring, []store.CommandID{{Entity: id, Key: key}}))[0].Data)
 	}
 	for _, m := range append(s.deadLetters(), ok(s.db.Messages(s.t.Context(), s.Node(0).Name(), store.Position{}, store.MaxPage))...) {
 		data = append(data, m.Data)

@@ -232,7 +232,7 @@ func TestACachedRunGetsNewCodeAndSurvivesAMove(t *testing.T) {
 		version := func(name string) function {
 			return func(w workflow.Ctx) (string, error) {
 				for i := range 110 {
-					check(pause(w, fmt.Sprint(i), 0))
+					check(pause(w, fmt.Sprint(i), time.Microsecond))
 				}
 				first, second := ok(ping.Wait(w, "first", entity.Forever)), ok(ping.Wait(w, "second", entity.Forever))
 				return fmt.Sprint(name, first, second), nil

@@ -101,6 +101,7 @@ func stall(problem error) event {
 }
 
 func (r recorder) news(claim work.Claim, known int) news {
+	r.c.Emit(extension.Repeatable{}) // a stored reply would keep the events for an hour after a deletion
 	if r.h.executions.holder() != claim || known > len(r.h.log) {
 		return news{}
 	}

@@ -15,6 +15,10 @@ type Large struct{}
 // LargeBytes is the limit of a [Large] command.
 const LargeBytes = 256 << 20
 
+// Repeatable, when an entity emits it, keeps the current command's reply from being stored. A redelivery
+// then runs the command again. It is not stored itself.
+type Repeatable struct{}
+
 // An Unrecorded error is not stored under its command's idempotency key, so a repeat runs again.
 type Unrecorded struct{ Err error }
 

@@ -70,7 +70,7 @@ var rules = []rule{
 	{at: "internal/node/pause", may: "internal/member internal/membership internal/node transport"},
 	{at: "internal/node/mux", may: "actor internal/member internal/node internal/node/pause internal/wake transport"},
 	{at: "internal/node/remote", may: "actor internal/member internal/node internal/node/mux internal/wake transport wire"},
-	{at: "internal/node/bootstrap", may: "discover internal/gossip internal/member internal/node store transport"},
+	{at: "internal/node/bootstrap", may: "discover internal/wake internal/gossip internal/member internal/node store transport"},
 	{at: "internal/node/probe", may: "internal/gossip internal/member internal/node internal/wake transport"},
 	{at: "internal/node/sbrlease", may: "internal/gossip internal/member internal/membership internal/node internal/wake sbr store"},
 	{at: "internal/node/evict", may: "internal/failover internal/gossip internal/member internal/node internal/node/mux internal/wake store transport"},

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/gossip"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/node"
+	"github.com/troupe-go/troupe/internal/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -61,10 +62,7 @@ func (n *Discovery) start(look func(context.Context) (pause time.Duration)) {
 	ctx, n.cancel = context.WithCancel(context.Background())
 	n.running.Go(func() {
 		for ctx.Err() == nil {
-			select {
-			case <-time.After(look(ctx)):
-			case <-ctx.Done():
-			}
+			wake.Sleep(ctx, look(ctx))
 		}
 	})
 }
