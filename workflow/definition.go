@@ -47,7 +47,7 @@ func define(name string, input, result erased.Type, f func(Ctx, any) (any, error
 	d.inputs, inputErr = input.NewCodec(name+"/input", d.codec)
 	d.results, resultErr = result.NewCodec(name+"/result", d.codec)
 	d.err = errors.Join(inputErr, resultErr)
-	if _, err := entity.PolicyOf(d.stepOptions); err != nil {
+	if _, err := entity.PolicyOf(d.stepOptions(nil)); err != nil {
 		d.err = errors.Join(d.err, fmt.Errorf("StepDefaults: %w", err))
 	}
 	if f == nil && !d.retired || name == "" || d.parallel < 0 || d.retention < 0 || d.deadline < 0 {

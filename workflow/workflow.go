@@ -68,7 +68,7 @@ type settings struct {
 	version, parallel   int
 	retention, deadline time.Duration
 	codec               wire.Codec
-	stepOptions         []entity.Option
+	stepDefaults        *[]entity.Option // a pointer keeps the type comparable
 	retired             bool
 }
 
@@ -85,7 +85,15 @@ func Deadline(d time.Duration) Option { return func(s *settings) { s.deadline = 
 
 // StepDefaults sets options for every [Step], which its own options override.
 func StepDefaults(options ...entity.Option) Option {
-	return func(s *settings) { s.stepOptions = slices.Concat(s.stepOptions, options) }
+	return func(s *settings) { s.stepDefaults = new(s.stepOptions(options)) }
+}
+
+// stepOptions returns the defaults followed by a step's own options.
+func (s *settings) stepOptions(own []entity.Option) []entity.Option {
+	if s.stepDefaults == nil {
+		return slices.Clone(own)
+	}
+	return slices.Concat(*s.stepDefaults, own)
 }
 
 // Parallel sets how many runs may execute at once on each node. Suspended runs do not count. The
