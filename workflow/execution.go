@@ -98,10 +98,13 @@ func (x *execution) close() {
 	x.m.monitor.Stuck(x.run.ID, nil)
 	x.m.blocked.forget(x.run.ID)
 	x.m.progress.Delete(x.run.Claim)
-	if x.replica.suspended && x.f != nil && x.m.cache.keep(x.f, x.replica.due) {
-		return
+	cached := false
+	if x.replica.suspended && x.f != nil {
+		cached = x.m.cache.keep(x.f, x.replica.due)
 	}
-	x.endFunction()
+	if !cached {
+		x.endFunction()
+	}
 }
 
 // turn runs the function as far as it can go, and then stores that or waits.
@@ -146,8 +149,12 @@ func (x *execution) turn() error {
 // only in every other turn, because what follows from them must wait for their commit.
 func (x *execution) advance() (*decision, need, error) {
 	next, needs, err := x.f.advance(x.ctx, x.horizon(), x.watchdog)
-	if err != nil || x.collected || !x.attempts.collect(x.f) {
+	if err != nil || x.collected {
 		return next, needs, err
+	}
+	arrived := x.attempts.collect(x.f)
+	if !arrived {
+		return next, needs, nil
 	}
 	return x.f.advance(x.ctx, x.horizon(), x.watchdog)
 }

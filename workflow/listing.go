@@ -74,8 +74,13 @@ func (l listing) pages(ctx context.Context, status Status, after int64, yield fu
 			if err == nil {
 				part, err = prepare(part)
 			}
-			if err == nil && slices.ContainsFunc(part, func(e Entry) bool { return !yield(e, nil) }) {
-				return false
+			if err != nil {
+				break
+			}
+			for _, e := range part {
+				if !yield(e, nil) {
+					return false
+				}
 			}
 		}
 		if err != nil {

@@ -35,19 +35,18 @@ func (s *signalQueues) add(e *entry) {
 	s.bytes += e.size()
 }
 
-// remove reports whether the signal was there.
-func (s *signalQueues) remove(e *entry) bool {
+// remove does nothing if the signal is not there.
+func (s *signalQueues) remove(e *entry) {
 	q := s.kinds[e.Name]
 	i := slices.Index(q.entries, e)
 	if i < 0 {
-		return false
+		return
 	}
 	copy(q.entries[1:], q.entries[:i]) // it is nearly always the first
 	q.entries[0] = nil
 	s.kinds[e.Name] = signalQueue{q.entries[1:], q.bytes - e.size()}
 	s.count--
 	s.bytes -= e.size()
-	return true
 }
 
 // oldest returns the oldest signal of a kind if it arrived by due, which may be 0, and otherwise nil.
