@@ -9,11 +9,12 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/accept"
 )
 
 // Nothing bounds a whole response, because an event stream has no end.
@@ -112,7 +113,7 @@ func (s *server) close(limit time.Duration) (finished bool) {
 // endStreams cancels requests for server-sent events when ctx ends. Other requests may finish.
 func endStreams(ctx context.Context, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet && strings.Contains(r.Header.Get("Accept"), "text/event-stream") {
+		if r.Method == http.MethodGet && accept.PrefersStream(r.Header["Accept"]) {
 			stream, cancel := context.WithCancel(r.Context())
 			defer cancel()
 			defer context.AfterFunc(ctx, cancel)()
