@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"strings"
 	"time"
+	_ "time/tzdata" // a small image has no time zone database
 
 	cron "github.com/netresearch/go-cron"
 
@@ -18,7 +19,7 @@ func init() { schedule.ParseCron = parse }
 
 // Schedule is due at the times of a five-field cron expression, such as "30 9 * * MON-FRI", or of a
 // descriptor such as "@daily". zone is an IANA name such as "Europe/Berlin", or empty for UTC.
-// Import time/tzdata if a node may lack the system's time zone database.
+// A zone that the system lacks is read from the database that this package embeds.
 func Schedule(expression, zone string) deliver.Schedule {
 	return deliver.Schedule(schedule.Repeating("cron " + cmp.Or(zone, "UTC") + " " + expression))
 }
