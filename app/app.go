@@ -23,6 +23,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	_ "time/tzdata" // a small image has no time zone database
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/store/dsn"

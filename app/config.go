@@ -10,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/discover"
@@ -28,6 +29,8 @@ type Config struct {
 	// HTTP and Manage are the addresses of the application's handler and of the management API.
 	// Each defaults to a free port of the loopback interface.
 	HTTP, Manage string
+	// HTTPOptions has the protocols and limits of the port HTTP.
+	HTTPOptions HTTPOptions
 	// Database is opened as Node.Store, unless that is set.
 	Database Database
 	// Node configures the cluster member.
@@ -53,12 +56,31 @@ func (s *settings) config(service string) Config {
 	if s.oneOf("placement", s.Placement, "coordinator", "ring"); s.Placement == "ring" {
 		c.Sharding.Ring = new(shard.Ring)
 	}
+	s.httpOptions(&c.HTTPOptions)
 	s.database(&c, service)
 	s.discovery(&c)
 	s.links(&c.Node)
 	s.management(&c.Management)
 	s.logging(&c)
 	return c
+}
+
+func (s *settings) httpOptions(o *HTTPOptions) {
+	o.CertFile, o.KeyFile, o.H2C = s.HTTPCert, s.HTTPKey, s.boolean("http-h2c", s.H2C)
+	if o.secure() {
+		_, err := readKeyPair(o.CertFile, o.KeyFile)
+		s.check("http-cert", err)
+	}
+	if o.secure() && o.H2C {
+		s.reject("http-h2c", "with a certificate, the port speaks HTTP/2 over TLS: leave it out")
+	}
+	var err error
+	if o.IdleTimeout, err = time.ParseDuration(s.IdleTimeout); err != nil || o.IdleTimeout <= 0 {
+		s.reject("http-idle-timeout", "use a positive duration with its unit, such as 620s")
+	}
+	if o.MaxConnections, err = strconv.Atoi(s.MaxConnections); err != nil || o.MaxConnections <= 0 {
+		s.reject("http-max-connections", "use a positive number")
+	}
 }
 
 func checkAddress(address string) error {

@@ -16,6 +16,8 @@ const prefix = "TROUPE_"
 var (
 	// toolVariable matches the variables of the CLI and of Troupe's own tests.
 	toolVariable = regexp.MustCompile(`^TROUPE_(ADDR|TOKEN|DADBOT|RELEASED|SCREENSHOTS|SERVERS|VECTORS|TEST_\w+)=`)
+	// databaseVariable matches what hosting platforms and PostgreSQL's tools set to name a database.
+	databaseVariable = regexp.MustCompile(`^((\w+_)?(DATABASE|DB|POSTGRES|POSTGRESQL)(_\w+)?_(URL|URI|DSN)(_\w+)?|PGHOST|POSTGRESQLCONNSTR_\w+)=.`)
 	// serviceVariable matches what Kubernetes sets for a Service named troupe or troupe-something.
 	serviceVariable = regexp.MustCompile(`^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`)
 )
@@ -48,6 +50,20 @@ func (s *settings) readEnvironment(environ []string) (unknown []error) {
 		}
 	}
 	return unknown
+}
+
+// ignoredDatabase returns a variable that names a database, if the node uses the default file only
+// because no setting names a store. DATABASE_URL comes before any other.
+func (s *settings) ignoredDatabase(c Config, service string, environ []string) (name string) {
+	if s.Store+s.StoreFile != "" || c.Node.Store != nil || c.Database.String() != "sqlite:"+service+".db" {
+		return ""
+	}
+	for _, pair := range environ {
+		if databaseVariable.MatchString(pair) && name != "DATABASE_URL" {
+			name, _, _ = strings.Cut(pair, "=")
+		}
+	}
+	return name
 }
 
 const seeHelp = "-help lists the settings"

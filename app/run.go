@@ -146,8 +146,8 @@ func (p *process) open(ctx context.Context) (err error) {
 		p.Node.Store = p.store
 	}
 	var apiErr error
-	p.api, apiErr = listen("-http", p.HTTP)
-	p.management, err = listen("-manage", p.Manage)
+	p.api, apiErr = listen("-http", p.HTTP, p.HTTPOptions)
+	p.management, err = listen("-manage", p.Manage, HTTPOptions{MaxConnections: managementConnections})
 	if err := errors.Join(apiErr, err, p.startTracing(ctx)); err != nil {
 		return err
 	}

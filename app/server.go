@@ -3,18 +3,21 @@ package app
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	stdlog "log"
 	"log/slog"
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/accept"
+	"github.com/troupe-go/troupe/internal/drops"
 )
 
 // Nothing bounds a whole response, because an event stream has no end.
@@ -27,23 +30,56 @@ const (
 	// silentFor is how long shutdown waits for the first request on a connection. Browsers open
 	// connections that they never use.
 	silentFor = time.Second
+
+	// With these, both ports fit the 512 MiB of the Kubernetes manifest: see docs/benchmarks/gateway.md.
+	maxConnections        = 5000
+	managementConnections = 500
+	maxFrame              = 16 << 10 // of HTTP/2; each connection keeps a buffer of this size
+	receiveWindow         = 64 << 10 // of an HTTP/2 request, for the body that its handler has not read yet
 )
+
+// HTTPOptions configure the port of the application's handler.
+type HTTPOptions struct {
+	// CertFile and KeyFile name PEM files. With them the port serves HTTPS, with HTTP/2 and HTTP/1.1.
+	// Renewed files are used within 10 s.
+	CertFile, KeyFile string
+	// H2C also accepts HTTP/2 without TLS, from a proxy that is set up to speak it.
+	H2C bool
+	// IdleTimeout closes a connection that has no request. Set it above that of a load balancer.
+	// Default 1 minute.
+	IdleTimeout time.Duration
+	// MaxConnections bounds the open connections, and also the requests in progress. At the limit, the
+	// longest idle connection makes room; if none is idle, a request gets 503. Default 5,000.
+	MaxConnections int
+}
+
+func (o HTTPOptions) secure() bool { return o.CertFile+o.KeyFile != "" }
 
 // A server is one HTTP port.
 type server struct {
 	listener net.Listener
+	options  HTTPOptions
+	keyPair  *tls.Certificate // as it was at the start, or nil
 	http     http.Server
 	serving  sync.WaitGroup
 	unused   sync.Map // connections without a request yet, as keys
 }
 
 // listen binds the address of a flag.
-func listen(flag, address string) (*server, error) {
-	l, err := net.Listen("tcp", cmp.Or(address, "127.0.0.1:0"))
-	if err != nil {
+func listen(flag, address string, o HTTPOptions) (_ *server, err error) {
+	if o.IdleTimeout < 0 || o.MaxConnections < 0 {
+		return nil, UsageError{errors.New("-http-idle-timeout and -http-max-connections must not be negative")}
+	}
+	s := &server{options: o}
+	if o.secure() {
+		if s.keyPair, err = readKeyPair(o.CertFile, o.KeyFile); err != nil {
+			return nil, UsageError{fmt.Errorf("-http-cert: %w", err)}
+		}
+	}
+	if s.listener, err = net.Listen("tcp", cmp.Or(address, "127.0.0.1:0")); err != nil {
 		return nil, bindError(flag, address, err)
 	}
-	return &server{listener: l}, nil
+	return s, nil
 }
 
 // bindError names the flag and the cause once.
@@ -66,30 +102,69 @@ func bindError(flag, address string, err error) error {
 
 // url returns a base URL that works on this machine.
 func (s *server) url() string {
-	if a, ok := s.listener.Addr().(*net.TCPAddr); ok && a.IP.IsUnspecified() {
-		return fmt.Sprint("http://localhost:", a.Port)
+	scheme := "http://"
+	if s.options.secure() {
+		scheme = "https://"
 	}
-	return "http://" + s.listener.Addr().String()
+	if a, ok := s.listener.Addr().(*net.TCPAddr); ok && a.IP.IsUnspecified() {
+		return fmt.Sprint(scheme, "localhost:", a.Port)
+	}
+	return scheme + s.listener.Addr().String()
 }
 
 // serve serves in the background, and calls failed if the listener breaks.
 func (s *server) serve(h http.Handler, log *slog.Logger, failed func(error)) {
+	o, warnings := s.options, drops.NewLog(log)
+	limiter := newLimiter(s.listener, cmp.Or(o.MaxConnections, maxConnections), warnings)
 	s.http = http.Server{
-		Handler: h, ReadTimeout: readWithin, IdleTimeout: idleFor, MaxHeaderBytes: maxHeader,
-		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
-		ConnState: func(c net.Conn, state http.ConnState) {
-			if state == http.StateNew {
-				s.unused.Store(c, nil)
-			} else {
-				s.unused.Delete(c)
-			}
-		},
+		Handler: timeStreams(limiter.guard(h)), ConnContext: markSurplus, ConnState: s.track,
+		ReadTimeout: readWithin, IdleTimeout: cmp.Or(o.IdleTimeout, idleFor), MaxHeaderBytes: maxHeader,
+		Protocols: new(http.Protocols),
+		HTTP2:     &http.HTTP2Config{MaxReadFrameSize: maxFrame, MaxReceiveBufferPerStream: receiveWindow},
+		ErrorLog:  stdlog.New(serverLog{log, warnings}, "", 0),
+	}
+	s.http.Protocols.SetHTTP1(true)
+	s.http.Protocols.SetHTTP2(o.secure())
+	s.http.Protocols.SetUnencryptedHTTP2(o.H2C)
+	serve := s.http.Serve
+	if o.secure() {
+		c := &certificate{certFile: o.CertFile, keyFile: o.KeyFile, warnings: warnings, current: s.keyPair, readAt: time.Now()}
+		s.http.TLSConfig = &tls.Config{GetCertificate: c.get}
+		serve = func(l net.Listener) error { return s.http.ServeTLS(l, "", "") }
 	}
 	s.serving.Go(func() {
-		if err := s.http.Serve(timedListener{s.listener}); !errors.Is(err, http.ErrServerClosed) {
+		defer warnings.Flush()
+		if err := serve(limiter); !errors.Is(err, http.ErrServerClosed) {
 			failed(fmt.Errorf("serve %s: %w", s.listener.Addr(), err))
 		}
 	})
+}
+
+func (s *server) track(c net.Conn, state http.ConnState) {
+	accepted := limited(c)
+	accepted.track(state)
+	if state == http.StateNew {
+		s.unused.Store(accepted, nil)
+	} else {
+		s.unused.Delete(accepted)
+	}
+}
+
+// serverLog takes the lines of package http. It throttles failed handshakes, since each TCP health
+// check causes one.
+type serverLog struct {
+	log      *slog.Logger
+	warnings *drops.Log
+}
+
+func (l serverLog) Write(line []byte) (int, error) {
+	text := strings.TrimSpace(string(line))
+	if cause, ok := strings.CutPrefix(text, "http: TLS handshake error "); ok {
+		l.warnings.Warn("a TLS handshake has failed", "handshake", "error", cause)
+	} else {
+		l.log.Warn(text)
+	}
+	return len(line), nil
 }
 
 // close stops accepting connections and waits for the requests in progress. It reports whether
@@ -121,50 +196,4 @@ func endStreams(ctx context.Context, h http.Handler) http.Handler {
 		}
 		h.ServeHTTP(w, r)
 	})
-}
-
-type timedListener struct{ net.Listener }
-
-func (l timedListener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return &timedConn{Conn: c}, nil
-}
-
-// A timedConn fails when its client stops reading, unless the handler has set its own deadline.
-type timedConn struct {
-	net.Conn
-	ownDeadline atomic.Bool
-}
-
-func (c *timedConn) SetWriteDeadline(t time.Time) error {
-	c.ownDeadline.Store(!t.IsZero())
-	return c.Conn.SetWriteDeadline(t)
-}
-
-func (c *timedConn) SetDeadline(t time.Time) error {
-	c.ownDeadline.Store(!t.IsZero())
-	return c.Conn.SetDeadline(t)
-}
-
-func (c *timedConn) Write(p []byte) (written int, err error) {
-	for written < len(p) && err == nil {
-		if !c.ownDeadline.Load() {
-			_ = c.Conn.SetWriteDeadline(time.Now().Add(writeWithin)) // the write reports a closed connection
-		}
-		var n int
-		n, err = c.Conn.Write(p[written:min(written+writeChunk, len(p))])
-		written += n
-	}
-	return written, err
-}
-
-// CloseWrite lets package http deliver an error response before it drops an unread body.
-func (c *timedConn) CloseWrite() error {
-	if tcp, ok := c.Conn.(*net.TCPConn); ok {
-		return tcp.CloseWrite()
-	}
-	return nil
 }

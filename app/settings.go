@@ -16,6 +16,11 @@ import (
 // does not hide another.
 type settings struct {
 	HTTP             string `env:"HTTP"`
+	HTTPCert         string `env:"HTTP_CERT"`
+	HTTPKey          string `env:"HTTP_KEY"`
+	H2C              toggle `env:"HTTP_H2C"`
+	IdleTimeout      string `env:"HTTP_IDLE_TIMEOUT"`
+	MaxConnections   string `env:"HTTP_MAX_CONNECTIONS"`
 	Manage           string `env:"MANAGE"`
 	Listen           string `env:"LISTEN"`
 	Advertise        string `env:"ADVERTISE"`
@@ -64,6 +69,11 @@ func (s Service) newSettings(number int) *settings {
 	v := &settings{flags: f, fromEnvironment: map[string]bool{}}
 	local := func(port int) string { return fmt.Sprint("127.0.0.1:", port+number) }
 	f.StringVar(&v.HTTP, "http", local(8080), "`address` of the application's API")
+	f.StringVar(&v.HTTPCert, "http-cert", "", "`file` with the API's certificate chain, to serve HTTPS and HTTP/2; it is reloaded")
+	f.StringVar(&v.HTTPKey, "http-key", "", "`file` with its private key")
+	f.Var(&v.H2C, "http-h2c", "let the API accept HTTP/2 without TLS, from a proxy")
+	f.StringVar(&v.IdleTimeout, "http-idle-timeout", idleFor.String(), "`duration` for which the API keeps an idle connection; set it above a load balancer's")
+	f.StringVar(&v.MaxConnections, "http-max-connections", strconv.Itoa(maxConnections), "`number` of connections to the API, and of requests in progress, beyond which it answers 503")
 	f.StringVar(&v.Manage, "manage", local(8551), "`address` of the health checks, metrics, dashboard and management API")
 	f.StringVar(&v.Listen, "listen", local(25520), "`address` for other nodes")
 	f.StringVar(&v.Advertise, "advertise", "", "`address` that other nodes dial (default: -listen)")
@@ -125,6 +135,10 @@ func (s Service) Load(args, environ []string) (Config, error) {
 	}
 	for _, err := range unknown {
 		cmp.Or(c.Node.Log, slog.Default()).Warn("a variable is ignored", "error", err)
+	}
+	if name := v.ignoredDatabase(c, s.name(), environ); name != "" {
+		cmp.Or(c.Node.Log, slog.Default()).Warn(name+" is set but not read, so data goes to a local file; to use that database, set TROUPE_STORE or -store to its URL",
+			"store", c.Database.String())
 	}
 	return c, nil
 }

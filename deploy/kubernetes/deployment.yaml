@@ -54,6 +54,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            # The collector works harder near this size. Keep it at about 80% of the memory limit.
+            - name: GOMEMLIMIT
+              value: 400MiB
             # Optional only for DadBot, which runs without a store.
             - name: TROUPE_STORE
               valueFrom:

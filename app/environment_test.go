@@ -1,0 +1,57 @@
+package app
+
+import (
+	"log/slog"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/troupe-go/troupe/internal/drivers"
+	"github.com/troupe-go/troupe/store"
+)
+
+func TestAnIgnoredDatabaseVariableIsAWarning(t *testing.T) {
+	drivers.Stores["sqlite"] = drivers.Store{}
+	defer delete(drivers.Stores, "sqlite")
+	const url = "=postgres://ann:" + password + "@db/shop"
+	for _, tt := range []struct {
+		environ, want string
+		configure     func(*Config)
+	}{
+		{environ: "DATABASE_URL" + url, want: "DATABASE_URL"},
+		{environ: "DATABASE_URL" + url + " PGHOST=db TROUPE_STORE=", want: "DATABASE_URL"},
+		{environ: "POSTGRES_URL" + url, want: "POSTGRES_URL"},
+		{environ: "HEROKU_POSTGRESQL_RED_URL" + url, want: "HEROKU_POSTGRESQL_RED_URL"},
+		{environ: "PGHOST=db", want: "PGHOST"},
+		{environ: "DATABASE_URL= REDIS_URL=redis://cache"},
+		{environ: "DATABASE_URL" + url + " TROUPE_STORE=sqlite:shop.db"},
+		{environ: "DATABASE_URL" + url + " TROUPE_STORE=none"},
+		{environ: "DATABASE_URL" + url, configure: func(c *Config) { c.Node.Store = store.NewMemory() }},
+		{environ: "DATABASE_URL" + url, configure: func(c *Config) { c.Database = Database{} }},
+	} {
+		var log strings.Builder
+		_, err := Service{Name: "shop", Configure: func(c *Config) error {
+			c.Node.Log = slog.New(slog.NewTextHandler(&log, nil))
+			if tt.configure != nil {
+				tt.configure(c)
+			}
+			return nil
+		}}.Load(nil, strings.Fields(tt.environ))
+		must(t, err)
+		got := log.String()
+		warned := strings.Contains(got, `WARN msg="`+tt.want+" is set") && strings.Contains(got, "TROUPE_STORE") && strings.Contains(got, "shop.db")
+		if tt.want == "" && got != "" || tt.want != "" && !warned || strings.Contains(got, password) {
+			t.Errorf("%s: the log is %q; want a warning about %q", tt.environ, got, tt.want)
+		}
+	}
+}
+
+// A test cannot hide the time zone databases of the system and of the Go installation.
+func TestTimeZonesAreEmbedded(t *testing.T) {
+	for _, pkg := range []string{".", "../deliver/cron"} {
+		linked, err := exec.CommandContext(t.Context(), "go", "list", "-deps", pkg).Output()
+		if err != nil || !strings.Contains(string(linked), "\ntime/tzdata\n") {
+			t.Errorf("%s does not link time/tzdata: %v", pkg, err)
+		}
+	}
+}
