@@ -148,9 +148,10 @@ func (p *process) open(ctx context.Context) (err error) {
 	var apiErr error
 	p.api, apiErr = listen("-http", p.HTTP, p.HTTPOptions)
 	p.management, err = listen("-manage", p.Manage, HTTPOptions{MaxConnections: managementConnections})
-	if err := errors.Join(apiErr, err, p.startTracing(ctx)); err != nil {
+	if err := errors.Join(apiErr, err); err != nil {
 		return err
 	}
+	p.startTracing(ctx)
 	node, err := troupe.Start(ctx, p.Node)
 	switch op, _ := errors.AsType[*net.OpError](err); {
 	case errors.Is(err, transport.ErrInsecure):
@@ -164,17 +165,17 @@ func (p *process) open(ctx context.Context) (err error) {
 	return nil
 }
 
-func (p *process) startTracing(ctx context.Context) (err error) {
+func (p *process) startTracing(ctx context.Context) {
 	if exporters.Traces == nil {
 		if os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT")+os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") != "" && len(p.Node.Interceptors) == 0 {
 			p.Node.Log.Warn("an OTLP endpoint is set, but no traces are exported", "error", notLinked("app/otlp"))
 		}
-		return nil
+		return
 	}
-	if p.tracer, err = exporters.Traces(ctx, cmp.Or(p.Node.Name, "troupe"), cmp.Or(p.Name, p.Node.Advertise, p.Node.Listen)); p.tracer != nil {
+	p.tracer = exporters.Traces(ctx, cmp.Or(p.Node.Name, "troupe"), cmp.Or(p.Name, p.Node.Advertise, p.Node.Listen), p.Node.Log)
+	if p.tracer != nil {
 		p.Node.Interceptors = append(slices.Clip(p.Node.Interceptors), p.tracer.Interceptor)
 	}
-	return err
 }
 
 // serve starts the application and both servers. The context ends when shutdown begins.

@@ -1,24 +1,27 @@
-// Package otlp makes package app export traces over OTLP/HTTP. Import it for that effect:
+// Package otlp makes package app export traces over OTLP. Import it for that effect:
 //
 //	import _ "github.com/troupe-go/troupe/app/otlp"
 //
-// It traces HTTP requests and messages to entities if OTEL_EXPORTER_OTLP_ENDPOINT is set, or
-// OTEL_TRACES_EXPORTER is otlp. The OpenTelemetry SDK reads the other OTEL_* variables.
+// It traces HTTP requests and messages to entities if the standard OTEL_* variables name an
+// endpoint, a protocol or an exporter. It then also sets OpenTelemetry's global tracer provider and
+// propagator, unless the program has set its own. A value that it cannot use is logged and ignored.
 package otlp
 
 import (
-	"cmp"
 	"context"
-	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
-	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/exporters/stdout/stdouttrace"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/troupe-go/troupe/internal/exporters"
 	"github.com/troupe-go/troupe/manage/otel"
@@ -26,37 +29,72 @@ import (
 
 func init() { exporters.Traces = start }
 
-// wanted reports whether the standard variables name an exporter or an endpoint.
-func wanted() (bool, error) {
-	otlp := func(name string) string {
-		return cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), os.Getenv("OTEL_EXPORTER_OTLP_"+name))
+func start(ctx context.Context, service, instance string, log *slog.Logger) *exporters.Tracer {
+	s := readSettings(os.Getenv)
+	for _, err := range s.ignored {
+		log.Warn("an OpenTelemetry setting is ignored", "error", err)
 	}
-	switch exporter := strings.ToLower(os.Getenv("OTEL_TRACES_EXPORTER")); {
-	case strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true"), exporter == "none", exporter+otlp("ENDPOINT") == "":
-		return false, nil
-	case exporter != "" && exporter != "otlp":
-		return false, fmt.Errorf("OTEL_TRACES_EXPORTER is %q: use otlp or none", exporter)
-	case cmp.Or(otlp("PROTOCOL"), "http/protobuf") != "http/protobuf":
-		return false, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL is %q: use http/protobuf, usually on port 4318", otlp("PROTOCOL"))
+	if !s.wanted {
+		return nil
 	}
-	return true, nil
+	var provider trace.TracerProvider = noop.NewTracerProvider() // passes a trace's context on
+	shutdown := func(context.Context) error { return nil }
+	if !s.disabled {
+		recording := newProvider(ctx, s, service, instance, log)
+		withdraw := global.offer(recording)
+		provider = recording
+		shutdown = func(ctx context.Context) error {
+			withdraw()
+			return recording.Shutdown(ctx)
+		}
+	}
+	offerPropagator(s.propagator)
+	wrap := otelhttp.NewMiddleware(service, otelhttp.WithTracerProvider(provider), otelhttp.WithPropagators(s.propagator))
+	return &exporters.Tracer{Interceptor: otel.Interceptor(provider), Wrap: wrap, Shutdown: shutdown}
 }
 
-func start(ctx context.Context, service, instance string) (*exporters.Tracer, error) {
-	if on, err := wanted(); !on {
-		return nil, err
-	}
+// newProvider leaves the sampler, the limits and the batching to the SDK, which reads their variables.
+func newProvider(ctx context.Context, s settings, service, instance string, log *slog.Logger) *sdk.TracerProvider {
 	source, err := resource.New(ctx, resource.WithTelemetrySDK(),
 		resource.WithAttributes(attribute.String("service.name", service), attribute.String("service.instance.id", instance)),
 		resource.WithFromEnv())
 	if err != nil {
-		return nil, fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w", err)
+		log.Warn("a part of OTEL_RESOURCE_ATTRIBUTES is ignored", "error", err)
 	}
-	exporter, err := otlptracehttp.New(ctx)
-	if err != nil {
-		return nil, err
+	options := []sdk.TracerProviderOption{sdk.WithResource(source)}
+	for _, name := range s.exporters {
+		if exporter, err := newExporter(ctx, name, s); err != nil {
+			log.Warn("an exporter of traces cannot start; check the OTEL_EXPORTER_* variables", "exporter", name, "error", err)
+		} else {
+			options = append(options, sdk.WithBatcher(exporter))
+		}
 	}
-	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(source))
-	wrap := otelhttp.NewMiddleware(service, otelhttp.WithTracerProvider(provider), otelhttp.WithPropagators(propagation.TraceContext{}))
-	return &exporters.Tracer{Interceptor: otel.Interceptor(provider), Wrap: wrap, Shutdown: provider.Shutdown}, nil
+	return sdk.NewTracerProvider(options...)
+}
+
+// newExporter leaves the endpoint, headers, certificates, compression and timeout to the exporters.
+// Their default endpoints use TLS, unlike those of the specification.
+func newExporter(ctx context.Context, name string, s settings) (sdk.SpanExporter, error) {
+	if name == "console" {
+		return stdouttrace.New()
+	}
+	plain := s.endpoint == "" && !s.certificate
+	if s.protocol == "grpc" {
+		var options []otlptracegrpc.Option
+		if plain {
+			options = append(options, otlptracegrpc.WithInsecure())
+		} else if s.endpoint != "" && !strings.Contains(s.endpoint, "://") {
+			options = append(options, otlptracegrpc.WithEndpoint(s.endpoint))
+		}
+		return otlptracegrpc.New(ctx, options...)
+	}
+	encoding := otlptracehttp.EncodingProtobuf
+	if s.protocol == "http/json" {
+		encoding = otlptracehttp.EncodingJSON
+	}
+	options := []otlptracehttp.Option{otlptracehttp.WithEncoding(encoding)}
+	if plain {
+		options = append(options, otlptracehttp.WithInsecure())
+	}
+	return otlptracehttp.New(ctx, options...)
 }

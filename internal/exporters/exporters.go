@@ -4,6 +4,7 @@ package exporters
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 
 	"github.com/troupe-go/troupe"
@@ -15,7 +16,7 @@ var Metrics func(*troupe.Node) http.Handler
 
 // Traces starts exporting spans, or returns nil if the environment asks for none. It is nil unless
 // package app/otlp is linked.
-var Traces func(ctx context.Context, service, instance string) (*Tracer, error)
+var Traces func(ctx context.Context, service, instance string, log *slog.Logger) *Tracer
 
 // A Tracer exports the spans of one node.
 type Tracer struct {
