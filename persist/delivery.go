@@ -55,7 +55,8 @@ func (d delivery) answer(w *store.Write, m store.Message) {
 }
 
 // conclude acknowledges the message in w, or fails it. An ask's error is its reply, unless it is
-// temporary. Nobody would see the error of a send, so that message is kept.
+// temporary. Nobody would see the error of a send, so that message is kept, unless its
+// sender expects refusals.
 func (d delivery) conclude(w *store.Write, data []byte, err error, duplicate bool) {
 	retry := err != nil && !duplicate && Temporary(err)
 	if err == nil || d.ReplyTo != "" && !retry {
@@ -63,6 +64,11 @@ func (d delivery) conclude(w *store.Write, data []byte, err error, duplicate boo
 		return
 	}
 	_, rejection := errors.AsType[actor.Error](err)
+	final := duplicate || rejection && !retry
+	if final && d.IsRefusal != nil && d.IsRefusal(err) {
+		d.Refuse(w, err)
+		return
+	}
 	w.Results = nil
-	d.Fail(err, duplicate || rejection && !retry)
+	d.Fail(err, final)
 }

@@ -116,6 +116,9 @@ func (e *Entity[M, S]) handleOnce(cmd Command, handler func(*Tx[S]) ([]byte, err
 	if err == nil && check {
 		earlier, err = e.lookup(key, cmd.Key != "")
 	}
+	if err == nil && earlier.Key == "" && cmd.aliased() {
+		earlier, err = e.lookup(cmd.aliasKey(), true)
+	}
 	if earlier.Key != "" {
 		o.data, o.err = cmd.decodeResult(earlier.Data)
 	} else if err == nil {
@@ -143,7 +146,11 @@ func (e *Entity[M, S]) results(cmd Command, key string, w *store.Write, o *outpu
 	default:
 		o.readOnly = w.Empty() && len(o.effects) == 0
 	}
-	return []store.Result{{Key: key, Data: cmd.encodeResult(o.data, o.err), TTL: ttl}}
+	results := []store.Result{{Key: key, Data: cmd.encodeResult(o.data, o.err), TTL: ttl}}
+	if cmd.aliased() {
+		results = append(results, store.Result{Key: cmd.aliasKey(), Data: results[0].Data, TTL: ttl})
+	}
+	return results
 }
 
 func (e *Entity[M, S]) lookup(key string, filtered bool) (store.Result, error) {

@@ -21,6 +21,8 @@ type Command struct {
 	// Key is the caller's idempotency key. Its scope is one entity. The default for a durable
 	// message is its deliver.Key.
 	Key string
+	// Alias, if set, is another spelling of Key. The command is a duplicate of one that had either.
+	Alias string
 	// Name and Payload must be the same whenever Key is, or the reply is [ErrKeyReused]. If both
 	// are unset, a durable message is compared as a whole.
 	Name    string
@@ -56,6 +58,10 @@ func (c Command) identify(ctx context.Context) (key string, check bool) {
 	}
 	return fmt.Sprintf("%s%s/%x/%d", deliveryPrefix, id.Sender.Address, uint64(id.Sender.UID), id.Number), repeat
 }
+
+func (c Command) aliased() bool { return c.Key != "" && c.Alias != "" && c.Alias != c.Key }
+
+func (c Command) aliasKey() string { return keyPrefix + store.EntityKey(c.Alias) }
 
 // A stored result is a CRC-32C of the rest, the command's fingerprint, a byte that is 1 for an
 // error, and the reply or error.

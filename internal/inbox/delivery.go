@@ -3,6 +3,7 @@ package inbox
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
@@ -18,6 +19,8 @@ type Delivery struct {
 	*store.Message
 	// Next returns the occurrence of a repeating reminder that follows now, or 0. It may be nil.
 	Next func(now time.Time) int64
+	// IsRefusal, if the entity sets it, selects the final errors that are counted and make no dead letter.
+	IsRefusal func(error) bool
 
 	round  *round
 	index  int
@@ -25,6 +28,7 @@ type Delivery struct {
 	direct *directAsk // nil if the message was read from the store
 
 	required []store.Ack // see Require; only the entity uses it
+	refusal  error       // see Refuse
 
 	// The round's lock guards the rest while the entity holds the delivery.
 	state deliveryState
@@ -109,6 +113,12 @@ func (d *Delivery) Acknowledge(w *store.Write, data []byte, err error) {
 	}
 }
 
+// Refuse acknowledges a message whose final error nobody waits for. Settle counts it.
+func (d *Delivery) Refuse(w *store.Write, err error) {
+	d.refusal = err
+	d.Acknowledge(w, nil, err)
+}
+
 // Fail records that the handler failed. With final, the message becomes a dead letter at once.
 func (d *Delivery) Fail(err error, final bool) {
 	d.round.mu.Lock()
@@ -125,6 +135,11 @@ func (d *Delivery) Interrupt() {
 
 // Settle makes the result count, and sends the reply.
 func (d *Delivery) Settle() {
+	if d.refusal != nil {
+		s := d.round.queue.service
+		s.observed.Meter(d.Type).Refusals.Add(1)
+		s.warnings.Warn("an asynchronous gateway call was refused", "refused "+d.Type, slog.String("type", d.Type), slog.Any("error", d.refusal))
+	}
 	if d.reply != nil {
 		d.round.queue.service.link.reply(d.ReplyTo, d.reply)
 	}

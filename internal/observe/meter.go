@@ -47,6 +47,7 @@ type Meter struct {
 	Handler, Commit                  Histogram
 	Failures, Redeliveries, Handoffs atomic.Uint64
 	DroppedResults                   atomic.Uint64 // of tasks that were cancelled, or whose entity was deleted
+	Refusals                         atomic.Uint64 // of a gateway's stored calls
 	Watches                          atomic.Int64  // requests that wait on this node for a change
 	Queued, LongestQueue             atomic.Int64  // messages in mailboxes, at the last background scan
 	Hot                              Sampler

@@ -102,6 +102,7 @@ var descriptions = describe([]struct{ name, labels, help string }{
 	{"undelivered_messages_total", "reason", "Messages and replies that became dead letters in memory."},
 	{"watches", "type", "Requests of watches that wait on this node for a change."},
 	{"task_results_dropped_total", "type", "Results of cancelled tasks, or for deleted entities of this type."},
+	{"async_calls_refused_total", "type", "Calls that a gateway had answered with 202, and that their entity has refused."},
 	{"tasks", "task state", "Tasks on this node that are running, queued or failing."},
 	{"task_attempts_total", "task result", "Attempts that have ended on this node."},
 	{"tasks_given_up_total", "task", "Tasks whose result is a failure."},

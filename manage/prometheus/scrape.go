@@ -60,6 +60,7 @@ func (s scrape) types() {
 		emit(s, "handoffs_total", m.Handoffs.Load(), typ)
 		emit(s, "watches", m.Watches.Load(), typ)
 		emit(s, "task_results_dropped_total", m.DroppedResults.Load(), typ)
+		emit(s, "async_calls_refused_total", m.Refusals.Load(), typ)
 		emitHistogram(s, "handler_duration_seconds", m.Handler.Read(), typ)
 		emitHistogram(s, "commit_duration_seconds", m.Commit.Read(), typ)
 		emitDrops(s, "shard", typ, region.Drops())
