@@ -67,6 +67,7 @@ func (b *boundCall) remind(c *call, name string, when deliver.Schedule, ensure b
 		return
 	}
 	t := b.method.of
+	b.message.Caller = c.message.Caller
 	c.remind(func(tx transaction) error {
 		if ensure {
 			return deliveryOf(t).EnsureReminder(tx, name, when, t.compact(b.message))
@@ -84,7 +85,7 @@ func (b *boundCall) schedule(c *call, timer string, d time.Duration, repeat bool
 	if b.err == nil && b.method.of.name != c.site.name {
 		c.fail(fmt.Errorf("%w: a timer of %s cannot call a method of %s", ErrUnknownMethod, c.site.name, b.method.of.name))
 	}
-	b.message.Timer = true
+	b.message.Timer, b.message.Caller = true, c.message.Caller
 	c.onSuccess = append(c.onSuccess, func() { // either fails only if the entity is stopping, which ends its timers
 		if repeat {
 			_ = c.actor.Every(timer, d, b.message)

@@ -26,6 +26,8 @@ type Message struct {
 	Key     string   `cbor:",omitempty"`
 	Callers []string `cbor:",omitempty"` // the entities that wait for this call, as type/ID
 	Timer   bool     `cbor:",omitempty"`
+	HTTP    bool     `cbor:",omitempty"` // a gateway has stored it, or has sent it with a quoted key
+	Caller  []byte   `cbor:",omitempty"` // encoded; see [Caller]
 	reply   actor.Reply[[]byte]
 }
 
@@ -50,7 +52,7 @@ type idempotencyKey struct{}
 // WithKey attaches an idempotency key to the calls and sends made with the returned context. A
 // durable entity runs the first call with a key and returns its result, or its error, to repeats
 // for [KeyTTL]. A different call to that entity with the same key gets [ErrKeyReused]. An empty key
-// means none. In-memory entities ignore keys.
+// means none. In-memory entities ignore keys. With [WithCaller], each caller has its own keys.
 func WithKey(ctx context.Context, key string) context.Context {
 	return context.WithValue(ctx, idempotencyKey{}, key)
 }
@@ -115,8 +117,8 @@ func (c *client) prepare(ctx context.Context, t *definition, id string, m *Messa
 	if c == nil || c.of != t {
 		return nil, fmt.Errorf("%w: %s", ErrNotJoined, t.name)
 	}
-	m.Key, _ = ctx.Value(idempotencyKey{}).(string)
-	if len(m.Arg) > compactAbove && c.checkSize != nil && c.checkSize(len(m.Arg)+len(id)+len(m.Key)+messageOverhead) != nil {
+	m.stamp(ctx)
+	if len(m.Arg) > compactAbove && c.checkSize != nil && c.checkSize(len(m.Arg)+len(id)+len(m.Key)+len(m.Caller)+messageOverhead) != nil {
 		*m = t.compact(*m)
 	}
 	from, _ = ctx.Value(callKey{}).(*call)

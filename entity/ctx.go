@@ -13,6 +13,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
@@ -82,7 +83,10 @@ func (c Ctx) Sync() error {
 // A crash may skip f, and a duplicate call does not repeat it. Later methods may be running, so f
 // must not use the state or wait for this entity.
 func (c Ctx) AfterCommit(f func(context.Context)) {
-	c.call.afterCommit(func(ctx context.Context) { f(context.WithValue(ctx, work.ComponentsKey{}, c.call.site.component)) })
+	c.call.afterCommit(func(ctx context.Context) {
+		ctx = context.WithValue(ctx, work.ComponentsKey{}, c.call.site.component)
+		f(context.WithValue(ctx, extension.CallerKey{}, &c.call.message.Caller))
+	})
 }
 
 // Cancel stops the named timer if the method succeeds.
@@ -110,14 +114,16 @@ func (c Ctx) Err() error { return c.call.context().Err() }
 
 type callKey struct{}
 
-// Value implements context.Context. It has the values of interceptors, but not the caller's.
+// Value implements context.Context. It has the values of interceptors, but not those of the sender's context.
 func (c Ctx) Value(key any) any {
 	switch key.(type) {
 	case callKey:
 		return c.call
 	case work.ComponentsKey:
 		return c.call.site.component
-	case idempotencyKey:
+	case extension.CallerKey:
+		return &c.call.message.Caller
+	case idempotencyKey, keyOwnerKey:
 		return nil
 	}
 	return c.call.context().Value(key)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -33,9 +34,10 @@ func newDurableMessage(ctx context.Context, t *definition, c *client, id string,
 	case c.inbox == nil:
 		return d, deliver.ErrNoInbox
 	}
-	if m.Key == "" || len(m.Arg) > store.MaxValue-messageOverhead {
+	if m.Key == "" || len(m.Arg)+len(m.Caller) > store.MaxValue-messageOverhead {
 		m = t.compact(m)
 	}
+	m.HTTP = ctx.Value(extension.HTTPKey{}) != nil
 	options, m.Key = append(options, deliver.Key(m.Key)), ""
 	return durableMessage{deliveryOf(t), c.inbox, d.from, m, options, c.timeout}, nil
 }

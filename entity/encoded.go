@@ -48,7 +48,7 @@ func (b *boundCall) encoded() (Encoded, error) {
 // SendEncoded is [Request] for an encoded call, or [Op.SendDurable] in a method if done is nil. It is
 // extension API.
 func SendEncoded[S any](c Ctx, call Encoded, id string, done Op[S, Result[Raw], None]) TaskID {
-	m := Message{Method: call.Method, Arg: call.Arg}
+	m := Message{Method: call.Method, Arg: call.Arg, Caller: c.call.message.Caller}
 	if done != nil {
 		return c.call.request(newTaskID(""), call.Type, id, m, resultMethod(c.call, bindResult(c, done), nil))
 	}

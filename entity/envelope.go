@@ -31,6 +31,7 @@ type request struct {
 	Entity []byte `cbor:"3,keyasint"`
 	Method string `cbor:"4,keyasint"`
 	Arg    []byte `cbor:"5,keyasint"`
+	Caller []byte `cbor:"6,keyasint,omitempty"` // of the method that has made the request
 }
 
 // An encodedResult is a [Result] of any type.

@@ -69,9 +69,15 @@ func (e *incarnation) command(c *call) persist.Command {
 	if stored != nil {
 		cmd.Key = cmp.Or(cmd.Key, stored.Key)
 	}
+	if c.message.HTTP {
+		adaptToHTTP(&cmd, stored)
+	}
 	if scoper, ok := e.state(e.entity.State()).(extension.KeyScoper); ok && cmd.Key != "" {
 		seq, _ := e.entity.Seq()
 		cmd.Key = scoper.KeyScope(seq) + cmd.Key
+		if cmd.Alias != "" {
+			cmd.Alias = scoper.KeyScope(seq) + cmd.Alias
+		}
 	}
 	return cmd
 }
@@ -102,7 +108,7 @@ func (e *incarnation) answer(c *call) error {
 	if err != nil {
 		return e.run(c, e.command(c), func(any, *call) ([]byte, error) { return nil, err })
 	}
-	c.message.Arg = r.Arg
+	c.message.Arg, c.message.Caller = r.Arg, r.Caller
 	cmd := e.command(c)
 	cmd.Answer = func(data []byte, err error) store.Message {
 		return r.answer(codecName(e.host.of.settings.Codec), data, err)

@@ -16,6 +16,7 @@ type method struct {
 	of               *definition
 	name             string
 	view             bool
+	personal         bool // a view that reads the caller
 	argument, result erased.Type
 	args, results    *erased.Codec
 	err              error // of the declaration; the method is then not part of its type

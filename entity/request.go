@@ -91,7 +91,7 @@ func (c *call) request(task TaskID, typ, id string, m Message, done string) Task
 	if c.fail(checkTaskData("argument", m.Arg)); c.err != nil {
 		return ""
 	}
-	r := request{task, c.site.name, []byte(c.actor.Name()), done, m.Arg}
+	r := request{task, c.site.name, []byte(c.actor.Name()), done, m.Arg, c.message.Caller}
 	posted, _ := c.post(func(tx transaction) error { // an error has failed the transaction
 		c.onSuccess = append(c.onSuccess, func() { c.open.add(task) })
 		return cmp.Or(
@@ -181,7 +181,7 @@ func (r request) result(codec string, value []byte, err error) Message {
 	if err != nil {
 		e = encodedResult{ID: r.ID, Error: wire.AppendError(nil, err)}
 	}
-	return Message{Method: resultPrefix + r.Method, Arg: encode(encodedResults, e)}
+	return Message{Method: resultPrefix + r.Method, Arg: encode(encodedResults, e), Caller: r.Caller}
 }
 
 // answer is result in its stored form.

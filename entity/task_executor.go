@@ -78,6 +78,7 @@ func (e *executor) attempt(ctx context.Context, run work.Run, a attempt) {
 	call := work.Attempt{
 		Key: run.ID, Number: a.Number, Timeout: e.kind.policy.Timeout, Components: e.site.component,
 		Chain: e.chain, Message: intercept.Message{Type: e.site.name, ID: run.ID, Name: e.kind.name, Durable: true}, Metadata: a.Metadata,
+		Caller: a.Request.Caller,
 	}
 	value, returned, err := call.Do(ctx, func(ctx context.Context) ([]byte, error) {
 		f := e.work.Load()

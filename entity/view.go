@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -74,6 +75,9 @@ func (b *boundCall) watch(ctx context.Context, to *client, id string, after int6
 	if err != nil {
 		yield(Update[any]{}, withOutcome(err, NotHandled))
 		return
+	}
+	if b.method.personal { // other views share their polls among all callers
+		b.message.Caller = extension.CallerOf(ctx)
 	}
 	for c, err := range to.watches.changes(ctx, id, b.message, after) {
 		u := Update[any]{Seq: c.Seq, Deleted: c.deleted()}

@@ -46,8 +46,8 @@ type watches struct {
 }
 
 type pollKey struct {
-	id, view, arg string
-	after         int64
+	id, view, arg, caller string
+	after                 int64
 }
 
 // A poll asks an entity until it has changed.
@@ -82,7 +82,7 @@ func (w *watches) changes(ctx context.Context, id string, m Message, after int64
 			yield(change{}, fmt.Errorf("%w: the cursor %d is negative", store.ErrBadArgument, after))
 			return
 		}
-		key := pollKey{id, m.Method, string(m.Arg), after}
+		key := pollKey{id, m.Method, string(m.Arg), string(m.Caller), after}
 		if after == 0 {
 			key.after = -1 // an entity that was never stored has a state too
 		}
@@ -171,7 +171,7 @@ func (w *watches) request(ctx context.Context, p *poll) (change, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer w.track(p, cancel)()
-	m := Message{Method: watchPrefix + p.view, Arg: encode(watchRequests, watchRequest{p.after, []byte(p.arg)})}
+	m := Message{Method: watchPrefix + p.view, Arg: encode(watchRequests, watchRequest{p.after, []byte(p.arg)}), Caller: []byte(p.caller)}
 	data, err := actor.AskWithin(ctx, w.ref(p.id), m, w.wait+DefaultTimeout)
 	if ctx.Err() != nil || err == nil && len(data) == 0 {
 		return change{Seq: p.after}, nil

@@ -63,6 +63,7 @@ func (a *attempts) start(h *history, b *branch) {
 	attempt := &work.Attempt{
 		Key: stepKey(m.node.Name(), typ, a.run.ID, h, o.name), Number: e.Number, Timeout: o.policy.Timeout, Components: m.node.Component,
 		Chain: m.chain, Message: intercept.Message{Type: typ, ID: a.run.ID, Name: o.name}, Metadata: h.start.Metadata,
+		Caller: h.start.Caller,
 	}
 	ctx, interrupt := context.WithCancelCause(a.ctx)
 	o.interrupt = interrupt

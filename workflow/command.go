@@ -147,7 +147,7 @@ func digest(input []byte) []byte {
 
 func (c command) create(input []byte) error {
 	def := c.m.declared.Load()
-	e := event{Kind: started, Data: input, Number: def.version, Token: uint64(c.c.Seq()), Due: c.setDeadline()}
+	e := event{Kind: started, Data: input, Number: def.version, Token: uint64(c.c.Seq()), Due: c.setDeadline(), Caller: extension.CallerOf(c.c)}
 	execute := intercept.Message{Type: TypePrefix + def.name, ID: c.c.ID(), Name: "execute", Durable: true}
 	if err := c.m.chain.Send(c.c, execute, func(md observe.Metadata) error { e.Metadata = string(md); return nil }); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/persist"
 )
 
@@ -26,6 +27,15 @@ func (w Ctx) ID() string { return w.f.id }
 func (w Ctx) Version() int {
 	w.f.enter(w.b)
 	return w.f.h.start.Number
+}
+
+// Value lets entity.Caller read the caller that started the run. A Ctx has no other values.
+func (w Ctx) Value(key any) any {
+	if key != (extension.CallerKey{}) {
+		return nil
+	}
+	w.f.enter(w.b)
+	return new(w.f.h.start.Caller)
 }
 
 const maxProgress = 16 << 10

@@ -200,6 +200,7 @@ func (r recorder) begin(e event) {
 	}
 	if e.Type != "" {
 		r.c.Emit(extension.Large{}) // each request has the run's ID several times
+		extension.ActAs(r.c, r.h.start.Caller)
 		call := entity.Encoded{Type: e.Type, Method: e.Name, Arg: e.Data}
 		e.Task = entity.SendEncoded(r.c, call, string(e.Entity), r.m.kind.answered)
 		e.Data = nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/observe"
 )
 
@@ -53,6 +54,7 @@ type Attempt struct {
 	Chain      observe.Chain
 	Message    intercept.Message // describes it to the Chain; if Durable, it starts a new trace
 	Metadata   string            // of the message that asked for the work
+	Caller     []byte            // encoded; see entity.Caller
 
 	values context.Context
 }
@@ -133,6 +135,8 @@ func (c attemptContext) Value(key any) any {
 	switch key.(type) {
 	case ComponentsKey:
 		return c.attempt.Components
+	case extension.CallerKey:
+		return &c.attempt.Caller
 	case attemptKey:
 		return c.attempt
 	}

@@ -1,0 +1,31 @@
+package entity
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// adaptToHTTP applies a gateway's rules to one of its calls: a key is the same with and without quotes,
+// and a stored call that is refused is no dead letter. stored may be nil.
+func adaptToHTTP(cmd *persist.Command, stored *inbox.Delivery) {
+	cmd.Alias = extension.Unquote(cmd.Key)
+	if stored != nil {
+		stored.IsRefusal = isRefusal
+	}
+}
+
+// isRefusal reports whether a final error is the request's fault. After one of the program, the call is
+// kept, so that it can be retried when that is mended.
+func isRefusal(err error) bool {
+	faults := []error{
+		ErrCycle, ErrNotJoined, ErrNotProvided, ErrNotDurable, ErrViewChanged, ErrViewPanicked,
+		persist.ErrUnjournaled, persist.ErrUnreadable, shard.ErrDisagree, shard.ErrShardNumber, wire.ErrUnencodable, wire.ErrUndecodable,
+	}
+	return !slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) })
+}
