@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
+	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,18 +12,58 @@ import (
 	"net/url"
 	"os"
 	"reflect"
+	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
-	"github.com/google/jsonschema-go/jsonschema"
-
 	"github.com/troupe-go/troupe/internal/strictjson"
+	"github.com/troupe-go/troupe/wire"
 )
 
-func (x *exchange) readBody() (body []byte, err error) {
+// readBody returns the request's content, decompressed.
+func (x *exchange) readBody() ([]byte, error) {
+	body, err := x.readRawBody()
+	if err != nil || len(body) == 0 {
+		return nil, err
+	}
+	decoded := int64(len(body)) != x.r.ContentLength // perhaps by a middleware that has left the headers
+	switch coding := strings.ToLower(strings.Join(x.r.Header["Content-Encoding"], ", ")); {
+	case coding == "" && bytes.HasPrefix(body, gzipMagic):
+		return nil, x.unsupportedCoding("the body is compressed, but the header Content-Encoding: gzip is missing")
+	case coding == "" || coding == "identity" || coding == "utf-8": // some clients name the character set here
+		return body, nil
+	case decoded && json.Valid(body):
+		return body, nil
+	case coding == "gzip" || coding == "x-gzip":
+		return gunzip(body, x.api.MaxBody)
+	default:
+		return nil, x.unsupportedCoding(fmt.Sprintf("the Content-Encoding %.80q is not supported; use gzip or none", coding))
+	}
+}
+
+var gzipMagic = []byte{0x1f, 0x8b}
+
+func (x *exchange) unsupportedCoding(detail string) error {
+	x.w.Header().Set("Accept-Encoding", "gzip")
+	return &problem{Status: http.StatusUnsupportedMediaType, Code: "unsupported-encoding", Detail: detail}
+}
+
+func gunzip(compressed []byte, limit int64) (body []byte, err error) {
+	r, err := gzip.NewReader(bytes.NewReader(compressed))
+	if err == nil {
+		body, err = io.ReadAll(http.MaxBytesReader(nil, r, limit))
+	}
+	if _, isLarge := errors.AsType[*http.MaxBytesError](err); isLarge {
+		return nil, &problem{Status: http.StatusRequestEntityTooLarge, Code: "too-large", Detail: fmt.Sprintf("the decompressed body exceeds %d bytes", limit)}
+	} else if err != nil {
+		return nil, invalid("the body is not valid gzip: %v", err)
+	}
+	return body, nil
+}
+
+func (x *exchange) readRawBody() (body []byte, err error) {
 	limit := x.api.MaxBody
 	if x.r.ContentLength <= limit && x.r.Body != nil && x.r.Body != http.NoBody {
 		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(x.api.Timeout)) // net/http lifts it at the body's end
@@ -45,11 +87,16 @@ func (x *exchange) readBody() (body []byte, err error) {
 // decode reads JSON into what arg points to, and validates that. It refuses what package json would
 // silently change or drop: invalid text, repeated and misspelt names, missing fields and misplaced nulls.
 // It may overwrite data.
-func decode(data []byte, schema *jsonschema.Schema, arg any) error {
+func decode(data []byte, s *schema, arg any) (err error) {
+	defer func() {
+		if p := recover(); p != nil { // in Validate, or in a type's own decoder; the client gets 500
+			err = fmt.Errorf("%w: the check of %v has panicked: %v\n%s", wire.ErrUndecodable, s.typ, p, debug.Stack())
+		}
+	}()
 	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 	if len(bytes.TrimSpace(data)) == 0 {
-		if schema.Type != "object" {
-			return invalid("the body is empty; it must be JSON of type %s", strings.Join(typesOf(schema), " or "))
+		if s.form != structForm {
+			return invalid("the body is empty; it must be a JSON %s", cmp.Or(s.form.jsonType(), "value"))
 		}
 		data = []byte("{}")
 	}
@@ -60,18 +107,11 @@ func decode(data []byte, schema *jsonschema.Schema, arg any) error {
 		syntax, _ := errors.AsType[*json.SyntaxError](json.Unmarshal(data, new(any))) // Unmarshal begins with the same check
 		return invalid("at byte %d: invalid JSON: %v", syntax.Offset, syntax)
 	}
-	tokens := json.NewDecoder(bytes.NewReader(data))
-	tokens.UseNumber()
-	if err := (&checker{data: data, tokens: tokens}).value(schema); err != nil {
+	if err := (checker{lenient: s.lenient}).check(data, s); err != nil {
 		return err
 	}
-	values := json.NewDecoder(bytes.NewReader(data))
-	values.DisallowUnknownFields() // the schema leaves the nested levels of a recursive type open
-	err := values.Decode(arg)
-	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return invalid("at byte %d: %.80s does not fit the type %s", mismatch.Offset, mismatch.Value, mismatch.Type.Kind())
-	} else if err != nil {
-		return invalid("%.200v", err) // of a type's own decoder, such as that of time.Time
+	if err := json.Unmarshal(data, arg); err != nil { // it does not say where a type's own decoder has failed
+		return cmp.Or[error](checker{lenient: s.lenient, locate: true}.check(data, s), invalid("%.200v", err))
 	}
 	return validate(arg)
 }
@@ -90,145 +130,16 @@ func validate(arg any) error {
 	return nil
 }
 
-// maxDepth bounds the recursion in a value of any shape, such as a json.RawMessage.
-const maxDepth = 100
-
-// A checker compares valid JSON with a schema. A nil schema allows any value.
-type checker struct {
-	data   []byte
-	tokens *json.Decoder
-	at     []string // the names and indexes that lead to the current value
-}
-
-func (c *checker) refuse(format string, args ...any) error {
-	pointer := ""
-	for _, name := range c.at {
-		pointer += "/" + strings.NewReplacer("~", "~0", "/", "~1").Replace(name)
-	}
-	if pointer == "" {
-		return invalid(format, args...)
-	}
-	return invalid("at %.200s: %s", pointer, fmt.Sprintf(format, args...))
-}
-
-func (c *checker) value(s *jsonschema.Schema) error {
-	token, err := c.tokens.Token()
-	if err != nil || len(c.at) > maxDepth {
-		return c.refuse("nested more than %d deep", maxDepth) // the syntax is valid
-	}
-	if s == nil {
-		s = new(jsonschema.Schema)
-	}
-	got, allowed := typeOf(token), typesOf(s)
-	if got == "number" && slices.Contains(allowed, "integer") && c.dropZeroFraction(string(token.(json.Number))) {
-		got = "integer"
-	}
-	if len(allowed) > 0 && !slices.Contains(allowed, got) && (got != "integer" || !slices.Contains(allowed, "number")) {
-		return c.refuse("expected %s, not %s", strings.Join(allowed, " or "), got)
-	}
-	switch got {
-	case "object":
-		return c.object(s)
-	case "array":
-		return c.array(s)
-	}
-	return nil
-}
-
-// dropZeroFraction replaces the .0 of the number just read by spaces, if it has one. JSON Schema counts 5.0 as
-// an integer, but package json refuses it.
-func (c *checker) dropZeroFraction(number string) bool {
-	_, fraction, found := strings.Cut(number, ".")
-	if !found || strings.Trim(fraction, "0") != "" {
-		return false
-	}
-	end, n := int(c.tokens.InputOffset()), len(fraction)+1
-	copy(c.data[end-n:end], strings.Repeat(" ", n))
-	return true
-}
-
-func (c *checker) child(name string, s *jsonschema.Schema) error {
-	c.at = append(c.at, name)
-	err := c.value(s)
-	c.at = c.at[:len(c.at)-1]
-	return err
-}
-
-func (c *checker) object(s *jsonschema.Schema) error {
-	seen := map[string]bool{}
-	for c.tokens.More() {
-		token, _ := c.tokens.Token() // the syntax is valid
-		name, _ := token.(string)
-		field, declared := s.Properties[name]
-		switch {
-		case seen[name]:
-			return c.refuse("the field %.80q is repeated", name)
-		case !declared && isStruct(s):
-			return c.refuse("unknown field %.80q; the fields are %q", name, s.PropertyOrder)
-		case !declared:
-			field = s.AdditionalProperties
-		}
-		seen[name] = true
-		if err := c.child(name, field); err != nil {
-			return err
-		}
-	}
-	for _, name := range s.Required {
-		if !seen[name] {
-			return c.refuse("the field %q is missing", name)
-		}
-	}
-	_, err := c.tokens.Token()
-	return err
-}
-
-func (c *checker) array(s *jsonschema.Schema) error {
-	n := 0
-	for ; c.tokens.More(); n++ {
-		if err := c.child(strconv.Itoa(n), s.Items); err != nil {
-			return err
-		}
-	}
-	if s.MaxItems != nil && n != *s.MaxItems {
-		return c.refuse("expected %d items, not %d", *s.MaxItems, n)
-	}
-	_, err := c.tokens.Token()
-	return err
-}
-
-func typeOf(token json.Token) string {
-	switch t := token.(type) {
-	case json.Delim:
-		if t == '{' {
-			return "object"
-		}
-		return "array"
-	case json.Number:
-		if strings.ContainsAny(string(t), ".eE") {
-			return "number"
-		}
-		return "integer"
-	case string:
-		return "string"
-	case bool:
-		return "boolean"
-	}
-	return "null"
-}
-
 // fitsQuery reports whether a schema is of a struct of scalars.
-func fitsQuery(s *jsonschema.Schema) bool {
-	for _, field := range s.Properties {
-		if types := typesOf(field); slices.Contains(types, "object") || slices.Contains(types, "array") {
-			return false
-		}
-	}
-	return isStruct(s)
+func fitsQuery(s *schema) bool {
+	return s.form == structForm && !slices.ContainsFunc(s.fields, func(f *field) bool {
+		return slices.Contains([]form{anyForm, listForm, mapForm, structForm}, f.schema.target().form)
+	})
 }
 
 // queryAsJSON returns the parameters that a schema names as an object. The others may be a middleware's.
-func queryAsJSON(query string, s *jsonschema.Schema) ([]byte, error) {
-	if len(s.Properties) == 0 {
+func queryAsJSON(query string, s *schema) ([]byte, error) {
+	if len(s.fields) == 0 {
 		return nil, nil
 	}
 	values, err := url.ParseQuery(query)
@@ -236,12 +147,13 @@ func queryAsJSON(query string, s *jsonschema.Schema) ([]byte, error) {
 		return nil, invalid("the query is invalid: %.200v", err)
 	}
 	object := map[string]any{}
-	for name, field := range s.Properties {
+	for _, f := range s.fields {
+		name := f.name
 		switch text := values.Get(name); {
 		case !values.Has(name):
 		case len(values[name]) > 1 || !utf8.ValidString(text):
 			return nil, invalid("the parameter %q is repeated, or not UTF-8", name)
-		case !slices.Contains(typesOf(field), "string") && json.Valid([]byte(text)):
+		case f.schema.target().form.jsonType() != "string" && json.Valid([]byte(text)):
 			object[name] = json.RawMessage(text)
 		default:
 			object[name] = text

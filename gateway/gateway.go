@@ -47,6 +47,9 @@ type API struct {
 	MaxStreams     int64         // 16,384
 	Log            *slog.Logger  // for the errors that clients do not see; slog.Default()
 
+	// Security lists the ways to send credentials, for the OpenAPI document. A client needs one of them.
+	Security []SecurityScheme
+
 	// CrossOrigin refuses a browser's writes from other origins. Add the trusted ones to it.
 	CrossOrigin *http.CrossOriginProtection
 

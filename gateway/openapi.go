@@ -3,15 +3,12 @@ package gateway
 import (
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"net/http"
-	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/google/jsonschema-go/jsonschema"
-
-	"github.com/troupe-go/troupe/entity"
 )
 
 const documentPath = "/openapi.json"
@@ -31,60 +28,152 @@ func (x *exchange) serveDocument() error {
 // An object is a part of the OpenAPI document.
 type object = map[string]any
 
-func (a *API) describe() ([]byte, error) {
-	paths, names := object{}, map[string]int{}
+// routeDoc is what only the OpenAPI document says about a route.
+type routeDoc struct {
+	name, summary string
+	security      []SecurityScheme // nil for that of the API
+}
+
+var nameSyntax = regexp.MustCompile(`^[A-Za-z][\w.-]*$`)
+
+// Name sets a route's operationId in the OpenAPI document, after which generators name its function. It must be
+// unique in the API. The default is the type and the method, as in "wallet.deposit".
+func Name(operationID string) Option {
+	return func(r *route) {
+		if !nameSyntax.MatchString(operationID) {
+			r.refuse("a Name begins with a letter, and has only letters, digits, _ - and dots")
+		}
+		r.doc.name = operationID
+	}
+}
+
+// Summary describes a route in the OpenAPI document, and so in the comments of generated clients.
+func Summary(text string) Option { return func(r *route) { r.doc.summary = text } }
+
+// checkDocument refuses a new route whose name is taken, and logs the checks that its argument declares in vain.
+func (a *API) checkDocument(r *route) {
+	for _, other := range a.allRoutes() {
+		if r.doc.name != "" && foldName(r.doc.name) == foldName(other.doc.name) {
+			r.refuse("its Name is that of " + other.pattern)
+		}
+	}
+	for _, ignored := range r.argument.ignored {
+		a.Log.Warn("gateway ignores a part of a jsonschema tag", slog.String("route", r.pattern), slog.String("tag", ignored))
+	}
+}
+
+// foldName makes the names equal that a generator may turn into the same identifier.
+func foldName(name string) string { return strings.ToLower(identifier(name)) }
+
+func (a *API) allRoutes() (routes []*route) {
 	for _, p := range a.paths {
-		item := object{}
 		for _, verb := range []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
 			if r := p.routes[verb]; r != nil {
-				name := r.call.Type + "." + r.call.Method
-				if names[name]++; names[name] > 1 {
-					name = fmt.Sprint(name, "#", names[name])
-				}
-				item[strings.ToLower(verb)] = r.describe(name, p.parameter(), verb == http.MethodGet)
+				routes = append(routes, r)
 			}
 		}
-		paths[p.text] = item
+	}
+	return routes
+}
+
+// operationIDs numbers the default names that are taken.
+func operationIDs(routes []*route) map[*route]string {
+	ids, taken := map[*route]string{}, map[string]bool{}
+	for _, r := range routes {
+		ids[r], taken[foldName(r.doc.name)] = r.doc.name, true
+	}
+	for _, r := range routes {
+		if r.doc.name != "" {
+			continue
+		}
+		name := r.call.Type + "." + r.call.Method
+		id := name
+		for n := 2; taken[foldName(id)]; n++ {
+			id = fmt.Sprint(name, "#", n)
+		}
+		ids[r], taken[foldName(id)] = id, true
+	}
+	return ids
+}
+
+func (a *API) describe() ([]byte, error) {
+	routes := a.allRoutes()
+	c, ids, schemes := newComponents(routes), operationIDs(routes), securitySchemes{}
+	paths := map[string]object{}
+	for _, r := range routes {
+		operation := r.describe(c)
+		operation["operationId"] = ids[r]
+		if r.doc.security != nil {
+			operation["security"] = schemes.require(r.doc.security)
+		} else if len(a.Security) > 0 { // some generators ignore a requirement of the whole document
+			operation["security"] = schemes.require(a.Security)
+		}
+		verb, path, _ := strings.Cut(r.pattern, " ")
+		if paths[path] == nil {
+			paths[path] = object{}
+		}
+		paths[path][strings.ToLower(verb)] = operation
 	}
 	return json.MarshalIndent(object{
 		"openapi":    "3.1.0",
 		"info":       object{"title": a.Title, "version": a.Version},
 		"servers":    []object{{"url": "."}}, // relative to the document, so it holds under any prefix
 		"paths":      paths,
-		"components": object{"schemas": object{"Problem": schemaOf(reflect.TypeFor[problem]())}},
+		"components": object{"schemas": c.describeAll(), "securitySchemes": schemes},
 	}, "", "  ")
 }
 
-func (r *route) describe(name, id string, read bool) object {
-	parameters := []object{{"name": id, "in": "path", "required": true, "schema": object{"type": "string", "minLength": 1}}}
-	header := func(name, description string, schema object) {
-		parameters = append(parameters, object{"name": name, "in": "header", "description": description, "schema": schema})
+func isRead(r *route) bool { return strings.HasPrefix(r.pattern, http.MethodGet) }
+
+func hasBody(r *route) bool {
+	return !isRead(r) && (r.argument.form != structForm || len(r.argument.fields) > 0)
+}
+
+func (r *route) describe(c *components) object {
+	operation := object{"tags": []string{r.call.Type}, "parameters": r.parameters(c), "responses": r.responses(c)}
+	if hasBody(r) {
+		required := r.argument.form != structForm || slices.ContainsFunc(r.argument.fields, func(f *field) bool { return f.required })
+		operation["requestBody"] = object{"required": required, "content": content(jsonType, c.use(r.argument))}
 	}
-	operation := object{"operationId": name, "tags": []string{r.call.Type}, "responses": r.responses(read)}
-	if read {
-		for _, field := range r.argument.PropertyOrder {
-			required := slices.Contains(r.argument.Required, field)
-			parameters = append(parameters, object{"name": field, "in": "query", "required": required, "schema": r.argument.Properties[field]})
-		}
-	} else if !isStruct(r.argument) || len(r.argument.Properties) > 0 {
-		operation["requestBody"] = object{"required": r.argument.Type != "object" || len(r.argument.Required) > 0, "content": content(jsonType, r.argument)}
-	}
-	if r.keyed {
-		header("Idempotency-Key", "A repeat with the same key gets the first result.", object{"type": "string", "maxLength": maxKey})
+	if r.doc.summary != "" {
+		operation["summary"] = r.doc.summary
 	}
 	if r.accepts && r.result != nil {
-		header("Prefer", "With respond-async, the call is stored and answered with 202.", object{"type": "string"})
+		// As a parameter and a response, this would make the result of every call a union.
+		operation["description"] = "With the header `Prefer: respond-async`, the call is stored and answered with 202 and no result."
+	}
+	return operation
+}
+
+var wildcardSyntax = regexp.MustCompile(`\{(\w+)\}`)
+
+func (r *route) parameters(c *components) []object {
+	all := []object{}
+	for _, wildcard := range wildcardSyntax.FindAllStringSubmatch(r.pattern, -1) {
+		all = append(all, object{"name": wildcard[1], "in": "path", "required": true, "schema": object{"type": "string", "minLength": 1}})
+	}
+	if isRead(r) {
+		for _, f := range r.argument.fields {
+			all = append(all, object{"name": f.name, "in": "query", "required": f.required, "schema": c.describeField(f, f.schema.target())})
+		}
+	}
+	header := func(name, description string, schema object) {
+		all = append(all, object{"name": name, "in": "header", "description": description, "schema": schema})
+	}
+	if r.keyed {
+		header("Idempotency-Key", "A repeat with the same key gets the first result.", object{"type": "string", "minLength": 1, "maxLength": maxKey})
 	}
 	if r.streams {
 		header("Last-Event-ID", "Resumes a stream after the event with this id.", object{"type": "string"})
 	}
-	operation["parameters"] = parameters
-	return operation
+	return all
 }
 
-func content(mediaType string, schema any) object { return object{mediaType: object{"schema": schema}} }
+func content(mediaType string, schema object) object {
+	return object{mediaType: object{"schema": schema}}
+}
 
-func (r *route) responses(read bool) object {
+func (r *route) responses(c *components) object {
 	problems := map[int]string{
 		http.StatusBadRequest:          "The request is malformed.",
 		http.StatusUnauthorized:        "The credentials are missing or invalid.",
@@ -95,9 +184,10 @@ func (r *route) responses(read bool) object {
 		http.StatusServiceUnavailable:  "The request had no effect. Repeat it after Retry-After.",
 		http.StatusGatewayTimeout:      "The outcome is unknown. Repeat the request with the same Idempotency-Key.",
 	}
-	if !read {
+	if !isRead(r) {
 		problems[http.StatusRequestTimeout] = "The body did not arrive in time."
 		problems[http.StatusRequestEntityTooLarge] = "The request is too large."
+		problems[http.StatusUnsupportedMediaType] = "The Content-Encoding is not supported."
 	}
 	if r.result == nil {
 		problems[http.StatusConflict] = "The request conflicts with the run."
@@ -107,18 +197,17 @@ func (r *route) responses(read bool) object {
 	}
 	all := object{}
 	for status, description := range problems {
-		all[strconv.Itoa(status)] = object{"description": description, "content": content(problemType, &jsonschema.Schema{Ref: "#/components/schemas/Problem"})}
+		all[strconv.Itoa(status)] = object{"description": description, "content": content(problemType, c.use(problemSchema))}
 	}
-	if r.accepts {
-		all["202"] = object{"description": "The request is stored.", "content": content(jsonType, schemaOf(reflect.TypeFor[entity.None]()))}
+	if r.result == nil {
+		all["202"] = object{"description": "The request is stored.", "content": content(jsonType, c.use(noneSchema))}
+		return all
 	}
-	if r.result != nil {
-		media, description := content(jsonType, r.result), "The result."
-		if r.streams {
-			media[streamType] = object{"schema": object{"type": "string"}}
-			description += " In a stream, it is the data of each unnamed event."
-		}
-		all["200"] = object{"description": description, "content": media}
+	media, description := content(jsonType, c.use(r.result)), "The result."
+	if r.streams {
+		media[streamType] = media[jsonType] // another schema would make the result a union
+		description += " In a stream, it is the data of each unnamed event."
 	}
+	all["200"] = object{"description": description, "content": media}
 	return all
 }

@@ -8,8 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/google/jsonschema-go/jsonschema"
 )
 
 // A route is one verb of a path.
@@ -18,10 +16,11 @@ type route struct {
 	pattern string
 	serve   func(*exchange) error
 	errors  []mapping
+	doc     routeDoc
 
-	argument *jsonschema.Schema
-	result   *jsonschema.Schema // nil if the route only answers 202
-	accepts  bool               // it can answer 202
+	argument *schema
+	result   *schema // nil if the route only answers 202
+	accepts  bool    // it can answer 202
 	streams  bool
 	keyed    bool // it passes Idempotency-Key on
 }
@@ -62,6 +61,7 @@ func (a *API) add(verb, text string, r *route, options []Option) {
 	for _, o := range options {
 		o(r)
 	}
+	a.checkDocument(r)
 	p := &path{text: text, segments: strings.Split(text[1:], "/"), routes: map[string]*route{verb: r}}
 	p.wildcard = slices.IndexFunc(p.segments, func(s string) bool { return s[0] == '{' })
 	if len(p.segments) == 1 {

@@ -3,17 +3,81 @@ package gateway
 import (
 	"encoding"
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-
-	"github.com/google/jsonschema-go/jsonschema"
 )
 
+// A schema describes the JSON that decodes into a Go type. Those of a recursive type form a cycle.
+type schema struct {
+	typ      reflect.Type
+	form     form
+	nullable bool
+	opaque   bool              // the type may write other JSON than form says, so the document allows any
+	elem     *schema           // of a pointer, list, map or quoted value
+	fields   []*field          // of a struct
+	byName   map[string]*field // the same
+	enum     []any             // as package json decodes them; nil unless the type lists its values
+
+	// Only the outermost schema has these.
+	lenient bool     // unknown fields are ignored at every level
+	ignored []string // the parts of tags that have no effect, each with its cause
+}
+
+// A form is the way in which package json decodes a type.
+type form int
+
+const (
+	anyForm form = iota // an interface, or a type with UnmarshalJSON
+	boolForm
+	integerForm
+	numberForm
+	stringForm
+	textForm // a type with UnmarshalText
+	bytesForm
+	quotedForm // a scalar with the option "string"
+	listForm
+	mapForm
+	structForm
+	pointerForm
+)
+
+// jsonType returns the name of the form in JSON Schema, or "" if it allows any value.
+func (f form) jsonType() string {
+	return [...]string{
+		boolForm: "boolean", integerForm: "integer", numberForm: "number",
+		stringForm: "string", textForm: "string", bytesForm: "string", quotedForm: "string",
+		listForm: "array", mapForm: "object", structForm: "object", pointerForm: "",
+	}[f]
+}
+
+// A field is a member of a struct's JSON.
+type field struct {
+	name     string
+	schema   *schema
+	required bool
+	tag      tag
+}
+
+// target returns the schema of what a pointer points to, or s if it is not a pointer.
+func (s *schema) target() *schema {
+	for s.form == pointerForm {
+		s = s.elem
+	}
+	return s
+}
+
+// allowingUnknown returns a schema that ignores unknown fields instead of refusing them.
+func (s *schema) allowingUnknown() *schema {
+	lenient := *s
+	lenient.lenient = true
+	return &lenient
+}
+
 // argumentSchema describes a pointer as its target, so that null cannot become a nil argument.
-func argumentSchema(t reflect.Type) *jsonschema.Schema {
+func argumentSchema(t reflect.Type) *schema {
 	if t.Kind() == reflect.Pointer {
 		return schemaOf(t.Elem())
 	}
@@ -21,146 +85,217 @@ func argumentSchema(t reflect.Type) *jsonschema.Schema {
 }
 
 // schemaOf describes the JSON form of a type.
-func schemaOf(t reflect.Type) *jsonschema.Schema {
-	d := describer{overrides: map[reflect.Type]*jsonschema.Schema{}, open: map[reflect.Type]bool{}}
-	d.visit(t)
-	return d.infer(t)
-}
-
-// A describer corrects package jsonschema where it differs from package json or fails: for bytes, nil
-// maps, maps with integer keys, types with their own encoding, some tags, and recursive types.
-type describer struct {
-	overrides map[reflect.Type]*jsonschema.Schema
-	open      map[reflect.Type]bool // being visited
-}
-
-// anything lists all types, because package jsonschema adds "null" to the list for a pointer.
-func anything() *jsonschema.Schema {
-	return &jsonschema.Schema{Types: []string{"null", "boolean", "number", "string", "array", "object"}}
-}
-
-func (d describer) infer(t reflect.Type) *jsonschema.Schema {
-	s, err := jsonschema.ForType(t, &jsonschema.ForOptions{TypeSchemas: d.overrides})
-	if err != nil {
-		return anything()
-	}
+func schemaOf(t reflect.Type) *schema {
+	b := schemaBuilder{built: map[reflect.Type]*schema{}}
+	s := b.build(t)
+	b.readTags()
+	s.ignored = b.ignored
 	return s
+}
+
+type schemaBuilder struct {
+	built   map[reflect.Type]*schema
+	tagged  []taggedField
+	ignored []string
+}
+
+type taggedField struct {
+	*field
+	where, text string
 }
 
 func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
-func (d describer) visit(t reflect.Type) {
-	if d.open[t] && t.Name() != "" { // every cycle has a named type
-		d.overrides[t] = anything() // for the nested occurrences
+func (b *schemaBuilder) build(t reflect.Type) *schema {
+	if s := b.built[t]; s != nil {
+		return s
 	}
-	if d.overrides[t] != nil {
-		return
+	s := &schema{typ: t, form: formOf(t)}
+	b.built[t] = s
+	s.opaque = writesOtherForm(t, s.form)
+	s.nullable = slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface}, t.Kind())
+	switch s.form {
+	case anyForm:
+		s.nullable = s.nullable || representsNull(t)
+	case textForm:
+		s.nullable = false
+	case pointerForm, listForm, mapForm:
+		s.elem = b.build(t.Elem())
+	case structForm:
+		b.addFields(s)
+	default:
 	}
-	d.open[t] = true
-	defer delete(d.open, t)
-	if s := d.correct(t); s != nil {
-		d.overrides[t] = s
-	}
+	s.enum = enumOf(t)
+	return s
 }
 
-// correct returns a type's schema, or nil if package jsonschema gets it right.
-func (d describer) correct(t reflect.Type) *jsonschema.Schema {
+func formOf(t reflect.Type) form {
 	switch kind := t.Kind(); {
+	case kind == reflect.Pointer:
+		return pointerForm
 	case t == reflect.TypeFor[time.Time]():
-		return &jsonschema.Schema{Type: "string", Format: "date-time"}
+		return textForm
 	case t == reflect.TypeFor[json.Number]():
-		return &jsonschema.Schema{Type: "number"}
-	case implements[json.Marshaler](t) || implements[json.Unmarshaler](t):
-		return anything()
-	case implements[encoding.TextMarshaler](t) || implements[encoding.TextUnmarshaler](t):
-		return &jsonschema.Schema{Type: "string"}
-	case kind == reflect.Int || kind == reflect.Int64:
-		return &jsonschema.Schema{Type: "integer", Format: "int64"}
-	case kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
-		return &jsonschema.Schema{Types: []string{"null", "string"}, ContentEncoding: "base64"}
+		return numberForm
+	case implements[json.Unmarshaler](t):
+		return anyForm
+	case implements[encoding.TextUnmarshaler](t):
+		return textForm
+	case kind == reflect.Bool:
+		return boolForm
+	case kind >= reflect.Int && kind <= reflect.Uintptr:
+		return integerForm
+	case kind == reflect.Float32 || kind == reflect.Float64:
+		return numberForm
+	case kind == reflect.String:
+		return stringForm
+	case kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8 && formOf(t.Elem()) == integerForm && !writesOtherForm(t.Elem(), integerForm):
+		return bytesForm
+	case kind == reflect.Slice || kind == reflect.Array:
+		return listForm
 	case kind == reflect.Map:
-		d.visit(t.Elem())
-		return &jsonschema.Schema{Types: []string{"null", "object"}, AdditionalProperties: d.infer(t.Elem())}
-	case kind == reflect.Pointer || kind == reflect.Slice || kind == reflect.Array:
-		d.visit(t.Elem())
+		return mapForm
 	case kind == reflect.Struct:
-		return d.correctStruct(t)
+		return structForm
 	}
-	return nil
+	return anyForm
 }
 
-// correctStruct has package jsonschema describe an unnamed struct with the fields that package json sees.
-// That also describes the outermost level of a recursive type.
-func (d describer) correctStruct(t reflect.Type) *jsonschema.Schema {
-	var fields []reflect.StructField
-	for _, f := range jsonFields(t, nil) {
-		d.visit(f.Type)
-		f.Name, f.Anonymous, f.PkgPath = "F"+strconv.Itoa(len(fields)), false, ""
-		fields = append(fields, f)
+func writesOtherForm(t reflect.Type, read form) bool {
+	switch {
+	case t == reflect.TypeFor[time.Time]():
+		return false
+	case implements[json.Marshaler](t):
+		return true
+	case implements[encoding.TextMarshaler](t):
+		return read != textForm && read != stringForm
 	}
-	return d.infer(reflect.StructOf(fields))
+	return read == textForm && t.Kind() != reflect.String
 }
 
-// jsonFields returns the encoded fields of a struct, each with its name in its tag. within are the structs
-// that embed it.
-func jsonFields(t reflect.Type, within []reflect.Type) (own []reflect.StructField) {
-	var promoted []reflect.StructField
+// representsNull reports whether a type with UnmarshalJSON has a value for null, as an optional value has.
+// Most such types, like decimals, take null for their zero value.
+func representsNull(t reflect.Type) bool {
+	defer func() { _ = recover() }() // of a method that does not expect null; the result is then false
+	v := reflect.New(t)
+	if json.Unmarshal([]byte("null"), v.Interface()) != nil {
+		return false
+	}
+	if !implements[json.Marshaler](t) {
+		return !v.Elem().IsZero()
+	}
+	data, err := json.Marshal(v.Interface())
+	return err == nil && string(data) == "null"
+}
+
+// enumOf returns the values that a type lists with a method Enum() []T, or nil.
+func enumOf(t reflect.Type) (values []any) {
+	method := reflect.New(t).MethodByName("Enum")
+	if !method.IsValid() || t.Kind() == reflect.Struct && formOf(t) == structForm {
+		return nil
+	}
+	if f := method.Type(); f.NumIn() != 0 || f.NumOut() != 1 || f.Out(0) != reflect.SliceOf(t) {
+		return nil
+	}
+	for _, v := range method.Call(nil)[0].Seq2() {
+		data, err := json.Marshal(v.Addr().Interface())
+		if err != nil {
+			panic(fmt.Sprintf("gateway: a value of %v.Enum cannot be encoded: %v", t, err))
+		}
+		values = append(values, parse(data))
+	}
+	return values
+}
+
+func (b *schemaBuilder) addFields(s *schema) {
+	s.byName = map[string]*field{}
+	for _, member := range jsonFields(s.typ) {
+		f := &field{name: member.name, schema: b.build(member.Type), required: !member.optional}
+		if member.quoted {
+			f.schema = b.quoted(member.Type)
+		}
+		if text := member.Tag.Get("jsonschema"); text != "" {
+			b.tagged = append(b.tagged, taggedField{f, s.typ.Name() + "." + member.Name, text})
+		}
+		s.fields = append(s.fields, f)
+		s.byName[f.name] = f
+	}
+}
+
+// quoted describes a field with the option "string", which only scalars obey.
+func (b *schemaBuilder) quoted(t reflect.Type) *schema {
+	target := t
+	if t.Kind() == reflect.Pointer {
+		target = t.Elem()
+	}
+	s := b.build(target)
+	if !slices.Contains([]form{boolForm, integerForm, numberForm, stringForm}, s.form) {
+		return b.build(t)
+	}
+	return &schema{typ: reflect.TypeFor[string](), form: quotedForm, nullable: target != t, elem: s}
+}
+
+// readTags needs the complete schemas, because a keyword's meaning depends on the field's type.
+func (b *schemaBuilder) readTags() {
+	for _, f := range b.tagged {
+		var ignored []error
+		f.tag, ignored = parseTag(f.text, f.schema)
+		for _, err := range ignored {
+			b.ignored = append(b.ignored, f.where+": "+err.Error())
+		}
+	}
+}
+
+// A member is a struct field that package json may encode.
+type member struct {
+	reflect.StructField
+	name                     string
+	depth                    int // of embedding
+	tagged, optional, quoted bool
+}
+
+// jsonFields returns the encoded fields of a struct. Of those with one name, package json takes the least
+// nested, or else the only one that a tag names, or else none.
+func jsonFields(t reflect.Type) (visible []member) {
+	all := membersOf(t, nil)
+	for i, m := range all {
+		hidden := false
+		for j, o := range all {
+			hidden = hidden || i != j && o.name == m.name && (o.depth < m.depth || o.depth == m.depth && (o.tagged || !m.tagged))
+		}
+		if !hidden {
+			visible = append(visible, m)
+		}
+	}
+	return visible
+}
+
+// membersOf includes the fields of embedded structs. within are the structs that embed t.
+func membersOf(t reflect.Type, within []reflect.Type) (all []member) {
 	for f := range t.Fields() {
-		target, tag := f.Type, f.Tag.Get("json")
+		target, text := f.Type, f.Tag.Get("json")
 		if target.Kind() == reflect.Pointer {
 			target = target.Elem()
 		}
-		name, options, _ := strings.Cut(tag, ",")
+		options := strings.Split(text, ",")
+		name, options := options[0], options[1:]
 		switch embedded := f.Anonymous && target.Kind() == reflect.Struct; {
-		case tag == "-" || !f.IsExported() && !embedded || name == "" && embedded && slices.Contains(within, target):
+		case text == "-" || !f.IsExported() && !embedded || name == "" && embedded && slices.Contains(within, target):
 		case name == "" && embedded:
-			for _, inner := range jsonFields(target, append(within, t)) {
-				if target != f.Type { // a nil pointer has no fields
-					inner = retag(inner, nameOf(inner), "omitempty")
-				}
-				promoted = append(promoted, inner)
+			for _, inner := range membersOf(target, append(within, t)) {
+				inner.optional = inner.optional || target != f.Type // a nil pointer has no fields
+				all = append(all, inner)
 			}
 		default:
-			if quotable := target.Kind() <= reflect.Float64; quotable && slices.Contains(strings.Split(options, ","), "string") {
-				if f.Type = reflect.TypeFor[string](); target != t.Field(f.Index[0]).Type {
-					f.Type = reflect.TypeFor[*string]()
-				}
-			}
+			m := member{StructField: f, name: name, depth: len(within), tagged: name != "", quoted: slices.Contains(options, "string")}
+			m.optional = slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero")
 			if name == "" {
-				name = f.Name
+				m.name = f.Name
 			}
-			own = append(own, retag(f, name, options))
+			all = append(all, m)
 		}
 	}
-	for _, f := range promoted {
-		if !slices.ContainsFunc(own, func(o reflect.StructField) bool { return nameOf(o) == nameOf(f) }) {
-			own = append(own, f)
-		}
-	}
-	return own
-}
-
-func nameOf(f reflect.StructField) string {
-	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-	return name
-}
-
-// retag puts a json tag before the field's own, which Tag.Get then does not see.
-func retag(f reflect.StructField, name, options string) reflect.StructField {
-	f.Tag = reflect.StructTag(`json:"`+name+","+options+`" `) + f.Tag
-	return f
-}
-
-func typesOf(s *jsonschema.Schema) []string {
-	if s.Type != "" {
-		return []string{s.Type}
-	}
-	return s.Types
-}
-
-// isStruct reports whether a schema allows only the fields that it names.
-func isStruct(s *jsonschema.Schema) bool {
-	return s.AdditionalProperties != nil && s.AdditionalProperties.Not != nil
+	return all
 }
