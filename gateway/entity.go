@@ -9,13 +9,14 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/accept"
 )
 
 // Post exposes an operation. The request's body is its argument, and the response its result, both as
 // JSON. If the argument has a method Validate() error, an error of it gives 422 with its text.
 //
 // The header Idempotency-Key becomes entity.WithKey. With "Prefer: respond-async", a call of a durable
-// entity is stored and answered with 202.
+// entity is stored and answered with 202; see [IgnoreAsync].
 func Post[S, A, R any](api *API, path string, to *entity.Client[S], op entity.Op[S, A, R], options ...Option) {
 	api.addOperation(http.MethodPost, path, bind(to, op), options)
 }
@@ -59,10 +60,10 @@ func bind[S, A, R any](to *entity.Client[S], op entity.Op[S, A, R]) operation {
 }
 
 func (a *API) addOperation(verb, path string, op operation, options []Option) {
-	r := &route{call: op.call, result: schemaOf(op.result), accepts: op.durable, keyed: op.durable}
+	r := &route{call: op.call, result: schemaOf(op.result), accepts: op.durable, keyed: op.durable, async: op.durable, repeatable: op.durable}
 	r.serveWrite(op.argument, func(ctx context.Context, x *exchange, arg any) error {
-		if op.durable && lists(x.r.Header["Prefer"], "respond-async") {
-			if err := op.store(ctx, x.id, arg); err == nil {
+		if x.prefersAsync() {
+			if err := op.store(fromHTTP(ctx), x.id, arg); err == nil {
 				x.w.Header().Set("Preference-Applied", "respond-async")
 				return x.accept(nil)
 			} else if !errors.Is(err, deliver.ErrNoInbox) { // a preference may be ignored
@@ -76,6 +77,25 @@ func (a *API) addOperation(verb, path string, op operation, options []Option) {
 		return x.respond(http.StatusOK, result)
 	})
 	a.add(verb, path, r, options)
+}
+
+// AllowUnknownFields makes a route skip the fields of a body that its argument lacks, at any depth. Use it
+// for a webhook, whose sender adds fields without notice. The known fields are checked as usual.
+func AllowUnknownFields() Option {
+	return func(r *route) { r.argument = r.argument.allowingUnknown() }
+}
+
+// IgnoreAsync makes a route ignore "Prefer: respond-async", so that each client learns of a rejection.
+func IgnoreAsync() Option {
+	return func(r *route) {
+		if r.async {
+			r.async, r.accepts = false, r.waits
+		}
+	}
+}
+
+func (x *exchange) prefersAsync() bool {
+	return x.route.async && lists(x.r.Header["Prefer"], "respond-async")
 }
 
 // Get exposes a view. Its argument is entity.None, or a struct of strings, numbers and booleans that the
@@ -97,21 +117,19 @@ func Get[S, A, R any](api *API, path string, to *entity.Client[S], view entity.V
 type watcher func(ctx context.Context, id string, arg any, after int64, yield func(update) bool)
 
 // addView adds a GET route. It streams if the view is durable.
-func (a *API) addView(path string, view operation, options []Option, watch watcher) {
+func (a *API) addView(path string, view operation, options []Option, watch watcher) *route {
 	r := &route{call: view.call, streams: view.durable}
 	r.serveRead(view, watch)
 	a.add(http.MethodGet, path, r, options)
 	if !fitsQuery(r.argument) {
 		r.refuse("the view's argument must be entity.None, or a struct of strings, numbers and booleans")
 	}
+	return r
 }
-
-// maxKey is the size limit of an idempotency key, in bytes.
-const maxKey = 255
 
 // serveWrite makes a route decode its body and pass a pointer to it to call, which responds unless it fails.
 func (r *route) serveWrite(argument reflect.Type, call func(context.Context, *exchange, any) error) {
-	r.argument = argumentSchema(argument)
+	r.takes, r.argument = argument, argumentSchema(argument)
 	r.serve = func(x *exchange) error {
 		if err := admit(&x.api.requests, x.api.MaxRequests); err != nil {
 			return err
@@ -125,11 +143,12 @@ func (r *route) serveWrite(argument reflect.Type, call func(context.Context, *ex
 		}
 		ctx, cancel := context.WithTimeout(x.traced(), x.api.Timeout)
 		defer cancel()
-		switch keys := x.r.Header["Idempotency-Key"]; {
-		case len(keys) > 1 || len(keys) == 1 && len(keys[0]) > maxKey:
-			return invalid("send one Idempotency-Key of at most %d bytes", maxKey)
-		case len(keys) == 1:
-			ctx = entity.WithKey(ctx, keys[0])
+		ctx, err := x.withKey(ctx)
+		if err != nil {
+			return err
+		}
+		if err := x.identifyBy(arg); err != nil {
+			return err
 		}
 		return call(ctx, x, arg)
 	}
@@ -137,6 +156,7 @@ func (r *route) serveWrite(argument reflect.Type, call func(context.Context, *ex
 
 // serveRead makes a route answer with the result of view, or with the updates of watch.
 func (r *route) serveRead(view operation, watch watcher) {
+	r.takes = view.argument
 	r.argument, r.result = argumentSchema(view.argument), schemaOf(view.result)
 	r.serve = func(x *exchange) error {
 		arg := reflect.New(view.argument).Interface()
@@ -145,8 +165,11 @@ func (r *route) serveRead(view operation, watch watcher) {
 		} else if err := decode(query, r.argument, arg); err != nil {
 			return err
 		}
+		if err := x.identifyBy(arg); err != nil {
+			return err
+		}
 		x.w.Header().Add("Vary", "Accept")
-		if r.streams && x.r.Method == http.MethodGet && lists(x.r.Header["Accept"], streamType) {
+		if r.streams && x.r.Method == http.MethodGet && accept.PrefersStream(x.r.Header["Accept"]) {
 			return x.stream(func(ctx context.Context, after int64, yield func(update) bool) {
 				watch(ctx, x.id, arg, after, yield)
 			})

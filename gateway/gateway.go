@@ -1,10 +1,12 @@
 // Package gateway serves entities and workflows over HTTP, with JSON bodies, server-sent events and an
 // OpenAPI 3.1 document at /openapi.json.
 //
-// Create an [API] with [New], and list what it exposes: operations with [Post], [Put], [Patch] and
-// [Delete], views with [Get], and workflows with [Start], [Signal] and [Status]. A path has exactly one
-// wildcard, the ID, as in "/wallets/{id}/deposit". Like http.ServeMux, these functions panic if a route is
-// invalid or overlaps another.
+// Create an [API] with [New] or [Authenticated], and list what it exposes: operations with [Post], [Put],
+// [Patch] and [Delete], views with [Get], and workflows with [Start], [Run], [Signal], [SignalOrStart],
+// [Cancel] and [Status]. Like http.ServeMux, these functions panic if a route is invalid or overlaps another.
+//
+// A path's wildcard is the ID, as in "/wallets/{id}/deposit". Several wildcards are joined by entity.JoinID.
+// With [FixedID] or [IDFrom], a path needs none.
 //
 // Errors are RFC 9457 problem documents. A 4xx status means that the request was refused, 503 that it
 // was not handled, and 504 that its outcome is unknown: repeat it with the same Idempotency-Key.
@@ -14,21 +16,25 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
-	"unicode/utf8"
 
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/wire"
 )
 
 // A Call is what a request asks for. For a workflow, Type is workflow.TypePrefix and its name, and Method
-// is "start", "status", or "signal:" and the signal's name.
+// is "start", "status", "cancel", or "signal:" or "signal-or-start:" and the signal's name. The request's
+// PathValue has the value of each wildcard.
 type Call struct{ Type, ID, Method string }
 
 // AllowAll authorizes every call. Use it only if everybody who can connect is trusted.
@@ -44,7 +50,7 @@ type API struct {
 	Timeout        time.Duration // to read a body, for a call, and for a write; 10 s
 	MaxBody        int64         // in bytes; 256 KiB
 	MaxRequests    int64         // in progress, without streams; 4,096
-	MaxStreams     int64         // 16,384
+	MaxStreams     int64         // 4,096
 	Log            *slog.Logger  // for the errors that clients do not see; slog.Default()
 
 	// Security lists the ways to send credentials, for the OpenAPI document. A client needs one of them.
@@ -53,7 +59,9 @@ type API struct {
 	// CrossOrigin refuses a browser's writes from other origins. Add the trusted ones to it.
 	CrossOrigin *http.CrossOriginProtection
 
-	authorize func(*http.Request, Call) error
+	authorize func(*exchange, Call) error // returns a problem
+	shapes    map[shape]bool
+	statuses  map[string][]*route // by type
 	paths     []*path
 	warnings  func() *drops.Log
 	document  func() ([]byte, error)
@@ -72,10 +80,49 @@ func New(authorize func(*http.Request, Call) error) *API {
 	if authorize == nil {
 		panic("gateway: New needs an authorization function, such as gateway.AllowAll")
 	}
+	return newAPI(func(x *exchange, call Call) error {
+		if err := authorize(x.r, call); err != nil {
+			return x.denial(err)
+		}
+		return nil
+	})
+}
+
+// Authenticated is [New] with a function that also returns who has made the request. That becomes the
+// caller: entity.Caller returns it in all that the request starts, and the request's Idempotency-Key is
+// that caller's own. To admit a request without a caller, return one with an empty name.
+//
+// It panics if U cannot be encoded.
+func Authenticated[U entity.Identity](authenticate func(*http.Request, Call) (U, error)) *API {
+	if authenticate == nil {
+		panic("gateway: Authenticated needs a function")
+	}
+	if _, err := wire.NewValue[U]("caller", nil); err != nil {
+		panic("gateway: " + err.Error())
+	}
+	return newAPI(func(x *exchange, call Call) error {
+		caller, err := authenticate(x.r, call)
+		if err != nil {
+			return x.denial(err)
+		}
+		return x.continueIn(entity.WithCaller(x.r.Context(), caller))
+	})
+}
+
+// continueIn gives the request the context with its caller.
+func (x *exchange) continueIn(ctx context.Context, err error) error {
+	if err != nil {
+		return x.hide(err, http.StatusInternalServerError, "internal", "the server has logged the cause")
+	}
+	x.r = x.r.WithContext(ctx)
+	return nil
+}
+
+func newAPI(authorize func(*exchange, Call) error) *API {
 	a := &API{
-		Title: "API", Version: "1", Timeout: 10 * time.Second, MaxBody: 256 << 10, MaxRequests: 4096, MaxStreams: 16384,
+		Title: "API", Version: "1", Timeout: 10 * time.Second, MaxBody: 256 << 10, MaxRequests: 4096, MaxStreams: 4096,
 		Log: slog.Default(), CrossOrigin: http.NewCrossOriginProtection(), authorize: authorize,
-		shutdowns: map[*http.Server]chan struct{}{},
+		shapes: map[shape]bool{}, statuses: map[string][]*route{}, shutdowns: map[*http.Server]chan struct{}{},
 	}
 	a.warnings = sync.OnceValue(func() *drops.Log { return drops.NewLog(a.Log) })
 	a.document = sync.OnceValues(a.describe)
@@ -108,22 +155,30 @@ type exchange struct {
 	id    string
 }
 
-func (x *exchange) serve() error {
+// catchPanic, when deferred, turns a panic of the application's code into a problem.
+func (x *exchange) catchPanic(err *error) {
+	if p := recover(); p == http.ErrAbortHandler { //nolint:errorlint // net/http compares it too
+		panic(p)
+	} else if p != nil {
+		*err = x.hide(fmt.Errorf("panic: %v\n%s", p, debug.Stack()), http.StatusInternalServerError, "internal", "the server has logged the cause")
+	}
+}
+
+func (x *exchange) serve() (err error) {
+	defer x.catchPanic(&err)
 	if x.r.URL.Path == documentPath {
 		return x.serveDocument()
 	}
 	if err := x.findRoute(); err != nil {
 		return err
 	}
-	if !utf8.ValidString(x.id) {
-		return invalid("the ID is not UTF-8")
-	} else if x.api.CrossOrigin.Check(x.r) != nil {
+	if x.api.CrossOrigin.Check(x.r) != nil {
 		return &problem{Status: http.StatusForbidden, Code: "forbidden", Detail: "the request comes from another origin"}
 	}
 	call := x.route.call
 	call.ID = x.id
-	if err := x.api.authorize(x.r, call); err != nil {
-		return x.denial(err)
+	if err := x.api.authorize(x, call); err != nil {
+		return err
 	}
 	return x.route.serve(x)
 }
@@ -148,7 +203,8 @@ func (x *exchange) traced() context.Context {
 }
 
 // marshal encodes a result. Its failure is the application's fault.
-func (x *exchange) marshal(result any) ([]byte, error) {
+func (x *exchange) marshal(result any) (_ []byte, err error) {
+	defer x.catchPanic(&err) // here too, because a stream has sent its status
 	data, err := json.Marshal(result)
 	if err != nil {
 		return nil, x.hide(err, http.StatusInternalServerError, "internal", "the call has succeeded, but its result cannot be encoded")

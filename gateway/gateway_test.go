@@ -315,7 +315,7 @@ func TestMistakesInRoutesPanic(t *testing.T) {
 	for want, add := range map[string]func(*gateway.API){
 		"authorization function": func(*gateway.API) { gateway.New(nil) },
 		`"POST /a": the path`:    func(a *gateway.API) { gateway.Post(a, "/a", nil, write) },
-		`{y}": the path`:         func(a *gateway.API) { gateway.Post(a, "/{x}/{y}", nil, write) },
+		`{x}": two wildcards`:    func(a *gateway.API) { gateway.Post(a, "/{x}/{x}", nil, write) },
 		"overlaps /openapi.json": func(a *gateway.API) { gateway.Get(a, "/{id}", nil, read) },
 		`write": it overlaps`:    func(a *gateway.API) { gateway.Post(a, "/notes/{id}/write", nil, write) },
 		`all/{id}": it overlaps`: func(a *gateway.API) { gateway.Post(a, "/notes/all/{id}", nil, write) },

@@ -23,11 +23,11 @@ import (
 type Option func(*route)
 
 // OnError sets the status of a rejection that wraps err, instead of 422, and shows err's text to the client.
-// The status is from 400 to 499, or 202 for [Start] and [Signal].
+// The status is from 400 to 499, or 202 for [Start], [Signal], [SignalOrStart] and [Cancel].
 func OnError(err error, status int) Option {
 	return func(r *route) {
 		if err == nil || status/100 != 4 && (status != http.StatusAccepted || r.result != nil) {
-			r.refuse("OnError needs an error and a status from 400 to 499, or 202 for Start and Signal")
+			r.refuse("OnError needs an error and a status from 400 to 499, or 202 for Start and Signal routes and for Cancel")
 		}
 		r.errors = append(r.errors, mapping{err, status, "rejected", err.Error()})
 	}
@@ -57,6 +57,7 @@ type mapping struct {
 // clientErrors are Troupe's errors that a request can cause.
 var clientErrors = []mapping{
 	{entity.ErrKeyReused, http.StatusUnprocessableEntity, "key-reused", "the Idempotency-Key was used for a different request"},
+	{entity.ErrNoCaller, http.StatusUnauthorized, "unauthenticated", "the credentials are missing or invalid"},
 	{workflow.ErrNotFound, http.StatusNotFound, "not-found", "nothing was started with this ID, or it has expired"},
 	{workflow.ErrOtherInput, http.StatusConflict, "conflict", "this ID was started with a different body"},
 	{workflow.ErrFinished, http.StatusConflict, "finished", "it has already finished"},

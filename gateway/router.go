@@ -5,56 +5,73 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // A route is one verb of a path.
 type route struct {
-	call    Call // without the ID
+	call    Call // without the ID, unless that is fixed
 	pattern string
 	serve   func(*exchange) error
 	errors  []mapping
-	doc     routeDoc
+	path    *path
+
+	takes    reflect.Type                    // of the argument
+	deriveID func(*http.Request, any) string // see IDFrom
+	wait     time.Duration                   // see Wait
+	doc      routeDoc
 
 	argument *schema
 	result   *schema // nil if the route only answers 202
 	accepts  bool    // it can answer 202
 	streams  bool
 	keyed    bool // it passes Idempotency-Key on
+
+	async      bool // it honours Prefer: respond-async
+	starts     bool // a run, so its 202 has a Location
+	waits      bool // for a run's result
+	repeatable bool // a repeat with the same key is not applied again
 }
 
 // A path has the routes of one pattern. http.ServeMux cannot do this job: it redirects IDs that are
 // dots, does not match the ID "/", and decodes an escaped slash if another character lacks its escape.
 type path struct {
-	text     string
-	segments []string
-	wildcard int // the index of the ID
-	routes   map[string]*route
+	text      string
+	segments  []string
+	wildcards []string // their names
+	routes    map[string]*route
 }
 
-var pathSyntax = regexp.MustCompile(`^(/[\w.~:@-]+)*/\{[A-Za-z_]\w*\}(/[\w.~:@-]+)*$`)
+var pathSyntax = regexp.MustCompile(`^(/([\w.~:@-]+|\{[A-Za-z_]\w*\}))+$`)
 
-func (p *path) parameter() string { return strings.Trim(p.segments[p.wildcard], "{}") }
+func isWildcard(segment string) bool { return segment[0] == '{' }
 
-// matches compares segments, except the ID and the one at index skip.
-func (p *path) matches(segments []string, skip int) bool {
-	if len(segments) != len(p.segments) {
-		return false
+// match returns the values of the wildcards, if a request's segments fit.
+func (p *path) match(segments []string) (values []string, ok bool) {
+	if !slices.EqualFunc(p.segments, segments, func(own, s string) bool { return s == own || s != "" && isWildcard(own) }) {
+		return nil, false
 	}
-	for i, s := range segments {
-		if s == "" || i != p.wildcard && i != skip && s != p.segments[i] {
-			return false
+	for i, own := range p.segments {
+		if isWildcard(own) {
+			values = append(values, segments[i])
 		}
 	}
-	return true
+	return values, true
+}
+
+// overlaps reports whether a request could match both paths.
+func (p *path) overlaps(segments []string) bool {
+	return slices.EqualFunc(p.segments, segments, func(a, b string) bool { return a == b || isWildcard(a) || isWildcard(b) })
 }
 
 func (a *API) add(verb, text string, r *route, options []Option) {
 	r.pattern = verb + " " + text
 	if !pathSyntax.MatchString(text) {
-		r.refuse("the path needs exactly one wildcard, as in /wallets/{id}/deposit")
+		r.refuse("each segment of the path must be a word or a wildcard, as in /wallets/{id}/deposit")
 	} else if r.call.Type == "" {
 		r.refuse("the operation's declaration is invalid; Join returns the cause")
 	}
@@ -62,20 +79,37 @@ func (a *API) add(verb, text string, r *route, options []Option) {
 		o(r)
 	}
 	a.checkDocument(r)
-	p := &path{text: text, segments: strings.Split(text[1:], "/"), routes: map[string]*route{verb: r}}
-	p.wildcard = slices.IndexFunc(p.segments, func(s string) bool { return s[0] == '{' })
-	if len(p.segments) == 1 {
+	r.path = a.pathFor(r, verb, text)
+	r.path.routes[verb] = r
+	if !r.ownID() {
+		a.shapes[shape{r.call.Type, len(r.path.wildcards)}] = true
+	}
+}
+
+// pathFor returns the path with a text, which it adds unless another verb has.
+func (a *API) pathFor(r *route, verb, text string) *path {
+	p := &path{text: text, segments: strings.Split(text[1:], "/"), routes: map[string]*route{}}
+	for _, s := range p.segments {
+		if name := strings.Trim(s, "{}"); isWildcard(s) && slices.Contains(p.wildcards, name) {
+			r.refuse("two wildcards have the name " + name)
+		} else if isWildcard(s) {
+			p.wildcards = append(p.wildcards, name)
+		}
+	}
+	if len(p.wildcards) == 0 && !r.ownID() {
+		r.refuse("the path needs a wildcard for the ID, or the option FixedID or IDFrom")
+	} else if p.overlaps([]string{documentPath[1:]}) {
 		r.refuse("it overlaps " + documentPath)
 	}
 	for _, other := range a.paths {
 		if other.text == text && other.routes[verb] == nil {
-			other.routes[verb] = r
-			return
-		} else if other.matches(p.segments, p.wildcard) {
+			return other
+		} else if other.overlaps(p.segments) {
 			r.refuse("it overlaps " + other.text)
 		}
 	}
 	a.paths = append(a.paths, p)
+	return p
 }
 
 func (r *route) refuse(why string) { panic(fmt.Sprintf("gateway: route %q: %s", r.pattern, why)) }
@@ -98,14 +132,16 @@ func (x *exchange) findRoute() error {
 		verb = http.MethodGet
 	}
 	for _, p := range x.api.paths {
-		if !p.matches(segments, -1) {
+		values, ok := p.match(segments)
+		if !ok {
 			continue
 		}
-		if x.route, x.id = p.routes[verb], segments[p.wildcard]; x.route == nil {
+		x.route = p.routes[verb]
+		if x.route == nil {
 			return x.wrongVerb(slices.Sorted(maps.Keys(p.routes))...)
 		}
 		x.r.Pattern = x.route.pattern // as http.ServeMux does; tracing middleware names its span by it
-		return nil
+		return x.identify(values)
 	}
 	return &problem{Status: http.StatusNotFound, Code: "no-route", Detail: "no route has this path; " + documentPath + " lists them"}
 }

@@ -11,9 +11,10 @@ import (
 )
 
 // Start exposes the start of a run as a POST, whose body is the input, checked as by [Post]. It answers
-// 202 once the run is stored. A repeat is the same run, and another input for its ID gets 409.
+// 202 once the run is stored, with the URL of its [Status] route in Location if it has one. A repeat is the
+// same run, and another input for its ID gets 409.
 func Start[I, R any](api *API, path string, runs *workflow.Runs[I, R], options ...Option) {
-	api.addCommand(path, &route{call: callOf(runs.Name(), "start")}, reflect.TypeFor[I](), options,
+	api.addCommand(path, &route{call: callOf(runs.Name(), "start"), starts: true}, reflect.TypeFor[I](), options,
 		func(ctx context.Context, id string, input any) error { return runs.Start(ctx, id, *input.(*I)) })
 }
 
@@ -25,9 +26,28 @@ func Signal[I, R, V any](api *API, path string, runs *workflow.Runs[I, R], signa
 		func(ctx context.Context, id string, value any) error { return signal.Send(ctx, runs, id, *value.(*V)) })
 }
 
+// SignalOrStart is [Signal], but first starts a run that does not exist, with the input that it makes of
+// the signal's value.
+func SignalOrStart[I, R, V any](api *API, path string, runs *workflow.Runs[I, R], signal *workflow.Signal[V], input func(V) I, options ...Option) {
+	r := &route{call: callOf(runs.Name(), "signal-or-start:"+signal.Name()), keyed: true, starts: true}
+	api.addCommand(path, r, reflect.TypeFor[V](), options, func(ctx context.Context, id string, value any) error {
+		return signal.SendOrStart(ctx, runs, id, input(*value.(*V)), *value.(*V))
+	})
+	if input == nil {
+		r.refuse("SignalOrStart needs a function for the input")
+	}
+}
+
+// Cancel exposes the cancellation of a run as a POST without a body. It answers 202 once that is stored,
+// 404 before the run's start and 409 after its end.
+func Cancel[I, R any](api *API, path string, runs *workflow.Runs[I, R], options ...Option) {
+	api.addCommand(path, &route{call: callOf(runs.Name(), "cancel"), keyed: true}, reflect.TypeFor[entity.None](), options,
+		func(ctx context.Context, id string, _ any) error { return runs.Cancel(ctx, id) })
+}
+
 // addCommand adds a POST route that answers 202 once store has stored its argument.
 func (a *API) addCommand(path string, r *route, argument reflect.Type, options []Option, store func(ctx context.Context, id string, arg any) error) {
-	r.accepts = true
+	r.accepts, r.repeatable = true, true
 	r.serveWrite(argument, func(ctx context.Context, x *exchange, arg any) error { return x.accept(store(ctx, x.id, arg)) })
 	a.add(http.MethodPost, path, r, options)
 }
@@ -57,7 +77,7 @@ func (a *API) addStatus(path string, runs *workflow.Manager, body reflect.Type, 
 		}
 		return describe(ctx, id, run)
 	}
-	a.addView(path, view, options, func(ctx context.Context, id string, _ any, after int64, yield func(update) bool) {
+	r := a.addView(path, view, options, func(ctx context.Context, id string, _ any, after int64, yield func(update) bool) {
 		for u, err := range runs.Watch(ctx, id, after) {
 			var value any
 			if u.Deleted {
@@ -70,6 +90,7 @@ func (a *API) addStatus(path string, runs *workflow.Manager, body reflect.Type, 
 			}
 		}
 	})
+	a.statuses[r.call.Type] = append(a.statuses[r.call.Type], r)
 }
 
 func callOf(name, method string) Call {
@@ -85,6 +106,9 @@ func (x *exchange) accept(err error) error {
 	}
 	if err != nil {
 		return err
+	}
+	if x.route.starts {
+		return x.acceptRun()
 	}
 	return x.respond(http.StatusAccepted, entity.None{})
 }

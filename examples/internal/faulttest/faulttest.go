@@ -145,6 +145,11 @@ func (c *Cluster) Request(path, key, body string, result any) (status int) {
 	return c.request(c.nodes[:], path, key, body, result)
 }
 
+// RequestVia is Request through one node.
+func (c *Cluster) RequestVia(node int, path, key, body string, result any) (status int) {
+	return c.request(c.nodes[node:node+1], path, key, body, result)
+}
+
 func (c *Cluster) request(via []process, path, key, body string, result any) (status int) {
 	client, method := http.Client{Timeout: 2 * time.Second}, http.MethodPost
 	if body == "" {
@@ -155,7 +160,10 @@ func (c *Cluster) request(via []process, path, key, body string, result any) (st
 		if err != nil {
 			break
 		}
-		r.Header = http.Header{"Idempotency-Key": {key}, "Content-Type": {"application/json"}}
+		r.Header.Set("Content-Type", "application/json")
+		if key != "" {
+			r.Header.Set("Idempotency-Key", key)
+		}
 		resp, err := client.Do(r)
 		if err != nil {
 			continue

@@ -1,0 +1,155 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// Run is [Start] that waits for the run's result, and answers 200 with it. If the run takes longer than
+// [Wait] allows, it answers 202 with the URL of the workflow's [Status] route in Location, so add that
+// route first. A repeat waits again, and a client that disconnects does not cancel the run.
+//
+// A run that has failed gets 422, or the status that [OnError] sets. One that was cancelled or terminated,
+// or has passed its deadline, gets 409.
+func Run[I, R any](api *API, path string, runs *workflow.Runs[I, R], options ...Option) {
+	api.addRun(path, waitable{
+		runs: runs.Manager, input: reflect.TypeFor[I](), output: reflect.TypeFor[R](),
+		start: func(ctx context.Context, id string, input any) error { return runs.Start(ctx, id, *input.(*I)) },
+		result: func(ctx context.Context, id string) (any, error) {
+			result, err := runs.Result(ctx, id)
+			return &result, err
+		},
+	}, options)
+}
+
+// Wait sets how long a route of [Run] waits for the result. The default is the API's Timeout.
+func Wait(d time.Duration) Option {
+	return func(r *route) {
+		if d <= 0 || !r.waits {
+			r.refuse("Wait needs a positive duration, and is for Run")
+		}
+		r.wait = d
+	}
+}
+
+// A waitable is a workflow.Runs of any types. Its input and result are pointers.
+type waitable struct {
+	runs          *workflow.Manager
+	input, output reflect.Type
+	start         func(ctx context.Context, id string, input any) error
+	result        func(ctx context.Context, id string) (any, error)
+}
+
+func (a *API) addRun(path string, w waitable, options []Option) {
+	r := &route{call: callOf(w.runs.Name(), "start"), result: schemaOf(w.output), accepts: true, async: true, starts: true, waits: true, repeatable: true}
+	r.serveWrite(w.input, func(ctx context.Context, x *exchange, input any) error {
+		if err := w.start(ctx, x.id, input); err != nil {
+			return err
+		}
+		if x.prefersAsync() {
+			x.w.Header().Set("Preference-Applied", "respond-async")
+			return x.acceptRun()
+		}
+		return x.awaitRun(w)
+	})
+	a.add(http.MethodPost, path, r, options)
+	fits := func(status *route) bool {
+		return r.ownID() || !status.ownID() && len(status.path.wildcards) == len(r.path.wildcards)
+	}
+	if !slices.ContainsFunc(a.statuses[r.call.Type], fits) {
+		r.refuse("first add a Status route of the workflow with as many wildcards, to which a slow run's 202 can point")
+	}
+}
+
+// awaitRun responds with the end of a run that is stored, or with 202.
+func (x *exchange) awaitRun(w waitable) error {
+	ctx, cancel := context.WithTimeout(x.traced(), cmp.Or(x.route.wait, x.api.Timeout))
+	defer cancel()
+	closing := x.shutdown()
+	go func() {
+		select {
+		case <-closing:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	result, err := w.result(ctx, x.id)
+	_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(2 * x.api.Timeout)) // the server's may have passed
+	switch {
+	case err == nil:
+		return x.respond(http.StatusOK, result)
+	case ctx.Err() != nil:
+		return x.acceptRun()
+	}
+	return x.explainRun(w)
+}
+
+// explainRun responds after a wait has returned an error. That may be the run's own, whatever it wraps, or
+// that of the wait, so the status decides.
+func (x *exchange) explainRun(w waitable) error {
+	ctx, cancel := context.WithTimeout(x.traced(), x.api.Timeout)
+	defer cancel()
+	run, err := w.runs.Status(ctx, x.id)
+	if errors.Is(err, workflow.ErrNotFound) {
+		return &problem{Status: http.StatusConflict, Code: "run-terminated", Detail: "the run was deleted"}
+	} else if err != nil || !run.Status.Finished() {
+		return x.acceptRun()
+	}
+	result, err := w.result(ctx, x.id)
+	switch {
+	case err == nil:
+		return x.respond(http.StatusOK, result)
+	case ctx.Err() != nil:
+		return x.acceptRun()
+	case run.Status == workflow.Succeeded:
+		return x.hide(err, http.StatusInternalServerError, "internal", "the run has succeeded, but its result cannot be read")
+	}
+	return x.failureOf(run.Status, err)
+}
+
+// failureOf decides what a client learns of a run that has not succeeded.
+func (x *exchange) failureOf(status workflow.Status, err error) *problem {
+	p := &problem{Status: http.StatusUnprocessableEntity, Code: "run-failed"}
+	constant, declared := errors.AsType[entity.Error](err)
+	switch {
+	case status == workflow.Terminated:
+		p = &problem{Status: http.StatusConflict, Code: "run-terminated", Detail: "the run was terminated"}
+	case status == workflow.Cancelled:
+		p = &problem{Status: http.StatusConflict, Code: "run-cancelled", Detail: "the run was cancelled"}
+	case errors.Is(err, workflow.ErrDeadline):
+		p = &problem{Status: http.StatusConflict, Code: "run-timed-out", Detail: "the run's deadline has passed"}
+	case declared:
+		p.Detail = string(constant)
+	}
+	for _, m := range x.route.errors {
+		if errors.Is(err, m.err) {
+			return &problem{Status: m.status, Code: p.Code, Detail: m.detail}
+		}
+	}
+	if p.Detail == "" {
+		return x.hide(err, p.Status, p.Code, "the run has failed; the server has logged the cause")
+	}
+	return p
+}
+
+// acceptRun answers 202 with the URL of the run's status, if a route has one. That of the same path comes first.
+func (x *exchange) acceptRun() error {
+	location := ""
+	for _, status := range x.api.statuses[x.route.call.Type] {
+		if values, ok := x.valuesFor(status); ok && (location == "" || status.path == x.route.path) {
+			location = x.urlOf(status.path, values)
+		}
+	}
+	if location != "" {
+		x.w.Header().Set("Location", location)
+	}
+	return x.respond(http.StatusAccepted, entity.None{})
+}
