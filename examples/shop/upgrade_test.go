@@ -37,9 +37,12 @@ func upgradeAndRollBack(t *testing.T, released string, s faulttest.Setup) {
 	}
 	m := openMarket(t, released, s, "-secret-file", secret)
 	stop := m.startCustomers()
+	keyed := deliveries{market: m}
 	for i := range 3 {
+		keyed.repeatAndAdd()
 		m.Replace(i, os.Args[0], syscall.SIGTERM)
 	}
+	keyed.repeatAndAdd()
 	// The order "held" is paid by this version, and refunded after the rollback.
 	m.noRefund.Store(true)
 	m.released.Store(true)
@@ -47,10 +50,43 @@ func upgradeAndRollBack(t *testing.T, released string, s faulttest.Setup) {
 	m.Replace(0, released, syscall.SIGKILL)
 	m.Replace(1, released, syscall.SIGTERM)
 	m.Replace(2, released, syscall.SIGTERM)
+	keyed.repeatAndAdd()
 	stop()
 	m.noRefund.Store(false)
 	m.Eventually(m.allEnded)
 	m.audit()
+}
+
+// deliveries are requests with idempotency keys. Each is repeated through the nodes of both versions, and
+// its SKU is hosted by either.
+type deliveries struct {
+	*market
+	sent []delivery
+}
+
+type delivery struct{ sku, key string }
+
+// repeatAndAdd sends new deliveries through each node, and then all so far through all nodes.
+func (d *deliveries) repeatAndAdd() {
+	for node := range 3 {
+		for _, key := range []string{`k`, `"k"`, `"k"`, `"a\"b"`} {
+			next := delivery{fmt.Sprint("keyed", len(d.sent)), key}
+			d.sent, d.stock[next.sku] = append(d.sent, next), 1
+			d.send(node, next)
+		}
+	}
+	for _, earlier := range d.sent {
+		for node := range 3 {
+			d.send(node, earlier)
+		}
+	}
+}
+
+func (d *deliveries) send(node int, one delivery) {
+	var got Level
+	if status := d.RequestVia(node, "/stock/"+one.sku+"/add", one.key, `{"count":1}`, &got); got.Available != 1 {
+		d.t.Errorf("%+v through node %d: status %d with %d available, want 1", one, node, status, got.Available)
+	}
 }
 
 func (m *market) attempted(action, order string) error {
