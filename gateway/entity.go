@@ -136,7 +136,9 @@ func (r *route) serveWrite(argument reflect.Type, call func(context.Context, *ex
 		}
 		defer x.api.requests.Add(-1)
 		arg := reflect.New(argument).Interface()
-		if body, err := x.readBody(); err != nil {
+		meter := &meter{api: x.api}
+		defer meter.release()
+		if body, err := meter.readBody(x); err != nil {
 			return err
 		} else if err := decode(body, r.argument, arg); err != nil {
 			return err

@@ -67,6 +67,7 @@ type API struct {
 	document  func() ([]byte, error)
 
 	requests, streams atomic.Int64
+	bodyBytes         atomic.Int64 // see meter
 	refused           drops.Counter[string]
 
 	mu        sync.Mutex
