@@ -151,5 +151,8 @@ func (x *exchange) acceptRun() error {
 	if location != "" {
 		x.w.Header().Set("Location", location)
 	}
+	if x.route.waits {
+		x.w.Header().Set("Retry-After", "0") // a repeat waits again, unlike that of a start
+	}
 	return x.respond(http.StatusAccepted, entity.None{})
 }

@@ -123,6 +123,7 @@ var rules = []rule{
 	{at: "entity", may: "internal/errtree internal/extension internal/erased internal/console internal/pace intercept internal/statecheck internal/work transport internal/inbox internal/printable internal/structure internal/observe . actor deliver internal/drops persist shard store wire"},
 	{at: "workflow", may: ". internal/errtree internal/inbox internal/extension deliver entity internal/erased intercept internal/console internal/drops internal/observe internal/pace internal/printable internal/statecheck internal/structure internal/work persist store transport wire"},
 	{at: "gateway", may: "internal/extension internal/accept deliver entity internal/drops internal/printable internal/strictjson persist shard store transport wire workflow", libs: "go.opentelemetry.io/otel"},
+	{at: "client"},
 	{at: "entity/entitytest", may: "entity internal/structure"},
 	{at: "deliver/flow", may: ". actor internal/drops internal/window store transport wire"},
 	{at: "projection", may: ". actor internal/drops internal/observe persist shard store wire"},
