@@ -79,7 +79,7 @@ func (d desks) awaitResults(id string, want ...string) {
 
 func (d desks) begin() {
 	id := deskOf(*generation)
-	must(begin(d.ctx, d.client, id, id))
+	must(begin(actingAs(d.ctx, id), d.client, id, id))
 	awaitAttempts(d.ctx, id+" retrying", 2)
 	awaitAttempts(d.ctx, id+" running", 1)
 	d.awaitResults(id, fmt.Sprint("finished ", *generation, " <nil>"))

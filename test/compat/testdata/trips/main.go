@@ -79,6 +79,7 @@ type effect struct {
 
 // attempt records its idempotency key, and returns the generation in which it succeeds.
 func attempt(ctx context.Context, e effect) (int, error) {
+	checkCaller(ctx, e)
 	record(e.Name, entity.TaskKey(ctx))
 	switch {
 	case *generation >= e.Until:

@@ -151,7 +151,7 @@ func (r runs) awaitStep(of *workflow.Runs[plan, int], id, name string) (found wo
 func (r runs) begin() {
 	id := func(kind string) string { return plan{kind, *generation}.id() }
 	for _, k := range kinds {
-		check(r.trips.Start(r.ctx, id(k.name), plan{k.name, *generation}))
+		check(r.trips.Start(actingAs(r.ctx, id(k.name)), id(k.name), plan{k.name, *generation}))
 	}
 	check(meal.Send(r.ctx, r.trips, id("signal"), *generation))
 	for _, k := range kinds {

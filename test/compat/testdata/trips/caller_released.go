@@ -1,0 +1,9 @@
+//go:build !unreleased
+
+package main
+
+import "context"
+
+func actingAs(ctx context.Context, _ string) context.Context { return ctx }
+
+func checkCaller(context.Context, effect) {}
