@@ -126,7 +126,7 @@ func (x *exchange) failureOf(status workflow.Status, err error) *problem {
 		p = &problem{Status: http.StatusConflict, Code: "run-cancelled", Detail: "the run was cancelled"}
 	case errors.Is(err, workflow.ErrDeadline):
 		p = &problem{Status: http.StatusConflict, Code: "run-timed-out", Detail: "the run's deadline has passed"}
-	case declared:
+	case declared && constant != entity.ErrTemporary: // a repeat would not mend it
 		p.Detail = string(constant)
 	}
 	for _, m := range x.route.errors {
