@@ -461,3 +461,15 @@ func TestMistakesInNewKindsOfRoutesPanic(t *testing.T) {
 		}()
 	}
 }
+
+func TestAuthenticationMayReadTheBodyAndSetTheKey(t *testing.T) {
+	onEdge(t, func(r *http.Request, _ gateway.Call) (login, error) {
+		body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, 1<<10))
+		r.Body = io.NopCloser(strings.NewReader(string(body)))
+		r.Header.Set("Idempotency-Key", r.Header.Get("Webhook-Id"))
+		return login{Name: fmt.Sprint(len(body))}, err
+	}, func(s, other *edge) {
+		s.want(200, `"r [3:a]"`, "POST /rooms/r", `"a"`, "Webhook-Id: 1")
+		other.want(200, `"r [3:a]"`, "POST /rooms/r", `"a"`, "Webhook-Id: 1")
+	})
+}
