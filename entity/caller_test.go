@@ -135,7 +135,8 @@ func (d *office) sandbox(t *testing.T) (*entity.Sandbox, *entity.Client[int]) {
 	s := entity.NewSandbox()
 	t.Cleanup(s.Close)
 	offices, err := d.typ.In(s)
-	if err := errors.Join(err, d.task.In(s, d.work(offices))); err != nil {
+	err = errors.Join(err, d.task.In(s, d.work(offices)))
+	if err != nil {
 		t.Fatal(err)
 	}
 	return s, offices
@@ -147,7 +148,8 @@ var callers = map[string]string{"a": "ann", "b": "bob", "c": "", "d": "cy"}
 func (d *office) fanOut(t *testing.T, offices *entity.Client[int]) {
 	for id, name := range callers {
 		var err error
-		switch ctx := as(t, name); id {
+		ctx := as(t, name)
+		switch id {
 		case "a":
 			err = d.fan.SendDurable(ctx, offices, id, entity.None{})
 		case "b":

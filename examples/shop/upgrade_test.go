@@ -84,7 +84,8 @@ func (d *deliveries) repeatAndAdd() {
 
 func (d *deliveries) send(node int, one delivery) {
 	var got Level
-	if status := d.RequestVia(node, "/stock/"+one.sku+"/add", one.key, `{"count":1}`, &got); got.Available != 1 {
+	status := d.RequestVia(node, "/stock/"+one.sku+"/add", one.key, `{"count":1}`, &got)
+	if got.Available != 1 {
 		d.t.Errorf("%+v through node %d: status %d with %d available, want 1", one, node, status, got.Available)
 	}
 }
