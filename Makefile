@@ -145,6 +145,10 @@ lint-new: $(LINT) bin/staticcheck ## golangci-lint and the check of conditions, 
 openapi: ## check the shop's OpenAPI document with a validator and schemathesis (needs Python)
 	.ci/openapi
 
+.PHONY: clients
+clients: ## generate TypeScript, Python and Go clients, check their types and call a service (needs npm and Python)
+	.ci/clients
+
 race: ## the tests of concurrent code with the race detector
 	.ci/race
 

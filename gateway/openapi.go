@@ -138,19 +138,17 @@ func (r *route) describe(c *components) object {
 	if r.doc.summary != "" {
 		operation["summary"] = r.doc.summary
 	}
-	if r.accepts && r.result != nil {
+	if r.async {
 		// As a parameter and a response, this would make the result of every call a union.
 		operation["description"] = "With the header `Prefer: respond-async`, the call is stored and answered with 202 and no result."
 	}
 	return operation
 }
 
-var wildcardSyntax = regexp.MustCompile(`\{(\w+)\}`)
-
 func (r *route) parameters(c *components) []object {
 	all := []object{}
-	for _, wildcard := range wildcardSyntax.FindAllStringSubmatch(r.pattern, -1) {
-		all = append(all, object{"name": wildcard[1], "in": "path", "required": true, "schema": object{"type": "string", "minLength": 1}})
+	for _, wildcard := range r.path.wildcards {
+		all = append(all, object{"name": wildcard, "in": "path", "required": true, "schema": object{"type": "string", "minLength": 1}})
 	}
 	if isRead(r) {
 		for _, f := range r.argument.fields {
@@ -189,7 +187,7 @@ func (r *route) responses(c *components) object {
 		problems[http.StatusRequestEntityTooLarge] = "The request is too large."
 		problems[http.StatusUnsupportedMediaType] = "The Content-Encoding is not supported."
 	}
-	if r.result == nil {
+	if r.result == nil || r.waits {
 		problems[http.StatusConflict] = "The request conflicts with the run."
 	}
 	for _, m := range r.errors {
@@ -199,8 +197,10 @@ func (r *route) responses(c *components) object {
 	for status, description := range problems {
 		all[strconv.Itoa(status)] = object{"description": description, "content": content(problemType, c.use(problemSchema))}
 	}
+	if r.result == nil || r.waits {
+		all["202"] = r.accepted(c)
+	}
 	if r.result == nil {
-		all["202"] = object{"description": "The request is stored.", "content": content(jsonType, c.use(noneSchema))}
 		return all
 	}
 	media, description := content(jsonType, c.use(r.result)), "The result."
@@ -210,4 +210,16 @@ func (r *route) responses(c *components) object {
 	}
 	all["200"] = object{"description": description, "content": media}
 	return all
+}
+
+// accepted describes a 202. Beside a result it has no content, which would make that result a union.
+func (r *route) accepted(c *components) object {
+	response := object{"description": "The request is stored.", "content": content(jsonType, c.use(noneSchema))}
+	if r.waits {
+		response = object{"description": "The run goes on. Repeat the request to wait again, or follow Location."}
+	}
+	if r.starts {
+		response["headers"] = object{"Location": object{"description": "The URL of the run's status, if a route has it.", "schema": object{"type": "string"}}}
+	}
+	return response
 }

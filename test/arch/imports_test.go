@@ -148,6 +148,7 @@ var rules = []rule{
 	{at: "test/nodetest"},
 	{at: "test/loadtest"},
 	{at: "test/compilecost", may: "internal/testing/compiletest"},
+	{at: "test/clients", may: ". entity gateway store workflow", libs: "github.com/google/uuid"},
 	{at: "test/arch"},
 	{at: "test/compat"},
 }
