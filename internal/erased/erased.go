@@ -4,6 +4,7 @@ package erased
 
 import (
 	"reflect"
+	"sync"
 
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/wire"
@@ -33,6 +34,33 @@ type Codec struct {
 	Append func(dst []byte, from any) ([]byte, error)
 	// Decode replaces what into points to. With a nil into, it only checks the data.
 	Decode func(data []byte, into any) (unknownFields bool, err error)
+
+	empties func() func(reflect.Value) []byte
+}
+
+// HasEmpties reports whether [Codec.Empties] can find anything in a value of the type.
+func (c *Codec) HasEmpties() bool { return c.empties != nil && c.empties() != nil }
+
+// Empties returns the empty lists and maps that the encoding of what from points to omits, for
+// [structure.Restore]. It returns nil if there are none.
+func (c *Codec) Empties(from any) []byte {
+	if !c.HasEmpties() {
+		return nil
+	}
+	return c.empties()(reflect.ValueOf(from).Elem())
+}
+
+// Exact adds its empties to data, the encoding of what from points to. Use it only for bytes that
+// are never compared with those of another release.
+func (c *Codec) Exact(data []byte, from any) []byte { return structure.Restore(data, c.Empties(from)) }
+
+func emptiesOf(f Format, t reflect.Type) func() func(reflect.Value) []byte {
+	return sync.OnceValue(func() func(reflect.Value) []byte {
+		if f.Fields().Codec == structure.JSON {
+			return f.Fields().EmptiesFinder(t, wire.JSON.Append)
+		}
+		return f.Fields().EmptiesFinder(t, wire.CBOR.Append) // the types of other codecs are leaves
+	})
 }
 
 // TypeFor returns the Type of T.
@@ -48,6 +76,7 @@ func NewCodec[T any](name string, c wire.Codec) (*Codec, error) {
 	}
 	return &Codec{
 		Format: v,
+		empties: emptiesOf(v, reflect.TypeFor[T]()),
 		Append: func(dst []byte, from any) ([]byte, error) { return v.Append(dst, from.(*T)) },
 		Decode: func(data []byte, into any) (bool, error) {
 			x, unknownFields, err := v.Decode(data)
