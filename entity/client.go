@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
@@ -28,8 +29,12 @@ type Message struct {
 	Timer   bool     `cbor:",omitempty"`
 	HTTP    bool     `cbor:",omitempty"` // a gateway has stored it, or has sent it with a quoted key
 	Caller  []byte   `cbor:",omitempty"` // encoded; see [Caller]
+	Empties []byte   `cbor:",omitempty"` // the empty lists and maps that omitempty has left out of Arg
 	reply   actor.Reply[[]byte]
 }
+
+// argument returns Arg with its empties. Only Arg itself identifies a call, because released nodes send no more.
+func (m *Message) argument() []byte { return structure.Restore(m.Arg, m.Empties) }
 
 // WithReply implements [actor.Request].
 func (m Message) WithReply(r actor.Reply[[]byte]) Message {
@@ -118,7 +123,7 @@ func (c *client) prepare(ctx context.Context, t *definition, id string, m *Messa
 		return nil, fmt.Errorf("%w: %s", ErrNotJoined, t.name)
 	}
 	m.stamp(ctx)
-	if len(m.Arg) > compactAbove && c.checkSize != nil && c.checkSize(len(m.Arg)+len(id)+len(m.Key)+len(m.Caller)+messageOverhead) != nil {
+	if len(m.Arg) > compactAbove && c.checkSize != nil && c.checkSize(len(m.Arg)+len(m.Empties)+len(id)+len(m.Key)+len(m.Caller)+messageOverhead) != nil {
 		*m = t.compact(*m)
 	}
 	from, _ = ctx.Value(callKey{}).(*call)

@@ -34,7 +34,7 @@ func newDurableMessage(ctx context.Context, t *definition, c *client, id string,
 	case c.inbox == nil:
 		return d, deliver.ErrNoInbox
 	}
-	if m.Key == "" || len(m.Arg)+len(m.Caller) > store.MaxValue-messageOverhead {
+	if m.Key == "" || len(m.Arg)+len(m.Empties)+len(m.Caller) > store.MaxValue-messageOverhead {
 		m = t.compact(m)
 	}
 	m.HTTP = ctx.Value(extension.HTTPKey{}) != nil

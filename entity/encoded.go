@@ -42,7 +42,8 @@ func (b *boundCall) encoded() (Encoded, error) {
 	if !t.durable {
 		return Encoded{}, fmt.Errorf("%w: %s", ErrNotDurable, t.name)
 	}
-	return Encoded{t.name, b.message.Method, t.compact(b.message).Arg}, nil
+	m := t.compact(b.message)
+	return Encoded{t.name, m.Method, m.argument()}, nil
 }
 
 // SendEncoded is [Request] for an encoded call, or [Op.SendDurable] in a method if done is nil. It is

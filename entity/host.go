@@ -156,7 +156,7 @@ func (h *host) invoke(state any, c *call) (data []byte, err error) {
 	if m.view {
 		data, err = m.runView(state, c)
 	} else {
-		data, err = m.run(state, Ctx{c}, c.message.Arg)
+		data, err = m.run(state, Ctx{c}, c.message.argument())
 	}
 	return data, c.conclude(err)
 }

@@ -51,8 +51,8 @@ func (t *definition) declare(name string, view, hasFunction bool, argument, resu
 func (m *method) String() string { return m.name }
 
 // call sends an encoded argument, unless its encoding has failed or to is a probe.
-func (m *method) call(ctx context.Context, to *client, id string, arg []byte, unencodable error) (result []byte, replied bool, err error) {
-	message := Message{Method: m.name, Arg: arg}
+func (m *method) call(ctx context.Context, to *client, id string, arg, empties []byte, unencodable error) (result []byte, replied bool, err error) {
+	message := Message{Method: m.name, Arg: arg, Empties: empties}
 	probing := to != nil && to.capture != nil
 	if probing {
 		to.capture.method, to.capture.message = m, message
@@ -100,5 +100,5 @@ func (m *method) runView(state any, c *call) (data []byte, err error) {
 			c.err = err
 		}
 	}()
-	return m.run(state, Ctx{c}, c.message.Arg)
+	return m.run(state, Ctx{c}, c.message.argument())
 }

@@ -45,7 +45,11 @@ func declare[S, A, R any](t *Type[S], name string, view bool, f func(*S, Ctx, A)
 			return r, m.err
 		}
 		data, err := erased.Encode(m.args, arg)
-		data, replied, err := m.call(ctx, (*client)(to), id, data, err)
+		var empties []byte
+		if m.args.HasEmpties() {
+			empties = m.args.Empties(new(arg))
+		}
+		data, replied, err := m.call(ctx, (*client)(to), id, data, empties, err)
 		if !replied {
 			return r, err
 		}

@@ -84,7 +84,7 @@ func (k *taskKind) request(c *call, arg any, done *boundCall) TaskID {
 		data = k.args.Fields().Compact(data)
 	}
 	id := newTaskID(k.name)
-	return c.request(id, taskPrefix+k.name, string(id), Message{Method: startMethod, Arg: data}, resultMethod(c, done, k.codec))
+	return c.request(id, taskPrefix+k.name, string(id), Message{Method: startMethod, Arg: k.args.Exact(data, arg)}, resultMethod(c, done, k.codec))
 }
 
 // A taskWork is a taskFunc with an encoded argument and result.

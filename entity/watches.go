@@ -82,7 +82,7 @@ func (w *watches) changes(ctx context.Context, id string, m Message, after int64
 			yield(change{}, fmt.Errorf("%w: the cursor %d is negative", store.ErrBadArgument, after))
 			return
 		}
-		key := pollKey{id, m.Method, string(m.Arg), string(m.Caller), after}
+		key := pollKey{id, m.Method, string(m.argument()), string(m.Caller), after}
 		if after == 0 {
 			key.after = -1 // an entity that was never stored has a state too
 		}

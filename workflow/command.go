@@ -49,11 +49,14 @@ type startRequest struct {
 	Parent *event `cbor:"2,keyasint,omitempty"` // an attached event
 	Again  bool   `cbor:"3,keyasint,omitempty"` // the parent repeats its step
 	Whole  bool   `cbor:"4,keyasint,omitempty"` // although that had succeeded
+
+	Empties []byte `cbor:"5,keyasint,omitempty"` // of Input, which repeats are compared with
 }
 
 type signalOrStart struct {
-	Input  []byte `cbor:"1,keyasint"`
-	Signal event  `cbor:"2,keyasint"`
+	Input   []byte `cbor:"1,keyasint"`
+	Signal  event  `cbor:"2,keyasint"`
+	Empties []byte `cbor:"3,keyasint,omitempty"` // of Input
 }
 
 // A receipt answers a signal. If one of the run's timers was due, the run may be about to end
@@ -118,7 +121,7 @@ func (c command) markFailing(was bool) {
 func (c command) start(r startRequest) (entity.None, error) {
 	existed := c.h.status != ""
 	if !existed {
-		if err := c.create(r.Input); err != nil {
+		if err := c.create(r.Input, r.Empties); err != nil {
 			return none, err
 		}
 	} else if !startedWith(c.h, r.Input) {
@@ -145,9 +148,9 @@ func digest(input []byte) []byte {
 	return sum[:]
 }
 
-func (c command) create(input []byte) error {
+func (c command) create(input, empties []byte) error {
 	def := c.m.declared.Load()
-	e := event{Kind: started, Data: input, Number: def.version, Token: uint64(c.c.Seq()), Due: c.setDeadline(), Caller: extension.CallerOf(c.c)}
+	e := event{Kind: started, Data: input, Empties: empties, Number: def.version, Token: uint64(c.c.Seq()), Due: c.setDeadline(), Caller: extension.CallerOf(c.c)}
 	execute := intercept.Message{Type: TypePrefix + def.name, ID: c.c.ID(), Name: "execute", Durable: true}
 	if err := c.m.chain.Send(c.c, execute, func(md observe.Metadata) error { e.Metadata = string(md); return nil }); err != nil {
 		return err
@@ -231,7 +234,7 @@ func (c command) signal(e event) (r receipt, _ error) {
 
 func (c command) signalOrStart(r signalOrStart) (receipt, error) {
 	if c.h.status == "" {
-		if err := c.create(r.Input); err != nil {
+		if err := c.create(r.Input, r.Empties); err != nil {
 			return receipt{}, err
 		}
 	}

@@ -38,11 +38,11 @@ func order[A any](ctx context.Context, m *manager, method entity.Op[history, A, 
 	})
 }
 
-func (c control) start(ctx context.Context, id string, input []byte) error {
+func (c control) start(ctx context.Context, id string, r startRequest) error {
 	if id == "" {
 		return errNoID
 	}
-	_, err := send(entity.WithKey(ctx, ""), c.manager, c.kind.start, id, startRequest{Input: input})
+	_, err := send(entity.WithKey(ctx, ""), c.manager, c.kind.start, id, r)
 	return err
 }
 
@@ -84,7 +84,7 @@ func (c control) signalOrStart(ctx context.Context, id string, e event, input an
 	if err != nil {
 		return err
 	}
-	r, err := send(ctx, c.manager, c.kind.signalOrStart, id, signalOrStart{data, e})
+	r, err := send(ctx, c.manager, c.kind.signalOrStart, id, signalOrStart{data, e, def.inputs.Empties(typed)})
 	if err != nil {
 		return err
 	}

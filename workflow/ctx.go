@@ -76,7 +76,7 @@ func (w Ctx) next(input any) error {
 	if err != nil {
 		return w.stallUnlessCancelled(err)
 	}
-	return continuation{data}
+	return continuation{def.inputs.Exact(data, input)}
 }
 
 // stall stops the run until it is retried. It does not return.

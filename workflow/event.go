@@ -80,6 +80,10 @@ type event struct {
 	Turn     int           `cbor:"20,keyasint,omitempty" json:"turn,omitempty"`   // how often the run has continued
 	Digest   []byte        `cbor:"21,keyasint,omitempty" json:"digest,omitempty"` // of the first input, once it has
 	Caller   []byte        `cbor:"22,keyasint,omitempty" json:"caller,omitempty"` // of the start; see entity.Caller
+	Empties  []byte        `cbor:"23,keyasint,omitempty" json:"-"`                // of the start's Data; see structure.Restore
+
+	// Beside has the empties of a signal on its way. They are not encoded, so that a retry matches on every release.
+	Beside []byte `cbor:"-" json:"-" empties:"Data"`
 }
 
 // An extendedEvent is stored under a name that release 0.3.0 lacks, so that it refuses to load the run.
@@ -107,7 +111,7 @@ func anyExtended(events []event) bool {
 
 // size is at least the length of the encoded event.
 func (e *event) size() int {
-	return 200 + len(e.Step) + len(e.Data) + len(e.Error) + len(e.Name) + len(e.Type) + len(e.Entity) + len(e.Metadata) + len(e.Caller)
+	return 200 + len(e.Step) + len(e.Data) + len(e.Error) + len(e.Name) + len(e.Type) + len(e.Entity) + len(e.Metadata) + len(e.Caller) + len(e.Empties)
 }
 
 // pageBytes keeps a page of events within the limit of a reply. A page has at least one.

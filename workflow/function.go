@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -150,7 +151,7 @@ func (f *function) main(b *branch) {
 	w := Ctx{f: f, b: b}
 	outcome := event{Kind: finished, Status: Succeeded}
 	err := w.scope(false, func(w Ctx) (err error) {
-		outcome.Data, err = f.def.run(w, f.h.start.Data)
+		outcome.Data, err = f.def.run(w, structure.Restore(f.h.start.Data, f.h.start.Empties))
 		return err
 	})
 	if next, ok := errors.AsType[continuation](err); ok {

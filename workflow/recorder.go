@@ -217,6 +217,7 @@ func nextTurn(h *history, e event) event {
 	next.Began = cmp.Or(next.Began, next.At)
 	next.At = max(e.At, next.At+1) // it is part of the steps' keys
 	next.Kind, next.Data, next.Number = continued, e.Data, e.Number
+	next.Empties = nil // the new input has them
 	next.Turn++
 	return next
 }

@@ -29,7 +29,7 @@ func startRun(ctx context.Context, m *Manager, of *definition, id string, input 
 	} else if m == nil {
 		return errNotJoined
 	}
-	return m.core.start(ctx, id, data)
+	return m.core.start(ctx, id, startRequest{Input: data, Empties: of.inputs.Empties(input)})
 }
 
 // Result waits until a run has finished, and returns what its function returned. It goes on waiting
@@ -56,7 +56,7 @@ type Manager struct{ core managerCore }
 
 // managerCore hides a *manager, whose generic fields an application's packages would otherwise compile.
 type managerCore interface {
-	start(ctx context.Context, id string, input []byte) error
+	start(ctx context.Context, id string, r startRequest) error
 	signal(ctx context.Context, id string, e event) error
 	signalOrStart(ctx context.Context, id string, e event, input any) error
 	result(ctx context.Context, id string) ([]byte, error)

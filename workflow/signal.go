@@ -77,8 +77,9 @@ func (s *signalKind) send(ctx context.Context, to Recipient, id string, v any, i
 	if m == nil {
 		return errNotJoined
 	}
+	e := event{Name: s.name, Data: data, Beside: s.values.Empties(v)}
 	if input != nil {
-		return m.core.signalOrStart(ctx, id, event{Name: s.name, Data: data}, *input)
+		return m.core.signalOrStart(ctx, id, e, *input)
 	}
-	return m.core.signal(ctx, id, event{Name: s.name, Data: data})
+	return m.core.signal(ctx, id, e)
 }

@@ -145,6 +145,7 @@ func (w Ctx) child(name string, child *definition, id string, input, result any)
 		}
 	}
 	if err == nil {
+		request.Empties = child.inputs.Empties(input)
 		o.call, err = child.runs.encodeStart(request)
 	}
 	if child.name == f.def.name && id == f.id {

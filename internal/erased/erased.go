@@ -75,9 +75,9 @@ func NewCodec[T any](name string, c wire.Codec) (*Codec, error) {
 		return nil, err
 	}
 	return &Codec{
-		Format: v,
+		Format:  v,
 		empties: emptiesOf(v, reflect.TypeFor[T]()),
-		Append: func(dst []byte, from any) ([]byte, error) { return v.Append(dst, from.(*T)) },
+		Append:  func(dst []byte, from any) ([]byte, error) { return v.Append(dst, from.(*T)) },
 		Decode: func(data []byte, into any) (bool, error) {
 			x, unknownFields, err := v.Decode(data)
 			if into != nil {

@@ -51,6 +51,7 @@ func main() {
 		runs.verify(g)
 	}
 	tours.play()
+	repeatPatches(ctx, node)
 	if !*last {
 		desks.begin()
 		runs.begin()
