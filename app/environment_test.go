@@ -39,7 +39,7 @@ func TestAnIgnoredDatabaseVariableIsAWarning(t *testing.T) {
 		}}.Load(nil, strings.Fields(tt.environ))
 		must(t, err)
 		got := log.String()
-		warned := strings.Contains(got, `WARN msg="`+tt.want+" is set") && strings.Contains(got, "TROUPE_STORE") && strings.Contains(got, "shop.db")
+		warned := strings.Contains(got, "WARN") && strings.Contains(got, "variable="+tt.want+" ") && strings.Contains(got, "TROUPE_STORE") && strings.Contains(got, "shop.db")
 		if tt.want == "" && got != "" || tt.want != "" && !warned || strings.Contains(got, password) {
 			t.Errorf("%s: the log is %q; want a warning about %q", tt.environ, got, tt.want)
 		}

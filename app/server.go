@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	stdlog "log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -32,7 +31,7 @@ const (
 	silentFor = time.Second
 
 	// With these, both ports fit the 512 MiB of the Kubernetes manifest: see docs/benchmarks/gateway.md.
-	maxConnections        = 5000
+	maxConnections        = 3000
 	managementConnections = 500
 	maxFrame              = 16 << 10 // of HTTP/2; each connection keeps a buffer of this size
 	receiveWindow         = 64 << 10 // of an HTTP/2 request, for the body that its handler has not read yet
@@ -49,7 +48,7 @@ type HTTPOptions struct {
 	// Default 1 minute.
 	IdleTimeout time.Duration
 	// MaxConnections bounds the open connections, and also the requests in progress. At the limit, the
-	// longest idle connection makes room; if none is idle, a request gets 503. Default 5,000.
+	// longest idle connection makes room; if none is idle, a request gets 503. Default 3,000.
 	MaxConnections int
 }
 
@@ -121,7 +120,7 @@ func (s *server) serve(h http.Handler, log *slog.Logger, failed func(error)) {
 		ReadTimeout: readWithin, IdleTimeout: cmp.Or(o.IdleTimeout, idleFor), MaxHeaderBytes: maxHeader,
 		Protocols: new(http.Protocols),
 		HTTP2:     &http.HTTP2Config{MaxReadFrameSize: maxFrame, MaxReceiveBufferPerStream: receiveWindow},
-		ErrorLog:  stdlog.New(serverLog{log, warnings}, "", 0),
+		ErrorLog:  slog.NewLogLogger(serverLog{log.Handler(), warnings}, slog.LevelWarn),
 	}
 	s.http.Protocols.SetHTTP1(true)
 	s.http.Protocols.SetHTTP2(o.secure())
@@ -153,18 +152,16 @@ func (s *server) track(c net.Conn, state http.ConnState) {
 // serverLog takes the lines of package http. It throttles failed handshakes, since each TCP health
 // check causes one.
 type serverLog struct {
-	log      *slog.Logger
+	slog.Handler
 	warnings *drops.Log
 }
 
-func (l serverLog) Write(line []byte) (int, error) {
-	text := strings.TrimSpace(string(line))
-	if cause, ok := strings.CutPrefix(text, "http: TLS handshake error "); ok {
+func (l serverLog) Handle(ctx context.Context, r slog.Record) error {
+	if cause, ok := strings.CutPrefix(r.Message, "http: TLS handshake error "); ok {
 		l.warnings.Warn("a TLS handshake has failed", "handshake", "error", cause)
-	} else {
-		l.log.Warn(text)
+		return nil
 	}
-	return len(line), nil
+	return l.Handler.Handle(ctx, r)
 }
 
 // close stops accepting connections and waits for the requests in progress. It reports whether

@@ -137,8 +137,8 @@ func (s Service) Load(args, environ []string) (Config, error) {
 		cmp.Or(c.Node.Log, slog.Default()).Warn("a variable is ignored", "error", err)
 	}
 	if name := v.ignoredDatabase(c, s.name(), environ); name != "" {
-		cmp.Or(c.Node.Log, slog.Default()).Warn(name+" is set but not read, so data goes to a local file; to use that database, set TROUPE_STORE or -store to its URL",
-			"store", c.Database.String())
+		cmp.Or(c.Node.Log, slog.Default()).Warn("a database variable is not read, so data goes to a local file; to use that database, set TROUPE_STORE or -store to its URL",
+			"variable", name, "store", c.Database.String())
 	}
 	return c, nil
 }

@@ -206,6 +206,10 @@ func TestErrorsAreRecognized(t *testing.T) {
 		s.must(client.Send(s.ctx, s.c, "/loans/a/approve", true))
 		s.wantError(client.Send(s.ctx, s.c, "/loans/a/approve", true), client.ErrFinished, workflow.ErrFinished)
 
+		s.must(client.Send(s.ctx, s.c, "/loans/b/start", 5))
+		s.inject(loseResponse, answer(503, notHandled, "Retry-After", "5"))
+		s.must(client.Send(s.ctx, s.c, "/loans/b/cancel", nil))
+
 		for code, want := range map[string]error{"full": workflow.ErrFull, "run-timed-out": workflow.ErrDeadline} {
 			s.inject(answer(409, `{"status":409,"code":"`+code+`"}`))
 			s.wantError(s.post(s.ctx, "/accounts/a"), want)

@@ -50,7 +50,7 @@ type API struct {
 	Timeout        time.Duration // to read a body, for a call, and for a write; 10 s
 	MaxBody        int64         // in bytes; 256 KiB
 	MaxRequests    int64         // in progress, without streams; 4,096
-	MaxStreams     int64         // 4,096
+	MaxStreams     int64         // 2,048
 	Log            *slog.Logger  // for the errors that clients do not see; slog.Default()
 
 	// Security lists the ways to send credentials, for the OpenAPI document. A client needs one of them.
@@ -121,7 +121,7 @@ func (x *exchange) continueIn(ctx context.Context, err error) error {
 
 func newAPI(authorize func(*exchange, Call) error) *API {
 	a := &API{
-		Title: "API", Version: "1", Timeout: 10 * time.Second, MaxBody: 256 << 10, MaxRequests: 4096, MaxStreams: 4096,
+		Title: "API", Version: "1", Timeout: 10 * time.Second, MaxBody: 256 << 10, MaxRequests: 4096, MaxStreams: 2048,
 		Log: slog.Default(), CrossOrigin: http.NewCrossOriginProtection(), authorize: authorize,
 		shapes: map[shape]bool{}, statuses: map[string][]*route{}, shutdowns: map[*http.Server]chan struct{}{},
 	}

@@ -63,13 +63,13 @@ func TestMain(m *testing.M) {
 }
 
 type process struct {
-	t   *testing.T
+	t   testing.TB
 	cmd *exec.Cmd
 	log string
 }
 
 // launch starts the service in dir on free ports, with nothing else in its environment.
-func launch(t *testing.T, dir string, environment []string, args ...string) *process {
+func launch(t testing.TB, dir string, environment []string, args ...string) *process {
 	t.Helper()
 	log, err := os.CreateTemp(dir, "log")
 	check(t, err)
@@ -84,7 +84,7 @@ func launch(t *testing.T, dir string, environment []string, args ...string) *pro
 	return &process{t, cmd, log.Name()}
 }
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
