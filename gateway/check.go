@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // maxDepth bounds the recursion in a value of any shape, such as a json.RawMessage.
@@ -129,6 +130,8 @@ func (c *checker) decodeLeaf(data []byte, t reflect.Type) error {
 	err := json.Unmarshal(data, reflect.New(t).Interface())
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return c.refuse("at byte %d: %.80s does not fit the type %s", c.tokens.InputOffset(), mismatch.Value, mismatch.Type.Kind())
+	} else if err != nil && t == reflect.TypeFor[time.Time]() {
+		return c.refuse("expected an RFC 3339 time, such as 2026-01-31T15:04:05Z: %.200v", err)
 	} else if err != nil {
 		return c.refuse("%.200v", err)
 	}

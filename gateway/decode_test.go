@@ -88,7 +88,7 @@ func TestSchemasDescribeWhatPackageJSONWrites(t *testing.T) {
 		{`"name":"leaf"`, `"nome":"leaf"`}:   `unknown field "nome"`,
 		{`"name":"root"`, `"name":1`}:        "at /Tree/name",
 		{`"Promoted"`, `"Hidden"`}:           `unknown field "Hidden"`,
-		{`"At":"1970`, `"At":"x`}:            "parsing time",
+		{`"At":"1970`, `"At":"x`}:            "at /At: expected an RFC 3339 time",
 	} {
 		err := decode([]byte(strings.Replace(string(samples()[0]), change[0], change[1], 1)), schema, new(kinds))
 		if err == nil || !strings.Contains(err.Error(), want) {

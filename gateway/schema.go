@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -119,6 +120,7 @@ func (b *schemaBuilder) build(t reflect.Type) *schema {
 	switch s.form {
 	case anyForm:
 		s.nullable = s.nullable || representsNull(t)
+		b.ignoreTags(t)
 	case textForm:
 		s.nullable = false
 	case pointerForm, listForm, mapForm:
@@ -242,11 +244,27 @@ func (b *schemaBuilder) readTags() {
 	for _, f := range b.tagged {
 		var ignored []error
 		f.tag, ignored = parseTag(f.text, f.schema)
+		f.required = f.required || f.tag.required
 		for _, err := range ignored {
 			b.ignored = append(b.ignored, f.where+": "+err.Error())
 		}
 	}
 }
+
+// ignoreTags notes the keywords within a struct that decodes itself.
+func (b *schemaBuilder) ignoreTags(t reflect.Type) {
+	if t.Kind() != reflect.Struct {
+		return
+	}
+	for _, m := range jsonFields(t) {
+		if text := m.Tag.Get("jsonschema"); keywordList.MatchString(text) {
+			b.ignored = append(b.ignored, t.Name()+"."+m.Name+": "+text+": the struct has its own UnmarshalJSON")
+		}
+	}
+}
+
+// validName is the syntax of a name in a json tag. Package json ignores any other.
+var validName = regexp.MustCompile(`^[\pL\p{Nd}!#$%&()*+\-./:;<=>?@\[\]^_{|}~ ]*$`)
 
 // A member is a struct field that package json may encode.
 type member struct {
@@ -281,6 +299,9 @@ func membersOf(t reflect.Type, within []reflect.Type) (all []member) {
 		}
 		options := strings.Split(text, ",")
 		name, options := options[0], options[1:]
+		if !validName.MatchString(name) {
+			name = ""
+		}
 		switch embedded := f.Anonymous && target.Kind() == reflect.Struct; {
 		case text == "-" || !f.IsExported() && !embedded || name == "" && embedded && slices.Contains(within, target):
 		case name == "" && embedded:

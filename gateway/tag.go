@@ -23,6 +23,7 @@ type tag struct {
 	keywords object // for the document
 	items    object // those that apply to each item of a list
 	rules    []rule
+	required bool // in spite of omitempty
 }
 
 // A rule checks a value that [parse] has returned.
@@ -55,6 +56,8 @@ func splitKeywords(text string) (parts []string) {
 		switch {
 		case last >= 0 && strings.HasSuffix(parts[last], `\`):
 			parts[last] = strings.TrimSuffix(parts[last], `\`) + "," + piece
+		case last >= 0 && strings.HasPrefix(parts[last], "enum=") && !keywordStart.MatchString(piece):
+			parts = append(parts, "enum="+piece)
 		case last < 0 || keywordStart.MatchString(piece) || !takesText(parts[last]):
 			parts = append(parts, strings.TrimLeft(piece, " "))
 		default:
@@ -75,6 +78,8 @@ func (t *tag) add(name, value string, s *schema) error {
 	switch name {
 	case "description", "title":
 		t.keywords[name] = value
+	case "required":
+		t.required = value != "false"
 	case "deprecated":
 		t.keywords[name] = value != "false"
 	case "example":
@@ -173,7 +178,8 @@ func textRule(keywords object, name, value string) (rule, error) {
 	}
 	keywords[name] = value
 	return func(v any) error {
-		if text, _ := v.(string); !valid(text) {
+		text, _ := v.(string)
+		if !valid(text) {
 			return fmt.Errorf("expected a string of %s", want)
 		}
 		return nil

@@ -38,7 +38,10 @@ func (d *decimal) UnmarshalJSON(data []byte) error {
 }
 
 // A maybe tells null from an absent field.
-type maybe struct{ Given, Null bool }
+type maybe struct {
+	Given bool
+	Null  bool `jsonschema:"enum=true"`
+}
 
 func (m *maybe) UnmarshalJSON(data []byte) error {
 	*m = maybe{true, string(data) == "null"}
@@ -83,23 +86,27 @@ type colour string
 func (colour) Enum() []colour { return []colour{"red", "green"} }
 
 type profile struct {
-	Name    string              `json:"name" jsonschema:"minLength=1,maxLength=3,description=Short, and not empty."`
-	Amount  decimal             `json:"amount" jsonschema:"minimum=0"`
-	Tip     decimal             `json:"tip,omitzero"`
-	Prices  []decimal           `json:"prices,omitempty"`
-	Clear   []maybe             `json:"clear,omitempty"`
-	Raw     []json.RawMessage   `json:"raw,omitempty"`
-	Ranks   []rank              `json:"ranks,omitempty"`
-	Colour  *colour             `json:"colour,omitempty"`
-	Owners  []UUID              `json:"owners,omitempty"`
-	ByOwner map[UUID]int        `json:"byOwner,omitempty" jsonschema:"maxProperties=1"`
-	Age     int                 `json:"age,omitempty" jsonschema:"exclusiveMinimum=0,maximum=150,multipleOf=2"`
-	Serial  int64               `json:"serial,omitempty,string" jsonschema:"minimum=1"`
-	Codes   []string            `json:"codes,omitempty" jsonschema:"minItems=1,uniqueItems,pattern=^[a-z]{1,2}$"`
-	Size    *string             `json:"size,omitempty" jsonschema:"enum=S,enum=M"`
-	Mail    string              `json:"mail,omitempty" jsonschema:"format=email"`
-	Odd     struct{ Count int } `json:"odd,omitzero" jsonschema:"oneof_type=string"`
-	Empty   bool                `json:"empty,omitempty" jsonschema:""`
+	Name    string            `json:"name" jsonschema:"minLength=1,maxLength=3,description=Short, and not empty."`
+	Amount  decimal           `json:"amount" jsonschema:"minimum=0"`
+	Tip     decimal           `json:"tip,omitzero"`
+	Prices  []decimal         `json:"prices,omitempty"`
+	Clear   []maybe           `json:"clear,omitempty"`
+	Raw     []json.RawMessage `json:"raw,omitempty"`
+	Ranks   []rank            `json:"ranks,omitempty"`
+	Colour  *colour           `json:"colour,omitempty"`
+	Owners  []UUID            `json:"owners,omitempty"`
+	ByOwner map[UUID]int      `json:"byOwner,omitempty" jsonschema:"maxProperties=1"`
+	Age     int               `json:"age,omitempty" jsonschema:"exclusiveMinimum=0,maximum=150,multipleOf=2"`
+	Serial  int64             `json:"serial,omitempty,string" jsonschema:"minimum=1"`
+	Codes   []string          `json:"codes,omitempty" jsonschema:"minItems=1,uniqueItems,pattern=^[a-z]{1,2}$"`
+	Size    *string           `json:"size,omitempty" jsonschema:"enum=S,enum=M,XS"`
+	Duo     [2]rank           `json:"duo,omitzero"`
+	Home    *struct {
+		City string `json:"city,omitempty" jsonschema:"required,minLength=1"`
+	} `json:"home,omitempty"`
+	Mail  string              `json:"mail,omitempty" jsonschema:"format=email"`
+	Odd   struct{ Count int } `json:"odd,omitzero" jsonschema:"oneof_type=string"`
+	Empty bool                `json:"empty,omitempty" jsonschema:""`
 }
 
 func (p profile) Validate() error {
@@ -112,6 +119,9 @@ func (p profile) Validate() error {
 var (
 	profiles    = entity.InMemory[int]("profile")
 	saveProfile = entity.Method(profiles, "save", func(_ *int, _ entity.Ctx, p profile) (string, error) {
+		if p.Duo[1] != 0 {
+			p.Ranks = p.Duo[1:]
+		}
 		return fmt.Sprint(p.Name, " ", p.Amount.Text, " ", p.Ranks), nil
 	})
 )
@@ -164,7 +174,8 @@ func TestABadValueIsRefusedWithItsField(t *testing.T) {
 			`"codes":[]`:                     "at /codes: expected at least 1 items",
 			`"codes":["a","a"]`:              "at /codes: item 1 is repeated",
 			`"codes":["a","abc"]`:            "at /codes: item 1: expected a string of the pattern ^[a-z]{1,2}$",
-			`"size":"L"`:                     `at /size: expected one of ["S","M"]`,
+			`"size":"L"`:                     `at /size: expected one of ["S","M","XS"]`,
+			`"home":{}`:                      `at /home: the field "city" is missing`,
 			`"mail":"ann"`:                   "at /mail: expected a string of the format email",
 			`"odd":{}`:                       `at /odd: the field "Count" is missing`,
 			`"empty":1`:                      "at /empty: expected boolean",
@@ -173,6 +184,7 @@ func TestABadValueIsRefusedWithItsField(t *testing.T) {
 		}
 		for fields, ranks := range map[string]string{
 			`"ranks":["admin","guest"]`: "[1 0]",
+			`"duo":["guest","admin"]`:   "[1]",
 			`"ranks":"AQA="`:            "[1 0]",
 			`"tip":null,"clear":[null],"raw":[null],"colour":null,"size":null,"codes":null`: "[]",
 			`"colour":"red","size":"M","age":150,"serial":"7","codes":["a","ab"]`:           "[]",
@@ -180,8 +192,8 @@ func TestABadValueIsRefusedWithItsField(t *testing.T) {
 		} {
 			s.want(200, `"é 1.5 `+ranks+`"`, "POST /profiles/a", profileWith(fields))
 		}
-		if log := s.log.String(); strings.Count(log, "jsonschema tag") != 1 || !strings.Contains(log, "profile.Odd: oneof_type=string") {
-			t.Errorf("the log does not name the one keyword that is ignored: %s", log)
+		if log := s.log.String(); strings.Count(log, "jsonschema tag") != 2 || !strings.Contains(log, "profile.Odd: oneof_type=string") || !strings.Contains(log, "maybe.Null: enum") {
+			t.Errorf("the log does not name the two keywords that are ignored: %s", log)
 		}
 	})
 }

@@ -101,6 +101,8 @@ func routes(wallets *entity.Client[Wallet], runs *workflow.Runs[entity.None, int
 	gateway.Get(api, "/wallets/{id}", wallets, total, gateway.Security())
 	gateway.Status(api, "/full/{id}", runs, fullKinds)
 	gateway.Status(api, "/zero/{id}", runs, func(workflow.Run, int) (zero Kinds) { return zero })
+	gateway.Run(api, "/tenants/{tenant}/runs", runs, gateway.Name("run"))
+	gateway.Cancel(api, "/tenants/{tenant}/runs/{id}/cancel", runs)
 	return api
 }
 
@@ -189,6 +191,12 @@ func TestTheDocumentSuitsGenerators(t *testing.T) {
 			"components schemas E2eProblem properties Text":           `{"type":"string"}`,
 			"components schemas WorkflowRun properties progress":      `{}`,
 			"components schemas Tree properties children items anyOf": `[{"$ref":"#/components/schemas/Tree"},{"type":"null"}]`,
+
+			"paths /tenants/{tenant}/runs post responses 200 content application/json schema type": `"integer"`,
+			"paths /tenants/{tenant}/runs post responses 202 content":                              `null`,
+			"paths /tenants/{tenant}/runs post responses 202 headers Location schema":              `{"type":"string"}`,
+			"paths /tenants/{tenant}/runs post responses 409 description":                          `"The request conflicts with the run."`,
+			"paths /tenants/{tenant}/runs/{id}/cancel post requestBody":                            `null`,
 
 			kinds + "ID":    `{"type":"string","format":"uuid"}`,
 			kinds + "At":    `{"type":"string","format":"date-time"}`,
