@@ -215,7 +215,8 @@ func numberRule(keywords object, name, value string) (rule, error) {
 		if !ok {
 			return errors.New("expected a number within the range of float64")
 		}
-		if holds, want := compare(name, n, limit); !holds {
+		holds, want := compare(name, n, limit)
+		if !holds {
 			return fmt.Errorf("expected %s %s", want, value)
 		}
 		return nil
@@ -223,7 +224,8 @@ func numberRule(keywords object, name, value string) (rule, error) {
 }
 
 func compare(keyword string, n, limit *big.Rat) (holds bool, want string) {
-	switch order := n.Cmp(limit); keyword {
+	order := n.Cmp(limit)
+	switch keyword {
 	case "minimum":
 		return order >= 0, "at least"
 	case "maximum":

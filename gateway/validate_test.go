@@ -122,7 +122,7 @@ var (
 		if p.Duo[1] != 0 {
 			p.Ranks = p.Duo[1:]
 		}
-		return fmt.Sprint(p.Name, " ", p.Amount.Text, " ", p.Ranks), nil
+		return fmt.Sprintf("%s %s %d", p.Name, p.Amount.Text, p.Ranks), nil
 	})
 )
 

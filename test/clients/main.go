@@ -7,9 +7,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -149,4 +149,7 @@ func serve() error {
 	return http.Serve(listener, api)
 }
 
-func main() { log.Fatal(serve()) }
+func main() {
+	fmt.Fprintln(os.Stderr, serve())
+	os.Exit(1)
+}
