@@ -116,7 +116,7 @@ bench-compile: ## archive size and compiler CPU of an application's package, bes
 	$(GO) run ./test/compilecost
 
 .PHONY: bench-workflows
-bench-workflows: ## workflows on PostgreSQL beside DBOS Transact, and their recovery (Linux, 3 minutes)
+bench-workflows: ## workflows on PostgreSQL beside DBOS Transact, and their recovery (Linux, 7 minutes)
 	$(GO) run ./bench/speed -with ./bench/workflows
 
 bench-lag: ## projection lag on the PostgreSQL database at URL

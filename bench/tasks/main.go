@@ -24,7 +24,7 @@ import (
 var (
 	url      = flag.String("url", "", "a PostgreSQL database with fsync on (required); a temporary schema is created in it")
 	duration = flag.Duration("for", 4*time.Second, "length of each measurement of a rate")
-	only     = flag.String("only", "", "regular expression that selects measurements: rate, sleep, fanout, idle, view, list, purge")
+	only     = flag.String("only", "", "regular expression that selects measurements: rate, requests, sleep, fanout, idle, view, list, purge")
 	profile  = flag.String("cpuprofile", "", "file for a CPU profile")
 	schema   = flag.String("schema", fmt.Sprint("tasks", time.Now().UnixNano()), "internal: the schema to use")
 	reader   = flag.String("reader", "", "internal: run the reading node of this measurement; the argument is the host's address")
@@ -61,7 +61,7 @@ func main() {
 	for _, m := range []struct {
 		name string
 		run  func(context.Context)
-	}{{"rate", taskRate}, {"sleep", sleepingTasks}, {"fanout", fanOut}, {"idle", idleWatches}, {"view", views}, {"list", listing}, {"purge", purging}} {
+	}{{"rate", taskRate}, {"requests", taskRequests}, {"sleep", sleepingTasks}, {"fanout", fanOut}, {"idle", idleWatches}, {"view", views}, {"list", listing}, {"purge", purging}} {
 		if selected.MatchString(m.name) {
 			m.run(ctx)
 		}

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/bench/internal/pgmeter"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store/postgres"
 )
 
 const (
@@ -85,20 +87,39 @@ func (a *app) rate(operation func(id string)) float64 {
 	return float64(a.done.Load()-before) / time.Since(began).Seconds()
 }
 
+func (a *app) send(ctx context.Context, id string) {
+	a.slots <- struct{}{}
+	check(note.SendDurable(ctx, a.orders, id, entity.None{}))
+}
+
 func taskRate(ctx context.Context) {
 	node, stop := start(ctx, "rate", open(ctx))
 	defer stop()
 	a := join(ctx, node, window)
 	var messages, tasks []float64
 	for range 3 {
-		messages = append(messages, a.rate(func(id string) {
-			a.slots <- struct{}{}
-			check(note.SendDurable(ctx, a.orders, id, entity.None{}))
-		}))
+		messages = append(messages, a.rate(func(id string) { a.send(ctx, id) }))
 		tasks = append(tasks, a.rate(func(id string) { a.start(ctx, id, 0) }))
 	}
 	fmt.Printf("empty tasks: %.0f/s %.0f; durable messages: %.0f/s %.0f; ratio %.2f\n",
 		median(tasks), tasks, median(messages), messages, median(tasks)/median(messages))
+}
+
+// taskRequests repeats a round of taskRate through a proxy that counts database requests.
+func taskRequests(ctx context.Context) {
+	proxy := must(pgmeter.NewProxy(*url, 0))
+	defer proxy.Close()
+	node, stop := start(ctx, "requests", must(postgres.Open(ctx, postgres.Config{URL: proxy.URL, Schema: *schema})))
+	defer stop()
+	a := join(ctx, node, window)
+	requests := func(operation func(id string)) float64 {
+		sent, done := proxy.Requests(), a.done.Load()
+		a.rate(operation)
+		return float64(proxy.Requests()-sent) / float64(a.done.Load()-done)
+	}
+	message := requests(func(id string) { a.send(ctx, id) })
+	task := requests(func(id string) { a.start(ctx, id, 0) })
+	fmt.Printf("database requests: %.3f for an empty task, %.3f for a durable message\n", task, message)
 }
 
 func sleepingTasks(ctx context.Context) {

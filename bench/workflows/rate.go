@@ -1,161 +1,155 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
-	"sync"
 	"time"
 
-	"github.com/dbos-inc/dbos-transact-golang/dbos"
-	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5"
 
-	"github.com/troupe-go/troupe/workflow"
+	"github.com/troupe-go/troupe/bench/internal/pgmeter"
 )
 
-const rounds = 3
+// A side is one of the systems or configurations that a row compares.
+type side struct {
+	name  string
+	kind  kind
+	nodes int
+}
 
-var counting = workflow.New("counting", func(w workflow.Ctx, steps int) (sum int, err error) {
-	for i := range steps {
-		if sum, err = workflow.Step(w, strconv.Itoa(i), func(context.Context) (int, error) { return sum + 1, nil }); err != nil {
-			return 0, err
-		}
+// A shape is the number of callers, and of steps in each run.
+type shape struct{ callers, steps int }
+
+func besideDBOS() []side {
+	sides := []side{{"Troupe", steps, 1}}
+	if *withDBOS {
+		sides = append(sides, side{"DBOS", dbosSteps, 1})
 	}
-	return sum, nil
-})
-
-func countingInDBOS(c dbos.Context, steps int) (sum int, err error) {
-	for range steps {
-		if sum, err = dbos.RunAsStep(c, func(context.Context) (int, error) { return sum + 1, nil }); err != nil {
-			return 0, err
-		}
-	}
-	return sum, nil
-}
-
-// A system starts a run of so many steps under a random ID, and returns its result.
-type system func(steps int) int
-
-func startTroupe(ctx context.Context, name string) (_ system, stop func()) {
-	node, stop := start(ctx, name)
-	runs := must(counting.Join(node))
-	return func(steps int) int {
-		id := uuid.NewString()
-		check(runs.Start(ctx, id, steps))
-		return must(runs.Result(ctx, id))
-	}, stop
-}
-
-func startDBOS(ctx context.Context) (_ system, stop func()) {
-	config := must(pgxpool.ParseConfig(*url))
-	config.MaxConns = 20
-	c := must(dbos.NewContext(ctx, dbos.Config{
-		AppName: "peer", SystemDBPool: must(pgxpool.NewWithConfig(ctx, config)), DatabaseSchema: *schema + "_dbos",
-		Logger: slog.New(slog.DiscardHandler),
-	}))
-	dbos.RegisterWorkflow(c, countingInDBOS)
-	check(dbos.Launch(c))
-	return func(steps int) int {
-		return must(must(dbos.RunWorkflow(c, countingInDBOS, steps)).GetResult())
-	}, func() { check(dbos.Shutdown(c, 5*time.Second)) }
-}
-
-// timed runs a workflow once and checks its result.
-func (s system) timed(steps int) time.Duration {
-	began := time.Now()
-	if got := s(steps); got != steps {
-		panic(fmt.Sprintf("a run of %d steps returned %d", steps, got))
-	}
-	return time.Since(began)
-}
-
-// A sample is the result of one round.
-type sample struct {
-	rate, p50  float64 // runs a second; milliseconds
-	own, other float64 // microseconds of CPU for each run, in this process and in the rest of the machine
-}
-
-func (s sample) String() string {
-	return fmt.Sprintf("%.0f/s, p50 %.2f ms, CPU %.0f + %.0f us", s.rate, s.p50, s.own, s.other)
-}
-
-// ticks sums fields of a file in /proc, which count 10 ms each. Without the file it returns 0.
-func ticks(file string, fields ...int) (microseconds float64) {
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return 0
-	}
-	for _, i := range fields {
-		microseconds += 10_000 * must(strconv.ParseFloat(strings.Fields(string(data))[i], 64))
-	}
-	return microseconds
-}
-
-func cpu() (own, all float64) {
-	return ticks("/proc/self/stat", 13, 14), ticks("/proc/stat", 1, 2, 3, 6, 7)
-}
-
-func (s system) measure(callers, steps int) sample {
-	var all sync.WaitGroup
-	ownBefore, allBefore := cpu()
-	took, began := make([][]float64, callers), time.Now()
-	for i := range took {
-		all.Go(func() {
-			for time.Since(began) < *duration {
-				took[i] = append(took[i], s.timed(steps).Seconds()*1000)
-			}
-		})
-	}
-	all.Wait()
-	runs := slices.Concat(took...)
-	n := float64(len(runs))
-	ownAfter, allAfter := cpu()
-	own := (ownAfter - ownBefore) / n
-	return sample{n / time.Since(began).Seconds(), median(runs), own, (allAfter-allBefore)/n - own}
+	return sides
 }
 
 func rates(ctx context.Context) {
-	ours, stop := startTroupe(ctx, "rate")
-	defer stop()
-	systems := []system{ours}
-	if *withDBOS {
-		peer, stop := startDBOS(ctx)
-		defer stop()
-		systems = append(systems, peer)
+	compare(ctx, *url, besideDBOS(), shape{64, 1}, shape{64, 3}, shape{64, 9}, shape{1, 3})
+}
+
+func threeNodes(ctx context.Context) {
+	compare(ctx, *url, []side{{"three nodes", steps, 3}, {"one node", steps, 1}}, shape{64, 3})
+}
+
+func callingRuns(ctx context.Context) {
+	compare(ctx, *url, []side{{"calls", calls, 1}, {"steps", steps, 1}}, shape{64, 3}, shape{1, 3})
+}
+
+func expiringRuns(ctx context.Context) {
+	compare(ctx, *url, []side{{"with expiry", expiring, 1}, {"without", steps, 1}}, shape{64, 3})
+}
+
+func distantDatabase(ctx context.Context) {
+	proxy := must(pgmeter.NewProxy(*url, 2*time.Millisecond))
+	defer proxy.Close()
+	conn := must(pgx.Connect(ctx, proxy.URL))
+	var took []float64
+	for range 51 {
+		began := time.Now()
+		check(conn.Ping(ctx))
+		took = append(took, time.Since(began).Seconds()*1000)
 	}
-	for _, s := range systems {
-		s.measure(64, 1) // opens connections and allocates shards
+	check(conn.Close(ctx))
+	expect("requests counted for the pings", proxy.Requests(), int64(len(took)))
+	fmt.Printf("a round trip through the proxy: %.2f ms\n", median(took))
+	compare(ctx, proxy.URL, besideDBOS(), shape{64, 3}, shape{1, 3})
+}
+
+// samples holds one value for each round.
+type samples struct {
+	rate, p50     []float64 // runs a second; milliseconds
+	nodes, server []float64 // microseconds of CPU for each run
+}
+
+func (s *samples) measure(c *cluster, postmaster int, l load) {
+	nodes, server := c.cpu(), pgmeter.CPU(postmaster)
+	r := c.round(l)
+	nodes, server = c.cpu()-nodes, pgmeter.CPU(postmaster)-server
+	runs := float64(len(r.Took))
+	s.rate = append(s.rate, runs/r.Elapsed.Seconds())
+	s.p50 = append(s.p50, median(r.Took))
+	s.nodes = append(s.nodes, float64(nodes.Microseconds())/runs)
+	s.server = append(s.server, float64(server.Microseconds())/runs)
+}
+
+func (s *samples) cpu() float64 { return median(s.nodes) + median(s.server) }
+
+func (s *samples) String() string {
+	return fmt.Sprintf("%.0f/s (%.0f to %.0f), p50 %.2f ms (%.2f to %.2f), CPU %.0f + %.0f us",
+		median(s.rate), slices.Min(s.rate), slices.Max(s.rate), median(s.p50), slices.Min(s.p50), slices.Max(s.p50), median(s.nodes), median(s.server))
+}
+
+// compare measures the sides in alternating rounds, and prints a row for each shape.
+func compare(ctx context.Context, databaseURL string, sides []side, shapes ...shape) {
+	shapes = slices.DeleteFunc(shapes, func(s shape) bool {
+		return *onlySteps != 0 && s.steps != *onlySteps || *onlyCallers != 0 && s.callers != *onlyCallers
+	})
+	if len(shapes) == 0 {
+		return
 	}
-	for _, work := range []struct{ callers, steps int }{{64, 1}, {64, 3}, {64, 9}, {1, 3}} {
-		if *onlySteps != 0 && work.steps != *onlySteps {
-			continue
-		}
-		var samples [2][]sample
-		for range rounds {
-			for i, s := range systems {
-				samples[i] = append(samples[i], s.measure(work.callers, work.steps))
+	conn := must(pgx.Connect(ctx, *url))
+	postmaster := must(pgmeter.Postmaster(ctx, conn))
+	check(conn.Close(ctx))
+	var running []*cluster
+	var requests []map[shape]float64
+	for _, s := range sides {
+		requests = append(requests, countRequests(ctx, databaseURL, s, shapes))
+	}
+	for _, s := range sides {
+		c := startCluster(ctx, setup{Kind: s.kind, Nodes: s.nodes, URL: databaseURL})
+		defer c.stop(ctx)
+		c.warm()
+		running = append(running, c)
+	}
+	for _, work := range shapes {
+		results := make([]samples, len(sides))
+		for range *rounds {
+			for i, c := range running {
+				results[i].measure(c, postmaster, load{work.callers, work.steps, *duration})
 			}
 		}
-		for i, name := range []string{"Troupe", "DBOS"}[:len(systems)] {
-			s := slices.SortedFunc(slices.Values(samples[i]), func(a, b sample) int { return cmp.Compare(a.rate, b.rate) })
-			fmt.Printf("%d callers, %d steps, %s: %v; rounds from %.0f to %.0f/s\n", work.callers, work.steps, name, s[rounds/2], s[0].rate, s[rounds-1].rate)
+		fmt.Printf("%d callers, %d steps\n", work.callers, work.steps)
+		for i, s := range sides {
+			fmt.Printf("  %s: %v, %.2f requests\n", s.name, &results[i], requests[i][work])
+		}
+		if len(sides) == 2 {
+			a, b := &results[0], &results[1]
+			fmt.Printf("  ratio: rate %.2f, p50 %.2f, CPU %.2f\n", median(a.rate)/median(b.rate), median(a.p50)/median(b.p50), a.cpu()/b.cpu())
 		}
 	}
 }
 
+// countRequests returns the database requests for each run, periodic ones included. It has a cluster
+// and a round of its own, so that the proxy does not slow the timed rounds.
+func countRequests(ctx context.Context, databaseURL string, s side, shapes []shape) map[shape]float64 {
+	proxy := must(pgmeter.NewProxy(databaseURL, 0))
+	defer proxy.Close()
+	c := startCluster(ctx, setup{Kind: s.kind, Nodes: s.nodes, URL: proxy.URL})
+	defer c.stop(ctx)
+	c.warm()
+	requests := map[shape]float64{}
+	for _, work := range shapes {
+		before := proxy.Requests()
+		r := c.round(load{work.callers, work.steps, time.Second})
+		requests[work] = float64(proxy.Requests()-before) / float64(len(r.Took))
+	}
+	return requests
+}
+
 func longRuns(ctx context.Context) {
-	ours, stop := startTroupe(ctx, "long")
+	node, stop := start(ctx, "long")
 	defer stop()
-	ours.measure(64, 1)
+	a := joinSteps(ctx, node)
+	a.round(load{64, 1, time.Second})
 	var short, long []float64
-	for range rounds {
-		short, long = append(short, ours.timed(500).Seconds()), append(long, ours.timed(5000).Seconds())
+	for range *rounds {
+		short, long = append(short, a.timed(500).Seconds()), append(long, a.timed(5000).Seconds())
 	}
 	fmt.Printf("500 steps: %.2f s; 5,000 steps: %.2f s; ratio %.1f\n", median(short), median(long), median(long)/median(short))
 }

@@ -1,0 +1,121 @@
+// Package pgmeter measures what a benchmark costs a PostgreSQL server: requests and CPU time.
+package pgmeter
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"net/url"
+	"sync/atomic"
+	"time"
+)
+
+// A Proxy forwards connections to a server. It counts their requests, and can delay them.
+type Proxy struct {
+	URL string // of the database through the proxy
+
+	listener net.Listener
+	server   string
+	delay    time.Duration
+	requests atomic.Int64
+}
+
+// NewProxy starts a proxy that adds delay to each round trip. The URL must have a host and a port.
+// TLS is turned off, because the proxy reads the messages.
+func NewProxy(databaseURL string, delay time.Duration) (*Proxy, error) {
+	u, err := url.Parse(databaseURL)
+	if err != nil || u.Port() == "" {
+		return nil, errors.New("the proxy needs a URL such as postgres://user@127.0.0.1:5432/database")
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	p := &Proxy{listener: listener, server: u.Host, delay: delay}
+	query := u.Query()
+	query.Set("sslmode", "disable")
+	u.Host, u.RawQuery = listener.Addr().String(), query.Encode()
+	p.URL = u.String()
+	go p.accept()
+	return p, nil
+}
+
+// Requests returns the number of Query and Sync messages so far. The server answers each once.
+func (p *Proxy) Requests() int64 { return p.requests.Load() }
+
+// Close stops accepting connections. Open ones last until their clients close them.
+func (p *Proxy) Close() error { return p.listener.Close() }
+
+func (p *Proxy) accept() {
+	for {
+		client, err := p.listener.Accept()
+		if err != nil {
+			return
+		}
+		go p.forward(client)
+	}
+}
+
+// forward serves one connection. After any error it closes both sides, so the client reports it.
+func (p *Proxy) forward(client net.Conn) {
+	server, err := net.Dial("tcp", p.server)
+	if err != nil {
+		_ = client.Close()
+		return
+	}
+	go func() {
+		_, _ = io.Copy(client, server)
+		_ = client.Close()
+	}()
+	line := delayLine{p.delay, make(chan packet, 256)}
+	go line.deliver(server)
+	_ = p.count(bufio.NewReaderSize(io.TeeReader(client, line), 64<<10))
+	close(line.packets)
+}
+
+// count reads a client's messages until an error. All but the first begin with a type byte.
+func (p *Proxy) count(r *bufio.Reader) error {
+	for {
+		var length uint32
+		if err := binary.Read(r, binary.BigEndian, &length); err != nil {
+			return err
+		}
+		if _, err := r.Discard(int(length) - 4); err != nil {
+			return err
+		}
+		kind, err := r.ReadByte()
+		if err != nil {
+			return err
+		}
+		if kind == 'Q' || kind == 'S' {
+			p.requests.Add(1)
+		}
+	}
+}
+
+// A delayLine delays each write without holding up the next one, as a network does.
+type delayLine struct {
+	delay   time.Duration
+	packets chan packet
+}
+
+type packet struct {
+	data []byte
+	due  time.Time
+}
+
+func (l delayLine) Write(data []byte) (int, error) {
+	l.packets <- packet{bytes.Clone(data), time.Now().Add(l.delay)}
+	return len(data), nil
+}
+
+func (l delayLine) deliver(to net.Conn) {
+	defer to.Close()
+	for p := range l.packets {
+		time.Sleep(time.Until(p.due))
+		_, _ = to.Write(p.data) // reading from the server fails too, which closes the client
+	}
+}
