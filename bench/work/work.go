@@ -57,6 +57,7 @@ func All() []Work {
 		{"pingpong", MessagesPerSecond, 2_000_000, 500, "one ball between two actors: strokes"},
 		{"spawn-1m", ActorsPerSecond, 1_000_000, 500, "spawn actors, each handles one message"},
 		{"idle-bytes", Bytes, 1_000_000, 20_000, "resident memory of one idle actor, without the user's state"},
+		{"idle-entity-bytes", Bytes, 1_000_000, 500, "resident memory of one idle sharded entity, with its ID and state"},
 		{"skynet-1m", Seconds, 1_000_000, 100, "a tree of actors, ten children each, sums up a million leaves"},
 		{"remote-tell-1-1", MessagesPerSecond, 1_000_000, 500, "two processes: one sender, one actor"},
 		{"remote-tell-64-1", MessagesPerSecond, 1_000_000, 500, "two processes: 64 senders, one actor"},

@@ -28,7 +28,7 @@ func (r *Report) UpdatePage(path string) error {
 	return os.WriteFile(path, []byte(page), 0o644)
 }
 
-// markdown is the report as tables.
+// markdown returns the results as a table. The bars appear only in Text.
 func (r *Report) markdown() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s.\n\n", r.where())
@@ -37,15 +37,6 @@ func (r *Report) markdown() string {
 		writeRow(&b, r.row(c))
 	}
 	fmt.Fprintf(&b, "\n%s\n\n", legend)
-	writeHeader(&b, barHeader)
-	for _, res := range r.Bars {
-		row := res.row()
-		if res.Verdict == Missed {
-			row[len(row)-1] = "**missed**"
-		}
-		writeRow(&b, row)
-	}
-	b.WriteString("\n")
 	return b.String()
 }
 

@@ -121,7 +121,7 @@ func TestPageAndChart(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := "before\n" + pageBegin + r.markdown() + pageEnd + "after\n"
-	if string(text) != want || strings.Count(want, "**missed**") != 3 {
+	if string(text) != want || !strings.Contains(want, "| tell-1-1 | troupe | 20 |") || strings.Contains(want, "missed") {
 		t.Errorf("the page is\n%s\nwant\n%s", text, want)
 	}
 	if err := os.WriteFile(page, []byte("no markers\n"), 0o600); err != nil {

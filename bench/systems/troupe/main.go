@@ -24,6 +24,7 @@ func main() {
 			"pingpong":                 pingpong,
 			"spawn-1m":                 spawn,
 			"idle-bytes":               idle,
+			"idle-entity-bytes":        idleEntities,
 			"skynet-1m":                skynet,
 			"remote-tell-1-1":          func(r *driver.Run) error { return remoteTell(r, 1) },
 			"remote-tell-64-1":         func(r *driver.Run) error { return remoteTell(r, work.Askers) },

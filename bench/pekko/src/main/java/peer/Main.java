@@ -15,11 +15,12 @@ public final class Main {
   private static final List<Spec> BENCH = List.of(
       new Spec("tell-1-1", "msg/s", 5_000_000, 6), new Spec("pingpong", "msg/s", 2_000_000, 6),
       new Spec("ask-64", "ask/s", 2_000_000, 6), new Spec("idle-bytes", "B", 1_000_000, 0),
+      new Spec("idle-entity-bytes", "B", 1_000_000, 0),
       new Spec("remote-tell-1-1", "msg/s", 1_000_000, 25), new Spec("remote-ask-1", "ns", 20_000, 20),
       new Spec("remote-ask-64", "ask/s", 300_000, 20), new Spec("sharded-ask-64", "ask/s", 300_000, 80),
       new Spec("sharded-tell-64", "msg/s", 1_000_000, 25));
   private static final List<Spec> OWN = List.of(
-      new Spec("idle-entity-bytes", "B", 1_000_000, 0), new Spec("kill-oldest", "s", 1, 0), new Spec("kill-silent", "s", 1, 0),
+      new Spec("kill-oldest", "s", 1, 0), new Spec("kill-silent", "s", 1, 0),
       new Spec("persist-1", "cmd/s", 3000, 10), new Spec("persist-64", "cmd/s", 3000, 35), new Spec("persist-1000", "cmd/s", 3000, 10));
 
   private static final BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
