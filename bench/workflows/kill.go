@@ -77,7 +77,7 @@ func kills(ctx context.Context) {
 	spawn(ctx, steps)
 	must(fmt.Fprintln(first.in))
 	var took []float64
-	for range 10 {
+	for range 5 {
 		spawn(ctx, steps)
 		time.Sleep(settle)
 		victim := <-steps

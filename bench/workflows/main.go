@@ -17,7 +17,7 @@ import (
 
 var (
 	url         = flag.String("url", "", "a PostgreSQL database on this machine, with fsync on (required); temporary schemas are created in it")
-	duration    = flag.Duration("for", 3*time.Second, "length of each round of a rate")
+	duration    = flag.Duration("for", 2*time.Second, "length of each round of a rate")
 	rounds      = flag.Int("rounds", 3, "number of alternating rounds")
 	only        = flag.String("only", "rate|nodes|calls|expiry|delay|cold|idle|long|kill", "regular expression that selects measurements; sleep is a further one")
 	idleFor     = flag.Duration("idle", 70*time.Second, "how long the requests of idle nodes are counted")
