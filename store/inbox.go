@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 
 	"github.com/troupe-go/troupe/actor"
 )
@@ -71,6 +72,34 @@ type Message struct {
 	Data         []byte
 	Attempts     int    // that have failed
 	Error        string // of the last attempt
+	// Receipt, if set in an outbox, asks where the message is stored. It is not stored itself.
+	Receipt *Receipt
+}
+
+// A Receipt tells the sender of a message where [Journal.Commit] has stored it, which spares the
+// recipient a read. A store need not fill it in. One that does must apply [Mail.Recalls].
+type Receipt struct {
+	// Order asks whether the message, which must be immediate, is the first of its recipient's.
+	Order bool
+
+	id    atomic.Int64
+	first atomic.Bool
+}
+
+// Fill records the message's ID once the commit has succeeded. first means that the recipient had no
+// other immediate message with a lower ID, at some time during the commit. It is driver API.
+func (r *Receipt) Fill(id int64, first bool) {
+	r.first.Store(first)
+	r.id.Store(id)
+}
+
+// Stored returns what was filled in. The ID is 0 until then, and for a nil Receipt.
+func (r *Receipt) Stored() (id int64, first bool) {
+	if r == nil {
+		return 0, false
+	}
+	id = r.id.Load()
+	return id, id != 0 && r.first.Load()
 }
 
 // Check validates a new message. Entity and Key may hold any bytes.
@@ -99,6 +128,13 @@ type Mail struct {
 	Acks    []Ack     // of the entity's messages, which must exist
 	Cancels []string  // names of the entity's reminders, or AllReminders
 	Outbox  []Message // a reminder must be for the entity itself, and its name in Cancels
+	Recalls []Recall  // of messages from earlier commits, whose Receipt was filled in
+}
+
+// A Recall deletes an immediate message of any entity, unless it is gone or is being acknowledged.
+type Recall struct {
+	Type, Entity string
+	ID           int64
 }
 
 // AllReminders in [Mail.Cancels] cancels all of an entity's reminders.
@@ -112,7 +148,7 @@ type Ack struct {
 }
 
 // Empty reports whether m changes nothing.
-func (m *Mail) Empty() bool { return len(m.Acks)+len(m.Cancels)+len(m.Outbox) == 0 }
+func (m *Mail) Empty() bool { return len(m.Acks)+len(m.Cancels)+len(m.Outbox)+len(m.Recalls) == 0 }
 
 // Cancelled reports whether m cancels or replaces the named reminder.
 func (m *Mail) Cancelled(name string) bool {
@@ -138,6 +174,7 @@ func (m *Mail) Merge(later Mail) {
 		m.Cancels = slices.Compact(append(m.Cancels, later.Cancels...))
 	}
 	m.Acks, m.Outbox = append(m.Acks, later.Acks...), append(m.Outbox, later.Outbox...)
+	m.Recalls = append(m.Recalls, later.Recalls...)
 }
 
 func (m *Mail) check() (err error) {

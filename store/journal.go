@@ -65,6 +65,10 @@ type Write struct {
 	Prune    int64     // events up to this number are deleted; at most that of Snapshot
 	Results  []Result  // one whose key exists is ignored
 	Mail     Mail      // empty unless the store is an Inbox
+	// NewAt, if not 0, means that the writer has not loaded the entity, and numbers its changes from
+	// here. Unless that is above [History.Floor], the write is refused with [ErrConflict]. It is set only
+	// for a store that reports [History.ChecksNew].
+	NewAt int64
 }
 
 // Empty reports whether w stores nothing.
@@ -120,6 +124,8 @@ type Query struct {
 	// LongPage, if above Limit, lets the store return up to this many events instead, with up to
 	// twice PageBytes of data. It is a hint for a replay whose events have been small.
 	LongPage int
+	// Key, if set, lets the store read the entity's result with that key too; see [History.Result].
+	Key string
 }
 
 // A History answers a Query.
@@ -130,6 +136,11 @@ type History struct {
 	// Floor is the highest sequence number of the type's purged entities; see [Purger]. It is set
 	// only if Head is 0 and the snapshot was requested.
 	Floor int64
+	// ChecksNew means that the store honors [Write.NewAt], and that an owner may write without loading. It is
+	// set where Floor is.
+	ChecksNew bool
+	// Result is what [Journal.Results] would return for [Query.Key], or nil if the store has not read it.
+	Result *Result
 }
 
 // A ShardEvent is an event with its position in its shard.

@@ -56,6 +56,11 @@ func (in *memoryInbox) add(cluster string, messages ...Message) {
 		in.lastID++
 		m.ID, m.Data, m.Attempts, m.Error = in.lastID, slices.Clone(m.Data), 0, ""
 		q := recipient(cluster, m)
+		if m.Receipt != nil {
+			waiting := unsorted[q] || len(in.queues[q]) > 0 && in.queues[q][0].Due == 0
+			m.Receipt.Fill(m.ID, m.Receipt.Order && !waiting)
+			m.Receipt = nil
+		}
 		in.count(q, m, 1)
 		if n := len(in.queues[q]); len(messages) == 1 {
 			in.insert(q, m)
@@ -99,6 +104,16 @@ func (in *memoryInbox) apply(q streamID, mail Mail) {
 		}))
 	}
 	in.add(q.ring.Cluster, mail.Outbox...)
+}
+
+func (in *memoryInbox) recall(cluster string, recalls []Recall) {
+	for _, r := range recalls {
+		q := recipient(cluster, Message{Type: r.Type, Entity: r.Entity})
+		if at, pending := in.find(q, Position{ID: r.ID}); pending {
+			in.count(q, in.queues[q][at], -1)
+			in.set(q, slices.Delete(in.queues[q], at, at+1))
+		}
+	}
 }
 
 func (in *memoryInbox) split(r Ring, entity string) (immediate, timed []Message) {

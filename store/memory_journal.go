@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"sort"
 	"time"
@@ -34,6 +35,14 @@ type stream struct {
 	snapshot Snapshot
 	events   []Record
 	results  map[string]storedResult
+}
+
+// result returns the zero Result if the key has none.
+func (s *stream) result(key string) Result {
+	if stored, ok := s.results[key]; ok {
+		return Result{Key: key, Data: slices.Clone(stored.data)}
+	}
+	return Result{}
 }
 
 type storedResult struct {
@@ -99,6 +108,8 @@ func (m *Memory) Commit(ctx context.Context, b Batch) error {
 			refused[i] = err
 		} else if err := m.inbox.admit(streamID{b.Ring(), w.Entity}, w.Mail.Acks); err != nil {
 			refused[i] = err
+		} else if floor := m.journal.floors[b.Ring()]; w.NewAt != 0 && w.NewAt <= floor {
+			refused[i] = fmt.Errorf("%w: new entities begin above %d", ErrConflict, floor)
 		}
 	}
 	if len(refused) > 0 {
@@ -108,6 +119,9 @@ func (m *Memory) Commit(ctx context.Context, b Batch) error {
 	for _, w := range b.Writes {
 		m.journal.apply(b.Ring(), w, time.Now())
 		m.inbox.apply(streamID{b.Ring(), w.Entity}, w.Mail)
+	}
+	for _, w := range b.Writes { // last, because another write may acknowledge the message
+		m.inbox.recall(b.Ring().Cluster, w.Mail.Recalls)
 	}
 	return nil
 }
@@ -150,7 +164,10 @@ func (m *Memory) Load(ctx context.Context, r Ring, queries []Query) ([]History, 
 			h.Snapshot = Snapshot{s.snapshot.clone(), s.snapshot.Origin}
 		}
 		if h.Head == 0 && q.Snapshot {
-			h.Floor = m.journal.floors[r]
+			h.Floor, h.ChecksNew = m.journal.floors[r], true
+		}
+		if q.Key != "" {
+			h.Result = new(s.result(q.Key))
 		}
 		at := sort.Search(len(s.events), func(i int) bool { return s.events[i].Seq > max(q.After, h.Snapshot.Seq) })
 		for size := 0; at < len(s.events) && len(h.Events) < q.Limit && size < PageBytes; at++ {
@@ -166,9 +183,7 @@ func (m *Memory) Results(ctx context.Context, r Ring, commands []CommandID) ([]R
 	defer m.mu.Unlock()
 	found := make([]Result, len(commands))
 	for i, c := range commands {
-		if stored, ok := m.journal.stream(r, c.Entity).results[c.Key]; ok {
-			found[i] = Result{Key: c.Key, Data: slices.Clone(stored.data)}
-		}
+		found[i] = m.journal.stream(r, c.Entity).result(c.Key)
 	}
 	return found, ended(ctx)
 }

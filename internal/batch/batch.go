@@ -1,4 +1,4 @@
-// Package batch combines concurrent requests into one call, without a linger timer.
+// Package batch combines concurrent requests into one call.
 package batch
 
 import (
@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 )
 
 // Limits of one batch. The request that reaches MaxBytes is the last one included.
@@ -18,6 +19,8 @@ const (
 // goroutine only while it has work. Callers wait for their requests, which bounds its length.
 type Queue[T any] struct {
 	Run func([]T)
+	// Gather delays the first batch after an idle time, for requests that are in no hurry.
+	Gather time.Duration
 
 	mu      sync.Mutex
 	waiting []*group[T]
@@ -91,6 +94,7 @@ func (q *Queue[T]) Do(ctx context.Context, item T, bytes int) error {
 }
 
 func (q *Queue[T]) work() {
+	time.Sleep(q.Gather)
 	for g := q.next(); g != nil; g = q.next() {
 		q.Run(g.items)
 		close(g.done)

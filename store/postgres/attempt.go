@@ -13,11 +13,12 @@ import (
 // errOutdated means that an attempt had no effect, and that one with the corrected state may succeed.
 var errOutdated = errors.New("shards or entities keep changing during the commit")
 
-// An attempt turns a batch into calls of the functions of migrations 8 to 10, and their outcome into the
+// An attempt turns a batch into calls of the functions of migrations 8 to 13, and their outcome into the
 // writer's next state. It does no I/O.
 type attempt struct {
 	writer          *writerState
 	batch           *store.Batch
+	mail            *batchMail
 	resultsMayExist bool
 
 	shards   []*shardUse // of each write
@@ -36,12 +37,12 @@ type shardUse struct {
 	events  int64
 }
 
-func newAttempt(w *writerState, b *store.Batch, resultsMayExist bool) *attempt {
+func newAttempt(w *writerState, b *store.Batch, mail *batchMail, resultsMayExist bool) *attempt {
 	type key struct {
 		shard string
 		epoch store.Epoch
 	}
-	a := &attempt{writer: w, batch: b, resultsMayExist: resultsMayExist, shards: make([]*shardUse, len(b.Writes))}
+	a := &attempt{writer: w, batch: b, mail: mail, resultsMayExist: resultsMayExist, shards: make([]*shardUse, len(b.Writes))}
 	uses, seen := make([]shardUse, len(b.Writes)), make(map[key]*shardUse, len(b.Writes))
 	for i := range b.Writes {
 		write := &b.Writes[i]
@@ -76,64 +77,72 @@ func newAttempt(w *writerState, b *store.Batch, resultsMayExist bool) *attempt {
 // addTo appends the statement. Its value is the reason why nothing was written, or "done" and what
 // the functions return, separated by semicolons.
 func (a *attempt) addTo(q *script) *result {
-	var checks, steps argumentList
-	call := func(list *argumentList, function string, args ...any) {
-		*list = append(*list, functionCall{function, args})
-	}
 	b, r := a.batch, a.batch.Ring()
 	fence, bound := a.bindings()
-	begin := argumentList{b.Writer, number(a.writer.last), number(b.Number), number(fence), bound}
-	events, results := a.events(), a.results()
+	begin := argumentList{b.Writer, number(a.writer.last), number(b.Number), number(fence), bound, r.Cluster, r.Type}
+	events, results := a.events(), a.results().orNulls(6)
 	if events != nil && a.onlyAppends() {
-		if results == nil {
-			results = argumentList{null{}, null{}, null{}, null{}, null{}, null{}}
-		}
-		return q.add(`SELECT journal_append($1)`, argumentList{begin, r.Cluster, r.Type, events, results})
+		return q.add(`SELECT journal_append($1)`, argumentList{begin, events, results})
 	}
-	if results != nil {
-		results = append(results, boolean(a.resultsMayExist))
+	steps := a.steps()
+	write := argumentList{
+		begin, a.tenures().orNulls(3), a.probes().orNulls(2), a.lowestNewAt(),
+		a.mail.acks().orNulls(5), a.cancellations().orNulls(3), a.mail.recalls().orNulls(3),
+		events.orNulls(9), results, boolean(a.resultsMayExist), a.mail.outbox().orNulls(13), a.mail.inboxes().orNulls(3),
+		boolean(steps == nil),
 	}
-	if len(a.probed) > 0 {
-		call(&checks, "journal_check", r.Cluster, r.Type, b.Writer, a.writer.last, a.tenures(), a.probes())
+	if steps == nil {
+		return q.add(`SELECT journal_write($1)`, write)
 	}
-	if removals := a.mailRemovals(); removals != nil {
-		call(&checks, "inbox_begin", begin, r.Cluster, r.Type, removals)
-	} else {
-		call(&checks, "journal_begin", begin, null{})
-	}
+	steps = append(steps, functionCall{"journal_end", argumentList{b.Writer, number(fence), bound}})
+	return q.add(`SELECT CASE WHEN starts_with(w, 'done') THEN concat_ws(';', w, $2) ELSE w END FROM journal_write($1) w`, write, steps)
+}
+
+// steps returns the calls that follow journal_write.
+func (a *attempt) steps() (calls argumentList) {
+	r := a.batch.Ring()
 	prune, pruneLater := a.prunes()
-	for _, step := range [...]struct {
-		function string
-		args     argumentList
-	}{
+	var bind argumentList
+	if len(a.unbound) > 0 {
+		bind = argumentList{a.batch.Writer, a.tenures(), a.unboundWrites()}
+	}
+	for _, step := range [...]functionCall{
 		{"journal_add_snapshots", a.snapshots(a.added, boolean(len(a.unbound) > 0))},
 		{"journal_replace_snapshots", a.snapshots(a.replaced, a.addresses())},
-		{"journal_add_events", events},
-		{"journal_add_results", results},
 		{"journal_prune", prune},
+		{"journal_bind", bind},
+		{"journal_prune", pruneLater},
 	} {
 		if step.args != nil {
-			call(&steps, step.function, r.Cluster, r.Type, step.args)
+			calls = append(calls, functionCall{step.name, argumentList{r.Cluster, r.Type, step.args}})
 		}
 	}
-	if outbox := outboxOf(b); len(outbox) > 0 {
-		steps = append(steps, insertCall(r.Cluster, outbox))
+	return calls
+}
+
+// locksShards reports whether the attempt may lock rows that other writers use.
+func (a *attempt) locksShards() bool {
+	return len(a.unbound) > 0 || slices.ContainsFunc(a.batch.Writes, func(w store.Write) bool { return w.Prune > 0 })
+}
+
+func (a *attempt) lowestNewAt() any {
+	lowest := int64(0)
+	for i := range a.batch.Writes {
+		if at := a.batch.Writes[i].NewAt; at != 0 && (lowest == 0 || at < lowest) {
+			lowest = at
+		}
 	}
-	if len(a.unbound) > 0 {
-		call(&steps, "journal_bind", r.Cluster, r.Type, b.Writer, a.tenures(), a.unboundWrites())
+	if lowest == 0 {
+		return null{}
 	}
-	if pruneLater != nil {
-		call(&steps, "journal_prune", r.Cluster, r.Type, pruneLater)
-	}
-	call(&steps, "journal_end", b.Writer, number(fence), bound)
-	return q.add(`SELECT coalesce($1, concat_ws(';', 'done', $2))`, checks, steps)
+	return number(lowest)
 }
 
 // onlyAppends reports whether the batch has nothing but new events and results, of entities that the
 // writer knows.
 func (a *attempt) onlyAppends() bool {
 	for i := range a.batch.Writes {
-		if w := &a.batch.Writes[i]; w.Snapshot != nil || !w.Mail.Empty() { // Prune needs a snapshot
+		if w := &a.batch.Writes[i]; w.Snapshot != nil || !w.Mail.Empty() || w.NewAt != 0 { // Prune needs a snapshot
 			return false
 		}
 	}
@@ -157,7 +166,7 @@ func (a *attempt) tenures() argumentList {
 		term.int(int64(use.tenure.Epoch.Term))
 		n.int(int64(use.tenure.Epoch.N))
 	}
-	return argumentList{shard, term, n}
+	return columns(shard, term, n)
 }
 
 func (a *attempt) probes() argumentList {
@@ -166,7 +175,7 @@ func (a *attempt) probes() argumentList {
 		entity.text(a.batch.Writes[i].Entity)
 		after.int(a.batch.Writes[i].After)
 	}
-	return argumentList{entity, after}
+	return columns(entity, after)
 }
 
 func (a *attempt) unboundWrites() argumentList {
@@ -318,7 +327,12 @@ func (a *attempt) conclude(text string) error {
 	switch o := parseOutcome(text); {
 	case o["done"] != nil:
 		a.committed(o)
+		_, state, _ := strings.Cut(text, ";state ")
+		state, _, _ = strings.Cut(state, ";")
+		a.mail.stored(o["ids"], o["firsts"], state)
 		return nil
+	case o["floor"] != nil:
+		return a.belowFloor(o["floor"][0])
 	case o["last"] != nil:
 		if err := a.writer.observe(o["last"][0]); err != nil || a.writer.last >= a.batch.Number {
 			return err
@@ -363,6 +377,16 @@ func (a *attempt) refusals(epochs, heads []int64) store.Refusals {
 	return refused
 }
 
+func (a *attempt) belowFloor(floor int64) store.Refusals {
+	refused := store.Refusals{}
+	for i := range a.batch.Writes {
+		if at := a.batch.Writes[i].NewAt; at != 0 && at <= floor {
+			refused[i] = fmt.Errorf("%w: new entities begin above %d", store.ErrConflict, floor)
+		}
+	}
+	return refused
+}
+
 func (a *attempt) committed(o outcome) {
 	w := a.writer
 	w.last, w.fence = a.batch.Number, o["fence"][0]
@@ -382,7 +406,7 @@ func (a *attempt) committed(o outcome) {
 				next = before
 			}
 		}
-		if !creates(write) || w.entities.get(write.Entity).shard != nil {
+		if !creates(write) || write.NewAt != 0 || w.entities.get(write.Entity).shard != nil {
 			w.entities.set(write.Entity, next)
 		}
 	}
@@ -391,7 +415,7 @@ func (a *attempt) committed(o outcome) {
 }
 
 // creates reports whether w is an entity's first change. Many entities never have a second, so the
-// cache does not take them yet.
+// cache does not take them yet. One that was not loaded is a workflow's run, which has.
 func creates(w *store.Write) bool { return w.After == 0 && w.Head() > 0 }
 
 // remember keeps the addresses of snapshots. The next commit verifies the one that it uses.

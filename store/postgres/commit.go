@@ -22,12 +22,18 @@ const (
 
 	maxAttempts = 5 // each further one needs another concurrent claim or write
 	maxLockWait = 500 * time.Millisecond
+
+	gatherLastBatches = 50 * time.Millisecond // a node asks for all its writers at once
 )
 
 // Commit implements [store.Journal].
 func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 	if err := b.Check(); err != nil {
 		return err
+	}
+	mail := newBatchMail(&b, s.hints)
+	if refused := mail.acknowledgedTwice(); len(refused) > 0 {
+		return refused
 	}
 	w := s.writers.take(b.Writer, b.Ring())
 	defer s.writers.put(b.Writer, w)
@@ -38,13 +44,10 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 	w.expect(b.Previous)
 	err, resultsMayExist := errOutdated, false
 	for n := 0; n < maxAttempts && errors.Is(err, errOutdated); n++ {
-		a := newAttempt(w, &b, resultsMayExist)
+		a := newAttempt(w, &b, mail, resultsMayExist)
 		var outcome string
-		q := s.limited(b.Timeout)
-		q.replication = alwaysWrites // the writer's row in journal_batches
-		a.addTo(q).into(&outcome)
-		err = s.data.run(ctx, q)
-		if q.release(); err == nil {
+		outcome, err = s.send(ctx, a)
+		if err == nil {
 			err = a.conclude(outcome)
 		} else if e, ok := errors.AsType[*pgconn.PgError](err); ok && (e.Code == codeOutdated || e.Code == codeUnique && !resultsMayExist) {
 			w.forget()
@@ -55,6 +58,23 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 		return err
 	}
 	return unknown("commit to", b.Ring().String(), err)
+}
+
+// send runs an attempt, with those of other writers if it is small, and returns its outcome.
+func (s *Store) send(ctx context.Context, a *attempt) (outcome string, err error) {
+	q := s.limited(a.batch.Timeout)
+	defer q.release()
+	q.replication = alwaysWrites // the writer's row in journal_batches
+	start := len(q.sql)
+	a.addTo(q).into(&outcome)
+	if !shareable(a, len(q.sql)) {
+		err = s.data.run(ctx, q)
+		return outcome, err
+	}
+	return s.commits.run(ctx, q.sql[start:], func() (string, error) {
+		err := s.data.run(ctx, q)
+		return outcome, err
+	})
 }
 
 // limited starts a short script that gives up after timeout, if that is positive.
@@ -90,11 +110,36 @@ WHERE writer = $1 AND batch = (SELECT batch FROM journal_batches WHERE writer = 
 	return last == b.Number, err
 }
 
-// LastBatch implements [store.Witness].
+// LastBatch implements [store.Witness]. Calls at about the same time share a query.
 func (s *Store) LastBatch(ctx context.Context, writer string) (last int64, err error) {
+	one := &lastBatchRead{writer: writer}
+	if err := s.batches.Do(ctx, one, 0); err != nil {
+		return 0, unknown("read the last batch of", writer, err)
+	}
+	return one.last, one.err
+}
+
+type lastBatchRead struct {
+	writer string
+	last   int64
+	err    error
+}
+
+func (s *Store) readLastBatches(reads []*lastBatchRead) {
+	ctx, cancel := context.WithTimeout(context.Background(), s.timeout)
+	defer cancel()
+	var writers column
+	for _, one := range reads {
+		writers.text(one.writer)
+	}
+	var i, last int64
 	q := indexed()
 	q.replication = unconfirmed
-	q.add(`SELECT batch FROM journal_batches WHERE writer = $1 ORDER BY batch DESC LIMIT 1`, writer).into(&last)
-	err = s.query(ctx, "read the last batch of", writer, q)
-	return last, err
+	q.add(`SELECT w.i, b.batch FROM unnest($1::text[]) WITH ORDINALITY w(writer, i),
+LATERAL (SELECT batch FROM journal_batches WHERE writer = w.writer ORDER BY batch DESC LIMIT 1) b`, writers).
+		into(&i, &last).each(func() { reads[i-1].last = last })
+	err := s.query(ctx, "read the last batch of", reads[0].writer, q)
+	for _, one := range reads {
+		one.err = err
+	}
 }

@@ -298,3 +298,27 @@ func (h *inboxHints) lowerLocked(key recipient, id int64) {
 		h.entities[key] = entityHint{floor: min(hint.floor, id)}
 	}
 }
+
+// floors returns a view that has only the floors of some recipients in one cluster.
+func (h *inboxHints) floors(recipients []recipient) hintView {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	cluster := recipients[0].ring.Cluster
+	v, floor := h.viewLocked(cluster, false), h.liveLocked(cluster)[0].first
+	v.timed, v.entities = timedFloor{}, make([]entityHint, len(recipients))
+	for i, to := range recipients {
+		v.entities[i] = h.entities[to].raise(floor)
+	}
+	return v
+}
+
+// raiseFloors records the first immediate message of each recipient of such a view.
+func (h *inboxHints) raiseFloors(v hintView, recipients []recipient, firsts []int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for i, to := range recipients {
+		if floor := floorAfter(firsts[i], v.horizon); v.generation == h.generation && floor > max(v.entities[i].floor, 1) {
+			h.setLocked(to, h.entities[to].raise(floor))
+		}
+	}
+}

@@ -30,42 +30,34 @@ func (s *Store) Load(ctx context.Context, r store.Ring, queries []store.Query) (
 			return []store.History{h}, err
 		}
 	}
-	// Each query yields its events, and one row with a head that carries the snapshot. Without
-	// a snapshot, the floor takes the place of its origin.
-	const load = `
-SELECT q.i, r.*
-FROM unnest($3::text[], $4::bigint[], $5::int[], $6::bool[]) WITH ORDINALITY q(entity, after, most, snapshot, i)
-LEFT JOIN LATERAL (SELECT * FROM journal_snapshots WHERE cluster = $1 AND type = $2 AND entity = q.entity LIMIT 1) s ON true,
-LATERAL (
-	SELECT s.seq, s.checksum, s.name, CASE WHEN q.snapshot THEN s.data END,
-		coalesce(s.origin, CASE WHEN q.snapshot THEN (SELECT seq FROM journal_floors WHERE cluster = $1 AND type = $2) END), greatest(0, s.seq,
-		(SELECT seq FROM journal_events WHERE cluster = $1 AND type = $2 AND entity = q.entity ORDER BY seq DESC LIMIT 1))
-	UNION ALL
-	SELECT seq, checksum, name, data, NULL, NULL FROM (
-		SELECT seq, checksum, name, data, sum(octet_length(data)) OVER (ORDER BY seq ROWS UNBOUNDED PRECEDING) AS total
-		FROM journal_events
-		WHERE cluster = $1 AND type = $2 AND entity = q.entity AND seq > greatest(q.after, CASE WHEN q.snapshot THEN s.seq END)
-		ORDER BY seq LIMIT q.most
-	) e WHERE total - octet_length(data) < $7
-) r`
-	var entity, after, limit, snapshot column
-	for _, q := range queries {
+	var entity, after, limit, snapshot, key column
+	found := make([]store.History, len(queries))
+	for i, q := range queries {
+		if q.Key != "" {
+			found[i].Result = new(store.Result)
+		}
+		key.text(q.Key)
 		entity.text(q.Entity)
 		after.int(q.After)
 		limit.int(int64(q.Limit))
 		snapshot.text(strconv.FormatBool(q.Snapshot))
 	}
-	found, q := make([]store.History, len(queries)), indexed()
-	q.add(load, r.Cluster, r.Type, entity, after, limit, snapshot, store.PageBytes).raw = func(values [][]byte) error {
+	q := shortScript(s.timeout)
+	defer q.release()
+	args := argumentList{r.Cluster, r.Type, entity, after, limit, snapshot, key, number(store.PageBytes)}
+	q.add(`SELECT * FROM journal_load($1)`, args).raw = func(values [][]byte) error {
 		row := textRow{values: values}
-		h := &found[row.int(0)-1]
+		i := row.int(0) - 1
+		h := &found[i]
 		record := store.Record{Seq: row.int(1), Checksum: uint32(row.int(2)), Name: string(values[3]), Data: row.bytes(4)}
 		if values[6] == nil {
 			h.Events = append(h.Events, record)
+		} else if row.int(6) < 0 {
+			*h.Result = store.Result{Key: queries[i].Key, Data: record.Data}
 		} else if h.Head = row.int(6); values[4] != nil {
 			h.Snapshot = store.Snapshot{Record: record, Origin: row.int(5)}
 		} else if h.Head == 0 {
-			h.Floor = row.int(5)
+			h.Floor, h.ChecksNew = row.int(5), queries[i].Snapshot
 		}
 		return row.err
 	}

@@ -13,6 +13,10 @@ func insertCall(cluster string, messages []store.Message) any {
 	if len(messages) == 0 {
 		return boolean(true)
 	}
+	return functionCall{"inbox_insert", argumentList{cluster, messageArguments(messages)}}
+}
+
+func messageArguments(messages []store.Message) argumentList {
 	size := 0
 	for i := range messages {
 		size += len(messages[i].Entity) + len(messages[i].Key) + len(messages[i].Data)
@@ -34,37 +38,27 @@ func insertCall(cluster string, messages []store.Message) any {
 		data.int(int64(len(m.Data)))
 		payload = append(append(append(payload, m.Entity...), m.Key...), m.Data...)
 	}
-	return functionCall{"inbox_insert", argumentList{cluster, payload, typ, entity, due, sent, reply, reminder, repeat, metadata, at, recipient, key, data}}
+	return argumentList{payload, typ, entity, due, sent, reply, reminder, repeat, metadata, at, recipient, key, data}
 }
 
-// mailRemovals returns the acknowledgements and cancellations of a batch as arguments of
-// inbox_begin, or nil if there are none.
-func (a *attempt) mailRemovals() argumentList {
-	var write, entity, due, id, next, canceller, name, knownCanceller, knownName, knownDue column
+// cancellations returns those of the batch, without the reminders that are known not to exist.
+func (a *attempt) cancellations() argumentList {
+	var entity, name, due column
 	for i, use := range a.shards {
 		w := &a.batch.Writes[i]
-		for _, ack := range w.Mail.Acks {
-			write.int(int64(i))
-			entity.text(w.Entity)
-			due.int(ack.Due)
-			id.int(ack.ID)
-			next.int(ack.Next)
-		}
 		for _, reminder := range w.Mail.Cancels {
-			if known := a.writer.reminders.get(reminderID{w.Entity, reminder}); known.shard == use.binding {
-				knownCanceller.text(w.Entity)
-				knownName.text(reminder)
-				knownDue.int(known.due)
-				continue
+			known := a.writer.reminders.get(reminderID{w.Entity, reminder})
+			if known.shard != use.binding {
+				known.due = -1
 			}
-			canceller.text(w.Entity)
-			name.text(reminder)
+			if known.due != math.MaxInt64 {
+				entity.text(w.Entity)
+				name.text(reminder)
+				due.int(known.due)
+			}
 		}
 	}
-	if len(id)+len(name)+len(knownName) == 0 {
-		return nil
-	}
-	return argumentList{write, entity, due, id, next, canceller, name, knownCanceller, knownName, knownDue}
+	return columns(entity, name, due)
 }
 
 // rememberReminders records the reminders that a committed write has cancelled or set.
@@ -78,16 +72,9 @@ func (w *writerState) rememberReminders(write *store.Write, shard *binding) {
 		m := &write.Mail.Outbox[i]
 		id := reminderID{write.Entity, m.Reminder}
 		if known := w.reminders.get(id); known.shard == shard {
-			w.reminders.set(id, reminderState{shard, min(known.due, m.Due)})
+			w.reminders.set(id, reminderState{shard, min(known.due, m.Due, math.MaxInt64-1)})
 		}
 	}
-}
-
-func outboxOf(b *store.Batch) (outbox []store.Message) {
-	for i := range b.Writes {
-		outbox = append(outbox, b.Writes[i].Mail.Outbox...)
-	}
-	return outbox
 }
 
 // missingMail refuses the writes in a comma-separated list of indexes.

@@ -54,8 +54,8 @@ func shortPreamble(schema string) string {
 	return string(s.sql)
 }
 
-// shortScript starts a script whose first query calls journal_plan, journal_append or inbox_start.
-// Those functions do the rest of the preamble, which as a statement is a fifth of a small commit's work.
+// shortScript starts a script whose first query calls journal_plan, or a function that does its work.
+// That is the rest of the preamble, which as a statement is a fifth of a small commit's work.
 func shortScript(timeout time.Duration) *script {
 	q := &script{short: true, sql: *buffers.Get().(*[]byte)}
 	q.add(`SET LOCAL statement_timeout = $1`, milliseconds(timeout))

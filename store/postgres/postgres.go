@@ -26,6 +26,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/troupe-go/troupe/internal/batch"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/dsn"
 	"github.com/troupe-go/troupe/store/internal/puts"
@@ -74,6 +75,8 @@ type Store struct {
 	hints    *inboxHints
 	credits  *credits
 	writers  *writerStates
+	commits  *sharedCommits
+	batches  *batch.Queue[*lastBatchRead]
 	health   *health
 	indexes  *indexWatch
 	work     *backgroundWork // nil before Open has succeeded
@@ -131,6 +134,8 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	s := &Store{schema: cmp.Or(c.Schema, "troupe"), borrowed: c.Pool != nil, timeout: cmp.Or(c.Timeout, defaultTimeout)}
 	s.hints, s.credits, s.writers = new(inboxHints), new(credits), new(writerStates)
 	s.puts = puts.New(2*cmp.Or(c.Timeout, defaultTimeout), s.putMany)
+	s.commits = newSharedCommits(s.timeout, func(ctx context.Context, q *script) error { return s.data.run(ctx, q) })
+	s.batches = &batch.Queue[*lastBatchRead]{Run: s.readLastBatches, Gather: gatherLastBatches}
 	s.health = newHealth()
 	blank := pool{preamble: preamble(s.schema, s.timeout), short: shortPreamble(s.schema), health: s.health}
 	s.data, s.control, s.spare = blank, blank, blank

@@ -37,7 +37,7 @@ type Harness struct {
 // Run runs the suite. Each test calls empty, in its bubble, for a database in
 // which nothing was stored yet.
 func Run(t *testing.T, empty func(t testing.TB) Harness) {
-	for _, test := range slices.Concat(ofLeases(), ofState(), ofLocks(), ofJournal(), ofRestore(), ofInbox(), ofProjections(), ofListing()) {
+	for _, test := range slices.Concat(ofLeases(), ofState(), ofLocks(), ofJournal(), ofRestore(), ofInbox(), ofProjections(), ofListing(), ofShortcuts()) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				test.run(t, newWorld(t, empty(t)))

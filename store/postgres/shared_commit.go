@@ -1,0 +1,137 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// A transaction costs about as much as twenty rows, so small commits share one.
+const (
+	shareBelow    = 32       // writes
+	shareBytes    = 64 << 10 // of one statement
+	shareTimeout  = 200 * time.Millisecond
+	shareLockWait = 20 * time.Millisecond
+	shareWithin   = 10 * time.Millisecond // a commit waits no longer for the transactions ahead of it
+	maxSharing    = 64
+)
+
+// sharedFlights is how many small transactions run at once before further commits wait to share one.
+const sharedFlights = 2
+
+// shareable reports whether an attempt is expected to be quick. A writer gives the others a long timeout.
+func shareable(a *attempt, bytes int) bool {
+	b := a.batch
+	quick := b.Timeout >= 4*shareTimeout && b.Timeout <= 5*shareTimeout
+	return quick && len(b.Writes) < shareBelow && bytes < shareBytes && !a.resultsMayExist && !a.locksShards()
+}
+
+// sharedCommits puts the commits of several writers into one transaction. A refusal of one is a value,
+// and does not affect the others. After an error of the server, each is repeated by itself.
+type sharedCommits struct {
+	timeout time.Duration // of a statement
+	within  time.Duration // see shareWithin
+	send    func(context.Context, *script) error
+
+	mu      sync.Mutex
+	flights int
+	next    *sharedCommit // nil if nothing waits
+}
+
+func newSharedCommits(timeout time.Duration, send func(context.Context, *script) error) *sharedCommits {
+	return &sharedCommits{timeout: min(timeout, shareTimeout), within: shareWithin, send: send}
+}
+
+// A sharedCommit is one transaction.
+type sharedCommit struct {
+	script   *script
+	outcomes []string
+	overdue  *time.Timer
+	done     chan struct{}
+	err      error
+}
+
+// run returns the value of a statement. alone runs it in a transaction of its own.
+func (s *sharedCommits) run(ctx context.Context, statement []byte, alone func() (string, error)) (string, error) {
+	shared, index := s.join(statement)
+	if shared == nil {
+		defer s.land()
+		return alone()
+	}
+	select {
+	case <-shared.done:
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+	if _, rolledBack := errors.AsType[*pgconn.PgError](shared.err); rolledBack {
+		return alone()
+	}
+	return shared.outcomes[index], shared.err
+}
+
+// join adds a statement to the next transaction, or returns nil if it need not wait.
+func (s *sharedCommits) join(statement []byte) (_ *sharedCommit, index int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.flights < sharedFlights && s.next == nil {
+		s.flights++
+		return nil, 0
+	}
+	if s.next == nil {
+		s.next = s.newCommit()
+	}
+	c := s.next
+	index = len(c.outcomes)
+	c.outcomes = append(c.outcomes, "")
+	c.script.sql = append(c.script.sql, statement...)
+	c.script.results = append(c.script.results, &result{raw: func(values [][]byte) error {
+		c.outcomes[index] = string(values[0])
+		return nil
+	}})
+	if len(c.outcomes) == maxSharing {
+		s.launchLocked()
+	}
+	return c, index
+}
+
+func (s *sharedCommits) newCommit() *sharedCommit {
+	c := &sharedCommit{script: shortScript(s.timeout), done: make(chan struct{})}
+	c.script.add(`SET LOCAL lock_timeout = $1`, milliseconds(shareLockWait))
+	c.script.replication = alwaysWrites
+	c.overdue = time.AfterFunc(s.within, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.next == c {
+			s.launchLocked()
+		}
+	})
+	return c
+}
+
+func (s *sharedCommits) launchLocked() {
+	c := s.next
+	c.overdue.Stop()
+	s.next = nil
+	s.flights++
+	go func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*s.timeout)
+		defer cancel()
+		c.err = s.send(ctx, c.script)
+		c.script.release()
+		close(c.done)
+		s.land()
+	}()
+}
+
+// land ends a transaction, and starts the one that waits.
+func (s *sharedCommits) land() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.flights--
+	if s.next != nil {
+		s.launchLocked()
+	}
+}

@@ -1,0 +1,115 @@
+package storetest
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// ofShortcuts lists the tests of what a store may do to save its callers a request. Each is skipped for a
+// store that does not.
+func ofShortcuts() []test {
+	return []test{
+		{"JournalLoadWithAKey", onJournal(testLoadWithAKey)},
+		{"JournalWriteWithoutALoad", onJournal(testWriteWithoutALoad)},
+		{"InboxReceipts", onInbox(testReceipts)},
+		{"InboxRecalls", onInbox(testRecalls)},
+	}
+}
+
+func testLoadWithAKey(t *testing.T, j *journalTest) {
+	w := j.write("a", 0, 1)
+	w.Results = []store.Result{{Key: "k", Data: []byte("\x00reply"), TTL: time.Hour}}
+	j.equal(j.commit(w), nil)
+	var queries []store.Query
+	for _, id := range []store.CommandID{{Entity: "a", Key: "k"}, {Entity: "a", Key: "other"}, {Entity: "b", Key: "k"}, {Entity: "a"}} {
+		queries = append(queries, store.Query{Entity: id.Entity, Key: id.Key, Snapshot: true, Limit: 1})
+	}
+	found, err := j.Load(wait(t), j.ring, queries)
+	j.equal(err, nil)
+	if found[0].Result == nil {
+		t.Skip("the store reads no key with a history")
+	}
+	j.equal([]any{found[0].Head, found[0].Events}, []any{int64(1), w.Events})
+	j.equal([]*store.Result{found[0].Result, found[1].Result, found[2].Result, found[3].Result},
+		[]*store.Result{{Key: "k", Data: []byte("\x00reply")}, {}, {}, nil})
+}
+
+func testWriteWithoutALoad(t *testing.T, j *journalTest) {
+	found, err := j.Load(wait(t), j.ring, []store.Query{{Entity: "a", Snapshot: true, Limit: 1}})
+	j.equal(err, nil)
+	if !found[0].ChecksNew {
+		t.Skip("the store needs a load before a write")
+	}
+	create := func(entity string, at int64) store.Write {
+		w := j.write(entity, at-1, 1)
+		w.After, w.NewAt = 0, at
+		return w
+	}
+	wantConflict := func(refused store.Write) {
+		t.Helper()
+		refusals, _ := errors.AsType[store.Refusals](j.commit(create("innocent", 100), refused))
+		j.equal([]any{len(refusals), errors.Is(refusals[1], store.ErrConflict), errors.Is(refusals, store.ErrRewound)}, []any{1, true, false})
+		j.equal(j.load("innocent", false).Head, int64(0))
+	}
+	j.equal(j.commit(create("a", 1), j.saved("deleted", 0, 7, 7, nil)), nil)
+	wantConflict(create("a", 1))
+	wantConflict(create("deleted", 1))
+
+	optional[store.Purger](j)
+	j.equal(j.commit(create("b", 1)), nil)
+	j.equal(j.purge(time.Now()), 1)
+	j.number--
+	j.equal(j.commit(create("b", 1)), nil) // a repeat is not checked against the new floor
+	wantConflict(create("deleted", 7))
+	j.equal(j.commit(create("deleted", 8)), nil)
+}
+
+// post commits messages with receipts, and returns the ID of each and whether it was first.
+func (j *inboxTest) post(after int64, mail store.Mail) (ids []int64, firsts []bool) {
+	for i := range mail.Outbox {
+		mail.Outbox[i].Receipt = &store.Receipt{Order: mail.Outbox[i].Due == 0}
+	}
+	j.equal(j.mail(after, mail), nil)
+	for _, m := range mail.Outbox {
+		id, first := m.Receipt.Stored()
+		if id == 0 {
+			j.t.Skip("the store fills in no receipts")
+		}
+		ids, firsts = append(ids, id), append(firsts, first)
+	}
+	return ids, firsts
+}
+
+func testReceipts(j *inboxTest) {
+	j.equal(j.enqueue(message("a", "handled", 0), message("busy", "earlier", 0), message("idle", "timed", 50)), nil)
+	handled := j.expect("a", "handled", 0)[0]
+	ids, firsts := j.post(0, store.Mail{
+		Acks: []store.Ack{{Position: handled.Position}}, Cancels: []string{"r"},
+		Outbox: []store.Message{message("idle", "1", 0), reminder("r", 60), message("idle", "2", 0), message("busy", "3", 0), message("a", "4", 0)},
+	})
+	j.equal(firsts, []bool{true, false, false, false, true})
+	idle, busy, own := j.expect("idle", "1 2 timed", 0), j.expect("busy", "earlier 3", 0), j.expect("a", "4 r", 0)
+	j.equal(ids, []int64{idle[0].ID, own[1].ID, idle[1].ID, busy[1].ID, own[0].ID})
+	j.equal(idle[0].Receipt, (*store.Receipt)(nil))
+
+	refused := message("other", "refused", 0)
+	refused.Receipt = &store.Receipt{Order: true}
+	j.equal(errors.Is(j.mail(0, store.Mail{Outbox: []store.Message{refused}}), store.ErrConflict), true)
+	id, first := refused.Receipt.Stored()
+	j.equal([]any{id, first}, []any{int64(0), false})
+}
+
+func testRecalls(j *inboxTest) {
+	ids, _ := j.post(0, store.Mail{Outbox: []store.Message{message("\xffb", "1", 0), message("\xffb", "2", 0), message("c", "3", 0)}})
+	recalls := []store.Recall{{Type: "t", Entity: "\xffb", ID: ids[0]}, {Type: "other", Entity: "c", ID: ids[2]}, {Type: "t", Entity: "c", ID: ids[1]}}
+	j.equal(errors.Is(j.mail(0, store.Mail{Recalls: recalls}), store.ErrConflict), true)
+	j.expect("\xffb", "1 2", 0)
+	for after := range int64(2) { // the second finds nothing
+		j.equal(j.mail(after+1, store.Mail{Recalls: recalls}), nil)
+		j.expect("\xffb", "2", 0)
+		j.expect("c", "3", 0)
+	}
+}
