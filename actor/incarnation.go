@@ -3,6 +3,8 @@ package actor
 import (
 	"context"
 	"sync/atomic"
+
+	"github.com/troupe-go/troupe/internal/extension"
 )
 
 // An incarnation is the part of a [Ctx] that does not depend on the message type.
@@ -68,6 +70,9 @@ func (in *incarnation) err() error {
 func (in *incarnation) value(key any) any {
 	if key == (cellKey{}) {
 		return in.core.impl
+	}
+	if key == (extension.NextKey{}) {
+		return in.core.impl.(interface{ peek() any }).peek()
 	}
 	s := in.waited()
 	if values := s.values.Load(); values != nil {

@@ -19,7 +19,7 @@ type remover func(ctx context.Context, limit int) (int, error)
 
 // expire periodically deletes rows that are no longer needed.
 func (b *backend) expire(what string, remove remover) {
-	for b.sleep(expireEvery) {
+	for b.awaitChore(expireEvery) {
 		if err := b.removeAll(remove); err != nil {
 			b.log.Warn("journal cleanup failed", slog.String("rows", what), slog.Any("error", err))
 		}

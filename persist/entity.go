@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/statecheck"
 	"github.com/troupe-go/troupe/shard"
@@ -35,13 +36,41 @@ func RecoverAs[M, S any](c *actor.Ctx[M], j *Journal[S], owner store.Owner, id s
 	if s := owner.Owned().Shard; s != j.ring.Shard(s.ID) {
 		return nil, fmt.Errorf("persist: model %q must have the name of its entity type, %q", j.ring.Type, s.Type)
 	}
+	var hint extension.Hint
+	if h, ok := owner.(hintedOwner); ok {
+		owner, hint = h.Hint()
+	}
 	e := new(Entity[M, S])
 	e.gate.actor, e.gate.stream = c, stream{backend: j.backend, owner: owner, entity: store.EntityKey(id)}
-	var err error
-	if e.image, err = load(c, j.model, &e.gate.stream); err != nil {
+	if err := e.recover(j.model, hint); err != nil {
 		return nil, err
 	}
 	return e, nil
+}
+
+func (e *Entity[M, S]) recover(m *model[S], hint extension.Hint) (err error) {
+	g := &e.gate
+	if hint.New {
+		e.image.snapshot, g.unread = g.creations.presume()
+	}
+	if g.unread {
+		g.pruned = e.image.snapshot
+		return cmp.Or(g.retryBriefly(g.actor, g.prepare), e.image.markSaved(m))
+	}
+	if hint.Key != "" {
+		e.keys.known = &knownKeys{key: resultKey(hint.Key)}
+	}
+	e.image, err = load(g.actor, m, &g.stream, e.keys.known)
+	return err
+}
+
+// reload loads an entity that was wrongly taken for new.
+func (e *Entity[M, S]) reload() {
+	e.gate.unread, e.gate.pruned = false, 0
+	e.gate.creations.missed()
+	if err := e.recover(e.journal().model, extension.Hint{}); err != nil {
+		e.gate.abort(err)
+	}
 }
 
 func (e *Entity[M, S]) journal() *Journal[S] { return e.gate.journal.(*Journal[S]) }
@@ -59,7 +88,7 @@ func (e *Entity[M, S]) Floor() int64 { return e.image.floor() }
 // Read is [Entity.Handle] for a handler that does not change the state. It stores nothing and does
 // not encode the state. It cannot handle a message of package deliver.
 func (e *Entity[M, S]) Read(handler func(*S) ([]byte, error), reply func([]byte, error)) error {
-	o := output[M]{identified: true, reply: reply}
+	o := output[M]{identified: true, lingers: true, reply: reply}
 	if _, err := e.gate.status(); err != nil {
 		e.gate.abort(err)
 	} else {
@@ -84,7 +113,10 @@ func (e *Entity[M, S]) Sync() error { return e.gate.sync() }
 func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error), reply func([]byte, error)) error {
 	d := delivery{inbox.Current(e.gate.actor)}
 	if d.Delivery == nil {
-		w, o, _ := e.handleOnce(cmd, handler)
+		w, o := e.commitIfUnread(func() (store.Write, output[M]) {
+			w, o, _ := e.handleOnce(cmd, handler)
+			return w, o
+		})
 		o.reply = reply
 		return e.gate.hold(w, o)
 	}
@@ -96,19 +128,50 @@ func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error),
 	if d.IsDirect() {
 		handler = claiming(e.gate.actor, d, handler)
 	}
-	w, o, duplicate := e.handleOnce(d.command(cmd), handler)
+	w, o := e.commitIfUnread(func() (store.Write, output[M]) {
+		w, o, duplicate := e.handleOnce(d.command(cmd), handler)
+		if cmd.Answer != nil && (o.err == nil || !Temporary(o.err)) {
+			d.answer(&w, cmd.Answer(o.data, o.err))
+		} else {
+			d.conclude(&w, o.data, o.err, duplicate)
+		}
+		return w, o
+	})
 	o.identified, o.reply, o.delivery = true, d.settle, d.Delivery
-	if cmd.Answer != nil && (o.err == nil || !Temporary(o.err)) {
-		d.answer(&w, cmd.Answer(o.data, o.err))
-	} else {
-		d.conclude(&w, o.data, o.err, duplicate)
-	}
 	return e.gate.hold(w, o)
 }
 
-// handleOnce runs a handler unless its command is a duplicate. If the state becomes unusable, it
-// fails the gate, which then discards the result.
+// commitIfUnread returns the result of prepare. If the entity was not loaded, it commits that write now,
+// and calls prepare again on the stored state if the entity turns out to exist.
+func (e *Entity[M, S]) commitIfUnread(prepare func() (store.Write, output[M])) (store.Write, output[M]) {
+	newAt := e.image.next()
+	w, o := prepare()
+	if !e.gate.unread {
+		return w, o
+	}
+	w.NewAt = newAt
+	created := e.gate.create(&w)
+	if created {
+		e.gate.unread = false
+		return w, o
+	}
+	e.reload()
+	return prepare()
+}
+
+// handleOnce is attempt on a state that is known to be right, or that a commit will check.
 func (e *Entity[M, S]) handleOnce(cmd Command, handler func(*Tx[S]) ([]byte, error)) (w store.Write, o output[M], duplicate bool) {
+	w, o, duplicate = e.attempt(cmd, handler)
+	if e.gate.unread && w.Head() == 0 {
+		e.reload()
+		return e.attempt(cmd, handler)
+	}
+	return w, o, duplicate
+}
+
+// attempt runs a handler unless its command is a duplicate. If the state becomes unusable, it
+// fails the gate, which then discards the result.
+func (e *Entity[M, S]) attempt(cmd Command, handler func(*Tx[S]) ([]byte, error)) (w store.Write, o output[M], duplicate bool) {
 	key, check := cmd.identify(e.gate.actor)
 	w, o = store.Write{After: e.image.seq}, output[M]{identified: key != "", transient: cmd.Transient}
 	var earlier store.Result
@@ -155,6 +218,9 @@ func (e *Entity[M, S]) results(cmd Command, key string, w *store.Write, o *outpu
 
 func (e *Entity[M, S]) lookup(key string, filtered bool) (store.Result, error) {
 	g := &e.gate
+	if r, ok := e.keys.takeRead(key); ok {
+		return r, nil
+	}
 	if filtered && e.keys.due() {
 		if err := g.sync(); err != nil {
 			return store.Result{}, err
@@ -196,7 +262,7 @@ func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M
 	if tx.creates && !tx.deleted {
 		tx.write.Results = e.gate.exactID(e.gate.actor.Name())
 	}
-	o.repeatable = tx.repeatable
+	o.repeatable, o.lingers = tx.repeatable, tx.lingers
 	o.data, o.effects, tx.write.Mail = data, tx.effects, tx.outbox.close()
 	return tx.write, nil
 }
@@ -214,7 +280,7 @@ func (e *Entity[M, S]) rollBack(applied bool) (err error) {
 		return nil
 	}
 	if err = e.gate.sync(); err == nil { // Apply cannot be undone
-		*im, err = load(e.gate.actor, m, &e.gate.stream)
+		*im, err = load(e.gate.actor, m, &e.gate.stream, nil)
 	}
 	return err
 }

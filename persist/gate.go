@@ -21,6 +21,8 @@ const (
 	maxHeldBytes    = 4 << 20
 )
 
+const maxLinger = 5 * time.Millisecond
+
 // A gate holds an entity's output until its changes are durable. One write is in flight at a time,
 // and later commands are merged into the next. A plain command needs no goroutine of its own.
 type gate[M any] struct {
@@ -38,6 +40,7 @@ type round[M any] struct {
 	commit
 	outputs []output[M]
 	ended   sync.WaitGroup
+	linger  *time.Timer // set while the round is in flight but not started; the gate's mutex guards it
 }
 
 // An output is what the rest of the system sees of one command.
@@ -47,6 +50,7 @@ type output[M any] struct {
 	transient  bool
 	readOnly   bool // nothing changed, and there is no idempotency key
 	repeatable bool // its reply is not stored
+	lingers    bool // its write waits for the next command, and it is not that command
 	effects    []func(context.Context)
 	ctx        context.Context // for the effects
 	committed  func(error)     // of the interceptors; may be nil
@@ -57,11 +61,12 @@ type output[M any] struct {
 }
 
 func (r *round[M]) merge(w store.Write, o output[M]) {
-	r.write.Events = append(r.write.Events, w.Events...)
-	r.write.Results = append(r.write.Results, w.Results...)
-	r.write.Mail.Merge(w.Mail)
-	for i := range w.Mail.Outbox {
-		r.bytes += inbox.Size(&w.Mail.Outbox[i])
+	if len(r.outputs) == 0 { // most rounds have one command, which need not be copied
+		r.write.Events, r.write.Results, r.write.Mail = w.Events, w.Results, w.Mail
+	} else {
+		r.write.Events = append(r.write.Events, w.Events...)
+		r.write.Results = append(r.write.Results, w.Results...)
+		r.write.Mail.Merge(w.Mail)
 	}
 	r.write.Prune = max(r.write.Prune, w.Prune)
 	if w.Snapshot != nil {
@@ -69,13 +74,24 @@ func (r *round[M]) merge(w store.Write, o output[M]) {
 			r.bytes -= len(old.Data)
 		}
 		r.write.Snapshot = w.Snapshot
-		r.bytes += len(w.Snapshot.Data)
 	}
-	for _, e := range w.Events {
-		r.bytes += rowCost + len(e.Data)
-	}
-	r.bytes += rowCost + len(o.data)
+	r.bytes += writeBytes(&w) + len(o.data)
 	r.outputs = append(r.outputs, o)
+}
+
+// writeBytes returns what a command's write counts for in a batch, without its reply.
+func writeBytes(w *store.Write) int {
+	bytes := rowCost
+	if w.Snapshot != nil {
+		bytes += len(w.Snapshot.Data)
+	}
+	for i := range w.Events {
+		bytes += rowCost + len(w.Events[i].Data)
+	}
+	for i := range w.Mail.Outbox {
+		bytes += inbox.Size(&w.Mail.Outbox[i])
+	}
+	return bytes
 }
 
 // hold postpones the acknowledgement of the actor's current message, and submits its command.
@@ -112,6 +128,14 @@ func (g *gate[M]) submit(w store.Write, o output[M]) {
 		g.mu.Unlock()
 		g.release(o)
 		return
+	case g.flying != nil && g.flying.linger != nil:
+		r := g.flying
+		r.merge(w, o)
+		g.mu.Unlock()
+		if !o.lingers {
+			g.endLinger(r)
+		}
+		return
 	case g.next == nil:
 		g.next = new(round[M])
 		g.next.write.After = w.After
@@ -126,9 +150,31 @@ func (g *gate[M]) submit(w store.Write, o output[M]) {
 	g.mu.Unlock()
 	if ahead == nil {
 		g.actor.BeginBackground()
-		g.start(r)
+		g.startOrLinger(r, o.lingers)
 	} else if full {
 		ahead.ended.Wait()
+	}
+}
+
+func (g *gate[M]) startOrLinger(r *round[M], lingers bool) {
+	if !lingers {
+		g.start(r)
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	r.linger = time.AfterFunc(maxLinger, func() { g.endLinger(r) })
+}
+
+// endLinger starts a round, unless that has been done.
+func (g *gate[M]) endLinger(r *round[M]) {
+	g.mu.Lock()
+	timer := r.linger
+	r.linger = nil
+	g.mu.Unlock()
+	if timer != nil {
+		timer.Stop()
+		g.start(r)
 	}
 }
 

@@ -108,6 +108,7 @@ type backend struct {
 	results    *reader[store.CommandID, store.Result]
 	recoveries chan struct{} // a semaphore
 	watchers   watchers
+	creations  newEntities
 }
 
 func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
@@ -131,7 +132,7 @@ func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
 			b.commits.forgetSuspects()
 		}
 	}()
-	go b.expire("expired command results", db.ExpireResults)
+	b.observed.ExpireResults.Do(func() { go b.expire("expired command results", db.ExpireResults) })
 	if p, ok := db.(store.Projections); ok {
 		go b.expire("retained events", func(ctx context.Context, limit int) (int, error) { return p.ReleaseEvents(ctx, ring, limit) })
 	}
@@ -172,6 +173,19 @@ func (b *backend) retryBriefly(ctx context.Context, f func(context.Context) erro
 }
 
 func (b *backend) sleep(d time.Duration) (running bool) { return pace.Sleep(b.node, d, b.ctx.Done()) }
+
+// awaitChore is sleep before periodic work, of which a node does only so much whatever its number of types.
+func (b *backend) awaitChore(d time.Duration) (running bool) {
+	if !b.sleep(d) {
+		return false
+	}
+	select {
+	case <-b.observed.Chores.Turn(b.node):
+		return true
+	case <-b.ctx.Done():
+		return false
+	}
+}
 
 // await waits for done. It gives up within stopPoll of the end of ctx.
 func await(ctx context.Context, done <-chan struct{}) error {

@@ -54,6 +54,13 @@ func (o *outbox) add(m store.Message) error {
 	return cmp.Or(o.service.Admit(&m, !toSelf), checkSize("outbox", o.bytes, o.limit()))
 }
 
+// askReceipt applies to the last message, unless posting has failed.
+func (o *outbox) askReceipt(r *store.Receipt) {
+	if n := len(o.mail.Outbox); n > 0 && o.err == nil {
+		o.mail.Outbox[n-1].Receipt = r
+	}
+}
+
 func (o *outbox) cancel(name string) {
 	if o.service == nil {
 		return

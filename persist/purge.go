@@ -23,7 +23,7 @@ var neverPurge = []byte{0xff}
 // purge removes the rows of deleted entities until the node ends. The lease only avoids repeated
 // work: concurrent purges are safe.
 func (b *backend) purge(db store.Purger) {
-	for after := ""; b.sleep(expireEvery); {
+	for after := ""; b.awaitChore(expireEvery); {
 		ctx, cancel := context.WithTimeout(b.ctx, storeTimeout)
 		_, err := b.node.Store().Acquire(ctx, "troupe.purge/"+b.ring.String(), rand.Text(), purgeTurn)
 		if cancel(); err == nil {

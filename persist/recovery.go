@@ -34,19 +34,28 @@ type recovery[S any] struct {
 	image[S]
 	model *model[S]
 	from  *stream
+	read  *knownKeys // may be nil
 }
 
-func load[S any](ctx context.Context, m *model[S], s *stream) (image[S], error) {
-	r := recovery[S]{model: m, from: s}
+func load[S any](ctx context.Context, m *model[S], s *stream, read *knownKeys) (image[S], error) {
+	r := recovery[S]{model: m, from: s, read: read}
 	if err := r.acquire(ctx); err != nil {
 		return r.image, err
 	}
 	defer func() { <-s.recoveries }()
 	err := r.run(ctx)
-	if err == nil && m.Apply == nil {
-		r.saved, err = m.encodeState(&r.state)
+	if err == nil {
+		err = r.markSaved(m)
 	}
 	return r.image, err
+}
+
+// markSaved records that the state is the stored one.
+func (im *image[S]) markSaved(m *model[S]) (err error) {
+	if m.Apply == nil {
+		im.saved, err = m.encodeState(&im.state)
+	}
+	return err
 }
 
 func (r *recovery[S]) acquire(ctx context.Context) error {
@@ -68,10 +77,18 @@ func (r *recovery[S]) run(ctx context.Context) error {
 	if err := s.retryBriefly(ctx, s.prepare); err != nil {
 		return err
 	}
-	page, err := s.histories.start(store.Query{Entity: s.entity, Limit: store.MaxPage, Snapshot: true, Epoch: s.owner.Owned().Epoch})(ctx)
+	query := store.Query{Entity: s.entity, Limit: store.MaxPage, Snapshot: true, Epoch: s.owner.Owned().Epoch}
+	if r.read != nil {
+		query.Key = r.read.key
+	}
+	page, err := s.histories.start(query)(ctx)
 	if err != nil {
 		return err
 	}
+	if r.read != nil {
+		r.read.result = page.Result
+	}
+	s.creations.loaded(&page)
 	r.snapshot, s.pruned = page.Floor, max(s.pruned, page.Floor)
 	s.purgeable = r.model.purgeable && page.Head > 0 && page.Head == page.Snapshot.Origin
 	if r.origin = page.Snapshot.Origin; page.Snapshot.Seq > 0 {

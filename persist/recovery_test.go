@@ -64,7 +64,7 @@ func TestPER04ReplayIsPagedAndStoppable(t *testing.T) {
 			stop()
 		}
 	})
-	im, err := load(ctx, j.model, &stream{backend: j.backend, owner: j.Singleton(1), entity: "1"})
+	im, err := load(ctx, j.model, &stream{backend: j.backend, owner: j.Singleton(1), entity: "1"}, nil)
 	if !errors.Is(err, context.Canceled) || im.state > stopAt+store.MaxPage {
 		t.Errorf("stopped after %d events: %v", im.state, err)
 	}
@@ -88,7 +88,7 @@ func TestPER05RecoverySlotsAreReturned(t *testing.T) {
 					// Stale claims, panics and undecodable events, with stops at every stage.
 					s := &stream{backend: j.backend, owner: j.Singleton(store.Token(min(i%7, 1))), entity: []string{"1", "0", "x"}[i%3]}
 					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%29)*50*time.Millisecond)
-					if _, err := load(ctx, j.model, s); err == nil {
+					if _, err := load(ctx, j.model, s, nil); err == nil {
 						recovered.Add(1)
 					}
 					cancel()

@@ -47,10 +47,12 @@ const (
 // shard.Type.DeliverWithin.
 const deliveryTTL = time.Hour
 
+func resultKey(idempotencyKey string) string { return keyPrefix + store.EntityKey(idempotencyKey) }
+
 // identify returns the key of the command's result, if any, and whether one may exist already.
 func (c Command) identify(ctx context.Context) (key string, check bool) {
 	if c.Key != "" {
-		return keyPrefix + store.EntityKey(c.Key), true
+		return resultKey(c.Key), true
 	}
 	id, repeat, ok := shard.InHand(ctx)
 	if !ok {
@@ -61,7 +63,7 @@ func (c Command) identify(ctx context.Context) (key string, check bool) {
 
 func (c Command) aliased() bool { return c.Key != "" && c.Alias != "" && c.Alias != c.Key }
 
-func (c Command) aliasKey() string { return keyPrefix + store.EntityKey(c.Alias) }
+func (c Command) aliasKey() string { return resultKey(c.Alias) }
 
 // A stored result is a CRC-32C of the rest, the command's fingerprint, a byte that is 1 for an
 // error, and the reply or error.
@@ -122,11 +124,18 @@ func (c Command) verify(stored []byte) error {
 	return nil
 }
 
-// A keyFilter has the hashes of all of an entity's idempotency keys, so that a new key needs no
-// read. Only entities that receive many keys have one.
+// A keyFilter spares an entity the read for an idempotency key.
 type keyFilter struct {
-	hashes  map[uint32]struct{} // nil unless complete
-	lookups int                 // made without hashes
+	known   *knownKeys // may be nil; a pointer keeps an Entity small
+	lookups int        // made without hashes
+}
+
+// knownKeys has the key that is read with an entity's state, until the first lookup. For an entity that
+// receives many keys, it later has the hashes of all.
+type knownKeys struct {
+	key    string
+	result *store.Result       // of key; nil if the store has not read it
+	hashes map[uint32]struct{} // nil unless complete
 }
 
 const (
@@ -134,7 +143,21 @@ const (
 	maxFilterKeys = 1 << 18
 )
 
-func (f *keyFilter) due() bool { return f.hashes == nil && f.lookups%maxFilterKeys == filterAfter }
+// takeRead returns the result of the key if that was read with the state.
+func (f *keyFilter) takeRead(key string) (_ store.Result, ok bool) {
+	read := f.known
+	if read == nil || read.hashes != nil {
+		return store.Result{}, false
+	}
+	f.known = nil
+	if read.key != key || read.result == nil {
+		return store.Result{}, false
+	}
+	f.lookups++
+	return *read.result, true
+}
+
+func (f *keyFilter) due() bool { return f.known == nil && f.lookups%maxFilterKeys == filterAfter }
 
 // load reads the stored keys. If that fails or they are too many, lookups continue.
 func (f *keyFilter) load(s *stream) {
@@ -144,7 +167,7 @@ func (f *keyFilter) load(s *stream) {
 		return err
 	})
 	if f.lookups++; err == nil && len(keys) < maxFilterKeys {
-		f.hashes = make(map[uint32]struct{}, len(keys))
+		f.known = &knownKeys{hashes: make(map[uint32]struct{}, len(keys))}
 		for _, key := range keys {
 			f.add(s.seed, key)
 		}
@@ -153,12 +176,12 @@ func (f *keyFilter) load(s *stream) {
 
 // add records a key and reports whether it is certainly new.
 func (f *keyFilter) add(seed maphash.Seed, key string) bool {
-	before := len(f.hashes)
-	if f.hashes == nil || before >= maxFilterKeys {
-		f.hashes = nil
+	if f.known == nil || len(f.known.hashes) >= maxFilterKeys {
+		f.known = nil
 		f.lookups++
 		return false
 	}
-	f.hashes[uint32(maphash.String(seed, key))] = struct{}{}
-	return len(f.hashes) > before
+	before := len(f.known.hashes)
+	f.known.hashes[uint32(maphash.String(seed, key))] = struct{}{}
+	return len(f.known.hashes) > before
 }

@@ -58,14 +58,14 @@ func TestKeyFilterCallsAKeyNewOnlyWhileItHasAllKeys(t *testing.T) {
 	if !f.due() {
 		t.Fatalf("the filter is not due after %d lookups", filterAfter)
 	}
-	f.hashes = map[uint32]struct{}{}
+	f.known = &knownKeys{hashes: map[uint32]struct{}{}}
 	if first, second := f.add(seed, "a"), f.add(seed, "a"); !first || second {
 		t.Errorf("a key is new: %v at first, %v again; want true, false", first, second)
 	}
-	for i := uint32(0); len(f.hashes) < maxFilterKeys; i++ {
-		f.hashes[i] = struct{}{}
+	for i := uint32(0); len(f.known.hashes) < maxFilterKeys; i++ {
+		f.known.hashes[i] = struct{}{}
 	}
-	if isNew := f.add(seed, "b"); isNew || f.hashes != nil {
-		t.Errorf("a full filter calls a key new (%v) or keeps %d hashes; want neither", isNew, len(f.hashes))
+	if isNew := f.add(seed, "b"); isNew || f.known != nil {
+		t.Errorf("a full filter calls a key new (%v) or keeps its hashes (%v); want neither", isNew, f.known != nil)
 	}
 }

@@ -56,21 +56,26 @@ func (a *appliedBatch) remembered(generation uint32) bool {
 	return a != nil && a.generation == generation && time.Since(a.at) <= store.WriterTTL/2
 }
 
-// verify notices a rewind while entities are only read.
+// verify notices a rewind while entities are only read. All writers of all types are checked at the same
+// moment, so that the store can answer them with one query.
 func (b *backend) verify(db store.Witness) {
-	for b.sleep(verifyEvery) {
+	for b.sleep(time.Until(time.Now().Truncate(verifyEvery).Add(verifyEvery))) {
+		var checks sync.WaitGroup
 		for _, w := range b.commits.writers() {
-			want := w.applied.Load()
-			if !want.remembered(b.rewinds.generation.Load()) {
-				continue
+			if want := w.applied.Load(); want.remembered(b.rewinds.generation.Load()) {
+				checks.Go(func() { b.verifyBatch(db, want) })
 			}
-			_ = b.request(func(ctx context.Context) error { // request counts a failure
-				last, err := db.LastBatch(ctx, want.writer)
-				if err == nil && last < want.number {
-					b.rewound(want.generation, fmt.Errorf("%w: a writer's last batch is %d, not %d", store.ErrRewound, last, want.number))
-				}
-				return err
-			})
 		}
+		checks.Wait()
 	}
+}
+
+func (b *backend) verifyBatch(db store.Witness, want *appliedBatch) {
+	_ = b.request(func(ctx context.Context) error { // request counts a failure
+		last, err := db.LastBatch(ctx, want.writer)
+		if err == nil && last < want.number {
+			b.rewound(want.generation, fmt.Errorf("%w: a writer's last batch is %d, not %d", store.ErrRewound, last, want.number))
+		}
+		return err
+	})
 }

@@ -16,6 +16,7 @@ type stream struct {
 	pruned     int64  // events up to here are known to be deleted
 	generation uint32 // in which the entity was loaded; see rewinds
 	purgeable  bool   // the last stored change is a deletion, and the store can purge
+	unread     bool   // the entity is taken for new, and was not loaded
 }
 
 const (

@@ -34,6 +34,7 @@ type Tx[S any] struct {
 	creates    bool // it makes the first change, or the first after a deletion
 	compact    bool // the events would not fit with their unset fields
 	repeatable bool // see extension.Repeatable
+	lingers    bool // see extension.Linger
 	err        error
 }
 
@@ -77,13 +78,19 @@ func (tx *Tx[S]) Emit(event any) {
 }
 
 func (tx *Tx[S]) emit(event any) error {
-	switch event.(type) {
+	switch e := event.(type) {
+	case extension.Receipt:
+		tx.outbox.askReceipt(e.Of.(*store.Receipt))
+		return nil
 	case extension.Truncate:
 		tx.write.Prune, tx.outbox.large = tx.image.seq, true
 		tx.snapshot(tombstone, neverPurge)
 		return nil
 	case extension.Large:
 		tx.outbox.large = true
+		return nil
+	case extension.Linger:
+		tx.lingers = true
 		return nil
 	case extension.Repeatable:
 		tx.repeatable = true

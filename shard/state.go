@@ -71,6 +71,15 @@ func (r *router[M]) fenceOf(id string) (*fence.Fence, error) {
 	return e.host.fence, nil
 }
 
+// AwaitActivation returns once the message that has started an entity is in its mailbox. Both happen
+// under the lock of its shard.
+func (r *router[M]) AwaitActivation(id string) {
+	if e := r.active.find(id); e != nil {
+		e.host.s.mu.Lock()
+		defer e.host.s.mu.Unlock()
+	}
+}
+
 // stored returns the store's key for one of the entity's keys. If the ID would make it too long or
 // not valid text, a hash of the prefix takes the prefix's place. The format is stored data.
 func (s *State) stored(key string) string {

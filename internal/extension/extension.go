@@ -19,6 +19,10 @@ const LargeBytes = 256 << 20
 // then runs the command again. It is not stored itself.
 type Repeatable struct{}
 
+// Linger, when an entity emits it, delays the current command's commit for a few milliseconds, until the
+// next command joins it. It is not stored.
+type Linger struct{}
+
 // An Unrecorded error is not stored under its command's idempotency key, so a repeat runs again.
 type Unrecorded struct{ Err error }
 
@@ -31,3 +35,25 @@ type KeyScoper interface {
 	// KeyScope returns the prefix. seq is the entity's sequence number.
 	KeyScope(seq int64) string
 }
+
+// A Creator is a state whose entity is usually new when it gets certain methods. It is then not loaded
+// first: the commit checks that, and otherwise the method runs again on the stored state.
+type Creator interface {
+	CreatedBy(method string) bool
+}
+
+// A Hint describes the message for which an entity is started.
+type Hint struct {
+	Key string // its idempotency key, whose result is read with the state
+	New bool   // see Creator
+}
+
+// NextKey is a key of an actor's context. The value, which only the actor may ask for, is a [Next] or nil.
+type NextKey struct{}
+
+// Next is the message that an actor will handle next, with its receipt.
+type Next struct{ Message, Receipt any }
+
+// Receipt, when an entity emits it, asks for a receipt for the last message that its command has posted.
+// Its field is a *store.Receipt. It is not stored.
+type Receipt struct{ Of any }

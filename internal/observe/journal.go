@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/pace"
 	"github.com/troupe-go/troupe/internal/printable"
 )
 
@@ -30,6 +31,10 @@ const (
 type Journal struct {
 	// WatchVacuum lets one entity type poll for old transactions.
 	WatchVacuum sync.Once
+	// ExpireResults lets one delete the expired results of all.
+	ExpireResults sync.Once
+	// Chores spaces out the periodic queries that each type makes.
+	Chores pace.Chores
 
 	mu          sync.Mutex
 	sources     []func() []BlockedCommit

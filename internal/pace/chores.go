@@ -1,0 +1,28 @@
+package pace
+
+import (
+	"sync"
+	"time"
+)
+
+// choreEvery is the least time between two of a node's periodic queries for single types.
+const choreEvery = 250 * time.Millisecond
+
+// Chores spaces out the periodic work of one node, so that its idle load does not grow with its number of
+// types. The zero value is ready to use.
+type Chores struct {
+	mu   sync.Mutex
+	next time.Time
+}
+
+// Turn reserves the next free time. That of an [Idler] is now.
+func (c *Chores) Turn(node any) <-chan time.Time {
+	if _, idles := node.(Idler); idles {
+		return time.After(0)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	wait := max(time.Until(c.next), 0)
+	c.next = time.Now().Add(wait + choreEvery)
+	return time.After(wait)
+}

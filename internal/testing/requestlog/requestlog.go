@@ -1,0 +1,98 @@
+// Package requestlog has a store for tests that records the requests that entities cause.
+package requestlog
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Store is a store.Memory that records requests, and takes a millisecond for each.
+type Store struct {
+	*store.Memory
+	// Plain makes it a store that offers nothing to save a request. Set it before the first.
+	Plain bool
+
+	scans    atomic.Int64
+	mu       sync.Mutex
+	requests []string
+}
+
+// New returns an empty Store.
+func New() *Store { return &Store{Memory: store.NewMemory()} }
+
+// Requests returns the requests since its last call, such as "load order, commit order".
+func (s *Store) Requests() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := strings.Join(s.requests, ", ")
+	s.requests = nil
+	return all
+}
+
+func (s *Store) record(request string, r store.Ring) {
+	s.mu.Lock()
+	s.requests = append(s.requests, request+" "+r.Type)
+	s.mu.Unlock()
+	time.Sleep(time.Millisecond)
+}
+
+// Commit implements store.Journal.
+func (s *Store) Commit(ctx context.Context, b store.Batch) error {
+	s.record("commit", b.Ring())
+	if s.Plain {
+		b.Writes = slices.Clone(b.Writes)
+		for i := range b.Writes {
+			w := &b.Writes[i]
+			w.NewAt, w.Mail.Recalls, w.Mail.Outbox = 0, nil, slices.Clone(w.Mail.Outbox)
+			for j := range w.Mail.Outbox {
+				w.Mail.Outbox[j].Receipt = nil
+			}
+		}
+	}
+	return s.Memory.Commit(ctx, b)
+}
+
+// Load implements store.Journal.
+func (s *Store) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	s.record("load", r)
+	found, err := s.Memory.Load(ctx, r, queries)
+	for i := 0; s.Plain && i < len(found); i++ {
+		found[i].ChecksNew, found[i].Result = false, nil
+	}
+	return found, err
+}
+
+// Results implements store.Journal.
+func (s *Store) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+	s.record("results", r)
+	return s.Memory.Results(ctx, r, commands)
+}
+
+// Receive implements store.Inbox.
+func (s *Store) Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error) {
+	s.record("receive", r)
+	return s.Memory.Receive(ctx, r, entities, now)
+}
+
+// Pending implements store.Inbox.
+func (s *Store) Pending(ctx context.Context, cluster string, after store.Position, until int64, limit int) ([]store.Message, error) {
+	if after == (store.Position{}) {
+		s.scans.Add(1)
+	}
+	return s.Memory.Pending(ctx, cluster, after, until, limit)
+}
+
+// Scans returns how often nodes have looked for due messages. That may cause further requests.
+func (s *Store) Scans() int64 { return s.scans.Load() }
+
+// Reminders implements store.Reminders.
+func (s *Store) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
+	s.record("reminders", r)
+	return s.Memory.Reminders(ctx, r, entity, from, limit)
+}
