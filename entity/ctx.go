@@ -191,6 +191,14 @@ func (c *call) end() {
 	}
 }
 
+// reset lets the method run again.
+func (c *call) reset() {
+	c.onSuccess, c.deleted, c.err = nil, false, nil
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.effects, c.ctx, c.cancel, c.ended = nil, nil, nil, false
+}
+
 func (c *call) running() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -3,6 +3,7 @@ package entity
 import (
 	"strings"
 
+	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -32,6 +33,8 @@ type request struct {
 	Method string `cbor:"4,keyasint"`
 	Arg    []byte `cbor:"5,keyasint"`
 	Caller []byte `cbor:"6,keyasint,omitempty"` // of the method that has made the request
+	// Claim is that of a task's first attempt, if its caller's node may have begun it. It is only in the message.
+	Claim *work.Claim `cbor:"7,keyasint,omitempty"`
 }
 
 // An encodedResult is a [Result] of any type.

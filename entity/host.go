@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/statecheck"
@@ -45,14 +46,20 @@ type site struct {
 	log       *slog.Logger
 	noInbox   sync.Once
 
+	cancellations func() uint64 // see inbox.Service.Cancellations
 	unknownFields func(in string, fields []string)
 	dropped       func(to string, m Message, err error) // nil outside a Sandbox
 }
 
 func newSite(name string, n persist.Node, id troupe.ID, all components) *site {
 	observed := observe.Of(n)
+	cancellations := func() uint64 { return 0 }
+	if full, ok := n.(inbox.Node); ok && inbox.Of(full) != nil {
+		cancellations = inbox.Of(full).Cancellations
+	}
 	return &site{
-		name: name, node: id, component: all, warnings: drops.NewLog(n.Log()), roundtrip: statecheck.Enabled(n), log: n.Log(),
+		cancellations: cancellations,
+		name:          name, node: id, component: all, warnings: drops.NewLog(n.Log()), roundtrip: statecheck.Enabled(n), log: n.Log(),
 		unknownFields: func(in string, fields []string) { observed.Unknown.Add(n.Log(), name, in, fields) },
 	}
 }
@@ -71,15 +78,16 @@ type host struct {
 	journal  *persist.Journal[erased.Box] // nil in memory
 	versions *versions                    // nil in memory
 	waiters  *waiters                     // nil in memory
-	load     func(*actor.Ctx[Message], *persist.Journal[erased.Box]) (*persist.Entity[Message, erased.Box], error)
-	joined   chan struct{} // closed once Type.On works
+	load     func(*actor.Ctx[Message], *persist.Journal[erased.Box], extension.Hint) (*persist.Entity[Message, erased.Box], error)
+	creator  extension.Creator // may be nil
+	joined   chan struct{}     // closed once Type.On works
 }
 
 func newHost(t *definition, n persist.Node, id troupe.ID, all components, watchWait time.Duration) (h *host, err error) {
 	if err := cmp.Or(t.err, t.settings.check(t.durable, n.Store()), t.settings.checkRetention(t.durable, n.Store())); err != nil {
 		return nil, fmt.Errorf("entity type %q: %w", t.name, err)
 	}
-	h = &host{site: newSite(t.name, n, id, all), of: t, load: persist.Recover[Message, erased.Box], joined: make(chan struct{})}
+	h = &host{site: newSite(t.name, n, id, all), of: t, load: loadSharded, joined: make(chan struct{})}
 	for _, field := range (structure.Declaration{Methods: t.signatures()}).Hidden() {
 		n.Log().Warn(`a field with the tag json:"-" is not sent`,
 			slog.String("type", t.name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
@@ -87,6 +95,7 @@ func newHost(t *definition, n persist.Node, id troupe.ID, all components, watchW
 	if !t.durable {
 		return h, nil
 	}
+	h.creator, _ = t.state.New().(extension.Creator)
 	meter := observe.Of(n).Meter(h.name)
 	h.waiters = all(waitersKey(h.name), func() any { return &waiters{wait: watchWait, meter: meter, byID: map[string]*waiting{}} }).(*waiters)
 	model := modelOf(t)
@@ -131,8 +140,13 @@ func (h *host) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
 			return nil
 		}, nil
 	}
-	e, err := h.load(a, h.journal)
-	return (&incarnation{host: h, entity: e, expiry: h.newExpiry()}).handle, err
+	hint := h.firstHint(a)
+	entity, err := h.load(a, h.journal, hint)
+	e := &incarnation{host: h, entity: entity, expiry: h.newExpiry()}
+	if hint.New {
+		return e.handleFirst, err
+	}
+	return e.handle, err
 }
 
 func (h *host) invoke(state any, c *call) (data []byte, err error) {

@@ -22,6 +22,23 @@ type incarnation struct {
 	expiry *expiry // nil without Expire
 }
 
+// handleFirst is the behavior of an entity that was started for a message that creates it, and may not have
+// been loaded. That message may have expired since.
+func (e *incarnation) handleFirst(a *actor.Ctx[Message], m Message) (err error) {
+	a.Become(e.handle)
+	if !e.host.hint(m, inbox.Current(a)).New {
+		e.entity, err = e.host.load(a, e.host.journal, extension.Hint{})
+	}
+	if err == nil {
+		return e.handle(a, m)
+	}
+	current, failed := a.Defer()
+	if failed == nil {
+		current.Requeue()
+	}
+	return err
+}
+
 func (e *incarnation) handle(a *actor.Ctx[Message], m Message) (err error) {
 	c := newCall(e.host.site, a, m)
 	method := e.host.of.method(m.Method)
@@ -84,6 +101,9 @@ func (e *incarnation) command(c *call) persist.Command {
 
 func (e *incarnation) run(c *call, cmd persist.Command, invoke func(any, *call) ([]byte, error)) error {
 	return e.entity.Handle(cmd, func(tx *persist.Tx[erased.Box]) ([]byte, error) {
+		if c.tx != nil { // the entity was wrongly taken for new
+			c.reset()
+		}
 		c.tx, c.durable, c.open = tx, e.entity, &e.open
 		before := tx.Seq()
 		data, err := invoke(e.state(tx.State), c)
@@ -111,7 +131,9 @@ func (e *incarnation) answer(c *call) error {
 	c.message.Arg, c.message.Caller = r.Arg, r.Caller
 	cmd := e.command(c)
 	cmd.Answer = func(data []byte, err error) store.Message {
-		return r.answer(codecName(e.host.of.settings.Codec), data, err)
+		answer := r.answer(codecName(e.host.of.settings.Codec), data, err)
+		answer.Receipt = &store.Receipt{Order: true}
+		return answer
 	}
 	return e.run(c, cmd, func(s any, c *call) ([]byte, error) {
 		data, err := e.host.invoke(s, c)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/work"
@@ -40,7 +41,7 @@ func (b *boundCall) request(c Ctx, id string, done *boundCall) TaskID {
 		return ""
 	}
 	m := Message{Method: call.Method, Arg: call.Arg}
-	return c.call.request(newTaskID(""), call.Type, id, m, resultMethod(c.call, done, b.method.of.settings.Codec))
+	return c.call.request(newTaskID(""), nil, call.Type, id, m, resultMethod(c.call, done, b.method.of.settings.Codec))
 }
 
 // bindResult identifies the method that takes a result. It returns nil for nil.
@@ -73,6 +74,12 @@ func newTaskID(kind string) TaskID {
 	return TaskID(kind + ":" + strconv.FormatInt(time.Now().UnixMilli(), 36) + strings.ToLower(rand.Text()[:20]))
 }
 
+// variant replaces the last two characters of a new ID by a number below 1,024.
+func (id TaskID) variant(n int) TaskID {
+	const digits = "abcdefghijklmnopqrstuvwxyz234567"
+	return id[:len(id)-2] + TaskID([]byte{digits[n/len(digits)], digits[n%len(digits)]})
+}
+
 func (id TaskID) kind() string {
 	kind, _, _ := strings.Cut(string(id), ":")
 	return kind
@@ -86,18 +93,20 @@ func messagesOf(typ string) deliver.Type[Message] {
 	return deliver.Type[Message]{Name: typ, Protocol: protocol}
 }
 
-// request posts m as a request, and opens it.
-func (c *call) request(task TaskID, typ, id string, m Message, done string) TaskID {
+// request posts m as a request, and opens it. local is nil except for a task with a [localAttempt].
+func (c *call) request(task TaskID, local *work.Claim, typ, id string, m Message, done string) TaskID {
 	if c.fail(checkTaskData("argument", m.Arg)); c.err != nil {
 		return ""
 	}
-	r := request{task, c.site.name, []byte(c.actor.Name()), done, m.Arg, c.message.Caller}
+	r := request{task, c.site.name, []byte(c.actor.Name()), done, m.Arg, c.message.Caller, local}
 	posted, _ := c.post(func(tx transaction) error { // an error has failed the transaction
-		c.onSuccess = append(c.onSuccess, func() { c.open.add(task) })
-		return cmp.Or(
-			messagesOf(typ).Post(tx, id, Message{Method: requestPrefix + m.Method, Arg: encode(requests, r)}),
-			messagesOf(c.site.name).Remind(tx, task.reminder(), deliver.At(work.Never), Message{Method: resultPrefix + done}),
-		)
+		open := openTask{new(store.Receipt), c.site.cancellations()}
+		c.onSuccess = append(c.onSuccess, func() { c.open.add(task, open) })
+		err := messagesOf(typ).Post(tx, id, Message{Method: requestPrefix + m.Method, Arg: encode(requests, r)})
+		tx.Emit(extension.Receipt{Of: &store.Receipt{Order: local == nil}})
+		err = cmp.Or(err, messagesOf(c.site.name).Remind(tx, task.reminder(), deliver.At(work.Never), Message{Method: resultPrefix + done}))
+		tx.Emit(extension.Receipt{Of: open.reminder})
+		return err
 	})
 	if !posted {
 		c.fail(fmt.Errorf("%w: %s cannot start tasks or make requests", ErrNotDurable, c.site.name))
@@ -142,9 +151,13 @@ func (c *call) takeResult() (open bool, err error) {
 	}
 	var stored store.Message
 	delivery := inbox.Current(c.actor)
-	if _, known := (*c.open)[r.ID]; known {
+	opened, known := (*c.open)[r.ID]
+	switch id, _ := opened.reminder.Stored(); {
+	case id != 0 && opened.cancellations == c.site.cancellations():
+		stored = store.Message{Position: store.Position{Due: work.Never.UnixMicro(), ID: id}, Reminder: r.ID.reminder()}
+	case known:
 		stored, err = delivery.StoredReminder(c.actor, r.ID.reminder())
-	} else {
+	default:
 		stored, err = c.tx.Reminder(r.ID.reminder())
 	}
 	if stored.Reminder == "" {
@@ -158,16 +171,22 @@ func (c *call) takeResult() (open bool, err error) {
 
 // openTasks has tasks that this incarnation has opened and not closed. No commit that is under way
 // changes their reminders, so a result need not wait for those commits before it reads the store.
-type openTasks map[TaskID]struct{}
+type openTasks map[TaskID]openTask
+
+// An openTask's reminder need not be read at all if its ID is known, and no operator has cancelled one since.
+type openTask struct {
+	reminder      *store.Receipt
+	cancellations uint64
+}
 
 const maxKnownOpen = 1 << 14
 
-func (o *openTasks) add(task TaskID) {
+func (o *openTasks) add(task TaskID, open openTask) {
 	if *o == nil {
 		*o = openTasks{}
 	}
 	if len(*o) < maxKnownOpen {
-		(*o)[task] = struct{}{}
+		(*o)[task] = open
 	}
 }
 
@@ -186,7 +205,11 @@ func (r request) result(codec string, value []byte, err error) Message {
 
 // answer is result in its stored form.
 func (r request) answer(codec string, value []byte, err error) store.Message {
-	data, _, _ := protocol.Append(nil, r.result(codec, value, err)) // it has only bytes and a method's name
+	return r.stored(r.result(codec, value, err))
+}
+
+func (r request) stored(result Message) store.Message {
+	data, _, _ := protocol.Append(nil, result) // it has only bytes and a method's name
 	return store.Message{Type: r.Type, Entity: string(r.Entity), Sent: time.Now().UnixMicro(), Data: data}
 }
 

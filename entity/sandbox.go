@@ -11,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/pace"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/persist"
@@ -110,7 +111,7 @@ func (s *Sandbox) join(t *definition) (*client, error) {
 	defer close(h.joined)
 	h.dropped = s.addDropped
 	tenure := store.Tenure{Shard: store.Shard{Cluster: s.node.Name(), Type: h.name, ID: "0"}, Epoch: store.Epoch{Term: 1}}
-	h.load = func(a *actor.Ctx[Message], j *persist.Journal[erased.Box]) (*persist.Entity[Message, erased.Box], error) {
+	h.load = func(a *actor.Ctx[Message], j *persist.Journal[erased.Box], _ extension.Hint) (*persist.Entity[Message, erased.Box], error) {
 		return persist.RecoverAs(a, j, sandboxOwner{s.node.db, tenure}, a.Name())
 	}
 	s.mu.Lock()

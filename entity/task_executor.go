@@ -10,6 +10,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
@@ -27,23 +28,26 @@ const (
 type executor struct {
 	kind    *taskKind
 	site    *site
+	self    int64 // the UID of its node
 	chain   observe.Chain
 	work    atomic.Pointer[taskWork] // nil on a node without the function
 	runner  *work.Runner
 	monitor *work.Monitor
 	cancels cancellations
+	locals  localAttempts
 	tasks   *Client[taskState]
 	ready   chan struct{} // closed once tasks is set
 }
 
 func newExecutor(k *taskKind, n deliver.Node, f taskFunc) *executor {
-	e := &executor{kind: k, site: newSite(k.typ.name, n, n.ID(), n.Component), chain: observe.Of(n).Chain, ready: make(chan struct{})}
+	e := &executor{kind: k, self: n.ID().UID, site: newSite(k.typ.name, n, n.ID(), n.Component), chain: observe.Of(n).Chain, ready: make(chan struct{})}
 	e.work.Store(k.encoded(f))
 	e.runner = work.New(work.Config{
 		Node: n, Type: k.typ.name, Parallel: k.parallel, Do: e.do,
 		Locate: func(id string) (troupe.ID, error) { return e.tasks.locate(id) },
 	})
 	e.cancels = cancellations{local: e.local, gone: e.claimEnds, runs: map[string]*cancellable{}}
+	e.locals = localAttempts{e: e, inbox: inbox.Of(n), running: map[string]*localAttempt{}}
 	e.monitor = work.NewMonitor(e.runner, k.name, fmt.Sprintf("tasks %q", k.name), WaitTask)
 	return e
 }
@@ -56,7 +60,13 @@ func (e *executor) do(run work.Run) {
 	if err != nil { // the claim may be stored
 		e.report(run.Reporting, run, a, report{Interrupted: true})
 	} else if a.Number > 0 {
-		e.attempt(ctx, run, a)
+		e.monitor.Stuck(run.ID, nil)
+		e.cancels.claimed(run.ID)
+		e.attempt(ctx, run, a, func(ctx context.Context, r *report) {
+			if r != nil {
+				e.report(ctx, run, a, *r)
+			}
+		})
 	}
 }
 
@@ -69,11 +79,9 @@ func (e *executor) retry(run work.Run) func(error) bool {
 	}
 }
 
-// attempt runs the function and reports its result. A function that ignores its context is reported
-// without it, but keeps its slot.
-func (e *executor) attempt(ctx context.Context, run work.Run, a attempt) {
-	e.monitor.Stuck(run.ID, nil)
-	e.cancels.claimed(run.ID)
+// attempt runs the function and passes its report to conclude, or nil if the task was cancelled. A function
+// that ignores its context is reported without it, but keeps its slot.
+func (e *executor) attempt(ctx context.Context, run work.Run, a attempt, conclude func(context.Context, *report)) {
 	defer e.monitor.Begin(a.Request.subject(), a.Number, e.kind.policy.Timeout)()
 	call := work.Attempt{
 		Key: run.ID, Number: a.Number, Timeout: e.kind.policy.Timeout, Components: e.site.component,
@@ -90,8 +98,9 @@ func (e *executor) attempt(ctx context.Context, run work.Run, a attempt) {
 	})
 	if cause := context.Cause(ctx); errors.Is(cause, errTaskCancelled) {
 		e.monitor.Count(a.Request.subject(), work.Cancelled)
+		conclude(run.Reporting, nil)
 	} else {
-		e.report(call.In(run.Reporting), run, a, e.judge(value, err, cause))
+		conclude(call.In(run.Reporting), new(e.judge(value, err, cause)))
 	}
 	select {
 	case <-returned:

@@ -71,7 +71,8 @@ func (k *taskKind) declaration() (structure.Declaration, error) {
 
 // request implements [Start].
 func (k *taskKind) request(c *call, arg any, done *boundCall) TaskID {
-	if k.slot(c.site.component).Load() == nil {
+	e := k.slot(c.site.component).Load()
+	if e == nil {
 		c.fail(fmt.Errorf("%w: task %s", ErrNotJoined, k.name))
 		return ""
 	}
@@ -83,8 +84,8 @@ func (k *taskKind) request(c *call, arg any, done *boundCall) TaskID {
 	if len(data) > compactAbove {
 		data = k.args.Fields().Compact(data)
 	}
-	id := newTaskID(k.name)
-	return c.request(id, taskPrefix+k.name, string(id), Message{Method: startMethod, Arg: k.args.Exact(data, arg)}, resultMethod(c, done, k.codec))
+	id, local := e.locals.plan()
+	return c.request(id, local, taskPrefix+k.name, string(id), Message{Method: startMethod, Arg: k.args.Exact(data, arg)}, resultMethod(c, done, k.codec))
 }
 
 // A taskWork is a taskFunc with an encoded argument and result.
@@ -172,5 +173,6 @@ func (k *taskKind) start(n deliver.Node, f taskFunc, join func(*executor) (*Clie
 		return err
 	}
 	e.monitor.Publish()
+	e.locals.inbox.Take(k.typ.name, e.locals.take)
 	return e.runner.Start()
 }

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -79,12 +81,44 @@ func taskMethod[A, R any](k *taskKind, name string, f func(taskCall, A) (R, erro
 }
 
 func (t taskCall) start(r request) (None, error) {
+	claim, sent := r.Claim, time.Now().UnixMicro()
+	r.Claim = nil
 	*t.taskState = taskState{Request: r}
 	if d := inbox.Current(t.call.actor); d != nil {
-		t.Metadata = d.Metadata
+		t.Metadata, sent = d.Metadata, min(d.Sent, sent)
 	}
-	return t.resume(None{})
+	local := t.locals.find(t.ID())
+	if claim == nil || local == nil && claim.Node == t.self {
+		return t.resume(None{})
+	}
+	t.mark()
+	t.Began = sent
+	t.begin(*claim)
+	if local != nil {
+		t.AfterCommit(local.claimStored)
+	} else {
+		t.awaitConfirmation()
+	}
+	return None{}, nil
 }
+
+// awaitConfirmation shortens the claim of another node, which may never have begun the attempt.
+func (t taskCall) awaitConfirmation() {
+	id, runner := t.ID(), t.runner
+	t.Expires = time.Now().Add(provisionalClaim).UnixMicro()
+	if runner.Alive(t.Claim) {
+		time.AfterFunc(provisionalClaim, func() { runner.Add(id) })
+	} else {
+		runner.Add(id)
+	}
+}
+
+func (t taskCall) mark() {
+	t.kind.retry.Remind(t.Ctx, workReminder, deliver.At(work.Marker(t.kind.typ.name)), None{})
+}
+
+// CreatedBy implements extension.Creator.
+func (*taskState) CreatedBy(method string) bool { return method == startMethod }
 
 // resume marks the task as ready to run. If a slot is free, the same commit begins the attempt.
 func (t taskCall) resume(None) (None, error) {
@@ -92,7 +126,7 @@ func (t taskCall) resume(None) (None, error) {
 		return None{}, nil
 	}
 	t.Waiting = false
-	t.kind.retry.Remind(t.Ctx, workReminder, deliver.At(work.Marker(t.kind.typ.name)), None{})
+	t.mark()
 	if claim := t.runner.Add(t.ID()); claim != (work.Claim{}) {
 		t.begin(claim)
 	}
@@ -111,8 +145,8 @@ func (t taskCall) claim(claim work.Claim) (attempt, error) {
 	switch {
 	case t.Request.ID == "" || t.Waiting:
 		return attempt{}, nil
-	case t.Claim == claim:
-	case t.Claim == work.Claim{}:
+	case t.Claim == claim && time.Until(time.UnixMicro(t.Expires)) > provisionalClaim:
+	case t.Claim == claim, t.Claim == work.Claim{}:
 		t.begin(claim)
 	case t.Claim.Node != claim.Node && t.runner.Alive(t.Claim) && time.Now().UnixMicro() < t.Expires:
 		return attempt{}, nil
@@ -177,7 +211,9 @@ func (t taskCall) conclude(value []byte, failure error) error {
 	if failure != nil {
 		t.AfterCommit(func(context.Context) { t.monitor.GaveUp() })
 	}
-	return messagesOf(r.Type).Post(t.call.tx, string(r.Entity), r.result(codecName(t.kind.codec), value, failure))
+	err := messagesOf(r.Type).Post(t.call.tx, string(r.Entity), r.result(codecName(t.kind.codec), value, failure))
+	t.call.tx.Emit(extension.Receipt{Of: &store.Receipt{Order: true}})
+	return err
 }
 
 func (t taskCall) cancel(from request) (None, error) {

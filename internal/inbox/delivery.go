@@ -30,6 +30,8 @@ type Delivery struct {
 	required []store.Ack // see Require; only the entity uses it
 	refusal  error       // see Refuse
 
+	acknowledged bool
+
 	// The round's lock guards the rest while the entity holds the delivery.
 	state deliveryState
 	began int64
@@ -105,7 +107,10 @@ func (d *Delivery) Following() (m store.Message) {
 func (d *Delivery) Acknowledge(w *store.Write, data []byte, err error) {
 	if d.direct == nil || d.ID != 0 {
 		w.Mail.Acks = append(w.Mail.Acks, d.ack())
+	} else if d.direct.recall != nil {
+		w.Mail.Recalls = append(w.Mail.Recalls, *d.direct.recall)
 	}
+	d.acknowledged = true
 	w.Mail.Acks = append(w.Mail.Acks, d.required...)
 	if d.ReplyTo != "" {
 		d.reply = encodeReply(data, err)
@@ -143,7 +148,7 @@ func (d *Delivery) Settle() {
 	if d.reply != nil {
 		d.round.queue.service.link.reply(d.ReplyTo, d.reply)
 	}
-	if d.direct != nil && d.reply != nil {
+	if d.direct != nil && d.acknowledged {
 		d.direct.move(unclaimed, committed) // a duplicate runs no handler, so it has no claim
 		d.direct.move(claimed, committed)
 		d.direct.end()

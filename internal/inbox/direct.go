@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,8 @@ const (
 	directWithin = 20 * time.Millisecond  // an ask that is not being committed by then is stored
 	directGrace  = 100 * time.Millisecond // to store one whose context has ended
 	maxDirect    = 16 << 10               // bytes
+
+	recallWithin = time.Second // directWithin for a message with a recall, whose storing costs much more
 )
 
 var (
@@ -29,6 +32,7 @@ var (
 // caller withdraws it to store it. It is stored after a claim only if that commit was not applied.
 type directAsk struct {
 	message store.Message
+	recall  *store.Recall // part of the commit that handles it; see Service.DeliverHere
 	ended   chan struct{} // closed when the round is done with it
 	stored  chan struct{} // closed when the caller has stored it or given up
 
@@ -89,11 +93,47 @@ func endAll(asks []*directAsk) {
 	}
 }
 
+// endImpatient ends the asks that do not wait behind stored messages, and returns the others.
+func endImpatient(asks []*directAsk) (patient []*directAsk) {
+	for _, a := range asks {
+		if a.recall == nil {
+			a.end()
+		} else {
+			patient = append(patient, a)
+		}
+	}
+	return patient
+}
+
+// DeliverHere delivers a message that is not stored to an entity on this node, after those that are. The
+// commit that handles it applies the recall. Unless that has certainly succeeded, DeliverHere calls
+// otherwise, which must store the message; its handler must recognize a repeat.
+func (s *Service) DeliverHere(ctx context.Context, name string, m store.Message, recall store.Recall, otherwise func()) {
+	q, handled, stored := s.queue(m.Type), false, make(chan struct{})
+	defer close(stored)
+	if q != nil && q.hosts(m.Entity) && Size(&m) <= maxDirect {
+		_ = s.Intercept(ctx, name, m, func(m store.Message) error { // otherwise meets an interceptor's error again
+			a := &directAsk{message: m, recall: &recall, ended: make(chan struct{}), stored: stored}
+			if q.dispatcher.offer(a) {
+				handled, _ = q.await(ctx, a, recallWithin) // a repeat is safe
+			}
+			return nil
+		})
+	}
+	if !handled {
+		otherwise()
+	}
+}
+
+func (q *Queue) hosts(entity string) bool {
+	owner, _ := q.host.Locate(entity)
+	return !owner.IsZero() && owner == q.service.node.ID()
+}
+
 // deliverOrStore is [Queue.add] for an ask. It also returns nil if the ask has been committed.
 func (q *Queue) deliverOrStore(ctx context.Context, m store.Message) error {
 	deadline, _ := ctx.Deadline()
-	if owner, _ := q.host.Locate(m.Entity); owner.IsZero() || owner != q.service.node.ID() ||
-		m.Due != 0 || Size(&m) > maxDirect || time.Until(deadline) < 2*directWithin {
+	if !q.hosts(m.Entity) || m.Due != 0 || Size(&m) > maxDirect || time.Until(deadline) < 2*directWithin {
 		return q.add(ctx, m)
 	}
 	a := &directAsk{message: m, ended: make(chan struct{}), stored: make(chan struct{})}
@@ -101,7 +141,7 @@ func (q *Queue) deliverOrStore(ctx context.Context, m store.Message) error {
 		return q.add(ctx, m)
 	}
 	defer close(a.stored)
-	if handled, err := q.await(ctx, a); err != nil {
+	if handled, err := q.await(ctx, a, directWithin); err != nil {
 		return fmt.Errorf("%w: ask %s %.80q: %w", store.ErrUnknown, m.Type, m.Entity, err)
 	} else if handled {
 		return nil
@@ -130,8 +170,8 @@ func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // await waits until an ask is committed or can be stored. After an error its outcome is unknown.
-func (q *Queue) await(ctx context.Context, a *directAsk) (handled bool, err error) {
-	overdue := time.NewTimer(directWithin)
+func (q *Queue) await(ctx context.Context, a *directAsk, within time.Duration) (handled bool, err error) {
+	overdue := time.NewTimer(within)
 	defer overdue.Stop()
 	select {
 	case <-a.ended:
@@ -187,7 +227,8 @@ func (d *Delivery) adopt(ctx context.Context) (found bool) {
 		if err != nil {
 			return err
 		}
-		at := slices.IndexFunc(pages[0].Messages, func(m store.Message) bool { return m.ReplyTo == d.ReplyTo })
+		q.service.delivered.addPage(&pages[0])
+		at := slices.IndexFunc(pages[0].Messages, func(m store.Message) bool { return m.ReplyTo == d.ReplyTo && bytes.Equal(m.Data, d.Data) })
 		if found = at >= 0; found {
 			d.Position = pages[0].Messages[at].Position
 		}
@@ -196,10 +237,10 @@ func (d *Delivery) adopt(ctx context.Context) (found bool) {
 	return found
 }
 
-// handleDirect delivers the round's asks. The inbox was empty after they began, so they overtake no
+// handleDirect delivers asks. What the inbox had after they began is handled, so they overtake no
 // message. Any that does not succeed is stored by its caller, which wakes the next round.
-func (r *round) handleDirect(next int64) outcome {
-	asks := slices.DeleteFunc(slices.Clone(r.asks), (*directAsk).isWithdrawn)
+func (r *round) handleDirect(asks []*directAsk, next int64) outcome {
+	asks = slices.DeleteFunc(slices.Clone(asks), (*directAsk).isWithdrawn)
 	deliveries := make([]*Delivery, len(asks))
 	for i, a := range asks {
 		m := a.message

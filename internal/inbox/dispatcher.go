@@ -52,8 +52,10 @@ type reader struct {
 	timer   *time.Timer
 	trial   trial
 	blocked blockage
-	round   *round       // nil unless ready or running
-	asks    []*directAsk // for the next round
+	round   *round         // nil unless ready or running
+	asks    []*directAsk   // for the next round
+	handed  *store.Message // for the next round; see handover.go
+	hold    *Hold          // no round starts while it is set
 }
 
 type read struct {
@@ -71,20 +73,32 @@ func (d *dispatcher) init(q *Queue) {
 func (d *dispatcher) wake(entity string, due int64, forward bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r := d.readers[entity]
+	r := d.readerLocked(entity)
 	if r == nil {
-		if len(d.readers) >= maxReaders {
-			d.queue.service.drops.Add("busy")
-			return
-		}
-		r = &reader{entity: entity}
-		d.readers[entity] = r
+		return
 	}
 	r.forward = r.forward || forward
+	if r.hold != nil && forward {
+		r.hold.wantLocked()
+	}
 	if r.due == 0 || due < r.due {
 		r.due = due
 		d.scheduleLocked(r)
 	}
+}
+
+// readerLocked finds or adds a reader. It returns nil if there are too many.
+func (d *dispatcher) readerLocked(entity string) *reader {
+	r := d.readers[entity]
+	switch {
+	case r != nil:
+	case len(d.readers) >= maxReaders:
+		d.queue.service.drops.Add("busy")
+	default:
+		r = &reader{entity: entity}
+		d.readers[entity] = r
+	}
+	return r
 }
 
 // offer adds an ask to the entity's next round, unless that would have to wait or is full.
@@ -109,11 +123,15 @@ func (d *dispatcher) offer(a *directAsk) bool {
 
 // scheduleLocked starts the reader's next round, sets its timer or forgets it.
 func (d *dispatcher) scheduleLocked(r *reader) {
-	if r.round != nil || d.readers[r.entity] != r {
+	if r.round != nil || r.hold != nil || d.readers[r.entity] != r {
 		return
 	}
 	if r.timer != nil {
 		r.timer.Stop()
+	}
+	if handed := d.takeHandedLocked(r); handed != nil {
+		d.startLocked(r, &round{handed: handed})
+		return
 	}
 	asks := r.asks
 	if r.asks = nil; r.due == 0 || !d.queue.service.soon(r.due) || d.queue.service.ctx.Err() != nil {
@@ -131,7 +149,28 @@ func (d *dispatcher) scheduleLocked(r *reader) {
 		})
 		return
 	}
-	r.due, r.round = 0, &round{queue: d.queue, entity: r.entity, trial: &r.trial, blockage: &r.blocked, asks: asks}
+	r.due = 0
+	d.startLocked(r, &round{asks: asks})
+}
+
+// takeHandedLocked returns the reader's handed message, unless the inbox must be read anyway.
+func (d *dispatcher) takeHandedLocked(r *reader) *store.Message {
+	m := r.handed
+	if m == nil {
+		return nil
+	}
+	r.handed = nil
+	if at := now(); (r.due == 0 || r.due > at) && r.backoff <= at && d.queue.service.ctx.Err() == nil {
+		return m
+	}
+	r.due = 1
+	d.held.Add(-int64(Size(m)))
+	return nil
+}
+
+func (d *dispatcher) startLocked(r *reader, next *round) {
+	next.queue, next.entity, next.trial, next.blockage = d.queue, r.entity, &r.trial, &r.blocked
+	r.round = next
 	if d.workers >= maxWorkers {
 		d.ready = append(d.ready, r)
 		return
@@ -209,6 +248,7 @@ func (d *dispatcher) receive(reads []*read) {
 			continue
 		}
 		r.page = pages[i]
+		s.delivered.addPage(&r.page)
 		for j := range r.page.Messages {
 			r.bytes += int64(Size(&r.page.Messages[j]))
 		}

@@ -23,7 +23,8 @@ type frame struct {
 	Question *method `cbor:",omitempty"`
 	Declared *method `cbor:",omitempty"`
 
-	Cancelled *cancellation `cbor:",omitempty"` // of a reminder of Entity
+	Cancelled *cancellation  `cbor:",omitempty"` // of a reminder of Entity
+	First     *handedMessage `cbor:",omitempty"` // of Entity's inbox
 }
 
 // A link exchanges frames with other nodes. A lost frame is made up for by polling.
@@ -57,9 +58,12 @@ func (l *link) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
 	if f.Question != nil || f.Declared != nil {
 		l.service.peers.receive(from, f)
 	} else if c := f.Cancelled; c != nil {
+		l.service.announced.Add(1)
 		l.service.cancelled(f.Type, string(f.Entity), c.Reminder)
 		l.send(from, frame{ReplyTo: c.ReplyTo})
-	} else if q := l.service.queue(f.Type); err == nil && q != nil {
+	} else if q := l.service.queue(f.Type); err == nil && q != nil && f.First != nil {
+		q.receiveFirst(string(f.Entity), f.First)
+	} else if err == nil && q != nil {
 		q.wake(string(f.Entity), f.Due, false)
 	} else if err != nil || !l.resolve(f.ReplyTo, f.Reply) {
 		l.service.drops.Add("no recipient")

@@ -72,9 +72,13 @@ func (p *peers) inquire(view *troupe.View, m method, now time.Time) (may, ask bo
 // receive handles a question or an answer.
 func (p *peers) receive(from troupe.ID, f frame) {
 	if f.Question != nil {
-		if q := p.link.service.queue(f.Question.Type); q != nil && q.host.Declares(f.Question.Name) {
+		if q := p.link.service.queue(f.Question.Type); *f.Question == knowsHolds || q != nil && q.host.Declares(f.Question.Name) {
 			p.link.send(from, frame{Declared: f.Question})
 		}
+		return
+	}
+	if *f.Declared == knowsHolds {
+		p.link.service.upgrade.answer(from)
 		return
 	}
 	p.mu.Lock()

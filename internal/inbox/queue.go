@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -58,6 +59,7 @@ type Queue struct {
 	host       Host
 	limits     Limits
 	dispatcher dispatcher
+	taker      atomic.Pointer[Taker]
 
 	sends   batch.Queue[*send]
 	writer  string

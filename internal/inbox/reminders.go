@@ -18,6 +18,7 @@ func (s *Service) AnnounceCancellation(ctx context.Context, typ, entity, name st
 	if s == nil {
 		return
 	}
+	s.announced.Add(1)
 	s.cancelled(typ, entity, name)
 	if s.link.node == nil || s.link.start() != nil {
 		return
@@ -96,6 +97,10 @@ func (s *Service) listReminders(ctx context.Context, typ, entity, from string, l
 	}
 	return page, nil
 }
+
+// Cancellations counts the announcements that this node has had of reminders that were deleted outside
+// their entity's commits.
+func (s *Service) Cancellations() uint64 { return s.announced.Load() }
 
 // StoredReminder returns the name and position of a reminder of d's entity, or the zero Message. It
 // also reads those that follow by name, for the round's other deliveries. Its result may therefore

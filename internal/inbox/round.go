@@ -17,6 +17,7 @@ type round struct {
 	trial    *trial
 	blockage *blockage
 	asks     []*directAsk
+	handed   *store.Message // in place of a read; see handover.go
 	open     sync.WaitGroup // deliveries that the entity holds
 
 	mu        sync.Mutex
@@ -42,6 +43,9 @@ type outcome struct {
 func (r *round) run() outcome {
 	defer endAll(r.asks)
 	q := r.queue
+	if r.handed != nil {
+		defer q.dispatcher.held.Add(-int64(Size(r.handed)))
+	}
 	owner, invalid := q.host.Locate(r.entity)
 	switch {
 	case invalid != nil: // Offer fails its messages
@@ -50,17 +54,36 @@ func (r *round) run() outcome {
 	case owner != q.service.node.ID():
 		return outcome{moved: true}
 	}
+	if r.handed != nil && q.service.delivered.add(r.handed) {
+		return r.runInOrder(store.MessagePage{Messages: []store.Message{*r.handed}})
+	}
 	one := &read{entity: r.entity, asked: len(r.asks) > 0}
 	<-q.dispatcher.reads.Add(one, 0).Done()
 	if one.err != nil {
 		return outcome{due: 1, stalled: true, problem: one.err}
 	}
 	defer q.dispatcher.held.Add(-one.bytes)
-	if len(r.asks) > 0 && len(one.page.Messages) == 0 && (one.page.Next == 0 || one.page.Next > now()) {
-		return r.handleDirect(one.page.Next)
+	whole := one.page.Next == 0 || one.page.Next > now()
+	if len(r.asks) > 0 && len(one.page.Messages) == 0 && whole {
+		return r.handleDirect(r.asks, one.page.Next)
 	}
-	endAll(r.asks)
-	return r.runInOrder(one.page)
+	patient := endImpatient(r.asks)
+	o := r.runInOrder(one.page)
+	if len(patient) > 0 && whole && o.backoff == 0 && r.restart(len(one.page.Messages)) {
+		return r.handleDirect(patient, o.due)
+	}
+	return o
+}
+
+// restart lets further deliveries follow, if all so far have succeeded and have this number.
+func (r *round) restart(delivered int) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.broken || r.begun != delivered {
+		return false
+	}
+	r.begun = 0
+	return true
 }
 
 func (r *round) runPage(page store.MessagePage) outcome {

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -61,6 +62,9 @@ type Service struct {
 	returns   returns
 	crashes   crashLog
 	isolation isolation
+	delivered delivered
+	upgrade   upgrade
+	announced atomic.Uint64 // see Cancellations
 	start     func() error
 }
 
@@ -165,10 +169,18 @@ func (s *Service) Admit(m *store.Message, outbox bool) error {
 // reminders as uncommitted until it returns.
 func (s *Service) Committed(typ, entity string, mail store.Mail) {
 	s.cancelled(typ, entity, mail.Cancels...)
+	var receipts []store.Message // last, so that none is held back with another message behind it
 	for _, m := range mail.Outbox {
-		if q := s.queue(m.Type); q != nil {
+		switch q := s.queue(m.Type); {
+		case q == nil:
+		case m.Receipt != nil && m.Due == 0:
+			receipts = append(receipts, m)
+		default:
 			q.wake(m.Entity, m.Due, true)
 		}
+	}
+	for _, m := range receipts {
+		s.queue(m.Type).committed(m)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/pace"
 	"github.com/troupe-go/troupe/store"
 )
@@ -51,13 +52,24 @@ func (f *finder) run(ctx context.Context) {
 		if !pace.Sleep(f.Node, min(max(scanPause, 4*time.Since(began)), scanEvery), ctx.Done()) {
 			return
 		}
-		select {
-		case <-f.requested:
-		case <-time.After(next):
-		case <-ctx.Done():
+		if !f.await(ctx, time.After(next)) && next == scanEvery {
+			f.await(ctx, observe.Of(f.Node).Chores.Turn(f.Node))
+		}
+		if ctx.Err() != nil {
 			return
 		}
 	}
+}
+
+// await waits for a time, and reports whether a request or the end of ctx came first.
+func (f *finder) await(ctx context.Context, due <-chan time.Time) (early bool) {
+	select {
+	case <-due:
+		return false
+	case <-f.requested:
+	case <-ctx.Done():
+	}
+	return true
 }
 
 // scan reports false if the store failed or an entity had no owner. The inbox's own scan reports a

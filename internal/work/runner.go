@@ -184,8 +184,8 @@ func (r *Runner) add(id string) (_ Claim, accepted bool) {
 	case s != 0:
 	case r.running < r.config.Parallel:
 		r.running++
-		run := r.beginLocked(id)
-		r.runs.Go(func() { r.work(run) })
+		run := r.beginLocked(id, r.NewClaim())
+		r.runs.Go(func() { r.work(run, r.config.Do) })
 		return run.Claim, true
 	case len(r.queue) >= maxQueued || r.bytes >= maxQueuedBytes:
 		r.overflow = true
@@ -195,6 +195,32 @@ func (r *Runner) add(id string) (_ Claim, accepted bool) {
 	}
 	return Claim{}, true
 }
+
+// Try calls do in place of Config.Do, with the given claim, if it can do so at once.
+func (r *Runner) Try(id string, claim Claim, do func(Run)) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.stopping || r.known[id] != 0 || r.running >= r.config.Parallel {
+		return false
+	}
+	r.running++
+	run := r.beginLocked(id, claim)
+	r.runs.Go(func() { r.work(run, do) })
+	return true
+}
+
+// Free returns the number of runs that could begin now.
+func (r *Runner) Free() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.stopping {
+		return 0
+	}
+	return r.config.Parallel - r.running
+}
+
+// NewClaim returns a claim of this node.
+func (r *Runner) NewClaim() Claim { return Claim{rand.Uint64() | 1, r.config.Node.ID().UID} }
 
 // Admit reports whether an entity's run may take over work whose last runs, lost in number, have ended
 // with their process. If not, the entity is added again later.
@@ -221,13 +247,13 @@ func (r *Runner) enqueueLocked(id string) {
 	r.known[id], r.queue, r.bytes = queued, append(r.queue, id), r.bytes+len(id)
 }
 
-func (r *Runner) beginLocked(id string) Run {
+func (r *Runner) beginLocked(id string, claim Claim) Run {
 	r.known[id] = running
-	return Run{Claim{rand.Uint64() | 1, r.config.Node.ID().UID}, id, r.working, r.reporting}
+	return Run{claim, id, r.working, r.reporting}
 }
 
-func (r *Runner) work(run Run) {
-	for r.config.Do(run); ; {
+func (r *Runner) work(run Run, first func(Run)) {
+	for first(run); ; {
 		r.Survived(run.ID)
 		var more bool
 		if run, more = r.next(run.ID); !more {
@@ -263,7 +289,7 @@ func (r *Runner) next(ended string) (_ Run, more bool) {
 	}
 	id := r.queue[0]
 	r.queue, r.bytes = r.queue[1:], r.bytes-len(id)
-	return r.beginLocked(id), true
+	return r.beginLocked(id, r.NewClaim()), true
 }
 
 // Await returns once this node has no run for an entity, or after limit or the end of ctx.

@@ -1,0 +1,61 @@
+package entity
+
+import (
+	"cmp"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A hintedOwner passes a hint to persist.RecoverAs.
+type hintedOwner struct {
+	store.Owner
+	hint extension.Hint
+}
+
+func (o hintedOwner) Hint() (store.Owner, extension.Hint) { return o.Owner, o.hint }
+
+func loadSharded(a *actor.Ctx[Message], j *persist.Journal[erased.Box], hint extension.Hint) (*persist.Entity[Message, erased.Box], error) {
+	owner, err := shard.OwnerOf(a)
+	if err != nil {
+		return nil, err
+	}
+	return persist.RecoverAs(a, j, hintedOwner{owner, hint}, a.Name())
+}
+
+// firstHint describes the message for which an entity is starting. It is empty in a Sandbox.
+func (h *host) firstHint(a *actor.Ctx[Message]) extension.Hint {
+	router, sharded := a.Self().Door().(interface{ AwaitActivation(id string) })
+	if !sharded {
+		return extension.Hint{}
+	}
+	next, queued := a.Value(extension.NextKey{}).(extension.Next)
+	if !queued {
+		router.AwaitActivation(a.Name())
+		next, _ = a.Value(extension.NextKey{}).(extension.Next)
+	}
+	m, _ := next.Message.(Message)
+	stored, _ := next.Receipt.(*inbox.Delivery)
+	return h.hint(m, stored)
+}
+
+// hint describes a message. stored is nil unless it comes from the inbox.
+func (h *host) hint(m Message, stored *inbox.Delivery) (hint extension.Hint) {
+	prefix, name := splitMethod(m.Method)
+	method := h.of.method(name)
+	if method == nil || method.view {
+		return hint
+	}
+	hint.Key = m.Key
+	awaited := false
+	if stored != nil {
+		hint.Key, awaited = cmp.Or(m.Key, stored.Key), stored.ReplyTo != ""
+	}
+	hint.New = h.creator != nil && hint.Key == "" && !awaited && prefix != resultPrefix && h.creator.CreatedBy(name)
+	return hint
+}

@@ -1,0 +1,211 @@
+package entity
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A task's first attempt runs on its caller's node if a slot is free there. The caller stores the same
+// request as for any task, but the node holds it back. If the attempt succeeds soon, the commit that takes
+// its result deletes the request, and the task never has an entity. Otherwise the request is delivered,
+// and the entity stores the attempt's claim. After a crash, a node of any release finds the request.
+const (
+	localFor         = time.Second
+	provisionalClaim = 5 * time.Second // for another node to confirm the claim in a request
+	localIDTries     = 256
+)
+
+// localAttempts are the first attempts of one kind of task that its executor makes for callers on its node.
+type localAttempts struct {
+	e     *executor
+	inbox *inbox.Service
+
+	mu      sync.Mutex
+	running map[string]*localAttempt
+	planned int // tasks whose commit is under way
+	since   time.Time
+}
+
+// plan returns the ID of a new task, and the claim of its first attempt if that is to be local. The ID then
+// belongs to a shard of this node, which therefore has the task's role.
+func (l *localAttempts) plan() (TaskID, *work.Claim) {
+	e := l.e
+	id := newTaskID(e.kind.name)
+	select {
+	case <-e.ready:
+	default:
+		return id, nil
+	}
+	if e.tasks == nil || e.work.Load() == nil || !l.inbox.AllKnowHolds() || !l.reserve() {
+		return id, nil
+	}
+	for try := range localIDTries {
+		if near := id.variant(try); e.local(string(near)) {
+			return near, new(e.runner.NewClaim())
+		}
+	}
+	return id, nil
+}
+
+// reserve keeps a burst of tasks from all counting on the same free slots. Nothing reports a commit that
+// fails, so reservations expire.
+func (l *localAttempts) reserve() bool {
+	free := l.e.runner.Free()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.since) > localFor {
+		l.planned, l.since = 0, time.Now()
+	}
+	if l.planned >= free {
+		return false
+	}
+	l.planned++
+	return true
+}
+
+// take implements inbox.Taker.
+func (l *localAttempts) take(m *store.Message, hold *inbox.Hold) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.planned = max(l.planned-1, 0)
+	call, _ := protocol.Decode(m.Data, nil) // this node has just encoded both
+	r, _, _ := requests.Decode(call.Arg)
+	if r.Claim == nil || !l.e.local(m.Entity) {
+		return false
+	}
+	a := &localAttempt{
+		all: l, attempt: attempt{1, r, m.Metadata}, hold: hold, stored: make(chan struct{}, 1), handed: make(chan struct{}),
+	}
+	if !l.e.runner.Try(m.Entity, *r.Claim, a.do) {
+		return false
+	}
+	l.running[m.Entity] = a
+	return true
+}
+
+// find returns nil unless this node is making the attempt.
+func (l *localAttempts) find(id string) *localAttempt {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.running[id]
+}
+
+func (l *localAttempts) remove(id string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.running, id)
+}
+
+// A localAttempt ends in one of two ways: its result goes straight to its caller, or it is handed over to
+// the task's entity.
+type localAttempt struct {
+	all *localAttempts
+	attempt
+	run     work.Run
+	hold    *inbox.Hold
+	decided atomic.Bool
+	stored  chan struct{} // receives a value when the task's entity on this node has stored the claim
+	handed  chan struct{} // closed once a report can be sent
+}
+
+func (a *localAttempt) do(run work.Run) {
+	e := a.all.e
+	a.run = run
+	defer a.all.remove(run.ID)
+	defer e.monitor.Stuck(run.ID, nil)
+	ctx, remove := e.cancels.add(run)
+	defer remove()
+	stop := a.hold.OnWanted(localFor, a.handOverUnlessDecided)
+	e.attempt(ctx, run, a.attempt, func(ctx context.Context, r *report) {
+		stop()
+		a.conclude(ctx, r)
+	})
+}
+
+// conclude passes the attempt's report on. r is nil if the task was cancelled.
+func (a *localAttempt) conclude(ctx context.Context, r *report) {
+	e := a.all.e
+	succeeded := r != nil && r.Error == nil && !r.Interrupted
+	if succeeded && e.local(a.run.ID) && a.decided.CompareAndSwap(false, true) {
+		a.deliver(ctx, *r)
+		return
+	}
+	a.handOverUnlessDecided()
+	<-a.handed
+	if r != nil {
+		e.report(ctx, a.run, a.attempt, *r)
+	}
+}
+
+// deliver gives the result to the caller, or to the task's entity if the caller cannot take it now.
+func (a *localAttempt) deliver(ctx context.Context, r report) {
+	e, handedOver := a.all.e, false
+	result := a.Request.result(codecName(e.kind.codec), r.Value, nil)
+	a.all.inbox.DeliverHere(ctx, result.MessageName(), a.Request.stored(result), a.hold.Recall(), func() {
+		handedOver = true
+		a.handOver()
+		e.report(ctx, a.run, a.attempt, r)
+	})
+	if handedOver {
+		return
+	}
+	a.hold.Recalled()
+	if e.local(a.run.ID) {
+		e.monitor.Count(a.Request.subject(), work.Succeeded)
+	} else { // the shard's new owner may have read the request
+		e.report(ctx, a.run, a.attempt, r)
+	}
+}
+
+func (a *localAttempt) handOverUnlessDecided() {
+	if a.decided.CompareAndSwap(false, true) {
+		a.handOver()
+	}
+}
+
+// handOver has the request delivered, and waits until the task's entity has handled it.
+func (a *localAttempt) handOver() {
+	defer close(a.handed)
+	e, run := a.all.e, a.run
+	defer e.cancels.claimed(run.ID)
+	a.hold.Deliver()
+	for delay := 10 * time.Millisecond; ; delay = min(2*delay, localFor) {
+		if e.local(run.ID) {
+			delay = localFor
+		}
+		select {
+		case <-a.stored:
+			return
+		case <-run.Reporting.Done():
+			return
+		case <-time.After(delay):
+		}
+		if a.requestIsGone() {
+			break
+		}
+	}
+	confirm := func() (attempt, error) { return e.kind.claim(run.Reporting, e.tasks, run.ID, run.Claim) }
+	_, _ = work.Insist(run.Reporting, confirm, e.retry(run)) // without the claim, the report is refused
+}
+
+func (a *localAttempt) requestIsGone() bool {
+	request := a.hold.Recall()
+	waiting, _, err := a.all.inbox.Immediate(a.run.Reporting, request.Type, request.Entity)
+	a.all.e.monitor.Stuck(a.run.ID, err)
+	return err == nil && !slices.ContainsFunc(waiting, func(m store.Message) bool { return m.ID == request.ID })
+}
+
+// claimStored is called by the task's entity.
+func (a *localAttempt) claimStored(context.Context) {
+	select {
+	case a.stored <- struct{}{}:
+	default:
+	}
+}
