@@ -155,6 +155,13 @@ func (a *attempts) take(f *function, r attemptResult) {
 	}
 }
 
+// takeAnswer is take for the end of a call.
+func (a *attempts) takeAnswer(f *function, e event) {
+	e.StepKind = KindCall
+	a.unstored = append(a.unstored, attemptResult{op: new(op), event: e})
+	f.assume(e)
+}
+
 func (a *attempts) note(r attemptResult) {
 	a.running--
 	if r.event.Kind == "" {

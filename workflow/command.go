@@ -119,11 +119,13 @@ func (c command) markFailing(was bool) {
 }
 
 func (c command) start(r startRequest) (entity.None, error) {
+	c.m.openings.abort(c.c.ID())
 	existed := c.h.status != ""
 	if !existed {
 		if err := c.create(r.Input, r.Empties); err != nil {
 			return none, err
 		}
+		c.open()
 	} else if !startedWith(c.h, r.Input) {
 		return none, ErrOtherInput
 	}
@@ -156,8 +158,27 @@ func (c command) create(input, empties []byte) error {
 		return err
 	}
 	c.emit(e)
-	c.schedule()
 	return nil
+}
+
+// open is schedule for a run that the command has created. An execution gets its history from the commit,
+// except after a start from the inbox, where a cancellation or a signal may follow at once.
+func (c command) open() {
+	m, id, claim := c.m, c.c.ID(), c.m.runner.NewClaim()
+	if c.stored() != nil {
+		c.schedule()
+		return
+	}
+	o := m.openings.add(id, c.at)
+	if !m.runner.Try(id, claim, func(run work.Run) { m.executeFrom(run, o) }) {
+		m.openings.abort(id)
+		c.schedule()
+		return
+	}
+	c.mark()
+	c.emit(event{Kind: claimed, Token: claim.Token, Node: claim.Node})
+	n := news{Held: true, Seq: c.c.Seq(), Total: len(c.h.log), Events: c.h.events(0)}
+	c.c.AfterCommit(func(context.Context) { o.complete(n) })
 }
 
 // setDeadline returns the deadline of a run that starts now, or 0.
@@ -237,6 +258,7 @@ func (c command) signalOrStart(r signalOrStart) (receipt, error) {
 		if err := c.create(r.Input, r.Empties); err != nil {
 			return receipt{}, err
 		}
+		c.schedule()
 	}
 	return c.signal(r.Signal)
 }

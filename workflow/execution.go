@@ -13,7 +13,7 @@ import (
 const (
 	// timeSlice is how long an execution goes on from step to step while other runs wait for its slot.
 	timeSlice = 5 * time.Second
-	// watchAfter is how long a step runs before its execution listens for a cancellation or termination.
+	// watchAfter is how long an execution waits before it watches its entity, which may have moved away.
 	watchAfter = 250 * time.Millisecond
 
 	// The seconds after which a branch that does not hand control back is in /why, and stalls its run.
@@ -31,13 +31,17 @@ type execution struct {
 	began    time.Time
 	replica  *replica
 	attempts *attempts
+	listener *listener
 	f        *function
 
 	inboxRetry int64 // the inbox is not read again before this time, unless the log changes
 	collected  bool  // the last turn has stored results
 }
 
-func (m *manager) execute(run work.Run) {
+func (m *manager) execute(run work.Run) { m.executeFrom(run, nil) }
+
+// executeFrom executes a run. o is nil unless the run is being created.
+func (m *manager) executeFrom(run work.Run, o *opening) {
 	if m.kind.retired {
 		m.outdated.note(run.ID, notDeclared)
 		return
@@ -46,8 +50,9 @@ func (m *manager) execute(run work.Run) {
 	defer cancel()
 	x := &execution{m: m, run: run, ctx: ctx, began: time.Now(), replica: &replica{m: m, run: run}}
 	x.attempts = newAttempts(ctx, m, run)
+	x.listener = m.listeners.add(run.Claim)
 	defer x.close()
-	err := x.begin()
+	err := x.begin(o)
 	for err == nil {
 		err = x.turn()
 	}
@@ -57,7 +62,11 @@ func (m *manager) execute(run work.Run) {
 }
 
 // begin claims the run, and takes its function from the cache or starts it.
-func (x *execution) begin() error {
+func (x *execution) begin(o *opening) error {
+	if o != nil && x.replica.open(o) {
+		x.startFunction(x.m.declared.Load(), false)
+		return nil
+	}
 	x.f = x.m.cache.take(x.run.ID)
 	if x.f != nil && x.f.def != x.m.declared.Load() {
 		x.endFunction()
@@ -95,6 +104,7 @@ func (x *execution) endFunction() {
 
 func (x *execution) close() {
 	x.attempts.close()
+	x.m.listeners.remove(x.run.Claim)
 	x.m.monitor.Stuck(x.run.ID, nil)
 	x.m.blocked.forget(x.run.ID)
 	x.m.progress.Delete(x.run.Claim)
@@ -251,7 +261,7 @@ func (x *execution) wait(p *plan) error {
 	if next := p.next(now()); next != 0 {
 		due = time.After(max(time.Until(time.UnixMicro(next)), time.Microsecond))
 	}
-	if p.external {
+	if owner, _ := x.m.client.Locate(x.run.ID); p.external && owner != x.m.node.ID() {
 		x.replica.watch(x.ctx)
 	} else if x.replica.heads == nil {
 		watch = time.After(watchAfter)
@@ -261,16 +271,41 @@ func (x *execution) wait(p *plan) error {
 		x.attempts.take(x.f, r)
 		x.attempts.collect(x.f)
 	case seq := <-x.replica.heads:
-		if seq > x.replica.seq {
-			x.inboxRetry = 0
-			return x.replica.refresh(x.ctx, false)
-		}
+		return x.catchUp(seq)
+	case <-x.listener.changed:
+		return x.catchUp(x.listener.seq.Load())
 	case <-watch:
 		x.replica.watch(x.ctx)
 	case <-due:
 	case <-x.ctx.Done():
 	}
 	return nil
+}
+
+// catchUp learns what has happened up to a sequence number of the entity.
+func (x *execution) catchUp(seq int64) error {
+	assumed := x.assumeAnswer()
+	if assumed || seq <= x.replica.seq {
+		return nil
+	}
+	x.inboxRetry = 0
+	return x.replica.refresh(x.ctx, false)
+}
+
+// assumeAnswer treats the result of a call like that of a step, if it is the next event of the log. The
+// commit that follows brings any later ones.
+func (x *execution) assumeAnswer() bool {
+	select {
+	case a := <-x.listener.answers:
+		h := x.replica.h
+		next := a.generation == h.generation && a.index == len(h.log) && h.tasks[string(a.event.Task)] != nil
+		if next {
+			x.attempts.takeAnswer(x.f, a.event)
+		}
+		return next
+	default:
+		return false
+	}
 }
 
 // watchdog reports and then abandons a branch that blocks or spins. It must not touch the function.

@@ -82,6 +82,9 @@ func newKind(d *definition) *kind {
 	return k
 }
 
+// CreatedBy implements extension.Creator.
+func (*history) CreatedBy(method string) bool { return method == "start" }
+
 func applyStored(h *history, stored any) {
 	if e, ok := stored.(extendedEvent); ok {
 		stored = event(e)
@@ -112,11 +115,15 @@ func method[C command | recorder | relatives, A, R any](k *kind, name string, f 
 		m := managerOf(ctx, k.name)
 		<-m.ready
 		c, failing := command{h, ctx, m, now()}, h.isFailing()
+		holder, before := h.executions.holder(), ctx.Seq()
 		r, err := f(C(c), arg)
 		if err != nil {
 			return r, extension.Unrecorded{Err: err}
 		}
 		c.markFailing(failing)
+		if _, own := any(C(c)).(recorder); !own && ctx.Seq() != before {
+			m.listeners.of(holder).notify(ctx.Seq())
+		}
 		return r, nil
 	})
 }

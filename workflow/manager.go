@@ -39,10 +39,12 @@ type manager struct {
 	counters counters
 	mail     mail
 	listing
-	cache    cache
-	stacks   stacks
-	progress sync.Map // by work.Claim: what an execution has set and may not have stored
-	audits   sync.Map // by ID, during a Replay
+	cache     cache
+	stacks    stacks
+	listeners listeners
+	openings  openings
+	progress  sync.Map // by work.Claim: what an execution has set and may not have stored
+	audits    sync.Map // by ID, during a Replay
 
 	outdated, blocked, suspects notes
 }
@@ -159,6 +161,12 @@ func (m *manager) exists(ctx context.Context, id string) error {
 func (m *manager) result(ctx context.Context, id string) ([]byte, error) {
 	m.runner.Await(ctx, id, time.Second) // a watch would make a request for each step
 	var outcome event
+	if owner, _ := m.client.Locate(id); owner == m.node.ID() {
+		outcome, _ = m.kind.outcome(ctx, m.client, id, none) // the watch meets an error again
+	}
+	if outcome.Status.Finished() {
+		return outcome.Data, errorOf(outcome.Error)
+	}
 	err := m.onceStarted(ctx, id, func() (err error) {
 		outcome, err = m.awaitOutcome(ctx, id)
 		return err

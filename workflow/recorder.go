@@ -31,6 +31,17 @@ type progress struct {
 	Repeat     []string `cbor:",omitempty"` // steps to drop; that ends the execution
 }
 
+// knows reports whether the execution has assumed all the entries that its copy lacks; see [answer].
+func (p *progress) knows(lacking []*entry) bool {
+	for _, e := range lacking {
+		assumed := func(own event) bool { return own.Kind == ended && own.Task != "" && own.Step == e.Step }
+		if e.Kind != ended || !slices.ContainsFunc(p.Events, assumed) {
+			return false
+		}
+	}
+	return true
+}
+
 // news is the answer to an execution.
 type news struct {
 	Held   bool // its claim is still the run's
@@ -122,7 +133,7 @@ func (r recorder) record(p progress) (news, error) {
 		return news{}, nil
 	}
 	c.expire()
-	informed := p.Known == len(h.log) // the one check that prevents a lost wake-up
+	informed := p.knows(h.log[p.Known:]) // the one check that prevents a lost wake-up
 	if !informed {
 		p.Events = p.Events[:len(p.Events)-p.Ahead]
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -130,4 +131,13 @@ func (r relatives) end(s *step, data, failure []byte) {
 	c := command(r)
 	c.emit(event{Kind: ended, At: c.arrival(), Step: s.first.Step, Data: data, Error: failure})
 	c.wake()
+	if s.kind() != KindCall {
+		return
+	}
+	// One commit then stores the result and what the function does next.
+	e := s.last.event
+	e.Task = s.first.Task
+	if r.m.listeners.of(r.h.executions.holder()).offer(answer{e, r.h.generation, s.last.index}) {
+		r.c.Emit(extension.Linger{})
+	}
 }

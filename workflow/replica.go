@@ -25,6 +25,16 @@ type replica struct {
 	due       int64      // of that suspension
 }
 
+// open begins the execution of a new run, and reports false if that must be claimed instead.
+func (r *replica) open(o *opening) bool {
+	n := r.m.openings.await(r.run.Working, r.run.ID, o)
+	if !n.Held || len(n.Events) < n.Total {
+		return false
+	}
+	r.h = new(history)
+	return r.update(r.run.Working, n, o.at) == nil
+}
+
 // claim begins the execution. It goes on with kept, which may be nil, if that is still valid.
 func (r *replica) claim(kept *history) error {
 	ctx, k := r.run.Working, r.m.kind

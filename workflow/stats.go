@@ -105,7 +105,11 @@ func (m *manager) publish() {
 	})
 	go func() {
 		for pace.Sleep(m.node, 5*time.Second, m.node.Done()) {
-			m.findStalled()
+			select {
+			case <-observe.Of(m.node).Chores.Turn(m.node):
+				m.findStalled()
+			case <-m.node.Done():
+			}
 		}
 	}()
 }
