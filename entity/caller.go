@@ -6,20 +6,26 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 
+	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/persist"
 )
 
 // An Identity is an application's type for callers, such as a user with a tenant and roles. It is
-// encoded as CBOR and stored with messages and runs, so leave secrets out of it.
+// encoded as CBOR and stored with messages and runs, so leave secrets out of it. Its zero value, and a
+// pointer to that, mean that there is no caller.
 type Identity interface {
 	// CallerName identifies the caller among all callers of all types, and does not change when its
-	// credentials are refreshed. An empty name means that there is no caller.
+	// credentials are refreshed. An empty name also means that there is no caller.
 	CallerName() string
 }
 
@@ -31,7 +37,8 @@ const ErrNoCaller = Error("entity: the call has no caller")
 
 // WithCaller sets the caller of the calls, sends and runs that are made with the returned context, and
 // makes their idempotency keys that caller's own. It fails if the caller cannot be encoded within
-// [MaxCaller]. gateway.Authenticated calls it for each request.
+// [MaxCaller], if its type has no fields, or if a field is unexported or has only the tag json:"-".
+// gateway.Authenticated calls it for each request.
 func WithCaller[U Identity](ctx context.Context, caller U) (context.Context, error) {
 	return withCaller(ctx, erased.TypeFor[U](), &caller)
 }
@@ -40,6 +47,7 @@ func WithCaller[U Identity](ctx context.Context, caller U) (context.Context, err
 // that code starts has the same caller: calls, messages, timers, reminders, tasks, their results and runs.
 //
 // It returns false if there is no caller, or if it does not have the same name when it is decoded as U.
+// If it cannot be decoded as U, slog's default logger also gets a rate-limited warning.
 func Caller[U Identity](ctx interface{ Value(key any) any }) (caller U, ok bool) {
 	if !decodeCaller(extension.CallerOf(ctx), erased.TypeFor[U](), &caller) {
 		return *new(U), false
@@ -77,7 +85,7 @@ func hashOfName(name string) []byte {
 // nameOf takes a pointer to an Identity.
 func nameOf(caller any) string {
 	v := reflect.ValueOf(caller).Elem()
-	if v.Kind() == reflect.Pointer && v.IsNil() {
+	if v.IsZero() || reflect.Indirect(v).IsZero() {
 		return ""
 	}
 	return v.Interface().(Identity).CallerName()
@@ -90,10 +98,35 @@ func callerCodec(t erased.Type) (*erased.Codec, error) {
 		return codec.(*erased.Codec), nil
 	}
 	codec, err := t.NewCodec("caller", nil)
-	if err == nil {
-		callerCodecs.Store(t.Type, codec)
+	if err != nil {
+		return nil, err
 	}
-	return codec, err
+	if hidden := codec.Fields().Hidden(); len(hidden) > 0 {
+		return nil, fmt.Errorf(`entity: the tag json:"-" would drop %s from a caller: %s`, strings.Join(hidden, ", "), structure.HiddenAdvice)
+	}
+	if t.Size() == 0 || t.Kind() == reflect.Pointer && t.Elem().Size() == 0 {
+		return nil, fmt.Errorf("entity: the caller type %v needs a field, because its zero value means no caller", t.Type)
+	}
+	callerCodecs.Store(t.Type, codec)
+	return codec, nil
+}
+
+// A throttledLogger limits the rate of a logger's warnings.
+type throttledLogger struct {
+	*drops.Log
+	of *slog.Logger
+}
+
+// callerWarnings writes to the default logger, because a context does not lead to a node.
+var callerWarnings atomic.Pointer[throttledLogger]
+
+func warnOfCaller(t reflect.Type, err error) {
+	log, current := callerWarnings.Load(), slog.Default()
+	if log == nil || log.of != current {
+		log = &throttledLogger{drops.NewLog(current), current}
+		callerWarnings.Store(log)
+	}
+	log.Warn("a caller cannot be decoded, so the code runs without one", t.String(), slog.Any("error", err))
 }
 
 func decodeCaller(encoded []byte, t erased.Type, into any) bool {
@@ -104,7 +137,11 @@ func decodeCaller(encoded []byte, t erased.Type, into any) bool {
 	if err == nil {
 		_, err = codec.Decode(encoded[nameHashSize:], into)
 	}
-	return err == nil && bytes.HasPrefix(encoded, hashOfName(nameOf(into)))
+	if err != nil {
+		warnOfCaller(t.Type, err)
+		return false
+	}
+	return bytes.HasPrefix(encoded, hashOfName(nameOf(into)))
 }
 
 func withCaller(ctx context.Context, t erased.Type, caller any) (context.Context, error) {

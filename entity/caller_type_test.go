@@ -1,0 +1,72 @@
+package entity_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/troupe-go/troupe/entity"
+)
+
+type tenantUser[T any] struct {
+	Tenant, Name string
+	Rights       T
+}
+
+func (u tenantUser[T]) CallerName() string { return entity.JoinID(u.Tenant, u.Name) }
+
+type fieldless struct{}
+
+func (fieldless) CallerName() string { return "system" }
+
+func TestTheZeroValueIsNoCaller(t *testing.T) {
+	type user = tenantUser[int]
+	for name, ctx := range map[string]context.Context{
+		"value": asCaller(t, user{}), "pointer": asCaller(t, &user{}), "nil": asCaller(t, (*user)(nil)),
+	} {
+		if got, ok := entity.Caller[user](ctx); ok {
+			t.Errorf("%s: got the caller %v", name, got)
+		}
+	}
+	if _, ok := entity.Caller[user](asCaller(t, user{Name: "ann"})); !ok {
+		t.Error("a caller without a tenant is lost")
+	}
+	if _, err := entity.WithCaller(t.Context(), fieldless{}); err == nil {
+		t.Error("a type that has only its zero value is accepted")
+	}
+}
+
+func TestACallerTypeMustNotDropFields(t *testing.T) {
+	type limits struct {
+		Plan     string
+		ReadOnly bool `json:"-"`
+	}
+	_, direct := entity.WithCaller(t.Context(), tenantUser[limits]{Name: "ann"})
+	_, nested := entity.WithCaller(t.Context(), &tenantUser[map[string][]*limits]{})
+	for _, err := range []error{direct, nested} {
+		if err == nil || !strings.Contains(err.Error(), "limits.ReadOnly") {
+			t.Errorf("got %v, want an error that names the field", err)
+		}
+	}
+	type confirmed struct {
+		Plan  string
+		Token string `json:"-" cbor:"-"`
+	}
+	asCaller(t, tenantUser[confirmed]{Name: "ann"})
+}
+
+func TestACallerThatCannotBeDecodedIsLogged(t *testing.T) {
+	var text strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&text, nil)))
+	ctx := asCaller(t, tenantUser[string]{Name: "ann", Rights: "admin"})
+	for range 3 {
+		if _, ok := entity.Caller[tenantUser[[]string]](ctx); ok {
+			t.Error("got a caller")
+		}
+	}
+	if got := text.String(); strings.Count(got, "a caller cannot be decoded") != 1 || !strings.Contains(got, "tenantUser[[]string]") {
+		t.Errorf("want one warning that names the type, got %s", got)
+	}
+}
