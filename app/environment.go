@@ -30,7 +30,12 @@ func variableOf(flag string) string {
 // TROUPE_* name that nothing reads.
 func (s *settings) readEnvironment(environ []string) (unknown []error) {
 	values := env.ToMap(environ)
-	options := env.Options{Prefix: prefix, Environment: values}
+	options := env.Options{Prefix: prefix, Environment: maps.Clone(values)}
+	var unread []string
+	for _, name := range s.replaced {
+		unread = append(unread, variableOf(name))
+		delete(options.Environment, variableOf(name))
+	}
 	fields, err := env.GetFieldParamsWithOptions(s, options)
 	if err == nil {
 		err = env.ParseWithOptions(s, options)
@@ -38,7 +43,9 @@ func (s *settings) readEnvironment(environ []string) (unknown []error) {
 	s.problems = append(s.problems, err)
 	var known []string
 	for _, f := range fields {
-		known = append(known, f.Key)
+		if !slices.Contains(unread, f.Key) {
+			known = append(known, f.Key)
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		switch pair := name + "=" + values[name]; {

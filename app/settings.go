@@ -48,6 +48,7 @@ type settings struct {
 
 	flags           *flag.FlagSet
 	fromEnvironment map[string]bool // by variable
+	replaced        []string        // the standard flags whose names the application uses for its own
 	problems        []error
 }
 
@@ -60,13 +61,47 @@ func (*toggle) IsBoolFlag() bool     { return true }
 
 func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 
-// newSettings declares the flags, with the default ports of the given node number. A secret has no
-// flag, because other users of the machine can read a command line.
+// replaceable are the standard flags that were added after programs could declare their own. Add each
+// new flag here.
+var replaceable = []string{"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections"}
+
+// newSettings declares all flags, with the default ports of the given node number. The standard ones come
+// first, so that the application can set their defaults. A FlagSet cannot remove a flag, so after a
+// conflict it starts again without the standard one.
 func (s Service) newSettings(number int) *settings {
+	var replaced []string
+	for {
+		v := s.standardSettings(number, replaced)
+		conflict := s.declareOwnFlags(v)
+		if conflict == "" {
+			return v
+		}
+		replaced = append(replaced, conflict)
+	}
+}
+
+// declareOwnFlags stops at a flag that has the name of a replaceable one, and returns that name.
+func (s Service) declareOwnFlags(v *settings) (conflict string) {
+	defer func() {
+		p := recover()
+		_, conflict, _ = strings.Cut(fmt.Sprint(p), "flag redefined: ")
+		if p != nil && (!slices.Contains(replaceable, conflict) || slices.Contains(v.replaced, conflict)) {
+			panic(p)
+		}
+	}()
+	if s.Flags != nil {
+		s.Flags(v.flags)
+	}
+	return ""
+}
+
+// standardSettings declares the standard flags. One that is replaced keeps its default. A secret has no
+// flag, because other users of the machine can read a command line.
+func (s Service) standardSettings(number int, replaced []string) *settings {
 	f := flag.NewFlagSet(s.name(), flag.ContinueOnError)
-	f.SetOutput(io.Discard)
-	f.Usage = func() {}
-	v := &settings{flags: f, fromEnvironment: map[string]bool{}}
+	v := &settings{flags: flag.NewFlagSet(s.name(), flag.ContinueOnError), fromEnvironment: map[string]bool{}, replaced: replaced}
+	v.flags.SetOutput(io.Discard)
+	v.flags.Usage = func() {}
 	local := func(port int) string { return fmt.Sprint("127.0.0.1:", port+number) }
 	f.StringVar(&v.HTTP, "http", local(8080), "`address` of the application's API")
 	f.StringVar(&v.HTTPCert, "http-cert", "", "`file` with the API's certificate chain, to serve HTTPS and HTTP/2; it is reloaded")
@@ -96,9 +131,11 @@ func (s Service) newSettings(number int) *settings {
 	f.Var(&v.AllowCalls, "manage-allow-calls", "let holders of the token call entities' methods with troupe call")
 	f.StringVar(&v.Log, "log", "info", "`level` of the log: debug, info, warn or error")
 	f.StringVar(&v.LogFormat, "log-format", "text", "text or json")
-	if s.Flags != nil {
-		s.Flags(f)
-	}
+	f.VisitAll(func(standard *flag.Flag) {
+		if !slices.Contains(replaced, standard.Name) {
+			v.flags.Var(standard.Value, standard.Name, standard.Usage)
+		}
+	})
 	return v
 }
 

@@ -288,3 +288,44 @@ func FuzzLoad(f *testing.F) {
 		}
 	})
 }
+
+func TestAProgramsOwnFlagReplacesANewerStandardOne(t *testing.T) {
+	standard := mustLoad(t, inMemory, "").HTTPOptions
+	for _, names := range append(slices.Collect(slices.Chunk(replaceable, 1)), replaceable) {
+		s, own := inMemory, map[string]*string{}
+		s.Flags = func(f *flag.FlagSet) {
+			for _, name := range names {
+				own[name] = f.String(name, "", "the program's own")
+			}
+		}
+		name := names[0]
+		variable := variableOf(name) + "=7 "
+		if _, err := load(s, variable); err == nil || !strings.Contains(err.Error(), "is not a setting") {
+			t.Errorf("%s: got %v", variable, err)
+		}
+		s.AllowUnknownVariables = true
+		if c := mustLoad(t, s, variable+"-"+name+" mine"); *own[name] != "mine" || c.HTTPOptions != standard {
+			t.Errorf("%v: the flag is %q, and the options are %+v", names, *own[name], c.HTTPOptions)
+		}
+	}
+
+	s := inMemory
+	s.Flags = func(f *flag.FlagSet) {
+		if err := f.Set("http-max-connections", "7"); err != nil {
+			t.Error(err)
+		}
+		f.String("http-key", "", "the program's own")
+	}
+	if o := mustLoad(t, s, "TROUPE_HTTP_H2C=true -http-key mine").HTTPOptions; o.MaxConnections != 7 || !o.H2C {
+		t.Errorf("the other standard settings are %+v", o)
+	}
+}
+
+func TestAFlagThatAProgramDeclaresTwiceStillPanics(t *testing.T) {
+	defer func() {
+		if got := fmt.Sprint(recover()); !strings.Contains(got, "flag redefined: http-key") {
+			t.Errorf("got the panic %s", got)
+		}
+	}()
+	mustLoad(t, Service{Flags: func(f *flag.FlagSet) { f.Int("http-key", 0, ""); f.Int("http-key", 0, "") }}, "")
+}
