@@ -41,6 +41,7 @@ const (
 type failure struct {
 	status       int
 	code, detail string
+	causes       []string
 	err          error
 	effect       effect
 	temporary    bool // a repeat may succeed
@@ -155,10 +156,11 @@ func failureOf(status int, body []byte) *failure {
 	var problem struct {
 		Status       int
 		Code, Detail string
+		Causes       []string
 	}
 	f := &failure{status: status}
 	if json.Unmarshal(body, &problem) == nil && problem.Status == status {
-		f.code, f.detail = problem.Code, problem.Detail
+		f.code, f.detail, f.causes = problem.Code, problem.Detail, problem.Causes
 	}
 	switch {
 	case status == http.StatusServiceUnavailable && (f.code == "not-handled" || f.code == "overloaded"),

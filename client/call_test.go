@@ -191,6 +191,7 @@ func TestErrorsAreRecognized(t *testing.T) {
 		_, err := client.Put[account](s.ctx, s.c, "/accounts/a", change{Cents: -1}) // with the status 429
 		s.wantError(err, client.ErrRejected, errOverdrawn, errors.New("overdrawn"))
 		s.wantRequests(1)
+		s.wantError(client.Send(s.ctx, s.c, "/accounts/a", change{Takes: -1}), client.ErrRejected, errFrozen, errDeclined)
 		s.must(s.post(s.ctx, "/accounts/a", client.Key("k")))
 		_, err = client.Post[account](s.ctx, s.c, "/accounts/a", change{Cents: 2}, client.Key("k"))
 		s.wantError(err, client.ErrKeyReused, entity.ErrKeyReused)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 )
 
@@ -71,11 +72,12 @@ type Error struct {
 	Code, Detail string // of the gateway's problem document, if the response is one
 	Err          error  // of the network, the context or the encoding, if any
 
-	outcome error // ErrOutcomeUnknown, ErrNotHandled or nil
+	causes  []string // the texts of the errors that a failed validation wraps
+	outcome error    // ErrOutcomeUnknown, ErrNotHandled or nil
 }
 
 func (w *call) errorOf(f failure) *Error {
-	e := &Error{Method: w.method, Path: w.path, Key: w.key, Status: f.status, Code: f.code, Detail: f.detail, Err: f.err}
+	e := &Error{Method: w.method, Path: w.path, Key: w.key, Status: f.status, Code: f.code, Detail: f.detail, Err: f.err, causes: f.causes}
 	switch {
 	case !w.unsettled.IsZero() && f.effect != settled:
 		e.outcome = ErrOutcomeUnknown
@@ -104,7 +106,7 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // Is compares errors by their text, because nothing else of them crosses HTTP. It recognizes this
 // package's errors, their counterparts in the runtime, and any error whose text is that of the
-// application's rejection or failed run.
+// application's rejection or failed run, or of an error that Validate has wrapped.
 func (e *Error) Is(target error) bool {
 	text, known := target.Error(), errorsByCode[e.Code]
 	if known == nil {
@@ -114,7 +116,7 @@ func (e *Error) Is(target error) bool {
 	case e.outcome != nil && text == e.outcome.Error(), known != nil && text == known.Error():
 		return true
 	case e.Code == "rejected" || e.Code == "run-failed":
-		return text == e.Detail
+		return text == e.Detail || slices.Contains(e.causes, text)
 	}
 	return false
 }

@@ -40,6 +40,13 @@ const (
 	errDeclined  = entity.Error("declined")
 )
 
+func (c change) Validate() error {
+	if c.Takes < 0 {
+		return fmt.Errorf("takes: %w (%w)", errFrozen, errors.Join(errDeclined))
+	}
+	return nil
+}
+
 func (a *account) apply(c entity.Ctx, by change) (account, error) {
 	time.Sleep(by.Takes)
 	if a.Cents+by.Cents < 0 {

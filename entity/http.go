@@ -20,12 +20,12 @@ func adaptToHTTP(cmd *persist.Command, stored *inbox.Delivery) {
 	}
 }
 
-// isRefusal reports whether a final error is the request's fault. After one of the program, the call is
+// isRefusal reports whether an error would be the final rejection of a direct call. After a fault of the program, the call is
 // kept, so that it can be retried when that is mended.
 func isRefusal(err error) bool {
 	faults := []error{
 		ErrCycle, ErrNotJoined, ErrNotProvided, ErrNotDurable, ErrViewChanged, ErrViewPanicked,
 		persist.ErrUnjournaled, persist.ErrUnreadable, shard.ErrDisagree, shard.ErrShardNumber, wire.ErrUnencodable, wire.ErrUndecodable,
 	}
-	return !slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) })
+	return !unresolved(err) && !slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) })
 }

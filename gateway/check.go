@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,6 +25,28 @@ type checker struct {
 	at      []string // the names and indexes that lead to the current value
 	lenient bool     // unknown fields are ignored
 	locate  bool     // decode each leaf, to find the one that package json has refused
+
+	integers *[]replacement // of those with an exponent; if it is nil, they are refused
+}
+
+// A replacement is the text for a range of the data.
+type replacement struct {
+	from, to int
+	text     string
+}
+
+// replace applies replacements that are in ascending order.
+func replace(data []byte, all []replacement) []byte {
+	if len(all) == 0 {
+		return data
+	}
+	var changed []byte
+	done := 0
+	for _, r := range all {
+		changed = append(append(changed, data[done:r.from]...), r.text...)
+		done = r.to
+	}
+	return append(changed, data[done:]...)
 }
 
 func (c checker) check(data []byte, s *schema) error {
@@ -64,7 +87,7 @@ func (c *checker) value(s *schema, optional bool) ([]byte, error) {
 		return nil, err
 	}
 	data := c.since(from)
-	if s.enum != nil {
+	if s.enum != nil && runtimeEnums[s.typ] == nil {
 		if err := checkEnum(s.enum, parse(data)); err != nil {
 			return nil, c.refuse("%v", err)
 		}
@@ -88,8 +111,8 @@ func (c *checker) null(s *schema, optional bool) error {
 // content checks a value that begins with token.
 func (c *checker) content(token json.Token, s *schema) error {
 	got, want := typeOf(token), s.form.jsonType()
-	if got == "number" && want == "integer" && c.dropZeroFraction(string(token.(json.Number))) {
-		got = "integer"
+	if got == "number" && want == "integer" {
+		got = c.makeInteger(string(token.(json.Number)))
 	}
 	switch {
 	case got == "string" && s.form == listForm && s.typ.Kind() == reflect.Slice && s.elem.typ.Kind() == reflect.Uint8:
@@ -108,11 +131,15 @@ func (c *checker) content(token json.Token, s *schema) error {
 
 // packedList checks a list of 8-bit enums that is sent as base64, which clients of release 0.3.0 had to do.
 func (c *checker) packedList(text string, s *schema) error {
-	list := reflect.New(s.typ).Interface()
+	list := reflect.New(s.typ)
 	data, _ := json.Marshal(text) // a string
-	if json.Unmarshal(data, list) == nil {
-		data, _ = json.Marshal(list) // nil if an item is invalid
-		if bytes.HasPrefix(data, []byte("[")) && (checker{locate: true}).check(data, s) == nil {
+	if json.Unmarshal(data, list.Interface()) == nil {
+		items := []any{}
+		for _, item := range list.Elem().Seq2() {
+			items = append(items, item.Addr().Interface())
+		}
+		data, _ = json.Marshal(items) // nil if an item is invalid
+		if data != nil && (checker{locate: true}).check(data, s) == nil {
 			return nil
 		}
 	}
@@ -136,6 +163,20 @@ func (c *checker) decodeLeaf(data []byte, t reflect.Type) error {
 		return c.refuse("%.200v", err)
 	}
 	return nil
+}
+
+// makeInteger has the number just read written as an integer, if it is one, and returns its type.
+func (c *checker) makeInteger(number string) string {
+	if c.dropZeroFraction(number) {
+		return "integer"
+	}
+	n, ok := exact(number)
+	if !ok || !n.IsInt() || n.Num().BitLen() > 64 || c.integers == nil {
+		return "number"
+	}
+	end := int(c.tokens.InputOffset())
+	*c.integers = append(*c.integers, replacement{end - len(number), end, n.RatString()})
+	return "integer"
 }
 
 // dropZeroFraction replaces the .0 of the number just read by spaces, if it has one. JSON Schema counts 5.0 as
@@ -206,7 +247,7 @@ func (c *checker) member(s *schema, name string, key []byte) error {
 		f = *declared
 	case s.form == mapForm:
 		f.schema = s.elem
-		if c.locate && json.Unmarshal(fmt.Appendf(nil, "{%s:null}", key), reflect.New(reflect.MapOf(s.typ.Key(), anything.typ)).Interface()) != nil {
+		if (c.locate || s.keys != nil) && !validKey(s, key) {
 			return c.refuse("the key %.80q is not a valid %v", name, s.typ.Key().Name())
 		}
 	case s.form == structForm && c.lenient:
@@ -220,6 +261,15 @@ func (c *checker) member(s *schema, name string, key []byte) error {
 		return c.refuse("unknown field %.80q; the fields are %q", name, names)
 	}
 	return c.child(f)
+}
+
+// validKey reports whether a name decodes as a map's key, and is listed if the key's type is an enum.
+func validKey(s *schema, name []byte) bool {
+	m := reflect.New(reflect.MapOf(s.typ.Key(), anything.typ))
+	if json.Unmarshal(fmt.Appendf(nil, "{%s:null}", name), m.Interface()) != nil {
+		return false
+	}
+	return s.keys == nil || slices.ContainsFunc(s.keys, m.Elem().MapKeys()[0].Equal)
 }
 
 func (c *checker) array(s *schema) error {

@@ -107,9 +107,11 @@ func decode(data []byte, s *schema, arg any) (err error) {
 		syntax, _ := errors.AsType[*json.SyntaxError](json.Unmarshal(data, new(any))) // Unmarshal begins with the same check
 		return invalid("at byte %d: invalid JSON: %v", syntax.Offset, syntax)
 	}
-	if err := (checker{lenient: s.lenient}).check(data, s); err != nil {
+	var integers []replacement
+	if err := (checker{lenient: s.lenient, integers: &integers}).check(data, s); err != nil {
 		return err
 	}
+	data = replace(data, integers)
 	if err := json.Unmarshal(data, arg); err != nil { // it does not say where a type's own decoder has failed
 		return cmp.Or[error](checker{lenient: s.lenient, locate: true}.check(data, s), invalid("%.200v", err))
 	}
@@ -124,10 +126,32 @@ func validate(arg any) error {
 	}
 	if ok {
 		if err := v.Validate(); err != nil {
-			return &problem{Status: http.StatusUnprocessableEntity, Code: "rejected", Detail: err.Error()}
+			return &problem{Status: http.StatusUnprocessableEntity, Code: "rejected", Detail: err.Error(), Causes: causesOf(err)}
 		}
 	}
 	return nil
+}
+
+// maxCauses bounds the errors that causesOf looks at.
+const maxCauses = 64
+
+// causesOf returns the texts of the errors that err wraps. It leaves out those that err's own text hides.
+func causesOf(err error) (texts []string) {
+	whole, all := err.Error(), []error{err}
+	for i := 0; i < min(len(all), maxCauses); i++ {
+		if all[i] == nil {
+			continue
+		}
+		if joined, ok := all[i].(interface{ Unwrap() []error }); ok {
+			all = append(all, joined.Unwrap()...)
+		} else if inner := errors.Unwrap(all[i]); inner != nil {
+			all = append(all, inner)
+		}
+		if text := all[i].Error(); text != whole && strings.Contains(whole, text) && !slices.Contains(texts, text) {
+			texts = append(texts, text)
+		}
+	}
+	return texts
 }
 
 // fitsQuery reports whether a schema is of a struct of scalars.

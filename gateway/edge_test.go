@@ -62,6 +62,10 @@ var (
 			return "", errLocked
 		case "broken":
 			return "", errors.New(secret)
+		case "busy":
+			return "", entity.ErrTemporary
+		case "panic":
+			panic(secret)
 		case "misconfigured":
 			return "", entity.ErrNotProvided
 		}
@@ -85,6 +89,10 @@ var (
 			return "", fmt.Errorf("%s: %w", secret, context.DeadlineExceeded)
 		case "lookup":
 			return "", workflow.ErrNotFound
+		case "wrapped":
+			return "", fmt.Errorf("parent: %w", workflow.ErrNotFound)
+		case "anonymous":
+			return "", entity.ErrNoCaller
 		case "votes":
 			first, err1 := voted.Wait(w, "first", entity.Forever)
 			second, err2 := voted.Wait(w, "second", entity.Forever)
@@ -270,10 +278,19 @@ func TestARefusedAsynchronousCallIsCountedAndIsNoDeadLetter(t *testing.T) {
 		s.want(422, string(errLocked), "POST /rooms/r", `"locked"`, "Idempotency-Key: l")
 		s.want(200, `2`, "GET /rooms/r", "")
 
-		s.want(202, `{}`, "POST /rooms/r", `"broken"`, async)
+		s.want(202, `{}`, "POST /rooms/r", `"broken"`, async, "Idempotency-Key: b")
+		s.want(202, `{}`, "POST /rooms/r", `"d"`, async)
+		time.Sleep(10 * time.Millisecond)
+		s.want(200, `3`, "GET /rooms/r", "")
+		s.want(422, "rejected", "POST /rooms/r", `"broken"`, "Idempotency-Key: b")
+		expect(4, 0)
+
+		s.want(202, `{}`, "POST /rooms/busy", `"busy"`, async)
+		s.want(202, `{}`, "POST /rooms/panic", `"panic"`, async)
+		check(say.SendDurable(s.t.Context(), s.rooms, "sent", "broken"))
 		s.want(202, `{}`, "POST /rooms/r", `"misconfigured"`, async)
 		check(say.SendDurable(s.t.Context(), s.rooms, "r", "locked"))
-		expect(3, 3)
+		expect(4, 5)
 
 		if h := s.want(422, string(errLocked), "POST /rooms/r/now", `"locked"`, async); h.Get("Preference-Applied") != "" {
 			s.t.Errorf("a route that ignores the preference has the headers %v", h)
@@ -382,6 +399,8 @@ func TestAWaitingRouteTellsHowItsRunEnded(t *testing.T) {
 		s.want(423, "run-failed: "+string(errLocked), "POST /reports/a/patiently", `"locked"`)
 		s.want(422, "run-failed: the run has failed", "POST /reports/b", `"timeout"`)
 		s.want(422, "run-failed", "POST /reports/c", `"lookup"`)
+		s.want(422, "run-failed: the run has failed", "POST /reports/wrapped", `"wrapped"`)
+		s.want(401, "run-failed", "POST /reports/anonymous", `"anonymous"`)
 		s.want(409, "run-timed-out", "POST /reports/d/patiently", `"votes"`)
 
 		other.want(404, "not-found", "POST /reports/e/cancel", "", "Idempotency-Key: k")
@@ -428,6 +447,25 @@ type opaque struct{ name string }
 
 func (o opaque) CallerName() string { return o.name }
 
+type restricted struct {
+	Name     string
+	ReadOnly bool `json:"-"`
+}
+
+func (r restricted) CallerName() string { return r.Name }
+
+func TestAuthenticatedResponsesArePrivate(t *testing.T) {
+	onEdge(t, byToken, func(s, _ *edge) {
+		events := s.open("GET /rooms/r", "", ann, acceptStream)
+		defer events.Body.Close()
+		for i, h := range []http.Header{events.Header, s.want(200, "0", "GET /rooms/r", "", ann), s.want(422, "", "POST /rooms/r", `"locked"`, ann)} {
+			if got := h.Get("Cache-Control"); got != "private, no-store" {
+				s.t.Errorf("response %d has Cache-Control: %s", i, got)
+			}
+		}
+	})
+}
+
 func TestMistakesInNewKindsOfRoutesPanic(t *testing.T) {
 	box := entity.NewSandbox()
 	defer box.Close()
@@ -445,6 +483,13 @@ func TestMistakesInNewKindsOfRoutesPanic(t *testing.T) {
 		"is for Run":             func(a *gateway.API) { gateway.Post(a, "/a/{id}", nil, say, gateway.Wait(time.Second)) },
 		"add a Status route":     func(a *gateway.API) { gateway.Run(a, "/a/{id}", reports) },
 		"function for the input": func(a *gateway.API) { gateway.SignalOrStart(a, "/a/{id}", reports, voted, nil) },
+		"in another order": func(a *gateway.API) {
+			gateway.Post(a, "/t/{tenant}/r/{room}", nil, say)
+			gateway.Get(a, "/r/{room}/t/{tenant}", nil, heard)
+		},
+		"restricted.ReadOnly": func(*gateway.API) {
+			gateway.Authenticated(func(*http.Request, gateway.Call) (restricted, error) { return restricted{}, nil })
+		},
 		"opaque": func(*gateway.API) {
 			gateway.Authenticated(func(*http.Request, gateway.Call) (opaque, error) { return opaque{"a"}, nil })
 		},
@@ -471,5 +516,6 @@ func TestAuthenticationMayReadTheBodyAndSetTheKey(t *testing.T) {
 	}, func(s, other *edge) {
 		s.want(200, `"r [3:a]"`, "POST /rooms/r", `"a"`, "Webhook-Id: 1")
 		other.want(200, `"r [3:a]"`, "POST /rooms/r", `"a"`, "Webhook-Id: 1")
+		s.want(413, "too-large", "POST /rooms/r", `"a"`+strings.Repeat(" ", 1<<10), "Webhook-Id: 2")
 	})
 }

@@ -29,7 +29,6 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/drops"
-	"github.com/troupe-go/troupe/wire"
 )
 
 // A Call is what a request asks for. For a workflow, Type is workflow.TypePrefix and its name, and Method
@@ -76,7 +75,7 @@ type API struct {
 
 // New returns an API without routes. authorize sees each request before its body is read or an entity
 // starts, and must not be nil. An error gives 403, or 401 if it is [ErrUnauthenticated], or 503 if it is
-// entity.ErrTemporary.
+// entity.ErrTemporary, or 413 if it is an http.MaxBytesError.
 func New(authorize func(*http.Request, Call) error) *API {
 	if authorize == nil {
 		panic("gateway: New needs an authorization function, such as gateway.AllowAll")
@@ -91,17 +90,18 @@ func New(authorize func(*http.Request, Call) error) *API {
 
 // Authenticated is [New] with a function that also returns who has made the request. That becomes the
 // caller: entity.Caller returns it in all that the request starts, and the request's Idempotency-Key is
-// that caller's own. To admit a request without a caller, return one with an empty name.
+// that caller's own. To admit a request without a caller, return U's zero value.
 //
-// It panics if U cannot be encoded.
+// It panics if entity.WithCaller refuses the type U.
 func Authenticated[U entity.Identity](authenticate func(*http.Request, Call) (U, error)) *API {
 	if authenticate == nil {
 		panic("gateway: Authenticated needs a function")
 	}
-	if _, err := wire.NewValue[U]("caller", nil); err != nil {
+	if _, err := entity.WithCaller(context.Background(), *new(U)); err != nil {
 		panic("gateway: " + err.Error())
 	}
 	return newAPI(func(x *exchange, call Call) error {
+		x.private = true
 		caller, err := authenticate(x.r, call)
 		if err != nil {
 			return x.denial(err)
@@ -154,6 +154,8 @@ type exchange struct {
 	r     *http.Request
 	route *route // nil until it is found
 	id    string
+
+	private bool // the response may depend on the caller
 }
 
 // catchPanic, when deferred, turns a panic of the application's code into a problem.
@@ -239,7 +241,11 @@ func (x *exchange) write(status int, contentType string, body []byte) {
 func (x *exchange) writeHeader(status int, contentType string) {
 	h := x.w.Header()
 	h["Content-Type"], h["X-Content-Type-Options"] = []string{contentType}, []string{"nosniff"}
-	if h["Cache-Control"] == nil && x.r.Method == http.MethodGet {
+	switch {
+	case h["Cache-Control"] != nil: // a middleware has decided
+	case x.private:
+		h["Cache-Control"] = []string{"private, no-store"}
+	case x.r.Method == http.MethodGet:
 		h["Cache-Control"] = []string{"no-store"}
 	}
 	x.w.WriteHeader(status)

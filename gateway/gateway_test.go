@@ -138,7 +138,7 @@ func TestBadBodiesAreRefusedWithThePlace(t *testing.T) {
 		s.want(200, "9007199254740993", "POST /counters/a", "\uFEFF 9007199254740993.00")
 		s.want(200, "1", "POST /notes/b/write", `{"tags":{"x":-1.0,"y":20.0},"text":"1.0"}`, "Idempotency-Key: k")
 		s.want(200, "1", "POST /notes/b/write", `{"tags":{"x":-1,"y":20},"text":"1.0"}`, "Idempotency-Key: k")
-		s.want(400, "expected integer", "POST /counters/a", "1.0e0")
+		s.want(400, "expected integer", "POST /counters/a", "1.5e0")
 		s.want(400, "the body is empty", "POST /counters/a", " ")
 		s.want(413, "262144", "POST /notes/a/write", `{"text":"`+strings.Repeat("x", 256<<10)+`"}`, "Expect: 100-continue")
 		s.want(200, `{"id":"","lines":null}`, "GET /notes/a", "")

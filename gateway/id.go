@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -12,7 +13,8 @@ import (
 	"github.com/troupe-go/troupe/entity"
 )
 
-// FixedID makes all requests of a route reach one entity or run. Its path then needs no wildcard.
+// FixedID makes all requests of a route reach one entity or run. Its path then needs no wildcard. One that
+// it has does not select the entity, so adding the route logs a warning.
 func FixedID(id string) Option {
 	return func(r *route) {
 		if id == "" || r.ownID() {
@@ -40,6 +42,22 @@ func deriveID(argument reflect.Type, derive func(*http.Request, any) string) Opt
 			r.refuse(fmt.Sprintf("IDFrom needs a function that takes %v, and excludes FixedID", r.takes))
 		}
 		r.deriveID = derive
+	}
+}
+
+// checkID finds the paths that seem to name another ID than they reach.
+func (a *API) checkID(r *route) {
+	names := r.path.wildcards
+	if r.call.ID != "" && len(names) > 0 {
+		a.Log.Warn("gateway sends all values of a route's wildcards to its FixedID; for an ID of each, use IDFrom", slog.String("route", r.pattern))
+	}
+	for _, other := range a.allRoutes() {
+		if other.call.Type != r.call.Type || r.ownID() || other.ownID() || slices.Equal(names, other.path.wildcards) {
+			continue
+		}
+		if slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(slices.Values(other.path.wildcards))) {
+			r.refuse("it has the wildcards of " + other.pattern + " in another order, so it would reach other IDs")
+		}
 	}
 }
 

@@ -58,7 +58,7 @@ func (a *API) checkDocument(r *route) {
 		}
 	}
 	for _, ignored := range r.argument.ignored {
-		a.Log.Warn("gateway ignores a part of a jsonschema tag", slog.String("route", r.pattern), slog.String("tag", ignored))
+		a.Log.Warn("gateway does not enforce a declared check", slog.String("route", r.pattern), slog.String("check", ignored))
 	}
 }
 

@@ -1,10 +1,12 @@
 package gateway_test
 
 import (
+	"bufio"
 	"bytes"
 	"compress/gzip"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -64,7 +66,18 @@ func TestLargeBodiesShareABudget(t *testing.T) {
 		for range 65 {
 			upload(large[1:])
 		}
-		s.want(503, "overloaded", "POST /notes/a/write", large)
+		// The server answers before it has read this body. An http.Client may report the failed write instead.
+		c := s.dial()
+		defer c.Close()
+		go fmt.Fprintf(c, "POST /notes/a/write HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", len(large), large)
+		response, err := http.ReadResponse(bufio.NewReader(c), nil)
+		check(err)
+		defer response.Body.Close()
+		body, err := io.ReadAll(response.Body)
+		check(err)
+		if response.StatusCode != http.StatusServiceUnavailable || response.Header.Get("Content-Type") != "application/problem+json" || !bytes.Contains(body, []byte(`"code":"overloaded"`)) {
+			s.t.Errorf("a body beyond the budget: got %s %s", response.Status, body)
+		}
 		s.want(503, "overloaded", "POST /notes/a/write", packed.String(), "Content-Encoding: gzip")
 		s.want(200, "2", "POST /notes/a/write", small)
 		time.Sleep(2 * s.Timeout)

@@ -24,6 +24,9 @@ type Option func(*route)
 
 // OnError sets the status of a rejection that wraps err, instead of 422, and shows err's text to the client.
 // The status is from 400 to 499, or 202 for [Start], [Signal], [SignalOrStart] and [Cancel].
+//
+// err must be an entity.Error constant, or have been given to wire.RegisterError. Any other error loses its
+// identity when it is stored or sent, so adding the route logs a warning.
 func OnError(err error, status int) Option {
 	return func(r *route) {
 		if err == nil || status/100 != 4 && (status != http.StatusAccepted || r.result != nil) {
@@ -33,12 +36,24 @@ func OnError(err error, status int) Option {
 	}
 }
 
+// warnOfErrors logs the errors of [OnError] that errors.Is cannot find in a stored or remote rejection.
+func (a *API) warnOfErrors(r *route) {
+	for _, m := range r.errors {
+		if !errors.Is(wire.DecodeError(wire.AppendError(nil, m.err)), m.err) {
+			a.Log.Warn("gateway cannot recognize an error of OnError; make it an entity.Error constant, or pass it to wire.RegisterError",
+				slog.String("route", r.pattern), slog.Any("error", m.err))
+		}
+	}
+}
+
 // A problem is an RFC 9457 document, of the default type.
 type problem struct {
 	Title  string `json:"title"`
 	Status int    `json:"status"`
 	Code   string `json:"code" jsonschema:"The kind of problem, for programs."`
 	Detail string `json:"detail"`
+
+	Causes []string `json:"causes,omitempty" jsonschema:"The texts of the errors that a failed validation wraps."`
 }
 
 func (p *problem) Error() string { return p.Detail }
@@ -118,7 +133,10 @@ func (x *exchange) hide(err error, status int, code, detail string) *problem {
 
 // denial is the response to an error of the authorization function.
 func (x *exchange) denial(err error) *problem {
+	large, isLarge := errors.AsType[*http.MaxBytesError](err)
 	switch {
+	case isLarge:
+		return &problem{Status: http.StatusRequestEntityTooLarge, Code: "too-large", Detail: fmt.Sprintf("the body exceeds %d bytes", large.Limit)}
 	case errors.Is(err, ErrUnauthenticated):
 		return &problem{Status: http.StatusUnauthorized, Code: "unauthenticated", Detail: "the credentials are missing or invalid"}
 	case errors.Is(err, entity.ErrTemporary):

@@ -80,6 +80,8 @@ func (a *API) add(verb, text string, r *route, options []Option) {
 	}
 	a.checkDocument(r)
 	r.path = a.pathFor(r, verb, text)
+	a.checkID(r)
+	a.warnOfErrors(r)
 	r.path.routes[verb] = r
 	if !r.ownID() {
 		a.shapes[shape{r.call.Type, len(r.path.wildcards)}] = true

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -126,7 +127,9 @@ func (x *exchange) failureOf(status workflow.Status, err error) *problem {
 		p = &problem{Status: http.StatusConflict, Code: "run-cancelled", Detail: "the run was cancelled"}
 	case errors.Is(err, workflow.ErrDeadline):
 		p = &problem{Status: http.StatusConflict, Code: "run-timed-out", Detail: "the run's deadline has passed"}
-	case declared && constant != entity.ErrTemporary: // a repeat would not mend it
+	case errors.Is(err, entity.ErrNoCaller):
+		p.Status, p.Detail = http.StatusUnauthorized, "the run was started without valid credentials"
+	case declared && !isTroupes(constant):
 		p.Detail = string(constant)
 	}
 	for _, m := range x.route.errors {
@@ -138,6 +141,13 @@ func (x *exchange) failureOf(status workflow.Status, err error) *problem {
 		return x.hide(err, p.Status, p.Code, "the run has failed; the server has logged the cause")
 	}
 	return p
+}
+
+// isTroupes reports whether an error is one of the runtime. Within a run's error it is about some call of
+// that run, but a client would take it for the outcome of its own request.
+func isTroupes(err entity.Error) bool {
+	pkg, _, found := strings.Cut(string(err), ": ")
+	return err == entity.ErrTemporary || found && slices.Contains([]string{"workflow", "entity", "persist", "deliver", "shard", "store", "transport", "wire", "actor"}, pkg)
 }
 
 // acceptRun answers 202 with the URL of the run's status, if a route has one. That of the same path comes first.

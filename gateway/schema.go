@@ -21,10 +21,11 @@ type schema struct {
 	fields   []*field          // of a struct
 	byName   map[string]*field // the same
 	enum     []any             // as package json decodes them; nil unless the type lists its values
+	keys     []reflect.Value   // the values of a map's key type, if it lists them
 
 	// Only the outermost schema has these.
 	lenient bool     // unknown fields are ignored at every level
-	ignored []string // the parts of tags that have no effect, each with its cause
+	ignored []string // the declared checks that have no effect, each with its cause
 }
 
 // A form is the way in which package json decodes a type.
@@ -120,16 +121,20 @@ func (b *schemaBuilder) build(t reflect.Type) *schema {
 	switch s.form {
 	case anyForm:
 		s.nullable = s.nullable || representsNull(t)
-		b.ignoreTags(t)
 	case textForm:
 		s.nullable = false
-	case pointerForm, listForm, mapForm:
+	case pointerForm, listForm:
 		s.elem = b.build(t.Elem())
+	case mapForm:
+		s.elem, s.keys = b.build(t.Elem()), listedValues(t.Key())
 	case structForm:
 		b.addFields(s)
 	default:
 	}
 	s.enum = enumOf(t)
+	if s.enum == nil && (s.form == anyForm || s.form == textForm) {
+		b.ignoreWithin(t)
+	}
 	return s
 }
 
@@ -153,7 +158,7 @@ func formOf(t reflect.Type) form {
 		return numberForm
 	case kind == reflect.String:
 		return stringForm
-	case kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8 && formOf(t.Elem()) == integerForm && !writesOtherForm(t.Elem(), integerForm):
+	case writesBase64(t) && formOf(t.Elem()) == integerForm && listedValues(t.Elem()) == nil:
 		return bytesForm
 	case kind == reflect.Slice || kind == reflect.Array:
 		return listForm
@@ -165,6 +170,11 @@ func formOf(t reflect.Type) form {
 	return anyForm
 }
 
+// writesBase64 reports whether package json takes a type for a slice of bytes.
+func writesBase64(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 && !writesOtherForm(t.Elem(), integerForm)
+}
+
 func writesOtherForm(t reflect.Type, read form) bool {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
@@ -174,7 +184,7 @@ func writesOtherForm(t reflect.Type, read form) bool {
 	case implements[encoding.TextMarshaler](t):
 		return read != textForm && read != stringForm
 	}
-	return read == textForm && t.Kind() != reflect.String
+	return read == listForm && writesBase64(t) || read == textForm && t.Kind() != reflect.String
 }
 
 // representsNull reports whether a type with UnmarshalJSON has a value for null, as an optional value has.
@@ -190,25 +200,6 @@ func representsNull(t reflect.Type) bool {
 	}
 	data, err := json.Marshal(v.Interface())
 	return err == nil && string(data) == "null"
-}
-
-// enumOf returns the values that a type lists with a method Enum() []T, or nil.
-func enumOf(t reflect.Type) (values []any) {
-	method := reflect.New(t).MethodByName("Enum")
-	if !method.IsValid() || t.Kind() == reflect.Struct && formOf(t) == structForm {
-		return nil
-	}
-	if f := method.Type(); f.NumIn() != 0 || f.NumOut() != 1 || f.Out(0) != reflect.SliceOf(t) {
-		return nil
-	}
-	for _, v := range method.Call(nil)[0].Seq2() {
-		data, err := json.Marshal(v.Addr().Interface())
-		if err != nil {
-			panic(fmt.Sprintf("gateway: a value of %v.Enum cannot be encoded: %v", t, err))
-		}
-		values = append(values, parse(data))
-	}
-	return values
 }
 
 func (b *schemaBuilder) addFields(s *schema) {
@@ -251,14 +242,37 @@ func (b *schemaBuilder) readTags() {
 	}
 }
 
-// ignoreTags notes the keywords within a struct that decodes itself.
-func (b *schemaBuilder) ignoreTags(t reflect.Type) {
-	if t.Kind() != reflect.Struct {
-		return
+// ignoreWithin notes the keywords and enums at any depth of a type that decodes itself, whose JSON
+// may have any shape. Unexported fields count, because an optional value keeps its content in one.
+func (b *schemaBuilder) ignoreWithin(outer reflect.Type) {
+	note := func(check string) {
+		b.ignored = append(b.ignored, fmt.Sprintf("%s: it is within %v, which decodes itself", check, outer))
 	}
-	for _, m := range jsonFields(t) {
-		if text := m.Tag.Get("jsonschema"); keywordList.MatchString(text) {
-			b.ignored = append(b.ignored, t.Name()+"."+m.Name+": "+text+": the struct has its own UnmarshalJSON")
+	types := []reflect.Type{outer}
+	for i := 0; i < len(types); i++ {
+		t := types[i]
+		if t != outer && listedValues(t) != nil {
+			note(t.String() + ".Enum")
+		}
+		var parts []reflect.Type
+		switch t.Kind() {
+		case reflect.Map:
+			parts = append(parts, t.Key(), t.Elem())
+		case reflect.Pointer, reflect.Slice, reflect.Array:
+			parts = append(parts, t.Elem())
+		case reflect.Struct:
+			for f := range t.Fields() {
+				parts = append(parts, f.Type)
+				if text := f.Tag.Get("jsonschema"); declaresCheck(text) {
+					note(t.Name() + "." + f.Name + ": " + text)
+				}
+			}
+		default:
+		}
+		for _, part := range parts {
+			if !slices.Contains(types, part) {
+				types = append(types, part)
+			}
 		}
 	}
 }

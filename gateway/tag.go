@@ -29,13 +29,31 @@ type tag struct {
 // A rule checks a value that [parse] has returned.
 type rule func(value any) error
 
-// keywordList recognizes a tag of the form "minLength=1,maxLength=80". Any other is a description.
-var keywordList = regexp.MustCompile(`^\S*=|^uniqueItems$`)
+// checkNames matches the keywords that constrain a value.
+const checkNames = `((min|max)(Length|Items|Properties|imum)|exclusiveM(in|ax)imum|multipleOf|pattern|format|enum|required|uniqueItems)`
+
+var (
+	// keywordList recognizes a tag of the form "minLength=1,maxLength=80" or "required".
+	keywordList = regexp.MustCompile(`^\S*=|^(required|uniqueItems)($|,\S|, *\w+=)`)
+	// describedList recognizes one of the form "The name,minLength=1". Any other is a description.
+	describedList = regexp.MustCompile(`, *` + checkNames + `=|,(required|uniqueItems)(,|$)`)
+	// strayCheck finds a keyword in a description.
+	strayCheck = regexp.MustCompile(`\b` + checkNames + ` *=`)
+)
+
+// declaresCheck reports whether a tag is meant to constrain its field.
+func declaresCheck(text string) bool {
+	return keywordList.MatchString(text) || describedList.MatchString(text) || strayCheck.MatchString(text)
+}
 
 // parseTag also returns the keywords that have no effect.
 func parseTag(text string, s *schema) (t tag, ignored []error) {
-	if !keywordList.MatchString(text) {
-		return tag{keywords: object{"description": text}}, nil
+	switch {
+	case keywordList.MatchString(text):
+	case describedList.MatchString(text):
+		text = "description=" + text
+	default:
+		text = "description=" + strings.ReplaceAll(text, ",", `\,`)
 	}
 	t = tag{keywords: object{}, items: object{}}
 	for _, part := range splitKeywords(text) {
@@ -78,6 +96,9 @@ func (t *tag) add(name, value string, s *schema) error {
 	switch name {
 	case "description", "title":
 		t.keywords[name] = value
+		if strayCheck.MatchString(value) {
+			return errors.New("a keyword within a text is not checked; put a comma before it")
+		}
 	case "required":
 		t.required = value != "false"
 	case "deprecated":

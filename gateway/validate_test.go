@@ -192,7 +192,7 @@ func TestABadValueIsRefusedWithItsField(t *testing.T) {
 		} {
 			s.want(200, `"é 1.5 `+ranks+`"`, "POST /profiles/a", profileWith(fields))
 		}
-		if log := s.log.String(); strings.Count(log, "jsonschema tag") != 2 || !strings.Contains(log, "profile.Odd: oneof_type=string") || !strings.Contains(log, "maybe.Null: enum") {
+		if log := s.log.String(); strings.Count(log, "does not enforce") != 2 || !strings.Contains(log, "profile.Odd: oneof_type=string") || !strings.Contains(log, "maybe.Null: enum") {
 			t.Errorf("the log does not name the two keywords that are ignored: %s", log)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 )
 
 // The option omitempty leaves out a list or map without items, which then decodes as nil. An argument
@@ -13,6 +14,18 @@ import (
 //
 // Empties are a sparse value in the same codec. A struct or map has only the entries that lead to an omitted
 // list or map, and a list has null for each other item.
+//
+// CBOR writes the zero time as null, so a pointer to it would decode as nil. Its text is among the empties too.
+
+// zeroTime is the CBOR text that decodes as the zero time.
+const zeroTime = "\x740001-01-01T00:00:00Z"
+
+func findZeroTime(pointer reflect.Value) []byte {
+	if t := pointer.Interface().(*time.Time); t == nil || !t.IsZero() {
+		return nil
+	}
+	return []byte(zeroTime)
+}
 
 // A finder returns the empties of a value, or nil if it has none.
 type finder func(reflect.Value) []byte
@@ -32,6 +45,9 @@ type finderBuilder struct {
 }
 
 func (b finderBuilder) build(t *Type, goType reflect.Type) finder {
+	if b.codec == CBOR && t.Kind == Pointer && goType == reflect.TypeFor[*time.Time]() {
+		return findZeroTime
+	}
 	switch t.Kind {
 	case Leaf:
 		return nil
@@ -232,6 +248,9 @@ const maxEmptiesDepth = 100
 func (c Codec) restore(data, empties []byte, depth int) []byte {
 	if depth > maxEmptiesDepth {
 		return data
+	}
+	if c == CBOR && string(empties) == zeroTime && bytes.Equal(data, c.null()) {
+		return empties
 	}
 	if c == CBOR && len(data) > 0 && data[0]&0xe0 == cborBytes {
 		return restoreEmbedded(data, empties, depth+1)

@@ -1,0 +1,122 @@
+package gateway_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/troupetest"
+	"github.com/troupe-go/troupe/wire"
+)
+
+type gear uint8
+
+func (gear) Enum() []gear { return []gear{1, 2} }
+
+type optional[T any] struct{ Value T }
+
+func (o *optional[T]) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, &o.Value) }
+
+type street struct {
+	Name string `jsonschema:"minLength=1"`
+}
+
+type streets []struct{ Main *street }
+
+func (s *streets) UnmarshalJSON([]byte) error { return nil }
+
+type bicycle struct {
+	Name   string         `json:"name,omitempty" jsonschema:"The name, in short,minLength=2"`
+	Owner  string         `json:"owner,omitempty" jsonschema:"required"`
+	Gears  []gear         `json:"gears,omitempty"`
+	Paint  map[colour]int `json:"paint,omitempty"`
+	Teeth  map[gear]int   `json:"teeth,omitempty"`
+	Prices []int          `json:"prices,omitempty"`
+	Sold   *time.Time     `json:"sold,omitempty"`
+	Fixed  []*time.Time   `json:"fixed,omitempty"`
+}
+
+type unenforced struct {
+	Home    optional[street]
+	Paint   optional[map[colour]int]
+	Route   streets
+	Remarks string `jsonschema:"Any text; maxLength=9"`
+	Prose   string `jsonschema:"The format, if any, required by law"`
+}
+
+var (
+	bicycles    = entity.Stored[int]("bicycle")
+	saveBicycle = entity.Method(bicycles, "save", func(_ *int, _ entity.Ctx, b bicycle) (string, error) {
+		return fmt.Sprint(b.Gears, b.Prices, b.Sold, b.Fixed), nil
+	})
+	saveUnenforced = entity.Method(bicycles, "unenforced", func(*int, entity.Ctx, unenforced) (int, error) { return 0, nil })
+
+	errRegistered = wire.RegisterError("gateway_test.registered", errors.New("registered"))
+)
+
+func TestDeclaredChecksAreEnforcedAndValuesKept(t *testing.T) {
+	onCluster(t, 1, setup{}, func(_ *testing.T, c *troupetest.Cluster[*server]) {
+		client, err := bicycles.Join(c.Node(0))
+		check(err)
+		s := c.App(0)
+		gateway.Post(s.API, "/bicycles/{id}", client, saveBicycle)
+		s.want(400, `"owner" is missing`, "POST /bicycles/a", `{}`)
+		for fields, detail := range map[string]string{
+			`"name":"a"`:         "at /name: expected at least 2",
+			`"gears":[9]`:        "at /gears/0: expected one of",
+			`"gears":"CQ=="`:     "at /gears: expected array",
+			`"paint":{"blue":1}`: `the key "blue"`,
+			`"teeth":{"9":1}`:    `the key "9"`,
+			`"prices":[1e-1]`:    "at /prices/0: expected integer",
+			`"prices":[1e19]`:    "at /prices/0",
+			`"prices":[1e999]`:   "at /prices/0",
+		} {
+			s.want(400, detail, "POST /bicycles/a", `{"owner":"",`+fields+`}`)
+		}
+		const zero, printed = `"0001-01-01T00:00:00Z"`, "0001-01-01 00:00:00 +0000 UTC"
+		for fields, want := range map[string]string{
+			`"gears":[1],"paint":{"red":1},"teeth":{"2":1}`: "[1] [] <nil> []",
+			`"gears":"AQ=="`:                                  "[1] [] <nil> []",
+			`"prices":[1e3,5.0,-1.5E+1,100e-2]`:               "[] [1000 5 -15 1] <nil> []",
+			`"sold":` + zero + `,"fixed":[null,` + zero + `]`: "[] [] " + printed + " [<nil> " + printed + "]",
+		} {
+			text, err := json.Marshal(want)
+			check(err)
+			s.want(200, string(text), "POST /bicycles/a", `{"owner":"",`+fields+`}`)
+		}
+
+		response := s.open("GET /openapi.json", "")
+		defer response.Body.Close()
+		data, err := io.ReadAll(response.Body)
+		check(err)
+		for _, want := range []string{`"The name, in short"`, `"stalled"`, `"compensation"`} {
+			if !strings.Contains(string(data), want) {
+				s.t.Errorf("the document lacks %s", want)
+			}
+		}
+	})
+}
+
+func TestDeclarationsWithoutEffectAreLogged(t *testing.T) {
+	var log strings.Builder
+	api := gateway.New(gateway.AllowAll)
+	api.Log = slog.New(slog.NewTextHandler(&log, nil))
+	gateway.Post(api, "/quiet", nil, saveBicycle, gateway.FixedID("a"), gateway.OnError(errLocked, 409), gateway.OnError(errRegistered, 409))
+	gateway.Post(api, "/tenants/{t}", nil, saveUnenforced, gateway.FixedID("a"), gateway.OnError(errors.New("unregistered"), 409))
+	want := []string{"optional[", "colour.Enum", "gateway_test.streets", "unenforced.Remarks", "FixedID", "error=unregistered"}
+	for _, text := range want {
+		if !strings.Contains(log.String(), text) {
+			t.Errorf("no warning has %s", text)
+		}
+	}
+	if strings.Count(log.String(), "\n") != len(want) {
+		t.Errorf("want %d warnings, got\n%s", len(want), &log)
+	}
+}
