@@ -54,7 +54,7 @@ type unenforced struct {
 var (
 	bicycles    = entity.Stored[int]("bicycle")
 	saveBicycle = entity.Method(bicycles, "save", func(_ *int, _ entity.Ctx, b bicycle) (string, error) {
-		return fmt.Sprint(b.Gears, b.Prices, b.Sold, b.Fixed), nil
+		return fmt.Sprintf("%d %d %v %v", b.Gears, b.Prices, b.Sold, b.Fixed), nil
 	})
 	saveUnenforced = entity.Method(bicycles, "unenforced", func(*int, entity.Ctx, unenforced) (int, error) { return 0, nil })
 
