@@ -11,6 +11,7 @@ SEEDS    ?= 1600
 KILLS    ?= 10
 DURATION ?= 10m
 BASE     ?= bin/bench-base.txt
+MIXED    = $(GO) test -tags acceptance -v -count 1 -parallel 3 -timeout 0 -run '^TestMixed'
 HOT      ?= . ./actor ./shard ./transport ./wire
 
 TSC_VERSION  = 7.1.2
@@ -151,6 +152,18 @@ clients: ## generate TypeScript, Python and Go clients, check their types and ca
 
 race: ## the tests of concurrent code with the race detector
 	.ci/race
+
+.PHONY: mixed
+mixed: SEEDS = 12
+mixed: ## the shop's fault test and SEEDS (12) random workloads, with nodes of release 0.3.0 (needs PostgreSQL)
+	rm -rf bin/mixed && mkdir -p bin/mixed
+	.ci/released 0.3.0 bin/mixed/.source
+	cp -R test/compat/testdata/mixed bin/mixed/.source
+	GOWORK=off $(GO) -C bin/mixed/.source build -buildvcs=false -o ../released/ ./mixed ./examples/shop
+	$(GO) build -o bin/mixed/ ./test/compat/testdata/mixed
+	rm -rf bin/mixed/.source
+	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/shop
+	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/internal/faulttest -seeds $(SEEDS)
 
 mutants: ## inject bugs into the membership and sharding cores; the simulations must find each
 	$(GO) test ./internal/testing/sim -run TestStormsFindPlants -mutants -v -timeout 60m

@@ -142,24 +142,28 @@ func (m *market) buy(customer int, stop *atomic.Bool) {
 
 func TestOrdersEndCorrectlyUnderFaults(t *testing.T) {
 	faulttest.EachStore(t, "coordinator", func(t *testing.T, s faulttest.Setup) {
-		next := filepath.Join(t.TempDir(), nextBuild)
-		program, err := os.Executable()
-		if err != nil || os.Symlink(program, next) != nil {
-			t.Fatal("cannot link the next build", err)
-		}
-		m := openMarket(t, program, s)
-		stop := m.startCustomers()
-		m.FaultsWithUpgrade(next)
-		stop()
-		m.Probes = nil // from here on, no request wakes an order or its stock
-		m.Restart(syscall.SIGKILL, 0, 1, 2)
-		m.released.Store(true)
-		m.Eventually(m.allEnded)
-		m.audit()
-		if !slices.ContainsFunc(m.orders, func(o placed) bool { return m.bank.before("charge "+o.id, "screen "+o.id) }) {
-			t.Error("want orders that ran on both builds")
-		}
+		openMarket(t, os.Args[0], s).buyUnderFaults()
 	})
+}
+
+// buyUnderFaults includes a rolling upgrade to the next build.
+func (m *market) buyUnderFaults() {
+	next := filepath.Join(m.t.TempDir(), nextBuild)
+	program, err := os.Executable()
+	if err != nil || os.Symlink(program, next) != nil {
+		m.t.Fatal("cannot link the next build", err)
+	}
+	stop := m.startCustomers()
+	m.FaultsWithUpgrade(next)
+	stop()
+	m.Probes = nil // from here on, no request wakes an order or its stock
+	m.Restart(syscall.SIGKILL, 0, 1, 2)
+	m.released.Store(true)
+	m.Eventually(m.allEnded)
+	m.audit()
+	if !slices.ContainsFunc(m.orders, func(o placed) bool { return m.bank.before("charge "+o.id, "screen "+o.id) }) {
+		m.t.Error("want orders that ran on both builds")
+	}
 }
 
 // before reports whether two requests have arrived in this order.

@@ -30,6 +30,24 @@ func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
 	})
 }
 
+// TestMixedOrdersEndCorrectlyUnderFaults is the fault test with one node of 0.3.0: the one that is killed,
+// the one that is paused, or the third.
+func TestMixedOrdersEndCorrectlyUnderFaults(t *testing.T) {
+	dir := os.Getenv("MIXED_PROGRAMS")
+	if dir == "" {
+		t.Skip("`make mixed` runs it")
+	}
+	for node, name := range []string{"killed", "paused", "third"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := postgrestest.New(t)
+			m := openMarket(t, os.Args[0], faulttest.Setup{Store: server.URL(), Placement: "coordinator", Restart: server.Restart})
+			m.Pin(node, filepath.Join(dir, "released", "shop"))
+			m.buyUnderFaults()
+		})
+	}
+}
+
 func upgradeAndRollBack(t *testing.T, released string, s faulttest.Setup) {
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("\uFEFF0.3.0 takes the mark for part of this secret\r\n"), 0o600); err != nil {

@@ -74,6 +74,7 @@ const NodeVariable = "FAULT_TEST_NODE"
 type process struct {
 	http    string
 	manage  string
+	pinned  bool // Replace keeps its program
 	program atomic.Pointer[string]
 	current atomic.Pointer[os.Process]
 }
@@ -206,8 +207,23 @@ func (c *Cluster) Restart(signal syscall.Signal, nodes ...int) {
 
 // Replace is Restart for one node, which comes back as another program.
 func (c *Cluster) Replace(node int, program string, signal syscall.Signal) {
-	c.nodes[node].program.Store(&program)
-	c.Restart(signal, node)
+	c.ReplaceAll(program, signal, node)
+}
+
+// ReplaceAll is Replace for several nodes at once.
+func (c *Cluster) ReplaceAll(program string, signal syscall.Signal, nodes ...int) {
+	for _, i := range nodes {
+		if !c.nodes[i].pinned {
+			c.nodes[i].program.Store(&program)
+		}
+	}
+	c.Restart(signal, nodes...)
+}
+
+// Pin replaces a node with a program that it then keeps through all upgrades.
+func (c *Cluster) Pin(node int, program string) {
+	c.Replace(node, program, syscall.SIGTERM)
+	c.nodes[node].pinned = true
 }
 
 // Faults kills one node, pauses another, restarts each in turn and crashes the database.
