@@ -66,11 +66,24 @@ func (e *incarnation) handle(a *actor.Ctx[Message], m Message) (err error) {
 		if e.host.waiters.wake(a.Name()); e.expiry != nil {
 			e.expiry.changed(c, now, deleted)
 		}
+		if view, has := e.pendingView(); has && view == "" {
+			e.host.waiters.wake(a.Name() + pendingSuffix)
+		}
 	}
 	if err == nil && c.err != nil && errors.Is(c.err, ErrViewChanged) {
 		err = c.err // restarts the entity, which undoes the change
 	}
 	return err
+}
+
+// pendingSuffix follows the ID for the watchers of an [extension.Pending] view.
+const pendingSuffix = "\x00pending"
+
+func (e *incarnation) pendingView() (name string, has bool) {
+	if pending, ok := e.state(e.entity.State()).(extension.Pending); ok {
+		return pending.PendingView(), true
+	}
+	return "", false
 }
 
 // state returns a pointer to the application's state.
@@ -166,8 +179,14 @@ func (e *incarnation) watch(c *call) error {
 			return nil, err
 		}
 		now := e.watched(r.After)
-		if now.Seq == r.After {
-			err = e.host.waiters.add(c.actor.Name(), c.message.reply)
+		view, _ := e.pendingView()
+		pending := view != "" && view == c.message.Method && now.Deleted <= r.After && r.After <= now.Seq
+		if now.Seq == r.After || pending {
+			key := c.actor.Name()
+			if pending {
+				key += pendingSuffix
+			}
+			err = e.host.waiters.add(key, c.message.reply)
 			waiting = err == nil
 			return nil, err
 		}

@@ -76,7 +76,7 @@ func newKind(d *definition) *kind {
 	k.childEnded = method(k, "child-ended", relatives.childEnded)
 	k.stop = method(k, "cancel-child", relatives.stop)
 	k.summary = entity.View(k.typ, "summary", func(h *history, _ entity.None) (Run, error) { return summarize(h) })
-	k.outcome = entity.View(k.typ, "outcome", outcomeOf)
+	k.outcome = entity.View(k.typ, outcomeView, outcomeOf)
 	k.events = entity.View(k.typ, "events", eventsOf)
 	k.verdict = entity.View(k.typ, "verdict", verdictOn)
 	return k
@@ -84,6 +84,16 @@ func newKind(d *definition) *kind {
 
 // CreatedBy implements extension.Creator.
 func (*history) CreatedBy(method string) bool { return method == "start" }
+
+const outcomeView = "outcome"
+
+// PendingView implements extension.Pending.
+func (h *history) PendingView() string {
+	if h.status == "" || h.status.Finished() {
+		return ""
+	}
+	return outcomeView
+}
 
 func applyStored(h *history, stored any) {
 	if e, ok := stored.(extendedEvent); ok {

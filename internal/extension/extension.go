@@ -42,6 +42,12 @@ type Creator interface {
 	CreatedBy(method string) bool
 }
 
+// A Pending state has a view whose watchers, after its first result, wait only for its last.
+type Pending interface {
+	// PendingView returns that view's name, or "" if its result is final.
+	PendingView() string
+}
+
 // A Hint describes the message for which an entity is started.
 type Hint struct {
 	Key string // its idempotency key, whose result is read with the state
