@@ -20,9 +20,12 @@ func adaptToHTTP(cmd *persist.Command, stored *inbox.Delivery) {
 	}
 }
 
-// isRefusal reports whether an error would be the final rejection of a direct call. After a fault of the program, the call is
-// kept, so that it can be retried when that is mended.
-func isRefusal(err error) bool {
+// isRefusal reports whether an error is the request's fault. An undeclared error may be an outage, and one of
+// the program may be mended, so those calls are kept.
+func isRefusal(err error, final bool) bool {
+	if !final && (timedOut(err) || !hasSentinel(err)) {
+		return false
+	}
 	faults := []error{
 		ErrCycle, ErrNotJoined, ErrNotProvided, ErrNotDurable, ErrViewChanged, ErrViewPanicked,
 		persist.ErrUnjournaled, persist.ErrUnreadable, shard.ErrDisagree, shard.ErrShardNumber, wire.ErrUnencodable, wire.ErrUndecodable,

@@ -56,15 +56,18 @@ func OutcomeOf(err error) Outcome {
 	case store.Refused(err) || errors.Is(err, ErrNotJoined):
 		return NotHandled
 	}
-	found := false
+	if hasSentinel(err) {
+		return Rejected
+	}
+	return Unknown
+}
+
+func hasSentinel(err error) (found bool) {
 	errtree.Walk(err, func(e error) bool {
 		found = found || sentinel(e)
 		return !found
 	})
-	if found {
-		return Rejected
-	}
-	return Unknown
+	return found
 }
 
 // leastKnown returns the least certain of the outcomes that are recorded in an error's tree.

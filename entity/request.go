@@ -128,7 +128,8 @@ func (c Ctx) CancelTask(task TaskID) {
 	if task == "" {
 		return
 	}
-	c.call.closeTask(task)
+	c.CancelReminder(task.reminder())
+	c.call.forgetTask(task)
 	if kind := task.kind(); validTaskName(kind) {
 		r := request{ID: task, Type: c.call.site.name, Entity: []byte(c.ID())}
 		c.call.remind(func(tx transaction) error {
@@ -137,8 +138,7 @@ func (c Ctx) CancelTask(task TaskID) {
 	}
 }
 
-func (c *call) closeTask(task TaskID) {
-	Ctx{c}.CancelReminder(task.reminder())
+func (c *call) forgetTask(task TaskID) {
 	c.onSuccess = append(c.onSuccess, func() { delete(*c.open, task) })
 }
 
@@ -165,7 +165,7 @@ func (c *call) takeResult() (open bool, err error) {
 		return false, persist.Portable(err, true)
 	}
 	delivery.Require(stored.Position)
-	c.closeTask(r.ID)
+	c.forgetTask(r.ID)
 	return true, nil
 }
 

@@ -22,6 +22,13 @@ const (
 	forgetSuspect = 10 * time.Minute
 )
 
+// A type has one shared writer until its batches are so large that a second transaction costs little.
+const (
+	wideWrites = 32
+	wideBytes  = 256 << 10
+	wideFor    = 10 * time.Second // a change moves half of the shards to another writer, which has a cost
+)
+
 // See [committer.gather]. Beyond gatherUpTo writes, a transaction's own cost hardly matters.
 const (
 	gatherFrom = 4
@@ -75,11 +82,14 @@ type committer struct {
 	shared         [sharedWriters]*writer
 	slow, retrying *writer
 	patience       atomic.Int64 // the timeout of a shared batch
+	alwaysWide     bool         // the store's batches are no single transactions, or cannot be split
 
 	mu       sync.Mutex
 	suspects map[string]suspect
 	orphans  map[string]int // by entity: commits in flight that nobody waits for
 	watching bool
+
+	wideUntil time.Time // all shared writers are used before this time
 }
 
 // A suspect is an entity whose writes stay away from the shared writers.
@@ -91,6 +101,9 @@ type suspect struct {
 func newCommitter(b *backend) *committer {
 	c, group := &committer{suspects: map[string]suspect{}, orphans: map[string]int{}}, rand.Text()
 	c.patience.Store(int64(minPatience))
+	_, splits := b.db.(store.Splitter)
+	_, numbers := b.db.(store.Witness)
+	c.alwaysWide = !splits || !numbers
 	for i := range c.shared {
 		c.shared[i] = newWriter(b, c, fmt.Sprint(group, "/", i))
 	}
@@ -106,10 +119,13 @@ func (c *committer) submit(one *commit) {
 	for _, b := range []byte(one.write.Tenure.Shard.ID) {
 		sum += int(b)
 	}
-	w := c.shared[sum%sharedWriters]
 	one.since = time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	w := c.shared[0]
+	if c.alwaysWide || one.since.Before(c.wideUntil) {
+		w = c.shared[sum%sharedWriters]
+	}
 	if one.cause = c.suspects[one.write.Entity].cause; one.cause != nil || one.large {
 		w = c.slow
 	}
@@ -177,13 +193,27 @@ func (c *committer) take(w *writer) []*commit {
 	if w == c.retrying || w == c.slow && len(w.waiting) <= maxAlone {
 		limit = 1
 	}
-	n := 0
-	for bytes := 0; n < min(limit, len(w.waiting)) && bytes < batch.MaxBytes; n++ {
+	n, bytes := 0, 0
+	for ; n < min(limit, len(w.waiting)) && bytes < batch.MaxBytes; n++ {
 		w.waiting[n].sent, bytes = true, bytes+w.waiting[n].bytes
+	}
+	if w.isShared() {
+		c.widenFor(n, bytes)
 	}
 	w.flying, w.running = slices.Clone(w.waiting[:n]), n > 0
 	w.waiting = slices.Delete(w.waiting, 0, n)
 	return w.flying
+}
+
+// widenFor has all shared writers used if a batch is large. The caller holds the mutex.
+func (c *committer) widenFor(writes, bytes int) {
+	now := time.Now()
+	if now.Before(c.wideUntil) { // it is one writer's part
+		writes, bytes = writes*sharedWriters, bytes*sharedWriters
+	}
+	if writes >= wideWrites || bytes >= wideBytes {
+		c.wideUntil = now.Add(wideFor)
+	}
 }
 
 // route moves the failed commits of a writer's batch on, and returns those that have an outcome.

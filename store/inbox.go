@@ -72,7 +72,8 @@ type Message struct {
 	Data         []byte
 	Attempts     int    // that have failed
 	Error        string // of the last attempt
-	// Receipt, if set in an outbox, asks where the message is stored. It is not stored itself.
+	// Receipt, if set in an outbox, asks where the message is stored. It is not stored itself. A reminder
+	// that has one has a name that its entity has not used before.
 	Receipt *Receipt
 }
 

@@ -67,7 +67,7 @@ type Write struct {
 	Mail     Mail      // empty unless the store is an Inbox
 	// NewAt, if not 0, means that the writer has not loaded the entity, and numbers its changes from
 	// here. Unless that is above [History.Floor], the write is refused with [ErrConflict]. It is set only
-	// for a store that reports [History.ChecksNew].
+	// for a store that reports [History.ChecksNew], and for an entity that has no reminders while it is new.
 	NewAt int64
 }
 

@@ -399,7 +399,7 @@ func (a *attempt) committed(o outcome) {
 	}
 	for i, use := range a.shards {
 		write := &a.batch.Writes[i]
-		w.rememberReminders(write, use.binding)
+		w.rememberReminders(write, a.mail.cancels[i], use.binding)
 		next := entityState{shard: use.binding, head: write.Head()}
 		if next.head == write.After {
 			if before := w.entities.get(write.Entity); before.shard == next.shard && before.head == next.head {

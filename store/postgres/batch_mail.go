@@ -1,12 +1,17 @@
 package postgres
 
-import "github.com/troupe-go/troupe/store"
+import (
+	"slices"
+
+	"github.com/troupe-go/troupe/store"
+)
 
 // A batchMail is the part of a commit that concerns messages and does not depend on the writer's state.
 type batchMail struct {
 	batch    *store.Batch
 	hints    *inboxHints
 	messages []store.Message // all outboxes
+	cancels  [][]string      // of each write, without the names of new reminders
 	ordered  []int           // those whose receipt asks whether they are first
 	view     hintView        // of their recipients
 }
@@ -16,8 +21,9 @@ func newBatchMail(b *store.Batch, hints *inboxHints) *batchMail {
 	for i := range b.Writes {
 		count += len(b.Writes[i].Mail.Outbox)
 	}
-	m := &batchMail{batch: b, hints: hints, messages: make([]store.Message, 0, count)}
+	m := &batchMail{batch: b, hints: hints, messages: make([]store.Message, 0, count), cancels: make([][]string, len(b.Writes))}
 	for i := range b.Writes {
+		m.cancels[i] = withoutNewNames(&b.Writes[i].Mail)
 		m.messages = append(m.messages, b.Writes[i].Mail.Outbox...)
 	}
 	for i := range m.messages {
@@ -26,6 +32,23 @@ func newBatchMail(b *store.Batch, hints *inboxHints) *batchMail {
 		}
 	}
 	return m
+}
+
+// withoutNewNames returns the cancellations that may find a reminder.
+func withoutNewNames(mail *store.Mail) []string {
+	var unused map[string]bool
+	for i := range mail.Outbox {
+		if m := &mail.Outbox[i]; m.Reminder != "" && m.Receipt != nil {
+			if unused == nil {
+				unused = map[string]bool{}
+			}
+			unused[m.Reminder] = true
+		}
+	}
+	if unused == nil {
+		return mail.Cancels
+	}
+	return slices.DeleteFunc(slices.Clone(mail.Cancels), func(name string) bool { return unused[name] })
 }
 
 // acknowledgedTwice refuses the writes that acknowledge a message more than once.

@@ -46,7 +46,10 @@ func (a *attempt) cancellations() argumentList {
 	var entity, name, due column
 	for i, use := range a.shards {
 		w := &a.batch.Writes[i]
-		for _, reminder := range w.Mail.Cancels {
+		if w.NewAt != 0 {
+			continue
+		}
+		for _, reminder := range a.mail.cancels[i] {
 			known := a.writer.reminders.get(reminderID{w.Entity, reminder})
 			if known.shard != use.binding {
 				known.due = -1
@@ -62,14 +65,17 @@ func (a *attempt) cancellations() argumentList {
 }
 
 // rememberReminders records the reminders that a committed write has cancelled or set.
-func (w *writerState) rememberReminders(write *store.Write, shard *binding) {
-	for _, name := range write.Mail.Cancels {
+func (w *writerState) rememberReminders(write *store.Write, cancels []string, shard *binding) {
+	for _, name := range cancels {
 		if name != store.AllReminders {
 			w.reminders.set(reminderID{write.Entity, name}, reminderState{shard, math.MaxInt64})
 		}
 	}
 	for i := range write.Mail.Outbox {
 		m := &write.Mail.Outbox[i]
+		if m.Reminder == "" {
+			continue
+		}
 		id := reminderID{write.Entity, m.Reminder}
 		if known := w.reminders.get(id); known.shard == shard {
 			w.reminders.set(id, reminderState{shard, min(known.due, m.Due, math.MaxInt64-1)})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -119,7 +120,12 @@ func (p pool) exchange(ctx context.Context, conn *pgx.Conn, s *script) error {
 		end, results = barrier, append(results, new(result))
 	}
 	server := conn.PgConn()
-	rest := server.Exec(ctx, start+string(s.sql)+end)
+	var text strings.Builder // a concatenation would copy the script twice
+	text.Grow(len(start) + len(s.sql) + len(end))
+	text.WriteString(start)
+	text.Write(s.sql)
+	text.WriteString(end)
+	rest := server.Exec(ctx, text.String())
 	if !server.IsBusy() { // nothing was sent
 		return rest.Close()
 	}
