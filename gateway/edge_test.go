@@ -60,6 +60,8 @@ var (
 		switch text {
 		case "locked":
 			return "", errLocked
+		case "registered":
+			return "", fmt.Errorf("say: %w", errRegistered)
 		case "broken":
 			return "", errors.New(secret)
 		case "busy":
@@ -278,11 +280,11 @@ func TestARefusedAsynchronousCallIsCountedAndIsNoDeadLetter(t *testing.T) {
 		s.want(422, string(errLocked), "POST /rooms/r", `"locked"`, "Idempotency-Key: l")
 		s.want(200, `2`, "GET /rooms/r", "")
 
-		s.want(202, `{}`, "POST /rooms/r", `"broken"`, async, "Idempotency-Key: b")
+		s.want(202, `{}`, "POST /rooms/r", `"registered"`, async, "Idempotency-Key: b")
 		s.want(202, `{}`, "POST /rooms/r", `"d"`, async)
 		time.Sleep(10 * time.Millisecond)
 		s.want(200, `3`, "GET /rooms/r", "")
-		s.want(422, "rejected", "POST /rooms/r", `"broken"`, "Idempotency-Key: b")
+		s.want(422, "rejected", "POST /rooms/r", `"registered"`, "Idempotency-Key: b")
 		expect(4, 0)
 
 		s.want(202, `{}`, "POST /rooms/busy", `"busy"`, async)
@@ -290,7 +292,8 @@ func TestARefusedAsynchronousCallIsCountedAndIsNoDeadLetter(t *testing.T) {
 		check(say.SendDurable(s.t.Context(), s.rooms, "sent", "broken"))
 		s.want(202, `{}`, "POST /rooms/r", `"misconfigured"`, async)
 		check(say.SendDurable(s.t.Context(), s.rooms, "r", "locked"))
-		expect(4, 5)
+		s.want(202, `{}`, "POST /rooms/outage", `"broken"`, async)
+		expect(4, 6)
 
 		if h := s.want(422, string(errLocked), "POST /rooms/r/now", `"locked"`, async); h.Get("Preference-Applied") != "" {
 			s.t.Errorf("a route that ignores the preference has the headers %v", h)

@@ -56,7 +56,7 @@ func (d delivery) answer(w *store.Write, m store.Message) {
 
 // conclude acknowledges the message in w, or fails it. An ask's error is its reply, unless it is
 // temporary. Nobody would see the error of a send, so that message is kept. If its sender expects
-// refusals, an error that would be an ask's reply ends the message instead.
+// refusals, one of those ends the message instead.
 func (d delivery) conclude(w *store.Write, data []byte, err error, duplicate bool) {
 	retry := err != nil && !duplicate && Temporary(err)
 	if err == nil || d.ReplyTo != "" && !retry {
@@ -65,7 +65,7 @@ func (d delivery) conclude(w *store.Write, data []byte, err error, duplicate boo
 	}
 	_, rejection := errors.AsType[actor.Error](err)
 	final := duplicate || rejection && !retry
-	if !retry && d.IsRefusal != nil && d.IsRefusal(err) {
+	if !retry && d.IsRefusal != nil && d.IsRefusal(err, final) {
 		d.Refuse(w, err)
 		return
 	}

@@ -19,8 +19,9 @@ type Delivery struct {
 	*store.Message
 	// Next returns the occurrence of a repeating reminder that follows now, or 0. It may be nil.
 	Next func(now time.Time) int64
-	// IsRefusal, if the entity sets it, selects the final errors that are counted and make no dead letter.
-	IsRefusal func(error) bool
+	// IsRefusal, if the entity sets it, selects the errors that are counted and make no dead letter. final
+	// means that the error would not be retried anyway.
+	IsRefusal func(err error, final bool) bool
 
 	round  *round
 	index  int

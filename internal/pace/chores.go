@@ -6,7 +6,7 @@ import (
 )
 
 // choreEvery is the least time between two of a node's periodic queries for single types.
-const choreEvery = 250 * time.Millisecond
+const choreEvery = 400 * time.Millisecond
 
 // Chores spaces out the periodic work of one node, so that its idle load does not grow with its number of
 // types. The zero value is ready to use.
