@@ -3,7 +3,6 @@ package entity_test
 import (
 	"context"
 	"fmt"
-	"log"
 
 	"github.com/troupe-go/troupe/entity"
 )
