@@ -29,12 +29,12 @@ func ExampleCaller() {
 	defer sandbox.Close()
 	client, err := expenses.In(sandbox)
 	if err != nil {
-		log.Panic(err)
+		panic(err)
 	}
 
 	ann, err := entity.WithCaller(context.Background(), Employee{Name: "ann", Manager: true})
 	if err != nil {
-		log.Panic(err)
+		panic(err)
 	}
 	fmt.Println(approve(ann, client, "taxi", entity.None{}))
 	_, err = approve(context.Background(), client, "taxi", entity.None{})
