@@ -192,11 +192,24 @@ type sandboxDoor struct {
 func (d *sandboxDoor) Describe(id string) string { return d.name + "/" + printable.ID(id) }
 
 func (d *sandboxDoor) Deliver(ctx context.Context, id string, m Message) error {
-	cell, err := d.cell(id)
-	if err != nil {
-		return err
+	for {
+		cell, err := d.cell(id)
+		if err != nil {
+			return err
+		}
+		err = cell.Deliver(ctx, id, m)
+		if !errors.Is(err, actor.ErrStopped) || d.isCurrent(id, cell) {
+			return err
+		}
 	}
-	return cell.Deliver(ctx, id, m)
+}
+
+// isCurrent reports false for an entity that has failed to start. A call that came too late to get the cause
+// of that starts it again.
+func (d *sandboxDoor) isCurrent(id string, cell sandboxCell) bool {
+	d.in.mu.Lock()
+	defer d.in.mu.Unlock()
+	return d.in.cells[[2]string{d.name, id}] == cell
 }
 
 func (d *sandboxDoor) Locate(string) (troupe.ID, error) { return d.in.node.ID(), nil }
