@@ -87,7 +87,7 @@ func (c *checker) value(s *schema, optional bool) ([]byte, error) {
 		return nil, err
 	}
 	data := c.since(from)
-	if s.enum != nil && runtimeEnums[s.typ] == nil {
+	if s.enum != nil {
 		if err := checkEnum(s.enum, parse(data)); err != nil {
 			return nil, c.refuse("%v", err)
 		}

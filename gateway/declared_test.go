@@ -96,9 +96,10 @@ func TestDeclaredChecksAreEnforcedAndValuesKept(t *testing.T) {
 		defer response.Body.Close()
 		data, err := io.ReadAll(response.Body)
 		check(err)
-		for _, want := range []string{`"The name, in short"`, `"stalled"`, `"compensation"`} {
-			if !strings.Contains(string(data), want) {
-				s.t.Errorf("the document lacks %s", want)
+		// A client that was generated from a closed list of statuses would refuse a new one.
+		for text, want := range map[string]bool{`"The name, in short"`: true, `"stalled"`: false, `"compensation"`: false} {
+			if got := strings.Contains(string(data), text); got != want {
+				s.t.Errorf("the document has %s: %v, want %v", text, got, want)
 			}
 		}
 	})
