@@ -30,7 +30,7 @@ const (
 )
 
 // builtin are the systems of this module, in the order in which they run.
-var builtin = []string{"troupe", "channel", "batch", "frames", "protoactor"}
+var builtin = []string{"troupe", "channel", "batch", "frames"}
 
 // Build builds the systems of this module into dir.
 func Build(ctx context.Context, dir string) ([]System, error) {
