@@ -1,0 +1,90 @@
+// Package steps implements package sqlstep for any type of transaction. ADR 43 explains the protocol.
+package steps
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/appsql"
+	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/runhook"
+	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// Schema creates the tables. A row of troupe_steps that is not applied records a step's final failure.
+// erased is 0, or when the row lost its run, step and result. Every row that was deleted had been erased
+// well before its cluster's horizon. Times are Unix microseconds.
+const Schema = `CREATE TABLE IF NOT EXISTS troupe_steps (
+	key text PRIMARY KEY, attempt bytea NOT NULL, applied boolean NOT NULL, erased bigint NOT NULL,
+	cluster text NOT NULL, workflow text NOT NULL, run bytea, step bytea, result bytea);
+CREATE INDEX IF NOT EXISTS troupe_steps_erased ON troupe_steps (cluster, erased, key);
+CREATE TABLE IF NOT EXISTS troupe_steps_pruned (cluster text PRIMARY KEY, horizon bigint NOT NULL)`
+
+// A Row is the result of a query. Without one, Scan's error matches sql.ErrNoRows.
+type Row interface{ Scan(into ...any) error }
+
+// A Tx is an open transaction.
+type Tx struct {
+	Native   any // for the application's function
+	QueryRow func(query string, args ...any) Row
+}
+
+// A Transactor calls f in a transaction, which it commits unless f fails or panics.
+type Transactor func(ctx context.Context, db *sql.DB, f func(Tx) error) error
+
+type databaseKey struct{}
+
+func databaseOf(n work.Node) *atomic.Pointer[appsql.DB] {
+	return n.Component(databaseKey{}, func() any { return new(atomic.Pointer[appsql.DB]) }).(*atomic.Pointer[appsql.DB])
+}
+
+// Join is sqlstep.Join.
+func Join(ctx context.Context, host entity.Host, pool *sql.DB) error {
+	n, err := appsql.NodeOf(host)
+	if err != nil {
+		return err
+	}
+	db, err := appsql.Open(ctx, pool, Schema, `SELECT 1 FROM troupe_steps, troupe_steps_pruned LIMIT 0`)
+	if err != nil {
+		return err
+	}
+	first := databaseOf(n).CompareAndSwap(nil, &db)
+	if !first {
+		return errors.New("it is already joined on this node")
+	}
+	appsql.Loop{
+		Kind: "sqlstep", Every: pruneEvery, Do: pruner{n, db}.prune,
+		Act: "check the application's database and the store; results stay in troupe_steps meanwhile",
+	}.Start(n)
+	return nil
+}
+
+// Do is sqlstep.Do for the transactions of type T that transact begins.
+func Do[T, R any](w workflow.Ctx, name string, transact Transactor, f func(context.Context, T) (R, error), options []entity.Option) (R, error) {
+	s := newStep(w, name, erased.TypeFor[R](), options, transact, func(ctx context.Context, tx any) (any, error) {
+		r, err := f(ctx, tx.(T))
+		return &r, err
+	})
+	return workflow.Step(w, name, func(ctx context.Context) (r R, err error) {
+		err = s.attempt(ctx, &r)
+		return r, err
+	}, endless(options)...)
+}
+
+// endless keeps package workflow from ending a step whose outcome is unknown. The step applies the
+// application's limits itself.
+func endless(options []entity.Option) []entity.Option {
+	return append(slices.Clip(options), entity.Attempts(0), entity.RetryFor(entity.Forever), entity.Uninterruptible())
+}
+
+type stallError struct{ error }
+
+func (e stallError) Unwrap() error { return e.error }
+
+// Stall marks an error that only a deployment can fix. It stalls the run.
+func Stall(err error) error { return stallError{runhook.Workflow.Stall(err)} }

@@ -1,0 +1,57 @@
+// Package sqlstep runs a step of a workflow as a transaction in the application's PostgreSQL or SQLite
+// database, which need not be Troupe's store. Call [Join] on every node, and [Do] in a workflow.
+//
+//   - If Do returns a result, the transaction has committed exactly once, whichever nodes have crashed
+//     or executed the run at the same time. Each replay returns that result.
+//   - If Do returns the error of its function, no attempt has committed, and none will.
+//   - The copy of a result in the application's database is erased within seconds once the run has
+//     stored it or is deleted, and never before.
+//
+// Package pgxstep has Do for pgx.Tx.
+package sqlstep
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/sqlstep/internal/steps"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// Schema has the statements with which [Join] creates its tables on PostgreSQL. If the application's
+// role may not create tables, execute it in a migration.
+const Schema = steps.Schema
+
+// Join makes db the database of the SQL steps on a node or in a Sandbox, and prunes their table until
+// that stops. Call it once on every node, with the same database, before joining the workflows. ctx
+// limits only the call.
+func Join(ctx context.Context, host entity.Host, db *sql.DB) error {
+	if err := steps.Join(ctx, host, db); err != nil {
+		return fmt.Errorf("sqlstep: %w", err)
+	}
+	return nil
+}
+
+// Do is workflow.Step for a function whose effects are in tx. It commits if f returns no error. f may run
+// several times, and must not end the transaction.
+//
+// The options limit the attempts of f, but the step ends only once the database has confirmed its
+// outcome. For that reason it cannot be entity.Interruptible.
+func Do[R any](w workflow.Ctx, name string, f func(ctx context.Context, tx *sql.Tx) (R, error), options ...entity.Option) (R, error) {
+	return steps.Do(w, name, transact, f, options)
+}
+
+func transact(ctx context.Context, db *sql.DB, f func(steps.Tx) error) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // does nothing after a commit
+	query := func(query string, args ...any) steps.Row { return tx.QueryRowContext(ctx, query, args...) }
+	if err := f(steps.Tx{Native: tx, QueryRow: query}); err != nil {
+		return err
+	}
+	return tx.Commit()
+}

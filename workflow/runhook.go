@@ -1,0 +1,78 @@
+package workflow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/console"
+	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/runhook"
+	"github.com/troupe-go/troupe/internal/work"
+)
+
+func init() { runhook.Workflow = runHook{} }
+
+// runHook implements runhook.Workflow.
+type runHook struct{}
+
+func (runHook) Step(ctx any, name string, result erased.Type, options []entity.Option) runhook.Step {
+	w := ctx.(Ctx)
+	w.f.enter(w.b)
+	def, h := w.f.def, w.f.h
+	codec, err := def.stepCodec(result)
+	policy, invalid := entity.PolicyOf(def.stepOptions(append([]entity.Option{entity.Uninterruptible()}, options...)))
+	if policy.Interruptible {
+		invalid = errors.New("a transaction cannot be Interruptible, because its outcome would be unknown")
+	}
+	if err != nil || invalid != nil {
+		w.stall(fmt.Errorf("step %q: %w", name, cmp.Or(err, invalid)))
+	}
+	described := runhook.Step{
+		Node: w.f.node, Workflow: def.name, Run: w.f.id, Name: w.prefix + name, Policy: policy, Codec: codec,
+		Generation: h.generation, Length: int64(len(h.log)), OpenAt: timeOf(h.log[len(h.log)-1].At),
+	}
+	if s := h.open[described.Name]; s != nil && s.last.Status != Stalled {
+		described.Tried = runhook.Attempts{Began: timeOf(s.began()), Ended: timeOf(s.last.At), Err: errorOf(s.last.Error)}
+	}
+	return described
+}
+
+func (runHook) Read(ctx context.Context, n work.Node, workflow, id string) (runhook.States, error) {
+	typ := TypePrefix + workflow
+	m := slot(n.Component, workflow).Load()
+	if m == nil || console.Find(n.Component, typ) == nil {
+		return nil, errNotJoined
+	}
+	h, err := m.peek(ctx, id)
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return nil, err
+	}
+	return func(step, key string) runhook.State {
+		if h == nil || key != stepKey(n.Name(), typ, id, h, step) {
+			return runhook.Over
+		}
+		switch s := h.steps[step]; {
+		case s.done() && s.last.Error == nil:
+			return runhook.Over
+		case s.done() || h.status.Finished():
+			return runhook.Stopped
+		}
+		return runhook.Open
+	}, nil
+}
+
+func (w *Workflow[I, R]) definition() *definition { return w.def }
+
+func (runHook) EncodeStart(workflow, input any) (entity.Encoded, error) {
+	def := workflow.(interface{ definition() *definition }).definition()
+	data, err := def.encodeInput(input)
+	if err != nil {
+		return entity.Encoded{}, err
+	}
+	return def.runs.encodeStart(startRequest{Input: data, Empties: def.inputs.Empties(input)})
+}
+
+func (runHook) Stall(err error) error { return unstorable{err} }
