@@ -1,0 +1,13 @@
+package entity
+
+import "github.com/troupe-go/troupe/internal/extension"
+
+func init() {
+	extension.Post = func(c extension.Values, typ, id string, m any) error {
+		posted, err := c.(Ctx).call.post(func(tx transaction) error { return messagesOf(typ).Post(tx, id, m.(Message)) })
+		if !posted {
+			return ErrNotDurable
+		}
+		return err
+	}
+}

@@ -1,0 +1,6 @@
+package extension
+
+// Post adds an entity.Message to the commit of the durable method whose entity.Ctx is c. Unlike
+// entity.SendEncoded, it returns the error that has failed the commit. Package entity sets it when it is
+// initialized.
+var Post func(c Values, typ, id string, message any) error

@@ -1,0 +1,136 @@
+package outbox
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/appsql"
+	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store"
+)
+
+// Schema has the statements with which [Join] creates its tables on PostgreSQL. If the application's
+// role may not create tables, execute it in a migration.
+const Schema = `CREATE TABLE IF NOT EXISTS troupe_outbox (
+	id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, token text NOT NULL UNIQUE,
+	type text NOT NULL, entity bytea NOT NULL, method text NOT NULL, argument bytea, caller bytea,
+	refusals bigint NOT NULL DEFAULT 0, retry_at bigint, error text);
+CREATE INDEX IF NOT EXISTS troupe_outbox_held ON troupe_outbox (retry_at) WHERE retry_at IS NOT NULL;
+CREATE TABLE IF NOT EXISTS troupe_outbox_cluster (id bigint PRIMARY KEY, cluster text NOT NULL)`
+
+// The limits of a batch.
+const (
+	batchRows  = 256
+	batchBytes = 1 << 20 // of the arguments before the last
+)
+
+// A message is a row of the table.
+type message struct {
+	token    string // unlike an ID, it is never used again, even by a new table
+	call     entity.Encoded
+	entity   string
+	caller   []byte
+	size     int // of the argument, which is not read if it is too large
+	refusals int
+}
+
+func (m *message) columns() []any {
+	return []any{&m.token, &m.call.Type, &m.entity, &m.call.Method, &m.caller, &m.refusals, &m.size, &m.call.Arg}
+}
+
+func (m *message) envelope() *store.Message {
+	return &store.Message{Type: m.call.Type, Entity: m.entity}
+}
+
+func (m *message) check() error {
+	if m.size > entity.MaxTaskData {
+		return fmt.Errorf("%w: argument of %d bytes, limit %d", persist.ErrTooLarge, m.size, entity.MaxTaskData)
+	}
+	return m.envelope().Check()
+}
+
+// retryDelay returns how long a refused message is held.
+func (m *message) retryDelay() time.Duration { return time.Second << min(max(m.refusals, 0), 6) }
+
+type table struct{ db appsql.DB }
+
+// openTable also binds the table to a cluster, because another one would take its messages.
+func openTable(ctx context.Context, pool *sql.DB, cluster string) (table, error) {
+	ctx, cancel := context.WithTimeout(ctx, appsql.Timeout)
+	defer cancel()
+	db, err := appsql.Open(ctx, pool, Schema, `SELECT 1 FROM troupe_outbox, troupe_outbox_cluster LIMIT 0`)
+	if err != nil {
+		return table{}, err
+	}
+	if _, err := db.ExecContext(ctx, `INSERT INTO troupe_outbox_cluster VALUES (1, $1) ON CONFLICT DO NOTHING`, cluster); err != nil {
+		return table{}, err
+	}
+	var owner string
+	err = db.QueryRowContext(ctx, `SELECT cluster FROM troupe_outbox_cluster WHERE id = 1`).Scan(&owner)
+	if err == nil && owner != cluster {
+		err = fmt.Errorf("the table belongs to cluster %q, not %q: use another schema or database, or update troupe_outbox_cluster", owner, cluster)
+	}
+	return table{db}, err
+}
+
+// ready selects the rows whose entities have no message that is held at the time $1.
+const ready = `FROM troupe_outbox WHERE (type, entity) NOT IN (SELECT type, entity FROM troupe_outbox WHERE retry_at > $1)`
+
+// lastID returns 0 if the table is empty.
+func (t table) lastID(ctx context.Context) (id int64, err error) {
+	err = t.db.QueryRowContext(ctx, `SELECT coalesce(max(id), 0) FROM troupe_outbox`).Scan(&id)
+	return id, err
+}
+
+func (t table) anyReady(ctx context.Context, at time.Time, upToID int64) (found bool, err error) {
+	err = t.db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 `+ready+` AND id <= $2)`, at.UnixMicro(), upToID).Scan(&found)
+	return found, err
+}
+
+// batch returns the oldest messages that are ready. It has no cursor, which would skip a late commit.
+func (t table) batch(ctx context.Context, at time.Time) ([]message, error) {
+	return appsql.Select(ctx, t.db, (*message).columns, `WITH
+		oldest AS (SELECT id, coalesce(length(argument), 0) AS size `+ready+` ORDER BY id LIMIT $2),
+		summed AS (SELECT id, size, sum(size) OVER (ORDER BY id) - size AS ahead FROM oldest)
+		SELECT token, type, entity, method, caller, refusals, size, CASE WHEN size <= $3 THEN argument END
+		FROM summed JOIN troupe_outbox USING (id) WHERE ahead < $4 ORDER BY id`,
+		at.UnixMicro(), batchRows, entity.MaxTaskData, batchBytes)
+}
+
+func (t table) delete(ctx context.Context, tokens []string) error {
+	if len(tokens) == 0 {
+		return nil
+	}
+	args := make([]any, len(tokens))
+	for i, token := range tokens {
+		args[i] = token
+	}
+	_, err := t.db.ExecContext(ctx, `DELETE FROM troupe_outbox WHERE token IN (`+appsql.Parameters(1, len(args))+`)`, args...)
+	return err
+}
+
+// hold postpones a message, and with it all others to its entity.
+func (t table) hold(ctx context.Context, m *message, cause error) error {
+	_, err := t.db.ExecContext(ctx, `UPDATE troupe_outbox SET refusals = refusals + 1, retry_at = $1, error = $2 WHERE token = $3`,
+		time.Now().Add(m.retryDelay()).UnixMicro(), printable.Text(fmt.Sprintf("%.300s", cause.Error())), m.token)
+	return err
+}
+
+// held describes the held messages, or returns "".
+func (t table) held(ctx context.Context) (string, error) {
+	var count, id int64
+	var typ, to, cause string
+	err := t.db.QueryRowContext(ctx, `SELECT count(*) OVER (), id, type, entity, coalesce(error, '') FROM troupe_outbox
+		WHERE retry_at > 0 ORDER BY retry_at LIMIT 1`).Scan(&count, &id, &typ, &to, &cause)
+	if errors.Is(err, sql.ErrNoRows) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	return printable.Text(fmt.Sprintf("held rows of troupe_outbox: %d, such as row %d for %.80s/%s: %s", count, id, typ, printable.ID(to), cause)), nil
+}
