@@ -54,6 +54,7 @@ func (l *link) send(to troupe.ID, f frame) {
 
 // Receive implements troupe.PortHandler.
 func (l *link) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
+	_ = l.start() // a frame can arrive before open has stored the port, which an answer needs
 	f, _, err := l.frames.Decode(payload)
 	if f.Question != nil || f.Declared != nil {
 		l.service.peers.receive(from, f)
