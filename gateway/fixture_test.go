@@ -198,6 +198,7 @@ func newServer(t *testing.T, n *troupe.Node, o setup) (*server, error) {
 			s.API.ServeHTTP(w, r)
 		}
 	})}
+	s.http.IdleTimeout = -1 // in virtual time, it could close a connection at the instant of its next request
 	s.client = &http.Client{Transport: &http.Transport{
 		DialContext:           func(context.Context, string, string) (net.Conn, error) { return s.dial(), nil },
 		ExpectContinueTimeout: time.Minute, // without one, it writes a body that the server has refused
