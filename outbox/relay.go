@@ -27,7 +27,7 @@ const (
 type Relay struct {
 	table    table
 	transfer func(ctx context.Context, at time.Time) error
-	isOwner  func() bool
+	polls    func() bool
 	held     atomic.Value // a string for /why
 }
 
@@ -79,9 +79,9 @@ func (r *Relay) joinEntity(host entity.Host, n work.Node, sharding []entity.Shar
 		_, err := method(entity.WithKey(ctx, ""), client, relayID, at)
 		return err
 	}
-	r.isOwner = func() bool {
-		owner, _ := client.Locate(relayID) // fails only for an invalid ID
-		return owner == n.ID()
+	r.polls = func() bool {
+		owner, _ := client.Locate(relayID)             // fails only for an invalid ID
+		return owner == n.ID() || owner == troupe.ID{} // without an owner, the call's error explains the wait
 	}
 	return err
 }
@@ -128,7 +128,7 @@ func (r *Relay) relayBatch(ctx context.Context, at time.Time, upToID int64) (mor
 func (r *Relay) poll(ctx context.Context) error {
 	held := ""
 	defer func() { r.held.Store(held) }()
-	if !r.isOwner() {
+	if !r.polls() {
 		return nil
 	}
 	wasEmpty, err := r.flush(ctx)

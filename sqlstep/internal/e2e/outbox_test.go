@@ -292,3 +292,16 @@ func TestOutboxRefusesBadInput(t *testing.T) {
 		}, withStore(store.NewMemory()))
 	})
 }
+
+func TestMessagesWaitForTheDeploymentThatAddsTheOutbox(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		c := troupetest.New(t, 2, func(n *troupe.Node) (relayer, error) { return relayer{texts: must(texts.Join(n))}, nil }, withStore(store.NewMemory()))
+		must(outbox.Join(t.Context(), c.Node(1), db.faulty))
+		db.send("a", "1")
+		time.Sleep(time.Minute)
+		contains(t, c.Node(1).Why(), "troupe_outbox")
+		check(c.Leave(0))
+		time.Sleep(10 * time.Second)
+		equal(t, "text", c.App(1).text("a"), "1")
+	})
+}
