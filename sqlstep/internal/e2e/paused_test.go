@@ -8,9 +8,12 @@ import (
 	"testing"
 	"time"
 
+	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/sqlstep"
 	"github.com/troupe-go/troupe/sqlstep/internal/steps"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -36,17 +39,21 @@ func (p *pause) transact(_ context.Context, db *sql.DB, f func(steps.Tx) error) 
 	return tx.Commit()
 }
 
+func (p *pause) flow(attempts int) *flow {
+	return workflow.New("w", func(w workflow.Ctx, _ int) (string, error) {
+		return steps.Do(w, "insert", p.transact, func(ctx context.Context, tx *sql.Tx) (string, error) {
+			return insert(context.WithoutCancel(ctx), tx)
+		}, []entity.Option{entity.Timeout(time.Minute), entity.Attempts(attempts)})
+	})
+}
+
 func TestPausedAttemptCannotCommitLater(t *testing.T) {
 	for length, want := range map[time.Duration]string{2 * time.Minute: "another execution", weeks: "horizon"} {
 		for effects, result := range []string{"did not return", "secret 1"} {
 			t.Run(fmt.Sprint(length, " ", result), func(t *testing.T) {
 				onBoth(t, func(t *testing.T, db *database) {
 					p := &pause{length: length, ended: make(chan error)}
-					r := join(t, db.faulty, workflow.New("w", func(w workflow.Ctx, _ int) (string, error) {
-						return steps.Do(w, "insert", p.transact, func(_ context.Context, tx *sql.Tx) (string, error) {
-							return insert(t.Context(), tx)
-						}, []entity.Option{entity.Timeout(time.Minute), entity.Attempts(1 + effects)})
-					}))
+					r := join(t, db.faulty, p.flow(1+effects))
 					contains(t, run(t, r), result)
 					contains(t, <-p.ended, want)
 					time.Sleep(time.Second)
@@ -79,5 +86,28 @@ func TestOpenStepBehindTheHorizonAsksTheStore(t *testing.T) {
 		time.Sleep(3 * time.Hour)
 		equal(t, "horizons", db.count("troupe_steps_pruned"), 1)
 		equal(t, "result", outcome(t, r), "secret 2")
+	})
+}
+
+// A lateStore also answers a paused attempt, whose context has ended.
+type lateStore struct{ *store.Memory }
+
+func (s lateStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	return s.Memory.Load(context.WithoutCancel(ctx), r, queries)
+}
+
+func TestEndedStepBehindTheHorizonAsksTheStore(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		p := &pause{length: 70 * time.Second, ended: make(chan error)}
+		c := troupetest.New(t, 1, func(n *troupe.Node) (*runs, error) {
+			check(sqlstep.Join(t.Context(), n, db.faulty))
+			return p.flow(2).Join(n)
+		}, withStore(lateStore{store.NewMemory()}))
+		equal(t, "result", run(t, c.App(0)), "secret 1")
+		must(db.Exec(`INSERT INTO troupe_steps_pruned VALUES ($1, $2)`, c.Node(0).Name(), time.Now().UnixMicro()))
+		must(db.Exec(`DELETE FROM troupe_steps`)) // as the pruner would in an hour
+		contains(t, <-p.ended, "horizon")
+		time.Sleep(time.Second)
+		equal(t, "effects", db.count("effects"), 1)
 	})
 }
