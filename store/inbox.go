@@ -18,7 +18,9 @@ import (
 // nodes' clocks.
 type Inbox interface {
 	Journal
-	// Enqueue stores all messages of a batch or none. Refusals and repeats are as for Commit.
+	// Enqueue stores all messages of a batch or none. Refusals and repeats are as for Commit. In a
+	// store without transactions across entities, a batch that ends in [ErrUnknown] may be stored in part
+	// until it is repeated.
 	Enqueue(ctx context.Context, b MessageBatch) error
 	// Receive returns a page for each distinct entity: its immediate messages by ID, and then those
 	// that are due at now. See [MessagePage] for the limits.
@@ -37,6 +39,13 @@ type Inbox interface {
 	// RemoveDeadLetter deletes a dead letter and reports whether it existed. With retry, it becomes
 	// a new immediate message, sent at now.
 	RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (bool, error)
+}
+
+// A Confirmer is an [Inbox] whose Pending may also list messages that are not stored. That is harmless for
+// waking their entities, but a caller that shows the list confirms it first.
+type Confirmer interface {
+	// Confirm returns those messages of a page of Pending that are stored, in the same order.
+	Confirm(ctx context.Context, cluster string, page []Message) ([]Message, error)
 }
 
 // Refusals of an [Inbox].

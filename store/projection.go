@@ -30,7 +30,7 @@ type Projections interface {
 	// once it has limit events, or [PageBytes] of data, in total.
 	ReadEvents(ctx context.Context, r Ring, after []Offset, limit int) ([][]ShardEvent, error)
 	// ReleaseEvents deletes up to limit pruned events that no projection needs any more, and
-	// returns their number.
+	// returns their number. A store may keep every pruned event for ReadEvents until then.
 	ReleaseEvents(ctx context.Context, r Ring, limit int) (int, error)
 }
 

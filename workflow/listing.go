@@ -48,14 +48,17 @@ func (l listing) page(ctx context.Context, status Status, after int64) (entries 
 	}
 	due := marker(l.typ, status).UnixMicro()
 	found, err := l.node.Store().(store.Inbox).Pending(ctx, l.node.Name(), store.Position{Due: due, ID: after}, due, store.MaxPage)
+	next = -1
+	if len(found) == store.MaxPage {
+		next = found[len(found)-1].ID
+	}
+	if db, ok := l.node.Store().(store.Confirmer); ok && err == nil {
+		found, err = db.Confirm(ctx, l.node.Name(), found)
+	}
 	for _, m := range found {
-		next = m.ID
 		if m.Type == l.typ {
 			entries = append(entries, Entry{ID: m.Entity, Since: timeOf(m.Sent), Cursor: m.ID, Status: status})
 		}
-	}
-	if len(found) < store.MaxPage {
-		next = -1
 	}
 	return entries, next, err
 }

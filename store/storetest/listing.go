@@ -113,7 +113,7 @@ func testPurge(_ *testing.T, j *journalTest) {
 	optional[store.Purger](j)
 	now := time.Now()
 	replied, named := j.saved("replied", 0, 4, 4, nil), j.saved("named", 0, 7, 7, store.PurgeTime(now))
-	replied.Results = []store.Result{{Key: "k", TTL: time.Second}}
+	replied.Results = []store.Result{{Key: "k", TTL: time.Hour}}
 	named.Results = []store.Result{{Key: store.IDResult, TTL: time.Hour}}
 	j.equal(j.commit(replied, named, j.saved("again", 0, 20, 20, nil), j.saved("live", 0, 30, 29, nil), j.saved("old", 0, 2, 2, nil),
 		j.saved("young", 0, 9, 9, store.PurgeTime(now.Add(time.Hour))), j.write("unfinished", 0, store.MaxPurgedEvents+1)), nil)
@@ -125,13 +125,19 @@ func testPurge(_ *testing.T, j *journalTest) {
 	keys, err := j.ResultKeys(wait(j.t), j.ring, "named", "", 10)
 	j.equal([]any{len(keys), err}, []any{0, nil})
 
+	expired := j.saved("expired", 0, 4, 4, nil)
+	expired.Results = []store.Result{{Key: "k", TTL: time.Second}}
+	j.equal(j.commit(expired), nil)
 	j.pass(2 * time.Second)
+	if j.Advance != nil {
+		time.Sleep(2 * time.Second) // the server may expire results itself
+	}
 	_, err = j.ExpireResults(wait(j.t), 10)
 	j.equal([]any{err, j.purge(now), j.floor("new")}, []any{nil, 1, int64(7)})
 	j.equal([]any{j.purge(now.Add(time.Hour)), j.floor("new")}, []any{1, int64(9)})
 
 	j.equal(j.commit(j.saved("young", 0, 10, 9, nil)), nil)
-	j.equal(j.listed(10), "again live unfinished- young")
+	j.equal(j.listed(10), "again live replied- unfinished- young")
 }
 
 func testPurgeRetains(_ *testing.T, j *journalTest) {
