@@ -60,6 +60,9 @@ func (p *Process) Kill() {
 	}
 }
 
+// PID returns the ID of the running process.
+func (p *Process) PID() int { return p.cmd.Process.Pid }
+
 // Signal sends a signal to the server, such as SIGSTOP to freeze it.
 func (p *Process) Signal(t testing.TB, signal os.Signal) {
 	t.Helper()
