@@ -45,11 +45,17 @@ func (a archive) copyRows(ctx context.Context, h *entityHeader) (changes []state
 	return changes, nil
 }
 
-// copyPart writes with the lowest timestamp, so that a late copy cannot undo a deletion.
+// insert writes with the lowest timestamp, so that a late copy cannot undo a deletion.
+func (a archive) insert(part string, bucket int64, r row) statement {
+	return statement{
+		`INSERT INTO ` + a.of.db.archive[part] + ` (cluster, type, id, part, bucket, key, seq, name, data, checksum)
+		VALUES (?,?,?,?,?,?,?,?,?,?) USING TTL ? AND TIMESTAMP 1`,
+		a.args(part, bucket, r.key, r.Seq, r.Name, notNull(r.Data), int64(r.Checksum), r.ttl),
+	}
+}
+
 func (a archive) copyPart(ctx context.Context, part string, lastEvent int64) error {
 	db := a.of.db
-	insert := `INSERT INTO ` + db.archive[part] + ` (cluster, type, id, part, bucket, key, seq, name, data, checksum)
-		VALUES (?,?,?,?,?,?,?,?,?,?) USING TTL ? AND TIMESTAMP 1`
 	var batches []*gocql.Batch
 	open, size := map[int64]*gocql.Batch{}, 0
 	err := scan(ctx, a.of.rows(`part = ?`, part), func(r row) bool {
@@ -66,7 +72,8 @@ func (a archive) copyPart(ctx context.Context, part string, lastEvent int64) err
 			open[bucket] = db.session.Batch(gocql.UnloggedBatch)
 			batches = append(batches, open[bucket])
 		}
-		open[bucket].Query(insert, a.args(part, bucket, r.key, r.Seq, r.Name, notNull(r.Data), int64(r.Checksum), r.ttl)...)
+		insert := a.insert(part, bucket, r)
+		open[bucket].Query(insert.cql, insert.args...)
 		return true
 	})
 	if err != nil {

@@ -1,8 +1,9 @@
-// Package cassandra is a store on Apache Cassandra. It holds the journal, snapshots and state of
-// durable entities, fenced state, leases and the table of nodes.
+// Package cassandra is a store on Apache Cassandra. [OpenFull] supports every feature of Troupe. [Open]
+// costs less, and holds only the journal, snapshots and state of durable entities, fenced state, leases
+// and the table of nodes.
 //
-// Every write is a lightweight transaction on one partition. So the journal is fenced per entity
-// and has no order across entities: rings, projections and durable messages are not supported.
+// Every change is a lightweight transaction on one partition, so the journal is fenced per entity. An
+// entity's partition also holds its messages and its outbox, which any node can relay after a crash.
 package cassandra
 
 import (
@@ -43,15 +44,24 @@ var (
 func Open(ctx context.Context, cfg Config) (*Store, error) {
 	set, err := cfg.parse()
 	if err != nil {
-		return nil, fmt.Errorf("%w: cassandra: %w", store.ErrBadArgument, err)
+		return nil, badConfig(err)
 	}
+	if set.allFeatures {
+		return nil, badConfig(errors.New("the URL has features=all: call OpenFull instead of Open"))
+	}
+	return open(ctx, cfg.URL, set)
+}
+
+func badConfig(err error) error { return fmt.Errorf("%w: cassandra: %w", store.ErrBadArgument, err) }
+
+func open(ctx context.Context, url string, set settings) (*Store, error) {
 	watchdog := newWatchdog(set.cluster)
 	session, err := connect(ctx, set.cluster)
 	if err != nil {
-		return nil, fmt.Errorf("cassandra: %w", dsn.Error(strings.TrimSpace(cfg.URL), fmt.Errorf("connect to %v: %w", set.cluster.Hosts, err)))
+		return nil, fmt.Errorf("cassandra: %w", dsn.Error(strings.TrimSpace(url), fmt.Errorf("connect to %v: %w", set.cluster.Hosts, err)))
 	}
 	stop := watchdog.start(session)
-	db := newDatabase(session, set.keyspace, set.cluster.SerialConsistency)
+	db := newDatabase(session, set.keyspace, set.cluster.Consistency, set.cluster.SerialConsistency)
 	if err = checkCommitLog(ctx, session, set); err == nil {
 		err = createSchema(ctx, db, set)
 	}
@@ -148,7 +158,7 @@ func unsupported(what string) error {
 	return fmt.Errorf("%w: %w: the Cassandra store has no %s", store.ErrBadArgument, errors.ErrUnsupported, what)
 }
 
-var errNoLocks = unsupported("ring locks")
+var errNoLocks = unsupported("ring locks without features=all in its URL, or OpenFull")
 
 // noLocks refuses the part of store.Locks that only a ring uses.
 type noLocks struct{}

@@ -18,10 +18,14 @@ import (
 type Config struct {
 	// URL is cassandra://[USER:PASSWORD@]HOST[:PORT]/KEYSPACE, with these optional parameters:
 	//
+	//	features=all      make package app and troupe migrate use [OpenFull]; [Open] refuses it
 	//	host=HOST[:PORT]  a further contact point; may be repeated
 	//	replication=N     create the keyspace, with N replicas in each data center
 	//	dc=NAME           use LOCAL_QUORUM and LOCAL_SERIAL there; all nodes must name the same one
 	//	tls=true          use TLS, and verify the servers against the system's authorities
+	//	ca=FILE           with tls=true: verify them against the authorities in this PEM file instead
+	//	cert=FILE         with tls=true: present this client certificate
+	//	key=FILE          the certificate's private key
 	//	commitlog=any     do not require that the commit log is synced before a write returns
 	URL string
 	// Configure, if set, adjusts the driver's settings last, such as credentials or certificates.
@@ -33,6 +37,7 @@ type settings struct {
 	keyspace     string
 	replication  int
 	anyCommitLog bool
+	allFeatures  bool
 }
 
 var keyspaceName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,47}$`)
@@ -75,6 +80,7 @@ func (s *settings) apply(query string) error {
 	if err != nil {
 		return errors.New("the URL's parameters are malformed")
 	}
+	needsTLS := false
 	for name, values := range parameters {
 		c, value := s.cluster, values[len(values)-1]
 		switch number, _ := strconv.Atoi(value); {
@@ -85,13 +91,25 @@ func (s *settings) apply(query string) error {
 		case name == "dc" && value != "":
 			c.Consistency, c.SerialConsistency, c.HostFilter = gocql.LocalQuorum, gocql.LocalSerial, gocql.DataCenterHostFilter(value)
 		case name == "tls" && value == "true":
-			c.SslOpts = &gocql.SslOptions{EnableHostVerification: true}
+			c.SslOpts = &gocql.SslOptions{
+				EnableHostVerification: true, CaPath: parameters.Get("ca"), CertPath: parameters.Get("cert"), KeyPath: parameters.Get("key"),
+			}
 		case name == "tls" && value == "false":
+		case (name == "ca" || name == "cert" || name == "key") && value != "":
+			needsTLS = true
+		case name == "features" && value == "all":
+			s.allFeatures = true
 		case name == "commitlog" && value == "any":
 			s.anyCommitLog = true
 		default:
-			return fmt.Errorf("bad URL parameter %.40q: use host=HOST, replication=N, dc=NAME, tls=true or commitlog=any", name)
+			return fmt.Errorf("bad URL parameter %.40q: use features=all, host=HOST, replication=N, dc=NAME, tls=true, ca=FILE, cert=FILE, key=FILE or commitlog=any", name)
 		}
+	}
+	switch {
+	case needsTLS && s.cluster.SslOpts == nil:
+		return errors.New("the URL parameters ca, cert and key need tls=true")
+	case parameters.Has("cert") != parameters.Has("key"):
+		return errors.New("the URL parameters cert and key need each other")
 	}
 	return nil
 }

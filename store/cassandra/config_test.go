@@ -22,7 +22,10 @@ func TestURL(t *testing.T) {
 		!slices.Equal(c.Hosts, []string{"[::1]:9142", "b", "c:1"}) || c.SerialConsistency != gocql.LocalSerial || c.SslOpts == nil {
 		t.Errorf("parsed as %+v, %+v", s, c)
 	}
-	for _, rest := range []string{"", "h", "h:x/k", "a,b/k", `h/k";DROP`, "h/k?replication=0", "h/k?tls=yes", "h/k?password=secret", "h/k?%"} {
+	for _, rest := range []string{
+		"", "h", "h:x/k", "a,b/k", `h/k";DROP`, "h/k?replication=0", "h/k?tls=yes", "h/k?password=secret", "h/k?%",
+		"h/k?features=some", "h/k?ca=ca.pem", "h/k?tls=true&cert=c.pem",
+	} {
 		if _, err := (Config{URL: "cassandra://ann:secret@" + rest}).parse(); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: %v, want an error without the password", rest, err)
 		}

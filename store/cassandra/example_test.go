@@ -24,3 +24,19 @@ func ExampleOpen() {
 	// Join durable entity types here.
 	fmt.Println(node.WhenUp(ctx), node.Leave(ctx))
 }
+
+func ExampleOpenFull() {
+	ctx := context.Background()
+	// For example, cassandra://127.0.0.1/shop?replication=1
+	db, err := cassandra.OpenFull(ctx, cassandra.Config{URL: os.Getenv("CASSANDRA_URL")})
+	if err != nil {
+		panic(err)
+	}
+	defer db.Close()
+	node, err := troupe.Start(ctx, troupe.Config{Name: "shop", Store: db})
+	if err != nil {
+		panic(err)
+	}
+	// Join entity types, tasks, workflows and projections here.
+	fmt.Println(node.WhenUp(ctx), node.Leave(ctx))
+}

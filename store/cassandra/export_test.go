@@ -20,3 +20,13 @@ func (s *Store) ShiftClock(by *atomic.Int64) {
 		return t.Add(time.Duration(by.Load())), err
 	}
 }
+
+// StopClock replaces the server's time, so that no lease expires because the machine is busy.
+func (s *Store) StopClock(at time.Time) {
+	s.db.now = func(context.Context) (time.Time, error) { return at, nil }
+}
+
+// FenceEarly lets a scan refuse a paused writer without waiting for its request's timeout.
+func (f *Full) FenceEarly() { f.scanner.settler.fenceAfter = 0 }
+
+func (f *Full) SetLaneCapacity(hints int) { f.lanes.capacity = hints }

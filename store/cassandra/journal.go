@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
@@ -99,25 +98,5 @@ func (*journal) ShardEvents(context.Context, store.Shard, int64, int) ([]store.S
 	return nil, unsupported("order of events across entities")
 }
 
-// A headerCache saves the read before a write. A stale entry only makes a condition fail. It keeps
-// two generations and drops the older one when the newer is full.
-type headerCache struct {
-	mu           sync.Mutex
-	newer, older map[partition]versioned[entityHeader]
-}
-
-func (c *headerCache) get(p partition) versioned[entityHeader] {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return cmp.Or(c.newer[p], c.older[p])
-}
-
-func (c *headerCache) put(p partition, v versioned[entityHeader]) {
-	const generation = 32 << 10
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.newer == nil || len(c.newer) >= generation {
-		c.newer, c.older = map[partition]versioned[entityHeader]{}, c.newer
-	}
-	c.newer[p] = v
-}
+// A headerCache saves the read before a write. A stale entry only makes a condition fail.
+type headerCache = cache[partition, versioned[entityHeader]]

@@ -19,15 +19,17 @@ import (
 type database struct {
 	session *gocql.Session
 	serial  gocql.Consistency
+	quorum  gocql.Consistency
+	prefix  string                                   // of all table names
 	records string                                   // a table name
 	archive map[string]string                        // table names by part
 	now     func(context.Context) (time.Time, error) // the server's clock
 }
 
-func newDatabase(s *gocql.Session, keyspace string, serial gocql.Consistency) *database {
+func newDatabase(s *gocql.Session, keyspace string, quorum, serial gocql.Consistency) *database {
 	prefix := `"` + keyspace + `".troupe_`
 	return &database{
-		session: s, serial: serial, records: prefix + "records",
+		session: s, quorum: quorum, serial: serial, prefix: prefix, records: prefix + "records",
 		archive: map[string]string{eventPart: prefix + "archive", resultPart: prefix + "results"},
 		now: func(ctx context.Context) (t time.Time, err error) {
 			err = s.Query(`SELECT toTimestamp(now()) FROM system.local WHERE key = 'local'`).ScanContext(ctx, &t)
@@ -117,9 +119,13 @@ func pageSize(largest int) int { return min(store.MaxPage, 4*store.PageBytes/max
 
 // read decodes the header and returns its version, which is 0 if the partition does not exist.
 func (p partition) read(ctx context.Context, header any) (version int64, err error) {
+	return p.readAt(ctx, p.db.serial, header)
+}
+
+func (p partition) readAt(ctx context.Context, level gocql.Consistency, header any) (version int64, err error) {
 	var text []byte
 	err = p.db.session.Query(`SELECT DISTINCT version, header FROM `+p.db.records+inPartition, p.args()...).
-		Consistency(p.db.serial).ScanContext(ctx, &version, &text)
+		Consistency(level).ScanContext(ctx, &version, &text)
 	if errors.Is(err, gocql.ErrNotFound) {
 		return 0, nil
 	} else if err == nil {

@@ -10,6 +10,10 @@ import (
 // Importing this package lets package app open cassandra:// URLs.
 func init() {
 	drivers.Stores["cassandra"] = drivers.Store{Open: func(ctx context.Context, url string) (store.Store, error) {
-		return Open(ctx, Config{URL: url})
+		cfg := Config{URL: url}
+		if set, err := cfg.parse(); err == nil && set.allFeatures {
+			return OpenFull(ctx, cfg)
+		}
+		return Open(ctx, cfg)
 	}}
 }

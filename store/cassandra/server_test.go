@@ -52,7 +52,8 @@ func (k keyspace) node(t testing.TB) *troupe.Node {
 }
 
 func TestCassandra(t *testing.T) {
-	k := startServer(t)
+	server := startSecureServer(t)
+	k := server.keyspace
 	admin := k.open(t).Session()
 	storetest.RunRealTime(t, func(testing.TB) storetest.Harness {
 		must(0, admin.Query("TRUNCATE test.troupe_records").Exec())
@@ -71,6 +72,7 @@ func TestCassandra(t *testing.T) {
 	t.Run("LargestWrite", k.largestWrite)
 	t.Run("TooFewServers", k.tooFewServers)
 	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(k)); ExampleOpen() })
+	t.Run("Full", server.allFeatures)
 }
 
 var ring = store.Ring{Cluster: "own", Type: "t"}

@@ -151,3 +151,19 @@ func (s stream) events(ctx context.Context, h *entityHeader, after int64, limit 
 	}
 	return page, err
 }
+
+// archivePage copies the oldest page of the partition's events to the archive. It updates h and returns
+// the changes that complete the move.
+func (s stream) archivePage(ctx context.Context, h *entityHeader) ([]statement, error) {
+	page, err := s.events(ctx, h, max(h.Archived, h.Pruned), store.MaxPage)
+	if err != nil {
+		return nil, err
+	}
+	var copies []plainWrite
+	h.Archived, h.HasArchive = h.Last, true
+	for _, e := range page {
+		h.Archived, h.Rows, h.Bytes = e.Seq, h.Rows-1, h.Bytes-len(e.Data)
+		copies = append(copies, plainWrite{s.archive().insert(eventPart, eventBucket(e.Seq), row{Record: e}), 5})
+	}
+	return []statement{s.remove(`part = 'event' AND key = '' AND seq <= ?`, h.Archived)}, writePlain(ctx, s.db, copies...)
+}

@@ -1,0 +1,226 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A commit applies one write to its entity. That takes one transaction, unless the partition needs
+// preparing or the write is staged.
+type commit struct {
+	entities       *entities
+	relay          *relay
+	write          *store.Write
+	writer, digest string
+
+	done    bool
+	applied *txn        // nil if an earlier call has applied the write
+	outbox  []outboxRow // left to relay
+}
+
+func (c *commit) run(ctx context.Context, p partition) error {
+	if c.write.NewAt != 0 || len(c.write.Mail.Recalls) > 0 {
+		return unsupported("writes without a load, or recalls")
+	}
+	c.digest = fullDigest(c.write)
+	e, err := c.entities.cachedOrRead(ctx, p)
+	for err == nil && !c.done {
+		e, err = c.step(ctx, e)
+	}
+	if err != nil {
+		return err
+	}
+	return c.entities.sweep(ctx, &e)
+}
+
+// step does the next thing that the write needs, and returns the entity afterwards.
+func (c *commit) step(ctx context.Context, e entity) (entity, error) {
+	e, err := c.relay.catchUp(ctx, e, c.write.Tenure.Shard.ID)
+	if err != nil {
+		return e, err
+	}
+	refusal := c.write.Admit(e.header.Epoch, e.header.head())
+	c.done, err = c.repeated(ctx, &e, refusal)
+	staged := e.mail.Staged
+	switch {
+	case err != nil:
+		return e, err
+	case c.done:
+		return c.completeEarlier(ctx, e.partition)
+	case refusal != nil:
+		return c.confirm(ctx, e, refusal)
+	case staged != staging{} && (staged.Digest != c.digest || staged.Commits != e.header.Commits):
+		t := begin(e)
+		t.unstage()
+		return c.entities.advance(ctx, t)
+	case e.header.full():
+		return c.archive(ctx, e)
+	}
+	return c.attempt(ctx, e)
+}
+
+// repeated reports whether the write was its writer's last. One with only mail is admitted again.
+func (c *commit) repeated(ctx context.Context, e *entity, refusal error) (bool, error) {
+	w := c.write
+	switch onlyMail := w.Head() == w.After && !w.Mail.Empty(); {
+	case refusal == nil && !onlyMail, e.header.Writer == "":
+		return false, nil
+	case e.header.Writer == c.writer:
+		return e.header.Digest == c.digest, nil
+	}
+	receipt, _, err := first(ctx, e.rows(`part = 'receipt' AND key = ?`, c.writer))
+	return receipt.Name == c.digest, err
+}
+
+// completeEarlier brings an earlier call's transaction to a quorum, and relays its outbox.
+func (c *commit) completeEarlier(ctx context.Context, p partition) (entity, error) {
+	e, err := c.entities.read(ctx, p, p.db.serial)
+	if err != nil {
+		return e, err
+	}
+	c.entities.remember(e)
+	return e, c.relay.finish(ctx, &e)
+}
+
+// confirm claims the entity for its shard's owner, and returns the refusal if e is still current.
+func (c *commit) confirm(ctx context.Context, e entity, refusal error) (entity, error) {
+	var shard shardHeader
+	if _, err := shardPartition(e.db, c.write.Tenure.Shard).read(ctx, &shard); err != nil {
+		return e, err
+	}
+	now, err := c.entities.read(ctx, e.partition, e.db.serial)
+	switch {
+	case err != nil:
+		return e, err
+	case shard.Fence.Epoch.Compare(now.header.Epoch) > 0:
+		t := begin(now)
+		t.owner, t.header.Epoch = true, shard.Fence.Epoch
+		return c.entities.advance(ctx, t)
+	case now.version == e.version && now.mailText == e.mailText:
+		return e, refusal
+	}
+	return now, nil
+}
+
+// archive moves rows out of a full partition. After a staged write it moves a page at a time.
+func (c *commit) archive(ctx context.Context, e entity) (_ entity, err error) {
+	t, s := begin(e), c.entities.stream(e.partition)
+	h := &t.header
+	t.owner = true
+	if oversized := h.Bytes > 2*archiveBytes || h.Rows > 2*stageRows; oversized && h.Last > max(h.Archived, h.Pruned) {
+		t.changes, err = s.archivePage(ctx, h)
+	} else {
+		t.changes, err = s.archive().copyRows(ctx, h)
+	}
+	if err != nil {
+		return e, err
+	}
+	return c.entities.advance(ctx, t)
+}
+
+// attempt runs the write's transaction, or stages its next piece.
+func (c *commit) attempt(ctx context.Context, e entity) (entity, error) {
+	if err := c.entities.sweep(ctx, &e); err != nil {
+		return e, err
+	}
+	repeating, err := c.readMail(ctx, &e)
+	if err != nil {
+		return e, err
+	}
+	t := begin(e)
+	messages, refusal := applyMail(t, &c.write.Mail, repeating)
+	if refusal != nil {
+		return c.confirm(ctx, e, refusal)
+	}
+	applyJournal(t, c.write, c.writer, c.digest)
+	outbox := outboxRows(messages, t.publish(c.write.Tenure.Shard.ID, c.write.Events))
+	t.openOutbox(outbox)
+	switch pieces := piecesOf(c.write.Events, t.header.Pruned, outbox); {
+	case len(pieces) == 0:
+		piece{c.write.Events, outbox}.store(t)
+	case e.mail.Staged.Pieces < len(pieces):
+		t = begin(e)
+		pieces[e.mail.Staged.Pieces].stage(t, c.digest)
+		return c.entities.advance(ctx, t)
+	}
+	applied, err := c.entities.run(ctx, t)
+	if err != nil {
+		return e, err
+	}
+	if !applied {
+		return c.entities.read(ctx, e.partition, e.db.quorum)
+	}
+	c.done, c.applied, c.outbox = true, t, outbox
+	return t.entity, nil
+}
+
+// readMail reads the entries that the write may delete, and returns the messages that become due again.
+func (c *commit) readMail(ctx context.Context, e *entity) (map[store.Position]*messageRow, error) {
+	var upTo [queueKinds]string
+	var again []store.Position
+	for _, a := range c.write.Mail.Acks {
+		kind := queueOf(a.Position)
+		upTo[kind] = max(upTo[kind], rowKey(a.Position))
+		if a.Next != 0 {
+			again = append(again, a.Position)
+		}
+	}
+	if len(c.write.Mail.Cancels) > 0 {
+		upTo[timed] = endKey
+	}
+	for kind := range queueKinds {
+		if err := c.entities.readEntries(ctx, e, kind, upTo[kind]); err != nil {
+			return nil, err
+		}
+	}
+	rows, err := mapAll(again, func(p store.Position) (*messageRow, error) {
+		return c.entities.message(ctx, e.partition, queueOf(p), p, e.db.quorum)
+	})
+	repeating := map[store.Position]*messageRow{}
+	for i, p := range again {
+		repeating[p] = rows[i]
+	}
+	return repeating, err
+}
+
+// applyMail changes the entity's own queues, and returns the messages for its outbox. Immediate messages
+// to itself are among those, so that a commit never competes with senders.
+func applyMail(t *txn, mail *store.Mail, repeating map[store.Position]*messageRow) (outgoing []message, refusal error) {
+	for _, a := range mail.Acks {
+		existed, m := t.drop(queueOf(a.Position), a.Position), repeating[a.Position]
+		if !existed || a.Next != 0 && m == nil {
+			return nil, store.ErrNoMessage
+		}
+		if a.Next != 0 && !mail.Cancelled(m.Reminder) {
+			t.repeat(m.body, a.Next)
+		}
+	}
+	t.cancel(mail.Cancels)
+	for _, m := range mail.Outbox {
+		if m.Due != 0 && m.Type == t.ring.Type && store.EntityKey(m.Entity) == t.id {
+			t.add(newMessage(m))
+		} else {
+			outgoing = append(outgoing, newMessage(m))
+		}
+	}
+	return outgoing, nil
+}
+
+// applyJournal applies the rest of a write, except for the rows of its events.
+func applyJournal(t *txn, w *store.Write, writer, digest string) {
+	h, rest := &t.header, *w
+	rest.Events = nil
+	h.Commits = cmp.Or(h.Commits, t.now.UnixMicro()) // numbers results above those that a purge has deleted
+	t.changes = append(t.changes, h.apply(t.partition, &rest, writer, digest)...)
+	if len(w.Events) > 0 && h.Last == 0 { // a read would otherwise search the archive below the purge floor
+		h.Pruned = max(h.Pruned, w.Events[0].Seq-1)
+	}
+	for _, e := range w.Events {
+		h.Last, h.Largest = e.Seq, max(h.Largest, len(e.Data))
+		h.Rows, h.Bytes = h.Rows+1, h.Bytes+len(e.Data)
+	}
+	t.owner, t.mail.Staged = true, staging{}
+	t.list()
+}

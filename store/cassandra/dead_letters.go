@@ -1,0 +1,119 @@
+package cassandra
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// deadLetters keeps each dead letter in its recipient's partition, so that one transaction moves it.
+type deadLetters struct {
+	entities *entities
+	settler  *settler
+}
+
+// RecordFailure implements [store.Inbox].
+func (d deadLetters) RecordFailure(ctx context.Context, cluster string, failed store.Message, isDead bool, next int64) error {
+	return d.entities.change(ctx, d.entities.recipient(cluster, failed.Type, failed.Entity), func(t *txn) error {
+		if isDead {
+			return d.giveUp(ctx, t, failed, next)
+		}
+		kind := queueOf(failed.Position)
+		m, err := d.entities.message(ctx, t.partition, kind, failed.Position, t.db.quorum)
+		if m != nil {
+			m.body.Attempts, m.body.Error = failed.Attempts, []byte(failed.Error)
+			t.rewrite(kind, *m)
+		}
+		return err
+	})
+}
+
+func (d deadLetters) giveUp(ctx context.Context, t *txn, failed store.Message, next int64) error {
+	m, err := d.entities.take(ctx, t, queueOf(failed.Position), failed.Position)
+	if m == nil {
+		return err
+	}
+	letter := m.body
+	if next != 0 {
+		t.repeat(letter, next)
+	}
+	if letter.Repeat != "" {
+		if err := d.dropEarlier(ctx, t, letter); err != nil {
+			return err
+		}
+	}
+	letter.Attempts, letter.Error = failed.Attempts, []byte(failed.Error)
+	letter.ID, err = d.nextID(ctx, t.ring.Cluster)
+	t.addDead(letter)
+	return err
+}
+
+// dropEarlier drops the dead letters of the same repeating reminder.
+func (d deadLetters) dropEarlier(ctx context.Context, t *txn, letter message) error {
+	if err := d.entities.extend(ctx, t, dead, endKey); err != nil {
+		return err
+	}
+	for _, e := range t.queues[dead].entries {
+		if e.Reminder != letter.Reminder || e.Size != len(letter.Data) {
+			continue
+		}
+		old, err := d.entities.message(ctx, t.partition, dead, e.position(), t.db.quorum)
+		if err != nil {
+			return err
+		}
+		if old != nil && old.body.Repeat != "" && bytes.Equal(old.body.Data, letter.Data) {
+			t.drop(dead, e.position())
+		}
+	}
+	return nil
+}
+
+// nextID counts, because operators type these IDs and JavaScript must be able to hold them.
+func (d deadLetters) nextID(ctx context.Context, cluster string) (int64, error) {
+	counter := partition{db: d.entities.db, kind: "dead letters", ring: store.Ring{Cluster: cluster}}
+	release, err := d.settler.relay.turns.take(ctx, counter)
+	if err != nil {
+		return 0, err
+	}
+	defer release()
+	v, err := update(ctx, counter, func(last *int64) ([]statement, error) {
+		*last++
+		return nil, nil
+	})
+	return v.header, err
+}
+
+// DeadLetters implements [store.Inbox].
+func (d deadLetters) DeadLetters(ctx context.Context, cluster string, after int64, limit int) ([]store.Message, error) {
+	return d.settler.messages(ctx, cluster, []string{deadClass}, where(`due = 0 AND id > ?`, after), limit)
+}
+
+// CountDeadLetters implements [store.Inbox]. After a failure, a count may be too high for a while.
+func (d deadLetters) CountDeadLetters(ctx context.Context, cluster string) (map[string]int, error) {
+	counts := map[string]int{}
+	return counts, d.entities.hints.scan(ctx, cluster, []string{deadClass}, where(`due = 0`), 20*store.MaxPage, func(found []hint) (bool, error) {
+		for _, h := range d.settler.weed(ctx, found) {
+			counts[h.Type]++
+		}
+		return true, nil
+	})
+}
+
+// RemoveDeadLetter implements [store.Inbox].
+func (d deadLetters) RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (existed bool, err error) {
+	found, err := d.settler.messages(ctx, cluster, []string{deadClass}, where(`due = 0 AND id = ?`, id), 1)
+	if err != nil || len(found) == 0 {
+		return false, err
+	}
+	l := found[0]
+	err = d.entities.change(ctx, d.entities.recipient(cluster, l.Type, l.Entity), func(t *txn) error {
+		m, err := d.entities.take(ctx, t, dead, store.Position{ID: id})
+		existed = m != nil
+		if existed && retry {
+			t.add(newMessage(store.Message{Type: l.Type, Entity: l.Entity, Sent: now, Key: l.Key, Metadata: l.Metadata, Data: l.Data}))
+		}
+		return err
+	})
+	return existed && err == nil, err
+}

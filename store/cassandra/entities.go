@@ -1,0 +1,242 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// queuePage bounds the rows of one response, and with them the tombstones between the rows.
+const queuePage = 90
+
+// entities reads the partitions of entities and runs transactions on them.
+type entities struct {
+	db      *database
+	journal *journal
+	hints   *hints
+	cache   cache[partition, entity] // a stale entry only makes a condition fail
+}
+
+func (s *entities) partition(r store.Ring, key string) partition {
+	return s.journal.stream(r, key).partition
+}
+
+func (s *entities) recipient(cluster, typ, id string) partition {
+	return s.partition(store.Ring{Cluster: cluster, Type: typ}, store.EntityKey(id))
+}
+
+func (s *entities) stream(p partition) stream { return s.journal.stream(p.ring, p.id) }
+
+// read returns an entity's headers, and what the cache knows of its queues. At QUORUM they may be those
+// of a transaction whose rows have not reached a quorum yet, so rows are read serially.
+func (s *entities) read(ctx context.Context, p partition, level gocql.Consistency) (entity, error) {
+	e := entity{partition: p}
+	var header, inbox []byte
+	err := s.db.session.Query(`SELECT DISTINCT version, header, mail, tail, inbox FROM `+s.db.records+inPartition, p.args()...).
+		Consistency(level).ScanContext(ctx, &e.version, &header, &e.mailText, &e.tail, &inbox)
+	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
+		return e, unknown(err)
+	}
+	err = cmp.Or(decode(header, &e.header), decode([]byte(e.mailText), &e.mail), decode(inbox, &e.inbox))
+	if cached := s.cache.get(p); cached.version == e.version && cached.mailText == e.mailText {
+		e.queues = cached.queues
+	}
+	e.learn(timed, queue{})
+	e.learn(dead, queue{})
+	return e, err
+}
+
+func (s *entities) cachedOrRead(ctx context.Context, p partition) (entity, error) {
+	if e := s.cache.get(p); e.version != 0 {
+		return e, nil
+	}
+	return s.read(ctx, p, s.db.quorum)
+}
+
+func (s *entities) remember(e entity) {
+	if e.version >= s.cache.get(e.partition).version {
+		items := len(e.inbox.Receipts.Last) + sum(e.queues[:], func(q queue) int { return len(q.entries) })
+		s.cache.putWeighted(e.partition, e, 1+items/4)
+	}
+}
+
+// readEntries extends what e knows of a queue to the rows up to a key.
+func (s *entities) readEntries(ctx context.Context, e *entity, kind queueKind, upTo string) error {
+	q := e.queues[kind]
+	if upTo <= q.known {
+		return nil
+	}
+	q.entries = slices.Clone(q.entries)
+	from := max(q.known+"0", e.mail.Start[kind])
+	it := s.db.session.Query(`SELECT key, name FROM `+s.db.records+inPartition+` AND part = ? AND key >= ? AND key <= ?`,
+		e.args(kind.part(), from, upTo)...).Consistency(s.db.serial).PageSize(queuePage).IterContext(ctx)
+	var key string
+	for text := []byte(nil); it.Scan(&key, &text); {
+		one := entry{key: key}
+		if err := decode(text, &one); err != nil {
+			return err
+		}
+		q.entries, q.known = append(q.entries, one), key
+	}
+	e.learn(kind, q)
+	s.remember(*e) // after a timeout, the next call continues here
+	return unknown(it.Close())
+}
+
+// readMessages passes the messages of a queue to yield until it returns false. e learns their entries.
+func (s *entities) readMessages(ctx context.Context, e *entity, kind queueKind, yield func(messageRow) bool) error {
+	limit, largest := e.count(kind), e.mail.Largest
+	if limit <= 0 {
+		return nil
+	}
+	if kind == immediate {
+		limit, largest = math.MaxInt32, e.inbox.Largest
+	}
+	var seen queue
+	var damaged error
+	q := e.rows(`part = ? AND key >= ? LIMIT ?`, kind.part(), e.mail.Start[kind], limit)
+	err := scan(ctx, q.PageSize(min(queuePage, max(1, pageSize(4*largest)))).Prefetch(0), func(r row) bool {
+		var m messageRow
+		m, damaged = toMessageRow(r)
+		seen = queue{append(seen.entries, m.entry), m.key}
+		return damaged == nil && yield(m)
+	})
+	if damaged == nil {
+		e.learn(kind, seen)
+	}
+	return cmp.Or(err, damaged)
+}
+
+// message returns nil if there is none at the position.
+func (s *entities) message(ctx context.Context, p partition, kind queueKind, at store.Position, level gocql.Consistency) (*messageRow, error) {
+	r, ok, err := first(ctx, p.rows(`part = ? AND key = ? AND seq = 0`, kind.part(), rowKey(at)).Consistency(level))
+	if err != nil || !ok {
+		return nil, err
+	}
+	m, err := toMessageRow(r)
+	return &m, err
+}
+
+// take returns a message, or nil, and drops it in a transaction of change.
+func (s *entities) take(ctx context.Context, t *txn, kind queueKind, at store.Position) (*messageRow, error) {
+	m, err := s.message(ctx, t.partition, kind, at, s.db.quorum)
+	if err != nil || m == nil {
+		return nil, err
+	}
+	if err := s.extend(ctx, t, kind, m.key); err != nil {
+		return nil, err
+	}
+	t.owner = true // if the entry is missing, the version has changed and the transaction starts over
+	t.drop(kind, at)
+	return m, nil
+}
+
+// extend is readEntries within a transaction.
+func (s *entities) extend(ctx context.Context, t *txn, kind queueKind, upTo string) error {
+	err := s.readEntries(ctx, &t.old, kind, upTo)
+	t.queues = t.old.queues
+	return err
+}
+
+func toMessageRow(r row) (messageRow, error) {
+	m := messageRow{entry: entry{key: r.key}}
+	err := cmp.Or(decode([]byte(r.Name), &m.entry), decode(r.Data, &m.body))
+	return m, err
+}
+
+func begin(e entity) *txn { return newTxn(e, time.Now(), 1+rand.Int64N(math.MaxInt64)) }
+
+// run writes the hints and then the transaction. If that was applied, the caller removes t.obsolete.
+// After an error the new hints must stay, because it may still apply.
+func (s *entities) run(ctx context.Context, t *txn) (applied bool, err error) {
+	statements, err := s.prepare(ctx, t)
+	if err != nil {
+		return false, err
+	}
+	applied, it, err := newBatch(s.db, statements).MapExecCASContext(ctx, map[string]any{})
+	if err == nil {
+		err = it.Close()
+	}
+	switch {
+	case err != nil:
+		return false, unknown(err)
+	case !applied:
+		keys := make([]hintKey, len(t.hints))
+		for i, h := range t.hints {
+			keys[i] = h.hintKey
+		}
+		s.hints.remove(ctx, keys...)
+	case t.owner:
+		s.remember(t.entity)
+	}
+	return applied, nil
+}
+
+// prepare builds a transaction and writes what must precede it.
+func (s *entities) prepare(ctx context.Context, t *txn) (_ []statement, err error) {
+	lanes := map[string]int{}
+	for _, h := range t.hints {
+		if lanes[h.Class], err = s.hints.lanes.choose(ctx, h.lane().class); err != nil {
+			return nil, err
+		}
+	}
+	t.setLanes(lanes)
+	statements, err := t.build()
+	if err != nil {
+		return nil, err
+	}
+	written := make(chan error, 1)
+	go func() { written <- writePlain(ctx, s.db, t.before...) }()
+	err = s.hints.add(ctx, t.hints...)
+	return statements, cmp.Or(err, <-written)
+}
+
+// change reads an entity serially and lets edit build a transaction, until one applies or changes nothing.
+func (s *entities) change(ctx context.Context, p partition, edit func(*txn) error) error {
+	for attempt := 0; ; attempt++ {
+		e, err := s.read(ctx, p, s.db.serial)
+		if err != nil {
+			return err
+		}
+		t := begin(e)
+		if err := edit(t); err != nil || !t.owner && !t.sender {
+			return err
+		}
+		applied, err := s.run(ctx, t)
+		if applied {
+			s.hints.remove(ctx, t.obsolete...)
+		}
+		if applied || err != nil {
+			return err
+		}
+		backOff(ctx, attempt)
+	}
+}
+
+// advance runs a transaction that drops no message, and returns the entity afterwards, applied or not.
+func (s *entities) advance(ctx context.Context, t *txn) (entity, error) {
+	applied, err := s.run(ctx, t)
+	if applied || err != nil {
+		return t.entity, err
+	}
+	return s.read(ctx, t.partition, s.db.serial)
+}
+
+// sweep deletes the archived events that the last commit has pruned.
+func (s *entities) sweep(ctx context.Context, e *entity) error {
+	pruned := e.header.Sweep
+	if err := (archive{e.partition}).deleteEvents(ctx, pruned[0], pruned[1]); err != nil || pruned[1] == 0 {
+		return err
+	}
+	e.header.Sweep = [2]int64{}
+	s.remember(*e)
+	return nil
+}

@@ -1,0 +1,108 @@
+package cassandra
+
+import (
+	"strings"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// An entity is what is known of an entity's partition. The partition has two sides, so that a send does
+// not refuse a commit: changes by the owner are conditional on version, and those by senders on tail.
+type entity struct {
+	partition
+
+	version  int64
+	header   entityHeader
+	mail     mailHeader
+	mailText string // mail as it is stored
+	queues   [queueKinds]queue
+
+	tail  int64 // at least the ID of the last immediate message
+	inbox inboxHeader
+}
+
+// A mailHeader has the owner's fields that a [Store] does not know, and would drop from the header.
+type mailHeader struct {
+	Start   [queueKinds]string `json:"start,omitzero"` // reads begin at these keys, after most deleted rows
+	Removed backlog            `json:"removed,omitzero"`
+	Timers  int                `json:"timers,omitzero"`
+	Dead    int                `json:"dead,omitzero"`
+	Largest int                `json:"largest,omitzero"` // bytes of a timed message or dead letter
+
+	Outbox span    `json:"outbox,omitzero"` // the rows of the last one
+	Staged staging `json:"staged,omitzero"`
+	Listed hintRef `json:"listed,omitzero"`
+	Purged bool    `json:"purged,omitzero"` // all columns expire
+
+	Feed      string `json:"feed,omitzero"`      // the shard whose feed gets the events
+	Published int64  `json:"published,omitzero"` // the last event that was put in an outbox
+	Kept      int64  `json:"kept,omitzero"`      // the first published event that the feed must keep, or 0
+}
+
+type inboxHeader struct {
+	Added    backlog  `json:"added,omitzero"`
+	Largest  int      `json:"largest,omitzero"` // bytes of an immediate message
+	Receipts receipts `json:"receipts,omitzero"`
+}
+
+// A backlog is a running total of immediate messages.
+type backlog struct {
+	Messages int64 `json:"messages"`
+	Bytes    int64 `json:"bytes"`
+}
+
+func (b *backlog) add(bytes int) { b.Messages, b.Bytes = b.Messages+1, b.Bytes+int64(bytes) }
+
+// A span is a range of positive numbers. The zero value is empty.
+type span struct {
+	First int64 `json:"first"`
+	Last  int64 `json:"last"`
+}
+
+func (e *entity) backlog() store.Backlog {
+	added, removed := e.inbox.Added, e.mail.Removed
+	return store.Backlog{Messages: int(added.Messages - removed.Messages), Bytes: int(added.Bytes - removed.Bytes)}
+}
+
+func (e *entity) count(kind queueKind) int {
+	return [...]int{e.backlog().Messages, e.mail.Timers, e.mail.Dead}[kind]
+}
+
+func (e *entity) deleted() bool { return e.header.head() > 0 && e.header.head() == e.header.Origin }
+
+// hasFeed is false for workflow runs, which no projection can read.
+func hasFeed(typ string) bool { return !strings.HasPrefix(typ, "workflow.") }
+
+// feedLags reports whether a [Store] has added or pruned events, which it does not tell the feed.
+func (e *entity) feedLags() bool {
+	return hasFeed(e.ring.Type) && (e.header.Last > max(e.mail.Published, e.header.Pruned) || e.feedKeepsPruned())
+}
+
+func (e *entity) feedKeepsPruned() bool { return e.mail.Kept != 0 && e.mail.Kept <= e.header.Pruned }
+
+// learn keeps the longer of two beginnings of a queue. Senders extend the immediate one without a new
+// version, so its end is never known.
+func (e *entity) learn(kind queueKind, q queue) {
+	if kind != immediate && len(q.entries) == e.count(kind) {
+		q.known = endKey
+	}
+	if q.known > e.queues[kind].known {
+		e.queues[kind] = q
+	}
+}
+
+func (e *entity) hint(ref hintRef, at store.Position) hint {
+	return hint{hintKey{ref, at, e.ring.Cluster, e.id}, hintValue{Type: e.ring.Type}}
+}
+
+func (e *entity) messageHint(m messageRow) hint {
+	h := e.hint(m.Hint, m.position())
+	h.Entity, h.Sent = m.body.Entity, m.body.Sent
+	return h
+}
+
+// A messageRow is a message in a queue.
+type messageRow struct {
+	entry
+	body message
+}

@@ -1,0 +1,105 @@
+package cassandra
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+//go:embed full.cql
+var fullSchema string
+
+// Full is a [Store] that also has durable messages, reminders, listing, purging, projections and ring
+// locks, and therefore tasks and workflows. It is safe for concurrent use.
+type Full struct {
+	*Store
+	fullJournal
+	*inbox
+	*scanner
+	reminders
+	deadLetters
+	listing
+	projections
+	retention
+	ringLocks
+	indexer
+	lanes *lanes
+}
+
+var _ interface {
+	store.Store
+	store.Splitter
+	store.Inbox
+	store.Confirmer
+	store.Reminders
+	store.Purger
+	store.Projections
+} = (*Full)(nil)
+
+// OpenFull is [Open] with every feature. It adds the tables and columns that those need, which does not
+// disturb nodes that use Open. If such nodes have written to the keyspace, call [Full.Index].
+func OpenFull(ctx context.Context, cfg Config) (*Full, error) {
+	set, err := cfg.parse()
+	if err != nil {
+		return nil, badConfig(err)
+	}
+	s, err := open(ctx, cfg.URL, set)
+	if err != nil {
+		return nil, err
+	}
+	if err := extendSchema(ctx, s.db, set.keyspace); err != nil {
+		return nil, errors.Join(fmt.Errorf("cassandra: add the tables for all features: %w", err), s.Close())
+	}
+	return newFull(s), nil
+}
+
+func newFull(s *Store) *Full {
+	lanes := newLanes(s.db)
+	hints := newHints(s.db, lanes)
+	entities := &entities{db: s.db, journal: s.journal, hints: hints}
+	feeds := &feeds{db: s.db, turns: newTurns()}
+	relay := &relay{entities: entities, feeds: feeds, turns: newTurns()}
+	settler := &settler{entities: entities, relay: relay, fenceAfter: fenceAfter}
+	projections := projections{s.db, feeds}
+	return &Full{
+		Store:       s,
+		fullJournal: fullJournal{entities, relay},
+		inbox:       &inbox{entities: entities, relay: relay},
+		scanner:     &scanner{entities: entities, settler: settler},
+		reminders:   reminders{entities},
+		deadLetters: deadLetters{entities, settler},
+		listing:     listing{entities, settler, relay},
+		projections: projections,
+		retention:   retention{hints, feeds, projections},
+		ringLocks:   ringLocks{s.db, s.state},
+		indexer:     indexer{entities, relay, s.state},
+		lanes:       lanes,
+	}
+}
+
+// Close closes the connections.
+func (f *Full) Close() error {
+	f.lanes.stop()
+	return f.Store.Close()
+}
+
+// extendSchema needs no permission to change anything once the tables exist.
+func extendSchema(ctx context.Context, db *database, keyspace string) error {
+	var complete int
+	err := db.session.Query(`SELECT count(*) FROM system_schema.tables WHERE keyspace_name = ? AND table_name = 'troupe_heads'`,
+		keyspace).ScanContext(ctx, &complete)
+	if err != nil || complete > 0 {
+		return err
+	}
+	script := strings.ReplaceAll(fullSchema, "troupe_", db.prefix)
+	for statement := range strings.SplitSeq(strings.TrimRight(script, ";\r\n"), ";") {
+		if err := db.session.Query(statement).ExecContext(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}

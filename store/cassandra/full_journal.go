@@ -1,0 +1,139 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// fullJournal is a journal with mail and feeds. It shows no commit before its outbox has arrived:
+// otherwise a caller's next send could overtake the messages of its last call.
+type fullJournal struct {
+	entities *entities
+	relay    *relay
+}
+
+// Commit implements [store.Journal]. Each write is a transaction of its own.
+func (j fullJournal) Commit(ctx context.Context, b store.Batch) error {
+	if err := b.Check(); err != nil {
+		return err
+	}
+	commits := make([]commit, len(b.Writes))
+	errs := each(len(commits), func(i int) error {
+		commits[i] = commit{entities: j.entities, relay: j.relay, write: &b.Writes[i], writer: writerGroup(b.Writer)}
+		return commits[i].run(ctx, j.entities.partition(b.Ring(), b.Writes[i].Entity))
+	})
+	failure := j.conclude(ctx, slices.DeleteFunc(commits, func(c commit) bool { return c.applied == nil }))
+	refused := store.Refusals{}
+	for i, err := range errs {
+		if store.Refused(err) {
+			refused[i] = err
+		} else {
+			failure = cmp.Or(failure, err)
+		}
+	}
+	if failure != nil || len(refused) == 0 {
+		return failure
+	}
+	return refused
+}
+
+// conclude relays the outboxes of applied commits, and removes the hints that have become false.
+func (j fullJournal) conclude(ctx context.Context, commits []commit) error {
+	var firstRows []outboxRow
+	var obsolete, outboxes []hintKey
+	for _, c := range commits {
+		firstRows = append(firstRows, c.outbox[:min(1, len(c.outbox))]...)
+		obsolete = append(obsolete, c.applied.obsolete...)
+		outboxes = append(outboxes, c.applied.outboxHints()...)
+	}
+	err := j.relay.relayRows(ctx, firstRows)
+	if err == nil {
+		err = forAll(commits, func(c commit) error { return j.relay.finish(ctx, &c.applied.entity) })
+	}
+	if err == nil {
+		obsolete = append(obsolete, outboxes...)
+	}
+	j.entities.hints.remove(ctx, obsolete...)
+	return err
+}
+
+// Load implements [store.Journal]. A query with an Epoch first fences out earlier owners.
+func (j fullJournal) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	found, err := j.entities.journal.Load(ctx, r, queries)
+	if err != nil {
+		return nil, err
+	}
+	floor := sync.OnceValues(func() (int64, error) { return heads{j.entities.db, r}.read(ctx, purgeFloor) })
+	return found, cmp.Or(each(len(queries), func(i int) error {
+		err := j.finish(ctx, r, queries[i].Entity)
+		if err == nil && found[i].Head == 0 && queries[i].Snapshot {
+			found[i].Floor, err = floor()
+		}
+		return err
+	})...)
+}
+
+// Results implements [store.Journal].
+func (j fullJournal) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
+	found, err := j.entities.journal.Results(ctx, r, commands)
+	if err != nil {
+		return nil, err
+	}
+	return found, cmp.Or(each(len(commands), func(i int) error {
+		if found[i].Key == "" {
+			return nil
+		}
+		return j.finish(ctx, r, commands[i].Entity)
+	})...)
+}
+
+func (j fullJournal) finish(ctx context.Context, r store.Ring, key string) error {
+	e, err := j.entities.read(ctx, j.entities.partition(r, key), j.entities.db.quorum)
+	if err != nil {
+		return err
+	}
+	j.entities.remember(e)
+	return j.relay.finish(ctx, &e)
+}
+
+// ShardEvents implements [store.Journal]. It returns no events of workflow runs.
+func (j fullJournal) ShardEvents(ctx context.Context, s store.Shard, after int64, limit int) ([]store.ShardEvent, error) {
+	if err := store.CheckList(s, "", limit); err != nil {
+		return nil, err
+	}
+	r, room := store.Ring{Cluster: s.Cluster, Type: s.Type}, pageRoom{limit, store.PageBytes}
+	var page []store.ShardEvent
+	for room.left() {
+		events, err := j.relay.feeds.read(ctx, j.relay.feeds.partition(r, s.ID), span{after + 1, math.MaxInt64}, room)
+		if err != nil || len(events) == 0 {
+			return page, err
+		}
+		kept, err := mapAll(events, func(one store.ShardEvent) (bool, error) {
+			e, err := j.entities.read(ctx, j.entities.partition(r, one.Entity), j.entities.db.quorum)
+			return e.header.Pruned < one.Seq && one.Seq <= e.header.Last, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		for i, one := range events {
+			if kept[i] {
+				page = append(page, one)
+				room.use(len(one.Data))
+			}
+			after = one.Position
+		}
+	}
+	return page, nil
+}
+
+// pageRoom is what a page can still take.
+type pageRoom struct{ items, bytes int }
+
+func (r *pageRoom) left() bool { return r.items > 0 && r.bytes > 0 }
+
+func (r *pageRoom) use(bytes int) { r.items, r.bytes = r.items-1, r.bytes-bytes }

@@ -1,0 +1,64 @@
+//go:build acceptance
+
+package cassandra_test
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/storetest"
+)
+
+// allFeatures runs the tests of OpenFull. Those that pass over the keyspace come while it is small.
+func (s secureServer) allFeatures(t *testing.T) {
+	must(0, s.open(t).Session().Query("TRUNCATE test.troupe_records").Exec())
+	t.Run("SwitchOver", s.switchOver)
+	t.Run("LostHints", s.lostHints)
+	t.Run("Suite", s.fullSuite)
+	t.Run("PasswordAndTLS", s.passwordAndTLS)
+	t.Run("Crashes", s.crashes)
+	t.Run("Reaction", s.reaction)
+	t.Run("LateRelay", s.lateRelay)
+	t.Run("LateSender", s.lateSender)
+	t.Run("RepeatedEnqueue", s.repeatedEnqueue)
+	t.Run("FormerOwner", s.formerOwner)
+	t.Run("CancelledReminder", s.cancelledReminder)
+	t.Run("MailAsInMemory", s.mailAsInMemory)
+	t.Run("DeletedMessages", s.deletedMessages)
+	t.Run("ManyReminders", s.manyReminders)
+	t.Run("ManyRecipients", s.manyRecipients)
+	t.Run("GrowingIndex", s.growingIndex)
+	t.Run("Erasure", s.erasure)
+	t.Run("UnderFaults", s.underFaults)
+	t.Run("RingUnderFaults", s.ringUnderFaults)
+	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(s.keyspace)); ExampleOpenFull() })
+	t.Run("AbandonedWrite", s.abandonedWrite)
+	t.Run("LargeWrite", s.largeWrite)
+}
+
+func (k keyspace) fullSuite(t *testing.T) {
+	admin := k.openFull(t).Session()
+	storetest.RunRealTime(t, func(testing.TB) storetest.Harness {
+		tables := "records"
+		if admin.Query("SELECT lane FROM test.troupe_lanes LIMIT 1").Iter().NumRows() > 0 {
+			tables += " archive results ready index lanes receipts feed positions heads"
+		}
+		for table := range strings.FieldsSeq(tables) {
+			must(0, admin.Query("TRUNCATE test.troupe_"+table).Exec())
+		}
+		var shift atomic.Int64
+		began := time.Now()
+		return storetest.Harness{
+			Open: func(t testing.TB) store.Store {
+				f := k.openFull(t)
+				f.StopClock(began)
+				f.ShiftClock(&shift)
+				return f
+			},
+			Advance: func(d time.Duration) { shift.Add(int64(d)) },
+		}
+	})
+}

@@ -1,0 +1,50 @@
+package cassandra
+
+import (
+	"context"
+	"hash/crc32"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	headSlots  = 16 // partitions for each type; part of the stored format
+	purgeFloor = "" // in place of a shard
+)
+
+// heads holds the last position of each of a type's feeds, and its purge floor. A value is also the
+// timestamp of its write, so it only rises.
+type heads struct {
+	db   *database
+	ring store.Ring
+}
+
+func (h heads) args(shard string, more ...any) []any {
+	slot := int(crc32.ChecksumIEEE([]byte(shard)) % headSlots)
+	return append([]any{h.ring.Cluster, h.ring.Type, slot, shard}, more...)
+}
+
+func (h heads) raise(ctx context.Context, shard string, head int64) error {
+	return writePlain(ctx, h.db, plain(3, `INSERT INTO `+h.db.prefix+`heads (cluster, type, slot, shard, head) VALUES (?,?,?,?,?) USING TIMESTAMP ?`,
+		h.args(shard, head, head)...))
+}
+
+func (h heads) read(ctx context.Context, shard string) (head int64, err error) {
+	it := h.db.session.Query(`SELECT head FROM `+h.db.prefix+`heads WHERE cluster = ? AND type = ? AND slot = ? AND shard = ?`, h.args(shard)...).IterContext(ctx)
+	it.Scan(&head)
+	return head, unknown(it.Close())
+}
+
+// ofFeeds returns an Offset with Shard and Head for each feed.
+func (h heads) ofFeeds(ctx context.Context) (all []store.Offset, err error) {
+	slots := make([]int, headSlots)
+	for i := range slots {
+		slots[i] = i
+	}
+	it := h.db.session.Query(`SELECT shard, head FROM `+h.db.prefix+`heads WHERE cluster = ? AND type = ? AND slot IN ? AND shard > ''`,
+		h.ring.Cluster, h.ring.Type, slots).IterContext(ctx)
+	for o := (store.Offset{}); it.Scan(&o.Shard, &o.Head); {
+		all = append(all, o)
+	}
+	return all, unknown(it.Close())
+}

@@ -1,0 +1,110 @@
+package cassandra
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// The names of classes. They are stored.
+const (
+	readyClass  = "ready"   // immediate messages, those due soon, and outboxes
+	timedClass  = "timed"   // later messages
+	deadClass   = "dead"    // dead letters
+	keysClass   = "keys "   // with a type: its entities
+	prunedClass = "pruned " // with a type: events whose copies in a feed must be deleted
+)
+
+const (
+	outboxDue = -1 // the due time in the hint of an outbox
+	dueSoon   = time.Minute
+
+	// Reminders from the year 9000 on are never delivered. They mark tasks and workflow runs, with
+	// consecutive times for the statuses, so the many finished runs get other lanes than the running ones.
+	markerDue     = 221_845_392_000_000_000
+	markerClasses = 16
+)
+
+func markerClass(due int64) string { return fmt.Sprint("marker ", due%markerClasses) }
+
+// classOf returns the class for the hint of a new message.
+func classOf(kind queueKind, due int64, now time.Time) string {
+	switch {
+	case kind == dead:
+		return deadClass
+	case due >= markerDue:
+		return markerClass(due)
+	case due > now.Add(dueSoon).UnixMicro():
+		return timedClass
+	}
+	return readyClass
+}
+
+// classesBetween returns the classes of the messages in a range of due times.
+func classesBetween(from, until int64) (names []string) {
+	if from < markerDue {
+		names = append(names, readyClass, timedClass)
+	}
+	from = max(from, markerDue)
+	for i := int64(0); i < markerClasses && i <= until-from; i++ {
+		names = append(names, markerClass(from+i))
+	}
+	return names
+}
+
+// A hint is an index entry that points to something in an entity's partition. It is written before the
+// transaction that makes it true, and deleted after the one that ends that. So a hint may be false, but
+// none is missing.
+type hint struct {
+	hintKey
+	hintValue
+}
+
+type hintKey struct {
+	hintRef
+	store.Position
+	cluster string
+	key     string // of the entity
+}
+
+// A hintRef is what an entity stores to recognize and delete a hint.
+type hintRef struct {
+	Class string `json:"class"`
+	Lane  int    `json:"lane"`
+	Nonce int64  `json:"nonce"` // of one attempt at a transaction
+}
+
+type hintValue struct {
+	Type    string `json:"type"`
+	Entity  []byte `json:"entity,omitempty"` // the ID of a message's recipient
+	Sent    int64  `json:"sent,omitzero"`
+	Written int64  `json:"written,omitzero"`
+	// The conditions of its transaction.
+	Version *int64 `json:"version,omitzero"`
+	Tail    *int64 `json:"tail,omitzero"`
+
+	Pruned prunedEvents `json:"pruned,omitzero"`
+}
+
+func (k hintKey) lane() lane { return lane{class{k.cluster, k.Class}, k.Lane} }
+
+func (h hint) ring() store.Ring { return store.Ring{Cluster: h.cluster, Type: h.Type} }
+
+func (h hint) age(now time.Time) time.Duration { return now.Sub(time.UnixMicro(h.Written)) }
+
+func (h hint) queue() queueKind {
+	if h.Class == deadClass {
+		return dead
+	}
+	return queueOf(h.Position)
+}
+
+// mayApply reports whether the hint's transaction could still succeed.
+func (h hint) mayApply(e *entity) bool {
+	conditional := h.Version != nil || h.Tail != nil
+	return conditional && (h.Version == nil || *h.Version == e.version) && (h.Tail == nil || *h.Tail == e.tail)
+}
+
+func compareHints(a, b hint) int { return cmp.Or(a.Compare(b.Position), cmp.Compare(a.key, b.key)) }

@@ -1,0 +1,112 @@
+package cassandra
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// inbox stores and reads the messages of single entities.
+type inbox struct {
+	entities *entities
+	relay    *relay
+	admitted cache[string, int64] // each writer's last batch that may be stored in part
+}
+
+// Enqueue implements [store.Inbox]. It refuses a batch before it writes anything. After
+// [store.ErrUnknown] some recipients may have their messages, and a repetition stores the rest.
+func (in *inbox) Enqueue(ctx context.Context, b store.MessageBatch) error {
+	if err := b.Check(); err != nil {
+		return err
+	}
+	groups := in.groups(&b)
+	recipients, err := mapAll(slices.Collect(maps.Keys(groups)), func(p partition) (entity, error) {
+		return in.entities.read(ctx, p, p.db.quorum)
+	})
+	if err != nil {
+		return err
+	}
+	if in.admitted.get(b.Writer) < b.Number {
+		backlogs := map[string]store.Backlog{}
+		for _, e := range recipients {
+			backlogs[e.id] = e.backlog()
+		}
+		if err := b.Admit(func(id string) store.Backlog { return backlogs[store.EntityKey(id)] }); err != nil {
+			return err
+		}
+	}
+	in.admitted.put(b.Writer, b.Number)
+	return forAll(recipients, func(e entity) error { return in.relay.deliver(ctx, e, groups[e.partition]) })
+}
+
+// groups divides a batch in the same way each time that it is repeated.
+func (in *inbox) groups(b *store.MessageBatch) map[partition][]group {
+	messages := make([]message, len(b.Messages))
+	for i, m := range b.Messages {
+		messages[i] = newMessage(m)
+	}
+	groups := map[partition][]group{}
+	for i, run := range chunks(messages, store.MaxPage, appendBytes, message.size) {
+		t := token{shortHash(b.Writer, b.Number, i), run[len(run)-1].Sent}
+		in.relay.address(groups, b.Ring.Cluster, t, outboxID{}, run)
+	}
+	return groups
+}
+
+// Receive implements [store.Inbox].
+func (in *inbox) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
+	call := &receive{entities: in.entities, now: now, barriers: map[outboxID]bool{}}
+	pages, err := mapAll(ids, func(id string) (store.MessagePage, error) {
+		return call.page(ctx, in.entities.partition(r, store.EntityKey(id)))
+	})
+	if err != nil {
+		return nil, err
+	}
+	return pages, forAll(slices.Collect(maps.Keys(call.barriers)), func(o outboxID) error {
+		sender := in.entities.partition(store.Ring{Cluster: r.Cluster, Type: o.Type}, o.Key)
+		return in.relay.finishRows(ctx, sender, o.Rows, sender.db.quorum)
+	})
+}
+
+// A receive is one call of Receive.
+type receive struct {
+	entities *entities
+	now      int64
+
+	mu       sync.Mutex
+	bytes    int
+	barriers map[outboxID]bool // of the messages in its pages
+}
+
+func (r *receive) page(ctx context.Context, p partition) (page store.MessagePage, err error) {
+	e, err := r.entities.read(ctx, p, p.db.quorum)
+	if err != nil {
+		return page, err
+	}
+	if err := r.entities.readMessages(ctx, &e, immediate, r.filler(&page)); err != nil {
+		return page, err
+	}
+	if timers := e.queues[timed].entries; len(timers) > 0 && timers[0].Due > r.now {
+		page.Leave(timers[0].Due)
+	} else if err := r.entities.readMessages(ctx, &e, timed, r.filler(&page)); err != nil {
+		return page, err
+	}
+	r.entities.remember(e)
+	return page, nil
+}
+
+func (r *receive) filler(page *store.MessagePage) func(messageRow) bool {
+	fill := page.Filler(r.now, &r.bytes)
+	return func(m messageRow) bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		added := fill(m.body.public())
+		if added && m.body.Outbox != (outboxID{}) {
+			r.barriers[m.body.Outbox] = true
+		}
+		return added
+	}
+}

@@ -1,0 +1,152 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/placement"
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	indexPage  = 32 // partitions at a time, which leaves room for traffic
+	indexTries = 8
+)
+
+// An indexer rebuilds hints and feeds from the partitions of entities.
+type indexer struct {
+	entities *entities
+	relay    *relay
+	state    *state
+}
+
+// Index passes over the keyspace and returns the number of entities. It lists those that nodes without all
+// features have created, publishes their events for projections, and writes the index entries of all
+// messages again. Run it after the last such node has stopped, and after a restore. It is idempotent and
+// can run beside traffic.
+func (x indexer) Index(ctx context.Context) (entities int, err error) {
+	var shardCounts cache[store.Ring, int]
+	for cursor := []byte(nil); ; {
+		var page []partition
+		var next []byte
+		err := retry(ctx, func() (err error) {
+			page, next, err = x.partitions(ctx, cursor)
+			return err
+		})
+		if err != nil {
+			return entities, fmt.Errorf("list the partitions: %w", err)
+		}
+		err = forAll(page, func(p partition) error {
+			if err := retry(ctx, func() error { return x.index(ctx, p, &shardCounts) }); err != nil {
+				return fmt.Errorf("index %s %v %.80q: %w", p.kind, p.ring, p.id, err)
+			}
+			return nil
+		})
+		if err != nil {
+			return entities, err
+		}
+		entities, cursor = entities+len(page), next
+		if len(cursor) == 0 {
+			return entities, nil
+		}
+	}
+}
+
+// retry rides out a replica's failure, which would otherwise end a pass of hours.
+func retry(ctx context.Context, f func() error) error {
+	err := f()
+	for try := 1; err != nil && try < indexTries && ctx.Err() == nil; try++ {
+		wake.Sleep(ctx, 50*time.Millisecond<<try)
+		err = f()
+	}
+	return err
+}
+
+// partitions returns the entities among the next partitions.
+func (x indexer) partitions(ctx context.Context, cursor []byte) (page []partition, next []byte, err error) {
+	db := x.entities.db
+	it := db.session.Query(`SELECT DISTINCT kind, cluster, type, id FROM ` + db.records).PageSize(indexPage).PageState(cursor).IterContext(ctx)
+	next = it.PageState()
+	for p := (partition{db: db}); it.Scan(&p.kind, &p.ring.Cluster, &p.ring.Type, &p.id); {
+		if p.kind == "entity" {
+			page = append(page, p)
+		}
+	}
+	return page, next, unknown(it.Close())
+}
+
+func (x indexer) index(ctx context.Context, p partition, shardCounts *cache[store.Ring, int]) error {
+	shard, err := x.shardOf(ctx, p, shardCounts)
+	if err != nil {
+		return err
+	}
+	var e entity
+	err = x.entities.change(ctx, p, func(t *txn) error {
+		e = t.old
+		t.list()
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := x.restoreHints(ctx, &e); err != nil {
+		return err
+	}
+	if e, err = x.entities.read(ctx, p, p.db.quorum); err != nil {
+		return err
+	}
+	_, err = x.relay.catchUp(ctx, e, shard)
+	return err
+}
+
+// shardOf applies the default shard function to the count that package shard has recorded. Any feed would be
+// correct, but a commit wakes only the projection worker of its own shard; others find it when they poll.
+func (x indexer) shardOf(ctx context.Context, p partition, counts *cache[store.Ring, int]) (string, error) {
+	shards := counts.get(p.ring)
+	if shards == 0 {
+		layout, err := x.state.Get(ctx, p.ring.Shard("declaration"), "declaration")
+		if err != nil || !layout.Exists() {
+			return "singleton", err
+		}
+		if _, err := fmt.Sscanf(string(layout.Value), "%d shards", &shards); err != nil || shards < 1 {
+			return "", fmt.Errorf("unreadable shard count %.80q", layout.Value)
+		}
+		counts.put(p.ring, shards)
+	}
+	id := p.id
+	if unquoted, err := strconv.Unquote(id); err == nil && id[0] == '"' {
+		id = unquoted
+	}
+	return placement.ShardText(placement.JavaHash(id, shards)), nil
+}
+
+// restoreHints writes the hints that an entity refers to. Their transactions have ended, so they get no
+// conditions.
+func (x indexer) restoreHints(ctx context.Context, e *entity) error {
+	var all []hint
+	if e.mail.Listed != (hintRef{}) {
+		all = append(all, e.hint(e.mail.Listed, store.Position{}))
+	}
+	for kind := range queueKinds {
+		err := x.entities.readMessages(ctx, e, kind, func(m messageRow) bool {
+			all = append(all, e.messageHint(m))
+			return true
+		})
+		if err != nil {
+			return err
+		}
+	}
+	var registrations []plainWrite
+	seen := map[lane]bool{}
+	for _, h := range all {
+		if !seen[h.lane()] {
+			registrations = append(registrations, x.entities.hints.lanes.registration(h.lane()))
+		}
+		seen[h.lane()] = true
+	}
+	return cmp.Or(writePlain(ctx, e.db, registrations...), x.entities.hints.add(ctx, all...))
+}

@@ -1,0 +1,160 @@
+package cassandra
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// purgePage is smaller than a page of keys, because each purged entity takes a transaction.
+const purgePage = 128
+
+// listing reads the keys of a type, and removes the deleted entities among them.
+type listing struct {
+	entities *entities
+	settler  *settler
+	relay    *relay
+}
+
+// Entities implements [store.Lister].
+func (l listing) Entities(ctx context.Context, r store.Ring, after string, limit int) (page []store.Listed, err error) {
+	if err := store.CheckEntities(r, after, limit); err != nil {
+		return nil, err
+	}
+	found, err := l.page(ctx, r, after, limit)
+	for _, e := range found {
+		page = append(page, store.Listed{Key: e.id, Deleted: e.deleted()})
+	}
+	return page, err
+}
+
+func (l listing) page(ctx context.Context, r store.Ring, after string, limit int) (page []*entity, err error) {
+	selected := where(`due = 0 AND id = 0 AND entity > ?`, after)
+	err = l.entities.hints.scan(ctx, r.Cluster, []string{keysClass + r.Type}, selected, limit, func(found []hint) (bool, error) {
+		listed, err := mapAll(found, func(h hint) (*entity, error) {
+			e, err := l.entities.read(ctx, l.entities.partition(r, h.key), l.entities.db.quorum)
+			if err == nil && e.mail.Listed != h.hintRef {
+				l.settler.discard(ctx, h)
+				return nil, nil
+			}
+			return &e, err
+		})
+		page = append(page, slices.DeleteFunc(listed, func(e *entity) bool { return e == nil })...)
+		return len(page) < limit, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return page[:min(limit, len(page))], nil
+}
+
+// Purge implements [store.Purger]. It leaves an entity that has messages or dead letters.
+func (l listing) Purge(ctx context.Context, r store.Ring, after string, limit int, now time.Time) (next string, purged int, err error) {
+	if err := store.CheckEntities(r, after, limit); err != nil {
+		return "", 0, err
+	}
+	limit = min(limit, purgePage)
+	page, err := l.page(ctx, r, after, limit)
+	if err != nil {
+		return "", 0, err
+	}
+	if len(page) == limit {
+		next = page[limit-1].id
+	}
+	var count atomic.Int64
+	err = forAll(page, func(e *entity) error {
+		done, err := l.purge(ctx, *e, now)
+		if done {
+			count.Add(1)
+		}
+		return err
+	})
+	return next, int(count.Load()), err
+}
+
+// purge leaves an entity that changes meanwhile to the next pass.
+func (l listing) purge(ctx context.Context, e entity, now time.Time) (done bool, err error) {
+	if ok, err := l.purgeable(ctx, &e, now); !ok {
+		return false, err
+	}
+	commits := e.header.Commits
+	e, err = l.pruneAll(ctx, e)
+	if err != nil || e.header.Commits != commits || e.header.Last > e.header.Pruned || !unused(&e) {
+		return false, err
+	}
+	if e.header.HasArchive {
+		err := writePlain(ctx, e.db, plain(5, `DELETE FROM `+e.db.archive[resultPart]+inBucket+` AND key = ? AND seq <= ?`,
+			archive{e.partition}.args(resultPart, resultBucket(store.IDResult), store.IDResult, commits)...))
+		if err != nil {
+			return false, err
+		}
+	}
+	if err := (heads{e.db, e.ring}).raise(ctx, purgeFloor, e.header.head()); err != nil {
+		return false, err
+	}
+	t := begin(e)
+	erase(t)
+	done, err = l.entities.run(ctx, t)
+	if done {
+		l.entities.hints.remove(ctx, t.obsolete...)
+	}
+	return done, err
+}
+
+// unused reports whether an entity is deleted and has no mail.
+func unused(e *entity) bool {
+	return e.deleted() && e.count(immediate) == 0 && e.count(timed)+e.count(dead) == 0
+}
+
+func (l listing) purgeable(ctx context.Context, e *entity, now time.Time) (bool, error) {
+	awaitsIndex := e.feedLags() && e.mail.Feed == ""
+	if !unused(e) || awaitsIndex || e.header.Last-e.header.Pruned > store.MaxPurgedEvents {
+		return false, nil
+	}
+	snapshot, _, err := first(ctx, e.rows(`part = 'snapshot'`))
+	if err != nil || bytes.Compare(snapshot.Data, store.PurgeTime(now)) > 0 {
+		return false, err
+	}
+	keys, err := l.entities.journal.ResultKeys(ctx, e.ring, e.id, "", 2)
+	return err == nil && !slices.ContainsFunc(keys, func(key string) bool { return key != store.IDResult }), err
+}
+
+// pruneAll ends what a deleted entity has outside its partition: in the archive, its outbox and its feed.
+func (l listing) pruneAll(ctx context.Context, e entity) (_ entity, err error) {
+	for {
+		if e, err = l.relay.catchUp(ctx, e, e.mail.Feed); err != nil {
+			return e, err
+		}
+		if err := l.entities.sweep(ctx, &e); err != nil || !e.deleted() || e.header.Last <= e.header.Pruned {
+			return e, err
+		}
+		t := begin(e)
+		h := &t.header
+		if h.Archived > h.Pruned {
+			h.Sweep = [2]int64{h.Pruned + 1, h.Archived}
+		}
+		h.Pruned = h.Last
+		t.changes = append(t.changes, t.remove(`part = 'event'`))
+		t.unstage()
+		if e, err = l.entities.advance(ctx, t); err != nil {
+			return e, err
+		}
+	}
+}
+
+// erase deletes an entity's rows. What fences its owners and deduplicates its writes stays until it expires.
+func erase(t *txn) {
+	h, m := t.header, t.mail
+	t.owner, t.sender = true, true
+	t.header = entityHeader{Epoch: h.Epoch, Commits: h.Commits, Writer: h.Writer, Digest: h.Digest}
+	t.mail = mailHeader{Purged: true, Outbox: m.Outbox, Feed: m.Feed}
+	t.inbox = inboxHeader{Receipts: t.inbox.Receipts}
+	for _, part := range []string{eventPart, outboxPart, resultPart, snapshotPart} {
+		t.changes = append(t.changes, t.remove(`part = ?`, part))
+	}
+	t.obsolete = append(t.obsolete, t.hint(m.Listed, store.Position{}).hintKey)
+}

@@ -1,0 +1,205 @@
+package cassandra
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// ringLocks keeps the leases and locks of a ring in one header.
+type ringLocks struct {
+	db    *database
+	terms *state
+}
+
+type ringHeader struct {
+	Term   uint64               `json:"term"`
+	Token  store.Token          `json:"token"`  // the last one
+	Leases map[string]ringLease `json:"leases"` // by runner
+	Locks  map[string]ringLock  `json:"locks"`  // by shard
+}
+
+type ringLease struct {
+	Token store.Token `json:"token"`
+	Note  []byte      `json:"note"`
+	Until time.Time   `json:"until"`
+}
+
+// A ringLock is the stored form of a [store.Latch].
+type ringLock struct {
+	Seat  store.Token `json:"token"`
+	Epoch store.Epoch `json:"epoch"`
+}
+
+func (h *ringHeader) holds(runner string, token store.Token) bool {
+	lease, ok := h.Leases[runner]
+	return ok && lease.Token == token
+}
+
+// take locks the free ones among some shards, given their claimed epochs.
+func (h *ringHeader) take(runner string, token store.Token, shards []string, claimed []store.Epoch) (held []store.Lock, changed bool) {
+	live := map[store.Token]bool{}
+	for _, lease := range h.Leases {
+		live[lease.Token] = true
+	}
+	for i, shard := range shards {
+		old := store.Latch(h.Locks[shard])
+		lock, isNew := old.Take(token, live[old.Seat], h.Term, claimed[i])
+		h.Locks[shard], changed = ringLock(lock), changed || isNew
+		if lock.Seat == token {
+			held = append(held, store.Lock{Shard: shard, Runner: runner, Token: token, Epoch: lock.Epoch})
+		}
+	}
+	return held, changed
+}
+
+// update passes the header to change without its expired leases.
+func (l ringLocks) update(ctx context.Context, r store.Ring, change func(*ringHeader, time.Time) error) error {
+	return updateAt(ctx, partition{db: l.db, kind: "ring", ring: r}, func(h *ringHeader, now time.Time) error {
+		if h.Leases == nil {
+			h.Leases, h.Locks = map[string]ringLease{}, map[string]ringLock{}
+		}
+		maps.DeleteFunc(h.Leases, func(_ string, lease ringLease) bool { return !now.Before(lease.Until) })
+		return change(h, now)
+	})
+}
+
+// CheckLocks implements [store.LockChecker].
+func (ringLocks) CheckLocks() error { return nil }
+
+// Sit implements [store.Locks].
+func (l ringLocks) Sit(ctx context.Context, r store.Ring, s store.Seat, ttl time.Duration) (token store.Token, err error) {
+	if err := store.CheckSeat(r, s, ttl); err != nil {
+		return 0, err
+	}
+	err = l.update(ctx, r, func(h *ringHeader, now time.Time) error {
+		if len(h.Leases) == 0 {
+			h.Term++
+		}
+		token = h.Leases[s.Runner].Token
+		if token == 0 {
+			h.Token++
+			token = h.Token
+		}
+		h.Leases[s.Runner] = ringLease{token, s.Note, now.Add(ttl)}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	return token, nil
+}
+
+// Keep implements [store.Locks].
+func (l ringLocks) Keep(ctx context.Context, r store.Ring, s store.Seat, token store.Token, ttl time.Duration) error {
+	if err := store.CheckSeat(r, s, ttl); err != nil {
+		return err
+	}
+	return l.update(ctx, r, func(h *ringHeader, now time.Time) error {
+		if !h.holds(s.Runner, token) {
+			return store.NoSeat(r, s.Runner, token)
+		}
+		h.Leases[s.Runner] = ringLease{token, s.Note, now.Add(ttl)}
+		return nil
+	})
+}
+
+// Rise implements [store.Locks].
+func (l ringLocks) Rise(ctx context.Context, r store.Ring, runner string, token store.Token) error {
+	if err := store.CheckRise(r, runner); err != nil {
+		return err
+	}
+	return l.update(ctx, r, func(h *ringHeader, _ time.Time) error {
+		if !h.holds(runner, token) {
+			return errUnchanged
+		}
+		delete(h.Leases, runner)
+		return nil
+	})
+}
+
+// Take implements [store.Locks].
+func (l ringLocks) Take(ctx context.Context, r store.Ring, runner string, token store.Token, shards []string) (held []store.Lock, err error) {
+	if err := store.CheckTake(r, runner, shards); err != nil {
+		return nil, err
+	}
+	shards = slices.Compact(slices.Sorted(slices.Values(shards)))
+	claimed, err := mapAll(shards, func(id string) (store.Epoch, error) {
+		var shard shardHeader
+		_, err := shardPartition(l.db, r.Shard(id)).readAt(ctx, l.db.quorum, &shard)
+		return shard.Fence.Epoch, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = l.update(ctx, r, func(h *ringHeader, _ time.Time) error {
+		if !h.holds(runner, token) {
+			return store.NoSeat(r, runner, token)
+		}
+		var changed bool
+		held, changed = h.take(runner, token, shards, claimed)
+		if !changed {
+			return errUnchanged
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return held, nil
+}
+
+// Give implements [store.Locks].
+func (l ringLocks) Give(ctx context.Context, r store.Ring, runner string, token store.Token, locks []store.Lock) error {
+	if err := store.CheckGive(r, runner, locks); err != nil {
+		return err
+	}
+	return l.update(ctx, r, func(h *ringHeader, _ time.Time) error {
+		if !h.holds(runner, token) {
+			return errUnchanged
+		}
+		for _, lock := range locks {
+			if h.Locks[lock.Shard] == (ringLock{token, lock.Epoch}) {
+				h.Locks[lock.Shard] = ringLock{Epoch: lock.Epoch}
+			}
+		}
+		return nil
+	})
+}
+
+// Table implements [store.Locks].
+func (l ringLocks) Table(ctx context.Context, r store.Ring) (seats []store.TakenSeat, locks []store.Lock, err error) {
+	if err := store.CheckRing(r); err != nil {
+		return nil, nil, err
+	}
+	err = l.update(ctx, r, func(h *ringHeader, now time.Time) error {
+		for runner, lease := range h.Leases {
+			seats = append(seats, store.TakenSeat{Seat: store.Seat{Runner: runner, Note: lease.Note}, Token: lease.Token, Left: lease.Until.Sub(now)})
+		}
+		for shard, lock := range h.Locks {
+			locks = append(locks, store.Lock{Shard: shard, Token: lock.Seat, Epoch: lock.Epoch})
+		}
+		return errUnchanged
+	})
+	seats, locks = store.Seated(seats, locks)
+	return seats, locks, err
+}
+
+// RaiseTerm implements [store.Locks]. It also raises the term that claims and a [Store] use.
+func (l ringLocks) RaiseTerm(ctx context.Context, r store.Ring, atLeast uint64) (term uint64, err error) {
+	if err := store.CheckTerm(r, atLeast); err != nil {
+		return 0, err
+	}
+	err = l.update(ctx, r, func(h *ringHeader, _ time.Time) (err error) {
+		term, err = l.terms.raise(ctx, r, 1, max(atLeast, h.Term+1))
+		h.Term = term
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return term, nil
+}

@@ -1,0 +1,77 @@
+package cassandra
+
+import (
+	"context"
+	"fmt"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A plainWrite is an idempotent statement without a condition.
+type plainWrite struct {
+	statement
+	keyColumns int // how many of the first arguments select its partition
+}
+
+func plain(keyColumns int, cql string, args ...any) plainWrite {
+	return plainWrite{statement{cql, args}, keyColumns}
+}
+
+// writePlain sends a batch to each partition, because Cassandra refuses large batches that span several.
+func writePlain(ctx context.Context, db *database, writes ...plainWrite) error {
+	byPartition := map[[2]string][]statement{}
+	for _, w := range writes {
+		key := [2]string{w.cql, fmt.Sprintf("%#v", w.args[:w.keyColumns])}
+		byPartition[key] = append(byPartition[key], w.statement)
+	}
+	var batches [][]statement
+	for _, statements := range byPartition {
+		batches = append(batches, chunks(statements, store.MaxPage, store.PageBytes, statementSize)...)
+	}
+	return unknown(forAll(batches, func(b []statement) error { return newBatch(db, b).ExecContext(ctx) }))
+}
+
+// newBatch returns a batch that the driver does not retry: the repetition of an applied transaction
+// would be reported as refused.
+func newBatch(db *database, statements []statement) *gocql.Batch {
+	b := db.session.Batch(gocql.UnloggedBatch).RetryPolicy(&gocql.SimpleRetryPolicy{})
+	for _, s := range statements {
+		b.Query(s.cql, s.args...)
+	}
+	return b
+}
+
+func statementSize(s statement) int {
+	size := 128 // framing and numbers
+	for _, arg := range s.args {
+		switch arg := arg.(type) {
+		case string:
+			size += len(arg)
+		case []byte:
+			size += len(arg)
+		}
+	}
+	return size
+}
+
+// chunks cuts items into runs. The item that reaches a limit is the last of its run.
+func chunks[T any](items []T, maxItems, maxBytes int, size func(T) int) (runs [][]T) {
+	start, bytes := 0, 0
+	for i, item := range items {
+		bytes += size(item)
+		if end := i + 1; end-start == maxItems || bytes >= maxBytes || end == len(items) {
+			runs = append(runs, items[start:end:end])
+			start, bytes = end, 0
+		}
+	}
+	return runs
+}
+
+func sum[T any](items []T, size func(T) int) (total int) {
+	for _, item := range items {
+		total += size(item)
+	}
+	return total
+}

@@ -1,0 +1,68 @@
+package cassandra
+
+import (
+	"context"
+	"slices"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// Limits of one transaction that appends to an inbox or a feed.
+const (
+	appendGroups = 128
+	appendBytes  = 1 << 20
+)
+
+// A group is messages for one inbox, or events for one feed, that must be appended once.
+type group struct {
+	token    token
+	messages []message
+	events   []event
+}
+
+func (g group) size() int { return sum(g.messages, message.size) + sum(g.events, event.size) }
+
+// A token identifies a group.
+type token struct {
+	Name string `json:"name"`
+	Born int64  `json:"born"` // any number that is the same in each repetition; a time saves reads
+}
+
+// receipts deduplicate the appends to a partition. The tokens of the last one are here. The next one
+// first copies them to troupe_receipts.
+type receipts struct {
+	Last   []token `json:"last,omitempty"`
+	Copied int64   `json:"copied,omitzero"` // the highest Born among the copied tokens
+}
+
+func receiptKey(p partition, t token) string { return shortHash(p.args(t.Name)...) }
+
+// missing returns the groups that were not appended.
+func (r *receipts) missing(ctx context.Context, p partition, groups []group) (rest []group, err error) {
+	seen, err := mapAll(groups, func(g group) (bool, error) {
+		if last := slices.Contains(r.Last, g.token); last || g.token.Born > r.Copied {
+			return last, nil
+		}
+		it := p.db.session.Query(`SELECT receipt FROM `+p.db.prefix+`receipts WHERE receipt = ?`, receiptKey(p, g.token)).IterContext(ctx)
+		return it.NumRows() > 0, unknown(it.Close())
+	})
+	for i, g := range groups {
+		if !seen[i] {
+			rest = append(rest, g)
+		}
+	}
+	return rest, err
+}
+
+// record notes an append, and returns the writes that must precede its transaction.
+func (r *receipts) record(p partition, groups []group) (before []plainWrite) {
+	for _, t := range r.Last {
+		r.Copied = max(r.Copied, t.Born)
+		before = append(before, plain(1, `INSERT INTO `+p.db.prefix+`receipts (receipt) VALUES (?) USING TTL ?`, receiptKey(p, t), seconds(store.WriterTTL)))
+	}
+	r.Last = nil
+	for _, g := range groups {
+		r.Last = append(r.Last, g.token)
+	}
+	return before
+}

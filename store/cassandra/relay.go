@@ -1,0 +1,223 @@
+package cassandra
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A relay carries outboxes to inboxes and feeds.
+type relay struct {
+	entities *entities
+	feeds    *feeds
+	turns    *turns
+	done     cache[partition, int64] // outbox rows up to this number are relayed
+}
+
+// finish relays what is left of an entity's last outbox.
+func (r *relay) finish(ctx context.Context, e *entity) error {
+	return r.finishRows(ctx, e.partition, e.mail.Outbox, e.db.serial)
+}
+
+// finishRows may read at QUORUM if the outbox is known to have reached one.
+func (r *relay) finishRows(ctx context.Context, p partition, outbox span, level gocql.Consistency) error {
+	for r.done.get(p) < outbox.Last {
+		if err := r.relayNext(ctx, p, outbox, level); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *relay) relayNext(ctx context.Context, p partition, outbox span, level gocql.Consistency) error {
+	release, err := r.turns.take(ctx, p)
+	if err != nil {
+		return err
+	}
+	defer release()
+	next := max(outbox.First, r.done.get(p)+1)
+	if next > outbox.Last {
+		return nil
+	}
+	stored, found, err := first(ctx, p.rows(`part = 'outbox' AND key = '' AND seq >= ? AND seq <= ? LIMIT 1`, next, outbox.Last).Consistency(level))
+	if err != nil {
+		return err
+	}
+	if !found {
+		r.done.put(p, outbox.Last)
+		return nil
+	}
+	row := outboxRow{from: p, outbox: outbox, number: stored.Seq}
+	if err := decode(stored.Data, &row); err != nil {
+		return err
+	}
+	return r.relayRows(ctx, []outboxRow{row})
+}
+
+// relayRows relays the next row of several outboxes, with one append for each inbox and feed.
+func (r *relay) relayRows(ctx context.Context, rows []outboxRow) error {
+	inboxes, byFeed := map[partition][]group{}, map[partition][]outboxRow{}
+	var deletions []plainWrite
+	for _, row := range rows {
+		r.address(inboxes, row.from.ring.Cluster, row.token(), row.barrier(), row.Messages)
+		if !row.empty() {
+			feed := r.feeds.partition(row.from.ring, row.Shard)
+			byFeed[feed] = append(byFeed[feed], row)
+		}
+		deletions = append(deletions, row.deletion(time.Now()))
+	}
+	err := forAll(slices.Collect(maps.Keys(inboxes)), func(p partition) error {
+		e, err := r.entities.read(ctx, p, p.db.quorum)
+		if err != nil {
+			return err
+		}
+		return r.deliver(ctx, e, inboxes[p])
+	})
+	if err != nil {
+		return err
+	}
+	err = forAll(slices.Collect(maps.Keys(byFeed)), func(p partition) error { return r.publish(ctx, p, byFeed[p]) })
+	if err != nil {
+		return err
+	}
+	if err := writePlain(ctx, r.entities.db, deletions...); err != nil {
+		return err
+	}
+	for _, row := range rows {
+		r.done.put(row.from, row.number)
+	}
+	return nil
+}
+
+// address adds one group for each recipient of the messages.
+func (r *relay) address(to map[partition][]group, cluster string, t token, barrier outboxID, messages []message) {
+	own := map[partition][]message{}
+	for _, m := range messages {
+		p := r.entities.recipient(cluster, m.Type, string(m.Entity))
+		m.Outbox = barrier
+		own[p] = append(own[p], m)
+	}
+	for p, messages := range own {
+		to[p] = append(to[p], group{token: t, messages: messages})
+	}
+}
+
+// deliver appends the groups that an inbox has not had.
+func (r *relay) deliver(ctx context.Context, e entity, groups []group) (err error) {
+	for _, run := range chunks(groups, appendGroups, appendBytes, group.size) {
+		if e, err = r.deliverRun(ctx, e, run); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *relay) deliverRun(ctx context.Context, e entity, groups []group) (entity, error) {
+	for attempt := 0; ; attempt++ {
+		missing, err := e.inbox.Receipts.missing(ctx, e.partition, groups)
+		if err != nil {
+			return e, err
+		}
+		if len(missing) == 0 { // perhaps on one replica only: a serial read completes that append
+			return r.entities.read(ctx, e.partition, e.db.serial)
+		}
+		t := begin(e)
+		t.sender, t.before = true, t.inbox.Receipts.record(e.partition, missing)
+		for _, g := range missing {
+			for _, m := range g.messages {
+				t.add(m)
+			}
+		}
+		if applied, err := r.entities.run(ctx, t); applied || err != nil {
+			return t.entity, err
+		}
+		backOff(ctx, attempt)
+		if e, err = r.entities.read(ctx, e.partition, e.db.quorum); err != nil {
+			return e, err
+		}
+	}
+}
+
+// publish appends to a feed, and leaves a hint for each range of pruned events.
+func (r *relay) publish(ctx context.Context, feed partition, rows []outboxRow) error {
+	var groups []group
+	for _, row := range rows {
+		if len(row.Events) > 0 {
+			groups = append(groups, group{token: row.token(), events: row.Events})
+		}
+	}
+	head, err := r.feeds.append(ctx, feed, groups)
+	if err != nil {
+		return err
+	}
+	var pruned []hint
+	for _, row := range rows {
+		if row.Pruned == (span{}) {
+			continue
+		}
+		h := (&entity{partition: row.from}).hint(hintRef{Class: prunedClass + feed.ring.Type}, store.Position{ID: row.number})
+		h.Pruned = prunedEvents{feed.id, head, row.Pruned}
+		if h.Lane, err = r.entities.hints.lanes.choose(ctx, h.lane().class); err != nil {
+			return err
+		}
+		pruned = append(pruned, h)
+	}
+	return r.entities.hints.add(ctx, pruned...)
+}
+
+// catchUp finishes an entity's outbox, and tells its feed what a [Store] has written, a page at a time.
+// shard names the feed if the entity has none yet.
+func (r *relay) catchUp(ctx context.Context, e entity, shard string) (entity, error) {
+	for relayed := []hintKey(nil); ; {
+		if err := r.finish(ctx, &e); err != nil {
+			return e, err
+		}
+		r.entities.hints.remove(ctx, relayed...)
+		if !e.feedLags() {
+			return e, nil
+		}
+		t, err := r.nextPage(ctx, e, shard)
+		if err != nil {
+			return e, err
+		}
+		if e, err = r.entities.advance(ctx, t); err != nil {
+			return e, err
+		}
+		relayed = t.outboxHints()
+	}
+}
+
+// nextPage reads the events before the header that the transaction depends on. Committed events never
+// change, and a busy owner then has little time to refuse it.
+func (r *relay) nextPage(ctx context.Context, e entity, shard string) (*txn, error) {
+	after := e.mail.Published
+	page, err := r.entities.stream(e.partition).load(ctx, store.Query{After: after, Limit: store.MaxPage})
+	if err != nil {
+		return nil, err
+	}
+	now, err := r.entities.read(ctx, e.partition, e.db.quorum)
+	if err != nil {
+		return nil, err
+	}
+	if now.mailText == e.mailText && len(page.Events) > 0 {
+		e = now
+	}
+	t := begin(e)
+	if e.mail.Staged != (staging{}) {
+		t.unstage()
+		return t, nil
+	}
+	rows := outboxRows(nil, t.publish(shard, page.Events))
+	if len(page.Events) == 0 {
+		t.mail.Published = max(after, e.header.Last)
+	}
+	t.openOutbox(rows)
+	t.storeOutbox(rows)
+	t.list()
+	return t, nil
+}

@@ -1,0 +1,70 @@
+package cassandra
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// reminders reads and changes an entity's reminders outside its commits.
+type reminders struct{ entities *entities }
+
+// Reminders implements [store.Reminders].
+func (s reminders) Reminders(ctx context.Context, r store.Ring, id, from string, limit int) ([]store.Message, error) {
+	e, err := s.entities.read(ctx, s.entities.partition(r, store.EntityKey(id)), s.entities.db.quorum)
+	for err == nil {
+		page, complete, failed := s.page(ctx, &e, from, limit)
+		if failed != nil || complete {
+			return page, failed
+		}
+		e, err = s.entities.read(ctx, e.partition, e.db.serial)
+	}
+	return nil, err
+}
+
+// page is incomplete if a reminder has gone meanwhile, because it may only have moved to another time.
+func (s reminders) page(ctx context.Context, e *entity, from string, limit int) (page []store.Message, complete bool, err error) {
+	if err := s.entities.readEntries(ctx, e, timed, endKey); err != nil {
+		return nil, false, err
+	}
+	named := slices.DeleteFunc(slices.Clone(e.queues[timed].entries), func(t entry) bool { return t.Reminder == "" || t.Reminder < from })
+	if len(named) == 0 || limit <= 0 {
+		return nil, true, nil
+	}
+	slices.SortFunc(named, func(a, b entry) int { return strings.Compare(a.Reminder, b.Reminder) })
+	named = chunks(named, limit, store.PageBytes, func(t entry) int { return t.Size })[0]
+	rows, err := mapAll(named, func(t entry) (*messageRow, error) {
+		return s.entities.message(ctx, e.partition, timed, t.position(), e.db.quorum)
+	})
+	page = appendMessages(nil, rows, &pageRoom{limit, store.PageBytes})
+	return page, len(page) == len(named), err
+}
+
+// PostponeReminder implements [store.Reminders].
+func (s reminders) PostponeReminder(ctx context.Context, cluster string, failed store.Message, due int64) error {
+	return s.entities.change(ctx, s.entities.recipient(cluster, failed.Type, failed.Entity), func(t *txn) error {
+		m, err := s.entities.take(ctx, t, queueOf(failed.Position), failed.Position)
+		if m != nil {
+			m.body.Due, m.body.Attempts, m.body.Error = due, failed.Attempts, []byte(failed.Error)
+			t.add(m.body)
+		}
+		return err
+	})
+}
+
+// DeleteReminder implements [store.Reminders].
+func (s reminders) DeleteReminder(ctx context.Context, r store.Ring, id, name string) (existed bool, err error) {
+	if err := store.CheckReminder(name); err != nil {
+		return false, err
+	}
+	err = s.entities.change(ctx, s.entities.partition(r, store.EntityKey(id)), func(t *txn) error {
+		err := s.entities.extend(ctx, t, timed, endKey)
+		t.owner = t.mail.Timers > 0 // even without a match, since the reminder may have moved during the read
+		t.cancel([]string{name})
+		existed = len(t.obsolete) > 0
+		return err
+	})
+	return existed && err == nil, err
+}

@@ -1,0 +1,150 @@
+package cassandra
+
+import (
+	"context"
+	"math"
+	"sync"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	releasePage  = 256
+	releaseSkips = 10_000 // hints of a lane that a call passes over, because projections lag
+)
+
+// prunedEvents are events of one entity that are left only in a feed.
+type prunedEvents struct {
+	Shard string `json:"shard"`
+	Head  int64  `json:"head"` // none has a later position
+	Seqs  span   `json:"seqs"`
+}
+
+// retention deletes pruned events from the feeds once all projections have read them.
+type retention struct {
+	hints       *hints
+	feeds       *feeds
+	projections projections
+}
+
+// ReleaseEvents implements [store.Projections]. Every pruned event stays in its feed until then, even if no
+// projection needs it.
+func (s retention) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (int, error) {
+	all, err := s.hints.lanes.list(ctx, r.Cluster, prunedClass+r.Type)
+	call := &release{retention: s, ring: r, left: limit}
+	for l := range all { // in random order, so that nodes share the work
+		if err != nil || call.left <= 0 {
+			break
+		}
+		call.lagging, call.skipped = map[string]bool{}, 0
+		err = s.hints.scanLanes(ctx, []lane{l}, where(`due = 0`), min(limit+1, releasePage), func(found []hint) (bool, error) {
+			err := call.page(ctx, found)
+			return call.left > 0 && call.skipped < releaseSkips, err
+		})
+	}
+	return limit - call.left, err
+}
+
+// A release is one call of ReleaseEvents.
+type release struct {
+	retention
+	ring    store.Ring
+	skipped int
+
+	mu      sync.Mutex
+	left    int             // events that it may still delete
+	lagging map[string]bool // shards in which an older hint has unread events
+}
+
+// page reads the offsets after the hints, so that it sees each projection that is older than the pruning.
+func (r *release) page(ctx context.Context, found []hint) error {
+	var due []hint
+	for _, h := range found {
+		if r.lagging[h.Pruned.Shard] {
+			r.skipped++
+		} else {
+			due = append(due, h)
+		}
+	}
+	if len(due) == 0 {
+		return nil
+	}
+	readers, err := r.readers(ctx)
+	if err != nil {
+		return err
+	}
+	return forAll(due, func(h hint) error {
+		read := int64(math.MaxInt64)
+		for _, offsets := range readers {
+			read = min(read, offsets[h.Pruned.Shard].Position)
+		}
+		return r.erase(ctx, h, read)
+	})
+}
+
+// readers returns the offsets of the projections for which events are retained.
+func (r *release) readers(ctx context.Context) ([]map[string]store.Offset, error) {
+	all, err := r.projections.registered(ctx, r.ring.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	var ids []store.ProjectionID
+	for _, p := range all {
+		if p.Type == r.ring.Type && p.Mode != store.ProjectionRetired {
+			ids = append(ids, p.ProjectionID)
+		}
+	}
+	return mapAll(ids, func(id store.ProjectionID) (map[string]store.Offset, error) { return r.projections.saved(ctx, id) })
+}
+
+// erase deletes a hint's events up to a position, and the hint once none is left.
+func (r *release) erase(ctx context.Context, h hint, read int64) error {
+	if err := r.feeds.flush(ctx, r.feeds.partition(r.ring, h.Pruned.Shard), h.Pruned.Head); err != nil {
+		return err
+	}
+	for bucket := feedBucket(h.Pruned.Seqs.First); bucket <= feedBucket(h.Pruned.Seqs.Last); bucket++ {
+		if complete, err := r.eraseBucket(ctx, h, bucket, read); err != nil || !complete {
+			return err
+		}
+	}
+	r.hints.remove(ctx, h.hintKey)
+	return nil
+}
+
+func (r *release) eraseBucket(ctx context.Context, h hint, bucket, read int64) (complete bool, err error) {
+	db := r.feeds.db
+	from := ` FROM ` + db.prefix + `positions` + inPositionBucket + ` AND seq >= ? AND seq <= ?`
+	upTo := func(seq int64) []any { return []any{h.cluster, h.Type, h.key, bucket, h.Pruned.Seqs.First, seq} }
+	it := db.session.Query(`SELECT seq, position`+from, upTo(h.Pruned.Seqs.Last)...).IterContext(ctx)
+	var copies []plainWrite
+	var seq, position, last int64
+	for complete = true; complete && it.Scan(&seq, &position); {
+		complete = r.admit(h.Pruned.Shard, position <= read)
+		if complete {
+			last = seq
+			copies = append(copies, plain(4, `DELETE FROM `+db.prefix+`feed`+inFeedBucket+` AND position = ?`,
+				h.cluster, h.Type, h.Pruned.Shard, feedBucket(position), position))
+		}
+	}
+	if err := it.Close(); err != nil || len(copies) == 0 {
+		return complete, unknown(err)
+	}
+	if err := writePlain(ctx, db, copies...); err != nil {
+		return false, err
+	}
+	return complete, writePlain(ctx, db, plain(4, `DELETE`+from, upTo(last)...))
+}
+
+// admit reports whether to delete an event, and counts it.
+func (r *release) admit(shard string, read bool) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !read {
+		r.lagging[shard] = true
+	}
+	if !read || r.left <= 0 {
+		return false
+	}
+	r.left--
+	return true
+}

@@ -1,0 +1,301 @@
+package cassandra
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// anchorPart has one empty row, which sorts first. To read a static column Cassandra looks for the first
+// live row, and would otherwise pass every deleted message.
+const anchorPart = "anchor"
+
+// A txn builds one attempt at a transaction on an entity. It does no I/O.
+type txn struct {
+	entity        // as it will be
+	old           entity
+	now           time.Time
+	nonce         int64
+	owner, sender bool // the sides that it changes
+
+	before   []plainWrite // must precede it
+	changes  []statement
+	added    [queueKinds][]messageRow
+	removed  [queueKinds]map[string]bool
+	lastID   int64
+	hints    []hint    // that it makes true
+	obsolete []hintKey // that it makes false
+}
+
+func newTxn(e entity, now time.Time, nonce int64) *txn {
+	t := &txn{entity: e, old: e, now: now, nonce: nonce}
+	t.mail.Purged = false
+	return t
+}
+
+// nextID returns an ID that rises with the clock. Its low bits are random, which sets it apart from those
+// of other entities. The range lasts until 2095.
+func (t *txn) nextID(above int64) int64 {
+	const epoch, randomBits = 1_700_000_000_000_000, 12
+	micros := max(t.now.UnixMicro()-epoch, max(above, t.lastID)>>randomBits+1)
+	t.lastID = micros<<randomBits | t.nonce&(1<<randomBits-1)
+	return t.lastID
+}
+
+// add stores a message. A timed one keeps its ID, if it has one.
+func (t *txn) add(m message) {
+	if m.Due != 0 {
+		if m.ID == 0 {
+			m.ID = t.nextID(0)
+		}
+		t.put(timed, m.Due, m)
+		t.mail.Timers++
+		return
+	}
+	if t.count(immediate) == 0 {
+		t.inbox.Largest = 0
+	}
+	m.ID = t.nextID(t.tail)
+	t.sender, t.tail, t.inbox.Largest = true, m.ID, max(t.inbox.Largest, m.size())
+	t.inbox.Added.add(len(m.Data))
+	t.put(immediate, 0, m)
+}
+
+func (t *txn) addDead(m message) {
+	t.put(dead, 0, m)
+	t.mail.Dead++
+}
+
+func (t *txn) put(kind queueKind, due int64, m message) {
+	e := entry{Due: due, ID: m.ID, Reminder: m.Reminder, Size: len(m.Data), Hint: t.newRef(classOf(kind, due, t.now))}
+	e.key = rowKey(e.position())
+	if kind != immediate {
+		if t.mail.Timers+t.mail.Dead == 0 {
+			t.mail.Largest = 0
+		}
+		t.owner, t.mail.Largest, t.mail.Start[kind] = true, max(t.mail.Largest, m.size()), min(t.mail.Start[kind], e.key)
+	}
+	t.added[kind] = append(t.added[kind], messageRow{e, m})
+	t.hints = append(t.hints, t.messageHint(messageRow{e, m}))
+}
+
+// newRef returns a reference without its lane; see setLanes.
+func (t *txn) newRef(class string) hintRef { return hintRef{Class: class, Nonce: t.nonce} }
+
+// rewrite changes a message in its place.
+func (t *txn) rewrite(kind queueKind, m messageRow) {
+	t.owner, t.changes = true, append(t.changes, t.insertMessage(kind, m))
+}
+
+func (t *txn) insertMessage(kind queueKind, m messageRow) statement {
+	return t.insert(kind.part(), row{Record: store.Record{Name: string(encode(m.entry)), Data: encode(m.body)}, key: m.key})
+}
+
+// drop deletes a message from the known part of a queue, and reports whether it was there.
+func (t *txn) drop(kind queueKind, p store.Position) bool {
+	e, ok := t.queues[kind].find(p)
+	if !ok || t.removed[kind][e.key] {
+		return false
+	}
+	if t.removed[kind] == nil {
+		t.removed[kind] = map[string]bool{}
+	}
+	t.owner, t.removed[kind][e.key] = true, true
+	t.obsolete = append(t.obsolete, t.hint(e.Hint, p).hintKey)
+	switch kind {
+	case immediate:
+		t.mail.Removed.add(e.Size)
+	case timed:
+		t.mail.Timers--
+	default:
+		t.mail.Dead--
+	}
+	return true
+}
+
+// repeat adds the next occurrence of a dropped message.
+func (t *txn) repeat(m message, due int64) {
+	m.Due, m.Attempts, m.Error, m.Outbox = due, 0, nil, outboxID{}
+	t.add(m)
+}
+
+// cancel drops the named reminders. All timers must be known.
+func (t *txn) cancel(names []string) {
+	if len(names) == 0 {
+		return
+	}
+	named := map[string]bool{}
+	for _, name := range names {
+		named[name] = true
+	}
+	for _, e := range t.queues[timed].entries {
+		if e.Reminder != "" && (named[e.Reminder] || named[store.AllReminders]) {
+			t.drop(timed, e.position())
+		}
+	}
+}
+
+// list adds an entity that has stored something to its type's keys.
+func (t *txn) list() {
+	if t.header.head() > 0 && t.mail.Listed == (hintRef{}) {
+		t.owner, t.mail.Listed = true, t.newRef(keysClass+t.ring.Type)
+		t.hints = append(t.hints, t.hint(t.mail.Listed, store.Position{}))
+	}
+}
+
+// publish returns what the feed must learn: the given events, and which ones the header has pruned. An
+// entity keeps its first feed, and so the order of its events.
+func (t *txn) publish(shard string, records []store.Record) (u feedUpdate) {
+	if !hasFeed(t.ring.Type) {
+		return u
+	}
+	m := &t.mail
+	for _, r := range records {
+		m.Feed, m.Kept, m.Published = cmp.Or(m.Feed, shard), cmp.Or(m.Kept, r.Seq), r.Seq
+		u.Events = append(u.Events, event{Entity: t.id, Seq: r.Seq, Name: r.Name, Data: r.Data, Checksum: r.Checksum})
+	}
+	if t.feedKeepsPruned() {
+		u.Pruned, m.Kept = span{m.Kept, min(t.header.Pruned, m.Published)}, 0
+		if u.Pruned.Last < m.Published {
+			m.Kept = u.Pruned.Last + 1
+		}
+	}
+	t.owner, u.Shard = true, m.Feed
+	return u
+}
+
+// openOutbox numbers the rows of a new outbox, which the caller stores. The previous one must be relayed.
+func (t *txn) openOutbox(rows []outboxRow) {
+	if len(rows) == 0 {
+		return
+	}
+	first := cmp.Or(t.old.mail.Staged.Outbox, max(t.mail.Outbox.Last+1, t.now.UnixMicro()))
+	t.owner, t.mail.Outbox = true, span{first, first + int64(len(rows)) - 1}
+	for i := range rows {
+		rows[i].from, rows[i].outbox, rows[i].number = t.partition, t.mail.Outbox, first+int64(i)
+	}
+	t.hints = append(t.hints, t.hint(t.newRef(readyClass), store.Position{Due: outboxDue, ID: t.now.UnixMicro()}))
+}
+
+func (t *txn) storeOutbox(rows []outboxRow) {
+	for _, r := range rows {
+		t.changes = append(t.changes, t.insert(outboxPart, row{Record: store.Record{Seq: r.number, Data: encode(r)}}))
+	}
+}
+
+// outboxHints returns the hint of the new outbox, if there is one.
+func (t *txn) outboxHints() (keys []hintKey) {
+	for _, h := range t.hints {
+		if h.Due == outboxDue {
+			keys = append(keys, h.hintKey)
+		}
+	}
+	return keys
+}
+
+// unstage deletes the rows of a large write that was not completed.
+func (t *txn) unstage() {
+	t.owner, t.mail.Staged = true, staging{}
+	t.changes = append(t.changes,
+		t.remove(`part = 'event' AND key = '' AND seq > ?`, t.header.Last),
+		t.remove(`part = 'outbox' AND key = '' AND seq > ?`, t.mail.Outbox.Last))
+}
+
+// setLanes completes the references to the new hints, given the lane for each class.
+func (t *txn) setLanes(lanes map[string]int) {
+	set := func(ref *hintRef) {
+		if ref.Nonce == t.nonce {
+			ref.Lane = lanes[ref.Class]
+		}
+	}
+	set(&t.mail.Listed)
+	for i := range t.hints {
+		set(&t.hints[i].hintRef)
+	}
+	for _, rows := range t.added {
+		for i := range rows {
+			set(&rows[i].Hint)
+		}
+	}
+}
+
+// build completes the entity and the hints, and returns the statements.
+func (t *txn) build() ([]statement, error) {
+	// A Store cannot read a partition without a header, and one side must not expire without the other.
+	t.owner = t.owner || t.old.version == 0 || t.old.mail.Purged
+	t.sender = t.sender || t.old.mail.Purged
+	for kind := range queueKinds {
+		t.buildQueue(kind)
+	}
+	for i := range t.hints {
+		h := &t.hints[i]
+		h.Written = t.now.UnixMicro()
+		if t.owner {
+			h.Version = &t.old.version
+		}
+		if t.sender {
+			h.Tail = &t.old.tail
+		}
+	}
+	all := slices.Concat(t.buildHeaders(), t.changes)
+	if bytes := sum(all, statementSize); len(all) > maxWriteRows || bytes > maxWriteBytes {
+		return nil, fmt.Errorf("%w: a transaction of %d rows and %d bytes exceeds Cassandra's limit of %d and %d",
+			store.ErrBadArgument, len(all), bytes, maxWriteRows, maxWriteBytes)
+	}
+	return all, nil
+}
+
+func (t *txn) buildQueue(kind queueKind) {
+	if len(t.added[kind])+len(t.removed[kind]) == 0 {
+		return
+	}
+	var added []entry
+	for _, m := range t.added[kind] {
+		added, t.changes = append(added, m.entry), append(t.changes, t.insertMessage(kind, m))
+	}
+	q := t.queues[kind].edited(t.removed[kind], added)
+	for _, g := range q.gaps(t.removed[kind]) {
+		t.changes = append(t.changes, t.remove(`part = ? AND key > ? AND key < ?`, kind.part(), g.after, g.before))
+	}
+	t.queues[kind] = q
+	if len(t.removed[kind]) > 0 {
+		t.mail.Start[kind] = q.start()
+	}
+}
+
+// buildHeaders takes version and tail from the clock, so that a purged partition repeats neither. The
+// condition includes mail because a claim does not write that: a read that is not serial can combine the
+// claim's version with an older value.
+func (t *txn) buildHeaders() (all []statement) {
+	ttl := 0
+	if t.mail.Purged {
+		ttl = seconds(store.WriterTTL)
+	}
+	update := `UPDATE ` + t.db.records + ` USING TTL ? SET `
+	if t.owner {
+		t.version, t.mailText = max(t.version+1, t.now.UnixMicro()), string(encode(t.mail))
+		all = append(all, statement{
+			update + `version = ?, header = ?, mail = ?` + inPartition + ` IF version = ? AND mail = ?`,
+			append([]any{ttl, t.version, encode(t.header), t.mailText}, t.args(orNull(t.old.version), orNull(t.old.mailText))...),
+		})
+	}
+	if t.sender {
+		t.tail = t.nextID(t.tail)
+		all = append(all, statement{
+			update + `tail = ?, inbox = ?` + inPartition + ` IF tail = ?`,
+			append([]any{ttl, t.tail, encode(t.inbox)}, t.args(orNull(t.old.tail))...),
+		})
+	}
+	return append(all, t.insert(anchorPart, row{ttl: ttl}))
+}
+
+func orNull[T comparable](v T) *T {
+	var zero T
+	if v == zero {
+		return nil
+	}
+	return &v
+}
