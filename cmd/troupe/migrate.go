@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"net/url"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,6 +19,9 @@ const databaseURLs = "postgres://USER@HOST/DATABASE, sqlite:FILE or cassandra://
 func migrateCommand(a *app) *cobra.Command {
 	var schema string
 	cmd := command("migrate URL", "Create or upgrade the tables of a database", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		if hasAllFeatures(args[0]) && schema == "" {
+			return indexKeyspace(ctx, a, args[0])
+		}
 		ctx, cancel := context.WithTimeout(ctx, a.timeout)
 		defer cancel()
 		if err := migrate(ctx, args[0], schema); err != nil {
@@ -24,9 +29,30 @@ func migrateCommand(a *app) *cobra.Command {
 		}
 		return a.done("the schema is up to date")
 	})
-	cmd.Long = cmd.Short + ". It needs no running node and is safe to repeat.\n\nURL is " + databaseURLs + ".\nPGPASSWORD keeps a PostgreSQL password off the command line."
+	cmd.Long = cmd.Short + ". It needs no running node and is safe to repeat.\n\nURL is " + databaseURLs + ".\nPGPASSWORD keeps a PostgreSQL password off the command line.\n\n" +
+		"With features=all in a Cassandra URL, it also indexes what nodes without that\nparameter have written. That runs beside traffic, and --timeout does not limit it."
 	cmd.Flags().StringVar(&schema, "schema", "", "PostgreSQL schema `name` (default troupe)")
 	return cmd
+}
+
+func hasAllFeatures(database string) bool {
+	u, err := url.Parse(strings.TrimSpace(database))
+	return err == nil && u.Scheme == "cassandra" && u.Query().Has("features")
+}
+
+func indexKeyspace(ctx context.Context, a *app, database string) error {
+	opening, cancel := context.WithTimeout(ctx, a.timeout)
+	defer cancel()
+	db, err := cassandra.OpenFull(opening, cassandra.Config{URL: database})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	entities, err := db.Index(ctx)
+	if err != nil {
+		return fmt.Errorf("indexing stopped after %d entities, and is safe to repeat: %w", entities, err)
+	}
+	return a.done(fmt.Sprint("the schema is up to date; entities indexed: ", entities))
 }
 
 func migrate(ctx context.Context, url, schema string) (err error) {
