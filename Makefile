@@ -69,9 +69,22 @@ bench-cassandra: ## durable commands on Cassandra beside plain conditional batch
 	.ci/provision
 	$(GO) test -tags acceptance -v -run '^$$' -bench Append -benchtime 1x ./store/cassandra
 
-cassandra-replicas: ## freeze and kill each of three Cassandra replicas under load (Linux, 3 GB of memory)
+.PHONY: bench-cassandra-costs cassandra-large cassandra-scaling
+bench-cassandra-costs: ## transactions and server CPU of each operation, beside PostgreSQL (Linux, 3 minutes)
 	.ci/provision
-	$(GO) test -tags acceptance -v -count 1 -timeout 15m -run TestReplicas ./store/cassandra -replicas
+	$(GO) test -tags acceptance -v -run '^$$' -bench Costs -benchtime 1x ./store/cassandra
+
+cassandra-large: ## the tests of all features on Cassandra at full size, and reads after many deletions (Linux)
+	.ci/provision
+	$(GO) test -tags acceptance -v -count 1 -timeout 30m -run TestCassandra/Full -bench AfterDeletions -benchtime 1x ./store/cassandra -large
+
+cassandra-replicas: ## freeze, partition and kill three Cassandra replicas under load (Linux, 4 GB of memory)
+	.ci/provision
+	$(GO) test -tags acceptance -v -count 1 -p 1 -timeout 30m -run TestReplicas ./store/cassandra ./examples/shop -replicas
+
+cassandra-scaling: ## count transactions with one and six nodes on three Cassandra servers (Linux, 4 GB of memory)
+	.ci/provision
+	$(GO) test -tags acceptance -v -count 1 -timeout 15m -run TestScaling ./store/cassandra -replicas
 
 chaos-quic: ## chaos-quick over QUIC
 	.ci/chaos -run TestOneSideSurvives -parallel 6 -timeout 10m -quic

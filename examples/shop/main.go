@@ -14,6 +14,7 @@ import (
 	_ "github.com/troupe-go/troupe/app/otlp"
 	_ "github.com/troupe-go/troupe/k8s"
 	_ "github.com/troupe-go/troupe/manage/prometheus"
+	_ "github.com/troupe-go/troupe/store/cassandra"
 	_ "github.com/troupe-go/troupe/store/postgres"
 	_ "github.com/troupe-go/troupe/store/sqlite"
 )

@@ -248,7 +248,7 @@ func (k keyspace) switchOver(t *testing.T) {
 	run(k.open(t), 20, func() {})
 	run(k.openFull(t), 3, index)
 
-	f := &fixture{T: t, db: k.openFull(t), ring: store.Ring{Cluster: name, Type: "log"}}
+	f := &fixture{TB: t, db: k.openFull(t), ring: store.Ring{Cluster: name, Type: "log"}}
 	f.equal("keys", f.keys(), slices.Sorted(maps.Keys(counts)))
 	published := map[string]int{}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(shards))) {

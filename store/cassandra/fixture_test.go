@@ -93,16 +93,16 @@ func eventually(t testing.TB, what string, want any, get func() any) {
 
 // A fixture is one entity type in a cluster of its own.
 type fixture struct {
-	*testing.T
+	testing.TB
 	db    *cassandra.Full
 	ring  store.Ring
 	owner store.Tenure
 }
 
-func newFixture(t *testing.T, db *cassandra.Full) *fixture { return newFixtureOf(t, db, "t") }
+func newFixture(t testing.TB, db *cassandra.Full) *fixture { return newFixtureOf(t, db, "t") }
 
-func newFixtureOf(t *testing.T, db *cassandra.Full, typ string) *fixture {
-	f := &fixture{T: t, db: db, ring: store.Ring{Cluster: rand.Text(), Type: typ}}
+func newFixtureOf(t testing.TB, db *cassandra.Full, typ string) *fixture {
+	f := &fixture{TB: t, db: db, ring: store.Ring{Cluster: rand.Text(), Type: typ}}
 	f.takeOver()
 	return f
 }

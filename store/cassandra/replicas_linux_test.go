@@ -70,3 +70,24 @@ func TestReplicas(t *testing.T) {
 	default:
 	}
 }
+
+// TestReplicasWithAllFeatures ends with a quorum that includes a replica which was away for a minute. That one
+// has missed the deletions of hints.
+func TestReplicasWithAllFeatures(t *testing.T) {
+	if !*replicas {
+		t.Skip("run make cassandra-replicas")
+	}
+	servers := servertest.StartCassandraCluster(t, 3)
+	k := keyspace("cassandra://" + servers[0].Address + "/test?replication=3")
+	k.openFull(t)
+	k.runWorkload(t, entity.Sharding{Shards: 12}, func() {
+		for i, away := range []time.Duration{8 * time.Second, 8 * time.Second, time.Minute} {
+			servers[i].Signal(t, syscall.SIGSTOP)
+			time.Sleep(away)
+			servers[i].Signal(t, syscall.SIGCONT)
+			time.Sleep(10 * time.Second)
+		}
+		servers[1].Kill()
+		time.Sleep(5 * time.Second)
+	})
+}
