@@ -18,11 +18,21 @@ type Chores struct {
 // Turn reserves the next free time. That of an [Idler] is now.
 func (c *Chores) Turn(node any) <-chan time.Time {
 	if _, idles := node.(Idler); idles {
-		return time.After(0)
+		return after(0)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	wait := max(time.Until(c.next), 0)
 	c.next = time.Now().Add(wait + choreEvery)
-	return time.After(wait)
+	return after(wait)
+}
+
+// after sets no timer that is already due, which can crash the race detector under testing/synctest.
+func after(d time.Duration) <-chan time.Time {
+	if d > 0 {
+		return time.After(d)
+	}
+	now := make(chan time.Time, 1)
+	now <- time.Now()
+	return now
 }
