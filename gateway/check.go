@@ -83,6 +83,9 @@ func (c *checker) value(s *schema, optional bool) ([]byte, error) {
 		return nil, c.null(s, optional)
 	}
 	s = s.target()
+	if text, is := token.(string); is && s.form == listForm && s.typ.Kind() == reflect.Slice && s.elem.typ.Kind() == reflect.Uint8 {
+		return c.packedList(text, s)
+	}
 	if err := c.content(token, s); err != nil {
 		return nil, err
 	}
@@ -115,8 +118,6 @@ func (c *checker) content(token json.Token, s *schema) error {
 		got = c.makeInteger(string(token.(json.Number)))
 	}
 	switch {
-	case got == "string" && s.form == listForm && s.typ.Kind() == reflect.Slice && s.elem.typ.Kind() == reflect.Uint8:
-		return c.packedList(token.(string), s)
 	case want != "" && got != want && (got != "integer" || want != "number"):
 		return c.refuse("expected %s, not %s", want, got)
 	case got == "object":
@@ -130,20 +131,33 @@ func (c *checker) content(token json.Token, s *schema) error {
 }
 
 // packedList checks a list of 8-bit enums that is sent as base64, which clients of release 0.3.0 had to do.
-func (c *checker) packedList(text string, s *schema) error {
-	list := reflect.New(s.typ)
-	data, _ := json.Marshal(text) // a string
-	if json.Unmarshal(data, list.Interface()) == nil {
-		items := []any{}
-		for _, item := range list.Elem().Seq2() {
-			items = append(items, item.Addr().Interface())
-		}
-		data, _ = json.Marshal(items) // nil if an item is invalid
-		if data != nil && (checker{locate: true}).check(data, s) == nil {
-			return nil
-		}
+// It returns the list as an array.
+func (c *checker) packedList(text string, s *schema) ([]byte, error) {
+	array := unpack(text, s.typ)
+	if array == nil || (checker{locate: true}).check(array, s) != nil {
+		return nil, c.refuse("expected array, not string")
 	}
-	return c.refuse("expected array, not string")
+	return array, nil
+}
+
+// unpack returns the array that decodes to the same list as a text in base64, or nil if there is none.
+func unpack(text string, t reflect.Type) []byte {
+	defer func() { _ = recover() }() // of a MarshalText that does not expect an invalid item
+	packed, unpacked := reflect.New(t), reflect.New(t)
+	quoted, _ := json.Marshal(text) // a string
+	if err := json.Unmarshal(quoted, packed.Interface()); err != nil {
+		return nil
+	}
+	items := []any{}
+	for _, item := range packed.Elem().Seq2() {
+		items = append(items, item.Addr().Interface())
+	}
+	array, _ := json.Marshal(items) // nil if an item is invalid
+	err := json.Unmarshal(array, unpacked.Interface())
+	if err != nil || !reflect.DeepEqual(packed.Interface(), unpacked.Interface()) {
+		return nil
+	}
+	return array
 }
 
 func (c *checker) quoted(text string, s *schema) error {

@@ -241,3 +241,30 @@ func TestCompressedBodies(t *testing.T) {
 		s.want(200, "{}", "DELETE /notes/a", "", header)
 	})
 }
+
+// A grade takes any invalid value for the lowest, or panics.
+type grade uint8
+
+func (g grade) MarshalText() ([]byte, error) { return []byte([200]string{1: "high"}[g]), nil }
+
+func (g *grade) UnmarshalText(text []byte) error {
+	*g = grade(min(len(text), 1))
+	return nil
+}
+
+func TestAListInBase64GetsTheChecksOfAnArray(t *testing.T) {
+	type report struct {
+		Grades []grade `json:"grades" jsonschema:"uniqueItems,maxItems=2"`
+	}
+	onCluster(t, 1, setup{}, func(_ *testing.T, c *troupetest.Cluster[*server]) {
+		s, typ := c.App(0), entity.InMemory[int]("report")
+		count := entity.Method(typ, "count", func(_ *int, _ entity.Ctx, r report) (int, error) { return len(r.Grades), nil })
+		reports, err := typ.Join(c.Node(0))
+		check(err)
+		gateway.Post(s.API, "/reports/{id}", reports, count)
+		s.want(200, "2", "POST /reports/a", `{"grades":"AQA="}`)
+		s.want(400, "repeated", "POST /reports/a", `{"grades":"AQE="}`)
+		s.want(400, "expected array", "POST /reports/a", `{"grades":"BQ=="}`)
+		s.want(400, "expected array", "POST /reports/a", `{"grades":"/w=="}`)
+	})
+}
