@@ -54,6 +54,9 @@ func (c *Codec) Empties(from any) []byte {
 // are never compared with those of another release.
 func (c *Codec) Exact(data []byte, from any) []byte { return structure.Restore(data, c.Empties(from)) }
 
+// Inlined, its closures would be compiled for each of an application's types.
+//
+//go:noinline
 func emptiesOf(f Format, t reflect.Type) func() func(reflect.Value) []byte {
 	return sync.OnceValue(func() func(reflect.Value) []byte {
 		if f.Fields().Codec == structure.JSON {
