@@ -148,6 +148,7 @@ type site struct {
 type node struct {
 	server   http.Server
 	loans    *workflow.Runs[int, int]
+	speeches *workflow.Runs[string, int]
 	accounts *entity.Client[account]
 	accepted chan net.Conn
 	closed   chan struct{}
@@ -179,7 +180,8 @@ func (s *site) start(member *troupe.Node) (*node, error) {
 	stored, accountErr := accounts.Join(member)
 	inMemory, tallyErr := tallies.Join(member)
 	loans, loanErr := loan.Join(member)
-	if err := errors.Join(accountErr, tallyErr, loanErr); err != nil {
+	speeches, speechErr := speech.Join(member)
+	if err := errors.Join(accountErr, tallyErr, loanErr, speechErr, lines.Join(member)); err != nil {
 		return nil, err
 	}
 	api := gateway.New(authorize)
@@ -196,8 +198,9 @@ func (s *site) start(member *troupe.Node) (*node, error) {
 	gateway.Start(api, "/loans/{id}/start", loans)
 	gateway.Signal(api, "/loans/{id}/approve", loans, approved)
 	gateway.Cancel(api, "/loans/{id}/cancel", loans)
+	gateway.Stream(api, "/speeches/{id}", speeches, lines)
 
-	n := &node{loans: loans, accounts: stored, accepted: make(chan net.Conn), closed: make(chan struct{})}
+	n := &node{loans: loans, speeches: speeches, accounts: stored, accepted: make(chan net.Conn), closed: make(chan struct{})}
 	n.server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.next(r)(w, r, http.StripPrefix("/v1", api)) })
 	go func() { _ = n.server.Serve(n) }() // until Close
 	s.t.Cleanup(func() { n.server.Close() })

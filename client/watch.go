@@ -50,6 +50,7 @@ type event struct{ id, name, data string }
 // A watch is a stream with all its connections.
 type watch struct {
 	call
+	chunks bool // it reads a route of gateway.Stream
 	cursor int64
 	last   event         // that has moved the cursor
 	retry  time.Duration // the server's delay before a new connection
@@ -129,6 +130,12 @@ func (w *watch) deliver(e event, yield func(event, error) bool) (more bool) {
 	switch e.name {
 	case "", "message", "deleted":
 		return yield(e, nil)
+	case "step", "reset", "end":
+		if w.chunks {
+			return yield(e, nil)
+		}
+		yield(e, w.errorOf(failure{err: errors.New("the route has chunks and not updates; use Read")}))
+		return false
 	case "problem":
 		var problem struct{ Status int }
 		_ = json.Unmarshal([]byte(e.data), &problem) // without a status it is still an error

@@ -2,16 +2,19 @@ package entity
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/structure"
+	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 )
@@ -74,6 +77,11 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 }
 
 func (t *definition) on(c Ctx) *client { return clientSlot(c.call.site.component, t).Load() }
+
+//go:noinline
+func (t *definition) from(ctx context.Context) *client {
+	return work.AwaitJoin(ctx, func(all components) *atomic.Pointer[client] { return clientSlot(all, t) })
+}
 
 // method finds a method by its name or an alias. It returns nil if there is none.
 func (t *definition) method(name string) *method {

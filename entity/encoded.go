@@ -51,7 +51,7 @@ func (b *boundCall) encoded() (Encoded, error) {
 func SendEncoded[S any](c Ctx, call Encoded, id string, done Op[S, Result[Raw], None]) TaskID {
 	m := Message{Method: call.Method, Arg: call.Arg, Caller: c.call.message.Caller}
 	if done != nil {
-		return c.call.request(newTaskID(""), nil, call.Type, id, m, resultMethod(c.call, bindResult(c, done), nil))
+		return c.call.request(request{ID: newTaskID("")}, call.Type, id, m, resultMethod(c.call, bindResult(c, done), nil))
 	}
 	c.call.remind(func(tx transaction) error { return messagesOf(call.Type).Post(tx, id, m) })
 	return ""
@@ -73,7 +73,7 @@ func (s *Sandbox) Node() work.Node { return s.node }
 func PolicyOf(options []Option) (work.Policy, error) {
 	s := apply(options)
 	if s.parallel != 0 || !s.forTask() || s.Codec != nil {
-		return work.Policy{}, errors.New("the options of a step are Attempts, RetryFor, Backoff, Timeout and Interruptible")
+		return work.Policy{}, errors.New("the options of a step are Attempts, RetryFor, Backoff, Timeout and Interruptible, a limit and Priority")
 	}
 	return s.policy()
 }

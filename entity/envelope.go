@@ -10,10 +10,10 @@ import (
 // A Message's method may start with one of these prefixes, which are stored. Its argument is then an
 // envelope. A released node does not know such a method, and so does not run it.
 const (
-	requestPrefix = "troupe.request:" // a request
-	resultPrefix  = "troupe.result:"  // an encodedResult
-	watchPrefix   = "troupe.watch:"   // a watchRequest; the view's name may be empty
-	expirePrefix  = "troupe.expire:"  // a lastChange; no name follows
+	requestPrefix = work.RequestPrefix // a request
+	resultPrefix  = work.ResultPrefix  // an encodedResult
+	watchPrefix   = "troupe.watch:"    // a watchRequest; the view's name may be empty
+	expirePrefix  = "troupe.expire:"   // a lastChange; no name follows
 )
 
 func splitMethod(name string) (prefix, method string) {
@@ -26,24 +26,10 @@ func splitMethod(name string) (prefix, method string) {
 }
 
 // A request is the argument of a task or a method, and where its result goes.
-type request struct {
-	ID     TaskID `cbor:"1,keyasint"`
-	Type   string `cbor:"2,keyasint"`
-	Entity []byte `cbor:"3,keyasint"`
-	Method string `cbor:"4,keyasint"`
-	Arg    []byte `cbor:"5,keyasint"`
-	Caller []byte `cbor:"6,keyasint,omitempty"` // of the method that has made the request
-	// Claim is that of a task's first attempt, if its caller's node may have begun it. It is only in the message.
-	Claim *work.Claim `cbor:"7,keyasint,omitempty"`
-}
+type request work.Request[TaskID]
 
 // An encodedResult is a [Result] of any type.
-type encodedResult struct {
-	ID    TaskID `cbor:"1,keyasint"`
-	Codec string `cbor:"2,keyasint,omitempty"` // of Value
-	Value []byte `cbor:"3,keyasint,omitempty"`
-	Error []byte `cbor:"4,keyasint,omitempty"`
-}
+type encodedResult work.Result[TaskID]
 
 // A watchRequest is answered with a change unless the entity's sequence number is After. Then it
 // waits, and an empty reply means to ask again.

@@ -18,7 +18,9 @@ import (
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/seal"
 	"github.com/troupe-go/troupe/internal/statecheck"
+	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
@@ -80,7 +82,8 @@ type host struct {
 	waiters  *waiters                     // nil in memory
 	load     func(*actor.Ctx[Message], *persist.Journal[erased.Box], extension.Hint) (*persist.Entity[Message, erased.Box], error)
 	creator  extension.Creator // may be nil
-	joined   chan struct{}     // closed once Type.On works
+	sealer   *seal.Sealer
+	joined   chan struct{} // closed once Type.On works
 }
 
 func newHost(t *definition, n persist.Node, id troupe.ID, all components, watchWait time.Duration) (h *host, err error) {
@@ -96,11 +99,12 @@ func newHost(t *definition, n persist.Node, id troupe.ID, all components, watchW
 		return h, nil
 	}
 	h.creator, _ = t.state.New().(extension.Creator)
+	h.sealer = seal.New(t.settings.Codec)
 	meter := observe.Of(n).Meter(h.name)
 	h.waiters = all(waitersKey(h.name), func() any { return &waiters{wait: watchWait, meter: meter, byID: map[string]*waiting{}} }).(*waiters)
 	model := modelOf(t)
-	if _, ok := n.Store().(store.Purger); !ok && strings.HasPrefix(h.name, taskPrefix) {
-		model.Purge = false // tasks also run on a store that keeps their rows
+	if _, ok := n.Store().(store.Purger); !ok && (strings.HasPrefix(h.name, taskPrefix) || strings.HasPrefix(h.name, stream.TypePrefix)) {
+		model.Purge = false // tasks and streams also run on a store that keeps their rows
 	}
 	if h.journal, err = persist.Open(n, model); err == nil {
 		h.versions = newVersions(n, t.name, t.version())

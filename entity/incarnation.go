@@ -102,6 +102,9 @@ func (e *incarnation) command(c *call) persist.Command {
 	if c.message.HTTP {
 		adaptToHTTP(&cmd, stored)
 	}
+	if cmd.Key != "" {
+		cmd.Comparer = comparerOf(e.host, e.state(e.entity.State()), &c.message)
+	}
 	if scoper, ok := e.state(e.entity.State()).(extension.KeyScoper); ok && cmd.Key != "" {
 		seq, _ := e.entity.Seq()
 		cmd.Key = scoper.KeyScope(seq) + cmd.Key

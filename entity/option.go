@@ -21,12 +21,15 @@ type settings struct {
 	expire            *time.Duration // nil without Expire
 	retry             work.Policy    // of a task
 	parallel          int            // of a task
+	twoLimits         bool
 }
 
 func (s settings) check(durable bool, db store.Store) error {
 	switch _, hasInbox := db.(store.Inbox); {
 	case s.retry.Interruptible:
 		return errors.New("the option Interruptible is for the steps of workflows")
+	case s.retry.Need != work.Need{}:
+		return errors.New("a limit and Priority are for tasks and the steps of workflows")
 	case s.retry != work.Policy{} || s.parallel != 0:
 		return errors.New("the options RetryFor, Backoff, Timeout and Parallel are for tasks")
 	case s.backlog < 0 || s.attempts < 0:

@@ -41,7 +41,7 @@ func (b *boundCall) request(c Ctx, id string, done *boundCall) TaskID {
 		return ""
 	}
 	m := Message{Method: call.Method, Arg: call.Arg}
-	return c.call.request(newTaskID(""), nil, call.Type, id, m, resultMethod(c.call, done, b.method.of.settings.Codec))
+	return c.call.request(request{ID: newTaskID("")}, call.Type, id, m, resultMethod(c.call, done, b.method.of.settings.Codec))
 }
 
 // bindResult identifies the method that takes a result. It returns nil for nil.
@@ -93,17 +93,18 @@ func messagesOf(typ string) deliver.Type[Message] {
 	return deliver.Type[Message]{Name: typ, Protocol: protocol}
 }
 
-// request posts m as a request, and opens it. local is nil except for a task with a [localAttempt].
-func (c *call) request(task TaskID, local *work.Claim, typ, id string, m Message, done string) TaskID {
+// request posts m as a request, and opens it. r has its ID, and the fields that only a task has.
+func (c *call) request(r request, typ, id string, m Message, done string) TaskID {
 	if c.fail(checkTaskData("argument", m.Arg)); c.err != nil {
 		return ""
 	}
-	r := request{task, c.site.name, []byte(c.actor.Name()), done, m.Arg, c.message.Caller, local}
+	task := r.ID
+	r.Type, r.Entity, r.Method, r.Arg, r.Caller = c.site.name, []byte(c.actor.Name()), done, m.Arg, c.message.Caller
 	posted, _ := c.post(func(tx transaction) error { // an error has failed the transaction
 		open := openTask{new(store.Receipt), c.site.cancellations()}
 		c.onSuccess = append(c.onSuccess, func() { c.open.add(task, open) })
 		err := messagesOf(typ).Post(tx, id, Message{Method: requestPrefix + m.Method, Arg: encode(requests, r)})
-		tx.Emit(extension.Receipt{Of: &store.Receipt{Order: local == nil}})
+		tx.Emit(extension.Receipt{Of: &store.Receipt{Order: r.Claim == nil}})
 		err = cmp.Or(err, messagesOf(c.site.name).Remind(tx, task.reminder(), deliver.At(work.Never), Message{Method: resultPrefix + done}))
 		tx.Emit(extension.Receipt{Of: open.reminder})
 		return err

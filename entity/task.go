@@ -23,11 +23,13 @@ type taskCore interface {
 	in(s *Sandbox, f taskFunc) error
 	declaration() (structure.Declaration, error)
 	request(c *call, arg any, done *boundCall) TaskID
+	streams(on Host) StreamSource
+	with(options []Option) taskCore
 }
 
 // NewTask declares a kind of task. Its name has letters, digits, - _ and dots. Its options are
-// [Attempts], [RetryFor], [Backoff], [Timeout], [Parallel] and [Codec]. [Task.Join] reports any error
-// in the declaration.
+// [Attempts], [RetryFor], [Backoff], [Timeout], [Parallel], [Codec], [Limit.For] and [Priority].
+// [Task.Join] reports any error in the declaration.
 func NewTask[A, R any](name string, options ...Option) *Task[A, R] {
 	return &Task[A, R]{declareTask(name, erased.TypeFor[A](), erased.TypeFor[R](), options)}
 }
@@ -51,6 +53,14 @@ func (t *Task[A, R]) Join(n *troupe.Node, f func(context.Context, A) (R, error),
 func (t *Task[A, R]) In(s *Sandbox, f func(context.Context, A) (R, error)) error {
 	return t.kind.in(s, eraseTask(f))
 }
+
+// With returns the same task for [Start], with the options [Limit.For] and [Priority]. Any other option
+// fails the method that starts it.
+func (t *Task[A, R]) With(options ...Option) *Task[A, R] { return &Task[A, R]{t.kind.with(options)} }
+
+// Streams returns the source for [Stream.Read] on a node or a Sandbox that has joined the task. The ID of a
+// stream is the [TaskID].
+func (t *Task[A, R]) Streams(on Host) StreamSource { return t.kind.streams(on) }
 
 func eraseTask[A, R any](f func(context.Context, A) (R, error)) taskFunc {
 	if f == nil {

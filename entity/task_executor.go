@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/transport"
@@ -21,6 +23,7 @@ import (
 // The kinds of the entries in troupe.Node.Why for tasks.
 const (
 	WaitRunning                 = observe.WaitRunning // attempts within their timeout, which is not a problem
+	WaitLimit                   = observe.WaitLimit   // tasks or steps that wait for a permit, which is not a problem either
 	WaitTask    troupe.WaitKind = "task"              // failing or stuck tasks
 )
 
@@ -35,6 +38,8 @@ type executor struct {
 	monitor *work.Monitor
 	cancels cancellations
 	locals  localAttempts
+	streams *stream.Owner
+	started atomic.Int64 // see nextStart
 	tasks   *Client[taskState]
 	ready   chan struct{} // closed once tasks is set
 }
@@ -49,20 +54,38 @@ func newExecutor(k *taskKind, n deliver.Node, f taskFunc) *executor {
 	e.cancels = cancellations{local: e.local, gone: e.claimEnds, runs: map[string]*cancellable{}}
 	e.locals = localAttempts{e: e, inbox: inbox.Of(n), running: map[string]*localAttempt{}}
 	e.monitor = work.NewMonitor(e.runner, k.name, fmt.Sprintf("tasks %q", k.name), WaitTask)
+	e.streams = newStreamOwner(e, n)
 	return e
 }
 
+// nextStart returns the time of a limited task's start. It rises, so that the tasks of one method keep their order.
+func (e *executor) nextStart() int64 {
+	for {
+		last := e.started.Load()
+		next := max(last+1, time.Now().UnixMicro())
+		swapped := e.started.CompareAndSwap(last, next)
+		if swapped {
+			return next
+		}
+	}
+}
+
 func (e *executor) do(run work.Run) {
+	claim, release := e.kind.claim, e.runner.Permits.Take(run.ID, run.ID)
+	if release != nil {
+		claim = e.kind.claimPermitted
+		defer release()
+	}
 	defer e.monitor.Stuck(run.ID, nil)
 	ctx, remove := e.cancels.add(run)
 	defer remove()
-	a, err := work.Insist(run.Working, func() (attempt, error) { return e.kind.claim(run.Working, e.tasks, run.ID, run.Claim) }, e.retry(run))
+	a, err := work.Insist(run.Working, func() (attempt, error) { return claim(run.Working, e.tasks, run.ID, run.Claim) }, e.retry(run))
 	if err != nil { // the claim may be stored
 		e.report(run.Reporting, run, a, report{Interrupted: true})
 	} else if a.Number > 0 {
 		e.monitor.Stuck(run.ID, nil)
 		e.cancels.claimed(run.ID)
-		e.attempt(ctx, run, a, func(ctx context.Context, r *report) {
+		e.attempt(ctx, run, a, release, func(ctx context.Context, r *report) {
 			if r != nil {
 				e.report(ctx, run, a, *r)
 			}
@@ -75,27 +98,27 @@ func (e *executor) do(run work.Run) {
 func (e *executor) retry(run work.Run) func(error) bool {
 	return func(err error) bool {
 		e.monitor.Stuck(run.ID, err)
-		return !errors.Is(err, transport.ErrTooLarge) && !errors.Is(err, persist.ErrUnreadable)
+		return !errors.Is(err, transport.ErrTooLarge) && !errors.Is(err, persist.ErrUnreadable) && !errors.Is(err, ErrUnknownMethod)
 	}
 }
 
 // attempt runs the function and passes its report to conclude, or nil if the task was cancelled. A function
-// that ignores its context is reported without it, but keeps its slot.
-func (e *executor) attempt(ctx context.Context, run work.Run, a attempt, conclude func(context.Context, *report)) {
+// that ignores its context is reported without it, but keeps its slot. release, which may be nil, frees its permit.
+func (e *executor) attempt(ctx context.Context, run work.Run, a attempt, release func(), conclude func(context.Context, *report)) {
 	defer e.monitor.Begin(a.Request.subject(), a.Number, e.kind.policy.Timeout)()
 	call := work.Attempt{
 		Key: run.ID, Number: a.Number, Timeout: e.kind.policy.Timeout, Components: e.site.component,
 		Chain: e.chain, Message: intercept.Message{Type: e.site.name, ID: run.ID, Name: e.kind.name, Durable: true}, Metadata: a.Metadata,
-		Caller: a.Request.Caller,
+		Caller: a.Request.Caller, Release: release,
 	}
-	value, returned, err := call.Do(ctx, func(ctx context.Context) ([]byte, error) {
+	value, returned, err := call.Do(ctx, newTaskOutput(e, run, a).Around(func(ctx context.Context) ([]byte, error) {
 		f := e.work.Load()
 		if f == nil {
 			return nil, fmt.Errorf("node %v has the role of task %s, but has joined it without a function", e.site.node, e.kind.name)
 		}
 		value, err := (*f)(ctx, e.site, a.Request.Arg)
 		return value, persist.Portable(err, false)
-	})
+	}))
 	if cause := context.Cause(ctx); errors.Is(cause, errTaskCancelled) {
 		e.monitor.Count(a.Request.subject(), work.Cancelled)
 		conclude(run.Reporting, nil)

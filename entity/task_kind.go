@@ -30,11 +30,14 @@ type taskKind struct {
 	argument      erased.Type
 	args, results *erased.Codec
 
-	typ     *Type[taskState]
-	retry   Op[taskState, None, None]
-	claim   Op[taskState, work.Claim, attempt]
-	finish  Op[taskState, report, verdict]
-	claimed ViewOp[taskState, None, work.Claim]
+	typ            *Type[taskState]
+	retry          Op[taskState, None, None]
+	claim          Op[taskState, work.Claim, attempt]
+	claimPermitted Op[taskState, work.Claim, attempt]
+	finish         Op[taskState, report, verdict]
+	claimed        ViewOp[taskState, None, work.Claim]
+	openStream     Op[taskState, openRequest, int64]
+	settled        ViewOp[taskState, string, bool]
 }
 
 func declareTask(name string, argument, result erased.Type, options []Option) taskCore {
@@ -42,7 +45,7 @@ func declareTask(name string, argument, result erased.Type, options []Option) ta
 	k := &taskKind{name: name, parallel: cmp.Or(s.parallel, 100), codec: s.Codec, typ: Stored[taskState](taskPrefix+name, Purge())}
 	k.policy, k.err = s.policy()
 	if !s.forTask() || k.parallel < 0 || k.policy.Interruptible {
-		k.err = errors.New("a task's options are Attempts, RetryFor, Backoff, Timeout, Parallel and Codec, and none may be negative")
+		k.err = errors.New("a task's options are Attempts, RetryFor, Backoff, Timeout, Parallel and Codec, a limit and Priority, and none may be negative")
 	}
 	if !validTaskName(name) {
 		k.err = errors.New("a task's name has 1 to 100 letters, digits, - _ and dots")
@@ -56,9 +59,19 @@ func declareTask(name string, argument, result erased.Type, options []Option) ta
 	taskMethod(k, cancelMethod, taskCall.cancel)
 	k.retry = taskMethod(k, retryMethod, taskCall.resume)
 	k.claim = taskMethod(k, "claim", taskCall.claim)
+	k.claimPermitted = taskMethod(k, "claim-permitted", taskCall.claimPermitted)
 	k.finish = taskMethod(k, "finish", taskCall.finish)
 	k.claimed = View(k.typ, "claimed", func(s *taskState, _ None) (work.Claim, error) { return s.Claim, nil })
+	k.openStream = taskMethod(k, "open-stream", func(t taskCall, r openRequest) (int64, error) { return taskStreams(t).open(r) })
+	k.settled = View(k.typ, "stream-settled", streamSettled)
 	return k
+}
+
+func (k *taskKind) streams(on Host) StreamSource {
+	if e := k.slot(on.Component).Load(); e != nil {
+		return e.streams.Handle()
+	}
+	return nil
 }
 
 func (k *taskKind) declaration() (structure.Declaration, error) {
@@ -69,11 +82,27 @@ func (k *taskKind) declaration() (structure.Declaration, error) {
 	return d, k.err
 }
 
+// with implements [Task.With].
+func (k *taskKind) with(options []Option) taskCore {
+	s := apply(append([]Option{func(s *settings) { s.retry.Need = k.policy.Need }}, options...))
+	_, err := s.policy()
+	if s.retry != (work.Policy{Need: s.retry.Need}) || !s.forTask() || s.Codec != nil || s.attempts != 0 || s.parallel != 0 {
+		err = errors.New("the options of With are a limit and Priority")
+	}
+	changed := *k
+	changed.policy.Need, changed.err = s.retry.Need, cmp.Or(k.err, err)
+	return &changed
+}
+
 // request implements [Start].
 func (k *taskKind) request(c *call, arg any, done *boundCall) TaskID {
 	e := k.slot(c.site.component).Load()
 	if e == nil {
 		c.fail(fmt.Errorf("%w: task %s", ErrNotJoined, k.name))
+		return ""
+	}
+	if k.err != nil {
+		c.fail(fmt.Errorf("task %q: %w", k.name, k.err))
 		return ""
 	}
 	data, err := k.args.Append(nil, arg)
@@ -84,8 +113,16 @@ func (k *taskKind) request(c *call, arg any, done *boundCall) TaskID {
 	if len(data) > compactAbove {
 		data = k.args.Fields().Compact(data)
 	}
-	id, local := e.locals.plan()
-	return c.request(id, local, taskPrefix+k.name, string(id), Message{Method: startMethod, Arg: k.args.Exact(data, arg)}, resultMethod(c, done, k.codec))
+	var r request
+	switch need := k.policy.Need; {
+	case need.Limit == "":
+		r.ID, r.Claim = e.locals.plan()
+	case work.EndpointOf(c.site.component, need.Limit).Connected():
+		r = request{ID: newTaskID(k.name), Need: new(need), Since: e.nextStart()}
+	default:
+		c.fail(fmt.Errorf("%w: limit %s", ErrNotJoined, need.Limit))
+	}
+	return c.request(r, taskPrefix+k.name, string(r.ID), Message{Method: startMethod, Arg: k.args.Exact(data, arg)}, resultMethod(c, done, k.codec))
 }
 
 // A taskWork is a taskFunc with an encoded argument and result.

@@ -81,7 +81,7 @@ func (l *localAttempts) take(m *store.Message, hold *inbox.Hold) bool {
 		return false
 	}
 	a := &localAttempt{
-		all: l, attempt: attempt{1, r, m.Metadata}, hold: hold, stored: make(chan struct{}, 1), handed: make(chan struct{}),
+		all: l, attempt: attempt{Number: 1, Request: r, Metadata: m.Metadata}, hold: hold, stored: make(chan struct{}, 1), handed: make(chan struct{}),
 	}
 	if !l.e.runner.Try(m.Entity, *r.Claim, a.do) {
 		return false
@@ -123,7 +123,7 @@ func (a *localAttempt) do(run work.Run) {
 	ctx, remove := e.cancels.add(run)
 	defer remove()
 	stop := a.hold.OnWanted(localFor, a.handOverUnlessDecided)
-	e.attempt(ctx, run, a.attempt, func(ctx context.Context, r *report) {
+	e.attempt(ctx, run, a.attempt, nil, func(ctx context.Context, r *report) {
 		stop()
 		a.conclude(ctx, r)
 	})

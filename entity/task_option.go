@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"errors"
 	"reflect"
 	"time"
 
@@ -49,6 +50,12 @@ func (s settings) forTask() bool {
 }
 
 func (s settings) policy() (work.Policy, error) {
+	switch need := s.retry.Need; {
+	case s.twoLimits:
+		return work.Policy{}, errors.New("a task or a step can have only one limit")
+	case need.Limit == "" && need != work.Need{}:
+		return work.Policy{}, errors.New("the option Priority needs a limit")
+	}
 	s.retry.Attempts = s.attempts
 	return s.retry.Complete()
 }

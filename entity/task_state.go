@@ -40,6 +40,8 @@ type taskState struct {
 	Failures int        `cbor:"7,keyasint,omitempty"`
 	Lost     int        `cbor:"8,keyasint,omitempty"` // consecutive attempts that were never reported
 	Error    string     `cbor:"9,keyasint,omitempty"` // of the last attempt
+
+	Streams map[string]taskWriter `cbor:"10,keyasint,omitempty"`
 }
 
 // An attempt is the answer to a claim. Its Number is 0 if there is nothing to do.
@@ -47,6 +49,7 @@ type attempt struct {
 	Number   int
 	Request  request
 	Metadata string
+	Streams  []string `cbor:",omitempty"` // that earlier attempts have written
 }
 
 // A report ends an attempt.
@@ -127,6 +130,10 @@ func (t taskCall) resume(None) (None, error) {
 	}
 	t.Waiting = false
 	t.mark()
+	if t.Request.Need != nil {
+		t.askPermit()
+		return None{}, nil
+	}
 	if claim := t.runner.Add(t.ID()); claim != (work.Claim{}) {
 		t.begin(claim)
 	}
@@ -140,15 +147,35 @@ func (t taskCall) begin(claim work.Claim) {
 	}
 }
 
-// claim begins an attempt, unless another node is making one. It can be repeated.
+func (t taskCall) askPermit() {
+	t.runner.Permits.Ask(t.ID(), work.Want{Subject: t.Request.subject(), Need: *t.Request.Need, Since: t.Request.Since})
+}
+
+// claim is claimPermitted for a run without a permit. If the task needs one, it asks for that instead.
 func (t taskCall) claim(claim work.Claim) (attempt, error) {
+	if t.Request.Need == nil {
+		return t.claimPermitted(claim)
+	}
+	if !t.Waiting && !t.runsElsewhere(claim) {
+		t.askPermit()
+	}
+	return attempt{}, nil
+}
+
+// runsElsewhere reports whether a node other than that of a claim is making an attempt.
+func (t taskCall) runsElsewhere(claim work.Claim) bool {
+	return t.Claim.Node != claim.Node && t.runner.Alive(t.Claim) && time.Now().UnixMicro() < t.Expires
+}
+
+// claimPermitted begins an attempt, unless another node is making one. It can be repeated.
+func (t taskCall) claimPermitted(claim work.Claim) (attempt, error) {
 	switch {
 	case t.Request.ID == "" || t.Waiting:
 		return attempt{}, nil
 	case t.Claim == claim && time.Until(time.UnixMicro(t.Expires)) > provisionalClaim:
 	case t.Claim == claim, t.Claim == work.Claim{}:
 		t.begin(claim)
-	case t.Claim.Node != claim.Node && t.runner.Alive(t.Claim) && time.Now().UnixMicro() < t.Expires:
+	case t.runsElsewhere(claim):
 		return attempt{}, nil
 	case !t.runner.Alive(t.Claim) && t.runner.Left(t.Ctx, t.Claim):
 		t.begin(claim)
@@ -158,7 +185,7 @@ func (t taskCall) claim(claim work.Claim) (attempt, error) {
 	default:
 		return attempt{}, t.lostAgain()
 	}
-	return attempt{t.Failures + 1, t.Request, t.Metadata}, nil
+	return attempt{t.Failures + 1, t.Request, t.Metadata, taskStreams(t).names()}, nil
 }
 
 // lostAgain backs off from a task that may be crashing its process. The jitter parts it from the
@@ -208,6 +235,7 @@ func (t taskCall) wait(d time.Duration, cause error) {
 func (t taskCall) conclude(value []byte, failure error) error {
 	r := t.Request
 	t.Delete()
+	taskStreams(t).end()
 	if failure != nil {
 		t.AfterCommit(func(context.Context) { t.monitor.GaveUp() })
 	}
@@ -219,7 +247,9 @@ func (t taskCall) conclude(value []byte, failure error) error {
 func (t taskCall) cancel(from request) (None, error) {
 	if t.Request.ID != "" && from.Type == t.Request.Type && bytes.Equal(from.Entity, t.Request.Entity) {
 		t.Delete()
+		taskStreams(t).end()
 		t.AfterCommit(func(context.Context) {
+			t.runner.Permits.Drop(string(from.ID))
 			t.cancels.cancel(string(from.ID))
 			t.monitor.Forget(from.subject())
 		})

@@ -10,6 +10,7 @@
 package entity
 
 import (
+	"context"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -80,6 +81,13 @@ func (t *Type[S]) Join(n *troupe.Node, sharding ...Sharding) (*Client[S], error)
 
 // On returns the type's client on the node that runs a method, for calls between entities.
 func (t *Type[S]) On(c Ctx) *Client[S] { return (*Client[S])((*definition)(t).on(c)) }
+
+// From is [Type.On] for the context of a task, a workflow's step, a method or an AfterCommit function. In a
+// task or a step, it waits up to 5 s for a starting node to join the type. If there is no client, calls
+// with the result fail with [ErrNotJoined].
+func (t *Type[S]) From(ctx context.Context) *Client[S] {
+	return (*Client[S])((*definition)(t).from(ctx))
+}
 
 // Schema validates the declaration and describes its operations and stored formats. To fail a
 // test on incompatible changes only, use entitytest.CheckSchema.

@@ -106,7 +106,7 @@ func (x *exchange) prefersAsync() bool {
 func Get[S, A, R any](api *API, path string, to *entity.Client[S], view entity.ViewOp[S, A, R], options ...Option) {
 	api.addView(path, bind(to, entity.Op[S, A, R](view)), options, func(ctx context.Context, id string, arg any, after int64, yield func(update) bool) {
 		for u, err := range view.Watch(ctx, to, id, *arg.(*A), after) {
-			if !yield(update{u.Seq, &u.Value, u.Deleted, err}) {
+			if !yield(update{seq: u.Seq, value: &u.Value, deleted: u.Deleted, err: err}) {
 				return
 			}
 		}
@@ -171,7 +171,11 @@ func (r *route) serveRead(view operation, watch watcher) {
 			return err
 		}
 		x.w.Header().Add("Vary", "Accept")
-		if r.streams && x.r.Method == http.MethodGet && accept.PrefersStream(x.r.Header["Accept"]) {
+		if r.chunks && x.r.Method == http.MethodHead {
+			x.writeHeader(http.StatusOK, streamType)
+			return nil
+		}
+		if r.chunks || r.streams && x.r.Method == http.MethodGet && accept.PrefersStream(x.r.Header["Accept"]) {
 			return x.stream(func(ctx context.Context, after int64, yield func(update) bool) {
 				watch(ctx, x.id, arg, after, yield)
 			})

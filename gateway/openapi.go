@@ -208,6 +208,10 @@ func (r *route) responses(c *components) object {
 		media[streamType] = media[jsonType] // another schema would make the result a union
 		description += " In a stream, it is the data of each unnamed event."
 	}
+	if r.chunks {
+		delete(media, jsonType)
+		description = "Each unnamed event has a chunk. The event `step` names the step of those that follow, `reset` one whose chunks so far are void, and `end` is the last."
+	}
 	all["200"] = object{"description": description, "content": media}
 	return all
 }

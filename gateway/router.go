@@ -29,6 +29,7 @@ type route struct {
 	result   *schema // nil if the route only answers 202
 	accepts  bool    // it can answer 202
 	streams  bool
+	chunks   bool // it always streams
 	keyed    bool // it passes Idempotency-Key on
 
 	async      bool // it honours Prefer: respond-async

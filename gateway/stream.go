@@ -25,6 +25,10 @@ type update struct {
 	value   any
 	deleted bool
 	err     error
+
+	name  string // of the event, if it has one
+	noID  bool
+	opens bool // it only decides the status
 }
 
 // A source passes the updates after a cursor to yield, until that returns false or the watch ends.
@@ -127,7 +131,10 @@ func (x *exchange) follow(ctx context.Context, watch source, after int64, update
 
 // event encodes an update. With a problem, it returns only the event's id, if it has one.
 func (x *exchange) event(u update) (event []byte, _ *problem) {
-	if u.err == nil || u.seq > 0 {
+	if u.opens {
+		return nil, nil
+	}
+	if u.err == nil && !u.noID || u.seq > 0 {
 		event = fmt.Appendf(nil, "id: %d\n", u.seq)
 	}
 	if u.deleted {
@@ -139,6 +146,9 @@ func (x *exchange) event(u update) (event []byte, _ *problem) {
 	}
 	if u.err != nil {
 		return event, x.problemOf(u.err)
+	}
+	if u.name != "" {
+		event = fmt.Appendf(event, "event: %s\n", u.name)
 	}
 	return fmt.Appendf(event, "data: %s\n\n", data), nil
 }

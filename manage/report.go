@@ -136,7 +136,7 @@ func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) repor
 	r := report{Drained: shard.Drained(n), Inbox: deliver.Backlogs(n), Tasks: tasksOf(n)}
 	counts := map[string]int{}
 	for _, w := range waitsOf(n, Waits(n)) {
-		if w.What == string(observe.WaitRunning) { // not a problem, and Tasks has it
+		if w.What == string(observe.WaitRunning) || w.What == string(observe.WaitLimit) { // not a problem, and Tasks has it
 			continue
 		}
 		if counts[w.What]++; counts[w.What] <= maxWaits {

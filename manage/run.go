@@ -172,7 +172,7 @@ func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (wa
 	if len(steps) > maxWaits {
 		waits = append(waits, troupe.Wait{What: workflow.WaitPending, Why: fmt.Sprintf("the run waits for %d more steps", len(steps)-maxWaits)})
 	} else if len(steps) == 0 {
-		waits = append(waits, troupe.Wait{What: workflow.WaitPending, Why: "the run is between steps, or waits for a slot on its node"})
+		waits = append(waits, troupe.Wait{What: workflow.WaitPending, Why: "the run is between steps, or waits for a slot on its node or for the permit of a limit"})
 	}
 	return waits
 }

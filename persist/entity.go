@@ -182,9 +182,15 @@ func (e *Entity[M, S]) attempt(cmd Command, handler func(*Tx[S]) ([]byte, error)
 	if err == nil && earlier.Key == "" && cmd.aliased() {
 		earlier, err = e.lookup(cmd.aliasKey(), true)
 	}
+	var fingerprint store.Result
+	if earlier.Key == "" {
+		fingerprint.Data, o.err = cmd.ownFingerprint()
+	} else if cmd.Comparer != nil {
+		fingerprint, err = e.lookup(fingerprintKey(earlier.Key), false)
+	}
 	if earlier.Key != "" {
-		o.data, o.err = cmd.decodeResult(earlier.Data)
-	} else if err == nil {
+		o.data, o.err = cmd.decodeResult(earlier.Data, fingerprint.Data)
+	} else if err == nil && o.err == nil {
 		if w, err = e.execute(handler, &o); err == nil && o.err != nil {
 			err = e.gate.actor.Err() // interrupted by a stop: the next incarnation runs it again
 		}
@@ -193,7 +199,7 @@ func (e *Entity[M, S]) attempt(cmd Command, handler func(*Tx[S]) ([]byte, error)
 		e.gate.abort(err)
 	}
 	if key != "" && earlier.Key == "" {
-		w.Results = append(e.results(cmd, key, &w, &o), w.Results...)
+		w.Results = append(withFingerprint(e.results(cmd, key, &w, &o), fingerprint.Data), w.Results...)
 	}
 	return w, o, earlier.Key != ""
 }

@@ -1,6 +1,7 @@
 package persist
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/seal"
+	"github.com/troupe-go/troupe/internal/statecheck"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -119,6 +122,7 @@ type model[S any] struct {
 	oldStates    map[string]format
 	byType       map[reflect.Type]format
 	purgeable    bool // the store can purge, and another node may have the option
+	sealer       *seal.Sealer
 	disambiguate func(state []byte) []byte
 	dropped      func(in string, fields []string) // reports unknown fields that hold data
 }
@@ -132,6 +136,7 @@ func (m Model[S]) compile() (*model[S], error) {
 	if boxed, ok := m.Codec.(erased.BoxCodec); ok {
 		c.stateType, c.Codec = boxed.Content, boxed.Codec
 	}
+	c.sealer = seal.New(c.Codec)
 	var err error
 	if m.Apply == nil || m.SnapshotEvery > 0 {
 		if c.state, err = c.stateType.NewCodec(m.StateName, c.Codec); err == nil {
@@ -170,6 +175,11 @@ func (m *model[S]) pointer(state *S) any {
 
 func (m *model[S]) encodeState(state *S) ([]byte, error) {
 	return m.state.Append(nil, m.pointer(state))
+}
+
+// sameState compares two encoded states, also if the codec has a random nonce.
+func (m *model[S]) sameState(a, b []byte) bool {
+	return bytes.Equal(a, b) || m.sealer.Active() && statecheck.Equal(m.stateType, m.state, a, b)
 }
 
 func (m *model[S]) add(declared Format) error {

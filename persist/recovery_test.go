@@ -106,8 +106,8 @@ func FuzzResult(f *testing.F) {
 	cmd := Command{Key: "k"}
 	f.Add(cmd.encodeResult(nil, ErrTooLarge))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		_, _ = cmd.decodeResult(data)
-		if got, err := cmd.decodeResult(cmd.encodeResult(data, nil)); err != nil || !bytes.Equal(got, data) {
+		_, _ = cmd.decodeResult(data, nil)
+		if got, err := cmd.decodeResult(cmd.encodeResult(data, nil), nil); err != nil || !bytes.Equal(got, data) {
 			t.Errorf("%x came back as %x, %v", data, got, err)
 		}
 	})

@@ -35,12 +35,23 @@ type Command struct {
 	// Answer, if set for a durable message, turns the handler's result or error into a message that
 	// is part of the same commit. Only panics and temporary errors are then retried.
 	Answer func(reply []byte, err error) store.Message
+	// Comparer, if set, recognizes a repeat whose Payload has other bytes, as with encryption.
+	Comparer Comparer
+}
+
+// A Comparer tells whether two commands with one key are the same.
+type Comparer interface {
+	// Fingerprint returns what to store with the command's result.
+	Fingerprint() ([]byte, error)
+	// Matches reports whether a stored fingerprint is that of the same command.
+	Matches(fingerprint []byte) (bool, error)
 }
 
 // Result keys are stored. Those of idempotency keys sort last.
 const (
-	deliveryPrefix = "delivery:"
-	keyPrefix      = "key:"
+	deliveryPrefix    = "delivery:"
+	fingerprintPrefix = "fingerprint:" // of a Comparer; a hash of the result's key follows
+	keyPrefix         = "key:"
 )
 
 // deliveryTTL is how long a redelivery is recognized. It is well above the default of
@@ -91,11 +102,39 @@ func (c Command) encodeResult(reply []byte, err error) []byte {
 	return data
 }
 
-func (c Command) decodeResult(data []byte) ([]byte, error) {
+func fingerprintKey(resultKey string) string {
+	return fmt.Sprintf("%s%x", fingerprintPrefix, sha256.Sum256([]byte(resultKey)))
+}
+
+// ownFingerprint returns that of the Comparer, or nil.
+func (c Command) ownFingerprint() ([]byte, error) {
+	if c.Comparer == nil || c.Key == "" {
+		return nil, nil
+	}
+	data, err := c.Comparer.Fingerprint()
+	if err != nil {
+		return nil, temporaryError{fmt.Errorf("make the command's fingerprint: %w", err)}
+	}
+	return data, nil
+}
+
+// withFingerprint adds a Comparer's fingerprint, which may be nil, to each result.
+func withFingerprint(results []store.Result, fingerprint []byte) []store.Result {
+	if fingerprint == nil {
+		return results
+	}
+	for _, r := range results {
+		results = append(results, store.Result{Key: fingerprintKey(r.Key), Data: fingerprint, TTL: r.TTL})
+	}
+	return results
+}
+
+// decodeResult takes the Comparer's stored fingerprint, or nil.
+func (c Command) decodeResult(data, fingerprint []byte) ([]byte, error) {
 	if len(data) < resultHeader || binary.BigEndian.Uint32(data) != crc32.Checksum(data[crc32.Size:], castagnoli) {
 		return nil, fmt.Errorf("%w: the command was handled before, but its stored reply is damaged", ErrUnreadable)
 	}
-	if err := c.verify(data[crc32.Size:]); err != nil {
+	if err := c.verify(data[crc32.Size:], fingerprint); err != nil {
 		return nil, err
 	}
 	if data[resultHeader-1] != 0 {
@@ -106,17 +145,24 @@ func (c Command) decodeResult(data []byte) ([]byte, error) {
 
 // verify checks that stored begins with the fingerprint of the command or of a variant. Its errors
 // omit the key, which may be a secret.
-func (c Command) verify(stored []byte) error {
+func (c Command) verify(stored, fingerprint []byte) error {
 	matched := false
 	match := func(name string, payload []byte) bool {
 		sum := Command{Key: c.Key, Name: name, Payload: payload}.fingerprint()
 		matched = matched || bytes.HasPrefix(stored, sum[:fingerprintSize])
 		return matched
 	}
-	if !match(c.Name, c.Payload) && c.Variants != nil {
-		if err := c.Variants(match); err != nil {
-			return temporaryError{fmt.Errorf("compare the command with an earlier one that has its key: %w", err)}
-		}
+	match(c.Name, c.Payload)
+	var err error
+	switch {
+	case matched:
+	case fingerprint != nil:
+		matched, err = c.Comparer.Matches(fingerprint)
+	case c.Variants != nil:
+		err = c.Variants(match)
+	}
+	if err != nil {
+		return temporaryError{fmt.Errorf("compare the command with an earlier one that has its key: %w", err)}
 	}
 	if !matched {
 		return ErrKeyReused

@@ -41,7 +41,7 @@ func TestAStoredResultAnswersOnlyItsOwnCommand(t *testing.T) {
 		{"a damaged result", first, damaged, "", ErrUnreadable},
 		{"a truncated result", first, reply[:resultHeader-1], "", ErrUnreadable},
 	} {
-		if got, err := c.repeat.decodeResult(c.stored); string(got) != c.want || !errors.Is(err, c.err) {
+		if got, err := c.repeat.decodeResult(c.stored, nil); string(got) != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: got %q, %v; want %q, %v", c.name, got, err, c.want, c.err)
 		}
 	}

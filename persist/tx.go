@@ -1,7 +1,6 @@
 package persist
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -48,7 +47,7 @@ func (tx *Tx[S]) FinalSeq() int64 {
 	changed := tx.deleted
 	if !changed && tx.model.Apply == nil {
 		full, err := tx.model.encodeState(&tx.image.state)
-		changed = err == nil && !bytes.Equal(full, tx.image.saved)
+		changed = err == nil && !tx.model.sameState(full, tx.image.saved)
 	}
 	if changed {
 		return tx.image.next()
@@ -214,7 +213,7 @@ func (tx *Tx[S]) finish(s *stream) (err error) {
 func (tx *Tx[S]) saveState() error {
 	codec := tx.model.state
 	full, err := tx.model.encodeState(&tx.image.state)
-	if err != nil || bytes.Equal(full, tx.image.saved) {
+	if err != nil || tx.model.sameState(full, tx.image.saved) {
 		return err
 	}
 	data := tx.model.disambiguate(full)

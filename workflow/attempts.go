@@ -51,9 +51,16 @@ func stepKey(cluster, typ, id string, h *history, name string) string {
 	return fmt.Sprintf("%x", sum[:16])
 }
 
-// start begins an attempt of a branch's step.
+// start begins an attempt of a branch's step, unless that has just lost its permit.
 func (a *attempts) start(h *history, b *branch) {
 	o, m := b.waiting, a.m
+	var release func()
+	if o.policy.Need.Limit != "" {
+		release, o.queued = m.runner.Permits.Take(a.run.ID, o.name), 0
+		if release == nil {
+			return
+		}
+	}
 	e := newEvent(ended, b)
 	e.Began, e.Number = now(), 1
 	if s := h.steps[o.name]; s != nil {
@@ -63,16 +70,17 @@ func (a *attempts) start(h *history, b *branch) {
 	attempt := &work.Attempt{
 		Key: stepKey(m.node.Name(), typ, a.run.ID, h, o.name), Number: e.Number, Timeout: o.policy.Timeout, Components: m.node.Component,
 		Chain: m.chain, Message: intercept.Message{Type: typ, ID: a.run.ID, Name: o.name}, Metadata: h.start.Metadata,
-		Caller: h.start.Caller,
+		Caller: h.start.Caller, Release: release,
 	}
 	ctx, interrupt := context.WithCancelCause(a.ctx)
 	o.interrupt = interrupt
+	do := newStepOutput(m, a.run, h, o.name, e.Number).Around(o.do)
 	a.running++
 	go func() {
 		defer interrupt(nil)
 		subject := work.Subject{Name: o.name, Caller: m.caller(a.run.ID)}
 		defer m.monitor.Begin(subject, attempt.Number, attempt.Timeout)()
-		value, returned, err := attempt.Do(ctx, o.do)
+		value, returned, err := attempt.Do(ctx, do)
 		e.Data = value
 		select {
 		case a.results <- a.judge(o, subject, e, err, context.Cause(ctx)):

@@ -1,10 +1,8 @@
 package workflow
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	mathrand "math/rand/v2"
@@ -17,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -126,8 +125,8 @@ func (c command) start(r startRequest) (entity.None, error) {
 			return none, err
 		}
 		c.open()
-	} else if !startedWith(c.h, r.Input) {
-		return none, ErrOtherInput
+	} else if err := c.payloads().checkInput(c.h.start, r.Input); err != nil {
+		return none, err
 	}
 	if r.Parent != nil {
 		return none, relatives(c).attach(r, existed)
@@ -138,17 +137,7 @@ func (c command) start(r startRequest) (entity.None, error) {
 	return none, nil
 }
 
-func startedWith(h *history, input []byte) bool {
-	if h.start.Digest != nil {
-		return bytes.Equal(h.start.Digest, digest(input))
-	}
-	return bytes.Equal(h.start.Data, input)
-}
-
-func digest(input []byte) []byte {
-	sum := sha256.Sum256(input)
-	return sum[:]
-}
+func (c command) payloads() payloads { return payloads{c.m.declared.Load()} }
 
 func (c command) create(input, empties []byte) error {
 	def := c.m.declared.Load()
@@ -203,10 +192,12 @@ func (c command) schedule() {
 	}
 }
 
-// wake resumes a suspended run. A running one learns of the change by itself.
+// wake resumes a suspended or parked run. An execution learns of the change by itself.
 func (c command) wake() {
 	if c.h.status == Waiting {
 		c.resume()
+	} else if c.h.executions.parked != nil {
+		c.m.runner.Add(c.c.ID())
 	}
 }
 
@@ -242,13 +233,13 @@ func (c command) signal(e event) (r receipt, _ error) {
 		if e.Began == 0 {
 			e.Began = c.at
 		}
-		c.m.kind.signal.Remind(c.c, signalReminder+rand.Text(), deliver.After(postponeBy), e)
+		c.m.kind.signalFor(e).Remind(c.c, signalReminder+rand.Text(), deliver.After(postponeBy), e)
 		return r, nil
 	}
 	if direct && awaits(c.h, e.Name) && overdue(c.h, c.at) {
 		r = receipt{mathrand.Uint64() | 1, c.at}
 	}
-	c.emit(event{Kind: signalled, At: c.arrival(), Name: e.Name, Data: e.Data, Token: r.Token})
+	c.emit(event{Kind: signalled, At: c.arrival(), Name: e.Name, Type: e.Type, Data: e.Data, Token: r.Token})
 	c.wake()
 	return r, nil
 }
@@ -306,8 +297,10 @@ func (c command) cancelWith(e event) {
 	}
 	e.Kind = cancelled
 	c.emit(e)
-	if c.h.status != Running {
+	if c.h.status == Stalled {
 		c.resume()
+	} else {
+		c.wake()
 	}
 }
 
@@ -338,10 +331,15 @@ func (c command) retry(entity.None) (entity.None, error) {
 
 func (c command) timer(entity.None) (entity.None, error) {
 	if c.h.status.Finished() {
-		c.c.Delete()
+		c.erase()
 	}
 	c.wake()
 	return none, nil
+}
+
+func (c command) erase() {
+	streams(c).sendAll(stream.Control{Delete: true})
+	c.c.Delete()
 }
 
 // finish stores the end of the run.
@@ -353,6 +351,7 @@ func (c command) finish(e event) (err error) {
 	if c.h.start.Due != 0 {
 		c.c.CancelReminder(deadlineReminder)
 	}
+	streams(c).sendAll(stream.Control{End: true})
 	for _, parent := range c.h.family.parents {
 		err = errors.Join(err, relatives(c).tell(&parent.event, e.Data, e.Error))
 	}
@@ -380,6 +379,7 @@ func (c command) terminate(reason string) (entity.None, error) {
 // evict drops what this node has kept of the run in memory.
 func (c command) evict() {
 	id := c.c.ID()
+	c.m.runner.Permits.Drop(id)
 	c.m.outdated.forget(id)
 	c.m.suspects.forget(id)
 	c.m.monitor.ForgetCaller(c.m.caller(id))
@@ -395,7 +395,7 @@ func (c command) delete(entity.None) (_ entity.None, err error) {
 	}
 	// The time of its start identifies a run in its steps' keys, so the next one needs a later time.
 	time.Sleep(min(time.Until(time.UnixMicro(c.h.start.At+1)), time.Second))
-	c.c.Delete()
+	c.erase()
 	return none, err
 }
 
@@ -417,6 +417,7 @@ func (c command) restartAs(p restart) {
 		start.Due = c.setDeadline()
 	}
 	c.rewrite(p.log(start))
+	streams(c).reopen()
 	c.c.CancelReminder(timerReminder)
 	c.evict()
 	c.schedule()
@@ -443,6 +444,11 @@ func (c command) describe(entity.None) (Run, error) {
 	for _, a := range c.m.monitor.Running(c.m.caller(c.c.ID())) {
 		if s := c.h.steps[a.Task]; s == nil {
 			r.Pending = append(r.Pending, StepInfo{Name: a.Task, Kind: KindStep, Began: a.Since.UTC()})
+		}
+	}
+	for _, w := range c.m.runner.Permits.Waiting(c.c.ID()) {
+		if len(r.Pending) < maxPending {
+			r.Pending = withLimited(r.Pending, w.Name, w.Limit, w.Since)
 		}
 	}
 	slices.SortFunc(r.Pending, StepInfo.compare)

@@ -21,7 +21,7 @@ func (s *step) entries() []*entry {
 // needed returns the entries of the run's state, apart from its start and its executions. They may be
 // nil or repeated.
 func needed(h *history) []*entry {
-	entries := slices.Concat([]*entry{h.cancel, h.failure, h.progress, h.family.kept}, h.family.parents, h.signals.all())
+	entries := slices.Concat([]*entry{h.cancel, h.failure, h.progress, h.family.kept}, h.family.parents, h.signals.all(), h.streams.entries())
 	entries = slices.AppendSeq(entries, maps.Values(h.compensations))
 	entries = slices.AppendSeq(entries, maps.Values(h.resets))
 	for _, s := range h.steps {
@@ -40,6 +40,9 @@ func compacted(h *history) []entry {
 	if h.status == Waiting {
 		log = append(log, entry{event: event{Kind: claimed, At: x.suspended.At, Token: x.suspended.Token}})
 		log = append(log, entry{event: event{Kind: suspended, At: x.suspended.At}})
+	}
+	if x.parked != nil {
+		log = append(log, entry{event: event{Kind: claimed, At: x.suspended.At, Token: x.suspended.Token}}, *x.parked)
 	}
 	return relinked(h, log)
 }

@@ -56,7 +56,14 @@ func (c control) signal(ctx context.Context, id string, e event) error {
 			return err
 		}
 	}
-	r, err := send(ctx, c.manager, c.kind.signal, id, e)
+	sealed, err := payloads{c.declared.Load()}.sealSignal(e)
+	if err != nil {
+		return err
+	}
+	r, err := send(ctx, c.manager, c.kind.signalFor(sealed), id, sealed)
+	if sealed.Type != "" && (errors.Is(err, entity.ErrUnknownMethod) || errors.Is(err, entity.ErrKeyReused)) {
+		r, err = send(ctx, c.manager, c.kind.signal, id, e) // release 0.3.0 hosts the run, or has had the first attempt
+	}
 	if err != nil {
 		return err
 	}
@@ -78,6 +85,9 @@ func (c control) signalOrStart(ctx context.Context, id string, e event, input an
 		return fmt.Errorf("%w: the input of workflow %q has the type %v, not %T", store.ErrBadArgument, def.name, def.input.Type, input)
 	}
 	data, err := def.encodeInput(typed)
+	if err == nil {
+		e, err = payloads{def}.sealSignal(e)
+	}
 	if err == nil && !entity.InMethod(ctx) {
 		err = c.mail.awaitDelivery(ctx, id)
 	}

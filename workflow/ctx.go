@@ -2,14 +2,19 @@ package workflow
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"unicode/utf8"
 
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 )
 
@@ -36,6 +41,21 @@ func (w Ctx) Value(key any) any {
 	}
 	w.f.enter(w.b)
 	return new(w.f.h.start.Caller)
+}
+
+// Log returns a logger with the run's workflow and ID. It is silent while the function replays what it has
+// passed before; a crash may repeat or lose a line. Unlike the rest of a Ctx, it may be used inside a step.
+func (w Ctx) Log() *slog.Logger {
+	log := slog.New(replayFilter{w.f.node.Log().Handler(), w.f})
+	return log.With(slog.String("workflow", w.f.def.name), slog.String("run", printable.ID(w.f.id)))
+}
+
+// Get is entity.Get for a workflow's function. If the value is missing, the run stalls. The value is not
+// stored, so a replay may get another one: use it inside steps, or for settings that may change.
+func Get[T any](w Ctx) T { return entity.Get[T](w.dependencies()) }
+
+func (w Ctx) dependencies() context.Context {
+	return context.WithValue(context.Background(), work.ComponentsKey{}, w.f.node.Component)
 }
 
 const maxProgress = 16 << 10
@@ -130,6 +150,9 @@ func (w Ctx) perform(o *op) (*step, error) {
 	if !s.done() {
 		f.block(b, o)
 		s = cmp.Or(o.unstored, f.h.steps[o.name])
+	}
+	if o.kind == KindNow { // it takes no time, and so has no part in races or cancellations
+		return s, nil
 	}
 	err := errorOf(s.last.Error)
 	b.last, b.rank, b.stored = s, b.rank.at(&s.moment), max(b.stored, s.last.order)

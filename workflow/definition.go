@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"reflect"
@@ -11,6 +12,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/seal"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/persist"
 )
@@ -20,7 +22,8 @@ type definition struct {
 	settings
 	name            string
 	f               func(c Ctx, input any) (result any, err error)
-	input           erased.Type
+	input, result   erased.Type
+	sealer          *seal.Sealer
 	inputs, results *erased.Codec
 	err             error
 	runs            runType
@@ -34,15 +37,17 @@ type runType interface {
 	join(n *troupe.Node, sharding []entity.Sharding) (*Manager, error)
 	in(s *entity.Sandbox) (*Manager, error)
 	on(c entity.Ctx) *Manager
+	from(ctx context.Context) *Manager
 	encodeStart(r startRequest) (entity.Encoded, error)
 }
 
 func define(name string, input, result erased.Type, f func(Ctx, any) (any, error), options []Option) *definition {
-	d := &definition{name: name, f: f, input: input, steps: map[reflect.Type]*erased.Codec{}}
+	d := &definition{name: name, f: f, input: input, result: result, steps: map[reflect.Type]*erased.Codec{}}
 	for _, o := range options {
 		o(&d.settings)
 	}
 	d.parallel, d.retention = cmp.Or(d.parallel, 1000), cmp.Or(d.retention, 7*24*time.Hour)
+	d.sealer = seal.New(d.codec)
 	var inputErr, resultErr error
 	d.inputs, inputErr = input.NewCodec(name+"/input", d.codec)
 	d.results, resultErr = result.NewCodec(name+"/result", d.codec)
@@ -103,8 +108,12 @@ func (d *definition) encodeInput(input any) ([]byte, error) {
 
 func encode(c *erased.Codec, what string, from any) ([]byte, error) {
 	data, err := c.Append(nil, from)
-	if err == nil && len(data) > entity.MaxTaskData {
-		err = fmt.Errorf("%w: %s of %d bytes, limit %d", persist.ErrTooLarge, what, len(data), entity.MaxTaskData)
+	return data, cmp.Or(err, checkSize(what, data))
+}
+
+func checkSize(what string, data []byte) error {
+	if len(data) > entity.MaxTaskData {
+		return fmt.Errorf("%w: %s of %d bytes, limit %d", persist.ErrTooLarge, what, len(data), entity.MaxTaskData)
 	}
-	return data, err
+	return nil
 }

@@ -41,6 +41,7 @@ const (
 	returned   eventKind = "returned"   // a wait gives its signal back, because nothing has read it
 	registered eventKind = "registered" // a compensation; with Undo, it also runs after a success
 	reset      eventKind = "reset"      // the step was dropped, to be repeated
+	streamed   eventKind = "streamed"   // an attempt has begun to write to the stream with that Name
 )
 
 // An event is stored. Times are Unix microseconds.
@@ -49,13 +50,18 @@ const (
 //
 //	started, continued  Began is the first start, Due the deadline, Token the scope of idempotency keys,
 //	                    and Node the log's generation. Undo means that it has had a parent.
-//	signalled           Token identifies one that arrived while a timer was due.
+//	signalled           Token identifies one that arrived while a timer was due. Type names the codec
+//	                    that has encrypted its Data, if any.
 //	retrying            Clean means that the run is listed as Failing for it. Status is Stalled if the
 //	                    attempt succeeded with a result that cannot be stored.
 //	ended               Clean means that the error is permanent. Due is when a race was won, or lost.
 //	stalled, released   Clean means that the execution has stored every step that it began.
+//	released            With a Name, the run is parked: its Step waits for that limit since Began. Undo
+//	                    means that an earlier execution may have begun a step that waits.
 //	reset               Token counts the changes of the step's idempotency key. Clean means that it had
 //	                    succeeded.
+//	streamed            Token is that of the execution's claim, and Node that of the stream's writer.
+//	attached            With a Task, the parent is an entity, and Name is its method for the result.
 //	a step's first      Node is the length of the name's prefix from Each. Token is 1 if it is interruptible.
 type event struct {
 	Kind     eventKind     `cbor:"1,keyasint" json:"kind"`
@@ -94,8 +100,12 @@ func (e *event) extended() bool {
 	switch e.Kind {
 	case started:
 		return e.Turn > 0 || e.Due != 0
-	case continued, returned:
+	case continued, returned, streamed:
 		return true
+	case attached:
+		return e.Task != ""
+	case signalled:
+		return e.Type != ""
 	case registered:
 		return e.Undo
 	case reset:

@@ -25,14 +25,15 @@ var errOver = errors.New("the execution is over")
 
 // An execution runs a run's function until it finishes, stalls or is suspended.
 type execution struct {
-	m        *manager
-	run      work.Run
-	ctx      context.Context // of its steps; ends with it
-	began    time.Time
-	replica  *replica
-	attempts *attempts
-	listener *listener
-	f        *function
+	m         *manager
+	run       work.Run
+	ctx       context.Context // of its steps; ends with it
+	began     time.Time
+	replica   *replica
+	attempts  *attempts
+	listener  *listener
+	admission *admission
+	f         *function
 
 	inboxRetry int64 // the inbox is not read again before this time, unless the log changes
 	collected  bool  // the last turn has stored results
@@ -51,6 +52,7 @@ func (m *manager) executeFrom(run work.Run, o *opening) {
 	x := &execution{m: m, run: run, ctx: ctx, began: time.Now(), replica: &replica{m: m, run: run}}
 	x.attempts = newAttempts(ctx, m, run)
 	x.listener = m.listeners.add(run.Claim)
+	x.admission = newAdmission(m, run.ID)
 	defer x.close()
 	err := x.begin(o)
 	for err == nil {
@@ -104,6 +106,7 @@ func (x *execution) endFunction() {
 
 func (x *execution) close() {
 	x.attempts.close()
+	x.admission.close()
 	x.m.listeners.remove(x.run.Claim)
 	x.m.monitor.Stuck(x.run.ID, nil)
 	x.m.blocked.forget(x.run.ID)
@@ -132,6 +135,7 @@ func (x *execution) turn() error {
 		return x.replica.refresh(x.ctx, true)
 	}
 	p := x.plan(next)
+	x.admission.admit(f.h, &p, next != nil)
 	for _, interrupt := range p.interrupts {
 		interrupt()
 	}
@@ -207,10 +211,13 @@ func (x *execution) report(p *plan, needs need) (r progress) {
 	case f.outcome != nil:
 		r.Events = []event{*f.outcome}
 		r.Suspend, r.Due = overtime && f.outcome.Kind == continued, now()
-	case overtime && !slices.ContainsFunc(p.starts, func(b *branch) bool { return b.unsure }):
+	case overtime && !slices.ContainsFunc(p.starts, isUnsure) && !slices.ContainsFunc(p.limited, isUnsure):
 		r.Suspend, r.Due = true, now()
 	case needs != needsLog:
 		r.Suspend, r.Due = p.suspends(now(), contended), p.due
+		if r.Suspend && len(p.limited) > 0 {
+			r.Park = parking(f.h, p.limited)
+		}
 	}
 	return r
 }
@@ -222,6 +229,7 @@ func (x *execution) commit(r progress, starts []*branch) error {
 	r.Events = slices.Concat(f.pending(), r.Events)
 	x.forgetFailures(r.Events)
 	err := x.replica.record(x.ctx, r)
+	x.admission.parked = r.Park != nil && errors.Is(err, errOver)
 	if err == nil || errors.Is(err, errOver) {
 		f.unstored, f.urgent, x.inboxRetry = nil, false, 0
 		x.attempts.stored()
@@ -276,6 +284,7 @@ func (x *execution) wait(p *plan) error {
 		return x.catchUp(x.listener.seq.Load())
 	case <-watch:
 		x.replica.watch(x.ctx)
+	case <-x.admission.changed:
 	case <-due:
 	case <-x.ctx.Done():
 	}

@@ -20,6 +20,7 @@ type function struct {
 	id      string
 	h       *history
 	initial int // the highest order in h when it began
+	passed  int // see passedUpTo
 
 	names         map[string]bool
 	performed     [2]int // steps outside and inside compensations
@@ -40,7 +41,7 @@ type function struct {
 }
 
 func newFunction(def *definition, node work.Node, id string, h *history, unsure bool) *function {
-	f := &function{def: def, node: node, id: id, h: h, initial: h.orders, names: map[string]bool{}}
+	f := &function{def: def, node: node, id: id, h: h, initial: h.orders, passed: passedUpTo(h), names: map[string]bool{}}
 	f.unreached.steps, f.unreached.compensations = len(h.steps), len(h.compensations)
 	f.yielded = make(chan struct{}, 1)
 	b := f.spawn(nil, f.main)

@@ -80,6 +80,7 @@ type history struct {
 	family   family
 	cancel   *entry
 	progress *entry
+	streams  streamUses
 }
 
 // A turn is the part of a history that [Continue] empties.
@@ -102,6 +103,7 @@ type executions struct {
 	unclean   bool   // one may have begun steps that it did not store
 	since     int    // the order of that one's claim, or 0
 	suspended suspension
+	parked    *entry // nil unless the run waits for a permit, and has no execution
 }
 
 // A suspension identifies the end of the last execution, if that has suspended the run.
@@ -126,7 +128,16 @@ func (x *executions) end(clean bool) {
 			x.since = x.claim.order
 		}
 	}
-	x.claim, x.suspended = nil, suspension{}
+	x.claim, x.suspended, x.parked = nil, suspension{}, nil
+}
+
+// park is end for an execution that leaves the run waiting for a permit.
+func (x *executions) park(e *entry) {
+	suspended := suspension{x.holder().Token, e.index + 1, e.At}
+	if !e.Undo {
+		*x = executions{}
+	}
+	x.claim, x.suspended, x.parked = nil, suspended, e
 }
 
 // A family is a run's parents.
@@ -212,9 +223,13 @@ func (h *history) add(e *entry) {
 			x.lost++
 			x.end(false)
 		}
-		x.claim = e
+		x.claim, x.parked = e, nil
 	case released:
-		x.end(e.Clean)
+		if e.Name == "" {
+			x.end(e.Clean)
+		} else {
+			x.park(e)
+		}
 	case suspended:
 		h.status = Waiting
 		*x = executions{suspended: suspension{x.holder().Token, len(h.log), e.At}}
@@ -228,6 +243,8 @@ func (h *history) add(e *entry) {
 		h.family.kept = e
 	case registered:
 		h.compensations[e.Step] = e
+	case streamed:
+		h.streams.add(e, h.start.Turn)
 	case reset:
 		h.resets[e.Step] = e
 	case began, retrying, cancelling, ended, returned:
@@ -239,6 +256,7 @@ func (h *history) add(e *entry) {
 func (h *history) begin(start *entry) {
 	h.status, h.generation, h.executions.lost = Running, start.Node, 0
 	h.family.hadParent = h.family.hadParent || start.Undo
+	h.streams.endTurn()
 	h.turn = turn{
 		start: start, bytes: start.size(), steps: map[string]*step{}, open: map[string]*step{}, tasks: map[string]*step{},
 		compensations: map[string]*entry{}, resets: map[string]*entry{},

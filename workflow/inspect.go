@@ -84,7 +84,7 @@ func (m *manager) inspect(ctx context.Context, id string) (Detail, error) {
 		return cmp.Or(a.Began.Compare(b.Began), byOrder(h.steps[a.Name].last, h.steps[b.Name].last))
 	})
 	for _, e := range h.signals.all() {
-		d.Signals = append(d.Signals, QueuedSignal{e.Name, timeOf(e.At), Payload{e.Data, wire.CBOR.Name()}})
+		d.Signals = append(d.Signals, QueuedSignal{e.Name, timeOf(e.At), Payload{e.Data, signalCodec(e)}})
 	}
 	return d, err
 }
@@ -102,7 +102,7 @@ func (m *manager) unhosted(ctx context.Context, h *history) map[string]bool {
 func (m *manager) codecOf(s *step) string {
 	switch s.first.StepKind {
 	case KindSignal:
-		return wire.CBOR.Name()
+		return signalCodec(s.signal)
 	case KindCall:
 		if callee := console.Find(m.node.Component, s.first.Type); callee != nil {
 			return callee.Codec

@@ -2,9 +2,11 @@ package workflow
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -21,13 +23,13 @@ type kind struct {
 
 	typ *entity.Type[history]
 
-	start         entity.Op[history, startRequest, entity.None]
-	signal        entity.Op[history, event, receipt]
-	signalOrStart entity.Op[history, signalOrStart, receipt]
-	terminate     entity.Op[history, string, entity.None]
-	restart       entity.Op[history, restartRequest, entity.None]
-	restore       entity.Op[history, []event, entity.None]
-	describe      entity.Op[history, entity.None, Run]
+	start                entity.Op[history, startRequest, entity.None]
+	signal, sealedSignal entity.Op[history, event, receipt]
+	signalOrStart        entity.Op[history, signalOrStart, receipt]
+	terminate            entity.Op[history, string, entity.None]
+	restart              entity.Op[history, restartRequest, entity.None]
+	restore              entity.Op[history, []event, entity.None]
+	describe             entity.Op[history, entity.None, Run]
 
 	cancel, retry, wake, delete, timer, deadline entity.Op[history, entity.None, entity.None]
 
@@ -43,6 +45,9 @@ type kind struct {
 	outcome entity.ViewOp[history, entity.None, event]
 	events  entity.ViewOp[history, int, []event]
 	verdict entity.ViewOp[history, receipt, bool]
+	settled entity.ViewOp[history, string, bool]
+
+	openStream entity.Op[history, event, int64]
 }
 
 // claimMethod is declared by the nodes that can execute a workflow's runs.
@@ -53,7 +58,8 @@ func newKind(d *definition) *kind {
 	k := &kind{definition: d}
 	k.typ = entity.EventSourced(TypePrefix+d.name, applyStored,
 		entity.Event[event]("event"), entity.Event[extendedEvent]("extended-event"), entity.SnapshotEvery(-1), entity.Purge())
-	k.signal = method(k, "signal", command.signal)
+	k.signal = method(k, signalMethod, command.signal)
+	k.sealedSignal = method(k, sealedSignalMethod, command.signal)
 	k.terminate = method(k, "terminate", command.terminate)
 	k.restart = method(k, "restart", command.restart)
 	k.restore = method(k, "restore", command.restore)
@@ -66,7 +72,8 @@ func newKind(d *definition) *kind {
 	k.deadline = method(k, "deadline", command.deadline)
 	if !d.retired { // without the declaration, a run would lack its version and its deadline
 		k.start = method(k, "start", command.start)
-		k.signalOrStart = method(k, "signal-or-start", command.signalOrStart)
+		k.signalOrStart = method(k, signalOrStartMethod, command.signalOrStart)
+		method(k, requestMethod, startForEntity).Alias(work.RequestPrefix + requestMethod) // it keeps the request to answer it later
 		k.claim = method(k, claimMethod, recorder.claim)
 	}
 	k.resume = method(k, "resume", recorder.resume)
@@ -79,6 +86,8 @@ func newKind(d *definition) *kind {
 	k.outcome = entity.View(k.typ, outcomeView, outcomeOf)
 	k.events = entity.View(k.typ, "events", eventsOf)
 	k.verdict = entity.View(k.typ, "verdict", verdictOn)
+	k.settled = entity.View(k.typ, "stream-settled", streamSettled)
+	k.openStream = method(k, "open-stream", streams.open)
 	return k
 }
 
@@ -120,7 +129,7 @@ func eventsOf(h *history, from int) ([]event, error) {
 }
 
 // method declares a command. A refusal is not stored under its key, because it may not hold later.
-func method[C command | recorder | relatives, A, R any](k *kind, name string, f func(C, A) (R, error)) entity.Op[history, A, R] {
+func method[C command | recorder | relatives | streams, A, R any](k *kind, name string, f func(C, A) (R, error)) entity.Op[history, A, R] {
 	return entity.Method(k.typ, name, func(h *history, ctx entity.Ctx, arg A) (R, error) {
 		m := managerOf(ctx, k.name)
 		<-m.ready
@@ -136,6 +145,13 @@ func method[C command | recorder | relatives, A, R any](k *kind, name string, f 
 		}
 		return r, nil
 	})
+}
+
+func (k *kind) signalFor(e event) entity.Op[history, event, receipt] {
+	if e.Type != "" {
+		return k.sealedSignal
+	}
+	return k.signal
 }
 
 func (k *kind) marker(s Status) time.Time { return marker(TypePrefix+k.name, s) }
@@ -172,6 +188,15 @@ func (k *kind) on(c entity.Ctx) *Manager {
 		return m.public
 	}
 	return nil
+}
+
+func (k *kind) from(ctx context.Context) *Manager {
+	m := work.AwaitJoin(ctx, func(all work.Components) *atomic.Pointer[manager] { return slot(all, k.name) })
+	if m == nil {
+		return nil
+	}
+	<-m.ready
+	return m.public
 }
 
 // open starts the workflow's manager on a node. join joins the entity type.

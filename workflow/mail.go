@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/inbox"
@@ -46,26 +45,14 @@ func (m mail) awaitDelivery(ctx context.Context, id string) error {
 		ctx, cancel = context.WithTimeout(ctx, entity.DefaultTimeout)
 		defer cancel()
 	}
-	asked, lastID, truncated := now(), int64(0), false
-	for delay := time.Millisecond; ; delay = min(2*delay, 100*time.Millisecond) {
-		waiting, more, err := m.service().Immediate(ctx, m.typ, id)
-		switch {
-		case err != nil:
-		case len(waiting) == 0:
-			return nil
-		case lastID == 0:
-			lastID, truncated = waiting[len(waiting)-1].ID, more
-		case waiting[0].ID > lastID && (!truncated || waiting[0].Sent > asked):
-			return nil
-		}
-		select {
-		case <-time.After(delay):
-		case <-m.node.Done():
-			return fmt.Errorf("wait for the run's earlier messages: %w: %w", entity.ErrTemporary, work.ErrStopping)
-		case <-ctx.Done():
-			return fmt.Errorf("wait for the run's earlier messages: %w", errors.Join(ctx.Err(), err))
-		}
+	stopped, err := m.service().AwaitDelivery(ctx, m.typ, id)
+	if stopped {
+		err = fmt.Errorf("%w: %w", entity.ErrTemporary, work.ErrStopping)
 	}
+	if err != nil {
+		return fmt.Errorf("wait for the run's earlier messages: %w", err)
+	}
+	return nil
 }
 
 // hosted reports whether a member can answer a step's request. A node that has only retired a workflow

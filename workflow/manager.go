@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
@@ -34,6 +35,7 @@ type manager struct {
 	warnings *drops.Log
 	runner   *work.Runner
 	monitor  *work.Monitor
+	streams  *stream.Owner
 	client   *entity.Client[history]
 	ready    chan struct{} // closed once client is set
 	counters counters
@@ -61,7 +63,8 @@ func managerOf(c entity.Ctx, name string) *manager {
 
 func newManager(k *kind, n work.Node) *manager {
 	m := &manager{kind: k, node: n, chain: observe.Of(n).Chain, warnings: drops.NewLog(n.Log().With(slog.String("workflow", k.name))), ready: make(chan struct{})}
-	m.public = &Manager{control{m}}
+	m.streams = newStreamOwner(m)
+	m.public = &Manager{control{m}, m.streams.Handle()}
 	m.mail, m.listing = mail{n, TypePrefix + k.name}, listing{n, TypePrefix + k.name}
 	m.cache.done, m.cache.touch = n.Done(), m.touch
 	m.outdated.problem, m.outdated.act = "that this node's code must not execute", "deploy the workflow's newer version, or run: troupe workflows terminate "+k.name+" ID"

@@ -35,6 +35,7 @@ type op struct {
 	do        func(context.Context) ([]byte, error) // of a step
 	policy    work.Policy
 	interrupt context.CancelCauseFunc // set while an attempt runs
+	queued    int64                   // when it has asked for its next attempt's permit, or 0
 	duration  time.Duration           // of a sleep or a wait
 	signal    string
 	call      entity.Encoded // of a request
@@ -159,6 +160,9 @@ func (p *planner) decide(b *branch) (d decision, ok bool) {
 	switch {
 	case o.kind == KindCompensation:
 		return d, true
+	case o.kind == KindNow && (!full || c.err != nil):
+		d.event.Began, d.unstored = p.now, full
+		return d, true
 	case s.done() || full && c.err == nil:
 		return d, false
 	case o.kind == KindRace || o.kind == KindSelect:
@@ -277,6 +281,7 @@ func awaitsInbox(b *branch) bool {
 type plan struct {
 	events     []event
 	starts     []*branch
+	limited    []*branch // that start once they have a permit
 	interrupts []func()
 	unchecked  []*op // cancelled requests, whose callees must be looked for
 	due        int64 // of the earliest timer; 0 for none
@@ -330,7 +335,7 @@ func (p *planner) begin(result *plan, b *branch) {
 	e := newEvent(began, b)
 	switch {
 	case o.kind == KindStep:
-		result.starts, result.busy = append(result.starts, b), true
+		result.attempt(b)
 		return
 	case o.kind.request():
 		e.Type, e.Name, e.Data, e.Entity = o.call.Type, o.call.Method, o.call.Arg, []byte(o.id)
@@ -351,7 +356,7 @@ func (p *planner) resume(result *plan, b *branch, s *step, c cancellation) {
 	case s.last.Status == Stalled && s.last.order > p.initial:
 		result.problem = fmt.Errorf("step %q: %w", o.name, errorOf(s.last.Error))
 	case o.kind == KindStep && s.last.Due <= p.now:
-		result.starts, result.busy = append(result.starts, b), true
+		result.attempt(b)
 	case !o.kind.request():
 		result.await(s.last.Due)
 	case c.err != nil:
@@ -381,6 +386,17 @@ func (p *planner) abandon(result *plan, o *op, s *step) {
 		result.events, result.busy = append(result.events, e), true
 	}
 }
+
+// attempt plans the next attempt of a branch's step.
+func (p *plan) attempt(b *branch) {
+	if b.waiting.policy.Need.Limit == "" {
+		p.start(b)
+	} else {
+		p.limited, p.external = append(p.limited, b), true
+	}
+}
+
+func (p *plan) start(b *branch) { p.starts, p.busy = append(p.starts, b), true }
 
 func (p *plan) await(due int64) {
 	p.external = true

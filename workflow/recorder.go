@@ -29,6 +29,7 @@ type progress struct {
 	Turn       int      `cbor:",omitempty"` // to which the events belong
 	Compact    bool     `cbor:",omitempty"` // afterwards
 	Repeat     []string `cbor:",omitempty"` // steps to drop; that ends the execution
+	Park       *event   `cbor:",omitempty"` // takes the place of the suspension; see admission
 }
 
 // knows reports whether the execution has assumed all the entries that its copy lacks; see [answer].
@@ -150,7 +151,7 @@ func (r recorder) record(p progress) (news, error) {
 	}
 	n := r.news(p.Claim, p.Known)
 	if n.Held && p.Suspend && informed {
-		r.suspend(p.Due)
+		r.suspend(p)
 		n = news{Suspended: true, Total: len(h.log), Events: h.events(p.Known)}
 	}
 	if p.Compact && (n.Held || n.Suspended) && p.Known+len(n.Events) == len(h.log) {
@@ -160,12 +161,19 @@ func (r recorder) record(p progress) (news, error) {
 	return n, nil
 }
 
-func (r recorder) suspend(due int64) {
+func (r recorder) suspend(p progress) {
 	c := command(r)
-	c.emit(event{Kind: suspended})
-	c.mark()
-	if due != 0 {
-		r.m.kind.timer.Remind(r.c, timerReminder, deliver.At(time.UnixMicro(due)), none)
+	if p.Park == nil {
+		c.emit(event{Kind: suspended})
+		c.mark()
+	} else {
+		c.emit(*p.Park)
+	}
+	if p.Park != nil && p.Claim.Node != r.m.node.ID().UID { // the shard has moved, so this node must ask for the permits
+		r.m.runner.Add(r.c.ID())
+	}
+	if p.Due != 0 {
+		r.m.kind.timer.Remind(r.c, timerReminder, deliver.At(time.UnixMicro(p.Due)), none)
 	}
 }
 
@@ -190,7 +198,11 @@ func (r recorder) apply(e event) error {
 		c.emit(e)
 		return relatives(r).stopChild(r.h.steps[e.Step], stopRequest{})
 	case continued:
-		c.emit(nextTurn(r.h, e))
+		next, err := nextTurn(r.h, e, c.payloads())
+		if err != nil {
+			return err
+		}
+		c.emit(next)
 	case released:
 		c.emit(e)
 		r.m.runner.Add(r.c.ID())
@@ -220,15 +232,15 @@ func (r recorder) begin(e event) {
 }
 
 // nextTurn completes a continued event, which has the input and the version.
-func nextTurn(h *history, e event) event {
-	next := h.start.event
+func nextTurn(h *history, e event, p payloads) (next event, err error) {
+	next = h.start.event
 	if next.Digest == nil {
-		next.Digest = digest(next.Data)
+		next.Digest, err = p.fingerprint(next.Data)
 	}
 	next.Began = cmp.Or(next.Began, next.At)
 	next.At = max(e.At, next.At+1) // it is part of the steps' keys
 	next.Kind, next.Data, next.Number = continued, e.Data, e.Number
 	next.Empties = nil // the new input has them
 	next.Turn++
-	return next
+	return next, err
 }

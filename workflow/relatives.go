@@ -56,6 +56,9 @@ func (r relatives) attach(request startRequest, existed bool) error {
 
 // tell ends a parent's step.
 func (r relatives) tell(parent *event, data, failure []byte) error {
+	if parent.Task != "" {
+		return tellEntity(command(r), parent, data, failure)
+	}
 	call, _, err := r.m.kind.childEnded.Encode(event{Step: parent.Step, Began: parent.Began, Data: data, Error: failure})
 	if err != nil {
 		return err

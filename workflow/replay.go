@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -85,7 +84,7 @@ func (m *manager) compare(ctx context.Context, id string, status Status, stored 
 		return err
 	case status != stored.Status:
 		return fmt.Errorf("workflow: the run has %s, but its replay is %s", stored.Status, status)
-	case !bytes.Equal(replayed.Data, stored.Data):
+	case !(payloads{m.declared.Load()}).sameResult(replayed.Data, stored.Data):
 		return errors.New("workflow: the replay has another result than the run")
 	}
 	return nil
@@ -111,7 +110,7 @@ func parseExport(name string, data []byte) (h *history, outcome event, err error
 			return h, ev, nil
 		case ev.Kind == started || ev.Kind == continued:
 			ev.Due = 0 // the deadline is on another clock
-		case ev.Kind == attached || ev.Kind == stalled: // neither applies here; the others keep their indexes
+		case ev.Kind == attached || ev.Kind == stalled || ev.Kind == streamed: // none applies here; the others keep their indexes
 			ev = event{Kind: woken, At: ev.At}
 		}
 		h.apply(ev)

@@ -76,7 +76,7 @@ func (r *replica) send(ctx context.Context, p progress) (news, error) {
 		p.Turn = r.h.start.Turn
 	}
 	record := r.m.kind.record
-	if p.Repeat != nil || anyExtended(p.Events) {
+	if p.Repeat != nil || p.Park != nil || anyExtended(p.Events) {
 		record = r.m.kind.recordExtended
 	}
 	return r.insist(ctx, func() (news, error) { return record(ctx, r.m.client, r.run.ID, p) })

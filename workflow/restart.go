@@ -134,7 +134,7 @@ func otherItems(a, b *step) bool {
 func lastIfFailed(h *history) *step {
 	for _, s := range slices.Backward(sortedSteps(h)) {
 		switch {
-		case s.first.Undo || !s.done() || errors.Is(errorOf(s.last.Error), ErrCancelled):
+		case s.first.Undo || !s.done() || s.kind() == KindNow || errors.Is(errorOf(s.last.Error), ErrCancelled):
 		case s.last.Error != nil:
 			return s
 		default:

@@ -34,7 +34,7 @@ type Run struct {
 type StepInfo struct {
 	Name     string    `json:"name"`
 	Kind     StepKind  `json:"kind"`
-	Target   string    `json:"target,omitempty"` // the signal, or the type/ID of a callee or a child
+	Target   string    `json:"target,omitempty"` // the signal, the type/ID of a callee or a child, or the limit that it waits for
 	Began    time.Time `json:"began"`
 	Ended    time.Time `json:"ended,omitzero"`
 	Due      time.Time `json:"due,omitzero"`       // of its timer, its timeout or its next attempt
@@ -88,6 +88,9 @@ func summarize(h *history) (Run, error) {
 	}
 	r.Cancelling = h.cancel != nil
 	r.Pending = stepsOf(h.open, func(*step) bool { return true })
+	if e := h.executions.parked; e != nil {
+		r.Pending = withLimited(r.Pending, e.Step, e.Name, e.Began)
+	}
 	r.Failing = h.status != Stalled && slices.ContainsFunc(r.Pending, func(s StepInfo) bool { return s.Failures > 0 })
 	r.Pending = r.Pending[:min(len(r.Pending), maxPending)]
 	return r, nil

@@ -6,12 +6,25 @@ import (
 	"iter"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/stream"
 )
 
 // Runs reaches the runs of one workflow from one node. It is safe for concurrent use.
 type Runs[I, R any] struct {
 	*Manager
+	streamSource
 	of *definition
+}
+
+// streamSource makes Runs an entity.StreamSource.
+type streamSource = stream.Handle
+
+// streamsOf accepts nil.
+func streamsOf(m *Manager) streamSource {
+	if m == nil {
+		return streamSource{}
+	}
+	return m.streams
 }
 
 // Start returns once the run is stored. Starting an ID again with the same input does nothing, so a
@@ -52,7 +65,10 @@ func awaitResult(ctx context.Context, m *Manager, of *definition, id string, int
 
 // A Manager reaches the runs of one workflow from one node, without knowing their input and result
 // types. It is safe for concurrent use.
-type Manager struct{ core managerCore }
+type Manager struct {
+	core    managerCore
+	streams streamSource
+}
 
 // managerCore hides a *manager, whose generic fields an application's packages would otherwise compile.
 type managerCore interface {

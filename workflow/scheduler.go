@@ -22,7 +22,8 @@ type scheduler struct {
 	yielded  chan struct{}
 	current  atomic.Pointer[branch]
 	ended    atomic.Bool
-	problem  error // stalls the run
+	ending   atomic.Pointer[branch] // whose deferred functions run
+	problem  error                  // stalls the run
 }
 
 // A branch is a goroutine of the workflow's function.
@@ -200,6 +201,7 @@ func (s *scheduler) end() {
 		}
 	}
 	for _, b := range slices.Backward(s.branches) {
+		s.ending.Store(b)
 		close(b.resume)
 		select {
 		case <-b.exited:

@@ -18,7 +18,7 @@ type signalKind struct {
 }
 
 // NewSignal declares a signal. Its name has letters, digits, - _ and dots. Its value is encoded as
-// CBOR.
+// CBOR, and then encrypted if the workflow's [Codec] has a random nonce.
 func NewSignal[V any](name string) *Signal[V] {
 	values, err := erased.NewCodec[V](name, nil)
 	return &Signal[V]{signalKind{name, values, err}}
@@ -39,10 +39,13 @@ func (s *signalKind) wait(w Ctx, name string, timeout time.Duration, into any) e
 		w.stall(s.err)
 	}
 	stored, err := w.perform(&op{name: name, kind: KindSignal, signal: s.name, duration: timeout})
-	if err == nil {
-		w.decode(stored, s.values, into)
+	if err != nil {
+		return err
 	}
-	return err
+	data, err := payloads{w.f.def}.openSignal(&stored.signal.event)
+	w.checkDecoded(stored, err)
+	w.checkDecoded(stored, w.read("a step's result", s.values, data, into))
+	return nil
 }
 
 // A Recipient is the [Runs] of any workflow.

@@ -5,7 +5,7 @@ type Status string
 
 // The statuses. The last four are final.
 const (
-	Running    Status = "running"    // it executes, or waits for a slot
+	Running    Status = "running"    // it executes, or waits for a slot or a permit
 	Waiting    Status = "waiting"    // it is suspended until a timer, a signal or a result
 	Stalled    Status = "stalled"    // it cannot go on until it is retried
 	Succeeded  Status = "succeeded"  // its function returned no error
@@ -45,6 +45,7 @@ const (
 	KindCompensation StepKind = "compensation"
 	KindSelect       StepKind = "select"
 	KindDetach       StepKind = "detach"
+	KindNow          StepKind = "now"
 )
 
 // request reports whether such a step is a message to another entity.

@@ -18,7 +18,9 @@ import (
 // once, so pass entity.TaskKey(ctx) to an outside service as the idempotency key.
 //
 // Errors are retried as those of an entity.Task, with the options entity.Attempts, RetryFor, Backoff
-// and Timeout. A panic stalls the run. A cancellation waits for a step that has begun, unless that has
+// and Timeout. entity.Limit.For makes each attempt wait for a permit.
+//
+// A panic stalls the run. A cancellation waits for a step that has begun, unless that has
 // the option entity.Interruptible.
 func Step[R any](w Ctx, name string, f func(context.Context) (R, error), options ...entity.Option) (r R, err error) {
 	err = w.step(name, erased.TypeFor[R](), &r, options, func(ctx context.Context) (any, error) {
@@ -162,4 +164,11 @@ func (w Ctx) child(name string, child *definition, id string, input, result any)
 func Sleep(w Ctx, name string, d time.Duration) error {
 	_, err := w.perform(&op{name: name, kind: KindSleep, duration: d})
 	return err
+}
+
+// Now returns the time, in UTC, at which the run first reached it. That is stored under name, so a replay
+// gets the same. It also works after a cancellation.
+func Now(w Ctx, name string) time.Time {
+	s, _ := w.perform(&op{name: name, kind: KindNow}) // it has no error
+	return timeOf(s.last.Began)
 }

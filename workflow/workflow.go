@@ -10,6 +10,7 @@
 package workflow
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -127,7 +128,7 @@ func (w *Workflow[I, R]) Join(n *troupe.Node, sharding ...entity.Sharding) (*Run
 	if err != nil {
 		return nil, err
 	}
-	return &Runs[I, R]{m, w.def}, nil
+	return w.runsOf(m), nil
 }
 
 // JoinRetired hosts the runs of a workflow that the program no longer declares, so that they can be read,
@@ -145,13 +146,18 @@ func (w *Workflow[I, R]) In(s *entity.Sandbox) (*Runs[I, R], error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Runs[I, R]{m, w.def}, nil
+	return w.runsOf(m), nil
 }
 
 // On returns the runs on the node of a method, so that it can start or signal one with its commit.
 func (w *Workflow[I, R]) On(c entity.Ctx) *Runs[I, R] {
-	return &Runs[I, R]{w.def.runs.on(c), w.def}
+	return w.runsOf(w.def.runs.on(c))
 }
+
+// From returns the runs on the node of a task or a step, as entity.Type.From returns a client.
+func (w *Workflow[I, R]) From(ctx context.Context) *Runs[I, R] { return w.runsOf(w.def.runs.from(ctx)) }
+
+func (w *Workflow[I, R]) runsOf(m *Manager) *Runs[I, R] { return &Runs[I, R]{m, streamsOf(m), w.def} }
 
 // Declaration describes the stored input and result. It is for Troupe's own packages.
 func (w *Workflow[I, R]) Declaration() (structure.Declaration, error) { return w.def.declaration() }

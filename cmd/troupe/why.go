@@ -119,7 +119,7 @@ func placeOf(why manage.EntityWhy) string {
 
 // isProblem is false for the ordinary waits of a workflow's run.
 func isProblem(w manage.Wait) bool {
-	return w.What != string(workflow.WaitPending) && w.What != string(entity.WaitRunning)
+	return w.What != string(workflow.WaitPending) && w.What != string(entity.WaitRunning) && w.What != string(entity.WaitLimit)
 }
 
 func printWait(t *terminal, w manage.Wait) {

@@ -2,7 +2,9 @@ package inbox
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -70,4 +72,29 @@ func (s *Service) immediateAfter(after store.Position) (page []store.Message, er
 		return err
 	})
 	return slices.DeleteFunc(page, func(m store.Message) bool { return m.Due != 0 }), err
+}
+
+// AwaitDelivery waits until an entity has handled the messages that were committed before the call, ctx
+// ends or the node stops.
+func (s *Service) AwaitDelivery(ctx context.Context, typ, id string) (stopped bool, _ error) {
+	asked, lastID, truncated := time.Now().UnixMicro(), int64(0), false
+	for delay := time.Millisecond; ; delay = min(2*delay, 100*time.Millisecond) {
+		waiting, more, err := s.Immediate(ctx, typ, id)
+		switch {
+		case err != nil:
+		case len(waiting) == 0:
+			return false, nil
+		case lastID == 0:
+			lastID, truncated = waiting[len(waiting)-1].ID, more
+		case waiting[0].ID > lastID && (!truncated || waiting[0].Sent > asked):
+			return false, nil
+		}
+		select {
+		case <-time.After(delay):
+		case <-s.node.Done():
+			return true, nil
+		case <-ctx.Done():
+			return false, errors.Join(ctx.Err(), err)
+		}
+	}
 }

@@ -12,6 +12,9 @@ import (
 // WaitRunning is documented in package entity.
 const WaitRunning member.WaitKind = "running"
 
+// WaitLimit is documented in package entity.
+const WaitLimit member.WaitKind = "limit"
+
 // TaskStats describes one kind of task on one node, or under the name workflow.NAME the steps of a
 // workflow.
 type TaskStats struct {
@@ -19,7 +22,10 @@ type TaskStats struct {
 	Parallel int
 	Running  int
 	Queued   int // waiting for a slot
-	Failing  int // waiting for a retry
+	Limited  int // waiting for a permit
+	// Overflows counts the work that found no room in the queue for permits, and was left to a later scan.
+	Overflows uint64
+	Failing   int // waiting for a retry
 	// Attempts counts the ended attempts by their result: succeeded, failed, cancelled or interrupted.
 	Attempts map[string]uint64
 	GaveUp   uint64 // tasks whose result is a failure

@@ -72,8 +72,13 @@ func (c *Check) same(a, b []byte) bool {
 	if c.codec == nil || bytes.Equal(a, b) {
 		return bytes.Equal(a, b)
 	}
-	x, y := c.typ.New(), c.typ.New()
-	_, errA := c.codec.Decode(a, x)
-	_, errB := c.codec.Decode(b, y)
+	return Equal(c.typ, c.codec, a, b)
+}
+
+// Equal reports whether two encodings decode to the same value.
+func Equal(typ erased.Type, codec *erased.Codec, a, b []byte) bool {
+	x, y := typ.New(), typ.New()
+	_, errA := codec.Decode(a, x)
+	_, errB := codec.Decode(b, y)
 	return errA == nil && errB == nil && reflect.DeepEqual(x, y)
 }

@@ -55,6 +55,7 @@ type Attempt struct {
 	Message    intercept.Message // describes it to the Chain; if Durable, it starts a new trace
 	Metadata   string            // of the message that asked for the work
 	Caller     []byte            // encoded; see entity.Caller
+	Release    func()            // frees its permit once the function has returned; may be nil
 
 	values context.Context
 }
@@ -86,6 +87,9 @@ func (a *Attempt) Do(ctx context.Context, f func(context.Context) ([]byte, error
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
+		if a.Release != nil {
+			defer a.Release()
+		}
 		ended := false
 		defer func() {
 			if !ended {

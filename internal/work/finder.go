@@ -31,6 +31,7 @@ type finder struct {
 	Config
 	db        store.Inbox
 	found     func(id string) (more bool)
+	scanning  func()        // is called before each scan
 	requested chan struct{} // of capacity 1
 }
 
@@ -44,6 +45,7 @@ func (f *finder) request() {
 func (f *finder) run(ctx context.Context) {
 	for incomplete := 0; ; {
 		began, next := time.Now(), scanEvery
+		f.scanning()
 		if f.scan(ctx) {
 			incomplete = 0
 		} else {

@@ -163,6 +163,7 @@ func oldest[K comparable](all map[K]tracked) (first tracked) {
 // Stats implements observe.TaskSource.
 func (m *Monitor) Stats() observe.TaskStats {
 	s := observe.TaskStats{Name: m.name, Parallel: m.runner.config.Parallel, Queued: m.runner.Queued()}
+	s.Limited, s.Overflows = m.runner.Permits.counts()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for subject, t := range m.failing {
@@ -182,6 +183,7 @@ func (m *Monitor) WaitsOf(caller string) (waits []troupe.Wait) {
 	if m.Other != nil {
 		waits = m.Other(caller)
 	}
+	waits = append(waits, m.limitWaits(caller)...)
 	m.locked(func() {
 		for s, t := range m.failing {
 			if s.Caller == caller && len(waits) < 10 && time.Since(t.until) <= retrySlack {
@@ -189,6 +191,21 @@ func (m *Monitor) WaitsOf(caller string) (waits []troupe.Wait) {
 			}
 		}
 	})
+	return waits
+}
+
+// limitWaits describes the work of one caller, or with "" of all, that waits for permits.
+func (m *Monitor) limitWaits(caller string) (waits []troupe.Wait) {
+	for _, b := range m.runner.Permits.backlogs(caller) {
+		w := troupe.Wait{What: observe.WaitLimit, Since: time.UnixMicro(b.oldest.Since)}
+		w.Why = fmt.Sprintf("%d %s wait for limit %q; the oldest is %s for %s", b.count, m.noun, b.oldest.Limit, printable.Quote(b.oldest.Name), b.oldest.Caller)
+		if b.problem != nil && time.Since(b.since) >= slowAttempt {
+			w.What, w.Why = m.kind, w.Why+": "+printable.Text(b.problem.Error())
+		}
+		if caller != "" || time.Since(w.Since) >= slowAttempt {
+			waits = append(waits, w)
+		}
+	}
 	return waits
 }
 
@@ -200,6 +217,7 @@ func describe(a observe.TaskAttempt) string {
 
 func (m *Monitor) waits() (waits []troupe.Wait) {
 	s := m.Stats()
+	waits = m.limitWaits("")
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t := oldest(m.running); len(m.running) > 0 && time.Since(t.Since) >= slowAttempt {

@@ -18,6 +18,7 @@ type Policy struct {
 	Attempts                          int
 	RetryFor, First, Longest, Timeout time.Duration
 	Interruptible                     bool
+	Need                              Need
 }
 
 const century = 100 * 365 * 24 * time.Hour // keeps sums from overflowing

@@ -70,6 +70,8 @@ type Run struct {
 
 // A Runner has at most one run for each entity, and at most Config.Parallel in all.
 type Runner struct {
+	Permits *Permits
+
 	config     Config
 	cluster    *troupe.Node // nil without other members
 	finder     finder
@@ -81,14 +83,16 @@ type Runner struct {
 	abandon    context.CancelFunc
 	runs       sync.WaitGroup
 
-	mu       sync.Mutex
-	known    map[string]status
-	ends     map[string]chan struct{} // of the runs that are awaited
-	queue    []string
-	bytes    int // of queue
-	running  int
-	overflow bool // an entity was left to the finder
-	stopping bool
+	mu        sync.Mutex
+	known     map[string]status
+	ends      map[string]chan struct{} // of the runs that are awaited
+	queue     []string
+	bytes     int      // of queue
+	permitted []string // entities with a permit; they take turns with queue, and Permits bounds them
+	queueNext bool
+	running   int
+	overflow  bool // an entity was left to the finder
+	stopping  bool
 }
 
 type status uint8
@@ -106,11 +110,24 @@ func New(c Config) *Runner {
 	r.suspects = suspectsOf(c.Node)
 	r.reporting, r.abandon = context.WithCancel(context.Background())
 	r.working, r.interrupt = context.WithCancelCause(context.Background())
-	r.finder = finder{Config: c, db: c.Node.Store().(store.Inbox), requested: make(chan struct{}, 1), found: func(id string) bool {
-		_, accepted := r.add(id)
-		return accepted
-	}}
+	r.Permits = newPermits(r)
+	r.finder = finder{Config: c, db: c.Node.Store().(store.Inbox), requested: make(chan struct{}, 1), found: r.found}
+	r.finder.scanning = func() { r.Permits.dropIf(r.moved) }
 	return r
+}
+
+func (r *Runner) found(id string) (more bool) {
+	if r.Permits.has(id) {
+		return true
+	}
+	_, accepted := r.add(id, false)
+	return accepted
+}
+
+// moved reports whether another node owns an entity. That node finds its marker.
+func (r *Runner) moved(id string) bool {
+	owner, _ := r.config.Locate(id)
+	return !owner.IsZero() && owner != r.config.Node.ID()
 }
 
 // Start looks for marked work until the node stops.
@@ -140,12 +157,18 @@ func (r *Runner) Start() error {
 // Observer returns the shard.Type.Observe of the entities. It also calls next, which may be nil.
 func (r *Runner) Observer(next func(shard.Event)) func(shard.Event) {
 	return func(e shard.Event) {
-		if e.Kind == shard.HomeLearned && e.Node == r.config.Node.ID() {
-			r.finder.request()
+		if e.Kind == shard.HomeLearned {
+			r.learnHome(e.Node)
 		}
 		if next != nil {
 			next(e)
 		}
+	}
+}
+
+func (r *Runner) learnHome(home troupe.ID) {
+	if waiting, _ := r.Permits.counts(); waiting > 0 || home == r.config.Node.ID() {
+		r.finder.request()
 	}
 }
 
@@ -169,11 +192,17 @@ func (r *Runner) Left(ctx context.Context, c Claim) bool { return r.departures.h
 // Add has Config.Do called for an entity. If that run starts at once, Add returns its claim, which
 // the entity can store in its current commit.
 func (r *Runner) Add(id string) Claim {
-	claim, _ := r.add(id)
+	claim, accepted := r.add(id, false)
+	if !accepted {
+		r.Permits.Drop(id) // or the finder would pass it over
+	}
 	return claim
 }
 
-func (r *Runner) add(id string) (_ Claim, accepted bool) {
+// addPermitted is Add for an entity that holds a permit, and so must not wait behind a backlog.
+func (r *Runner) addPermitted(id string) { r.add(id, true) }
+
+func (r *Runner) add(id string, permitted bool) (_ Claim, accepted bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch s := r.known[id]; {
@@ -187,6 +216,8 @@ func (r *Runner) add(id string) (_ Claim, accepted bool) {
 		run := r.beginLocked(id, r.NewClaim())
 		r.runs.Go(func() { r.work(run, r.config.Do) })
 		return run.Claim, true
+	case permitted:
+		r.known[id], r.permitted = queued, append(r.permitted, id)
 	case len(r.queue) >= maxQueued || r.bytes >= maxQueuedBytes:
 		r.overflow = true
 		return Claim{}, false
@@ -259,8 +290,9 @@ func (r *Runner) work(run Run, first func(Run)) {
 		if run, more = r.next(run.ID); !more {
 			return
 		}
-		// The owner of a queued entity that has moved finds its marker.
-		if owner, _ := r.config.Locate(run.ID); owner.IsZero() || owner == r.config.Node.ID() {
+		if r.moved(run.ID) {
+			r.Permits.Drop(run.ID)
+		} else {
 			r.config.Do(run)
 		}
 	}
@@ -283,13 +315,21 @@ func (r *Runner) next(ended string) (_ Run, more bool) {
 		r.overflow = false
 		r.finder.request()
 	}
-	if len(r.queue) == 0 || r.stopping {
+	if len(r.queue)+len(r.permitted) == 0 || r.stopping {
 		r.running--
 		return Run{}, false
 	}
-	id := r.queue[0]
-	r.queue, r.bytes = r.queue[1:], r.bytes-len(id)
-	return r.beginLocked(id, r.NewClaim()), true
+	return r.beginLocked(r.dequeueLocked(), r.NewClaim()), true
+}
+
+func (r *Runner) dequeueLocked() (id string) {
+	if len(r.permitted) > 0 && (len(r.queue) == 0 || !r.queueNext) {
+		id, r.permitted, r.queueNext = r.permitted[0], r.permitted[1:], true
+		return id
+	}
+	id = r.queue[0]
+	r.queue, r.bytes, r.queueNext = r.queue[1:], r.bytes-len(id), false
+	return id
 }
 
 // Await returns once this node has no run for an entity, or after limit or the end of ctx.
@@ -314,7 +354,13 @@ func (r *Runner) Await(ctx context.Context, id string, limit time.Duration) {
 func (r *Runner) Queued() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.queue)
+	return len(r.queue) + len(r.permitted)
+}
+
+func (r *Runner) isStopping() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.stopping
 }
 
 func (r *Runner) stop() {
@@ -327,6 +373,7 @@ func (r *Runner) stop() {
 // because another node resumes what is left.
 func (r *Runner) leave(ctx context.Context) error {
 	r.stop()
+	r.Permits.dropIf(func(string) bool { return true })
 	ended := make(chan struct{})
 	go func() {
 		r.runs.Wait()

@@ -65,7 +65,7 @@ func TestRunnerSchedules(t *testing.T) {
 					t.Errorf("runs %s with %d claims, and %v left; want %s with %d", got, claims, r.known, c.want, c.claims)
 				}
 				r.stop()
-				if _, accepted := r.add("late"); accepted {
+				if _, accepted := r.add("late", false); accepted {
 					t.Error("a stopped runner accepts work")
 				}
 			})

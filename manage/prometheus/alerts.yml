@@ -63,7 +63,7 @@ groups:
         annotations:
           summary: Projection {{ $labels.projection }} is over a minute behind. See `troupe projections`.
       - alert: TroupeNodeWaiting
-        expr: troupe_waits{kind!~"handler|store|commit|database rewound|old transaction|inbox|dead letters|projection|replication|running|task|workflow|stalled run"} > 0
+        expr: troupe_waits{kind!~"handler|store|commit|database rewound|old transaction|inbox|dead letters|projection|replication|running|limit|task|workflow|stalled run"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:

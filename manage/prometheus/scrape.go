@@ -111,6 +111,8 @@ func (s scrape) tasks() {
 	for _, t := range observe.Of(s.node).Tasks.Read() {
 		emit(s, "tasks", t.Running, t.Name, "running")
 		emit(s, "tasks", t.Queued, t.Name, "queued")
+		emit(s, "tasks", t.Limited, t.Name, "limited")
+		emit(s, "limit_overflows_total", t.Overflows, t.Name)
 		emit(s, "tasks", t.Failing, t.Name, "failing")
 		emit(s, "tasks_given_up_total", t.GaveUp, t.Name)
 		for result, n := range t.Attempts {

@@ -6,7 +6,7 @@
  *   hot?: {id: string, perSecond: number}[],
  *   slow?: {id: string, messageType?: string, since: string}[]}} EntityType
  * @typedef {{task: string, caller: string, number: number, since: string, error?: string}} TaskAttempt
- * @typedef {{name: string, running: number, queued: number, failing: number, gaveUp: number,
+ * @typedef {{name: string, running: number, queued: number, limited?: number, failing: number, gaveUp: number,
  *   attempts: {succeeded: number}, oldest?: TaskAttempt, failure?: TaskAttempt}} Task
  * @typedef {{address: string, uid: string, status: string, roles?: string[], leader: boolean,
  *   reachable: boolean, drained: boolean, at?: string, error?: string, types?: EntityType[],

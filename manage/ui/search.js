@@ -18,7 +18,7 @@ const hostPort = (uri) => uri.slice(uri.lastIndexOf("@") + 1);
 /** @param {Wait} wait */
 export function waitItem({ what, why, since, on, act, nodes }) {
   const details = [since && `since ${Date.now() - Date.parse(since) < 43_200_000 ? clock(since) : moment(since)}`, nodes && `reported by ${nodes.length > 3 ? `${nodes.length} nodes` : nodes.join(", ")}`];
-  return h("li", {}, h("span", { class: what === "pending" || what === "running" ? "badge running" : "badge bad" }, what), ` ${why} `, h("small", {}, details.filter(Boolean).join(", ")),
+  return h("li", {}, h("span", { class: ["pending", "running", "limit"].includes(what) ? "badge running" : "badge bad" }, what), ` ${why} `, h("small", {}, details.filter(Boolean).join(", ")),
     ...on.map((o) => h("p", {}, `Waiting for ${hostPort(o.node)}: ${o.why}`)),
     act && h("p", {}, h("b", {}, "Action: "), act));
 }

@@ -1,0 +1,144 @@
+package entity
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/limit"
+	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/transport"
+)
+
+// These names are stored.
+const (
+	limitPrefix = "limit." // of the entity type
+	limitID     = "permits"
+)
+
+const reportTimeout = 5 * time.Second
+
+// A limitState is the one entity of a limit. It changes when a client comes or goes, and with each grant
+// under a rate.
+type limitState struct {
+	Record limit.Record `cbor:"1,keyasint"`
+
+	Arbiter  *limit.Arbiter  `cbor:"-" json:"-"` // of this incarnation
+	Settings *limit.Settings `cbor:"-" json:"-"` // of Arbiter
+}
+
+// A limitHost is a limit on one node.
+type limitHost struct {
+	settings atomic.Pointer[limit.Settings]
+	self     troupe.ID
+	cluster  *troupe.Node // nil in a Sandbox
+	port     *troupe.Port // carries requests for a report, each the name of a type
+	endpoint *work.Endpoint
+
+	typ    *Type[limitState]
+	report Op[limitState, limit.Report, limit.Answer]
+	tick   Op[limitState, None, None]
+}
+
+func newLimitHost(l *Limit, n work.Node) *limitHost {
+	h := &limitHost{self: n.ID(), endpoint: work.EndpointOf(n.Component, l.name), typ: Stored[limitState](limitPrefix + l.name)}
+	h.settings.Store(&l.settings)
+	h.report = Method(h.typ, "report", func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) {
+		return h.step(s, c, &r), nil
+	})
+	h.tick = Method(h.typ, "tick", func(s *limitState, c Ctx, _ None) (None, error) {
+		h.step(s, c, nil)
+		return None{}, nil
+	})
+	return h
+}
+
+func joinLimit(l *Limit, n *troupe.Node, sharding []Sharding) (err error) {
+	h := newLimitHost(l, n)
+	h.cluster = n
+	h.port, err = n.Open("troupe.limit/"+l.name, h)
+	if err != nil {
+		return err
+	}
+	sharding = ownSharding(sharding)
+	sharding[0].Shards, sharding[0].ShardOf, sharding[0].Idle = 1, nil, 0
+	err = h.connect(h.typ.Join(n, sharding...))
+	if err != nil {
+		h.port.Close()
+	}
+	return err
+}
+
+// ownSharding returns a copy that has at least one element.
+func ownSharding(given []Sharding) []Sharding {
+	if len(given) == 0 {
+		return []Sharding{{}}
+	}
+	return slices.Clone(given)
+}
+
+type limitKey string
+
+func sandboxLimit(l *Limit, s *Sandbox) error {
+	fresh := newLimitHost(l, s.node)
+	h := s.Component(limitKey(l.name), func() any { return fresh }).(*limitHost)
+	if h != fresh {
+		h.settings.Store(&l.settings)
+		return nil
+	}
+	return h.connect(h.typ.In(s))
+}
+
+func (h *limitHost) connect(c *Client[limitState], err error) error {
+	if err != nil {
+		return err
+	}
+	c = c.WithTimeout(reportTimeout)
+	h.endpoint.Connect(func(r limit.Report) (limit.Answer, error) { return h.report(context.Background(), c, limitID, r) })
+	return nil
+}
+
+func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report) limit.Answer {
+	now, members := time.Now().UnixNano(), h.members()
+	if settings := h.settings.Load(); s.Settings != settings {
+		s.Arbiter, s.Settings = limit.NewArbiter(*settings, s.Record, now), settings
+	}
+	uids := make([]int64, len(members))
+	for i, m := range members {
+		uids[i] = m.UID
+	}
+	out := s.Arbiter.Step(now, uids, r)
+	s.Record = out.Record
+	c.Emit(extension.Repeatable{})
+	if out.Due != 0 {
+		h.tick.After(c, "tick", time.Duration(out.Due-now), None{})
+	}
+	for _, client := range out.Ask { // the answer to its report follows the commit
+		h.ask(members[slices.Index(uids, client.Node)], client.Type)
+	}
+	return out.Answer
+}
+
+func (h *limitHost) members() (all []troupe.ID) {
+	if h.cluster == nil {
+		return []troupe.ID{h.self}
+	}
+	for _, m := range h.cluster.View().Members {
+		all = append(all, m.ID)
+	}
+	return all
+}
+
+func (h *limitHost) ask(node troupe.ID, typ string) {
+	if node == h.self {
+		h.endpoint.Ask(typ)
+		return
+	}
+	_ = h.port.Send(node, h.port.Lane(0), []byte(typ)) // a client also reports by itself
+}
+
+// Receive implements troupe.PortHandler.
+func (h *limitHost) Receive(_ troupe.ID, _ transport.Lane, typ []byte) { h.endpoint.Ask(string(typ)) }

@@ -1,0 +1,80 @@
+package entity
+
+import (
+	"context"
+	"iter"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/stream"
+)
+
+// ErrStreamFull means that a stream has 64 MiB, counting the chunks of all attempts. It is not retried.
+const ErrStreamFull = stream.ErrFull
+
+// A Stream carries chunks of type V, such as a model's tokens, from a task or a workflow's steps to any
+// number of readers. Each task and each run has its own. The chunks are stored with the codec of the task
+// or the workflow, and are not part of a run's history.
+type Stream[V any] struct {
+	name string
+	kind streamCore
+}
+
+// streamCore hides a *streamKind, whose operations an application's packages would otherwise compile.
+type streamCore interface {
+	join(n *troupe.Node, sharding []Sharding) error
+	in(s *Sandbox) error
+	write(ctx context.Context, value any) error
+	read(ctx context.Context, from StreamSource, id string, after int64, yield func(Chunk[any], error) bool)
+}
+
+// A StreamSource is a *workflow.Runs, or the result of [Task.Streams].
+type StreamSource interface{ stream.Source }
+
+// A Chunk is a value of a stream, or a reset.
+type Chunk[V any] struct {
+	Cursor int64 // resumes after this chunk
+	// Step is the name of the step or the task that has written it. After the nth workflow.Continue, "@n" follows.
+	Step  string
+	Value V
+	// Reset means that Step is repeated: discard its earlier chunks. Value is zero.
+	Reset bool
+}
+
+// NewStream declares a stream. Its name has letters, digits, - _ and dots. Its one option is [Expire], for
+// how long the stream of a task is kept after that has ended: 1 h by default. That of a run is deleted
+// with the run. [Stream.Join] reports any error in the declaration.
+func NewStream[V any](name string, options ...Option) *Stream[V] {
+	return &Stream[V]{name, declareStream(name, erased.TypeFor[V](), options)}
+}
+
+// Name returns the stream's name.
+func (s *Stream[V]) Name() string { return s.name }
+
+// Join registers the stream on a node, whose store must have an inbox. Call it on every node that writes
+// or reads it. At most one Sharding may be given.
+func (s *Stream[V]) Join(n *troupe.Node, sharding ...Sharding) error { return s.kind.join(n, sharding) }
+
+// In is [Stream.Join] for a Sandbox.
+func (s *Stream[V]) In(sandbox *Sandbox) error { return s.kind.in(sandbox) }
+
+// Write appends a chunk of up to 256 KiB to the stream of the task or step whose context this is. It
+// buffers the chunk, and blocks only while the buffer is full. The attempt succeeds only once all its
+// buffered chunks are stored.
+func (s *Stream[V]) Write(ctx context.Context, chunk V) error { return s.kind.write(ctx, &chunk) }
+
+// Read yields the chunks of a run or a task, and ends when that has ended, with any outcome. It continues
+// over moves, crashes and outages. after is 0, or the Cursor of a chunk from any node.
+//
+// An error is the last value. It is [ErrCursor] if the stream was deleted after that chunk.
+func (s *Stream[V]) Read(ctx context.Context, from StreamSource, id string, after int64) iter.Seq2[Chunk[V], error] {
+	return func(yield func(Chunk[V], error) bool) {
+		s.kind.read(ctx, from, id, after, func(c Chunk[any], err error) bool {
+			typed := Chunk[V]{Cursor: c.Cursor, Step: c.Step, Reset: c.Reset}
+			if c.Value != nil {
+				typed.Value = *c.Value.(*V)
+			}
+			return yield(typed, err)
+		})
+	}
+}

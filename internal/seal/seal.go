@@ -1,0 +1,122 @@
+// Package seal supports codecs that encrypt with a random nonce, whose bytes cannot be compared.
+//
+// Values are compared by a digest instead. A digest that is stored is encrypted with the same codec, because
+// it would otherwise confirm a guess of the value.
+package seal
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A Sealer encrypts bytes with an application's codec. It is nil for the built-in codecs.
+type Sealer struct {
+	name          string
+	bytes         *erased.Codec
+	known, random atomic.Bool
+	failed        atomic.Int64 // Unix seconds
+}
+
+// New accepts nil.
+func New(c wire.Codec) *Sealer {
+	if c == nil || c == wire.CBOR || c == wire.JSON {
+		return nil
+	}
+	encoding, err := erased.NewCodec[[]byte]("sealed", c)
+	if err != nil {
+		return nil
+	}
+	return &Sealer{name: c.Name(), bytes: encoding}
+}
+
+// Name returns that of the codec.
+func (s *Sealer) Name() string { return s.name }
+
+// Random reports whether the codec encodes the same bytes differently each time. After an error that is not
+// known: the codec may lack its key, or take only certain types.
+func (s *Sealer) Random() (bool, error) {
+	if s == nil {
+		return false, nil
+	}
+	if s.known.Load() {
+		return s.random.Load(), nil
+	}
+	first, err := s.Seal([]byte("probe"))
+	if err != nil {
+		return false, err
+	}
+	second, err := s.Seal([]byte("probe"))
+	if err != nil {
+		return false, err
+	}
+	random := !bytes.Equal(first, second)
+	s.random.Store(random)
+	s.known.Store(true)
+	return random, nil
+}
+
+// Active reports whether the codec is known to be random. It asks one that has failed only once a second.
+func (s *Sealer) Active() bool {
+	if s == nil || !s.known.Load() && time.Now().Unix() == s.failed.Load() {
+		return false
+	}
+	random, err := s.Random()
+	if err != nil {
+		s.failed.Store(time.Now().Unix())
+	}
+	return random
+}
+
+// Seal encrypts.
+func (s *Sealer) Seal(plain []byte) ([]byte, error) { return s.bytes.Append(nil, &plain) }
+
+// Open decrypts.
+func (s *Sealer) Open(sealed []byte) (plain []byte, err error) {
+	if s == nil {
+		return nil, errNoCodec
+	}
+	_, err = s.bytes.Decode(sealed, &plain)
+	return plain, err
+}
+
+// A Comparer implements persist.Comparer.
+type Comparer struct {
+	Sealer *Sealer
+	Names  []string // of the method: its own, and then its aliases
+	Digest func() ([]byte, error)
+}
+
+// Fingerprint returns the encrypted digest and name.
+func (c Comparer) Fingerprint() ([]byte, error) {
+	digest, err := c.Digest()
+	if err != nil {
+		return nil, err
+	}
+	return c.Sealer.Seal(append(digest, c.Names[0]...))
+}
+
+// Matches reports whether a fingerprint is that of the same call.
+func (c Comparer) Matches(fingerprint []byte) (bool, error) {
+	digest, err := c.Digest()
+	if err != nil {
+		return false, err
+	}
+	plain, err := c.Sealer.Open(fingerprint)
+	name, same := bytes.CutPrefix(plain, digest)
+	return same && slices.Contains(c.Names, string(name)), err
+}
+
+// A Digester is a state whose methods' arguments have encrypted parts, although its own codec is built in.
+type Digester interface {
+	// Comparer returns the zero Comparer for a call whose bytes can be compared. arg decodes the argument,
+	// and returns a pointer.
+	Comparer(components func(any, func() any) any, typ, method string, arg func() (any, error)) Comparer
+}
+
+var errNoCodec = errors.New("the value is encrypted, and the declaration no longer has its codec")

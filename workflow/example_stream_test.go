@@ -1,0 +1,53 @@
+package workflow_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+var (
+	Tokens = entity.NewStream[string]("tokens")
+	Turn   = workflow.New("turn", func(w workflow.Ctx, _ string) (entity.None, error) {
+		return workflow.Step(w, "answer", generate, entity.Backoff(time.Millisecond, time.Second))
+	})
+)
+
+func generate(ctx context.Context) (entity.None, error) {
+	for _, token := range []string{"Hello", ", world"} {
+		if err := Tokens.Write(ctx, token); err != nil {
+			return entity.None{}, err
+		}
+		if entity.TaskAttempt(ctx) == 1 {
+			return entity.None{}, errors.New("the model has hung up")
+		}
+	}
+	return entity.None{}, nil
+}
+
+func Example_stream() {
+	ctx, sandbox := context.Background(), entity.NewSandbox()
+	defer sandbox.Close()
+	check(Tokens.In(sandbox)) // on a node: Tokens.Join(node)
+	turns, err := Turn.In(sandbox)
+	check(err)
+	check(turns.Start(ctx, "turn-1", "Say hello"))
+	text := ""
+	for chunk, err := range Tokens.Read(ctx, turns, "turn-1", 0) {
+		check(err)
+		if chunk.Reset {
+			text = ""
+		}
+		text += chunk.Value
+		fmt.Printf("%q\n", text)
+	}
+	// Output:
+	// "Hello"
+	// ""
+	// "Hello"
+	// "Hello, world"
+}

@@ -1,0 +1,149 @@
+package workflow_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+var single = entity.NewLimit("single", entity.PerKey(1))
+
+func (l *lab) limited(w workflow.Ctx, name string) error {
+	_, err := workflow.Step(w, name, func(context.Context) (int, error) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.effects = append(l.effects, name)
+		return 0, nil
+	}, single.For("k"), entity.Attempts(1), entity.Timeout(time.Second))
+	return err
+}
+
+// occupy has another workflow hold the permit until the result is called.
+func (l *lab) occupy() (release func()) {
+	held, release := context.WithCancel(l.t.Context())
+	check(single.In(l.sandbox))
+	holder := workflow.New("holder", func(w workflow.Ctx, _ int) (entity.None, error) {
+		return workflow.Step(w, "hold", func(context.Context) (entity.None, error) { return <-held.Done(), nil }, single.For("k"), entity.Timeout(time.Hour))
+	})
+	check(ok(holder.In(l.sandbox)).Start(l.t.Context(), "a", 0))
+	time.Sleep(time.Second)
+	return release
+}
+
+func TestAParkedRunStaysUnderControl(t *testing.T) {
+	for name, c := range map[string]struct {
+		act             func(context.Context, *lab) error
+		before, after   workflow.Status // the permit is free
+		effects, finish string
+	}{
+		"granted":    {func(context.Context, *lab) error { return nil }, workflow.Running, workflow.Succeeded, "", "work winner-0"},
+		"signalled":  {func(ctx context.Context, l *lab) error { return ping.Send(ctx, l, "a", 1) }, workflow.Succeeded, workflow.Succeeded, "winner-1", "winner-1"},
+		"timer":      {func(context.Context, *lab) error { time.Sleep(10 * time.Minute); return nil }, workflow.Succeeded, workflow.Succeeded, "winner-2", "winner-2"},
+		"cancelled":  {func(ctx context.Context, l *lab) error { return l.Cancel(ctx, "a") }, workflow.Running, workflow.Cancelled, "", "undo"},
+		"terminated": {func(ctx context.Context, l *lab) error { return l.Terminate(ctx, "a", "") }, workflow.Terminated, workflow.Terminated, "", ""},
+		"restarted": {func(ctx context.Context, l *lab) error {
+			_, err := l.Restart(ctx, "a", workflow.FromBeginning())
+			return err
+		}, workflow.Running, workflow.Succeeded, "", "work winner-0"},
+		"ID reused": {func(ctx context.Context, l *lab) error {
+			return errors.Join(l.Delete(ctx, "a"), l.Start(ctx, "a", none))
+		}, workflow.Running, workflow.Succeeded, "", "work winner-0"},
+		"limit raised": {func(_ context.Context, l *lab) error {
+			return entity.NewLimit("single", entity.PerKey(2)).In(l.sandbox)
+		}, workflow.Succeeded, workflow.Succeeded, "work winner-0", "work winner-0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				release := l.occupy()
+				l.start(func(w workflow.Ctx) (string, error) {
+					if w.ID() == "other" {
+						return "ran", nil
+					}
+					w.OnFailure("on work", func(w workflow.Ctx) error { return l.limited(w, "undo") })
+					work := workflow.Go(w, func(w workflow.Ctx) (int, error) { return 0, l.limited(w, "work") })
+					winner := workflow.Race(w, "race", work, waitIn(w, ping, "ping"), sleepIn(w, "sleep", 10*time.Minute))
+					return "", l.do(w, fmt.Sprint("winner-", winner))
+				}, workflow.Parallel(1))
+				contains(t, l.expect(workflow.Running, "").Pending, `step "work" (limit single)`)
+				check(l.Start(t.Context(), "other", none))
+				equal(t, ok(l.Result(t.Context(), "other")), "ran")
+				check(c.act(t.Context(), l))
+				l.expect(c.before, c.effects)
+				release()
+				l.expect(c.after, c.finish)
+			})
+		})
+	}
+}
+
+// The log is compacted, and the function cached, while the run is parked.
+func TestARunWaitsForAPermitBesideALongLoop(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		release := l.occupy()
+		l.start(func(w workflow.Ctx) (string, error) { return "", l.limited(w, "work") })
+		for range 500 {
+			check(l.Wake(t.Context(), "a"))
+			time.Sleep(100 * time.Millisecond)
+		}
+		if size := len(ok(l.Export(t.Context(), "a"))); size > 50_000 {
+			t.Errorf("the history has %d bytes", size)
+		}
+		release()
+		l.expect(workflow.Succeeded, "work")
+	})
+}
+
+func TestLimitedStepsUnderFaults(t *testing.T) {
+	bubble(t, "three nodes", func(t *testing.T) {
+		limit := entity.NewLimit("api", entity.PerKey(3))
+		var running, full, calls atomic.Int32
+		call := func(ctx context.Context) (int, error) {
+			at := running.Add(1)
+			defer running.Add(-1)
+			calls.Add(1)
+			if at == 3 {
+				full.Add(1)
+			} else if at > 3 {
+				t.Errorf("%d steps run at once", at)
+			}
+			select {
+			case <-time.After(time.Second):
+			case <-ctx.Done():
+			}
+			if entity.TaskAttempt(ctx) == 1 {
+				return 0, errors.New("busy")
+			}
+			return 1, ctx.Err()
+		}
+		s := newSite(t, 3, func(w workflow.Ctx) (string, error) {
+			results, err := workflow.Each(w, "calls", make([]int, 4), 2, func(w workflow.Ctx, _ int) (int, error) {
+				return workflow.Step(w, "call", call, limit.For("tenant"))
+			})
+			return fmt.Sprint(results), err
+		})
+		for i := range 20 {
+			s.start(fmt.Sprint(i))
+		}
+		time.Sleep(5 * time.Second)
+		contains(t, s.why(), "the limit is not joined on this node")
+		equal(t, calls.Load(), 0)
+		s.extra.Store(new(func(n *troupe.Node) error { return limit.Join(n) }))
+		s.redeploy()
+		for i := range 3 {
+			time.Sleep(7 * time.Second)
+			s.Kill(i)
+			check(s.Restart(i))
+		}
+		for i := range 20 {
+			equal(t, s.result(fmt.Sprint(i)), "[1 1 1 1]<nil>")
+		}
+		equal(t, full.Load() > 0, true)
+	})
+}
