@@ -1,4 +1,4 @@
-// Command tasks measures tasks, views, watches and listing on PostgreSQL. See docs/benchmarks/tasks.md.
+// Command tasks measures tasks, views, watches, listing, limits and streams on PostgreSQL. See docs/benchmarks/tasks.md.
 package main
 
 import (
@@ -24,7 +24,7 @@ import (
 var (
 	url      = flag.String("url", "", "a PostgreSQL database with fsync on (required); a temporary schema is created in it")
 	duration = flag.Duration("for", 4*time.Second, "length of each measurement of a rate")
-	only     = flag.String("only", "", "regular expression that selects measurements: rate, requests, sleep, fanout, idle, view, list, purge")
+	only     = flag.String("only", "", "regular expression that selects measurements: rate, requests, sleep, fanout, idle, view, list, purge, limit-fair, limit-free, stream, limit-backlog")
 	profile  = flag.String("cpuprofile", "", "file for a CPU profile")
 	schema   = flag.String("schema", fmt.Sprint("tasks", time.Now().UnixNano()), "internal: the schema to use")
 	reader   = flag.String("reader", "", "internal: run the reading node of this measurement; the argument is the host's address")
@@ -61,7 +61,20 @@ func main() {
 	for _, m := range []struct {
 		name string
 		run  func(context.Context)
-	}{{"rate", taskRate}, {"requests", taskRequests}, {"sleep", sleepingTasks}, {"fanout", fanOut}, {"idle", idleWatches}, {"view", views}, {"list", listing}, {"purge", purging}} {
+	}{
+		{"rate", taskRate},
+		{"requests", taskRequests},
+		{"sleep", sleepingTasks},
+		{"fanout", fanOut},
+		{"idle", idleWatches},
+		{"view", views},
+		{"list", listing},
+		{"purge", purging},
+		{"limit-fair", fairness},
+		{"limit-free", freePermits},
+		{"stream", streaming},
+		{"limit-backlog", backlog},
+	} {
 		if selected.MatchString(m.name) {
 			m.run(ctx)
 		}
