@@ -16,7 +16,7 @@ import (
 
 var (
 	errReaderDone    = errors.New("the reader wants no more chunks")
-	errStreamDeleted = fmt.Errorf("the stream was deleted, or the cursor is that of another: %w", ErrCursor)
+	errStreamDeleted = fmt.Errorf("the stream was deleted, or the cursor is that of another%.0w", ErrCursor) // without its text
 )
 
 // A streamReader watches a stream's entity, and reads the chunks from the store.

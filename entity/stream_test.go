@@ -34,7 +34,7 @@ func TestTaskStream(t *testing.T) {
 		err := errors.Join(lines.Write(ctx, attempt), lines.Write(ctx, 10*attempt))
 		switch script {
 		case "succeeds":
-			return 0, err
+			return attempt, err
 		case "cancelled":
 			return 0, sleep(ctx, time.Hour)
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/troupe-go/troupe/internal/work"
 )
 
-// permitLinger is how long an execution keeps its slot for a permit. A free one arrives sooner.
+// permitLinger is how long an execution keeps its slot for a permit, unless other runs wait for that slot. A
+// free permit arrives sooner.
 const permitLinger = int64(50 * time.Millisecond / time.Microsecond)
 
 // An admission gets the permits for the limited steps of an execution.
@@ -32,15 +33,15 @@ func (a *admission) close() {
 	a.m.runner.Permits.Close(a.id)
 }
 
-// admit starts the plan's limited steps that have a permit, and queues the others. Unless a decision is
-// pending, the plan has all that still want one.
+// admit starts the plan's limited steps that have a permit, and queues the others. While a decision is
+// pending, that may cancel them, and the plan may lack some.
 func (a *admission) admit(h *history, p *plan, pending bool) {
 	permits := a.m.runner.Permits
 	wanted := map[string]bool{}
 	for _, b := range p.limited {
 		o := b.waiting
 		wanted[o.name] = true
-		if permits.Granted(a.id, o.name, o.policy.Need) {
+		if !pending && permits.Granted(a.id, o.name, o.policy.Need) {
 			p.start(b)
 			continue
 		}
@@ -49,7 +50,9 @@ func (a *admission) admit(h *history, p *plan, pending bool) {
 		}
 		subject := work.Subject{Name: o.name, Caller: a.m.caller(a.id)}
 		permits.Ask(a.id, work.Want{Subject: subject, Need: o.policy.Need, Since: reached(h, b)})
-		p.lingerTo = max(p.lingerTo, o.queued+permitLinger)
+		if a.m.runner.Queued() == 0 {
+			p.lingerTo = max(p.lingerTo, o.queued+permitLinger)
+		}
 		p.busy = p.busy || pending
 	}
 	if !pending {

@@ -131,8 +131,12 @@ func (x *executions) end(clean bool) {
 	x.claim, x.suspended, x.parked = nil, suspension{}, nil
 }
 
-// park is end for an execution that leaves the run waiting for a permit.
-func (x *executions) park(e *entry) {
+// release ends an execution that was interrupted, or that leaves the run waiting for a permit.
+func (x *executions) release(e *entry) {
+	if e.Name == "" {
+		x.end(e.Clean)
+		return
+	}
 	suspended := suspension{x.holder().Token, e.index + 1, e.At}
 	if !e.Undo {
 		*x = executions{}
@@ -225,11 +229,7 @@ func (h *history) add(e *entry) {
 		}
 		x.claim, x.parked = e, nil
 	case released:
-		if e.Name == "" {
-			x.end(e.Clean)
-		} else {
-			x.park(e)
-		}
+		x.release(e)
 	case suspended:
 		h.status = Waiting
 		*x = executions{suspended: suspension{x.holder().Token, len(h.log), e.At}}

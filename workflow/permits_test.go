@@ -147,3 +147,41 @@ func TestLimitedStepsUnderFaults(t *testing.T) {
 		equal(t, full.Load() > 0, true)
 	})
 }
+
+func TestABacklogOfRunsDoesNotDelayAnotherKey(t *testing.T) {
+	for _, option := range []entity.LimitOption{entity.PerKey(1), entity.PerKey(5), entity.Total(2)} {
+		inLab(t, func(t *testing.T, l *lab) {
+			limit := entity.NewLimit("api", option)
+			check(limit.In(l.sandbox))
+			l.deploy(func(w workflow.Ctx) (string, error) {
+				return "", writing(w, "work", func(context.Context) error {
+					time.Sleep(time.Second)
+					return nil
+				}, limit.For(w.ID()[:1]))
+			}, workflow.Parallel(2))
+			for i := range 100 {
+				check(l.Start(t.Context(), fmt.Sprint("a", i), none))
+			}
+			began := time.Now()
+			check(l.Start(t.Context(), "b", none))
+			ok(l.Result(t.Context(), "b"))
+			if took := time.Since(began); took > 3500*time.Millisecond {
+				t.Errorf("a step of 1 s has ended after %v", took)
+			}
+			time.Sleep(3 * time.Minute)
+			equal(t, l.Stats().Succeeded, 101)
+		})
+	}
+}
+
+func TestADeadlineEndsTheWaitForAPermitAfterARestart(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		release := l.occupy()
+		l.start(func(w workflow.Ctx) (string, error) { return "", l.limited(w, "work") }, workflow.Deadline(time.Second))
+		l.expect(workflow.Failed, "")
+		ok(l.Restart(t.Context(), "a"))
+		l.expect(workflow.Failed, "")
+		release()
+		l.expect(workflow.Failed, "")
+	})
+}

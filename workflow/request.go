@@ -19,7 +19,7 @@ import (
 // input, the result is [ErrOtherInput].
 //
 // Passing the TaskID to entity.Ctx.CancelTask drops the result, but does not cancel the run. After an error,
-// nothing is started.
+// nothing is started. If the workflow has a codec other than CBOR or JSON, the entity must have the same.
 func Request[S, I, R, X any](c entity.Ctx, workflow *Workflow[I, R], id string, input I, done entity.Op[S, entity.Result[R], X]) (entity.TaskID, error) {
 	var receiver string
 	if done != nil {

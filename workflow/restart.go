@@ -251,7 +251,8 @@ func without(h *history, start event, forgotten map[*entry]bool, drops func(*ste
 		}
 	}
 	log := rewritten(h, start, slices.DeleteFunc(needed(h), func(e *entry) bool { return forgotten[e] }))
-	if h.executions.unclean || h.executions.claim != nil && newKeys {
+	returned := h.status.Finished() && h.status != Terminated // so all its steps have ended
+	if h.executions.unclean && !returned || h.executions.claim != nil && newKeys {
 		log = append(log, entry{event: event{Kind: released, At: start.At}})
 	}
 	return relinked(h, append(log, resets...))

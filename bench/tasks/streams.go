@@ -37,7 +37,7 @@ func streaming(ctx context.Context) {
 		})
 	}).Join(node))
 	api := gateway.New(gateway.AllowAll)
-	gateway.Stream(api, "/{id}", runs, tokens)
+	gateway.Stream(api, "/answers/{id}", runs, tokens)
 	server := httptest.NewServer(api)
 	defer server.Close()
 	cpu := cpuMeter(ctx)
@@ -45,12 +45,12 @@ func streaming(ctx context.Context) {
 		id, stored, before := fmt.Sprint(count), storedBytes(ctx), cpu()
 		check(runs.Start(ctx, id, count))
 		var delays []time.Duration
-		for chunk, err := range client.Read[string](ctx, client.New(server.URL), "/"+id, 0) {
+		for chunk, err := range client.Read[string](ctx, client.New(server.URL), "/answers/"+id, 0) {
 			at, _ := written.Load(must(chunk, err).Value)
 			delays = append(delays, time.Since(at.(time.Time)))
 		}
 		used := cpu() - before
-		fmt.Printf("%d tokens: %d B sent, %d B stored, %v of CPU; delay p50 %v, p99 %v, longest %v\n", len(delays), sentBytes(ctx, server.URL+"/"+id),
+		fmt.Printf("%d tokens: %d B sent, %d B stored, %v of CPU; delay p50 %v, p99 %v, longest %v\n", len(delays), sentBytes(ctx, server.URL+"/answers/"+id),
 			storedBytes(ctx)-stored, used, percentile(delays, 50), percentile(delays, 99), slices.Max(delays).Round(time.Microsecond))
 	}
 }

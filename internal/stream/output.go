@@ -106,7 +106,14 @@ func (o *Output) close() (err error) {
 func (o *Output) run(name string, w *writer) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	stop := context.AfterFunc(o.attempt, func() { time.AfterFunc(work.ReturnGrace/2, cancel) })
+	stop := context.AfterFunc(o.attempt, func() {
+		defer cancel()
+		select {
+		case <-time.After(work.ReturnGrace / 2):
+		case <-o.Owner.Node.Done():
+		case <-ctx.Done():
+		}
+	})
 	defer stop()
 	batch, id := Batch{Step: o.Step}, ID(o.Owner.Type, o.ID)
 	err := o.insist(ctx, name, func() (err error) {

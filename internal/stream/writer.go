@@ -10,7 +10,7 @@ import (
 // flushEvery is the least time between two batches, unless the buffer is full or the attempt has returned.
 const flushEvery = 20 * time.Millisecond
 
-var errClosed = errors.New("the attempt has returned")
+var errClosed = errors.New("write to a stream: the task or step of this context has returned")
 
 // A writer buffers the chunks of one attempt for one stream.
 type writer struct {

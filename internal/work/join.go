@@ -21,7 +21,10 @@ func AwaitJoin[T any](ctx context.Context, slot func(Components) *atomic.Pointer
 		if AttemptOf(ctx).Number == 0 || ctx.Err() != nil {
 			break
 		}
-		time.Sleep(pause)
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
 	}
 	return joined.Load()
 }

@@ -29,6 +29,7 @@ var ErrStopping = errors.New("the node is stopping")
 const (
 	maxQueued      = 1 << 17 // the rest is found again by its markers
 	maxQueuedBytes = 16 << 20
+	askFor         = time.Second     // for which runs that ask for permits go before those that have one
 	leaveGrace     = 5 * time.Second // for runs to finish by themselves
 	leaveReport    = 2 * time.Second // for interrupted runs to say so
 )
@@ -83,16 +84,17 @@ type Runner struct {
 	abandon    context.CancelFunc
 	runs       sync.WaitGroup
 
-	mu        sync.Mutex
-	known     map[string]status
-	ends      map[string]chan struct{} // of the runs that are awaited
-	queue     []string
-	bytes     int      // of queue
-	permitted []string // entities with a permit; they take turns with queue, and Permits bounds them
-	queueNext bool
-	running   int
-	overflow  bool // an entity was left to the finder
-	stopping  bool
+	mu         sync.Mutex
+	known      map[string]status
+	ends       map[string]chan struct{} // of the runs that are awaited
+	queue      []string
+	bytes      int      // of queue
+	permitted  []string // entities with a permit; they take turns with queue, and Permits bounds them
+	queueNext  bool
+	passedOver time.Time // since when permitted has been; see dequeueLocked
+	running    int
+	overflow   bool // an entity was left to the finder
+	stopping   bool
 }
 
 type status uint8
@@ -287,7 +289,8 @@ func (r *Runner) work(run Run, first func(Run)) {
 	for first(run); ; {
 		r.Survived(run.ID)
 		var more bool
-		if run, more = r.next(run.ID); !more {
+		run, more = r.next(run.ID, r.Permits.has(run.ID))
+		if !more {
 			return
 		}
 		if r.moved(run.ID) {
@@ -298,8 +301,8 @@ func (r *Runner) work(run Run, first func(Run)) {
 	}
 }
 
-// next ends an entity's run and begins the next queued one, if any.
-func (r *Runner) next(ended string) (_ Run, more bool) {
+// next ends an entity's run and begins the next queued one, if any. limited means that it waits for a permit.
+func (r *Runner) next(ended string, limited bool) (_ Run, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if end, awaited := r.ends[ended]; awaited {
@@ -319,12 +322,18 @@ func (r *Runner) next(ended string) (_ Run, more bool) {
 		r.running--
 		return Run{}, false
 	}
-	return r.beginLocked(r.dequeueLocked(), r.NewClaim()), true
+	return r.beginLocked(r.dequeueLocked(limited), r.NewClaim()), true
 }
 
-func (r *Runner) dequeueLocked() (id string) {
-	if len(r.permitted) > 0 && (len(r.queue) == 0 || !r.queueNext) {
-		id, r.permitted, r.queueNext = r.permitted[0], r.permitted[1:], true
+// dequeueLocked takes from the two queues in turn. While runs only ask for permits, it prefers those that have
+// yet to ask, because a limit can be fair only to the work that it knows.
+func (r *Runner) dequeueLocked(asking bool) (id string) {
+	if len(r.permitted) > 0 && r.passedOver.IsZero() {
+		r.passedOver = time.Now()
+	}
+	queueFirst := r.queueNext || asking && time.Since(r.passedOver) < askFor
+	if len(r.permitted) > 0 && (len(r.queue) == 0 || !queueFirst) {
+		id, r.permitted, r.queueNext, r.passedOver = r.permitted[0], r.permitted[1:], true, time.Time{}
 		return id
 	}
 	id = r.queue[0]
