@@ -83,6 +83,9 @@ func (m *manager) inspect(ctx context.Context, id string) (Detail, error) {
 	slices.SortStableFunc(d.Steps, func(a, b StepDetail) int {
 		return cmp.Or(a.Began.Compare(b.Began), byOrder(h.steps[a.Name].last, h.steps[b.Name].last))
 	})
+	if e := h.executions.parked; e != nil && h.steps[e.Step] == nil {
+		d.Steps = append(d.Steps, StepDetail{StepInfo: withLimited(nil, e.Step, e.Name, e.Began)[0]})
+	}
 	for _, e := range h.signals.all() {
 		d.Signals = append(d.Signals, QueuedSignal{e.Name, timeOf(e.At), Payload{e.Data, signalCodec(e)}})
 	}

@@ -72,6 +72,7 @@ func TestAParkedRunStaysUnderControl(t *testing.T) {
 					return "", l.do(w, fmt.Sprint("winner-", winner))
 				}, workflow.Parallel(1))
 				contains(t, l.expect(workflow.Running, "").Pending, `step "work" (limit single)`)
+				contains(t, ok(l.Inspect(t.Context(), "a")).Steps, `step "work" (limit single)`)
 				check(l.Start(t.Context(), "other", none))
 				equal(t, ok(l.Result(t.Context(), "other")), "ran")
 				check(c.act(t.Context(), l))

@@ -201,6 +201,7 @@ func (m *Monitor) limitWaits(caller string) (waits []troupe.Wait) {
 		w.Why = fmt.Sprintf("%d %s wait for limit %q; the oldest is %s for %s", b.count, m.noun, b.oldest.Limit, printable.Quote(b.oldest.Name), b.oldest.Caller)
 		if b.problem != nil && time.Since(b.since) >= slowAttempt {
 			w.What, w.Why = m.kind, w.Why+": "+printable.Text(b.problem.Error())
+			w.Act = "check that every node has joined the limit, and that all members and the database answer"
 		}
 		if caller != "" || time.Since(w.Since) >= slowAttempt {
 			waits = append(waits, w)
