@@ -3,6 +3,7 @@ package work
 import (
 	"context"
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/observe"
@@ -31,8 +32,9 @@ type finder struct {
 	Config
 	db        store.Inbox
 	found     func(id string) (more bool)
-	scanning  func()        // is called before each scan
-	requested chan struct{} // of capacity 1
+	members   func() []int64 // the UIDs of the live ones
+	scanning  func()         // is called before each scan
+	requested chan struct{}  // of capacity 1
 }
 
 func (f *finder) request() {
@@ -74,11 +76,12 @@ func (f *finder) await(ctx context.Context, due <-chan time.Time) (early bool) {
 	return true
 }
 
-// scan reports false if the store failed or an entity had no owner. The inbox's own scan reports a
+// scan reports false if the store failed or an entity had no live owner. The inbox's own scan reports a
 // store outage.
 func (f *finder) scan(ctx context.Context) (complete bool) {
 	due := Marker(f.Type).UnixMicro()
 	complete = true
+	members := f.members()
 	for after := (store.Position{Due: due}); ; {
 		limited, cancel := context.WithTimeout(ctx, scanTimeout)
 		page, err := f.db.Pending(limited, f.Node.Name(), after, due, scanPage)
@@ -91,7 +94,7 @@ func (f *finder) scan(ctx context.Context) (complete bool) {
 			}
 			switch owner, err := f.Locate(m.Entity); {
 			case err != nil:
-			case owner.IsZero():
+			case owner != f.Node.ID() && !slices.Contains(members, owner.UID): // the region may not have heard of a removal yet, and has then not asked for a new home
 				complete = false
 			case owner == f.Node.ID() && !f.found(m.Entity):
 				return true

@@ -113,7 +113,7 @@ func New(c Config) *Runner {
 	r.reporting, r.abandon = context.WithCancel(context.Background())
 	r.working, r.interrupt = context.WithCancelCause(context.Background())
 	r.Permits = newPermits(r)
-	r.finder = finder{Config: c, db: c.Node.Store().(store.Inbox), requested: make(chan struct{}, 1), found: r.found}
+	r.finder = finder{Config: c, db: c.Node.Store().(store.Inbox), requested: make(chan struct{}, 1), found: r.found, members: r.members}
 	r.finder.scanning = func() { r.Permits.dropIf(r.moved) }
 	return r
 }
@@ -185,7 +185,14 @@ func live(v *troupe.View) (uids []int64) {
 
 // Alive reports whether the node of a claim is still a member.
 func (r *Runner) Alive(c Claim) bool {
-	return c.Node == r.config.Node.ID().UID || r.cluster != nil && slices.Contains(live(r.cluster.View()), c.Node)
+	return c.Node == r.config.Node.ID().UID || slices.Contains(r.members(), c.Node)
+}
+
+func (r *Runner) members() []int64 {
+	if r.cluster == nil {
+		return nil
+	}
+	return live(r.cluster.View())
 }
 
 // Left reports whether the node of a claim, which is not alive, has left and not crashed.
