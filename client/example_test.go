@@ -59,6 +59,29 @@ func Example() {
 	// 1 250 <nil>
 }
 
+func ExamplePost() {
+	// The service, which is usually another program.
+	counters := entity.Stored[int]("counter")
+	increase := entity.Method(counters, "add", func(sum *int, _ entity.Ctx, n int) (int, error) {
+		*sum += n
+		return *sum, nil
+	})
+	sandbox := entity.NewSandbox()
+	defer sandbox.Close()
+	joined, err := counters.In(sandbox)
+	if err != nil {
+		panic(err)
+	}
+	api := gateway.New(gateway.AllowAll)
+	gateway.Post(api, "/counters/{id}", joined, increase)
+	server := httptest.NewServer(api)
+	defer server.Close()
+
+	c := client.New(server.URL)
+	fmt.Println(client.Post[int](context.Background(), c, client.Path("counters", "visits"), 5))
+	// Output: 5 <nil>
+}
+
 // The rest is the service, which is usually another program.
 var (
 	wallets = entity.Stored[Wallet]("wallet")

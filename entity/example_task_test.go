@@ -46,7 +46,8 @@ func (d *Dad) Quiet(c entity.Ctx, _ entity.None) (entity.None, error) {
 }
 
 func (d *Dad) Joked(_ entity.Ctx, joke entity.Result[string]) (entity.None, error) {
-	if d.Joking = ""; joke.Err == nil {
+	d.Joking = ""
+	if joke.Err == nil {
 		d.Replies = append(d.Replies, joke.Value)
 	}
 	return entity.None{}, nil
@@ -63,16 +64,9 @@ func ExampleStart() {
 	if err := MakeJoke.In(sandbox, makeJoke); err != nil { // on a node: MakeJoke.Join(node, makeJoke)
 		panic(err)
 	}
-	dads, err := Dads.In(sandbox)
-	if err != nil {
-		panic(err)
-	}
-	ctx := context.Background()
-	for _, text := range []string{"I'm tired", "I'm hungry"} {
-		if _, err := Hear(ctx, dads, "family", text); err != nil {
-			panic(err)
-		}
-	}
+	dads, ctx := ok(Dads.In(sandbox)), context.Background()
+	ok(Hear(ctx, dads, "family", "I'm tired"))
+	ok(Hear(ctx, dads, "family", "I'm hungry"))
 	for u, err := range Replies.Watch(ctx, dads, "family", entity.None{}, 0) {
 		if err != nil {
 			panic(err)
@@ -168,7 +162,8 @@ func ExampleViewOp_Watch() {
 	defer sandbox.Close()
 	rooms, ctx := ok(Rooms.In(sandbox)), context.Background()
 	for u, err := range Count.Watch(ctx, rooms, "lobby", entity.None{}, 0) {
-		if fmt.Println(u.Seq, u.Value, err); u.Value == 2 {
+		fmt.Println(u.Seq, u.Value, err)
+		if u.Value == 2 {
 			break
 		}
 		ok(Say(ctx, rooms, "lobby", "hello"))
@@ -190,7 +185,8 @@ func Example_follow() {
 	}()
 	const lastSeen = 1
 	for e, err := range projection.Follow(ctx, rooms, "lobby", lastSeen) {
-		if fmt.Println(e.Seq, e.Value, err); e.Value == "bye" {
+		fmt.Println(e.Seq, e.Value, err)
+		if e.Value == "bye" {
 			break
 		}
 	}

@@ -53,26 +53,32 @@ func Example() {
 	fmt.Println(Deposit(payment, wallets, "ann", 500)) // a retry
 	_, err = Withdraw(ctx, wallets, "ann", 900)
 	fmt.Println(errors.Is(err, ErrFunds))
+	fmt.Println(Balance(ctx, wallets, "ann", entity.None{}))
 	// Output:
 	// 500 <nil>
 	// 500 <nil>
 	// true
+	// 500 <nil>
 }
 
 func ExampleSandbox() {
+	counters := entity.Stored[int]("counter")
+	add := entity.Method(counters, "add", func(sum *int, _ entity.Ctx, n int) (int, error) {
+		*sum += n
+		return *sum, nil
+	})
 	ctx, sandbox := context.Background(), entity.NewSandbox()
-	wallets, err := Wallets.In(sandbox)
+	defer sandbox.Close()
+	client, err := counters.In(sandbox)
 	if err != nil {
 		panic(err)
 	}
-	defer sandbox.Close()
-
-	fmt.Println(Deposit(ctx, wallets, "ann", 5))
-	sandbox.Restart()
-	fmt.Println(Balance(ctx, wallets, "ann", entity.None{}))
+	fmt.Println(add(ctx, client, "visits", 5))
+	sandbox.Restart() // only what was stored is left
+	fmt.Println(add(ctx, client, "visits", 2))
 	// Output:
 	// 5 <nil>
-	// 5 <nil>
+	// 7 <nil>
 }
 
 type Cart struct{ Items int }

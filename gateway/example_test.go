@@ -2,7 +2,6 @@ package gateway_test
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -51,18 +50,11 @@ func Example() {
 	gateway.Post(api, "/wallets/{id}/add", wallets, Add, gateway.OnError(ErrFunds, http.StatusConflict))
 	gateway.Get(api, "/wallets/{id}", wallets, Balance)
 
-	server := httptest.NewServer(api)
-	defer server.Close()
 	send := func(verb, path, key, body string) {
-		request, err := http.NewRequest(verb, server.URL+path, strings.NewReader(body))
-		check(err)
+		request, response := httptest.NewRequest(verb, path, strings.NewReader(body)), httptest.NewRecorder()
 		request.Header = http.Header{"X-User": {"ann"}, "Idempotency-Key": {key}}
-		response, err := server.Client().Do(request)
-		check(err)
-		defer response.Body.Close()
-		text, err := io.ReadAll(response.Body)
-		check(err)
-		fmt.Print(response.StatusCode, " ", string(text))
+		api.ServeHTTP(response, request)
+		fmt.Print(response.Code, " ", response.Body)
 	}
 	send("POST", "/wallets/ann/add", "a", `{"cents":250}`)
 	send("POST", "/wallets/ann/add", "a", `{"cents":250}`)

@@ -47,6 +47,9 @@ func TestTheManualMatchesTheCode(t *testing.T) {
 		each("`(Test[A-Z]\\w+)`", func(m []string) bool { return tests[m[1]] })
 		each(`(?:^|\s)!?\[[^\]]+\]\(([\w./-]+)[#)]`, func(m []string) bool { return exists(path.Join(path.Dir(page), m[1])) })
 		each("(?s)<!-- (\\S+\\.go) -->\n```go\n(.*?)```", func(m []string) bool {
+			if path.Dir(page) == "docs/guides" && program.MatchString(m[0]) {
+				return true // see TestTheManualsProgramsCompileAndMatchTheirSources
+			}
 			for part := range strings.SplitSeq(m[2], "\n\n") {
 				if !strings.Contains(code[m[1]], part) {
 					return false

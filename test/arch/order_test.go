@@ -103,6 +103,10 @@ func exported(t *testing.T) importer.Lookup {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return lookupIn(files)
+}
+
+func lookupIn(files map[string]string) importer.Lookup {
 	return func(path string) (io.ReadCloser, error) {
 		file, ok := files[path]
 		if !ok {
@@ -113,17 +117,22 @@ func exported(t *testing.T) importer.Lookup {
 }
 
 var exportFiles = sync.OnceValues(func() (map[string]string, error) {
-	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}}\t{{.Export}}", "time", "math/rand/v2"}
+	args := []string{"time", "math/rand/v2"}
 	for _, r := range rules {
 		if _, err := os.Stat("../../" + r.at); r.pure && err == nil {
 			args = append(args, module+"/"+r.at)
 		}
 	}
-	cmd := exec.Command("go", args...)
+	return listExports(args)
+})
+
+// listExports returns the files in the build cache that have the packages' export data, by import path.
+func listExports(packages []string) (map[string]string, error) {
+	cmd := exec.Command("go", append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}}\t{{.Export}}"}, packages...)...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("go list -export of the pure packages: %w", err)
+		return nil, fmt.Errorf("go list -export: %w", err)
 	}
 	files := map[string]string{}
 	for line := range strings.Lines(string(out)) {
@@ -131,4 +140,4 @@ var exportFiles = sync.OnceValues(func() (map[string]string, error) {
 		files[path] = file
 	}
 	return files, nil
-})
+}
