@@ -35,7 +35,7 @@ var (
 )
 
 // extended lists the tours that release 0.3.0 must not load, and that are left waiting for a timer.
-var extended = []string{"continue", "select", "detach", "finally", "deadline", "restarted"}
+var extended = []string{"continue", "select", "detach", "finally", "deadline", "restarted", "stream"}
 
 // manyAttempts have a log compacted.
 const manyAttempts = 160
@@ -61,6 +61,8 @@ func travelOn(w workflow.Ctx, p plan) (int, error) {
 	switch p.Kind {
 	case "keyed":
 		return twoSeats(w, nil)
+	case "limited":
+		return workflow.Step(w, "pay", func(context.Context) (int, error) { return *generation, nil }, withLimit...)
 	case "compacted":
 		return twoSeats(w, func() error { return retryOften(w) })
 	case "terminated", "deleted":
@@ -176,6 +178,8 @@ func (t tours) rollBack() {
 	for _, kind := range extended {
 		must(carry(t.ctx, t.couriers, kind, kind))
 	}
+	t.awaitListed("limited", workflow.Succeeded) // by itself
+	t.wantResult("limited", 3, nil)
 	t.wantResult("compacted", 12, nil)
 	wantRepeatedUnderOneKey("compacted pay")
 	t.wantRefund("voucher-2")

@@ -2,11 +2,17 @@
 
 package main
 
-import "github.com/troupe-go/troupe/workflow"
+import (
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/workflow"
+)
 
 const role, otherRole = "released", "unreleased"
 
-var withDeadline []workflow.Option
+var (
+	withDeadline []workflow.Option
+	withLimit    []entity.Option
+)
 
 func useNewFeature(workflow.Ctx, plan) (int, error) { panic("release 0.3.0 must not get here") }
 

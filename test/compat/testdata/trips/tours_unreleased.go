@@ -4,17 +4,23 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/workflow"
 )
 
 const role, otherRole = "unreleased", "released"
 
-var withDeadline = []workflow.Option{workflow.Deadline(month)}
+var (
+	withDeadline = []workflow.Option{workflow.Deadline(month)}
+	withLimit    = []entity.Option{entity.NewLimit("closed").For("")} // it is never joined, so it grants nothing
+	diary        = entity.NewStream[string]("diary")
+)
 
 // useNewFeature does that, naps when it is told to, and returns the value of a signal.
 func useNewFeature(w workflow.Ctx, p plan) (_ int, err error) {
@@ -25,6 +31,8 @@ func useNewFeature(w workflow.Ctx, p plan) (_ int, err error) {
 		}
 	case "select":
 		workflow.Select(w, "select", workflow.Go(w, func(w workflow.Ctx) (int, error) { return step(w, effect{Name: "selected"}) }))
+	case "stream":
+		_, err = workflow.Step(w, "write", func(ctx context.Context) (int, error) { return 0, diary.Write(ctx, "day 1") })
 	case "detach":
 		err = workflow.Detach(w, "detach", leg, "detached", p)
 	case "finally", "in-a-step":
@@ -47,6 +55,7 @@ func useNewFeature(w workflow.Ctx, p plan) (_ int, err error) {
 }
 
 func (t tours) play() {
+	check(diary.Join(t.node, sharding))
 	if *generation == 2 {
 		t.upgrade()
 		t.leaveToRollBack()
@@ -81,7 +90,7 @@ func (t tours) upgrade() {
 
 func (t tours) leaveToRollBack() {
 	t.start("compacted", "voucher-2", "sharing-1", "sharing-2", "sharing-3")
-	t.start("continue", "select", "detach", "finally", "deadline", "in-a-step")
+	t.start("continue", "select", "detach", "finally", "deadline", "in-a-step", "stream", "limited")
 
 	check(meal.Send(t.ctx, t.trips, "compacted", 9)) // is never taken
 	check(seat.Send(t.ctx, t.trips, "compacted", 1))
@@ -100,6 +109,11 @@ func (t tours) leaveToRollBack() {
 	check(t.trips.Cancel(t.ctx, "sharing-3"))
 	t.wantResult("sharing-3", 0, workflow.ErrCancelled)
 	awaitAttempts(t.ctx, "in-a-step pay", 2)
+	for u, err := range t.trips.Watch(t.ctx, "limited", 0) {
+		if parked := len(must(u, err).Value.Pending) > 0; parked {
+			break
+		}
+	}
 }
 
 // beforeLeaving starts the timers that are due while release 0.3.0 runs.
@@ -121,6 +135,11 @@ func (t tours) upgradeAgain() {
 		runs{ctx: t.ctx, trips: t.of(kind)}.awaitListed(kind, workflow.Succeeded)
 		t.wantResult(kind, 3, nil)
 	}
+	text := ""
+	for chunk, err := range diary.Read(t.ctx, t.trips, "stream", 0) {
+		text += must(chunk, err).Value
+	}
+	equal("the stream", text, "day 1")
 	t.awaitListed("in-a-step", workflow.Succeeded)
 	wantRepeatedUnderOneKey("in-a-step pay")
 	for _, name := range []string{"restarted reserve", "select selected", "finally unlock", "in-a-step unlock"} {
