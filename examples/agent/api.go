@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/troupe-go/troupe/app"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/examples/agent/model"
+	"github.com/troupe-go/troupe/examples/agent/page"
+	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// start joins the declarations, and lists the routes.
+func (s *settings) start(ctx context.Context, n *app.Node) (http.Handler, error) {
+	if err := joinDatabase(ctx, n, s.sql); err != nil {
+		return nil, err
+	}
+	if s.model.URL == "" {
+		s.model.URL = model.StartStandIn(n.Done())
+	}
+	entity.Provide(n.Node, s.model)
+	limitErr := ModelCalls.Join(n.Node, n.Sharding)
+	streamErr := Tokens.Join(n.Node, n.Sharding)
+	_, tenantsErr := Tenants.Join(n.Node, n.Sharding)
+	turns, turnsErr := Turns.Join(n.Node, n.Sharding)
+	chats, chatsErr := Chats.Join(n.Node, n.Sharding)
+	deletions, deletionsErr := Deletions.Join(n.Node, n.Sharding)
+	if err := errors.Join(limitErr, streamErr, tenantsErr, turnsErr, chatsErr, deletionsErr); err != nil {
+		return nil, err
+	}
+
+	api := gateway.Authenticated(s.key.authenticate)
+	api.Title = "Agent"
+	api.Security = []gateway.SecurityScheme{gateway.BearerAuth(), gateway.CookieAuth(tokenCookie)}
+	const chat = "/tenants/{tenant}/users/{user}/chats/{chat}"
+	gateway.Get(api, chat, chats, History)
+	gateway.Post(api, chat+"/ask", chats, Ask, gateway.IgnoreAsync()) // a stored call could outlive its tenant
+	gateway.Post(api, chat+"/decide", chats, Decide)
+	gateway.Post(api, chat+"/stop", chats, Stop)
+	gateway.Stream(api, chat+"/turns/{turn}/tokens", turns, Tokens)
+	gateway.Status(api, "/tenants/{tenant}/delete", deletions, func(run workflow.Run, _ entity.None) workflow.Status { return run.Status })
+	gateway.Run(api, "/tenants/{tenant}/delete", deletions)
+
+	mux := http.NewServeMux()
+	mux.Handle("/", api)
+	page.Routes(mux)
+	return mux, nil
+}
