@@ -19,7 +19,7 @@ const defaultURL = "http://127.0.0.1:8080"
 func command(ctx context.Context, args []string, env func(string) string, in io.Reader, out io.Writer) error {
 	operands, known := map[string]int{"token": 2, "ask": 2, "stop": 1, "delete": 1}[args[0]]
 	if !known || len(args) != 1+operands {
-		return errors.New("unknown command, or wrong number of arguments\n" + usage)
+		return fmt.Errorf("unknown command, or wrong number of arguments\n%s", usage)
 	}
 	if args[0] == "token" {
 		return printToken(out, signingKey(env("AGENT_KEY")), User{args[1], args[2]})

@@ -53,6 +53,7 @@ func decode(body io.Reader, write func(string) error) (Reply, error) {
 			continue
 		}
 		if data == "[DONE]" {
+			dropInvalidArguments(reply.Message.ToolCalls)
 			return reply, nil
 		}
 		text, err := reply.add(data)
@@ -97,6 +98,15 @@ func (r *Reply) add(data string) (string, error) {
 		return "", fmt.Errorf("%w: the reply has more than %d bytes", ErrPermanent, maxBytes)
 	}
 	return d.Content, nil
+}
+
+// dropInvalidArguments repairs a call that was cut off. llama.cpp refuses a conversation that has one.
+func dropInvalidArguments(calls []ToolCall) {
+	for i, call := range calls {
+		if !json.Valid([]byte(call.Function.Arguments)) {
+			calls[i].Function.Arguments = "{}"
+		}
+	}
 }
 
 func (m Message) size() int {

@@ -37,7 +37,7 @@ type ToolCall struct {
 	Function Function `json:"function"`
 }
 
-// A Function names a tool. Its arguments are JSON, unless the model has made a mistake.
+// A Function names a tool. Its arguments are JSON, but need not match the tool's schema.
 type Function struct {
 	Name      string `json:"name"`
 	Arguments string `json:"arguments"`
