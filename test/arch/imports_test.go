@@ -66,7 +66,7 @@ var rules = []rule{
 	{at: "internal/outage", may: "internal/member internal/observe internal/printable store"},
 	{at: "store/postgres", may: "internal/batch internal/drivers store/dsn store store/internal/puts", libs: "github.com/jackc/pgx/v5 github.com/pressly/goose/v3"},
 	{at: "store/postgres/postgrestest", may: "store store/postgres", libs: "github.com/jackc/pgx/v5"},
-	{at: "store/cassandra", may: "internal/drivers store/dsn internal/wake store", libs: "github.com/apache/cassandra-gocql-driver/v2"},
+	{at: "store/cassandra", may: "internal/batch internal/drivers placement store/dsn internal/wake store", libs: "github.com/apache/cassandra-gocql-driver/v2"},
 	{at: "k8s", may: "internal/textfile internal/drivers discover internal/wake store"},
 	{at: "internal/node", may: "internal/drops internal/gossip internal/member transport"},
 	{at: "internal/node/pause", may: "internal/member internal/membership internal/node transport"},
