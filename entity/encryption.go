@@ -1,8 +1,11 @@
 package entity
 
 import (
+	"errors"
+
 	"github.com/troupe-go/troupe/internal/seal"
 	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/wire"
 )
 
 // comparerOf returns what recognizes the repeat of a keyed call, or nil if its bytes do.
@@ -14,7 +17,7 @@ func comparerOf(h *host, state any, call *Message) persist.Comparer {
 	var c seal.Comparer
 	if digester, ok := state.(seal.Digester); ok {
 		c = digester.Comparer(h.component, h.name, m.name, func() (any, error) { return decoder(m.argument, m.args)(call.argument()) })
-	} else if h.sealer.Active() {
+	} else if mayBeRandom(h, m, call.Arg) {
 		c.Sealer, c.Names = h.sealer, append([]string{m.name}, namesOf(m.name, []version{h.versions.current})...)
 		c.Digest = func() ([]byte, error) { return seal.Digest(m.argument, m.args, call.Arg) }
 	}
@@ -22,4 +25,11 @@ func comparerOf(h *host, state any, call *Message) persist.Comparer {
 		return nil
 	}
 	return c
+}
+
+// mayBeRandom is true while the codec cannot encode, so that the call fails instead of being stored without a
+// fingerprint. An argument that cannot be decoded fails it anyway.
+func mayBeRandom(h *host, m *method, arg []byte) bool {
+	random, err := h.sealer.RandomFor(m.argument, m.args, arg)
+	return random || errors.Is(err, wire.ErrUnencodable)
 }

@@ -69,9 +69,11 @@ func newResultCodec(value erased.Type, name string, own wire.Codec) (*resultCode
 
 func codecName(c wire.Codec) string { return cmp.Or(c, wire.CBOR).Name() }
 
+func builtIn(codec string) bool { return codec == wire.CBOR.Name() || codec == wire.JSON.Name() }
+
 // checkCodecs returns an error if a receiver could not decode a sender's result.
 func checkCodecs(sender, receiver wire.Codec) error {
-	if name := codecName(sender); name != codecName(receiver) && name != wire.CBOR.Name() && name != wire.JSON.Name() {
+	if name := codecName(sender); name != codecName(receiver) && !builtIn(name) {
 		return fmt.Errorf("entity: a result in the codec %q can only go to a type with the same codec", name)
 	}
 	return nil

@@ -115,7 +115,7 @@ func (k *streamKind) write(ctx context.Context, value any) error {
 	out := stream.OutputOf(ctx)
 	switch {
 	case out == nil:
-		return Permanent(fmt.Errorf("stream %q: Write needs the context of a task or a workflow's step", k.name))
+		return Permanent(fmt.Errorf("stream %q: Write needs the context of a task or of workflow.Step", k.name))
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
@@ -137,7 +137,10 @@ func (k *streamKind) encode(owner *stream.Owner, value any) ([]byte, error) {
 	}
 	data, err := codec.Append(nil, value)
 	if len(data) > stream.MaxChunk {
-		err = fmt.Errorf("%w: a chunk of %d bytes, limit %d", persist.ErrTooLarge, len(data), stream.MaxChunk)
+		return nil, Permanent(fmt.Errorf("%w: a chunk of %d bytes, limit %d", persist.ErrTooLarge, len(data), stream.MaxChunk))
+	}
+	if err != nil && !builtIn(codecName(owner.Codec)) { // it may lack its key for now
+		return nil, fmt.Errorf("%w: %w", ErrTemporary, err)
 	}
 	return data, Permanent(err)
 }

@@ -179,7 +179,11 @@ func (m *model[S]) encodeState(state *S) ([]byte, error) {
 
 // sameState compares two encoded states, also if the codec has a random nonce.
 func (m *model[S]) sameState(a, b []byte) bool {
-	return bytes.Equal(a, b) || m.sealer.Active() && statecheck.Equal(m.stateType, m.state, a, b)
+	if bytes.Equal(a, b) {
+		return true
+	}
+	random, _ := m.sealer.RandomFor(m.stateType, m.state, a) // after an error, the state is stored again
+	return random && statecheck.Equal(m.stateType, m.state, a, b)
 }
 
 func (m *model[S]) add(declared Format) error {

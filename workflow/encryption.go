@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"github.com/troupe-go/troupe/entity"
@@ -26,11 +27,7 @@ type payloads struct{ *definition }
 
 // sealSignal encrypts a signal's CBOR, if the codec is random.
 func (p payloads) sealSignal(e event) (event, error) {
-	random, err := p.sealer.Random()
-	if err != nil && p.encodesInput() { // the codec works, but only for the application's types
-		random, _ = p.sealer.Random()
-		err = nil
-	}
+	random, err := p.sealer.Random(p.encodeAnyInput)
 	if err != nil || !random {
 		return e, err
 	}
@@ -38,9 +35,13 @@ func (p payloads) sealSignal(e event) (event, error) {
 	return event{Name: e.Name, Type: p.sealer.Name(), Data: data}, cmp.Or(err, checkSize("signal", data))
 }
 
-func (p payloads) encodesInput() bool {
-	_, err := p.inputs.Append(nil, p.input.New())
-	return err == nil
+func (p payloads) encodeAnyInput() error {
+	input := p.input.New()
+	if p.input.Kind() == reflect.Pointer { // a codec may refuse nil
+		reflect.ValueOf(input).Elem().Set(reflect.New(p.input.Elem()))
+	}
+	_, err := p.inputs.Append(nil, input)
+	return temporary("test the workflow's codec", err)
 }
 
 // openSignal returns a signal's CBOR.
@@ -64,7 +65,8 @@ func (p payloads) inputComparer(input []byte) seal.Comparer {
 
 // fingerprint returns what a run that continues keeps of its first input. An encrypted one is longer than a hash.
 func (p payloads) fingerprint(input []byte) ([]byte, error) {
-	if !p.sealer.Active() {
+	random, err := p.sealer.RandomFor(p.input, p.inputs, input)
+	if !random && err == nil {
 		return digest(input), nil
 	}
 	sealed, err := p.inputComparer(input).Fingerprint()
@@ -107,7 +109,11 @@ func temporary(doing string, err error) error {
 // Comparer implements seal.Digester.
 func (*history) Comparer(all work.Components, typ, method string, arg func() (any, error)) seal.Comparer {
 	p := payloads{slot(all, strings.TrimPrefix(typ, TypePrefix)).Load().declared.Load()}
-	if method != signalMethod && method != sealedSignalMethod && method != signalOrStartMethod || !p.sealer.Active() {
+	if method != signalMethod && method != sealedSignalMethod && method != signalOrStartMethod {
+		return seal.Comparer{}
+	}
+	random, err := p.sealer.Random(p.encodeAnyInput)
+	if !random && err == nil {
 		return seal.Comparer{}
 	}
 	return seal.Comparer{Sealer: p.sealer, Names: []string{signalMethod}, Digest: func() ([]byte, error) {

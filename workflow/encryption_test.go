@@ -131,3 +131,108 @@ func TestEncryptedRuns(t *testing.T) {
 		equal(t, ok(ok(flow.In(sandbox)).Replay(ctx, "a", ok(runs.Export(ctx, "a")))).Status, workflow.Succeeded)
 	})
 }
+
+// An unreliable codec fails to encrypt while it is down, and the next so many byte slices.
+type unreliable struct {
+	*rotating
+	down     atomic.Bool
+	failures atomic.Int32
+}
+
+func (u *unreliable) Append(dst []byte, v any) ([]byte, error) {
+	fails := false
+	if _, isBytes := v.([]byte); isBytes {
+		fails = u.failures.Add(-1) >= 0
+	}
+	if fails || u.down.Load() {
+		return dst, errors.New("the key service is unavailable")
+	}
+	return u.rotating.Append(dst, v)
+}
+
+func TestAWriteIsRetriedAfterACodecOutage(t *testing.T) {
+	inStreamLab(t, "first attempt", func(t *testing.T, l *lab) {
+		codec := &unreliable{rotating: newRotating()}
+		l.start(func(w workflow.Ctx) (string, error) {
+			return "", writing(w, "s", func(ctx context.Context) error {
+				codec.down.Store(entity.TaskAttempt(ctx) == 1)
+				defer codec.down.Store(false)
+				return words.Write(ctx, "word")
+			})
+		}, workflow.Codec(codec))
+		l.expect(workflow.Succeeded, "")
+	})
+}
+
+func TestAStartIsRecognizedAfterACodecFailureInContinue(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		codec := &unreliable{rotating: newRotating()}
+		runs := ok(workflow.New("turns", func(w workflow.Ctx, n int) (int, error) {
+			if n == 0 {
+				return 0, workflow.Continue(w, 1)
+			}
+			return n, nil
+		}, workflow.Codec(codec)).In(l.sandbox))
+		codec.failures.Store(1)
+		check(runs.Start(t.Context(), "a", 0))
+		time.Sleep(time.Minute)
+		equal(t, ok(runs.Status(t.Context(), "a")).Status, workflow.Succeeded)
+		equal(t, runs.Start(t.Context(), "a", 0), nil)
+	})
+}
+
+func TestAKeyedCallIsRecognizedAfterACodecFailure(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		codec := &unreliable{rotating: newRotating()}
+		typ := entity.Stored[int]("counter", entity.Codec(codec))
+		add := entity.Method(typ, "add", func(n *int, _ entity.Ctx, by int) (int, error) {
+			*n += by
+			return *n, nil
+		})
+		counters, keyed := ok(typ.In(l.sandbox)), entity.WithKey(t.Context(), "k")
+		codec.failures.Store(1)
+		_, _ = add(keyed, counters, "a", 1) // it may fail
+		time.Sleep(time.Minute)
+		equal(t, fmt.Sprint(add(keyed, counters, "a", 1)), "1 <nil>")
+	})
+}
+
+func TestASignalIsNotStoredInTheClearAfterCodecFailures(t *testing.T) {
+	bubble(t, "one node", func(t *testing.T) {
+		codec := &unreliable{rotating: newRotating()}
+		s := newSite(t, 1, func(w workflow.Ctx) (string, error) { return "", workflow.Sleep(w, "sleep", time.Hour) }, workflow.Codec(codec))
+		s.start("a")
+		codec.failures.Store(2)
+		_ = workflow.NewSignal[string]("text").Send(t.Context(), s.App(0).Runs, "a", "secret") // it may fail
+		equal(t, s.stores("a", "secret"), false)
+	})
+}
+
+func TestContinueOutlastsACodecOutage(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		codec := &unreliable{rotating: newRotating()}
+		runs := ok(workflow.New("turns", func(w workflow.Ctx, n int) (int, error) {
+			if n > 0 {
+				return n, nil
+			}
+			ok(ping.Wait(w, "ping", time.Hour))
+			check(workflow.Sleep(w, "sleep", time.Minute))
+			return 0, workflow.Continue(w, 1)
+		}, workflow.Codec(codec)).In(l.sandbox))
+		check(runs.Start(t.Context(), "a", 0))
+		check(ping.Send(t.Context(), runs, "a", 1))
+		codec.failures.Store(3)
+		time.Sleep(5 * time.Minute)
+		equal(t, ok(runs.Status(t.Context(), "a")).Status, workflow.Succeeded)
+	})
+}
+
+func TestACodecThatRefusesBytesKeepsWorking(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		codec := &unreliable{rotating: newRotating()}
+		codec.failures.Store(1 << 30)
+		l.start(func(w workflow.Ctx) (string, error) { return fmt.Sprint(ping.Wait(w, "ping", time.Hour)), nil }, workflow.Codec(codec))
+		check(ping.Send(entity.WithKey(t.Context(), "k"), l, "a", 7))
+		equal(t, ok(l.Result(t.Context(), "a")), "7 <nil>")
+	})
+}

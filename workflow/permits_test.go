@@ -186,3 +186,53 @@ func TestADeadlineEndsTheWaitForAPermitAfterARestart(t *testing.T) {
 		l.expect(workflow.Failed, "")
 	})
 }
+
+func TestARunWithAPermitDoesNotWaitBehindABacklog(t *testing.T) {
+	limited := func(w workflow.Ctx) error {
+		return writing(w, "work", func(context.Context) error { return nil }, single.For("k"))
+	}
+	flow := func(w workflow.Ctx) (string, error) {
+		if w.ID() == "a" {
+			return "", limited(w)
+		}
+		return "", pause(w, "unlimited", time.Second)
+	}
+	other := workflow.New("other", func(w workflow.Ctx, _ int) (int, error) { return 0, limited(w) })
+	expectPermit := func(t *testing.T, others *workflow.Runs[int, int], id string) {
+		began := time.Now()
+		check(others.Start(t.Context(), id, 0))
+		ok(others.Result(t.Context(), id))
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("another workflow has waited %v for a permit that nothing used", took)
+		}
+	}
+	bubble(t, "granted while it parks", func(t *testing.T) {
+		s := newSite(t, 1, flow, workflow.Parallel(1))
+		check(single.Join(s.Node(0)))
+		others := ok(other.Join(s.Node(0), few))
+		s.start("a") // the node registers with the limit
+		s.result("a")
+		check(s.App(0).Delete(t.Context(), "a"))
+		s.start("first")
+		s.start("a")
+		for i := range 100 {
+			s.start(fmt.Sprint(i))
+		}
+		s.db.delay.Store(int64(5 * time.Millisecond))
+		time.Sleep(2 * time.Second)
+		expectPermit(t, others, "b")
+		s.db.delay.Store(0)
+	})
+	t.Run("granted after a signal", func(t *testing.T) {
+		inLab(t, func(t *testing.T, l *lab) {
+			release := l.occupy()
+			l.start(flow, workflow.Parallel(1))
+			for i := range 100 {
+				check(l.Start(t.Context(), fmt.Sprint(i), none))
+			}
+			check(ping.Send(t.Context(), l, "a", 1))
+			release()
+			expectPermit(t, ok(other.In(l.sandbox)), "b")
+		})
+	})
+}

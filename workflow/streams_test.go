@@ -288,3 +288,23 @@ func TestStreamsUnderFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestACursorOfAPurgedStreamIsRefused(t *testing.T) {
+	bubble(t, "one node", func(t *testing.T) {
+		s := newStreamSite(t, 1, func(w workflow.Ctx) (string, error) { return "", errors.Join(say(w, "a", "1"), say(w, "b", "2")) })
+		s.start("a")
+		old := expectWords(t, s.App(0).Runs, "a:1 b:2 ")[0]
+		check(s.App(0).Delete(t.Context(), "a"))
+		time.Sleep(time.Minute)
+		s.Kill(0)
+		time.Sleep(100 * 24 * time.Hour)
+		ring := store.Ring{Cluster: s.Node(0).Name(), Type: stream.TypePrefix + "words"}
+		_, purged, err := s.db.Purge(t.Context(), ring, "", 100, time.Now())
+		equal(t, ok(purged, err), 1)
+		check(s.Restart(0))
+		s.start("a")
+		text, _, err := transcript(t, s.App(0).Runs, old)
+		is(t, err, entity.ErrCursor)
+		equal(t, text, "")
+	})
+}

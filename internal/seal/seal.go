@@ -9,7 +9,6 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/wire"
@@ -20,7 +19,6 @@ type Sealer struct {
 	name          string
 	bytes         *erased.Codec
 	known, random atomic.Bool
-	failed        atomic.Int64 // Unix seconds
 }
 
 // New accepts nil.
@@ -38,39 +36,41 @@ func New(c wire.Codec) *Sealer {
 // Name returns that of the codec.
 func (s *Sealer) Name() string { return s.name }
 
-// Random reports whether the codec encodes the same bytes differently each time. After an error that is not
-// known: the codec may lack its key, or take only certain types.
-func (s *Sealer) Random() (bool, error) {
+// probes is how often a codec must refuse bytes and accept another value in turn, before that is taken for its
+// design and not for an outage.
+const probes = 10
+
+// Random reports whether the codec encodes the same bytes differently each time. encode gives it a value of
+// the application. After an error the answer is not known: the codec may lack its key for now.
+func (s *Sealer) Random(encode func() error) (bool, error) {
 	if s == nil {
 		return false, nil
 	}
-	if s.known.Load() {
-		return s.random.Load(), nil
+	for try := 0; try < probes && !s.known.Load(); try++ {
+		first, err := s.Seal([]byte("probe"))
+		second, again := s.Seal([]byte("probe"))
+		if err == nil && again == nil {
+			s.random.Store(!bytes.Equal(first, second))
+			break
+		}
+		if err := encode(); err != nil {
+			return false, err
+		}
 	}
-	first, err := s.Seal([]byte("probe"))
-	if err != nil {
-		return false, err
-	}
-	second, err := s.Seal([]byte("probe"))
-	if err != nil {
-		return false, err
-	}
-	random := !bytes.Equal(first, second)
-	s.random.Store(random)
 	s.known.Store(true)
-	return random, nil
+	return s.random.Load(), nil
 }
 
-// Active reports whether the codec is known to be random. It asks one that has failed only once a second.
-func (s *Sealer) Active() bool {
-	if s == nil || !s.known.Load() && time.Now().Unix() == s.failed.Load() {
-		return false
-	}
-	random, err := s.Random()
-	if err != nil {
-		s.failed.Store(time.Now().Unix())
-	}
-	return random
+// RandomFor is Random with an encoded value of the application.
+func (s *Sealer) RandomFor(t erased.Type, c *erased.Codec, data []byte) (bool, error) {
+	return s.Random(func() error {
+		value := t.New()
+		_, err := c.Decode(data, value)
+		if err == nil {
+			_, err = c.Append(nil, value)
+		}
+		return err
+	})
 }
 
 // Seal encrypts.

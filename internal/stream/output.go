@@ -47,6 +47,11 @@ func OutputOf(ctx context.Context) *Output {
 	return o
 }
 
+// Without returns a context in which nothing can be written.
+func Without(ctx context.Context) context.Context {
+	return context.WithValue(ctx, outputKey{}, (*Output)(nil))
+}
+
 // Around returns a function that calls f with the Output, and then waits until its chunks are stored.
 func (o *Output) Around(f func(context.Context) ([]byte, error)) func(context.Context) ([]byte, error) {
 	return func(ctx context.Context) (_ []byte, err error) {

@@ -126,6 +126,8 @@ func (s *State) Admit(b *Batch) (bool, error) {
 		return false, ErrReplaced
 	case b.Number <= last.Number:
 		return false, nil
+	case b.Number > last.Number+1: // the database was restored
+		return false, ErrReplaced
 	case s.Bytes+b.size() > MaxBytes:
 		return false, fmt.Errorf("%w: the limit is %d MiB", ErrFull, MaxBytes>>20)
 	}

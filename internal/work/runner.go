@@ -101,8 +101,10 @@ type status uint8
 
 const (
 	queued status = iota + 1
+	queuedPermitted
 	running
 	again // running, and added since
+	againPermitted
 )
 
 // New returns a Runner. Call Start once Config.Locate and Config.Do work.
@@ -217,6 +219,12 @@ func (r *Runner) add(id string, permitted bool) (_ Claim, accepted bool) {
 	switch s := r.known[id]; {
 	case r.stopping:
 		return Claim{}, false
+	case permitted && s >= running:
+		r.known[id] = againPermitted
+	case permitted && s == queued:
+		i := slices.Index(r.queue, id)
+		r.queue, r.bytes = slices.Delete(r.queue, i, i+1), r.bytes-len(id)
+		r.known[id], r.permitted = queuedPermitted, append(r.permitted, id)
 	case s == running:
 		r.known[id] = again
 	case s != 0:
@@ -226,7 +234,7 @@ func (r *Runner) add(id string, permitted bool) (_ Claim, accepted bool) {
 		r.runs.Go(func() { r.work(run, r.config.Do) })
 		return run.Claim, true
 	case permitted:
-		r.known[id], r.permitted = queued, append(r.permitted, id)
+		r.known[id], r.permitted = queuedPermitted, append(r.permitted, id)
 	case len(r.queue) >= maxQueued || r.bytes >= maxQueuedBytes:
 		r.overflow = true
 		return Claim{}, false
@@ -316,9 +324,12 @@ func (r *Runner) next(ended string, limited bool) (_ Run, more bool) {
 		close(end)
 		delete(r.ends, ended)
 	}
-	if r.known[ended] == again {
+	switch r.known[ended] {
+	case again:
 		r.enqueueLocked(ended)
-	} else {
+	case againPermitted:
+		r.known[ended], r.permitted = queuedPermitted, append(r.permitted, ended)
+	default:
 		delete(r.known, ended)
 	}
 	if r.overflow && len(r.queue) < maxQueued/2 && r.bytes < maxQueuedBytes/2 {

@@ -127,7 +127,7 @@ var rules = []rule{
 	{at: "internal/runhook", may: "entity internal/erased internal/work"},
 	{at: "workflow", may: "internal/seal internal/stream . internal/runhook internal/errtree internal/inbox internal/extension deliver entity internal/erased intercept internal/console internal/drops internal/observe internal/pace internal/printable internal/statecheck internal/structure internal/work persist store transport wire"},
 	{at: "internal/appsql", may: ". entity internal/drops internal/observe internal/pace internal/printable internal/work"},
-	{at: "sqlstep/internal/steps", may: "entity internal/appsql internal/erased internal/runhook internal/work persist workflow"},
+	{at: "sqlstep/internal/steps", may: "entity internal/appsql internal/erased internal/runhook internal/stream internal/work persist workflow"},
 	{at: "sqlstep", may: "entity sqlstep/internal/steps workflow"},
 	{at: "sqlstep/pgxstep", may: "entity sqlstep/internal/steps workflow", libs: "github.com/jackc/pgx/v5"},
 	{at: "outbox", may: ". deliver entity internal/appsql internal/extension internal/inbox internal/observe internal/printable internal/runhook internal/work persist store workflow"},

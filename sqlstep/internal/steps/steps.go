@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/appsql"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/runhook"
+	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -71,7 +72,7 @@ func Do[T, R any](w workflow.Ctx, name string, transact Transactor, f func(conte
 		return &r, err
 	})
 	return workflow.Step(w, name, func(ctx context.Context) (r R, err error) {
-		err = s.attempt(ctx, &r)
+		err = s.attempt(stream.Without(ctx), &r) // chunks cannot commit with the transaction
 		return r, err
 	}, endless(options)...)
 }
