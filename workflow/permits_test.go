@@ -193,7 +193,7 @@ func TestARunWithAPermitDoesNotWaitBehindABacklog(t *testing.T) {
 	}
 	flow := func(w workflow.Ctx) (string, error) {
 		if w.ID() == "a" {
-			return "", limited(w)
+			return "limited", limited(w)
 		}
 		return "", pause(w, "unlimited", time.Second)
 	}
