@@ -55,13 +55,13 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 func badConfig(err error) error { return fmt.Errorf("%w: cassandra: %w", store.ErrBadArgument, err) }
 
 func open(ctx context.Context, url string, set settings) (*Store, error) {
-	watchdog := newWatchdog(set.cluster)
+	watchdog, routing := newWatchdog(set.cluster), newRouting(set.cluster)
 	session, err := connect(ctx, set.cluster)
 	if err != nil {
 		return nil, fmt.Errorf("cassandra: %w", dsn.Error(strings.TrimSpace(url), fmt.Errorf("connect to %v: %w", set.cluster.Hosts, err)))
 	}
-	stop := watchdog.start(session)
 	db := newDatabase(session, set.keyspace, set.cluster.Consistency, set.cluster.SerialConsistency)
+	stop := background(func(ctx context.Context) { watchdog.run(ctx, session) }, func(ctx context.Context) { routing.run(ctx, db) })
 	if err = checkCommitLog(ctx, session, set); err == nil {
 		err = createSchema(ctx, db, set)
 	}

@@ -3,7 +3,6 @@ package cassandra
 import (
 	"context"
 	"math/rand/v2"
-	"sync"
 	"time"
 )
 
@@ -60,13 +59,7 @@ type openLanes struct {
 
 func newLanes(db *database) *lanes {
 	l := &lanes{db: db, capacity: laneCapacity, offset: rand.Int64N(maxOpenLanes), toCount: make(chan lane, maxOpenLanes)}
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { l.run(ctx) })
-	l.stop = func() {
-		cancel()
-		running.Wait()
-	}
+	l.stop = background(l.run)
 	return l
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"hash/maphash"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/wake"
@@ -51,5 +52,18 @@ func (t *turns) take(ctx context.Context, p partition) (release func(), err erro
 		return func() { <-slot }, nil
 	case <-ctx.Done():
 		return nil, unknown(ctx.Err())
+	}
+}
+
+// background runs loops until stop is called, which waits for them.
+func background(loops ...func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	for _, loop := range loops {
+		running.Go(func() { loop(ctx) })
+	}
+	return func() {
+		cancel()
+		running.Wait()
 	}
 }

@@ -18,8 +18,8 @@ import (
 
 var replicas = flag.Bool("replicas", false, "run TestReplicas, which starts three servers")
 
-// TestReplicas freezes each server in turn and then kills one, while entities count. No count may
-// be lost or repeated, and no call may wait for long.
+// TestReplicas freezes each server in turn, cuts one off and kills one, while entities count. No count
+// may be lost or repeated, and no call may wait for long.
 func TestReplicas(t *testing.T) {
 	if !*replicas {
 		t.Skip("run make cassandra-replicas")
@@ -63,6 +63,9 @@ func TestReplicas(t *testing.T) {
 		check(fmt.Sprint("server ", i, " frozen"), 15*time.Second, func() { s.Signal(t, syscall.SIGSTOP) })
 		check(fmt.Sprint("server ", i, " resumed"), 10*time.Second, func() { s.Signal(t, syscall.SIGCONT) })
 	}
+	var heal func()
+	check("server 1 partitioned", 15*time.Second, func() { heal = servers[1].Isolate() })
+	check("server 1 reconnected", 10*time.Second, heal)
 	check("server 0 killed", 6*time.Second, servers[0].Kill)
 	select {
 	case <-node.Done():

@@ -80,17 +80,6 @@ func (c *watchedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// start runs the watchdog until stop is called.
-func (w *watchdog) start(s *gocql.Session) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { w.run(ctx, s) })
-	return func() {
-		cancel()
-		running.Wait()
-	}
-}
-
 // run probes all servers until ctx ends. The query involves no other replica.
 func (w *watchdog) run(ctx context.Context, s *gocql.Session) {
 	for ; ctx.Err() == nil; wake.Sleep(ctx, probePause) {
