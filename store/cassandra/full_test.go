@@ -37,6 +37,9 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(s.keyspace)); ExampleOpenFull() })
 	t.Run("AbandonedWrite", s.abandonedWrite)
 	t.Run("LargeWrite", s.largeWrite)
+	t.Run("RewrittenRun", s.rewrittenRun)
+	t.Run("Expiry", s.expiry)
+	t.Run("Burst", s.burst)
 }
 
 func (k keyspace) fullSuite(t *testing.T) {

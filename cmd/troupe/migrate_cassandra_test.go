@@ -1,0 +1,37 @@
+//go:build acceptance
+
+package main
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/troupe-go/troupe/internal/testing/servertest"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra"
+)
+
+func TestCassandraIsIndexedOnlyWithAllFeatures(t *testing.T) {
+	ctx, url := t.Context(), "cassandra://"+servertest.StartCassandra(t).Address+"/test?replication=1"
+	db, err := cassandra.Open(ctx, cassandra.Config{URL: url})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	owner := store.Tenure{Shard: store.Shard{Cluster: "c", Type: "t", ID: "1"}, Epoch: store.Epoch{Term: 1}}
+	for i, step := range []struct{ parameter, want string }{
+		{"", "the schema is up to date\n"},
+		{"&features=all", "the schema is up to date; entities indexed: 2\n"},
+		{"&features=all", "the schema is up to date; entities indexed: 3\n"},
+	} {
+		w := store.Write{Tenure: owner, Entity: strings.Repeat("a", i+1), Events: []store.Record{{Seq: 1, Name: "e"}}}
+		if err := errors.Join(db.Claim(ctx, owner), db.Commit(ctx, store.Batch{Writer: "w", Number: int64(i + 1), Writes: []store.Write{w}})); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		if code := run(ctx, &cluster{}, []string{"migrate", url + step.parameter}, nil, &out, &out); code != 0 || out.String() != step.want {
+			t.Errorf("migrate with %q: exit %d, %q; want %q", step.parameter, code, &out, step.want)
+		}
+	}
+}

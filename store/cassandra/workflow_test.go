@@ -1,0 +1,90 @@
+//go:build acceptance
+
+package cassandra_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+func (k keyspace) fullNode(t *testing.T) (context.Context, *troupe.Node) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	t.Cleanup(cancel)
+	n := must(troupe.Start(ctx, troupe.Config{Name: rand.Text(), Store: k.openFull(t), NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+	t.Cleanup(n.Kill)
+	return ctx, n
+}
+
+// rewrittenRun restarts a large run, which writes its whole log in one commit.
+func (k keyspace) rewrittenRun(t *testing.T) {
+	const pageSize = 900 << 10
+	ctx, n := k.fullNode(t)
+	count := size(6, 35)
+	runs := must(workflow.New("flow", func(w workflow.Ctx, _ int) (int, error) {
+		pages, err := workflow.Each(w, "pages", make([]int, count), 2, func(w workflow.Ctx, _ int) ([]byte, error) {
+			return workflow.Step(w, "read", func(context.Context) ([]byte, error) { return make([]byte, pageSize), nil })
+		})
+		if err != nil {
+			return 0, err
+		}
+		return workflow.Step(w, "total", func(context.Context) (int, error) { return len(pages) * len(pages[count-1]), nil })
+	}).Join(n))
+	must(0, runs.Start(ctx, "a", 0))
+	must(runs.Result(ctx, "a"))
+	must(runs.Restart(ctx, "a", workflow.From("total")))
+	if got, err := runs.Result(ctx, "a"); got != count*pageSize || err != nil {
+		t.Errorf("result after a restart: %d, %v", got, err)
+	}
+	must(0, runs.Delete(ctx, "a"))
+	if _, err := runs.Result(ctx, "a"); !errors.Is(err, workflow.ErrNotFound) {
+		t.Errorf("result after the deletion: %v", err)
+	}
+}
+
+// burst starts more runs at once than the server can commit within the timeout of a batch.
+func (k keyspace) burst(t *testing.T) {
+	if !*large {
+		t.Skip("run make cassandra-large")
+	}
+	ctx, n := k.fullNode(t)
+	client, runs := must(lists.Join(n)), must(saga.Join(n))
+	var all sync.WaitGroup
+	for i := range 2000 {
+		all.Go(func() {
+			id := fmt.Sprint(i)
+			err := runs.Start(ctx, id, id)
+			_, failed := runs.Result(ctx, id)
+			got, unread := items(ctx, client, id, 0)
+			if err := errors.Join(err, failed, unread); err != nil || fmt.Sprint(got) != "[1 2]" {
+				t.Errorf("run %s: %v, %v", id, got, err)
+			}
+		})
+	}
+	all.Wait()
+}
+
+func (k keyspace) expiry(t *testing.T) {
+	ctx, n := k.fullNode(t)
+	carts := entity.Stored[int]("cart", entity.Expire(time.Second), entity.Purge())
+	fill := entity.Method(carts, "fill", func(n *int, _ entity.Ctx, by int) (int, error) { *n += by; return *n, nil })
+	client := must(carts.Join(n))
+	must(fill(ctx, client, "a", 5))
+	eventually(t, "purged", 1, func() any {
+		_, purged, err := n.Store().(store.Purger).Purge(ctx, store.Ring{Cluster: n.Name(), Type: "cart"}, "", 10, time.Now().Add(48*time.Hour))
+		return must(purged, err)
+	})
+	if got, err := fill(ctx, client, "a", 1); got != 1 || err != nil {
+		t.Errorf("a call after the purge = %d, %v", got, err)
+	}
+}
