@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/testing/servertest"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
@@ -51,8 +53,26 @@ func TestAcceptanceDurableEntitiesAcrossReleases(t *testing.T) {
 				if out, err := cmd.CombinedOutput(); err != nil {
 					t.Fatalf("generation %d, %v: %v\n%s", i+1, args, err, out)
 				}
+				if driver == "cassandra" {
+					indexLedger(t, db)
+				}
 			}
 		})
+	}
+}
+
+// indexLedger adds all features to a keyspace. The next generation, which has none, must still read it.
+func indexLedger(t *testing.T, url string) {
+	db, err := cassandra.OpenFull(t.Context(), cassandra.Config{URL: url})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := db.Index(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if page, err := db.Entities(t.Context(), store.Ring{Cluster: "ledger", Type: "account"}, "", 100); len(page) != 10 || err != nil {
+		t.Errorf("listed accounts: %v, %v; want 10", page, err)
 	}
 }
 
