@@ -35,7 +35,7 @@ apidiff: bin/staticcheck ## fail if the exported API is incompatible with a rele
 
 bench: ## benchmark beside plain Go and Pekko (needs Maven); rewrites docs/benchmarks/performance.md
 	@mkdir -p bin
-	GOWORK=off $(GO) -C bench/systems/protoactor build -mod=mod -o $(CURDIR)/bin/peers/ .
+	GOWORK=off $(GO) -C bench/peers/protoactor build -mod=mod -o $(CURDIR)/bin/peers/ .
 	$(GO) run ./bench -extra bin/peers -pekko -rounds 3 -page docs/benchmarks/performance.md -json bin/bench.json
 
 bench-quick: ## one round without Pekko; writes nothing

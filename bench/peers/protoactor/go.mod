@@ -1,4 +1,4 @@
-module github.com/troupe-go/troupe/bench/systems/protoactor
+module github.com/troupe-go/troupe/bench/peers/protoactor
 
 go 1.26.0
 
