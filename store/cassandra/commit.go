@@ -41,6 +41,9 @@ func (c *commit) step(ctx context.Context, e entity) (entity, error) {
 	if err != nil {
 		return e, err
 	}
+	if e.hasOrphans() {
+		return c.entities.readWithoutOrphans(ctx, e.partition)
+	}
 	refusal := c.write.Admit(e.header.Epoch, e.header.head())
 	c.done, err = c.repeated(ctx, &e, refusal)
 	staged := e.mail.Staged
@@ -221,6 +224,6 @@ func applyJournal(t *txn, w *store.Write, writer, digest string) {
 		h.Last, h.Largest = e.Seq, max(h.Largest, len(e.Data))
 		h.Rows, h.Bytes = h.Rows+1, h.Bytes+len(e.Data)
 	}
-	t.owner, t.mail.Staged = true, staging{}
+	t.owner, t.mail.Staged, t.mail.Origin = true, staging{}, h.Origin
 	t.list()
 }

@@ -4,6 +4,7 @@ package cassandra_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -205,4 +206,21 @@ func (f *fixture) changeMail(db mailStore, step int64) string {
 		must(db.RemoveDeadLetter(ctx, cluster, letters[random.IntN(3)].ID, random.IntN(2) == 0, 1))
 	}
 	return fmt.Sprint(&out, page.Next, must(db.CountDeadLetters(ctx, cluster)), len(must(db.Pending(ctx, cluster, store.Position{}, math.MaxInt32, 1000))))
+}
+
+func (k keyspace) deletionDuringARollback(t *testing.T) {
+	f, basic := newFixture(t, k.openFull(t)), k.open(t)
+	for id, want := range map[string]string{"read first": "delayed", "written first": "delayed new"} {
+		delayed := text(id, "delayed")
+		delayed.Due = 2
+		f.commit(f.mail(id, outbox(reminder(id, "old", 1), delayed)))
+		deletion := store.Write{Tenure: f.owner, Entity: id, Snapshot: &store.Snapshot{Record: store.Record{Seq: 1, Name: "(deleted)"}, Origin: 1}}
+		f.retry(func(ctx context.Context) error { return basic.Commit(ctx, batch("basic", 1, deletion)) })
+		if id == "written first" {
+			w := f.mail(id, outbox(reminder(id, "new", 3)))
+			w.After = 1
+			f.commit(w)
+		}
+		f.equal(id, f.inbox(id), want)
+	}
 }

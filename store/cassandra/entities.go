@@ -240,3 +240,25 @@ func (s *entities) sweep(ctx context.Context, e *entity) error {
 	s.remember(*e)
 	return nil
 }
+
+// readWithoutOrphans is a read at QUORUM that first cancels the reminders of an entity that a [Store] has
+// deleted. They would bring it back.
+func (s *entities) readWithoutOrphans(ctx context.Context, p partition) (entity, error) {
+	e, err := s.read(ctx, p, s.db.quorum)
+	if err != nil || !e.hasOrphans() {
+		return e, err
+	}
+	err = s.change(ctx, p, func(t *txn) error {
+		if !t.hasOrphans() {
+			return nil
+		}
+		err := s.extend(ctx, t, timed, endKey)
+		t.cancel([]string{store.AllReminders})
+		t.owner, t.mail.Origin = true, t.header.Origin
+		return err
+	})
+	if err != nil {
+		return e, err
+	}
+	return s.read(ctx, p, s.db.quorum)
+}

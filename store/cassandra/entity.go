@@ -33,6 +33,7 @@ type mailHeader struct {
 	Staged staging `json:"staged,omitzero"`
 	Listed hintRef `json:"listed,omitzero"`
 	Purged bool    `json:"purged,omitzero"` // all columns expire
+	Origin int64   `json:"origin,omitzero"` // of the header when the reminders were last brought up to date
 
 	Feed      string `json:"feed,omitzero"`      // the shard whose feed gets the events
 	Published int64  `json:"published,omitzero"` // the last event that was put in an outbox
@@ -69,6 +70,9 @@ func (e *entity) count(kind queueKind) int {
 }
 
 func (e *entity) deleted() bool { return e.header.head() > 0 && e.header.head() == e.header.Origin }
+
+// hasOrphans reports whether a [Store] has deleted the entity, which leaves its reminders behind.
+func (e *entity) hasOrphans() bool { return e.mail.Timers > 0 && e.header.Origin > e.mail.Origin }
 
 // hasFeed is false for workflow runs, which no projection can read.
 func hasFeed(typ string) bool { return !strings.HasPrefix(typ, "workflow.") }

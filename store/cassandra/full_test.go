@@ -26,6 +26,7 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("RepeatedEnqueue", s.repeatedEnqueue)
 	t.Run("FormerOwner", s.formerOwner)
 	t.Run("CancelledReminder", s.cancelledReminder)
+	t.Run("DeletionDuringARollback", s.deletionDuringARollback)
 	t.Run("MailAsInMemory", s.mailAsInMemory)
 	t.Run("DeletedMessages", s.deletedMessages)
 	t.Run("ManyReminders", s.manyReminders)

@@ -82,7 +82,7 @@ type receive struct {
 }
 
 func (r *receive) page(ctx context.Context, p partition) (page store.MessagePage, err error) {
-	e, err := r.entities.read(ctx, p, p.db.quorum)
+	e, err := r.entities.readWithoutOrphans(ctx, p)
 	if err != nil {
 		return page, err
 	}

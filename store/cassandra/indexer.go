@@ -96,7 +96,8 @@ func (x indexer) index(ctx context.Context, p partition, shardCounts *cache[stor
 	if err := x.restoreHints(ctx, &e); err != nil {
 		return err
 	}
-	if e, err = x.entities.read(ctx, p, p.db.quorum); err != nil {
+	e, err = x.entities.readWithoutOrphans(ctx, p)
+	if err != nil {
 		return err
 	}
 	_, err = x.relay.catchUp(ctx, e, shard)

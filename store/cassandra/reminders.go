@@ -13,7 +13,7 @@ type reminders struct{ entities *entities }
 
 // Reminders implements [store.Reminders].
 func (s reminders) Reminders(ctx context.Context, r store.Ring, id, from string, limit int) ([]store.Message, error) {
-	e, err := s.entities.read(ctx, s.entities.partition(r, store.EntityKey(id)), s.entities.db.quorum)
+	e, err := s.entities.readWithoutOrphans(ctx, s.entities.partition(r, store.EntityKey(id)))
 	for err == nil {
 		page, complete, failed := s.page(ctx, &e, from, limit)
 		if failed != nil || complete {
