@@ -123,7 +123,7 @@ bench-steady: DURATION = 20m
 bench-steady: ## rates and table sizes each minute under keyed load with expiring results, for DURATION (20m)
 	$(GO) run ./bench/speed -steady $(DURATION)
 
-bench-tasks: ## tasks, views, watches and listing on PostgreSQL (Linux, 5 minutes)
+bench-tasks: ## tasks, views, watches, listing, limits and streams on PostgreSQL (Linux, 8 minutes)
 	$(GO) run ./bench/speed -with ./bench/tasks
 
 .PHONY: bench-compile
