@@ -72,7 +72,7 @@ bench-cassandra: ## durable commands on Cassandra beside plain conditional batch
 .PHONY: bench-cassandra-costs cassandra-large cassandra-scaling
 bench-cassandra-costs: ## transactions and server CPU of each operation, beside PostgreSQL (Linux, 3 minutes)
 	.ci/provision
-	$(GO) test -tags acceptance -v -run '^$$' -bench Costs -benchtime 1x ./store/cassandra
+	$(GO) test -tags acceptance -v -run '^$$' -bench Costs -benchtime 1x ./store/cassandra/internal/costs
 
 cassandra-large: ## the tests of all features on Cassandra at full size, and reads after many deletions (Linux)
 	.ci/provision
@@ -84,7 +84,7 @@ cassandra-replicas: ## freeze, partition and kill three Cassandra replicas under
 
 cassandra-scaling: ## count transactions with one and six nodes on three Cassandra servers (Linux, 4 GB of memory)
 	.ci/provision
-	$(GO) test -tags acceptance -v -count 1 -timeout 15m -run TestScaling ./store/cassandra -replicas
+	$(GO) test -tags acceptance -v -count 1 -timeout 15m -run TestScaling ./store/cassandra/internal/costs -replicas
 
 chaos-quic: ## chaos-quick over QUIC
 	.ci/chaos -run TestOneSideSurvives -parallel 6 -timeout 10m -quic

@@ -9,6 +9,8 @@
 //   - An open transaction delays no other. A message that cannot be relayed delays only later ones to
 //     its own entity, and is never dropped.
 //   - A row is deleted as soon as its message is in the inbox.
+//
+// Its example is in package store/sqlite, so that importing this one downloads no driver.
 package outbox
 
 import (

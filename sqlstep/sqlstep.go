@@ -8,6 +8,8 @@
 //     stored it or is deleted, and never before.
 //
 // Package pgxstep has Do for pgx.Tx.
+//
+// Its example is in package store/sqlite, so that importing this one downloads no driver.
 package sqlstep
 
 import (

@@ -223,3 +223,23 @@ func (k keyspace) lostHints(t *testing.T) {
 		f.equal("after", []any{f.pending(), f.keys(), len(f.feed())}, "[2 [a] 1]")
 	}
 }
+
+// BenchmarkReceiveAfterDeletions compares an entity that has had 100,000 messages and 10,000 replaced
+// reminders with a new one. The reads alternate, so other load affects both.
+func BenchmarkReceiveAfterDeletions(b *testing.B) {
+	k := startServer(b)
+	f := newFixture(b, k.openFull(b))
+	f.churn("used", 10_000, 10)
+	f.churn("new", 1, 10)
+	f.send(text("used", "m"), text("new", "m"))
+	times := map[string][]time.Duration{}
+	for range 501 {
+		for _, id := range []string{"used", "new"} {
+			began := time.Now()
+			f.equal("messages", len(must(f.db.Receive(b.Context(), f.ring, []string{id}, began.Add(2*time.Hour).UnixMicro()))[0].Messages), 2)
+			times[id] = append(times[id], time.Since(began))
+		}
+	}
+	median := func(id string) float64 { return slices.Sorted(slices.Values(times[id]))[250].Seconds() }
+	b.ReportMetric(median("used")/median("new"), "used/new")
+}

@@ -1,4 +1,4 @@
-package sqlstep_test
+package sqlite_test
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-func Example() {
+func Example_sqlstep() {
 	ctx := context.Background()
 	db, err := sql.Open("sqlite3", ":memory:")
 	check(err)

@@ -1,10 +1,12 @@
 //go:build acceptance
 
-package cassandra_test
+// These are apart from the tests of package cassandra, whose users would otherwise download a PostgreSQL driver.
+package costs
 
 import (
 	"context"
 	"crypto/rand"
+	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -23,11 +25,21 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
+
+var replicas = flag.Bool("replicas", false, "run the test that starts three servers")
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
 
 // A mailCount is shared by the nodes of a rig.
 type mailCount struct{ unhandled atomic.Int64 }
@@ -43,6 +55,11 @@ var (
 	forward = entity.Method(cells, "forward", func(s *string, c entity.Ctx, v string) (int, error) {
 		*s = v
 		return 0, absorb.SendDurable(c, cells.On(c), "to"+c.ID(), v)
+	})
+	logs = entity.EventSourced("log", func(n *int, _ any) { *n++ }, entity.Event[[]byte]("noted"))
+	note = entity.Method(logs, "note", func(n *int, c entity.Ctx, data []byte) (int, error) {
+		c.Emit(data)
+		return *n, nil
 	})
 	threeSteps = workflow.New("steps", func(w workflow.Ctx, _ int) (n int, err error) {
 		for i := 0; i < 3 && err == nil; i++ {
@@ -117,7 +134,10 @@ func (r rig) run(t testing.TB, op operation, callers int, stop func(done int64) 
 		})
 	}
 	all.Wait()
-	eventually(t, "all messages are handled", true, func() any { return r[0].unhandled.Load() <= 0 })
+	for r[0].unhandled.Load() > 0 {
+		must(0, ctx.Err())
+		time.Sleep(50 * time.Millisecond)
+	}
 	time.Sleep(100 * time.Millisecond) // for the last handler's commit
 	return float64(done.Load())
 }
@@ -131,8 +151,13 @@ func (c *transactionCount) ObserveBatch(_ context.Context, b gocql.ObservedBatch
 	}
 }
 
-func (c *transactionCount) opener(t testing.TB, k keyspace) func() store.Store {
-	return func() store.Store { return k.openWith(t, func(cfg *gocql.ClusterConfig) { cfg.BatchObserver = c }) }
+func (c *transactionCount) opener(t testing.TB, address string) func() store.Store {
+	return func() store.Store {
+		observe := func(cfg *gocql.ClusterConfig) { cfg.BatchObserver = c }
+		db := must(cassandra.OpenFull(t.Context(), cassandra.Config{URL: "cassandra://" + address + "/test?replication=1", Configure: observe}))
+		t.Cleanup(func() { _ = db.Close() })
+		return db
+	}
 }
 
 // TestScaling counts transactions on three servers with one replica. One caller keeps operations from sharing
@@ -141,12 +166,14 @@ func TestScaling(t *testing.T) {
 	if !*replicas {
 		t.Skip("run make cassandra-scaling")
 	}
-	k := keyspace("cassandra://" + servertest.StartCassandraCluster(t, 3)[0].Address + "/test?replication=1")
-	admin := k.openFull(t).Session()
+	address := servertest.StartCassandraCluster(t, 3)[0].Address
+	new(transactionCount).opener(t, address)() // creates the tables
+	admin := must(gocql.NewCluster(address).CreateSession())
+	defer admin.Close()
 	for _, nodes := range []int{1, 6} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			var count transactionCount
-			r := newRig(t, nodes, count.opener(t, k))
+			r := newRig(t, nodes, count.opener(t, address))
 			for _, op := range operations {
 				r.run(t, op, 1, func(done int64) bool { return done == 64 }) // claims the entities
 				count.Store(0)
@@ -225,31 +252,11 @@ func BenchmarkCosts(b *testing.B) {
 	b.Run("Cassandra", func(b *testing.B) {
 		server := servertest.CassandraOptions{Production: true}.Start(b)
 		var count transactionCount
-		open := count.opener(b, keyspace("cassandra://"+server.Address+"/test?replication=1"))
+		open := count.opener(b, server.Address)
 		ours = newRig(b, 1, open).costs(b, server.PID(), 9, 2*time.Second, count.Load)
 	})
 	fmt.Println("| Operation | Cassandra transactions | Cassandra CPU, ms | PostgreSQL transactions | PostgreSQL CPU, ms | Ratio of CPU |\n|---|--:|--:|--:|--:|--:|")
 	for i := range min(len(ours), len(theirs)) {
 		fmt.Printf("| %s | %.2f | %.2f | %.3f | %.3f | %.0f |\n", operations[i].name, ours[i][0], ours[i][1], theirs[i][0], theirs[i][1], ours[i][1]/theirs[i][1])
 	}
-}
-
-// BenchmarkReceiveAfterDeletions compares an entity that has had 100,000 messages and 10,000 replaced
-// reminders with a new one. The reads alternate, so other load affects both.
-func BenchmarkReceiveAfterDeletions(b *testing.B) {
-	k := startServer(b)
-	f := newFixture(b, k.openFull(b))
-	f.churn("used", 10_000, 10)
-	f.churn("new", 1, 10)
-	f.send(text("used", "m"), text("new", "m"))
-	times := map[string][]time.Duration{}
-	for range 501 {
-		for _, id := range []string{"used", "new"} {
-			began := time.Now()
-			f.equal("messages", len(must(f.db.Receive(b.Context(), f.ring, []string{id}, began.Add(2*time.Hour).UnixMicro()))[0].Messages), 2)
-			times[id] = append(times[id], time.Since(began))
-		}
-	}
-	median := func(id string) float64 { return slices.Sorted(slices.Values(times[id]))[250].Seconds() }
-	b.ReportMetric(median("used")/median("new"), "used/new")
 }

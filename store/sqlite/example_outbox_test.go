@@ -1,4 +1,4 @@
-package outbox_test
+package sqlite_test
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-func Example() {
+func Example_outbox() {
 	ctx := context.Background()
 	db, err := sql.Open("sqlite3", ":memory:")
 	check(err)
@@ -39,10 +39,4 @@ func Example() {
 	check(relay.Flush(ctx))
 	fmt.Println(runs.Result(ctx, "ada"))
 	// Output: Welcome, Ada <nil>
-}
-
-func check(err error) {
-	if err != nil {
-		panic(err)
-	}
 }
