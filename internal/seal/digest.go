@@ -2,11 +2,13 @@ package seal
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/erased"
@@ -104,15 +106,34 @@ func (w *walker) fields(v reflect.Value) []byte {
 	}
 	_, protobuf := reflect.PointerTo(v.Type()).MethodByName("ProtoReflect") // its unexported fields are caches
 	var entries [][]byte
+	taken := map[string]bool{}
 	for field, value := range v.Fields() {
 		if protobuf && !field.IsExported() {
 			continue
 		}
-		if text := w.text(value); len(text) > 0 {
-			entries = append(entries, framed([]byte(field.Name), text))
+		key := keyOf(field)
+		for taken[key] {
+			key += "'"
+		}
+		taken[key] = true
+		text := w.text(value)
+		if len(text) > 0 {
+			entries = append(entries, framed([]byte(key), text))
 		}
 	}
 	return sorted(entries)
+}
+
+var separators = strings.NewReplacer("_", "", "-", "")
+
+// keyOf returns the key under which the built-in codecs store a field, in one spelling. A rename that keeps
+// that key therefore keeps the digest.
+func keyOf(field reflect.StructField) string {
+	tag := func(codec string) string {
+		name, _, _ := strings.Cut(field.Tag.Get(codec), ",")
+		return separators.Replace(name)
+	}
+	return strings.ToLower(cmp.Or(tag("cbor"), tag("json"), separators.Replace(field.Name)))
 }
 
 func framed(dst, text []byte) []byte { return append(fmt.Appendf(dst, "(%d)", len(text)), text...) }

@@ -19,6 +19,11 @@ func TestCanonicalForm(t *testing.T) {
 		B, C, A int
 		List    []string
 	}
+	type renamed struct {
+		First  int `cbor:"A" json:"first"`
+		Second int `json:"b_,omitempty"`
+	}
+	type alike struct{ AB, Ab int }
 	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
 		a, b any
@@ -26,6 +31,9 @@ func TestCanonicalForm(t *testing.T) {
 	}{
 		{old{1, 2}, grown{A: 1, B: 2, List: []string{}}, true},
 		{old{1, 2}, grown{A: 1, B: 2, C: 3}, false},
+		{old{1, 2}, renamed{1, 2}, true},
+		{old{1, 2}, renamed{2, 1}, false},
+		{alike{1, 2}, alike{2, 1}, false},
 		{old{1, 0}, old{0, 1}, false},
 		{map[int]int{1: 1, 2: 2, 3: 3, 4: 4}, map[int]int{4: 4, 3: 3, 2: 2, 1: 1}, true},
 		{map[string]int{"a": 0}, map[string]int{}, false},
@@ -42,7 +50,7 @@ func TestCanonicalForm(t *testing.T) {
 			t.Errorf("%#v and %#v give %q and %q", c.a, c.b, a, b)
 		}
 	}
-	if got, want := textOf(grown{A: 1, List: []string{"x"}}), "A(1)1List(4)(1)x"; got != want {
+	if got, want := textOf(grown{A: 1, List: []string{"x"}}), "a(1)1list(4)(1)x"; got != want {
 		t.Errorf("the form, whose hashes are stored, is %q; want %q", got, want)
 	}
 }
