@@ -139,7 +139,8 @@ func (r *streamReader) yieldEvent(record store.Record) error {
 			return err
 		}
 		r.cursor = c.Cursor
-		if !r.yield(c, nil) {
+		more := r.yield(c, nil)
+		if !more {
 			return errReaderDone
 		}
 	}

@@ -64,7 +64,7 @@ func streamSettled(s *taskState, name string) (bool, error) {
 
 func newStreamOwner(e *executor, n work.Node) *stream.Owner {
 	await := func(ctx context.Context, id, name string, found func()) error {
-		found() // nothing tells an unknown task from one that has ended
+		found() // an unknown task looks the same as one that has ended
 		if err := awaitDelivery(ctx, n, e.kind.typ.name, id); err != nil {
 			return err
 		}

@@ -39,7 +39,7 @@ type Command struct {
 	Comparer Comparer
 }
 
-// A Comparer tells whether two commands with one key are the same.
+// A Comparer reports whether two commands with one key are the same.
 type Comparer interface {
 	// Fingerprint returns what to store with the command's result.
 	Fingerprint() ([]byte, error)

@@ -85,7 +85,7 @@ func TestAParkedRunStaysUnderControl(t *testing.T) {
 }
 
 // The log is compacted, and the function cached, while the run is parked.
-func TestARunWaitsForAPermitBesideALongLoop(t *testing.T) {
+func TestAParkedRunStaysSmallWhenItIsWokenOften(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		release := l.occupy()
 		l.start(func(w workflow.Ctx) (string, error) { return "", l.limited(w, "work") })

@@ -66,12 +66,13 @@ type entityRequest work.Request[entity.TaskID]
 // startForEntity starts a run, and makes an entity wait for it like a parent that does not own it.
 func startForEntity(c command, r entityRequest) (entity.None, error) {
 	var start startRequest
-	if err := wire.CBOR.Decode(r.Arg, &start); err != nil && !errors.Is(err, wire.ErrUnknownFields) {
+	err := wire.CBOR.Decode(r.Arg, &start)
+	if err != nil && !errors.Is(err, wire.ErrUnknownFields) {
 		return none, err
 	}
 	extension.ActAs(c.c, r.Caller)
 	start.Parent = &event{Kind: attached, Type: r.Type, Entity: r.Entity, Step: string(r.ID), Task: r.ID, Name: r.Method, Caller: r.Caller}
-	_, err := c.start(start)
+	_, err = c.start(start)
 	switch {
 	case errors.Is(err, ErrOtherInput) || errors.Is(err, ErrFull):
 		return none, tellEntity(c, start.Parent, nil, wire.AppendError(nil, err))

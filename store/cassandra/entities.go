@@ -207,7 +207,8 @@ func (s *entities) change(ctx context.Context, p partition, edit func(*txn) erro
 			return err
 		}
 		t := begin(e)
-		if err := edit(t); err != nil || !t.owner && !t.sender {
+		err = edit(t)
+		if err != nil || !t.owner && !t.sender {
 			return err
 		}
 		applied, err := s.run(ctx, t)
@@ -233,7 +234,8 @@ func (s *entities) advance(ctx context.Context, t *txn) (entity, error) {
 // sweep deletes the archived events that the last commit has pruned.
 func (s *entities) sweep(ctx context.Context, e *entity) error {
 	pruned := e.header.Sweep
-	if err := (archive{e.partition}).deleteEvents(ctx, pruned[0], pruned[1]); err != nil || pruned[1] == 0 {
+	err := (archive{e.partition}).deleteEvents(ctx, pruned[0], pruned[1])
+	if err != nil || pruned[1] == 0 {
 		return err
 	}
 	e.header.Sweep = [2]int64{}

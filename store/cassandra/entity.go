@@ -77,7 +77,7 @@ func (e *entity) hasOrphans() bool { return e.mail.Timers > 0 && e.header.Origin
 // hasFeed is false for workflow runs, which no projection can read.
 func hasFeed(typ string) bool { return !strings.HasPrefix(typ, "workflow.") }
 
-// feedLags reports whether a [Store] has added or pruned events, which it does not tell the feed.
+// feedLags reports whether a [Store] has added or pruned events, which it does not publish to the feed.
 func (e *entity) feedLags() bool {
 	return hasFeed(e.ring.Type) && (e.header.Last > max(e.mail.Published, e.header.Pruned) || e.feedKeepsPruned())
 }

@@ -127,7 +127,8 @@ func (x *hints) scanLanes(ctx context.Context, all []lane, selected hintRange, s
 		if err != nil {
 			return err
 		}
-		if more, err := f(page); err != nil || !more {
+		more, err := f(page)
+		if err != nil || !more {
 			return err
 		}
 	}

@@ -113,7 +113,8 @@ func (x indexer) shardOf(ctx context.Context, p partition, counts *cache[store.R
 		if err != nil || !layout.Exists() {
 			return "singleton", err
 		}
-		if _, err := fmt.Sscanf(string(layout.Value), "%d shards", &shards); err != nil || shards < 1 {
+		_, err = fmt.Sscanf(string(layout.Value), "%d shards", &shards)
+		if err != nil || shards < 1 {
 			return "", fmt.Errorf("unreadable shard count %.80q", layout.Value)
 		}
 		counts.put(p.ring, shards)

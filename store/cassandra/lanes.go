@@ -142,7 +142,8 @@ func (l *lanes) count(ctx context.Context, of lane) error {
 		size++
 	}
 	full := size == l.capacity
-	if err := it.Close(); err != nil || !full && size >= l.capacity/2 {
+	err := it.Close()
+	if err != nil || !full && size >= l.capacity/2 {
 		return err
 	}
 	defer l.open.put(of.class, openLanes{})

@@ -129,7 +129,8 @@ func (l listing) pruneAll(ctx context.Context, e entity) (_ entity, err error) {
 		if e, err = l.relay.catchUp(ctx, e, e.mail.Feed); err != nil {
 			return e, err
 		}
-		if err := l.entities.sweep(ctx, &e); err != nil || !e.deleted() || e.header.Last <= e.header.Pruned {
+		err = l.entities.sweep(ctx, &e)
+		if err != nil || !e.deleted() || e.header.Last <= e.header.Pruned {
 			return e, err
 		}
 		t := begin(e)

@@ -133,7 +133,8 @@ func (r *relay) deliverRun(ctx context.Context, e entity, groups []group) (entit
 				t.add(m)
 			}
 		}
-		if applied, err := r.entities.run(ctx, t); applied || err != nil {
+		applied, err := r.entities.run(ctx, t)
+		if applied || err != nil {
 			return t.entity, err
 		}
 		backOff(ctx, attempt)
@@ -170,7 +171,7 @@ func (r *relay) publish(ctx context.Context, feed partition, rows []outboxRow) e
 	return r.entities.hints.add(ctx, pruned...)
 }
 
-// catchUp finishes an entity's outbox, and tells its feed what a [Store] has written, a page at a time.
+// catchUp finishes an entity's outbox, and publishes to its feed what a [Store] has written, a page at a time.
 // shard names the feed if the entity has none yet.
 func (r *relay) catchUp(ctx context.Context, e entity, shard string) (entity, error) {
 	for relayed := []hintKey(nil); ; {

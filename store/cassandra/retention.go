@@ -103,7 +103,8 @@ func (r *release) erase(ctx context.Context, h hint, read int64) error {
 		return err
 	}
 	for bucket := feedBucket(h.Pruned.Seqs.First); bucket <= feedBucket(h.Pruned.Seqs.Last); bucket++ {
-		if complete, err := r.eraseBucket(ctx, h, bucket, read); err != nil || !complete {
+		complete, err := r.eraseBucket(ctx, h, bucket, read)
+		if err != nil || !complete {
 			return err
 		}
 	}
@@ -126,7 +127,8 @@ func (r *release) eraseBucket(ctx context.Context, h hint, bucket, read int64) (
 				h.cluster, h.Type, h.Pruned.Shard, feedBucket(position), position))
 		}
 	}
-	if err := it.Close(); err != nil || len(copies) == 0 {
+	err = it.Close()
+	if err != nil || len(copies) == 0 {
 		return complete, unknown(err)
 	}
 	if err := writePlain(ctx, db, copies...); err != nil {

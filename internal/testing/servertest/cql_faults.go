@@ -90,7 +90,8 @@ func (c *faultyConn) Read(p []byte) (int, error) {
 		if _, err := io.ReadFull(c.answers, frame); err != nil {
 			return 0, err
 		}
-		if _, fails := c.failing.LoadAndDelete(string(frame[2:4])); fails {
+		_, fails := c.failing.LoadAndDelete(string(frame[2:4]))
+		if fails {
 			frame = replaceFrame(frame, opError, "\x00\x00\x00\x00\x00\x0einjected fault")
 		}
 		c.unread.Reset(frame)

@@ -35,7 +35,7 @@ type (
 	body = func(context.Context, *sql.Tx) (string, error)
 )
 
-// insert has an effect, and a result that tells how many there are.
+// insert adds a row, and returns a text with the number of rows.
 func insert(ctx context.Context, tx *sql.Tx) (result string, err error) {
 	if _, err := tx.ExecContext(ctx, `INSERT INTO effects VALUES ('x')`); err != nil {
 		return "", err
