@@ -102,20 +102,43 @@ func (b indexBuilder) advance(ctx context.Context, x index) (done bool, err erro
 }
 
 // withoutTimeouts runs a statement that cannot be part of a transaction, so SET LOCAL does not reach
-// it. The session's settings are changed and reset in the same packet: a transaction pooler keeps
-// its server connection until all three are answered, and no other client sees the change.
+// it. It changes the session's settings and resets them. If it fails, the connection is closed.
+//
+// The only Sync is sent after everything has succeeded. Until then a pooler regards the server
+// connection as busy, and discards it if we leave. After an earlier Sync, PgBouncer would pass it to
+// another client, with our settings and our remaining replies.
 func withoutTimeouts(ctx context.Context, conn *pgconn.PgConn, statement string) error {
 	pipeline := conn.StartPipeline(ctx)
-	for _, sql := range []string{
-		`SELECT set_config(name, '0', false)` + fromTimeouts,
+	err := runBeforeSync(pipeline,
+		`BEGIN`, `SELECT set_config(name, '0', false)`+fromTimeouts, `COMMIT`,
 		statement,
-		`SELECT set_config(name, NULL, false)` + fromTimeouts,
-	} {
-		pipeline.SendQueryParams(sql, nil, nil, nil, nil)
-		pipeline.SendPipelineSync()
+		`BEGIN`, `SELECT set_config(name, NULL, false)`+fromTimeouts, `COMMIT`)
+	if err == nil {
+		err = pipeline.Sync()
 	}
+	return cmp.Or(err, pipeline.Close()) // without a Sync, Close closes the connection
+}
+
+// runBeforeSync sends statements and reads their results, up to the first error.
+func runBeforeSync(pipeline *pgconn.Pipeline, statements ...string) error {
+	for _, sql := range statements {
+		pipeline.SendQueryParams(sql, nil, nil, nil, nil)
+	}
+	pipeline.SendFlushRequest()
 	err := pipeline.Flush()
-	return cmp.Or(err, pipeline.Close())
+	if err != nil {
+		return err
+	}
+	for range statements {
+		result, err := pipeline.GetResults()
+		if rows, ok := result.(*pgconn.ResultReader); ok && err == nil {
+			_, err = rows.Close()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func sleep(ctx context.Context, d time.Duration) {
