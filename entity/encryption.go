@@ -31,5 +31,6 @@ func comparerOf(h *host, state any, call *Message) persist.Comparer {
 // fingerprint. An argument that cannot be decoded fails it anyway.
 func mayBeRandom(h *host, m *method, arg []byte) bool {
 	random, err := h.sealer.RandomFor(m.argument, m.args, arg)
+	h.sealer.WarnIfUnfit(h.log, h.name)
 	return random || errors.Is(err, wire.ErrUnencodable)
 }

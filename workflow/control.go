@@ -56,7 +56,7 @@ func (c control) signal(ctx context.Context, id string, e event) error {
 			return err
 		}
 	}
-	sealed, err := payloads{c.declared.Load()}.sealSignal(e)
+	sealed, err := payloads{c.declared.Load()}.sealSignal(e, c.node.Log())
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (c control) signalOrStart(ctx context.Context, id string, e event, input an
 	}
 	data, err := def.encodeInput(typed)
 	if err == nil {
-		e, err = payloads{def}.sealSignal(e)
+		e, err = payloads{def}.sealSignal(e, c.node.Log())
 	}
 	if err == nil && !entity.InMethod(ctx) {
 		err = c.mail.awaitDelivery(ctx, id)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"strings"
 
@@ -26,8 +27,9 @@ const (
 type payloads struct{ *definition }
 
 // sealSignal encrypts a signal's CBOR, if the codec is random.
-func (p payloads) sealSignal(e event) (event, error) {
+func (p payloads) sealSignal(e event, log *slog.Logger) (event, error) {
 	random, err := p.sealer.Random(p.encodeAnyInput)
+	p.sealer.WarnIfUnfit(log, TypePrefix+p.name)
 	if err != nil || !random {
 		return e, err
 	}
@@ -35,13 +37,13 @@ func (p payloads) sealSignal(e event) (event, error) {
 	return event{Name: e.Name, Type: p.sealer.Name(), Data: data}, cmp.Or(err, checkSize("signal", data))
 }
 
-func (p payloads) encodeAnyInput() error {
+func (p payloads) encodeAnyInput() ([]byte, error) {
 	input := p.input.New()
 	if p.input.Kind() == reflect.Pointer { // a codec may refuse nil
 		reflect.ValueOf(input).Elem().Set(reflect.New(p.input.Elem()))
 	}
-	_, err := p.inputs.Append(nil, input)
-	return temporary("test the workflow's codec", err)
+	data, err := p.inputs.Append(nil, input)
+	return data, temporary("test the workflow's codec", err)
 }
 
 // openSignal returns a signal's CBOR.

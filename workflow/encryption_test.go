@@ -6,8 +6,11 @@ import (
 	"crypto/cipher"
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -235,4 +238,27 @@ func TestACodecThatRefusesBytesKeepsWorking(t *testing.T) {
 		check(ping.Send(entity.WithKey(t.Context(), "k"), l, "a", 7))
 		equal(t, ok(l.Result(t.Context(), "a")), "7 <nil>")
 	})
+}
+
+func TestARandomCodecThatRefusesBytesIsReported(t *testing.T) {
+	for refusals, warnings := range map[int32]int{0: 0, 3: 0, 1 << 30: 1} {
+		bubble(t, fmt.Sprint(refusals), func(t *testing.T) {
+			codec, log := &unreliable{rotating: newRotating()}, new(strings.Builder)
+			logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			codec.failures.Store(refusals)
+			typ := entity.Stored[int]("counter", entity.Codec(codec))
+			read := entity.Method(typ, "read", func(n *int, _ entity.Ctx, _ int) (int, error) { return *n, nil })
+			flow := declare(func(w workflow.Ctx) (string, error) { return "", workflow.Sleep(w, "sleep", time.Hour) }, workflow.Codec(codec))
+			cluster := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[int], error) { return typ.Join(n, few) },
+				func(_ int, c *troupe.Config) { c.Store, c.Log = store.NewMemory(), logger })
+			runs := ok(flow.Join(cluster.Node(0), few))
+			for i := range 3 {
+				ok(read(entity.WithKey(t.Context(), fmt.Sprint(i)), cluster.App(0), "a", 0))
+				check(ping.SendOrStart(t.Context(), runs, "a", none, i))
+			}
+			synctest.Wait()
+			equal(t, strings.Count(log.String(), "type=counter codec=aes-gcm"), warnings)
+			equal(t, strings.Count(log.String(), "type=workflow.test codec=aes-gcm"), warnings)
+		})
+	}
 }

@@ -7,7 +7,9 @@ package seal
 import (
 	"bytes"
 	"errors"
+	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/erased"
@@ -19,6 +21,8 @@ type Sealer struct {
 	name          string
 	bytes         *erased.Codec
 	known, random atomic.Bool
+	unfit         atomic.Bool // it is random, but refuses bytes
+	warning       sync.Once
 }
 
 // New accepts nil.
@@ -41,35 +45,54 @@ func (s *Sealer) Name() string { return s.name }
 const probes = 10
 
 // Random reports whether the codec encodes the same bytes differently each time. encode gives it a value of
-// the application. After an error the answer is not known: the codec may lack its key for now.
-func (s *Sealer) Random(encode func() error) (bool, error) {
+// the application, always the same. After an error the answer is not known: the codec may lack its key for now.
+func (s *Sealer) Random(encode func() ([]byte, error)) (bool, error) {
 	if s == nil {
 		return false, nil
 	}
-	for try := 0; try < probes && !s.known.Load(); try++ {
+	if s.known.Load() {
+		return s.random.Load(), nil
+	}
+	encodings := map[string]bool{}
+	for range probes {
 		first, err := s.Seal([]byte("probe"))
 		second, again := s.Seal([]byte("probe"))
 		if err == nil && again == nil {
 			s.random.Store(!bytes.Equal(first, second))
 			break
 		}
-		if err := encode(); err != nil {
+		data, err := encode()
+		if err != nil {
 			return false, err
 		}
+		encodings[string(data)] = true
 	}
+	s.unfit.Store(len(encodings) == probes)
 	s.known.Store(true)
 	return s.random.Load(), nil
 }
 
 // RandomFor is Random with an encoded value of the application.
 func (s *Sealer) RandomFor(t erased.Type, c *erased.Codec, data []byte) (bool, error) {
-	return s.Random(func() error {
+	return s.Random(func() ([]byte, error) {
 		value := t.New()
 		_, err := c.Decode(data, value)
-		if err == nil {
-			_, err = c.Append(nil, value)
+		if err != nil {
+			return nil, err
 		}
-		return err
+		return c.Append(nil, value)
+	})
+}
+
+// WarnIfUnfit logs once that [Sealer.Random] has found a random codec that refuses bytes. That is no error,
+// because released programs may have one.
+func (s *Sealer) WarnIfUnfit(log *slog.Logger, typ string) {
+	if s == nil || !s.unfit.Load() {
+		return
+	}
+	s.warning.Do(func() {
+		log.Warn("the codec has a random nonce and refuses a []byte, so retries are refused and signal values are not encrypted",
+			slog.String("type", typ), slog.String("codec", s.name), slog.String("advice", "let Append accept a []byte, and Decode a *[]byte"))
 	})
 }
 
