@@ -40,7 +40,12 @@ func start(ctx context.Context, n *app.Node) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS users (name text PRIMARY KEY, cents bigint)`); err != nil {
+	const schema = `CREATE TABLE IF NOT EXISTS users (name text PRIMARY KEY, cents bigint)`
+	_, err = db.ExecContext(ctx, schema)
+	if err != nil { // another node may have created it at the same time
+		_, err = db.ExecContext(ctx, schema)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if err := sqlstep.Join(ctx, n.Node, db); err != nil {
