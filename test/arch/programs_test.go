@@ -20,7 +20,7 @@ import (
 var program = regexp.MustCompile("(?s)<!-- (\\S+\\.go) -->\n```go\n((?://[^\n]*\n)*package main\n.*?)```")
 
 func TestGuidesOpenWithAProgram(t *testing.T) {
-	withoutAPI := []string{"changing-your-code.md", "coming-from-pekko-or-effect.md", "dadbot.md", "delivery.md", "which-api.md"}
+	withoutAPI := []string{"coming-from-pekko-or-effect.md", "dadbot.md", "which-api.md"}
 	for page, text := range sources(t, ".md") {
 		if path.Dir(page) != "docs/guides" || slices.Contains(withoutAPI, path.Base(page)) {
 			continue
