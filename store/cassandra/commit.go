@@ -29,6 +29,7 @@ func (c *commit) run(ctx context.Context, p partition) error {
 	for err == nil && !c.done {
 		e, err = c.step(ctx, e)
 	}
+	c.entities.endReservation(ctx, e)
 	if err != nil {
 		return err
 	}
@@ -51,6 +52,7 @@ func (c *commit) step(ctx context.Context, e entity) (entity, error) {
 	case err != nil:
 		return e, err
 	case c.done:
+		c.entities.endReservation(ctx, e)
 		return c.completeEarlier(ctx, e.partition)
 	case refusal != nil:
 		return c.confirm(ctx, e, refusal)
@@ -98,13 +100,14 @@ func (c *commit) confirm(ctx context.Context, e entity, refusal error) (entity, 
 	case err != nil:
 		return e, err
 	case shard.Fence.Epoch.Compare(now.header.Epoch) > 0:
+		now.contention = e.contention
 		t := begin(now)
 		t.owner, t.header.Epoch = true, shard.Fence.Epoch
 		return c.entities.advance(ctx, t)
 	case now.version == e.version && now.mailText == e.mailText:
 		return e, refusal
 	}
-	return now, nil
+	return c.entities.noteConflict(ctx, e, now)
 }
 
 // archive moves rows out of a full partition. After a staged write it moves a page at a time.
@@ -153,7 +156,7 @@ func (c *commit) attempt(ctx context.Context, e entity) (entity, error) {
 		return e, err
 	}
 	if !applied {
-		return c.entities.read(ctx, e.partition, e.db.quorum)
+		return c.entities.readAfterConflict(ctx, e, e.db.quorum)
 	}
 	c.done, c.applied, c.outbox = true, t, outbox
 	return t.entity, nil

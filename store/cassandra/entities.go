@@ -23,6 +23,8 @@ type entities struct {
 	journal *journal
 	hints   *hints
 	cache   cache[partition, entity] // a stale entry only makes a condition fail
+
+	reservations cache[entityVersion, time.Time] // when this process first waited for each
 }
 
 func (s *entities) partition(r store.Ring, key string) partition {
@@ -45,6 +47,9 @@ func (s *entities) read(ctx context.Context, p partition, level gocql.Consistenc
 	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
 		return e, unknown(err)
 	}
+	if isReserved(e.version) && level != s.db.serial { // it was written alone, so the header may be older
+		return s.read(ctx, p, s.db.serial)
+	}
 	err = cmp.Or(decode(header, &e.header), decode([]byte(e.mailText), &e.mail), decode(inbox, &e.inbox))
 	if cached := s.cache.get(p); cached.version == e.version && cached.mailText == e.mailText {
 		e.queues = cached.queues
@@ -62,6 +67,7 @@ func (s *entities) cachedOrRead(ctx context.Context, p partition) (entity, error
 }
 
 func (s *entities) remember(e entity) {
+	e.contention = contention{}
 	if e.version >= s.cache.get(e.partition).version {
 		items := len(e.inbox.Receipts.Last) + sum(e.queues[:], func(q queue) int { return len(q.entries) })
 		s.cache.putWeighted(e.partition, e, 1+items/4)
@@ -157,17 +163,18 @@ func begin(e entity) *txn { return newTxn(e, time.Now(), 1+rand.Int64N(math.MaxI
 // run writes the hints and then the transaction. If that was applied, the caller removes t.obsolete.
 // After an error the new hints must stay, because it may still apply.
 func (s *entities) run(ctx context.Context, t *txn) (applied bool, err error) {
+	changed, err := s.awaitReservation(ctx, &t.old)
+	if changed || err != nil {
+		return false, err
+	}
 	statements, err := s.prepare(ctx, t)
 	if err != nil {
 		return false, err
 	}
-	applied, it, err := newBatch(s.db, statements).MapExecCASContext(ctx, map[string]any{})
-	if err == nil {
-		err = it.Close()
-	}
+	applied, err = s.transact(ctx, statements...)
 	switch {
 	case err != nil:
-		return false, unknown(err)
+		return false, err
 	case !applied:
 		keys := make([]hintKey, len(t.hints))
 		for i, h := range t.hints {
@@ -178,6 +185,14 @@ func (s *entities) run(ctx context.Context, t *txn) (applied bool, err error) {
 		s.remember(t.entity)
 	}
 	return applied, nil
+}
+
+func (s *entities) transact(ctx context.Context, statements ...statement) (applied bool, err error) {
+	applied, it, err := newBatch(s.db, statements).MapExecCASContext(ctx, map[string]any{})
+	if err == nil {
+		err = it.Close()
+	}
+	return applied, unknown(err)
 }
 
 // prepare builds a transaction and writes what must precede it.
@@ -201,25 +216,26 @@ func (s *entities) prepare(ctx context.Context, t *txn) (_ []statement, err erro
 
 // change reads an entity serially and lets edit build a transaction, until one applies or changes nothing.
 func (s *entities) change(ctx context.Context, p partition, edit func(*txn) error) error {
-	for attempt := 0; ; attempt++ {
-		e, err := s.read(ctx, p, s.db.serial)
-		if err != nil {
-			return err
-		}
+	e, err := s.read(ctx, p, s.db.serial)
+	for err == nil {
 		t := begin(e)
 		err = edit(t)
 		if err != nil || !t.owner && !t.sender {
+			s.endReservation(ctx, e)
 			return err
 		}
-		applied, err := s.run(ctx, t)
+		var applied bool
+		applied, err = s.run(ctx, t)
 		if applied {
 			s.hints.remove(ctx, t.obsolete...)
 		}
 		if applied || err != nil {
 			return err
 		}
-		backOff(ctx, attempt)
+		backOff(ctx, e.conflicts)
+		e, err = s.readAfterConflict(ctx, e, s.db.serial)
 	}
+	return err
 }
 
 // advance runs a transaction that drops no message, and returns the entity afterwards, applied or not.
@@ -228,7 +244,7 @@ func (s *entities) advance(ctx context.Context, t *txn) (entity, error) {
 	if applied || err != nil {
 		return t.entity, err
 	}
-	return s.read(ctx, t.partition, s.db.serial)
+	return s.readAfterConflict(ctx, t.old, s.db.serial)
 }
 
 // sweep deletes the archived events that the last commit has pruned.

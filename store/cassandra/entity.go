@@ -10,6 +10,7 @@ import (
 // not refuse a commit: changes by the owner are conditional on version, and those by senders on tail.
 type entity struct {
 	partition
+	contention
 
 	version  int64
 	header   entityHeader

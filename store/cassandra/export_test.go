@@ -8,6 +8,8 @@ import (
 	"time"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/store"
 )
 
 func (s *Store) Session() *gocql.Session { return s.db.session }
@@ -30,3 +32,11 @@ func (s *Store) StopClock(at time.Time) {
 func (f *Full) FenceEarly() { f.scanner.settler.fenceAfter = 0 }
 
 func (f *Full) SetLaneCapacity(hints int) { f.lanes.capacity = hints }
+
+// ExpireFeedHeaders treats every cached header of a feed as old.
+func (f *Full) ExpireFeedHeaders() { f.retention.feeds.headerLife = 0 }
+
+func (f *Full) Reserved(ctx context.Context, r store.Ring, key string) (bool, error) {
+	version, err := f.inbox.entities.partition(r, key).read(ctx, new(entityHeader))
+	return isReserved(version), err
+}

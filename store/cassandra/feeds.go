@@ -11,6 +11,10 @@ import (
 // format.
 const feedBucketRows = 128
 
+// feedHeaderLife is far below gc_grace_seconds. An append copies the events of a cached header before it
+// learns that the header is stale, which would bring erased events back once their tombstones are gone.
+const feedHeaderLife = time.Hour
+
 func feedBucket(n int64) int64 { return (n - 1) / feedBucketRows }
 
 const (
@@ -28,6 +32,10 @@ type feedHeader struct {
 
 // copied returns the last position that is read from the buckets.
 func (h *feedHeader) copied() int64 { return h.Head - int64(len(h.Events)) }
+
+func (h *feedHeader) hasEventsBefore(t time.Time) bool {
+	return len(h.Events) > 0 && h.Events[0].Time < t.UnixMicro()
+}
 
 // append adds events, and returns the writes that must precede its transaction. Copies have the lowest
 // timestamp, so that a late one cannot undo a deletion.
@@ -58,6 +66,8 @@ type feeds struct {
 	headers cache[partition, versioned[feedHeader]]
 	skips   cache[feedPosition, int64]     // all events from a position to before this one are deleted
 	times   cache[feedPosition, time.Time] // of the first event from a position on
+
+	headerLife time.Duration
 }
 
 type feedPosition struct {
@@ -104,8 +114,9 @@ func (f *feeds) update(ctx context.Context, p partition, decide func(*feedHeader
 		return 0, err
 	}
 	defer release()
+	oldest := time.Now().Add(-f.headerLife)
 	for v := f.headers.get(p); ; v = (versioned[feedHeader]{}) {
-		if v.version == 0 {
+		if v.version == 0 || v.header.hasEventsBefore(oldest) {
 			if v, err = f.current(ctx, p); err != nil {
 				return 0, err
 			}

@@ -61,20 +61,21 @@ func newFull(s *Store) *Full {
 	lanes := newLanes(s.db)
 	hints := newHints(s.db, lanes)
 	entities := &entities{db: s.db, journal: s.journal, hints: hints}
-	feeds := &feeds{db: s.db, turns: newTurns()}
+	feeds := &feeds{db: s.db, turns: newTurns(), headerLife: feedHeaderLife}
 	relay := &relay{entities: entities, feeds: feeds, turns: newTurns()}
 	settler := &settler{entities: entities, relay: relay, fenceAfter: fenceAfter}
 	projections := projections{s.db, feeds}
+	scanner := &scanner{entities: entities, settler: settler}
 	return &Full{
 		Store:       s,
 		fullJournal: fullJournal{entities, relay},
 		inbox:       &inbox{entities: entities, relay: relay},
-		scanner:     &scanner{entities: entities, settler: settler},
+		scanner:     scanner,
 		reminders:   reminders{entities},
 		deadLetters: deadLetters{entities, settler},
 		listing:     listing{entities, settler, relay},
 		projections: projections,
-		retention:   retention{hints, feeds, projections},
+		retention:   retention{hints, feeds, projections, scanner},
 		ringLocks:   ringLocks{s.db, s.state},
 		indexer:     indexer{entities, relay, s.state},
 		lanes:       lanes,

@@ -84,10 +84,16 @@ func (x indexer) index(ctx context.Context, p partition, shardCounts *cache[stor
 	if err != nil {
 		return err
 	}
+	first, err := x.entities.read(ctx, p, p.db.serial)
+	if err != nil {
+		return err
+	}
 	var e entity
 	err = x.entities.change(ctx, p, func(t *txn) error {
 		e = t.old
-		t.list()
+		if !committedSince(&first, &e) || e.conflicts < indexTries {
+			t.list()
+		}
 		return nil
 	})
 	if err != nil {
@@ -100,8 +106,21 @@ func (x indexer) index(ctx context.Context, p partition, shardCounts *cache[stor
 	if err != nil {
 		return err
 	}
-	_, err = x.relay.catchUp(ctx, e, shard)
+	e, err = x.relay.catchUpWhile(ctx, e, shard, func(e *entity) bool { return shouldPublish(&first, e) })
+	x.entities.endReservation(ctx, e)
 	return err
+}
+
+// committedSince reports whether Index may leave an entity. A commit of a [Full] has done the same work,
+// and after one of a [Store], which ignores reservations, Index must run again anyway.
+func committedSince(first, e *entity) bool { return e.header.Commits != first.header.Commits }
+
+// shouldPublish does not follow a busy entity beyond the events that it had at first.
+func shouldPublish(first, e *entity) bool {
+	if !committedSince(first, e) {
+		return e.feedLags()
+	}
+	return e.feedLags() && e.conflicts < indexTries && e.mail.Published < first.header.Last
 }
 
 // shardOf applies the default shard function to the count that package shard has recorded. Any feed would be

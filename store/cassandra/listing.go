@@ -151,6 +151,7 @@ func (l listing) pruneAll(ctx context.Context, e entity) (_ entity, err error) {
 func erase(t *txn) {
 	h, m := t.header, t.mail
 	t.owner, t.sender = true, true
+	t.version = nextReservation(t.version) // refuses a late reservation, which would outlive the header
 	t.header = entityHeader{Epoch: h.Epoch, Commits: h.Commits, Writer: h.Writer, Digest: h.Digest}
 	t.mail = mailHeader{Purged: true, Outbox: m.Outbox, Feed: m.Feed}
 	t.inbox = inboxHeader{Receipts: t.inbox.Receipts}

@@ -124,6 +124,7 @@ func (r *relay) deliverRun(ctx context.Context, e entity, groups []group) (entit
 			return e, err
 		}
 		if len(missing) == 0 { // perhaps on one replica only: a serial read completes that append
+			r.entities.endReservation(ctx, e)
 			return r.entities.read(ctx, e.partition, e.db.serial)
 		}
 		t := begin(e)
@@ -138,7 +139,12 @@ func (r *relay) deliverRun(ctx context.Context, e entity, groups []group) (entit
 			return t.entity, err
 		}
 		backOff(ctx, attempt)
-		if e, err = r.entities.read(ctx, e.partition, e.db.quorum); err != nil {
+		if len(t.added[timed]) > 0 {
+			e, err = r.entities.readAfterConflict(ctx, e, e.db.quorum)
+		} else { // immediate messages reserve nothing, since that would refuse a commit
+			e, err = r.entities.read(ctx, e.partition, e.db.quorum)
+		}
+		if err != nil {
 			return e, err
 		}
 	}
@@ -174,12 +180,16 @@ func (r *relay) publish(ctx context.Context, feed partition, rows []outboxRow) e
 // catchUp finishes an entity's outbox, and publishes to its feed what a [Store] has written, a page at a time.
 // shard names the feed if the entity has none yet.
 func (r *relay) catchUp(ctx context.Context, e entity, shard string) (entity, error) {
+	return r.catchUpWhile(ctx, e, shard, (*entity).feedLags)
+}
+
+func (r *relay) catchUpWhile(ctx context.Context, e entity, shard string, needed func(*entity) bool) (entity, error) {
 	for relayed := []hintKey(nil); ; {
 		if err := r.finish(ctx, &e); err != nil {
 			return e, err
 		}
 		r.entities.hints.remove(ctx, relayed...)
-		if !e.feedLags() {
+		if !needed(&e) {
 			return e, nil
 		}
 		t, err := r.nextPage(ctx, e, shard)
@@ -206,6 +216,7 @@ func (r *relay) nextPage(ctx context.Context, e entity, shard string) (*txn, err
 		return nil, err
 	}
 	if now.mailText == e.mailText && len(page.Events) > 0 {
+		now.contention = e.contention
 		e = now
 	}
 	t := begin(e)

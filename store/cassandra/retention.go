@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -11,6 +12,9 @@ import (
 const (
 	releasePage  = 256
 	releaseSkips = 10_000 // hints of a lane that a call passes over, because projections lag
+	// releaseBuckets is how many buckets a call passes before it shortens their hint. After a timeout, the
+	// next call continues there.
+	releaseBuckets = 16
 )
 
 // prunedEvents are events of one entity that are left only in a feed.
@@ -25,11 +29,17 @@ type retention struct {
 	hints       *hints
 	feeds       *feeds
 	projections projections
+	scanner     *scanner
 }
 
 // ReleaseEvents implements [store.Projections]. Every pruned event stays in its feed until then, even if no
-// projection needs it.
+// projection needs it. It first relays the outboxes that crashes have left, because a program without
+// durable messages never calls Pending.
 func (s retention) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (int, error) {
+	err := s.scanner.finishOutboxes(ctx, r.Cluster, time.Now())
+	if err != nil {
+		return 0, err
+	}
 	all, err := s.hints.lanes.list(ctx, r.Cluster, prunedClass+r.Type)
 	call := &release{retention: s, ring: r, left: limit}
 	for l := range all { // in random order, so that nodes share the work
@@ -103,6 +113,13 @@ func (r *release) erase(ctx context.Context, h hint, read int64) error {
 		return err
 	}
 	for bucket := feedBucket(h.Pruned.Seqs.First); bucket <= feedBucket(h.Pruned.Seqs.Last); bucket++ {
+		if bucket-feedBucket(h.Pruned.Seqs.First) == releaseBuckets {
+			h.Pruned.Seqs.First = bucket*feedBucketRows + 1
+			err := r.hints.add(ctx, h)
+			if err != nil {
+				return err
+			}
+		}
 		complete, err := r.eraseBucket(ctx, h, bucket, read)
 		if err != nil || !complete {
 			return err

@@ -32,7 +32,7 @@ type txn struct {
 
 func newTxn(e entity, now time.Time, nonce int64) *txn {
 	t := &txn{entity: e, old: e, now: now, nonce: nonce}
-	t.mail.Purged = false
+	t.mail.Purged, t.contention = false, contention{}
 	return t
 }
 
@@ -227,6 +227,7 @@ func (t *txn) build() ([]statement, error) {
 	// A Store cannot read a partition without a header, and one side must not expire without the other.
 	t.owner = t.owner || t.old.version == 0 || t.old.mail.Purged
 	t.sender = t.sender || t.old.mail.Purged
+	t.owner = t.owner || isReserved(t.old.version) // a new version ends the reservation
 	for kind := range queueKinds {
 		t.buildQueue(kind)
 	}
@@ -276,7 +277,7 @@ func (t *txn) buildHeaders() (all []statement) {
 	}
 	update := `UPDATE ` + t.db.records + ` USING TTL ? SET `
 	if t.owner {
-		t.version, t.mailText = max(t.version+1, t.now.UnixMicro()), string(encode(t.mail))
+		t.version, t.mailText = nextVersion(t.version, t.now), string(encode(t.mail))
 		all = append(all, statement{
 			update + `version = ?, header = ?, mail = ?` + inPartition + ` IF version = ? AND mail = ?`,
 			append([]any{ttl, t.version, encode(t.header), t.mailText}, t.args(orNull(t.old.version), orNull(t.old.mailText))...),
