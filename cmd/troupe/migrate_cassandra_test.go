@@ -12,8 +12,14 @@ import (
 	"github.com/troupe-go/troupe/store/cassandra"
 )
 
-func TestCassandraIsIndexedOnlyWithAllFeatures(t *testing.T) {
-	ctx, url := t.Context(), "cassandra://"+servertest.StartCassandra(t).Address+"/test?replication=1"
+func TestCassandra(t *testing.T) {
+	url := "cassandra://" + servertest.StartCassandra(t).Address + "/test?replication=1"
+	t.Run("IndexedOnlyWithAllFeatures", func(t *testing.T) { indexedOnlyWithAllFeatures(t, url) })
+	t.Run("ExactlyOnce", func(t *testing.T) { exactlyOnceOnCassandra(t, url) })
+}
+
+func indexedOnlyWithAllFeatures(t *testing.T, url string) {
+	ctx := t.Context()
 	db, err := cassandra.Open(ctx, cassandra.Config{URL: url})
 	if err != nil {
 		t.Fatal(err)
