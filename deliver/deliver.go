@@ -169,7 +169,7 @@ func (t Type[M]) OpenHost(n Node, h Host[M]) (*Inbox[M], error) {
 	service := inbox.Of(n)
 	switch {
 	case service == nil:
-		return nil, fmt.Errorf("open %q: %w", t.Name, ErrNoInbox)
+		return nil, fmt.Errorf("open %q: %w", t.Name, inbox.WithRemedy(ErrNoInbox))
 	case t.Protocol == nil || t.Backlog < 0 || t.Attempts < 0:
 		return nil, fmt.Errorf("deliver: type %q needs a Protocol, and Backlog and Attempts must not be negative", t.Name)
 	}

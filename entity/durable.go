@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -32,7 +33,7 @@ func newDurableMessage(ctx context.Context, t *definition, c *client, id string,
 	case !t.durable:
 		return d, fmt.Errorf("%w: %s", ErrNotDurable, t.name)
 	case c.inbox == nil:
-		return d, deliver.ErrNoInbox
+		return d, inbox.WithRemedy(deliver.ErrNoInbox)
 	}
 	if m.Key == "" || len(m.Arg)+len(m.Empties)+len(m.Caller) > store.MaxValue-messageOverhead {
 		m = t.compact(m)

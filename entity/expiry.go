@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -136,7 +137,7 @@ func (s settings) checkRetention(durable bool, db store.Store) error {
 	case *s.expire <= 0:
 		return errors.New("the option Expire must be positive")
 	case !hasInbox:
-		return fmt.Errorf("option Expire: %w", deliver.ErrNoInbox)
+		return fmt.Errorf("option Expire: %w", inbox.WithRemedy(deliver.ErrNoInbox))
 	}
 	return nil
 }

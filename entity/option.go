@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -38,7 +39,7 @@ func (s settings) check(durable bool, db store.Store) error {
 	case !durable:
 		return fmt.Errorf("options Backlog and Attempts: %w", ErrNotDurable)
 	case !hasInbox:
-		return deliver.ErrNoInbox
+		return inbox.WithRemedy(deliver.ErrNoInbox)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/work"
@@ -97,7 +98,7 @@ func (k *streamKind) in(s *Sandbox) error {
 
 func (k *streamKind) start(n work.Node, join func() (*Client[stream.State], error)) error {
 	if _, hasInbox := n.Store().(store.Inbox); k.err != nil || !hasInbox {
-		return fmt.Errorf("stream %q: %w", k.name, cmp.Or[error](k.err, deliver.ErrNoInbox))
+		return fmt.Errorf("stream %q: %w", k.name, cmp.Or[error](k.err, inbox.WithRemedy(deliver.ErrNoInbox)))
 	}
 	c, err := join()
 	if err != nil {

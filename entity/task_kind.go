@@ -10,6 +10,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
@@ -196,7 +197,7 @@ func (k *taskKind) start(n deliver.Node, f taskFunc, join func(*executor) (*Clie
 	case k.err != nil:
 		return k.err
 	case !hasInbox:
-		return deliver.ErrNoInbox
+		return inbox.WithRemedy(deliver.ErrNoInbox)
 	case !hasReminders:
 		return deliver.ErrNoReminders
 	}

@@ -47,9 +47,9 @@ func Open[S any](n Node, m Model[S]) (*Journal[S], error) {
 	}
 	purger, purgeable := db.(store.Purger)
 	if _, ok := db.(store.Projections); m.Changes && !ok {
-		return nil, fmt.Errorf("open %q: option Changes: the store has no projections: %w", m.Name, errors.ErrUnsupported)
+		return nil, fmt.Errorf("open %q: option Changes: the store has no projections: %w", m.Name, inbox.WithRemedy(errors.ErrUnsupported))
 	} else if m.Purge && !purgeable {
-		return nil, fmt.Errorf("open %q: option Purge: %w", m.Name, store.ErrNoPurge)
+		return nil, fmt.Errorf("open %q: option Purge: %w", m.Name, inbox.WithRemedy(store.ErrNoPurge))
 	}
 	compiled.purgeable = purgeable
 	compiled.reportTo(n)

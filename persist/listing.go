@@ -2,10 +2,12 @@ package persist
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -25,6 +27,9 @@ func (j *Journal[S]) IDs(ctx context.Context, after string) iter.Seq2[string, er
 					return
 				}
 			}
+		}
+		if errors.Is(err, store.ErrNoListing) {
+			err = inbox.WithRemedy(err)
 		}
 		if err != nil {
 			yield("", fmt.Errorf("list %s: %w", j.ring.Type, err))

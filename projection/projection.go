@@ -16,6 +16,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -93,7 +94,10 @@ func (p *Projection) join(source Source) (err error) {
 		return err
 	}
 	p.db, err = storeOf(p.node)
-	if err := cmp.Or(err, p.config.check()); err != nil {
+	if err != nil {
+		return inbox.WithRemedy(err)
+	}
+	if err := p.config.check(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 )
@@ -211,7 +212,7 @@ func (k *kind) open(n work.Node, join func(*manager) (*entity.Client[history], e
 	case k.err != nil:
 		return nil, k.err
 	case !hasInbox:
-		return nil, deliver.ErrNoInbox
+		return nil, inbox.WithRemedy(deliver.ErrNoInbox)
 	case !hasReminders:
 		return nil, deliver.ErrNoReminders
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
+	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
@@ -66,6 +67,7 @@ func TestCassandra(t *testing.T) {
 	t.Run("LongJournal", k.longJournal)
 	t.Run("Fencing", k.fencing)
 	t.Run("Entities", k.entities)
+	t.Run("MissingFeatures", k.missingFeatures)
 	t.Run("Watches", k.watches)
 	t.Run("DeletedEntries", k.deletedEntries)
 	t.Run("ExpiredResults", k.expiredResults)
@@ -231,6 +233,32 @@ func (k keyspace) entities(t *testing.T) {
 		}
 		must(0, n.Leave(t.Context()))
 	}
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func (k keyspace) missingFeatures(t *testing.T) {
+	n := k.node(t)
+	client := must(logs.Join(n))
+	var listErr error
+	for _, err := range client.IDs(t.Context(), "") {
+		listErr = err
+	}
+	for name, tt := range map[string]struct{ got, want error }{
+		"Backlog":     {errorOf(entity.Stored[int]("a", entity.Backlog(1)).Join(n)), deliver.ErrNoInbox},
+		"Purge":       {errorOf(entity.Stored[int]("b", entity.Purge()).Join(n)), store.ErrNoPurge},
+		"Changes":     {errorOf(lists.Join(n)), errors.ErrUnsupported},
+		"task":        {double.Join(n, nil), deliver.ErrNoInbox},
+		"workflow":    {errorOf(saga.Join(n)), deliver.ErrNoInbox},
+		"projection":  {errorOf(projection.Join(n, client, newEventCheck(t).config("p"))), projection.ErrUnsupported},
+		"SendDurable": {note.SendDurable(t.Context(), client, "a", nil), deliver.ErrNoInbox},
+		"IDs":         {listErr, store.ErrNoListing},
+	} {
+		if !errors.Is(tt.got, tt.want) || !strings.Contains(tt.got.Error(), "features=all") {
+			t.Errorf("%s: got %v, want %v with its remedy", name, tt.got, tt.want)
+		}
+	}
+	must(0, n.Leave(t.Context()))
 }
 
 func (k keyspace) watches(t *testing.T) {
