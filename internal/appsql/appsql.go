@@ -56,9 +56,11 @@ func identify(ctx context.Context, pool *sql.DB) (DB, error) {
 }
 
 func (db DB) create(ctx context.Context, schema string) error {
-	if !db.Postgres {
-		schema = strings.NewReplacer("bigint GENERATED ALWAYS AS IDENTITY", "integer", "bytea", "blob").Replace(schema)
+	if db.Postgres { // one statement, so that a node that freezes keeps no lock
+		_, err := db.ExecContext(ctx, "DO $$ BEGIN "+schema+"; END $$")
+		return err
 	}
+	schema = strings.NewReplacer("bigint GENERATED ALWAYS AS IDENTITY", "integer", "bytea", "blob").Replace(schema)
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err

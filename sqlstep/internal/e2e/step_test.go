@@ -118,8 +118,8 @@ func TestTwoExecutionsAtOnceCommitOnce(t *testing.T) {
 		var calls atomic.Int32
 		w := oneStep(func(ctx context.Context, tx *sql.Tx) (string, error) {
 			calls.Add(1)
-			for waiting := 0; db.postgres && waiting == 0 && calls.Load() == 1; {
-				waiting = db.count(`pg_locks WHERE NOT granted`)
+			if db.postgres {
+				time.Sleep(time.Second) // ends only after the other execution has tried
 			}
 			return insert(ctx, tx)
 		})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 
@@ -54,6 +55,10 @@ func Join(ctx context.Context, host entity.Host, pool *sql.DB) error {
 	if err != nil {
 		return err
 	}
+	err = checkTransactions(ctx, db)
+	if err != nil {
+		return err
+	}
 	first := databaseOf(n).CompareAndSwap(nil, &db)
 	if !first {
 		return errors.New("it is already joined on this node")
@@ -63,6 +68,19 @@ func Join(ctx context.Context, host entity.Host, pool *sql.DB) error {
 		Act: "check the application's database and the store; results stay in troupe_steps meanwhile",
 	}.Start(n)
 	return nil
+}
+
+func checkTransactions(ctx context.Context, db appsql.DB) error {
+	if !db.Postgres {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, appsql.Timeout)
+	defer cancel()
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return fmt.Errorf("begin a transaction (a pooler must use transaction or session pooling): %w", err)
+	}
+	return tx.Rollback()
 }
 
 // Do is sqlstep.Do for the transactions of type T that transact begins.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/appsql"
 	"github.com/troupe-go/troupe/internal/runhook"
+	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 )
 
@@ -22,6 +23,7 @@ type transaction struct {
 }
 
 var (
+	errBusy       = errors.New("sqlstep: the transaction of another attempt is still open")
 	errSuperseded = errors.New("sqlstep: another execution has ended the step")
 	errPruned     = errors.New("sqlstep: the horizon in troupe_steps_pruned is ahead of this node's clock")
 )
@@ -45,7 +47,22 @@ func (t transaction) commit(ctx context.Context, f function) ([]byte, error) {
 	return t.commitIfOpenAt(ctx, asked, f)
 }
 
-func (t transaction) commitIfOpenAt(ctx context.Context, openAt time.Time, f function) (data []byte, err error) {
+// commitIfOpenAt waits for another attempt without a connection. The successors of a frozen node's steps
+// would otherwise fill the pool.
+func (t transaction) commitIfOpenAt(ctx context.Context, openAt time.Time, f function) ([]byte, error) {
+	for tries := 0; ; tries++ {
+		data, err := t.tryCommit(ctx, openAt, f)
+		if !errors.Is(err, errBusy) {
+			return data, err
+		}
+		work.Backoff(ctx, tries)
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("%w: %w", err, ctx.Err())
+		}
+	}
+}
+
+func (t transaction) tryCommit(ctx context.Context, openAt time.Time, f function) (data []byte, err error) {
 	err = t.step.transact(ctx, t.db.DB, func(tx Tx) (err error) {
 		switch err = t.claim(tx, openAt, f != nil); {
 		case errors.Is(err, sql.ErrNoRows):
@@ -63,17 +80,31 @@ func (t transaction) rank() []byte {
 	return fmt.Appendf(nil, "%016x%08x%08x%s", t.step.Generation, t.step.Length, t.number, t.key)
 }
 
-// claim locks the row, after any other transaction that has it. It returns sql.ErrNoRows if the step is
+// lock returns errBusy if another attempt's transaction is open on PostgreSQL. It also limits how long this
+// one keeps its locks if its node freezes.
+func (t transaction) lock(tx Tx) error {
+	if !t.db.Postgres {
+		return nil
+	}
+	limit := fmt.Sprint(min(t.step.Policy.Timeout.Milliseconds()+1000, math.MaxInt32))
+	var locked bool
+	err := tx.QueryRow(`SELECT set_config('idle_in_transaction_session_timeout', $1, true),
+		pg_try_advisory_xact_lock(hashtextextended($2, 'troupe_steps'::regclass::bigint))`, limit, t.key).Scan(&limit, &locked)
+	if err == nil && !locked {
+		return errBusy
+	}
+	return err
+}
+
+// claim locks the row. It returns sql.ErrNoRows if the step is
 // applied or a later attempt has given up, and errPruned if a row that said so may have been deleted.
 func (t transaction) claim(tx Tx, openAt time.Time, applied bool) error {
 	s := t.step
-	if t.db.Postgres { // a frozen node must not keep its locks
-		limit := fmt.Sprint(min(s.Policy.Timeout.Milliseconds()+1000, math.MaxInt32))
-		if err := tx.QueryRow(`SELECT set_config('idle_in_transaction_session_timeout', $1, true)`, limit).Scan(&limit); err != nil {
-			return err
-		}
+	err := t.lock(tx)
+	if err != nil {
+		return err
 	}
-	err := tx.QueryRow(`INSERT INTO troupe_steps AS s (key, attempt, applied, erased, cluster, workflow, run, step)
+	err = tx.QueryRow(`INSERT INTO troupe_steps AS s (key, attempt, applied, erased, cluster, workflow, run, step)
 		VALUES ($1, $2, $3, 0, $4, $5, $6, $7) ON CONFLICT (key) DO UPDATE
 		SET attempt = excluded.attempt, applied = excluded.applied, erased = 0, run = excluded.run, step = excluded.step
 		WHERE NOT s.applied AND s.attempt <= excluded.attempt RETURNING 1`,
