@@ -12,13 +12,13 @@ type Chunk[V any] struct {
 	Cursor int64  // resumes [Read] after this chunk
 	Step   string // the step or task that has written it
 	Value  V
-	// Reset means that the earlier chunks of Step are void, or all of them if Step is empty. Value is zero.
+	// Reset means that the earlier chunks of Step are void. Value is zero.
 	Reset bool
 }
 
 // Read yields the chunks of a route of gateway.Stream, and ends when their run or task has ended, with any
 // outcome. after is 0 or the Cursor of a chunk. It resumes by itself after a lost connection or an outage. An
-// error is the last value.
+// error is the last value. It is [ErrNotFound] if the stream was deleted, also if the ID has a new run.
 func Read[V any](ctx context.Context, c *Client, path string, after int64) iter.Seq2[Chunk[V], error] {
 	return func(yield func(Chunk[V], error) bool) {
 		var value, zero V

@@ -68,11 +68,38 @@ func TestReadResumesAfterItsLastChunk(t *testing.T) {
 		s.must(s.cluster.App(0).speeches.Delete(s.ctx, "a"))
 		s.speak("z")
 		heard, _, err = s.listen("/speeches/a", last)
-		if want := ":(reset) speak:z speak:(reset) speak:z "; heard != want || err != nil {
-			t.Errorf("with the cursor of a deleted run: %q, %v; want %q", heard, err, want)
+		s.wantError(err, client.ErrNotFound)
+		if heard != "" {
+			t.Errorf("with the cursor of a deleted run: heard %q, want nothing", heard)
+		}
+		heard, _, err = s.listen("/speeches/a", 0)
+		if want := "speak:z speak:(reset) speak:z "; heard != want || err != nil {
+			t.Errorf("the new run: %q, %v; want %q", heard, err, want)
 		}
 		if _, _, err := s.listen("/accounts/a", 0); !strings.Contains(fmt.Sprint(err), "use Watch") {
 			t.Errorf("reading a view: %v", err)
+		}
+	})
+}
+
+func TestAnOpenReadDoesNotFollowItsIDToAnotherRun(t *testing.T) {
+	onSite(t, 2, func(s *site) {
+		s.speak("a b c d e")
+		replaced := false
+		for c, err := range client.Read[string](s.within(time.Hour), s.c, "/speeches/a", 0) {
+			switch {
+			case err != nil:
+				s.wantError(err, client.ErrNotFound)
+			case c.Value == "z":
+				t.Error("read a chunk of the new run")
+			case c.Value == "b":
+				s.must(s.cluster.App(0).speeches.Delete(s.ctx, "a"))
+				s.speak("z")
+				replaced = true
+			}
+		}
+		if !replaced {
+			t.Error("the read ended before the deletion")
 		}
 	})
 }

@@ -14,7 +14,7 @@ import (
 // Last-Event-ID resumes it, on any node. An unknown run gets 404.
 //
 // An unnamed event has a chunk as JSON. The event "step" names the step of the chunks that follow it, and
-// "reset" one whose chunks so far are void; "" stands for all. The last event is "end".
+// "reset" one whose chunks so far are void. The last event is "end" or "problem".
 func Stream[V any](api *API, path string, from entity.StreamSource, s *entity.Stream[V], options ...Option) {
 	api.addChunks(path, from, s.Name(), reflect.TypeFor[V](), options, func(ctx context.Context, id string, after int64, yield func(entity.Chunk[any], error) bool) {
 		for c, err := range s.Read(ctx, from, id, after) {
@@ -44,9 +44,8 @@ func (a *API) addChunks(path string, from entity.StreamSource, name string, chun
 func (read chunkReader) updates(ctx context.Context, id string, _ any, after int64, yield func(update) bool) {
 	ctx = context.WithValue(ctx, stream.FoundKey{}, func() { yield(update{opens: true}) })
 	err := read.pass(ctx, id, after, yield)
-	for errors.Is(err, entity.ErrCursor) { // an EventSource cannot forget its cursor
-		yield(update{name: "reset", value: ""})
-		err = read.pass(ctx, id, 0, yield)
+	if errors.Is(err, entity.ErrCursor) { // unlike a watch it does not start again: the ID may have another run
+		err = &problem{Status: http.StatusNotFound, Code: "not-found", Detail: "the stream was deleted, or the cursor is that of another"}
 	}
 	yield(update{name: "end", value: entity.None{}, noID: true, err: err})
 }

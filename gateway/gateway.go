@@ -32,8 +32,8 @@ import (
 )
 
 // A Call is what a request asks for. For a workflow, Type is workflow.TypePrefix and its name, and Method
-// is "start", "status", "cancel", or "signal:" or "signal-or-start:" and the signal's name. The request's
-// PathValue has the value of each wildcard.
+// is "start", "status", "cancel", or "signal:" or "signal-or-start:" and the signal's name. For a stream
+// it is "stream:" and the stream's name. The request's PathValue has the value of each wildcard.
 type Call struct{ Type, ID, Method string }
 
 // AllowAll authorizes every call. Use it only if everybody who can connect is trusted.

@@ -72,6 +72,10 @@ function stream(turn, answer) {
   });
   events.addEventListener("reset", () => answer.replaceChildren());
   events.addEventListener("end", () => events.close());
+  events.addEventListener("problem", () => {
+    events.close(); // the browser would send the same cursor again
+    setTimeout(() => stream(turn, answer), 1000);
+  });
   events.onerror = () => {
     if (events.readyState === EventSource.CLOSED) setTimeout(() => stream(turn, answer), 1000);
   };
