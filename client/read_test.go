@@ -98,6 +98,8 @@ func TestAnOpenReadDoesNotFollowItsIDToAnotherRun(t *testing.T) {
 				replaced = true
 			}
 		}
+		_, err := s.cluster.App(0).speeches.Result(s.ctx, "a")
+		s.must(err)
 		if !replaced {
 			t.Error("the read ended before the deletion")
 		}
