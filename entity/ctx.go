@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
@@ -123,6 +124,8 @@ func (c Ctx) Value(key any) any {
 		return c.call.site.component
 	case extension.CallerKey:
 		return &c.call.message.Caller
+	case txoptions.Key:
+		return txoptions.OfTx(c.call.tx)
 	case idempotencyKey, keyOwnerKey:
 		return nil
 	}

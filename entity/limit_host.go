@@ -7,8 +7,8 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/limit"
+	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -112,7 +112,7 @@ func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report) limit.Answer {
 	}
 	out := s.Arbiter.Step(now, uids, r)
 	s.Record = out.Record
-	c.Emit(extension.Repeatable{})
+	txoptions.Of(c).Repeatable()
 	if out.Due != 0 {
 		h.tick.After(c, "tick", time.Duration(out.Due-now), None{})
 	}

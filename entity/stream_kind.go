@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/stream"
+	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -67,7 +68,7 @@ func takeBatch(s *stream.State, c Ctx, b stream.Batch) (None, error) {
 	if err != nil {
 		return None{}, extension.Unrecorded{Err: err}
 	}
-	c.Emit(extension.Repeatable{})
+	txoptions.Of(c).Repeatable()
 	if fresh {
 		c.Emit(b)
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -240,7 +240,7 @@ func (t taskCall) conclude(value []byte, failure error) error {
 		t.AfterCommit(func(context.Context) { t.monitor.GaveUp() })
 	}
 	err := messagesOf(r.Type).Post(t.call.tx, string(r.Entity), r.result(codecName(t.kind.codec), value, failure))
-	t.call.tx.Emit(extension.Receipt{Of: &store.Receipt{Order: true}})
+	txoptions.OfTx(t.call.tx).AskReceipt(&store.Receipt{Order: true})
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/txoptions"
 )
 
 // These names are stored.
@@ -29,8 +30,8 @@ type transfer struct {
 
 // run deletes the previous batch and sends the next. Rows that are held until after a time stay.
 func (t transfer) run(s *relayState, c entity.Ctx, at time.Time) (none entity.None, err error) {
-	c.Emit(extension.Repeatable{})
-	c.Emit(extension.Large{})        // interceptors may add metadata to each message
+	txoptions.Of(c).Repeatable()
+	txoptions.Of(c).AllowLarge()     // interceptors may add metadata to each message
 	if err := c.Sync(); err != nil { // until then, the previous batch may be lost
 		return none, err
 	}

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -19,14 +19,14 @@ type outbox struct {
 	mail      store.Mail     // a cancelled reminder leaves a zero Message in its Outbox
 	reminders map[string]int // each name in mail.Cancels, with its index in mail.Outbox or -1
 	bytes     int
-	large     bool  // see extension.Large
+	large     bool  // see txoptions.Options.AllowLarge
 	err       error // fails the command
 }
 
 // limit returns how many bytes of messages, and of events, the command may store.
 func (o *outbox) limit() int {
 	if o.large {
-		return extension.LargeBytes
+		return txoptions.LargeBytes
 	}
 	return maxHeldBytes
 }

@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/statecheck"
 	"github.com/troupe-go/troupe/store"
 )
@@ -32,8 +31,8 @@ type Tx[S any] struct {
 	deleted    bool
 	creates    bool // it makes the first change, or the first after a deletion
 	compact    bool // the events would not fit with their unset fields
-	repeatable bool // see extension.Repeatable
-	lingers    bool // see extension.Linger
+	repeatable bool // see txoptions.Options.Repeatable
+	lingers    bool // see txoptions.Options.Linger
 	err        error
 }
 
@@ -77,24 +76,6 @@ func (tx *Tx[S]) Emit(event any) {
 }
 
 func (tx *Tx[S]) emit(event any) error {
-	switch e := event.(type) {
-	case extension.Receipt:
-		tx.outbox.askReceipt(e.Of.(*store.Receipt))
-		return nil
-	case extension.Truncate:
-		tx.write.Prune, tx.outbox.large = tx.image.seq, true
-		tx.snapshot(tombstone, neverPurge)
-		return nil
-	case extension.Large:
-		tx.outbox.large = true
-		return nil
-	case extension.Linger:
-		tx.lingers = true
-		return nil
-	case extension.Repeatable:
-		tx.repeatable = true
-		return nil
-	}
 	f, ok := tx.model.byType[reflect.TypeOf(event)]
 	if !ok {
 		return fmt.Errorf("persist: %T is not a declared event of %s", event, tx.model.Name)

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/stream"
+	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -86,7 +87,7 @@ func (c command) store(e event) {
 
 // rewrite replaces the log.
 func (c command) rewrite(log []entry) {
-	c.c.Emit(extension.Truncate{})
+	txoptions.Of(c.c).Truncate()
 	for i := range log {
 		c.store(log[i].event)
 	}
@@ -344,7 +345,7 @@ func (c command) erase() {
 
 // finish stores the end of the run.
 func (c command) finish(e event) (err error) {
-	c.c.Emit(extension.Large{}) // each parent gets the result
+	txoptions.Of(c.c).AllowLarge() // each parent gets the result
 	c.emit(e)
 	c.mark()
 	c.m.kind.timer.Remind(c.c, timerReminder, deliver.After(c.m.declared.Load().retention), none)

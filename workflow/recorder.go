@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -113,7 +114,7 @@ func stall(problem error) event {
 }
 
 func (r recorder) news(claim work.Claim, known int) news {
-	r.c.Emit(extension.Repeatable{}) // a stored reply would keep the events for an hour after a deletion
+	txoptions.Of(r.c).Repeatable() // a stored reply would keep the events for an hour after a deletion
 	if r.h.executions.holder() != claim || known > len(r.h.log) {
 		return news{}
 	}
@@ -222,7 +223,7 @@ func (r recorder) begin(e event) {
 		e.Due = max(e.Due, r.at) // so that even a wait of no length takes what has arrived
 	}
 	if e.Type != "" {
-		r.c.Emit(extension.Large{}) // each request has the run's ID several times
+		txoptions.Of(r.c).AllowLarge() // each request has the run's ID several times
 		extension.ActAs(r.c, r.h.start.Caller)
 		call := entity.Encoded{Type: e.Type, Method: e.Name, Arg: e.Data}
 		e.Task = entity.SendEncoded(r.c, call, string(e.Entity), r.m.kind.answered)

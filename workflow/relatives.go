@@ -7,8 +7,8 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -141,6 +141,6 @@ func (r relatives) end(s *step, data, failure []byte) {
 	e := s.last.event
 	e.Task = s.first.Task
 	if r.m.listeners.of(r.h.executions.holder()).offer(answer{e, r.h.generation, s.last.index}) {
-		r.c.Emit(extension.Linger{})
+		txoptions.Of(r.c).Linger()
 	}
 }

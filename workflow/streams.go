@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/stream"
+	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 )
 
@@ -68,7 +68,7 @@ type streams command
 // open implements stream.Output.Open. e is the streamed event to store.
 func (s streams) open(e event) (token int64, _ error) {
 	h := s.h
-	s.c.Emit(extension.Repeatable{})
+	txoptions.Of(s.c).Repeatable()
 	step, last := h.steps[e.Step], h.streams[e.Name][e.Step]
 	switch {
 	case h.executions.holder().Token != e.Token || h.start.Turn != e.Turn || step.done() || e.Number <= step.failures():

@@ -1,28 +1,6 @@
 // Package extension has what package workflow needs of packages entity and persist beyond their API.
 package extension
 
-// Truncate, when an event-sourced entity emits it, deletes the events so far with the same commit.
-// The entity keeps its reminders and its state in memory, and is not reported as deleted. The events
-// that follow must rebuild the state from its zero value. It implies [Large].
-//
-// It is stored as the snapshot of a deletion, which every release can load.
-type Truncate struct{}
-
-// Large, when an entity emits it, raises the limits on the events and the outbox of the current
-// command to [LargeBytes]. It is not stored.
-type Large struct{}
-
-// LargeBytes is the limit of a [Large] command.
-const LargeBytes = 256 << 20
-
-// Repeatable, when an entity emits it, keeps the current command's reply from being stored. A redelivery
-// then runs the command again. It is not stored itself.
-type Repeatable struct{}
-
-// Linger, when an entity emits it, delays the current command's commit for a few milliseconds, until the
-// next command joins it. It is not stored.
-type Linger struct{}
-
 // An Unrecorded error is not stored under its command's idempotency key, so a repeat runs again.
 type Unrecorded struct{ Err error }
 
@@ -59,7 +37,3 @@ type NextKey struct{}
 
 // Next is the message that an actor will handle next, with its receipt.
 type Next struct{ Message, Receipt any }
-
-// Receipt, when an entity emits it, asks for a receipt for the last message that its command has posted.
-// Its field is a *store.Receipt. It is not stored.
-type Receipt struct{ Of any }
