@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/internal/gossip"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/node/bootstrap"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
@@ -178,7 +179,8 @@ type settings struct {
 	Config
 	listen, advertise member.Address
 	seeds             []member.Address
-	ownLeases         bool // Leases was set
+	ownLeases         bool   // Leases was set
+	release           string // of Troupe
 }
 
 var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]*$`)
@@ -192,6 +194,7 @@ func (c Config) Validate() error {
 // resolve fills in the defaults and reports all problems together.
 func (c Config) resolve() (settings, error) {
 	ownLeases := c.Leases != nil
+	published, links := release.Resolve(c.Transport)
 	c.Name = cmp.Or(c.Name, defaultName)
 	c.Scheme = cmp.Or(c.Scheme, defaultName)
 	c.Listen = cmp.Or(c.Listen, defaultListen)
@@ -204,10 +207,10 @@ func (c Config) resolve() (settings, error) {
 	c.Roles = slices.Compact(slices.Sorted(slices.Values(c.Roles)))
 	c.Leases = cmp.Or[store.Leases](c.Leases, c.Store)
 	c.Downing.Strategy = cmp.Or(c.Downing.Strategy, defaultStrategy(c.Leases))
-	c.Transport = cmp.Or[transport.Transport](c.Transport, transport.TCP{})
+	c.Transport = cmp.Or[transport.Transport](links, transport.TCP{})
 	c.LeaveWithin = cmp.Or(c.LeaveWithin, defaultLeaveWithin)
 	c.MinMembersOf = maps.Clone(c.MinMembersOf)
-	s := settings{Config: c, ownLeases: ownLeases}
+	s := settings{Config: c, ownLeases: ownLeases, release: published}
 	var problems []error
 	problem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	name := func(field, text string) {

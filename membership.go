@@ -34,7 +34,7 @@ func newCore(s settings, id ID) *membership.Core {
 		Gossip: gossip.Config{
 			Self: id, Cluster: s.Name, Roles: s.Roles, DataCenter: s.DataCenter, AppVersion: s.AppVersion,
 			Times: s.Times, MinMembers: s.MinMembers, MinRoleMembers: s.MinMembersOf, Rand: newRand(id),
-			Agree: s.agreement(), JoinAnyway: s.JoinAnyway,
+			Release: s.release, Agree: s.agreement(), JoinAnyway: s.JoinAnyway,
 		},
 		Downing: s.Downing, NoCrashDetection: s.NoCrashDetection,
 	})

@@ -27,6 +27,7 @@ import (
 	"github.com/troupe-go/troupe/internal/node/sbrlease"
 	"github.com/troupe-go/troupe/internal/node/shutdown"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/seldom"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
@@ -39,8 +40,9 @@ type (
 	ID = member.ID
 	// An Address is the host and port of a node.
 	Address = member.Address
-	// A Member is one node's entry in the membership: its ID, Status, Roles, DataCenter, AppVersion
-	// and UpNumber (lower is older).
+	// A Member is one node's entry in the membership: its ID, Status, Roles, DataCenter, AppVersion,
+	// UpNumber (lower is older) and Release. Release is that of Troupe, such as "0.5.0". It is empty
+	// for 0.4.0 or older, and for a few gossip rounds after a node has joined through such a member.
 	Member = member.Member
 	// A View is an immutable snapshot of the membership on one node. Its lists are sorted.
 	//
@@ -174,6 +176,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 // assemble creates the node's parts and begins to join.
 func (n *Node) assemble(links transport.Config) {
 	s, times := n.cfg, n.cfg.Times.WithDefaults()
+	release.Install(n, n.View)
 	n.env = &node.Env{Self: n.id, Log: n.log, Endpoint: n.endpoint, View: n.View, Submit: n.submit, Ending: n.ending}
 	n.pause = pause.New(n.env, times.AcceptablePause)
 	n.system = actor.NewSystem(actor.Config{

@@ -16,6 +16,7 @@ type Config struct {
 	Roles      []string
 	DataCenter string // "default"
 	AppVersion string
+	Release    string // of Troupe
 
 	Times       Times
 	MonitoredBy int     // how many neighbours watch each member: 9

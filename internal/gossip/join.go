@@ -150,10 +150,7 @@ func (m *Machine) ask() {
 func (m *Machine) askAgain() {
 	m.timers.set(askTimer, m.now.Add(m.cfg.Times.JoinRetry))
 	if m.phase == waiting {
-		m.send(member.ID{Address: m.join.target}, Join{
-			Cluster: m.cfg.Cluster, Node: m.cfg.Self, Roles: m.cfg.Roles,
-			DataCenter: m.cfg.DataCenter, AppVersion: m.cfg.AppVersion, ID: m.join.id,
-		})
+		m.send(member.ID{Address: m.join.target}, m.joinRequest())
 		return
 	}
 	if m.join.way == byContacts {
@@ -163,6 +160,14 @@ func (m *Machine) askAgain() {
 	}
 	for _, s := range m.join.seeds {
 		m.send(member.ID{Address: s.Address}, InitJoin{Cluster: m.cfg.Cluster, Settings: m.cfg.Agree, Choice: m.choice()})
+	}
+}
+
+// joinRequest describes this node to the member that is to admit it.
+func (m *Machine) joinRequest() Join {
+	return Join{
+		Cluster: m.cfg.Cluster, Node: m.cfg.Self, Roles: m.cfg.Roles,
+		DataCenter: m.cfg.DataCenter, AppVersion: m.cfg.AppVersion, ID: m.join.id, Release: m.cfg.Release,
 	}
 }
 
@@ -192,7 +197,7 @@ func (m *Machine) joinThrough(a member.Address, id member.ClusterID) {
 func (m *Machine) found(id member.ClusterID, quorum int) {
 	s := &State{ID: id, Quorum: quorum}
 	m.enter(&State{})
-	m.change(s.Update(m.newMember(m.cfg.Self, m.cfg.Roles, m.cfg.DataCenter, m.cfg.AppVersion)))
+	m.change(s.Update(newMember(m.joinRequest())))
 	m.leaderDuties()
 }
 
@@ -205,12 +210,12 @@ func (m *Machine) foundAs(id member.ClusterID) {
 
 func (m *Machine) newClusterID() member.ClusterID { return member.ClusterID(m.cfg.Rand.Uint64() | 1) }
 
-func (m *Machine) newMember(id member.ID, roles []string, dc, version string) member.Member {
-	roles = slices.Clone(roles)
+func newMember(j Join) member.Member {
+	roles := slices.Clone(j.Roles)
 	slices.Sort(roles)
 	return member.Member{
-		ID: id, Status: member.Joining, UpNumber: member.NeverUp,
-		Roles: slices.Compact(roles), DataCenter: dc, AppVersion: version,
+		ID: j.Node, Status: member.Joining, UpNumber: member.NeverUp,
+		Roles: slices.Compact(roles), DataCenter: j.DataCenter, AppVersion: j.AppVersion, Release: j.Release,
 	}
 }
 
@@ -317,6 +322,7 @@ func (m *Machine) welcome(from member.ID, msg Welcome) {
 		m.foreign(from, s.ID)
 		return
 	}
+	s = s.withReleases([]member.Member{newMember(m.joinRequest())})
 	m.enter(s)
 	m.state = m.saw(s)
 	m.sendState(from)

@@ -89,7 +89,7 @@ func (m *Machine) letIn(from member.ID, msg Join) {
 		} else if ok {
 			next = next.Remove(there.ID, m.now.UnixMilli())
 		}
-		m.change(next.Update(m.newMember(from, msg.Roles, msg.DataCenter, msg.AppVersion)))
+		m.change(next.Update(newMember(msg)))
 	}
 	m.send(from, Welcome{Cluster: m.cfg.Cluster, To: from, Gossip: m.pack()})
 }
@@ -104,6 +104,9 @@ func (m *Machine) checkJoin(from member.ID, msg Join) error {
 	}
 	if err := CheckSizes(msg.Roles, msg.DataCenter, msg.AppVersion); err != nil {
 		return err
+	}
+	if len(msg.Release) > maxText {
+		return fmt.Errorf("a release of %d bytes is longer than %d", len(msg.Release), maxText)
 	}
 	if msg.DataCenter == "" || slices.Contains(msg.Roles, "") {
 		return fmt.Errorf("the data center %q or a role of %q has no name", msg.DataCenter, msg.Roles)

@@ -48,6 +48,8 @@ type (
 		AppVersion string    `cbor:"5,keyasint,omitempty"`
 
 		ID member.ClusterID `cbor:"6,keyasint,omitempty"` // the cluster that was asked; zero for any
+
+		Release string `cbor:"7,keyasint,omitempty"`
 	}
 
 	// Welcome answers a [Join] with the state that has the joiner in it.
@@ -63,6 +65,8 @@ type (
 		Version []Count          `cbor:"1,keyasint,omitempty"` // in the order of member.ID.Compare
 		Seen    uint64           `cbor:"2,keyasint"`           // digest of the set that has seen it
 		ID      member.ClusterID `cbor:"3,keyasint"`
+
+		Releases uint64 `cbor:"4,keyasint,omitempty"` // digest of the set whose releases the sender knows
 	}
 
 	// GossipEnvelope carries the whole state to exactly one incarnation: mail

@@ -32,6 +32,7 @@ type (
 		Roles      []uint32      `cbor:"4,keyasint,omitempty"`
 		DataCenter uint32        `cbor:"5,keyasint"`
 		AppVersion uint32        `cbor:"6,keyasint"`
+		Release    string        `cbor:"7,keyasint,omitempty"`
 	}
 
 	// PackedRow is what one observer says of others.
@@ -100,7 +101,7 @@ func (p *Packed) packMembers(s *State) {
 	for i, m := range s.Members {
 		pm := PackedMember{
 			Node: node(m.ID), Status: m.Status, UpNumber: m.UpNumber,
-			DataCenter: str(m.DataCenter), AppVersion: str(m.AppVersion),
+			DataCenter: str(m.DataCenter), AppVersion: str(m.AppVersion), Release: m.Release,
 		}
 		for _, role := range m.Roles {
 			pm.Roles = append(pm.Roles, str(role))
@@ -269,6 +270,9 @@ func (u *unpacker) members() error {
 		if int(pm.DataCenter) >= len(u.Strings) || int(pm.AppVersion) >= len(u.Strings) || len(pm.Roles) > maxRoles {
 			return fmt.Errorf("member %v: a string that is not there", u.Nodes[pm.Node])
 		}
+		if len(pm.Release) > maxText {
+			return fmt.Errorf("member %v: a release of %d bytes", u.Nodes[pm.Node], len(pm.Release))
+		}
 		if i == 0 || !slices.Equal(indices, pm.Roles) {
 			indices, roles = pm.Roles, nil
 			for j, r := range pm.Roles {
@@ -284,7 +288,7 @@ func (u *unpacker) members() error {
 		u.index[pm.Node] = true
 		u.state.Members = append(u.state.Members, member.Member{
 			ID: u.Nodes[pm.Node], Status: pm.Status, UpNumber: pm.UpNumber, Roles: roles,
-			DataCenter: u.Strings[pm.DataCenter], AppVersion: u.Strings[pm.AppVersion],
+			DataCenter: u.Strings[pm.DataCenter], AppVersion: u.Strings[pm.AppVersion], Release: pm.Release,
 		})
 	}
 	return nil

@@ -35,7 +35,7 @@ func (s *State) sharing(o *State) *State {
 // sameMember compares all fields.
 func sameMember(a, b member.Member) bool {
 	return a.UpNumber == b.UpNumber && a.Status == b.Status && a.ID == b.ID &&
-		a.DataCenter == b.DataCenter && a.AppVersion == b.AppVersion && slices.Equal(a.Roles, b.Roles)
+		a.DataCenter == b.DataCenter && a.AppVersion == b.AppVersion && a.Release == b.Release && slices.Equal(a.Roles, b.Roles)
 }
 
 // sharing is t, which nobody else has yet, with the rows of o where they are equal.

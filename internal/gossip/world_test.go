@@ -27,6 +27,7 @@ type world struct {
 	uid   int64
 	steps int
 	cut   func(from, to member.ID) bool
+	alter func(to *node, msg Message) Message    // nil: messages arrive as they were sent
 	codec bool                                   // encode and decode each message
 	delay func(from, to member.ID) time.Duration // added to each delivery; nil: none
 }
@@ -173,7 +174,11 @@ func (w *world) send(from *node, p Packet) {
 			at = last
 		}
 		to.last[from.id] = at
-		w.push(to, at, Received{From: from.id, Msg: w.travel(p.Msg)})
+		msg := w.travel(p.Msg)
+		if w.alter != nil {
+			msg = w.alter(to, msg)
+		}
+		w.push(to, at, Received{From: from.id, Msg: msg})
 		return
 	}
 }

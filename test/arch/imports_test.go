@@ -68,6 +68,7 @@ var rules = []rule{
 	{at: "store/postgres/postgrestest", may: "store store/postgres", libs: "github.com/jackc/pgx/v5"},
 	{at: "store/cassandra", may: "internal/batch internal/drivers placement store/dsn internal/wake store", libs: "github.com/apache/cassandra-gocql-driver/v2"},
 	{at: "k8s", may: "internal/textfile internal/drivers discover internal/wake store"},
+	{at: "internal/release", may: "internal/member transport"},
 	{at: "internal/node", may: "internal/drops internal/gossip internal/member transport"},
 	{at: "internal/node/pause", may: "internal/member internal/membership internal/node transport"},
 	{at: "internal/node/mux", may: "actor internal/member internal/node internal/node/pause internal/wake transport"},
@@ -77,7 +78,7 @@ var rules = []rule{
 	{at: "internal/node/sbrlease", may: "internal/gossip internal/member internal/membership internal/node internal/wake sbr store"},
 	{at: "internal/node/evict", may: "internal/failover internal/gossip internal/member internal/node internal/node/mux internal/wake store transport"},
 	{at: "internal/node/shutdown", may: "internal/member"},
-	{at: "", may: "internal/outage intercept internal/observe actor discover internal/gossip internal/member internal/membership internal/node internal/node/bootstrap internal/node/evict internal/node/mux internal/node/pause internal/node/probe internal/node/remote internal/node/sbrlease internal/node/shutdown internal/seldom internal/wake placement sbr store transport wire"},
+	{at: "", may: "internal/release internal/outage intercept internal/observe actor discover internal/gossip internal/member internal/membership internal/node internal/node/bootstrap internal/node/evict internal/node/mux internal/node/pause internal/node/probe internal/node/remote internal/node/sbrlease internal/node/shutdown internal/seldom internal/wake placement sbr store transport wire"},
 
 	{at: "troupetest", may: "transport ."},
 
@@ -148,6 +149,7 @@ var rules = []rule{
 
 	// For tests only: nothing above imports them.
 	{at: "internal/member/membertest", may: "internal/member"},
+	{at: "internal/release/releasetest", may: ". internal/release"},
 	{at: "internal/testing/vectortest"},
 	{at: "internal/testing/compiletest"},
 	{at: "internal/testing/seeded"},
