@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 )
@@ -26,6 +27,7 @@ const (
 type localAttempts struct {
 	e     *executor
 	inbox *inbox.Service
+	gate  *release.Gate
 
 	mu      sync.Mutex
 	running map[string]*localAttempt
@@ -43,7 +45,13 @@ func (l *localAttempts) plan() (TaskID, *work.Claim) {
 	default:
 		return id, nil
 	}
-	if e.tasks == nil || e.work.Load() == nil || !l.inbox.AllKnowHolds() || !l.reserve() {
+	if e.tasks == nil || e.work.Load() == nil {
+		return id, nil
+	}
+	if !l.gate.AllHave(release.V05) { // a member without a release may be 0.3.0, which would repeat the attempt
+		return id, nil
+	}
+	if reserved := l.reserve(); !reserved {
 		return id, nil
 	}
 	for try := range localIDTries {

@@ -48,7 +48,7 @@ type report struct {
 	Inbox       []deliver.Backlog
 	Projections []Projection
 
-	Retires     bool     // it handles reportRequest.Retire
+	Retires     bool     // always set; release 0.4.0 sends reportRequest.Retire only then
 	Retired     []string // the workflows among Types that it has joined only for their stored runs
 	RetireError string
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -141,9 +142,10 @@ func (r *retiredWorkflows) checkUndeclared(ctx context.Context, view *troupe.Vie
 		}
 		if report.err != nil {
 			unknown = fmt.Errorf("member %s may declare it, and does not answer: %w", view.Members[i].Address, report.err)
-		} else if !report.Retires {
-			unknown = fmt.Errorf("member %s runs an older version; repeat the request after the upgrade", view.Members[i].Address)
 		}
+	}
+	if unknown == nil && !release.GateOf(r.node).AllHave(release.V05) {
+		return errors.New(`a member runs an older version of Troupe, which "troupe members" shows; repeat the request after the upgrade`)
 	}
 	return unknown
 }

@@ -63,7 +63,6 @@ type Service struct {
 	crashes   crashLog
 	isolation isolation
 	delivered delivered
-	upgrade   upgrade
 	announced atomic.Uint64 // see Cancellations
 	start     func() error
 }
