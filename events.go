@@ -46,7 +46,7 @@ type (
 	// AnotherCluster reports that a node of another cluster of this name was heard; see
 	// [Node.OtherClusters].
 	AnotherCluster = gossip.OtherCluster
-	// JoinerRefused reports that a node was refused, because its settings differ.
+	// JoinerRefused reports that a node was refused, because of its settings or its release.
 	JoinerRefused = gossip.JoinerRefused
 	// Ignored reports a discarded message that suggests a misconfiguration.
 	Ignored = gossip.Ignored

@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/membership"
 	"github.com/troupe-go/troupe/internal/node"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
@@ -34,7 +35,7 @@ func newCore(s settings, id ID) *membership.Core {
 		Gossip: gossip.Config{
 			Self: id, Cluster: s.Name, Roles: s.Roles, DataCenter: s.DataCenter, AppVersion: s.AppVersion,
 			Times: s.Times, MinMembers: s.MinMembers, MinRoleMembers: s.MinMembersOf, Rand: newRand(id),
-			Release: s.release, Agree: s.agreement(), JoinAnyway: s.JoinAnyway,
+			Release: s.release, CheckRelease: release.CheckJoin, Agree: s.agreement(), JoinAnyway: s.JoinAnyway,
 		},
 		Downing: s.Downing, NoCrashDetection: s.NoCrashDetection,
 	})
@@ -128,7 +129,7 @@ func (n *Node) logEvent(e gossip.Event) {
 		}
 	case gossip.JoinerRefused:
 		if skipped, ok := n.throttle.Due(time.Now(), complaint{e.Joiner, "settings"}); ok {
-			n.log.Warn("a node was refused: its settings differ", slog.Any("joiner", e.Joiner), slog.String("settings", e.Text), slog.Int("alike", skipped))
+			n.log.Warn("a node was refused: its settings differ, or its release is too far from a member's", slog.Any("joiner", e.Joiner), slog.String("settings", e.Text), slog.Int("alike", skipped))
 		}
 	case gossip.Ignored:
 		if skipped, ok := n.throttle.Due(time.Now(), complaint{e.From, e.Reason.String()}); ok {

@@ -32,6 +32,10 @@ type Config struct {
 	// JoinAnyway joins although they differ, instead of stopping.
 	JoinAnyway bool
 
+	// CheckRelease returns an error if a node of one release must not join a member of another.
+	// JoinAnyway does not override it. The default accepts all.
+	CheckRelease func(joiner, member string) error
+
 	// DifferentView is the probability of preferring gossip targets that have
 	// not seen the current version: 0.8; it falls in clusters of more than
 	// DifferentViewFrom (400) members. See [DifferentViewProbability].
@@ -57,6 +61,9 @@ func (c Config) withDefaults() Config {
 	c.DifferentViewFrom = cmp.Or(c.DifferentViewFrom, 400)
 	c.CrossDataCenter = cmp.Or(c.CrossDataCenter, 0.2)
 	c.CrossConnections = cmp.Or(c.CrossConnections, 5)
+	if c.CheckRelease == nil {
+		c.CheckRelease = func(_, _ string) error { return nil }
+	}
 	return c
 }
 

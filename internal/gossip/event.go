@@ -85,7 +85,7 @@ type (
 		ID   member.ClusterID
 	}
 	// JoinerRefused tells that a node was refused, as it is about to learn,
-	// because its settings differ from those here.
+	// because its settings differ from those here, or because of its release.
 	JoinerRefused struct {
 		Joiner member.ID
 		Text   string // the names and both values

@@ -238,6 +238,8 @@ func (m *Machine) initJoinAck(from member.ID, msg InitJoinAck) {
 	case m.wrongCluster(from, msg.Cluster):
 	case m.phase == joined && msg.ID != m.state.ID:
 		m.meet(from, msg)
+	case msg.Refusal != "":
+		m.joinRefused(from, msg.Refusal)
 	case m.phase != asking:
 		m.ignore(from, Late, "answer of a seed")
 	case msg.ID == 0 || len(msg.Settings) > maxSettings:
@@ -250,6 +252,10 @@ func (m *Machine) initJoinAck(from member.ID, msg InitJoinAck) {
 			m.foreign(from, msg.ID)
 		}
 	default:
+		if err := m.cfg.CheckRelease(m.cfg.Release, msg.Release); err != nil { // 0.4.0 would let any node in
+			m.stop(JoinRefused, "%v (member %v)", err, from.Address)
+			return
+		}
 		text := differences(m.cfg.Agree, msg.Settings)
 		if text == "" && msg.Check == Incompatible {
 			text = "see its log"

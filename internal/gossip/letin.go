@@ -44,7 +44,7 @@ func (m *Machine) checked(from member.ID, theirs []Setting) InitJoinAck {
 
 // ack tells of the cluster that this node is a member of.
 func (m *Machine) ack(settings []Setting) InitJoinAck {
-	return InitJoinAck{Cluster: m.cfg.Cluster, ID: m.state.ID, Stage: m.state.stage(), Settings: settings, Closing: m.shuttingDown()}
+	return InitJoinAck{Cluster: m.cfg.Cluster, ID: m.state.ID, Stage: m.state.stage(), Settings: settings, Closing: m.shuttingDown(), Release: m.cfg.Release}
 }
 
 // letIn adds a joiner to the cluster.
@@ -74,6 +74,10 @@ func (m *Machine) letIn(from member.ID, msg Join) {
 	case m.state.tombstoned(from):
 		m.sendState(from) // it was removed before it was welcome, and asks for ever
 		m.ignore(from, WasRemoved, "join")
+		return
+	}
+	if err := m.checkReleases(m.state, from, msg.Release); err != nil {
+		m.refuseJoin(from, err)
 		return
 	}
 	next := m.state

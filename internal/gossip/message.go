@@ -30,6 +30,9 @@ type (
 		Invitation bool  `cbor:"5,keyasint,omitempty"`
 		Stage      Stage `cbor:"6,keyasint"`
 		Closing    bool  `cbor:"7,keyasint,omitempty"` // the whole cluster shuts down, and lets nobody in
+
+		Release string `cbor:"8,keyasint,omitempty"` // the sender's
+		Refusal string `cbor:"9,keyasint,omitempty"` // if set, this answers a [Join], and says why it is refused
 	}
 
 	// InitJoinNack says that the seed is no member, or is about to be none.

@@ -232,6 +232,10 @@ func (m *Machine) takeIn(from member.ID, received *State) {
 		m.stop(Removed, "%v was started later than this node at the same address: give each its own", successor.ID)
 		return
 	}
+	if err := m.checkOwnRelease(next); err != nil {
+		m.stop(JoinRefused, "%v", err)
+		return
+	}
 	if disputed := m.disputed(next); disputed != next {
 		m.change(disputed) // before anybody can hold that this node agrees
 		answer = true

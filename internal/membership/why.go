@@ -168,7 +168,7 @@ func (h *history) mistakes(now time.Time) []member.Wait {
 		if now.Sub(m.last) > mistakeOver {
 			continue
 		}
-		act := "whoever runs " + m.from.Address.String() + " must give it the settings of this cluster, or leave this cluster's nodes out of its seeds"
+		act := "whoever runs " + m.from.Address.String() + " must give it the settings of this cluster and a release that fits, or leave this cluster's nodes out of its seeds"
 		if m.what == member.WaitCluster {
 			act = "stop all nodes of one of the two clusters, and start them with the seeds of the other"
 		}

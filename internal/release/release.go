@@ -38,6 +38,30 @@ func (n Number) compare(o Number) int {
 	return cmp.Or(cmp.Compare(n.major, o.major), cmp.Compare(n.minor, o.minor))
 }
 
+// precedes reports whether next is the release after n. Nobody knows in advance which release is
+// the last of a major version, so any may precede the next one; that release can be stricter.
+func (n Number) precedes(next Number) bool {
+	return next == Number{n.major, n.minor + 1} || next == Number{n.major + 1, 0}
+}
+
+// Label names a member's release in tables, metrics and errors.
+func Label(text string) string { return cmp.Or(text, "<=0.4.0") }
+
+// CheckJoin returns an error with advice unless a node of one release may join a member of another.
+// They must be the same or consecutive, apart from patch levels.
+func CheckJoin(joiner, member string) error {
+	j, m := parse(joiner), parse(member)
+	if j == m || j.precedes(m) || m.precedes(j) {
+		return nil
+	}
+	advice := "upgrade the cluster through each release in between"
+	if j.compare(m) < 0 {
+		advice = "upgrade this node, or roll the cluster back through each release in between"
+	}
+	return fmt.Errorf("a node of Troupe %.40s cannot join a member of %.40s, because only consecutive releases share a cluster: %s, or stop all nodes first",
+		Label(joiner), Label(member), advice)
+}
+
 // An Override, as a node's transport, makes the node publish another release. It is for package
 // releasetest.
 type Override struct {
