@@ -20,6 +20,8 @@ type Member struct {
 	NodeUID string   `json:"nodeUid"` // its incarnation: a string, because JSON numbers lose 64-bit integers
 	Status  string   `json:"status"`  // such as "Up" or "WeaklyUp"
 	Roles   []string `json:"roles"`   // sorted; "dc-NAME" is the role of its data center
+	// Release is that of Troupe, such as "0.5.0". It is omitted for 0.4.0 or older.
+	Release string `json:"release,omitempty"`
 }
 
 // Unreachable is a member that a node cannot reach.
@@ -75,6 +77,7 @@ func memberOf(m member.Member, uri func(member.Address) string) Member {
 		NodeUID: strconv.FormatInt(m.UID, 10),
 		Status:  m.Status.String(),
 		Roles:   rolesOf(m),
+		Release: m.Release,
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/outage"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -36,6 +37,7 @@ type NodeOverview struct {
 	UID       int64          `json:"uid,string"`
 	Status    string         `json:"status"`
 	Roles     []string       `json:"roles,omitempty"`
+	Release   string         `json:"release,omitempty"` // of Troupe; omitted for 0.4.0 or older
 	Leader    bool           `json:"leader"`
 	Reachable bool           `json:"reachable"`
 	Drained   bool           `json:"drained"`
@@ -124,7 +126,7 @@ func (g *gatherer) gather(ctx context.Context) Overview {
 	view := g.node.View()
 	members := view.Members
 	if _, joined := view.SelfMember(); !joined {
-		members = append(slices.Clone(members), troupe.Member{ID: view.Self})
+		members = append(slices.Clone(members), troupe.Member{ID: view.Self, Release: release.Current})
 	}
 	reports := make([]report, len(members))
 	request := reportRequest{Measure: g.measure.Swap(false)}
@@ -181,7 +183,7 @@ func (g *gatherer) addShardStats(ctx context.Context, members []troupe.Member, r
 // add merges a member's report.
 func (o *Overview) add(view *troupe.View, m troupe.Member, r report) {
 	n := NodeOverview{
-		Address: m.Address.String(), UID: m.UID, Status: "NotJoined", Roles: m.Roles, Leader: m.ID == view.Leader,
+		Address: m.Address.String(), UID: m.UID, Status: "NotJoined", Roles: m.Roles, Release: m.Release, Leader: m.ID == view.Leader,
 		Reachable: m.ID == view.Self || view.Reachable(m.ID), Drained: r.Drained, At: r.At, Types: r.Types, Tasks: r.Tasks,
 	}
 	if m.Status != 0 {

@@ -58,12 +58,12 @@ func placements(nodes ...manage.NodeOverview) (all []placedShard) {
 }
 
 func membersCommand(a *app) *cobra.Command {
-	return command("members", "List the members, their reachability and their load", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	return command("members", "List the members, their reachability, load and release", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		o, err := a.overview(ctx)
 		if err != nil {
 			return err
 		}
-		return table(&a.terminal, o.Nodes, "NODE STATUS REACHABLE SHARDS ENTITIES ROLES NOTES", func(n manage.NodeOverview) []any {
+		return table(&a.terminal, o.Nodes, "NODE STATUS REACHABLE SHARDS ENTITIES ROLES RELEASE NOTES", func(n manage.NodeOverview) []any {
 			var notes []string
 			if n.Leader {
 				notes = append(notes, "leader")
@@ -80,7 +80,7 @@ func membersCommand(a *app) *cobra.Command {
 			if shardsKnown(n) {
 				shards, entities = totals(n.Types...)
 			}
-			return []any{n.Address, n.Status, n.Reachable, shards, entities, strings.Join(n.Roles, ","), strings.Join(notes, ", ")}
+			return []any{n.Address, n.Status, n.Reachable, shards, entities, strings.Join(n.Roles, ","), releaseOf(o, n), strings.Join(notes, ", ")}
 		})
 	})
 }

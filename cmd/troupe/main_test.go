@@ -60,7 +60,7 @@ type cluster struct {
 }
 
 // withCluster gives the first managed nodes a management handler.
-func withCluster(t *testing.T, managed int, test func(*cluster)) {
+func withCluster(t *testing.T, managed int, test func(*cluster), options ...troupetest.Option) {
 	t.Setenv("TROUPE_ADDR", "0/ops")
 	t.Setenv("TROUPE_TOKEN", token)
 	synctest.Test(t, func(t *testing.T) {
@@ -68,7 +68,7 @@ func withCluster(t *testing.T, managed int, test func(*cluster)) {
 		c := &cluster{t: t, db: storetest.NewFaulty(store.NewMemory())}
 		c.Cluster = troupetest.New(t, 3, func(n *troupe.Node) (*entity.Client[int], error) {
 			return jobs.Join(n, entity.Sharding{Shards: 6})
-		}, func(_ int, cfg *troupe.Config) { cfg.Store = c.db })
+		}, append(options, func(_ int, cfg *troupe.Config) { cfg.Store = c.db })...)
 		for i := range managed {
 			h, err := manage.Handler(c.Node(i), manage.Options{BasePath: "/ops", Token: token})
 			c.check(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -61,14 +62,14 @@ func (b *billing) join(node int, s entity.Sharding, options ...workflow.Option) 
 	b.check(err)
 }
 
-func withBilling(t *testing.T, s entity.Sharding, test func(*billing)) {
+func withBilling(t *testing.T, s entity.Sharding, test func(*billing), options ...troupetest.Option) {
 	withCluster(t, 3, func(c *cluster) {
 		b := &billing{cluster: c}
 		for i := range 3 {
 			b.join(i, s, workflow.Version(2))
 		}
 		test(b)
-	})
+	}, options...)
 }
 
 // start starts runs whose IDs are the prefix and a number, and lets them settle.

@@ -71,6 +71,7 @@ func (c collector) Collect(out chan<- prom.Metric) {
 	s := scrape{c.node, out, c.anonymous}
 	emit(s, "members_downed_total", c.downed.Load())
 	s.cluster()
+	s.releases()
 	s.types()
 	s.durable()
 	s.tasks()
@@ -81,6 +82,7 @@ func (c collector) Collect(out chan<- prom.Metric) {
 // descriptions is keyed by the name without its prefix. A name that ends in _total is a counter.
 var descriptions = describe([]struct{ name, labels, help string }{
 	{"members", "status", "Members in this node's view."},
+	{"members_by_release", "release", "Members in this node's view, by their release of Troupe."},
 	{"members_unreachable", "", "Members that are unreachable in this node's view."},
 	{"members_downed_total", "", "Members that were removed without leaving."},
 	{"waits", "kind", "Entries of /why."},

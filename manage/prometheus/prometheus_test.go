@@ -21,6 +21,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/manage/prometheus"
 	"github.com/troupe-go/troupe/store"
@@ -182,6 +183,7 @@ func TestValues(t *testing.T) {
 	})
 	for _, want := range []string{
 		`drops_total{layer="topic",reason="no_subscribers",type=""} 1`,
+		`members_by_release{release="` + release.Current + `"} 1`,
 		`members{status="Up"} 1`, `shards{type="job"} 1`, `entities{type="job"} 1`, `mailbox_messages{type="job"} 2`,
 		`handler_duration_seconds_bucket{type="job",le="0.0025"} 2`, `handler_duration_seconds_count{type="job"} 3`,
 		`handler_failures_total{type="job"} 1`, `commit_duration_seconds_count{type="job"} 2`, `inbox_oldest_age_seconds{type="job"} 20`,

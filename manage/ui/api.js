@@ -8,7 +8,7 @@
  * @typedef {{task: string, caller: string, number: number, since: string, error?: string}} TaskAttempt
  * @typedef {{name: string, running: number, queued: number, limited?: number, failing: number, gaveUp: number,
  *   attempts: {succeeded: number}, oldest?: TaskAttempt, failure?: TaskAttempt}} Task
- * @typedef {{address: string, uid: string, status: string, roles?: string[], leader: boolean,
+ * @typedef {{address: string, uid: string, status: string, roles?: string[], release?: string, leader: boolean,
  *   reachable: boolean, drained: boolean, at?: string, error?: string, types?: EntityType[],
  *   tasks?: Task[]}} Member
  * @typedef {{what: string, why: string, since?: string, act?: string,

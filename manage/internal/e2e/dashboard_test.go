@@ -20,6 +20,8 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/release"
+	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -114,7 +116,7 @@ func TestDashboardInChromium(t *testing.T) {
 			a.handler, err = manage.Handler(n, manage.Options{BasePath: "/ops", Token: pageToken})
 		}
 		return a, err
-	}, func(_ int, c *troupe.Config) {
+	}, releasetest.OldNodes(2), func(_ int, c *troupe.Config) {
 		const quick = 50 * time.Millisecond
 		c.Store, c.NoFastFailover = db, true
 		c.Times.InitialDelay, c.Times.Gossip, c.Times.LeaderActions, c.Times.JoinRetry = quick, quick, quick, quick
@@ -139,6 +141,8 @@ func TestDashboardInChromium(t *testing.T) {
 	}()
 	p.do(chromedp.Navigate(server.URL + "/proxy/ops/ui"))
 	p.await(`all(".node:has(.shard)").length == 3 && all(".node .shard").length == 12`)
+	p.await(`all(".node .badges").map(e => e.innerText.match(/Troupe .*/)).join() == "Troupe %[1]s,Troupe %[1]s,Troupe 0.4.0 or older"`, release.Current)
+	p.screenshot("releases")
 	p.do(chromedp.KeyEvent("/"), chromedp.SetValue(chromedp.CSS("#id"), markup), chromedp.KeyEvent("\r"))
 	p.await(`text("#entity").includes(%q) && /In shard \d+ on 127/.test(text("#entity"))`, markup)
 	p.do(chromedp.KeyEvent("\t\t\t" + pageToken + "\r"))

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/troupe-go/troupe/internal/release"
+	"github.com/troupe-go/troupe/manage"
+)
+
+// versionTimeout is short, because the command is also used without a cluster.
+const versionTimeout = 5 * time.Second
+
+type versions struct {
+	CLI     string         `json:"cli"`
+	Members map[string]int `json:"members,omitempty"` // by release
+}
+
+func versionCommand(a *app) *cobra.Command {
+	return command("version", "Print the release of this command, and count the members by release", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+		ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+		defer cancel()
+		o, err := a.overview(ctx)
+		if err != nil {
+			a.note("the members' releases are not shown: %v", err)
+		}
+		v := versions{CLI: release.Current, Members: map[string]int{}}
+		for _, n := range o.Nodes {
+			v.Members[releaseOf(o, n)]++
+		}
+		if a.json {
+			return a.printJSON(v)
+		}
+		a.line("troupe %s", v.CLI)
+		for _, label := range slices.Sorted(maps.Keys(v.Members)) {
+			a.line("members of %s: %d", label, v.Members[label])
+		}
+		return nil
+	})
+}
+
+// releaseOf returns a member's release. A node of 0.4.0 or older reports none, not even those of
+// newer members.
+func releaseOf(o manage.Overview, n manage.NodeOverview) string {
+	reported := slices.ContainsFunc(o.Nodes, func(n manage.NodeOverview) bool { return n.Release != "" })
+	if !reported && n.Address != o.Self {
+		return "unknown"
+	}
+	return release.Label(n.Release)
+}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/troupe-go/troupe/internal/release"
+	"github.com/troupe-go/troupe/internal/release/releasetest"
+)
+
+func TestReleasesAreShown(t *testing.T) {
+	const current = release.Current
+	withCluster(t, 3, func(c *cluster) {
+		c.want("version", 0, "troupe "+current+" members of "+current+": 2 members of <=0.4.0: 1")
+		c.want("version --json", 0, `{"cli":"`+current+`","members":{"`+current+`":2,"<=0.4.0":1}}`)
+		c.want("version --addr nowhere", 0, "troupe "+current, "not shown")
+		c.want("members", 0, "RELEASE", current+" leader", "<=0.4.0")
+		c.want("members --json", 0, `"release":"`+current+`"`)
+
+		request, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, "http://0/ops/cluster/members", nil)
+		c.check(err)
+		response, err := c.RoundTrip(request)
+		c.check(err)
+		defer response.Body.Close()
+		body, err := io.ReadAll(response.Body)
+		c.check(err)
+		if n := strings.Count(string(body), `"release":"`+current+`"`); n != 2 {
+			c.t.Errorf("%d members have a release in %s, want 2", n, body)
+		}
+	}, releasetest.OldNodes(2))
+}
+
+// An overview without any release is from an old node, whose peers may be newer.
+func TestOldNodeDoesNotKnowItsPeersReleases(t *testing.T) {
+	withCluster(t, 1, func(c *cluster) {
+		c.want("version", 0, "members of <=0.4.0: 1 members of unknown: 2")
+	}, releasetest.OldNodes(0, 1, 2))
+}
+
+func TestRetiredWorkflowWaitsForTheUpgrade(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		b.start("w", "wait", 1)
+		b.deploy(func(int) {})
+		b.want("workflows list bill", exitFailure, "older version", "troupe members")
+	}, releasetest.OldNodes(1))
+}
