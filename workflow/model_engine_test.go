@@ -15,12 +15,19 @@ import (
 // An engineBranch implements [modelRuntime] with package workflow.
 type engineBranch struct {
 	*modelWorld
-	w workflow.Ctx
+	w     workflow.Ctx
+	begun int // the minute in which the function was called
 }
 
-func (b engineBranch) on(w workflow.Ctx) engineBranch { return engineBranch{b.modelWorld, w} }
+func (b engineBranch) on(w workflow.Ctx) engineBranch { return engineBranch{b.modelWorld, w, b.begun} }
 
 func (b engineBranch) version() int { return b.w.Version() }
+
+func (b engineBranch) life(in modelInput, op int) modelLife {
+	return b.script.lifeAt(b.begun, b.w.ID(), in, op)
+}
+
+func (b engineBranch) top(_ modelOp, _ int, f func() (string, error)) (string, error) { return f() }
 
 func (b engineBranch) step(name, key string, s modelStep) error {
 	attempts := s.quick + s.slow
@@ -31,6 +38,9 @@ func (b engineBranch) step(name, key string, s modelStep) error {
 	if s.interruptible {
 		options = append(options, entity.Interruptible())
 	}
+	if s.limited {
+		options = append(options, modelLimit.For(b.w.ID()))
+	}
 	_, err := workflow.Step(b.w, name, func(ctx context.Context) (int, error) { return 0, b.serve(ctx, key, s) }, options...)
 	return err
 }
@@ -38,6 +48,11 @@ func (b engineBranch) step(name, key string, s modelStep) error {
 // serve is the outside service. It answers in the minute of the script, also if a crash has the attempt repeated.
 func (m *modelWorld) serve(ctx context.Context, key string, s modelStep) error {
 	m.checkKey(key, entity.TaskKey(ctx))
+	if s.writes {
+		if err := words.Write(ctx, key); err != nil {
+			return err
+		}
+	}
 	attempts := m.script.attempts[key]
 	i := slices.IndexFunc(attempts, func(a *modelAttempt) bool { return a.end > m.minute() })
 	m.note(fmt.Sprint(key, " attempt ", i+1), "began")
@@ -82,8 +97,8 @@ func (b engineBranch) call(name, key string) (int, error) {
 	return workflow.Call(b.w, name, Reserve, key, 1)
 }
 
-func (b engineBranch) child(name, key string, in modelInput) (string, error) {
-	return workflow.Child(b.w, name, b.children, key, in)
+func (b engineBranch) child(name, id string, in modelInput) (string, error) {
+	return workflow.Child(b.w, name, b.children, id, in)
 }
 
 func (b engineBranch) detach(name, key string, in modelInput) error {

@@ -15,11 +15,13 @@ import (
 // its run or its item of Each, and a key among all runs and turns.
 type modelRuntime interface {
 	version() int
+	life(in modelInput, op int) modelLife
+	top(o modelOp, index int, f func() (string, error)) (string, error) // an op of the program's body
 	step(name, key string, s modelStep) error
 	sleep(name, key string) error
 	wait(name, key string, signal int, timeout bool) (int, error)
 	call(name, key string) (int, error)
-	child(name, key string, in modelInput) (string, error)
+	child(name, id string, in modelInput) (string, error)
 	detach(name, key string, in modelInput) error
 	burst(name string) error // stores so many events that the run is cached
 	bug(key string)          // stalls the run until it is fixed
@@ -35,6 +37,7 @@ type modelBody func(modelRuntime) (string, error)
 type modelInput struct {
 	Program, Turn int
 	Carried       string // the results of the earlier turns
+	Quote         string // of a child; it changes when its parent is restarted
 }
 
 type modelProgram struct {
@@ -59,21 +62,27 @@ type modelStep struct {
 	declined      bool // the next one is refused for good
 	stalls        bool // its compensation returns that error; the step succeeds when it is repeated
 	interruptible bool
+	limited       bool // each attempt needs the only permit of a limit
+	writes        bool // to a stream
 }
 
-const modelSignals = 4
+const (
+	modelSignals = 4
+	modelShared  = "shared" // the ID of the run that several parents may wait for
+)
 
 type modelGenerator struct {
 	*rand.Rand
 	programs []modelProgram
 	ids      int
+	shared   int // the program of the run that several parents may wait for
 }
 
 // A modelPlace is where in a program an op is.
 type modelPlace struct {
 	depth           int
 	branch, contest bool // beside other branches; in a Race
-	child           bool
+	child, shared   bool
 }
 
 func (g *modelGenerator) chance(percent int) bool { return g.IntN(100) < percent }
@@ -106,7 +115,7 @@ func (g *modelGenerator) block(at modelPlace, length int) (ops []modelOp) {
 	for range length {
 		o := g.op(at)
 		ops = append(ops, o)
-		if strings.Contains("call child detach burst bug", o.kind) { // what follows gets a minute of its own
+		if strings.Contains("call child shared detach burst bug", o.kind) { // what follows gets a minute of its own
 			ops = append(ops, g.named(modelOp{kind: "sleep"}))
 		}
 	}
@@ -118,8 +127,11 @@ func (g *modelGenerator) op(at modelPlace) modelOp {
 	if at.depth < 2 {
 		kinds += " race race race select select each fork loop try child"
 	}
+	if !at.shared && (at.branch || at.child) {
+		kinds += " shared"
+	}
 	if at.depth == 0 {
-		kinds += " saga saga race background detach burst bug"
+		kinds += " saga saga race background child detach burst bug"
 	}
 	o := g.leaf(g.pick(kinds))
 	inner, beside := at, at
@@ -147,19 +159,22 @@ func (g *modelGenerator) op(at modelPlace) modelOp {
 	case "loop", "try":
 		o.n, o.flag, o.blocks = 2+g.IntN(2), o.flag && !at.contest, [][]modelOp{g.block(inner, 1+g.IntN(2))}
 	case "child", "detach":
-		o.n = g.program(modelPlace{depth: at.depth + 1, child: true}, 1+g.IntN(2))
+		o.n = g.program(modelPlace{depth: at.depth + 1, child: true, shared: at.shared}, 1+g.IntN(2))
+	case "shared":
+		o.n = g.shared
 	}
 	return o
 }
 
 func (g *modelGenerator) leaf(kind string) modelOp {
-	s := modelStep{interruptible: g.chance(40), declined: g.chance(10)}
+	s := modelStep{interruptible: g.chance(40), declined: g.chance(10), writes: g.chance(25)}
 	if g.chance(25) {
 		s.slow, s.exhausted = 1+g.IntN(2), g.chance(25)
 	}
 	if g.chance(15) {
 		s.quick = []int{1, 2, 150}[g.IntN(3)] // 150 have the log compacted
 	}
+	s.limited = s.quick == 0 && g.chance(40)
 	return g.named(modelOp{kind: kind, n: g.IntN(modelSignals), flag: g.chance(70), step: s})
 }
 
@@ -192,6 +207,10 @@ func modelClass(err error) string {
 		return "finished"
 	case errors.Is(err, workflow.ErrNotStalled):
 		return "not stalled"
+	case errors.Is(err, workflow.ErrCannotRestart):
+		return "cannot restart"
+	case errors.Is(err, workflow.ErrOtherInput):
+		return "other input"
 	case errors.Is(err, errDeclined):
 		return "declined"
 	case strings.Contains(err.Error(), "unavailable"):
@@ -205,18 +224,29 @@ type modelPlayer struct {
 	modelRuntime
 	note         func(key, value string)
 	scope, round string // of Each and of loops
+	family       string // scope without the life, so that the IDs of children are used again
+	quote        string
 }
 
 // playModel executes one turn of a run. It returns the input of the next one, if there is one.
 func playModel(rt modelRuntime, note func(key, value string), programs []modelProgram, id string, in modelInput) (string, *modelInput, error) {
-	p := modelPlayer{modelRuntime: rt, note: note, scope: fmt.Sprint(id, "/", in.Turn, "/")}
-	note(p.scope+"version", fmt.Sprint(rt.version()))
-	result, err := p.block(programs[in.Program].body)
-	result = in.Carried + result
-	if err == nil && in.Turn+1 < programs[in.Program].turns {
-		return "", &modelInput{in.Program, in.Turn + 1, result}, nil
+	scope := func(l modelLife) string { return fmt.Sprint(id, "/", in.Turn, "~", l.number, "/") }
+	note(scope(rt.life(in, modelBeginning))+"version", fmt.Sprint(rt.version()))
+	results := in.Carried
+	for i, o := range programs[in.Program].body {
+		l := rt.life(in, i)
+		p := modelPlayer{modelRuntime: rt, note: note, scope: scope(l), family: fmt.Sprint(id, "/", in.Turn, "/")}
+		p.quote = fmt.Sprint(in.Quote, ".", l.restarts)
+		result, err := rt.top(o, i, func() (string, error) { return p.do(o) })
+		if err != nil {
+			return "", nil, err
+		}
+		results += result
 	}
-	return result, nil, err
+	if in.Turn+1 < programs[in.Program].turns {
+		return "", &modelInput{in.Program, in.Turn + 1, results, in.Quote}, nil
+	}
+	return results, nil, nil
 }
 
 func (p modelPlayer) on(rt modelRuntime) modelPlayer {
@@ -268,7 +298,9 @@ func (p modelPlayer) do(o modelOp) (result string, err error) {
 		applied, err = p.call(name, key)
 		result = fmt.Sprint("x", applied, " ")
 	case "child":
-		result, err = p.child(name, key, modelInput{Program: o.n})
+		result, err = p.child(name, p.family+name, modelInput{Program: o.n, Quote: p.quote})
+	case "shared":
+		result, err = p.child(name, modelShared, modelInput{Program: o.n})
 	case "detach":
 		err = p.detach(name, key, modelInput{Program: o.n})
 	case "burst":
@@ -327,6 +359,7 @@ func (p modelPlayer) compose(o modelOp) (results string, err error) {
 		all, err := p.each(p.name(o), o.n, o.limit, func(rt modelRuntime, i int) (string, error) {
 			item := p.on(rt)
 			item.scope += fmt.Sprint(p.name(o), "/", i, "/")
+			item.family += fmt.Sprint(p.name(o), "/", i, "/")
 			return item.block(o.blocks[0])
 		})
 		return strings.Join(all, ","), err

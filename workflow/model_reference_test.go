@@ -14,6 +14,8 @@ import (
 type refRun struct {
 	*modelScript
 	id       string
+	first    modelInput
+	born     int // the minute of its start, which a restart keeps
 	pinned   int // its version
 	branches []*refBranch
 	undos    []refUndo
@@ -22,12 +24,18 @@ type refRun struct {
 	backlog  []func() // what has happened while it could not execute
 	queue    []refSignal
 	accepted []int
+	sent     []refSignal // the accepted ones
 	taken    map[int]bool
+	retaken  map[int]bool    // given back by a restart
+	chunks   map[string]bool // the keys of the steps that have written, and whether they have succeeded
+
+	refTurn
+	refFamily
+	deleted bool
 
 	stopped, cancelled, expired bool // the first is set at once, and the second when the run gets there
 	stalled                     func() (retried bool)
 	status                      workflow.Status // empty until it ends
-	answer                      func(string, error)
 	result                      string
 	err                         error
 }
@@ -62,7 +70,7 @@ type refOp struct {
 	begin   func() // nil once it has begun
 	cancel  func() // of one that has begun; nil if it must finish
 	suspend func() // when its node goes back to older code
-	child   *refRun
+	child   string // its ID
 
 	done  bool
 	value any
@@ -160,7 +168,7 @@ func (r *refRun) spawn(parent *refBranch, f modelBody) *refBranch {
 func (r *refRun) main(b *refBranch, in *modelInput) (result string, err error) {
 	for in != nil {
 		input := *in
-		r.undos = nil
+		r.beginTurn(input)
 		result, err = b.scope(func(rt modelRuntime) (result string, err error) {
 			result, in, err = playModel(rt, r.note, r.programs, r.id, input)
 			return result, err
@@ -168,10 +176,12 @@ func (r *refRun) main(b *refBranch, in *modelInput) (result string, err error) {
 		if in != nil && r.stopped {
 			in, err = nil, workflow.ErrCancelled
 		}
-		b.undoing = true
-		for _, u := range slices.Backward(r.undos) {
+		b.undoing, r.failing = true, r.failing || err != nil
+		for i, u := range slices.Backward(r.undos) {
 			if err != nil || u.always {
+				r.compensated = true
 				_, _ = b.scope(func(rt modelRuntime) (string, error) { return "", u.f(rt) }) // see step
+				r.undone = i
 			}
 		}
 		b.undoing = false
@@ -202,13 +212,12 @@ func (r *refRun) finish(status workflow.Status, result string, err error) {
 	if err != nil {
 		r.result = ""
 	}
-	if r.answer != nil {
-		r.soon(func() { r.answer(r.result, err) })
-	}
+	r.ended = r.minute
+	r.answerParents()
 }
 
 func (r *refRun) send(s refSignal) {
-	r.accepted = append(r.accepted, s.value)
+	r.accepted, r.sent = append(r.accepted, s.value), append(r.sent, s)
 	r.happen(func() { r.queue = append(r.queue, s) })
 }
 
@@ -236,10 +245,8 @@ func (r *refRun) terminate() {
 		return
 	}
 	r.finish(workflow.Terminated, "", workflow.ErrTerminated)
-	for _, b := range r.branches {
-		if b.op != nil && b.op.child != nil {
-			b.op.child.terminate()
-		}
+	for _, o := range r.openChildren() {
+		r.find(o.child).leave(o, true)
 	}
 }
 
@@ -309,7 +316,18 @@ func (b *refBranch) step(name, key string, s modelStep) error {
 
 // attempt begins an attempt after a number of slow failures.
 func (b *refBranch) attempt(o *refOp, key string, s modelStep, failures int) {
+	if s.limited {
+		b.acquire(b.refRun, o, func() { b.admitted(o, key, s, failures) })
+	} else {
+		b.admitted(o, key, s, failures)
+	}
+}
+
+func (b *refBranch) admitted(o *refOp, key string, s modelStep, failures int) {
 	a := &modelAttempt{}
+	if s.writes {
+		b.chunks[key] = false
+	}
 	b.attempts[key] = append(b.attempts[key], a)
 	b.note(fmt.Sprint(key, " attempt ", len(b.attempts[key])), "began")
 	interrupt := func() { o.end(nil, errors.Join(workflow.ErrCancelled, workflow.ErrInterrupted)) }
@@ -326,7 +344,10 @@ func (b *refBranch) attempt(o *refOp, key string, s modelStep, failures int) {
 	var run func()
 	run = func() {
 		cut := false
-		o.suspend = func() { cut, o.suspend, o.begin = true, nil, run }
+		o.suspend = func() {
+			b.ambiguous = b.ambiguous || s.limited // it must ask for its permit again
+			cut, o.suspend, o.begin = true, nil, run
+		}
 		a.end = b.later(func() {
 			if !cut && !o.done {
 				o.suspend = nil
@@ -345,6 +366,9 @@ func (b *refBranch) attempted(o *refOp, key string, s modelStep, failures int, a
 		a.err = errDeclined
 	}
 	if failures >= s.slow || s.exhausted && failures == s.slow-1 {
+		if s.writes && !o.done {
+			b.chunks[key] = a.err == nil
+		}
 		o.end(nil, a.err)
 		return
 	}
@@ -396,12 +420,11 @@ func (b *refBranch) detach(_, key string, in modelInput) error {
 	return b.request(func() { b.start(key, in).execute() })
 }
 
-func (b *refBranch) child(_, key string, in modelInput) (string, error) {
+func (b *refBranch) child(_, id string, in modelInput) (string, error) {
 	value, err := b.perform(-1, func(o *refOp) {
-		o.child = b.start(key, in)
-		o.child.answer = func(result string, err error) { b.happen(func() { o.end(result, err) }) }
-		o.cancel = func() { b.soon(func() { o.child.cancel(false) }) }
-		b.soon(o.child.execute)
+		o.child, b.sharing = id, b.sharing || id == modelShared
+		o.cancel = func() { b.soon(func() { b.find(id).leave(o, false) }) }
+		b.soon(func() { b.attach(refParent{b.refRun, o, in}) })
 	})
 	result, _ := value.(string)
 	return result, err

@@ -22,7 +22,10 @@ type modelScript struct {
 
 	facts     map[string]string
 	calls     map[string]int
-	runs      []*refRun
+	runs      []*refRun              // the latest with each ID
+	lives     map[string][]modelLife // by ID
+	permit    refPermit
+	subjects  map[string]bool // that it covers
 	ambiguous bool // the documentation allows several outcomes
 
 	minute, deployed int
@@ -42,23 +45,30 @@ type modelAction struct {
 	run     string
 	signal  refSignal
 	version int
+	options []workflow.RestartOption
 }
 
-// newModelScript returns the first script of a seed that has only one right outcome.
+// modelSubjects are rare in scripts with one right outcome, so each seed asks for one.
+var modelSubjects = []string{"", "restart from a step", "new run", "two parents", "wait for a permit", "dropped chunk", "", ""}
+
+// newModelScript returns the first script of a seed that has only one right outcome, and the seed's subject.
 func newModelScript(seed uint64) *modelScript {
+	subject := modelSubjects[seed/2%uint64(len(modelSubjects))]
 	for random := rand.New(rand.NewPCG(seed, 0)); ; {
 		s := &modelScript{
 			modelGenerator: modelGenerator{Rand: random}, durations: map[string]int{}, attempts: map[string][]*modelAttempt{},
 			fixed: map[string]int{}, facts: map[string]string{}, calls: map[string]int{}, agenda: map[int]func(){},
+			lives: map[string][]modelLife{}, subjects: map[string]bool{"": true},
 		}
 		s.write()
-		if !s.ambiguous && s.minute <= 150 {
+		if !s.ambiguous && s.minute <= 150 && s.subjects[subject] {
 			return s
 		}
 	}
 }
 
 func (s *modelScript) write() {
+	s.shared = s.program(modelPlace{depth: 2, child: true, shared: true}, 1+s.IntN(2))
 	s.root, s.nodes, s.firstVersion = s.program(modelPlace{}, 2+s.IntN(4)), 1, 1+min(s.IntN(4), 1)
 	s.deployed = s.firstVersion
 	if s.chance(10) {
@@ -66,13 +76,14 @@ func (s *modelScript) write() {
 	}
 	root := s.start("root", modelInput{Program: s.root})
 	if s.chance(15) {
-		s.deadline = s.at(5+s.IntN(40), func() { root.cancel(true) })
+		s.deadline = s.at(5+s.IntN(40), func() { root.expire() })
 	}
 	s.schedule()
 	s.soon(root.execute)
 	for {
 		for ; len(s.pending) > 0; s.pending = s.pending[1:] {
 			s.pending[0]()
+			s.grant()
 		}
 		if len(s.agenda) == 0 {
 			break
@@ -95,7 +106,8 @@ func (s *modelScript) schedule() {
 			s.at(1+s.IntN(span), func() { s.act(s.pick(kinds), s.target()) })
 		}
 	}
-	plan(span/4+s.IntN(span/4), "send send keyed keyed method method repeat")
+	plan(span/4+s.IntN(span/4), "send send keyed keyed method method repeat upsert")
+	plan(s.IntN(3), "rewind rewind rewind delete")
 	plan(s.IntN(3), "wake wake retry")
 	plan(s.IntN(2), "cancel cancel cancel terminate")
 	plan(s.IntN(3), "crash crash restart") // more crashes in a row would stall a run
@@ -127,8 +139,27 @@ func (s *modelScript) note(key, value string) {
 func modelFact(value string, minute int) string { return fmt.Sprint(value, " @", minute) }
 
 func (s *modelScript) start(id string, in modelInput) *refRun {
-	r := &refRun{modelScript: s, id: id, pinned: s.deployed, taken: map[int]bool{}}
-	s.runs = append(s.runs, r)
+	r := &refRun{modelScript: s, id: id, first: in, pinned: s.deployed, born: s.minute}
+	r.taken, r.retaken, r.chunks = map[int]bool{}, map[int]bool{}, map[string]bool{}
+	s.lives[id] = append(s.lives[id], modelLife{minute: s.minute, from: modelBeginning, quote: in.Quote, fresh: true})
+	return s.launch(r, in)
+}
+
+// find returns the latest run with an ID, or nil.
+func (s *modelScript) find(id string) *refRun {
+	if i := slices.IndexFunc(s.runs, func(r *refRun) bool { return r.id == id }); i >= 0 {
+		return s.runs[i]
+	}
+	return nil
+}
+
+// launch puts a run in the place of the one with its ID, and gives it a function.
+func (s *modelScript) launch(r *refRun, in modelInput) *refRun {
+	if i := slices.Index(s.runs, s.find(r.id)); i >= 0 {
+		s.runs[i] = r
+	} else {
+		s.runs = append(s.runs, r)
+	}
 	r.spawn(nil, func(rt modelRuntime) (string, error) {
 		result, err := r.main(rt.(*refBranch), &in)
 		switch {
@@ -144,7 +175,7 @@ func (s *modelScript) start(id string, in modelInput) *refRun {
 	return r
 }
 
-// target prefers the root, and then runs that have not ended.
+// target prefers the root, and then runs that have not ended. It may have been deleted.
 func (s *modelScript) target() *refRun {
 	if r := s.runs[s.IntN(len(s.runs))]; r.status == "" {
 		return r
@@ -156,6 +187,7 @@ func (s *modelScript) target() *refRun {
 func (s *modelScript) deploy(version int) {
 	s.actions = append(s.actions, modelAction{minute: s.minute, kind: "deploy", version: version})
 	s.deployed = version
+	s.ambiguous = s.ambiguous || len(s.permit.waiters) > 0
 	for _, r := range slices.Clone(s.runs) {
 		for _, b := range r.branches {
 			if b.op != nil && b.op.suspend != nil && r.halted() {
@@ -168,6 +200,10 @@ func (s *modelScript) deploy(version int) {
 
 // act does something to a run, and notes the answer that it must get.
 func (s *modelScript) act(kind string, r *refRun) {
+	r = s.find(r.id)
+	if kind == "upsert" {
+		kind = "send or start"
+	}
 	a := modelAction{minute: s.minute, kind: kind, run: r.id, signal: refSignal{s.IntN(modelSignals), s.minute}}
 	keyed := slices.DeleteFunc(slices.Clone(s.actions), func(e modelAction) bool {
 		return e.kind != "keyed" || e.run != r.id || !slices.Contains(r.accepted, e.signal.value)
@@ -175,6 +211,25 @@ func (s *modelScript) act(kind string, r *refRun) {
 	answer := "ok"
 	switch {
 	case kind == "crash" || kind == "restart":
+		s.ambiguous = s.ambiguous || len(s.permit.waiters) > 0 // the holder must ask again
+	case r.deleted && r.id == "root" && (kind == "start" || kind == "send or start"):
+		r = s.start("root", r.first)
+		r.renewDeadline()
+		s.subjects["new run"] = true
+		if kind != "start" {
+			r.send(a.signal)
+		}
+		r.execute()
+	case r.deleted || kind == "start":
+		return
+	case kind == "delete":
+		r.delete()
+		s.later(func() { s.act(s.pick("start upsert"), r) })
+	case kind == "rewind":
+		a.options, answer = r.rewind()
+		if answer == "" {
+			return
+		}
 	case kind == "repeat" && len(keyed) == 0:
 		return
 	case kind == "repeat":
@@ -207,6 +262,9 @@ func (a modelAction) String() string {
 
 // outcome is how a run is found after the last minute.
 func (r *refRun) outcome() string {
+	if r.deleted {
+		return workflow.ErrNotFound.Error()
+	}
 	untaken := slices.DeleteFunc(slices.Clone(r.accepted), func(v int) bool { return r.taken[v] })
 	if r.status == "" {
 		return modelOutcome(workflow.Waiting, "", nil, untaken)

@@ -29,14 +29,15 @@ var (
 	modelFirstSeed = flag.Int("first-seed", 0, "the first seed of TestAgainstModel")
 )
 
-// TestAgainstModel runs generated workflows on a cluster, with signals, cancellations, retries, crashes and
-// rollbacks. All that their code sees, and the minute in which it does, must be as in the reference model.
+// TestAgainstModel runs generated workflows on a cluster, with signals, cancellations, retries, restarts,
+// deletions, crashes and rollbacks. All that their code sees, and the minute in which it does, must be as in the
+// reference model. Odd seeds use a store that saves no requests.
 func TestAgainstModel(t *testing.T) {
 	for seed := *modelFirstSeed; seed < *modelFirstSeed+*modelSeeds; seed++ {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			script := newModelScript(uint64(seed))
 			synctest.Test(t, func(t *testing.T) {
-				m := startModelWorld(t, script)
+				m := startModelWorld(t, script, seed%2 == 1)
 				for _, a := range script.actions {
 					time.Sleep(m.until(a.minute))
 					m.act(a)
@@ -46,6 +47,31 @@ func TestAgainstModel(t *testing.T) {
 			})
 		})
 	}
+}
+
+var modelLimit = entity.NewLimit("model", entity.Total(1))
+
+// A plainStore saves its callers no request: it fills in no receipt, and reads no result with an entity.
+type plainStore struct{ *store.Memory }
+
+func (s plainStore) Commit(ctx context.Context, b store.Batch) error {
+	b.Writes = slices.Clone(b.Writes)
+	for i := range b.Writes {
+		mail := &b.Writes[i].Mail
+		mail.Outbox = slices.Clone(mail.Outbox)
+		for j := range mail.Outbox {
+			mail.Outbox[j].Receipt = nil
+		}
+	}
+	return s.Memory.Commit(ctx, b)
+}
+
+func (s plainStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	found, err := s.Memory.Load(ctx, r, queries)
+	for i := range found {
+		found[i].ChecksNew, found[i].Result = false, nil
+	}
+	return found, err
 }
 
 type modelNode struct {
@@ -78,7 +104,7 @@ type modelWorld struct {
 	owners map[string]string // and the reverse
 }
 
-func startModelWorld(t *testing.T, s *modelScript) *modelWorld {
+func startModelWorld(t *testing.T, s *modelScript, plain bool) *modelWorld {
 	m := &modelWorld{t: t, script: s, accepted: map[string][]int{}, facts: map[string]string{}, keys: map[string]string{}, owners: map[string]string{}}
 	m.deployed.Store(int64(s.firstVersion))
 	for i := range modelSignals {
@@ -93,14 +119,18 @@ func startModelWorld(t *testing.T, s *modelScript) *modelWorld {
 		}
 		return entity.None{}, m.signals[r.Kind].Send(c, to.On(c), r.Run, r.Value)
 	})
-	db := store.NewMemory()
+	var db store.Store = store.NewMemory()
+	if plain {
+		db = plainStore{store.NewMemory()}
+	}
 	m.cluster = troupetest.New(t, s.nodes, func(n *troupe.Node) (app modelNode, _ error) {
-		var errs [4]error
+		var errs [6]error
 		version, few := workflow.Version(int(m.deployed.Load())), entity.Sharding{Shards: s.nodes}
 		app.stocks, errs[0] = Stocks.Join(n, few)
 		app.children, errs[1] = workflow.New("child", m.run, version).Join(n, few)
 		app.root, errs[2] = workflow.New("root", m.run, version, workflow.Deadline(time.Duration(s.deadline)*time.Minute)).Join(n, few)
 		app.relays, errs[3] = relays.Join(n, few)
+		errs[4], errs[5] = modelLimit.Join(n, few), words.Join(n, few)
 		return app, errors.Join(errs[:]...)
 	}, func(_ int, c *troupe.Config) { c.Store = db })
 	m.began = time.Now()
@@ -109,7 +139,7 @@ func startModelWorld(t *testing.T, s *modelScript) *modelWorld {
 }
 
 func (m *modelWorld) run(w workflow.Ctx, in modelInput) (string, error) {
-	result, next, err := playModel(engineBranch{m, w}, m.note, m.script.programs, w.ID(), in)
+	result, next, err := playModel(engineBranch{m, w, m.minute()}, m.note, m.script.programs, w.ID(), in)
 	if next != nil {
 		return "", workflow.Continue(w, *next)
 	}
@@ -143,7 +173,8 @@ func (m *modelWorld) note(key, value string) {
 func (m *modelWorld) checkKey(step, key string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if cmp.Or(m.keys[step], key) != key || cmp.Or(m.owners[key], step) != step {
+	owner := cmp.Or(m.owners[key], step)
+	if cmp.Or(m.keys[step], key) != key || owner != step && !m.script.mayShareKey(owner, step) {
 		m.t.Errorf("%s has the idempotency key %s; it had %q, and that key was used by %q", step, key, m.keys[step], m.owners[key])
 	}
 	m.keys[step], m.owners[key] = key, step
@@ -165,6 +196,12 @@ func (m *modelWorld) act(a modelAction) {
 		err = runs.Cancel(ctx, a.run)
 	case "terminate":
 		err = runs.Terminate(ctx, a.run, "")
+	case "delete":
+		err = runs.Delete(ctx, a.run)
+	case "start":
+		err = runs.Start(ctx, a.run, modelInput{Program: m.script.root})
+	case "rewind":
+		_, err = runs.Restart(ctx, a.run, a.options...)
 	case "retry":
 		err = runs.Retry(ctx, a.run)
 	case "wake":
@@ -207,6 +244,8 @@ func (m *modelWorld) send(ctx context.Context, a modelAction) (err error) {
 	if a.kind == "method" {
 		accepted = !ok(runs.Status(ctx, a.run)).Status.Finished()
 		_, err = m.relay(ctx, m.cluster.App(0).relays, "relay", modelRelayed{a.run, a.signal.kind, a.signal.value})
+	} else if a.kind == "send or start" {
+		err = m.signals[a.signal.kind].SendOrStart(ctx, runs, a.run, modelInput{Program: m.script.root}, a.signal.value)
 	} else {
 		err = m.signals[a.signal.kind].Send(ctx, runs, a.run, a.signal.value)
 	}
@@ -222,9 +261,10 @@ func (m *modelWorld) compare() {
 	facts := maps.Clone(m.facts)
 	m.mu.Unlock()
 	for _, r := range s.runs {
-		if got := m.outcome(r.id, facts); got != r.outcome() {
+		if got := m.outcome(r, facts); got != r.outcome() {
 			t.Errorf("run %s is %s; want %s", r.id, got, r.outcome())
 		}
+		m.checkStream(r)
 	}
 	for key, want := range s.calls {
 		if got := ok(Reserve(t.Context(), m.cluster.App(0).stocks, key, 0)); got != want {
@@ -236,7 +276,36 @@ func (m *modelWorld) compare() {
 	}
 }
 
-func (m *modelWorld) outcome(id string, facts map[string]string) string {
+// checkStream checks that a run's stream has the chunk of each step that has succeeded, and none of a step that
+// was dropped or of an earlier run.
+func (m *modelWorld) checkStream(r *refRun) {
+	ctx, cancel := context.WithTimeout(m.t.Context(), time.Second)
+	defer cancel()
+	chunks := map[string]string{}
+	for c, err := range words.Read(ctx, m.runs(r.id), r.id, 0) {
+		if err != nil { // the run has not ended, or was deleted
+			break
+		}
+		chunks[c.Step] += c.Value
+		if c.Reset {
+			delete(chunks, c.Step)
+		}
+	}
+	written := slices.Collect(maps.Values(chunks))
+	for _, key := range written {
+		if _, begun := r.chunks[key]; !begun {
+			m.t.Errorf("the stream of %s has %q", r.id, key)
+		}
+	}
+	for key, succeeded := range r.chunks {
+		if succeeded && !slices.Contains(written, key) {
+			m.t.Errorf("the stream of %s lacks %q", r.id, key)
+		}
+	}
+}
+
+func (m *modelWorld) outcome(r *refRun, facts map[string]string) string {
+	id := r.id
 	d, err := m.runs(id).Inspect(m.t.Context(), id)
 	if err != nil {
 		return err.Error()
@@ -246,7 +315,7 @@ func (m *modelWorld) outcome(id string, facts map[string]string) string {
 		check(wire.CBOR.Decode(s.Value.Data, &untaken[i]))
 	}
 	equal(m.t, d.Untaken, len(untaken))
-	m.checkSignals(id, d.Status, untaken, facts)
+	m.checkSignals(r, d.Status, untaken, facts)
 	if !d.Status.Finished() {
 		return modelOutcome(d.Status, "", nil, untaken)
 	}
@@ -255,8 +324,12 @@ func (m *modelWorld) outcome(id string, facts map[string]string) string {
 }
 
 // checkSignals checks, without the model, that each accepted signal was taken once or is shown as untaken.
-func (m *modelWorld) checkSignals(id string, status workflow.Status, untaken []int, facts map[string]string) {
+func (m *modelWorld) checkSignals(r *refRun, status workflow.Status, untaken []int, facts map[string]string) {
+	id := r.id
 	for _, value := range m.accepted[id] {
+		if value < r.born || r.retaken[value] { // the signal of an earlier run, or one that a restart has given back
+			continue
+		}
 		places, passedOver := 0, false
 		for key, fact := range facts {
 			switch {
