@@ -64,12 +64,9 @@ func (a *admission) admit(h *history, p *plan, pending bool) {
 func reached(h *history, b *branch) int64 { return max(b.rank.clock.at, h.start.At) }
 
 // parking returns the event with which a run waits for the permits of some branches.
-func parking(h *history, limited []*branch) *event {
+func parking(h *history, limited []*branch) *parked {
 	first := limited[0].waiting
-	return &event{
-		Kind: released, Clean: true, Name: first.policy.Need.Limit, Step: first.name, Began: reached(h, limited[0]),
-		Undo: slices.ContainsFunc(limited, isUnsure),
-	}
+	return &parked{Limit: first.policy.Need.Limit, Step: first.name, Since: reached(h, limited[0]), Unsure: slices.ContainsFunc(limited, isUnsure)}
 }
 
 func isUnsure(b *branch) bool { return b.unsure }

@@ -31,7 +31,7 @@ type attempts struct {
 
 type attemptResult struct {
 	op      *op
-	event   event // zero if there is nothing to store
+	event   event // *ended or *retrying; nil if there is nothing to store
 	problem error
 }
 
@@ -44,8 +44,8 @@ func (a *attempts) close() { close(a.over) }
 // stepKey returns the idempotency key of a step. It is stored by outside services.
 func stepKey(cluster, typ, id string, h *history, name string) string {
 	text := fmt.Appendf(nil, "%q %q %q %d %q", cluster, typ, id, h.start.At, name)
-	if e := h.resets[name]; e != nil && e.Token > 0 {
-		text = fmt.Appendf(text, " %d", e.Token)
+	if e := h.resets[name]; e != nil && e.KeyChanges > 0 {
+		text = fmt.Appendf(text, " %d", e.KeyChanges)
 	}
 	sum := sha256.Sum256(text)
 	return fmt.Sprintf("%x", sum[:16])
@@ -61,27 +61,26 @@ func (a *attempts) start(h *history, b *branch) {
 			return
 		}
 	}
-	e := newEvent(ended, b)
-	e.Began, e.Number = now(), 1
+	e := &ended{stepInfo: b.info(), Began: now(), Attempt: 1}
 	if s := h.steps[o.name]; s != nil {
-		e.Began, e.Number = s.first.Began, s.failures()+1
+		e.Began, e.Attempt = s.began(), s.failures()+1
 	}
 	typ := TypePrefix + m.kind.name
 	attempt := &work.Attempt{
-		Key: stepKey(m.node.Name(), typ, a.run.ID, h, o.name), Number: e.Number, Timeout: o.policy.Timeout, Components: m.node.Component,
+		Key: stepKey(m.node.Name(), typ, a.run.ID, h, o.name), Number: e.Attempt, Timeout: o.policy.Timeout, Components: m.node.Component,
 		Chain: m.chain, Message: intercept.Message{Type: typ, ID: a.run.ID, Name: o.name}, Metadata: h.start.Metadata,
 		Caller: h.start.Caller, Release: release,
 	}
 	ctx, interrupt := context.WithCancelCause(a.ctx)
 	o.interrupt = interrupt
-	do := newStepOutput(m, a.run, h, o.name, e.Number).Around(o.do)
+	do := newStepOutput(m, a.run, h, o.name, e.Attempt).Around(o.do)
 	a.running++
 	go func() {
 		defer interrupt(nil)
 		subject := work.Subject{Name: o.name, Caller: m.caller(a.run.ID)}
 		defer m.monitor.Begin(subject, attempt.Number, attempt.Timeout)()
 		value, returned, err := attempt.Do(ctx, do)
-		e.Data = value
+		e.Result = value
 		select {
 		case a.results <- a.judge(o, subject, e, err, context.Cause(ctx)):
 		case <-a.over:
@@ -95,7 +94,7 @@ func (a *attempts) start(h *history, b *branch) {
 
 // judge turns the end of an attempt into the event to store. It runs on the attempt's goroutine. cause is
 // that of the attempt's context.
-func (a *attempts) judge(o *op, subject work.Subject, e event, err, cause error) attemptResult {
+func (a *attempts) judge(o *op, subject work.Subject, e *ended, err, cause error) attemptResult {
 	monitor := a.m.monitor
 	_, panicked := errors.AsType[*work.Panic](err)
 	_, tooLarge := errors.AsType[unstorable](err)
@@ -110,8 +109,9 @@ func (a *attempts) judge(o *op, subject work.Subject, e event, err, cause error)
 		return attemptResult{op: o}
 	case tooLarge:
 		monitor.Count(subject, work.Failed)
-		e.Kind, e.Status, e.Error = retrying, Stalled, wire.AppendError(nil, err)
-		return attemptResult{o, e, nil}
+		failed := failedAttempt(e, err)
+		failed.Unstorable = true
+		return attemptResult{o, failed, nil}
 	case cause != nil && (!permanent || errors.Is(err, ErrInterrupted)):
 		monitor.Count(subject, work.Cancelled)
 		e.Error = wire.AppendError(nil, cause)
@@ -120,19 +120,27 @@ func (a *attempts) judge(o *op, subject work.Subject, e event, err, cause error)
 		monitor.Count(subject, work.Failed)
 		return attemptResult{op: o, problem: fmt.Errorf("step %q: %w", o.name, err)}
 	}
-	delay, retry := o.policy.Retry(e.Number, time.Since(time.UnixMicro(e.Began)), rand.Float64())
+	delay, retry := o.policy.Retry(e.Attempt, time.Since(time.UnixMicro(e.Began)), rand.Float64())
 	delay, retry = cmp.Or(work.DelayOf(err), delay), retry && !permanent
+	var result event = e
 	if retry {
-		monitor.Retry(subject, e.Number, delay, err)
-		e.Kind, e.Due, err = retrying, e.At+delay.Microseconds(), fmt.Errorf("%.300v", err.Error())
+		monitor.Retry(subject, e.Attempt, delay, err)
+		err = fmt.Errorf("%.300v", err.Error())
+		failed := failedAttempt(e, err)
+		failed.Due, result = e.At+delay.Microseconds(), failed
 	} else {
+		e.Error, e.Permanent = wire.AppendError(nil, err), permanent
 		monitor.Count(subject, work.Failed)
 		monitor.GaveUp()
 	}
 	a.m.warnings.Warn("step failed", "failed", slog.String("run", subject.Caller), slog.String("step", o.name),
-		slog.Int("attempt", e.Number), slog.Bool("retry", retry), slog.Any("error", err))
-	e.Error, e.Clean = wire.AppendError(nil, err), permanent
-	return attemptResult{o, e, nil}
+		slog.Int("attempt", e.Attempt), slog.Bool("retry", retry), slog.Any("error", err))
+	return attemptResult{o, result, nil}
+}
+
+// failedAttempt returns the event for an attempt that does not end its step.
+func failedAttempt(e *ended, err error) *retrying {
+	return &retrying{header: e.header, stepInfo: e.stepInfo, Began: e.Began, Attempt: e.Attempt, Error: wire.AppendError(nil, err)}
 }
 
 // collect takes the results that have arrived, and reports whether there were any.
@@ -152,27 +160,27 @@ func (a *attempts) collect(f *function) (some bool) {
 // take gives a result to the function. The branch of a step that has ended can go on at once.
 func (a *attempts) take(f *function, r attemptResult) {
 	a.note(r)
-	switch r.event.Kind {
-	case ended:
+	switch e := r.event.(type) {
+	case *ended:
 		r.op.interrupt = nil
-		f.assume(r.event)
-	case retrying:
-		f.store(r.event)
+		f.assume(e)
+	case *retrying:
+		f.store(e)
 	default:
 		f.fail(r.problem)
 	}
 }
 
 // takeAnswer is take for the end of a call.
-func (a *attempts) takeAnswer(f *function, e event) {
-	e.StepKind = KindCall
+func (a *attempts) takeAnswer(f *function, e *ended) {
+	e.Kind = KindCall
 	a.unstored = append(a.unstored, attemptResult{op: new(op), event: e})
 	f.assume(e)
 }
 
 func (a *attempts) note(r attemptResult) {
 	a.running--
-	if r.event.Kind == "" {
+	if r.event == nil {
 		a.unclean = true
 	} else {
 		a.unstored = append(a.unstored, r)

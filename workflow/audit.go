@@ -89,12 +89,12 @@ func (a *audit) pass(b *branch, s *step, err error) {
 		return
 	}
 	a.mu.Lock()
-	delete(a.waits, s.first.Step)
+	delete(a.waits, s.Step)
 	a.mu.Unlock()
-	if a.stored[s.first.Step] || s.kind() == KindRace || s.kind() == KindSelect || errors.Is(err, ErrCancelled) {
+	if a.stored[s.Step] || s.Kind == KindRace || s.Kind == KindSelect || errors.Is(err, ErrCancelled) {
 		return
 	}
-	b.added = &addedStep{name: s.first.Step, earlier: [2]*addedStep{b.added}}
+	b.added = &addedStep{name: s.Step, earlier: [2]*addedStep{b.added}}
 	if a.finished {
 		a.note(b.added)
 	}

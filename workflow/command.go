@@ -45,18 +45,18 @@ type command struct {
 }
 
 type startRequest struct {
-	Input  []byte `cbor:"1,keyasint"`
-	Parent *event `cbor:"2,keyasint,omitempty"` // an attached event
-	Again  bool   `cbor:"3,keyasint,omitempty"` // the parent repeats its step
-	Whole  bool   `cbor:"4,keyasint,omitempty"` // although that had succeeded
+	Input  []byte       `cbor:"1,keyasint"`
+	Parent *storedEvent `cbor:"2,keyasint,omitempty"` // an attached event
+	Again  bool         `cbor:"3,keyasint,omitempty"` // the parent repeats its step
+	Whole  bool         `cbor:"4,keyasint,omitempty"` // although that had succeeded
 
 	Empties []byte `cbor:"5,keyasint,omitempty"` // of Input, which repeats are compared with
 }
 
 type signalOrStart struct {
-	Input   []byte `cbor:"1,keyasint"`
-	Signal  event  `cbor:"2,keyasint"`
-	Empties []byte `cbor:"3,keyasint,omitempty"` // of Input
+	Input   []byte      `cbor:"1,keyasint"`
+	Signal  storedEvent `cbor:"2,keyasint"`
+	Empties []byte      `cbor:"3,keyasint,omitempty"` // of Input
 }
 
 // A receipt answers a signal. If one of the run's timers was due, the run may be about to end
@@ -70,14 +70,14 @@ var none entity.None
 
 // emit stores an event, by default with the command's time.
 func (c command) emit(e event) {
-	if e.At == 0 {
-		e.At = c.at
+	if head := e.head(); head.At == 0 {
+		head.At = c.at
 	}
-	c.store(e)
-	c.m.count(c.c, &e)
+	c.store(encodeEvent(e))
+	c.m.count(c.c, e)
 }
 
-func (c command) store(e event) {
+func (c command) store(e storedEvent) {
 	if e.extended() {
 		c.c.Emit(extendedEvent(e))
 	} else {
@@ -86,10 +86,10 @@ func (c command) store(e event) {
 }
 
 // rewrite replaces the log.
-func (c command) rewrite(log []entry) {
+func (c command) rewrite(log []event) {
 	txoptions.Of(c.c).Truncate()
-	for i := range log {
-		c.store(log[i].event)
+	for _, e := range log {
+		c.store(encodeEvent(e))
 	}
 }
 
@@ -133,7 +133,7 @@ func (c command) start(r startRequest) (entity.None, error) {
 		return none, relatives(c).attach(r, existed)
 	}
 	if c.h.family.owned() && !c.h.status.Finished() {
-		c.emit(event{Kind: kept})
+		c.emit(new(kept))
 	}
 	return none, nil
 }
@@ -142,7 +142,7 @@ func (c command) payloads() payloads { return payloads{c.m.declared.Load()} }
 
 func (c command) create(input, empties []byte) error {
 	def := c.m.declared.Load()
-	e := event{Kind: started, Data: input, Empties: empties, Number: def.version, Token: uint64(c.c.Seq()), Due: c.setDeadline(), Caller: extension.CallerOf(c.c)}
+	e := &started{Input: input, Empties: empties, Version: def.version, KeyScope: uint64(c.c.Seq()), Deadline: c.setDeadline(), Caller: extension.CallerOf(c.c)}
 	execute := intercept.Message{Type: TypePrefix + def.name, ID: c.c.ID(), Name: "execute", Durable: true}
 	if err := c.m.chain.Send(c.c, execute, func(md observe.Metadata) error { e.Metadata = string(md); return nil }); err != nil {
 		return err
@@ -166,7 +166,7 @@ func (c command) open() {
 		return
 	}
 	c.mark()
-	c.emit(event{Kind: claimed, Token: claim.Token, Node: claim.Node})
+	c.emit(&claimed{Claim: claim})
 	n := news{Held: true, Seq: c.c.Seq(), Total: len(c.h.log), Events: c.h.events(0)}
 	c.c.AfterCommit(func(context.Context) { o.complete(n) })
 }
@@ -189,7 +189,7 @@ func (c command) schedule() {
 		return
 	}
 	if claim := c.m.runner.Add(c.c.ID()); claim != (work.Claim{}) {
-		c.emit(event{Kind: claimed, Token: claim.Token, Node: claim.Node})
+		c.emit(&claimed{Claim: claim})
 	}
 }
 
@@ -203,7 +203,7 @@ func (c command) wake() {
 }
 
 func (c command) resume() {
-	c.emit(event{Kind: woken})
+	c.emit(new(woken))
 	c.c.CancelReminder(timerReminder)
 	c.schedule()
 }
@@ -222,25 +222,26 @@ func (c command) wakeUp(entity.None) (entity.None, error) {
 	return none, c.checkOpen()
 }
 
-func (c command) signal(e event) (r receipt, _ error) {
+func (c command) signal(stored storedEvent) (r receipt, _ error) {
+	e := stored.signal()
 	if err := c.checkOpen(); err != nil {
 		return r, err
 	}
 	direct, q := c.stored() == nil, &c.h.signals
 	if count := len(q.kinds[e.Name].entries); !q.hasRoom(e.Name) || direct && count >= maxSignals {
-		if direct || e.Began != 0 && c.at-e.Began > postponeFor.Microseconds() {
+		if direct || e.Postponed != 0 && c.at-e.Postponed > postponeFor.Microseconds() {
 			return r, fmt.Errorf("%w: %d signals %q wait, and all have %d bytes", ErrFull, count, e.Name, q.bytes)
 		}
-		if e.Began == 0 {
-			e.Began = c.at
+		if e.Postponed == 0 {
+			e.Postponed = c.at
 		}
-		c.m.kind.signalFor(e).Remind(c.c, signalReminder+rand.Text(), deliver.After(postponeBy), e)
+		c.m.kind.signalFor(e).Remind(c.c, signalReminder+rand.Text(), deliver.After(postponeBy), e.encode())
 		return r, nil
 	}
 	if direct && awaits(c.h, e.Name) && overdue(c.h, c.at) {
 		r = receipt{mathrand.Uint64() | 1, c.at}
 	}
-	c.emit(event{Kind: signalled, At: c.arrival(), Name: e.Name, Type: e.Type, Data: e.Data, Token: r.Token})
+	c.emit(&signalled{header: header{At: c.arrival()}, Name: e.Name, Value: e.Value, Codec: e.Codec, Receipt: r.Token})
 	c.wake()
 	return r, nil
 }
@@ -258,7 +259,7 @@ func (c command) signalOrStart(r signalOrStart) (receipt, error) {
 // awaits reports whether a wait for a kind of signal is pending.
 func awaits(h *history, name string) bool {
 	for _, s := range h.open {
-		if s.kind() == KindSignal && s.first.Name == name {
+		if s.Kind == KindSignal && s.awaited() == name {
 			return true
 		}
 	}
@@ -268,7 +269,7 @@ func awaits(h *history, name string) bool {
 // overdue reports whether a timer was due by a time, and an execution is about to end it.
 func overdue(h *history, by int64) bool {
 	for _, s := range h.open {
-		if due := s.first.Due; s.first.Kind == began && due != 0 && due <= by && due >= h.executions.suspended.At {
+		if due := s.timerDue(); due != 0 && due <= by && due >= h.executions.suspended.At {
 			return h.status == Running || h.status == Waiting
 		}
 	}
@@ -278,7 +279,7 @@ func overdue(h *history, by int64) bool {
 // verdictOn reports whether the run has got past the timers that were due at a signal's arrival. It
 // returns [ErrFinished] if the run has ended without the signal.
 func verdictOn(h *history, r receipt) (settled bool, _ error) {
-	if h.status.Finished() && slices.ContainsFunc(h.signals.all(), func(e *entry) bool { return e.Token == r.Token }) {
+	if h.status.Finished() && slices.ContainsFunc(h.signals.all(), func(e *signalled) bool { return e.Receipt == r.Token }) {
 		return true, ErrFinished
 	}
 	return !overdue(h, r.At), nil
@@ -288,15 +289,14 @@ func (c command) cancel(entity.None) (entity.None, error) {
 	if err := c.checkOpen(); err != nil {
 		return none, err
 	}
-	c.cancelWith(event{At: c.arrival()})
+	c.cancelWith(&cancelled{header: header{At: c.arrival()}})
 	return none, nil
 }
 
-func (c command) cancelWith(e event) {
+func (c command) cancelWith(e *cancelled) {
 	if c.h.cancel != nil {
 		return
 	}
-	e.Kind = cancelled
 	c.emit(e)
 	if c.h.status == Stalled {
 		c.resume()
@@ -307,14 +307,14 @@ func (c command) cancelWith(e event) {
 
 // expire cancels a run whose deadline has passed.
 func (c command) expire() {
-	if c.checkOpen() == nil && c.h.start.Due != 0 && c.h.start.Due <= c.at {
-		c.cancelWith(event{At: c.h.start.Due, Error: wire.AppendError(nil, errDeadline)})
+	if c.checkOpen() == nil && c.h.start.Deadline != 0 && c.h.start.Deadline <= c.at {
+		c.cancelWith(&cancelled{header: header{At: c.h.start.Deadline}, Error: wire.AppendError(nil, errDeadline)})
 	}
 }
 
 func (c command) deadline(entity.None) (entity.None, error) {
 	if c.h.start != nil {
-		c.at = max(c.at, c.h.start.Due) // in case this node's clock is behind
+		c.at = max(c.at, c.h.start.Deadline) // in case this node's clock is behind
 	}
 	c.expire()
 	return none, nil
@@ -344,17 +344,17 @@ func (c command) erase() {
 }
 
 // finish stores the end of the run.
-func (c command) finish(e event) (err error) {
+func (c command) finish(e *finished) (err error) {
 	txoptions.Of(c.c).AllowLarge() // each parent gets the result
 	c.emit(e)
 	c.mark()
 	c.m.kind.timer.Remind(c.c, timerReminder, deliver.After(c.m.declared.Load().retention), none)
-	if c.h.start.Due != 0 {
+	if c.h.start.Deadline != 0 {
 		c.c.CancelReminder(deadlineReminder)
 	}
 	streams(c).sendAll(stream.Control{End: true})
 	for _, parent := range c.h.family.parents {
-		err = errors.Join(err, relatives(c).tell(&parent.event, e.Data, e.Error))
+		err = errors.Join(err, relatives(c).tell(&parent.parent, e.Result, e.Error))
 	}
 	return err
 }
@@ -367,9 +367,9 @@ func (c command) terminate(reason string) (entity.None, error) {
 	if reason != "" {
 		cause = fmt.Errorf("%w: %s", ErrTerminated, reason)
 	}
-	err := c.finish(event{Kind: finished, Status: Terminated, Error: wire.AppendError(nil, cause)})
+	err := c.finish(&finished{Status: Terminated, Error: wire.AppendError(nil, cause)})
 	for _, s := range sortedSteps(c.h) {
-		if s.kind() == KindChild && !s.done() {
+		if s.Kind == KindChild && !s.done() {
 			err = errors.Join(err, relatives(c).stopChild(s, stopRequest{Terminate: true, Reason: reason}))
 		}
 	}
@@ -409,13 +409,13 @@ func (c command) restart(r restartRequest) (entity.None, error) {
 }
 
 func (c command) restartAs(p restart) {
-	start := c.h.start.event
+	start := *c.h.start
 	if p.all {
-		start.Number = c.m.declared.Load().version
+		start.Version = c.m.declared.Load().version
 	}
 	if !p.undoing && !c.m.declared.Load().retired {
 		c.c.CancelReminder(deadlineReminder)
-		start.Due = c.setDeadline()
+		start.Deadline = c.setDeadline()
 	}
 	c.rewrite(p.log(start))
 	streams(c).reopen()
@@ -425,12 +425,12 @@ func (c command) restartAs(p restart) {
 }
 
 // restore appends a page of another run's events, and with an empty one executes the result.
-func (c command) restore(events []event) (entity.None, error) {
+func (c command) restore(events []storedEvent) (entity.None, error) {
 	for _, e := range events {
 		c.store(e)
 	}
 	if len(events) == 0 {
-		c.emit(event{Kind: released})
+		c.emit(new(released))
 		c.resume()
 	}
 	return none, nil

@@ -3,6 +3,8 @@ package workflow
 import (
 	"maps"
 	"slices"
+
+	"github.com/troupe-go/troupe/internal/work"
 )
 
 // A log also grows with each attempt, execution and turn. A compaction rewrites it with only the
@@ -13,61 +15,63 @@ const (
 	maxCompacted = 40 << 20 // bytes that are needed
 )
 
-// entries returns what is stored of a step, and the signal that it has taken.
-func (s *step) entries() []*entry {
-	return append([]*entry{s.first, s.last, s.cancelling, s.signal, s.returned}, s.attempts...)
+// needed returns the events of the run's state, apart from its start and its executions. They may be repeated.
+func needed(h *history) []event {
+	events := appendSet(appendSet(appendSet(nil, h.cancel), h.failure), h.progress)
+	events = appendSet(appendSet(events, h.family.kept), h.family.parents...)
+	events = appendSet(appendSet(events, h.signals.all()...), h.streams.events()...)
+	events = appendSet(events, slices.Collect(maps.Values(h.compensations))...)
+	events = appendSet(events, slices.Collect(maps.Values(h.resets))...)
+	for _, s := range h.steps {
+		events = append(events, s.events()...)
+	}
+	return events
 }
 
-// needed returns the entries of the run's state, apart from its start and its executions. They may be
-// nil or repeated.
-func needed(h *history) []*entry {
-	entries := slices.Concat([]*entry{h.cancel, h.failure, h.progress, h.family.kept}, h.family.parents, h.signals.all(), h.streams.entries())
-	entries = slices.AppendSeq(entries, maps.Values(h.compensations))
-	entries = slices.AppendSeq(entries, maps.Values(h.resets))
-	for _, s := range h.steps {
-		entries = append(entries, s.entries()...)
-	}
-	return entries
+// inOrder sorts events, and removes the repeats.
+func inOrder(events []event) []event {
+	slices.SortFunc(events, byOrder)
+	return slices.Compact(events)
 }
 
 // compacted returns a short log with the same state, for a run that is running or waiting.
-func compacted(h *history) []entry {
+func compacted(h *history) []event {
 	x := &h.executions
-	log := rewritten(h, h.start.event, append(needed(h), x.claim))
+	log := rewritten(h, *h.start, appendSet(needed(h), x.claim))
 	if x.unclean {
-		log = slices.Insert(log, 1, entry{event: event{Kind: released, At: h.start.At}})
+		log = slices.Insert(log, 1, event(&released{header: header{At: h.start.At}}))
 	}
+	suspension := header{At: x.suspended.At}
+	claim := &claimed{header: suspension, Claim: work.Claim{Token: x.suspended.Token}}
 	if h.status == Waiting {
-		log = append(log, entry{event: event{Kind: claimed, At: x.suspended.At, Token: x.suspended.Token}})
-		log = append(log, entry{event: event{Kind: suspended, At: x.suspended.At}})
+		log = append(log, claim, &suspended{suspension})
+	} else if x.parked != nil {
+		log = append(log, claim, clone(x.parked))
 	}
-	if x.parked != nil {
-		log = append(log, entry{event: event{Kind: claimed, At: x.suspended.At, Token: x.suspended.Token}}, *x.parked)
-	}
-	return relinked(h, log)
+	return relinked(log)
 }
 
-// rewritten returns copies of the entries in their order, behind a start of the next generation.
-func rewritten(h *history, start event, entries []*entry) []entry {
-	entries = slices.DeleteFunc(entries, func(e *entry) bool { return e == nil })
-	slices.SortFunc(entries, byOrder)
-	start.Kind, start.Node, start.Undo = started, h.generation+1, h.family.hadParent
-	log := []entry{{event: start, order: h.start.order}}
-	for _, e := range slices.Compact(entries) {
-		log = append(log, *e)
+// rewritten returns copies of the events in their order, behind a start of the next generation.
+func rewritten(h *history, start started, events []event) []event {
+	start.Generation, start.HadParent = h.generation+1, h.family.hadParent
+	log := []event{&start}
+	for _, e := range inOrder(events) {
+		log = append(log, clone(e))
 	}
 	return log
 }
 
 // relinked makes the waits in a rewritten log refer to the new indexes of their signals.
-func relinked(h *history, log []entry) []entry {
+func relinked(log []event) []event {
 	moved := map[int]int{}
-	for i := range log {
-		switch e := &log[i]; {
-		case e.Kind == signalled:
+	for i, e := range log {
+		switch e := e.(type) {
+		case *signalled:
 			moved[e.index] = i
-		case e.Kind == ended && h.steps[e.Step].signal != nil:
-			e.Number = moved[e.Number]
+		case *ended:
+			if e.Kind == KindSignal && e.Error == nil {
+				e.SignalIndex = moved[e.SignalIndex]
+			}
 		}
 	}
 	return log
@@ -76,8 +80,10 @@ func relinked(h *history, log []entry) []entry {
 // compact does to an execution's copy what the entity has done to its own.
 func compact(h *history) {
 	log, orders := compacted(h), h.orders
-	for i := range log {
-		h.add(&log[i])
+	for _, e := range log {
+		stored := e.encode()
+		e.head().size = stored.size()
+		h.add(e)
 	}
 	h.orders = orders
 }
@@ -90,9 +96,9 @@ func (c *compactor) due(h *history) bool {
 	if h.logBytes < max(c.next, compactFrom) {
 		return false
 	}
-	bytes := 0
-	for _, e := range rewritten(h, h.start.event, needed(h)) {
-		bytes += e.size()
+	bytes := h.start.size
+	for _, e := range inOrder(needed(h)) {
+		bytes += e.head().size
 	}
 	if compactRatio*bytes <= h.logBytes && bytes <= maxCompacted {
 		c.next = 0

@@ -38,7 +38,7 @@ func (w Ctx) register(name string, always bool, run func(Ctx) error) {
 	case f.h.compensations[name] != nil:
 		f.unreached.compensations--
 	default: // it waits for a commit that is needed anyway
-		f.unstored = append(f.unstored, event{Kind: registered, Step: name, Undo: always})
+		f.unstored = append(f.unstored, &registered{Compensation: name, Always: always})
 	}
 	f.audit.register(name)
 	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run, w.b})
@@ -52,8 +52,8 @@ func (w Ctx) compensate(failed bool) {
 		declared[c.name] = true
 	}
 	for _, e := range slices.SortedFunc(maps.Values(f.h.compensations), byOrder) {
-		if (failed || e.Undo) && !declared[e.Step] && !f.h.steps[e.Step].done() {
-			w.stall(fmt.Errorf("the stored compensation %q is no longer registered", e.Step))
+		if (failed || e.Always) && !declared[e.Compensation] && !f.h.steps[e.Compensation].done() {
+			w.stall(fmt.Errorf("the stored compensation %q is no longer registered", e.Compensation))
 		}
 	}
 	w.b.undo = true

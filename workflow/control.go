@@ -46,7 +46,7 @@ func (c control) start(ctx context.Context, id string, r startRequest) error {
 	return err
 }
 
-func (c control) signal(ctx context.Context, id string, e event) error {
+func (c control) signal(ctx context.Context, id string, e signalMessage) error {
 	if !entity.InMethod(ctx) && len(id) <= store.MaxKey {
 		// Release 0.3.0 would store a refusal under the key, and repeat it after the start.
 		if err := c.exists(ctx, id); err != nil {
@@ -60,9 +60,9 @@ func (c control) signal(ctx context.Context, id string, e event) error {
 	if err != nil {
 		return err
 	}
-	r, err := send(ctx, c.manager, c.kind.signalFor(sealed), id, sealed)
-	if sealed.Type != "" && (errors.Is(err, entity.ErrUnknownMethod) || errors.Is(err, entity.ErrKeyReused)) {
-		r, err = send(ctx, c.manager, c.kind.signal, id, e) // release 0.3.0 hosts the run, or has had the first attempt
+	r, err := send(ctx, c.manager, c.kind.signalFor(sealed), id, sealed.encode())
+	if sealed.Codec != "" && (errors.Is(err, entity.ErrUnknownMethod) || errors.Is(err, entity.ErrKeyReused)) {
+		r, err = send(ctx, c.manager, c.kind.signal, id, e.encode()) // release 0.3.0 hosts the run, or has had the first attempt
 	}
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func (c control) signal(ctx context.Context, id string, e event) error {
 	return c.confirm(ctx, id, r)
 }
 
-func (c control) signalOrStart(ctx context.Context, id string, e event, input any) error {
+func (c control) signalOrStart(ctx context.Context, id string, e signalMessage, input any) error {
 	def := c.declared.Load()
 	typed := def.input.New()
 	given := reflect.ValueOf(input)
@@ -94,7 +94,7 @@ func (c control) signalOrStart(ctx context.Context, id string, e event, input an
 	if err != nil {
 		return err
 	}
-	r, err := send(ctx, c.manager, c.kind.signalOrStart, id, signalOrStart{data, e, def.inputs.Empties(typed)})
+	r, err := send(ctx, c.manager, c.kind.signalOrStart, id, signalOrStart{data, e.encode(), def.inputs.Empties(typed)})
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func (w Ctx) ID() string { return w.f.id }
 // Version returns the workflow's [Version] at the time that the run was started, or last continued.
 func (w Ctx) Version() int {
 	w.f.enter(w.b)
-	return w.f.h.start.Number
+	return w.f.h.start.Version
 }
 
 // Value lets entity.Caller read the caller that started the run. A Ctx has no other values.
@@ -140,8 +140,8 @@ func (w Ctx) perform(o *op) (*step, error) {
 		w.stall(err)
 	}
 	s := f.h.steps[o.name]
-	if s != nil && s.kind() != o.kind {
-		w.stall(fmt.Errorf("%q is stored as a %s, but is now a %s; give it a new name", o.name, s.kind(), o.kind))
+	if s != nil && s.Kind != o.kind {
+		w.stall(fmt.Errorf("%q is stored as a %s, but is now a %s; give it a new name", o.name, s.Kind, o.kind))
 	}
 	if s != nil {
 		f.unreached.steps--
@@ -154,10 +154,10 @@ func (w Ctx) perform(o *op) (*step, error) {
 	if o.kind == KindNow { // it takes no time, and so has no part in races or cancellations
 		return s, nil
 	}
-	err := errorOf(s.last.Error)
-	b.last, b.rank, b.stored = s, b.rank.at(&s.moment), max(b.stored, s.last.order)
+	err := s.err()
+	b.last, b.rank, b.stored = s, b.rank.at(&s.moment), max(b.stored, s.end.order)
 	b.own = later(b.own, &s.moment)
-	b.unsure = b.unsure && s.last.order <= f.initial
+	b.unsure = b.unsure && s.end.order <= f.initial
 	f.sawCancel = f.sawCancel || errors.Is(err, ErrCancelled)
 	f.audit.pass(b, s, err)
 	if b.undo {

@@ -27,14 +27,14 @@ const (
 type payloads struct{ *definition }
 
 // sealSignal encrypts a signal's CBOR, if the codec is random.
-func (p payloads) sealSignal(e event, log *slog.Logger) (event, error) {
+func (p payloads) sealSignal(e signalMessage, log *slog.Logger) (signalMessage, error) {
 	random, err := p.sealer.Random(p.encodeAnyInput)
 	p.sealer.WarnIfUnfit(log, TypePrefix+p.name)
 	if err != nil || !random {
 		return e, err
 	}
-	data, err := p.sealer.Seal(structure.Restore(e.Data, e.Beside))
-	return event{Name: e.Name, Type: p.sealer.Name(), Data: data}, cmp.Or(err, checkSize("signal", data))
+	data, err := p.sealer.Seal(structure.Restore(e.Value, e.Empties))
+	return signalMessage{Name: e.Name, Codec: p.sealer.Name(), Value: data}, cmp.Or(err, checkSize("signal", data))
 }
 
 func (p payloads) encodeAnyInput() ([]byte, error) {
@@ -47,14 +47,14 @@ func (p payloads) encodeAnyInput() ([]byte, error) {
 }
 
 // openSignal returns a signal's CBOR.
-func (p payloads) openSignal(e *event) ([]byte, error) {
-	if e.Type == "" {
-		return e.Data, nil
+func (p payloads) openSignal(codec string, value []byte) ([]byte, error) {
+	if codec == "" {
+		return value, nil
 	}
-	return p.sealer.Open(e.Data)
+	return p.sealer.Open(value)
 }
 
-func signalCodec(e *entry) string { return cmp.Or(e.Type, wire.CBOR.Name()) }
+func signalCodec(e *signalled) string { return cmp.Or(e.Codec, wire.CBOR.Name()) }
 
 func digest(data []byte) []byte {
 	sum := sha256.Sum256(data)
@@ -76,15 +76,15 @@ func (p payloads) fingerprint(input []byte) ([]byte, error) {
 }
 
 // checkInput returns [ErrOtherInput] unless a run was started with the input.
-func (p payloads) checkInput(start *entry, input []byte) (err error) {
-	same := bytes.Equal(start.Data, input)
+func (p payloads) checkInput(start *started, input []byte) (err error) {
+	same := bytes.Equal(start.Input, input)
 	switch {
 	case len(start.Digest) == sha256.Size:
 		same = bytes.Equal(start.Digest, digest(input))
 	case start.Digest != nil:
 		same, err = p.inputComparer(input).Matches(start.Digest)
 	case !same && p.sealer != nil:
-		same, err = seal.Same(p.input, p.inputs, start.Data, input)
+		same, err = seal.Same(p.input, p.inputs, start.Input, input)
 	}
 	if err == nil && !same {
 		return ErrOtherInput
@@ -124,14 +124,14 @@ func (*history) Comparer(all work.Components, typ, method string, arg func() (an
 			return nil, err
 		}
 		if r, starts := decoded.(*signalOrStart); starts {
-			return p.signalDigest(&r.Signal, r.Input)
+			return p.signalDigest(r.Signal.signal(), r.Input)
 		}
-		return p.signalDigest(decoded.(*event), nil)
+		return p.signalDigest(decoded.(*storedEvent).signal(), nil)
 	}}
 }
 
-func (p payloads) signalDigest(e *event, input []byte) ([]byte, error) {
-	value, err := p.openSignal(e)
+func (p payloads) signalDigest(e signalMessage, input []byte) ([]byte, error) {
+	value, err := p.openSignal(e.Codec, e.Value)
 	if err == nil && input != nil {
 		input, err = seal.Digest(p.input, p.inputs, input)
 	}

@@ -195,7 +195,7 @@ func (x *execution) plan(next *decision) plan {
 // report returns what the next commit has besides the function's own events.
 func (x *execution) report(p *plan, needs need) (r progress) {
 	f, contended := x.f, x.m.runner.Queued() > 0
-	r.Events = p.events
+	r.Events = encodeEvents(p.events)
 	if x.attempts.ahead() { // the plan was made without the events that arrived during the steps
 		r.Ahead = len(p.events)
 	}
@@ -203,20 +203,20 @@ func (x *execution) report(p *plan, needs need) (r progress) {
 	switch {
 	case x.attempts.running > 0:
 	case f.problem != nil:
-		r.Events = []event{stall(f.problem)}
-		r.Events[0].Clean = !x.attempts.unclean
+		r.Events = encodeEvents([]event{stall(f.problem, !x.attempts.unclean)})
 		x.m.logStall(x.run.ID, f.problem)
 	case f.repeat != nil:
 		r.Repeat = f.repeat
 	case f.outcome != nil:
-		r.Events = []event{*f.outcome}
-		r.Suspend, r.Due = overtime && f.outcome.Kind == continued, now()
+		_, continues := f.outcome.(*continued)
+		r.Events = encodeEvents([]event{f.outcome})
+		r.Suspend, r.Due = overtime && continues, now()
 	case overtime && !slices.ContainsFunc(p.starts, isUnsure) && !slices.ContainsFunc(p.limited, isUnsure):
 		r.Suspend, r.Due = true, now()
 	case needs != needsLog:
 		r.Suspend, r.Due = p.suspends(now(), contended), p.due
 		if r.Suspend && len(p.limited) > 0 {
-			r.Park = parking(f.h, p.limited)
+			r.Park = new(encodeEvent(parking(f.h, p.limited)))
 		}
 	}
 	return r
@@ -226,8 +226,8 @@ func (x *execution) report(p *plan, needs need) (r progress) {
 func (x *execution) commit(r progress, starts []*branch) error {
 	f := x.f
 	cancelled, results := f.h.cancel != nil, x.attempts.ahead()
-	r.Events = slices.Concat(f.pending(), r.Events)
-	x.forgetFailures(r.Events)
+	r.Events = append(encodeEvents(f.pending()), r.Events...)
+	x.forgetFailures(f.unstored)
 	err := x.replica.record(x.ctx, r)
 	x.admission.parked = r.Park != nil && errors.Is(err, errOver)
 	if err == nil || errors.Is(err, errOver) {
@@ -250,8 +250,8 @@ func (x *execution) commit(r progress, starts []*branch) error {
 
 // forgetFailures takes the steps out of /why that were cancelled between their attempts.
 func (x *execution) forgetFailures(events []event) {
-	for i := range events {
-		if e := &events[i]; e.Kind == ended && e.StepKind == KindStep && e.Error != nil {
+	for _, e := range events {
+		if e, ends := e.(*ended); ends && e.Kind == KindStep && e.Error != nil {
 			x.m.monitor.Forget(work.Subject{Name: e.Step, Caller: x.m.caller(x.run.ID)})
 		}
 	}
@@ -340,13 +340,13 @@ func (e blockedError) Error() string { return string(e) }
 // giveUp stores the results that it can, and then releases the run or, unless its node is stopping,
 // stalls it. A branch may still be running, so it changes none of the function's data.
 func (x *execution) giveUp(cause error) {
-	last := event{Kind: released}
+	var problem error
 	_, blocked := errors.AsType[blockedError](cause)
 	if blocked {
-		last = stall(cause)
+		problem = cause
 		x.m.logStall(x.run.ID, cause)
 	} else if x.run.Working.Err() == nil {
-		last = stall(fmt.Errorf("store the run's progress: %w", cause))
+		problem = fmt.Errorf("store the run's progress: %w", cause)
 	}
 	events := x.attempts.drain(func() bool {
 		if blocked {
@@ -354,6 +354,9 @@ func (x *execution) giveUp(cause error) {
 		}
 		return x.replica.stillHeld(x.run.Reporting)
 	})
-	last.Clean = !x.attempts.unclean
-	x.replica.abandon(append(events, last))
+	var last event = &released{Complete: !x.attempts.unclean}
+	if problem != nil {
+		last = stall(problem, !x.attempts.unclean)
+	}
+	x.replica.abandon(encodeEvents(append(events, last)))
 }

@@ -36,7 +36,7 @@ type function struct {
 	unstored []event // for the next commit, in order
 	urgent   bool    // they must be stored before anything else takes effect
 	assumed  int
-	outcome  *event   // set when it has finished, or continues
+	outcome  event    // *finished or *continued, once it is known
 	repeat   []string // set when a retry must repeat these steps
 }
 
@@ -47,7 +47,7 @@ func newFunction(def *definition, node work.Node, id string, h *history, unsure 
 	b := f.spawn(nil, f.main)
 	b.unsure = unsure
 	if c := h.cancel; c != nil && h.start.Turn > 0 && c.At <= h.start.At { // so that no wait takes an older signal
-		b.rank = b.rank.at(&moment{c.At, c.order})
+		b.rank = b.rank.at(new(c.moment()))
 	}
 	return f
 }
@@ -81,8 +81,8 @@ func (f *function) advance(ctx context.Context, known horizon, slow watchdog) (*
 		decisions := p.decisions(f.branches)
 		again = len(decisions) > 0
 		for _, d := range decisions {
-			if d.event.Number > 0 && d.event.StepKind == KindSignal && f.h.signals.oldest(d.event.Name, 0) != f.h.log[d.event.Number] {
-				break // another wait has taken its signal
+			if f.taken(d.event) {
+				break
 			}
 			if n := p.need(d, f.branches); n != needsNothing {
 				return &d, n, nil
@@ -100,13 +100,17 @@ func (f *function) advance(ctx context.Context, known horizon, slow watchdog) (*
 	return nil, needsNothing, nil
 }
 
+// taken reports whether another wait has taken the signal with which a wait was to end.
+func (f *function) taken(e *ended) bool {
+	return e.SignalIndex > 0 && event(f.h.signals.oldest(e.Signal, 0)) != f.h.log[e.SignalIndex]
+}
+
 // make applies a decision and runs the branches. It reports whether the later decisions still hold.
 func (f *function) make(ctx context.Context, p *planner, d decision, slow watchdog) (undisturbed bool, _ error) {
 	cancels := f.cancels
 	f.changed = f.changed[:0]
 	if d.unstored {
-		e := &entry{event: d.event}
-		d.b.waiting.unstored = &step{first: e, last: e}
+		d.b.waiting.unstored = &step{stepInfo: d.event.stepInfo, end: d.event}
 	} else {
 		f.assume(d.event)
 	}
@@ -123,7 +127,7 @@ func (f *function) make(ctx context.Context, p *planner, d decision, slow watchd
 
 // assume lets a branch go on with the end of its step, so that one commit stores that together with what
 // follows it. Nothing takes effect before that commit.
-func (f *function) assume(e event) {
+func (f *function) assume(e *ended) {
 	f.assumed++
 	f.h.assume(e, f.assumed)
 	f.store(e)
@@ -133,10 +137,10 @@ func (f *function) store(e event) { f.unstored, f.urgent = append(f.unstored, e)
 
 // pending returns the events for the next commit.
 func (f *function) pending() []event {
-	if f.progress == nil || f.h.progress != nil && bytes.Equal(f.h.progress.Data, f.progress) {
+	if f.progress == nil || f.h.progress != nil && bytes.Equal(f.h.progress.Value, f.progress) {
 		return f.unstored
 	}
-	return append(slices.Clip(f.unstored), event{Kind: progressed, Data: f.progress})
+	return append(slices.Clip(f.unstored), &progressed{Value: f.progress})
 }
 
 // cancel stops a branch's waits and later steps. order is that of the event which has led to it.
@@ -150,27 +154,41 @@ func (f *function) cancel(b *branch, order int) {
 // main runs the application's function, and then its compensations.
 func (f *function) main(b *branch) {
 	w := Ctx{f: f, b: b}
-	outcome := event{Kind: finished, Status: Succeeded}
+	var result []byte
 	err := w.scope(false, func(w Ctx) (err error) {
-		outcome.Data, err = f.def.run(w, structure.Restore(f.h.start.Data, f.h.start.Empties))
+		result, err = f.def.run(w, structure.Restore(f.h.start.Input, f.h.start.Empties))
 		return err
 	})
-	if next, ok := errors.AsType[continuation](err); ok {
-		outcome, err = event{Kind: continued, Data: next.input, Number: f.def.version}, f.cancellationOfTurn(b)
+	next, continues := errors.AsType[continuation](err)
+	if continues {
+		err = f.cancellationOfTurn(b)
 	}
-	switch {
-	case f.h.failure != nil:
-		outcome = event{Kind: finished, Status: Failed, Error: f.h.failure.Error}
-	case err != nil:
-		outcome = event{Kind: finished, Status: Failed, Error: wire.AppendError(nil, err)}
-		f.store(event{Kind: failing, Error: outcome.Error})
+	var failure []byte
+	if f.h.failure != nil {
+		failure = f.h.failure.Error
+	} else if err != nil {
+		failure = wire.AppendError(nil, err)
+		f.store(&failing{Error: failure})
 	}
-	w.compensate(outcome.Error != nil)
-	if c := f.h.cancel; c != nil && c.Error == nil && errors.Is(errorOf(outcome.Error), ErrCancelled) {
-		outcome.Status = Cancelled
-	}
+	w.compensate(failure != nil)
 	f.returnUnread()
-	f.outcome = &outcome
+	switch {
+	case failure != nil:
+		f.outcome = &finished{Status: failedStatus(f.h, failure), Error: failure}
+	case continues:
+		f.outcome = &continued{started{Input: next.input, Version: f.def.version}}
+	default:
+		f.outcome = &finished{Status: Succeeded, Result: result}
+	}
+}
+
+// failedStatus returns the status of a run whose function has returned an error.
+func failedStatus(h *history, failure []byte) Status {
+	requested := h.cancel != nil && h.cancel.Error == nil // and not by the deadline
+	if requested && errors.Is(errorOf(failure), ErrCancelled) {
+		return Cancelled
+	}
+	return Failed
 }
 
 // cancellationOf returns the error of a run that was cancelled, and otherwise nil.
@@ -202,7 +220,7 @@ func (f *function) returnUnread() {
 	}
 	for _, b := range f.takers {
 		if !b.read && selected[b.signal().Name] {
-			f.store(event{Kind: returned, Step: b.last.first.Step})
+			f.store(&returned{Step: b.last.Step})
 		}
 	}
 }

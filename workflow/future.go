@@ -56,12 +56,12 @@ func (f *Future[R]) branch() *branch { return f.b }
 func Race(w Ctx, name string, branches ...Branch) (winner int) {
 	o, s := w.first(name, KindRace, branches)
 	for i, b := range o.branches {
-		if i != s.last.Number {
-			w.f.cancel(b, s.last.order)
+		if i != s.end.Winner {
+			w.f.cancel(b, s.end.order)
 			b.lostAt = cmp.Or(b.lostAt, w.b.rank.clock.at)
 		}
 	}
-	return s.last.Number
+	return s.end.Winner
 }
 
 // Select is [Race] without the cancellation: the other branches go on, and can be selected again. Leave
@@ -76,8 +76,8 @@ func Select(w Ctx, name string, branches ...Branch) (first int) {
 	for _, b := range o.branches {
 		b.selected = true
 	}
-	o.branches[s.last.Number].read = true
-	return s.last.Number
+	o.branches[s.end.Winner].read = true
+	return s.end.Winner
 }
 
 func (w Ctx) first(name string, kind StepKind, branches []Branch) (*op, *step) {
@@ -89,8 +89,8 @@ func (w Ctx) first(name string, kind StepKind, branches []Branch) (*op, *step) {
 		w.stall(fmt.Errorf("%s %q has no branches", kind, name))
 	}
 	s, _ := w.perform(o) // a cancellation reaches the branches instead
-	if s.last.Number >= len(branches) {
-		w.stall(fmt.Errorf("%s %q was won by branch %d, but now has %d branches", kind, name, s.last.Number, len(branches)))
+	if s.end.Winner >= len(branches) {
+		w.stall(fmt.Errorf("%s %q was won by branch %d, but now has %d branches", kind, name, s.end.Winner, len(branches)))
 	}
 	return o, s
 }

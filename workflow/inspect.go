@@ -62,10 +62,13 @@ func (m *manager) inspect(ctx context.Context, id string) (Detail, error) {
 		return Detail{}, err
 	}
 	codec := cmp.Or(m.kind.codec, wire.CBOR).Name()
-	d := Detail{Input: Payload{h.start.Data, codec}, Result: Payload{h.outcome.Data, codec}}
+	d := Detail{Input: Payload{h.start.Input, codec}, Result: Payload{Codec: codec}}
+	if h.outcome != nil {
+		d.Result.Data = h.outcome.Result
+	}
 	d.Run, err = m.summarize(h)
 	if h.status == Stalled {
-		d.Since = timeOf(h.outcome.At)
+		d.Since = timeOf(h.stall.At)
 	}
 	unhosted := m.unhosted(ctx, h)
 	for i := range d.Pending {
@@ -74,20 +77,20 @@ func (m *manager) inspect(ctx context.Context, id string) (Detail, error) {
 	for _, info := range stepsOf(h.steps, func(*step) bool { return true }) {
 		s := h.steps[info.Name]
 		info.Unhosted = unhosted[info.Name]
-		detail := StepDetail{StepInfo: info, TargetID: string(s.first.Entity), Retried: attemptsOf(s)}
-		if s.done() && s.last.Error == nil {
+		detail := StepDetail{StepInfo: info, TargetID: s.call().ID, Retried: attemptsOf(s)}
+		if s.succeeded() {
 			detail.Result = Payload{s.result(), m.codecOf(s)}
 		}
 		d.Steps = append(d.Steps, detail)
 	}
 	slices.SortStableFunc(d.Steps, func(a, b StepDetail) int {
-		return cmp.Or(a.Began.Compare(b.Began), byOrder(h.steps[a.Name].last, h.steps[b.Name].last))
+		return cmp.Or(a.Began.Compare(b.Began), h.steps[a.Name].last().order-h.steps[b.Name].last().order)
 	})
 	if e := h.executions.parked; e != nil && h.steps[e.Step] == nil {
-		d.Steps = append(d.Steps, StepDetail{StepInfo: withLimited(nil, e.Step, e.Name, e.Began)[0]})
+		d.Steps = append(d.Steps, StepDetail{StepInfo: withLimited(nil, e.Step, e.Limit, e.Since)[0]})
 	}
 	for _, e := range h.signals.all() {
-		d.Signals = append(d.Signals, QueuedSignal{e.Name, timeOf(e.At), Payload{e.Data, signalCodec(e)}})
+		d.Signals = append(d.Signals, QueuedSignal{e.Name, timeOf(e.At), Payload{e.Value, signalCodec(e)}})
 	}
 	return d, err
 }
@@ -96,18 +99,18 @@ func (m *manager) inspect(ctx context.Context, id string) (Detail, error) {
 func (m *manager) unhosted(ctx context.Context, h *history) map[string]bool {
 	names := map[string]bool{}
 	for _, s := range h.tasks {
-		names[s.first.Step] = !h.status.Finished() && !m.mail.hosted(ctx, s)
+		names[s.Step] = !h.status.Finished() && !m.mail.hosted(ctx, s)
 	}
 	return names
 }
 
 // codecOf returns the codec of a step's result.
 func (m *manager) codecOf(s *step) string {
-	switch s.first.StepKind {
+	switch s.Kind {
 	case KindSignal:
 		return signalCodec(s.signal)
 	case KindCall:
-		if callee := console.Find(m.node.Component, s.first.Type); callee != nil {
+		if callee := console.Find(m.node.Component, s.call().Type); callee != nil {
 			return callee.Codec
 		}
 		return ""
@@ -120,8 +123,8 @@ func (m *manager) codecOf(s *step) string {
 
 func attemptsOf(s *step) (all []Attempt) {
 	for i, e := range s.attempts {
-		a := Attempt{e.Number, timeOf(e.Began), timeOf(e.At), timeOf(e.Due), errorText(e.Error)}
-		if i > 0 && all[i-1].Number == e.Number-1 && !all[i-1].Retry.IsZero() {
+		a := Attempt{e.Attempt, timeOf(e.Began), timeOf(e.At), timeOf(e.Due), errorText(e.Error)}
+		if i > 0 && all[i-1].Number == e.Attempt-1 && !all[i-1].Retry.IsZero() {
 			a.Began = all[i-1].Retry
 		} else if i > 0 {
 			a.Began = a.Ended

@@ -25,11 +25,11 @@ type kind struct {
 	typ *entity.Type[history]
 
 	start                entity.Op[history, startRequest, entity.None]
-	signal, sealedSignal entity.Op[history, event, receipt]
+	signal, sealedSignal entity.Op[history, storedEvent, receipt]
 	signalOrStart        entity.Op[history, signalOrStart, receipt]
 	terminate            entity.Op[history, string, entity.None]
 	restart              entity.Op[history, restartRequest, entity.None]
-	restore              entity.Op[history, []event, entity.None]
+	restore              entity.Op[history, []storedEvent, entity.None]
 	describe             entity.Op[history, entity.None, Run]
 
 	cancel, retry, wake, delete, timer, deadline entity.Op[history, entity.None, entity.None]
@@ -39,16 +39,16 @@ type kind struct {
 	record, recordExtended entity.Op[history, progress, news]
 
 	answered   entity.Op[history, entity.Result[entity.Raw], entity.None]
-	childEnded entity.Op[history, event, entity.None]
+	childEnded entity.Op[history, storedEvent, entity.None]
 	stop       entity.Op[history, stopRequest, entity.None]
 
 	summary entity.ViewOp[history, entity.None, Run]
-	outcome entity.ViewOp[history, entity.None, event]
-	events  entity.ViewOp[history, int, []event]
+	outcome entity.ViewOp[history, entity.None, storedEvent]
+	events  entity.ViewOp[history, int, []storedEvent]
 	verdict entity.ViewOp[history, receipt, bool]
 	settled entity.ViewOp[history, string, bool]
 
-	openStream entity.Op[history, event, int64]
+	openStream entity.Op[history, storedEvent, int64]
 }
 
 // claimMethod is declared by the nodes that can execute a workflow's runs.
@@ -58,7 +58,7 @@ const claimMethod = "claim"
 func newKind(d *definition) *kind {
 	k := &kind{definition: d}
 	k.typ = entity.EventSourced(TypePrefix+d.name, applyStored,
-		entity.Event[event]("event"), entity.Event[extendedEvent]("extended-event"), entity.SnapshotEvery(-1), entity.Purge())
+		entity.Event[storedEvent]("event"), entity.Event[extendedEvent]("extended-event"), entity.SnapshotEvery(-1), entity.Purge())
 	k.signal = method(k, signalMethod, command.signal)
 	k.sealedSignal = method(k, sealedSignalMethod, command.signal)
 	k.terminate = method(k, "terminate", command.terminate)
@@ -107,22 +107,26 @@ func (h *history) PendingView() string {
 
 func applyStored(h *history, stored any) {
 	if e, ok := stored.(extendedEvent); ok {
-		stored = event(e)
+		stored = storedEvent(e)
 	}
-	h.apply(stored.(event))
+	h.apply(stored.(storedEvent))
 }
 
-func outcomeOf(h *history, _ entity.None) (event, error) {
-	e := h.outcome
+// outcomeOf returns the run's finished event, or the zero value until it has one.
+func outcomeOf(h *history, _ entity.None) (storedEvent, error) {
 	if h.status == "" {
-		return e, ErrNotFound
-	} else if e.Status == Terminated {
+		return storedEvent{}, ErrNotFound
+	} else if h.outcome == nil {
+		return storedEvent{}, nil
+	}
+	e := *h.outcome
+	if e.Status == Terminated {
 		e.Status = Failed // which release 0.3.0 knows to be final
 	}
-	return e, nil
+	return encodeEvent(&e), nil
 }
 
-func eventsOf(h *history, from int) ([]event, error) {
+func eventsOf(h *history, from int) ([]storedEvent, error) {
 	if h.status == "" {
 		return nil, ErrNotFound
 	}
@@ -148,8 +152,8 @@ func method[C command | recorder | relatives | streams, A, R any](k *kind, name 
 	})
 }
 
-func (k *kind) signalFor(e event) entity.Op[history, event, receipt] {
-	if e.Type != "" {
+func (k *kind) signalFor(e signalMessage) entity.Op[history, storedEvent, receipt] {
+	if e.Codec != "" {
 		return k.sealedSignal
 	}
 	return k.signal

@@ -17,7 +17,7 @@ type listener struct {
 
 // An answer is the end of a call, which the entity is about to store.
 type answer struct {
-	event      event
+	event      *ended
 	generation int64
 	index      int // in the log
 }

@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -147,7 +146,7 @@ func (l listing) withStarts(ctx context.Context, entries []Entry) ([]Entry, erro
 	for i, e := range entries {
 		queries[i] = store.Query{Entity: store.EntityKey(e.ID), Limit: 1, Snapshot: true}
 	}
-	codec, err := wire.NewValue[event]("event", nil)
+	codec, err := wire.NewValue[storedEvent]("event", nil)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +154,9 @@ func (l listing) withStarts(ctx context.Context, entries []Entry) ([]Entry, erro
 	for i := 0; err == nil && i < len(entries); i++ {
 		if events := found[i].Events; len(events) > 0 { // otherwise it was deleted meanwhile
 			first, _, _ := codec.Decode(events[0].Data) // a damaged run is still listed
-			entries[i].Started = timeOf(cmp.Or(first.Began, first.At))
+			if start, ok := decodeEvent(first).(*started); ok {
+				entries[i].Started = timeOf(start.firstStart())
+			}
 		}
 	}
 	return entries, err

@@ -38,9 +38,13 @@ func (r replayFilter) silent() bool {
 // function runs as far as it can before each commit, so it has seen the results up to there.
 func passedUpTo(h *history) int {
 	for _, e := range slices.Backward(h.log[h.start.index:]) {
-		parked := e.Kind == released && e.Name != ""
-		if e.StepKind != "" || e.Kind == suspended || parked {
-			return e.order
+		switch e := e.(type) {
+		case *began, *retrying, *cancelling, *suspended, *parked:
+			return e.head().order
+		case *ended:
+			if e.Kind != "" {
+				return e.order
+			}
 		}
 	}
 	return 0

@@ -58,11 +58,11 @@ func (m mail) awaitDelivery(ctx context.Context, id string) error {
 // hosted reports whether a member can answer a step's request. A node that has only retired a workflow
 // cannot.
 func (m mail) hosted(ctx context.Context, s *step) bool {
-	method := s.first.Name
-	if s.kind() != KindCall {
+	method := s.call().Method
+	if s.Kind != KindCall {
 		method = claimMethod
 	}
-	return m.service().Declared(ctx, s.first.Type, method)
+	return m.service().Declared(ctx, s.call().Type, method)
 }
 
 // withdraw takes back those requests of the steps that no member can answer, and returns the state of
@@ -73,13 +73,13 @@ func (m mail) withdraw(ctx context.Context, steps []*step) (states map[*step]cal
 	unanswered := map[recipient][]*step{}
 	for _, s := range steps {
 		if !m.hosted(ctx, s) {
-			to := recipient{s.first.Type, string(s.first.Entity)}
+			to := recipient{s.call().Type, s.call().ID}
 			states[s], unanswered[to] = calleeState{missing: true}, append(unanswered[to], s)
 		}
 	}
 	for to, theirs := range unanswered {
 		err = errors.Join(err, m.service().Withdraw(ctx, to.typ, to.id, func(message *store.Message) bool {
-			i := slices.IndexFunc(theirs, func(s *step) bool { return bytes.Contains(message.Data, []byte(s.first.Task)) })
+			i := slices.IndexFunc(theirs, func(s *step) bool { return bytes.Contains(message.Data, []byte(s.call().Task)) })
 			if i >= 0 {
 				states[theirs[i]] = calleeState{missing: true, withdrawn: true}
 			}
@@ -99,7 +99,7 @@ func (m mail) checkCallees(ctx context.Context, h *history, ops []*op) {
 	states, err := m.withdraw(ctx, steps)
 	for i, o := range ops {
 		o.callee = states[steps[i]]
-		o.callee.checkAt = now() + min(max((now()-steps[i].first.At)/4, soonest), latest)
+		o.callee.checkAt = now() + min(max((now()-steps[i].begin.At)/4, soonest), latest)
 		if err != nil { // logged; a request that may be in the inbox must not end without an answer
 			o.callee = calleeState{checkAt: now() + linger, withdrawn: o.callee.missing}
 		}

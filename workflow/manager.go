@@ -106,8 +106,8 @@ func (m *manager) blocker(h *history) string {
 	switch def := m.declared.Load(); {
 	case def.retired:
 		return notDeclared
-	case h.start.Number > def.version:
-		return fmt.Sprintf("it has version %d, and waits for a node whose code is not older; this one has version %d", h.start.Number, def.version)
+	case h.start.Version > def.version:
+		return fmt.Sprintf("it has version %d, and waits for a node whose code is not older; this one has version %d", h.start.Version, def.version)
 	}
 	return ""
 }
@@ -163,12 +163,13 @@ func (m *manager) exists(ctx context.Context, id string) error {
 // result waits until a run has finished, and returns its encoded result.
 func (m *manager) result(ctx context.Context, id string) ([]byte, error) {
 	m.runner.Await(ctx, id, time.Second) // a watch would make a request for each step
-	var outcome event
+	var outcome *finished
 	if owner, _ := m.client.Locate(id); owner == m.node.ID() {
-		outcome, _ = m.kind.outcome(ctx, m.client, id, none) // the watch meets an error again
+		stored, _ := m.kind.outcome(ctx, m.client, id, none) // the watch meets an error again
+		outcome, _ = decodeEvent(stored).(*finished)
 	}
-	if outcome.Status.Finished() {
-		return outcome.Data, errorOf(outcome.Error)
+	if outcome != nil {
+		return outcome.Result, errorOf(outcome.Error)
 	}
 	err := m.onceStarted(ctx, id, func() (err error) {
 		outcome, err = m.awaitOutcome(ctx, id)
@@ -177,24 +178,24 @@ func (m *manager) result(ctx context.Context, id string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return outcome.Data, errorOf(outcome.Error)
+	return outcome.Result, errorOf(outcome.Error)
 }
 
 // awaitOutcome returns [ErrNotFound] if there is no run at first, and as the outcome if it is deleted.
-func (m *manager) awaitOutcome(ctx context.Context, id string) (event, error) {
+func (m *manager) awaitOutcome(ctx context.Context, id string) (*finished, error) {
 	found := false
 	for u, err := range m.kind.outcome.Watch(ctx, m.client, id, none, 0) {
-		switch {
+		switch outcome, ended := decodeEvent(u.Value).(*finished); {
 		case u.Deleted && found:
-			return event{Error: wire.AppendError(nil, ErrNotFound)}, nil
+			return &finished{Error: wire.AppendError(nil, ErrNotFound)}, nil
 		case u.Deleted:
-			return event{}, ErrNotFound
-		case err != nil || u.Value.Status.Finished():
-			return u.Value, err
+			return nil, ErrNotFound
+		case err != nil || ended:
+			return outcome, err
 		}
 		found = true
 	}
-	return event{}, ctx.Err()
+	return nil, cmp.Or(ctx.Err(), work.ErrStopping)
 }
 
 func (m *manager) status(ctx context.Context, id string) (r Run, err error) {

@@ -75,10 +75,10 @@ type refTurn struct {
 
 // A refCheckpoint is the state of a run before an op of its body.
 type refCheckpoint struct {
-	name          string // of the op's step; empty if the model cannot restart from it
-	undos         int
-	taken         map[int]bool
-	chunks        map[string]bool
+	name   string // of the op's step; empty if the model cannot restart from it
+	undos  int
+	taken  map[int]bool
+	chunks map[string]bool
 
 	done, failed bool
 	result       string
@@ -219,8 +219,8 @@ type refFamily struct {
 	ended    int         // the minute
 	released int         // the minute in which a parent last cancelled it
 
-	abandoned  bool // its last parent has stopped it
-	foreign    bool // a later run with its parent's ID has read its result
+	abandoned bool // its last parent has stopped it
+	foreign   bool // a later run with its parent's ID has read its result
 }
 
 type refParent struct {
@@ -300,6 +300,7 @@ func (r *refRun) leave(o *refOp, terminated bool) {
 		return
 	}
 	r.ambiguous = r.ambiguous || r.id == modelShared && r.released == r.minute // in either order
+	r.ambiguous = r.ambiguous || r.deployedAt == r.minute                      // the child may resume first
 	r.released = r.minute
 	switch p := r.parents[i]; {
 	case len(r.parents) > 1:

@@ -26,9 +26,10 @@ type modelScript struct {
 	lives     map[string][]modelLife // by ID
 	permit    refPermit
 	subjects  map[string]bool // that it covers
-	ambiguous bool // the documentation allows several outcomes
+	ambiguous bool            // the documentation allows several outcomes
 
 	minute, deployed int
+	deployedAt       int
 	agenda           map[int]func()
 	pending          []func() // in this minute
 	coroutines       []func()
@@ -186,7 +187,7 @@ func (s *modelScript) target() *refRun {
 // deploy restarts all nodes with a version of the code.
 func (s *modelScript) deploy(version int) {
 	s.actions = append(s.actions, modelAction{minute: s.minute, kind: "deploy", version: version})
-	s.deployed = version
+	s.deployed, s.deployedAt = version, s.minute
 	s.ambiguous = s.ambiguous || len(s.permit.waiters) > 0
 	for _, r := range slices.Clone(s.runs) {
 		for _, b := range r.branches {

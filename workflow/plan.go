@@ -45,14 +45,10 @@ type op struct {
 	unstored  *step     // the result of a step beyond the limits
 }
 
-// newEvent returns an event of a branch's op.
-func newEvent(kind eventKind, b *branch) event {
+// info describes the step that a branch waits for.
+func (b *branch) info() stepInfo {
 	o := b.waiting
-	e := event{Kind: kind, Step: o.name, StepKind: o.kind, Undo: b.undo, Node: int64(o.item)}
-	if o.policy.Interruptible {
-		e.Token = 1
-	}
-	return e
+	return stepInfo{Step: o.name, Kind: o.kind, Compensating: b.undo, Interruptible: o.policy.Interruptible, ItemLength: o.item}
 }
 
 // A calleeState says whether a cancelled request can still be answered.
@@ -92,7 +88,7 @@ type planner struct {
 type decision struct {
 	b        *branch
 	rank     rank
-	event    event
+	event    *ended
 	ordered  bool // something that the execution has not seen could precede it
 	timer    bool
 	unstored bool
@@ -105,6 +101,12 @@ type cancellation struct {
 	at    *moment // nil unless it is that of the whole run, which follows what has happened before it
 }
 
+// precedes reports whether the cancellation takes the place of something that happens at a moment. That of a
+// single branch always does.
+func (c cancellation) precedes(m *moment) bool {
+	return c.err != nil && (c.at == nil || m.compare(c.at) >= 0)
+}
+
 func (p *planner) cancellation(b *branch, s *step) (c cancellation) {
 	order, lost := b.cancellation()
 	if lost {
@@ -115,7 +117,7 @@ func (p *planner) cancellation(b *branch, s *step) (c cancellation) {
 	case run != nil && lost:
 		c.order = min(c.order, run.order)
 	case run != nil:
-		return cancellation{cmp.Or(errorOf(run.Error), error(ErrCancelled)), run.order, &moment{run.At, run.order}}
+		return cancellation{cmp.Or(errorOf(run.Error), error(ErrCancelled)), run.order, new(run.moment())}
 	case p.h.failure != nil && !lost:
 		return cancellation{err: ErrCancelled, order: p.h.failure.order}
 	}
@@ -155,20 +157,21 @@ func (p *planner) decide(b *branch) (d decision, ok bool) {
 	s := p.h.steps[o.name]
 	c := p.cancellation(b, s)
 	full := s == nil && p.full(b, 0)
-	d = decision{b: b, rank: beginning, event: newEvent(ended, b)}
-	d.event.At = p.now
+	stalls := full && c.err == nil // a step beyond the limits can only be cancelled
+	d = decision{b: b, rank: beginning, event: &ended{header: header{At: p.now}, stepInfo: b.info()}}
 	switch {
 	case o.kind == KindCompensation:
 		return d, true
-	case o.kind == KindNow && (!full || c.err != nil):
+	case stalls || s.done():
+		return d, false
+	case o.kind == KindNow:
 		d.event.Began, d.unstored = p.now, full
 		return d, true
-	case s.done() || full && c.err == nil:
-		return d, false
 	case o.kind == KindRace || o.kind == KindSelect:
 		return decideRace(d)
 	case o.kind == KindSleep || o.kind == KindSignal:
-		if natural, ok := p.decideWait(d, s); ok && !full && (c.err == nil || c.at != nil && natural.rank.clock.compare(c.at) < 0) {
+		natural, ends := p.decideWait(d, s)
+		if ends && !full && !c.precedes(natural.rank.clock) {
 			return natural, true
 		}
 	case o.kind == KindStep && (s != nil || p.mayHaveBegun(b, c)): // one that has begun must finish
@@ -182,7 +185,7 @@ func (p *planner) decide(b *branch) (d decision, ok bool) {
 	if c.at != nil {
 		d.rank = b.rank.at(c.at)
 	} else {
-		d.event.Due = b.lost()
+		d.event.Decided = b.lost()
 	}
 	d.event.Error, d.unstored = wire.AppendError(nil, c.err), full
 	return d, true
@@ -194,8 +197,8 @@ func interruption(o *op, s *step, cancelled error) error {
 	switch {
 	case cancelled == nil:
 		return nil
-	case s != nil && s.last.Status == Stalled:
-		return fmt.Errorf("%w; %w: %s", cancelled, ErrInterrupted, errorText(s.last.Error))
+	case s.unstorable():
+		return fmt.Errorf("%w; %w: %s", cancelled, ErrInterrupted, errorText(s.failure()))
 	case o.policy.Interruptible:
 		return fmt.Errorf("%w; %w", cancelled, ErrInterrupted)
 	}
@@ -207,11 +210,11 @@ func decideRace(d decision) (_ decision, ok bool) {
 	if o.kind == KindSelect {
 		rankOf = selectRank
 	}
-	d.event.Number, d.rank = winner(o.branches, rankOf)
-	if d.event.Number < 0 {
+	d.event.Winner, d.rank = winner(o.branches, rankOf)
+	if d.event.Winner < 0 {
 		return d, false
 	}
-	d.event.Due, d.ordered = max(d.rank.clock.at, 1), true
+	d.event.Decided, d.ordered = max(d.rank.clock.at, 1), true
 	if o.kind == KindSelect { // after the waits that can take an older signal at once
 		d.rank = d.b.rank.at(d.rank.clock)
 	}
@@ -220,14 +223,11 @@ func decideRace(d decision) (_ decision, ok bool) {
 
 // decideWait returns how a sleep or a wait ends unless it is cancelled. s may be nil.
 func (p *planner) decideWait(d decision, s *step) (_ decision, ok bool) {
-	o, due := d.b.waiting, int64(0)
-	if s != nil {
-		due = s.first.Due
-	}
-	d.ordered = true
+	o, due := d.b.waiting, s.timerDue()
+	d.ordered, d.event = true, new(*d.event) // the caller may still cancel the wait instead
 	if signal := p.h.signals.oldest(o.signal, due); o.kind == KindSignal && signal != nil {
-		d.rank = d.b.rank.at(&moment{signal.At, signal.order})
-		d.event.Name, d.event.Number = o.signal, signal.index
+		d.rank = d.b.rank.at(new(signal.moment()))
+		d.event.Signal, d.event.SignalIndex = o.signal, signal.index
 		return d, true
 	}
 	if due == 0 || due > p.now {
@@ -249,13 +249,17 @@ func (p *planner) need(d decision, branches []*branch) need {
 	if d.timer {
 		at = d.rank.last.at + 1 // a message that was sent at the due time is in time
 	}
-	takes := !d.timer && d.event.StepKind == KindSignal
+	takes := !d.timer && d.event.Kind == KindSignal
+	// Nothing can precede the oldest signal for the only step that waits.
+	alone := takes && len(p.h.open) <= 1 && waiters(branches) <= 1
+	// A message that was sent before the decision's time may still be in the inbox.
+	undelivered := at > max(p.horizon.inbox+1, p.h.arrived)
 	switch {
-	case p.horizon.ahead && (!takes || len(p.h.open) > 1 || waiters(branches) > 1):
+	case p.horizon.ahead && !alone:
 		return needsLog
 	case takes:
 		return needsNothing
-	case at > max(p.horizon.inbox+1, p.h.arrived) && p.h.cancel == nil && slices.ContainsFunc(branches, awaitsInbox):
+	case undelivered && p.h.cancel == nil && slices.ContainsFunc(branches, awaitsInbox):
 		return needsInbox
 	case d.timer && d.rank.last.at > p.horizon.log:
 		return needsLog
@@ -332,20 +336,19 @@ func (p *planner) plan(branches []*branch, next *decision) (result plan) {
 // begin plans an op that is not stored.
 func (p *planner) begin(result *plan, b *branch) {
 	o := b.waiting
-	e := newEvent(began, b)
+	e := &began{stepInfo: b.info(), Signal: o.signal}
 	switch {
 	case o.kind == KindStep:
 		result.attempt(b)
 		return
 	case o.kind.request():
-		e.Type, e.Name, e.Data, e.Entity = o.call.Type, o.call.Method, o.call.Arg, []byte(o.id)
+		e.Call = call{Type: o.call.Type, ID: o.id, Method: o.call.Method, Arg: o.call.Arg}
 		result.busy = true
 	case o.duration != entity.Forever:
 		e.Due = p.now + max(o.duration.Microseconds(), 0)
 	case o.kind == KindSleep:
 		e.Due = work.Never.UnixMicro()
 	}
-	e.Name = cmp.Or(e.Name, o.signal)
 	result.events = append(result.events, e)
 	result.await(e.Due)
 }
@@ -353,16 +356,16 @@ func (p *planner) begin(result *plan, b *branch) {
 // resume plans an op that is stored and has not ended.
 func (p *planner) resume(result *plan, b *branch, s *step, c cancellation) {
 	switch o := b.waiting; {
-	case s.last.Status == Stalled && s.last.order > p.initial:
-		result.problem = fmt.Errorf("step %q: %w", o.name, errorOf(s.last.Error))
-	case o.kind == KindStep && s.last.Due <= p.now:
+	case s.unstorable() && s.last().order > p.initial: // a retry begins a new execution
+		result.problem = fmt.Errorf("step %q: %w", o.name, s.err())
+	case o.kind == KindStep && s.due() <= p.now:
 		result.attempt(b)
 	case !o.kind.request():
-		result.await(s.last.Due)
+		result.await(s.due())
 	case c.err != nil:
 		p.abandon(result, o, s)
 	default:
-		result.external, result.lingerTo = true, max(result.lingerTo, s.first.At+linger)
+		result.external, result.lingerTo = true, max(result.lingerTo, s.begin.At+linger)
 	}
 }
 
@@ -373,16 +376,16 @@ func (p *planner) abandon(result *plan, o *op, s *step) {
 		return
 	}
 	result.await(o.callee.checkAt)
-	result.lingerTo = max(result.lingerTo, s.first.At+linger)
+	result.lingerTo = max(result.lingerTo, s.begin.At+linger)
 	if o.kind != KindChild || o.callee.withdrawn {
 		return
 	}
-	e := event{Kind: cancelling, Step: o.name, StepKind: o.kind, Undo: s.first.Undo}
+	info := stepInfo{Step: o.name, Kind: o.kind, Compensating: s.Compensating}
 	if s.cancelling == nil {
-		result.events, result.busy = append(result.events, e), true
+		result.events, result.busy = append(result.events, &cancelling{stepInfo: info}), true
 	}
 	if o.callee.missing { // the child gets its cancellation if its workflow comes back
-		e.Kind, e.Error = ended, wire.AppendError(nil, unhosted(s))
+		e := &ended{stepInfo: info, Error: wire.AppendError(nil, unhosted(s))}
 		result.events, result.busy = append(result.events, e), true
 	}
 }

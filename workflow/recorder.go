@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -21,23 +20,27 @@ type recorder command
 type progress struct {
 	Claim   work.Claim
 	Known   int // the length of its copy of the log
-	Events  []event
+	Events  []storedEvent
 	Ahead   int  // so many of the last events are dropped if the log is longer than Known
 	Suspend bool // unless the log is longer than Known
 	Due     int64
 
-	Generation int64    `cbor:",omitempty"` // of its copy
-	Turn       int      `cbor:",omitempty"` // to which the events belong
-	Compact    bool     `cbor:",omitempty"` // afterwards
-	Repeat     []string `cbor:",omitempty"` // steps to drop; that ends the execution
-	Park       *event   `cbor:",omitempty"` // takes the place of the suspension; see admission
+	Generation int64        `cbor:",omitempty"` // of its copy
+	Turn       int          `cbor:",omitempty"` // to which the events belong
+	Compact    bool         `cbor:",omitempty"` // afterwards
+	Repeat     []string     `cbor:",omitempty"` // steps to drop; that ends the execution
+	Park       *storedEvent `cbor:",omitempty"` // takes the place of the suspension; see admission
 }
 
-// knows reports whether the execution has assumed all the entries that its copy lacks; see [answer].
-func (p *progress) knows(lacking []*entry) bool {
+// knows reports whether the execution has assumed all the events that its copy lacks; see [answer].
+func (p *progress) knows(lacking []event) bool {
 	for _, e := range lacking {
-		assumed := func(own event) bool { return own.Kind == ended && own.Task != "" && own.Step == e.Step }
-		if e.Kind != ended || !slices.ContainsFunc(p.Events, assumed) {
+		answer, ends := e.(*ended)
+		assumed := func(stored storedEvent) bool {
+			own, ends := decodeEvent(stored).(*ended)
+			return ends && own.Task != "" && own.Step == answer.Step
+		}
+		if !ends || !slices.ContainsFunc(p.Events, assumed) {
 			return false
 		}
 	}
@@ -48,11 +51,20 @@ func (p *progress) knows(lacking []*entry) bool {
 type news struct {
 	Held   bool // its claim is still the run's
 	Seq    int64
-	Total  int     // the length of the log
-	Events []event // a page of those that it lacks
+	Total  int           // the length of the log
+	Events []storedEvent // a page of those that it lacks
 
 	Suspended bool `cbor:",omitempty"` // by this call
 	Compacted int  `cbor:",omitempty"` // the length of the log after its compaction, which follows Events
+}
+
+// whole reports whether the events begin the log.
+func (n *news) whole() bool {
+	if len(n.Events) == 0 {
+		return false
+	}
+	_, first := decodeEvent(n.Events[0]).(*started)
+	return first
 }
 
 // A resumption is a claim by an execution that has kept the function since a suspension.
@@ -91,13 +103,13 @@ func (r recorder) acquire(claim work.Claim) error {
 		return nil
 	case r.m.refuses(r.c.ID(), r.h):
 		if other { // so that its status says why it waits
-			c.emit(event{Kind: released})
+			c.emit(new(released))
 		}
 		return nil
 	case other && !runner.Alive(old) && runner.Left(r.c, old):
-		c.emit(event{Kind: released})
+		c.emit(new(released))
 	case other && x.lost+1 >= work.MaxLost:
-		return r.apply(stall(fmt.Errorf("the process ended during each of the last %d executions", work.MaxLost)))
+		return r.apply(stall(fmt.Errorf("the process ended during each of the last %d executions", work.MaxLost), false))
 	case other && !runner.Admit(r.c.ID(), x.lost+1):
 		r.m.suspects.note(r.c.ID(), fmt.Sprintf("its process has ended during each of its last %d executions", x.lost+1))
 		return nil
@@ -105,12 +117,12 @@ func (r recorder) acquire(claim work.Claim) error {
 	r.m.suspects.forget(r.c.ID())
 	r.m.outdated.forget(r.c.ID())
 	c.expire()
-	c.emit(event{Kind: claimed, Token: claim.Token, Node: claim.Node})
+	c.emit(&claimed{Claim: claim})
 	return nil
 }
 
-func stall(problem error) event {
-	return event{Kind: stalled, Status: Stalled, Error: wire.AppendError(nil, problem)}
+func stall(problem error, complete bool) *stalled {
+	return &stalled{Error: wire.AppendError(nil, problem), Complete: complete}
 }
 
 func (r recorder) news(claim work.Claim, known int) news {
@@ -129,7 +141,7 @@ func (r recorder) record(p progress) (news, error) {
 		return news{}, nil
 	case p.Known > len(h.log) || p.Generation != h.generation || len(p.Events) > 0 && p.Turn != h.start.Turn:
 		// The database was restored, or this repeats a call that has compacted the log or ended the turn.
-		return news{}, r.apply(event{Kind: released})
+		return news{}, r.apply(new(released))
 	case p.Repeat != nil:
 		r.repeat(p.Repeat)
 		return news{}, nil
@@ -139,9 +151,10 @@ func (r recorder) record(p progress) (news, error) {
 	if !informed {
 		p.Events = p.Events[:len(p.Events)-p.Ahead]
 	}
-	for _, e := range p.Events {
+	for _, stored := range p.Events {
+		e := decodeEvent(stored)
 		if h.overtaken(e) { // the function has gone on without the signal
-			return news{}, r.apply(event{Kind: released})
+			return news{}, r.apply(new(released))
 		}
 		if !h.accepts(e) {
 			continue
@@ -165,10 +178,10 @@ func (r recorder) record(p progress) (news, error) {
 func (r recorder) suspend(p progress) {
 	c := command(r)
 	if p.Park == nil {
-		c.emit(event{Kind: suspended})
+		c.emit(new(suspended))
 		c.mark()
 	} else {
-		c.emit(*p.Park)
+		c.emit(decodeEvent(*p.Park))
 	}
 	if p.Park != nil && p.Claim.Node != r.m.node.ID().UID { // the shard has moved, so this node must ask for the permits
 		r.m.runner.Add(r.c.ID())
@@ -180,37 +193,37 @@ func (r recorder) suspend(p progress) {
 
 // repeat drops the steps that have failed a compensation, and has the run executed again.
 func (r recorder) repeat(names []string) {
-	named := func(s *step) bool { return s.first.Undo && slices.Contains(names, s.first.Step) }
-	command(r).rewrite(without(r.h, r.h.start.event, map[*entry]bool{}, named, false))
+	named := func(s *step) bool { return s.Compensating && slices.Contains(names, s.Step) }
+	command(r).rewrite(without(r.h, *r.h.start, map[event]bool{}, named, false))
 	r.m.runner.Add(r.c.ID())
 }
 
 // apply stores an execution's event together with the messages that it causes.
 func (r recorder) apply(e event) error {
 	c := command(r)
-	e.At = r.at
-	switch e.Kind {
-	case began:
+	e.head().At = r.at
+	switch e := e.(type) {
+	case *began:
 		r.begin(e)
-	case retrying:
-		e.Clean = e.Status == ""
+	case *retrying:
+		e.Listed = !e.Unstorable
 		c.emit(e)
-	case cancelling:
+	case *cancelling:
 		c.emit(e)
 		return relatives(r).stopChild(r.h.steps[e.Step], stopRequest{})
-	case continued:
+	case *continued:
 		next, err := nextTurn(r.h, e, c.payloads())
 		if err != nil {
 			return err
 		}
 		c.emit(next)
-	case released:
+	case *released:
 		c.emit(e)
 		r.m.runner.Add(r.c.ID())
-	case stalled:
+	case *stalled:
 		c.emit(e)
 		c.mark()
-	case finished:
+	case *finished:
 		return c.finish(e)
 	default:
 		c.emit(e)
@@ -218,30 +231,29 @@ func (r recorder) apply(e event) error {
 	return nil
 }
 
-func (r recorder) begin(e event) {
-	if e.StepKind == KindSignal && e.Due != 0 {
+func (r recorder) begin(e *began) {
+	if e.Kind == KindSignal && e.Due != 0 {
 		e.Due = max(e.Due, r.at) // so that even a wait of no length takes what has arrived
 	}
-	if e.Type != "" {
+	if call := &e.Call; call.Type != "" {
 		txoptions.Of(r.c).AllowLarge() // each request has the run's ID several times
 		extension.ActAs(r.c, r.h.start.Caller)
-		call := entity.Encoded{Type: e.Type, Method: e.Name, Arg: e.Data}
-		e.Task = entity.SendEncoded(r.c, call, string(e.Entity), r.m.kind.answered)
-		e.Data = nil
+		call.Task = entity.SendEncoded(r.c, entity.Encoded{Type: call.Type, Method: call.Method, Arg: call.Arg}, call.ID, r.m.kind.answered)
+		call.Arg = nil
 	}
 	command(r).emit(e)
 }
 
-// nextTurn completes a continued event, which has the input and the version.
-func nextTurn(h *history, e event, p payloads) (next event, err error) {
-	next = h.start.event
+// nextTurn completes an execution's event, which has the input and the version.
+func nextTurn(h *history, e *continued, p payloads) (_ *continued, err error) {
+	next := *h.start
 	if next.Digest == nil {
-		next.Digest, err = p.fingerprint(next.Data)
+		next.Digest, err = p.fingerprint(next.Input)
 	}
-	next.Began = cmp.Or(next.Began, next.At)
+	next.FirstStart = next.firstStart()
 	next.At = max(e.At, next.At+1) // it is part of the steps' keys
-	next.Kind, next.Data, next.Number = continued, e.Data, e.Number
+	next.Input, next.Version = e.Input, e.Version
 	next.Empties = nil // the new input has them
 	next.Turn++
-	return next, err
+	return &continued{next}, err
 }

@@ -53,7 +53,7 @@ func (r *replica) claim(kept *history) error {
 		r.suspended = kept != nil // a scan may have found the run just before its suspension
 		return errOver
 	}
-	if kept == nil || len(n.Events) > 0 && n.Events[0].Kind == started {
+	if kept == nil || n.whole() {
 		r.h = new(history)
 	}
 	if err != nil {
@@ -154,7 +154,7 @@ func (r *replica) stillHeld(ctx context.Context) bool {
 }
 
 // abandon tries to store the last events. It does not change the copy.
-func (r *replica) abandon(events []event) {
+func (r *replica) abandon(events []storedEvent) {
 	for len(events) > 0 {
 		first := page(events)
 		events = events[len(first):]

@@ -71,18 +71,19 @@ func startForEntity(c command, r entityRequest) (entity.None, error) {
 		return none, err
 	}
 	extension.ActAs(c.c, r.Caller)
-	start.Parent = &event{Kind: attached, Type: r.Type, Entity: r.Entity, Step: string(r.ID), Task: r.ID, Name: r.Method, Caller: r.Caller}
+	requester := parent{Type: r.Type, ID: string(r.Entity), Step: string(r.ID), Task: r.ID, Method: r.Method, Caller: r.Caller}
+	start.Parent = new(encodeEvent(&attached{parent: requester}))
 	_, err = c.start(start)
 	switch {
 	case errors.Is(err, ErrOtherInput) || errors.Is(err, ErrFull):
-		return none, tellEntity(c, start.Parent, nil, wire.AppendError(nil, err))
+		return none, tellEntity(c, &requester, nil, wire.AppendError(nil, err))
 	case err == nil && c.h.family.owned() && !c.h.status.Finished():
-		c.emit(event{Kind: kept})
+		c.emit(new(kept))
 	}
 	return none, err
 }
 
-func tellEntity(c command, parent *event, data, failure []byte) error {
+func tellEntity(c command, parent *parent, data, failure []byte) error {
 	result := work.Result[entity.TaskID]{ID: parent.Task, Codec: cmp.Or(c.m.kind.codec, wire.CBOR).Name(), Value: data, Error: failure}
 	arg, err := wire.CBOR.Append(nil, result)
 	if err != nil {
@@ -90,6 +91,6 @@ func tellEntity(c command, parent *event, data, failure []byte) error {
 	}
 	defer extension.ActAs(c.c, extension.CallerOf(c.c))
 	extension.ActAs(c.c, parent.Caller)
-	entity.SendEncoded[history](c.c, entity.Encoded{Type: parent.Type, Method: work.ResultPrefix + parent.Name, Arg: arg}, string(parent.Entity), nil)
+	entity.SendEncoded[history](c.c, entity.Encoded{Type: parent.Type, Method: work.ResultPrefix + parent.Method, Arg: arg}, parent.ID, nil)
 	return nil
 }

@@ -47,14 +47,14 @@ func planRestart(h *history, r restartRequest) (restart, error) {
 		p.from = failedStep(h)
 		p.alsoFailed = failedBeside(h, p.from)
 	}
-	p.undoing = p.from != nil && p.from.first.Undo
+	p.undoing = p.from != nil && p.from.Compensating
 	undone := p.undone()
 	if undone == "" {
 		return p, nil
 	}
 	advice := "its beginning"
 	if earlier := p.earlier(); !earlier.all {
-		advice = fmt.Sprintf("%q or an earlier step", earlier.from.first.Step)
+		advice = fmt.Sprintf("%q or an earlier step", earlier.from.Step)
 	}
 	return p, fmt.Errorf("%w: compensation %q has run, and may have undone a step that would be kept; restart from %s", ErrCannotRestart, undone, advice)
 }
@@ -62,7 +62,7 @@ func planRestart(h *history, r restartRequest) (restart, error) {
 // earlier returns the latest restart before p that keeps no compensated step.
 func (p restart) earlier() restart {
 	const tries = 100 // each reads all steps
-	candidates := slices.DeleteFunc(sortedSteps(p.h), func(s *step) bool { return !s.kind().effect() || !s.done() || p.drops(s) })
+	candidates := slices.DeleteFunc(sortedSteps(p.h), func(s *step) bool { return !s.Kind.effect() || !s.done() || p.drops(s) })
 	for _, s := range slices.Backward(candidates[:min(len(candidates), tries)]) {
 		if other := (restart{h: p.h, from: s}); other.undone() == "" {
 			return other
@@ -72,7 +72,7 @@ func (p restart) earlier() restart {
 }
 
 func sortedSteps(h *history) []*step {
-	return slices.SortedFunc(maps.Values(h.steps), func(a, b *step) int { return byOrder(a.first, b.first) })
+	return slices.SortedFunc(maps.Values(h.steps), func(a, b *step) int { return a.first().order - b.first().order })
 }
 
 // failedStep returns the step that has made the function fail, or the first that a cancellation has
@@ -80,12 +80,12 @@ func sortedSteps(h *history) []*step {
 func failedStep(h *history) (failed *step) {
 	for _, s := range sortedSteps(h) {
 		switch {
-		case s.first.Undo || !s.done() || s.last.Error == nil:
-		case errors.Is(errorOf(s.last.Error), ErrCancelled):
-			if h.cancel != nil && s.last.order > h.cancel.order {
+		case s.Compensating || !s.done() || s.failure() == nil:
+		case errors.Is(s.err(), ErrCancelled):
+			if h.cancel != nil && s.last().order > h.cancel.order {
 				return cmp.Or(failed, s)
 			}
-		case h.failure != nil && strings.Contains(errorText(h.failure.Error), errorText(s.last.Error)):
+		case h.failure != nil && strings.Contains(errorText(h.failure.Error), errorText(s.failure())):
 			failed = s
 		}
 	}
@@ -104,15 +104,15 @@ func failedBeside(h *history, from *step) map[*step]bool {
 	}
 	for _, s := range sortedSteps(h) {
 		switch {
-		case s.first.Undo || !s.done():
+		case s.Compensating || !s.done():
 		case otherItems(s, from):
 			lastOfItem[s.item()] = s
-		case s.last.Error != nil && s.last.At > from.began() && s.began() < from.last.At:
-			failed[s] = strings.Contains(errorText(h.failure.Error), errorText(s.last.Error))
+		case s.failure() != nil && s.last().At > from.began() && s.began() < from.last().At:
+			failed[s] = strings.Contains(errorText(h.failure.Error), errorText(s.failure()))
 		}
 	}
 	for _, s := range lastOfItem {
-		failed[s] = s.last.Error != nil
+		failed[s] = s.failure() != nil
 	}
 	return failed
 }
@@ -134,8 +134,8 @@ func otherItems(a, b *step) bool {
 func lastIfFailed(h *history) *step {
 	for _, s := range slices.Backward(sortedSteps(h)) {
 		switch {
-		case s.first.Undo || !s.done() || s.kind() == KindNow || errors.Is(errorOf(s.last.Error), ErrCancelled):
-		case s.last.Error != nil:
+		case s.Compensating || !s.done() || s.Kind == KindNow || errors.Is(s.err(), ErrCancelled):
+		case s.failure() != nil:
 			return s
 		default:
 			return nil
@@ -149,26 +149,26 @@ func lastIfFailed(h *history) *step {
 // item of its Each.
 func (p restart) drops(s *step) bool {
 	switch {
-	case !s.done() && s.kind().request():
-		return s.kind() == KindChild && p.h.status == Terminated
-	case p.all || s == p.from || p.alsoFailed[s] || s.first.Undo && !p.undoing:
+	case !s.done() && s.Kind.request():
+		return s.Kind == KindChild && p.h.status == Terminated
+	case p.all || s == p.from || p.alsoFailed[s] || s.Compensating && !p.undoing:
 		return true
-	case !s.done() && s.kind() == KindStep:
+	case !s.done() && s.Kind == KindStep:
 		return true // for a full set of attempts
 	case p.from == nil:
 		return p.stopped(s)
-	case s.last.order < p.from.first.order:
+	case s.last().order < p.from.first().order:
 		return p.stopped(s)
-	case s.done() && errors.Is(errorOf(s.last.Error), ErrCancelled):
+	case s.done() && errors.Is(s.err(), ErrCancelled):
 		return true
 	}
-	return p.from.done() && !otherItems(s, p.from) && s.first.order > p.from.last.order && s.began() >= p.from.last.At
+	return p.from.done() && !otherItems(s, p.from) && s.first().order > p.from.last().order && s.began() >= p.from.last().At
 }
 
 // stopped reports whether a step has ended because of the cancellation that the restart takes back.
 func (p restart) stopped(s *step) bool {
 	cancel := p.h.cancel
-	return !p.undoing && cancel != nil && s.done() && s.last.order > cancel.order && errors.Is(errorOf(s.last.Error), ErrCancelled)
+	return !p.undoing && cancel != nil && s.done() && s.last().order > cancel.order && errors.Is(s.err(), ErrCancelled)
 }
 
 // undone returns the name of a compensation that has run and may belong to a step that is kept. That is
@@ -177,11 +177,11 @@ func (p restart) undone() string {
 	var lastKept, firstDropped *step
 	compensated := false
 	for _, s := range sortedSteps(p.h) {
-		compensated = compensated || s.first.Undo
+		compensated = compensated || s.Compensating
 		switch {
-		case s.first.Undo || !s.kind().effect() || !s.done():
+		case s.Compensating || !s.Kind.effect() || !s.done():
 		case !p.drops(s):
-			if lastKept == nil || s.last.order > lastKept.last.order {
+			if lastKept == nil || s.last().order > lastKept.last().order {
 				lastKept = s
 			}
 		case firstDropped == nil:
@@ -191,13 +191,13 @@ func (p restart) undone() string {
 	if p.undoing || !compensated || lastKept == nil {
 		return ""
 	}
-	follows := firstDropped != nil && firstDropped.first.order > lastKept.last.order && firstDropped.began() >= lastKept.last.At
+	follows := firstDropped != nil && firstDropped.first().order > lastKept.last().order && firstDropped.began() >= lastKept.last().At
 	registered := slices.SortedFunc(maps.Values(p.h.compensations), byOrder)
 	for i, e := range registered {
 		// They run in reverse order, so one has begun once all later ones have ended.
-		begun := i == len(registered)-1 || p.h.steps[registered[i+1].Step].done() || p.h.steps[e.Step].done()
-		if begun && (!follows || e.order < firstDropped.last.order) {
-			return e.Step
+		begun := i == len(registered)-1 || p.h.steps[registered[i+1].Compensation].done() || p.h.steps[e.Compensation].done()
+		if begun && (!follows || e.order < firstDropped.last().order) {
+			return e.Compensation
 		}
 	}
 	return ""
@@ -206,16 +206,16 @@ func (p restart) undone() string {
 // repeated returns the steps, calls and children that have succeeded, and that the restart executes again.
 func (p restart) repeated() []StepInfo {
 	return stepsOf(p.h.steps, func(s *step) bool {
-		return s.done() && s.last.Error == nil && s.kind().effect() && s.kind() != KindDetach && s.first.Undo == p.undoing && p.drops(s)
+		return s.done() && s.failure() == nil && s.Kind.effect() && s.Kind != KindDetach && s.Compensating == p.undoing && p.drops(s)
 	})
 }
 
 // log returns the events of the restarted run, which has the given start.
-func (p restart) log(start event) []entry {
+func (p restart) log(start started) []event {
 	h := p.h
-	forgotten := map[*entry]bool{h.cancel: !p.undoing, h.failure: !p.undoing, h.progress: true}
+	forgotten := map[event]bool{h.cancel: !p.undoing, h.failure: !p.undoing, h.progress: true}
 	for _, e := range h.compensations {
-		forgotten[e] = !p.undoing && (p.all || p.from != nil && e.order > p.from.first.order)
+		forgotten[e] = !p.undoing && (p.all || p.from != nil && e.order > p.from.first().order)
 	}
 	for _, s := range h.steps {
 		forgotten[s.returned] = true // the function may still read that signal
@@ -228,34 +228,34 @@ func (p restart) log(start event) []entry {
 
 // without returns a log that lacks the forgotten entries and some steps. The signals that those have
 // taken wait again. With newKeys, a dropped step whose outcome is known gets another idempotency key.
-func without(h *history, start event, forgotten map[*entry]bool, drops func(*step) bool, newKeys bool) []entry {
-	var resets []entry
+func without(h *history, start started, forgotten map[event]bool, drops func(*step) bool, newKeys bool) []event {
+	var resets []event
 	undone := undoneInAdvance(h)
 	for _, s := range sortedSteps(h) {
 		if !drops(s) {
 			continue
 		}
-		for _, e := range s.entries() {
-			forgotten[e] = e != s.signal
+		for _, e := range s.events() {
+			forgotten[e] = e != event(s.signal)
 		}
-		e := event{Kind: reset, At: s.last.At, Step: s.first.Step}
+		e := &reset{header: header{At: s.last().At}, Step: s.Step}
 		if earlier := h.resets[e.Step]; earlier != nil {
-			e.Token, forgotten[earlier] = earlier.Token, true
+			e.KeyChanges, forgotten[earlier] = earlier.KeyChanges, true
 		}
-		if newKeys && s.kind() == KindStep && (outcomeKnown(s) || undone[s]) {
-			e.Token++
+		if newKeys && s.Kind == KindStep && (outcomeKnown(s) || undone[s]) {
+			e.KeyChanges++
 		}
-		e.Clean = s.kind() == KindChild && s.done() && s.last.Error == nil
-		if e.Token > 0 || s.kind() == KindChild {
-			resets = append(resets, entry{event: e})
+		e.Succeeded = s.Kind == KindChild && s.done() && s.failure() == nil
+		if e.KeyChanges > 0 || s.Kind == KindChild {
+			resets = append(resets, e)
 		}
 	}
-	log := rewritten(h, start, slices.DeleteFunc(needed(h), func(e *entry) bool { return forgotten[e] }))
+	log := rewritten(h, start, slices.DeleteFunc(needed(h), func(e event) bool { return forgotten[e] }))
 	returned := h.status.Finished() && h.status != Terminated // so all its steps have ended
 	if h.executions.unclean && !returned || h.executions.claim != nil && newKeys {
-		log = append(log, entry{event: event{Kind: released, At: start.At}})
+		log = append(log, &released{header: header{At: start.At}})
 	}
-	return relinked(h, append(log, resets...))
+	return relinked(append(log, resets...))
 }
 
 // undoneInAdvance returns the steps whose compensation was registered before them, and has run. Whatever
@@ -263,18 +263,18 @@ func without(h *history, start event, forgotten map[*entry]bool, drops func(*ste
 // that is interruptible.
 func undoneInAdvance(h *history) map[*step]bool {
 	undone, first := map[*step]bool{}, true
-	ran := slices.DeleteFunc(slices.SortedFunc(maps.Values(h.compensations), byOrder), func(e *entry) bool {
-		return e.Undo || !h.steps[e.Step].done()
+	ran := slices.DeleteFunc(slices.SortedFunc(maps.Values(h.compensations), byOrder), func(e *registered) bool {
+		return e.Always || !h.steps[e.Compensation].done()
 	})
 	for _, s := range sortedSteps(h) {
-		if s.first.Undo || !s.kind().effect() {
+		if s.Compensating || !s.Kind.effect() {
 			continue
 		}
 		between := false
-		for ; len(ran) > 0 && ran[0].order < s.first.order; ran = ran[1:] {
+		for ; len(ran) > 0 && ran[0].order < s.first().order; ran = ran[1:] {
 			between = true
 		}
-		undone[s] = between && (first || s.first.Token == 1)
+		undone[s] = between && (first || s.Interruptible)
 		first = false
 	}
 	return undone
@@ -282,6 +282,6 @@ func undoneInAdvance(h *history) map[*step]bool {
 
 // outcomeKnown reports whether a step has succeeded, or was refused for good.
 func outcomeKnown(s *step) bool {
-	err := errorOf(s.last.Error)
-	return s.done() && (err == nil || s.last.Clean || entity.IsPermanent(err) && !errors.Is(err, ErrCancelled))
+	err := s.err()
+	return s.done() && (err == nil || s.end.Permanent || entity.IsPermanent(err) && !errors.Is(err, ErrCancelled))
 }

@@ -73,11 +73,16 @@ func summarize(h *history) (Run, error) {
 	}
 	start := h.start
 	r := Run{
-		Status: h.status, Version: start.Number, Started: timeOf(cmp.Or(start.Began, start.At)), Deadline: timeOf(start.Due),
-		Continued: start.Turn, Untaken: h.signals.count, Error: errorText(h.outcome.Error),
+		Status: h.status, Version: start.Version, Started: timeOf(start.firstStart()), Deadline: timeOf(start.Deadline),
+		Continued: start.Turn, Untaken: h.signals.count,
+	}
+	if h.stall != nil {
+		r.Error = errorText(h.stall.Error)
+	} else if h.outcome != nil {
+		r.Error = errorText(h.outcome.Error)
 	}
 	if h.progress != nil {
-		r.Progress = h.progress.Data
+		r.Progress = h.progress.Value
 	}
 	if h.failure != nil {
 		r.Error = cmp.Or(r.Error, errorText(h.failure.Error))
@@ -89,7 +94,7 @@ func summarize(h *history) (Run, error) {
 	r.Cancelling = h.cancel != nil
 	r.Pending = stepsOf(h.open, func(*step) bool { return true })
 	if e := h.executions.parked; e != nil {
-		r.Pending = withLimited(r.Pending, e.Step, e.Name, e.Began)
+		r.Pending = withLimited(r.Pending, e.Step, e.Limit, e.Since)
 	}
 	r.Failing = h.status != Stalled && slices.ContainsFunc(r.Pending, func(s StepInfo) bool { return s.Failures > 0 })
 	r.Pending = r.Pending[:min(len(r.Pending), maxPending)]
@@ -102,15 +107,17 @@ func stepsOf(steps map[string]*step, wanted func(*step) bool) (all []StepInfo) {
 			continue
 		}
 		info := StepInfo{
-			Name: name, Kind: s.kind(), Target: s.first.Name, Began: timeOf(s.began()), Failures: s.failures(), Error: errorText(s.last.Error),
+			Name: name, Kind: s.Kind, Target: s.awaited(), Began: timeOf(s.began()), Failures: s.failures(), Error: errorText(s.failure()),
 		}
-		if s.first.Type != "" {
-			info.Target = s.first.Type + "/" + printable.ID(string(s.first.Entity))
+		if s.signal != nil {
+			info.Target = s.signal.Name
+		} else if to := s.call(); to.Type != "" {
+			info.Target = to.Type + "/" + printable.ID(to.ID)
 		}
 		if s.done() {
-			info.Ended = timeOf(max(s.last.At, s.began()))
+			info.Ended = timeOf(max(s.end.At, s.began()))
 		} else {
-			info.Due = timeOf(s.last.Due)
+			info.Due = timeOf(s.due())
 		}
 		all = append(all, info)
 	}

@@ -32,10 +32,10 @@ func (runHook) Step(ctx any, name string, result erased.Type, options []entity.O
 	}
 	described := runhook.Step{
 		Node: w.f.node, Workflow: def.name, Run: w.f.id, Name: w.prefix + name, Policy: policy, Codec: codec,
-		Generation: h.generation, Length: int64(len(h.log)), OpenAt: timeOf(h.log[len(h.log)-1].At),
+		Generation: h.generation, Length: int64(len(h.log)), OpenAt: timeOf(h.log[len(h.log)-1].head().At),
 	}
-	if s := h.open[described.Name]; s != nil && s.last.Status != Stalled {
-		described.Tried = runhook.Attempts{Began: timeOf(s.began()), Ended: timeOf(s.last.At), Err: errorOf(s.last.Error)}
+	if s := h.open[described.Name]; s != nil && !s.unstorable() {
+		described.Tried = runhook.Attempts{Began: timeOf(s.began()), Ended: timeOf(s.last().At), Err: s.err()}
 	}
 	return described
 }
@@ -55,7 +55,7 @@ func (runHook) Read(ctx context.Context, n work.Node, workflow, id string) (runh
 			return runhook.Over
 		}
 		switch s := h.steps[step]; {
-		case s.done() && s.last.Error == nil:
+		case s.succeeded():
 			return runhook.Over
 		case s.done() || h.status.Finished():
 			return runhook.Stopped

@@ -73,8 +73,8 @@ type Manager struct {
 // managerCore hides a *manager, whose generic fields an application's packages would otherwise compile.
 type managerCore interface {
 	start(ctx context.Context, id string, r startRequest) error
-	signal(ctx context.Context, id string, e event) error
-	signalOrStart(ctx context.Context, id string, e event, input any) error
+	signal(ctx context.Context, id string, e signalMessage) error
+	signalOrStart(ctx context.Context, id string, e signalMessage, input any) error
 	result(ctx context.Context, id string) ([]byte, error)
 	name() string
 	cancel(ctx context.Context, id string) error

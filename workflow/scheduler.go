@@ -230,7 +230,7 @@ func (b *branch) lost() (at int64) {
 }
 
 // signal returns the signal that the branch's last step has taken, or nil.
-func (b *branch) signal() *entry {
+func (b *branch) signal() *signalled {
 	if b.last == nil {
 		return nil
 	}

@@ -42,7 +42,7 @@ func (s *signalKind) wait(w Ctx, name string, timeout time.Duration, into any) e
 	if err != nil {
 		return err
 	}
-	data, err := payloads{w.f.def}.openSignal(&stored.signal.event)
+	data, err := payloads{w.f.def}.openSignal(stored.signal.Codec, stored.signal.Value)
 	w.checkDecoded(stored, err)
 	w.checkDecoded(stored, w.read("a step's result", s.values, data, into))
 	return nil
@@ -80,7 +80,7 @@ func (s *signalKind) send(ctx context.Context, to Recipient, id string, v any, i
 	if m == nil {
 		return errNotJoined
 	}
-	e := event{Name: s.name, Data: data, Beside: s.values.Empties(v)}
+	e := signalMessage{Name: s.name, Value: data, Empties: s.values.Empties(v)}
 	if input != nil {
 		return m.core.signalOrStart(ctx, id, e, *input)
 	}

@@ -18,25 +18,23 @@ type signalQueues struct {
 }
 
 type signalQueue struct {
-	entries []*entry // oldest first
+	entries []*signalled // oldest first
 	bytes   int
 }
 
-func byOrder(a, b *entry) int { return a.order - b.order }
-
-func (s *signalQueues) add(e *entry) {
+func (s *signalQueues) add(e *signalled) {
 	if s.kinds == nil {
 		s.kinds = map[string]signalQueue{}
 	}
 	q := s.kinds[e.Name]
 	i, _ := slices.BinarySearchFunc(q.entries, e, byOrder)
-	s.kinds[e.Name] = signalQueue{slices.Insert(q.entries, i, e), q.bytes + e.size()}
+	s.kinds[e.Name] = signalQueue{slices.Insert(q.entries, i, e), q.bytes + e.size}
 	s.count++
-	s.bytes += e.size()
+	s.bytes += e.size
 }
 
 // remove does nothing if the signal is not there.
-func (s *signalQueues) remove(e *entry) {
+func (s *signalQueues) remove(e *signalled) {
 	q := s.kinds[e.Name]
 	i := slices.Index(q.entries, e)
 	if i < 0 {
@@ -44,13 +42,13 @@ func (s *signalQueues) remove(e *entry) {
 	}
 	copy(q.entries[1:], q.entries[:i]) // it is nearly always the first
 	q.entries[0] = nil
-	s.kinds[e.Name] = signalQueue{q.entries[1:], q.bytes - e.size()}
+	s.kinds[e.Name] = signalQueue{q.entries[1:], q.bytes - e.size}
 	s.count--
-	s.bytes -= e.size()
+	s.bytes -= e.size
 }
 
 // oldest returns the oldest signal of a kind if it arrived by due, which may be 0, and otherwise nil.
-func (s *signalQueues) oldest(name string, due int64) *entry {
+func (s *signalQueues) oldest(name string, due int64) *signalled {
 	if q := s.kinds[name].entries; len(q) > 0 && (due == 0 || q[0].At <= due) {
 		return q[0]
 	}
@@ -62,7 +60,7 @@ func (s *signalQueues) hasRoom(name string) bool {
 }
 
 // all returns them in the order of their arrival.
-func (s *signalQueues) all() (entries []*entry) {
+func (s *signalQueues) all() (entries []*signalled) {
 	for q := range maps.Values(s.kinds) {
 		entries = append(entries, q.entries...)
 	}

@@ -74,18 +74,19 @@ func (m *manager) stats() Stats {
 }
 
 // count adds the start or the end of a run to the metrics, once it is committed.
-func (m *manager) count(c entity.Ctx, e *event) {
+func (m *manager) count(c entity.Ctx, e event) {
 	var counter *atomic.Uint64
-	switch {
-	case e.Kind == started:
+	_, starts := e.(*started)
+	switch end, ends := e.(*finished); {
+	case starts:
 		counter = &m.counters.started
-	case e.Kind != finished:
+	case !ends:
 		return
-	case e.Status == Succeeded:
+	case end.Status == Succeeded:
 		counter = &m.counters.succeeded
-	case e.Status == Terminated:
+	case end.Status == Terminated:
 		counter = &m.counters.terminated
-	case e.Status == Cancelled:
+	case end.Status == Cancelled:
 		counter = &m.counters.cancelled
 	default:
 		counter = &m.counters.failed
@@ -127,8 +128,8 @@ func (m *manager) findStalled() {
 		found.first = all[0]
 		if old := m.counters.stalled.Load(); old != nil && old.first == found.first && old.cause != "" {
 			found.cause = old.cause
-		} else if h, err := m.peek(ctx, found.first.ID); err == nil {
-			found.cause = printable.Text(errorText(h.outcome.Error))
+		} else if h, err := m.peek(ctx, found.first.ID); err == nil && h.stall != nil {
+			found.cause = printable.Text(errorText(h.stall.Error))
 		}
 	}
 	m.counters.stalled.Store(found)

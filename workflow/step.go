@@ -72,7 +72,7 @@ func (w Ctx) read(in string, c *erased.Codec, data []byte, into any) error {
 
 func (w Ctx) checkDecoded(s *step, err error) {
 	if err != nil {
-		w.stall(fmt.Errorf("decode the stored result of %q: %w", s.first.Step, err))
+		w.stall(fmt.Errorf("decode the stored result of %q: %w", s.Step, err))
 	}
 }
 
@@ -91,7 +91,7 @@ func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string,
 func (w Ctx) call(name string, call entity.Encoded, id string, invalid error, decode func(entity.Raw) error) error {
 	s, err := w.send(&op{name: name, kind: KindCall, call: call, id: id}, invalid)
 	if err == nil {
-		w.checkDecoded(s, decode(s.last.Data))
+		w.checkDecoded(s, decode(s.end.Result))
 	}
 	return err
 }
@@ -110,7 +110,7 @@ func (w Ctx) send(o *op, invalid error) (*step, error) {
 		return nil, fmt.Errorf("%w: the argument of %q has %d bytes, limit %d", persist.ErrTooLarge, o.name, len(o.call.Arg), entity.MaxTaskData)
 	}
 	s, err := w.perform(o)
-	if c := w.f.h.cancel; c != nil && c.Error != nil && c.order < s.last.order && !w.b.undo && errors.Is(err, ErrCancelled) {
+	if c := w.f.h.cancel; c != nil && c.Error != nil && c.order < s.end.order && !w.b.undo && errors.Is(err, ErrCancelled) {
 		err = fmt.Errorf("%w; %w", err, ErrDeadline) // a child knows only that it was cancelled
 	}
 	return s, err
@@ -143,7 +143,7 @@ func (w Ctx) child(name string, child *definition, id string, input, result any)
 		o.kind = KindChild
 		request.Parent = parentEvent(f.def.name, f.id, f.h, w.prefix+name)
 		if dropped := f.h.resets[w.prefix+name]; dropped != nil {
-			request.Again, request.Whole = true, dropped.Clean
+			request.Again, request.Whole = true, dropped.Succeeded
 		}
 	}
 	if err == nil {
@@ -170,5 +170,5 @@ func Sleep(w Ctx, name string, d time.Duration) error {
 // gets the same. It also works after a cancellation.
 func Now(w Ctx, name string) time.Time {
 	s, _ := w.perform(&op{name: name, kind: KindNow}) // it has no error
-	return timeOf(s.last.Began)
+	return timeOf(s.end.Began)
 }

@@ -11,32 +11,33 @@ import (
 	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/store"
 )
 
 // streamUses has the streamed events that a run still needs, by stream and by step. The step "" has the
 // latest of each stream, which outlasts its turn.
-type streamUses map[string]map[string]*entry
+type streamUses map[string]map[string]*streamed
 
-func (u *streamUses) add(e *entry, turn int) {
+func (u *streamUses) add(e *streamed, turn int) {
 	if *u == nil {
 		*u = streamUses{}
 	}
-	if (*u)[e.Name] == nil {
-		(*u)[e.Name] = map[string]*entry{}
+	if (*u)[e.Stream] == nil {
+		(*u)[e.Stream] = map[string]*streamed{}
 	}
-	(*u)[e.Name][""] = e
+	(*u)[e.Stream][""] = e
 	if e.Turn == turn {
-		(*u)[e.Name][e.Step] = e
+		(*u)[e.Stream][e.Step] = e
 	}
 }
 
 func (u *streamUses) endTurn() {
 	for name, steps := range *u {
-		(*u)[name] = map[string]*entry{"": steps[""]}
+		(*u)[name] = map[string]*streamed{"": steps[""]}
 	}
 }
 
-func (u *streamUses) entries() (all []*entry) {
+func (u *streamUses) events() (all []*streamed) {
 	for _, steps := range *u {
 		all = slices.AppendSeq(all, maps.Values(steps))
 	}
@@ -65,24 +66,28 @@ func streamLabel(step string, turn int) string {
 // streams is a command about a run's streams.
 type streams command
 
-// open implements stream.Output.Open. e is the streamed event to store.
-func (s streams) open(e event) (token int64, _ error) {
+// open implements stream.Output.Open. The argument is the streamed event to store.
+func (s streams) open(stored storedEvent) (token int64, _ error) {
 	h := s.h
+	e, valid := decodeEvent(stored).(*streamed)
+	if !valid {
+		return 0, store.ErrBadArgument
+	}
 	txoptions.Of(s.c).Repeatable()
-	step, last := h.steps[e.Step], h.streams[e.Name][e.Step]
+	step, last := h.steps[e.Step], h.streams[e.Stream][e.Step]
 	switch {
-	case h.executions.holder().Token != e.Token || h.start.Turn != e.Turn || step.done() || e.Number <= step.failures():
+	case h.executions.holder().Token != e.Claim || h.start.Turn != e.Turn || step.done() || e.Attempt <= step.failures():
 		return 0, stream.ErrReplaced
-	case last != nil && last.Token == e.Token && last.Number == e.Number:
-		return last.Node, nil
+	case last != nil && last.Claim == e.Claim && last.Attempt == e.Attempt:
+		return last.Writer, nil
 	}
 	control := stream.Control{Token: s.c.Seq(), Step: streamLabel(e.Step, e.Turn)}
 	if last != nil {
 		control.Resets = []string{control.Step}
 	}
-	e.Node = control.Token
+	e.Writer = control.Token
 	command(s).emit(e)
-	s.send(e.Name, control)
+	s.send(e.Stream, control)
 	return control.Token, nil
 }
 
@@ -144,7 +149,7 @@ func newStreamOwner(m *manager) *stream.Owner {
 func newStepOutput(m *manager, run work.Run, h *history, step string, attempt int) *stream.Output {
 	turn := h.start.Turn
 	open := func(ctx context.Context, name string) (int64, error) {
-		return m.kind.openStream(ctx, m.client, run.ID, event{Kind: streamed, Name: name, Step: step, Turn: turn, Number: attempt, Token: run.Token})
+		return m.kind.openStream(ctx, m.client, run.ID, encodeEvent(&streamed{Stream: name, Step: step, Turn: turn, Attempt: attempt, Claim: run.Token}))
 	}
 	return &stream.Output{Owner: m.streams, ID: run.ID, Step: streamLabel(step, turn), Earlier: h.streams.of(step), Open: open, Stuck: m.monitor.Stuck}
 }
