@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -67,11 +68,11 @@ func openTable(ctx context.Context, pool *sql.DB, cluster string) (table, error)
 	if err != nil {
 		return table{}, err
 	}
-	if _, err := db.ExecContext(ctx, `INSERT INTO troupe_outbox_cluster VALUES (1, $1) ON CONFLICT DO NOTHING`, cluster); err != nil {
+	if _, err := db.Write(ctx, `INSERT INTO troupe_outbox_cluster VALUES (1, $1) ON CONFLICT DO NOTHING`, cluster); err != nil {
 		return table{}, err
 	}
 	var owner string
-	err = db.QueryRowContext(ctx, `SELECT cluster FROM troupe_outbox_cluster WHERE id = 1`).Scan(&owner)
+	err = db.Read(ctx, []any{&owner}, `SELECT cluster FROM troupe_outbox_cluster WHERE id = 1`)
 	if err == nil && owner != cluster {
 		err = fmt.Errorf("the table belongs to cluster %q, not %q: use another schema or database, or update troupe_outbox_cluster", owner, cluster)
 	}
@@ -83,12 +84,12 @@ const ready = `FROM troupe_outbox WHERE (type, entity) NOT IN (SELECT type, enti
 
 // lastID returns 0 if the table is empty.
 func (t table) lastID(ctx context.Context) (id int64, err error) {
-	err = t.db.QueryRowContext(ctx, `SELECT coalesce(max(id), 0) FROM troupe_outbox`).Scan(&id)
+	err = t.db.Read(ctx, []any{&id}, `SELECT coalesce(max(id), 0) FROM troupe_outbox`)
 	return id, err
 }
 
 func (t table) anyReady(ctx context.Context, at time.Time, upToID int64) (found bool, err error) {
-	err = t.db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 `+ready+` AND id <= $2)`, at.UnixMicro(), upToID).Scan(&found)
+	err = t.db.Read(ctx, []any{&found}, `SELECT EXISTS (SELECT 1 `+ready+` AND id <= $2)`, at.UnixMicro(), upToID)
 	return found, err
 }
 
@@ -110,13 +111,34 @@ func (t table) delete(ctx context.Context, tokens []string) error {
 	for i, token := range tokens {
 		args[i] = token
 	}
-	_, err := t.db.ExecContext(ctx, `DELETE FROM troupe_outbox WHERE token IN (`+appsql.Parameters(1, len(args))+`)`, args...)
+	_, err := t.db.Write(ctx, `DELETE FROM troupe_outbox WHERE token IN (`+appsql.Parameters(1, len(args))+`)`, args...)
 	return err
+}
+
+// confirm makes sure that a failover neither brings back the deleted rows nor loses those of a batch.
+func (t table) confirm(ctx context.Context, deleted []string, batch []message) error {
+	if len(deleted)+len(batch) == 0 {
+		return nil
+	}
+	read := make([]string, len(batch))
+	for i := range batch {
+		read[i] = batch[i].token
+	}
+	return t.db.Confirm(ctx, fmt.Sprintf(`%s = 0 AND %s = %d`, countOf(deleted), countOf(read), len(read)))
+}
+
+// countOf returns an expression for the number of rows that have one of the tokens.
+func countOf(tokens []string) string {
+	literals := make([]string, len(tokens))
+	for i, token := range tokens {
+		literals[i] = appsql.Text(token)
+	}
+	return `(SELECT count(*) FROM troupe_outbox WHERE token = ANY (ARRAY[` + strings.Join(literals, ", ") + `]::text[]))`
 }
 
 // hold postpones a message, and with it all others to its entity.
 func (t table) hold(ctx context.Context, m *message, cause error) error {
-	_, err := t.db.ExecContext(ctx, `UPDATE troupe_outbox SET refusals = refusals + 1, retry_at = $1, error = $2 WHERE token = $3`,
+	_, err := t.db.Write(ctx, `UPDATE troupe_outbox SET refusals = refusals + 1, retry_at = $1, error = $2 WHERE token = $3`,
 		time.Now().Add(m.retryDelay()).UnixMicro(), printable.Text(fmt.Sprintf("%.300s", cause.Error())), m.token)
 	return err
 }
@@ -125,8 +147,8 @@ func (t table) hold(ctx context.Context, m *message, cause error) error {
 func (t table) held(ctx context.Context) (string, error) {
 	var count, id int64
 	var typ, to, cause string
-	err := t.db.QueryRowContext(ctx, `SELECT count(*) OVER (), id, type, entity, coalesce(error, '') FROM troupe_outbox
-		WHERE retry_at > 0 ORDER BY retry_at LIMIT 1`).Scan(&count, &id, &typ, &to, &cause)
+	err := t.db.Read(ctx, []any{&count, &id, &typ, &to, &cause}, `SELECT count(*) OVER (), id, type, entity, coalesce(error, '') FROM troupe_outbox
+		WHERE retry_at > 0 ORDER BY retry_at LIMIT 1`)
 	if errors.Is(err, sql.ErrNoRows) {
 		return "", nil
 	} else if err != nil {

@@ -18,7 +18,7 @@ const (
 )
 
 // relayState is the state of the one entity that moves rows to the inbox. A commit stores a batch's
-// messages together with their tokens, and the next batch is read only once those rows are deleted.
+// messages together with their tokens, and the next batch is sent only once those rows are durably deleted.
 // So no row is sent twice, and the store's fencing stops a former owner.
 type relayState struct{ Sent []string }
 
@@ -40,6 +40,9 @@ func (t transfer) run(s *relayState, c entity.Ctx, at time.Time) (none entity.No
 	}
 	batch, err := t.table.batch(c, at)
 	if err != nil {
+		return none, err
+	}
+	if err := t.table.confirm(c, s.Sent, batch); err != nil {
 		return none, err
 	}
 	batch, err = t.admit(c, batch)

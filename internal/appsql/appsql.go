@@ -22,12 +22,20 @@ type DB struct {
 }
 
 // Open executes schema, which is written for PostgreSQL, unless the query probe finds its tables.
-func Open(ctx context.Context, pool *sql.DB, schema, probe string) (DB, error) {
+func Open(ctx context.Context, pool *sql.DB, schema, probe string) (db DB, err error) {
 	if pool == nil {
 		return DB{}, errors.New("the database is nil")
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
+	err = Repeat(ctx, func() error {
+		db, err = open(ctx, pool, schema, probe)
+		return err
+	})
+	return db, err
+}
+
+func open(ctx context.Context, pool *sql.DB, schema, probe string) (DB, error) {
 	db, err := identify(ctx, pool)
 	if err != nil {
 		return db, err
@@ -74,21 +82,39 @@ func (db DB) create(ctx context.Context, schema string) error {
 	return tx.Commit()
 }
 
-// Select returns the rows of a query. columns returns pointers to a row's fields.
-func Select[T any](ctx context.Context, db DB, columns func(*T) []any, query string, args ...any) (all []T, _ error) {
-	rows, err := db.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }() // Err has its error
-	for rows.Next() {
-		var row T
-		if err := rows.Scan(columns(&row)...); err != nil {
-			return nil, err
+// Write executes a statement, again after a conflict.
+func (db DB) Write(ctx context.Context, statement string, args ...any) (result sql.Result, err error) {
+	err = Repeat(ctx, func() error {
+		result, err = db.ExecContext(ctx, statement, args...)
+		return err
+	})
+	return result, err
+}
+
+// Read scans the first row of a query, which it repeats after a conflict.
+func (db DB) Read(ctx context.Context, into []any, query string, args ...any) error {
+	return Repeat(ctx, func() error { return db.QueryRowContext(ctx, query, args...).Scan(into...) })
+}
+
+// Select returns the rows of a query, which it repeats after a conflict. columns returns pointers to a row's fields.
+func Select[T any](ctx context.Context, db DB, columns func(*T) []any, query string, args ...any) (all []T, err error) {
+	err = Repeat(ctx, func() error {
+		all = nil
+		rows, err := db.QueryContext(ctx, query, args...)
+		if err != nil {
+			return err
 		}
-		all = append(all, row)
-	}
-	return all, rows.Err()
+		defer func() { _ = rows.Close() }() // Err has its error
+		for rows.Next() {
+			var row T
+			if err := rows.Scan(columns(&row)...); err != nil {
+				return err
+			}
+			all = append(all, row)
+		}
+		return rows.Err()
+	})
+	return all, err
 }
 
 // Parameters returns the list of n parameters that begins with $first.

@@ -113,7 +113,7 @@ func (p pruner) erase(ctx context.Context, rows []row) error {
 	for _, r := range rows {
 		args = append(args, r.attempt)
 	}
-	_, err := p.db.ExecContext(ctx, `UPDATE troupe_steps SET erased = $1, run = NULL, step = NULL, result = NULL
+	_, err := p.db.Write(ctx, `UPDATE troupe_steps SET erased = $1, run = NULL, step = NULL, result = NULL
 		WHERE key IN (SELECT key FROM troupe_steps WHERE key IN (`+appsql.Parameters(2, len(rows))+`)
 			AND attempt IN (`+appsql.Parameters(2+len(rows), len(rows))+`)`+p.skipLocked()+`)`, args...)
 	return err
@@ -124,18 +124,21 @@ func (p pruner) deletePage(ctx context.Context, before time.Time) (more bool, er
 	ctx, cancel := context.WithTimeout(ctx, appsql.Timeout)
 	defer cancel()
 	const old = `SELECT key FROM troupe_steps WHERE cluster = $1 AND erased BETWEEN 1 AND $2`
-	err = p.db.QueryRowContext(ctx, `SELECT EXISTS (`+old+`)`, p.node.Name(), before.UnixMicro()).Scan(&more)
+	err = p.db.Read(ctx, []any{&more}, `SELECT EXISTS (`+old+`)`, p.node.Name(), before.UnixMicro())
 	if err != nil || !more {
 		return false, err
 	}
-	_, err = p.db.ExecContext(ctx, `INSERT INTO troupe_steps_pruned AS p VALUES ($1, $2)
+	horizon := before.Add(maxSkew).UnixMicro()
+	_, err = p.db.Write(ctx, `INSERT INTO troupe_steps_pruned AS p VALUES ($1, $2)
 		ON CONFLICT (cluster) DO UPDATE SET horizon = excluded.horizon WHERE p.horizon < excluded.horizon`,
-		p.node.Name(), before.Add(maxSkew).UnixMicro())
+		p.node.Name(), horizon)
 	if err != nil {
 		return false, err
 	}
-	result, err := p.db.ExecContext(ctx, `DELETE FROM troupe_steps WHERE key IN (`+old+` LIMIT $3`+p.skipLocked()+`)`,
-		p.node.Name(), before.UnixMicro(), pageRows)
+	// The statement checks the horizon, which a failover may have lost meanwhile.
+	result, err := p.db.Write(ctx, `DELETE FROM troupe_steps WHERE key IN (`+old+` LIMIT $3`+p.skipLocked()+`)
+		AND EXISTS (SELECT 1 FROM troupe_steps_pruned WHERE cluster = $1 AND horizon >= $4)`,
+		p.node.Name(), before.UnixMicro(), pageRows, horizon)
 	if err != nil {
 		return false, err
 	}
