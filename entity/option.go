@@ -29,6 +29,8 @@ func (s settings) check(durable bool, db store.Store) error {
 	switch _, hasInbox := db.(store.Inbox); {
 	case s.retry.Interruptible:
 		return errors.New("the option Interruptible is for the steps of workflows")
+	case s.retry.Isolation != 0:
+		return errors.New("the option Isolation is for the SQL steps of workflows")
 	case s.retry.Need != work.Need{}:
 		return errors.New("a limit and Priority are for tasks and the steps of workflows")
 	case s.retry != work.Policy{} || s.parallel != 0:

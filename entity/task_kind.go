@@ -45,7 +45,7 @@ func declareTask(name string, argument, result erased.Type, options []Option) ta
 	s := apply(options)
 	k := &taskKind{name: name, parallel: cmp.Or(s.parallel, 100), codec: s.Codec, typ: Stored[taskState](taskPrefix+name, Purge())}
 	k.policy, k.err = s.policy()
-	if !s.forTask() || k.parallel < 0 || k.policy.Interruptible {
+	if !s.forTask() || k.parallel < 0 || k.policy.Interruptible || k.policy.Isolation != 0 {
 		k.err = errors.New("a task's options are Attempts, RetryFor, Backoff, Timeout, Parallel and Codec, a limit and Priority, and none may be negative")
 	}
 	if !validTaskName(name) {

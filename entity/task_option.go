@@ -35,6 +35,10 @@ func Interruptible() Option { return func(o *settings) { o.retry.Interruptible =
 // Uninterruptible undoes [Interruptible] for one step of a workflow that has made that its default.
 func Uninterruptible() Option { return func(o *settings) { o.retry.Interruptible = false } }
 
+func init() {
+	work.Option = func(change func(*work.Policy)) any { return Option(func(o *settings) { change(&o.retry) }) }
+}
+
 func apply(options []Option) settings {
 	s := settings{Options: new(persist.Options)}
 	for _, o := range options {

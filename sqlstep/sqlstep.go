@@ -18,6 +18,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/sqlstep/internal/steps"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -40,13 +41,29 @@ func Join(ctx context.Context, host entity.Host, db *sql.DB) error {
 // several times, and must not end the transaction.
 //
 // The options limit the attempts of f, but the step ends only once the database has confirmed its
-// outcome. For that reason it cannot be entity.Interruptible.
+// outcome. Waiting for a connection uses no attempt or timeout, and neither does a conflict that the
+// database asks to repeat. A commit that a deferred constraint refuses fails the step at once.
+//
+// entity.Interruptible is not an option of the step. As the workflow's default, it lets a cancellation end the
+// step between two attempts, which then has had no effect.
 func Do[R any](w workflow.Ctx, name string, f func(ctx context.Context, tx *sql.Tx) (R, error), options ...entity.Option) (R, error) {
 	return steps.Do(w, name, transact, f, options)
 }
 
+// Isolation is an option of [Do], pgxstep.Do and workflow.StepDefaults that sets the isolation level of a
+// step's transaction. The default is that of the database's role. SQLite is always serializable.
+// sql.LevelWriteCommitted and sql.LevelLinearizable stall the run.
+func Isolation(level sql.IsolationLevel) entity.Option {
+	return work.Option(func(p *work.Policy) { p.Isolation = int(level) }).(entity.Option)
+}
+
 func transact(ctx context.Context, db *sql.DB, f func(steps.Tx) error) error {
-	tx, err := db.BeginTx(ctx, nil)
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }() // fails only if it is closed
+	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -55,5 +72,10 @@ func transact(ctx context.Context, db *sql.DB, f func(steps.Tx) error) error {
 	if err := f(steps.Tx{Native: tx, QueryRow: query}); err != nil {
 		return err
 	}
-	return tx.Commit()
+	err = tx.Commit()
+	if err != nil && ctx.Err() == nil {
+		// SQLite keeps a transaction open if its commit is refused, and not every driver ends it.
+		_, _ = conn.ExecContext(ctx, `ROLLBACK`)
+	}
+	return err
 }

@@ -74,10 +74,7 @@ func (db DB) execReplicated(ctx context.Context, statement string) error {
 // execOnPgx reads the server's messages itself, as package store/postgres does. It uses reflection, because
 // an application with another driver must not link pgx.
 func execOnPgx(ctx context.Context, driverConn any, statement string) error {
-	if traced, ok := driverConn.(interface{ Raw() driver.Conn }); ok { // as otelsql wraps it
-		driverConn = traced.Raw()
-	}
-	conn := get(reflect.ValueOf(driverConn).MethodByName("Conn"))
+	conn := get(unwrap(reflect.ValueOf(driverConn)).MethodByName("Conn"))
 	server := get(conn.MethodByName("PgConn"))
 	frontend := get(server.MethodByName("Frontend"))
 	receive := frontend.MethodByName("Receive")
@@ -91,6 +88,19 @@ func execOnPgx(ctx context.Context, driverConn any, statement string) error {
 		err = readCompletion(receive)
 	}
 	return errors.Join(err, rest.Close())
+}
+
+// unwrap returns the connection inside wrappers that embed a driver.Conn, as those for tracing do.
+func unwrap(conn reflect.Value) reflect.Value {
+	wrapper := reflect.Indirect(conn)
+	if wrapper.Kind() != reflect.Struct {
+		return conn
+	}
+	inner := wrapper.FieldByName("Conn")
+	if !inner.IsValid() || inner.Type() != reflect.TypeFor[driver.Conn]() || inner.IsNil() {
+		return conn
+	}
+	return unwrap(inner.Elem())
 }
 
 // get calls a method that has only a result. Without one it returns a value that has no methods.

@@ -56,8 +56,10 @@ type Attempt struct {
 	Metadata   string            // of the message that asked for the work
 	Caller     []byte            // encoded; see entity.Caller
 	Release    func()            // frees its permit once the function has returned; may be nil
+	Stopping   context.Context   // ends when its step is cancelled; nil without Policy.Settles
 
 	values context.Context
+	nested []<-chan struct{} // closed when the functions of Nested have returned
 }
 
 type attemptKey struct{}
@@ -88,7 +90,7 @@ func (a *Attempt) Do(ctx context.Context, f func(context.Context) ([]byte, error
 	go func() {
 		defer close(done)
 		if a.Release != nil {
-			defer a.Release()
+			defer a.release()
 		}
 		ended := false
 		defer func() {
@@ -106,6 +108,32 @@ func (a *Attempt) Do(ctx context.Context, f func(context.Context) ([]byte, error
 		err = fmt.Errorf("%w (the attempt timed out after %v: %w)", err, a.Timeout, context.DeadlineExceeded)
 	}
 	return result.value, done, err
+}
+
+// Nested is Do for a part of the attempt's function that has a context of its own. Call it on that function's
+// goroutine. The attempt keeps its permit until f has returned too.
+func (a *Attempt) Nested(ctx context.Context, f func(context.Context) error) (returned <-chan struct{}, err error) {
+	part := &Attempt{Key: a.Key, Number: a.Number, Timeout: a.Timeout, Components: a.Components, Caller: a.Caller}
+	_, returned, err = part.Do(ctx, func(ctx context.Context) ([]byte, error) { return nil, f(ctx) })
+	select {
+	case <-returned:
+	default:
+		a.nested = append(a.nested, returned)
+	}
+	return returned, err
+}
+
+func (a *Attempt) release() {
+	if len(a.nested) == 0 {
+		a.Release()
+		return
+	}
+	go func() {
+		for _, returned := range a.nested {
+			<-returned
+		}
+		a.Release()
+	}()
 }
 
 func await(ctx context.Context, done <-chan struct{}) bool {

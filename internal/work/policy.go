@@ -19,7 +19,15 @@ type Policy struct {
 	RetryFor, First, Longest, Timeout time.Duration
 	Interruptible                     bool
 	Need                              Need
+
+	Isolation int // the sql.IsolationLevel of a SQL step
+	// Settles means that a cancellation asks a step to end itself, through Attempt.Stopping. It gets an attempt for
+	// that at once, without a permit.
+	Settles bool
 }
+
+// Option returns an entity.Option that changes a Policy. It is set when package entity is initialized.
+var Option func(change func(*Policy)) any
 
 const century = 100 * 365 * 24 * time.Hour // keeps sums from overflowing
 

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/appsql"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/runhook"
 	"github.com/troupe-go/troupe/internal/work"
@@ -26,23 +24,21 @@ type step struct {
 	runhook.Step
 	transact Transactor
 	f        function
-
-	mu sync.Mutex // guards Tried, because an attempt that ignores its timeout overlaps the next
 }
 
 func newStep(w workflow.Ctx, name string, result erased.Type, options []entity.Option, transact Transactor, f function) *step {
 	return &step{Step: runhook.Workflow.Step(w, name, result, options), transact: transact, f: f}
 }
 
-var errUnfinished = errors.New("sqlstep: the function did not return: it ignored its timeout, or lacked a dependency")
-
 func (s *step) attempt(ctx context.Context, into any) error {
-	db := databaseOf(s.Node).Load()
-	if db == nil {
+	pool := poolOf(s.Node).Load()
+	if pool == nil {
 		return errors.New("sqlstep: this node has no database; call sqlstep.Join on every node")
 	}
 	a := work.AttemptOf(ctx)
-	data, err := s.try(ctx, transaction{s, *db, a.Key, a.Number})
+	data, err := s.try(ctx, &transaction{
+		step: s, pool: pool, key: a.Key, number: a.Number, f: s.f, timeout: s.Policy.Timeout, stopping: cmp.Or(a.Stopping, context.Background()),
+	})
 	if err != nil {
 		return err
 	}
@@ -52,18 +48,23 @@ func (s *step) attempt(ctx context.Context, into any) error {
 	return nil
 }
 
-func (s *step) try(ctx context.Context, t transaction) ([]byte, error) {
-	tried := s.tried()
-	if _, again := retry(s.Policy, tried, t.number-1, 0); !again {
-		return giveUp(ctx, t, tried.Err)
+func (s *step) try(ctx context.Context, t *transaction) ([]byte, error) {
+	if t.stopping.Err() != nil {
+		return giveUp(ctx, t, context.Cause(t.stopping))
 	}
-	s.record(errUnfinished)
-	data, err := t.commit(ctx, s.f)
-	if _, stalls := errors.AsType[stallError](err); err == nil || stalls || errors.Is(ctx.Err(), context.Canceled) {
+	if _, again := retry(s.Policy, s.Tried, t.number-1, 0); !again {
+		return giveUp(ctx, t, s.Tried.Err)
+	}
+	data, err := t.commit(ctx)
+	if err == nil || stalls(err) || errors.Is(ctx.Err(), context.Canceled) {
 		return data, err
 	}
-	s.record(err)
-	if delay, again := retry(s.Policy, s.tried(), t.number, rand.Float64()); again {
+	if t.stopping.Err() != nil && !entity.IsPermanent(err) {
+		return giveUp(ctx, t, context.Cause(t.stopping))
+	}
+	now := time.Now()
+	s.Tried = runhook.Attempts{Began: cmp.Or(s.Tried.Began, t.began, now), Ended: now, Err: err}
+	if delay, again := retry(s.Policy, s.Tried, t.number, rand.Float64()); again {
 		return nil, entity.RetryAfter(delay, err)
 	}
 	return giveUp(ctx, t, err)
@@ -80,12 +81,10 @@ func retry(p work.Policy, tried runhook.Attempts, failures int, jitter float64) 
 
 // giveUp returns the result of an attempt that has committed after all. Otherwise it makes sure that
 // none will, and ends the step with cause.
-func giveUp(ctx context.Context, t transaction, cause error) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), appsql.Timeout) // the attempt may have timed out
-	defer cancel()
-	data, err := t.commit(ctx, nil)
-	switch _, stalls := errors.AsType[stallError](err); {
-	case stalls:
+func giveUp(ctx context.Context, t *transaction, cause error) ([]byte, error) {
+	data, err := t.fence().commit(ctx)
+	switch {
+	case stalls(err):
 		return nil, err
 	case err != nil: // only the texts, because a permanent cause would end the step
 		return nil, fmt.Errorf("%.150s (waiting for the database to confirm the outcome: %s)", cause.Error(), err.Error())
@@ -93,19 +92,6 @@ func giveUp(ctx context.Context, t transaction, cause error) ([]byte, error) {
 		return nil, entity.Permanent(cause)
 	}
 	return data, nil
-}
-
-func (s *step) tried() runhook.Attempts {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.Tried
-}
-
-func (s *step) record(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := time.Now()
-	s.Tried = runhook.Attempts{Began: cmp.Or(s.Tried.Began, now), Ended: now, Err: err}
 }
 
 // encode returns the bytes of a result, which are not nil.

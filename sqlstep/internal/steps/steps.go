@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/appsql"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/runhook"
 	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/work"
@@ -39,19 +40,19 @@ type Tx struct {
 // A Transactor calls f in a transaction, which it commits unless f fails or panics.
 type Transactor func(ctx context.Context, db *sql.DB, f func(Tx) error) error
 
-type databaseKey struct{}
+type poolKey struct{}
 
-func databaseOf(n work.Node) *atomic.Pointer[appsql.DB] {
-	return n.Component(databaseKey{}, func() any { return new(atomic.Pointer[appsql.DB]) }).(*atomic.Pointer[appsql.DB])
+func poolOf(n work.Node) *atomic.Pointer[pool] {
+	return n.Component(poolKey{}, func() any { return new(atomic.Pointer[pool]) }).(*atomic.Pointer[pool])
 }
 
 // Join is sqlstep.Join.
-func Join(ctx context.Context, host entity.Host, pool *sql.DB) error {
+func Join(ctx context.Context, host entity.Host, given *sql.DB) error {
 	n, err := appsql.NodeOf(host)
 	if err != nil {
 		return err
 	}
-	db, err := appsql.Open(ctx, pool, Schema, `SELECT 1 FROM troupe_steps, troupe_steps_pruned LIMIT 0`)
+	db, err := appsql.Open(ctx, given, Schema, `SELECT 1 FROM troupe_steps, troupe_steps_pruned LIMIT 0`)
 	if err != nil {
 		return err
 	}
@@ -59,14 +60,22 @@ func Join(ctx context.Context, host entity.Host, pool *sql.DB) error {
 	if err != nil {
 		return err
 	}
-	first := databaseOf(n).CompareAndSwap(nil, &db)
+	p := newPool(db)
+	first := poolOf(n).CompareAndSwap(nil, p)
 	if !first {
 		return errors.New("it is already joined on this node")
 	}
+	observe.Of(n).Reporters.Add(p.waits)
 	appsql.Loop{
-		Kind: "sqlstep", Every: pruneEvery, Do: pruner{n, db}.prune,
+		Kind: waitKind, Every: pruneEvery, Do: pruner{n, db}.prune,
 		Act: "check the application's database and the store; results stay in troupe_steps meanwhile",
 	}.Start(n)
+	if node, clustered := n.(member); clustered && db.Postgres {
+		appsql.Loop{
+			Kind: waitKind, Every: reapEvery, Do: (&reaper{node: node, pool: p}).reap,
+			Act: "check the application's database, and that all nodes use the same role in it",
+		}.Start(n)
+	}
 	return nil
 }
 
@@ -92,13 +101,14 @@ func Do[T, R any](w workflow.Ctx, name string, transact Transactor, f func(conte
 	return workflow.Step(w, name, func(ctx context.Context) (r R, err error) {
 		err = s.attempt(stream.Without(ctx), &r) // chunks cannot commit with the transaction
 		return r, err
-	}, endless(options)...)
+	}, endless(options, s.Policy)...)
 }
 
 // endless keeps package workflow from ending a step whose outcome is unknown. The step applies the
 // application's limits itself.
-func endless(options []entity.Option) []entity.Option {
-	return append(slices.Clip(options), entity.Attempts(0), entity.RetryFor(entity.Forever), entity.Uninterruptible())
+func endless(options []entity.Option, given work.Policy) []entity.Option {
+	settles := work.Option(func(p *work.Policy) { p.Interruptible, p.Settles = false, given.Interruptible }).(entity.Option)
+	return append(slices.Clip(options), entity.Attempts(0), entity.RetryFor(entity.Forever), entity.Timeout(given.Timeout+maxWait), settles)
 }
 
 type stallError struct{ error }
@@ -107,3 +117,10 @@ func (e stallError) Unwrap() error { return e.error }
 
 // Stall marks an error that only a deployment can fix. It stalls the run.
 func Stall(err error) error { return stallError{runhook.Workflow.Stall(err)} }
+
+// stalls reports whether an attempt's error stalls its run.
+func stalls(err error) bool {
+	_, marked := errors.AsType[stallError](err)
+	_, panicked := errors.AsType[*work.Panic](err)
+	return marked || panicked
+}

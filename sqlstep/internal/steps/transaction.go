@@ -10,16 +10,26 @@ import (
 
 	"github.com/troupe-go/troupe/internal/appsql"
 	"github.com/troupe-go/troupe/internal/runhook"
-	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 )
 
 // A transaction is one attempt's use of its step's row.
 type transaction struct {
-	step   *step
-	db     appsql.DB
-	key    string
-	number int
+	step     *step
+	pool     *pool
+	key      string
+	number   int
+	f        function // nil for a fence
+	timeout  time.Duration
+	stopping context.Context // ends when a cancellation asks the step to end
+	began    time.Time       // when it first had a connection and its row
+}
+
+// A receipt describes the row that a transaction has written or found.
+type receipt struct {
+	attempt    []byte
+	result     []byte // nil unless the step is applied
+	replicated bool   // the server has synchronous standbys
 }
 
 var (
@@ -28,115 +38,167 @@ var (
 	errPruned     = errors.New("sqlstep: the horizon in troupe_steps_pruned is ahead of this node's clock")
 )
 
-// commit applies f unless the step is applied, and returns the first result. With a nil f it fences
-// off this attempt and all earlier ones instead, and returns nil unless the step is applied.
-func (t transaction) commit(ctx context.Context, f function) ([]byte, error) {
-	data, err := t.commitIfOpenAt(ctx, t.step.OpenAt, f)
+// fence returns the transaction that keeps t and all earlier attempts from committing.
+func (t transaction) fence() *transaction {
+	t.number, t.f, t.timeout = t.number+1, nil, appsql.Timeout
+	return &t
+}
+
+// commit applies f unless the step is applied, and returns the first result. A fence returns nil unless
+// the step is applied.
+func (t *transaction) commit(ctx context.Context) ([]byte, error) {
+	r, err := t.repeat(ctx, t.step.OpenAt)
 	if !errors.Is(err, errPruned) {
-		return data, err
+		return r.result, err
 	}
 	// The store is read outside the transaction, whose lock on SQLite would block it.
 	asked := time.Now()
-	states, err := runhook.Workflow.Read(ctx, t.step.Node, t.step.Workflow, t.step.Run)
+	reading, cancel := context.WithTimeout(ctx, appsql.Timeout)
+	defer cancel()
+	states, err := runhook.Workflow.Read(reading, t.step.Node, t.step.Workflow, t.step.Run)
 	if err != nil {
 		return nil, fmt.Errorf("sqlstep: read the run: %s", err.Error()) // never permanent
 	}
 	if states(t.step.Name, t.key) != runhook.Open {
 		return nil, errSuperseded
 	}
-	return t.commitIfOpenAt(ctx, asked, f)
+	r, err = t.repeat(ctx, asked)
+	return r.result, err
 }
 
-// commitIfOpenAt waits for another attempt without a connection. The successors of a frozen node's steps
-// would otherwise fill the pool.
-func (t transaction) commitIfOpenAt(ctx context.Context, openAt time.Time, f function) ([]byte, error) {
-	for tries := 0; ; tries++ {
-		data, err := t.tryCommit(ctx, openAt, f)
-		if !errors.Is(err, errBusy) {
-			return data, err
-		}
-		work.Backoff(ctx, tries)
-		if ctx.Err() != nil {
-			return nil, fmt.Errorf("%w: %w", err, ctx.Err())
-		}
-	}
-}
-
-func (t transaction) tryCommit(ctx context.Context, openAt time.Time, f function) (data []byte, err error) {
-	err = t.step.transact(ctx, t.db.DB, func(tx Tx) (err error) {
-		switch err = t.claim(tx, openAt, f != nil); {
-		case errors.Is(err, sql.ErrNoRows):
-			data, err = t.firstResult(tx)
-		case err == nil && f != nil:
-			data, err = t.apply(ctx, tx, f)
-		}
-		return err
-	})
-	return data, err
+// confirm makes sure that the standbys have a row. The commit's own wait for them may have been cancelled.
+func (t *transaction) confirm(ctx context.Context, r receipt) error {
+	return t.pool.Confirm(ctx, fmt.Sprintf(`EXISTS (SELECT FROM troupe_steps WHERE key = %s AND attempt = %s AND applied = %t)`,
+		appsql.Text(t.key), appsql.Bytes(r.attempt), r.result != nil))
 }
 
 // rank orders the attempts of all executions of a step. The key makes it unique in the table.
-func (t transaction) rank() []byte {
+func (t *transaction) rank() []byte {
 	return fmt.Appendf(nil, "%016x%08x%08x%s", t.step.Generation, t.step.Length, t.number, t.key)
 }
 
-// lock returns errBusy if another attempt's transaction is open on PostgreSQL. It also limits how long this
-// one keeps its locks if its node freezes.
-func (t transaction) lock(tx Tx) error {
-	if !t.db.Postgres {
+// isolations has the levels of PostgreSQL.
+var isolations = map[sql.IsolationLevel]string{
+	sql.LevelReadUncommitted: "READ UNCOMMITTED",
+	sql.LevelReadCommitted:   "READ COMMITTED",
+	sql.LevelRepeatableRead:  "REPEATABLE READ",
+	sql.LevelSnapshot:        "REPEATABLE READ",
+	sql.LevelSerializable:    "SERIALIZABLE",
+}
+
+// isolate sets the step's isolation level. SQLite is always serializable.
+func (t *transaction) isolate(tx Tx) error {
+	level := sql.IsolationLevel(t.step.Policy.Isolation)
+	name, supported := isolations[level]
+	switch {
+	case level == sql.LevelDefault:
+		return nil
+	case !supported:
+		return Stall(fmt.Errorf("sqlstep: the isolation level %q is not supported", level))
+	case !t.pool.Postgres:
 		return nil
 	}
-	limit := fmt.Sprint(min(t.step.Policy.Timeout.Milliseconds()+1000, math.MaxInt32))
+	err := tx.QueryRow(`SET TRANSACTION ISOLATION LEVEL ` + name).Scan()
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil
+	}
+	return err
+}
+
+// lock returns errBusy if another attempt's transaction is open on PostgreSQL. It also limits how long this
+// one waits for locks, and how long it keeps its own if its node freezes.
+func (t *transaction) lock(tx Tx, x *execution) error {
+	if !t.pool.Postgres {
+		return nil
+	}
+	idleLimit := fmt.Sprint(min(t.timeout.Milliseconds()+1000, math.MaxInt32))
+	lockLimit := fmt.Sprint(lockWait.Milliseconds())
+	if x.patient {
+		lockLimit = "" // keeps that of the session
+	}
 	var locked bool
-	err := tx.QueryRow(`SELECT set_config('idle_in_transaction_session_timeout', $1, true),
-		pg_try_advisory_xact_lock(hashtextextended($2, 'troupe_steps'::regclass::bigint))`, limit, t.key).Scan(&limit, &locked)
+	var ignored any
+	err := tx.QueryRow(`SELECT pg_try_advisory_xact_lock_shared(`+clusterTag+`, $2::bigint::int),
+		set_config('idle_in_transaction_session_timeout', $3, true),
+		set_config('lock_timeout', coalesce(nullif($4, ''), current_setting('lock_timeout')), true),
+		`+appsql.Durable+`, `+appsql.Replicated+`,
+		pg_try_advisory_xact_lock(hashtextextended($5, 'troupe_steps'::regclass::bigint))`,
+		t.step.Node.Name(), nodeTag(t.step.Node.ID()), idleLimit, lockLimit, t.key,
+	).Scan(&ignored, &ignored, &ignored, &ignored, &x.replicated, &locked)
 	if err == nil && !locked {
 		return errBusy
 	}
 	return err
 }
 
-// claim locks the row. It returns sql.ErrNoRows if the step is
-// applied or a later attempt has given up, and errPruned if a row that said so may have been deleted.
-func (t transaction) claim(tx Tx, openAt time.Time, applied bool) error {
+// claim locks the row. It returns false if the step is applied, errSuperseded if a later attempt has given up,
+// and errPruned if a row that said either may have been deleted.
+func (t *transaction) claim(tx Tx, openAt time.Time, x *execution) (claimed bool, _ error) {
 	s := t.step
-	err := t.lock(tx)
-	if err != nil {
-		return err
+	if t.f != nil && t.stopping.Err() != nil {
+		return false, errStopped
 	}
+	err := t.isolate(tx)
+	if err != nil {
+		return false, err
+	}
+	err = t.lock(tx, x)
+	if err != nil {
+		return false, err
+	}
+	x.attempt = t.rank()
 	err = tx.QueryRow(`INSERT INTO troupe_steps AS s (key, attempt, applied, erased, cluster, workflow, run, step)
 		VALUES ($1, $2, $3, 0, $4, $5, $6, $7) ON CONFLICT (key) DO UPDATE
 		SET attempt = excluded.attempt, applied = excluded.applied, erased = 0, run = excluded.run, step = excluded.step
 		WHERE NOT s.applied AND s.attempt <= excluded.attempt RETURNING 1`,
-		t.key, t.rank(), applied, s.Node.Name(), s.Workflow, []byte(s.Run), []byte(s.Name)).Scan(new(int))
+		t.key, x.attempt, t.f != nil, s.Node.Name(), s.Workflow, []byte(s.Run), []byte(s.Name)).Scan(new(int))
+	if errors.Is(err, sql.ErrNoRows) {
+		return false, t.firstResult(tx, &x.receipt)
+	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	var horizon int64 // read by a statement of its own, which sees what the insert has waited for
 	err = tx.QueryRow(`SELECT coalesce(max(horizon), 0) FROM troupe_steps_pruned WHERE cluster = $1`, s.Node.Name()).Scan(&horizon)
 	if err == nil && openAt.UnixMicro() <= horizon {
-		return errPruned
+		return false, errPruned
+	}
+	return true, err
+}
+
+func (t *transaction) firstResult(tx Tx, r *receipt) error {
+	var missing bool
+	var data []byte
+	err := tx.QueryRow(`SELECT attempt, result, result IS NULL FROM troupe_steps WHERE key = $1 AND applied AND erased = 0`, t.key).
+		Scan(&r.attempt, &data, &missing)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return errSuperseded
+	case missing:
+		return Stall(errors.New("sqlstep: the function has committed the transaction itself, so its result is lost"))
+	}
+	r.result = append([]byte{}, data...)
+	return err
+}
+
+func (t *transaction) apply(ctx context.Context, tx Tx, x *execution) error {
+	began := time.Now()
+	result, err := t.f(ctx, tx.Native)
+	mayHaveMetLimit := t.pool.Postgres && !x.patient && time.Since(began) >= lockWait
+	if err != nil {
+		err = persist.Portable(err, false)
+	} else {
+		x.result, err = t.writeResult(tx, result)
+	}
+	const inFailedTransaction = "25P02"
+	if state := appsql.State(err); err != nil && mayHaveMetLimit && (state == "" || state == inFailedTransaction) {
+		probe := tx.QueryRow(`SELECT 1`).Scan(new(int))
+		x.aborted = appsql.State(probe) == inFailedTransaction
 	}
 	return err
 }
 
-func (t transaction) firstResult(tx Tx) (data []byte, err error) {
-	var missing bool
-	err = tx.QueryRow(`SELECT result, result IS NULL FROM troupe_steps WHERE key = $1 AND applied AND erased = 0`, t.key).Scan(&data, &missing)
-	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return nil, errSuperseded
-	case missing:
-		return nil, Stall(errors.New("sqlstep: the function has committed the transaction itself, so its result is lost"))
-	}
-	return append([]byte{}, data...), err
-}
-
-func (t transaction) apply(ctx context.Context, tx Tx, f function) ([]byte, error) {
-	result, err := f(ctx, tx.Native)
-	if err != nil {
-		return nil, persist.Portable(err, false)
-	}
+func (t *transaction) writeResult(tx Tx, result any) ([]byte, error) {
 	data, err := t.step.encode(result)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,153 @@
+package steps
+
+import (
+	"cmp"
+	"context"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/appsql"
+	"github.com/troupe-go/troupe/internal/work"
+)
+
+// A phase is how far a transaction has got.
+type phase int
+
+const (
+	beginning phase = iota // it waits for a connection, also in a pooler, and claims its row
+	working
+	committing
+)
+
+// An execution is one transaction in the database.
+type execution struct {
+	receipt
+	phase   phase
+	patient bool // it has no limit on its waits for locks
+	expired bool // its phase has timed out
+	aborted bool // by an error of the database; known only if that may have been the limit on locks
+	took    time.Duration
+}
+
+var errStopped = errors.New("sqlstep: the step is cancelled")
+
+// execute runs one transaction. The step's timeout starts once that has claimed its row.
+func (t *transaction) execute(ctx context.Context, openAt time.Time, patient bool) (receipt, error) {
+	limited, expire := context.WithCancel(ctx)
+	defer expire()
+	slowBegin := time.AfterFunc(appsql.Timeout, expire)
+	defer slowBegin.Stop()
+	x, began, stopClock := &execution{patient: patient}, time.Now(), func() {}
+	body := func(tx Tx) error {
+		claimed, err := t.claim(tx, openAt, x)
+		if err != nil {
+			return err
+		}
+		slowBegin.Stop()
+		t.pool.connected(t)
+		var timed context.Context
+		timed, stopClock = context.WithTimeout(limited, t.timeout)
+		context.AfterFunc(timed, expire)
+		x.phase, began = working, time.Now()
+		if claimed && t.f != nil {
+			err = t.apply(timed, tx, x)
+		}
+		x.expired = timed.Err() != nil
+		if err == nil {
+			x.phase = committing
+		}
+		return err
+	}
+	returned, err := work.AttemptOf(ctx).Nested(limited, func(ctx context.Context) error {
+		defer func() { stopClock() }()
+		err := t.step.transact(ctx, t.pool.DB.DB, body)
+		x.expired, x.took = x.expired || ctx.Err() != nil, time.Since(began)
+		return err
+	})
+	select {
+	case <-returned:
+	default:
+		go t.reportOverdue(returned)
+		return receipt{}, fmt.Errorf("sqlstep: the function did not return when its context ended: %w", context.DeadlineExceeded)
+	}
+	if x.phase != beginning {
+		t.began = cmp.Or(t.began, began)
+	}
+	if err == nil || ctx.Err() != nil {
+		return x.receipt, err
+	}
+	return receipt{}, x.judge(err, t.timeout)
+}
+
+// reportOverdue keeps a function in /why until it returns or its node stops.
+func (t *transaction) reportOverdue(returned <-chan struct{}) {
+	abandoned := &transaction{step: t.step}
+	t.pool.note(abandoned, overdue, nil)
+	defer t.pool.note(abandoned, noObstacle, nil)
+	select {
+	case <-returned:
+	case <-t.step.Node.Done():
+	}
+}
+
+// judge returns the error of a transaction as a setback, a permanent error or an ordinary one.
+func (x *execution) judge(err error, timeout time.Duration) error {
+	decidedByFunction := entity.IsPermanent(err) || work.DelayOf(err) > 0
+	switch {
+	case stalls(err):
+		return err
+	case errors.Is(err, errBusy):
+		return setback{err, otherAttempt, x.took}
+	case errors.Is(err, errPruned) || errors.Is(err, errSuperseded):
+		return err
+	case x.phase == beginning && (x.expired || lacksConnection(err)):
+		return setback{err, noConnection, x.took}
+	case x.phase == committing && refusedAtCommit(err):
+		return entity.Permanent(fmt.Errorf("sqlstep: commit: %w", err))
+	case x.expired && errors.Is(err, context.DeadlineExceeded):
+		return err
+	case x.expired:
+		return fmt.Errorf("%w (the attempt timed out after %v: %w)", err, timeout, context.DeadlineExceeded)
+	case !x.patient && isLockTimeout(err, x.took): // the function cannot have meant this limit by Permanent
+		return setback{err, locked, x.took}
+	case x.aborted:
+		return setback{err, maybeLocked, x.took}
+	case appsql.IsConflict(err) && !decidedByFunction:
+		return setback{err, conflict, x.took}
+	}
+	return err
+}
+
+// lacksConnection reports whether the server or PgBouncer has no free connection, or the pool's was stale.
+func lacksConnection(err error) bool {
+	const tooManyConnections = "53300"
+	text := err.Error()
+	return appsql.State(err) == tooManyConnections || errors.Is(err, driver.ErrBadConn) ||
+		strings.Contains(text, "query_wait_timeout") || strings.Contains(text, "no more connections allowed")
+}
+
+// isLockTimeout tells lockWait from the function's own NOWAIT, which has the same code. The text may be translated.
+func isLockTimeout(err error, took time.Duration) bool {
+	const lockNotAvailable = "55P03"
+	text := err.Error()
+	timedOut := strings.Contains(text, "lock timeout") || took >= lockWait && !strings.Contains(text, "could not obtain lock")
+	return appsql.State(err) == lockNotAvailable && timedOut
+}
+
+// circumstantial has the classes of SQLSTATE that are about the session, the server or the schema, and not
+// about the transaction's data.
+var circumstantial = []string{"08", "0A", "25", "26", "28", "3D", "3F", "40", "42", "53", "55", "57", "58", "72", "F0", "HV", "XX"}
+
+// refusedAtCommit reports whether a deferred constraint or trigger has refused the data. A trigger may use any code.
+func refusedAtCommit(err error) bool {
+	state := appsql.State(err)
+	if len(state) != 5 {
+		return strings.Contains(err.Error(), "constraint failed") // SQLite
+	}
+	return !slices.Contains(circumstantial, state[:2])
+}
