@@ -27,6 +27,7 @@ const (
 // An execution is one transaction in the database.
 type execution struct {
 	receipt
+	scope   scope // in which it has claimed its row
 	phase   phase
 	patient bool // it has no limit on its waits for locks
 	expired bool // its phase has timed out

@@ -121,10 +121,10 @@ func (t *transaction) lock(tx Tx, x *execution) error {
 	err := tx.QueryRow(`SELECT pg_try_advisory_xact_lock_shared(`+clusterTag+`, $2::bigint::int),
 		set_config('idle_in_transaction_session_timeout', $3, true),
 		set_config('lock_timeout', coalesce(nullif($4, ''), current_setting('lock_timeout')), true),
-		`+appsql.Durable+`, `+appsql.Replicated+`,
+		`+appsql.Durable+`, `+appsql.Replicated+`, `+currentScope+`,
 		pg_try_advisory_xact_lock(hashtextextended($5, 'troupe_steps'::regclass::bigint))`,
 		t.step.Node.Name(), nodeTag(t.step.Node.ID()), idleLimit, lockLimit, t.key,
-	).Scan(&ignored, &ignored, &ignored, &ignored, &x.replicated, &locked)
+	).Scan(&ignored, &ignored, &ignored, &ignored, &x.replicated, &x.scope.searchPath, &x.scope.role, &locked)
 	if err == nil && !locked {
 		return errBusy
 	}
@@ -181,6 +181,9 @@ func (t *transaction) firstResult(tx Tx, r *receipt) error {
 	return err
 }
 
+const inFailedTransaction = "25P02"
+
+// apply calls the function, and writes its result.
 func (t *transaction) apply(ctx context.Context, tx Tx, x *execution) error {
 	began := time.Now()
 	result, err := t.f(ctx, tx.Native)
@@ -188,24 +191,58 @@ func (t *transaction) apply(ctx context.Context, tx Tx, x *execution) error {
 	if err != nil {
 		err = persist.Portable(err, false)
 	} else {
-		x.result, err = t.writeResult(tx, result)
+		x.result, err = t.writeResult(tx, x.scope, result)
 	}
-	const inFailedTransaction = "25P02"
-	if state := appsql.State(err); err != nil && mayHaveMetLimit && (state == "" || state == inFailedTransaction) {
+	state := appsql.State(err)
+	hidesCause := err != nil && (state == "" || state == inFailedTransaction)
+	if mayHaveMetLimit && hidesCause {
 		probe := tx.QueryRow(`SELECT 1`).Scan(new(int))
 		x.aborted = appsql.State(probe) == inFailedTransaction
 	}
 	return err
 }
 
-func (t *transaction) writeResult(tx Tx, result any) ([]byte, error) {
+func (t *transaction) writeResult(tx Tx, own scope, result any) ([]byte, error) {
 	data, err := t.step.encode(result)
 	if err != nil {
 		return nil, err
 	}
-	err = tx.QueryRow(`UPDATE troupe_steps SET result = $1 WHERE key = $2 RETURNING 1`, data, t.key).Scan(new(int))
-	if err != nil {
+	err = t.within(tx, own, func() error {
+		return tx.QueryRow(`UPDATE troupe_steps SET result = $1 WHERE key = $2 RETURNING 1`, data, t.key).Scan(new(int))
+	})
+	switch {
+	case appsql.State(err) == inFailedTransaction:
+		return nil, fmt.Errorf("sqlstep: the function has gone on after an error of the database; return that error, or use a savepoint: %w", err)
+	case err != nil:
 		return nil, fmt.Errorf("sqlstep: write the result: %w", err)
 	}
 	return data, nil
+}
+
+// A scope has the settings of PostgreSQL that decide which tables a statement reaches.
+type scope struct{ searchPath, role string }
+
+const currentScope = `current_setting('search_path'), current_setting('role')`
+
+// within calls f in a scope. The function may have chosen that of a tenant, which its deferred triggers still need.
+func (t *transaction) within(tx Tx, s scope, f func() error) error {
+	if !t.pool.Postgres {
+		return f()
+	}
+	chosen, err := enter(tx, s)
+	if err != nil {
+		return err
+	}
+	err = f()
+	if err == nil && chosen != s {
+		_, err = enter(tx, chosen)
+	}
+	return err
+}
+
+func enter(tx Tx, s scope) (previous scope, err error) {
+	var ignored any
+	err = tx.QueryRow(`SELECT `+currentScope+`, set_config('search_path', $1, true), set_config('role', $2, true)`, s.searchPath, s.role).
+		Scan(&previous.searchPath, &previous.role, &ignored, &ignored)
+	return previous, err
 }
