@@ -4,6 +4,7 @@
 //
 //   - A transaction that rolls back sends nothing. Each message of one that commits enters its
 //     recipient's inbox exactly once, whichever nodes crash and however long an outage lasts.
+//   - With a synchronous standby, a message is sent only once a failover cannot lose its transaction.
 //   - An entity gets the messages of one transaction in their order, and after those of the
 //     transactions that had committed before they were written.
 //   - An open transaction delays no other. A message that cannot be relayed delays only later ones to

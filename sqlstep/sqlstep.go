@@ -29,7 +29,7 @@ const Schema = steps.Schema
 
 // Join makes db the database of the SQL steps on a node or in a Sandbox, and prunes their table until
 // that stops. Call it once on every node, with the same database, before joining the workflows. ctx
-// limits only the call.
+// limits only the call. Steps leave a part of db's connections to others, so limit those first.
 func Join(ctx context.Context, host entity.Host, db *sql.DB) error {
 	if err := steps.Join(ctx, host, db); err != nil {
 		return fmt.Errorf("sqlstep: %w", err)

@@ -55,7 +55,7 @@ func stepKey(cluster, typ, id string, h *history, name string) string {
 func (a *attempts) start(h *history, b *branch) {
 	o, m := b.waiting, a.m
 	var release func()
-	if o.policy.Need.Limit != "" {
+	if o.policy.Need.Limit != "" && !o.settling.requested() {
 		release, o.queued = m.runner.Permits.Take(a.run.ID, o.name), 0
 		if release == nil {
 			return
@@ -69,7 +69,7 @@ func (a *attempts) start(h *history, b *branch) {
 	attempt := &work.Attempt{
 		Key: stepKey(m.node.Name(), typ, a.run.ID, h, o.name), Number: e.Attempt, Timeout: o.policy.Timeout, Components: m.node.Component,
 		Chain: m.chain, Message: intercept.Message{Type: typ, ID: a.run.ID, Name: o.name}, Metadata: h.start.Metadata,
-		Caller: h.start.Caller, Release: release,
+		Caller: h.start.Caller, Release: release, Stopping: o.settling.beginAttempt(),
 	}
 	ctx, interrupt := context.WithCancelCause(a.ctx)
 	o.interrupt = interrupt
@@ -112,6 +112,10 @@ func (a *attempts) judge(o *op, subject work.Subject, e *ended, err, cause error
 		failed := failedAttempt(e, err)
 		failed.Unstorable = true
 		return attemptResult{o, failed, nil}
+	case o.settling.confirmedBy(err):
+		monitor.Count(subject, work.Cancelled)
+		e.Error = wire.AppendError(nil, err)
+		return attemptResult{o, e, nil}
 	case cause != nil && (!permanent || errors.Is(err, ErrInterrupted)):
 		monitor.Count(subject, work.Cancelled)
 		e.Error = wire.AppendError(nil, cause)

@@ -36,6 +36,7 @@ type op struct {
 	policy    work.Policy
 	interrupt context.CancelCauseFunc // set while an attempt runs
 	queued    int64                   // when it has asked for its next attempt's permit, or 0
+	settling  *settling               // nil without Policy.Settles
 	duration  time.Duration           // of a sleep or a wait
 	signal    string
 	call      entity.Encoded // of a request
@@ -310,6 +311,10 @@ func (p *planner) plan(branches []*branch, next *decision) (result plan) {
 		}
 		s := p.h.steps[o.name]
 		c := p.cancellation(b, s)
+		settles := o.settling != nil && c.err != nil
+		if settles {
+			result.interrupts = append(result.interrupts, func() { o.settling.request(c.err) })
+		}
 		switch _, decided := p.decide(b); {
 		case o.interrupt != nil:
 			result.busy = true
@@ -317,6 +322,8 @@ func (p *planner) plan(branches []*branch, next *decision) (result plan) {
 				result.interrupts = append(result.interrupts, func() { o.interrupt(err) })
 			}
 		case decided:
+		case settles && (s == nil || !o.settling.attempted || s.due() <= p.now): // it needs no permit
+			result.start(b)
 		case s == nil && c.err == nil && p.full(b, added):
 			result.problem = fmt.Errorf("step %q exceeds a run's limit of %d steps and %d MiB; cancel the run", o.name, maxSteps, maxBytes>>20)
 		case o.kind == KindRace || o.kind == KindSelect:

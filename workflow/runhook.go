@@ -23,8 +23,8 @@ func (runHook) Step(ctx any, name string, result erased.Type, options []entity.O
 	w.f.enter(w.b)
 	def, h := w.f.def, w.f.h
 	codec, err := def.stepCodec(result)
-	policy, invalid := entity.PolicyOf(def.stepOptions(append([]entity.Option{entity.Uninterruptible()}, options...)))
-	if policy.Interruptible {
+	policy, invalid := entity.PolicyOf(def.stepOptions(options))
+	if own, _ := entity.PolicyOf(def.stepOptions(append([]entity.Option{entity.Uninterruptible()}, options...))); own.Interruptible {
 		invalid = errors.New("a transaction cannot be Interruptible, because its outcome would be unknown")
 	}
 	if err != nil || invalid != nil {
@@ -76,3 +76,39 @@ func (runHook) EncodeStart(workflow, input any) (entity.Encoded, error) {
 }
 
 func (runHook) Stall(err error) error { return unstorable{err} }
+
+// A settling passes a cancellation to a step that ends itself, because it must first make sure that it has had
+// no effect. It is nil for other steps.
+type settling struct {
+	stopping  context.Context
+	stop      context.CancelCauseFunc
+	attempted bool // an attempt has begun since the request, so the next one waits for its backoff
+}
+
+func newSettling(p work.Policy) *settling {
+	if !p.Settles {
+		return nil
+	}
+	s := new(settling)
+	s.stopping, s.stop = context.WithCancelCause(context.Background())
+	return s
+}
+
+// request asks the step to end with an error. The wrapper tells that from the same error of the step's function.
+func (s *settling) request(cancelled error) { s.stop(fmt.Errorf("%w", cancelled)) }
+
+func (s *settling) requested() bool { return s != nil && s.stopping.Err() != nil }
+
+// beginAttempt returns the attempt's work.Attempt.Stopping.
+func (s *settling) beginAttempt() context.Context {
+	if s == nil {
+		return nil
+	}
+	s.attempted = s.requested()
+	return s.stopping
+}
+
+// confirmedBy reports whether an attempt's error says that the step has ended as requested.
+func (s *settling) confirmedBy(err error) bool {
+	return s.requested() && errors.Is(err, context.Cause(s.stopping))
+}

@@ -37,7 +37,7 @@ func (w Ctx) step(name string, result erased.Type, into any, options []entity.Op
 	if err != nil || invalid != nil {
 		w.stall(fmt.Errorf("step %q: %w", name, cmp.Or(err, invalid)))
 	}
-	s, err := w.perform(&op{name: name, kind: KindStep, policy: policy, do: func(ctx context.Context) ([]byte, error) {
+	s, err := w.perform(&op{name: name, kind: KindStep, policy: policy, settling: newSettling(policy), do: func(ctx context.Context) ([]byte, error) {
 		r, err := f(ctx)
 		if err != nil {
 			return nil, persist.Portable(err, false)

@@ -12,8 +12,8 @@ import (
 
 // Workflow is set when package workflow is initialized, and never changes.
 var Workflow interface {
-	// Step describes an uninterruptible step that the workflow.Ctx w is about to perform. Invalid
-	// options, or a result without a codec, stall the run.
+	// Step describes a step that the workflow.Ctx w is about to perform. Only the workflow's defaults may make
+	// it Interruptible. Invalid options, or a result without a codec, stall the run.
 	Step(w any, name string, result erased.Type, options []entity.Option) Step
 	// Read reads a run from the store. It returns entity.ErrNotJoined if n lacks the workflow.
 	Read(ctx context.Context, n work.Node, workflow, id string) (States, error)

@@ -49,10 +49,13 @@ func (s *step) attempt(ctx context.Context, into any) error {
 }
 
 func (s *step) try(ctx context.Context, t *transaction) ([]byte, error) {
-	if t.stopping.Err() != nil {
-		return giveUp(ctx, t, context.Cause(t.stopping))
-	}
-	if _, again := retry(s.Policy, s.Tried, t.number-1, 0); !again {
+	_, mayRun := retry(s.Policy, s.Tried, t.number-1, 0)
+	switch cancelled := context.Cause(t.stopping); {
+	case cancelled != nil && !mayRun:
+		return giveUp(ctx, t, fmt.Errorf("%w; %w", cancelled, s.Tried.Err))
+	case cancelled != nil:
+		return giveUp(ctx, t, cancelled)
+	case !mayRun:
 		return giveUp(ctx, t, s.Tried.Err)
 	}
 	data, err := t.commit(ctx)
