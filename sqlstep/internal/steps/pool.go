@@ -46,6 +46,9 @@ func shares(postgres bool, connections int) (running, patient int) {
 	return max(connections-quarter, 1), quarter
 }
 
+// hasPatientTurns reports whether other steps still have a connection while some wait for locks.
+func (p *pool) hasPatientTurns() bool { return cap(p.patient) < cap(p.running) }
+
 // A semaphore serves its waiters in order. The number of steps that a node executes bounds them.
 type semaphore chan struct{}
 

@@ -34,7 +34,10 @@ type setbacks struct {
 }
 
 // limits say when setbacks fail an attempt.
-type limits struct{ blocked, conflicts time.Duration }
+type limits struct {
+	blocked, conflicts time.Duration
+	patientTurns       bool // a blocked step gets a turn to wait in the database, which its timeout limits
+}
 
 // add returns the pause before the next transaction, or false if the attempt has failed. crowd is the number of
 // steps on the node that are blocked: their pauses grow until they use less than one connection together.
@@ -49,7 +52,9 @@ func (s *setbacks) add(b setback, now time.Time, l limits, crowd int, jitter flo
 		}
 		return pause, now.Sub(s.firstConflict) < l.conflicts
 	case locked, maybeLocked:
-		s.blocked += max(b.took, lockWait)
+		if b.obstacle == locked && !l.patientTurns {
+			s.blocked += max(b.took, lockWait)
+		}
 		turns := min(1<<min(earlier, 16), max(crowd, 1))
 		pause = time.Duration(float64(lockWait) * float64(turns) * (1 + jitter))
 	case otherAttempt:
@@ -68,6 +73,7 @@ func (t *transaction) repeat(ctx context.Context, openAt time.Time) (receipt, er
 	defer cancel()
 	t.pool.note(t, noConnection, nil)
 	var history setbacks
+	l := limits{blocked: t.timeout, conflicts: t.step.Policy.RetryFor, patientTurns: t.pool.hasPatientTurns()}
 	for patient := false; ; {
 		r, err := t.executeInTurn(ctx, waiting, openAt, patient)
 		if patient {
@@ -78,7 +84,7 @@ func (t *transaction) repeat(ctx context.Context, openAt time.Time) (receipt, er
 			return r, err
 		}
 		t.pool.note(t, b.obstacle, b.error)
-		pause, again := history.add(b, time.Now(), limits{t.timeout, t.step.Policy.RetryFor}, t.pool.blocked(), rand.Float64())
+		pause, again := history.add(b, time.Now(), l, t.pool.blocked(), rand.Float64())
 		if !again {
 			return r, b.error
 		}
@@ -118,11 +124,10 @@ func (t *transaction) executeInTurn(ctx, waiting context.Context, openAt time.Ti
 
 // pause waits before the next transaction, and reports whether that has a place among the patient ones.
 func (t *transaction) pause(ctx context.Context, o obstacle, d time.Duration) (patient bool) {
-	leavesAConnection := cap(t.pool.patient) < cap(t.pool.running)
 	switch {
 	case o == maybeLocked: // only a transaction without the limit can tell
 		return await(ctx, t.pool.patient, nil)
-	case o == locked && leavesAConnection:
+	case o == locked && t.pool.hasPatientTurns():
 		return await(ctx, t.pool.patient, time.After(d))
 	}
 	return await(ctx, nil, time.After(d))

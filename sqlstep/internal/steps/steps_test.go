@@ -30,6 +30,18 @@ func TestBlockedStepsUseLessThanOneConnection(t *testing.T) {
 	}
 }
 
+func TestShortWaitsFailAnAttemptOnlyWithoutPatientTurns(t *testing.T) {
+	for patientTurns, want := range map[bool]int{true: 100, false: 4} {
+		var history setbacks
+		for again := true; again && history.count < 100; {
+			_, again = history.add(setback{obstacle: locked}, time.Time{}, limits{blocked: 4 * lockWait, patientTurns: patientTurns}, 1, 0)
+		}
+		if history.count != want {
+			t.Errorf("with patient turns %t: got %d transactions, want %d", patientTurns, history.count, want)
+		}
+	}
+}
+
 func TestOnlyTransactionsOfRemovedNodesAreEnded(t *testing.T) {
 	const present, departed, unknown, joining = 1, 2, 3, 4
 	view := &troupe.View{
