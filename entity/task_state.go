@@ -234,12 +234,16 @@ func (t taskCall) wait(d time.Duration, cause error) {
 // conclude sends the result and ends the task, in one commit.
 func (t taskCall) conclude(value []byte, failure error) error {
 	r := t.Request
+	var outbox deliver.Outbox = t.call.tx
+	if t.Lost > 0 { // a first attempt delivers its result without storing it, which may have been the crash
+		outbox = inbox.LateOutbox{Outbox: outbox}
+	}
 	t.Delete()
 	taskStreams(t).end()
 	if failure != nil {
 		t.AfterCommit(func(context.Context) { t.monitor.GaveUp() })
 	}
-	err := messagesOf(r.Type).Post(t.call.tx, string(r.Entity), r.result(codecName(t.kind.codec), value, failure))
+	err := messagesOf(r.Type).Post(outbox, string(r.Entity), r.result(codecName(t.kind.codec), value, failure))
 	txoptions.OfTx(t.call.tx).AskReceipt(&store.Receipt{Order: true})
 	return err
 }

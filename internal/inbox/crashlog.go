@@ -13,8 +13,8 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// lateAfter is the age from which a message may have been delivered by a node that then crashed. It
-// is also how often a marker is renewed.
+// lateAfter is the age from which a message may have been delivered by a node that then crashed, even
+// if this node has not seen that. It is also how often a marker is renewed.
 const lateAfter = time.Second
 
 // A crashLog detects nodes that die while they deliver late messages. During such deliveries a node
@@ -23,11 +23,13 @@ type crashLog struct {
 	service *Service
 	started int64
 	rounds  atomic.Int64 // with late messages, in progress
+	losses  atomic.Pointer[losses]
 	lock    chan struct{}
 
 	// The lock, which is held during requests, guards the rest.
 	marked   bool // there may be a marker
 	renewed  time.Time
+	lastLoss int64 // that was known at the renewal
 	suspects int64 // messages due before this time have outlived two crashes
 	closed   bool
 }
@@ -40,9 +42,62 @@ type marker struct {
 
 const markerFormat = "%d %d"
 
-// late reports whether a message is old enough to have been delivered before.
-func (c *crashLog) late(m *store.Message) bool {
-	return max(m.Due, m.Sent) < max(c.started, now()-lateAfter.Microseconds())
+// losses records when a node last saw the cluster lose a member.
+type losses struct {
+	view *troupe.View
+	lost []troupe.ID // the unreachable, downed and removed members of view
+	at   int64       // just after lost was seen to change
+}
+
+// seeing returns l after a new view.
+func (l losses) seeing(view *troupe.View, now int64) losses {
+	lost := slices.Clone(view.Unreachable)
+	for _, m := range view.Members {
+		if m.Status == troupe.Down {
+			lost = append(lost, m.ID)
+		}
+	}
+	for _, d := range view.Departed {
+		lost = append(lost, d.ID)
+	}
+	if !slices.Equal(lost, l.lost) {
+		l.at = now + 1
+	}
+	return losses{view, lost, l.at}
+}
+
+// observeLosses reads the current view, and returns the time of the last loss.
+func (c *crashLog) observeLosses() int64 {
+	for {
+		old := c.losses.Load()
+		view := c.service.link.node.View()
+		if old.view == view {
+			return old.at
+		}
+		next := old.seeing(view, now())
+		c.losses.CompareAndSwap(old, &next)
+	}
+}
+
+// hasLate reports whether one of the messages may have been delivered by a node that then crashed.
+// Their age does not suffice, because a failover can take less than lateAfter.
+func (c *crashLog) hasLate(messages []store.Message) bool {
+	before := max(c.started, c.observeLosses(), now()-lateAfter.Microseconds())
+	return slices.ContainsFunc(messages, func(m store.Message) bool { return max(m.Due, m.Sent) < before })
+}
+
+// A LateOutbox posts messages whose content may have crashed a node before they were stored. It makes
+// them late from their first delivery on, so that a crash during it is detected.
+type LateOutbox struct {
+	Outbox interface {
+		Post(name string, m store.Message, err error) error
+	}
+}
+
+// Post implements deliver.Outbox.
+func (o LateOutbox) Post(name string, m store.Message, err error) error {
+	m.Sent -= lateAfter.Microseconds() + 1
+	return o.Outbox.Post(name, m, err)
 }
 
 // enter begins a round with late messages. It returns the time before which messages are suspects.
@@ -50,9 +105,11 @@ func (c *crashLog) enter() int64 {
 	c.rounds.Add(1)
 	c.lock <- struct{}{}
 	defer func() { <-c.lock }()
-	if !c.closed && time.Since(c.renewed) >= lateAfter {
+	lastLoss := c.observeLosses()
+	outdated := time.Since(c.renewed) >= lateAfter || c.lastLoss != lastLoss // the lost member may have left a marker
+	if !c.closed && outdated {
 		_ = c.service.request("renew the crash marker", c.renew) // logged; messages must flow without it
-		c.renewed, c.marked = time.Now(), true
+		c.renewed, c.lastLoss, c.marked = time.Now(), lastLoss, true
 	}
 	return c.suspects
 }

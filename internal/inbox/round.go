@@ -1,7 +1,6 @@
 package inbox
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -87,7 +86,7 @@ func (r *round) restart(delivered int) bool {
 }
 
 func (r *round) runPage(page store.MessagePage) outcome {
-	if s := r.queue.service; s.link.node != nil && slices.ContainsFunc(page.Messages, func(m store.Message) bool { return s.crashes.late(&m) }) {
+	if s := r.queue.service; s.link.node != nil && s.crashes.hasLate(page.Messages) {
 		return r.runLate(page)
 	}
 	return r.handle(page, false)

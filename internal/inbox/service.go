@@ -84,6 +84,7 @@ func Of(n Node) *Service {
 		s.link.node, _ = n.(*troupe.Node)
 		s.reminders, _ = db.(store.Reminders)
 		s.crashes.service, s.crashes.started, s.crashes.lock = s, now(), make(chan struct{}, 1)
+		s.crashes.losses.Store(new(losses))
 		s.isolation.turn = make(chan struct{}, 1)
 		s.start, s.link.start = sync.OnceValue(s.begin), sync.OnceValue(s.link.open)
 		go func() {
@@ -108,6 +109,7 @@ func (s *Service) begin() error {
 	}
 	go func() {
 		for s.sleep(lateAfter) {
+			s.crashes.observeLosses()                                                                                       // so that an old loss does not make the next message late
 			_ = s.request("delete the crash marker", func(ctx context.Context) error { return s.crashes.tidy(ctx, false) }) // logged
 		}
 	}()

@@ -87,9 +87,9 @@ func inBubble(t *testing.T, f func(*app), options ...entity.Option) {
 	})
 }
 
-func bothPlacements(t *testing.T, f func(*app)) {
+func bothPlacements(t *testing.T, f func(*app), options ...entity.Option) {
 	for name, ring := range map[string]*shard.Ring{"coordinator": nil, "ring": {Lazy: true}} {
-		t.Run(name, func(t *testing.T) { inBubble(t, func(a *app) { a.sharding.Ring = ring; f(a) }) })
+		t.Run(name, func(t *testing.T) { inBubble(t, func(a *app) { a.sharding.Ring = ring; f(a) }, options...) })
 	}
 }
 
