@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/release"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -108,23 +109,14 @@ func storedShards(ctx context.Context, db store.Store, ring store.Ring) (shards 
 		case err != nil:
 			return 0, fmt.Errorf("look for its runs: %w", err)
 		case len(ids) > 0:
-			return recordedShards(ctx, db, ring)
+			record, err := shardlayout.Read(ctx, db, ring) // the join checks the count again
+			if err != nil {
+				return 0, fmt.Errorf("read its shard count: %w", err)
+			}
+			return record.Shards, nil
 		}
 		after = next
 	}
-}
-
-// recordedShards reads the record that package shard stores for each type. The join checks the count again.
-func recordedShards(ctx context.Context, db store.Store, ring store.Ring) (shards int, _ error) {
-	const declaration = "declaration"
-	record, err := db.Get(ctx, ring.Shard(declaration), declaration)
-	if err == nil && record.Exists() {
-		_, err = fmt.Sscanf(string(record.Value), "%d shards", &shards)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("read its shard count: %w", err)
-	}
-	return shards, nil
 }
 
 func (r *retiredWorkflows) checkUndeclared(ctx context.Context, view *troupe.View, name string) error {

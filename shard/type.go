@@ -13,8 +13,8 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/placement"
-	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -405,7 +405,7 @@ func (t config[M]) alwaysProblems() error {
 
 // division names the way in which the ids are divided.
 func (t config[M]) division() string {
-	return fmt.Sprintf(fence.LayoutFormat, t.Shards, shardid.Fingerprint(t.ShardOf, t.Shards))
+	return shardlayout.Record{Shards: t.Shards, Fingerprint: shardid.Fingerprint(t.ShardOf, t.Shards)}.String()
 }
 
 // probe tries the ShardFunc on the ids that it is compared by.

@@ -7,17 +7,10 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 	"github.com/troupe-go/troupe/store"
-)
-
-const (
-	// declaration names the shard and the key under which a type's layout is recorded.
-	Declaration = "declaration"
-	// LayoutFormat is stored, and compared between nodes.
-	LayoutFormat = "%d shards, ShardOf %08x"
 )
 
 // A shardLayout is a type's shard count and function, checked against the store. It is recorded
@@ -34,32 +27,30 @@ type Layout struct {
 	recorded atomic.Bool
 }
 
-func (l *Layout) String() string {
-	return fmt.Sprintf(LayoutFormat, l.shards, shardid.Fingerprint(l.shardOf, l.shards))
+func (l *Layout) record() shardlayout.Record {
+	return shardlayout.Record{Shards: l.shards, Fingerprint: shardid.Fingerprint(l.shardOf, l.shards)}
 }
+
+func (l *Layout) String() string { return l.record().String() }
 
 // Metadata is the tenure for facts about a whole type. Any node may write under it.
 func Metadata(r store.Ring) store.Tenure {
-	return store.Tenure{Shard: r.Shard(Declaration), Epoch: store.Epoch{Term: 1}}
+	return store.Tenure{Shard: r.Shard(shardlayout.Key), Epoch: store.Epoch{Term: 1}}
 }
 
 // A storedLayout is what the store says about a layout.
 type storedLayout struct {
 	shards int
-	record string // empty if the count is inferred from keys, or nothing is stored
+	record shardlayout.Record // zero if the count is inferred from keys, or nothing is stored
 }
 
+func (s storedLayout) recorded() bool { return s.record != shardlayout.Record{} }
+
 func (l *Layout) read(ctx context.Context) (s storedLayout, err error) {
-	e, err := l.in.Get(ctx, Metadata(l.ring).Shard, Declaration)
-	if err != nil {
+	s.record, err = shardlayout.Read(ctx, l.in, l.ring)
+	if err != nil || s.recorded() {
+		s.shards = s.record.Shards
 		return s, err
-	}
-	if e.Exists() {
-		s.record = string(e.Value)
-		if _, err := fmt.Sscanf(s.record, LayoutFormat, &s.shards, new(uint32)); err != nil {
-			return s, fmt.Errorf("%w: unreadable record %.80q", ErrLayout, s.record)
-		}
-		return s, nil
 	}
 	found, err := sampleState(ctx, l.in, l.ring, l.shards)
 	if err != nil {
@@ -91,12 +82,12 @@ func (l *Layout) infer(found sample) (int, error) {
 
 func (l *Layout) check(s storedLayout) error {
 	switch {
-	case s.record == l.String():
+	case s.record == l.record():
 		l.recorded.Store(true)
 	case s.shards != l.shards:
 		return layoutError(fmt.Sprintf("shard: Shards cannot change once a type has stored state: stored with %d shards, declared with %d shards; "+
 			"set Shards to %[1]d or leave it unset, or copy the data to a type with another name", s.shards, l.shards))
-	case s.record != "":
+	case s.recorded():
 		return layoutError(fmt.Sprintf("shard: ShardOf cannot change once a type has stored state: stored with %s, declared with %v; "+
 			"restore the function, or copy the data to a type with another name", s.record, l))
 	}
@@ -120,7 +111,7 @@ func (l *Layout) Record(ctx context.Context) error {
 	if err := l.verify(ctx); err != nil || l.recorded.Load() {
 		return err
 	}
-	_, err := l.in.Put(ctx, Metadata(l.ring), Declaration, 0, []byte(l.String()))
+	_, err := l.in.Put(ctx, Metadata(l.ring), shardlayout.Key, 0, []byte(l.String()))
 	if errors.Is(err, store.ErrConflict) { // another node was first
 		return l.verify(ctx)
 	}
@@ -140,7 +131,7 @@ func (l *Layout) verify(ctx context.Context) error {
 }
 
 // ErrLayout is documented in package shard.
-const ErrLayout = actor.Error("shard: state is stored under another Shards or ShardOf")
+const ErrLayout = shardlayout.ErrLayout
 
 // OpenLayout checks a declared layout against the store, and adopts the stored count unless shards
 // is explicit. After an error other than ErrLayout, the result repeats the check in Record.
