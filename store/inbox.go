@@ -48,6 +48,14 @@ type Confirmer interface {
 	Confirm(ctx context.Context, cluster string, page []Message) ([]Message, error)
 }
 
+// A DeadLetterEraser is an [Inbox] that finds the dead letters of one entity without reading those of
+// others. Without it, each deletion of a workflow run may list all dead letters of the cluster.
+type DeadLetterEraser interface {
+	// EraseDeadLetters deletes an entity's dead letters. After an error some may remain, and it can be
+	// repeated. A wrapper whose underlying store lacks the method returns [errors.ErrUnsupported].
+	EraseDeadLetters(ctx context.Context, r Ring, entity string) error
+}
+
 // Refusals of an [Inbox].
 const (
 	// ErrBacklog means that too many messages are waiting for the recipient.

@@ -7,18 +7,21 @@ import (
 	"slices"
 )
 
-var _ Inbox = (*Memory)(nil)
+var (
+	_ Inbox            = (*Memory)(nil)
+	_ DeadLetterEraser = (*Memory)(nil)
+)
 
 // memoryInbox holds the messages of a Memory, whose lock guards it.
 type memoryInbox struct {
 	lastID int64
 	queues map[streamID][]Message // by position
 	bytes  map[streamID]int       // of each queue's immediate messages
-	dead   map[string][]Message   // of each cluster, by ID
+	dead   map[streamID][]Message // none is empty
 }
 
 func newMemoryInbox() memoryInbox {
-	return memoryInbox{queues: map[streamID][]Message{}, bytes: map[streamID]int{}, dead: map[string][]Message{}}
+	return memoryInbox{queues: map[streamID][]Message{}, bytes: map[streamID]int{}, dead: map[streamID][]Message{}}
 }
 
 func recipient(cluster string, m Message) streamID {
@@ -193,14 +196,13 @@ func (m *Memory) RecordFailure(ctx context.Context, cluster string, failed Messa
 	if letter := in.queues[q][at]; dead {
 		in.apply(q, Mail{Acks: []Ack{{failed.Position, next}}})
 		if letter.Repeat != "" {
-			in.dead[cluster] = slices.DeleteFunc(in.dead[cluster], func(old Message) bool {
-				return old.Entity == letter.Entity && old.Type == letter.Type && old.Repeat != "" &&
-					old.Reminder == letter.Reminder && bytes.Equal(old.Data, letter.Data)
+			in.dead[q] = slices.DeleteFunc(in.dead[q], func(old Message) bool {
+				return old.Repeat != "" && old.Reminder == letter.Reminder && bytes.Equal(old.Data, letter.Data)
 			})
 		}
 		in.lastID++
 		letter.ID = in.lastID
-		in.dead[cluster] = append(in.dead[cluster], letter)
+		in.dead[q] = append(in.dead[q], letter)
 	}
 	return nil
 }
@@ -209,12 +211,19 @@ func (m *Memory) RecordFailure(ctx context.Context, cluster string, failed Messa
 func (m *Memory) DeadLetters(ctx context.Context, cluster string, after int64, limit int) (page []Message, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	size := 0
-	for _, l := range m.inbox.dead[cluster] {
-		if l.ID > after && len(page) < limit && size < PageBytes {
-			l.Data = slices.Clone(l.Data)
-			page, size = append(page, l), size+len(l.Data)
+	var later []*Message
+	for q, letters := range m.inbox.dead {
+		for i := range letters {
+			if q.ring.Cluster == cluster && letters[i].ID > after {
+				later = append(later, &letters[i])
+			}
 		}
+	}
+	slices.SortFunc(later, func(a, b *Message) int { return cmp.Compare(a.ID, b.ID) })
+	for size := 0; len(page) < min(limit, len(later)) && size < PageBytes; {
+		l := *later[len(page)]
+		l.Data = slices.Clone(l.Data)
+		page, size = append(page, l), size+len(l.Data)
 	}
 	return page, ended(ctx)
 }
@@ -224,8 +233,10 @@ func (m *Memory) CountDeadLetters(ctx context.Context, cluster string) (map[stri
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	counts := map[string]int{}
-	for _, l := range m.inbox.dead[cluster] {
-		counts[l.Type]++
+	for q, letters := range m.inbox.dead {
+		if q.ring.Cluster == cluster {
+			counts[q.ring.Type] += len(letters)
+		}
 	}
 	return counts, ended(ctx)
 }
@@ -234,14 +245,33 @@ func (m *Memory) CountDeadLetters(ctx context.Context, cluster string) (map[stri
 func (m *Memory) RemoveDeadLetter(ctx context.Context, cluster string, id int64, retry bool, now int64) (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	letters := m.inbox.dead[cluster]
-	at := slices.IndexFunc(letters, func(l Message) bool { return l.ID == id })
-	if err := ended(ctx); err != nil || at < 0 {
+	if err := ended(ctx); err != nil {
 		return false, err
 	}
-	if l := letters[at]; retry {
-		m.inbox.add(cluster, Message{Type: l.Type, Entity: l.Entity, Sent: now, Key: l.Key, Metadata: l.Metadata, Data: l.Data})
+	for q, letters := range m.inbox.dead {
+		at := slices.IndexFunc(letters, func(l Message) bool { return l.ID == id })
+		if at < 0 || q.ring.Cluster != cluster {
+			continue
+		}
+		if l := letters[at]; retry {
+			m.inbox.add(cluster, Message{Type: l.Type, Entity: l.Entity, Sent: now, Key: l.Key, Metadata: l.Metadata, Data: l.Data})
+		}
+		m.inbox.dead[q] = slices.Delete(letters, at, at+1)
+		if len(letters) == 1 {
+			delete(m.inbox.dead, q)
+		}
+		return true, nil
 	}
-	m.inbox.dead[cluster] = slices.Delete(letters, at, at+1)
-	return true, nil
+	return false, nil
+}
+
+// EraseDeadLetters implements [DeadLetterEraser].
+func (m *Memory) EraseDeadLetters(ctx context.Context, r Ring, entity string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := ended(ctx); err != nil {
+		return err
+	}
+	delete(m.inbox.dead, streamID{r, EntityKey(entity)})
+	return nil
 }

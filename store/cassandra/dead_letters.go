@@ -117,3 +117,23 @@ func (d deadLetters) RemoveDeadLetter(ctx context.Context, cluster string, id in
 	})
 	return existed && err == nil, err
 }
+
+// EraseDeadLetters implements [store.DeadLetterEraser].
+func (d deadLetters) EraseDeadLetters(ctx context.Context, r store.Ring, id string) error {
+	p := d.entities.partition(r, store.EntityKey(id))
+	e, err := d.entities.read(ctx, p, p.db.quorum) // spares most entities the serial read
+	for more := e.count(dead) > 0; more && err == nil; {
+		err = d.entities.change(ctx, p, func(t *txn) error {
+			if err := d.entities.extend(ctx, t, dead, endKey); err != nil {
+				return err
+			}
+			letters := t.queues[dead].entries
+			more = len(letters) > store.MaxPage
+			for _, letter := range letters[:min(len(letters), store.MaxPage)] {
+				t.drop(dead, letter.position())
+			}
+			return nil
+		})
+	}
+	return err
+}

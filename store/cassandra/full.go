@@ -35,6 +35,7 @@ var _ interface {
 	store.Splitter
 	store.Inbox
 	store.Confirmer
+	store.DeadLetterEraser
 	store.Reminders
 	store.Purger
 	store.Projections

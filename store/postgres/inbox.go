@@ -252,3 +252,12 @@ SELECT cluster, type, entity, recipient, key, metadata, data, 0, $3 FROM l`
 	err := s.query(ctx, "remove a dead letter of", cluster, &q)
 	return removed.rows > 0, err
 }
+
+var _ store.DeadLetterEraser = (*Store)(nil)
+
+// EraseDeadLetters implements [store.DeadLetterEraser].
+func (s *Store) EraseDeadLetters(ctx context.Context, r store.Ring, entity string) error {
+	q := indexed()
+	q.add(`DELETE FROM inbox_dead_letters WHERE cluster = $1 AND type = $2 AND entity = $3`, r.Cluster, r.Type, store.EntityKey(entity))
+	return s.query(ctx, "erase dead letters of", r.Type, q)
+}

@@ -27,6 +27,7 @@ CREATE TABLE inbox_dead_letters (
 	data bytea NOT NULL,
 	PRIMARY KEY (cluster, id)
 );
+CREATE INDEX inbox_dead_letters_entity ON inbox_dead_letters USING btree (entity, type, cluster);
 CREATE INDEX inbox_dead_letters_reminder ON inbox_dead_letters USING btree (entity, type, cluster, reminder) WHERE (repeat <> ''::text);
 
 CREATE TABLE inbox_messages (

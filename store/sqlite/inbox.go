@@ -157,3 +157,12 @@ func (s *Store) RemoveDeadLetter(ctx context.Context, cluster string, id int64, 
 	})
 	return found, err
 }
+
+var _ store.DeadLetterEraser = (*Store)(nil)
+
+// EraseDeadLetters implements [store.DeadLetterEraser].
+func (s *Store) EraseDeadLetters(ctx context.Context, r store.Ring, entity string) error {
+	return s.session(ctx, "erase dead letters of", r, false, func(q *session) {
+		q.exec(`DELETE FROM inbox_dead_letters INDEXED BY inbox_dead_letters_entity`+ofEntity, r.Cluster, r.Type, store.EntityKey(entity))
+	})
+}

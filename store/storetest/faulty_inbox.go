@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/troupe-go/troupe/store"
@@ -65,4 +66,14 @@ func (f *Faulty) RemoveDeadLetter(ctx context.Context, cluster string, id int64,
 	return inbox(ctx, f, func(ctx context.Context, in store.Inbox) (bool, error) {
 		return in.RemoveDeadLetter(ctx, cluster, id, retry, now)
 	})
+}
+
+// EraseDeadLetters implements [store.DeadLetterEraser].
+func (f *Faulty) EraseDeadLetters(ctx context.Context, r store.Ring, entity string) error {
+	db, ok := f.store.(store.DeadLetterEraser)
+	if !ok {
+		return fmt.Errorf("%w: %T is not a store.DeadLetterEraser", errors.ErrUnsupported, f.store)
+	}
+	_, err := through(ctx, f, func(ctx context.Context) (bool, error) { return true, db.EraseDeadLetters(ctx, r, entity) })
+	return err
 }

@@ -23,6 +23,7 @@ func ofInbox() []test {
 		{"InboxReminders", onInbox(testReminders)},
 		{"InboxReminderEdits", onInbox(testReminderEdits)},
 		{"InboxDeadLetters", onInbox(testDeadLetters)},
+		{"InboxEraseDeadLetters", onInbox(testEraseDeadLetters)},
 		{"InboxRepeatedDeadLetters", onInbox(testRepeatedDeadLetters)},
 	}
 }
@@ -223,6 +224,39 @@ func testDeadLetters(j *inboxTest) {
 		}
 	}
 	j.equal(j.expect("a", "2 1", 300)[1].Attempts, 0)
+}
+
+func testEraseDeadLetters(j *inboxTest) {
+	ctx := wait(j.t)
+	db, ok := j.in.(store.DeadLetterEraser)
+	if !ok || errors.Is(db.EraseDeadLetters(ctx, j.ring, "a"), errors.ErrUnsupported) {
+		j.t.Skip("the store is not a store.DeadLetterEraser")
+	}
+	const erased = "\xffa"
+	for _, entity := range []string{erased, "b", erased, erased + "a"} {
+		j.equal(j.enqueue(message(entity, "dead", 0)), nil)
+		j.equal(j.in.RecordFailure(ctx, "c", j.expect(entity, "dead", 0)[0], true, 0), nil)
+	}
+	j.equal(j.enqueue(message(erased, "pending", 0)), nil)
+	recipients := func() (all []string) {
+		page, err := j.in.DeadLetters(ctx, "c", 0, 10)
+		j.equal(err, nil)
+		for _, m := range page {
+			all = append(all, m.Entity)
+		}
+		return all
+	}
+	for _, other := range []store.Ring{{Cluster: "other", Type: "t"}, {Cluster: "c", Type: "other"}} {
+		j.equal(db.EraseDeadLetters(ctx, other, erased), nil)
+	}
+	j.equal(len(recipients()), 4)
+	for range 2 {
+		j.equal(db.EraseDeadLetters(ctx, j.ring, erased), nil)
+		j.equal(recipients(), []string{"b", erased + "a"})
+	}
+	counts, err := j.in.CountDeadLetters(ctx, "c")
+	j.equal([]any{counts, err}, []any{map[string]int{"t": 2}, nil})
+	j.expect(erased, "pending", 0)
 }
 
 func testRepeatedDeadLetters(j *inboxTest) {
