@@ -22,6 +22,7 @@ func Handler(n *troupe.Node, o Options) (http.Handler, error) {
 		return nil, err
 	}
 	gathererOf(n)
+	undeclaredOf(n) // starts the search, also on a node without workflows
 	return h, nil
 }
 

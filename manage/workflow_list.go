@@ -2,11 +2,16 @@ package manage
 
 import (
 	"context"
+	"iter"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/runhook"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -14,10 +19,25 @@ import (
 // maxScan is how many runs one request looks at. A page may therefore be short or empty before the end.
 const maxScan = 20 * store.MaxPage
 
+// A runLister is a *workflow.Manager, or the part of one that needs only the store.
+type runLister interface {
+	List(ctx context.Context, status workflow.Status, after int64) iter.Seq2[workflow.Entry, error]
+	Find(ctx context.Context, f workflow.Filter) iter.Seq2[workflow.Entry, error]
+}
+
+// undeclaredOf returns the workflows that have unfinished runs although no member declares them.
+func undeclaredOf(n *troupe.Node) map[string]runLister {
+	listers := map[string]runLister{}
+	for name, l := range runhook.Undeclared(n) {
+		listers[name] = l.(runLister)
+	}
+	return listers
+}
+
 // A runScan reads the lists of one workflow. It uses Manager.List, because Manager.Find gives no
 // cursor while it passes over runs that do not match.
 type runScan struct {
-	manager *workflow.Manager
+	lister  runLister
 	prefix  string
 	failing map[string]bool // read at the first need
 }
@@ -31,7 +51,7 @@ func (s *runScan) page(ctx context.Context, status workflow.Status, after int64,
 		}
 	}
 	size := 0
-	for e, err := range s.manager.List(ctx, status, after) {
+	for e, err := range s.lister.List(ctx, status, after) {
 		if err != nil {
 			return nil, 0, err
 		}
@@ -49,7 +69,7 @@ func (s *runScan) page(ctx context.Context, status workflow.Status, after int64,
 
 func (s *runScan) readFailing(ctx context.Context) error {
 	s.failing = map[string]bool{}
-	for e, err := range s.manager.List(ctx, workflow.Failing, 0) {
+	for e, err := range s.lister.List(ctx, workflow.Failing, 0) {
 		if err != nil {
 			return err
 		}
@@ -71,6 +91,19 @@ func (s *runScan) count(ctx context.Context, status workflow.Status) (n int, _ e
 	}
 }
 
+// countAll counts the runs with each status.
+func (s *runScan) countAll(ctx context.Context) (map[workflow.Status]int, error) {
+	counts := map[workflow.Status]int{}
+	for _, status := range append(workflow.Statuses(), workflow.Failing) {
+		n, err := s.count(ctx, status)
+		if err != nil {
+			return nil, err
+		}
+		counts[status] = n
+	}
+	return counts, nil
+}
+
 // starts returns when the runs of a page were started. It lacks those that have left the list since,
 // and those that it cannot read in time.
 func (s *runScan) starts(ctx context.Context, status workflow.Status, page []workflow.Entry) map[string]time.Time {
@@ -80,7 +113,7 @@ func (s *runScan) starts(ctx context.Context, status workflow.Status, page []wor
 	}
 	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
-	for e, err := range s.manager.Find(ctx, workflow.Filter{Status: status, Prefix: s.prefix, After: page[0].Cursor - 1}) {
+	for e, err := range s.lister.Find(ctx, workflow.Filter{Status: status, Prefix: s.prefix, After: page[0].Cursor - 1}) {
 		if err != nil {
 			break
 		}
@@ -96,19 +129,43 @@ func (wr workflowRoutes) count(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
 	doc := Workflows{[]Workflow{}}
+	undeclared, retired := undeclaredOf(wr.node), retiredOf(wr.node).list()
+	all, joined := maps.Clone(undeclared), map[string]bool{}
 	for _, m := range workflow.Managers(wr.node) {
-		scan, counts := runScan{manager: m}, map[workflow.Status]int{}
-		for _, status := range append(workflow.Statuses(), workflow.Failing) {
-			n, err := scan.count(ctx, status)
-			if err != nil {
-				writeWorkflowError(w, err)
-				return
-			}
-			counts[status] = n
+		all[m.Name()], joined[m.Name()] = m, !slices.Contains(retired, m.Name())
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		scan := runScan{lister: all[name]}
+		counts, err := scan.countAll(ctx)
+		if err != nil {
+			writeWorkflowError(w, err)
+			return
 		}
-		doc.Workflows = append(doc.Workflows, Workflow{m.Name(), counts})
+		if unfinished := hasUnfinished(counts); unfinished || joined[name] {
+			doc.Workflows = append(doc.Workflows, Workflow{name, counts, unfinished && undeclared[name] != nil})
+		}
 	}
 	writeJSON(w, http.StatusOK, doc)
+}
+
+func hasUnfinished(counts map[workflow.Status]int) bool {
+	for status, n := range counts {
+		if n > 0 && !status.Finished() {
+			return true
+		}
+	}
+	return false
+}
+
+// lister is find for a list of runs. It does not join a workflow that is known to be undeclared.
+func (wr workflowRoutes) lister(w http.ResponseWriter, r *http.Request) runLister {
+	if l := undeclaredOf(wr.node)[wr.name]; l != nil {
+		return l
+	}
+	if m := wr.find(w, r, true); m != nil {
+		return m
+	}
+	return nil
 }
 
 func (wr workflowRoutes) list(w http.ResponseWriter, r *http.Request) {
@@ -117,13 +174,13 @@ func (wr workflowRoutes) list(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	m := wr.find(w, r, true)
-	if m == nil {
+	lister := wr.lister(w, r)
+	if lister == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
-	scan, status := runScan{manager: m, prefix: q.Get("prefix")}, workflow.Status(q.Get("status"))
+	scan, status := runScan{lister: lister, prefix: q.Get("prefix")}, workflow.Status(q.Get("status"))
 	entries, next, err := scan.page(ctx, status, after, limit, maxScan)
 	if err != nil {
 		writeWorkflowError(w, err)

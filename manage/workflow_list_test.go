@@ -20,7 +20,7 @@ func TestPagesOfARarePrefixAreBoundedAndComplete(t *testing.T) {
 			err = runs.Start(t.Context(), fmt.Sprint(i%9, "/", i), 0)
 			time.Sleep(time.Second)
 		}
-		scan, pages := runScan{manager: runs.Manager, prefix: "8/"}, []string{}
+		scan, pages := runScan{lister: runs.Manager, prefix: "8/"}, []string{}
 		for after := int64(0); err == nil && (after > 0 || len(pages) == 0); {
 			var entries []workflow.Entry
 			entries, after, err = scan.page(t.Context(), workflow.Succeeded, after, 100, 5)

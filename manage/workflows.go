@@ -17,7 +17,8 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// Workflows is the response to GET /workflows: those that the node has joined.
+// Workflows is the response to GET /workflows: those that the node has joined, and those that have
+// unfinished runs although no member declares them.
 type Workflows struct {
 	Workflows []Workflow `json:"workflows"`
 }
@@ -27,6 +28,8 @@ type Workflows struct {
 type Workflow struct {
 	Name string                  `json:"name"`
 	Runs map[workflow.Status]int `json:"runs"` // counting stops at MaxRunCount
+	// Undeclared means that no member declares the workflow, so its unfinished runs cannot go on.
+	Undeclared bool `json:"undeclared,omitempty"`
 }
 
 // MaxRunCount is the highest count in a [Workflow].

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -60,6 +61,24 @@ func (l listing) page(ctx context.Context, status Status, after int64) (entries 
 		}
 	}
 	return entries, next, err
+}
+
+// countUnfinished counts the running, waiting and stalled runs, whose markers are adjacent, up to
+// store.MaxPage. It also returns the ID of one.
+func (l listing) countUnfinished(ctx context.Context) (count int, first string, _ error) {
+	after, until := store.Position{Due: marker(l.typ, Running).UnixMicro()}, marker(l.typ, Stalled).UnixMicro()
+	for {
+		page, err := l.node.Store().(store.Inbox).Pending(ctx, l.node.Name(), after, until, store.MaxPage)
+		for _, m := range page {
+			after = m.Position
+			if m.Type == l.typ {
+				count, first = count+1, cmp.Or(first, m.Entity)
+			}
+		}
+		if err != nil || len(page) < store.MaxPage || count >= store.MaxPage {
+			return min(count, store.MaxPage), first, err
+		}
+	}
 }
 
 func (l listing) list(ctx context.Context, status Status, after int64) iter.Seq2[Entry, error] {

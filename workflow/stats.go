@@ -96,6 +96,7 @@ func (m *manager) count(c entity.Ctx, e event) {
 
 // publish adds the workflow to its node's list and /why.
 func (m *manager) publish() {
+	watchUndeclared(m.node)
 	list := managersOf(m.node.Component)
 	list.mu.Lock()
 	defer list.mu.Unlock()

@@ -326,7 +326,7 @@ func TestRetiredWorkflowWithItsOwnShardFunction(t *testing.T) {
 	withBilling(t, entity.Sharding{Shards: 6, ShardOf: func(id string, n int) int { return len(id) % n }}, func(b *billing) {
 		b.start("w", "wait", 1)
 		b.deploy(func(int) {})
-		b.want("workflows list bill --addr 2/ops", exitFailure, "409", "call workflow.JoinRetired with the Sharding")
+		b.want("workflows show bill w0 --addr 2/ops", exitFailure, "409", "call workflow.JoinRetired with the Sharding")
 	})
 }
 
@@ -340,10 +340,10 @@ func TestRunsOfARetiredWorkflow(t *testing.T) {
 					b.want("workflows list bill", exitFailure, "404", "send the request to a member that has")
 				}
 			})
-			b.want("workflows list bill --token-file /dev/null", exitFailure, "has not joined", "with the token")
+			b.want("workflows show bill w0 --token-file /dev/null", exitFailure, "has not joined", "with the token")
 			b.want("workflows list bull", exitFailure, "the store has no runs of it")
 			b.Partition(2)
-			b.want("workflows list bill", exitFailure, "503", "may declare it")
+			b.want("workflows show bill w0", exitFailure, "503", "may declare it")
 			b.Heal()
 			time.Sleep(10 * time.Second)
 			if joined := workflow.Managers(b.Node(0)); len(joined) > 0 {
@@ -351,7 +351,7 @@ func TestRunsOfARetiredWorkflow(t *testing.T) {
 			}
 
 			b.want("workflows terminate bill w0 -y --addr 2/ops", 0) // which is not the oldest
-			b.want("why", 0)
+			b.want("why", exitProblem, `no member declares workflow "bill"`)
 			b.want("workflows show bill w0 --addr 1/ops", 0, "terminated")
 			b.want("workflows list bill", 0, "w0 terminated", "w5 waiting")
 			b.want("workflows cancel bill w1 -y", exitFailure, "does not declare")

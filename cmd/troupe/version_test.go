@@ -43,6 +43,6 @@ func TestRetiredWorkflowWaitsForTheUpgrade(t *testing.T) {
 	withBilling(t, fewShards, func(b *billing) {
 		b.start("w", "wait", 1)
 		b.deploy(func(int) {})
-		b.want("workflows list bill", exitFailure, "older version", "troupe members")
+		b.want("workflows show bill w0", exitFailure, "older version", "troupe members")
 	}, releasetest.OldNodes(1))
 }

@@ -26,6 +26,11 @@ func workflowsCommand(a *app) *cobra.Command {
 		if err := a.get(ctx, "/workflows", &doc); err != nil {
 			return err
 		}
+		for _, w := range doc.Workflows {
+			if w.Undeclared {
+				a.note("No member declares workflow %q, so its unfinished runs cannot go on. Declare it again, or terminate them.", w.Name)
+			}
+		}
 		header := "NAME " + strings.ToUpper(strings.Trim(fmt.Sprint(listedStatuses), "[]"))
 		return table(&a.terminal, doc.Workflows, header, func(w manage.Workflow) []any {
 			cells := []any{w.Name}

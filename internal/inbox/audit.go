@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,9 +20,10 @@ import (
 const WaitStoredWork troupe.WaitKind = "stored work"
 
 const (
-	auditPause   = 19               // times the duration of a page's query
-	reauditEvery = 10 * time.Second // while there are findings
-	maxFindings  = 64
+	auditPause     = 19               // times the duration of a page's query
+	reauditEvery   = 10 * time.Second // while there are findings
+	maxFindings    = 64
+	maxStoredTypes = 4096
 )
 
 // An audit reads all stored messages and reports those that this version of the program cannot
@@ -28,8 +31,37 @@ const (
 // when a member is removed.
 type audit struct {
 	service   *Service
+	start     sync.Once
 	requested atomic.Bool
+	types     atomic.Pointer[storedTypes]
 	waits     atomic.Pointer[[]troupe.Wait]
+}
+
+// storedTypes are the types whose messages one complete audit has seen.
+type storedTypes struct {
+	names []string
+	at    time.Time
+}
+
+// StartAudit starts the audit, also on a node that opens no type. It can be repeated.
+func (s *Service) StartAudit() {
+	if s.link.node == nil || s.reminders == nil {
+		return
+	}
+	s.audit.start.Do(func() {
+		s.observed.Reporters.Add(s.audit.report)
+		s.audit.request()
+		go s.audit.run()
+	})
+}
+
+// StoredTypes returns the sorted types that had messages or reminders at the last audit, open on this
+// node or not, and when that audit ended.
+func (s *Service) StoredTypes() (names []string, at time.Time) {
+	if types := s.audit.types.Load(); types != nil {
+		return types.names, types.at
+	}
+	return nil, time.Time{}
 }
 
 // A finding is a group of messages with the same problem.
@@ -73,17 +105,24 @@ func (a *audit) run() {
 }
 
 func (a *audit) scan() (findings []finding, err error) {
-	s := a.service
+	s, types := a.service, map[string]bool{}
 	for after := (store.Position{}); ; {
 		var page []store.Message
 		began := time.Now()
 		if err = s.request("audit", func(ctx context.Context) (err error) {
 			page, err = s.reminders.Messages(ctx, s.cluster, after, store.MaxPage)
 			return err
-		}); err != nil || len(page) == 0 {
-			return findings, err
+		}); err != nil {
+			return nil, err
+		}
+		if len(page) == 0 {
+			a.types.Store(&storedTypes{slices.Sorted(maps.Keys(types)), time.Now()})
+			return findings, nil
 		}
 		for _, m := range page {
+			if len(types) < maxStoredTypes {
+				types[m.Type] = true
+			}
 			if q := s.queue(m.Type); q != nil {
 				findings = addFinding(findings, m, q.host.Check(&m))
 			}

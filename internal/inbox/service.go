@@ -103,10 +103,7 @@ func (s *Service) begin() error {
 	if err := s.link.start(); err != nil {
 		return err
 	}
-	if s.reminders != nil {
-		s.observed.Reporters.Add(s.audit.report)
-		go s.audit.run()
-	}
+	s.StartAudit()
 	go func() {
 		for s.sleep(lateAfter) {
 			s.crashes.observeLosses()                                                                                       // so that an old loss does not make the next message late

@@ -27,7 +27,7 @@
  *   events: {seq: number, name: string, data?: Excerpt}[], moreReminders?: boolean, moreMessages?: boolean,
  *   reminders: {name: string, method?: string, due: string, repeat?: string, attempts?: number, error?: string}[],
  *   messages: {method?: string, argument?: Excerpt, sent: string, due?: string, attempts?: number, error?: string}[]}} Stored
- * @typedef {{name: string, runs: Record<string, number>}} Workflow
+ * @typedef {{name: string, runs: Record<string, number>, undeclared?: boolean}} Workflow
  * @typedef {{runs: {id: string, queryId: string, since: string, started?: string}[], next?: string}} Runs
  * @typedef {{name: string, kind: string, target?: string, began: string, ended?: string, due?: string,
  *   failures?: number, error?: string, executing?: string, result?: Excerpt,

@@ -27,13 +27,13 @@ function select(list) {
 }
 
 /** @param {Workflow} w */
-function tabs({ name, runs }) {
+function tabs({ name, runs, undeclared }) {
   return h("div", { class: "tabs", role: "group", "aria-label": `Runs of ${name}` }, h("h3", {}, name), ...statuses.map((status) => {
     const pressed = name === selected.name && status === selected.status;
     const tab = button(status, () => select({ name, status, cursors: ["0"] }), { class: "tab", "aria-pressed": String(pressed) });
     tab.prepend(h("b", { class: runs[status] > 0 ? status : "" }, count(runs[status]) + (runs[status] >= maxCount ? "+" : "")), " ");
     return tab;
-  }));
+  }), undeclared && h("small", { class: "bad" }, "No member declares this workflow. Declare it again, or terminate its runs."));
 }
 
 /** Fills a page. The node may answer with a part of one, if few runs have the prefix. @param {typeof selected} list */
@@ -65,8 +65,9 @@ async function load() {
   let list;
   try {
     workflows = await api.workflows();
+    if (!workflows.some((w) => w.name === selected.name)) selected = { name: "", status: "", cursors: ["0"] };
     if (!selected.name && workflows.length > 0) {
-      const { name, runs } = workflows.find((w) => w.runs.stalled > 0) ?? workflows[0];
+      const { name, runs } = workflows.find((w) => w.undeclared || w.runs.stalled > 0) ?? workflows[0];
       selected = { ...selected, name, status: ["stalled", "failing", ...statuses].find((status) => runs[status] > 0) ?? "running" };
     }
     list = workflows.length > 0 ? await page(selected) : h("p", { class: "empty" }, "This node has joined no workflow. Open the page on one that has.");
@@ -82,7 +83,8 @@ async function load() {
 
 /** Queries the database at most every 5 s, and only if there are workflows. @param {Overview} o */
 export function renderWorkflows(o) {
-  const any = o.nodes.some((node) => node.types?.some((type) => type.name.startsWith(api.workflowPrefix)));
+  const joined = o.nodes.some((node) => node.types?.some((type) => type.name.startsWith(api.workflowPrefix)));
+  const any = joined || (o.problems ?? []).some((problem) => problem.what === "undeclared workflow");
   byId("workflows", HTMLElement).hidden = !any;
   if (any && performance.now() >= due) load();
 }

@@ -46,6 +46,7 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("AbandonedWrite", s.abandonedWrite)
 	t.Run("LargeWrite", s.largeWrite)
 	t.Run("RewrittenRun", s.rewrittenRun)
+	t.Run("RemovedWorkflow", s.removedWorkflow)
 	t.Run("Expiry", s.expiry)
 	t.Run("Burst", s.burst)
 }

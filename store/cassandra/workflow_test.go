@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -86,5 +87,43 @@ func (k keyspace) expiry(t *testing.T) {
 	})
 	if got, err := fill(ctx, client, "a", 1); got != 1 || err != nil {
 		t.Errorf("a call after the purge = %d, %v", got, err)
+	}
+}
+
+// removedWorkflow finds the run of a workflow that is no longer declared, and deletes it with its dead letter.
+func (k keyspace) removedWorkflow(t *testing.T) {
+	ctx, old := k.fullNode(t)
+	db, ring := k.openFull(t), store.Ring{Cluster: old.Name(), Type: "workflow.old"}
+	await := func(what string, f func() bool) {
+		for ; !f(); time.Sleep(100 * time.Millisecond) {
+			if ctx.Err() != nil {
+				t.Fatalf("timeout while waiting for %s", what)
+			}
+		}
+	}
+	wait := func(w workflow.Ctx, _ int) (int, error) {
+		return workflow.NewSignal[int]("go").Wait(w, "go", entity.Forever)
+	}
+	runs := must(workflow.New("old", wait).Join(old))
+	must(0, runs.Start(ctx, "a", 0))
+	await("the run to wait", func() bool { return must(runs.Status(ctx, "a")).Status == workflow.Waiting })
+	must(0, old.Leave(ctx))
+	for _, id := range []string{"a", "b"} {
+		messages := []store.Message{{Type: ring.Type, Entity: id}}
+		must(0, db.Enqueue(ctx, store.MessageBatch{Ring: ring, Writer: rand.Text(), Number: 1, Limit: store.Backlog{Messages: 9, Bytes: 9}, Messages: messages}))
+		must(0, db.RecordFailure(ctx, ring.Cluster, must(db.Receive(ctx, ring, []string{id}, 1))[0].Messages[0], true, 0))
+	}
+
+	n := must(troupe.Start(ctx, troupe.Config{Name: old.Name(), Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+	t.Cleanup(n.Kill)
+	must(workflow.New("new", wait).Join(n))
+	reported := func() bool {
+		return slices.ContainsFunc(n.Why().Waits, func(w troupe.Wait) bool { return w.What == workflow.WaitUndeclared })
+	}
+	await("the entry in /why", reported)
+	must(0, must(workflow.JoinRetired(n, "old")).Delete(ctx, "a"))
+	await("the entry to go away", func() bool { return !reported() })
+	if left := must(db.DeadLetters(ctx, ring.Cluster, 0, 9)); len(left) != 1 || left[0].Entity != "b" {
+		t.Errorf("dead letters after the deletion of a: %v, want that of b", left)
 	}
 }

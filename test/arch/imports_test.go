@@ -140,7 +140,7 @@ var rules = []rule{
 	{at: "entity/entitytest", may: "entity internal/structure"},
 	{at: "deliver/flow", may: ". actor internal/drops internal/window store transport wire"},
 	{at: "projection", may: ". actor internal/drops internal/inbox internal/observe persist shard store wire"},
-	{at: "manage", may: "internal/shardlayout internal/release internal/outage entity internal/console internal/inbox internal/strictjson internal/work workflow internal/printable internal/observe persist sbr store wire replica deliver projection internal/member internal/seldom actor . shard singleton"},
+	{at: "manage", may: "internal/runhook internal/shardlayout internal/release internal/outage entity internal/console internal/inbox internal/strictjson internal/work workflow internal/printable internal/observe persist sbr store wire replica deliver projection internal/member internal/seldom actor . shard singleton"},
 	{at: "internal/exporters", may: ". intercept"},
 	{at: "manage/prometheus", may: "internal/release . internal/exporters deliver internal/observe internal/printable manage projection replica shard store topic workflow", libs: "github.com/prometheus/client_golang"},
 	{at: "manage/otel", may: "intercept internal/errtree", libs: "go.opentelemetry.io/otel"},

@@ -2,12 +2,19 @@ package e2e
 
 import (
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"strconv"
 	"sync/atomic"
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
+	"github.com/troupe-go/troupe/workflow"
 )
 
 // click waits for an enabled button or a link with a label that matches a regular expression, and clicks it.
@@ -204,4 +211,28 @@ func checkEntityPage(p *page) {
 	p.inBothLayouts("entity")
 	p.enter("#id", "never used")
 	p.await(`text("#entity").includes("Nothing is stored or active under this ID") && text("#state").includes("No state is stored")`)
+}
+
+func TestUndeclaredWorkflowInChromium(t *testing.T) {
+	t.Parallel()
+	var removed atomic.Bool
+	db := store.NewMemory()
+	old := workflow.New("checkout", func(w workflow.Ctx, _ int) (int, error) { return 0, workflow.Sleep(w, "rest", month) })
+	c := troupetest.New(t, 1, func(n *troupe.Node) (http.Handler, error) {
+		if !removed.Load() {
+			runs, err := old.Join(n)
+			succeed(t, err, runs.Start(t.Context(), markup, 0))
+		}
+		return manage.Handler(n, manage.Options{Token: pageToken})
+	}, func(_ int, c *troupe.Config) { c.Store = db })
+	removed.Store(true)
+	succeed(t, c.Restart(0))
+	p, server := openBrowser(t), httptest.NewServer(c.App(0))
+	defer server.Close()
+	defer p.offline.Store(true)
+
+	p.do(chromedp.Navigate(server.URL + "/ui/"))
+	p.await(`all("#workflows")[0].checkVisibility() && /checkout[^]*No member declares this workflow/.test(text("#run-tabs"))`)
+	p.await(`text("#run-list a") == %q`, markup)
+	p.inBothLayouts("undeclared")
 }
