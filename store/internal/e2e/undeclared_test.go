@@ -77,7 +77,7 @@ func TestRemovedWorkflowsAreFound(t *testing.T) {
 			t.Errorf("/why has %q, want 5 runs of each", texts)
 		}
 		w := httptest.NewRecorder()
-		handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost/workflows", nil))
+		handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/workflows", nil))
 		var doc manage.Workflows
 		must(t, json.Unmarshal(w.Body.Bytes(), &doc))
 		if all := doc.Workflows; len(all) != 2 || !all[0].Undeclared || all[0].Runs[workflow.Stalled] != 5 || all[1].Runs[workflow.Waiting] != 5 {
@@ -190,6 +190,9 @@ func deleteManyRuns(t *testing.T, db *countingStore) {
 	n := startNode(t, db)
 	runs, err := approving("flow").Join(n, entity.Sharding{Shards: 2})
 	must(t, err)
+	const token = "a-token-of-sufficient-length"
+	handler, err := manage.Handler(n, manage.Options{Token: token})
+	must(t, err)
 	ids := make([]string, deleted+kept)
 	for i := range ids {
 		ids[i] = fmt.Sprint(i)
@@ -201,8 +204,17 @@ func deleteManyRuns(t *testing.T, db *countingStore) {
 	db.requests.Store(0)
 	db.rows.Store(0)
 	began := time.Now()
-	for _, id := range ids[:deleted] {
+	for _, id := range ids[:deleted/2] {
 		must(t, runs.Delete(t.Context(), id))
+	}
+	for _, id := range ids[deleted/2 : deleted] { // as the CLI and the dashboard do in bulk
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPut, "/workflows/flow/run?id="+id, strings.NewReader("operation=Delete&expect=any"))
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		r.Header.Set("Authorization", "Bearer "+token)
+		w := httptest.NewRecorder()
+		if handler.ServeHTTP(w, r); w.Code != http.StatusOK {
+			t.Fatalf("delete %s: %d %s", id, w.Code, w.Body)
+		}
 	}
 	rounds := 1 + int64(time.Since(began)/(5*time.Second)) // of the node's own count and sweep
 	requests, rows := db.requests.Load(), db.rows.Load()
@@ -212,5 +224,12 @@ func deleteManyRuns(t *testing.T, db *countingStore) {
 	counts, err := db.CountDeadLetters(t.Context(), n.Name())
 	if err != nil || counts["workflow.flow"] != kept || counts["other"] != len(ids) {
 		t.Errorf("dead letters that remain: %v, %v; want %d of the workflow and %d others", counts, err, kept, len(ids))
+	}
+	left, err := db.Messages(t.Context(), n.Name(), store.Position{}, store.MaxPage)
+	must(t, err)
+	for _, m := range left {
+		if slices.Contains(ids[:deleted], m.Entity) {
+			t.Errorf("the deleted run %s has left the reminder %q", m.Entity, m.Reminder)
+		}
 	}
 }
