@@ -253,7 +253,8 @@ func (m *Memory) RemoveDeadLetter(ctx context.Context, cluster string, id int64,
 		if at < 0 || q.ring.Cluster != cluster {
 			continue
 		}
-		if l := letters[at]; retry {
+		l := letters[at]
+		if retry {
 			m.inbox.add(cluster, Message{Type: l.Type, Entity: l.Entity, Sent: now, Key: l.Key, Metadata: l.Metadata, Data: l.Data})
 		}
 		m.inbox.dead[q] = slices.Delete(letters, at, at+1)

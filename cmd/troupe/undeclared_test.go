@@ -40,7 +40,8 @@ func TestRenamedWorkflowIsReported(t *testing.T) {
 			b.start("w", c.do, 50)
 			b.deploy(func(node int) {
 				b.joinRenamed(node)
-				if time.Sleep(20 * time.Second); node == 1 { // only node 2 still declares it
+				time.Sleep(20 * time.Second)
+				if node == 1 { // only node 2 still declares it
 					if waits := fmt.Sprint(manage.Waits(b.Node(0)), manage.Waits(b.Node(1))); strings.Contains(waits, "no member declares") {
 						t.Errorf("reported during the deployment: %s", waits)
 					}

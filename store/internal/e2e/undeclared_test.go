@@ -212,7 +212,8 @@ func deleteManyRuns(t *testing.T, db *countingStore) {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		r.Header.Set("Authorization", "Bearer "+token)
 		w := httptest.NewRecorder()
-		if handler.ServeHTTP(w, r); w.Code != http.StatusOK {
+		handler.ServeHTTP(w, r)
+		if w.Code != http.StatusOK {
 			t.Fatalf("delete %s: %d %s", id, w.Code, w.Body)
 		}
 	}
