@@ -3,7 +3,6 @@ package workflow_test
 import (
 	"context"
 	"fmt"
-	"log"
 	"log/slog"
 	"time"
 
@@ -18,22 +17,22 @@ func Example_undeclared() {
 	deploy := func(name string) (*troupe.Node, *workflow.Runs[int, int]) {
 		node, err := troupe.Start(ctx, troupe.Config{Store: db, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
-			log.Fatal(err)
+			panic(err)
 		}
 		runs, err := workflow.New(name, func(w workflow.Ctx, _ int) (int, error) {
 			return 0, workflow.Sleep(w, "trial", 24*time.Hour)
 		}).Join(node)
 		if err != nil {
-			log.Fatal(err)
+			panic(err)
 		}
 		return node, runs
 	}
 	node, runs := deploy("signup")
 	if err := runs.Start(ctx, "ann", 0); err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	if err := node.Leave(ctx); err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 
 	node, _ = deploy("onboarding")
