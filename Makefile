@@ -169,15 +169,23 @@ race: ## the tests of concurrent code with the race detector
 
 .PHONY: mixed
 mixed: SEEDS = 12
-mixed: ## the shop's fault test and SEEDS (12) random workloads, with nodes of release 0.3.0 (needs PostgreSQL)
-	rm -rf bin/mixed && mkdir -p bin/mixed
-	.ci/released 0.3.0 bin/mixed/.source
-	cp -R test/compat/testdata/mixed bin/mixed/.source
-	GOWORK=off $(GO) -C bin/mixed/.source build -buildvcs=false -o ../released/ ./mixed ./examples/shop
+mixed: FROM = $(shell .ci/released | sed -n 1p)
+mixed: ## the shop's fault test and SEEDS (12) random workloads, with nodes of the release FROM (the previous one; needs PostgreSQL)
+	rm -rf bin/mixed
+	.ci/build-release $(FROM) bin/mixed/released mixed examples/shop
 	$(GO) build -o bin/mixed/ ./test/compat/testdata/mixed
-	rm -rf bin/mixed/.source
 	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/shop
 	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/internal/faulttest -seeds $(SEEDS)
+
+.PHONY: old-upgrades
+old-upgrades: ## rolling upgrades from the releases before 0.4.0, which are not promised (needs PostgreSQL)
+	rm -rf bin/old
+	.ci/build-release 0.1.0 bin/old examples/dadbot
+	.ci/build-release 0.2.0 bin/old examples/account
+	.ci/build-release 0.3.0 bin/old examples/shop trips
+	CI=true TROUPE_TEST_PREVIOUS=$(CURDIR)/bin/old $(GO) test -tags acceptance -count 1 -p 1 -parallel 4 -run '^TestAcceptanceRollingUpgrade' \
+		./test/compat ./examples/account ./examples/shop ./examples/dadbot
+	$(MAKE) mixed FROM=0.3.0
 
 mutants: ## inject bugs into the membership and sharding cores; the simulations must find each
 	$(GO) test ./internal/testing/sim -run TestStormsFindPlants -mutants -v -timeout 60m

@@ -14,9 +14,9 @@ import (
 
 // Under load, with a projection running, released nodes are replaced one by one and then put back.
 func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
-	dir := os.Getenv("TROUPE_RELEASED")
+	dir := os.Getenv("TROUPE_TEST_PREVIOUS")
 	if dir == "" {
-		t.Fatal("TROUPE_RELEASED is not set: run `make acceptance`")
+		t.Fatal("TROUPE_TEST_PREVIOUS is not set: run `make acceptance`")
 	}
 	released := filepath.Join(dir, "account")
 	for _, placement := range []string{"coordinator", "ring"} {

@@ -26,7 +26,7 @@ func TestAcceptanceBehindPgBouncer(t *testing.T) {
 // Three nodes of the released DadBot are replaced one by one under load.
 func TestAcceptanceRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	released := filepath.Join(requireEnv(t, "TROUPE_RELEASED"), "dadbot")
+	released := filepath.Join(requireEnv(t, "TROUPE_TEST_PREVIOUS"), "dadbot")
 	upgrade := story{"rolling upgrade", func(f *fleet) {
 		for i := range f.dads {
 			node := f.leave(i)

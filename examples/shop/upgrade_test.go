@@ -13,11 +13,11 @@ import (
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
-// While customers buy, the nodes of 0.3.0 are replaced one by one and then put back.
+// While customers buy, the nodes of the previous release are replaced one by one and then put back.
 func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
-	dir := os.Getenv("TROUPE_RELEASED")
+	dir := os.Getenv("TROUPE_TEST_PREVIOUS")
 	if dir == "" {
-		t.Fatal("TROUPE_RELEASED is not set: run `make acceptance`")
+		t.Fatal("TROUPE_TEST_PREVIOUS is not set: run `make acceptance`")
 	}
 	released := filepath.Join(dir, "shop")
 	t.Run("sqlite/ring", func(t *testing.T) {
@@ -30,7 +30,7 @@ func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
 	})
 }
 
-// TestMixedOrdersEndCorrectlyUnderFaults is the fault test with one node of 0.3.0: the one that is killed,
+// TestMixedOrdersEndCorrectlyUnderFaults is the fault test with one released node: the one that is killed,
 // the one that is paused, or the third.
 func TestMixedOrdersEndCorrectlyUnderFaults(t *testing.T) {
 	dir := os.Getenv("MIXED_PROGRAMS")

@@ -18,19 +18,31 @@ import (
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
-// programs returns a program of testdata, built with a release and with this version. Its files with the
-// build tag "unreleased" use what no release has.
-func programs(t *testing.T, name string) (released, current string) {
+// builtWithRelease returns a program that .ci/programs has built into the directory that a variable names.
+func builtWithRelease(t *testing.T, variable, name string) string {
 	t.Helper()
-	dir := os.Getenv("TROUPE_RELEASED")
+	dir := os.Getenv(variable)
 	if dir == "" {
-		t.Fatal("TROUPE_RELEASED is not set: run `make acceptance`")
+		t.Fatalf("%s is not set: run `make acceptance`", variable)
 	}
-	current = filepath.Join(t.TempDir(), name)
+	return filepath.Join(dir, name)
+}
+
+// build builds a program of testdata with this version. Its files with the build tag "unreleased" use
+// what its release lacks.
+func build(t *testing.T, name string) string {
+	t.Helper()
+	current := filepath.Join(t.TempDir(), name)
 	if out, err := exec.Command("go", "build", "-tags", "unreleased", "-o", current, "./testdata/"+name).CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
-	return filepath.Join(dir, name), current
+	return current
+}
+
+// programs returns a program of testdata, built with its release and with this version.
+func programs(t *testing.T, name string) (released, current string) {
+	t.Helper()
+	return builtWithRelease(t, "TROUPE_RELEASED", name), build(t, name)
 }
 
 // Release 0.2.0 and this version take turns on a database, and the program's types change in
@@ -38,26 +50,42 @@ func programs(t *testing.T, name string) (released, current string) {
 func TestAcceptanceDurableEntitiesAcrossReleases(t *testing.T) {
 	t.Parallel()
 	released, current := programs(t, "ledger")
-	for driver, database := range map[string]func(*testing.T) string{
-		"sqlite":   func(t *testing.T) string { return filepath.Join(t.TempDir(), "ledger.db") },
-		"postgres": func(t *testing.T) string { return postgrestest.New(t).URL() },
-		"cassandra": func(t *testing.T) string {
-			return "cassandra://" + servertest.StartCassandra(t).Address + "/ledger?replication=1"
-		},
-	} {
-		t.Run(driver, func(t *testing.T) {
-			t.Parallel()
-			db := database(t)
-			for i, args := range [][]string{{released}, {current}, {released}, {current, "-changed"}, {current}} {
-				cmd := exec.CommandContext(t.Context(), args[0], append(args[1:], "-store", db, "-generation", fmt.Sprint(i+1))...)
-				if out, err := cmd.CombinedOutput(); err != nil {
-					t.Fatalf("generation %d, %v: %v\n%s", i+1, args, err, out)
-				}
-				if driver == "cassandra" {
-					indexLedger(t, db)
-				}
-			}
-		})
+	t.Run("sqlite", func(t *testing.T) {
+		t.Parallel()
+		keepLedger(t, released, current, filepath.Join(t.TempDir(), "ledger.db"))
+	})
+	t.Run("postgres", func(t *testing.T) {
+		t.Parallel()
+		keepLedger(t, released, current, postgrestest.New(t).URL())
+	})
+}
+
+// The data of 0.2.0 and of 0.4.0 share one server, which takes long to start.
+func TestAcceptanceCassandraAcrossReleases(t *testing.T) {
+	t.Parallel()
+	server := "cassandra://" + servertest.StartCassandra(t).Address
+	t.Run("0.2.0", func(t *testing.T) {
+		t.Parallel()
+		released, current := programs(t, "ledger")
+		keepLedger(t, released, current, server+"/ledger?replication=1")
+	})
+	t.Run("0.4.0", func(t *testing.T) {
+		t.Parallel()
+		released, current := programs(t, "rollback")
+		rollBack(t, released, current, server+"/rollback?replication=1&features=all")
+	})
+}
+
+// keepLedger runs the generations of testdata/ledger.
+func keepLedger(t *testing.T, released, current, db string) {
+	for i, args := range [][]string{{released}, {current}, {released}, {current, "-changed"}, {current}} {
+		cmd := exec.CommandContext(t.Context(), args[0], append(args[1:], "-store", db, "-generation", fmt.Sprint(i+1))...)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("generation %d, %v: %v\n%s", i+1, args, err, out)
+		}
+		if strings.HasPrefix(db, "cassandra") {
+			indexLedger(t, db)
+		}
 	}
 }
 
@@ -78,7 +106,7 @@ func indexLedger(t *testing.T, url string) {
 
 // Release 0.3.0 and this version take turns on a database. Each ends the other's workflow runs, tasks
 // and requests, without repeating a stored step or changing an idempotency key. The release leaves
-// alone the runs that use what it lacks. Then the two replace each other in one cluster.
+// alone the runs that use what it lacks.
 func TestAcceptanceWorkflowsAndTasksAcrossReleases(t *testing.T) {
 	t.Parallel()
 	released, current := programs(t, "trips")
@@ -90,7 +118,16 @@ func TestAcceptanceWorkflowsAndTasksAcrossReleases(t *testing.T) {
 				check(t, run(t.Context(), i+1, args))
 			}
 		})
-		t.Run(driver+" in one cluster", func(t *testing.T) {
+	}
+}
+
+// The previous release and this version replace each other in one cluster, with runs that move and
+// parents whose children are on the other version.
+func TestAcceptanceRollingUpgradeOfWorkflows(t *testing.T) {
+	t.Parallel()
+	released, current := builtWithRelease(t, "TROUPE_TEST_PREVIOUS", "trips"), build(t, "trips")
+	for _, driver := range []string{"sqlite", "postgres"} {
+		t.Run(driver, func(t *testing.T) {
 			t.Parallel()
 			run := tripsOn(t, driver)
 			ctx, cancel := context.WithCancel(t.Context())
@@ -128,6 +165,7 @@ func tripsOn(t *testing.T, driver string) func(ctx context.Context, generation i
 // Release 0.1.0 writes a database and this version continues with it: balances and remembered
 // entities are kept, and fencing tokens keep increasing.
 func TestAcceptanceReleasedDatabases(t *testing.T) {
+	t.Parallel()
 	released, current := programs(t, "bank")
 	for _, driver := range []string{"sqlite", "postgres"} {
 		for _, tt := range []struct{ name, before, after string }{

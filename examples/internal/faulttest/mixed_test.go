@@ -53,7 +53,7 @@ type workload struct {
 	answers map[op]int // of all operations
 }
 
-// TestMixedWorkload runs random operations while nodes are killed and change between this version and 0.3.0.
+// TestMixedWorkload runs random operations while nodes are killed and change between this version and a release.
 func TestMixedWorkload(t *testing.T) {
 	dir := os.Getenv("MIXED_PROGRAMS")
 	if dir == "" {

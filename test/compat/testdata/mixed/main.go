@@ -1,5 +1,5 @@
 // Mixed is a node that performs the operations of TestMixedWorkload in examples/internal/faulttest.
-// It is built against both release 0.3.0 and the working tree.
+// It is built against both a release and the working tree.
 package main
 
 import (

@@ -1,6 +1,7 @@
 // Trips runs one of several generations of a program on the same database. Each ends the workflow
 // runs, tasks and requests that the previous one left open, checks those of all earlier ones, and
-// leaves the same kinds for the next. It is built against both release 0.3.0 and the working tree.
+// leaves the same kinds for the next. It is built against both release 0.3.0 and the working tree,
+// and for -overlap also against the previous release.
 package main
 
 import (

@@ -1,0 +1,165 @@
+// Rollback runs one of several generations of a program on the same database. The odd ones are built
+// with release 0.4.0, and the even ones with the working tree and the tag "unreleased". Each finishes
+// and checks what the earlier ones have left, leaves the same for the next, and then crashes.
+//
+// To test another stored form of a run, add an element to runCases in runs.go.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra"
+	"github.com/troupe-go/troupe/store/postgres"
+	"github.com/troupe-go/troupe/store/sqlite"
+)
+
+var (
+	database   = flag.String("store", "", "a PostgreSQL or Cassandra URL, or an SQLite file")
+	dir        = flag.String("dir", "", "a directory that all generations share")
+	generation = flag.Int("generation", 1, "counts from 1")
+	last       = flag.Bool("last", false, "leave nothing open")
+	seed       = flag.Bool("seed", false, "only be the seed of a cluster; see seed.go")
+)
+
+// sharding keeps the start of a generation short.
+var sharding = entity.Sharding{Shards: 2}
+
+func isReleased() bool { return *generation%2 == 1 }
+
+// A subject is one kind of stored data.
+type subject interface {
+	// resume finishes and checks what an earlier generation has left.
+	resume(ctx context.Context, from int)
+	// leave stores open work for the next generation.
+	leave(ctx context.Context)
+}
+
+func main() {
+	flag.Parse()
+	slog.SetLogLoggerLevel(slog.LevelError)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	if *seed {
+		serveAsSeed(ctx)
+		return
+	}
+	db := must(open(ctx))
+	node := must(troupe.Start(ctx, troupe.Config{Name: "rollback", Store: db}))
+	check(node.WhenUp(ctx))
+	tables := joinTables(ctx, node)
+	subjects := append(joinRuns(node), joinTasks(node), joinQuota(node))
+	var all sync.WaitGroup
+	for _, s := range subjects {
+		all.Go(func() { play(ctx, s) })
+	}
+	for from := 1; from < *generation; from++ {
+		tables.resume(ctx, from)
+	}
+	all.Wait()
+	equal("dead letters", must(deliver.DeadLetters(ctx, node, 0, 10)), "[]")
+	if !*last {
+		tables.leave(ctx) // closes the store
+	}
+}
+
+func play(ctx context.Context, s subject) {
+	for from := 1; from < *generation; from++ {
+		s.resume(ctx, from)
+	}
+	if !*last {
+		s.leave(ctx)
+	}
+}
+
+func open(ctx context.Context) (store.Store, error) {
+	switch {
+	case strings.HasPrefix(*database, "postgres"):
+		return postgres.Open(ctx, postgres.Config{URL: *database})
+	case strings.HasPrefix(*database, "cassandra"):
+		return cassandra.OpenFull(ctx, cassandra.Config{URL: *database})
+	}
+	return sqlite.Open(ctx, sqlite.Config{Path: *database})
+}
+
+// record appends to the file that stands for the outside world.
+func record(name, value string) {
+	f := must(os.OpenFile(*dir+"/effects", os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))
+	must(fmt.Fprintf(f, "%s\t%s\n", name, value))
+	check(f.Close())
+}
+
+// recorded returns the values of a name from all generations.
+func recorded(name string) (values []string) {
+	data, err := os.ReadFile(*dir + "/effects")
+	if !errors.Is(err, os.ErrNotExist) {
+		check(err)
+	}
+	for line := range strings.Lines(string(data)) {
+		if value, ok := strings.CutPrefix(line, name+"\t"); ok {
+			values = append(values, strings.TrimSpace(value))
+		}
+	}
+	return values
+}
+
+// attempt records the idempotency key of a step or a task.
+func attempt(ctx context.Context, name string) { record(name, entity.TaskKey(ctx)) }
+
+// hangIn blocks an attempt if this is the given generation.
+func hangIn(ctx context.Context, g int) error {
+	if *generation == g {
+		<-ctx.Done()
+	}
+	return ctx.Err()
+}
+
+func awaitAttempts(ctx context.Context, name string, n int) {
+	await(ctx, "attempts of "+name, n, func() any { return min(len(recorded(name)), n) })
+}
+
+func wantRepeatedUnderOneKey(name string) {
+	keys := recorded(name)
+	equal(name+" was repeated", len(keys) > 1, true)
+	equal("keys of "+name, len(slices.Compact(keys)), 1)
+}
+
+// await polls until get returns want.
+func await(ctx context.Context, what string, want any, get func() any) {
+	deadline, _ := ctx.Deadline()
+	got := get()
+	for fmt.Sprint(got) != fmt.Sprint(want) && time.Until(deadline) > 5*time.Second {
+		time.Sleep(50 * time.Millisecond)
+		got = get()
+	}
+	equal(what, got, want)
+}
+
+func equal(what string, got, want any) {
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		panic(fmt.Sprintf("%s: got %v, want %v", what, got, want))
+	}
+}
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
