@@ -31,8 +31,9 @@ func dropReleases(to *node, msg Message) Message {
 	case GossipEnvelope:
 		msg.Gossip = strip(msg.Gossip)
 		return msg
+	default:
+		return msg
 	}
-	return msg
 }
 
 func (w *world) startRelease(release string, i int, seeds ...int) *node {
