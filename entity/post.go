@@ -10,4 +10,8 @@ func init() {
 		}
 		return err
 	}
+	extension.RequestID = func(data []byte) string {
+		r, _ := requestIn(data)
+		return string(r.ID)
+	}
 }

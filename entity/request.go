@@ -3,6 +3,7 @@ package entity
 import (
 	"cmp"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -214,13 +215,26 @@ func (r request) stored(result Message) store.Message {
 	return store.Message{Type: r.Type, Entity: string(r.Entity), Sent: time.Now().UnixMicro(), Data: data}
 }
 
-// answerDeadLetter returns the failure for a request that was given up.
-func answerDeadLetter(dead store.Message) (_ store.Message, ok bool) {
-	m, err := protocol.Decode(dead.Data, nil)
+// requestIn returns the request that a stored message has, if any.
+func requestIn(data []byte) (_ request, ok bool) {
+	m, err := protocol.Decode(data, nil)
 	if err != nil || !strings.HasPrefix(m.Method, requestPrefix) {
-		return store.Message{}, false
+		return request{}, false
 	}
 	r, _, err := requests.Decode(m.Arg)
-	answer := r.answer("", nil, fmt.Errorf("%w after %d attempts: %s", deliver.ErrDeadLetter, dead.Attempts, dead.Error))
-	return answer, err == nil && answer.Check() == nil
+	return r, err == nil
+}
+
+// answerDeadLetter returns the failure for a request that was given up.
+func answerDeadLetter(dead store.Message) (_ store.Message, ok bool) {
+	r, ok := requestIn(dead.Data)
+	if !ok {
+		return store.Message{}, false
+	}
+	cause := errors.New(dead.Error)
+	if dead.Error == inbox.ErrWithdrawn.Error() {
+		cause = inbox.ErrWithdrawn
+	}
+	answer := r.answer("", nil, fmt.Errorf("%w after %d attempts: %w", deliver.ErrDeadLetter, dead.Attempts, cause))
+	return answer, answer.Check() == nil
 }

@@ -14,6 +14,7 @@ type audit struct {
 	start    int64 // identifies the run's turn
 	stored   map[string]bool
 	finished bool // so every new step is for the past
+	noted    map[*trail]bool
 
 	mu   sync.Mutex
 	past []string
@@ -22,26 +23,8 @@ type audit struct {
 	caughtUp                             bool // it has reached a step that the run was waiting for
 }
 
-// An addedStep is a new step that a branch has passed, linked to those before it.
-type addedStep struct {
-	name    string
-	earlier [2]*addedStep
-	noted   bool
-}
-
-// with returns the steps of both.
-func (s *addedStep) with(other *addedStep) *addedStep {
-	switch {
-	case other == nil || other == s:
-		return s
-	case s == nil:
-		return other
-	}
-	return &addedStep{earlier: [2]*addedStep{s, other}}
-}
-
 func newAudit(h *history, finished bool) *audit {
-	a := &audit{start: h.start.At, stored: map[string]bool{}, finished: finished}
+	a := &audit{start: h.start.At, stored: map[string]bool{}, finished: finished, noted: map[*trail]bool{}}
 	a.ended, a.pending, a.compensations, a.waits = map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for name, s := range h.steps {
 		a.stored[name] = true
@@ -94,17 +77,17 @@ func (a *audit) pass(b *branch, s *step, err error) {
 	if a.stored[s.Step] || s.Kind == KindRace || s.Kind == KindSelect || errors.Is(err, ErrCancelled) {
 		return
 	}
-	b.added = &addedStep{name: s.Step, earlier: [2]*addedStep{b.added}}
+	b.added = b.added.then(s.Step)
 	if a.finished {
 		a.note(b.added)
 	}
 }
 
-func (a *audit) note(s *addedStep) {
-	if s == nil || s.noted {
+func (a *audit) note(s *trail) {
+	if s == nil || a.noted[s] {
 		return
 	}
-	s.noted = true
+	a.noted[s] = true
 	a.note(s.earlier[0])
 	a.note(s.earlier[1])
 	a.mu.Lock()

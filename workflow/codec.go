@@ -76,11 +76,11 @@ func (s *storedEvent) decode() event {
 	case "continued":
 		return &continued{s.start()}
 	case "signalled":
-		return &signalled{Name: s.Name, Value: s.Data, Codec: s.Type, Receipt: s.Token}
+		return &signalled{Name: s.Name, Value: s.Data, Codec: s.Type, Receipt: s.Token, Inherited: s.Number}
 	case "cancelled":
-		return &cancelled{Error: s.Error}
+		return &cancelled{Error: s.Error, ByParent: s.Undo}
 	case "failing":
-		return &failing{Error: s.Error}
+		return &failing{Error: s.Error, Causes: splitDigests(s.Data), Dependents: splitDigests(s.Entity), Certainty: certainty(s.Number)}
 	case "stalled":
 		return &stalled{Error: s.Error, Complete: s.Clean}
 	case "retried":
@@ -90,6 +90,9 @@ func (s *storedEvent) decode() event {
 	case "progressed":
 		return &progressed{Value: s.Data}
 	case "attached":
+		if s.Clean {
+			return &queued{childStart: s.childStart()}
+		}
 		return &attached{parent: s.parent()}
 	case "detached":
 		return &detached{parent: s.parent()}
@@ -121,25 +124,36 @@ func (s *storedEvent) decode() event {
 	case "registered":
 		return &registered{Compensation: s.Step, Always: s.Undo}
 	case "reset":
-		return &reset{Step: s.Step, KeyChanges: s.Token, Succeeded: s.Clean}
+		return &reset{Step: s.Step, KeyChanges: s.Token, Repeats: s.Number, Succeeded: s.Clean}
 	case "streamed":
 		return &streamed{Stream: s.Name, Step: s.Step, Turn: s.Turn, Attempt: s.Number, Claim: s.Token, Writer: s.Node}
 	}
 	return &unknown{stored: *s}
 }
 
+// firstInput marks a start that has the input of the first turn, which may be empty.
+const firstInput = "first input"
+
 func (s *storedEvent) start() started {
-	return started{
-		Input: s.Data, Empties: s.Empties, Version: s.Number, Deadline: s.Due, KeyScope: s.Token, Generation: s.Node, HadParent: s.Undo,
-		Caller: s.Caller, Metadata: s.Metadata, Turn: s.Turn, FirstStart: s.Began, Digest: s.Digest,
+	e := started{
+		payload: payload{s.Data, s.Empties}, Version: s.Number, Deadline: s.Due, KeyScope: s.Token, Generation: s.Node, HadParent: s.Undo,
+		Caller: s.Caller, Metadata: s.Metadata, Turn: s.Turn, FirstStart: s.Began, Digest: s.Digest, Repeats: s.Clean,
 	}
+	if s.Name == firstInput {
+		e.First = &payload{s.Error, s.Entity}
+	}
+	return e
 }
 
 func (e *started) encode() storedEvent {
-	return storedEvent{
+	s := storedEvent{
 		Kind: "started", Data: e.Input, Empties: e.Empties, Number: e.Version, Due: e.Deadline, Token: e.KeyScope, Node: e.Generation,
-		Undo: e.HadParent, Caller: e.Caller, Metadata: e.Metadata, Turn: e.Turn, Began: e.FirstStart, Digest: e.Digest,
+		Undo: e.HadParent, Caller: e.Caller, Metadata: e.Metadata, Turn: e.Turn, Began: e.FirstStart, Digest: e.Digest, Clean: e.Repeats,
 	}
+	if e.First != nil {
+		s.Name, s.Error, s.Entity = firstInput, e.First.Input, e.First.Empties
+	}
+	return s
 }
 
 func (e *continued) encode() storedEvent {
@@ -149,12 +163,31 @@ func (e *continued) encode() storedEvent {
 }
 
 func (e *signalled) encode() storedEvent {
-	return storedEvent{Kind: "signalled", Name: e.Name, Data: e.Value, Type: e.Codec, Token: e.Receipt}
+	return storedEvent{Kind: "signalled", Name: e.Name, Data: e.Value, Type: e.Codec, Token: e.Receipt, Number: e.Inherited}
 }
 
-func (e *cancelled) encode() storedEvent { return storedEvent{Kind: "cancelled", Error: e.Error} }
+func (e *cancelled) encode() storedEvent {
+	return storedEvent{Kind: "cancelled", Error: e.Error, Undo: e.ByParent}
+}
 
-func (e *failing) encode() storedEvent { return storedEvent{Kind: "failing", Error: e.Error} }
+func (e *failing) encode() storedEvent {
+	return storedEvent{Kind: "failing", Error: e.Error, Data: joinDigests(e.Causes), Entity: joinDigests(e.Dependents), Number: int(e.Certainty)}
+}
+
+func joinDigests(digests []stepDigest) (data []byte) {
+	for _, d := range digests {
+		data = append(data, d[:]...)
+	}
+	return data
+}
+
+func splitDigests(data []byte) (digests []stepDigest) {
+	const size = len(stepDigest{})
+	for ; len(data) >= size; data = data[size:] {
+		digests = append(digests, stepDigest(data))
+	}
+	return digests
+}
 
 func (e *stalled) encode() storedEvent {
 	return storedEvent{Kind: "stalled", Status: Stalled, Error: e.Error, Clean: e.Complete}
@@ -171,14 +204,40 @@ func (e *progressed) encode() storedEvent { return storedEvent{Kind: "progressed
 func (e *unknown) encode() storedEvent { return e.stored }
 
 func (s *storedEvent) parent() parent {
-	return parent{Type: s.Type, ID: string(s.Entity), Step: s.Step, Started: s.Began, Task: s.Task, Method: s.Name, Caller: s.Caller}
+	return parent{Type: s.Type, ID: string(s.Entity), Step: s.Step, Started: s.Began, Repeats: s.Number, Task: s.Task, Method: s.Name, Caller: s.Caller}
 }
 
 func (p *parent) encodeAs(kind string) storedEvent {
-	return storedEvent{Kind: kind, Type: p.Type, Entity: bytesOf(p.ID), Step: p.Step, Began: p.Started, Task: p.Task, Name: p.Method, Caller: p.Caller}
+	return storedEvent{Kind: kind, Type: p.Type, Entity: bytesOf(p.ID), Step: p.Step, Began: p.Started, Number: p.Repeats, Task: p.Task, Name: p.Method, Caller: p.Caller}
 }
 
 func (e *attached) encode() storedEvent { return e.encodeAs("attached") }
+
+func (s *storedEvent) childStart() childStart {
+	return childStart{parent: s.parent(), payload: payload{s.Data, s.Empties}, Again: s.Undo, Whole: s.Token == 1, Supersedes: s.Due}
+}
+
+// encode returns what release 0.4.0 takes for a parent that waits for the run's result.
+func (e *queued) encode() storedEvent {
+	s := e.encodeAs("attached")
+	s.Clean, s.Data, s.Empties, s.Undo, s.Due = true, e.Input, e.Empties, e.Again, e.Supersedes
+	if e.Whole {
+		s.Token = 1
+	}
+	return s
+}
+
+// request returns the message for a child. Release 0.4.0 stores its Parent as it is.
+func (r *childStart) request() startRequest {
+	parent := r.encodeAs("attached")
+	parent.Due = r.Supersedes
+	return startRequest{Input: r.Input, Empties: r.Empties, Parent: &parent, Again: r.Again, Whole: r.Whole}
+}
+
+// childStart decodes a request that has a Parent.
+func (r *startRequest) childStart() childStart {
+	return childStart{parent: r.Parent.parent(), payload: payload{r.Input, r.Empties}, Again: r.Again, Whole: r.Whole, Supersedes: r.Parent.Due}
+}
 
 func (e *detached) encode() storedEvent { return e.encodeAs("detached") }
 
@@ -214,7 +273,7 @@ func (i *stepInfo) encodeAs(kind string) storedEvent {
 func (s *storedEvent) began() *began {
 	e := &began{stepInfo: s.stepInfo(), Due: s.Due}
 	if s.StepKind.request() {
-		e.Call = call{Type: s.Type, ID: string(s.Entity), Method: s.Name, Arg: s.Data, Task: s.Task}
+		e.Call = call{Type: s.Type, ID: string(s.Entity), Method: s.Name, Arg: s.Data, Task: s.Task, Repeats: s.Number}
 	} else {
 		e.Signal = s.Name
 	}
@@ -225,7 +284,7 @@ func (e *began) encode() storedEvent {
 	s := e.encodeAs("began")
 	s.Due, s.Name = e.Due, e.Signal
 	if c := &e.Call; e.Kind.request() {
-		s.Type, s.Entity, s.Name, s.Data, s.Task = c.Type, bytesOf(c.ID), c.Method, c.Arg, c.Task
+		s.Type, s.Entity, s.Name, s.Data, s.Task, s.Number = c.Type, bytesOf(c.ID), c.Method, c.Arg, c.Task, c.Repeats
 	}
 	return s
 }
@@ -273,7 +332,7 @@ func (e *registered) encode() storedEvent {
 }
 
 func (e *reset) encode() storedEvent {
-	return storedEvent{Kind: "reset", Step: e.Step, Token: e.KeyChanges, Clean: e.Succeeded}
+	return storedEvent{Kind: "reset", Step: e.Step, Token: e.KeyChanges, Number: e.Repeats, Clean: e.Succeeded}
 }
 
 func (e *streamed) encode() storedEvent {
@@ -308,15 +367,16 @@ func (m signalMessage) encode() storedEvent {
 type childResult struct {
 	Step          string
 	Started       int64 // as in the parent that has waited
+	Repeats       int   // the same, or -1 if a child on release 0.4.0 has not said
 	Result, Error []byte
 }
 
 func (s *storedEvent) childResult() childResult {
-	return childResult{Step: s.Step, Started: s.Began, Result: s.Data, Error: s.Error}
+	return childResult{Step: s.Step, Started: s.Began, Repeats: s.Number - 1, Result: s.Data, Error: s.Error}
 }
 
 func (r childResult) encode() storedEvent {
-	return storedEvent{Step: r.Step, Began: r.Started, Data: r.Result, Error: r.Error}
+	return storedEvent{Step: r.Step, Began: r.Started, Number: r.Repeats + 1, Data: r.Result, Error: r.Error}
 }
 
 // extended reports whether release 0.3.0 would execute a run with this event wrongly.

@@ -2,10 +2,8 @@ package workflow
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	mathrand "math/rand/v2"
 	"slices"
 	"time"
 
@@ -30,12 +28,6 @@ const (
 	signalReminder   = "signal:" // and a random text; holds a signal that waits for room
 )
 
-// A signal from the inbox that finds no room is tried again for a while, and is then a dead letter.
-const (
-	postponeBy  = 5 * time.Second
-	postponeFor = time.Hour
-)
-
 // A command is one call of a run's entity. The methods are short: an execution runs the function.
 type command struct {
 	h  *history
@@ -51,19 +43,6 @@ type startRequest struct {
 	Whole  bool         `cbor:"4,keyasint,omitempty"` // although that had succeeded
 
 	Empties []byte `cbor:"5,keyasint,omitempty"` // of Input, which repeats are compared with
-}
-
-type signalOrStart struct {
-	Input   []byte      `cbor:"1,keyasint"`
-	Signal  storedEvent `cbor:"2,keyasint"`
-	Empties []byte      `cbor:"3,keyasint,omitempty"` // of Input
-}
-
-// A receipt answers a signal. If one of the run's timers was due, the run may be about to end
-// without the signal, and Token identifies that for [verdictOn].
-type receipt struct {
-	Token uint64 `cbor:"1,keyasint,omitempty"`
-	At    int64  `cbor:"2,keyasint,omitempty"`
 }
 
 var none entity.None
@@ -120,35 +99,39 @@ func (c command) markFailing(was bool) {
 
 func (c command) start(r startRequest) (entity.None, error) {
 	c.m.openings.abort(c.c.ID())
-	existed := c.h.status != ""
-	if !existed {
-		if err := c.create(r.Input, r.Empties); err != nil {
-			return none, err
+	if r.Parent != nil {
+		return none, relatives(c).startFor(r.childStart())
+	}
+	if c.h.status == "" {
+		err := c.create(payload{r.Input, r.Empties})
+		if err == nil {
+			c.open()
 		}
-		c.open()
-	} else if err := c.payloads().checkInput(c.h.start, r.Input); err != nil {
 		return none, err
 	}
-	if r.Parent != nil {
-		return none, relatives(c).attach(r, existed)
-	}
-	if c.h.family.owned() && !c.h.status.Finished() {
+	err := c.payloads().checkInput(c.h.start, r.Input)
+	if err == nil && c.h.family.owned() && !c.h.status.Finished() {
 		c.emit(new(kept))
 	}
-	return none, nil
+	return none, err
 }
 
 func (c command) payloads() payloads { return payloads{c.m.declared.Load()} }
 
-func (c command) create(input, empties []byte) error {
-	def := c.m.declared.Load()
-	e := &started{Input: input, Empties: empties, Version: def.version, KeyScope: uint64(c.c.Seq()), Deadline: c.setDeadline(), Caller: extension.CallerOf(c.c)}
-	execute := intercept.Message{Type: TypePrefix + def.name, ID: c.c.ID(), Name: "execute", Durable: true}
-	if err := c.m.chain.Send(c.c, execute, func(md observe.Metadata) error { e.Metadata = string(md); return nil }); err != nil {
-		return err
+func (c command) create(input payload) error {
+	e, err := c.newStart(input)
+	if err == nil {
+		c.emit(e)
 	}
-	c.emit(e)
-	return nil
+	return err
+}
+
+// newStart returns the event for a run that starts now, and sets its deadline.
+func (c command) newStart(input payload) (*started, error) {
+	def := c.m.declared.Load()
+	e := &started{payload: input, Version: def.version, KeyScope: uint64(c.c.Seq()), Deadline: c.setDeadline(), Caller: extension.CallerOf(c.c)}
+	execute := intercept.Message{Type: TypePrefix + def.name, ID: c.c.ID(), Name: "execute", Durable: true}
+	return e, c.m.chain.Send(c.c, execute, func(md observe.Metadata) error { e.Metadata = string(md); return nil })
 }
 
 // open is schedule for a run that the command has created. An execution gets its history from the commit,
@@ -222,69 +205,6 @@ func (c command) wakeUp(entity.None) (entity.None, error) {
 	return none, c.checkOpen()
 }
 
-func (c command) signal(stored storedEvent) (r receipt, _ error) {
-	e := stored.signal()
-	if err := c.checkOpen(); err != nil {
-		return r, err
-	}
-	direct, q := c.stored() == nil, &c.h.signals
-	if count := len(q.kinds[e.Name].entries); !q.hasRoom(e.Name) || direct && count >= maxSignals {
-		if direct || e.Postponed != 0 && c.at-e.Postponed > postponeFor.Microseconds() {
-			return r, fmt.Errorf("%w: %d signals %q wait, and all have %d bytes", ErrFull, count, e.Name, q.bytes)
-		}
-		if e.Postponed == 0 {
-			e.Postponed = c.at
-		}
-		c.m.kind.signalFor(e).Remind(c.c, signalReminder+rand.Text(), deliver.After(postponeBy), e.encode())
-		return r, nil
-	}
-	if direct && awaits(c.h, e.Name) && overdue(c.h, c.at) {
-		r = receipt{mathrand.Uint64() | 1, c.at}
-	}
-	c.emit(&signalled{header: header{At: c.arrival()}, Name: e.Name, Value: e.Value, Codec: e.Codec, Receipt: r.Token})
-	c.wake()
-	return r, nil
-}
-
-func (c command) signalOrStart(r signalOrStart) (receipt, error) {
-	if c.h.status == "" {
-		if err := c.create(r.Input, r.Empties); err != nil {
-			return receipt{}, err
-		}
-		c.schedule()
-	}
-	return c.signal(r.Signal)
-}
-
-// awaits reports whether a wait for a kind of signal is pending.
-func awaits(h *history, name string) bool {
-	for _, s := range h.open {
-		if s.Kind == KindSignal && s.awaited() == name {
-			return true
-		}
-	}
-	return false
-}
-
-// overdue reports whether a timer was due by a time, and an execution is about to end it.
-func overdue(h *history, by int64) bool {
-	for _, s := range h.open {
-		if due := s.timerDue(); due != 0 && due <= by && due >= h.executions.suspended.At {
-			return h.status == Running || h.status == Waiting
-		}
-	}
-	return false
-}
-
-// verdictOn reports whether the run has got past the timers that were due at a signal's arrival. It
-// returns [ErrFinished] if the run has ended without the signal.
-func verdictOn(h *history, r receipt) (settled bool, _ error) {
-	if h.status.Finished() && slices.ContainsFunc(h.signals.all(), func(e *signalled) bool { return e.Receipt == r.Token }) {
-		return true, ErrFinished
-	}
-	return !overdue(h, r.At), nil
-}
-
 func (c command) cancel(entity.None) (entity.None, error) {
 	if err := c.checkOpen(); err != nil {
 		return none, err
@@ -344,7 +264,7 @@ func (c command) erase() {
 }
 
 // finish stores the end of the run.
-func (c command) finish(e *finished) (err error) {
+func (c command) finish(e *finished) error {
 	txoptions.Of(c.c).AllowLarge() // each parent gets the result
 	c.emit(e)
 	c.mark()
@@ -353,16 +273,19 @@ func (c command) finish(e *finished) (err error) {
 		c.c.CancelReminder(deadlineReminder)
 	}
 	streams(c).sendAll(stream.Control{End: true})
-	for _, parent := range c.h.family.parents {
-		err = errors.Join(err, relatives(c).tell(&parent.parent, e.Result, e.Error))
-	}
-	return err
+	c.m.slowed.forget(c.c.ID())
+	return relatives(c).tellAll(e)
 }
 
 func (c command) terminate(reason string) (entity.None, error) {
 	if err := c.checkOpen(); err != nil {
 		return none, err
 	}
+	return none, c.end(reason)
+}
+
+// end terminates a run that has not finished.
+func (c command) end(reason string) error {
 	cause := error(ErrTerminated)
 	if reason != "" {
 		cause = fmt.Errorf("%w: %s", ErrTerminated, reason)
@@ -374,7 +297,7 @@ func (c command) terminate(reason string) (entity.None, error) {
 		}
 	}
 	c.evict()
-	return none, err
+	return err
 }
 
 // evict drops what this node has kept of the run in memory.
@@ -392,7 +315,7 @@ func (c command) delete(entity.None) (_ entity.None, err error) {
 		return none, ErrNotFound
 	}
 	if !c.h.status.Finished() {
-		_, err = c.terminate("it was deleted")
+		err = c.end("it was deleted")
 	}
 	// The time of its start identifies a run in its steps' keys, so the next one needs a later time.
 	time.Sleep(min(time.Until(time.UnixMicro(c.h.start.At+1)), time.Second))
@@ -403,25 +326,12 @@ func (c command) delete(entity.None) (_ entity.None, err error) {
 func (c command) restart(r restartRequest) (entity.None, error) {
 	p, err := planRestart(c.h, r)
 	if err == nil {
-		c.restartAs(p)
+		err = c.m.checkChildren(c.c, c.c.ID(), p)
 	}
-	return none, err
-}
-
-func (c command) restartAs(p restart) {
-	start := *c.h.start
-	if p.all {
-		start.Version = c.m.declared.Load().version
+	if err != nil {
+		return none, err
 	}
-	if !p.undoing && !c.m.declared.Load().retired {
-		c.c.CancelReminder(deadlineReminder)
-		start.Deadline = c.setDeadline()
-	}
-	c.rewrite(p.log(start))
-	streams(c).reopen()
-	c.c.CancelReminder(timerReminder)
-	c.evict()
-	c.schedule()
+	return none, renewal(c).restart(p, *c.h.start)
 }
 
 // restore appends a page of another run's events, and with an empty one executes the result.

@@ -19,6 +19,7 @@ const (
 func needed(h *history) []event {
 	events := appendSet(appendSet(appendSet(nil, h.cancel), h.failure), h.progress)
 	events = appendSet(appendSet(events, h.family.kept), h.family.parents...)
+	events = appendSet(events, h.family.queue...)
 	events = appendSet(appendSet(events, h.signals.all()...), h.streams.events()...)
 	events = appendSet(events, slices.Collect(maps.Values(h.compensations))...)
 	events = appendSet(events, slices.Collect(maps.Values(h.resets))...)

@@ -6,9 +6,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
-
-	"github.com/troupe-go/troupe/internal/errtree"
 )
 
 type compensation struct {
@@ -61,9 +58,10 @@ func (w Ctx) compensate(failed bool) {
 		if !failed && !c.always || f.h.steps[c.name].done() {
 			continue
 		}
-		f.undo, w.prefix = undoLog{}, c.prefix
-		if err := w.scope(true, c.run); err != nil {
-			w.failCompensation(c.name, err)
+		f.errors, w.prefix = errorLog{}, c.prefix
+		last, err := w.scope(true, c.run)
+		if err != nil {
+			w.failCompensation(c.name, err, f.errors.causesOf(err, last).steps)
 		}
 		f.block(w.b, &op{name: c.name, kind: KindCompensation})
 	}
@@ -89,55 +87,13 @@ func (f *function) orderedCompensations() []compensation {
 	return slices.SortedStableFunc(slices.Values(f.compensations), byFirst)
 }
 
-// failCompensation stalls the run or, if it was retried after the steps had failed, has them repeated. It
-// does not return.
-func (w Ctx) failCompensation(name string, err error) {
+// failCompensation stalls the run or, if it was retried after the steps had failed, has them repeated. The
+// compensation has handled its other failures, so repeating those could do its work twice. It does not return.
+func (w Ctx) failCompensation(name string, err error, causes []string) {
 	f := w.f
-	if causes := f.undo.causes(err); f.h.mayRepeat && len(causes) > 0 {
+	if f.h.mayRepeat && len(causes) > 0 {
 		f.repeat = causes
 		f.block(w.b, &op{})
 	}
 	w.stall(fmt.Errorf("compensation %q failed: %w", name, err))
-}
-
-// An undoLog has the failed steps of one compensation.
-type undoLog struct {
-	failures   []stepFailure
-	lastFailed bool // the last step that it has performed
-}
-
-type stepFailure struct {
-	name string
-	err  error
-}
-
-func (l *undoLog) add(name string, err error) {
-	l.lastFailed = err != nil
-	if err != nil {
-		l.failures = append(l.failures, stepFailure{name, err})
-	}
-}
-
-// causes returns the steps that have made the compensation return err: those whose errors it wraps, or
-// else the latest whose text it has, or else the last step if that has failed. The compensation has
-// handled the other failures, so repeating those could do its work twice.
-func (l *undoLog) causes(err error) (names []string) {
-	rest := slices.Clone(l.failures)
-	slices.Reverse(rest)
-	errtree.Walk(err, func(e error) bool {
-		i := slices.IndexFunc(rest, func(f stepFailure) bool { return f.err == e }) //nolint:errorlint // one node of the tree
-		if i >= 0 {
-			names = append(names, rest[i].name)
-			rest = slices.Delete(rest, i, i+1)
-		}
-		return i < 0
-	})
-	if names != nil {
-		return names
-	}
-	i := slices.IndexFunc(rest, func(f stepFailure) bool { return strings.Contains(err.Error(), f.err.Error()) })
-	if i < 0 && !l.lastFailed {
-		return nil
-	}
-	return []string{rest[max(i, 0)].name}
 }

@@ -135,17 +135,24 @@ const maxReason = 1000
 
 func (c control) terminate(ctx context.Context, id, reason string) error {
 	reason = string([]rune(fmt.Sprintf("%.*s", maxReason, reason))) // valid UTF-8
-	if err := order(ctx, c.manager, c.kind.terminate, id, reason); err != nil || entity.InMethod(ctx) {
+	err := order(ctx, c.manager, c.kind.terminate, id, reason)
+	ended := err == nil || errors.Is(err, ErrFinished) // an earlier call may have failed to withdraw
+	if !ended || entity.InMethod(ctx) {
 		return err
 	}
-	return c.withdraw(ctx, id)
+	if failed := c.withdraw(ctx, id); failed != nil {
+		return fmt.Errorf("the run has ended, but its requests to types that no member has were not withdrawn; repeat the call: %w", failed)
+	}
+	return err
 }
 
 // withdraw takes back the requests of a run that no member can answer.
 func (c control) withdraw(ctx context.Context, id string) error {
 	h, err := c.peek(ctx, id)
-	if err != nil {
-		return nil //nolint:nilerr // the run has ended, and only its leftovers are not known
+	if errors.Is(err, ErrNotFound) { // it was deleted meanwhile
+		return nil
+	} else if err != nil || !h.status.Finished() {
+		return err
 	}
 	_, err = c.mail.withdraw(ctx, slices.Collect(maps.Values(h.tasks)))
 	return err
@@ -170,11 +177,13 @@ func (c control) delete(ctx context.Context, id string) error {
 }
 
 func (c control) restart(ctx context.Context, id string, o restartOptions) (repeated []StepInfo, err error) {
-	if o.dryRun || !entity.InMethod(ctx) {
-		repeated, err = c.repeatedBy(ctx, id, o.restartRequest)
-	}
 	if o.dryRun {
-		return repeated, err
+		return c.dryRun(ctx, id, o.restartRequest)
+	}
+	if !entity.InMethod(ctx) {
+		if p, err := c.planRestart(ctx, id, o.restartRequest); err == nil {
+			repeated = p.repeated()
+		}
 	}
 	// The entity decides, and recognizes a repeat by its key.
 	if err := order(ctx, c.manager, c.kind.restart, id, o.restartRequest); err != nil {
@@ -183,14 +192,21 @@ func (c control) restart(ctx context.Context, id string, o restartOptions) (repe
 	return repeated, nil
 }
 
-func (c control) repeatedBy(ctx context.Context, id string, r restartRequest) ([]StepInfo, error) {
-	h, err := c.history(ctx, id)
-	if err != nil {
-		return nil, err
+func (c control) dryRun(ctx context.Context, id string, r restartRequest) ([]StepInfo, error) {
+	p, err := c.planRestart(ctx, id, r)
+	if err == nil {
+		err = c.checkChildren(ctx, id, p)
 	}
-	p, err := planRestart(h, r)
 	if err != nil {
 		return nil, err
 	}
 	return p.repeated(), nil
+}
+
+func (c control) planRestart(ctx context.Context, id string, r restartRequest) (restart, error) {
+	h, err := c.history(ctx, id)
+	if err != nil {
+		return restart{}, err
+	}
+	return planRestart(h, r)
 }

@@ -28,6 +28,15 @@ type Ctx struct {
 // ID returns the run's ID.
 func (w Ctx) ID() string { return w.f.id }
 
+// ChildID returns an ID for a child that no other run, turn or item of [Each] gets, even one with the same ID
+// as this run. It begins with that ID, and is the same in a replay and after a restart. name is usually that of
+// the child's step.
+func (w Ctx) ChildID(name string) string {
+	w.f.enter(w.b)
+	sum := digest(fmt.Appendf(nil, "%q %q %d %q", w.f.def.name, w.f.id, w.f.h.start.At, w.prefix+name))
+	return fmt.Sprintf("%.200s/%.100s/%x", w.f.id, w.prefix+name, sum[:10])
+}
+
 // Version returns the workflow's [Version] at the time that the run was started, or last continued.
 func (w Ctx) Version() int {
 	w.f.enter(w.b)
@@ -80,6 +89,8 @@ func (w Ctx) SetProgress(v any) {
 // The run keeps its ID, its deadline, the signals that it has not taken, and those who wait for it. It
 // gets the current [Version]. Its compensations are dropped, and those of [Ctx.Finally] run. A run that
 // was cancelled ends instead. I must be the type of the workflow's input.
+//
+// A turn in which no [Step] or request succeeds, and no signal is taken, lasts at least 100 ms.
 func Continue[I any](w Ctx, input I) error { return w.next(&input) }
 
 // next is [Continue] with a pointer to the input.
@@ -96,7 +107,11 @@ func (w Ctx) next(input any) error {
 	if err != nil {
 		return w.stallUnlessCancelled(err)
 	}
-	return continuation{def.inputs.Exact(data, input)}
+	data = def.inputs.Exact(data, input)
+	if def.startOnSignal && !fitsBeside(w.f.h.start, data) {
+		return w.stallUnlessCancelled(fmt.Errorf("%w: under StartOnSignal, the first input and that of Continue may have %d bytes together", persist.ErrTooLarge, entity.MaxTaskData))
+	}
+	return continuation{data}
 }
 
 // stall stops the run until it is retried. It does not return.
@@ -147,6 +162,7 @@ func (w Ctx) perform(o *op) (*step, error) {
 		f.unreached.steps--
 	}
 	f.audit.reach(b, o)
+	w.noteDependencies(o.name)
 	if !s.done() {
 		f.block(b, o)
 		s = cmp.Or(o.unstored, f.h.steps[o.name])
@@ -160,10 +176,51 @@ func (w Ctx) perform(o *op) (*step, error) {
 	b.unsure = b.unsure && s.end.order <= f.initial
 	f.sawCancel = f.sawCancel || errors.Is(err, ErrCancelled)
 	f.audit.pass(b, s, err)
-	if b.undo {
-		f.undo.add(o.name, err)
-	}
+	w.noteResult(o, s, err)
 	return s, err
+}
+
+func (w Ctx) noteDependencies(step string) {
+	if w.b.failures != nil {
+		w.f.dependents[step] = w.b.failures
+	}
+}
+
+// noteResult records a step's error. It does not return if the branch has ignored its cancellation for too long.
+func (w Ctx) noteResult(o *op, s *step, err error) {
+	f, b := w.f, w.b
+	switch {
+	case o.kind == KindRace || o.kind == KindSelect:
+		winner := o.branches[min(s.end.Winner, len(o.branches)-1)]
+		b.followRefusals(winner)
+		b.failures = b.failures.with(winner.failures)
+		w.noteDependencies(o.name)
+	case err == nil:
+		b.lastFailed, b.refusals = nil, 0
+	case errors.Is(err, ErrCancelled):
+		b.lastFailed = []string{o.name}
+		b.refusals++
+	default:
+		b.lastFailed, b.refusals = []string{o.name}, 0
+	}
+	if err != nil {
+		f.errors.addStep(s, err)
+		b.failures = b.failures.then(o.name)
+	}
+	if o.unstored != nil {
+		w.exitIfEndless()
+	}
+}
+
+// exitIfEndless ends a cancelled branch that goes on and on. While the function runs, it may still read the branch's
+// result, so that has as many steps as a run may have.
+func (w Ctx) exitIfEndless() {
+	f, b := w.f, w.b
+	_, lost := b.cancellation()
+	cancelled := lost || f.h.cancel != nil && !b.undo
+	if cancelled && b.ignoresCancellation() && (f.draining || b.refusals > maxSteps) {
+		b.exit()
+	}
 }
 
 func (w Ctx) fork(f func(Ctx)) *branch {
@@ -184,11 +241,13 @@ func (w Ctx) join(b *branch) {
 	w.b.follow(b)
 }
 
-// scope runs body as a branch, and then cancels and awaits the branches that it has left behind.
-func (w Ctx) scope(undo bool, body func(Ctx) error) (err error) {
+// scope runs body as a branch, and then cancels and awaits the branches that it has left behind. last has
+// the failed steps that body has waited for at its end.
+func (w Ctx) scope(undo bool, body func(Ctx) error) (last []string, err error) {
 	b := w.fork(func(w Ctx) { err = persist.Portable(body(w), false) })
-	b.undo = undo
+	b.undo, b.body, b.refusals = undo, true, 0
 	w.join(b)
+	w.f.draining = true
 	for w.f.live > 1 {
 		w.f.cancel(b, b.stored+1)
 		for _, other := range slices.Clone(w.f.branches) {
@@ -197,5 +256,6 @@ func (w Ctx) scope(undo bool, body func(Ctx) error) (err error) {
 			}
 		}
 	}
-	return err
+	w.f.draining = false
+	return b.lastFailed, err
 }

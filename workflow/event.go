@@ -39,19 +39,21 @@ type (
 	// started begins a log. Its time identifies the run's turn in the keys of steps.
 	started struct {
 		header
-		Input, Empties []byte // see structure.Restore
-		Version        int
-		Deadline       int64
-		KeyScope       uint64 // of the idempotency keys of commands
-		Generation     int64  // of the log; it changes when that is rewritten
-		HadParent      bool
-		Caller         []byte // see entity.Caller
-		Metadata       string // of the interceptors
+		payload    // the input
+		Version    int
+		Deadline   int64
+		KeyScope   uint64 // of the idempotency keys of commands
+		Generation int64  // of the log; it changes when that is rewritten
+		HadParent  bool
+		Caller     []byte // see entity.Caller
+		Metadata   string // of the interceptors
+		Repeats    bool   // a parent has had it begin again after it had continued
 
 		// These are set once the run has continued.
 		Turn       int
 		FirstStart int64
-		Digest     []byte // of the first input
+		Digest     []byte   // of the first input
+		First      *payload // that input, under StartOnSignal
 	}
 
 	// continued begins the next turn, which keeps the run's signals and parents.
@@ -63,17 +65,23 @@ type (
 		Value   []byte
 		Codec   string // that has encrypted Value, or ""
 		Receipt uint64 // not 0 if it has arrived while a timer was due
+		// Inherited is how many of its kind the previous run has left, if it is among them.
+		Inherited int
 	}
 
 	cancelled struct {
 		header
-		Error []byte // nil unless the deadline has passed
+		Error    []byte // nil unless the deadline has passed
+		ByParent bool   // its last parent has cancelled it before it failed
 	}
 
 	// failing means that the function has returned an error.
 	failing struct {
 		header
-		Error []byte
+		Error      []byte
+		Causes     []stepDigest
+		Dependents []stepDigest // the steps that the function has reached after a cause
+		Certainty  certainty
 	}
 
 	stalled struct {
@@ -110,6 +118,12 @@ type (
 		parent
 	}
 
+	// queued means that a parent waits until the run has finished, to have it started again.
+	queued struct {
+		header
+		childStart
+	}
+
 	detached struct {
 		header
 		parent
@@ -119,16 +133,23 @@ type (
 	kept struct{ header }
 )
 
+// A payload is an encoded input.
+type payload struct {
+	Input, Empties []byte // see structure.Restore
+}
+
 // A parent waits for a run's result. It is a step of another run, or a request of an entity.
 type parent struct {
 	Type, ID string
 	Step     string // the step's name, or the request's ID
 	Started  int64  // identifies the turn of a run
+	Repeats  int    // how often that step was dropped
+
+	Caller []byte
 
 	// These are set for an entity.
 	Task   entity.TaskID
 	Method string // that takes the result
-	Caller []byte
 }
 
 func (p *parent) is(other *parent) bool {
@@ -232,6 +253,7 @@ type (
 		header
 		Step       string
 		KeyChanges uint64
+		Repeats    int  // of a child: how often
 		Succeeded  bool // it is a child that had
 	}
 
@@ -250,9 +272,18 @@ type call struct {
 	Type, ID, Method string
 	Arg              []byte        // only until it is sent
 	Task             entity.TaskID // only once it is sent
+	Repeats          int           // as in the parent that a child gets
 }
 
 func (e *ended) timedOut() bool { return bytes.Equal(e.Error, timedOut) }
+
+// firstInput returns the input of the run's first turn, or nil if that was not kept.
+func (e *started) firstInput() *payload {
+	if e.Turn == 0 {
+		return &e.payload
+	}
+	return e.First
+}
 
 // firstStart returns when the run's first turn has started.
 func (e *started) firstStart() int64 {

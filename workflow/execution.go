@@ -13,6 +13,8 @@ import (
 const (
 	// timeSlice is how long an execution goes on from step to step while other runs wait for its slot.
 	timeSlice = 5 * time.Second
+	// idleTurn is the least that a turn of the function lasts if it makes no progress.
+	idleTurn = 100 * time.Millisecond
 	// watchAfter is how long an execution waits before it watches its entity, which may have moved away.
 	watchAfter = 250 * time.Millisecond
 
@@ -37,6 +39,7 @@ type execution struct {
 
 	inboxRetry int64 // the inbox is not read again before this time, unless the log changes
 	collected  bool  // the last turn has stored results
+	slowed     bool  // the function's outcome was delayed; see pace
 }
 
 func (m *manager) execute(run work.Run) { m.executeFrom(run, nil) }
@@ -146,6 +149,9 @@ func (x *execution) turn() error {
 	if f.progress != nil {
 		x.m.progress.Store(x.run.Claim, f.progress)
 	}
+	if err := x.pace(); err != nil {
+		return err
+	}
 	report := x.report(&p, needs)
 	x.collected = x.attempts.ahead()
 	switch {
@@ -192,6 +198,28 @@ func (x *execution) plan(next *decision) plan {
 	return p
 }
 
+// pace delays the end of a turn that has made no progress, so that a loop of them does not load the store.
+func (x *execution) pace() error {
+	h := x.f.h
+	x.slowed = false
+	if _, continues := x.f.outcome.(*continued); !continues {
+		return nil
+	}
+	if !x.f.idle() {
+		x.m.slowed.forget(x.run.ID)
+		return nil
+	}
+	x.slowed = true
+	x.m.slowed.note(x.run.ID, fmt.Sprintf("turn %d has continued at once, without a signal or a step that succeeded", h.start.Turn))
+	rest := min(time.Until(timeOf(h.start.At).Add(idleTurn)), idleTurn)
+	select {
+	case <-time.After(rest):
+		return nil
+	case <-x.ctx.Done():
+		return work.ErrStopping
+	}
+}
+
 // report returns what the next commit has besides the function's own events.
 func (x *execution) report(p *plan, needs need) (r progress) {
 	f, contended := x.f, x.m.runner.Queued() > 0
@@ -210,7 +238,7 @@ func (x *execution) report(p *plan, needs need) (r progress) {
 	case f.outcome != nil:
 		_, continues := f.outcome.(*continued)
 		r.Events = encodeEvents([]event{f.outcome})
-		r.Suspend, r.Due = overtime && continues, now()
+		r.Suspend, r.Due = continues && (overtime || x.slowed && contended), now()
 	case overtime && !slices.ContainsFunc(p.starts, isUnsure) && !slices.ContainsFunc(p.limited, isUnsure):
 		r.Suspend, r.Due = true, now()
 	case needs != needsLog:

@@ -28,8 +28,11 @@ type function struct {
 	unreached     struct{ steps, compensations int } // of those that were stored when it began
 	sawCancel     bool                               // a step has returned ErrCancelled
 	cancels       int                                // counts the cancellations of branches
-	undo          undoLog
+	dependents    dependents
+	errors        errorLog
+	draining      bool      // the function, or a compensation, has returned and its other branches are awaited
 	takers        []*branch // the futures that have returned after taking a signal
+	returned      int       // signals that it has given back
 	audit         *audit    // nil outside a Replay
 	progress      []byte    // nil unless it has set one
 
@@ -41,7 +44,7 @@ type function struct {
 }
 
 func newFunction(def *definition, node work.Node, id string, h *history, unsure bool) *function {
-	f := &function{def: def, node: node, id: id, h: h, initial: h.orders, passed: passedUpTo(h), names: map[string]bool{}}
+	f := &function{def: def, node: node, id: id, h: h, initial: h.orders, passed: passedUpTo(h), names: map[string]bool{}, errors: errorLog{}, dependents: dependents{}}
 	f.unreached.steps, f.unreached.compensations = len(h.steps), len(h.compensations)
 	f.yielded = make(chan struct{}, 1)
 	b := f.spawn(nil, f.main)
@@ -155,7 +158,7 @@ func (f *function) cancel(b *branch, order int) {
 func (f *function) main(b *branch) {
 	w := Ctx{f: f, b: b}
 	var result []byte
-	err := w.scope(false, func(w Ctx) (err error) {
+	last, err := w.scope(false, func(w Ctx) (err error) {
 		result, err = f.def.run(w, structure.Restore(f.h.start.Input, f.h.start.Empties))
 		return err
 	})
@@ -168,7 +171,8 @@ func (f *function) main(b *branch) {
 		failure = f.h.failure.Error
 	} else if err != nil {
 		failure = wire.AppendError(nil, err)
-		f.store(&failing{Error: failure})
+		c := f.errors.causesOf(err, last)
+		f.store(&failing{Error: failure, Causes: digestsOf(c.steps), Dependents: digestsOf(f.dependents.of(c.steps)), Certainty: c.certainty})
 	}
 	w.compensate(failure != nil)
 	f.returnUnread()
@@ -176,7 +180,7 @@ func (f *function) main(b *branch) {
 	case failure != nil:
 		f.outcome = &finished{Status: failedStatus(f.h, failure), Error: failure}
 	case continues:
-		f.outcome = &continued{started{Input: next.input, Version: f.def.version}}
+		f.outcome = &continued{started{payload: payload{Input: next.input}, Version: f.def.version}}
 	default:
 		f.outcome = &finished{Status: Succeeded, Result: result}
 	}
@@ -221,8 +225,26 @@ func (f *function) returnUnread() {
 	for _, b := range f.takers {
 		if !b.read && selected[b.signal().Name] {
 			f.store(&returned{Step: b.last.Step})
+			f.returned++
 		}
 	}
+}
+
+// idle reports whether the turn has made no progress, and has hardly waited. Progress is a step with an effect that
+// has succeeded, or a signal that was taken and not given back.
+func (f *function) idle() bool {
+	taken, waited := 0, int64(0)
+	for _, s := range f.h.steps {
+		switch {
+		case s.succeeded() && s.Kind.effect():
+			return false
+		case s.signal != nil:
+			taken++
+		case s.done():
+			waited += max(s.moment.at-s.began(), 0)
+		}
+	}
+	return taken == f.returned && waited < idleTurn.Microseconds()
 }
 
 // A continuation is the error that [Continue] returns.
@@ -235,6 +257,9 @@ func (continuation) Error() string {
 // checkCount returns an error once the function has gone on far beyond the limit, as it can with steps
 // that are cancelled.
 func (f *function) checkCount(b *branch, name string) error {
+	if b.ignoresCancellation() { // it is ended instead, and must not use up the limit of the others
+		return nil
+	}
 	count := &f.performed[0]
 	if b.undo {
 		count = &f.performed[1]

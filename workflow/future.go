@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 )
 
 // A Future is the result of a branch.
@@ -15,9 +17,10 @@ type Future[R any] struct {
 
 // Go starts a branch, which must use the Ctx that it is given. The branches' steps run in parallel,
 // but their own code runs one branch at a time, in an order that may differ in a replay. When the
-// function returns, the remaining branches are cancelled and awaited.
+// function returns, the remaining branches are cancelled and awaited. A cancelled branch that keeps
+// ignoring [ErrCancelled] is ended as by runtime.Goexit, and its result is that error.
 func Go[R any](w Ctx, f func(Ctx) (R, error)) *Future[R] {
-	future := new(Future[R])
+	future := &Future[R]{err: ErrCancelled} // in case the branch is ended
 	future.b = w.future(func(w Ctx) { future.value, future.err = f(w) })
 	return future
 }
@@ -33,13 +36,21 @@ func (w Ctx) future(f func(Ctx)) *branch {
 
 // Get waits for the branch and returns its result.
 func (f *Future[R]) Get(w Ctx) (R, error) {
-	w.get(f.b)
+	w.join(f.b)
+	w.get(f.b, f.err != nil)
 	return f.value, f.err
 }
 
-func (w Ctx) get(b *branch) {
-	w.join(b)
-	b.read = true
+// get records that the result of a branch was read.
+func (w Ctx) get(b *branch, failed bool) {
+	if failed && !b.got {
+		w.b.lastFailed = append(slices.Clip(w.b.lastFailed), b.lastFailed...)
+		w.b.followRefusals(b)
+	}
+	b.read, b.got = true, true
+	if b.exiting {
+		w.exitIfEndless()
+	}
 }
 
 // A Branch is a *[Future] of any type.
@@ -116,7 +127,8 @@ func (w Ctx) each(name string, count, limit int, f func(Ctx, int) error) error {
 	if limit < 1 {
 		w.stall(fmt.Errorf("the limit of %q is %d, not at least 1", name, limit))
 	}
-	failures, next, stored := make([]error, count), 0, w.b.stored
+	failures := slices.Repeat([]error{ErrCancelled}, count) // in case a worker is ended
+	next, stored, refusals, found := 0, w.b.stored, w.b.refusals, causes{certainty: byIdentity}
 	workers := make([]*branch, min(limit, count))
 	for i := range workers {
 		workers[i] = w.fork(func(w Ctx) {
@@ -125,14 +137,35 @@ func (w Ctx) each(name string, count, limit int, f func(Ctx, int) error) error {
 				next++
 				w.b.stored = stored // a replay gives the items to other workers
 				w.prefix = fmt.Sprintf("%s/%d/", name, item)
+				w.b.lastFailed, w.b.refusals = nil, refusals
 				failures[item] = f(w, item)
+				if failures[item] != nil {
+					found.steps = append(found.steps, w.itemCauses(failures[item])...)
+				}
 			}
 		})
 	}
 	for _, b := range workers {
 		w.join(b)
 	}
-	return firstErrors(name, failures)
+	err := firstErrors(name, failures)
+	w.b.lastFailed, w.b.refusals = found.steps, 0
+	if err != nil {
+		w.f.errors[identityOf(err)] = found
+	}
+	if errors.Is(err, ErrCancelled) {
+		w.b.refusals = refusals + 1
+	}
+	if slices.ContainsFunc(workers, func(b *branch) bool { return b.exiting }) {
+		w.exitIfEndless()
+	}
+	return err
+}
+
+// itemCauses returns the steps that have made an item of Each fail. Other items may have returned the same sentinel.
+func (w Ctx) itemCauses(err error) []string {
+	steps := w.f.errors.causesOf(err, w.b.lastFailed).steps
+	return slices.DeleteFunc(slices.Clone(steps), func(name string) bool { return !strings.HasPrefix(name, w.prefix) })
 }
 
 func firstErrors(name string, failures []error) error {

@@ -98,6 +98,7 @@ func (x *executions) park(e *parked) {
 // A family is a run's parents.
 type family struct {
 	parents   []*attached
+	queue     []*queued
 	hadParent bool
 	kept      *kept
 }
@@ -105,8 +106,23 @@ type family struct {
 // owned reports whether the run exists only for its parents.
 func (f *family) owned() bool { return f.hadParent && f.kept == nil }
 
-func (f *family) index(p *parent) int {
-	return slices.IndexFunc(f.parents, func(e *attached) bool { return e.is(p) })
+// onlyFor reports whether the run exists only for the run with a type and an ID.
+func (f *family) onlyFor(typ, id string) bool {
+	other := func(e *attached) bool { return e.Type != typ || e.ID != id }
+	return f.owned() && !slices.ContainsFunc(f.parents, other)
+}
+
+func (f *family) waits(p *parent) bool {
+	return slices.ContainsFunc(f.parents, func(e *attached) bool { return e.is(p) })
+}
+
+func (f *family) queues(p *parent) bool {
+	return slices.ContainsFunc(f.queue, func(e *queued) bool { return e.is(p) })
+}
+
+func (f *family) remove(p *parent) {
+	f.parents = slices.DeleteFunc(f.parents, func(e *attached) bool { return e.is(p) })
+	f.queue = slices.DeleteFunc(f.queue, func(e *queued) bool { return e.is(p) })
 }
 
 // KeyScope keeps the idempotency keys of runs with the same ID apart. Those of an ID's first run have
@@ -193,10 +209,10 @@ func (h *history) add(e event) {
 		*x = executions{suspended: suspension{x.holder().Token, len(h.log), e.At}}
 	case *attached:
 		h.family.parents, h.family.hadParent = append(h.family.parents, e), true
+	case *queued:
+		h.family.queue = append(h.family.queue, e)
 	case *detached:
-		if i := h.family.index(&e.parent); i >= 0 {
-			h.family.parents = slices.Delete(h.family.parents, i, i+1)
-		}
+		h.family.remove(&e.parent)
 	case *kept:
 		h.family.kept = e
 	case *registered:

@@ -59,8 +59,8 @@ func newKind(d *definition) *kind {
 	k := &kind{definition: d}
 	k.typ = entity.EventSourced(TypePrefix+d.name, applyStored,
 		entity.Event[storedEvent]("event"), entity.Event[extendedEvent]("extended-event"), entity.SnapshotEvery(-1), entity.Purge())
-	k.signal = method(k, signalMethod, command.signal)
-	k.sealedSignal = method(k, sealedSignalMethod, command.signal)
+	k.signal = method(k, signalMethod, signalCommand.signal)
+	k.sealedSignal = method(k, sealedSignalMethod, signalCommand.signal)
 	k.terminate = method(k, "terminate", command.terminate)
 	k.restart = method(k, "restart", command.restart)
 	k.restore = method(k, "restore", command.restore)
@@ -73,7 +73,7 @@ func newKind(d *definition) *kind {
 	k.deadline = method(k, "deadline", command.deadline)
 	if !d.retired { // without the declaration, a run would lack its version and its deadline
 		k.start = method(k, "start", command.start)
-		k.signalOrStart = method(k, signalOrStartMethod, command.signalOrStart)
+		k.signalOrStart = method(k, signalOrStartMethod, signalCommand.signalOrStart)
 		method(k, requestMethod, startForEntity).Alias(work.RequestPrefix + requestMethod) // it keeps the request to answer it later
 		k.claim = method(k, claimMethod, recorder.claim)
 	}
@@ -134,7 +134,7 @@ func eventsOf(h *history, from int) ([]storedEvent, error) {
 }
 
 // method declares a command. A refusal is not stored under its key, because it may not hold later.
-func method[C command | recorder | relatives | streams, A, R any](k *kind, name string, f func(C, A) (R, error)) entity.Op[history, A, R] {
+func method[C command | recorder | relatives | signalCommand | streams, A, R any](k *kind, name string, f func(C, A) (R, error)) entity.Op[history, A, R] {
 	return entity.Method(k.typ, name, func(h *history, ctx entity.Ctx, arg A) (R, error) {
 		m := managerOf(ctx, k.name)
 		<-m.ready

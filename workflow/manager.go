@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
@@ -31,6 +32,7 @@ type manager struct {
 	kind     *kind
 	declared atomic.Pointer[definition] // its function and settings; a Sandbox can replace them
 	node     work.Node
+	gate     *release.Gate
 	chain    observe.Chain
 	warnings *drops.Log
 	runner   *work.Runner
@@ -48,7 +50,7 @@ type manager struct {
 	progress  sync.Map // by work.Claim: what an execution has set and may not have stored
 	audits    sync.Map // by ID, during a Replay
 
-	outdated, blocked, suspects notes
+	outdated, blocked, suspects, slowed notes
 }
 
 type managerKey string
@@ -63,6 +65,7 @@ func managerOf(c entity.Ctx, name string) *manager {
 
 func newManager(k *kind, n work.Node) *manager {
 	m := &manager{kind: k, node: n, chain: observe.Of(n).Chain, warnings: drops.NewLog(n.Log().With(slog.String("workflow", k.name))), ready: make(chan struct{})}
+	m.gate = release.GateOf(n)
 	m.streams = newStreamOwner(m)
 	m.public = &Manager{control{m}, m.streams.Handle()}
 	m.mail, m.listing = mail{n, TypePrefix + k.name}, listing{n, TypePrefix + k.name}
@@ -70,6 +73,8 @@ func newManager(k *kind, n work.Node) *manager {
 	m.outdated.problem, m.outdated.act = "that this node's code must not execute", "deploy the workflow's newer version, or run: troupe workflows terminate "+k.name+" ID"
 	m.blocked.problem, m.blocked.act = "whose code blocks outside a step", "move what blocks into a step, or wait with Get, Sleep or Wait; the run stalls otherwise"
 	m.suspects.problem = "waiting to execute apart from others, because one of them may be crashing its process"
+	m.slowed.problem, m.slowed.act = "whose turns are slowed because they make no progress", "add a Sleep or a Wait to the loop, or check the length of its pause"
+	m.slowed.lasting, m.slowed.valid = time.Second, 10*time.Second
 	m.declared.Store(k.definition)
 	m.runner = work.New(work.Config{
 		Node: n, Type: TypePrefix + k.name, Parallel: k.parallel, Do: m.execute,
@@ -78,7 +83,7 @@ func newManager(k *kind, n work.Node) *manager {
 	m.monitor = work.NewMonitor(m.runner, TypePrefix+k.name, fmt.Sprintf("steps of workflow %q", k.name), WaitWorkflow)
 	m.monitor.Other = func(caller string) []troupe.Wait {
 		matches := func(id string) bool { return m.caller(id) == caller }
-		return slices.Concat(m.blocked.waitsOf(matches), m.suspects.waitsOf(matches))
+		return slices.Concat(m.blocked.waitsOf(matches), m.suspects.waitsOf(matches), m.slowed.waitsOf(matches))
 	}
 	return m
 }
@@ -233,9 +238,13 @@ func (m *manager) history(ctx context.Context, id string) (h *history, err error
 }
 
 func (m *manager) peek(ctx context.Context, id string) (*history, error) {
+	return peek(ctx, console.Find(m.node.Component, TypePrefix+m.kind.name), id)
+}
+
+func peek(ctx context.Context, runs *console.Type, id string) (*history, error) {
 	const tries = 5 // a compaction may delete the events between two pages
 	for try := 1; ; try++ {
-		state, _, err := console.Find(m.node.Component, TypePrefix+m.kind.name).Peek(ctx, id)
+		state, _, err := runs.Peek(ctx, id)
 		if h, _ := state.(*history); err == nil && h != nil && h.status != "" {
 			return h, nil
 		}

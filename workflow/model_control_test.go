@@ -7,14 +7,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 
 	"github.com/troupe-go/troupe/workflow"
 )
 
 // This file has the reference model of restarts, deletions, parents and the limit.
-
-var modelFixed atomic.Bool
 
 // modelBeginning is the index of the op from which a run is restarted if it keeps none.
 const modelBeginning = -1
@@ -144,9 +141,6 @@ func (r *refRun) entangled() bool {
 	return slices.ContainsFunc(r.runs, func(other *refRun) bool {
 		descendant := strings.HasPrefix(other.id, r.id+"/")
 		busy := other.status == "" && (other.failing && !other.abandoned || other.halted())
-		if !modelFixed.Load() && descendant {
-			return true
-		}
 		return (other == r || descendant) && other.sharing || descendant && (busy || other.foreign)
 	})
 }
@@ -258,7 +252,6 @@ func (s *modelScript) attach(p refParent) {
 	// A parent that was restarted gives another quote.
 	repeats := exists && r.owner.id == p.run.id && r.owner.born == p.run.born && r.first != p.input
 	unwanted := exists && r.abandoned && r.status != workflow.Succeeded
-	s.ambiguous = s.ambiguous || !modelFixed.Load() && (repeats || unwanted)
 	switch {
 	case unwanted && r.status == "":
 		s.ambiguous = s.ambiguous || !repeats // the engine's functions could not tell their lives apart

@@ -50,7 +50,7 @@ type modelAction struct {
 }
 
 // modelSubjects are rare in scripts with one right outcome, so each seed asks for one.
-var modelSubjects = []string{"", "restart from a step", "new run", "two parents", "wait for a permit", "dropped chunk", "", ""}
+var modelSubjects = []string{"", "restart from a step", "new run", "two parents", "wait for a permit", "dropped chunk", "repeated child", "abandoned child"}
 
 // newModelScript returns the first script of a seed that has only one right outcome, and the seed's subject.
 func newModelScript(seed uint64) *modelScript {

@@ -1,7 +1,9 @@
 package workflow
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -15,12 +17,15 @@ const (
 	noteValid = time.Minute
 )
 
-// notes has the runs on one node that do not execute for one reason, for /why.
+// notes has the runs on one node that do not get on for one reason, for /why.
 type notes struct {
 	problem, act string
+	lasting      time.Duration // a note is shown once it has been renewed for so long
+	valid        time.Duration // after its last renewal; noteValid if 0
 
-	mu   sync.Mutex
-	byID map[string]note
+	mu    sync.Mutex
+	byID  map[string]note
+	swept time.Time
 }
 
 type note struct {
@@ -35,12 +40,26 @@ func (n *notes) note(id, text string) {
 		n.byID = map[string]note{}
 	}
 	old, known := n.byID[id]
-	if !known {
+	if !known || n.expired(old) {
 		old.since = time.Now()
+	}
+	if !known && len(n.byID) >= maxNotes && time.Since(n.swept) > time.Second {
+		n.sweep()
 	}
 	if known || len(n.byID) < maxNotes {
 		n.byID[id] = note{old.since, time.Now(), text}
 	}
+}
+
+func (n *notes) sweep() {
+	maps.DeleteFunc(n.byID, func(_ string, one note) bool { return n.expired(one) })
+	n.swept = time.Now()
+}
+
+func (n *notes) expired(one note) bool { return time.Since(one.renewed) > cmp.Or(n.valid, noteValid) }
+
+func (n *notes) shows(one note) bool {
+	return !n.expired(one) && one.renewed.Sub(one.since) >= n.lasting
 }
 
 func (n *notes) forget(id string) {
@@ -52,11 +71,14 @@ func (n *notes) forget(id string) {
 func (n *notes) waits(workflow string) []troupe.Wait {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	first := ""
+	n.sweep()
+	first, count := "", 0
 	for id, one := range n.byID {
-		if time.Since(one.renewed) > noteValid {
-			delete(n.byID, id)
-		} else if first == "" || one.since.Before(n.byID[first].since) || one.since.Equal(n.byID[first].since) && id < first {
+		if !n.shows(one) {
+			continue
+		}
+		count++
+		if first == "" || cmp.Or(one.since.Compare(n.byID[first].since), cmp.Compare(id, first)) < 0 {
 			first = id
 		}
 	}
@@ -65,7 +87,7 @@ func (n *notes) waits(workflow string) []troupe.Wait {
 	}
 	return []troupe.Wait{{
 		What: WaitWorkflow, Since: n.byID[first].since, Act: n.act,
-		Why: fmt.Sprintf("workflow %q has %s %s; the first is %s: %s", workflow, countRuns(len(n.byID), maxNotes, ""), n.problem,
+		Why: fmt.Sprintf("workflow %q has %s %s; the first is %s: %s", workflow, countRuns(count, maxNotes, ""), n.problem,
 			printable.Quote(first), printable.Text(n.byID[first].text)),
 	}}
 }
@@ -75,7 +97,7 @@ func (n *notes) waitsOf(matches func(id string) bool) (waits []troupe.Wait) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, one := range n.byID {
-		if matches(id) && time.Since(one.renewed) <= noteValid {
+		if matches(id) && n.shows(one) {
 			waits = append(waits, troupe.Wait{What: WaitStalled, Since: one.since, Why: printable.Text(one.text), Act: n.act})
 		}
 	}

@@ -41,6 +41,7 @@ type op struct {
 	signal    string
 	call      entity.Encoded // of a request
 	id        string
+	repeats   int // of a child
 	callee    calleeState
 	branches  []*branch // of a race or a join
 	unstored  *step     // the result of a step beyond the limits
@@ -159,6 +160,8 @@ func (p *planner) decide(b *branch) (d decision, ok bool) {
 	c := p.cancellation(b, s)
 	full := s == nil && p.full(b, 0)
 	stalls := full && c.err == nil // a step beyond the limits can only be cancelled
+	// A replay knows of the cancellation by the time that it gets here, so the step need not be stored.
+	futile := s == nil && c.err != nil && b.ignoresCancellation() && b.stored > c.order
 	d = decision{b: b, rank: beginning, event: &ended{header: header{At: p.now}, stepInfo: b.info()}}
 	switch {
 	case o.kind == KindCompensation:
@@ -166,9 +169,10 @@ func (p *planner) decide(b *branch) (d decision, ok bool) {
 	case stalls || s.done():
 		return d, false
 	case o.kind == KindNow:
-		d.event.Began, d.unstored = p.now, full
+		d.event.Began, d.unstored = p.now, full || futile
 		return d, true
 	case o.kind == KindRace || o.kind == KindSelect:
+		d.unstored = futile
 		return decideRace(d)
 	case o.kind == KindSleep || o.kind == KindSignal:
 		natural, ends := p.decideWait(d, s)
@@ -188,7 +192,7 @@ func (p *planner) decide(b *branch) (d decision, ok bool) {
 	} else {
 		d.event.Decided = b.lost()
 	}
-	d.event.Error, d.unstored = wire.AppendError(nil, c.err), full
+	d.event.Error, d.unstored = wire.AppendError(nil, c.err), full || futile
 	return d, true
 }
 
@@ -349,7 +353,7 @@ func (p *planner) begin(result *plan, b *branch) {
 		result.attempt(b)
 		return
 	case o.kind.request():
-		e.Call = call{Type: o.call.Type, ID: o.id, Method: o.call.Method, Arg: o.call.Arg}
+		e.Call = call{Type: o.call.Type, ID: o.id, Method: o.call.Method, Arg: o.call.Arg, Repeats: o.repeats}
 		result.busy = true
 	case o.duration != entity.Forever:
 		e.Due = p.now + max(o.duration.Microseconds(), 0)

@@ -224,9 +224,20 @@ func (r recorder) apply(e event) error {
 		c.emit(e)
 		c.mark()
 	case *finished:
-		return c.finish(e)
+		return r.finish(e)
 	default:
 		c.emit(e)
+	}
+	return nil
+}
+
+// finish stores the end of the run, and starts the next one if parents or signals wait for that.
+func (r recorder) finish(e *finished) error {
+	if err := relatives(r).endAndReceive(func() error { return command(r).finish(e) }); err != nil {
+		return err
+	}
+	if r.m.declared.Load().startOnSignal && leavesWork(r.h) {
+		return renewal(r).nextAsBefore()
 	}
 	return nil
 }
@@ -244,11 +255,22 @@ func (r recorder) begin(e *began) {
 	command(r).emit(e)
 }
 
+// fitsBeside reports whether one event has room for a run's first input and that of its next turn.
+func fitsBeside(start *started, input []byte) bool {
+	first := start.firstInput()
+	return first == nil || len(first.Input)+len(first.Empties)+len(input) <= entity.MaxTaskData
+}
+
 // nextTurn completes an execution's event, which has the input and the version.
 func nextTurn(h *history, e *continued, p payloads) (_ *continued, err error) {
 	next := *h.start
 	if next.Digest == nil {
 		next.Digest, err = p.fingerprint(next.Input)
+	}
+	if p.startOnSignal && fitsBeside(h.start, e.Input) {
+		next.First = h.start.firstInput()
+	} else {
+		next.First = nil
 	}
 	next.FirstStart = next.firstStart()
 	next.At = max(e.At, next.At+1) // it is part of the steps' keys

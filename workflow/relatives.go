@@ -3,12 +3,13 @@ package workflow
 import (
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/txoptions"
+	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -25,33 +26,116 @@ type stopRequest struct {
 	Reason    string       `cbor:"3,keyasint,omitempty"`
 }
 
-// parentEvent identifies a run's step to its child.
-func parentEvent(workflow, id string, h *history, step string) *storedEvent {
-	return new(encodeEvent(&attached{parent: parent{Type: TypePrefix + workflow, ID: id, Step: step, Started: h.start.At}}))
+// parentOf identifies a run's step to its child.
+func parentOf(workflow, id string, h *history, step string) parent {
+	return parent{Type: TypePrefix + workflow, ID: id, Step: step, Started: h.start.At}
 }
 
-// attach makes a parent wait for the run, which existed before or was started for it.
-func (r relatives) attach(request startRequest, existed bool) error {
-	c, h, parent := command(r), r.h, request.Parent.parent()
-	if request.Again && h.status.Finished() && (h.status != Succeeded || request.Whole) && h.family.owned() {
-		p, err := planRestart(h, restartRequest{Beginning: h.status == Succeeded})
-		if err != nil {
-			p = p.earlier()
+// startFor starts the run for a parent, or decides what that gets of the one that exists.
+func (r relatives) startFor(request childStart) error {
+	c, h := command(r), r.h
+	if h.status == "" {
+		if err := c.create(request.payload); err != nil {
+			return err
 		}
-		c.restartAs(p)
+		c.open()
+		return r.attach(request.parent)
 	}
-	switch {
-	case h.status.Finished():
-		return r.tell(&parent, h.outcome.Result, h.outcome.Error)
-	case h.family.index(&parent) >= 0:
-		return nil
-	case len(h.family.parents) >= maxParents:
+	mismatch := c.payloads().checkInput(h.start, request.Input)
+	if mismatch != nil && !errors.Is(mismatch, ErrOtherInput) {
+		return mismatch
+	}
+	var err error
+	switch receive(h, &request, mismatch == nil) {
+	case refuseInput:
+		return mismatch
+	case tellResult:
+		return r.tell(&request.parent, h.outcome.Result, h.outcome.Error)
+	case letQueue:
+		return r.enqueue(request)
+	case letWait:
+		if !h.family.hadParent {
+			c.emit(new(kept))
+		}
+	case resumeRun:
+		p, refusal := planResumption(h)
+		if refusal != nil {
+			return r.tell(&request.parent, h.outcome.Result, h.outcome.Error)
+		}
+		err = renewal(r).restart(p, *h.start)
+	case repeatRun:
+		err = renewal(r).repeat(request.payload)
+	case replaceRun:
+		err = renewal(r).replace(request.payload)
+	}
+	if err != nil {
+		return err
+	}
+	return r.attach(request.parent)
+}
+
+// makeRoom removes an earlier request of a parent's step, or returns [ErrFull] if there are too many others.
+func (r relatives) makeRoom(p *parent) error {
+	f := &r.h.family
+	if f.waits(p) || f.queues(p) {
+		command(r).emit(&detached{parent: *p})
+	}
+	if len(f.parents)+len(f.queue) >= maxParents {
 		return fmt.Errorf("%w: %d parents wait for it", ErrFull, maxParents)
-	case existed && !h.family.hadParent:
-		c.emit(new(kept))
 	}
-	c.emit(&attached{parent: parent})
 	return nil
+}
+
+func (r relatives) attach(p parent) error {
+	err := r.makeRoom(&p)
+	if err == nil {
+		command(r).emit(&attached{parent: p})
+	}
+	return err
+}
+
+func (r relatives) enqueue(request childStart) error {
+	request.Caller = extension.CallerOf(r.c)
+	err := r.makeRoom(&request.parent)
+	if err == nil {
+		command(r).emit(&queued{childStart: request})
+	}
+	return err
+}
+
+// endAndReceive ends the run through a function, and then receives the requests that have waited for that.
+func (r relatives) endAndReceive(end func() error) error {
+	queue := slices.Clone(r.h.family.queue)
+	for _, e := range queue {
+		command(r).emit(&detached{parent: e.parent})
+	}
+	if err := end(); err != nil {
+		return err
+	}
+	defer extension.ActAs(r.c, extension.CallerOf(r.c))
+	for _, e := range queue {
+		extension.ActAs(r.c, e.Caller)
+		err := r.startFor(e.childStart)
+		if err != nil && !persist.Temporary(err) { // a refusal must not keep the run from ending
+			err = r.tell(&e.parent, nil, wire.AppendError(nil, err))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// tellAll gives the run's outcome to its parents.
+func (r relatives) tellAll(e *finished) (err error) {
+	for _, p := range r.h.family.parents {
+		err = errors.Join(err, r.tell(&p.parent, e.Result, e.Error))
+	}
+	for _, p := range slices.Clone(r.h.family.queue) { // only if an operator has terminated it
+		command(r).emit(&detached{parent: p.parent})
+		err = errors.Join(err, r.tell(&p.parent, e.Result, e.Error))
+	}
+	return err
 }
 
 // tell ends a parent's step.
@@ -59,7 +143,7 @@ func (r relatives) tell(parent *parent, data, failure []byte) error {
 	if parent.Task != "" {
 		return tellEntity(command(r), parent, data, failure)
 	}
-	call, _, err := r.m.kind.childEnded.Encode(childResult{parent.Step, parent.Started, data, failure}.encode())
+	call, _, err := r.m.kind.childEnded.Encode(childResult{parent.Step, parent.Started, parent.Repeats, data, failure}.encode())
 	if err != nil {
 		return err
 	}
@@ -70,7 +154,9 @@ func (r relatives) tell(parent *parent, data, failure []byte) error {
 
 // stopChild tells the child of a step that this run no longer wants it.
 func (r relatives) stopChild(s *step, request stopRequest) error {
-	request.Parent = parentEvent(r.m.kind.name, r.c.ID(), r.h, s.Step)
+	self := parentOf(r.m.kind.name, r.c.ID(), r.h, s.Step)
+	self.Repeats = s.call().Repeats
+	request.Parent = new(encodeEvent(&attached{parent: self}))
 	call, _, err := r.m.kind.stop.Encode(request)
 	if err != nil {
 		return err
@@ -83,26 +169,31 @@ func (r relatives) stopChild(s *step, request stopRequest) error {
 // stop handles a stopRequest. The run goes on if anybody else wants it.
 func (r relatives) stop(request stopRequest) (entity.None, error) {
 	c, f := command(r), &r.h.family
-	var leaving *parent
-	if request.Parent != nil {
-		leaving = new(request.Parent.parent())
-	}
-	if c.checkOpen() != nil || leaving != nil && f.index(leaving) < 0 {
+	wanted := !f.owned() || len(f.parents) > 1
+	if c.checkOpen() != nil || request.Parent == nil && wanted {
 		return none, nil
 	}
-	wanted := !f.owned() || len(f.parents) > 1
-	if leaving != nil && (wanted || request.Terminate) {
-		c.emit(&detached{parent: *leaving})
+	if request.Parent != nil {
+		leaving := request.Parent.parent()
+		if !f.waits(&leaving) && !f.queues(&leaving) {
+			return none, nil
+		}
+		wanted = wanted || f.queues(&leaving)
+		if wanted || request.Terminate {
+			c.emit(&detached{parent: leaving})
+		}
+		if wanted && !request.Terminate {
+			return none, r.tell(&leaving, nil, wire.AppendError(nil, ErrCancelled))
+		}
 	}
 	switch {
-	case wanted && leaving != nil && !request.Terminate:
-		return none, r.tell(leaving, nil, wire.AppendError(nil, ErrCancelled))
 	case wanted:
-		return none, nil
 	case request.Terminate:
-		return c.terminate(request.Reason)
+		return none, r.endAndReceive(func() error { return c.end(request.Reason) })
+	default:
+		c.cancelWith(&cancelled{header: header{At: c.arrival()}, ByParent: r.h.failure == nil})
 	}
-	return c.cancel(none)
+	return none, nil
 }
 
 // answered takes the result of a call, or the answer to the start of a child.
@@ -110,7 +201,7 @@ func (r relatives) answered(result entity.Result[entity.Raw]) (entity.None, erro
 	s := r.h.tasks[string(result.Task)]
 	switch {
 	case s == nil:
-	case errors.Is(result.Err, deliver.ErrDeadLetter) && strings.HasSuffix(result.Err.Error(), inbox.Withdrawn):
+	case errors.Is(result.Err, inbox.ErrWithdrawn):
 		r.end(s, nil, wire.AppendError(nil, unhosted(s)))
 	case result.Err != nil:
 		r.end(s, nil, wire.AppendError(nil, result.Err))
@@ -126,7 +217,10 @@ func unhosted(s *step) error {
 
 func (r relatives) childEnded(stored storedEvent) (entity.None, error) {
 	e := stored.childResult()
-	if s := r.h.open[e.Step]; s != nil && s.Kind == KindChild && e.Started == r.h.start.At {
+	s := r.h.open[e.Step]
+	awaited := s != nil && s.Kind == KindChild && e.Started == r.h.start.At
+	// A result for an earlier request of the step may have been on its way during a restart.
+	if awaited && (e.Repeats < 0 || e.Repeats >= s.call().Repeats) {
 		r.end(s, e.Result, e.Error)
 	}
 	return none, nil

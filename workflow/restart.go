@@ -25,12 +25,14 @@ type restart struct {
 	from    *step // nil if all steps are kept, or none
 	all     bool  // none is kept
 	undoing bool  // from is part of a compensation, so the run goes on failing
-	// alsoFailed has the steps that have failed beside from, and are repeated with it.
+	// alsoFailed has the other steps whose errors the function has returned. They are repeated too.
 	alsoFailed map[*step]bool
+	// dependents has the steps that may depend on those failures. If it is nil, all later ones may.
+	dependents map[stepDigest]bool
 }
 
-func planRestart(h *history, r restartRequest) (restart, error) {
-	p := restart{h: h, all: r.Beginning}
+func planRestart(h *history, r restartRequest) (p restart, err error) {
+	p = restart{h: h, all: r.Beginning}
 	switch {
 	case h.status == "":
 		return p, ErrNotFound
@@ -41,13 +43,15 @@ func planRestart(h *history, r restartRequest) (restart, error) {
 		if p.from == nil {
 			return p, fmt.Errorf("%w: it has stored no step %.300q", ErrCannotRestart, r.From)
 		}
+		p.undoing = p.from.Compensating
 	case h.status == Succeeded:
 		return p, fmt.Errorf("%w: it has succeeded, so name the step to restart from", ErrCannotRestart)
 	default:
-		p.from = failedStep(h)
-		p.alsoFailed = failedBeside(h, p.from)
+		p, err = fromFailure(h)
+		if err != nil {
+			return p, fmt.Errorf("%w: it %w", ErrCannotRestart, err)
+		}
 	}
-	p.undoing = p.from != nil && p.from.Compensating
 	undone := p.undone()
 	if undone == "" {
 		return p, nil
@@ -57,6 +61,87 @@ func planRestart(h *history, r restartRequest) (restart, error) {
 		advice = fmt.Sprintf("%q or an earlier step", earlier.from.Step)
 	}
 	return p, fmt.Errorf("%w: compensation %q has run, and may have undone a step that would be kept; restart from %s", ErrCannotRestart, undone, advice)
+}
+
+// planResumption plans the restart of a child that has failed or was stopped: where that happened, or else before
+// the steps that it has compensated.
+func planResumption(h *history) (restart, error) {
+	p, err := fromFailure(h)
+	if err == nil && p.undone() != "" {
+		p = p.earlier()
+	}
+	return p, err
+}
+
+// fromFailure plans a restart from the steps that have made the function fail, or from the first that a
+// cancellation has stopped. A cause that is not certain never has a successful step repeated.
+func fromFailure(h *history) (restart, error) {
+	failed, found := causesOfFailure(h)
+	p := fromCauses(h, failed)
+	if found == byIdentity || !failed[p.from] || len(p.repeated()) == 0 {
+		return p, nil
+	}
+	if found == byProximity {
+		return fromCauses(h, nil), nil
+	}
+	return p, fmt.Errorf("may have failed because of step %q or for another reason, and a restart from there repeats step %q, which has succeeded; name the step to restart from",
+		p.from.Step, p.repeated()[0].Name)
+}
+
+func fromCauses(h *history, failed map[*step]bool) restart {
+	p := restart{h: h, alsoFailed: failed}
+	for _, s := range sortedSteps(h) {
+		if !s.Compensating && p.stopped(s) {
+			p.from = cmp.Or(p.from, s)
+			break
+		} else if failed[s] {
+			p.from = s
+		}
+	}
+	if failed[p.from] && h.failure.Certainty != unrecorded {
+		p.dependents = digestSet(h.failure.Dependents)
+	}
+	return p
+}
+
+// causesOfFailure returns the steps whose errors the function has returned, apart from those that the run itself
+// has cancelled.
+func causesOfFailure(h *history) (map[*step]bool, certainty) {
+	if h.failure == nil {
+		return nil, byIdentity
+	} else if h.failure.Certainty == unrecorded {
+		return guessCauses(h)
+	}
+	recorded, failed := digestSet(h.failure.Causes), map[*step]bool{}
+	for name, s := range h.steps {
+		if s.failed() && !s.stoppedByRun() && recorded[digestOfStep(name)] {
+			failed[s] = true
+		}
+	}
+	return failed, h.failure.Certainty
+}
+
+// guessCauses is causesOfFailure for a run that release 0.4.0 has stored, of which only the errors' texts are known.
+func guessCauses(h *history) (map[*step]bool, certainty) {
+	var last *step
+	failed, text := map[*step]bool{}, errorText(h.failure.Error)
+	for _, s := range sortedSteps(h) {
+		if s.Compensating || !s.done() || s.Kind == KindNow || s.wasCancelled() {
+			continue
+		}
+		last = s
+		if s.failed() && strings.Contains(text, errorText(s.failure())) {
+			failed[s] = true
+		}
+	}
+	if len(failed) == 0 && last.failed() {
+		return map[*step]bool{last: true}, byProximity
+	}
+	latest := fromCauses(h, failed).from
+	maps.DeleteFunc(failed, func(s *step, _ bool) bool { // the function has handled it, and gone on
+		return s != latest && s.end.At <= latest.began() && !otherItems(s, latest)
+	})
+	return failed, unrecorded
 }
 
 // earlier returns the latest restart before p that keeps no compensated step.
@@ -75,48 +160,6 @@ func sortedSteps(h *history) []*step {
 	return slices.SortedFunc(maps.Values(h.steps), func(a, b *step) int { return a.first().order - b.first().order })
 }
 
-// failedStep returns the step that has made the function fail, or the first that a cancellation has
-// stopped. It returns nil if there is none.
-func failedStep(h *history) (failed *step) {
-	for _, s := range sortedSteps(h) {
-		switch {
-		case s.Compensating || !s.done() || s.failure() == nil:
-		case errors.Is(s.err(), ErrCancelled):
-			if h.cancel != nil && s.last().order > h.cancel.order {
-				return cmp.Or(failed, s)
-			}
-		case h.failure != nil && strings.Contains(errorText(h.failure.Error), errorText(s.failure())):
-			failed = s
-		}
-	}
-	if failed != nil || h.failure == nil {
-		return failed
-	}
-	return lastIfFailed(h)
-}
-
-// failedBeside returns the last steps of the other items of an Each if they have failed, and the steps of
-// other branches whose errors the function has also returned. from may be nil.
-func failedBeside(h *history, from *step) map[*step]bool {
-	failed, lastOfItem := map[*step]bool{}, map[string]*step{}
-	if from == nil || h.failure == nil {
-		return nil
-	}
-	for _, s := range sortedSteps(h) {
-		switch {
-		case s.Compensating || !s.done():
-		case otherItems(s, from):
-			lastOfItem[s.item()] = s
-		case s.failure() != nil && s.last().At > from.began() && s.began() < from.last().At:
-			failed[s] = strings.Contains(errorText(h.failure.Error), errorText(s.failure()))
-		}
-	}
-	for _, s := range lastOfItem {
-		failed[s] = s.failure() != nil
-	}
-	return failed
-}
-
 // otherItems reports whether two steps belong to different items of one Each, so that neither follows
 // from the other.
 func otherItems(a, b *step) bool {
@@ -130,52 +173,80 @@ func otherItems(a, b *step) bool {
 	return false
 }
 
-// lastIfFailed returns the last step before the compensations, if that has failed.
-func lastIfFailed(h *history) *step {
-	for _, s := range slices.Backward(sortedSteps(h)) {
-		switch {
-		case s.Compensating || !s.done() || s.Kind == KindNow || errors.Is(s.err(), ErrCancelled):
-		case s.failure() != nil:
-			return s
-		default:
-			return nil
-		}
-	}
-	return nil
-}
-
-// drops reports whether a step is forgotten, so that it is executed again. A request that is on its way
-// stays, so that it is applied once. So does a step that ran beside the first dropped one, or for another
-// item of its Each.
+// drops reports whether a step is forgotten, so that it is executed again. A call that is on its way stays, so
+// that it is applied once. So does a step that ran beside the first dropped one, or for another item of its Each.
 func (p restart) drops(s *step) bool {
 	switch {
+	case !s.done() && s.Kind == KindChild:
+		told := p.h.status == Terminated || s.cancelling != nil && !p.undoing // to stop, so its result is not its own
+		return told || s == p.from || p.follows(s)
 	case !s.done() && s.Kind.request():
-		return s.Kind == KindChild && p.h.status == Terminated
+		return false
 	case p.all || s == p.from || p.alsoFailed[s] || s.Compensating && !p.undoing:
 		return true
 	case !s.done() && s.Kind == KindStep:
 		return true // for a full set of attempts
 	case p.from == nil:
-		return p.stopped(s)
+		return p.stopped(s) || p.outlived(s)
 	case s.last().order < p.from.first().order:
 		return p.stopped(s)
-	case s.done() && errors.Is(s.err(), ErrCancelled):
-		return true
 	}
-	return p.from.done() && !otherItems(s, p.from) && s.first().order > p.from.last().order && s.began() >= p.from.last().At
+	return s.wasCancelled() || p.follows(s)
+}
+
+// follows reports whether a step may depend on the result of one that is repeated.
+func (p restart) follows(s *step) bool {
+	if p.all || !p.from.done() {
+		return p.all
+	}
+	later := s.first().order > p.from.end.order && s.began() >= p.from.end.At
+	independent := otherItems(s, p.from) || p.dependents != nil && !p.dependents[digestOfStep(s.Step)]
+	return later && !independent
 }
 
 // stopped reports whether a step has ended because of the cancellation that the restart takes back.
 func (p restart) stopped(s *step) bool {
 	cancel := p.h.cancel
-	return !p.undoing && cancel != nil && s.done() && s.last().order > cancel.order && errors.Is(s.err(), ErrCancelled)
+	return !p.undoing && cancel != nil && s.wasCancelled() && s.end.order > cancel.order
+}
+
+// outlived reports whether a step may have been cancelled because the function had failed. If its branch had lost
+// a race instead, it is cancelled again.
+func (p restart) outlived(s *step) bool {
+	return p.h.failure != nil && s.stoppedByRun() && s.end.Decided == 0
+}
+
+// stops reports whether the restart terminates the child of a step.
+func (p restart) stops(s *step) bool {
+	running := s.Kind == KindChild && !s.done() && s.cancelling == nil && p.h.status != Terminated
+	return running && p.drops(s)
+}
+
+// children returns the steps whose children the restart repeats.
+func (p restart) children() []*step {
+	return slices.DeleteFunc(firstChildSteps(p.h), func(s *step) bool {
+		refused := errors.Is(s.err(), ErrOtherInput) || errors.Is(s.err(), ErrFull) // so it had nothing to do with that run
+		return refused || s.Compensating != p.undoing || !p.drops(s)
+	})
+}
+
+// firstChildSteps returns the first step that has asked for each child. A later one has only read its result.
+func firstChildSteps(h *history) []*step {
+	asked := map[[2]string]bool{}
+	return slices.DeleteFunc(sortedSteps(h), func(s *step) bool {
+		child := [2]string{s.call().Type, s.call().ID}
+		later := asked[child] && s.succeeded()
+		asked[child] = asked[child] || s.Kind == KindChild
+		return s.Kind != KindChild || s.begin == nil || later
+	})
 }
 
 // undone returns the name of a compensation that has run and may belong to a step that is kept. That is
 // ruled out only if it was registered after a dropped step which follows all that are kept.
 func (p restart) undone() string {
 	var lastKept, firstDropped *step
-	compensated := false
+	// The first step of a compensation may be running, and is stored only when it ends.
+	compensated := p.h.failure != nil && (p.h.executions.claim != nil || p.h.executions.unclean)
 	for _, s := range sortedSteps(p.h) {
 		compensated = compensated || s.Compensating
 		switch {
@@ -206,7 +277,7 @@ func (p restart) undone() string {
 // repeated returns the steps, calls and children that have succeeded, and that the restart executes again.
 func (p restart) repeated() []StepInfo {
 	return stepsOf(p.h.steps, func(s *step) bool {
-		return s.done() && s.failure() == nil && s.Kind.effect() && s.Kind != KindDetach && s.Compensating == p.undoing && p.drops(s)
+		return s.succeeded() && s.Kind.effect() && s.Kind != KindDetach && s.Compensating == p.undoing && p.drops(s)
 	})
 }
 
@@ -226,11 +297,14 @@ func (p restart) log(start started) []event {
 	return without(h, start, forgotten, p.drops, true)
 }
 
-// without returns a log that lacks the forgotten entries and some steps. The signals that those have
+// without returns a log that lacks the forgotten events and some steps. The signals that those have
 // taken wait again. With newKeys, a dropped step whose outcome is known gets another idempotency key.
 func without(h *history, start started, forgotten map[event]bool, drops func(*step) bool, newKeys bool) []event {
 	var resets []event
-	undone := undoneInAdvance(h)
+	undone, repeatsChild := undoneInAdvance(h), map[*step]bool{}
+	for _, s := range firstChildSteps(h) {
+		repeatsChild[s] = true
+	}
 	for _, s := range sortedSteps(h) {
 		if !drops(s) {
 			continue
@@ -238,17 +312,20 @@ func without(h *history, start started, forgotten map[event]bool, drops func(*st
 		for _, e := range s.events() {
 			forgotten[e] = e != event(s.signal)
 		}
+		newKey := newKeys && s.Kind == KindStep && (outcomeKnown(s) || undone[s])
+		if !newKey && !repeatsChild[s] {
+			continue
+		}
 		e := &reset{header: header{At: s.last().At}, Step: s.Step}
-		if earlier := h.resets[e.Step]; earlier != nil {
-			e.KeyChanges, forgotten[earlier] = earlier.KeyChanges, true
+		if earlier := h.resets[s.Step]; earlier != nil {
+			e.KeyChanges, e.Repeats, forgotten[earlier] = earlier.KeyChanges, earlier.Repeats, true
 		}
-		if newKeys && s.Kind == KindStep && (outcomeKnown(s) || undone[s]) {
+		if newKey {
 			e.KeyChanges++
+		} else {
+			e.Repeats, e.Succeeded = e.Repeats+1, s.succeeded()
 		}
-		e.Succeeded = s.Kind == KindChild && s.done() && s.failure() == nil
-		if e.KeyChanges > 0 || s.Kind == KindChild {
-			resets = append(resets, e)
-		}
+		resets = append(resets, e)
 	}
 	log := rewritten(h, start, slices.DeleteFunc(needed(h), func(e event) bool { return forgotten[e] }))
 	returned := h.status.Finished() && h.status != Terminated // so all its steps have ended

@@ -181,7 +181,8 @@ func DryRun() RestartOption { return func(o *restartOptions) { o.dryRun = true }
 //
 // A repeated step gets a new idempotency key, unless its outcome is unknown. A signal that a repeated wait
 // has taken is there to take again. Restart returns [ErrCannotRestart] if it would keep a step whose
-// compensation may have run, and may return [ErrNotFound].
+// compensation may have run, if a child cannot be repeated, or if it cannot tell which step has failed and could
+// repeat others by mistake. It may return [ErrNotFound].
 func (m *Manager) Restart(ctx context.Context, id string, options ...RestartOption) (repeated []StepInfo, err error) {
 	if m == nil {
 		return nil, errNotJoined

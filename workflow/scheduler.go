@@ -47,11 +47,21 @@ type branch struct {
 	unsure bool
 	stored int // the highest order of the results that it has waited for
 
-	last     *step // that it has performed
-	selected bool  // it was given to a Select
-	read     bool  // it has won one, or its result was read
-	added    *addedStep
+	last     *step  // that it has performed
+	selected bool   // it was given to a Select
+	read     bool   // it has won one, or its result was read
+	got      bool   // its result was read
+	added    *trail // the steps that it has passed in a Replay, and that the run had not stored
+
+	failures   *trail   // the failed steps that it has passed
+	lastFailed []string // the failed steps that it has waited for since its last other step
+	refusals   int      // its latest steps in a row that have returned ErrCancelled
+	body       bool     // it runs the function or a compensation, and so cannot be ended
+	exiting    bool     // it has ignored its cancellation for too long
 }
+
+// storedRefusals is how many cancelled steps in a row a branch stores. More mean that it ignores their errors.
+const storedRefusals = 100
 
 var errWrongGoroutine = errors.New("a workflow.Ctx was used inside a step, or on a goroutine other than its branch's")
 
@@ -60,6 +70,7 @@ func (s *scheduler) spawn(parent *branch, f func(*branch)) *branch {
 	b := &branch{parent: parent, resume: make(chan bool), exited: make(chan struct{}), rank: beginning}
 	if parent != nil {
 		b.undo, b.unsure, b.stored, b.added = parent.undo, parent.unsure, parent.stored, parent.added
+		b.failures, b.refusals = parent.failures, parent.refusals
 		b.rank = rank{parent.rank.clock, parent.rank.clock}
 	}
 	s.branches, s.runnable = append(s.branches, b), append(s.runnable, b)
@@ -73,7 +84,7 @@ func (s *scheduler) spawn(parent *branch, f func(*branch)) *branch {
 			if s.ended.Load() {
 				return
 			}
-			if !returned {
+			if p != nil || !returned && !b.exiting {
 				s.fail(work.Recovered(p))
 			}
 			s.finish(b)
@@ -229,6 +240,23 @@ func (b *branch) lost() (at int64) {
 	return at
 }
 
+func (b *branch) ignoresCancellation() bool { return !b.body && b.refusals >= storedRefusals }
+
+// exit ends the branch's goroutine, on which it is called, as if it had returned.
+func (b *branch) exit() {
+	b.exiting = true
+	runtime.Goexit()
+}
+
+// followRefusals counts the result of another branch like that of a step.
+func (b *branch) followRefusals(other *branch) {
+	if other.refusals == 0 {
+		b.refusals = 0
+	} else {
+		b.refusals++
+	}
+}
+
 // signal returns the signal that the branch's last step has taken, or nil.
 func (b *branch) signal() *signalled {
 	if b.last == nil {
@@ -244,5 +272,5 @@ func (b *branch) follow(other *branch) {
 	if other.lostAt == 0 || other.rank.clock.compare(b.rank.clock) > 0 { // a loser that ends at once delays nothing
 		b.rank, b.own = b.rank.after(other.rank), later(b.own, other.own)
 	}
-	b.added = b.added.with(other.added)
+	b.added, b.failures = b.added.with(other.added), b.failures.with(other.failures)
 }

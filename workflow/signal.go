@@ -52,7 +52,7 @@ func (s *signalKind) wait(w Ctx, name string, timeout time.Duration, into any) e
 type Recipient interface{ manager() *Manager }
 
 // Send returns once the signal is stored with the run, behind all that were committed before. It returns
-// [ErrNotFound] before the run's start, [ErrFinished] after its end, and [ErrFull] if the run has 1,000
+// [ErrNotFound] before the run's start, [ErrFinished] after its end without [StartOnSignal], and [ErrFull] if the run has 1,000
 // signals of this kind that it has not taken. To retry safely, use entity.WithKey.
 //
 // With the Ctx of a durable entity it does not wait: the signal is part of that method's commit. It
@@ -62,7 +62,8 @@ func (s *Signal[V]) Send(ctx context.Context, to Recipient, id string, v V) erro
 }
 
 // SendOrStart is [Signal.Send], but starts the run first if it does not exist, in the same commit. input
-// must have the type of the workflow's input. It is ignored if the run exists.
+// must have the type of the workflow's input. It is ignored if the run exists. A finished run refuses the signal,
+// unless the workflow has the option [StartOnSignal].
 func (s *Signal[V]) SendOrStart(ctx context.Context, to Recipient, id string, input any, v V) error {
 	return s.core.send(ctx, to, id, &v, &input)
 }

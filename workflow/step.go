@@ -117,7 +117,8 @@ func (w Ctx) send(o *op, invalid error) (*step, error) {
 }
 
 // Child starts a run of another workflow and waits for its result. If that run exists with the same
-// input, Child waits for it.
+// input, Child waits for it, or returns the result that it has. See [Ctx.ChildID] for an ID that no other run uses.
+// A run that was stopped because its last parent no longer wanted it is replaced by a new one.
 //
 // A cancellation is passed on, and Child then returns the child's outcome. If another parent still waits
 // for the child, or it was also started by other means, it goes on and Child returns [ErrCancelled].
@@ -140,11 +141,8 @@ func (w Ctx) child(name string, child *definition, id string, input, result any)
 	data, err := child.encodeInput(input)
 	request := startRequest{Input: data}
 	if result != nil {
-		o.kind = KindChild
-		request.Parent = parentEvent(f.def.name, f.id, f.h, w.prefix+name)
-		if dropped := f.h.resets[w.prefix+name]; dropped != nil {
-			request.Again, request.Whole = true, dropped.Succeeded
-		}
+		start := w.childStart(name, data)
+		o.kind, o.repeats, request = KindChild, start.Repeats, start.request()
 	}
 	if err == nil {
 		request.Empties = child.inputs.Empties(input)
@@ -158,6 +156,18 @@ func (w Ctx) child(name string, child *definition, id string, input, result any)
 		w.decode(s, child.results, result)
 	}
 	return err
+}
+
+func (w Ctx) childStart(name string, input []byte) childStart {
+	h := w.f.h
+	start := childStart{parent: parentOf(w.f.def.name, w.f.id, h, w.prefix+name), payload: payload{Input: input}}
+	if dropped := h.resets[start.Step]; dropped != nil {
+		start.Again, start.Whole, start.Repeats = true, dropped.Succeeded, dropped.Repeats
+	}
+	if h.start.Repeats {
+		start.Supersedes = h.start.firstStart()
+	}
+	return start
 }
 
 // Sleep waits for d from the time that the run first reaches it. Its only error is [ErrCancelled].

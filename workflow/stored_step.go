@@ -26,6 +26,20 @@ func (s *step) failed() bool { return s.done() && s.end.Error != nil }
 // wasCancelled reports whether the step has ended with [ErrCancelled].
 func (s *step) wasCancelled() bool { return s.failed() && errors.Is(s.err(), ErrCancelled) }
 
+// stoppedByRun reports whether the step was cancelled by its own run, and has not got that error from its function,
+// its callee or its child.
+func (s *step) stoppedByRun() bool {
+	switch {
+	case !s.wasCancelled():
+		return false
+	case s.Kind == KindStep:
+		return s.end.Attempt == 0 || errors.Is(s.err(), ErrInterrupted)
+	case s.Kind.request():
+		return s.begin == nil || s.cancelling != nil
+	}
+	return true
+}
+
 func (s *step) first() *header {
 	switch {
 	case s.begin != nil:

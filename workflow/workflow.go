@@ -70,6 +70,7 @@ type settings struct {
 	retention, deadline time.Duration
 	codec               wire.Codec
 	stepDefaults        *[]entity.Option // a pointer keeps the type comparable
+	startOnSignal       bool
 	retired             bool
 }
 
@@ -83,6 +84,11 @@ func Retention(d time.Duration) Option { return func(s *settings) { s.retention 
 // Deadline cancels each new run that has not finished d after its start. Its steps' errors then also match
 // [ErrDeadline], and it ends as [Failed]. By default there is none.
 func Deadline(d time.Duration) Option { return func(s *settings) { s.deadline = d } }
+
+// StartOnSignal makes a signal for a finished run start the next run with that ID, in the place of the finished one.
+// So do the signals that a run leaves untaken when it succeeds or fails. The next run gets those signals, and
+// the input of [Signal.SendOrStart] or else the input with which the finished run was started.
+func StartOnSignal() Option { return func(s *settings) { s.startOnSignal = true } }
 
 // StepDefaults sets options for every [Step], which its own options override.
 func StepDefaults(options ...entity.Option) Option {

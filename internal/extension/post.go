@@ -4,3 +4,6 @@ package extension
 // entity.SendEncoded, it returns the error that has failed the commit. Package entity sets it when it is
 // initialized.
 var Post func(c Values, typ, id string, message any) error
+
+// RequestID returns the entity.TaskID of the request in a stored message's Data, or "". Package entity sets it too.
+var RequestID func(data []byte) string

@@ -6,11 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/store"
 )
 
-// Withdrawn is the error text of a message that its sender has taken back.
-const Withdrawn = "no member can handle it, and its sender has withdrawn it"
+// ErrWithdrawn is the error of a message that its sender has taken back. Its dead letter has that text.
+const ErrWithdrawn = actor.Error("no member can handle it, and its sender has withdrawn it")
 
 // Declared reports whether this node, or a member that answers within a second, has the type and its
 // method.
@@ -34,13 +35,13 @@ func (s *Service) Immediate(ctx context.Context, typ, entity string) (_ []store.
 }
 
 // Withdraw makes dead letters of an entity's immediate messages that match, unless they are handled
-// first. A request among them is then answered with [ErrDeadLetter] and the text [Withdrawn].
+// first. A request among them is then answered with [ErrDeadLetter] and [ErrWithdrawn].
 func (s *Service) Withdraw(ctx context.Context, typ, entity string, match func(*store.Message) bool) error {
 	return s.eachImmediate(ctx, typ, entity, func(m store.Message) error {
 		if !match(&m) {
 			return nil
 		}
-		m.Error = Withdrawn
+		m.Error = ErrWithdrawn.Error()
 		defer s.scanner.recount.Store(true)
 		return s.recordFailure(m, true, 0)
 	})

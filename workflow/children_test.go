@@ -1,0 +1,399 @@
+package workflow_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/release/releasetest"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+type childFlow = *workflow.Workflow[int, int]
+
+func (l *lab) child(name string, f func(workflow.Ctx, int) (int, error), options ...workflow.Option) (childFlow, *workflow.Runs[int, int]) {
+	flow := workflow.New(name, f, options...)
+	return flow, ok(flow.In(l.sandbox))
+}
+
+// quoting returns a function that passes the current price to the child "c".
+func quoting(price *atomic.Int32, child childFlow) function {
+	return func(w workflow.Ctx) (string, error) {
+		quote, err := workflow.Step(w, "quote", func(context.Context) (int, error) { return int(price.Load()), nil })
+		if err == nil {
+			quote, err = workflow.Child(w, "order", child, "c", quote)
+		}
+		return fmt.Sprint(quote), err
+	}
+}
+
+func TestARepeatedChildGetsItsParentsNewInput(t *testing.T) {
+	for _, first := range []string{"fails", "succeeds", "waits"} {
+		t.Run(first, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				keys := map[string]bool{}
+				child, _ := l.child("child", func(w workflow.Ctx, price int) (int, error) {
+					check(l.do(w, fmt.Sprint("check ", price)))
+					ok(workflow.Step(w, "keyed", func(ctx context.Context) (int, error) { keys[entity.TaskKey(ctx)] = true; return 0, nil }))
+					if price == 0 && first == "fails" {
+						return 0, errDeclined
+					} else if price == 0 && first == "waits" {
+						return 0, workflow.Sleep(w, "sleep", entity.Forever)
+					}
+					return price, nil
+				})
+				var price atomic.Int32
+				l.start(quoting(&price, child))
+				price.Store(5)
+				ok(l.Restart(t.Context(), "a", workflow.From("quote")))
+				l.expect(workflow.Succeeded, "check 0 check 5")
+				equal(t, l.result(), "5<nil>")
+				equal(t, len(keys), 2)
+			})
+		})
+	}
+}
+
+func TestARepeatedChildRepeatsAllItsTurnsAndTheirChildren(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		keys := map[string]bool{}
+		page, _ := l.child("page", func(w workflow.Ctx, n int) (int, error) { return n, l.do(w, w.ID()) })
+		check(words.In(l.sandbox))
+		child, children := l.child("child", func(w workflow.Ctx, turn int) (int, error) {
+			check(writing(w, "keyed", func(ctx context.Context) error {
+				keys[entity.TaskKey(ctx)] = true
+				return words.Write(ctx, "word")
+			}))
+			ok(workflow.Child(w, "page", page, fmt.Sprint("p", turn), turn))
+			ok(workflow.Child(w, "first page", page, "p0", 0)) // only its result
+			if turn < 2 {
+				return 0, workflow.Continue(w, turn+1)
+			}
+			return turn, nil
+		})
+		l.start(quoting(new(atomic.Int32), child))
+		for i, effects := range []string{"p0 p1 p2 p0 p1 p2", "p0 p1 p2 p0 p1 p2 p0 p1 p2"} {
+			ok(l.Restart(t.Context(), "a", workflow.From("order")))
+			l.expect(workflow.Succeeded, effects)
+			equal(t, len(keys), 3*(i+2))
+		}
+		chunks := 0
+		for _, err := range words.Read(t.Context(), children, "c", 0) {
+			chunks++
+			check(err)
+		}
+		equal(t, chunks, 3)
+	})
+}
+
+func TestRestartRefusesAChildThatItCannotRepeat(t *testing.T) {
+	for _, how := range []string{"started before", "started meanwhile", "of another parent", "of its child"} {
+		t.Run(how, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				ctx := t.Context()
+				shared, runs := l.child("shared", func(w workflow.Ctx, n int) (int, error) {
+					return n, errors.Join(l.do(w, "work"), workflow.Sleep(w, "sleep", 90*time.Second))
+				})
+				between, others := l.child("between", func(w workflow.Ctx, n int) (int, error) { return workflow.Child(w, "inner", shared, "c", n) })
+				child := shared
+				switch how {
+				case "of another parent":
+					check(others.Start(ctx, "other", 0))
+					time.Sleep(time.Hour)
+				case "of its child":
+					child = between
+					fallthrough
+				case "started before":
+					check(runs.Start(ctx, "c", 0))
+				}
+				l.start(quoting(new(atomic.Int32), child))
+				check(runs.Start(ctx, "c", 0))
+				before := fmt.Sprint(l.expect(workflow.Succeeded, "work"), ok(l.Steps(ctx, "a")))
+				for _, options := range [][]workflow.RestartOption{{workflow.From("quote"), workflow.DryRun()}, {workflow.From("order")}, {workflow.FromBeginning()}} {
+					_, err := l.Restart(ctx, "a", options...)
+					is(t, err, workflow.ErrCannotRestart)
+					contains(t, err, "the child workflow.shared/c")
+				}
+				equal(t, fmt.Sprint(l.expect(workflow.Succeeded, "work"), ok(l.Steps(ctx, "a"))), before)
+				check(runs.Delete(ctx, "c"))
+				ok(l.Restart(ctx, "a", workflow.From("quote")))
+				l.expect(workflow.Waiting, "work work")
+			})
+		})
+	}
+}
+
+// slowlyUndone returns a child that waits for a signal, and needs ten minutes to compensate.
+func (l *lab) slowlyUndone() (childFlow, *workflow.Runs[int, int]) {
+	return l.child("child", func(w workflow.Ctx, n int) (int, error) {
+		check(l.do(w, "book"))
+		w.OnFailure("undo", func(w workflow.Ctx) error {
+			return errors.Join(workflow.Sleep(w, "sleep", 10*time.Minute), l.do(w, "free"))
+		})
+		got, err := ping.Wait(w, "wait", entity.Forever)
+		if got < 0 {
+			return 0, errDeclined
+		}
+		return n + got, err
+	})
+}
+
+func TestRestartWhileAChildCompensates(t *testing.T) {
+	for _, then := range []string{"nothing", "cancel", "terminate"} {
+		t.Run(then, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				ctx := t.Context()
+				child, children := l.slowlyUndone()
+				l.start(quoting(new(atomic.Int32), child))
+				check(l.Cancel(ctx, "a"))
+				l.expect(workflow.Waiting, "book")
+				ok(l.Restart(ctx, "a"))
+				l.expect(workflow.Waiting, "book")
+				l.sandbox.Restart()
+				switch then {
+				case "cancel":
+					check(l.Cancel(ctx, "a"))
+					time.Sleep(time.Hour)
+					l.expect(workflow.Cancelled, "book free")
+				case "terminate":
+					check(children.Terminate(ctx, "c", ""))
+					contains(t, l.expect(workflow.Failed, "book").Error, "terminated")
+				default:
+					time.Sleep(time.Hour)
+					check(ping.Send(ctx, children, "c", 7))
+					l.expect(workflow.Succeeded, "book free book")
+					equal(t, l.result(), "7<nil>")
+				}
+			})
+		})
+	}
+}
+
+func TestRestartDoesNotInterruptAChildsOwnCompensations(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		child, children := l.slowlyUndone()
+		l.start(quoting(new(atomic.Int32), child))
+		check(ping.Send(t.Context(), children, "c", -1))
+		time.Sleep(time.Minute)
+		_, err := l.Restart(t.Context(), "a", workflow.From("quote"))
+		contains(t, err, "is running its compensations")
+		time.Sleep(time.Hour)
+		l.expect(workflow.Failed, "book free")
+	})
+}
+
+func TestRestartIgnoresAChildsEarlierResult(t *testing.T) {
+	bubble(t, "one node", func(t *testing.T) {
+		var price atomic.Int32
+		child := workflow.New("child", func(w workflow.Ctx, n int) (int, error) {
+			_, err := ping.Wait(w, "wait", entity.Forever)
+			return n, err
+		})
+		db := &heldInbox{plainStore: plainStore{store.NewMemory()}}
+		var children *workflow.Runs[int, int]
+		runs := troupetest.New(t, 1, func(n *troupe.Node) (testRuns, error) {
+			children = ok(child.Join(n, few))
+			return declare(quoting(&price, child)).Join(n, few)
+		}, func(_ int, c *troupe.Config) { c.Store = db }).App(0)
+		check(runs.Start(t.Context(), "a", none))
+		time.Sleep(time.Minute)
+		db.held.Store(true)
+		check(ping.Send(t.Context(), children, "c", 0))
+		time.Sleep(time.Second)
+		price.Store(5)
+		ok(runs.Restart(t.Context(), "a", workflow.From("quote")))
+		time.Sleep(time.Second)
+		db.held.Store(false)
+		equal(t, ok(runs.Result(t.Context(), "a")), "5")
+	})
+}
+
+// A heldInbox can stop the delivery of messages to the workflow "test".
+type heldInbox struct {
+	plainStore
+	held atomic.Bool
+}
+
+func (s *heldInbox) Receive(ctx context.Context, r store.Ring, entities []string, now int64) ([]store.MessagePage, error) {
+	if s.held.Load() && r.Type == "workflow.test" {
+		return nil, errors.New("the inbox cannot be read")
+	}
+	return s.Memory.Receive(ctx, r, entities, now)
+}
+
+func TestRestartOfAChildWaitsForTheUpgrade(t *testing.T) {
+	bubble(t, "two nodes", func(t *testing.T) {
+		var price atomic.Int32
+		child := workflow.New("child", func(_ workflow.Ctx, n int) (int, error) { return n, nil })
+		c := troupetest.New(t, 2, func(n *troupe.Node) (testRuns, error) {
+			ok(child.Join(n, few))
+			return declare(quoting(&price, child)).Join(n, few)
+		}, releasetest.OldNodes(1), sharedStore(store.NewMemory()))
+		runs := c.App(0)
+		check(runs.Start(t.Context(), "a", none))
+		ok(runs.Result(t.Context(), "a"))
+		price.Store(5)
+		_, err := runs.Restart(t.Context(), "a", workflow.From("quote"))
+		contains(t, err, "until all members are upgraded")
+		ok(runs.Restart(t.Context(), "a", workflow.From("order")))
+		equal(t, ok(runs.Result(t.Context(), "a")), "0")
+		check(c.Leave(1))
+		time.Sleep(time.Minute)
+		ok(runs.Restart(t.Context(), "a", workflow.From("quote")))
+		equal(t, ok(runs.Result(t.Context(), "a")), "5")
+	})
+}
+
+func sharedStore(db store.Store) func(int, *troupe.Config) {
+	return func(_ int, c *troupe.Config) { c.Store = db }
+}
+
+func TestANewRunDoesNotInheritTheEndOfAChild(t *testing.T) {
+	for how, effects := range map[string]string{
+		"delete": "book book", "terminate": "book book", "expire": "book book", "cancel": "book free book", "cancel and delete": "book book",
+	} {
+		t.Run(how, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				ctx := t.Context()
+				var price atomic.Int32
+				child, children := l.slowlyUndone()
+				l.start(quoting(&price, child), workflow.Retention(time.Hour))
+				check(pong.Send(ctx, children, "c", 1))
+				if strings.HasPrefix(how, "cancel") {
+					check(l.Cancel(ctx, "a"))
+					time.Sleep(map[string]time.Duration{"cancel": 20 * time.Minute, "cancel and delete": time.Minute}[how])
+				} else if how != "delete" {
+					check(l.Terminate(ctx, "a", ""))
+				}
+				if how == "expire" {
+					time.Sleep(2 * time.Hour)
+				} else {
+					check(l.Delete(ctx, "a"))
+				}
+				price.Store(10)
+				check(l.Start(ctx, "a", none))
+				l.expect(workflow.Waiting, effects)
+				equal(t, ok(children.Status(ctx, "c")).Untaken, 0)
+				check(ping.Send(ctx, children, "c", 7))
+				equal(t, l.result(), "17<nil>")
+			})
+		})
+	}
+}
+
+func TestAnotherParentWaitsUntilACancelledChildHasCompensated(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		ctx := t.Context()
+		child, children := l.slowlyUndone()
+		l.start(quoting(new(atomic.Int32), child))
+		check(l.Cancel(ctx, "a"))
+		time.Sleep(time.Minute)
+		check(l.Start(ctx, "b", none))
+		time.Sleep(time.Hour)
+		l.expect(workflow.Cancelled, "book free book")
+		check(ping.Send(ctx, children, "c", 7))
+		equal(t, ok(l.Result(ctx, "b")), "7")
+	})
+}
+
+func TestAChildThatEndedByItselfKeepsItsResult(t *testing.T) {
+	for how, want := range map[string]string{"succeeds": "7<nil>", "fails": "declined", "operator": "workflow: terminated"} {
+		t.Run(how, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				ctx := t.Context()
+				child, children := l.slowlyUndone()
+				l.start(quoting(new(atomic.Int32), child))
+				if how == "operator" {
+					check(children.Terminate(ctx, "c", ""))
+				} else {
+					check(ping.Send(ctx, children, "c", map[string]int{"succeeds": 7, "fails": -1}[how]))
+				}
+				equal(t, l.result(), want)
+				check(l.Delete(ctx, "a"))
+				check(l.Start(ctx, "a", none))
+				equal(t, l.result(), want)
+				equal(t, strings.Count(fmt.Sprint(l.effects), "book"), 1)
+			})
+		})
+	}
+}
+
+func TestChildIDIsUniqueToItsRunTurnAndItem(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		ctx, ran := t.Context(), map[string]int{}
+		child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+			return workflow.Step(w, "work", func(context.Context) (int, error) { ran[w.ID()]++; return 0, nil })
+		})
+		_, parents := l.child("parent", func(w workflow.Ctx, turn int) (int, error) {
+			ok(workflow.Each(w, "each", []int{0, 1}, 1, func(w workflow.Ctx, _ int) (int, error) {
+				id := w.ChildID("child")
+				check(workflow.Sleep(w, "replay", time.Hour))
+				return workflow.Child(w, "child", child, id, 0)
+			}))
+			if turn == 0 {
+				return 0, workflow.Continue(w, 1)
+			}
+			return 0, nil
+		})
+		id := strings.Repeat("é", store.MaxKey/2)
+		for range 2 {
+			_ = parents.Delete(ctx, id)
+			check(parents.Start(ctx, id, 0))
+			ok(parents.Result(ctx, id))
+		}
+		ok(parents.Restart(ctx, id, workflow.FromBeginning()))
+		ok(parents.Result(ctx, id))
+		equal(t, len(ran), 8)
+		total := 0
+		for id, n := range ran {
+			total += n
+			contains(t, id, "é/each/")
+		}
+		equal(t, total, 10)
+	})
+}
+
+func TestResettingAChildIsNotSeenByItsParent(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		child, children := l.slowlyUndone()
+		l.start(quoting(new(atomic.Int32), child))
+		ok(children.Restart(t.Context(), "c", workflow.FromBeginning()))
+		l.expect(workflow.Waiting, "book book")
+		check(ping.Send(t.Context(), children, "c", 7))
+		equal(t, l.result(), "7<nil>")
+	})
+}
+
+func TestRestartFindsASharedChildThatEndedAfterItsParent(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		ctx := t.Context()
+		child, children := l.slowlyUndone()
+		check(children.Start(ctx, "c", 0))
+		l.start(quoting(new(atomic.Int32), child))
+		check(l.Terminate(ctx, "a", ""))
+		check(ping.Send(ctx, children, "c", 7))
+		ok(children.Result(ctx, "c"))
+		ok(l.Restart(ctx, "a"))
+		l.expect(workflow.Succeeded, "book")
+	})
+}
+
+func TestRestartRepeatsAChildThatAnOperatorHasCancelled(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		ctx := t.Context()
+		child, children := l.slowlyUndone()
+		l.start(quoting(new(atomic.Int32), child))
+		check(children.Cancel(ctx, "c"))
+		equal(t, l.result(), "workflow: cancelled")
+		ok(l.Restart(ctx, "a"))
+		l.expect(workflow.Waiting, "book free book")
+	})
+}
