@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -28,8 +29,15 @@ import (
 
 const increment = `UPDATE counter SET n = n + 1`
 
+func newRoleName() string { return "r" + strings.ToLower(rand.Text()) }
+
+// counters keeps the parallel tests within the server's max_connections.
+var counters = make(chan struct{}, 3)
+
 // newCounter returns the URL of a new database with the tables counter and effects, and a pool for it.
 func newCounter(t *testing.T) (string, *database) {
+	counters <- struct{}{}
+	t.Cleanup(func() { <-counters })
 	direct := newPostgresURL(t)
 	db := connect(t, direct, 2)
 	must(db.Exec(`CREATE TABLE effects (name text); CREATE TABLE counter AS SELECT 0 AS n`))
@@ -82,8 +90,9 @@ func TestWaitingForTheServerOrItsPoolerUsesNoAttempt(t *testing.T) {
 			return pooled(t, direct, "default_pool_size = 1", "query_wait_timeout = 1")
 		},
 		"CONNECTION LIMIT": func(_ *testing.T, direct string, admin *database) string {
-			must(admin.Exec(`CREATE ROLE limited LOGIN CONNECTION LIMIT 2; GRANT ALL ON SCHEMA public TO limited; GRANT ALL ON effects TO limited`))
-			return strings.Replace(direct, "user=postgres", "user=limited", 1)
+			role := newRoleName()
+			must(admin.Exec(`CREATE ROLE ` + role + ` LOGIN CONNECTION LIMIT 2; GRANT ALL ON SCHEMA public TO PUBLIC; GRANT ALL ON effects TO PUBLIC`))
+			return strings.Replace(direct, "user=postgres", "user="+role, 1)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

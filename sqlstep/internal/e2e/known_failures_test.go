@@ -86,7 +86,7 @@ func TestRiver171EveryQueryMode(t *testing.T) {
 func TestRiver345StepSetsItsSchemaAndRole(t *testing.T) {
 	t.Parallel()
 	direct, admin := newCounter(t)
-	role := "r" + fmt.Sprint(time.Now().UnixNano())
+	role := newRoleName()
 	must(admin.Exec(`CREATE ROLE ` + role + `; CREATE SCHEMA AUTHORIZATION ` + role + ` CREATE TABLE orders (id int) CREATE TABLE audit (name text);
 		CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO audit VALUES (current_user); RETURN NULL; END $$;
 		CREATE CONSTRAINT TRIGGER audit AFTER INSERT ON ` + role + `.orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION audit()`))
