@@ -12,6 +12,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -447,5 +449,40 @@ func TestDeadlineIsRecognizedThroughAChild(t *testing.T) {
 		l.start(func(w workflow.Ctx) (string, error) { return workflow.Child(w, "child", child, "c", 0) }, workflow.Deadline(time.Hour))
 		_, err := l.Result(t.Context(), "a")
 		is(t, err, workflow.ErrDeadline)
+	})
+}
+
+// An unreadableStore can fail to load entities.
+type unreadableStore struct {
+	*store.Memory
+	failing atomic.Bool
+}
+
+func (s *unreadableStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	if s.failing.Load() {
+		return nil, errors.New("the journal cannot be read")
+	}
+	return s.Memory.Load(ctx, r, queries)
+}
+
+func TestTerminateReportsThatItHasNotWithdrawnARequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := &unreadableStore{Memory: store.NewMemory()}
+		c := troupetest.New(t, 1, func(n *troupe.Node) (testRuns, error) {
+			return declare(func(w workflow.Ctx) (string, error) {
+				_, err := workflow.Call(w, "call", Reserve, "x", 1)
+				return "", err
+			}).Join(n, few)
+		}, sharedStore(db))
+		runs := c.App(0)
+		check(runs.Start(t.Context(), "a", none))
+		time.Sleep(5 * time.Second)
+		db.failing.Store(true)
+		contains(t, runs.Terminate(t.Context(), "a", ""), "were not withdrawn")
+		db.failing.Store(false)
+		is(t, runs.Terminate(t.Context(), "a", ""), workflow.ErrFinished)
+		stocks := ok(Stocks.Join(c.Node(0), few))
+		time.Sleep(time.Minute)
+		equal(t, ok(Reserve(t.Context(), stocks, "x", 0)), 0)
 	})
 }

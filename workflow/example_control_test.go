@@ -154,3 +154,59 @@ func ExampleManager_Restart() {
 	// approved by ann <nil>
 	// workflow: no such run
 }
+
+var Logged = workflow.NewSignal[string]("logged")
+
+func upload(w workflow.Ctx, bucket string) ([]string, error) {
+	var lines []string
+	for len(lines) < 2 {
+		line, err := Logged.Wait(w, fmt.Sprint("line ", len(lines)), 10*time.Second)
+		if errors.Is(err, workflow.ErrTimeout) {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		lines = append(lines, line)
+	}
+	return workflow.Step(w, "upload", func(context.Context) ([]string, error) {
+		fmt.Println(bucket, lines)
+		return lines, nil
+	})
+}
+
+func ExampleStartOnSignal() {
+	sandbox := entity.NewSandbox()
+	defer sandbox.Close()
+	ctx := context.Background()
+	uploads, err := workflow.New("upload", upload, workflow.StartOnSignal()).In(sandbox)
+	check(err)
+	for _, line := range []string{"a", "b", "c", "d"} {
+		check(Logged.SendOrStart(ctx, uploads, "device-1", "logs", line))
+	}
+	_, err = uploads.Result(ctx, "device-1")
+	check(err)
+	// Output:
+	// logs [a b]
+	// logs [c d]
+}
+
+func ExampleCtx_ChildID() {
+	sandbox := entity.NewSandbox()
+	defer sandbox.Close()
+	label := workflow.New("label", func(_ workflow.Ctx, address string) (string, error) { return "to " + address, nil })
+	_, err := label.In(sandbox)
+	check(err)
+	parcels, err := workflow.New("parcel", func(w workflow.Ctx, address string) (string, error) {
+		return workflow.Child(w, "label", label, w.ChildID("label"), address)
+	}).In(sandbox)
+	check(err)
+	ctx := context.Background()
+	for _, address := range []string{"Oslo", "Lima"} {
+		check(parcels.Start(ctx, "parcel-1", address))
+		fmt.Println(parcels.Result(ctx, "parcel-1"))
+		check(parcels.Delete(ctx, "parcel-1"))
+	}
+	// Output:
+	// to Oslo <nil>
+	// to Lima <nil>
+}
