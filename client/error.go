@@ -38,6 +38,8 @@ var (
 	ErrFinished = errors.New("workflow: the run has finished")
 	// ErrFull is workflow.ErrFull: too many signals are waiting.
 	ErrFull = errors.New("workflow: the run is full")
+	// ErrGap is entity.ErrGap: a full stream has dropped the chunks after the cursor; see [Oldest].
+	ErrGap = errors.New("client: the next chunks are no longer stored")
 )
 
 // The ends of a run without a result.
@@ -54,7 +56,7 @@ var (
 
 var errorsByCode = map[string]error{
 	"rejected": ErrRejected, "invalid": ErrInvalid, "too-large": ErrInvalid, "key-reused": ErrKeyReused,
-	"not-found": ErrNotFound, "conflict": ErrOtherInput, "finished": ErrFinished, "full": ErrFull,
+	"not-found": ErrNotFound, "conflict": ErrOtherInput, "finished": ErrFinished, "full": ErrFull, "gap": ErrGap,
 	"run-failed": ErrRunFailed, "run-cancelled": ErrCancelled, "run-timed-out": ErrDeadline, "run-terminated": ErrTerminated,
 }
 

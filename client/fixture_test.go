@@ -149,6 +149,7 @@ type node struct {
 	server   http.Server
 	loans    *workflow.Runs[int, int]
 	speeches *workflow.Runs[string, int]
+	scripts  *workflow.Runs[[][]scriptLine, int]
 	accounts *entity.Client[account]
 	accepted chan net.Conn
 	closed   chan struct{}
@@ -181,7 +182,8 @@ func (s *site) start(member *troupe.Node) (*node, error) {
 	inMemory, tallyErr := tallies.Join(member)
 	loans, loanErr := loan.Join(member)
 	speeches, speechErr := speech.Join(member)
-	if err := errors.Join(accountErr, tallyErr, loanErr, speechErr, lines.Join(member)); err != nil {
+	scripts, scriptErr := script.Join(member)
+	if err := errors.Join(accountErr, tallyErr, loanErr, speechErr, scriptErr, lines.Join(member)); err != nil {
 		return nil, err
 	}
 	api := gateway.New(authorize)
@@ -199,8 +201,9 @@ func (s *site) start(member *troupe.Node) (*node, error) {
 	gateway.Signal(api, "/loans/{id}/approve", loans, approved)
 	gateway.Cancel(api, "/loans/{id}/cancel", loans)
 	gateway.Stream(api, "/speeches/{id}", speeches, lines)
+	gateway.Stream(api, "/scripts/{id}", scripts, lines)
 
-	n := &node{loans: loans, speeches: speeches, accounts: stored, accepted: make(chan net.Conn), closed: make(chan struct{})}
+	n := &node{loans: loans, speeches: speeches, scripts: scripts, accounts: stored, accepted: make(chan net.Conn), closed: make(chan struct{})}
 	n.server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.next(r)(w, r, http.StripPrefix("/v1", api)) })
 	go func() { _ = n.server.Serve(n) }() // until Close
 	s.t.Cleanup(func() { n.server.Close() })

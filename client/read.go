@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"net/http"
+	"strings"
 )
 
 // A Chunk is a value of a stream, or a reset.
@@ -16,9 +17,13 @@ type Chunk[V any] struct {
 	Reset bool
 }
 
+// Oldest is the cursor for the oldest chunk that a stream has kept.
+const Oldest = -1
+
 // Read yields the chunks of a route of gateway.Stream, and ends when their run or task has ended, with any
-// outcome. after is 0 or the Cursor of a chunk. It resumes by itself after a lost connection or an outage. An
-// error is the last value. It is [ErrNotFound] if the stream was deleted, also if the ID has a new run.
+// outcome. after is 0, [Oldest] or the Cursor of a chunk. It resumes by itself after a lost connection or an outage. An
+// error is the last value. It is [ErrNotFound] if the stream was deleted, also if the ID has a new run,
+// and [ErrGap] if the next chunk was dropped.
 func Read[V any](ctx context.Context, c *Client, path string, after int64) iter.Seq2[Chunk[V], error] {
 	return func(yield func(Chunk[V], error) bool) {
 		var value, zero V
@@ -32,6 +37,13 @@ func Read[V any](ctx context.Context, c *Client, path string, after int64) iter.
 
 // read is [Read] that decodes each value into a pointer.
 func read(ctx context.Context, c *Client, path string, after int64, into any, yield func(Chunk[struct{}], error) bool) {
+	if after == Oldest {
+		separator := "?"
+		if strings.Contains(path, "?") {
+			separator = "&"
+		}
+		path, after = path+separator+"from=oldest", 0
+	}
 	w := &watch{call: call{client: c, method: http.MethodGet, path: path}, cursor: after, chunks: true}
 	step := ""
 	w.follow(ctx, func(e event, err error) bool {

@@ -128,3 +128,79 @@ func TestTheEventsOfAStream(t *testing.T) {
 		}
 	})
 }
+
+// A scriptLine is written so many times, at a second of the run.
+type scriptLine struct {
+	Second, Times int
+	Text          []byte
+}
+
+// script has a step for each list of lines.
+var script = workflow.New("script", func(w workflow.Ctx, steps [][]scriptLine) (int, error) {
+	began := workflow.Now(w, "began")
+	_, err := workflow.Each(w, "p", steps, len(steps), func(w workflow.Ctx, all []scriptLine) (int, error) {
+		return workflow.Step(w, "s", func(ctx context.Context) (_ int, err error) {
+			for _, line := range all {
+				time.Sleep(time.Until(began.Add(time.Duration(line.Second) * time.Second)))
+				for range max(line.Times, 1) {
+					err = errors.Join(err, lines.Write(ctx, string(line.Text)))
+				}
+			}
+			return 0, err
+		})
+	})
+	return 0, err
+})
+
+func TestCharactersThatAreSplitBetweenChunksArriveWhole(t *testing.T) {
+	onSite(t, 1, func(s *site) {
+		texts := []string{"a😀é€b", "日本😀\xf0"}
+		steps := make([][]scriptLine, len(texts))
+		for i, text := range texts {
+			for at := range len(text) {
+				steps[i] = append(steps[i], scriptLine{Second: 2*at + i, Text: []byte{text[at]}})
+			}
+		}
+		s.must(s.cluster.App(0).scripts.Start(s.ctx, "a", steps))
+		for _, perConnection := range []int{1000, 1, 3} {
+			joined, cursor := map[string]string{}, int64(0)
+			for count := perConnection; count == perConnection; {
+				count = 0
+				for c, err := range client.Read[string](s.within(time.Hour), s.c, "/scripts/a", cursor) {
+					s.must(err)
+					joined[c.Step], cursor, count = joined[c.Step]+c.Value, c.Cursor, count+1
+					if count == perConnection {
+						break
+					}
+				}
+			}
+			if joined["p/0/s"] != texts[0] || strings.TrimSuffix(joined["p/1/s"], "\uFFFD") != "日本😀" {
+				t.Errorf("with %d chunks for each connection, the texts are %q", perConnection, joined)
+			}
+			if perConnection == 1000 && !strings.HasSuffix(joined["p/1/s"], "\uFFFD") {
+				t.Errorf("the bytes at the end are missing from %q", joined["p/1/s"])
+			}
+		}
+	})
+}
+
+func TestReadReportsDroppedChunksAndFindsTheOldest(t *testing.T) {
+	onSite(t, 1, func(s *site) {
+		filler := []byte(strings.Repeat("x", 250_000))
+		scripts := s.cluster.App(0).scripts
+		s.must(scripts.Start(s.ctx, "a", [][]scriptLine{{{Text: []byte("first")}}, {{1, 140, filler}}, {{30, 140, filler}}}))
+		_, err := scripts.Result(s.within(time.Hour), "a")
+		s.must(err)
+		_, _, err = s.listen("/scripts/a", 0)
+		s.wantError(err, client.ErrGap)
+		step := ""
+		for c, err := range client.Read[string](s.within(time.Hour), s.c, "/scripts/a", client.Oldest) {
+			s.must(err)
+			step = c.Step
+			break
+		}
+		if step != "p/1/s" {
+			t.Errorf("the oldest chunk is of step %q", step)
+		}
+	})
+}

@@ -196,6 +196,9 @@ func (c *call) end() {
 
 // reset lets the method run again.
 func (c *call) reset() {
+	if c.message.reply == (actor.Reply[[]byte]{}) {
+		c.deadline = time.Now().Add(DefaultTimeout)
+	}
 	c.onSuccess, c.deleted, c.err = nil, false, nil
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -3,6 +3,7 @@ package entity
 import (
 	"errors"
 
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/seal"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
@@ -17,7 +18,7 @@ func comparerOf(h *host, state any, call *Message) persist.Comparer {
 	var c seal.Comparer
 	if digester, ok := state.(seal.Digester); ok {
 		c = digester.Comparer(h.component, h.name, m.name, func() (any, error) { return decoder(m.argument, m.args)(call.argument()) })
-	} else if mayBeRandom(h, m, call.Arg) {
+	} else if mayEncrypt(h, m, call.Arg) {
 		c.Sealer, c.Names = h.sealer, append([]string{m.name}, namesOf(m.name, []version{h.versions.current})...)
 		c.Digest = func() ([]byte, error) { return seal.Digest(m.argument, m.args, call.Arg) }
 	}
@@ -27,10 +28,10 @@ func comparerOf(h *host, state any, call *Message) persist.Comparer {
 	return c
 }
 
-// mayBeRandom is true while the codec cannot encode, so that the call fails instead of being stored without a
+// mayEncrypt is true while the codec cannot encode, so that the call fails instead of being stored without a
 // fingerprint. An argument that cannot be decoded fails it anyway.
-func mayBeRandom(h *host, m *method, arg []byte) bool {
-	random, err := h.sealer.RandomFor(m.argument, m.args, arg)
+func mayEncrypt(h *host, m *method, arg []byte) bool {
+	form, err := h.sealer.FormFor(m.argument, m.args, arg)
 	h.sealer.WarnIfUnfit(h.log, h.name)
-	return random || errors.Is(err, wire.ErrUnencodable)
+	return form != seal.Clear || errors.Is(err, wire.ErrUnencodable) || codecwait.Is(err)
 }

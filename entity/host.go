@@ -2,6 +2,7 @@ package entity
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"reflect"
@@ -13,6 +14,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/extension"
@@ -179,8 +181,29 @@ func (h *host) invoke(state any, c *call) (data []byte, err error) {
 	return data, c.conclude(err)
 }
 
+// awaitArgument repeats a one-way call that has failed, if only because the codec was unavailable for its argument.
+func (h *host) awaitArgument(state any, c *call, failure error) (data []byte, err error) {
+	if _, unhandled := errors.AsType[unhandledError](failure); !unhandled || !codecwait.Is(failure) {
+		return nil, failure
+	}
+	m := h.of.method(c.message.Method)
+	if err := codecwait.Retry(c.actor, nil, func() error { return decodes(m.args, c.message.argument(), m.argument.New()) }); err != nil {
+		return nil, err
+	}
+	c.reset()
+	return h.invoke(state, c)
+}
+
+func decodes(c *erased.Codec, data []byte, into any) error {
+	_, err := c.Decode(data, into)
+	return err
+}
+
 func (h *host) handleInMemory(state any, c *call) {
 	data, err := h.invoke(state, c)
+	if err != nil && c.message.reply == (actor.Reply[[]byte]{}) {
+		data, err = h.awaitArgument(state, c, err)
+	}
 	if err == nil {
 		if c.deleted {
 			reflect.ValueOf(state).Elem().SetZero()
@@ -195,11 +218,26 @@ func (h *host) handleInMemory(state any, c *call) {
 }
 
 func (h *host) variants(call Message, match func(string, []byte) bool) error {
-	var argument *structure.Schema
-	if m := h.of.method(call.Method); m != nil {
-		argument = m.args.Fields()
+	m := h.of.method(call.Method)
+	if m == nil {
+		return h.versions.variants(call, nil, match)
 	}
-	return h.versions.variants(call, argument, match)
+	matched := false
+	note := func(name string, payload []byte) bool {
+		matched = match(name, payload)
+		return matched
+	}
+	err := h.versions.variants(call, m.args.Fields(), note)
+	if err != nil || matched || h.sealer == nil {
+		return err
+	}
+	// The first attempt may have come before the type had its codec.
+	plain, err := seal.Plain(m.argument, m.args, call.Arg)
+	for _, p := range plain {
+		call.Arg = p.Data
+		err = cmp.Or(err, h.versions.variants(call, p.Fields, note))
+	}
+	return err
 }
 
 // An unhandledError means that this version of the program cannot run a call. It is temporary, so

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
@@ -92,6 +93,7 @@ func (e *incarnation) state(in *erased.Box) any { return in.Pointer(e.host.of.st
 func (e *incarnation) command(c *call) persist.Command {
 	cmd := persist.Command{Key: c.message.Key, Name: c.message.Method, Payload: c.message.Arg, Transient: c.message.Timer}
 	stored := inbox.Current(c.actor)
+	cmd.OneWay = stored == nil && c.message.reply == actor.Reply[[]byte]{}
 	if cmd.Key == "" && stored == nil {
 		return cmd
 	}
@@ -117,7 +119,7 @@ func (e *incarnation) command(c *call) persist.Command {
 
 func (e *incarnation) run(c *call, cmd persist.Command, invoke func(any, *call) ([]byte, error)) error {
 	return e.entity.Handle(cmd, func(tx *persist.Tx[erased.Box]) ([]byte, error) {
-		if c.tx != nil { // the entity was wrongly taken for new
+		if c.tx != nil { // the entity was wrongly taken for new, or the codec was unavailable
 			c.reset()
 		}
 		c.tx, c.durable, c.open = tx, e.entity, &e.open
@@ -196,7 +198,7 @@ func (e *incarnation) watch(c *call) error {
 		if c.message.Arg = r.Arg; c.message.Method != "" && !now.deleted() {
 			now.Value, err = e.host.invoke(e.state(s), c)
 		}
-		if _, unhandled := errors.AsType[unhandledError](err); unhandled || c.err != nil {
+		if _, unhandled := errors.AsType[unhandledError](err); unhandled || c.err != nil || codecwait.Is(err) {
 			return nil, err
 		} else if err != nil {
 			now.Value, now.Error = nil, wire.AppendError(nil, err)

@@ -7,10 +7,18 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/stream"
+	"github.com/troupe-go/troupe/persist"
 )
 
-// ErrStreamFull means that a stream has 64 MiB, counting the chunks of all attempts. It is not retried.
+// ErrStreamFull means that a stream has 64 MiB from the attempt's first chunk on. It is not retried. Older chunks
+// are dropped to make room.
 const ErrStreamFull = stream.ErrFull
+
+// ErrGap means that a full stream has dropped the chunks after a reader's cursor; see [Oldest].
+const ErrGap = persist.ErrGap
+
+// Oldest is the cursor for the oldest chunk that a stream has kept.
+const Oldest = -1
 
 // A Stream carries chunks of type V, such as a model's tokens, from a task or a workflow's steps to any
 // number of readers. Each task and each run has its own. The chunks are stored with the codec of the task
@@ -64,9 +72,10 @@ func (s *Stream[V]) In(sandbox *Sandbox) error { return s.kind.in(sandbox) }
 func (s *Stream[V]) Write(ctx context.Context, chunk V) error { return s.kind.write(ctx, &chunk) }
 
 // Read yields the chunks of a run or a task, and ends when that has ended, with any outcome. It continues
-// over moves, crashes and outages. after is 0, or the Cursor of a chunk from any node.
+// over moves, crashes and outages. after is 0 for the first chunk, [Oldest], or the Cursor of a chunk from any node.
 //
-// An error is the last value. It is [ErrCursor] if the stream was deleted after that chunk.
+// An error is the last value. It is [ErrCursor] if the stream was deleted after that chunk, and [ErrGap] if
+// the next one was dropped.
 func (s *Stream[V]) Read(ctx context.Context, from StreamSource, id string, after int64) iter.Seq2[Chunk[V], error] {
 	return func(yield func(Chunk[V], error) bool) {
 		s.kind.read(ctx, from, id, after, func(c Chunk[any], err error) bool {

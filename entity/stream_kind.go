@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
@@ -46,7 +47,7 @@ func declareStream(name string, value erased.Type, options []Option) streamCore 
 	}
 	k.typ = EventSourced(stream.TypePrefix+name, (*stream.State).Apply, Event[stream.Control]("control"), Event[stream.Batch]("chunks"), Purge())
 	k.control = Method(k.typ, stream.ControlMethod, k.takeControl)
-	k.append = Method(k.typ, "append", takeBatch)
+	k.append = Method(k.typ, "append", k.takeBatch)
 	k.head = View(k.typ, "head", func(s *stream.State, _ None) (stream.Head, error) { return s.Head, nil })
 	return k
 }
@@ -63,8 +64,13 @@ func (k *streamKind) takeControl(_ *stream.State, c Ctx, control stream.Control)
 	return None{}, nil
 }
 
-func takeBatch(s *stream.State, c Ctx, b stream.Batch) (None, error) {
+func (k *streamKind) takeBatch(s *stream.State, c Ctx, b stream.Batch) (None, error) {
+	var drop stream.Drop
 	fresh, err := s.Admit(&b)
+	if errors.Is(err, stream.ErrFull) {
+		fresh = true
+		drop, err = k.findRoom(c, s, &b)
+	}
 	if err != nil {
 		return None{}, extension.Unrecorded{Err: err}
 	}
@@ -72,7 +78,36 @@ func takeBatch(s *stream.State, c Ctx, b stream.Batch) (None, error) {
 	if fresh {
 		c.Emit(b)
 	}
+	if drop.Through > 0 { // from here on only the snapshot has the state
+		s.Bytes, s.Dropped = s.Bytes-drop.Bytes, drop.Through
+		txoptions.Of(c).Prune(drop.Through)
+	}
 	return None{}, nil
+}
+
+// findRoom reads a full stream's oldest events, and returns those to drop for a batch.
+func (k *streamKind) findRoom(c Ctx, s *stream.State, b *stream.Batch) (stream.Drop, error) {
+	joined := k.slot(c.call.site.component).Load()
+	if joined == nil {
+		return stream.Drop{}, fmt.Errorf("%w: stream %s", ErrNotJoined, k.name)
+	}
+	drop, err := s.PlanDrop(b, c.Seq(), func(yield func(int64, any) bool) error {
+		feed := joined.client.feed
+		for record, err := range feed.Records(c, c.ID(), s.Dropped) {
+			var event any
+			if err == nil {
+				event, err = feed.Decode(record)
+			}
+			if err != nil || !yield(record.Seq, event) {
+				return err
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, persist.ErrGap) { // the database was restored
+		s.Dropped = 0
+	}
+	return drop, err
 }
 
 // A joinedStream is a stream on one node.
@@ -125,26 +160,15 @@ func (k *streamKind) write(ctx context.Context, value any) error {
 	if joined == nil {
 		return fmt.Errorf("%w: stream %s", ErrNotJoined, k.name)
 	}
-	data, err := k.encode(out.Owner, value)
+	var data []byte
+	err := codecwait.Retry(ctx, func(err error) { out.Stuck(out.ID, err) }, func() (err error) {
+		data, err = chunkEncoder{k.name, k.value, out}.next(value)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("stream %q: %w", k.name, err)
 	}
 	return out.Write(ctx, k.name, data)
-}
-
-func (k *streamKind) encode(owner *stream.Owner, value any) ([]byte, error) {
-	codec, err := owner.CodecOf(k.value)
-	if err != nil {
-		return nil, Permanent(err)
-	}
-	data, err := codec.Append(nil, value)
-	if len(data) > stream.MaxChunk {
-		return nil, Permanent(fmt.Errorf("%w: a chunk of %d bytes, limit %d", persist.ErrTooLarge, len(data), stream.MaxChunk))
-	}
-	if err != nil && !builtIn(codecName(owner.Codec)) { // it may lack its key for now
-		return nil, fmt.Errorf("%w: %w", ErrTemporary, err)
-	}
-	return data, Permanent(err)
 }
 
 func (k *streamKind) read(ctx context.Context, from StreamSource, id string, after int64, yield func(Chunk[any], error) bool) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/stream"
@@ -16,6 +17,7 @@ import (
 
 var (
 	errReaderDone    = errors.New("the reader wants no more chunks")
+	errChunksDropped = fmt.Errorf("the stream was full, and has dropped the next chunks; read from entity.Oldest%.0w", ErrGap)
 	errStreamDeleted = fmt.Errorf("the stream was deleted, or the cursor is that of another%.0w", ErrCursor) // without its text
 )
 
@@ -39,8 +41,8 @@ func (r *streamReader) open(ctx context.Context, id string) (err error) {
 	switch {
 	case r.joinedStream == nil:
 		return ErrNotJoined
-	case r.cursor < 0 || id == "" || len(id) > store.MaxKey:
-		return fmt.Errorf("%w: the ID must have 1 to %d bytes, and the cursor must not be negative", store.ErrBadArgument, store.MaxKey)
+	case r.cursor < Oldest || id == "" || len(id) > store.MaxKey:
+		return fmt.Errorf("%w: the ID must have 1 to %d bytes, and the cursor must not be below Oldest", store.ErrBadArgument, store.MaxKey)
 	case InMethod(ctx):
 		return errors.New("a method cannot read a stream, because it would block its own entity")
 	}
@@ -91,6 +93,9 @@ func (r *streamReader) watch(ctx context.Context) (outage bool, _ error) {
 		}
 		r.seq = max(r.seq, origin)
 		outage, err := r.readTo(ctx, u.Seq)
+		if errors.Is(err, errChunksDropped) {
+			return false, r.explainGap(ctx, origin)
+		}
 		if err != nil || u.Value.Ended {
 			return outage, err
 		}
@@ -98,15 +103,39 @@ func (r *streamReader) watch(ctx context.Context) (outage bool, _ error) {
 	return false, ctx.Err()
 }
 
+// explainGap tells dropped chunks from the deletion of the stream that began after origin.
+func (r *streamReader) explainGap(ctx context.Context, origin int64) error {
+	for u, err := range r.head.Watch(ctx, r.client, r.id, None{}, 0) {
+		if err != nil {
+			return err
+		} else if u.Seq-u.Value.Events != origin || u.Value.Events == 0 {
+			return errStreamDeleted
+		}
+		return errChunksDropped
+	}
+	return ctx.Err()
+}
+
 func (r *streamReader) readTo(ctx context.Context, head int64) (outage bool, _ error) {
-	for record, err := range r.client.feed.Records(ctx, r.id, r.seq) {
+	after, seeking := r.seq, r.cursor == Oldest
+	if seeking {
+		after = 0
+	}
+	for record, err := range r.client.feed.Records(ctx, r.id, after) {
+		switch {
+		case !seeking || err != nil:
+		case record.Seq <= r.seq: // it was read before, or belongs to a deleted stream
+			continue
+		case record.Seq <= head:
+			r.seq, seeking = record.Seq-1, false
+		}
 		if errors.Is(err, persist.ErrGap) || err == nil && record.Seq != r.seq+1 {
 			break
 		}
 		if err != nil {
 			return !store.Refused(err), err
 		}
-		if err := r.yieldEvent(record); err != nil {
+		if err := r.yieldEvent(ctx, record); err != nil {
 			return false, err
 		}
 		r.seq = record.Seq
@@ -114,10 +143,10 @@ func (r *streamReader) readTo(ctx context.Context, head int64) (outage bool, _ e
 			return false, nil
 		}
 	}
-	return false, errStreamDeleted
+	return false, errChunksDropped
 }
 
-func (r *streamReader) yieldEvent(record store.Record) error {
+func (r *streamReader) yieldEvent(ctx context.Context, record store.Record) error {
 	event, err := r.client.feed.Decode(record)
 	if err != nil {
 		return err
@@ -133,7 +162,7 @@ func (r *streamReader) yieldEvent(record store.Record) error {
 			c.Step = control.Resets[i]
 		default:
 			c.Step, c.Value = batch.Step, r.kind.value.New()
-			_, err = r.codec.Decode(batch.Chunks[i], c.Value)
+			err = codecwait.Retry(ctx, nil, func() error { return decodes(r.codec, batch.Chunks[i], c.Value) })
 		}
 		if err != nil {
 			return err

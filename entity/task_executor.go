@@ -11,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/release"
@@ -110,14 +111,18 @@ func (e *executor) attempt(ctx context.Context, run work.Run, a attempt, release
 	call := work.Attempt{
 		Key: run.ID, Number: a.Number, Timeout: e.kind.policy.Timeout, Components: e.site.component,
 		Chain: e.chain, Message: intercept.Message{Type: e.site.name, ID: run.ID, Name: e.kind.name, Durable: true}, Metadata: a.Metadata,
-		Caller: a.Request.Caller, Release: release,
+		Caller: a.Request.Caller, Release: release, Stuck: func(err error) { e.monitor.Stuck(run.ID, err) },
 	}
+	var f func(context.Context) ([]byte, error)
+	unready := codecwait.Retry(ctx, call.Stuck, func() (err error) {
+		f, err = e.prepare(a.Request.Arg)
+		return err
+	})
 	value, returned, err := call.Do(ctx, newTaskOutput(e, run, a).Around(func(ctx context.Context) ([]byte, error) {
-		f := e.work.Load()
-		if f == nil {
-			return nil, fmt.Errorf("node %v has the role of task %s, but has joined it without a function", e.site.node, e.kind.name)
+		if unready != nil {
+			return nil, unready
 		}
-		value, err := (*f)(ctx, e.site, a.Request.Arg)
+		value, err := f(ctx)
 		return value, persist.Portable(err, false)
 	}))
 	if cause := context.Cause(ctx); errors.Is(cause, errTaskCancelled) {
@@ -130,6 +135,15 @@ func (e *executor) attempt(ctx context.Context, run work.Run, a attempt, release
 	case <-returned:
 	case <-run.Reporting.Done():
 	}
+}
+
+// prepare returns the call of the task's function with an argument.
+func (e *executor) prepare(arg []byte) (func(context.Context) ([]byte, error), error) {
+	f := e.work.Load()
+	if f == nil {
+		return nil, fmt.Errorf("node %v has the role of task %s, but has joined it without a function", e.site.node, e.kind.name)
+	}
+	return (*f)(e.site, arg)
 }
 
 func (e *executor) local(id string) bool {

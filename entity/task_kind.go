@@ -9,6 +9,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/structure"
@@ -126,8 +127,8 @@ func (k *taskKind) request(c *call, arg any, done *boundCall) TaskID {
 	return c.request(r, taskPrefix+k.name, string(r.ID), Message{Method: startMethod, Arg: k.args.Exact(data, arg)}, resultMethod(c, done, k.codec))
 }
 
-// A taskWork is a taskFunc with an encoded argument and result.
-type taskWork func(ctx context.Context, on *site, arg []byte) ([]byte, error)
+// A taskWork is a taskFunc with an encoded argument and result. It decodes the argument, and returns the call.
+type taskWork func(on *site, arg []byte) (func(context.Context) ([]byte, error), error)
 
 // encoded returns nil for nil. The function keeps the codecs of k, because a Sandbox can give it to
 // the executor of an earlier declaration.
@@ -135,28 +136,35 @@ func (k *taskKind) encoded(f taskFunc) *taskWork {
 	if f == nil {
 		return nil
 	}
-	return new(taskWork(func(ctx context.Context, on *site, arg []byte) ([]byte, error) { return k.run(ctx, on, f, arg) }))
+	return new(taskWork(func(on *site, data []byte) (func(context.Context) ([]byte, error), error) {
+		arg := k.argument.New()
+		unknown, err := k.args.Decode(data, arg)
+		if err != nil {
+			return nil, unhandledError{err} // another version of the program may decode it
+		} else if unknown {
+			on.unknownFields("an argument", k.args.Dropped(data))
+		}
+		return func(ctx context.Context) ([]byte, error) { return k.run(ctx, f, arg) }, nil
+	}))
 }
 
-// run calls f with an encoded argument, and encodes its result.
-func (k *taskKind) run(ctx context.Context, on *site, f taskFunc, data []byte) ([]byte, error) {
-	arg := k.argument.New()
-	unknown, err := k.args.Decode(data, arg)
-	if err != nil {
-		return nil, unhandledError{err} // another version of the program may decode it
-	} else if unknown {
-		on.unknownFields("an argument", k.args.Dropped(data))
-	}
+// run calls f, and encodes its result.
+func (k *taskKind) run(ctx context.Context, f taskFunc, arg any) ([]byte, error) {
 	result, err := f(ctx, arg)
 	if err != nil {
 		return nil, err
 	}
-	data, err = k.results.Append(nil, result)
-	if err == nil && len(data) > compactAbove {
-		data = k.results.Fields().Compact(data)
-		err = checkTaskData("result", data)
-	}
-	return data, Permanent(err)
+	return codecwait.Encode(func() ([]byte, error) {
+		data, err := k.results.Append(nil, result)
+		if codecwait.Is(err) {
+			return nil, err
+		}
+		if err == nil && len(data) > compactAbove {
+			data = k.results.Fields().Compact(data)
+			err = checkTaskData("result", data)
+		}
+		return data, Permanent(err)
+	})
 }
 
 type executorKey string

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
@@ -85,7 +86,7 @@ func (b *boundCall) watch(ctx context.Context, to *client, id string, after int6
 			err = withOutcome(wire.DecodeError(c.Error), Rejected)
 		} else if err == nil && !u.Deleted {
 			u.Value = b.method.result.New()
-			_, err = b.method.results.Decode(c.Value, u.Value)
+			err = codecwait.Retry(ctx, nil, func() error { return decodes(b.method.results, c.Value, u.Value) })
 		}
 		if !yield(u, err) || err != nil && c.Error == nil {
 			return

@@ -11,7 +11,8 @@ import (
 )
 
 // Stream exposes the stream of a run or a task as a GET, which always answers with server-sent events.
-// Last-Event-ID resumes it, on any node. An unknown run gets 404.
+// Last-Event-ID resumes it, on any node. An unknown run gets 404. If the next chunks were dropped, the status is
+// 410; the query from=oldest begins at the oldest that is kept.
 //
 // An unnamed event has a chunk as JSON. The event "step" names the step of the chunks that follow it, and
 // "reset" one whose chunks so far are void. The last event is "end" or "problem".
@@ -35,6 +36,9 @@ func (a *API) addChunks(path string, from entity.StreamSource, name string, chun
 		r.refuse("the workflow or task of a stream must be joined first")
 		return
 	}
+	if chunk.Kind() == reflect.String {
+		read = read.wholeCharacters(chunk)
+	}
 	r.call = Call{Type: owner.Type, Method: "stream:" + name}
 	r.serveRead(operation{argument: reflect.TypeFor[entity.None](), result: chunk}, read.updates)
 	a.add(http.MethodGet, path, r, options)
@@ -46,6 +50,8 @@ func (read chunkReader) updates(ctx context.Context, id string, _ any, after int
 	err := read.pass(ctx, id, after, yield)
 	if errors.Is(err, entity.ErrCursor) { // unlike a watch it does not start again: the ID may have another run
 		err = &problem{Status: http.StatusNotFound, Code: "not-found", Detail: "the stream was deleted, or the cursor is that of another"}
+	} else if errors.Is(err, entity.ErrGap) {
+		err = &problem{Status: http.StatusGone, Code: "gap", Detail: "the stream was full, and has dropped the next chunks; ask for ?from=oldest"}
 	}
 	yield(update{name: "end", value: entity.None{}, noID: true, err: err})
 }
@@ -64,7 +70,7 @@ func (read chunkReader) pass(ctx context.Context, id string, after int64, yield 
 			step = c.Step
 			yield(update{name: "step", value: step, noID: true})
 		}
-		return yield(update{seq: c.Cursor, value: c.Value})
+		return yield(update{seq: c.Cursor, value: c.Value, noID: c.Cursor == 0})
 	})
 	if failure == nil {
 		return ctx.Err()

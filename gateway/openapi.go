@@ -190,6 +190,9 @@ func (r *route) responses(c *components) object {
 	if r.result == nil || r.waits {
 		problems[http.StatusConflict] = "The request conflicts with the run."
 	}
+	if r.chunks {
+		problems[http.StatusGone] = "The next chunks were dropped. The query `from=oldest` begins at the oldest that is kept."
+	}
 	for _, m := range r.errors {
 		problems[m.status] = strings.TrimSpace(problems[m.status] + " " + strconv.Quote(m.detail))
 	}

@@ -65,7 +65,11 @@ func (x *exchange) stream(watch source) error {
 	ctx, cancel := context.WithCancel(x.traced())
 	defer cancel()
 	closing, updates := x.shutdown(), make(chan update)
-	go x.follow(ctx, watch, int64(after), updates)
+	cursor := int64(after)
+	if after == 0 && x.route.chunks && x.r.URL.Query().Get("from") == "oldest" {
+		cursor = entity.Oldest
+	}
+	go x.follow(ctx, watch, cursor, updates)
 
 	out := &eventWriter{exchange: x}
 	silence := time.NewTimer(x.api.Timeout) // the first update decides the status, if it comes in time

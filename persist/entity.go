@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/statecheck"
@@ -114,6 +115,9 @@ func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error),
 	d := delivery{inbox.Current(e.gate.actor)}
 	if d.Delivery == nil {
 		w, o := e.commitIfUnread(func() (store.Write, output[M]) {
+			if cmd.OneWay {
+				return e.handleOneWay(cmd, handler)
+			}
 			w, o, _ := e.handleOnce(cmd, handler)
 			return w, o
 		})
@@ -167,6 +171,21 @@ func (e *Entity[M, S]) handleOnce(cmd Command, handler func(*Tx[S]) ([]byte, err
 		return e.attempt(cmd, handler)
 	}
 	return w, o, duplicate
+}
+
+// handleOneWay is handleOnce that waits for the codec.
+func (e *Entity[M, S]) handleOneWay(cmd Command, handler func(*Tx[S]) ([]byte, error)) (w store.Write, o output[M]) {
+	interrupted := e.gate.outage.await(e.gate.actor, func() error {
+		w, o, _ = e.handleOnce(cmd, handler)
+		if _, aborted := e.gate.status(); aborted != nil { // the next incarnation runs it again
+			return nil
+		}
+		return o.err
+	})
+	if codecwait.Is(interrupted) {
+		e.gate.abort(e.gate.actor.Err())
+	}
+	return w, o
 }
 
 // attempt runs a handler unless its command is a duplicate. If the state becomes unusable, it
@@ -273,12 +292,16 @@ func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M
 	return tx.write, nil
 }
 
-// rollBack undoes a handler's changes. applied says whether event-sourced state has any.
+// rollBack undoes a handler's changes. applied says whether event-sourced state has any. It waits for the codec,
+// because a restart would end the entity's timers.
 func (e *Entity[M, S]) rollBack(applied bool) (err error) {
 	m, im := e.journal().model, &e.image
 	if m.Apply == nil {
 		if data, failed := m.encodeState(&im.state); failed != nil || !bytes.Equal(data, im.saved) {
-			_, err = m.state.Decode(im.saved, m.pointer(&im.state))
+			err = e.gate.outage.await(e.gate.actor, func() error {
+				_, err := m.state.Decode(im.saved, m.pointer(&im.state))
+				return err
+			})
 		}
 		return err
 	}
@@ -286,7 +309,10 @@ func (e *Entity[M, S]) rollBack(applied bool) (err error) {
 		return nil
 	}
 	if err = e.gate.sync(); err == nil { // Apply cannot be undone
-		*im, err = load(e.gate.actor, m, &e.gate.stream, nil)
+		err = e.gate.outage.await(e.gate.actor, func() (err error) {
+			*im, err = load(e.gate.actor, m, &e.gate.stream, nil)
+			return err
+		})
 	}
 	return err
 }

@@ -12,7 +12,8 @@ import (
 )
 
 // ErrTemporary, wrapped in a handler's error, keeps that error from being stored under the
-// command's key. A retry then runs the handler again.
+// command's key. A retry then runs the handler again. In the error of a codec, it makes stored
+// work wait until the codec is back.
 const ErrTemporary = actor.Error("temporary failure")
 
 // Temporary reports whether a handler failed on a timeout, an unanswered ask, a full backlog or an

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/batch"
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/pace"
 	"github.com/troupe-go/troupe/store"
@@ -109,6 +110,7 @@ type backend struct {
 	recoveries chan struct{} // a semaphore
 	watchers   watchers
 	creations  newEntities
+	outage     codecOutage
 }
 
 func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
@@ -122,6 +124,7 @@ func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
 	}
 	b.commits = newCommitter(b)
 	b.observed.AddCommits(func() []observe.BlockedCommit { return b.commits.blocked(ring.Type) })
+	b.observed.Reporters.Add(func() []member.Wait { return b.outage.waits(ring.Type) })
 	b.histories, b.pages, b.results = newReader(b, db.Load), newReader(b, b.loadDistinct), newReader(b, db.Results)
 	go func() {
 		<-n.Done()

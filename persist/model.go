@@ -182,7 +182,8 @@ func (m *model[S]) sameState(a, b []byte) bool {
 	if bytes.Equal(a, b) {
 		return true
 	}
-	random, _ := m.sealer.RandomFor(m.stateType, m.state, a) // after an error, the state is stored again
+	form, _ := m.sealer.FormFor(m.stateType, m.state, a) // after an error, the state is stored again
+	random := form == seal.Random
 	return random && statecheck.Equal(m.stateType, m.state, a, b)
 }
 

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -47,6 +48,7 @@ func load[S any](ctx context.Context, m *model[S], s *stream, read *knownKeys) (
 	if err == nil {
 		err = r.markSaved(m)
 	}
+	s.outage.note(err)
 	return r.image, err
 }
 
@@ -109,7 +111,7 @@ func (r *recovery[S]) run(ctx context.Context) error {
 }
 
 func (r *recovery[S]) withoutSnapshot(ctx context.Context, seq int64, cause error) error {
-	if r.model.Apply == nil {
+	if r.model.Apply == nil || codecwait.Is(cause) {
 		return r.unreadable(seq, cause)
 	}
 	r.from.log.Warn("snapshot is unreadable; replaying all events",
@@ -178,5 +180,8 @@ func (r *recovery[S]) apply(events []store.Record) (err error) {
 }
 
 func (r *recovery[S]) unreadable(seq int64, err error) error {
+	if codecwait.Is(err) { // nothing is wrong with the record
+		return fmt.Errorf("read record %d: %w", seq, err)
+	}
 	return &RecoveryError{Type: r.model.Name, ID: r.from.entity, Seq: seq, Err: err}
 }

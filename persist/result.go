@@ -32,6 +32,8 @@ type Command struct {
 	Variants func(match func(name string, payload []byte) bool) error
 	// Transient marks a message that must not outlive this incarnation, such as a timer's.
 	Transient bool
+	// OneWay marks a message whose error nobody would see. It is repeated while the codec is unavailable.
+	OneWay bool
 	// Answer, if set for a durable message, turns the handler's result or error into a message that
 	// is part of the same commit. Only panics and temporary errors are then retried.
 	Answer func(reply []byte, err error) store.Message

@@ -32,3 +32,10 @@ func (o *txOptions[S]) Truncate() {
 	o.write.Prune = o.image.seq
 	(*Tx[S])(o).snapshot(tombstone, neverPurge)
 }
+
+func (o *txOptions[S]) Prune(through int64) {
+	if o.err == nil {
+		o.err = (*Tx[S])(o).saveSnapshot()
+		o.write.Prune = through
+	}
+}

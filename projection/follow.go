@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -72,7 +73,7 @@ func (f *follower) follow(ctx context.Context, source LiveSource) (retry bool) {
 			}
 			e, err := decode(f.feed, store.ShardEvent{Record: record, Entity: key})
 			if err != nil {
-				return f.end(err)
+				return codecwait.Is(err) || f.end(err)
 			} else if !f.emit(e) {
 				return false
 			}

@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/codecwait"
 )
 
 // A Codec turns values into bytes and back. A user's own needs no more than these methods;
@@ -52,7 +53,7 @@ func appendValue(c Codec, dst []byte, v any) (out []byte, err error) {
 	if err == nil && len(out) < len(dst) {
 		return dst, fmt.Errorf("codec %s cut the buffer that it was to append to", c.Name())
 	}
-	return out, err
+	return out, codecwait.Mark(err)
 }
 
 // decodeValue is c.Decode that also finds the fields whose tags have changed.
@@ -81,5 +82,5 @@ func decodeCaught(c Codec, data []byte, into any) (err error) {
 			err = &PanicError{r, debug.Stack()}
 		}
 	}()
-	return c.Decode(data, into)
+	return codecwait.Mark(c.Decode(data, into))
 }

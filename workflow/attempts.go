@@ -69,7 +69,7 @@ func (a *attempts) start(h *history, b *branch) {
 	attempt := &work.Attempt{
 		Key: stepKey(m.node.Name(), typ, a.run.ID, h, o.name), Number: e.Attempt, Timeout: o.policy.Timeout, Components: m.node.Component,
 		Chain: m.chain, Message: intercept.Message{Type: typ, ID: a.run.ID, Name: o.name}, Metadata: h.start.Metadata,
-		Caller: h.start.Caller, Release: release, Stopping: o.settling.beginAttempt(),
+		Caller: h.start.Caller, Stuck: func(err error) { m.monitor.Stuck(a.run.ID, err) }, Release: release, Stopping: o.settling.beginAttempt(),
 	}
 	ctx, interrupt := context.WithCancelCause(a.ctx)
 	o.interrupt = interrupt

@@ -11,7 +11,10 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/codecwait"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
 )
 
 var errNoID = fmt.Errorf("%w: a run needs an ID", store.ErrBadArgument)
@@ -56,13 +59,13 @@ func (c control) signal(ctx context.Context, id string, e signalMessage) error {
 			return err
 		}
 	}
-	sealed, err := payloads{c.declared.Load()}.sealSignal(e, c.node.Log())
+	sealed, err := payloads{c.declared.Load()}.sealSignal(e, c.node.Log(), c.gate.AllHave(release.V05))
 	if err != nil {
 		return err
 	}
 	r, err := send(ctx, c.manager, c.kind.signalFor(sealed), id, sealed.encode())
 	if sealed.Codec != "" && (errors.Is(err, entity.ErrUnknownMethod) || errors.Is(err, entity.ErrKeyReused)) {
-		r, err = send(ctx, c.manager, c.kind.signal, id, e.encode()) // release 0.3.0 hosts the run, or has had the first attempt
+		r, err = send(ctx, c.manager, c.kind.signal, id, e.encode()) // release 0.3.0 hosts the run, or the first attempt was not encrypted
 	}
 	if err != nil {
 		return err
@@ -85,8 +88,9 @@ func (c control) signalOrStart(ctx context.Context, id string, e signalMessage, 
 		return fmt.Errorf("%w: the input of workflow %q has the type %v, not %T", store.ErrBadArgument, def.name, def.input.Type, input)
 	}
 	data, err := def.encodeInput(typed)
+	sealed := e
 	if err == nil {
-		e, err = payloads{def}.sealSignal(e, c.node.Log())
+		sealed, err = payloads{def}.sealSignal(e, c.node.Log(), c.gate.AllHave(release.V05))
 	}
 	if err == nil && !entity.InMethod(ctx) {
 		err = c.mail.awaitDelivery(ctx, id)
@@ -94,11 +98,34 @@ func (c control) signalOrStart(ctx context.Context, id string, e signalMessage, 
 	if err != nil {
 		return err
 	}
-	r, err := send(ctx, c.manager, c.kind.signalOrStart, id, signalOrStart{data, e.encode(), def.inputs.Empties(typed)})
+	request := signalOrStart{data, sealed.encode(), def.inputs.Empties(typed)}
+	r, err := send(ctx, c.manager, c.kind.signalOrStart, id, request)
+	if errors.Is(err, entity.ErrKeyReused) && def.sealer != nil {
+		request.Signal = e.encode()
+		r, err = c.retryInTheClear(ctx, id, request)
+	}
 	if err != nil {
 		return err
 	}
 	return c.confirm(ctx, id, r)
+}
+
+// retryInTheClear repeats a call whose key is in use as it was made before the workflow's codec encrypted the
+// signal, or the input too. The entity only compares it.
+func (c control) retryInTheClear(ctx context.Context, id string, request signalOrStart) (receipt, error) {
+	plain, err := payloads{c.declared.Load()}.plainInputs(request.Input)
+	if err != nil {
+		return receipt{}, err
+	}
+	for _, input := range append([][]byte{request.Input}, plain...) {
+		request.Input = input
+		r, err := send(ctx, c.manager, c.kind.signalOrStart, id, request)
+		differs := errors.Is(err, entity.ErrKeyReused) || errors.Is(err, wire.ErrUndecodable) && !codecwait.Is(err)
+		if !differs {
+			return r, err
+		}
+	}
+	return receipt{}, entity.ErrKeyReused
 }
 
 // confirm returns [ErrFinished] if a timer that was due at a signal's arrival ends the run without it. If

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/work"
@@ -103,7 +104,7 @@ func (w Ctx) next(input any) error {
 	if w.b.undo {
 		w.stall(errors.New("a compensation has called Continue"))
 	}
-	data, err := def.encodeInput(input)
+	data, err := w.convert(func() ([]byte, error) { return def.encodeInput(input) })
 	if err != nil {
 		return w.stallUnlessCancelled(err)
 	}
@@ -112,6 +113,23 @@ func (w Ctx) next(input any) error {
 		return w.stallUnlessCancelled(fmt.Errorf("%w: under StartOnSignal, the first input and that of Continue may have %d bytes together", persist.ErrTooLarge, entity.MaxTaskData))
 	}
 	return continuation{data}
+}
+
+// awaitCodec repeats a call while a codec is unavailable. The other branches wait too, so nothing changes its order.
+func (w Ctx) awaitCodec(call func() error) error {
+	w.f.enter(w.b)
+	err := codecwait.Retry(w.f.alive, w.f.noteOutage, call)
+	w.f.enter(w.b)
+	return err
+}
+
+// convert is awaitCodec for a call that returns bytes.
+func (w Ctx) convert(call func() ([]byte, error)) (data []byte, err error) {
+	err = w.awaitCodec(func() (err error) {
+		data, err = call()
+		return err
+	})
+	return data, err
 }
 
 // stall stops the run until it is retried. It does not return.

@@ -72,7 +72,7 @@ func (d *definition) run(c Ctx, data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err = encode(d.results, "result", result)
+	data, err = c.convert(func() ([]byte, error) { return encode(d.results, "result", result) })
 	if err != nil {
 		return nil, c.stallUnlessCancelled(err)
 	}

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/seal"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/internal/work"
@@ -23,14 +26,15 @@ const (
 	signalOrStartMethod = "signal-or-start"
 )
 
-// payloads encrypts and compares the values of a workflow, whose codec may have a random nonce.
+// payloads encrypts and compares the values of a workflow, whose codec may encrypt.
 type payloads struct{ *definition }
 
-// sealSignal encrypts a signal's CBOR, if the codec is random.
-func (p payloads) sealSignal(e signalMessage, log *slog.Logger) (signalMessage, error) {
-	random, err := p.sealer.Random(p.encodeAnyInput)
+// sealSignal encrypts a signal's CBOR, if the codec encrypts. Release 0.4.0 recognizes the retry of such a signal
+// only if the codec is random, so another must wait for the upgrade.
+func (p payloads) sealSignal(e signalMessage, log *slog.Logger, upgraded bool) (signalMessage, error) {
+	form, err := p.sealer.Form(p.encodeAnyInput)
 	p.sealer.WarnIfUnfit(log, TypePrefix+p.name)
-	if err != nil || !random {
+	if err != nil || form == seal.Clear || form == seal.Deterministic && !upgraded {
 		return e, err
 	}
 	data, err := p.sealer.Seal(structure.Restore(e.Value, e.Empties))
@@ -67,12 +71,51 @@ func (p payloads) inputComparer(input []byte) seal.Comparer {
 
 // fingerprint returns what a run that continues keeps of its first input. An encrypted one is longer than a hash.
 func (p payloads) fingerprint(input []byte) ([]byte, error) {
-	random, err := p.sealer.RandomFor(p.input, p.inputs, input)
-	if !random && err == nil {
+	form, err := p.sealer.FormFor(p.input, p.inputs, input)
+	if form == seal.Clear && err == nil {
 		return digest(input), nil
 	}
 	sealed, err := p.inputComparer(input).Fingerprint()
 	return sealed, temporary("encrypt the digest of the run's input", err)
+}
+
+// renewKeys encrypts what a run keeps of its first input with the codec's current key, so that an old key can be
+// retired while the run continues. What cannot be decrypted stays as it is.
+func (p payloads) renewKeys(start *started) error {
+	if p.sealer == nil {
+		return nil
+	}
+	var errs [2]error
+	if len(start.Digest) != sha256.Size {
+		start.Digest, errs[0] = orElse(start.Digest, p.reseal)
+	}
+	if first := start.First; first != nil {
+		start.First = &payload{Empties: first.Empties}
+		start.First.Input, errs[1] = orElse(first.Input, func(data []byte) ([]byte, error) {
+			data, err := seal.Recode(p.input, p.inputs, p.inputs, data)
+			return p.inputs.Fields().Compact(data), err
+		})
+	}
+	return errors.Join(errs[:]...)
+}
+
+// orElse returns what convert makes of data, or else data. Its only error is that the codec is unavailable.
+func orElse(data []byte, convert func([]byte) ([]byte, error)) ([]byte, error) {
+	converted, err := convert(data)
+	if err == nil {
+		return converted, nil
+	} else if codecwait.Is(err) {
+		return data, err
+	}
+	return data, nil
+}
+
+func (p payloads) reseal(sealed []byte) ([]byte, error) {
+	plain, err := p.sealer.Open(sealed)
+	if err != nil {
+		return nil, err
+	}
+	return p.sealer.Seal(plain)
 }
 
 // checkInput returns [ErrOtherInput] unless a run was started with the input.
@@ -80,9 +123,12 @@ func (p payloads) checkInput(start *started, input []byte) (err error) {
 	same := bytes.Equal(start.Input, input)
 	switch {
 	case len(start.Digest) == sha256.Size:
-		same = bytes.Equal(start.Digest, digest(input))
+		same, err = p.hasDigest(input, start.Digest)
 	case start.Digest != nil:
 		same, err = p.inputComparer(input).Matches(start.Digest)
+		if err != nil && !codecwait.Is(err) && p.decodes(input) && p.decodes(start.Input) {
+			return nil // only the digest's key is gone, which release 0.4.0 has never renewed
+		}
 	case !same && p.sealer != nil:
 		same, err = seal.Same(p.input, p.inputs, start.Input, input)
 	}
@@ -90,6 +136,30 @@ func (p payloads) checkInput(start *started, input []byte) (err error) {
 		return ErrOtherInput
 	}
 	return temporary("compare the input with the run's", err)
+}
+
+func (p payloads) decodes(input []byte) bool {
+	_, err := p.inputs.Decode(input, nil)
+	return err == nil
+}
+
+// hasDigest reports whether a hash is that of the input, also from before the workflow had its codec.
+func (p payloads) hasDigest(input, hash []byte) (bool, error) {
+	same := func(data []byte) bool { return bytes.Equal(hash, digest(data)) }
+	if same(input) || p.sealer == nil {
+		return same(input), nil
+	}
+	plain, err := p.plainInputs(input)
+	return slices.ContainsFunc(plain, same), err
+}
+
+// plainInputs returns what the workflow has sent for an input while it had a built-in codec.
+func (p payloads) plainInputs(input []byte) (all [][]byte, _ error) {
+	plain, err := seal.Plain(p.input, p.inputs, input)
+	for _, one := range plain {
+		all = append(all, one.Fields.Compact(one.Data))
+	}
+	return all, err
 }
 
 func (p payloads) sameResult(a, b []byte) bool {
@@ -114,8 +184,8 @@ func (*history) Comparer(all work.Components, typ, method string, arg func() (an
 	if method != signalMethod && method != sealedSignalMethod && method != signalOrStartMethod {
 		return seal.Comparer{}
 	}
-	random, err := p.sealer.Random(p.encodeAnyInput)
-	if !random && err == nil {
+	form, err := p.sealer.Form(p.encodeAnyInput)
+	if form == seal.Clear && err == nil {
 		return seal.Comparer{}
 	}
 	return seal.Comparer{Sealer: p.sealer, Names: []string{signalMethod}, Digest: func() ([]byte, error) {

@@ -345,10 +345,13 @@ func (x *execution) assumeAnswer() bool {
 	}
 }
 
-// watchdog reports and then abandons a branch that blocks or spins. It must not touch the function.
+// watchdog reports and then abandons a branch that blocks or spins. It must not touch the function's data.
 func (x *execution) watchdog(b *branch, seconds int) error {
 	if !x.replica.stillHeld(x.ctx) {
 		return errOver
+	}
+	if err := x.f.outage.Load(); err != nil {
+		x.m.outages.note(x.run.ID, (*err).Error())
 	}
 	if seconds != blockedWhy && seconds != blockedStall {
 		return nil

@@ -47,6 +47,7 @@ func newFunction(def *definition, node work.Node, id string, h *history, unsure 
 	f := &function{def: def, node: node, id: id, h: h, initial: h.orders, passed: passedUpTo(h), names: map[string]bool{}, errors: errorLog{}, dependents: dependents{}}
 	f.unreached.steps, f.unreached.compensations = len(h.steps), len(h.compensations)
 	f.yielded = make(chan struct{}, 1)
+	f.alive, f.kill = context.WithCancel(context.Background())
 	b := f.spawn(nil, f.main)
 	b.unsure = unsure
 	if c := h.cancel; c != nil && h.start.Turn > 0 && c.At <= h.start.At { // so that no wait takes an older signal

@@ -50,7 +50,7 @@ type manager struct {
 	progress  sync.Map // by work.Claim: what an execution has set and may not have stored
 	audits    sync.Map // by ID, during a Replay
 
-	outdated, blocked, suspects, slowed notes
+	outdated, blocked, suspects, slowed, outages notes
 }
 
 type managerKey string
@@ -75,6 +75,7 @@ func newManager(k *kind, n work.Node) *manager {
 	m.suspects.problem = "waiting to execute apart from others, because one of them may be crashing its process"
 	m.slowed.problem, m.slowed.act = "whose turns are slowed because they make no progress", "add a Sleep or a Wait to the loop, or check the length of its pause"
 	m.slowed.lasting, m.slowed.valid = time.Second, 10*time.Second
+	m.outages.problem, m.outages.valid = "waiting for a codec", 3*time.Second
 	m.declared.Store(k.definition)
 	m.runner = work.New(work.Config{
 		Node: n, Type: TypePrefix + k.name, Parallel: k.parallel, Do: m.execute,
@@ -83,7 +84,7 @@ func newManager(k *kind, n work.Node) *manager {
 	m.monitor = work.NewMonitor(m.runner, TypePrefix+k.name, fmt.Sprintf("steps of workflow %q", k.name), WaitWorkflow)
 	m.monitor.Other = func(caller string) []troupe.Wait {
 		matches := func(id string) bool { return m.caller(id) == caller }
-		return slices.Concat(m.blocked.waitsOf(matches), m.suspects.waitsOf(matches), m.slowed.waitsOf(matches))
+		return slices.Concat(m.blocked.waitsOf(matches), m.suspects.waitsOf(matches), m.slowed.waitsOf(matches), m.outages.waitsOf(matches))
 	}
 	return m
 }

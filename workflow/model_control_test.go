@@ -154,7 +154,7 @@ func (r *refRun) restart(from int, in modelInput) *refRun {
 	}
 	next := &refRun{modelScript: r.modelScript, id: r.id, first: r.first, born: r.born, pinned: r.pinned, accepted: r.accepted, sent: r.sent}
 	next.taken, next.retaken, next.chunks = maps.Clone(r.taken), maps.Clone(r.retaken), maps.Clone(r.chunks)
-	next.owner = r.owner
+	next.owner, next.restarted = r.owner, r.minute
 	if r.status == "" {
 		next.parents = r.parents
 	}

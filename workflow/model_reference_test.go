@@ -31,7 +31,8 @@ type refRun struct {
 
 	refTurn
 	refFamily
-	deleted bool
+	deleted   bool
+	restarted int // the minute, or 0
 
 	stopped, cancelled, expired bool // the first is set at once, and the second when the run gets there
 	stalled                     func() (retried bool)
@@ -305,6 +306,8 @@ func (b *refBranch) bug(key string) {
 
 func (b *refBranch) step(name, key string, s modelStep) error {
 	_, err := b.perform(-1, func(o *refOp) { b.attempt(o, key, s, 0) })
+	// A restart may have interrupted the step, and the engine then runs it in spite of a cancellation.
+	b.ambiguous = b.ambiguous || b.restarted == b.minute && b.minute > 0 && len(b.attempts[key]) == 0
 	if err == nil || !s.stalls {
 		return err
 	}

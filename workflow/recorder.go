@@ -277,5 +277,8 @@ func nextTurn(h *history, e *continued, p payloads) (_ *continued, err error) {
 	next.Input, next.Version = e.Input, e.Version
 	next.Empties = nil // the new input has them
 	next.Turn++
+	if err == nil && h.start.Turn > 0 {
+		err = p.renewKeys(&next)
+	}
 	return &continued{next}, err
 }

@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/stream"
 )
 
@@ -57,10 +58,13 @@ func awaitResult(ctx context.Context, m *Manager, of *definition, id string, int
 		return errNotJoined
 	}
 	data, err := m.core.result(ctx, id)
-	if err == nil {
-		_, err = of.results.Decode(data, into)
+	if err != nil {
+		return err
 	}
-	return err
+	return codecwait.Retry(ctx, nil, func() error {
+		_, err := of.results.Decode(data, into)
+		return err
+	})
 }
 
 // A Manager reaches the runs of one workflow from one node, without knowing their input and result

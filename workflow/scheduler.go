@@ -23,7 +23,10 @@ type scheduler struct {
 	current  atomic.Pointer[branch]
 	ended    atomic.Bool
 	ending   atomic.Pointer[branch] // whose deferred functions run
-	problem  error                  // stalls the run
+	alive    context.Context        // until it is ended
+	kill     context.CancelFunc
+	outage   atomic.Pointer[error] // of the codec that the running branch waits for, or nil
+	problem  error                 // stalls the run
 }
 
 // A branch is a goroutine of the workflow's function.
@@ -125,6 +128,14 @@ func (s *scheduler) fail(err error) {
 	}
 }
 
+func (s *scheduler) noteOutage(err error) {
+	if err == nil {
+		s.outage.Store(nil)
+	} else {
+		s.outage.Store(&err)
+	}
+}
+
 // enter checks that b may use the function. After the end it does not return.
 func (s *scheduler) enter(b *branch) {
 	if s.ended.Load() {
@@ -174,6 +185,9 @@ func (s *scheduler) run(ctx context.Context, slow watchdog) error {
 			return work.ErrStopping
 		case <-ticks.C:
 			seconds++
+			if s.outage.Load() != nil { // the branch is not to blame
+				seconds = 0
+			}
 			if err := slow(s.current.Load(), seconds); err != nil {
 				return err
 			}
@@ -205,6 +219,7 @@ func (s *scheduler) prune() {
 // abandoned, the others wait for it.
 func (s *scheduler) end() {
 	s.ended.Store(true)
+	s.kill()
 	if b := s.current.Load(); b != nil {
 		select {
 		case <-s.yielded:

@@ -18,7 +18,7 @@ type signalKind struct {
 }
 
 // NewSignal declares a signal. Its name has letters, digits, - _ and dots. Its value is encoded as
-// CBOR, and then encrypted if the workflow's [Codec] has a random nonce.
+// CBOR, and then encrypted if the workflow's [Codec] encrypts.
 func NewSignal[V any](name string) *Signal[V] {
 	values, err := erased.NewCodec[V](name, nil)
 	return &Signal[V]{signalKind{name, values, err}}
@@ -42,7 +42,7 @@ func (s *signalKind) wait(w Ctx, name string, timeout time.Duration, into any) e
 	if err != nil {
 		return err
 	}
-	data, err := payloads{w.f.def}.openSignal(stored.signal.Codec, stored.signal.Value)
+	data, err := w.convert(func() ([]byte, error) { return payloads{w.f.def}.openSignal(stored.signal.Codec, stored.signal.Value) })
 	w.checkDecoded(stored, err)
 	w.checkDecoded(stored, w.read("a step's result", s.values, data, into))
 	return nil

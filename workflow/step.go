@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/persist"
@@ -42,11 +43,13 @@ func (w Ctx) step(name string, result erased.Type, into any, options []entity.Op
 		if err != nil {
 			return nil, persist.Portable(err, false)
 		}
-		data, err := encode(codec, "result", r)
-		if err != nil {
-			return nil, unstorable{err}
-		}
-		return data, nil
+		return codecwait.Encode(func() ([]byte, error) {
+			data, err := encode(codec, "result", r)
+			if err != nil && !codecwait.Is(err) {
+				return nil, unstorable{err}
+			}
+			return data, err
+		})
 	}})
 	if err == nil {
 		w.decode(s, codec, into)
@@ -63,7 +66,11 @@ func (w Ctx) decode(s *step, c *erased.Codec, into any) {
 
 // read decodes a stored value, and reports the fields that this version of the code ignores.
 func (w Ctx) read(in string, c *erased.Codec, data []byte, into any) error {
-	unknown, err := c.Decode(data, into)
+	unknown := false
+	err := w.awaitCodec(func() (err error) {
+		unknown, err = c.Decode(data, into)
+		return err
+	})
 	if unknown {
 		observe.Of(w.f.node).Unknown.Add(w.f.node.Log(), TypePrefix+w.f.def.name, in, c.Dropped(data))
 	}
@@ -79,19 +86,28 @@ func (w Ctx) checkDecoded(s *step, err error) {
 // Call calls a method of a durable entity, as an entity.Request does: it is applied once, however long
 // the run is interrupted. Its result or error is stored under name.
 func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string, arg A) (r R, err error) {
-	call, decodeResult, err := method.Encode(arg)
-	err = w.call(name, call, id, err, func(data entity.Raw) (err error) {
+	var decodeResult func(entity.Raw) (R, error)
+	err = w.call(name, id, func() (call entity.Encoded, err error) {
+		call, decodeResult, err = method.Encode(arg)
+		return call, err
+	}, func(data entity.Raw) (err error) {
 		r, err = decodeResult(data)
 		return err
 	})
 	return r, err
 }
 
-// call is [Call] for an encoded call, or the error of its encoding.
-func (w Ctx) call(name string, call entity.Encoded, id string, invalid error, decode func(entity.Raw) error) error {
-	s, err := w.send(&op{name: name, kind: KindCall, call: call, id: id}, invalid)
+// call is [Call] with functions for its types. decode works only after encode has succeeded.
+func (w Ctx) call(name, id string, encode func() (entity.Encoded, error), decode func(entity.Raw) error) error {
+	o := &op{name: name, kind: KindCall, id: id}
+	invalid := w.awaitCodec(func() (err error) {
+		o.call, err = encode()
+		return err
+	})
+	s, err := w.send(o, invalid)
 	if err == nil {
-		w.checkDecoded(s, decode(s.end.Result))
+		w.checkDecoded(s, invalid)
+		w.checkDecoded(s, w.awaitCodec(func() error { return decode(s.end.Result) }))
 	}
 	return err
 }
@@ -138,7 +154,7 @@ func (w Ctx) child(name string, child *definition, id string, input, result any)
 	f := w.f
 	f.enter(w.b)
 	o := &op{name: name, kind: KindDetach, id: id}
-	data, err := child.encodeInput(input)
+	data, err := w.convert(func() ([]byte, error) { return child.encodeInput(input) })
 	request := startRequest{Input: data}
 	if result != nil {
 		start := w.childStart(name, data)

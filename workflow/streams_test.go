@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -307,4 +309,79 @@ func TestACursorOfAPurgedStreamIsRefused(t *testing.T) {
 		is(t, err, entity.ErrCursor)
 		equal(t, text, "")
 	})
+}
+
+func TestAFullStreamDropsItsOldestChunks(t *testing.T) {
+	inStreamLab(t, "many turns", func(t *testing.T, l *lab) {
+		const turns = 300
+		ctx, filler := t.Context(), strings.Repeat("x", 250_000)
+		_, runs := l.child("log", func(w workflow.Ctx, turn int) (int, error) {
+			check(say(w, "s", fmt.Sprint(turn, " ", filler)))
+			if turn == turns-1 {
+				return turn, nil
+			}
+			if turn == 100 || turn == 280 {
+				ok(ping.Wait(w, "pause", entity.Forever))
+			}
+			return 0, workflow.Continue(w, turn+1)
+		})
+		read := func(after int64, count int) (turns []int, cursor int64, _ error) {
+			for c, err := range words.Read(ctx, runs, "a", after) {
+				if err != nil {
+					return turns, cursor, err
+				}
+				turns, cursor = append(turns, ok(strconv.Atoi(c.Value[:strings.Index(c.Value, " ")]))), c.Cursor
+				if len(turns) == count {
+					break
+				}
+			}
+			return turns, cursor, nil
+		}
+		check(runs.Start(ctx, "a", 0))
+		first, early, _ := read(entity.Oldest, 3)
+		equal(t, fmt.Sprint(first), "[0 1 2]")
+		_, late, _ := read(early, 98)
+		for range 2 {
+			check(ping.Send(ctx, runs, "a", 0))
+			time.Sleep(time.Minute)
+			l.sandbox.Restart()
+		}
+		equal(t, ok(runs.Result(ctx, "a")), turns-1)
+		for _, after := range []int64{0, early} {
+			got, _, err := read(after, 1)
+			equal(t, len(got), 0)
+			is(t, err, entity.ErrGap)
+		}
+		kept, _, err := read(entity.Oldest, turns)
+		if bytes := len(kept) * len(filler); err != nil || bytes > stream.MaxBytes || bytes < stream.MaxBytes-2<<20 || kept[0] != turns-len(kept) {
+			t.Errorf("it has kept the turns %v: %v", kept, err)
+		}
+		rest, _, err := read(late, turns)
+		equal(t, fmt.Sprint(rest[0], len(rest), err), "101 199 <nil>")
+		check(runs.Delete(ctx, "a"))
+		check(runs.Start(ctx, "a", turns-1))
+		again, _, err := read(entity.Oldest, turns)
+		equal(t, fmt.Sprint(again, err), "[299] <nil>")
+		_, _, err = read(early, 1)
+		is(t, err, entity.ErrCursor)
+	})
+}
+
+func TestASplitCharacterSurvivesACodecThatNeedsWholeOnes(t *testing.T) {
+	for name, c := range map[string]struct {
+		codec wire.Codec
+		want  string
+	}{
+		"JSON":      {wire.JSON, "s:a s: s:😀b s:\uFFFD "},
+		"encrypted": {newRotating(), "s:a\xf0 s:\x9f s:\x98\x80b\xf0 "},
+	} {
+		inStreamLab(t, name, func(t *testing.T, l *lab) {
+			l.start(func(w workflow.Ctx) (string, error) {
+				return "", writing(w, "s", func(ctx context.Context) error {
+					return errors.Join(words.Write(ctx, "a\xf0"), words.Write(ctx, "\x9f"), words.Write(ctx, "\x98\x80b\xf0"))
+				})
+			}, workflow.Codec(c.codec))
+			expectWords(t, l, c.want)
+		})
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/schedule"
 	"github.com/troupe-go/troupe/store"
@@ -41,6 +42,9 @@ func (q *Queue) excused(d *Delivery) bool {
 	}
 	if d.Repeat != "" && d.Next == nil && errors.Is(d.err, schedule.ErrInvalid) { // it was valid where it was set
 		q.service.audit.request()
+		return true
+	}
+	if codecwait.Is(d.err) {
 		return true
 	}
 	return !d.final && errors.Is(d.err, store.ErrBacklog) && age < maxBackpressure

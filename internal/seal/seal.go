@@ -1,4 +1,5 @@
-// Package seal supports codecs that encrypt with a random nonce, whose bytes cannot be compared.
+// Package seal supports codecs that encrypt. Their bytes change with a random nonce or a new key, and so cannot
+// be compared.
 //
 // Values are compared by a digest instead. A digest that is stored is encrypted with the same codec, because
 // it would otherwise confirm a guess of the value.
@@ -6,23 +7,27 @@ package seal
 
 import (
 	"bytes"
+	"encoding/base64"
 	"errors"
 	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/wire"
 )
 
 // A Sealer encrypts bytes with an application's codec. It is nil for the built-in codecs.
 type Sealer struct {
-	name          string
-	bytes         *erased.Codec
-	known, random atomic.Bool
-	unfit         atomic.Bool // it is random, but refuses bytes
-	warning       sync.Once
+	name    string
+	bytes   *erased.Codec
+	known   atomic.Bool
+	form    atomic.Uint32
+	unfit   atomic.Bool // it is random, but refuses bytes
+	warning sync.Once
 }
 
 // New accepts nil.
@@ -44,47 +49,100 @@ func (s *Sealer) Name() string { return s.name }
 // design and not for an outage.
 const probes = 10
 
-// Random reports whether the codec encodes the same bytes differently each time. encode gives it a value of
-// the application, always the same. After an error the answer is not known: the codec may lack its key for now.
-func (s *Sealer) Random(encode func() ([]byte, error)) (bool, error) {
+// A Form is what a codec makes of a value.
+type Form uint32
+
+// The forms.
+const (
+	Clear         Form = iota // its bytes can be read, or it refuses a []byte
+	Deterministic             // it encrypts, and gives the same bytes until its key changes
+	Random                    // it gives other bytes each time
+)
+
+// probe fills whole groups of base64.
+const probe = "a text that a codec hides if it encrypts.."
+
+func formOf(first, second []byte) Form {
+	shows := func(text string) bool { return bytes.Contains(first, []byte(text)) }
+	switch {
+	case !bytes.Equal(first, second):
+		return Random
+	case shows(probe) || shows(base64.StdEncoding.EncodeToString([]byte(probe))):
+		return Clear
+	}
+	return Deterministic
+}
+
+// Form finds out whether the codec encrypts. encode gives it a value of the application, always the same. After an
+// error the answer is not known: the codec may lack its key for now.
+func (s *Sealer) Form(encode func() ([]byte, error)) (Form, error) {
 	if s == nil {
-		return false, nil
+		return Clear, nil
 	}
 	if s.known.Load() {
-		return s.random.Load(), nil
+		return Form(s.form.Load()), nil
 	}
 	encodings := map[string]bool{}
 	for range probes {
-		first, err := s.Seal([]byte("probe"))
-		second, again := s.Seal([]byte("probe"))
-		if err == nil && again == nil {
-			s.random.Store(!bytes.Equal(first, second))
+		first, err := s.Seal([]byte(probe))
+		second, again := s.Seal([]byte(probe))
+		err = errors.Join(err, again)
+		if err == nil {
+			s.form.Store(uint32(formOf(first, second)))
 			break
+		} else if codecwait.Is(err) {
+			return Clear, err
 		}
 		data, err := encode()
 		if err != nil {
-			return false, err
+			return Clear, err
 		}
 		encodings[string(data)] = true
 	}
 	s.unfit.Store(len(encodings) == probes)
 	s.known.Store(true)
-	return s.random.Load(), nil
+	return Form(s.form.Load()), nil
 }
 
-// RandomFor is Random with an encoded value of the application.
-func (s *Sealer) RandomFor(t erased.Type, c *erased.Codec, data []byte) (bool, error) {
-	return s.Random(func() ([]byte, error) {
-		value := t.New()
-		_, err := c.Decode(data, value)
+// FormFor is Form with an encoded value of the application.
+func (s *Sealer) FormFor(t erased.Type, c *erased.Codec, data []byte) (Form, error) {
+	return s.Form(func() ([]byte, error) { return Recode(t, c, c, data) })
+}
+
+// Recode decodes a value and encodes it again.
+func Recode(t erased.Type, from, to *erased.Codec, data []byte) ([]byte, error) {
+	value := t.New()
+	_, err := from.Decode(data, value)
+	if err != nil {
+		return nil, err
+	}
+	return to.Append(nil, value)
+}
+
+// An Encoding is a value in a built-in codec.
+type Encoding struct {
+	Data   []byte
+	Fields *structure.Schema
+}
+
+// Plain returns what the built-in codecs make of a value. Its only error is that the codec is unavailable.
+func Plain(t erased.Type, c *erased.Codec, data []byte) (all []Encoding, _ error) {
+	for _, builtIn := range []wire.Codec{wire.CBOR, wire.JSON} {
+		to, err := t.NewCodec("plain", builtIn)
 		if err != nil {
-			return nil, err
+			continue
 		}
-		return c.Append(nil, value)
-	})
+		plain, err := Recode(t, c, to, data)
+		if codecwait.Is(err) {
+			return nil, err
+		} else if err == nil {
+			all = append(all, Encoding{plain, to.Fields()})
+		}
+	}
+	return all, nil
 }
 
-// WarnIfUnfit logs once that [Sealer.Random] has found a random codec that refuses bytes. That is no error,
+// WarnIfUnfit logs once that [Sealer.Form] has found a random codec that refuses bytes. That is no error,
 // because released programs may have one.
 func (s *Sealer) WarnIfUnfit(log *slog.Logger, typ string) {
 	if s == nil || !s.unfit.Load() {

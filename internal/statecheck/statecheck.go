@@ -4,9 +4,11 @@ package statecheck
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"reflect"
 
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
 )
 
@@ -22,6 +24,7 @@ type Check struct {
 	typ     erased.Type
 	codec   *erased.Codec // nil if the state cannot be encoded
 	last    []byte
+	known   bool // last is; the codec may have been unavailable
 	changed bool
 }
 
@@ -43,27 +46,30 @@ func New(typ erased.Type, codec *erased.Codec, state any) *Check {
 	return c
 }
 
-func (c *Check) encode(state any) []byte {
+// encode reports false if the codec is unavailable.
+func (c *Check) encode(state any) (_ []byte, ok bool) {
 	if c.codec == nil {
-		return fmt.Appendf(nil, "%#v", erased.Elem(state))
+		return fmt.Appendf(nil, "%#v", erased.Elem(state)), true
 	}
-	data, _ := c.codec.Append(nil, state) // becoming unencodable is a change too
-	return data
+	data, err := c.codec.Append(nil, state) // becoming unencodable is a change too
+	return data, !codecwait.Is(err)
 }
 
 // Accept records a state that was changed in a permitted way.
 func (c *Check) Accept(state any) {
 	if c != nil {
-		c.last = c.encode(state)
+		c.last, c.known = c.encode(state)
 	}
 }
 
-// Changed reports whether the state is not the accepted one, or was not at an earlier call.
+// Changed reports whether the state is not the accepted one, or was not at an earlier call. It finds no change
+// while the codec is unavailable.
 func (c *Check) Changed(state any) bool {
 	if c == nil {
 		return false
 	}
-	c.changed = c.changed || !c.same(c.last, c.encode(state))
+	current, known := c.encode(state)
+	c.changed = c.changed || known && c.known && !c.same(c.last, current)
 	return c.changed
 }
 
@@ -72,13 +78,20 @@ func (c *Check) same(a, b []byte) bool {
 	if c.codec == nil || bytes.Equal(a, b) {
 		return bytes.Equal(a, b)
 	}
-	return Equal(c.typ, c.codec, a, b)
+	same, err := equal(c.typ, c.codec, a, b)
+	return same || codecwait.Is(err)
 }
 
 // Equal reports whether two encodings decode to the same value.
 func Equal(typ erased.Type, codec *erased.Codec, a, b []byte) bool {
+	same, _ := equal(typ, codec, a, b)
+	return same
+}
+
+func equal(typ erased.Type, codec *erased.Codec, a, b []byte) (bool, error) {
 	x, y := typ.New(), typ.New()
 	_, errA := codec.Decode(a, x)
 	_, errB := codec.Decode(b, y)
-	return errA == nil && errB == nil && reflect.DeepEqual(x, y)
+	err := errors.Join(errA, errB)
+	return err == nil && reflect.DeepEqual(x, y), err
 }

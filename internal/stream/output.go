@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/work"
 )
 
@@ -61,7 +62,8 @@ func (o *Output) Around(f func(context.Context) ([]byte, error)) func(context.Co
 		}
 		defer func() {
 			unstored := o.close()
-			if err == nil {
+			_, unencoded := errors.AsType[*codecwait.Unencoded](err)
+			if unstored != nil && (err == nil || unencoded) {
 				err = unstored
 			}
 		}()
@@ -76,6 +78,16 @@ func (o *Output) Write(ctx context.Context, name string, chunk []byte) error {
 		return errClosed
 	}
 	return w.write(ctx, chunk)
+}
+
+// SwapTail replaces the part of a character that waits for the next chunk, and returns the earlier one.
+func (o *Output) SwapTail(name string, next Tail) (earlier Tail) {
+	if w := o.writer(name); w != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		earlier, w.tail = w.tail, next
+	}
+	return earlier
 }
 
 // writer returns nil once the attempt has returned.

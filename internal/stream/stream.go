@@ -25,6 +25,7 @@ const (
 	MaxBytes  = 64 << 20
 	MaxChunk  = 256 << 10
 	chunkCost = 8
+	dropBytes = 1 << 20 // what a drop frees at least, if it can
 
 	// IndexBits are the low bits of a cursor, which count within an event. The others are its sequence number.
 	IndexBits = 12
@@ -39,6 +40,8 @@ const (
 	ErrNotOpen  = actor.Error("entity: the stream has not heard of the attempt yet")
 	ErrReplaced = actor.Error("entity: the attempt can no longer write to the stream")
 )
+
+var errFull = fmt.Errorf("%w: the limit is %d MiB", ErrFull, MaxBytes>>20)
 
 // ID returns the ID of an owner's stream.
 func ID(ownerType, ownerID string) string {
@@ -85,6 +88,10 @@ type State struct {
 	Token   int64            `cbor:"2,keyasint"` // the latest
 	Bytes   int              `cbor:"3,keyasint"`
 	Writers map[string]Batch `cbor:"4,keyasint,omitempty"` // the last batch of each, by step
+
+	// Dropped is the sequence number of the last event that this incarnation has dropped, or 0. Its deletion may
+	// not be committed yet. It is not stored, because release 0.4.0 would distrust the snapshot.
+	Dropped int64 `cbor:"-" json:"-"`
 }
 
 // A Head is what readers watch.
@@ -129,7 +136,35 @@ func (s *State) Admit(b *Batch) (bool, error) {
 	case b.Number > last.Number+1: // the database was restored
 		return false, ErrReplaced
 	case s.Bytes+b.size() > MaxBytes:
-		return false, fmt.Errorf("%w: the limit is %d MiB", ErrFull, MaxBytes>>20)
+		return false, errFull
 	}
 	return true, nil
+}
+
+// A Drop is the oldest events of a stream.
+type Drop struct {
+	Through int64 // a sequence number
+	Bytes   int
+}
+
+// PlanDrop returns the events that make room for a batch that would get [ErrFull]. It keeps all from the first
+// chunk of the batch's attempt on, and returns ErrFull if that leaves too little. seq is the entity's sequence
+// number, and oldest yields its stored events.
+func (s *State) PlanDrop(b *Batch, seq int64, oldest func(yield func(seq int64, event any) bool) error) (d Drop, _ error) {
+	origin, needed := seq-s.Head.Events, s.Bytes+b.size()-MaxBytes
+	err := oldest(func(seq int64, event any) bool {
+		chunks, _ := event.(Batch)
+		if seq <= origin || len(chunks.Chunks) == 0 {
+			return true
+		}
+		if chunks.Token == b.Token {
+			return false
+		}
+		d = Drop{seq, d.Bytes + chunks.size()}
+		return d.Bytes < max(needed, dropBytes)
+	})
+	if err == nil && d.Bytes < needed {
+		err = errFull
+	}
+	return d, err
 }

@@ -23,6 +23,7 @@ type writer struct {
 	bytes   int
 	emptied chan struct{} // closed when chunks are taken
 	closed  bool
+	tail    Tail
 }
 
 func newWriter() *writer {
@@ -83,6 +84,9 @@ func (w *writer) take() (chunks [][]byte, last bool) {
 // close returns once all chunks are stored, or cannot be.
 func (w *writer) close() error {
 	w.mu.Lock()
+	if w.tail.Encoded != nil && len(w.chunks) < maxChunks {
+		w.chunks = append(w.chunks, w.tail.Encoded)
+	}
 	w.closed = true
 	w.mu.Unlock()
 	notify(w.filled)

@@ -20,6 +20,8 @@ type Options interface {
 	// follow must rebuild the state from its zero value. It is stored as the snapshot of a
 	// deletion, which every release can load.
 	Truncate()
+	// Prune stores the state as it is now as a snapshot, and deletes the events up to a sequence number.
+	Prune(through int64)
 	// AskReceipt asks the store to fill r for the last message that the command has posted.
 	AskReceipt(r *store.Receipt)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/observe"
 )
@@ -55,6 +56,7 @@ type Attempt struct {
 	Message    intercept.Message // describes it to the Chain; if Durable, it starts a new trace
 	Metadata   string            // of the message that asked for the work
 	Caller     []byte            // encoded; see entity.Caller
+	Stuck      func(error)       // gets the errors of a codec that the result waits for, and then nil
 	Release    func()            // frees its permit once the function has returned; may be nil
 	Stopping   context.Context   // ends when its step is cancelled; nil without Policy.Settles
 
@@ -103,6 +105,10 @@ func (a *Attempt) Do(ctx context.Context, f func(context.Context) ([]byte, error
 	}()
 	if !await(limited, done) {
 		return nil, done, fmt.Errorf("the function did not return when its context ended: %w", limited.Err())
+	}
+	if result, waits := errors.AsType[*codecwait.Unencoded](result.err); waits { // the function has succeeded in time
+		value, err = result.Await(ctx, a.Stuck)
+		return value, done, err
 	}
 	if err = result.err; err != nil && ctx.Err() == nil && limited.Err() != nil && !errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%w (the attempt timed out after %v: %w)", err, a.Timeout, context.DeadlineExceeded)

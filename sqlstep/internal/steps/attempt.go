@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/runhook"
 	"github.com/troupe-go/troupe/internal/work"
@@ -42,7 +43,13 @@ func (s *step) attempt(ctx context.Context, into any) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.Codec.Decode(data, into); err != nil {
+	err = codecwait.Retry(ctx, a.Stuck, func() error {
+		_, err := s.Codec.Decode(data, into)
+		return err
+	})
+	if codecwait.Is(err) { // the next attempt finds the result
+		return err
+	} else if err != nil {
 		return Stall(fmt.Errorf("decode the result in troupe_steps: %w", err))
 	}
 	return nil
@@ -100,6 +107,9 @@ func giveUp(ctx context.Context, t *transaction, cause error) ([]byte, error) {
 // encode returns the bytes of a result, which are not nil.
 func (s *step) encode(result any) ([]byte, error) {
 	data, err := s.Codec.Append(nil, result)
+	if codecwait.Is(err) {
+		return nil, err
+	}
 	if err == nil && len(data) > entity.MaxTaskData {
 		err = fmt.Errorf("%w: result of %d bytes, limit %d", persist.ErrTooLarge, len(data), entity.MaxTaskData)
 	}

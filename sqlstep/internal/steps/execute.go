@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/appsql"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/work"
 )
 
@@ -102,6 +103,8 @@ func (x *execution) judge(err error, timeout time.Duration) error {
 	switch {
 	case stalls(err):
 		return err
+	case codecwait.Is(err):
+		return setback{err, noCodec, x.took}
 	case errors.Is(err, errBusy):
 		return setback{err, otherAttempt, x.took}
 	case errors.Is(err, errPruned) || errors.Is(err, errSuperseded):

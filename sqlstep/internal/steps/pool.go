@@ -65,6 +65,7 @@ const (
 	maybeLocked // the function's error hides what has aborted the transaction
 	otherAttempt
 	overdue
+	noCodec
 )
 
 var obstacles = [...]struct {
@@ -76,6 +77,7 @@ var obstacles = [...]struct {
 	locked:       {waitKind, "wait for a lock", "end the transaction that holds it"},
 	maybeLocked:  {waitKind, "are repeated because they may have met a lock", "wrap the database's error with %w"},
 	otherAttempt: {waitKind, "wait for the transaction of an earlier attempt", "end that transaction, or down its node"},
+	noCodec:      {waitKind, "are repeated because their codec is unavailable", ""},
 	overdue:      {waitKind, "have timed out and still run", "make the function return when its context ends"},
 }
 

@@ -1,0 +1,79 @@
+// Package codecwait recognizes that an application's codec is unavailable for now, as when its key service is
+// away, and waits for it.
+package codecwait
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+)
+
+// ErrTemporary is persist.ErrTemporary.
+const ErrTemporary = actor.Error("temporary failure")
+
+// errOutage tells the codec's own ErrTemporary from one that Troupe adds, such as to a value that another version
+// of the program may decode.
+const errOutage = actor.Error("the codec is unavailable")
+
+// Mark returns the error of a codec, with the same text, so that [Is] recognizes it if it is temporary.
+func Mark(err error) error {
+	if errors.Is(err, ErrTemporary) {
+		return fmt.Errorf("%w%.0w", err, errOutage)
+	}
+	return err
+}
+
+// Is reports whether a codec has returned ErrTemporary, also on another node.
+func Is(err error) bool { return err != nil && errors.Is(err, errOutage) }
+
+// Retry repeats call while the codec is unavailable, until ctx ends. Meanwhile report, which may be nil, gets
+// each error, and in the end nil.
+func Retry(ctx context.Context, report func(error), call func() error) error {
+	err := call()
+	if !Is(err) {
+		return err
+	}
+	if report == nil {
+		report = func(error) {}
+	}
+	defer report(nil)
+	for delay := 20 * time.Millisecond; Is(err); delay = min(2*delay, time.Second) {
+		report(fmt.Errorf("%w: %w", errOutage, err))
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", ctx.Err(), err)
+		}
+		err = call()
+	}
+	return err
+}
+
+// An Unencoded is the error of a function that has succeeded, and whose result waits for the codec.
+type Unencoded struct {
+	Err    error
+	Encode func() ([]byte, error)
+}
+
+func (u *Unencoded) Error() string { return u.Err.Error() }
+
+// Encode returns the result of encode, or an *Unencoded if the codec is unavailable.
+func Encode(encode func() ([]byte, error)) ([]byte, error) {
+	data, err := encode()
+	if Is(err) {
+		return nil, &Unencoded{err, encode}
+	}
+	return data, err
+}
+
+// Await is [Retry] for the result.
+func (u *Unencoded) Await(ctx context.Context, report func(error)) (data []byte, err error) {
+	err = Retry(ctx, report, func() (err error) {
+		data, err = u.Encode()
+		return err
+	})
+	return data, err
+}
