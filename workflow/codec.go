@@ -283,7 +283,8 @@ func (s *storedEvent) began() *began {
 func (e *began) encode() storedEvent {
 	s := e.encodeAs("began")
 	s.Due, s.Name = e.Due, e.Signal
-	if c := &e.Call; e.Kind.request() {
+	if e.Kind.request() {
+		c := &e.Call
 		s.Type, s.Entity, s.Name, s.Data, s.Task, s.Number = c.Type, bytesOf(c.ID), c.Method, c.Arg, c.Task, c.Repeats
 	}
 	return s

@@ -75,7 +75,7 @@ func (s *encryptedShop) effect(name string) {
 	s.effects = append(s.effects, name)
 }
 
-func newEncryptedShop(t *testing.T, codec *keyService, sandbox *entity.Sandbox) *encryptedShop {
+func newEncryptedShop(codec *keyService, sandbox *entity.Sandbox) *encryptedShop {
 	s, once, sealed := new(encryptedShop), entity.Attempts(1), entity.Codec(codec)
 	ledgers := entity.EventSourced("ledger", func(sum *int, e any) { *sum += e.(int) }, entity.Event[int]("booked"), sealed, once, entity.SnapshotEvery(2))
 	s.book = entity.Method(ledgers, "book", func(sum *int, c entity.Ctx, n int) (int, error) {
@@ -179,7 +179,7 @@ func TestAllWorkOutlastsACodecOutageAtEveryCall(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				codec, sandbox := &keyService{rotating: newRotating(), lasts: lasts}, entity.NewSandbox()
 				defer sandbox.Close()
-				s := newEncryptedShop(t, codec, sandbox)
+				s := newEncryptedShop(codec, sandbox)
 				codec.from.Store(codec.calls.Load() + from)
 				defer func() {
 					if t.Failed() {

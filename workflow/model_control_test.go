@@ -192,7 +192,8 @@ func (r *refRun) restart(from int, in modelInput) *refRun {
 
 // renewDeadline gives the root its deadline, from now.
 func (r *refRun) renewDeadline() {
-	if due := r.minute + r.deadline; r.id == "root" && r.deadline > 0 {
+	if r.id == "root" && r.deadline > 0 {
+		due := r.minute + r.deadline
 		got := r.at(due, r.expire)
 		r.ambiguous = r.ambiguous || got != due
 	}
@@ -295,7 +296,8 @@ func (r *refRun) leave(o *refOp, terminated bool) {
 	r.ambiguous = r.ambiguous || r.id == modelShared && r.released == r.minute // in either order
 	r.ambiguous = r.ambiguous || r.deployedAt == r.minute                      // the child may resume first
 	r.released = r.minute
-	switch p := r.parents[i]; {
+	p := r.parents[i]
+	switch {
 	case len(r.parents) > 1:
 		r.parents = slices.Delete(r.parents, i, i+1)
 		p.answer("", workflow.ErrCancelled)

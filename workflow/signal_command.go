@@ -94,7 +94,8 @@ func (s signalCommand) postpone(m signalMessage, direct bool) error {
 	if m.Postponed == 0 {
 		m.Postponed = s.at
 	}
-	if q := &s.h.signals; direct || s.at-m.Postponed > postponeFor.Microseconds() {
+	if direct || s.at-m.Postponed > postponeFor.Microseconds() {
+		q := &s.h.signals
 		return fmt.Errorf("%w: %d signals %q wait, and all have %d bytes", ErrFull, len(q.kinds[m.Name].entries), m.Name, q.bytes)
 	}
 	s.m.kind.signalFor(m).Remind(s.c, signalReminder+rand.Text(), deliver.After(postponeBy), m.encode())

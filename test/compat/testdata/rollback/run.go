@@ -29,7 +29,7 @@ type runCase struct {
 	repeated []string       // steps with several attempts under one key
 
 	// unreleased cases are started only by the working tree. Put their calls of new API in a file
-	// with the tag "unreleased", and a counterpart that panics in one with "!unreleased".
+	// with the tag "unreleased", and a counterpart in one with "!unreleased".
 	unreleased bool
 	// refusable lets the release refuse a run that the working tree has written. It must then not
 	// execute the run, and the next generation must finish it.
@@ -53,7 +53,8 @@ func joinRuns(node *troupe.Node) (subjects []subject) {
 	check(slots.Join(node, sharding))
 	check(diary.Join(node, sharding))
 	children = must(child.Join(node, sharding))
-	for _, c := range runCases {
+	orderRuns = must(orders.Join(node, sharding))
+	for _, c := range slices.Concat(runCases, renewedCases) {
 		declared := workflow.New(c.name, func(w workflow.Ctx, from int) (string, error) {
 			record(w.ID()+" executed in", strconv.Itoa(*generation))
 			return c.body(w, from)

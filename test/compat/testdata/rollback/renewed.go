@@ -1,0 +1,122 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/troupe-go/troupe/wire"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// This file has the runs that follow another with their ID, and the children that are repeated.
+
+// orders continues once. It then waits for a word, and hangs in its compensation.
+var (
+	orders = workflow.New("orders", func(w workflow.Ctx, price int) (string, error) {
+		if price > 0 {
+			_, err := step(w, "order", nil)
+			return "", errors.Join(err, workflow.Continue(w, -price))
+		}
+		w.OnFailure("undo", func(w workflow.Ctx) error {
+			_, err := step(w, "free", func(ctx context.Context) error { return hangIn(ctx, -price%100) })
+			return err
+		})
+		text, err := word.Wait(w, "word", month)
+		return fmt.Sprint(text, " ", -price/100), err
+	})
+	orderRuns *workflow.Runs[int, string]
+)
+
+var renewedCases = []runCase{
+	{
+		name: "next-run", unreleased: true, options: startOnSignal, body: collectTwo,
+		leave: func(r run) {
+			r.send("1")
+			r.send("2")
+			r.send("3")
+			r.awaitAttempts("open", 2)
+			r.awaitPending("second")
+		},
+		finish: func(r run) {
+			r.send("3") // a repeat
+			r.send("4")
+		},
+		want: "3 4", attempts: map[string]int{"open": 2},
+	},
+	{
+		name: "repeated-child", unreleased: true, body: quoteAndOrder,
+		leave: func(r run) {
+			r.order().awaitStep("word")
+			must(r.Restart(r.ctx, r.id, workflow.From("quote")))
+			r.awaitAttempts("order", 2)
+			r.order().awaitStep("word")
+		},
+		finish: func(r run) { r.order().send("price") },
+		want:   "price 2", attempts: map[string]int{"quote": 2, "order": 2, "free": 0},
+	},
+	{
+		// The release gives the parent its child's cancellation, as it does after its own Restart.
+		name: "queued-parent", unreleased: true, body: quoteAndOrder,
+		leave: func(r run) {
+			r.order().awaitStep("word")
+			check(r.Cancel(r.ctx, r.id))
+			r.awaitAttempts("free", 1)
+			must(r.Restart(r.ctx, r.id))
+			await(r.ctx, "requests for the child of "+r.id, 2, func() any {
+				return bytes.Count(must(r.order().Export(r.ctx, r.id)), []byte(`"attached"`))
+			})
+		},
+		wantErr: workflow.ErrCancelled, attempts: map[string]int{"quote": 1, "order": 1}, repeated: []string{"free"},
+	},
+	{
+		name: "deterministic", options: []workflow.Option{workflow.Codec(maskCodec{})}, body: twoWords, leave: sendFirstWord,
+		finish: func(r run) { r.send("second") },
+		want:   "greet first second", attempts: map[string]int{"greet": 1},
+	},
+}
+
+func collectTwo(w workflow.Ctx, from int) (string, error) {
+	if from > 0 {
+		_, err := step(w, "open", nil)
+		return "", errors.Join(err, workflow.Continue(w, -from))
+	}
+	first, firstErr := word.Wait(w, "first", month)
+	second, secondErr := word.Wait(w, "second", month)
+	return first + " " + second, errors.Join(firstErr, secondErr)
+}
+
+// quoteAndOrder gives its child the number of quotes so far in hundreds, and the generation.
+func quoteAndOrder(w workflow.Ctx, from int) (string, error) {
+	price, err := workflow.Step(w, "quote", func(ctx context.Context) (int, error) {
+		attempt(ctx, w.ID()+" quote")
+		return 100*len(recorded(w.ID()+" quote")) + from, nil
+	})
+	if err != nil {
+		return "", err
+	}
+	return workflow.Child(w, "child", orders, w.ID(), price)
+}
+
+func (r run) order() run { return run{orderRuns, r.ctx, r.id, r.from} }
+
+// A maskCodec stands for a deterministic cipher.
+type maskCodec struct{}
+
+func (maskCodec) Name() string { return "mask" }
+
+func masked(data []byte) []byte {
+	data = bytes.Clone(data)
+	for i := range data {
+		data[i] ^= 0x5a
+	}
+	return data
+}
+
+func (maskCodec) Append(dst []byte, v any) ([]byte, error) {
+	plain, err := wire.CBOR.Append(nil, v)
+	return append(dst, masked(plain)...), err
+}
+
+func (maskCodec) Decode(data []byte, into any) error { return wire.CBOR.Decode(masked(data), into) }
