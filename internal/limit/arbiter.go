@@ -25,7 +25,7 @@ type Arbiter struct {
 type client struct {
 	Client
 	tickets map[uint64]*ticket
-	ready   minHeap[*line] // of the keys that are below their limit
+	ready   [keyOrders]minHeap[*entry] // of the keys that are below their limit
 	room    int
 	number  uint64 // of its last report
 	known   bool   // it has reported all its permits
@@ -45,7 +45,7 @@ type Output struct {
 
 // NewArbiter takes over from the one that has left the record, which may have had other settings.
 func NewArbiter(s Settings, r Record, now int64) *Arbiter {
-	a := &Arbiter{settings: s, epoch: max(r.Epoch+1, now), queue: queue{perKey: s.PerKey, keys: map[uint64]*key{}}}
+	a := &Arbiter{settings: s, epoch: max(r.Epoch+1, now), queue: newQueue(s)}
 	a.next = min(r.Next, now+int64(s.Interval)+a.tolerance())
 	for _, c := range r.Clients {
 		a.register(c)
@@ -92,6 +92,9 @@ func (a *Arbiter) Step(now int64, members []int64, r *Report) (out Output) {
 	}
 	return out
 }
+
+// Counts returns how many tickets hold a permit, and how many wait for one.
+func (a *Arbiter) Counts() (held, waiting int) { return a.queue.held, a.queue.waiting }
 
 // accept applies a report and returns its client, or nil if it is out of order.
 func (a *Arbiter) accept(now int64, r *Report) *client {
@@ -148,11 +151,11 @@ func (a *Arbiter) missing() (n int) {
 func (a *Arbiter) grant(now, due int64) int64 {
 	for _, c := range a.clients {
 		if len(c.granted) > 0 && now-c.grantedAt >= collectWithin {
-			c.room = 0
+			c.room = -1
 		}
 	}
 	for s := a.settings; s.Total == 0 || a.queue.held < s.Total; {
-		t := next(a.clients)
+		t := a.queue.next(a.clients)
 		if t == nil {
 			break
 		}
@@ -166,8 +169,8 @@ func (a *Arbiter) grant(now, due int64) int64 {
 		if len(c.granted) == 0 {
 			c.grantedAt, c.askAt = now, now
 		}
-		c.granted, c.room = append(c.granted, t.ID), c.room-1
 		a.queue.grant(t)
+		c.granted, c.room = append(c.granted, t.ID), c.room-1
 	}
 	return due
 }

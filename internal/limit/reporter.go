@@ -12,6 +12,7 @@ const reportPage = 4096
 type Reporter struct {
 	client  Client
 	tickets map[uint64]*Ticket
+	held    int // of them
 	lastID  uint64
 
 	epoch    int64
@@ -38,11 +39,21 @@ func (r *Reporter) Add(t Ticket) uint64 {
 
 // Remove withdraws a ticket, or releases its permit.
 func (r *Reporter) Remove(id uint64) {
+	t := r.tickets[id]
+	if t == nil {
+		return
+	}
+	if t.Held {
+		r.held--
+	}
 	delete(r.tickets, id)
 	if r.accepted {
 		r.removed = append(r.removed, id)
 	}
 }
+
+// Held returns the number of tickets that hold a permit.
+func (r *Reporter) Held() int { return r.held }
 
 // Pending reports whether there are changes to report.
 func (r *Reporter) Pending() bool { return len(r.unsent)+len(r.removed) > 0 }
@@ -93,6 +104,7 @@ func (r *Reporter) Answered(a Answer) (granted []uint64) {
 	for _, id := range a.Granted {
 		if t := r.tickets[id]; t != nil {
 			t.Held, granted = true, append(granted, id)
+			r.held++
 		}
 	}
 	return granted
