@@ -1,8 +1,10 @@
 package entity
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -11,11 +13,12 @@ import (
 )
 
 // A Limit bounds the attempts of tasks and workflow steps across the cluster. Each attempt needs a permit,
-// which it holds until its function returns. Keys take turns. Within a key, a higher [Priority] goes first,
-// and then the older work.
+// which it holds until its function returns. A free permit goes to the key that holds the fewest. Within a key,
+// a higher [Priority] goes first, and then first attempts and retries take turns, each in the order of their age.
 type Limit struct {
 	name     string
 	settings limit.Settings
+	numbers  string // the settings, for reports
 	err      error
 }
 
@@ -76,6 +79,24 @@ func (s limitSettings) complete() (c limit.Settings, _ error) {
 	return c, nil
 }
 
+// describe returns the options that give the complete settings c.
+func (s limitSettings) describe(c limit.Settings) string {
+	var options []string
+	if c.PerKey > 0 {
+		options = append(options, fmt.Sprintf("PerKey(%d)", c.PerKey))
+	}
+	if c.Total > 0 {
+		options = append(options, fmt.Sprintf("Total(%d)", c.Total))
+	}
+	if c.Interval > 0 {
+		options = append(options, fmt.Sprintf("Rate(%d, %v)", *s.rate, s.period))
+	}
+	if c.Burst > 0 {
+		options = append(options, fmt.Sprintf("Burst(%d)", c.Burst))
+	}
+	return cmp.Or(strings.Join(options, " "), "no bounds")
+}
+
 // NewLimit declares a limit. Its name has letters, digits, - _ and dots. Without options it allows
 // everything. [Limit.Join] reports any error in the declaration.
 func NewLimit(name string, options ...LimitOption) *Limit {
@@ -85,6 +106,7 @@ func NewLimit(name string, options ...LimitOption) *Limit {
 	}
 	l := &Limit{name: name}
 	l.settings, l.err = s.complete()
+	l.numbers = s.describe(l.settings)
 	if !validTaskName(name) {
 		l.err = errors.New("a limit's name has 1 to 100 letters, digits, - _ and dots")
 	}

@@ -8,6 +8,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/limit"
+	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/transport"
@@ -32,20 +34,22 @@ type limitState struct {
 
 // A limitHost is a limit on one node.
 type limitHost struct {
-	settings atomic.Pointer[limit.Settings]
+	declared atomic.Pointer[Limit] // a Sandbox can replace it
+	gate     *release.Gate
 	self     troupe.ID
 	cluster  *troupe.Node // nil in a Sandbox
 	port     *troupe.Port // carries requests for a report, each the name of a type
 	endpoint *work.Endpoint
 
 	typ    *Type[limitState]
+	client *Client[limitState]
 	report Op[limitState, limit.Report, limit.Answer]
 	tick   Op[limitState, None, None]
 }
 
 func newLimitHost(l *Limit, n work.Node) *limitHost {
-	h := &limitHost{self: n.ID(), endpoint: work.EndpointOf(n.Component, l.name), typ: Stored[limitState](limitPrefix + l.name)}
-	h.settings.Store(&l.settings)
+	h := &limitHost{self: n.ID(), gate: release.GateOf(n), endpoint: work.EndpointOf(n.Component, l.name), typ: Stored[limitState](limitPrefix + l.name)}
+	h.declared.Store(l)
 	h.report = Method(h.typ, "report", func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) {
 		return h.step(s, c, &r), nil
 	})
@@ -68,8 +72,10 @@ func joinLimit(l *Limit, n *troupe.Node, sharding []Sharding) (err error) {
 	err = h.connect(h.typ.Join(n, sharding...))
 	if err != nil {
 		h.port.Close()
+		return err
 	}
-	return err
+	observe.Of(n).Limits.Add(h.stats)
+	return nil
 }
 
 // ownSharding returns a copy that has at least one element.
@@ -86,7 +92,7 @@ func sandboxLimit(l *Limit, s *Sandbox) error {
 	fresh := newLimitHost(l, s.node)
 	h := s.Component(limitKey(l.name), func() any { return fresh }).(*limitHost)
 	if h != fresh {
-		h.settings.Store(&l.settings)
+		h.declared.Store(l)
 		return nil
 	}
 	return h.connect(h.typ.In(s))
@@ -96,14 +102,38 @@ func (h *limitHost) connect(c *Client[limitState], err error) error {
 	if err != nil {
 		return err
 	}
-	c = c.WithTimeout(reportTimeout)
-	h.endpoint.Connect(func(r limit.Report) (limit.Answer, error) { return h.report(context.Background(), c, limitID, r) })
+	h.client = c.WithTimeout(reportTimeout)
+	h.endpoint.Connect(h)
 	return nil
+}
+
+// Report implements work.Limit.
+func (h *limitHost) Report(r limit.Report) (limit.Answer, error) {
+	if !h.gate.AllHave(release.V05) {
+		for i, t := range r.Added {
+			r.Added[i] = t.Released()
+		}
+	}
+	return h.report(context.Background(), h.client, limitID, r)
+}
+
+// TakesBack implements work.Limit. An unused permit of a mere rate blocks nothing, and release 0.4.0 would not
+// let the work keep its turn.
+func (h *limitHost) TakesBack() bool {
+	s := h.declared.Load().settings
+	return (s.PerKey > 0 || s.Total > 0) && h.gate.AllHave(release.V05)
+}
+
+func (h *limitHost) stats() observe.LimitStats {
+	l := h.declared.Load()
+	held, waiting := h.endpoint.Counts()
+	return observe.LimitStats{Name: l.name, Numbers: l.numbers, Held: held, Waiting: waiting}
 }
 
 func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report) limit.Answer {
 	now, members := time.Now().UnixNano(), h.members()
-	if settings := h.settings.Load(); s.Settings != settings {
+	declared := h.declared.Load()
+	if settings := &declared.settings; s.Settings != settings {
 		s.Arbiter, s.Settings = limit.NewArbiter(*settings, s.Record, now), settings
 	}
 	uids := make([]int64, len(members))
@@ -118,6 +148,10 @@ func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report) limit.Answer {
 	}
 	for _, client := range out.Ask { // the answer to its report follows the commit
 		h.ask(members[slices.Index(uids, client.Node)], client.Type)
+	}
+	if h.gate.AllHave(release.V05) {
+		held, waiting := s.Arbiter.Counts()
+		out.Answer.Usage = &limit.Usage{Numbers: declared.numbers, Held: held, Waiting: waiting}
 	}
 	return out.Answer
 }

@@ -148,7 +148,8 @@ func (t taskCall) begin(claim work.Claim) {
 }
 
 func (t taskCall) askPermit() {
-	t.runner.Permits.Ask(t.ID(), work.Want{Subject: t.Request.subject(), Need: *t.Request.Need, Since: t.Request.Since})
+	r := t.Request
+	t.runner.Permits.Ask(t.ID(), work.Want{Subject: r.subject(), Need: *r.Need, Since: r.Since, Age: r.Since, Retry: t.Failures > 0})
 }
 
 // claim is claimPermitted for a run without a permit. If the task needs one, it asks for that instead.

@@ -2,14 +2,19 @@ package workflow
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/work"
 )
 
-// permitLinger is how long an execution keeps its slot for a permit, unless other runs wait for that slot. A
-// free permit arrives sooner.
-const permitLinger = int64(50 * time.Millisecond / time.Microsecond)
+const (
+	// permitLinger is how long an execution keeps its slot for a permit, unless other runs wait for that slot. A
+	// free permit arrives sooner.
+	permitLinger = int64(50 * time.Millisecond / time.Microsecond)
+	// keepPermit is how long a permit outlasts its attempt, at most, until the run has asked for the next one.
+	keepPermit = 50 * time.Millisecond
+)
 
 // An admission gets the permits for the limited steps of an execution.
 //
@@ -19,11 +24,20 @@ type admission struct {
 	m       *manager
 	id      string
 	changed <-chan struct{}
+	taken   []*permit
+	askedAt int64 // when it has last asked for a permit or released one, or 0
 	parked  bool
 }
 
-func newAdmission(m *manager, id string) *admission {
-	return &admission{m: m, id: id, changed: m.runner.Permits.Open(id)}
+// A permit belongs to one attempt.
+type permit struct {
+	op       *op
+	release  func()
+	deadline atomic.Pointer[time.Timer] // set once the attempt's function has returned
+}
+
+func newAdmission(m *manager, run work.Run) *admission {
+	return &admission{m: m, id: run.ID, changed: m.runner.Permits.Open(run)}
 }
 
 func (a *admission) close() {
@@ -33,40 +47,107 @@ func (a *admission) close() {
 	a.m.runner.Permits.Close(a.id)
 }
 
-// admit starts the plan's limited steps that have a permit, and queues the others. While a decision is
-// pending, that may cancel them, and the plan may lack some.
-func (a *admission) admit(h *history, p *plan, pending bool) {
+// wake has the function look at the queued branches that have got a permit, or at all if they have lost their tickets.
+func (a *admission) wake(f *function) {
+	if len(f.queue.branches) == 0 {
+		return
+	}
+	granted, tickets := a.m.runner.Permits.Granted(a.id)
+	if tickets < len(f.queue.branches) {
+		f.dequeueAll()
+	}
+	for _, name := range granted {
+		f.dequeue(name)
+	}
+}
+
+// admit starts the plan's limited steps that have a permit, if mayStart is set, and queues the others. While
+// a decision is pending, that may cancel them, and the plan may lack some.
+func (a *admission) admit(f *function, p *plan, pending, mayStart bool) {
 	permits := a.m.runner.Permits
-	wanted := map[string]bool{}
+	if !pending && len(f.queue.branches) == 0 {
+		permits.Keep(a.id, namesOf(p.limited))
+	}
+	var waiting []*branch
 	for _, b := range p.limited {
-		o := b.waiting
-		wanted[o.name] = true
-		if !pending && permits.Granted(a.id, o.name, o.policy.Need) {
+		switch standing := a.ask(f.h, b); {
+		case pending:
+			waiting = append(waiting, b)
+		case standing == work.Granted && mayStart:
 			p.start(b)
+		case standing == work.Queued:
+			f.enqueue(b)
+		default:
+			waiting = append(waiting, b)
+		}
+	}
+	p.limited = waiting
+	a.releaseEnded()
+	if !f.waitsForPermit(p) {
+		return
+	}
+	p.busy = p.busy || pending
+	if mayStart && a.m.runner.Queued() == 0 {
+		p.lingerTo = max(p.lingerTo, a.askedAt+permitLinger)
+	}
+}
+
+func namesOf(branches []*branch) map[string]bool {
+	names := map[string]bool{}
+	for _, b := range branches {
+		names[b.waiting.name] = true
+	}
+	return names
+}
+
+func (a *admission) ask(h *history, b *branch) work.Standing {
+	o := b.waiting
+	if !o.asked {
+		o.asked, a.askedAt = true, now()
+	}
+	return a.m.runner.Permits.Ask(a.id, work.Want{
+		Subject: work.Subject{Name: o.name, Caller: a.m.caller(a.id)}, Need: o.policy.Need,
+		Since: reached(h, b), Age: h.start.At, Retry: h.steps[o.name].failures() > 0,
+	})
+}
+
+// take returns nil unless a step has a permit. Call returned once its function has returned.
+//
+// The permit is released only after the step that follows has asked for one. Otherwise a younger run, or a key
+// that holds more, would get it each time.
+func (a *admission) take(o *op) (returned func()) {
+	o.asked = false
+	p := &permit{op: o, release: a.m.runner.Permits.Take(a.id, o.name)}
+	if p.release == nil {
+		return nil
+	}
+	a.taken = append(a.taken, p)
+	return func() { p.deadline.Store(time.AfterFunc(keepPermit, p.release)) }
+}
+
+// releaseEnded releases the permits of the attempts whose results the function has had.
+func (a *admission) releaseEnded() {
+	running := a.taken[:0]
+	for _, p := range a.taken {
+		deadline := p.deadline.Load()
+		if deadline == nil || p.op.interrupt != nil {
+			running = append(running, p)
 			continue
 		}
-		if o.queued == 0 {
-			o.queued = now()
-		}
-		subject := work.Subject{Name: o.name, Caller: a.m.caller(a.id)}
-		permits.Ask(a.id, work.Want{Subject: subject, Need: o.policy.Need, Since: reached(h, b)})
-		if a.m.runner.Queued() == 0 {
-			p.lingerTo = max(p.lingerTo, o.queued+permitLinger)
-		}
-		p.busy = p.busy || pending
+		deadline.Stop()
+		p.release()
+		a.askedAt = now()
 	}
-	if !pending {
-		permits.Keep(a.id, wanted)
-	}
+	a.taken = running
 }
 
 // reached returns when a branch has got to its step. A replay gives the same time.
 func reached(h *history, b *branch) int64 { return max(b.rank.clock.at, h.start.At) }
 
-// parking returns the event with which a run waits for the permits of some branches.
-func parking(h *history, limited []*branch) *parked {
-	first := limited[0].waiting
-	return &parked{Limit: first.policy.Need.Limit, Step: first.name, Since: reached(h, limited[0]), Unsure: slices.ContainsFunc(limited, isUnsure)}
+// parking returns the event with which a run waits for permits.
+func (f *function) parking(p *plan) *parked {
+	b := f.firstLimited(p)
+	return &parked{Limit: b.waiting.policy.Need.Limit, Step: b.waiting.name, Since: reached(f.h, b), Unsure: f.unsureOfLimited(p)}
 }
 
 func isUnsure(b *branch) bool { return b.unsure }

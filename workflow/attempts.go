@@ -18,10 +18,11 @@ import (
 
 // attempts runs the functions of an execution's steps.
 type attempts struct {
-	m    *manager
-	run  work.Run
-	ctx  context.Context
-	over chan struct{} // closed once it takes no more results
+	m         *manager
+	run       work.Run
+	ctx       context.Context
+	admission *admission
+	over      chan struct{} // closed once it takes no more results
 
 	running  int // those whose result has not arrived
 	results  chan attemptResult
@@ -35,8 +36,8 @@ type attemptResult struct {
 	problem error
 }
 
-func newAttempts(ctx context.Context, m *manager, run work.Run) *attempts {
-	return &attempts{m: m, run: run, ctx: ctx, over: make(chan struct{}), results: make(chan attemptResult)}
+func newAttempts(ctx context.Context, m *manager, run work.Run, permits *admission) *attempts {
+	return &attempts{m: m, run: run, ctx: ctx, admission: permits, over: make(chan struct{}), results: make(chan attemptResult)}
 }
 
 func (a *attempts) close() { close(a.over) }
@@ -56,13 +57,13 @@ func (a *attempts) start(h *history, b *branch) {
 	o, m := b.waiting, a.m
 	var release func()
 	if o.policy.Need.Limit != "" && !o.settling.requested() {
-		release, o.queued = m.runner.Permits.Take(a.run.ID, o.name), 0
+		release = a.admission.take(o)
 		if release == nil {
 			return
 		}
 	}
 	e := &ended{stepInfo: b.info(), Began: now(), Attempt: 1}
-	if s := h.steps[o.name]; s != nil {
+	if s := h.steps[o.name]; s.failures() > 0 {
 		e.Began, e.Attempt = s.began(), s.failures()+1
 	}
 	typ := TypePrefix + m.kind.name

@@ -10,7 +10,7 @@ import (
 // A suspended function stays in memory if that is cheaper than its replay. Its entity is kept active
 // meanwhile, so that the history is not read again either.
 const (
-	cacheFrom     = 100         // events in the log
+	cacheFrom     = 100         // events in the log, and branches that wait for a permit
 	keepPerEvent  = time.Second // how long it stays
 	maxCached     = 1000
 	maxCacheBytes = 128 << 20
@@ -37,10 +37,11 @@ type cached struct {
 
 // keep reports whether it has taken the function. due is when the run wakes at the latest, or 0.
 func (c *cache) keep(f *function, due int64) bool {
-	keepFor := time.Duration(len(f.h.log)) * keepPerEvent
+	cost := len(f.h.log) + len(f.queue.branches)
+	keepFor := time.Duration(cost) * keepPerEvent
 	one := &cached{f, f.h.logBytes + f.live*branchBytes, make(chan struct{})}
-	sleepsOn := due > now()+keepFor.Microseconds() && !slices.ContainsFunc(f.branches, awaitsInbox)
-	if len(f.h.log) < cacheFrom || f.over() || sleepsOn || one.bytes > maxCacheBytes {
+	sleepsOn := due > now()+keepFor.Microseconds() && !slices.ContainsFunc(f.active, awaitsInbox)
+	if cost < cacheFrom || f.over() || sleepsOn || one.bytes > maxCacheBytes {
 		return false
 	}
 	c.mu.Lock()

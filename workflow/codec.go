@@ -101,7 +101,9 @@ func (s *storedEvent) decode() event {
 	case "woken":
 		return new(woken)
 	case "claimed":
-		return &claimed{Claim: work.Claim{Token: s.Token, Node: s.Node}}
+		return &claimed{Claim: work.Claim{Token: s.Token, Node: s.Node}, WriteAhead: s.Clean}
+	case "writeAhead":
+		return new(writeAhead)
 	case "released":
 		if s.Name == "" {
 			return &released{Complete: s.Clean}
@@ -246,8 +248,10 @@ func (*kept) encode() storedEvent { return storedEvent{Kind: "kept"} }
 func (*woken) encode() storedEvent { return storedEvent{Kind: "woken"} }
 
 func (e *claimed) encode() storedEvent {
-	return storedEvent{Kind: "claimed", Token: e.Claim.Token, Node: e.Claim.Node}
+	return storedEvent{Kind: "claimed", Token: e.Claim.Token, Node: e.Claim.Node, Clean: e.WriteAhead}
 }
+
+func (*writeAhead) encode() storedEvent { return storedEvent{Kind: "writeAhead"} }
 
 func (e *released) encode() storedEvent { return storedEvent{Kind: "released", Clean: e.Complete} }
 

@@ -149,7 +149,7 @@ func (c command) open() {
 		return
 	}
 	c.mark()
-	c.emit(&claimed{Claim: claim})
+	c.grant(claim)
 	n := news{Held: true, Seq: c.c.Seq(), Total: len(c.h.log), Events: c.h.events(0)}
 	c.c.AfterCommit(func(context.Context) { o.complete(n) })
 }
@@ -172,16 +172,24 @@ func (c command) schedule() {
 		return
 	}
 	if claim := c.m.runner.Add(c.c.ID()); claim != (work.Claim{}) {
-		c.emit(&claimed{Claim: claim})
+		c.grant(claim)
 	}
+}
+
+// grant stores the claim of an execution on this node.
+func (c command) grant(claim work.Claim) {
+	c.emit(&claimed{Claim: claim, WriteAhead: c.h.executions.writeAhead})
 }
 
 // wake resumes a suspended or parked run. An execution learns of the change by itself.
 func (c command) wake() {
 	if c.h.status == Waiting {
 		c.resume()
-	} else if c.h.executions.parked != nil {
-		c.m.runner.Add(c.c.ID())
+	}
+	x := &c.h.executions
+	urgent := x.parked != nil || c.h.cancel != nil // so it does not wait for a slot
+	if urgent && c.h.status == Running && !c.m.runner.Alive(x.holder()) {
+		c.m.runner.Hurry(c.c.ID())
 	}
 }
 
@@ -220,9 +228,8 @@ func (c command) cancelWith(e *cancelled) {
 	c.emit(e)
 	if c.h.status == Stalled {
 		c.resume()
-	} else {
-		c.wake()
 	}
+	c.wake()
 }
 
 // expire cancels a run whose deadline has passed.

@@ -49,6 +49,11 @@ func compacted(h *history) []event {
 	} else if x.parked != nil {
 		log = append(log, claim, clone(x.parked))
 	}
+	for _, e := range log {
+		if e, claims := e.(*claimed); claims {
+			e.WriteAhead = x.writeAhead
+		}
+	}
 	return relinked(log)
 }
 

@@ -162,8 +162,12 @@ type (
 
 	claimed struct {
 		header
-		Claim work.Claim
+		Claim      work.Claim
+		WriteAhead bool // as if that event followed; release 0.4.0 never sets it
 	}
+
+	// writeAhead means that each step which may have begun is stored, and that the execution keeps it so.
+	writeAhead struct{ header }
 
 	// released ends an execution that was interrupted.
 	released struct {
@@ -193,7 +197,7 @@ type stepInfo struct {
 
 // The events of a run's steps.
 type (
-	// began is not stored for KindStep, so that such a step costs one commit.
+	// began is stored for KindStep only after writeAhead, so that such a step normally costs one commit.
 	began struct {
 		header
 		stepInfo

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/work"
 )
 
@@ -53,9 +54,9 @@ func (m *manager) executeFrom(run work.Run, o *opening) {
 	ctx, cancel := context.WithCancel(run.Working)
 	defer cancel()
 	x := &execution{m: m, run: run, ctx: ctx, began: time.Now(), replica: &replica{m: m, run: run}}
-	x.attempts = newAttempts(ctx, m, run)
+	x.admission = newAdmission(m, run)
+	x.attempts = newAttempts(ctx, m, run, x.admission)
 	x.listener = m.listeners.add(run.Claim)
-	x.admission = newAdmission(m, run.ID)
 	defer x.close()
 	err := x.begin(o)
 	for err == nil {
@@ -128,6 +129,7 @@ func (x *execution) turn() error {
 	if x.ctx.Err() != nil {
 		return work.ErrStopping
 	}
+	x.admission.wake(x.f)
 	next, needs, err := x.advance()
 	if err != nil {
 		return err
@@ -138,7 +140,13 @@ func (x *execution) turn() error {
 		return x.replica.refresh(x.ctx, true)
 	}
 	p := x.plan(next)
-	x.admission.admit(f.h, &p, next != nil)
+	if next == nil && f.needsWriteAhead(&p, x.attempts.running) && x.m.gate.AllHave(release.V05) {
+		f.beginWriteAhead()
+		x.collected = x.attempts.ahead()
+		return x.commit(progress{}, nil)
+	}
+	yields := x.run.NoSlot || x.attempts.running == 0 && x.overtime()
+	x.admission.admit(f, &p, next != nil, !yields)
 	for _, interrupt := range p.interrupts {
 		interrupt()
 	}
@@ -190,8 +198,11 @@ func (x *execution) plan(next *decision) plan {
 	if f.outcome != nil || f.repeat != nil {
 		return plan{}
 	}
-	p := f.planner(x.horizon()).plan(f.branches, next)
+	p := f.planner(x.horizon()).plan(f.active, next)
 	f.fail(p.problem)
+	if x.run.NoSlot {
+		p.lingerTo = 0
+	}
 	if f.problem != nil {
 		return plan{interrupts: p.interrupts}
 	}
@@ -220,14 +231,24 @@ func (x *execution) pace() error {
 	}
 }
 
+// overtime reports whether the execution should leave its slot to another run.
+func (x *execution) overtime() bool { return time.Since(x.began) >= timeSlice && x.contended() }
+
+func (x *execution) contended() bool { return x.run.NoSlot || x.m.runner.Queued() > 0 }
+
 // report returns what the next commit has besides the function's own events.
 func (x *execution) report(p *plan, needs need) (r progress) {
-	f, contended := x.f, x.m.runner.Queued() > 0
+	f, contended, overtime := x.f, x.contended(), x.overtime()
+	parks := f.waitsForPermit(p) && !p.busy // which keeps its places in the queue
+	unsure := slices.ContainsFunc(p.starts, isUnsure) || f.unsureOfLimited(p)
+	suspends := overtime && x.attempts.running == 0 && !parks && !unsure
+	if !suspends {
+		p.events = append(p.events, f.h.announcements(p.starts)...)
+	}
 	r.Events = encodeEvents(p.events)
 	if x.attempts.ahead() { // the plan was made without the events that arrived during the steps
 		r.Ahead = len(p.events)
 	}
-	overtime := contended && time.Since(x.began) >= timeSlice
 	switch {
 	case x.attempts.running > 0:
 	case f.problem != nil:
@@ -239,12 +260,14 @@ func (x *execution) report(p *plan, needs need) (r progress) {
 		_, continues := f.outcome.(*continued)
 		r.Events = encodeEvents([]event{f.outcome})
 		r.Suspend, r.Due = continues && (overtime || x.slowed && contended), now()
-	case overtime && !slices.ContainsFunc(p.starts, isUnsure) && !slices.ContainsFunc(p.limited, isUnsure):
+	case x.run.NoSlot && len(p.starts) > 0: // it queues for a slot
+		r = progress{Events: encodeEvents([]event{&released{Complete: true}})}
+	case suspends:
 		r.Suspend, r.Due = true, now()
 	case needs != needsLog:
 		r.Suspend, r.Due = p.suspends(now(), contended), p.due
-		if r.Suspend && len(p.limited) > 0 {
-			r.Park = new(encodeEvent(parking(f.h, p.limited)))
+		if r.Suspend && parks {
+			r.Park = new(encodeEvent(f.parking(p)))
 		}
 	}
 	return r
@@ -287,7 +310,9 @@ func (x *execution) forgetFailures(events []event) {
 
 func (x *execution) start(branches []*branch) {
 	for _, b := range branches {
-		x.attempts.start(x.f.h, b)
+		if !x.f.h.mustAnnounce(b) {
+			x.attempts.start(x.f.h, b)
+		}
 	}
 }
 

@@ -22,6 +22,7 @@ type function struct {
 	initial int // the highest order in h when it began
 	passed  int // see passedUpTo
 
+	queue         permitQueue
 	names         map[string]bool
 	performed     [2]int // steps outside and inside compensations
 	compensations []compensation
@@ -59,7 +60,7 @@ func newFunction(def *definition, node work.Node, id string, h *history, unsure 
 func (f *function) over() bool { return f.problem != nil || f.outcome != nil || f.repeat != nil }
 
 func (f *function) planner(known horizon) *planner {
-	return &planner{h: f.h, now: now(), horizon: known, initial: f.initial, deferCancel: f.catchingUp()}
+	return &planner{h: f.h, now: now(), horizon: known, initial: f.initial, deferCancel: f.catchingUp(), queue: &f.queue}
 }
 
 // catchingUp reports whether the replay has yet to reach stored compensations. A step that a
@@ -71,7 +72,8 @@ func (f *function) catchingUp() bool {
 // advance runs the branches, and ends their waits one at a time, until it can make no more decisions.
 // It returns the next one, if that must wait, and what it needs.
 func (f *function) advance(ctx context.Context, known horizon, slow watchdog) (*decision, need, error) {
-	for _, b := range f.branches {
+	f.review()
+	for _, b := range f.active {
 		if o := b.waiting; o != nil && o.interrupt == nil && f.h.steps[o.name].done() {
 			f.wake(b)
 		}
@@ -80,15 +82,15 @@ func (f *function) advance(ctx context.Context, known horizon, slow watchdog) (*
 		return nil, needsNothing, err
 	}
 	for again := true; again && !f.over(); {
-		f.prune()
+		f.review()
 		p := f.planner(known)
-		decisions := p.decisions(f.branches)
+		decisions := p.decisions(f.active)
 		again = len(decisions) > 0
 		for _, d := range decisions {
 			if f.taken(d.event) {
 				break
 			}
-			if n := p.need(d, f.branches); n != needsNothing {
+			if n := p.need(d, f.active); n != needsNothing {
 				return &d, n, nil
 			}
 			undisturbed, err := f.make(ctx, p, d, slow)
@@ -100,7 +102,7 @@ func (f *function) advance(ctx context.Context, known horizon, slow watchdog) (*
 			}
 		}
 	}
-	f.prune()
+	f.review()
 	return nil, needsNothing, nil
 }
 

@@ -21,6 +21,8 @@ type history struct {
 	outcome    *finished // nil unless the status is final
 	generation int64     // changes when the log is rewritten
 	executions executions
+	// hasWriteAhead means that an execution in the log has stored steps before it began them.
+	hasWriteAhead bool
 	turn
 
 	signals  signalQueues
@@ -46,12 +48,13 @@ type turn struct {
 
 // executions is what a history knows of those that have executed the run.
 type executions struct {
-	claim     *claimed // nil unless one is in progress
-	lost      int      // consecutive ones that ended with a crash and made no progress
-	unclean   bool     // one may have begun steps that it did not store
-	since     int      // the order of that one's claim, or 0
-	suspended suspension
-	parked    *parked // nil unless the run waits for a permit, and has no execution
+	claim      *claimed // nil unless one is in progress
+	lost       int      // consecutive ones that ended with a crash and made no progress
+	unclean    bool     // one may have begun steps that it did not store
+	since      int      // the order of that one's claim, or 0
+	suspended  suspension
+	parked     *parked // nil unless the run waits for a permit, and has no execution
+	writeAhead bool    // the latest stores each step before it begins, and the next one will
 }
 
 // A suspension identifies the end of the last execution, if that has suspended the run.
@@ -73,12 +76,12 @@ func (x *executions) begin(e *claimed) {
 		x.lost++
 		x.end(false)
 	}
-	x.claim, x.parked = e, nil
+	x.claim, x.parked, x.writeAhead = e, nil, e.WriteAhead
 }
 
 // end records the end of the current execution, if there is one.
 func (x *executions) end(complete bool) {
-	if !complete && !x.unclean {
+	if !complete && !x.writeAhead && !x.unclean {
 		x.unclean, x.since = true, 0
 		if x.claim != nil {
 			x.since = x.claim.order
@@ -90,7 +93,7 @@ func (x *executions) end(complete bool) {
 func (x *executions) park(e *parked) {
 	suspended := suspension{x.holder().Token, e.index + 1, e.At}
 	if !e.Unsure {
-		*x = executions{}
+		*x = executions{writeAhead: x.writeAhead}
 	}
 	x.claim, x.suspended, x.parked = nil, suspended, e
 }
@@ -200,13 +203,16 @@ func (h *history) add(e event) {
 		h.resume()
 	case *claimed:
 		x.begin(e)
+		h.hasWriteAhead = h.hasWriteAhead || e.WriteAhead
+	case *writeAhead:
+		x.writeAhead, x.unclean, x.since, h.hasWriteAhead = true, false, 0, true
 	case *released:
 		x.end(e.Complete)
 	case *parked:
 		x.park(e)
 	case *suspended:
 		h.status = Waiting
-		*x = executions{suspended: suspension{x.holder().Token, len(h.log), e.At}}
+		*x = executions{suspended: suspension{x.holder().Token, len(h.log), e.At}, writeAhead: x.writeAhead}
 	case *attached:
 		h.family.parents, h.family.hadParent = append(h.family.parents, e), true
 	case *queued:

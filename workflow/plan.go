@@ -35,7 +35,7 @@ type op struct {
 	do        func(context.Context) ([]byte, error) // of a step
 	policy    work.Policy
 	interrupt context.CancelCauseFunc // set while an attempt runs
-	queued    int64                   // when it has asked for its next attempt's permit, or 0
+	asked     bool                    // for its next attempt's permit
 	settling  *settling               // nil without Policy.Settles
 	duration  time.Duration           // of a sleep or a wait
 	signal    string
@@ -84,6 +84,7 @@ type planner struct {
 	initial int // the highest order when the execution began
 	// deferCancel means that a cancellation of the run does not stop a new step.
 	deferCancel bool
+	queue       *permitQueue // the branches that it is not given
 }
 
 // A decision ends the op of a branch.
@@ -132,12 +133,12 @@ func (p *planner) mayHaveBegun(b *branch, c cancellation) bool {
 	return b.unsure && max(b.stored, p.h.executions.since) < c.order
 }
 
-// full reports whether a branch can store no new step. pending are those that are about to be.
-func (p *planner) full(b *branch, pending int) bool {
-	if b.undo {
-		return p.h.bytes > 2*maxBytes
+// full reports whether a run can store no new step, or none of a compensation. pending are those that are about to be.
+func (h *history) full(undo bool, pending int) bool {
+	if undo {
+		return h.bytes > 2*maxBytes
 	}
-	return len(p.h.steps)+pending >= maxSteps || p.h.bytes > maxBytes
+	return len(h.steps)+pending >= maxSteps || h.bytes > maxBytes
 }
 
 // decisions returns what can be decided, in the order in which it has happened.
@@ -158,7 +159,7 @@ func (p *planner) decide(b *branch) (d decision, ok bool) {
 	}
 	s := p.h.steps[o.name]
 	c := p.cancellation(b, s)
-	full := s == nil && p.full(b, 0)
+	full := s == nil && p.h.full(b.undo, 0)
 	stalls := full && c.err == nil // a step beyond the limits can only be cancelled
 	// A replay knows of the cancellation by the time that it gets here, so the step need not be stored.
 	futile := s == nil && c.err != nil && b.ignoresCancellation() && b.stored > c.order
@@ -256,7 +257,7 @@ func (p *planner) need(d decision, branches []*branch) need {
 	}
 	takes := !d.timer && d.event.Kind == KindSignal
 	// Nothing can precede the oldest signal for the only step that waits.
-	alone := takes && len(p.h.open) <= 1 && waiters(branches) <= 1
+	alone := takes && len(p.h.open) <= 1 && waiters(branches)+len(p.queue.branches) <= 1
 	// A message that was sent before the decision's time may still be in the inbox.
 	undelivered := at > max(p.horizon.inbox+1, p.h.arrived)
 	switch {
@@ -290,7 +291,7 @@ func awaitsInbox(b *branch) bool {
 type plan struct {
 	events     []event
 	starts     []*branch
-	limited    []*branch // that start once they have a permit
+	limited    []*branch // that start once they have a permit, apart from those in the permitQueue
 	interrupts []func()
 	unchecked  []*op // cancelled requests, whose callees must be looked for
 	due        int64 // of the earliest timer; 0 for none
@@ -307,7 +308,8 @@ func (p *planner) plan(branches []*branch, next *decision) (result plan) {
 		limit = next.rank.clock
 		result.await(p.now + linger)
 	}
-	added := 0
+	result.external = result.external || len(p.queue.branches) > 0
+	added := p.queue.unstored
 	for _, b := range branches {
 		o := b.waiting
 		if o == nil || o.name == "" {
@@ -328,7 +330,7 @@ func (p *planner) plan(branches []*branch, next *decision) (result plan) {
 		case decided:
 		case settles && (s == nil || !o.settling.attempted || s.due() <= p.now): // it needs no permit
 			result.start(b)
-		case s == nil && c.err == nil && p.full(b, added):
+		case s == nil && c.err == nil && p.h.full(b.undo, added):
 			result.problem = fmt.Errorf("step %q exceeds a run's limit of %d steps and %d MiB; cancel the run", o.name, maxSteps, maxBytes>>20)
 		case o.kind == KindRace || o.kind == KindSelect:
 		case s != nil:

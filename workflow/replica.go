@@ -122,7 +122,7 @@ func (r *replica) record(ctx context.Context, p progress) error {
 			p.Events, p.Ahead, p.Suspend = p.Events[:len(p.Events)-p.Ahead], 0, false
 		}
 	}
-	p.Compact, r.due = r.h.compactor.due(r.h), p.Due
+	p.Compact, r.due = r.m.mayCompact(r.h) && r.h.compactor.due(r.h), p.Due
 	return r.call(ctx, p)
 }
 

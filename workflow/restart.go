@@ -290,11 +290,20 @@ func (p restart) log(start started) []event {
 	}
 	for _, s := range h.steps {
 		forgotten[s.returned] = true // the function may still read that signal
+		if p.keepsBeginning(s) {
+			forgotten[s.begin] = false
+		}
 	}
 	for _, parent := range h.family.parents {
 		forgotten[parent] = h.status.Finished() // it has had its answer
 	}
 	return without(h, start, forgotten, p.drops, true)
+}
+
+// keepsBeginning reports whether a step has begun and must still end, even if the restarted run is cancelled.
+func (p restart) keepsBeginning(s *step) bool {
+	begun := s.Kind == KindStep && s.begin != nil && !s.done()
+	return begun && !p.follows(s) && s.Compensating == p.undoing
 }
 
 // without returns a log that lacks the forgotten events and some steps. The signals that those have
@@ -310,7 +319,9 @@ func without(h *history, start started, forgotten map[event]bool, drops func(*st
 			continue
 		}
 		for _, e := range s.events() {
-			forgotten[e] = e != event(s.signal)
+			if _, decided := forgotten[e]; !decided {
+				forgotten[e] = e != event(s.signal)
+			}
 		}
 		newKey := newKeys && s.Kind == KindStep && (outcomeKnown(s) || undone[s])
 		if !newKey && !repeatsChild[s] {
@@ -328,8 +339,9 @@ func without(h *history, start started, forgotten map[event]bool, drops func(*st
 		resets = append(resets, e)
 	}
 	log := rewritten(h, start, slices.DeleteFunc(needed(h), func(e event) bool { return forgotten[e] }))
-	returned := h.status.Finished() && h.status != Terminated // so all its steps have ended
-	if h.executions.unclean && !returned || h.executions.claim != nil && newKeys {
+	returned := h.status.Finished() && h.status != Terminated            // so all its steps have ended
+	unannounced := h.executions.claim != nil && !h.executions.writeAhead // a step may be running
+	if h.executions.unclean && !returned || unannounced && newKeys {
 		log = append(log, &released{header: header{At: start.At}})
 	}
 	return relinked(append(log, resets...))

@@ -16,7 +16,9 @@ import (
 // branch that runs, and otherwise to the goroutine that calls run.
 type scheduler struct {
 	branches []*branch // includes some that have returned, until prune
-	live     int       // those that have not
+	active   []*branch // in the same order; lacks those that are queued for a permit, from the next review on
+	spawned  int
+	live     int // those that have not returned
 	runnable []*branch
 	changed  []*branch // since it was last emptied: those that have blocked, or whose race may be won
 	yielded  chan struct{}
@@ -31,12 +33,14 @@ type scheduler struct {
 
 // A branch is a goroutine of the workflow's function.
 type branch struct {
+	number    int // in the order of their starts
 	parent    *branch
 	resume    chan bool // false ends it
 	exited    chan struct{}
 	goroutine atomic.Uint64
 	waiting   *op
 	joiners   []*branch // that have waited for it
+	queued    bool      // see permitQueue
 	returned  bool
 	undo      bool // it is part of a compensation
 	rank      rank
@@ -70,13 +74,14 @@ var errWrongGoroutine = errors.New("a workflow.Ctx was used inside a step, or on
 
 // spawn makes f runnable. A panic stalls the run.
 func (s *scheduler) spawn(parent *branch, f func(*branch)) *branch {
-	b := &branch{parent: parent, resume: make(chan bool), exited: make(chan struct{}), rank: beginning}
+	s.spawned++
+	b := &branch{number: s.spawned, parent: parent, resume: make(chan bool), exited: make(chan struct{}), rank: beginning}
 	if parent != nil {
 		b.undo, b.unsure, b.stored, b.added = parent.undo, parent.unsure, parent.stored, parent.added
 		b.failures, b.refusals = parent.failures, parent.refusals
 		b.rank = rank{parent.rank.clock, parent.rank.clock}
 	}
-	s.branches, s.runnable = append(s.branches, b), append(s.runnable, b)
+	s.branches, s.active, s.runnable = append(s.branches, b), append(s.active, b), append(s.runnable, b)
 	s.live++
 	go func() {
 		defer close(b.exited)
@@ -213,6 +218,7 @@ func (s *scheduler) resumeNext() bool {
 
 func (s *scheduler) prune() {
 	s.branches = slices.DeleteFunc(s.branches, func(b *branch) bool { return b.returned })
+	s.active = slices.DeleteFunc(s.active, func(b *branch) bool { return b.returned })
 }
 
 // end ends the goroutines, one at a time so that their deferred functions do not race. If a branch was

@@ -40,9 +40,12 @@ func (s *step) stoppedByRun() bool {
 	return true
 }
 
+// attempted reports whether an attempt of a KindStep has ended. From then on, a stored beginning makes no difference.
+func (s *step) attempted() bool { return s.Kind == KindStep && (s.end != nil || len(s.attempts) > 0) }
+
 func (s *step) first() *header {
 	switch {
-	case s.begin != nil:
+	case s.begin != nil && !s.attempted():
 		return &s.begin.header
 	case len(s.attempts) > 0:
 		return &s.attempts[0].header
@@ -81,7 +84,7 @@ func (s *step) began() int64 {
 	var attempted int64
 	if len(s.attempts) > 0 {
 		attempted = s.attempts[0].Began
-	} else if s.begin == nil {
+	} else if s.begin == nil || s.attempted() {
 		attempted = s.end.Began
 	}
 	if attempted != 0 {

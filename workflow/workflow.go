@@ -103,8 +103,8 @@ func (s *settings) stepOptions(own []entity.Option) []entity.Option {
 	return slices.Concat(*s.stepDefaults, own)
 }
 
-// Parallel sets how many runs may execute at once on each node. Suspended runs do not count. The
-// default is 1,000.
+// Parallel sets how many runs may execute at once on each node. Suspended runs do not count. A run that
+// is cancelled or waits for a limit needs a slot only for its steps. The default is 1,000.
 func Parallel(n int) Option { return func(s *settings) { s.parallel = n } }
 
 // Codec sets the encoding of the input, the result and the results of [Step]. The default is

@@ -18,6 +18,7 @@ type Node struct {
 	Reporters   Reporters
 	Unknown     UnknownFields
 	Tasks       Tasks
+	Limits      Limits
 	Journal
 	meters sync.Map // type name to *Meter
 }

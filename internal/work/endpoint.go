@@ -11,8 +11,16 @@ import (
 // An Endpoint connects the Runners of a node with one limit. Stored work may need it before the limit is joined.
 type Endpoint struct {
 	name  string
-	call  atomic.Pointer[func(limit.Report) (limit.Answer, error)]
+	limit atomic.Pointer[Limit]
 	gates sync.Map // by the Runner's type
+}
+
+// A Limit is a limit that has joined a node.
+type Limit interface {
+	// Report calls the limit's entity.
+	Report(limit.Report) (limit.Answer, error)
+	// TakesBack reports whether a permit that is not used should be returned.
+	TakesBack() bool
 }
 
 type endpointKey string
@@ -22,11 +30,11 @@ func EndpointOf(all Components, name string) *Endpoint {
 	return all(endpointKey(name), func() any { return &Endpoint{name: name} }).(*Endpoint)
 }
 
-// Connect sets the function that calls the limit's entity.
-func (e *Endpoint) Connect(call func(limit.Report) (limit.Answer, error)) { e.call.Store(&call) }
+// Connect records that the limit is joined.
+func (e *Endpoint) Connect(l Limit) { e.limit.Store(&l) }
 
 // Connected reports whether the limit is joined.
-func (e *Endpoint) Connected() bool { return e.call.Load() != nil }
+func (e *Endpoint) Connected() bool { return e.limit.Load() != nil }
 
 // Ask has the Runner of a type send a report. It does not block.
 func (e *Endpoint) Ask(typ string) {
@@ -35,9 +43,23 @@ func (e *Endpoint) Ask(typ string) {
 	}
 }
 
+// Counts returns how many attempts on this node hold a permit, and how many wait for one.
+func (e *Endpoint) Counts() (held, waiting int) {
+	for _, g := range e.gates.Range {
+		h, w := g.(*gate).counts()
+		held, waiting = held+h, waiting+w
+	}
+	return held, waiting
+}
+
+func (e *Endpoint) takesBack() bool {
+	l := e.limit.Load()
+	return l != nil && (*l).TakesBack()
+}
+
 func (e *Endpoint) send(r limit.Report) (limit.Answer, error) {
-	if call := e.call.Load(); call != nil {
-		return (*call)(r)
+	if l := e.limit.Load(); l != nil {
+		return (*l).Report(r)
 	}
 	return limit.Answer{}, errors.New("the limit is not joined on this node; call its Join")
 }

@@ -1,8 +1,12 @@
 package work
 
 import (
+	"cmp"
 	"errors"
+	"hash/crc32"
+	"iter"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/limit"
@@ -12,21 +16,29 @@ const (
 	reportWaiting = time.Second      // between reports while work waits, in case a request for one is lost
 	reportHolding = 10 * time.Second // otherwise; also the idle time after which a gate leaves
 	warnAfter     = 8                // failed reports, which take about 3 s
+	leastPatience = time.Second
 )
 
 var errRefused = errors.New("the limit's node has not accepted this node's report")
 
 // A gate reports one Runner's tickets to one limit. The mutex of its Permits guards it.
+//
+// An attempt needs a permit and a slot, and other work may need either. So a permit waits for a slot only as
+// long as the gate's patience. Then it is returned, and the next slot waits as long for a permit. The patience
+// doubles with each such round and halves with each success, so that the two meet however busy both are.
 type gate struct {
 	permits  *Permits
 	endpoint *Endpoint
 	changed  chan struct{} // of capacity 1
 
 	reporter *limit.Reporter
-	listed   map[uint64]*ticket // those that are not taken
-	byKey    map[uint64]int     // counts them
-	unused   int                // of them, the granted ones
-	room     int                // that the limit knows of
+	listed   map[uint64]*ticket   // those that are not taken
+	byKey    map[uint64]int       // counts them
+	unused   map[*ticket]struct{} // of them, the granted ones
+	withheld map[*ticket]struct{} // of them, those that the limit does not know until a slot is free
+	patience time.Duration
+	room     int          // that the limit knows of
+	usage    *limit.Usage // of the latest answer
 	problem  error
 	since    time.Time // of the problem
 }
@@ -37,6 +49,7 @@ func newGate(p *Permits, name string) *gate {
 		permits: p, endpoint: EndpointOf(c.Node.Component, name), changed: make(chan struct{}, 1),
 		reporter: limit.NewReporter(limit.Client{Node: c.Node.ID().UID, Type: c.Type}),
 		listed:   map[uint64]*ticket{}, byKey: map[uint64]int{},
+		unused: map[*ticket]struct{}{}, withheld: map[*ticket]struct{}{}, patience: leastPatience,
 	}
 	g.endpoint.gates.Store(c.Type, g)
 	go g.run()
@@ -44,10 +57,56 @@ func newGate(p *Permits, name string) *gate {
 }
 
 func (g *gate) add(t *ticket) {
-	t.id = g.reporter.Add(limit.Ticket{Key: t.Key, Priority: t.Priority, Since: t.Since})
-	g.listed[t.id] = t
 	g.byKey[t.Key]++
+	g.ask(t)
+}
+
+func (g *gate) ask(t *ticket) {
+	group := crc32.ChecksumIEEE([]byte(t.entity))
+	t.id = g.reporter.Add(limit.Ticket{Key: t.Key, Priority: t.Priority, Since: t.Age, Retry: t.Retry, Returned: t.returned, Group: group})
+	g.listed[t.id] = t
 	notify(g.changed)
+}
+
+// returnUnused gives back the permits that have waited too long for a slot, and asks for the next free one.
+func (g *gate) returnUnused() {
+	p := g.permits
+	repeated, returned := len(g.withheld) > 0, false
+	for t := range g.unused {
+		if p.open[t.entity] == nil && time.Since(t.grantedAt) >= g.patience {
+			t.returned, returned = true, true
+			g.withhold(t)
+		}
+	}
+	if !returned {
+		return
+	}
+	p.runner.addPermitted(offerID)
+	if !repeated {
+		return
+	}
+	for _, t := range g.listed { // the room of the runs that have a slot would go to these, one after the other
+		if p.open[t.entity] == nil && !t.granted() {
+			g.withhold(t)
+		}
+	}
+}
+
+func (g *gate) withhold(t *ticket) {
+	g.permits.ungrantLocked(t)
+	g.reporter.Remove(t.id)
+	g.withheld[t] = struct{}{}
+}
+
+// restore asks again for those of the tickets that it withholds.
+func (g *gate) restore(tickets iter.Seq[*ticket]) {
+	for _, t := range slices.SortedFunc(tickets, func(a, b *ticket) int { return cmp.Compare(a.id, b.id) }) {
+		if _, withheld := g.withheld[t]; withheld {
+			delete(g.withheld, t)
+			delete(g.listed, t.id)
+			g.ask(t)
+		}
+	}
 }
 
 func (g *gate) unlist(t *ticket) {
@@ -56,8 +115,10 @@ func (g *gate) unlist(t *ticket) {
 	if g.byKey[t.Key] == 0 {
 		delete(g.byKey, t.Key)
 	}
-	if t.granted {
-		g.unused--
+	delete(g.withheld, t)
+	if len(g.listed) == 0 {
+		g.patience = leastPatience
+		notify(g.permits.offerEnd)
 	}
 	if g.room <= 0 {
 		notify(g.changed)
@@ -105,7 +166,11 @@ func (g *gate) run() {
 func (g *gate) report(mayLeave bool) limit.Report {
 	g.permits.mu.Lock()
 	defer g.permits.mu.Unlock()
-	report := g.reporter.Report(g.permits.roomLocked()-g.unused, mayLeave)
+	if len(g.unused) > 0 && g.endpoint.takesBack() {
+		g.returnUnused()
+	}
+	room := g.permits.roomLocked(len(g.withheld) == 0) - len(g.unused)
+	report := g.reporter.Report(room, mayLeave)
 	g.room = report.Room
 	return report
 }
@@ -117,16 +182,14 @@ func (g *gate) conclude(a limit.Answer, err error) (time.Duration, error) {
 	if g.problem == nil {
 		g.since = time.Now()
 	}
-	g.problem = err
+	g.problem, g.usage = err, a.Usage
 	if err != nil {
 		g.reporter.Failed()
 		return 0, err
 	}
 	g.room -= len(a.Granted)
 	for _, id := range g.reporter.Answered(a) {
-		g.listed[id].granted = true
-		g.unused++
-		g.permits.grantedLocked(g.listed[id].entity)
+		g.permits.grantLocked(g.listed[id])
 	}
 	if !a.Accepted {
 		g.problem = errRefused
@@ -144,8 +207,14 @@ func (g *gate) conclude(a limit.Answer, err error) (time.Duration, error) {
 	return reportHolding, nil
 }
 
+func (g *gate) counts() (held, waiting int) {
+	g.permits.mu.Lock()
+	defer g.permits.mu.Unlock()
+	return g.reporter.Held(), len(g.listed) - len(g.unused)
+}
+
 func (g *gate) backlog(caller string) backlog {
-	b := backlog{problem: g.problem, since: g.since}
+	b := backlog{withheld: len(g.withheld) > 0, usage: g.usage, problem: g.problem, since: g.since}
 	for _, t := range g.listed {
 		if caller != "" && t.Caller != caller {
 			continue

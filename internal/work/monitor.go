@@ -199,6 +199,12 @@ func (m *Monitor) limitWaits(caller string) (waits []troupe.Wait) {
 	for _, b := range m.runner.Permits.backlogs(caller) {
 		w := troupe.Wait{What: observe.WaitLimit, Since: time.UnixMicro(b.oldest.Since)}
 		w.Why = fmt.Sprintf("%d %s wait for limit %q; the oldest is %s for %s", b.count, m.noun, b.oldest.Limit, printable.Quote(b.oldest.Name), b.oldest.Caller)
+		if u := b.usage; u != nil {
+			w.Why += fmt.Sprintf("; the limit has %s, and in the cluster %d hold a permit and %d wait", printable.Text(u.Numbers), u.Held, u.Waiting)
+		}
+		if b.withheld {
+			w.Why += "; all slots of this node are busy, so it has returned its permit until one is free"
+		}
 		if b.problem != nil && time.Since(b.since) >= slowAttempt {
 			w.What, w.Why = m.kind, w.Why+": "+printable.Text(b.problem.Error())
 			w.Act = "check that every node has joined the limit, and that all members and the database answer"

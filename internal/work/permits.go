@@ -1,12 +1,15 @@
 package work
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/limit"
 )
 
 // Work beyond these bounds is found again by its marker. The second half is for keys with few tickets, so
@@ -34,17 +37,21 @@ func HashKey(key string) uint64 {
 type Want struct {
 	Subject
 	Need
-	Since int64 // Unix microseconds; the older goes first
+	Since int64 // when it was ready; times are Unix microseconds
+	Age   int64 // of its task or its run's turn; the older goes first
+	Retry bool  // an attempt has failed; retries go in the order in which they ask
 }
 
 // Permits has the work of one Runner that waits for limits. That work keeps its marker, and has no run
 // until a permit is granted. Nothing here is stored: after a crash the marker has it ask again.
 type Permits struct {
-	runner *Runner
+	runner   *Runner
+	offerEnd chan struct{} // of capacity 1; see offerSlot
 
 	mu           sync.Mutex
 	gates        map[string]*gate              // by limit
 	tickets      map[string]map[string]*ticket // those not taken, by entity ID and by the subject's name
+	granted      map[string][]*ticket          // those of them that have a permit, by entity ID
 	open         map[string]chan struct{}      // of the entities that have a run
 	count, bytes int                           // of tickets
 	overflows    uint64
@@ -52,24 +59,37 @@ type Permits struct {
 
 type ticket struct {
 	Want
-	entity  string
-	gate    *gate
-	id      uint64
-	granted bool
+	entity string
+	gate   *gate
+	id     uint64
+
+	grantedAt time.Time // zero without a permit
+	needsSlot bool      // its entity had no run at that time
+	returned  bool      // it has given a permit back
 }
+
+func (t *ticket) granted() bool { return !t.grantedAt.IsZero() }
 
 func (t *ticket) size() int { return len(t.entity) + len(t.Name) + len(t.Caller) }
 
 func newPermits(r *Runner) *Permits {
-	return &Permits{runner: r, gates: map[string]*gate{}, tickets: map[string]map[string]*ticket{}, open: map[string]chan struct{}{}}
+	return &Permits{
+		runner: r, offerEnd: make(chan struct{}, 1), gates: map[string]*gate{},
+		tickets: map[string]map[string]*ticket{}, granted: map[string][]*ticket{}, open: map[string]chan struct{}{},
+	}
 }
 
 // Open begins an entity's run. Until Close, changed gets a value when one of its tickets is granted or dropped.
-func (p *Permits) Open(id string) (changed <-chan struct{}) {
+func (p *Permits) Open(run Run) (changed <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.open[id] = make(chan struct{}, 1)
-	return p.open[id]
+	for _, g := range p.gates {
+		if len(g.withheld) > 0 && !run.NoSlot {
+			g.restore(maps.Values(p.tickets[run.ID]))
+		}
+	}
+	p.open[run.ID] = make(chan struct{}, 1)
+	return p.open[run.ID]
 }
 
 // Close ends an entity's run. It gets another one when it has a permit.
@@ -77,24 +97,38 @@ func (p *Permits) Close(id string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.open, id)
-	for _, t := range p.tickets[id] {
-		if t.granted {
-			p.runner.addPermitted(id)
-			return
-		}
+	if len(p.granted[id]) > 0 {
+		p.runner.addPermitted(id)
+		notify(p.offerEnd)
 	}
 }
 
+// A Standing says how far work has got with its limit.
+type Standing uint8
+
+// The results of [Permits.Ask].
+const (
+	Overflowed Standing = iota // the queue is full
+	Queued
+	Granted // [Permits.Take] succeeds while the entity has a run
+)
+
 // Ask queues an entity's work, unless it is queued.
-func (p *Permits) Ask(id string, w Want) {
+func (p *Permits) Ask(id string, w Want) Standing {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old := p.tickets[id][w.Name]
-	if old != nil && old.Need == w.Need {
-		return
-	}
-	if old != nil {
+	switch {
+	case old == nil:
+	case old.Need != w.Need:
 		p.withdrawLocked(old)
+	case old.granted():
+		return Granted
+	default:
+		return Queued
+	}
+	if w.Retry {
+		w.Age = time.Now().UnixMicro()
 	}
 	if p.gates[w.Limit] == nil {
 		p.gates[w.Limit] = newGate(p, w.Limit)
@@ -102,7 +136,7 @@ func (p *Permits) Ask(id string, w Want) {
 	t := &ticket{Want: w, entity: id, gate: p.gates[w.Limit]}
 	if !p.hasRoomLocked(t) {
 		p.overflows++
-		return
+		return Overflowed
 	}
 	if p.tickets[id] == nil {
 		p.tickets[id] = map[string]*ticket{}
@@ -110,6 +144,7 @@ func (p *Permits) Ask(id string, w Want) {
 	p.tickets[id][w.Name] = t
 	p.count, p.bytes = p.count+1, p.bytes+t.size()
 	t.gate.add(t)
+	return Queued
 }
 
 func (p *Permits) hasRoomLocked(t *ticket) bool {
@@ -119,12 +154,14 @@ func (p *Permits) hasRoomLocked(t *ticket) bool {
 	return p.count < maxTickets && p.bytes < maxTicketBytes
 }
 
-// Granted reports whether [Permits.Take] would succeed.
-func (p *Permits) Granted(id, name string, need Need) bool {
+// Granted returns the names of an entity's subjects that have a permit, and the number of all its tickets.
+func (p *Permits) Granted(id string) (names []string, tickets int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	t := p.tickets[id][name]
-	return t != nil && t.granted && t.Need == need
+	for _, t := range p.granted[id] {
+		names = append(names, t.Name)
+	}
+	return names, len(p.tickets[id])
 }
 
 // Take returns nil unless a subject has a permit. release gives that back, and may be called again.
@@ -132,8 +169,11 @@ func (p *Permits) Take(id, name string) (release func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.tickets[id][name]
-	if t == nil || !t.granted {
+	if t == nil || !t.granted() {
 		return nil
+	}
+	if t.needsSlot {
+		t.gate.patience = max(t.gate.patience/2, leastPatience)
 	}
 	p.unlistLocked(t)
 	return sync.OnceFunc(func() {
@@ -173,15 +213,62 @@ func (p *Permits) unlistLocked(t *ticket) {
 		delete(p.tickets, t.entity)
 	}
 	p.count, p.bytes = p.count-1, p.bytes-t.size()
+	p.ungrantLocked(t)
 	t.gate.unlist(t)
 }
 
-func (p *Permits) grantedLocked(id string) {
-	if changed := p.open[id]; changed != nil {
-		notify(changed)
+func (p *Permits) grantLocked(t *ticket) {
+	changed := p.open[t.entity]
+	t.grantedAt, t.needsSlot = time.Now(), changed == nil
+	t.gate.unused[t] = struct{}{}
+	p.granted[t.entity] = append(p.granted[t.entity], t)
+	if t.needsSlot {
+		p.runner.addPermitted(t.entity)
+		notify(p.offerEnd)
 	} else {
-		p.runner.addPermitted(id)
+		notify(changed)
 	}
+}
+
+// ungrantLocked records that a ticket's permit, if it has one, was taken or given up.
+func (p *Permits) ungrantLocked(t *ticket) {
+	if !t.granted() {
+		return
+	}
+	t.grantedAt = time.Time{}
+	delete(t.gate.unused, t)
+	p.granted[t.entity] = slices.DeleteFunc(p.granted[t.entity], func(other *ticket) bool { return other == t })
+	if len(p.granted[t.entity]) == 0 {
+		delete(p.granted, t.entity)
+	}
+}
+
+// offerSlot keeps a slot for the work that has returned its permit, until that has another or the patience of
+// its gate has passed.
+func (p *Permits) offerSlot(ctx context.Context) {
+	select {
+	case <-time.After(p.restoreAll()):
+	case <-p.offerEnd:
+	case <-ctx.Done():
+	}
+}
+
+// restoreAll queues the withheld tickets again, and returns how long to wait for a grant.
+func (p *Permits) restoreAll() (patience time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	select {
+	case <-p.offerEnd:
+	default:
+	}
+	for _, g := range p.gates {
+		if len(g.withheld) > 0 {
+			g.restore(maps.Keys(g.withheld))
+			patience = max(patience, g.patience)
+			g.patience = min(2*g.patience, century)
+		}
+	}
+	return patience
 }
 
 func notify(c chan<- struct{}) {
@@ -191,13 +278,16 @@ func notify(c chan<- struct{}) {
 	}
 }
 
-// roomLocked returns how many attempts could begin soon. It is at least 1 unless the node is stopping, so
-// that work without a limit cannot keep all slots.
-func (p *Permits) roomLocked() int {
+// roomLocked returns how many attempts could begin soon. With inAdvance it is at least 1 unless the node is
+// stopping, so that work without a limit cannot keep all slots.
+func (p *Permits) roomLocked(inAdvance bool) int {
 	if p.runner.isStopping() {
-		return 0
+		return -1
 	}
-	room := max(p.runner.Free(), 1)
+	room := p.runner.Free()
+	if inAdvance {
+		room = max(room, 1)
+	}
 	for id := range p.open {
 		room += min(len(p.tickets[id]), 1) // it has a slot
 	}
@@ -243,10 +333,12 @@ func (p *Permits) dropIf(matches func(id string) bool) {
 
 // A backlog is the work that waits for one limit.
 type backlog struct {
-	count   int
-	oldest  Want
-	problem error // nil if the limit is merely reached
-	since   time.Time
+	count    int
+	oldest   Want
+	withheld bool         // some of it has returned a permit
+	usage    *limit.Usage // nil if the limit's node has not sent it
+	problem  error        // nil if the limit is merely reached
+	since    time.Time
 }
 
 // backlogs describes the waiting work of one caller, or with "" of all.

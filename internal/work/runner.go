@@ -10,6 +10,7 @@
 package work
 
 import (
+	"container/list"
 	"context"
 	"errors"
 	"log/slog"
@@ -29,6 +30,7 @@ var ErrStopping = errors.New("the node is stopping")
 const (
 	maxQueued      = 1 << 17 // the rest is found again by its markers
 	maxQueuedBytes = 16 << 20
+	spareRuns      = 8               // at once without a slot; see Runner.Hurry
 	askFor         = time.Second     // for which runs that ask for permits go before those that have one
 	leaveGrace     = 5 * time.Second // for runs to finish by themselves
 	leaveReport    = 2 * time.Second // for interrupted runs to say so
@@ -65,11 +67,13 @@ type Claim struct {
 type Run struct {
 	Claim
 	ID string
+	// NoSlot means that all slots are busy. The run must begin no attempt, and must not wait.
+	NoSlot bool
 	// Working ends with ErrStopping when the work should be interrupted. Reporting ends later.
 	Working, Reporting context.Context
 }
 
-// A Runner has at most one run for each entity, and at most Config.Parallel in all.
+// A Runner has at most one run for each entity, and at most Config.Parallel that have a slot.
 type Runner struct {
 	Permits *Permits
 
@@ -85,31 +89,44 @@ type Runner struct {
 	runs       sync.WaitGroup
 
 	mu         sync.Mutex
-	known      map[string]status
+	known      map[string]entry
 	ends       map[string]chan struct{} // of the runs that are awaited
-	queue      []string
-	bytes      int      // of queue
-	permitted  []string // entities with a permit; they take turns with queue, and Permits bounds them
-	queueNext  bool
-	passedOver time.Time // since when permitted has been; see dequeueLocked
-	running    int
-	overflow   bool // an entity was left to the finder
+	lanes      [urgent + 1]queue
+	queueNext  bool      // the ordinary lane has the next slot
+	passedOver time.Time // since when the permitted lane has been; see nextLaneLocked
+	running    int       // runs with a slot
+	spare      int       // runs without
+	overflow   bool      // an entity was left to the finder
 	stopping   bool
 }
 
-type status uint8
+// A lane is one of the queues of entities that wait for a run. An entity only moves to a higher one.
+type lane uint8
 
 const (
-	queued status = iota + 1
-	queuedPermitted
-	running
-	again // running, and added since
-	againPermitted
+	ordinary  lane = iota + 1
+	permitted      // it holds a permit; this lane takes turns with the ordinary one, and Permits bounds it
+	urgent         // it needs no slot
 )
+
+type queue struct {
+	ids   list.List
+	bytes int
+}
+
+// offerID stands in the permitted lane for the work that has returned its permit. No entity has that ID.
+const offerID = ""
+
+// An entry is the state of an entity that has a run or waits for one.
+type entry struct {
+	running bool
+	lane    lane          // of its next run, or 0
+	queued  *list.Element // nil while it is running
+}
 
 // New returns a Runner. Call Start once Config.Locate and Config.Do work.
 func New(c Config) *Runner {
-	r := &Runner{config: c, known: map[string]status{}, ends: map[string]chan struct{}{}, departures: newDepartures(c.Node, c.Type)}
+	r := &Runner{config: c, known: map[string]entry{}, ends: map[string]chan struct{}{}, departures: newDepartures(c.Node, c.Type)}
 	r.cluster, _ = c.Node.(*troupe.Node)
 	r.suspects = suspectsOf(c.Node)
 	r.reporting, r.abandon = context.WithCancel(context.Background())
@@ -124,7 +141,7 @@ func (r *Runner) found(id string) (more bool) {
 	if r.Permits.has(id) {
 		return true
 	}
-	_, accepted := r.add(id, false)
+	_, accepted := r.add(id, ordinary)
 	return accepted
 }
 
@@ -203,43 +220,45 @@ func (r *Runner) Left(ctx context.Context, c Claim) bool { return r.departures.h
 // Add has Config.Do called for an entity. If that run starts at once, Add returns its claim, which
 // the entity can store in its current commit.
 func (r *Runner) Add(id string) Claim {
-	claim, accepted := r.add(id, false)
+	claim, accepted := r.add(id, ordinary)
 	if !accepted {
 		r.Permits.Drop(id) // or the finder would pass it over
 	}
 	return claim
 }
 
-// addPermitted is Add for an entity that holds a permit, and so must not wait behind a backlog.
-func (r *Runner) addPermitted(id string) { r.add(id, true) }
+// Hurry is Add for an entity that must act on an event. If all slots are busy, its run has none.
+func (r *Runner) Hurry(id string) {
+	if _, accepted := r.add(id, urgent); !accepted {
+		r.Permits.Drop(id)
+	}
+}
 
-func (r *Runner) add(id string, permitted bool) (_ Claim, accepted bool) {
+// addPermitted is Add for an entity that holds a permit, and so must not wait behind a backlog.
+func (r *Runner) addPermitted(id string) { r.add(id, permitted) }
+
+func (r *Runner) add(id string, to lane) (_ Claim, accepted bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch s := r.known[id]; {
+	e, known := r.known[id]
+	full := to != permitted && (r.lanes[to].ids.Len() >= maxQueued || r.lanes[to].bytes >= maxQueuedBytes)
+	switch {
 	case r.stopping:
 		return Claim{}, false
-	case permitted && s >= running:
-		r.known[id] = againPermitted
-	case permitted && s == queued:
-		i := slices.Index(r.queue, id)
-		r.queue, r.bytes = slices.Delete(r.queue, i, i+1), r.bytes-len(id)
-		r.known[id], r.permitted = queuedPermitted, append(r.permitted, id)
-	case s == running:
-		r.known[id] = again
-	case s != 0:
-	case r.running < r.config.Parallel:
-		r.running++
+	case e.running:
+		r.known[id] = entry{running: true, lane: max(e.lane, to)}
+	case e.lane >= to || known && full:
+	case !known && r.running < r.config.Parallel:
 		run := r.beginLocked(id, r.NewClaim())
-		r.runs.Go(func() { r.work(run, r.config.Do) })
+		r.runs.Go(func() { r.work(run, r.do) })
 		return run.Claim, true
-	case permitted:
-		r.known[id], r.permitted = queuedPermitted, append(r.permitted, id)
-	case len(r.queue) >= maxQueued || r.bytes >= maxQueuedBytes:
+	case full:
 		r.overflow = true
 		return Claim{}, false
 	default:
-		r.enqueueLocked(id)
+		r.dequeueLocked(id)
+		r.enqueueLocked(id, to)
+		r.dispatchLocked()
 	}
 	return Claim{}, true
 }
@@ -248,10 +267,9 @@ func (r *Runner) add(id string, permitted bool) (_ Claim, accepted bool) {
 func (r *Runner) Try(id string, claim Claim, do func(Run)) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.stopping || r.known[id] != 0 || r.running >= r.config.Parallel {
+	if _, known := r.known[id]; known || r.stopping || r.running >= r.config.Parallel {
 		return false
 	}
-	r.running++
 	run := r.beginLocked(id, claim)
 	r.runs.Go(func() { r.work(run, do) })
 	return true
@@ -278,7 +296,7 @@ func (r *Runner) Admit(id string, lost int) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.known[id] >= running && r.suspects.admit(suspect{r, id}, lost)
+	return r.known[id].running && r.suspects.admit(suspect{r, id}, lost)
 }
 
 // Survived reports that an entity's run has made progress. Its end counts as that too.
@@ -291,79 +309,138 @@ func (r *Runner) Survived(id string) {
 // Rescan looks for marked work now.
 func (r *Runner) Rescan() { r.finder.request() }
 
-func (r *Runner) enqueueLocked(id string) {
-	r.known[id], r.queue, r.bytes = queued, append(r.queue, id), r.bytes+len(id)
+func (r *Runner) enqueueLocked(id string, to lane) {
+	q := &r.lanes[to]
+	e := entry{lane: to, queued: q.ids.PushBack(id)}
+	if id == offerID { // before the entities whose permits it is to get back
+		q.ids.MoveToFront(e.queued)
+	}
+	r.known[id] = e
+	q.bytes += len(id)
 }
 
-func (r *Runner) beginLocked(id string, claim Claim) Run {
-	r.known[id] = running
-	return Run{claim, id, r.working, r.reporting}
-}
-
-func (r *Runner) work(run Run, first func(Run)) {
-	for first(run); ; {
-		r.Survived(run.ID)
-		var more bool
-		run, more = r.next(run.ID, r.Permits.has(run.ID))
-		if !more {
-			return
-		}
-		if r.moved(run.ID) {
-			r.Permits.Drop(run.ID)
-		} else {
-			r.config.Do(run)
-		}
+// dequeueLocked takes an entity out of its lane, if it is in one.
+func (r *Runner) dequeueLocked(id string) {
+	if e := r.known[id]; e.queued != nil {
+		r.lanes[e.lane].ids.Remove(e.queued)
+		r.lanes[e.lane].bytes -= len(id)
 	}
 }
 
-// next ends an entity's run and begins the next queued one, if any. limited means that it waits for a permit.
-func (r *Runner) next(ended string, limited bool) (_ Run, more bool) {
+// beginLocked gives the run a slot if one is free.
+func (r *Runner) beginLocked(id string, claim Claim) Run {
+	run := Run{Claim: claim, ID: id, NoSlot: r.running >= r.config.Parallel, Working: r.working, Reporting: r.reporting}
+	r.known[id] = entry{running: true}
+	r.countLocked(run, 1)
+	return run
+}
+
+func (r *Runner) countLocked(run Run, change int) {
+	if run.NoSlot {
+		r.spare += change
+	} else {
+		r.running += change
+	}
+}
+
+func (r *Runner) work(run Run, do func(Run)) {
+	for more := true; more; do = r.doUnlessMoved {
+		do(run)
+		r.Survived(run.ID)
+		run, more = r.next(run, r.Permits.has(run.ID))
+	}
+}
+
+func (r *Runner) do(run Run) {
+	if run.ID == offerID {
+		r.Permits.offerSlot(run.Working)
+	} else {
+		r.config.Do(run)
+	}
+}
+
+func (r *Runner) doUnlessMoved(run Run) {
+	if run.ID != offerID && r.moved(run.ID) {
+		r.Permits.Drop(run.ID)
+	} else {
+		r.do(run)
+	}
+}
+
+// next ends a run and begins the next queued one, if any. limited means that the first waits for a permit.
+func (r *Runner) next(ended Run, limited bool) (next Run, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if end, awaited := r.ends[ended]; awaited {
+	if end, awaited := r.ends[ended.ID]; awaited {
 		close(end)
-		delete(r.ends, ended)
+		delete(r.ends, ended.ID)
 	}
-	switch r.known[ended] {
-	case again:
-		r.enqueueLocked(ended)
-	case againPermitted:
-		r.known[ended], r.permitted = queuedPermitted, append(r.permitted, ended)
-	default:
-		delete(r.known, ended)
+	r.countLocked(ended, -1)
+	if again := r.known[ended.ID].lane; again != 0 {
+		r.enqueueLocked(ended.ID, again)
+	} else {
+		delete(r.known, ended.ID)
 	}
-	if r.overflow && len(r.queue) < maxQueued/2 && r.bytes < maxQueuedBytes/2 {
+	if q := &r.lanes[ordinary]; r.overflow && q.ids.Len() < maxQueued/2 && q.bytes < maxQueuedBytes/2 {
 		r.overflow = false
 		r.finder.request()
 	}
-	if len(r.queue)+len(r.permitted) == 0 || r.stopping {
-		r.running--
-		return Run{}, false
+	if ended.ID == offerID {
+		r.queueNext = false
 	}
-	return r.beginLocked(r.dequeueLocked(limited), r.NewClaim()), true
+	next, more = r.beginNextLocked(limited)
+	r.dispatchLocked()
+	return next, more
 }
 
-// dequeueLocked takes from the two queues in turn. While runs only ask for permits, it prefers those that have
+// dispatchLocked starts all the runs that can begin.
+func (r *Runner) dispatchLocked() {
+	for {
+		run, more := r.beginNextLocked(false)
+		if !more {
+			return
+		}
+		r.runs.Go(func() { r.work(run, r.doUnlessMoved) })
+	}
+}
+
+func (r *Runner) beginNextLocked(asking bool) (_ Run, more bool) {
+	free := r.running < r.config.Parallel
+	from := urgent
+	switch {
+	case r.stopping:
+		return Run{}, false
+	case free && r.lanes[ordinary].ids.Len()+r.lanes[permitted].ids.Len() > 0:
+		from = r.nextLaneLocked(asking)
+	case r.lanes[urgent].ids.Len() == 0, !free && r.spare >= spareRuns:
+		return Run{}, false
+	}
+	id := r.lanes[from].ids.Front().Value.(string)
+	r.dequeueLocked(id)
+	return r.beginLocked(id, r.NewClaim()), true
+}
+
+// nextLaneLocked gives a slot to the two lanes in turn. While runs only ask for permits, it prefers those that have
 // yet to ask, because a limit can be fair only to the work that it knows.
-func (r *Runner) dequeueLocked(asking bool) (id string) {
-	if len(r.permitted) > 0 && r.passedOver.IsZero() {
+func (r *Runner) nextLaneLocked(asking bool) lane {
+	anyPermitted := r.lanes[permitted].ids.Len() > 0
+	if anyPermitted && r.passedOver.IsZero() {
 		r.passedOver = time.Now()
 	}
 	queueFirst := r.queueNext || asking && time.Since(r.passedOver) < askFor
-	if len(r.permitted) > 0 && (len(r.queue) == 0 || !queueFirst) {
-		id, r.permitted, r.queueNext, r.passedOver = r.permitted[0], r.permitted[1:], true, time.Time{}
-		return id
+	if anyPermitted && (r.lanes[ordinary].ids.Len() == 0 || !queueFirst) {
+		r.queueNext, r.passedOver = true, time.Time{}
+		return permitted
 	}
-	id = r.queue[0]
-	r.queue, r.bytes, r.queueNext = r.queue[1:], r.bytes-len(id), false
-	return id
+	r.queueNext = false
+	return ordinary
 }
 
 // Await returns once this node has no run for an entity, or after limit or the end of ctx.
 func (r *Runner) Await(ctx context.Context, id string, limit time.Duration) {
 	r.mu.Lock()
 	end := r.ends[id]
-	if end == nil && r.known[id] >= running {
+	if end == nil && r.known[id].running {
 		end = make(chan struct{})
 		r.ends[id] = end
 	}
@@ -377,11 +454,11 @@ func (r *Runner) Await(ctx context.Context, id string, limit time.Duration) {
 	}
 }
 
-// Queued returns the number of entities that wait for a run.
+// Queued returns the number of entities that wait for a slot.
 func (r *Runner) Queued() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.queue) + len(r.permitted)
+	return r.lanes[ordinary].ids.Len() + r.lanes[permitted].ids.Len()
 }
 
 func (r *Runner) isStopping() bool {

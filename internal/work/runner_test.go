@@ -61,11 +61,11 @@ func TestRunnerSchedules(t *testing.T) {
 					}
 				}
 				r.runs.Wait()
-				if got := fmt.Sprint(runs); got != c.want || claims != c.claims || len(r.known)+r.running+r.bytes != 0 {
+				if got := fmt.Sprint(runs); got != c.want || claims != c.claims || len(r.known)+r.running+r.lanes[ordinary].bytes != 0 {
 					t.Errorf("runs %s with %d claims, and %v left; want %s with %d", got, claims, r.known, c.want, c.claims)
 				}
 				r.stop()
-				if _, accepted := r.add("late", false); accepted {
+				if _, accepted := r.add("late", ordinary); accepted {
 					t.Error("a stopped runner accepts work")
 				}
 			})
