@@ -29,6 +29,7 @@ type Overview struct {
 	Inbox       []deliver.Backlog `json:"inbox,omitempty"`
 	Projections []Projection      `json:"projections,omitempty"`
 	Buckets     []float64         `json:"bucketSeconds"` // upper bounds; histograms have one more count
+	Limits      []LimitOverview   `json:"limits,omitempty"`
 }
 
 // NodeOverview describes one member.
@@ -201,6 +202,7 @@ func (o *Overview) add(view *troupe.View, m troupe.Member, r report) {
 		o.addProblem(n.Address, w)
 	}
 	o.Nodes = append(o.Nodes, n)
+	o.Limits = addLimits(o.Limits, r.Limits)
 	o.Timeline = append(o.Timeline, r.Decisions...)
 	o.Inbox = union(o.Inbox, r.Inbox, func(b deliver.Backlog) string { return b.Type })
 	o.Projections = union(o.Projections, r.Projections, func(p Projection) string { return p.Name })

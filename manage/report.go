@@ -41,6 +41,7 @@ type report struct {
 	Drained     bool
 	Types       []TypeOverview
 	Tasks       []TaskOverview
+	Limits      []LimitOverview
 	Waits       []Wait
 	EntityWaits []troupe.Wait       // of the entity in the request
 	Executing   []workflow.StepInfo // of the run in the request
@@ -133,7 +134,7 @@ func serveReports(n *troupe.Node, t *timeline) error {
 }
 
 func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) report {
-	r := report{Drained: shard.Drained(n), Inbox: deliver.Backlogs(n), Tasks: tasksOf(n)}
+	r := report{Drained: shard.Drained(n), Inbox: deliver.Backlogs(n), Tasks: tasksOf(n), Limits: limitsOf(n)}
 	counts := map[string]int{}
 	for _, w := range waitsOf(n, Waits(n)) {
 		if w.What == string(observe.WaitRunning) || w.What == string(observe.WaitLimit) { // not a problem, and Tasks has it

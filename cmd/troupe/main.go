@@ -81,7 +81,7 @@ func run(ctx context.Context, transport http.RoundTripper, args []string, stdin 
 	flags.BoolVarP(&a.yes, "yes", "y", false, "do not ask for confirmation")
 	root.AddCommand(membersCommand(a), shardsCommand(a), whyCommand(a), watchCommand(a), moveCommand(a),
 		entitiesCommand(a), journalCommand(a), deadLettersCommand(a), remindersCommand(a), projectionsCommand(a), migrateCommand(a),
-		workflowsCommand(a), callCommand(a), versionCommand(a))
+		workflowsCommand(a), limitsCommand(a), callCommand(a), versionCommand(a))
 	for _, op := range memberOperations {
 		root.AddCommand(memberCommand(a, op))
 	}

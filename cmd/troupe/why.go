@@ -65,6 +65,11 @@ func explainCluster(ctx context.Context, a *app) error {
 		printWait(&a.terminal, p.Wait)
 		a.line("  reported by: %s", strings.Join(p.Nodes, ", "))
 	}
+	for _, l := range o.Limits {
+		if l.Waiting > 0 {
+			a.line("Limit %q has %s: %d hold a permit and %d wait.", l.Name, numbersOf(l), l.Held, l.Waiting)
+		}
+	}
 	if len(warnings) > 0 {
 		a.line("In the last %.0f minutes:", recent.Minutes())
 	}

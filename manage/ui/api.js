@@ -16,9 +16,10 @@
  * @typedef {{at: string, text: string, warning: boolean}} Entry
  * @typedef {{name: string, mode: string, unread: number, lagSeconds: number,
  *   failure?: string}} Projection
+ * @typedef {{name: string, numbers: string[], held: number, waiting: number}} Limit
  * @typedef {{cluster: string, self: string, at: string, nodes: Member[], problems?: Wait[],
  *   timeline?: Entry[], inbox?: {pending: number, deadLetters: number}[],
- *   projections?: Projection[], bucketSeconds: number[]}} Overview
+ *   projections?: Projection[], limits?: Limit[], bucketSeconds: number[]}} Overview
  * @typedef {{id: number, type: string, entity: string, error: string}} DeadLetter
  * @typedef {{shardId?: string, home?: string, problem?: string, idle?: boolean, summary?: string, at: string,
  *   accounts: {node: string, part: string, state?: string, error?: string, waits: Wait[]}[]}} Why

@@ -10,6 +10,7 @@ import { currentPlace, entityUrl, escapeId, link } from "./route.js";
 import { hideRun, showRun } from "./run.js";
 import { hideEntity, showEntity, waitItem } from "./search.js";
 import { recentMoves, renderShards } from "./shards.js";
+import { renderLimits } from "./limits.js";
 import { renderTasks } from "./tasks.js";
 import { renderWorkflows } from "./workflows.js";
 
@@ -138,6 +139,7 @@ function show(o) {
   renderEntities(o);
   renderWorkflows(o);
   renderTasks(o);
+  renderLimits(o);
   renderProjections(o);
   renderDeadLetters(o);
   latest = o;

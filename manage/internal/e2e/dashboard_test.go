@@ -165,10 +165,11 @@ func TestDashboardInChromium(t *testing.T) {
 
 func checkLargeCluster(p *page) {
 	p.await(`all(".node").length == 50 && all(".node .shard").length == 1000`)
-	p.await(`["#cluster", "#problems", "#nodes", "#timeline", "#slow", "#letters", "#projections", "#tasks"].every(s => text(s).includes(%q))`, markup)
+	p.await(`["#cluster", "#problems", "#nodes", "#timeline", "#slow", "#letters", "#projections", "#tasks", "#limits"].every(s => text(s).includes(%q))`, markup)
 	p.await(`all("img").length == 1 && all('.shard[tabindex="0"]').length == 50`)
 	p.await(`text("#slow").includes("\\u001b\\u202e") && !/[\u001b\u202e]/.test(document.body.outerHTML)`)
 	p.await(`text("#tasks").includes("642")`)
+	p.await(`/PerKey\(2\) Total\(40\) or Total\(50\)\s+37\s+1,250/.test(text("#limits"))`)
 	// Focus survives an update.
 	p.do(chromedp.Focus(chromedp.CSS(".node:first-child .shard:first-child")), chromedp.KeyEvent(kb.ArrowRight))
 	p.await(`window.before = all(".node .shard")[19].title`)
@@ -210,6 +211,9 @@ func largeCluster(assets http.Handler) http.Handler {
 			Timeline:    []manage.TimelineEntry{{At: began.Add(time.Hour), Text: markup}},
 			Inbox:       []deliver.Backlog{{DeadLetters: 1}},
 			Projections: []manage.Projection{{Name: "totals", Mode: "running", Failure: markup}},
+			Limits: []manage.LimitOverview{
+				{Name: "exporter", Numbers: []string{"PerKey(2) Total(40)", "Total(50)"}, Held: 37, Waiting: 1250}, {Name: "mail", Numbers: []string{markup}},
+			},
 		}
 		for i := range 50 {
 			typ := manage.TypeOverview{Name: "note", Handler: []uint64{uint64(10 * round), 0}, Slow: []manage.SlowEntity{{ID: markup + "\x1b\u202e", Since: began}}}
