@@ -287,6 +287,9 @@ func (s *storedEvent) began() *began {
 func (e *began) encode() storedEvent {
 	s := e.encodeAs("began")
 	s.Due, s.Name = e.Due, e.Signal
+	if e.Kind == KindStep {
+		s.Began = e.At // release 0.4.0 counts RetryFor from there
+	}
 	if e.Kind.request() {
 		c := &e.Call
 		s.Type, s.Entity, s.Name, s.Data, s.Task, s.Number = c.Type, bytesOf(c.ID), c.Method, c.Arg, c.Task, c.Repeats

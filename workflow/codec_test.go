@@ -57,6 +57,13 @@ func TestReleasedEventsKeepTheirStoredForm(t *testing.T) {
 	}
 }
 
+func TestTheBeginningOfAStepHasItsTimeWhereTheReleaseReadsIt(t *testing.T) {
+	stored := encodeEvent(&began{header: header{At: 7}, stepInfo: stepInfo{Step: "s", Kind: KindStep}})
+	if stored.Began != 7 {
+		t.Errorf("it is stored as %+v, want Began 7", stored)
+	}
+}
+
 func FuzzStoredEvent(f *testing.F) {
 	for _, stored := range releasedEvents() {
 		data, _ := wire.CBOR.Append(nil, stored)
