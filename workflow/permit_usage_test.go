@@ -2,7 +2,13 @@ package workflow_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -73,4 +79,78 @@ func TestWorkThatHasLeftTheQueueUsesNoGrantOfARate(t *testing.T) {
 		s.start("last")
 		equal(t, s.result("last"), "<nil>")
 	})
+}
+
+// Runs of several shapes compete for few slots and permits, while they are woken and cancelled and nodes are replaced.
+func TestAllRunsEndUnderScarceSlotsAndPermits(t *testing.T) {
+	for seed := range uint64(3) {
+		bubble(t, fmt.Sprint(seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			options := []entity.LimitOption{entity.Total(3), entity.PerKey(1 + random.IntN(2)), entity.Rate(2, time.Second)}
+			limit := entity.NewLimit("api", options[:1+seed%3]...)
+			var running atomic.Int32
+			var unfinished sync.Map // the steps that have begun
+			step := func(w workflow.Ctx, n int, limited bool) error {
+				var options []entity.Option
+				if limited {
+					options = append(options, limit.For(fmt.Sprint(n%3)))
+				}
+				return writing(w, fmt.Sprint("step", limited), func(ctx context.Context) error {
+					if limited {
+						defer running.Add(-1)
+						at := running.Add(1)
+						if at > 3 {
+							t.Errorf("%d steps run at once", at)
+						}
+					}
+					unfinished.Store(entity.TaskKey(ctx), w.ID())
+					err := pass(ctx, time.Duration(n%7)*time.Second)
+					if err == nil && n%5 == 0 && entity.TaskAttempt(ctx) == 1 {
+						err = errors.New("busy")
+					}
+					if err == nil {
+						unfinished.Delete(entity.TaskKey(ctx))
+					}
+					return err
+				}, options...)
+			}
+			s := limitedSite(t, 1+2*int(seed%2), limit, func(w workflow.Ctx) (string, error) {
+				n := ok(strconv.Atoi(w.ID()))
+				return "", forEach(w, 1+n%6, 1+n%4, func(w workflow.Ctx, i int) error {
+					if (n+i)%3 == 0 {
+						return errors.Join(step(w, n+i, false), step(w, n+i, true))
+					}
+					return step(w, n+i, n%8 != 0)
+				})
+			}, workflow.Parallel(1+random.IntN(2)))
+			const runs = 30
+			cancelled := map[string]bool{}
+			for i := range runs {
+				s.start(fmt.Sprint(i))
+				time.Sleep(time.Duration(random.IntN(3000)) * time.Millisecond)
+				id, node, action := fmt.Sprint(random.IntN(i+1)), random.IntN(s.Size()), random.IntN(12)
+				switch action {
+				case 0:
+					s.Kill(node)
+					check(s.Restart(node))
+				case 1:
+					check(s.Restart(node))
+				case 2, 3:
+					cancelled[id] = true
+					_ = s.App(0).Cancel(t.Context(), id) // it may have finished
+				case 4, 5:
+					_ = s.App(0).Wake(t.Context(), id)
+				}
+			}
+			for i := range runs {
+				id := fmt.Sprint(i)
+				if got := s.result(id); got != "<nil>" && (!cancelled[id] || !strings.Contains(got, workflow.ErrCancelled.Error())) {
+					t.Errorf("run %s: %s; %s", id, got, s.why())
+				}
+			}
+			for _, id := range unfinished.Range {
+				t.Errorf("a step of run %s has begun, and has not finished", id)
+			}
+		})
+	}
 }
