@@ -82,6 +82,9 @@ func (a *admission) admit(f *function, p *plan, pending, mayStart bool) {
 		}
 	}
 	p.limited = waiting
+	if !pending {
+		f.setIdleAside()
+	}
 	a.releaseEnded()
 	if !f.waitsForPermit(p) {
 		return

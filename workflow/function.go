@@ -72,7 +72,6 @@ func (f *function) catchingUp() bool {
 // advance runs the branches, and ends their waits one at a time, until it can make no more decisions.
 // It returns the next one, if that must wait, and what it needs.
 func (f *function) advance(ctx context.Context, known horizon, slow watchdog) (*decision, need, error) {
-	f.review()
 	for _, b := range f.active {
 		if o := b.waiting; o != nil && o.interrupt == nil && f.h.steps[o.name].done() {
 			f.wake(b)
@@ -82,8 +81,8 @@ func (f *function) advance(ctx context.Context, known horizon, slow watchdog) (*
 		return nil, needsNothing, err
 	}
 	for again := true; again && !f.over(); {
-		f.review()
 		p := f.planner(known)
+		f.review(p.now)
 		decisions := p.decisions(f.active)
 		again = len(decisions) > 0
 		for _, d := range decisions {
@@ -102,7 +101,7 @@ func (f *function) advance(ctx context.Context, known horizon, slow watchdog) (*
 			}
 		}
 	}
-	f.review()
+	f.review(0) // a timer that has just become due is left to the next turn
 	return nil, needsNothing, nil
 }
 
@@ -154,6 +153,7 @@ func (f *function) cancel(b *branch, order int) {
 	if b.cancelled == 0 {
 		b.cancelled = max(order, 1)
 		f.cancels++
+		f.activateCancelled(b)
 	}
 }
 

@@ -279,7 +279,7 @@ func TestARunWithoutASlotReturnsItsPermit(t *testing.T) {
 
 func TestAWaitingRunNeedsNoSlotToAct(t *testing.T) {
 	cancel := func(ctx context.Context, l *lab) error { return l.Cancel(ctx, "a") }
-	later := func(context.Context, *lab) error { time.Sleep(10 * time.Minute); return nil }
+	later := func(ctx context.Context, _ *lab) error { return pass(ctx, 10*time.Minute) }
 	racing := func(l *lab, w workflow.Ctx) error {
 		work := workflow.Go(w, func(w workflow.Ctx) (int, error) { return 0, l.limited(w, "work") })
 		branches := []*workflow.Future[int]{work, waitIn(w, ping, "ping"), sleepIn(w, "sleep", 10*time.Minute)}

@@ -13,18 +13,21 @@ type permitQueue struct {
 	unstored int                // their steps that are not stored
 	unsure   int                // branches
 	premises premises           // under which they were planned
+
+	// While it is not empty, neither does the planner look at open races and sleeps, such as the deadlines of those steps.
+	anyIdle bool
+	due     int64 // the earliest of those sleeps, or 0
 }
 
 // premises are what the plan for a queued branch depends on.
 type premises struct {
-	cancels                               int
 	cancelled, failing, catchingUp, ended bool
 	full, fullUndo                        bool
 }
 
 func (f *function) premises() premises {
 	return premises{
-		cancels: f.cancels, cancelled: f.h.cancel != nil, failing: f.h.failure != nil, catchingUp: f.catchingUp(), ended: f.over(),
+		cancelled: f.h.cancel != nil, failing: f.h.failure != nil, catchingUp: f.catchingUp(), ended: f.over(),
 		full: f.h.full(false, max(f.queue.unstored-1, 0)), fullUndo: f.h.full(true, 0),
 	}
 }
@@ -59,28 +62,72 @@ func (f *function) dequeue(name string) {
 	b.queued = false
 	delete(f.queue.branches, name)
 	f.queue.count(f.h, b, -1)
-	i, listed := slices.BinarySearchFunc(f.active, b, byNumber)
+	f.activate(b)
+}
+
+// activate has the planner look at a branch that is not queued.
+func (s *scheduler) activate(b *branch) {
+	b.idle = false
+	i, listed := slices.BinarySearchFunc(s.active, b, byNumber)
 	if !listed {
-		f.active = slices.Insert(f.active, i, b)
+		s.active = slices.Insert(s.active, i, b)
+	}
+}
+
+// setIdleAside hides the races and sleeps from the planner, which has just found that none of them can end.
+func (f *function) setIdleAside() {
+	q := &f.queue
+	if len(q.branches) == 0 {
+		return
+	}
+	for _, b := range f.active {
+		o := b.waiting
+		if o == nil {
+			continue
+		}
+		due := f.h.steps[o.name].timerDue()
+		sleeps := o.kind == KindSleep && due != 0
+		if sleeps {
+			q.due = min(cmp.Or(q.due, due), due)
+		}
+		b.idle = sleeps || o.kind == KindRace || o.kind == KindSelect
+		q.anyIdle = q.anyIdle || b.idle
+	}
+}
+
+// activateCancelled has the planner look at all that the cancellation of a branch concerns.
+func (f *function) activateCancelled(b *branch) {
+	mayHaveTicket := b.waiting != nil && b.waiting.asked
+	switch {
+	case len(f.queue.branches) == 0:
+	case b.forked || mayHaveTicket:
+		f.dequeueAll()
+	default:
+		f.activate(b)
 	}
 }
 
 func byNumber(a, b *branch) int { return cmp.Compare(a.number, b.number) }
 
 func (f *function) dequeueAll() {
-	for _, b := range f.queue.branches {
-		b.queued = false
+	for _, b := range f.branches {
+		b.queued, b.idle = false, false
 	}
 	f.queue = permitQueue{}
 	f.active = slices.DeleteFunc(slices.Clone(f.branches), func(b *branch) bool { return b.returned })
 }
 
 // review updates the branches that the planner looks at.
-func (f *function) review() {
-	if len(f.queue.branches) > 0 && f.queue.premises != f.premises() {
+func (f *function) review(now int64) {
+	q := &f.queue
+	outdated := q.anyIdle
+	if len(q.branches) > 0 {
+		outdated = q.premises != f.premises() || q.due != 0 && q.due <= now
+	}
+	if outdated {
 		f.dequeueAll()
 	}
-	f.active = slices.DeleteFunc(f.active, func(b *branch) bool { return b.returned || b.queued })
+	f.active = slices.DeleteFunc(f.active, func(b *branch) bool { return b.returned || b.queued || b.idle })
 }
 
 func (f *function) waitsForPermit(p *plan) bool { return len(f.queue.branches)+len(p.limited) > 0 }

@@ -154,3 +154,22 @@ func TestAllRunsEndUnderScarceSlotsAndPermits(t *testing.T) {
 		})
 	}
 }
+
+func TestEachWaitingStepKeepsItsOwnDeadline(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		limit := entity.NewLimit("api", entity.Total(1))
+		check(limit.In(l.sandbox))
+		deadlines := []time.Duration{time.Hour, 5 * time.Second, time.Hour, 25 * time.Second, 15 * time.Second, time.Hour, 7 * time.Second}
+		l.deploy(func(w workflow.Ctx) (string, error) {
+			began := workflow.Now(w, "began")
+			ends, err := workflow.Each(w, "each", deadlines, len(deadlines), func(w workflow.Ctx, d time.Duration) (string, error) {
+				step := workflow.Go(w, func(w workflow.Ctx) (int, error) { return 0, spend(w, "work", 10*time.Second, limit.For("a")) })
+				winner := workflow.Race(w, "race", step, sleepIn(w, "deadline", d))
+				return fmt.Sprint(winner, "@", workflow.Now(w, "ended").Sub(began).Round(time.Second)), nil
+			})
+			return fmt.Sprint(ends), err
+		})
+		check(l.Start(t.Context(), "a", none))
+		equal(t, ok(l.Result(t.Context(), "a")), "[0@10s 1@5s 0@20s 1@25s 1@15s 0@40s 1@7s]")
+	})
+}

@@ -24,16 +24,27 @@ func BenchmarkWaitingBranches(b *testing.B) {
 	const steps = 2000
 	for name, c := range map[string]struct {
 		option entity.LimitOption
-		runs   int // each with its own key; several take turns, and so are parked between their steps
-	}{"total": {entity.Total(2), 1}, "rate": {entity.Rate(2000, time.Second), 1}, "three runs": {entity.Total(1), 3}} {
+		runs   int  // each with its own key; several take turns, and so are parked between their steps
+		raced  bool // against a sleep
+	}{
+		"total": {entity.Total(2), 1, false}, "rate": {entity.Rate(2000, time.Second), 1, false},
+		"three runs": {entity.Total(1), 3, false}, "deadlines": {entity.Total(2), 1, true},
+	} {
 		b.Run(name, func(b *testing.B) {
 			sandbox, limit := entity.NewSandbox(), entity.NewLimit("api", c.option)
 			defer sandbox.Close()
 			check(limit.In(sandbox))
 			runs := ok(workflow.New("test", func(w workflow.Ctx, branches int) (int, error) {
-				key := limit.For(w.ID())
-				return 0, forEach(w, steps, branches, func(w workflow.Ctx, _ int) error {
-					return writing(w, "step", func(context.Context) error { return nil }, key)
+				step := func(w workflow.Ctx) (int, error) {
+					return 0, writing(w, "step", func(context.Context) error { return nil }, limit.For(w.ID()))
+				}
+				return 0, forEach(w, steps, branches, func(w workflow.Ctx, _ int) (err error) {
+					if c.raced {
+						workflow.Race(w, "race", workflow.Go(w, step), sleepIn(w, "deadline", time.Hour))
+					} else {
+						_, err = step(w)
+					}
+					return err
 				})
 			}).In(sandbox))
 			cpu := map[int]time.Duration{}

@@ -308,7 +308,9 @@ func (p *planner) plan(branches []*branch, next *decision) (result plan) {
 		limit = next.rank.clock
 		result.await(p.now + linger)
 	}
-	result.external = result.external || len(p.queue.branches) > 0
+	if len(p.queue.branches) > 0 {
+		result.await(p.queue.due)
+	}
 	added := p.queue.unstored
 	for _, b := range branches {
 		o := b.waiting

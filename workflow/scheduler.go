@@ -16,7 +16,7 @@ import (
 // branch that runs, and otherwise to the goroutine that calls run.
 type scheduler struct {
 	branches []*branch // includes some that have returned, until prune
-	active   []*branch // in the same order; lacks those that are queued for a permit, from the next review on
+	active   []*branch // in the same order; lacks those that are queued or idle, from the next review on
 	spawned  int
 	live     int // those that have not returned
 	runnable []*branch
@@ -41,6 +41,8 @@ type branch struct {
 	waiting   *op
 	joiners   []*branch // that have waited for it
 	queued    bool      // see permitQueue
+	idle      bool      // likewise
+	forked    bool      // it has started another branch
 	returned  bool
 	undo      bool // it is part of a compensation
 	rank      rank
@@ -77,6 +79,7 @@ func (s *scheduler) spawn(parent *branch, f func(*branch)) *branch {
 	s.spawned++
 	b := &branch{number: s.spawned, parent: parent, resume: make(chan bool), exited: make(chan struct{}), rank: beginning}
 	if parent != nil {
+		parent.forked = true
 		b.undo, b.unsure, b.stored, b.added = parent.undo, parent.unsure, parent.stored, parent.added
 		b.failures, b.refusals = parent.failures, parent.refusals
 		b.rank = rank{parent.rank.clock, parent.rank.clock}
@@ -117,6 +120,7 @@ func (s *scheduler) finish(b *branch) {
 			s.wake(joiner)
 		default:
 			s.changed = append(s.changed, joiner)
+			s.activate(joiner)
 		}
 	}
 	b.joiners = nil
