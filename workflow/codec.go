@@ -105,10 +105,7 @@ func (s *storedEvent) decode() event {
 	case "writeAhead":
 		return new(writeAhead)
 	case "released":
-		if s.Name == "" {
-			return &released{Complete: s.Clean}
-		}
-		return &parked{Limit: s.Name, Step: s.Step, Since: s.Began, Unsure: s.Undo}
+		return s.released()
 	case "suspended":
 		return new(suspended)
 	case "began":
@@ -252,6 +249,13 @@ func (e *claimed) encode() storedEvent {
 }
 
 func (*writeAhead) encode() storedEvent { return storedEvent{Kind: "writeAhead"} }
+
+func (s *storedEvent) released() event {
+	if s.Name == "" {
+		return &released{Complete: s.Clean}
+	}
+	return &parked{Limit: s.Name, Step: s.Step, Since: s.Began, Unsure: s.Undo}
+}
 
 func (e *released) encode() storedEvent { return storedEvent{Kind: "released", Clean: e.Complete} }
 

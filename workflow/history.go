@@ -201,18 +201,8 @@ func (h *history) add(e event) {
 	case *woken:
 		h.mayRepeat = h.mayRepeat || h.status == Stalled
 		h.resume()
-	case *claimed:
-		x.begin(e)
-		h.hasWriteAhead = h.hasWriteAhead || e.WriteAhead
-	case *writeAhead:
-		x.writeAhead, x.unclean, x.since, h.hasWriteAhead = true, false, 0, true
-	case *released:
-		x.end(e.Complete)
-	case *parked:
-		x.park(e)
-	case *suspended:
-		h.status = Waiting
-		*x = executions{suspended: suspension{x.holder().Token, len(h.log), e.At}, writeAhead: x.writeAhead}
+	case *claimed, *writeAhead, *released, *parked, *suspended:
+		h.addToExecutions(e)
 	case *attached:
 		h.family.parents, h.family.hadParent = append(h.family.parents, e), true
 	case *queued:
@@ -230,6 +220,24 @@ func (h *history) add(e event) {
 	case *began, *retrying, *cancelling, *ended, *returned:
 		x.lost = 0
 		h.addToStep(e)
+	}
+}
+
+func (h *history) addToExecutions(e event) {
+	x := &h.executions
+	switch e := e.(type) {
+	case *claimed:
+		x.begin(e)
+		h.hasWriteAhead = h.hasWriteAhead || e.WriteAhead
+	case *writeAhead:
+		x.writeAhead, x.unclean, x.since, h.hasWriteAhead = true, false, 0, true
+	case *released:
+		x.end(e.Complete)
+	case *parked:
+		x.park(e)
+	case *suspended:
+		h.status = Waiting
+		*x = executions{suspended: suspension{x.holder().Token, len(h.log), e.At}, writeAhead: x.writeAhead}
 	}
 }
 
