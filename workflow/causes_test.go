@@ -16,7 +16,7 @@ const errMissing = entity.Error("not found")
 
 var errNoRow = errors.New("no row")
 
-func init() { wire.RegisterError("workflow_test.no-row", errNoRow) }
+func init() { _ = wire.RegisterError("workflow_test.no-row", errNoRow) }
 
 // refuse is a step that fails for good with err, unless that is nil.
 func (l *lab) refuse(w workflow.Ctx, name string, err error) error {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/troupe-go/troupe/internal/console"
 	"github.com/troupe-go/troupe/internal/printable"
-	"github.com/troupe-go/troupe/internal/release"
 )
 
 // This file decides what happens to a run that exists when a parent asks for it, and whether a restart of the
@@ -20,7 +19,7 @@ type childStart struct {
 	parent
 	payload      // the input
 	Again   bool // the parent repeats its step
-	Whole   bool // although that had succeeded
+	Whole   bool // and wants all its work done again
 	// Supersedes is not 0 if the parent repeats all its turns. It is then later than their starts.
 	Supersedes int64
 }
@@ -38,20 +37,25 @@ const (
 	replaceRun                   // by a new one, which inherits nothing
 )
 
-func receive(h *history, r *childStart, sameInput bool) reception {
+// receive decides. upgraded means that no member is of release 0.4.0, which cannot load a run with a queue.
+func receive(h *history, r *childStart, sameInput, upgraded bool) reception {
 	over, succeeded := h.status.Finished(), h.status == Succeeded
 	superseded := slices.ContainsFunc(h.family.parents, func(p *attached) bool { return p.Started < r.Supersedes })
 	repeats := (r.Again || superseded) && h.family.onlyFor(r.Type, r.ID)
 	unwanted := r.Task == "" && abandoned(h) // an entity is told how the run has ended
+	ending := !over && (unwanted || repeats && h.failure != nil)
 	switch {
-	case !over && (unwanted || repeats && h.failure != nil):
+	case ending && upgraded:
 		return letQueue
-	case repeats && (!sameInput || succeeded && (r.Whole || superseded)):
+	case ending:
+	case repeats && (!sameInput || over && (r.Whole || superseded)):
 		return repeatRun
 	case repeats && over && !succeeded:
 		return resumeRun
 	case unwanted:
 		return replaceRun
+	}
+	switch {
 	case !sameInput:
 		return refuseInput
 	case over:
@@ -71,9 +75,10 @@ func abandoned(h *history) bool {
 // A repetition is a child whose step a restart drops.
 type repetition struct {
 	of       parent
-	step     *step
+	whole    bool // it must do all its work again
 	changes  bool // its input may, because an earlier step is repeated too
-	stops    bool // the restart terminates it
+	cancels  bool // the restart cancels it first
+	chosen   bool // the caller has said where to restart
 	upgraded bool // no member is of release 0.4.0, which repeats only the last turn of a finished child with its old input
 }
 
@@ -81,63 +86,85 @@ type repetition struct {
 // the child repeats nothing.
 func (r repetition) check(h *history) (restart, error) {
 	over, succeeded := h.status.Finished(), h.status == Succeeded
-	whole := r.changes || succeeded && r.step.succeeded()
 	shared := !h.family.onlyFor(r.of.Type, r.of.ID)
+	beyondRelease := r.changes || r.cancels || r.whole && (!succeeded || h.start.Turn > 0) || abandoned(h) && (!over || shared)
 	switch {
-	case !r.upgraded && (r.changes || whole && h.start.Turn > 0 || abandoned(h) && (!over || shared)):
+	case beyondRelease && !r.upgraded:
 		return restart{}, errors.New("cannot be repeated until all members are upgraded")
 	case shared && abandoned(h):
-		return restart{}, nil
-	case shared && (whole || over && !succeeded):
-		return restart{}, errors.New("was also started by other means, so it cannot be repeated; restart or delete it first")
-	case r.stops && !over && h.failure != nil:
-		return restart{}, errors.New("is running its compensations; wait until it has ended")
-	case whole:
 		return restart{h: h, all: true}, nil
-	case over && !succeeded:
-		return planResumption(h)
+	case shared && (r.whole || over && !succeeded):
+		return restart{}, errors.New("has had another parent or was started by other means, so it cannot be repeated; restart or delete it first")
+	case r.whole && h.start.TookSignals:
+		return restart{}, errors.New("has continued after it took signals, so it cannot take them again; delete it first")
+	case r.whole:
+		return restart{h: h, all: true}, nil
+	case succeeded || !over && !abandoned(h):
+		return restart{}, nil
 	}
-	return restart{}, nil
+	p, err := planResumption(h)
+	if err != nil || !p.rewound || r.chosen {
+		return p, err
+	}
+	if s := p.uncompensated(); s != nil {
+		return p, fmt.Errorf("has run its compensations, and would also repeat its step %q, which has none; name the step to restart from", s.Step)
+	}
+	return p, nil
 }
 
 // A childCheck reads the children that a restart repeats, and theirs.
 type childCheck struct {
-	m    *manager
-	seen map[[2]string]bool // by type and ID
+	m      *manager
+	chosen bool
+	seen   map[[2]string]bool // by type and ID
 }
 
-// checkChildren returns [ErrCannotRestart] if a restart repeats a child that cannot do its work again.
-func (m *manager) checkChildren(ctx context.Context, id string, p restart) error {
-	return childCheck{m, map[[2]string]bool{}}.check(ctx, parent{Type: TypePrefix + m.kind.name, ID: id}, p)
+// checkChildren returns the steps whose children repeat work that had succeeded, or [ErrCannotRestart] if a child
+// cannot do its work again.
+func (m *manager) checkChildren(ctx context.Context, id string, p restart) (map[*step]bool, error) {
+	return childCheck{m, p.chosen, map[[2]string]bool{}}.check(ctx, parent{Type: TypePrefix + m.kind.name, ID: id}, p)
 }
 
-func (c childCheck) check(ctx context.Context, of parent, p restart) error {
+func (c childCheck) check(ctx context.Context, of parent, p restart) (map[*step]bool, error) {
 	const atOnce = 32
 	c.seen[[2]string{of.Type, of.ID}] = true
-	upgraded := c.m.gate.AllHave(release.V05)
+	whole, repeating := p.wholeChildren(), map[*step]bool{}
 	for steps := range slices.Chunk(p.children(), atOnce) {
 		children, err := c.read(ctx, steps)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for i, s := range steps {
-			child := parent{Type: s.call().Type, ID: s.call().ID}
-			if children[i] == nil || c.seen[[2]string{child.Type, child.ID}] {
-				continue
-			}
-			own, err := repetition{of, s, p.follows(s), p.stops(s), upgraded}.check(children[i])
+			r := repetition{of: of, whole: whole[s], changes: p.follows(s), cancels: p.cancels(s), chosen: c.chosen, upgraded: c.m.upgraded()}
+			repeats, err := c.checkOne(ctx, s, r, children[i])
 			if err != nil {
-				return fmt.Errorf("%w: the child %s/%s of step %q %w", ErrCannotRestart, child.Type, printable.ID(child.ID), s.Step, err)
-			}
-			if own.h == nil {
-				continue
-			}
-			if err := c.check(ctx, child, own); err != nil {
-				return err
+				return nil, err
+			} else if repeats {
+				repeating[s] = true
 			}
 		}
 	}
-	return nil
+	return repeating, nil
+}
+
+// checkOne reports whether the child of a step repeats work that had succeeded, or may do so.
+func (c childCheck) checkOne(ctx context.Context, s *step, r repetition, h *history) (repeats bool, _ error) {
+	child := parent{Type: s.call().Type, ID: s.call().ID}
+	if h == nil || c.seen[[2]string{child.Type, child.ID}] {
+		return h == nil && s.done(), nil // it has expired, or was deleted
+	}
+	own, err := r.check(h)
+	if err != nil {
+		return false, fmt.Errorf("%w: the child %s/%s of step %q %w", ErrCannotRestart, child.Type, printable.ID(child.ID), s.Step, err)
+	} else if own.h == nil {
+		return false, nil
+	}
+	repeats = own.all && h.start.Turn > 0 || len(own.repeated()) > 0
+	if !h.family.onlyFor(r.of.Type, r.of.ID) { // a new run takes its place
+		return repeats, nil
+	}
+	below, err := c.check(ctx, child, own)
+	return repeats || len(below) > 0, err
 }
 
 // read returns the children of some steps. One is nil if it does not exist, or if no member could execute it.

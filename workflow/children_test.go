@@ -183,10 +183,124 @@ func TestRestartDoesNotInterruptAChildsOwnCompensations(t *testing.T) {
 		l.start(quoting(new(atomic.Int32), child))
 		check(ping.Send(t.Context(), children, "c", -1))
 		time.Sleep(time.Minute)
-		_, err := l.Restart(t.Context(), "a", workflow.From("quote"))
-		contains(t, err, "is running its compensations")
+		ok(l.Restart(t.Context(), "a", workflow.From("quote")))
 		time.Sleep(time.Hour)
-		l.expect(workflow.Failed, "book free")
+		l.expect(workflow.Failed, "book free book free") // it takes its signal again
+	})
+}
+
+func TestARunningChildCompensatesAtItsParentsRestart(t *testing.T) {
+	for _, then := range []string{"repeated", "cancelled"} {
+		inLab(t, func(t *testing.T, l *lab) {
+			child, _ := l.slowlyUndone()
+			l.start(func(w workflow.Ctx) (string, error) {
+				if err := workflow.Sleep(w, "sleep", 30*time.Second); err != nil {
+					return "", err
+				}
+				return quoting(new(atomic.Int32), child)(w)
+			})
+			equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a", workflow.FromBeginning())))), "[order quote]")
+			if then == "cancelled" {
+				check(l.Cancel(t.Context(), "a"))
+				time.Sleep(time.Hour)
+				l.expect(workflow.Cancelled, "book free")
+				return
+			}
+			time.Sleep(time.Hour)
+			l.expect(workflow.Waiting, "book free book")
+		})
+	}
+}
+
+func TestRestartRefusesToRepeatAChildsStepThatWasNotUndone(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		broken := set()
+		child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+			check(l.do(w, "lock"))
+			w.Finally("finally", func(w workflow.Ctx) error { return l.do(w, "unlock") })
+			check(l.do(w, "charge"))
+			return 0, l.try(w, "ship", broken)
+		})
+		l.start(quoting(new(atomic.Int32), child))
+		broken.Store(false)
+		_, err := l.Restart(t.Context(), "a")
+		contains(t, err, `would also repeat its step "charge"`)
+		equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a", workflow.From("order"))))), "[order]")
+		l.expect(workflow.Succeeded, "lock charge !ship unlock lock charge ship unlock")
+	})
+}
+
+func TestAFailedChildIsRepeatedIfItsWorkMayBeUndone(t *testing.T) {
+	for how, c := range map[string]struct{ repeated, effects string }{
+		"only failed":    {"[]", "charge !ship ship"},
+		"refunded":       {"[order]", "charge !ship refund charge ship"},
+		"from the start": {"[order]", "charge !ship charge ship"},
+		"expired":        {"[order]", "charge !ship charge ship"},
+	} {
+		t.Run(how, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				broken := set()
+				child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+					check(l.do(w, "charge"))
+					return 0, l.try(w, "ship", broken)
+				}, workflow.Retention(time.Hour))
+				l.start(func(w workflow.Ctx) (string, error) {
+					if how == "refunded" {
+						l.undo(w, "refund")
+					}
+					_, err := workflow.Child(w, "order", child, "c", 0)
+					return "", err
+				})
+				broken.Store(false)
+				var options []workflow.RestartOption
+				if how == "from the start" {
+					options = append(options, workflow.FromBeginning())
+				} else if how == "expired" {
+					time.Sleep(2 * time.Hour)
+				}
+				equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a", options...)))), c.repeated)
+				l.expect(workflow.Succeeded, c.effects)
+			})
+		})
+	}
+}
+
+func TestARepeatedChildTakesItsSignalsAgainOrIsRefused(t *testing.T) {
+	for waitsIn := range 2 {
+		inLab(t, func(t *testing.T, l *lab) {
+			child, children := l.child("child", func(w workflow.Ctx, turn int) (int, error) {
+				if turn == waitsIn {
+					ok(ping.Wait(w, "approval", entity.Forever))
+				}
+				if turn == 0 {
+					return 0, workflow.Continue(w, 1)
+				}
+				return 0, l.do(w, "work")
+			})
+			l.start(quoting(new(atomic.Int32), child))
+			check(ping.Send(t.Context(), children, "c", 0))
+			l.expect(workflow.Succeeded, "work")
+			_, err := l.Restart(t.Context(), "a", workflow.From("order"))
+			if waitsIn == 0 {
+				contains(t, err, "cannot take them again")
+				return
+			}
+			l.expect(workflow.Succeeded, "work work")
+		})
+	}
+}
+
+func TestARepeatedDetachWithAChildIDStartsAnotherRun(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		var price atomic.Int32
+		mail, _ := l.child("mail", func(w workflow.Ctx, n int) (int, error) { return 0, l.do(w, fmt.Sprint("mail ", n)) })
+		l.start(func(w workflow.Ctx) (string, error) {
+			quote := ok(workflow.Step(w, "quote", func(context.Context) (int, error) { return int(price.Load()), nil }))
+			return "", workflow.Detach(w, "mail", mail, w.ChildID("mail"), quote)
+		})
+		price.Store(5)
+		equal(t, fmt.Sprint(names(ok(l.Restart(t.Context(), "a", workflow.From("quote"))))), "[mail quote]")
+		l.expect(workflow.Succeeded, "mail 0 mail 5")
 	})
 }
 
@@ -297,6 +411,8 @@ func TestAnotherParentWaitsUntilACancelledChildHasCompensated(t *testing.T) {
 		check(l.Cancel(ctx, "a"))
 		time.Sleep(time.Minute)
 		check(l.Start(ctx, "b", none))
+		time.Sleep(time.Minute)
+		check(children.Start(ctx, "c", 0)) // a repeat changes nothing
 		time.Sleep(time.Hour)
 		l.expect(workflow.Cancelled, "book free book")
 		check(ping.Send(ctx, children, "c", 7))

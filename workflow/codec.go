@@ -42,6 +42,9 @@ type storedEvent struct {
 // An extendedEvent is stored under a name that release 0.3.0 lacks, so that it refuses to load the run.
 type extendedEvent storedEvent
 
+// A repeatEvent is the same for release 0.4.0.
+type repeatEvent storedEvent
+
 func encodeEvent(e event) storedEvent {
 	s := e.encode()
 	s.At = e.head().At
@@ -123,7 +126,7 @@ func (s *storedEvent) decode() event {
 	case "registered":
 		return &registered{Compensation: s.Step, Always: s.Undo}
 	case "reset":
-		return &reset{Step: s.Step, KeyChanges: s.Token, Repeats: s.Number, Succeeded: s.Clean}
+		return &reset{Step: s.Step, KeyChanges: s.Token, Repeats: s.Number, Detached: s.Undo, Whole: s.Clean, Strict: s.Name == strict}
 	case "streamed":
 		return &streamed{Stream: s.Name, Step: s.Step, Turn: s.Turn, Attempt: s.Number, Claim: s.Token, Writer: s.Node}
 	}
@@ -137,6 +140,7 @@ func (s *storedEvent) start() started {
 	e := started{
 		payload: payload{s.Data, s.Empties}, Version: s.Number, Deadline: s.Due, KeyScope: s.Token, Generation: s.Node, HadParent: s.Undo,
 		Caller: s.Caller, Metadata: s.Metadata, Turn: s.Turn, FirstStart: s.Began, Digest: s.Digest, Repeats: s.Clean,
+		TookSignals: s.StepKind == KindSignal,
 	}
 	if s.Name == firstInput {
 		e.First = &payload{s.Error, s.Entity}
@@ -148,6 +152,9 @@ func (e *started) encode() storedEvent {
 	s := storedEvent{
 		Kind: "started", Data: e.Input, Empties: e.Empties, Number: e.Version, Due: e.Deadline, Token: e.KeyScope, Node: e.Generation,
 		Undo: e.HadParent, Caller: e.Caller, Metadata: e.Metadata, Turn: e.Turn, Began: e.FirstStart, Digest: e.Digest, Clean: e.Repeats,
+	}
+	if e.TookSignals {
+		s.StepKind = KindSignal
 	}
 	if e.First != nil {
 		s.Name, s.Error, s.Entity = firstInput, e.First.Input, e.First.Empties
@@ -216,7 +223,6 @@ func (s *storedEvent) childStart() childStart {
 	return childStart{parent: s.parent(), payload: payload{s.Data, s.Empties}, Again: s.Undo, Whole: s.Token == 1, Supersedes: s.Due}
 }
 
-// encode returns what release 0.4.0 takes for a parent that waits for the run's result.
 func (e *queued) encode() storedEvent {
 	s := e.encodeAs("attached")
 	s.Clean, s.Data, s.Empties, s.Undo, s.Due = true, e.Input, e.Empties, e.Again, e.Supersedes
@@ -343,8 +349,14 @@ func (e *registered) encode() storedEvent {
 	return storedEvent{Kind: "registered", Step: e.Compensation, Undo: e.Always}
 }
 
+const strict = "strict"
+
 func (e *reset) encode() storedEvent {
-	return storedEvent{Kind: "reset", Step: e.Step, Token: e.KeyChanges, Number: e.Repeats, Clean: e.Succeeded}
+	s := storedEvent{Kind: "reset", Step: e.Step, Token: e.KeyChanges, Number: e.Repeats, Undo: e.Detached, Clean: e.Whole}
+	if e.Strict {
+		s.Name = strict
+	}
+	return s
 }
 
 func (e *streamed) encode() storedEvent {
@@ -408,6 +420,17 @@ func (s *storedEvent) extended() bool {
 		return s.Token != 0 || s.Clean
 	default:
 		return s.Status == Terminated || s.StepKind == KindSelect || s.StepKind == KindDetach
+	}
+}
+
+// needsRepeats reports whether release 0.4.0 would repeat a child wrongly for a run with this event. Such an event is
+// stored only when no member is of that release.
+func (s *storedEvent) needsRepeats() bool {
+	switch s.Kind {
+	case "started", "continued", "attached":
+		return s.Clean
+	default:
+		return s.Kind == "reset" && s.Name == strict
 	}
 }
 

@@ -40,7 +40,7 @@ type startRequest struct {
 	Input  []byte       `cbor:"1,keyasint"`
 	Parent *storedEvent `cbor:"2,keyasint,omitempty"` // an attached event
 	Again  bool         `cbor:"3,keyasint,omitempty"` // the parent repeats its step
-	Whole  bool         `cbor:"4,keyasint,omitempty"` // although that had succeeded
+	Whole  bool         `cbor:"4,keyasint,omitempty"` // and wants all its work done again
 
 	Empties []byte `cbor:"5,keyasint,omitempty"` // of Input, which repeats are compared with
 }
@@ -57,9 +57,12 @@ func (c command) emit(e event) {
 }
 
 func (c command) store(e storedEvent) {
-	if e.extended() {
+	switch {
+	case e.needsRepeats():
+		c.c.Emit(repeatEvent(e))
+	case e.extended():
 		c.c.Emit(extendedEvent(e))
-	} else {
+	default:
 		c.c.Emit(e)
 	}
 }
@@ -110,7 +113,7 @@ func (c command) start(r startRequest) (entity.None, error) {
 		return none, err
 	}
 	err := c.payloads().checkInput(c.h.start, r.Input)
-	if err == nil && c.h.family.owned() && !c.h.status.Finished() {
+	if err == nil && c.h.family.owned() && !c.h.status.Finished() && !abandoned(c.h) {
 		c.emit(new(kept))
 	}
 	return none, err
@@ -333,7 +336,7 @@ func (c command) delete(entity.None) (_ entity.None, err error) {
 func (c command) restart(r restartRequest) (entity.None, error) {
 	p, err := planRestart(c.h, r)
 	if err == nil {
-		err = c.m.checkChildren(c.c, c.c.ID(), p)
+		_, err = c.m.checkChildren(c.c, c.c.ID(), p)
 	}
 	if err != nil {
 		return none, err

@@ -12,7 +12,6 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/codecwait"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -59,7 +58,7 @@ func (c control) signal(ctx context.Context, id string, e signalMessage) error {
 			return err
 		}
 	}
-	sealed, err := payloads{c.declared.Load()}.sealSignal(e, c.node.Log(), c.gate.AllHave(release.V05))
+	sealed, err := payloads{c.declared.Load()}.sealSignal(e, c.node.Log(), c.upgraded())
 	if err != nil {
 		return err
 	}
@@ -90,7 +89,7 @@ func (c control) signalOrStart(ctx context.Context, id string, e signalMessage, 
 	data, err := def.encodeInput(typed)
 	sealed := e
 	if err == nil {
-		sealed, err = payloads{def}.sealSignal(e, c.node.Log(), c.gate.AllHave(release.V05))
+		sealed, err = payloads{def}.sealSignal(e, c.node.Log(), c.upgraded())
 	}
 	if err == nil && !entity.InMethod(ctx) {
 		err = c.mail.awaitDelivery(ctx, id)
@@ -204,13 +203,11 @@ func (c control) delete(ctx context.Context, id string) error {
 }
 
 func (c control) restart(ctx context.Context, id string, o restartOptions) (repeated []StepInfo, err error) {
-	if o.dryRun {
-		return c.dryRun(ctx, id, o.restartRequest)
+	if o.dryRun || !entity.InMethod(ctx) {
+		repeated, err = c.repeatedBy(ctx, id, o.restartRequest)
 	}
-	if !entity.InMethod(ctx) {
-		if p, err := c.planRestart(ctx, id, o.restartRequest); err == nil {
-			repeated = p.repeated()
-		}
+	if o.dryRun {
+		return repeated, err
 	}
 	// The entity decides, and recognizes a repeat by its key.
 	if err := order(ctx, c.manager, c.kind.restart, id, o.restartRequest); err != nil {
@@ -219,21 +216,21 @@ func (c control) restart(ctx context.Context, id string, o restartOptions) (repe
 	return repeated, nil
 }
 
-func (c control) dryRun(ctx context.Context, id string, r restartRequest) ([]StepInfo, error) {
-	p, err := c.planRestart(ctx, id, r)
-	if err == nil {
-		err = c.checkChildren(ctx, id, p)
-	}
+func (c control) repeatedBy(ctx context.Context, id string, r restartRequest) ([]StepInfo, error) {
+	h, err := c.history(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return p.repeated(), nil
-}
-
-func (c control) planRestart(ctx context.Context, id string, r restartRequest) (restart, error) {
-	h, err := c.history(ctx, id)
+	p, err := planRestart(h, r)
 	if err != nil {
-		return restart{}, err
+		return nil, err
 	}
-	return planRestart(h, r)
+	children, err := c.checkChildren(ctx, id, p)
+	if err != nil {
+		return nil, err
+	}
+	return stepsOf(h.steps, func(s *step) bool {
+		startsAnother := s.Kind == KindDetach && s.succeeded() && p.drops(s) && s.call().ID == childID(c.kind.name, id, h, s.Step)
+		return p.repeats(s) || children[s] || startsAnother
+	}), nil
 }

@@ -30,12 +30,20 @@ type Ctx struct {
 func (w Ctx) ID() string { return w.f.id }
 
 // ChildID returns an ID for a child that no other run, turn or item of [Each] gets, even one with the same ID
-// as this run. It begins with that ID, and is the same in a replay and after a restart. name is usually that of
-// the child's step.
+// as this run. It begins with that ID, and is the same in a replay. Pass the name of the child's step: a restart
+// then keeps the ID of a [Child], and gives a repeated [Detach] a new one.
 func (w Ctx) ChildID(name string) string {
 	w.f.enter(w.b)
-	sum := digest(fmt.Appendf(nil, "%q %q %d %q", w.f.def.name, w.f.id, w.f.h.start.At, w.prefix+name))
-	return fmt.Sprintf("%.200s/%.100s/%x", w.f.id, w.prefix+name, sum[:10])
+	return childID(w.f.def.name, w.f.id, w.f.h, w.prefix+name)
+}
+
+func childID(workflow, id string, h *history, step string) string {
+	repeats := 0
+	if e := h.resets[step]; e != nil && e.Detached {
+		repeats = e.Repeats
+	}
+	sum := digest(fmt.Appendf(nil, "%q %q %d %q %d", workflow, id, h.start.At, step, repeats))
+	return fmt.Sprintf("%.200s/%.100s/%x", id, step, sum[:10])
 }
 
 // Version returns the workflow's [Version] at the time that the run was started, or last continued.

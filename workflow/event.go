@@ -50,10 +50,11 @@ type (
 		Repeats    bool   // a parent has had it begin again after it had continued
 
 		// These are set once the run has continued.
-		Turn       int
-		FirstStart int64
-		Digest     []byte   // of the first input
-		First      *payload // that input, under StartOnSignal
+		Turn        int
+		FirstStart  int64
+		Digest      []byte   // of the first input
+		First       *payload // that input, under StartOnSignal
+		TookSignals bool     // in an earlier turn
 	}
 
 	// continued begins the next turn, which keeps the run's signals and parents.
@@ -65,7 +66,7 @@ type (
 		Value   []byte
 		Codec   string // that has encrypted Value, or ""
 		Receipt uint64 // not 0 if it has arrived while a timer was due
-		// Inherited is how many of its kind the previous run has left, if it is among them.
+		// Inherited is how many of its kind the run has had at its start under StartOnSignal, if it is among them.
 		Inherited int
 	}
 
@@ -257,8 +258,10 @@ type (
 		header
 		Step       string
 		KeyChanges uint64
-		Repeats    int  // of a child: how often
-		Succeeded  bool // it is a child that had
+		Repeats    int  // how often a child or a Detach was
+		Detached   bool // it is a Detach
+		Whole      bool // it is a child that must do all its work again
+		Strict     bool // and release 0.4.0 would not see to that, or not wait for its compensations
 	}
 
 	// streamed means that an attempt has begun to write to a stream.

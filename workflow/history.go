@@ -174,6 +174,11 @@ func (h *history) add(e event) {
 	h.log = append(h.log, e)
 	h.logBytes += head.size
 	h.orders = max(h.orders, head.order)
+	h.fold(e)
+}
+
+// fold changes the state by an event.
+func (h *history) fold(e event) {
 	x := &h.executions
 	switch e := e.(type) {
 	case *started:

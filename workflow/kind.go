@@ -58,7 +58,8 @@ const claimMethod = "claim"
 func newKind(d *definition) *kind {
 	k := &kind{definition: d}
 	k.typ = entity.EventSourced(TypePrefix+d.name, applyStored,
-		entity.Event[storedEvent]("event"), entity.Event[extendedEvent]("extended-event"), entity.SnapshotEvery(-1), entity.Purge())
+		entity.Event[storedEvent]("event"), entity.Event[extendedEvent]("extended-event"), entity.Event[repeatEvent]("repeat-event"),
+		entity.SnapshotEvery(-1), entity.Purge())
 	k.signal = method(k, signalMethod, signalCommand.signal)
 	k.sealedSignal = method(k, sealedSignalMethod, signalCommand.signal)
 	k.terminate = method(k, "terminate", command.terminate)
@@ -106,10 +107,14 @@ func (h *history) PendingView() string {
 }
 
 func applyStored(h *history, stored any) {
-	if e, ok := stored.(extendedEvent); ok {
-		stored = storedEvent(e)
+	switch e := stored.(type) {
+	case extendedEvent:
+		h.apply(storedEvent(e))
+	case repeatEvent:
+		h.apply(storedEvent(e))
+	default:
+		h.apply(e.(storedEvent))
 	}
-	h.apply(stored.(storedEvent))
 }
 
 // outcomeOf returns the run's finished event, or the zero value until it has one.

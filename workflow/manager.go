@@ -95,6 +95,9 @@ func (m *manager) begin() error {
 	return m.runner.Start()
 }
 
+// upgraded reports whether no member is of release 0.4.0.
+func (m *manager) upgraded() bool { return m.gate.AllHave(release.V05) }
+
 func (m *manager) caller(id string) string { return TypePrefix + m.kind.name + "/" + printable.ID(id) }
 
 func (m *manager) logStall(id string, problem error) {

@@ -136,12 +136,14 @@ func (r *refRun) rewind() (options []workflow.RestartOption, answer string) {
 	return options, "ok"
 }
 
-// entangled reports whether a restart would repeat a child that others may want, or one that compensates by itself.
+// entangled reports whether a restart would repeat a child that others may want, one that compensates by itself,
+// or one whose earlier turns have taken signals.
 func (r *refRun) entangled() bool {
 	return slices.ContainsFunc(r.runs, func(other *refRun) bool {
 		descendant := strings.HasPrefix(other.id, r.id+"/")
 		busy := other.status == "" && (other.failing && !other.abandoned || other.halted())
-		return (other == r || descendant) && other.sharing || descendant && (busy || other.foreign)
+		tookSignals := len(other.checkpoints) > 0 && slices.Contains(slices.Collect(maps.Values(other.checkpoints[0].taken)), true)
+		return (other == r || descendant) && other.sharing || descendant && (busy || tookSignals || other.foreign)
 	})
 }
 
@@ -149,7 +151,7 @@ func (r *refRun) entangled() bool {
 func (r *refRun) restart(from int, in modelInput) *refRun {
 	if r.status == "" {
 		for _, o := range r.openChildren() {
-			r.find(o.child).drop(o)
+			r.find(o.child).leave(o, false)
 		}
 	}
 	next := &refRun{modelScript: r.modelScript, id: r.id, first: r.first, born: r.born, pinned: r.pinned, accepted: r.accepted, sent: r.sent}
@@ -173,13 +175,11 @@ func (r *refRun) restart(from int, in modelInput) *refRun {
 	r.cover("restart from a step", from > 0)
 	r.cover("dropped chunk", len(next.chunks) < len(r.chunks))
 	for _, s := range next.sent {
-		if next.taken[s.value] && !c.taken[s.value] && in.Turn == r.input.Turn {
+		if next.taken[s.value] && !c.taken[s.value] {
 			next.taken[s.value], next.retaken[s.value] = false, true
 		}
 		if !next.taken[s.value] {
 			next.queue = append(next.queue, s)
-		} else if in.Turn != r.input.Turn {
-			next.retaken[s.value] = true
 		}
 	}
 	if from == modelBeginning {
@@ -307,14 +307,6 @@ func (r *refRun) leave(o *refOp, terminated bool) {
 	default:
 		r.abandoned = r.abandoned || !r.stopped && !r.failing
 		r.cancel(false)
-	}
-}
-
-// drop is called for a parent that is restarted. A child that it has cancelled goes on compensating.
-func (r *refRun) drop(o *refOp) {
-	cancelled := o.cancel == nil
-	if !cancelled || slices.ContainsFunc(r.next, func(p refParent) bool { return p.op == o }) {
-		r.leave(o, true)
 	}
 }
 

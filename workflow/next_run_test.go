@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -196,5 +197,32 @@ func TestAParentGetsTheResultOfARunThatIsFollowedByAnother(t *testing.T) {
 		check(ping.Send(t.Context(), children, "c", 2))
 		equal(t, l.result(), "1<nil>")
 		equal(t, ok(children.Result(t.Context(), "c")), 2)
+	})
+}
+
+func TestOneSignalStartsOneRun(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.deploy(func(w workflow.Ctx) (string, error) { return "", errors.Join(l.do(w, "charge"), errDeclined) }, workflow.StartOnSignal())
+		check(ping.SendOrStart(t.Context(), l.Runs, "a", none, 1))
+		l.expect(workflow.Failed, "charge")
+		l.signal(2)
+		equal(t, l.expect(workflow.Failed, "charge charge").Untaken, 2)
+	})
+}
+
+func TestTheRunThatReplacesAChildGetsItsSignals(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		child, children := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+			if err := workflow.Sleep(w, "sleep", time.Hour); err != nil {
+				return 0, err
+			}
+			return ping.Wait(w, "wait", time.Hour)
+		}, workflow.StartOnSignal())
+		l.start(quoting(new(atomic.Int32), child))
+		check(ping.Send(t.Context(), children, "c", 7))
+		check(l.Cancel(t.Context(), "a"))
+		l.expect(workflow.Cancelled, "")
+		check(l.Start(t.Context(), "b", none))
+		equal(t, fmt.Sprint(l.Result(t.Context(), "b")), "7<nil>")
 	})
 }

@@ -193,8 +193,7 @@ func (r recorder) suspend(p progress) {
 
 // repeat drops the steps that have failed a compensation, and has the run executed again.
 func (r recorder) repeat(names []string) {
-	named := func(s *step) bool { return s.Compensating && slices.Contains(names, s.Step) }
-	command(r).rewrite(without(r.h, *r.h.start, map[event]bool{}, named, false))
+	command(r).rewrite(retryLog(r.h, names))
 	r.m.runner.Add(r.c.ID())
 }
 
@@ -271,6 +270,9 @@ func nextTurn(h *history, e *continued, p payloads) (_ *continued, err error) {
 		next.First = h.start.firstInput()
 	} else {
 		next.First = nil
+	}
+	for _, s := range h.steps {
+		next.TookSignals = next.TookSignals || s.signal != nil && s.returned == nil
 	}
 	next.FirstStart = next.firstStart()
 	next.At = max(e.At, next.At+1) // it is part of the steps' keys

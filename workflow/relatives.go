@@ -46,7 +46,7 @@ func (r relatives) startFor(request childStart) error {
 		return mismatch
 	}
 	var err error
-	switch receive(h, &request, mismatch == nil) {
+	switch receive(h, &request, mismatch == nil, r.m.upgraded()) {
 	case refuseInput:
 		return mismatch
 	case tellResult:

@@ -23,20 +23,20 @@ func (r renewal) restart(p restart, start started) error {
 	if err := r.stopChildren(p); err != nil {
 		return err
 	}
-	c.rewrite(p.log(start))
+	c.rewrite(p.log(start, r.m.upgraded()))
 	streams(r).reopen()
 	r.execute()
 	return nil
 }
 
-// stopChildren terminates the children that are running for dropped steps, as the restart interrupts a Step. Each
-// goes on, or begins again, when the function gets to it.
+// stopChildren cancels the children that are running for dropped steps. Each compensates, whether or not the
+// function gets to it again.
 func (r renewal) stopChildren(p restart) error {
 	for _, s := range sortedSteps(r.h) {
-		if !p.stops(s) {
+		if !p.cancels(s) {
 			continue
 		}
-		if err := relatives(r).stopChild(s, stopRequest{Terminate: true, Reason: "its parent was restarted"}); err != nil {
+		if err := relatives(r).stopChild(s, stopRequest{}); err != nil {
 			return err
 		}
 	}
@@ -57,13 +57,21 @@ func (r renewal) repeat(input payload) error {
 	}
 	r.c.CancelReminder(deadlineReminder)
 	start.Version, start.Deadline = r.m.declared.Load().version, c.setDeadline()
-	start.Turn, start.FirstStart, start.Digest, start.First, start.Repeats = 0, 0, nil, nil, true
-	r.begin(&start, appendSet(nil, r.h.signals.all()...))
+	start.Turn, start.FirstStart, start.Digest, start.First, start.TookSignals = 0, 0, nil, nil, false
+	start.Repeats = r.m.upgraded()
+	signals := appendSet(nil, r.h.signals.all()...)
+	for _, s := range r.h.steps {
+		signals = appendSet(signals, s.signal)
+	}
+	r.begin(&start, inOrder(signals))
 	return nil
 }
 
-// replace starts a new run that inherits nothing.
+// replace starts a new run that inherits nothing, apart from what [StartOnSignal] passes on.
 func (r renewal) replace(input payload) error {
+	if r.m.declared.Load().startOnSignal {
+		return r.next(input)
+	}
 	start, err := r.newStart(input)
 	if err != nil {
 		return err
@@ -108,7 +116,7 @@ func (r renewal) nextAsBefore() error {
 }
 
 // leavesWork reports whether the signals that a finished run has left start the next one. They do not if it was
-// stopped, or if it has only inherited them and taken none of their kind: the next would do the same.
+// stopped, or if it has had them from its start and taken none of their kind: the next would do the same.
 func leavesWork(h *history) bool {
 	if h.status != Succeeded && h.status != Failed || h.start.firstInput() == nil {
 		return false

@@ -77,7 +77,7 @@ func startForEntity(c command, r entityRequest) (entity.None, error) {
 	switch {
 	case errors.Is(err, ErrOtherInput) || errors.Is(err, ErrFull):
 		return none, tellEntity(c, &requester, nil, wire.AppendError(nil, err))
-	case err == nil && c.h.family.owned() && !c.h.status.Finished():
+	case err == nil && c.h.family.owned() && !c.h.status.Finished() && !abandoned(c.h):
 		c.emit(new(kept))
 	}
 	return none, err

@@ -25,6 +25,8 @@ type restart struct {
 	from    *step // nil if all steps are kept, or none
 	all     bool  // none is kept
 	undoing bool  // from is part of a compensation, so the run goes on failing
+	chosen  bool  // its caller has said where
+	rewound bool  // it is that of a child, and goes back before compensated steps
 	// alsoFailed has the other steps whose errors the function has returned. They are repeated too.
 	alsoFailed map[*step]bool
 	// dependents has the steps that may depend on those failures. If it is nil, all later ones may.
@@ -32,7 +34,7 @@ type restart struct {
 }
 
 func planRestart(h *history, r restartRequest) (p restart, err error) {
-	p = restart{h: h, all: r.Beginning}
+	p = restart{h: h, all: r.Beginning, chosen: r != restartRequest{}}
 	switch {
 	case h.status == "":
 		return p, ErrNotFound
@@ -69,6 +71,7 @@ func planResumption(h *history) (restart, error) {
 	p, err := fromFailure(h)
 	if err == nil && p.undone() != "" {
 		p = p.earlier()
+		p.rewound = true
 	}
 	return p, err
 }
@@ -216,8 +219,8 @@ func (p restart) outlived(s *step) bool {
 	return p.h.failure != nil && s.stoppedByRun() && s.end.Decided == 0
 }
 
-// stops reports whether the restart terminates the child of a step.
-func (p restart) stops(s *step) bool {
+// cancels reports whether the restart cancels the child of a step.
+func (p restart) cancels(s *step) bool {
 	running := s.Kind == KindChild && !s.done() && s.cancelling == nil && p.h.status != Terminated
 	return running && p.drops(s)
 }
@@ -274,15 +277,44 @@ func (p restart) undone() string {
 	return ""
 }
 
-// repeated returns the steps, calls and children that have succeeded, and that the restart executes again.
-func (p restart) repeated() []StepInfo {
-	return stepsOf(p.h.steps, func(s *step) bool {
-		return s.succeeded() && s.Kind.effect() && s.Kind != KindDetach && s.Compensating == p.undoing && p.drops(s)
-	})
+// repeats reports whether a step, a call or a child has succeeded, and is executed again.
+func (p restart) repeats(s *step) bool {
+	return s.succeeded() && s.Kind.effect() && s.Kind != KindDetach && s.Compensating == p.undoing && p.drops(s)
 }
 
-// log returns the events of the restarted run, which has the given start.
-func (p restart) log(start started) []event {
+func (p restart) repeated() []StepInfo { return stepsOf(p.h.steps, p.repeats) }
+
+// uncompensated returns a step that is repeated although no compensation was registered next to it, or nil.
+func (p restart) uncompensated() *step {
+	inAdvance := undoneInAdvance(p.h)
+	effects := slices.DeleteFunc(sortedSteps(p.h), func(s *step) bool { return s.Compensating || !s.Kind.effect() || !s.done() })
+	slices.SortFunc(effects, func(a, b *step) int { return byOrder(a.end, b.end) })
+	registered := slices.SortedFunc(maps.Values(p.h.compensations), byOrder)
+	for i, s := range effects {
+		for len(registered) > 0 && registered[0].order < s.end.order {
+			registered = registered[1:]
+		}
+		followed := len(registered) > 0 && (i == len(effects)-1 || registered[0].order < effects[i+1].end.order)
+		if p.repeats(s) && !followed && !inAdvance[s] {
+			return s
+		}
+	}
+	return nil
+}
+
+// wholeChildren returns the steps whose children must do all their work again, instead of going on where they
+// have failed: an earlier step is repeated, they had succeeded, or the run has undone their work.
+func (p restart) wholeChildren() map[*step]bool {
+	undone, whole := undoneInAdvance(p.h), map[*step]bool{}
+	for _, s := range firstChildSteps(p.h) {
+		whole[s] = s.succeeded() || p.follows(s) || undone[s]
+	}
+	return whole
+}
+
+// log returns the events of the restarted run, which has the given start. upgraded means that no member is of
+// release 0.4.0.
+func (p restart) log(start started, upgraded bool) []event {
 	h := p.h
 	forgotten := map[event]bool{h.cancel: !p.undoing, h.failure: !p.undoing, h.progress: true}
 	for _, e := range h.compensations {
@@ -297,7 +329,22 @@ func (p restart) log(start started) []event {
 	for _, parent := range h.family.parents {
 		forgotten[parent] = h.status.Finished() // it has had its answer
 	}
-	return without(h, start, forgotten, p.drops, true)
+	undone, children := undoneInAdvance(h), p.wholeChildren()
+	unannounced := h.executions.claim != nil && !h.executions.writeAhead // a step may be running
+	return without(h, start, forgotten, unannounced, p.drops, func(s *step, e *reset) (changed bool) {
+		whole, isChild := children[s]
+		switch {
+		case s.Kind == KindStep && (outcomeKnown(s) || undone[s]):
+			e.KeyChanges++
+		case s.Kind == KindDetach && s.succeeded():
+			e.Repeats, e.Detached = e.Repeats+1, true
+		case isChild:
+			e.Repeats, e.Whole, e.Strict = e.Repeats+1, whole, upgraded && (whole || s.cancelling != nil && !s.done() || p.cancels(s))
+		default:
+			return false
+		}
+		return true
+	})
 }
 
 // keepsBeginning reports whether a step has begun and must still end, even if the restarted run is cancelled.
@@ -306,14 +353,19 @@ func (p restart) keepsBeginning(s *step) bool {
 	return begun && !p.follows(s) && s.Compensating == p.undoing
 }
 
-// without returns a log that lacks the forgotten events and some steps. The signals that those have
-// taken wait again. With newKeys, a dropped step whose outcome is known gets another idempotency key.
-func without(h *history, start started, forgotten map[event]bool, drops func(*step) bool, newKeys bool) []event {
+// retryLog returns the log of a run that repeats some steps of a compensation, with their keys.
+func retryLog(h *history, names []string) []event {
+	named := func(s *step) bool { return s.Compensating && slices.Contains(names, s.Step) }
+	return without(h, *h.start, map[event]bool{}, false, named, func(s *step, e *reset) (changed bool) {
+		e.Repeats++
+		return s.Kind == KindChild
+	})
+}
+
+// without returns a log that lacks the forgotten events and some steps. The signals that those have taken wait
+// again. mark may change what is kept of a dropped step. interrupts means that an execution may be in a step.
+func without(h *history, start started, forgotten map[event]bool, interrupts bool, drops func(*step) bool, mark func(*step, *reset) bool) []event {
 	var resets []event
-	undone, repeatsChild := undoneInAdvance(h), map[*step]bool{}
-	for _, s := range firstChildSteps(h) {
-		repeatsChild[s] = true
-	}
 	for _, s := range sortedSteps(h) {
 		if !drops(s) {
 			continue
@@ -323,25 +375,18 @@ func without(h *history, start started, forgotten map[event]bool, drops func(*st
 				forgotten[e] = e != event(s.signal)
 			}
 		}
-		newKey := newKeys && s.Kind == KindStep && (outcomeKnown(s) || undone[s])
-		if !newKey && !repeatsChild[s] {
-			continue
+		e, earlier := &reset{header: header{At: s.last().At}, Step: s.Step}, h.resets[s.Step]
+		if earlier != nil {
+			e.KeyChanges, e.Repeats = earlier.KeyChanges, earlier.Repeats
 		}
-		e := &reset{header: header{At: s.last().At}, Step: s.Step}
-		if earlier := h.resets[s.Step]; earlier != nil {
-			e.KeyChanges, e.Repeats, forgotten[earlier] = earlier.KeyChanges, earlier.Repeats, true
+		changed := mark(s, e)
+		if changed {
+			resets, forgotten[earlier] = append(resets, e), true
 		}
-		if newKey {
-			e.KeyChanges++
-		} else {
-			e.Repeats, e.Succeeded = e.Repeats+1, s.succeeded()
-		}
-		resets = append(resets, e)
 	}
 	log := rewritten(h, start, slices.DeleteFunc(needed(h), func(e event) bool { return forgotten[e] }))
-	returned := h.status.Finished() && h.status != Terminated            // so all its steps have ended
-	unannounced := h.executions.claim != nil && !h.executions.writeAhead // a step may be running
-	if h.executions.unclean && !returned || unannounced && newKeys {
+	returned := h.status.Finished() && h.status != Terminated // so all its steps have ended
+	if h.executions.unclean && !returned || interrupts {
 		log = append(log, &released{header: header{At: start.At}})
 	}
 	return relinked(append(log, resets...))

@@ -181,7 +181,8 @@ func FromBeginning() RestartOption {
 func DryRun() RestartOption { return func(o *restartOptions) { o.dryRun = true } }
 
 // Restart executes a run of any status again, by default from the step that has failed, and takes back its
-// cancellation. It returns the steps, calls and children that had succeeded and are now repeated.
+// cancellation. It returns the steps, calls and children that had succeeded and are now repeated, and the
+// children that repeat such work.
 //
 // A repeated step gets a new idempotency key, unless its outcome is unknown. A signal that a repeated wait
 // has taken is there to take again. Restart returns [ErrCannotRestart] if it would keep a step whose

@@ -48,10 +48,10 @@ func (s signalCommand) signal(stored storedEvent) (receipt, error) {
 }
 
 func (s signalCommand) signalOrStart(r signalOrStart) (_ receipt, err error) {
-	input, starts := payload{r.Input, r.Empties}, s.startsNext()
-	if starts {
+	input, starts := payload{r.Input, r.Empties}, s.h.status == "" || s.startsNext()
+	if s.startsNext() {
 		err = renewal(s).next(input)
-	} else if s.h.status == "" {
+	} else if starts {
 		err = s.startFirst(input)
 	}
 	if err != nil {
@@ -84,7 +84,11 @@ func (s signalCommand) accept(m signalMessage, hasStarted bool) (r receipt, _ er
 	if direct && mayBeLeft {
 		r = receipt{mathrand.Uint64() | 1, s.at}
 	}
-	c.emit(&signalled{header: header{At: c.arrival()}, Name: m.Name, Value: m.Value, Codec: m.Codec, Receipt: r.Token})
+	e := &signalled{header: header{At: c.arrival()}, Name: m.Name, Value: m.Value, Codec: m.Codec, Receipt: r.Token}
+	if hasStarted && s.m.declared.Load().startOnSignal {
+		e.Inherited = len(s.h.signals.kinds[m.Name].entries) + 1
+	}
+	c.emit(e)
 	c.wake()
 	return r, nil
 }

@@ -178,7 +178,7 @@ func (w Ctx) childStart(name string, input []byte) childStart {
 	h := w.f.h
 	start := childStart{parent: parentOf(w.f.def.name, w.f.id, h, w.prefix+name), payload: payload{Input: input}}
 	if dropped := h.resets[start.Step]; dropped != nil {
-		start.Again, start.Whole, start.Repeats = true, dropped.Succeeded, dropped.Repeats
+		start.Again, start.Whole, start.Repeats = true, dropped.Whole, dropped.Repeats
 	}
 	if h.start.Repeats {
 		start.Supersedes = h.start.firstStart()

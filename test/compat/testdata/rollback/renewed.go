@@ -12,7 +12,7 @@ import (
 
 // This file has the runs that follow another with their ID, and the children that are repeated.
 
-// orders continues once. It then waits for a word, and hangs in its compensation.
+// orders continues once. It then waits for a word. It hangs in its compensation, and at the end of its repeat.
 var (
 	orders = workflow.New("orders", func(w workflow.Ctx, price int) (string, error) {
 		if price > 0 {
@@ -24,6 +24,11 @@ var (
 			return err
 		})
 		text, err := word.Wait(w, "word", month)
+		if err == nil && -price > 200 { // it is repeated
+			_, err = step(w, "confirm", func(ctx context.Context) error { return hangIn(ctx, -price%100) })
+		} else if err == nil {
+			_, err = step(w, "confirm", nil)
+		}
 		return fmt.Sprint(text, " ", -price/100), err
 	})
 	orderRuns *workflow.Runs[int, string]
@@ -46,19 +51,18 @@ var renewedCases = []runCase{
 		want: "3 4", attempts: map[string]int{"open": 2},
 	},
 	{
-		name: "repeated-child", unreleased: true, body: quoteAndOrder,
+		name: "repeated-child", unreleased: true, refusable: true, body: quoteAndOrder,
 		leave: func(r run) {
 			r.order().awaitStep("word")
+			r.order().send("first")
+			r.awaitStatus(workflow.Succeeded)
 			must(r.Restart(r.ctx, r.id, workflow.From("quote")))
-			r.awaitAttempts("order", 2)
-			r.order().awaitStep("word")
+			r.awaitAttempts("confirm", 2)
 		},
-		finish: func(r run) { r.order().send("price") },
-		want:   "price 2", attempts: map[string]int{"quote": 2, "order": 2, "free": 0},
+		want: "first 2", attempts: map[string]int{"quote": 2, "order": 2, "free": 0},
 	},
 	{
-		// The release gives the parent its child's cancellation, as it does after its own Restart.
-		name: "queued-parent", unreleased: true, body: quoteAndOrder,
+		name: "queued-parent", unreleased: true, refusable: true, body: quoteAndOrder,
 		leave: func(r run) {
 			r.order().awaitStep("word")
 			check(r.Cancel(r.ctx, r.id))
@@ -68,7 +72,14 @@ var renewedCases = []runCase{
 				return bytes.Count(must(r.order().Export(r.ctx, r.id)), []byte(`"attached"`))
 			})
 		},
-		wantErr: workflow.ErrCancelled, attempts: map[string]int{"quote": 1, "order": 1}, repeated: []string{"free"},
+		finish: func(r run) {
+			await(r.ctx, "the child of "+r.id+" goes on", false, func() any {
+				child := must(r.order().Status(r.ctx, r.id))
+				return child.Cancelling || child.Status.Finished()
+			})
+			r.order().send("later")
+		},
+		want: "later 1", attempts: map[string]int{"quote": 1, "order": 1}, repeated: []string{"free"},
 	},
 	{
 		name: "deterministic", options: []workflow.Option{workflow.Codec(maskCodec{})}, body: twoWords, leave: sendFirstWord,
