@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
@@ -71,14 +72,25 @@ func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id
 		writeMessage(w, http.StatusBadRequest, "Name both the type and the id of an entity: ?type=TYPE&id=ID")
 		return
 	}
-	region, ok := h.region(w, typeName)
-	if !ok {
-		return
-	}
-	why := region.Why(r.Context(), id)
+	n, _ := h.node.(*troupe.Node)
+	undeclared := undeclaredWaits(n, typeName)
+	var why shard.Why
 	var stored storedFacts
-	if n, ok := h.node.(*troupe.Node); ok && why.Problem == "" {
+	if undeclared != nil && managerOf(n, typeName) == nil {
+		why = shard.Why{Type: typeName, ID: id, At: time.Now(), Accounts: []shard.Account{{Node: n.ID(), Part: "asked"}}}
+		stored.undeclared = true
+	} else {
+		region, ok := h.region(w, typeName)
+		if !ok {
+			return
+		}
+		why = region.Why(r.Context(), id)
+	}
+	if n != nil && why.Problem == "" && !stored.undeclared {
 		stored = addEntityWaits(r.Context(), n, &why)
+	}
+	if why.Problem == "" && !stored.empty && !stored.status.Finished() {
+		why.Accounts[0].Waits = append(why.Accounts[0].Waits, undeclared...)
 	}
 	doc := EntityWhyOf(h.node, why)
 	if doc.Summary = stored.summary(why); !prefersText(r.Header.Get("Accept")) {
@@ -92,11 +104,25 @@ func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id
 	writeText(w, http.StatusOK, text)
 }
 
+// undeclaredWaits returns the wait of a run whose workflow no member declares, or nil. n may be nil.
+func undeclaredWaits(n *troupe.Node, typeName string) []troupe.Wait {
+	name, isWorkflow := strings.CutPrefix(typeName, workflow.TypePrefix)
+	if n == nil || !isWorkflow || undeclaredOf(n)[name] == nil {
+		return nil
+	}
+	return []troupe.Wait{{
+		What: workflow.WaitUndeclared, Why: fmt.Sprintf("no member declares workflow %s, so none of its runs goes on", printable.Quote(name)),
+		Act: "declare it again under that name, or end the run; to see it, run: troupe workflows show " + printable.Text(name) + " ID",
+	}}
+}
+
 // storedFacts is what the store says about an entity. It is zero if that is not known.
 type storedFacts struct {
 	empty  bool
 	status workflow.Status // of a run
 	cause  string          // the run's error
+
+	undeclared bool // it was not read, because this node lacks its workflow
 }
 
 // summary returns EntityWhy.Summary.
@@ -106,6 +132,8 @@ func (f storedFacts) summary(w shard.Why) string {
 		place = "no node reports its shard " + w.Shard
 	}
 	switch {
+	case f.undeclared:
+		return "its workflow is not declared"
 	case f.empty && w.Idle:
 		return "nothing is stored or active under this ID"
 	case f.empty && w.Home.IsZero():
@@ -171,7 +199,7 @@ func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedF
 		*own = append(*own, troupe.Wait{What: deliver.WaitStore, Why: "the run cannot be read: " + printable.Text(err.Error())})
 	}
 	addReportedWaits(why, view, reports)
-	return storedFacts{errors.Is(err, workflow.ErrNotFound), detail.Status, detail.Error}
+	return storedFacts{empty: errors.Is(err, workflow.ErrNotFound), status: detail.Status, cause: detail.Error}
 }
 
 func addReportedWaits(why *shard.Why, view *troupe.View, reports []report) {

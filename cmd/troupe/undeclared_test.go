@@ -51,6 +51,7 @@ func TestRenamedWorkflowIsReported(t *testing.T) {
 			b.want("why", exitProblem, "undeclared workflow", `workflow "bill", which has 50 unfinished runs`, "troupe workflows list bill")
 			b.want("workflows", 0, c.row, "invoice 0", `No member declares workflow "bill"`)
 			b.want("workflows list bill --token-file /dev/null", 0, "w49", "done0 succeeded")
+			b.want("why workflow.bill w1", exitProblem, `no member declares workflow "bill"`)
 			if joined := workflow.Managers(b.Node(0)); len(joined) != 1 {
 				t.Errorf("reading has joined a workflow: the node has %d", len(joined))
 			}
@@ -58,6 +59,8 @@ func TestRenamedWorkflowIsReported(t *testing.T) {
 			b.want("workflows "+c.end+" bill w0 -y", 0)
 			time.Sleep(10 * time.Second)
 			b.want("why", exitProblem, "49 unfinished runs")
+			b.want("why workflow.bill w1", exitProblem, "the run is", `no member declares workflow "bill"`)
+			b.want("why workflow.bill done0", 0, "the run has succeeded")
 			b.want("workflows "+c.end+" bill --prefix w -y", 0, "49 of 49")
 			time.Sleep(10 * time.Second)
 			b.wantReported(false)
