@@ -375,8 +375,8 @@ func (x *execution) watchdog(b *branch, seconds int) error {
 	if !x.replica.stillHeld(x.ctx) {
 		return errOver
 	}
-	if err := x.f.outage.Load(); err != nil {
-		x.m.outages.note(x.run.ID, (*err).Error())
+	if text := x.f.codecError(); text != "" {
+		x.m.outages.note(x.run.ID, text)
 	}
 	if seconds != blockedWhy && seconds != blockedStall {
 		return nil

@@ -27,8 +27,8 @@ type scheduler struct {
 	ending   atomic.Pointer[branch] // whose deferred functions run
 	alive    context.Context        // until it is ended
 	kill     context.CancelFunc
-	outage   atomic.Pointer[error] // of the codec that the running branch waits for, or nil
-	problem  error                 // stalls the run
+	outage   atomic.Value // a string; see codecError
+	problem  error        // stalls the run
 }
 
 // A branch is a goroutine of the workflow's function.
@@ -139,10 +139,16 @@ func (s *scheduler) fail(err error) {
 
 func (s *scheduler) noteOutage(err error) {
 	if err == nil {
-		s.outage.Store(nil)
+		s.outage.Store("")
 	} else {
-		s.outage.Store(&err)
+		s.outage.Store(err.Error())
 	}
+}
+
+// codecError returns the error of the codec that the running branch waits for, or "".
+func (s *scheduler) codecError() string {
+	text, _ := s.outage.Load().(string)
+	return text
 }
 
 // enter checks that b may use the function. After the end it does not return.
@@ -194,7 +200,7 @@ func (s *scheduler) run(ctx context.Context, slow watchdog) error {
 			return work.ErrStopping
 		case <-ticks.C:
 			seconds++
-			if s.outage.Load() != nil { // the branch is not to blame
+			if s.codecError() != "" { // the branch is not to blame
 				seconds = 0
 			}
 			if err := slow(s.current.Load(), seconds); err != nil {

@@ -86,30 +86,39 @@ func (w Ctx) checkDecoded(s *step, err error) {
 // Call calls a method of a durable entity, as an entity.Request does: it is applied once, however long
 // the run is interrupted. Its result or error is stored under name.
 func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string, arg A) (r R, err error) {
-	var decodeResult func(entity.Raw) (R, error)
-	err = w.call(name, id, func() (call entity.Encoded, err error) {
-		call, decodeResult, err = method.Encode(arg)
+	var decode func(entity.Raw) (R, error)
+	err = w.call(name, id, func(result *entity.Raw) (call entity.Encoded, err error) {
+		if result == nil {
+			call, decode, err = method.Encode(arg)
+		} else {
+			r, err = decode(*result)
+		}
 		return call, err
-	}, func(data entity.Raw) (err error) {
-		r, err = decodeResult(data)
-		return err
 	})
 	return r, err
 }
 
-// call is [Call] with functions for its types. decode works only after encode has succeeded.
-func (w Ctx) call(name, id string, encode func() (entity.Encoded, error), decode func(entity.Raw) error) error {
+// A callCodec encodes a call if result is nil, and afterwards decodes its result. It is one function because
+// applications compile it for each of their calls.
+type callCodec func(result *entity.Raw) (entity.Encoded, error)
+
+// call is [Call] for any types.
+func (w Ctx) call(name, id string, codec callCodec) error {
 	o := &op{name: name, kind: KindCall, id: id}
 	invalid := w.awaitCodec(func() (err error) {
-		o.call, err = encode()
+		o.call, err = codec(nil)
 		return err
 	})
 	s, err := w.send(o, invalid)
-	if err == nil {
-		w.checkDecoded(s, invalid)
-		w.checkDecoded(s, w.awaitCodec(func() error { return decode(s.end.Result) }))
+	if err != nil {
+		return err
 	}
-	return err
+	w.checkDecoded(s, invalid)
+	w.checkDecoded(s, w.awaitCodec(func() error {
+		_, err := codec(new(entity.Raw(s.end.Result)))
+		return err
+	}))
+	return nil
 }
 
 // send performs a call or a child. One that cannot be sent is an error of the step, because its ID

@@ -1,7 +1,5 @@
 package workflow
 
-import "github.com/troupe-go/troupe/internal/release"
-
 // A step is normally stored only when it ends. After a crash, every step that the function has reached may
 // therefore have begun, and a cancellation lets it run. That is wrong for steps that wait for a permit. So once
 // one of those waits beside another step, the run stores the beginning of each step first, and a crash leaves no
@@ -46,5 +44,5 @@ func (h *history) announcements(starts []*branch) (events []event) {
 // mayCompact reports whether all members would compact a history alike. Release 0.4.0 ignores the change, and so
 // takes other executions for incomplete.
 func (m *manager) mayCompact(h *history) bool {
-	return !h.hasWriteAhead || m.gate.AllHave(release.V05)
+	return !h.hasWriteAhead || m.upgraded()
 }
