@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -50,4 +51,33 @@ func Example_stream() {
 	// ""
 	// "Hello"
 	// "Hello, world"
+}
+
+// A reader that only wants what is left of a long stream begins at its oldest chunk.
+func Example_oldestChunk() {
+	ctx, sandbox := context.Background(), entity.NewSandbox()
+	defer sandbox.Close()
+	check(Tokens.In(sandbox))
+	logs, err := workflow.New("log", func(w workflow.Ctx, turn int) (entity.None, error) {
+		_, err := workflow.Step(w, "write", func(ctx context.Context) (entity.None, error) {
+			return entity.None{}, Tokens.Write(ctx, strings.Repeat(".", 250_000))
+		})
+		if err != nil || turn == 270 {
+			return entity.None{}, err
+		}
+		return entity.None{}, workflow.Continue(w, turn+1)
+	}).In(sandbox)
+	check(err)
+	check(logs.Start(ctx, "build", 0))
+	_, err = logs.Result(ctx, "build")
+	check(err)
+	for _, after := range []int64{0, entity.Oldest} {
+		for chunk, err := range Tokens.Read(ctx, logs, "build", after) {
+			fmt.Printf("%q %v\n", chunk.Step, errors.Is(err, entity.ErrGap))
+			break
+		}
+	}
+	// Output:
+	// "" true
+	// "write@5" false
 }

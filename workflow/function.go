@@ -86,7 +86,7 @@ func (f *function) advance(ctx context.Context, known horizon, slow watchdog) (*
 		decisions := p.decisions(f.active)
 		again = len(decisions) > 0
 		for _, d := range decisions {
-			if f.taken(d.event) {
+			if f.taken(&d.event) {
 				break
 			}
 			if n := p.need(d, f.active); n != needsNothing {
@@ -115,9 +115,9 @@ func (f *function) make(ctx context.Context, p *planner, d decision, slow watchd
 	cancels := f.cancels
 	f.changed = f.changed[:0]
 	if d.unstored {
-		d.b.waiting.unstored = &step{stepInfo: d.event.stepInfo, end: d.event}
+		d.b.waiting.unstored = &step{stepInfo: d.event.stepInfo, end: new(d.event)}
 	} else {
-		f.assume(d.event)
+		f.assume(new(d.event))
 	}
 	f.wake(d.b)
 	if err := f.run(ctx, slow); err != nil {

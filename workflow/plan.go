@@ -91,7 +91,7 @@ type planner struct {
 type decision struct {
 	b        *branch
 	rank     rank
-	event    *ended
+	event    ended
 	ordered  bool // something that the execution has not seen could precede it
 	timer    bool
 	unstored bool
@@ -163,7 +163,7 @@ func (p *planner) decide(b *branch) (d decision, ok bool) {
 	stalls := full && c.err == nil // a step beyond the limits can only be cancelled
 	// A replay knows of the cancellation by the time that it gets here, so the step need not be stored.
 	futile := s == nil && c.err != nil && b.ignoresCancellation() && b.stored > c.order
-	d = decision{b: b, rank: beginning, event: &ended{header: header{At: p.now}, stepInfo: b.info()}}
+	d = decision{b: b, rank: beginning, event: ended{header: header{At: p.now}, stepInfo: b.info()}}
 	switch {
 	case o.kind == KindCompensation:
 		return d, true
@@ -230,7 +230,7 @@ func decideRace(d decision) (_ decision, ok bool) {
 // decideWait returns how a sleep or a wait ends unless it is cancelled. s may be nil.
 func (p *planner) decideWait(d decision, s *step) (_ decision, ok bool) {
 	o, due := d.b.waiting, s.timerDue()
-	d.ordered, d.event = true, new(*d.event) // the caller may still cancel the wait instead
+	d.ordered = true
 	if signal := p.h.signals.oldest(o.signal, due); o.kind == KindSignal && signal != nil {
 		d.rank = d.b.rank.at(new(signal.moment()))
 		d.event.Signal, d.event.SignalIndex = o.signal, signal.index
