@@ -18,7 +18,8 @@ func comparerOf(h *host, state any, call *Message) persist.Comparer {
 	var c seal.Comparer
 	if digester, ok := state.(seal.Digester); ok {
 		c = digester.Comparer(h.component, h.name, m.name, func() (any, error) { return decoder(m.argument, m.args)(call.argument()) })
-	} else if mayEncrypt(h, m, call.Arg) {
+	} else if h.sealer != nil {
+		c.Clear = !mayEncrypt(h, m, call.Arg)
 		c.Sealer, c.Names = h.sealer, append([]string{m.name}, namesOf(m.name, []version{h.versions.current})...)
 		c.Digest = func() ([]byte, error) { return seal.Digest(m.argument, m.args, call.Arg) }
 	}

@@ -1,12 +1,14 @@
 package entity
 
 import (
+	"context"
 	"fmt"
 	"reflect"
 
 	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/stream"
+	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 )
 
@@ -15,6 +17,15 @@ type chunkEncoder struct {
 	stream string
 	value  erased.Type
 	out    *stream.Output
+}
+
+// await is next that waits for an application's codec, but not beyond ctx.
+func (e chunkEncoder) await(ctx context.Context, value any) ([]byte, error) {
+	if builtIn(codecName(e.out.Owner.Codec)) {
+		return e.next(value)
+	}
+	chunk := codecwait.Unencoded{Encode: func() ([]byte, error) { return e.next(value) }}
+	return chunk.Await(ctx, work.ReturnGrace/2, func(err error) { e.out.Stuck(e.out.ID, err) })
 }
 
 // next encodes an attempt's next chunk. If a string ends within a character, and the codec cannot store that,

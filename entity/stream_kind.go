@@ -10,7 +10,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
@@ -160,11 +159,7 @@ func (k *streamKind) write(ctx context.Context, value any) error {
 	if joined == nil {
 		return fmt.Errorf("%w: stream %s", ErrNotJoined, k.name)
 	}
-	var data []byte
-	err := codecwait.Retry(ctx, func(err error) { out.Stuck(out.ID, err) }, func() (err error) {
-		data, err = chunkEncoder{k.name, k.value, out}.next(value)
-		return err
-	})
+	data, err := chunkEncoder{k.name, k.value, out}.await(ctx, value)
 	if err != nil {
 		return fmt.Errorf("stream %q: %w", k.name, err)
 	}

@@ -113,11 +113,12 @@ func (e *executor) attempt(ctx context.Context, run work.Run, a attempt, release
 		Chain: e.chain, Message: intercept.Message{Type: e.site.name, ID: run.ID, Name: e.kind.name, Durable: true}, Metadata: a.Metadata,
 		Caller: a.Request.Caller, Release: release, Stuck: func(err error) { e.monitor.Stuck(run.ID, err) },
 	}
-	var f func(context.Context) ([]byte, error)
-	unready := codecwait.Retry(ctx, call.Stuck, func() (err error) {
-		f, err = e.prepare(a.Request.Arg)
-		return err
-	})
+	f, unready := e.prepare(a.Request.Arg)
+	if codecwait.Is(unready) {
+		e.awaitCodec(ctx, &call, a.Request.Arg)
+		conclude(run.Reporting, &report{Interrupted: true})
+		return
+	}
 	value, returned, err := call.Do(ctx, newTaskOutput(e, run, a).Around(func(ctx context.Context) ([]byte, error) {
 		if unready != nil {
 			return nil, unready
@@ -135,6 +136,18 @@ func (e *executor) attempt(ctx context.Context, run work.Run, a attempt, release
 	case <-returned:
 	case <-run.Reporting.Done():
 	}
+}
+
+// awaitCodec frees an attempt's permit, and waits until its argument can be decoded.
+func (e *executor) awaitCodec(ctx context.Context, call *work.Attempt, arg []byte) {
+	if call.Release != nil {
+		call.Release()
+	}
+	work.Backoff(ctx, 0)
+	_ = codecwait.Retry(ctx, call.Stuck, func() error { // the next attempt meets another error again
+		_, err := e.prepare(arg)
+		return err
+	})
 }
 
 // prepare returns the call of the task's function with an argument.

@@ -154,17 +154,22 @@ func (k *taskKind) run(ctx context.Context, f taskFunc, arg any) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	return codecwait.Encode(func() ([]byte, error) {
-		data, err := k.results.Append(nil, result)
-		if codecwait.Is(err) {
-			return nil, err
-		}
-		if err == nil && len(data) > compactAbove {
-			data = k.results.Fields().Compact(data)
-			err = checkTaskData("result", data)
-		}
-		return data, Permanent(err)
-	})
+	if builtIn(codecName(k.codec)) {
+		return k.encodeResult(result)
+	}
+	return nil, &codecwait.Unencoded{Encode: func() ([]byte, error) { return k.encodeResult(result) }}
+}
+
+func (k *taskKind) encodeResult(result any) ([]byte, error) {
+	data, err := k.results.Append(nil, result)
+	if codecwait.Is(err) {
+		return nil, err
+	}
+	if err == nil && len(data) > compactAbove {
+		data = k.results.Fields().Compact(data)
+		err = checkTaskData("result", data)
+	}
+	return data, Permanent(err)
 }
 
 type executorKey string

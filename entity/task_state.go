@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
@@ -217,6 +218,9 @@ func (t taskCall) finish(r report) (verdict, error) {
 	err := wire.DecodeError(r.Error)
 	t.Failures, t.Lost = t.Failures+1, 0
 	after, ok := t.kind.policy.Retry(t.Failures, time.Since(time.UnixMicro(t.Began)), rand.Float64())
+	if codecwait.Is(err) { // the attempt could not help it
+		after, ok = t.kind.policy.Delay(t.Failures, rand.Float64()), true
+	}
 	after = cmp.Or(r.After, after)
 	if r.Permanent {
 		return verdict{Accepted: true}, t.conclude(nil, err)

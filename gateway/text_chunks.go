@@ -33,6 +33,14 @@ func (t tails) lacks(c entity.Chunk[any]) bool {
 	return !seen && !c.Reset && text != "" && !utf8.RuneStart(text[0])
 }
 
+// dropBeginning removes the rest of a character whose first bytes the stream has dropped.
+func dropBeginning(c entity.Chunk[any]) {
+	text := reflect.ValueOf(c.Value).Elem()
+	for text.Len() > 0 && !utf8.RuneStart(text.String()[0]) {
+		text.SetString(text.String()[1:])
+	}
+}
+
 // wholeCharacters is for chunks of a string type. JSON has no form for a part of a character, so it moves those
 // bytes to the step's next chunk.
 func (read chunkReader) wholeCharacters(chunk reflect.Type) chunkReader {
@@ -41,6 +49,9 @@ func (read chunkReader) wholeCharacters(chunk reflect.Type) chunkReader {
 		read(ctx, id, after, func(c entity.Chunk[any], err error) bool {
 			if err == nil && after > 0 && pending.lacks(c) {
 				err = read.findTails(ctx, id, after, pending)
+			}
+			if err == nil && after == entity.Oldest && pending.lacks(c) {
+				dropBeginning(c)
 			}
 			if err == nil && (c.Reset || reflect.ValueOf(c.Value).Elem().Len() > 0) {
 				pending.join(c)

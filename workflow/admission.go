@@ -110,7 +110,7 @@ func (a *admission) ask(h *history, b *branch) work.Standing {
 	}
 	return a.m.runner.Permits.Ask(a.id, work.Want{
 		Subject: work.Subject{Name: o.name, Caller: a.m.caller(a.id)}, Need: o.policy.Need,
-		Since: reached(h, b), Age: h.start.At, Retry: h.steps[o.name].failures() > 0,
+		Since: reached(h, b), Age: ageOf(h), Retry: h.steps[o.name].failures() > 0,
 	})
 }
 
@@ -142,6 +142,17 @@ func (a *admission) releaseEnded() {
 		a.askedAt = now()
 	}
 	a.taken = running
+}
+
+// ageOf returns the start of a run's turn. A child's first turn is part of its parent's, and has that age.
+func ageOf(h *history) int64 {
+	age := h.start.At
+	for _, p := range h.family.parents {
+		if h.start.Turn == 0 && p.Task == "" {
+			age = min(age, p.Started)
+		}
+	}
+	return age
 }
 
 // reached returns when a branch has got to its step. A replay gives the same time.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -126,6 +127,9 @@ func (a *attempts) judge(o *op, subject work.Subject, e *ended, err, cause error
 		return attemptResult{op: o, problem: fmt.Errorf("step %q: %w", o.name, err)}
 	}
 	delay, retry := o.policy.Retry(e.Attempt, time.Since(time.UnixMicro(e.Began)), rand.Float64())
+	if codecwait.Is(err) { // the attempt could not help it
+		delay, retry = o.policy.Delay(e.Attempt, rand.Float64()), true
+	}
 	delay, retry = cmp.Or(work.DelayOf(err), delay), retry && !permanent
 	var result event = e
 	if retry {

@@ -26,17 +26,21 @@ type keyService struct {
 	*rotating
 	from    atomic.Int64
 	lasts   time.Duration
+	hangs   time.Duration // before it fails
+	takes   time.Duration // always
 	calls   atomic.Int64
 	backAt  atomic.Int64
 	refused atomic.Bool
 }
 
 func (k *keyService) reach() error {
+	time.Sleep(k.takes)
 	if k.calls.Add(1) == k.from.Load() {
 		k.backAt.Store(time.Now().Add(k.lasts).UnixNano())
 	}
 	if time.Now().UnixNano() < k.backAt.Load() {
 		k.refused.Store(true)
+		time.Sleep(k.hangs)
 		return fmt.Errorf("the key service is away: %w", entity.ErrTemporary)
 	}
 	return nil
@@ -89,7 +93,7 @@ func newEncryptedShop(codec *keyService, sandbox *entity.Sandbox) *encryptedShop
 		}
 		w.OnFailure("refund", func(workflow.Ctx) error { s.effect("refund"); return nil })
 		charged, err1 := workflow.Step(w, "charge", func(context.Context) (int, error) { s.effect("step"); return 10, nil }, once, entity.Timeout(time.Second))
-		err2 := writing(w, "write", func(ctx context.Context) error { return words.Write(ctx, "word") }, once, entity.Timeout(time.Hour))
+		err2 := writing(w, "write", func(ctx context.Context) error { return words.Write(ctx, "word") }, once, entity.Timeout(time.Second))
 		sum, err3 := workflow.Call(w, "book", s.book, "run", charged)
 		doubled, err4 := workflow.Child(w, "child", child, "c", sum)
 		extra, err5 := ping.Wait(w, "wait", entity.Forever)
@@ -138,7 +142,7 @@ func (s *encryptedShop) sell(t *testing.T, sandbox *entity.Sandbox, lasts time.D
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
 	defer cancel()
 	insist(t, "place", func(ctx context.Context) error { _, err := s.place(ctx, s.orders, "a", 1); return err })
-	time.Sleep(lasts + time.Minute)
+	time.Sleep(lasts + 3*time.Minute)
 	sandbox.Restart()
 	insist(t, "signal", func(ctx context.Context) error { return ping.Send(ctx, s.runs, "a", 100) })
 	equal(t, fmt.Sprint(s.runs.Result(ctx, "a")), "120 <nil>")
@@ -146,6 +150,9 @@ func (s *encryptedShop) sell(t *testing.T, sandbox *entity.Sandbox, lasts time.D
 	var read []string
 	for c, err := range words.Read(ctx, s.runs, "a", 0) {
 		read = append(read, fmt.Sprint(c.Value, err))
+		if c.Reset {
+			read = nil
+		}
 	}
 	for e, err := range projection.Follow(ctx, s.ledgers, "message", 0) {
 		read = append(read, fmt.Sprint(e.Value, err))
@@ -170,14 +177,14 @@ func (s *encryptedShop) sell(t *testing.T, sandbox *entity.Sandbox, lasts time.D
 }
 
 func TestAllWorkOutlastsACodecOutageAtEveryCall(t *testing.T) {
-	for _, lasts := range []time.Duration{2 * time.Second, 3 * time.Minute} {
+	for lasts, hangs := range map[time.Duration]time.Duration{2 * time.Second: 0, 3 * time.Minute: 0, time.Minute: 40 * time.Second} {
 		stride := int64(1)
 		if testing.Short() {
 			stride = 7
 		}
 		for from, reached := int64(1), true; reached && !t.Failed(); from += stride {
 			synctest.Test(t, func(t *testing.T) {
-				codec, sandbox := &keyService{rotating: newRotating(), lasts: lasts}, entity.NewSandbox()
+				codec, sandbox := &keyService{rotating: newRotating(), lasts: lasts, hangs: hangs}, entity.NewSandbox()
 				defer sandbox.Close()
 				s := newEncryptedShop(codec, sandbox)
 				codec.from.Store(codec.calls.Load() + from)
@@ -234,5 +241,48 @@ func TestEntitiesOutlastACodecOutageAndAMove(t *testing.T) {
 		for i := range 8 {
 			equal(t, ok(add(t.Context(), c.App(0), fmt.Sprint(i), 0)), 2)
 		}
+	})
+}
+
+func TestASlowCodecDoesNotStallAReplay(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(func(w workflow.Ctx) (string, error) {
+			for i := range 100 {
+				check(pause(w, fmt.Sprint(i), time.Millisecond))
+			}
+			return "done", workflow.Sleep(w, "sleep", time.Hour)
+		}, workflow.Codec(&keyService{rotating: newRotating(), takes: 700 * time.Millisecond}))
+		time.Sleep(10 * time.Minute)
+		l.sandbox.Restart()
+		time.Sleep(2 * time.Hour)
+		l.expect(workflow.Succeeded, "")
+	})
+}
+
+func TestATaskThatWaitsForItsCodecHoldsNoPermit(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		codec, limit := &keyService{rotating: newRotating()}, entity.NewLimit("one", entity.Total(1))
+		check(limit.In(l.sandbox))
+		task, typ := entity.NewTask[int, int]("task", entity.Codec(codec), entity.Attempts(1), limit.For("a")), entity.Stored[string]("caller", entity.Codec(codec))
+		done := entity.Method(typ, "done", func(s *string, _ entity.Ctx, r entity.Result[int]) (string, error) {
+			*s += fmt.Sprint(r.Value, r.Err)
+			return *s, nil
+		})
+		start := entity.Method(typ, "start", func(_ *string, c entity.Ctx, n int) (entity.TaskID, error) {
+			return entity.Start(c, task, n, done), nil
+		})
+		check(task.In(l.sandbox, func(_ context.Context, n int) (int, error) { return n, nil }))
+		callers := ok(typ.In(l.sandbox))
+		l.start(func(w workflow.Ctx) (string, error) {
+			hold := func(context.Context) error { time.Sleep(2 * time.Minute); return nil }
+			return "", errors.Join(writing(w, "first", hold, limit.For("b"), entity.Timeout(time.Hour)), workflow.Sleep(w, "sleep", time.Minute),
+				writing(w, "second", func(context.Context) error { return nil }, limit.For("b")))
+		})
+		ok(start(t.Context(), callers, "x", 7))
+		codec.backAt.Store(time.Now().Add(10 * time.Minute).UnixNano())
+		time.Sleep(3 * time.Minute)
+		l.expect(workflow.Succeeded, "")
+		time.Sleep(10 * time.Minute)
+		equal(t, ok(done(t.Context(), callers, "x", entity.Result[int]{})), "7 <nil>0 <nil>")
 	})
 }

@@ -126,7 +126,9 @@ func (w Ctx) next(input any) error {
 // awaitCodec repeats a call while a codec is unavailable. The other branches wait too, so nothing changes its order.
 func (w Ctx) awaitCodec(call func() error) error {
 	w.f.enter(w.b)
+	w.f.outage.Store("its call has not returned")
 	err := codecwait.Retry(w.f.alive, w.f.noteOutage, call)
+	w.f.outage.Store("")
 	w.f.enter(w.b)
 	return err
 }

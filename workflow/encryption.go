@@ -185,10 +185,7 @@ func (*history) Comparer(all work.Components, typ, method string, arg func() (an
 		return seal.Comparer{}
 	}
 	form, err := p.sealer.Form(p.encodeAnyInput)
-	if form == seal.Clear && err == nil {
-		return seal.Comparer{}
-	}
-	return seal.Comparer{Sealer: p.sealer, Names: []string{signalMethod}, Digest: func() ([]byte, error) {
+	return seal.Comparer{Sealer: p.sealer, Clear: form == seal.Clear && err == nil, Names: []string{signalMethod}, Digest: func() ([]byte, error) {
 		decoded, err := arg()
 		if err != nil {
 			return nil, err

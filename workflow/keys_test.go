@@ -49,6 +49,11 @@ func (m masking) Decode(data []byte, into any) error {
 	return m.earlier.Decode(data, into)
 }
 
+// An unmasking codec no longer encrypts.
+type unmasking struct{ masking }
+
+func (unmasking) Append(dst []byte, v any) ([]byte, error) { return wire.CBOR.Append(dst, v) }
+
 // A lenient codec encrypts with a random nonce, and also reads what a built-in codec has written.
 type lenient struct {
 	*rotating
@@ -73,6 +78,7 @@ func TestRetriesAreRecognizedAfterTheCodecChanges(t *testing.T) {
 		"CBOR to random":        {wire.CBOR, lenient{newRotating(), wire.CBOR}},
 		"JSON to random":        {wire.JSON, lenient{newRotating(), wire.JSON}},
 		"CBOR to deterministic": {wire.CBOR, masking{1, wire.CBOR}},
+		"deterministic to CBOR": {masking{key: 1}, unmasking{masking{earlier: wire.CBOR}}},
 		"a deterministic key":   {masking{key: 1}, masking{key: 2}},
 	} {
 		bubble(t, name, func(t *testing.T) {

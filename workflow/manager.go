@@ -75,7 +75,7 @@ func newManager(k *kind, n work.Node) *manager {
 	m.suspects.problem = "waiting to execute apart from others, because one of them may be crashing its process"
 	m.slowed.problem, m.slowed.act = "whose turns are slowed because they make no progress", "add a Sleep or a Wait to the loop, or check the length of its pause"
 	m.slowed.lasting, m.slowed.valid = time.Second, 10*time.Second
-	m.outages.problem, m.outages.valid = "waiting for a codec", 3*time.Second
+	m.outages.problem, m.outages.lasting, m.outages.valid = "waiting for a codec", 2*time.Second, 3*time.Second
 	m.declared.Store(k.definition)
 	m.runner = work.New(work.Config{
 		Node: n, Type: TypePrefix + k.name, Parallel: k.parallel, Do: m.execute,

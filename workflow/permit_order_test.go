@@ -328,3 +328,27 @@ func TestAWaitingRunNeedsNoSlotToAct(t *testing.T) {
 		})
 	}
 }
+
+func TestAChildHasItsParentsAge(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		limit := entity.NewLimit("api", entity.Total(2))
+		check(limit.In(l.sandbox))
+		child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+			return 0, writing(w, "step", func(context.Context) error { time.Sleep(10 * time.Second); return nil }, limit.For(""))
+		})
+		l.deploy(func(w workflow.Ctx) (_ string, err error) {
+			for i := 0; i < 3 && err == nil; i++ {
+				_, err = workflow.Child(w, fmt.Sprint(i), child, w.ChildID(fmt.Sprint(i)), 0)
+			}
+			return "", err
+		}, workflow.Deadline(10*time.Minute))
+		for i := range 100 {
+			check(l.Start(t.Context(), fmt.Sprint(i), none))
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(15 * time.Minute)
+		if succeeded := l.Stats().Succeeded; succeeded < 35 {
+			t.Errorf("%d runs have succeeded, want about 40", succeeded)
+		}
+	})
+}

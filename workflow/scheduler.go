@@ -138,14 +138,12 @@ func (s *scheduler) fail(err error) {
 }
 
 func (s *scheduler) noteOutage(err error) {
-	if err == nil {
-		s.outage.Store("")
-	} else {
+	if err != nil {
 		s.outage.Store(err.Error())
 	}
 }
 
-// codecError returns the error of the codec that the running branch waits for, or "".
+// codecError returns why the running branch waits for a codec, or "".
 func (s *scheduler) codecError() string {
 	text, _ := s.outage.Load().(string)
 	return text
@@ -180,7 +178,7 @@ func (s *scheduler) block(b *branch, o *op) {
 }
 
 // A watchdog is called for each second in which the branches have not all blocked, with the one that
-// runs. Its error abandons them.
+// runs. seconds is 0 while that waits for a codec. Its error abandons them.
 type watchdog func(b *branch, seconds int) error
 
 // run runs the branches until all are blocked. After an error, only end may be called. It counts ticks
@@ -199,11 +197,12 @@ func (s *scheduler) run(ctx context.Context, slow watchdog) error {
 		case <-ctx.Done():
 			return work.ErrStopping
 		case <-ticks.C:
-			seconds++
-			if s.codecError() != "" { // the branch is not to blame
-				seconds = 0
+			blamed := 0
+			if s.codecError() == "" {
+				seconds++
+				blamed = seconds
 			}
-			if err := slow(s.current.Load(), seconds); err != nil {
+			if err := slow(s.current.Load(), blamed); err != nil {
 				return err
 			}
 		}

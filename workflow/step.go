@@ -38,23 +38,29 @@ func (w Ctx) step(name string, result erased.Type, into any, options []entity.Op
 	if err != nil || invalid != nil {
 		w.stall(fmt.Errorf("step %q: %w", name, cmp.Or(err, invalid)))
 	}
+	custom := w.f.def.sealer != nil
 	s, err := w.perform(&op{name: name, kind: KindStep, policy: policy, settling: newSettling(policy), do: func(ctx context.Context) ([]byte, error) {
 		r, err := f(ctx)
 		if err != nil {
 			return nil, persist.Portable(err, false)
 		}
-		return codecwait.Encode(func() ([]byte, error) {
-			data, err := encode(codec, "result", r)
-			if err != nil && !codecwait.Is(err) {
-				return nil, unstorable{err}
-			}
-			return data, err
-		})
+		if !custom {
+			return encodeResult(codec, r)
+		}
+		return nil, &codecwait.Unencoded{Encode: func() ([]byte, error) { return encodeResult(codec, r) }}
 	}})
 	if err == nil {
 		w.decode(s, codec, into)
 	}
 	return err
+}
+
+func encodeResult(c *erased.Codec, from any) ([]byte, error) {
+	data, err := encode(c, "result", from)
+	if err != nil && !codecwait.Is(err) {
+		return nil, unstorable{err}
+	}
+	return data, err
 }
 
 // An unstorable is the error of a step that has succeeded, but whose result cannot be stored.

@@ -52,28 +52,31 @@ func Retry(ctx context.Context, report func(error), call func() error) error {
 	return err
 }
 
-// An Unencoded is the error of a function that has succeeded, and whose result waits for the codec.
-type Unencoded struct {
-	Err    error
-	Encode func() ([]byte, error)
-}
+// An Unencoded is the error of a function that has succeeded, and leaves the encoding of its result to its caller.
+// The application's codec may be slow or unavailable, and that must not count against the function's timeout.
+type Unencoded struct{ Encode func() ([]byte, error) }
 
-func (u *Unencoded) Error() string { return u.Err.Error() }
+func (*Unencoded) Error() string { return "the result is not encoded yet" }
 
-// Encode returns the result of encode, or an *Unencoded if the codec is unavailable.
-func Encode(encode func() ([]byte, error)) ([]byte, error) {
-	data, err := encode()
-	if Is(err) {
-		return nil, &Unencoded{err, encode}
+// Await is [Retry] for the result. Once ctx has ended, it waits for a call only for grace.
+func (u *Unencoded) Await(ctx context.Context, grace time.Duration, report func(error)) ([]byte, error) {
+	var data []byte
+	done := make(chan error, 1)
+	go func() {
+		done <- Retry(ctx, report, func() (err error) {
+			data, err = u.Encode()
+			return err
+		})
+	}()
+	select {
+	case err := <-done:
+		return data, err
+	case <-ctx.Done():
 	}
-	return data, err
-}
-
-// Await is [Retry] for the result.
-func (u *Unencoded) Await(ctx context.Context, report func(error)) (data []byte, err error) {
-	err = Retry(ctx, report, func() (err error) {
-		data, err = u.Encode()
-		return err
-	})
-	return data, err
+	select {
+	case err := <-done:
+		return data, err
+	case <-time.After(grace):
+		return nil, fmt.Errorf("%w: its call did not return: %w", errOutage, ctx.Err())
+	}
 }

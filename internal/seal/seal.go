@@ -171,10 +171,15 @@ type Comparer struct {
 	Sealer *Sealer
 	Names  []string // of the method: its own, and then its aliases
 	Digest func() ([]byte, error)
+	// Clear means that the codec does not encrypt. It needs no fingerprints, and may still read its earlier ones.
+	Clear bool
 }
 
-// Fingerprint returns the encrypted digest and name.
+// Fingerprint returns the encrypted digest and name, or nil.
 func (c Comparer) Fingerprint() ([]byte, error) {
+	if c.Clear {
+		return nil, nil
+	}
 	digest, err := c.Digest()
 	if err != nil {
 		return nil, err

@@ -107,7 +107,7 @@ func (a *Attempt) Do(ctx context.Context, f func(context.Context) ([]byte, error
 		return nil, done, fmt.Errorf("the function did not return when its context ended: %w", limited.Err())
 	}
 	if result, waits := errors.AsType[*codecwait.Unencoded](result.err); waits { // the function has succeeded in time
-		value, err = result.Await(ctx, a.Stuck)
+		value, err = result.Await(ctx, ReturnGrace, a.Stuck)
 		return value, done, err
 	}
 	if err = result.err; err != nil && ctx.Err() == nil && limited.Err() != nil && !errors.Is(err, context.DeadlineExceeded) {
