@@ -325,6 +325,51 @@ func TestStepsOutwaitALock(t *testing.T) {
 	}
 }
 
+// The unrelated step is the last in the queue, behind steps of the same name that have not yet met the lock.
+func TestUnrelatedStepOvertakesBlockedOnes(t *testing.T) {
+	t.Parallel()
+	const blocked, unrelated, running = 300, 301, 5
+	direct, admin := newCounter(t)
+	holder := must(admin.Begin())
+	must(holder.Exec(increment))
+	gate, openGate := context.WithCancel(t.Context())
+	defer openGate()
+	var calls, callsBefore atomic.Int32
+	w := adapter(withSQL).flow(func(_ context.Context, do execute, i int) error {
+		if i == unrelated {
+			callsBefore.Store(calls.Load())
+			return do(`INSERT INTO effects VALUES ('x')`)
+		}
+		calls.Add(1)
+		<-gate.Done()
+		return do(increment)
+	}, entity.Attempts(1))
+	db := connect(t, direct, running+1)
+	c := troupetest.New(t, 1, func(n *troupe.Node) (*runs, error) {
+		check(sqlstep.Join(t.Context(), n, db.DB))
+		return w.Join(n, entity.Sharding{Shards: 1})
+	}, withStore(store.NewMemory()))
+	awaitQueue := func(length int) {
+		text := fmt.Sprint(length, " SQL steps wait for a connection")
+		eventually(t, text, func() bool { return strings.Contains(fmt.Sprint(c.Node(0).Why()), text) })
+	}
+	r := c.App(0)
+	startAll(t, r, 1, blocked)
+	eventually(t, "the pool to fill", func() bool { return calls.Load() == running })
+	awaitQueue(blocked - running)
+	startAll(t, r, unrelated, unrelated)
+	awaitQueue(unrelated - running)
+
+	openGate()
+	equal(t, "the unrelated step", outcomes(t, r, unrelated, unrelated), "map[done:1]")
+	if got := callsBefore.Load(); got > blocked/2 {
+		t.Errorf("got %d calls of blocked steps before the unrelated one, want at most %d", got, blocked/2)
+	}
+	check(holder.Rollback())
+	equal(t, "the blocked steps", outcomes(t, r, 1, blocked), "map[done:300]")
+	equal(t, "counter", admin.counter(), blocked)
+}
+
 func TestTimeoutLimitsTheWaitForALock(t *testing.T) {
 	t.Parallel()
 	direct, admin := newCounter(t)

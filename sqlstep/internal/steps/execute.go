@@ -28,23 +28,23 @@ const (
 // An execution is one transaction in the database.
 type execution struct {
 	receipt
-	scope   scope // in which it has claimed its row
-	phase   phase
-	patient bool // it has no limit on its waits for locks
-	expired bool // its phase has timed out
-	aborted bool // by an error of the database; known only if that may have been the limit on locks
-	took    time.Duration
+	scope    scope // in which it has claimed its row
+	phase    phase
+	lockWait time.Duration // the limit on each wait for a lock, or 0 if it is patient
+	expired  bool          // its phase has timed out
+	aborted  bool          // by an error of the database; known only if that may have been the limit on locks
+	took     time.Duration
 }
 
 var errStopped = errors.New("sqlstep: the step is cancelled")
 
 // execute runs one transaction. The step's timeout starts once that has claimed its row.
-func (t *transaction) execute(ctx context.Context, openAt time.Time, patient bool) (receipt, error) {
+func (t *transaction) execute(ctx context.Context, openAt time.Time, lockWait time.Duration) (receipt, error) {
 	limited, expire := context.WithCancel(ctx)
 	defer expire()
 	slowBegin := time.AfterFunc(appsql.Timeout, expire)
 	defer slowBegin.Stop()
-	x, began, stopClock := &execution{patient: patient}, time.Now(), func() {}
+	x, began, stopClock := &execution{lockWait: lockWait}, time.Now(), func() {}
 	body := func(tx Tx) error {
 		claimed, err := t.claim(tx, openAt, x)
 		if err != nil {
@@ -86,6 +86,10 @@ func (t *transaction) execute(ctx context.Context, openAt time.Time, patient boo
 	return receipt{}, x.judge(err, t.timeout)
 }
 
+func (x *execution) setback(err error, o obstacle) error {
+	return setback{error: err, obstacle: o, took: x.took, lockWait: x.lockWait}
+}
+
 // reportOverdue keeps a function in /why until it returns or its node stops.
 func (t *transaction) reportOverdue(returned <-chan struct{}) {
 	abandoned := &transaction{step: t.step}
@@ -104,25 +108,25 @@ func (x *execution) judge(err error, timeout time.Duration) error {
 	case stalls(err):
 		return err
 	case codecwait.Is(err):
-		return setback{err, noCodec, x.took}
+		return x.setback(err, noCodec)
 	case errors.Is(err, errBusy):
-		return setback{err, otherAttempt, x.took}
+		return x.setback(err, otherAttempt)
 	case errors.Is(err, errPruned) || errors.Is(err, errSuperseded):
 		return err
 	case x.phase == beginning && (x.expired || lacksConnection(err)):
-		return setback{err, noConnection, x.took}
+		return x.setback(err, noConnection)
 	case x.phase == committing && refusedAtCommit(err):
 		return entity.Permanent(fmt.Errorf("sqlstep: commit: %w", err))
 	case x.expired && errors.Is(err, context.DeadlineExceeded):
 		return err
 	case x.expired:
 		return fmt.Errorf("%w (the attempt timed out after %v: %w)", err, timeout, context.DeadlineExceeded)
-	case !x.patient && isLockTimeout(err, x.took): // the function cannot have meant this limit by Permanent
-		return setback{err, locked, x.took}
+	case x.hasMetLockWait(err): // the function cannot have meant this limit by Permanent
+		return x.setback(err, locked)
 	case x.aborted:
-		return setback{err, maybeLocked, x.took}
+		return x.setback(err, maybeLocked)
 	case appsql.IsConflict(err) && !decidedByFunction:
-		return setback{err, conflict, x.took}
+		return x.setback(err, conflict)
 	}
 	return err
 }
@@ -135,12 +139,21 @@ func lacksConnection(err error) bool {
 		strings.Contains(text, "query_wait_timeout") || strings.Contains(text, "no more connections allowed")
 }
 
-// isLockTimeout tells lockWait from the function's own NOWAIT, which has the same code. The text may be translated.
-func isLockTimeout(err error, took time.Duration) bool {
-	const lockNotAvailable = "55P03"
-	text := err.Error()
-	timedOut := strings.Contains(text, "lock timeout") || took >= lockWait && !strings.Contains(text, "could not obtain lock")
-	return appsql.State(err) == lockNotAvailable && timedOut
+// hasMetLockWait tells the limit on waits for locks from the function's own NOWAIT, which has the same code. The
+// text may be translated.
+func (x *execution) hasMetLockWait(err error) bool {
+	const lockNotAvailable, queryCanceled = "55P03", "57014"
+	if x.lockWait == 0 {
+		return false
+	}
+	text, longEnough := err.Error(), x.took >= x.lockWait
+	switch appsql.State(err) {
+	case lockNotAvailable:
+		return strings.Contains(text, "lock timeout") || longEnough && !strings.Contains(text, "could not obtain lock")
+	case queryCanceled: // PostgreSQL reports this if the limit expires between two waits of one statement
+		return longEnough && strings.Contains(text, "due to user request")
+	}
+	return false
 }
 
 // circumstantial has the classes of SQLSTATE that are about the session, the server or the schema, and not

@@ -17,8 +17,12 @@ const waitKind troupe.WaitKind = "sqlstep"
 // A pool is the steps' share of the application's database on one node.
 type pool struct {
 	appsql.DB
-	running semaphore // of all transactions
+	running *queue    // of all transactions
 	patient semaphore // of those that wait for locks without a limit
+	// patientTurns says that other steps still have a connection while some wait for locks.
+	patientTurns bool
+	// wake ends the pause of a blocked step in a pool without patient turns. It has no buffer.
+	wake chan struct{}
 
 	mu      sync.Mutex
 	waiting [len(obstacles)]map[*transaction]wait
@@ -26,7 +30,8 @@ type pool struct {
 
 func newPool(db appsql.DB) *pool {
 	running, patient := shares(db.Postgres, db.Stats().MaxOpenConnections)
-	p := &pool{DB: db, running: make(semaphore, running), patient: make(semaphore, patient)}
+	p := &pool{DB: db, patient: make(semaphore, patient), patientTurns: patient < running, wake: make(chan struct{})}
+	p.running = &queue{free: running, blocked: p.blocked}
 	for i := range p.waiting {
 		p.waiting[i] = map[*transaction]wait{}
 	}
@@ -46,8 +51,13 @@ func shares(postgres bool, connections int) (running, patient int) {
 	return max(connections-quarter, 1), quarter
 }
 
-// hasPatientTurns reports whether other steps still have a connection while some wait for locks.
-func (p *pool) hasPatientTurns() bool { return cap(p.patient) < cap(p.running) }
+// wakeOne ends the longest pause, if there is one. A blocked step has got its lock, so the next may get it too.
+func (p *pool) wakeOne() {
+	select {
+	case <-p.wake:
+	default:
+	}
+}
 
 // A semaphore serves its waiters in order. The number of steps that a node executes bounds them.
 type semaphore chan struct{}
@@ -81,6 +91,9 @@ var obstacles = [...]struct {
 	overdue:      {waitKind, "have timed out and still run", "make the function return when its context ends"},
 }
 
+// blocks reports whether the obstacle is another transaction that is still open.
+func (o obstacle) blocks() bool { return o == locked || o == maybeLocked || o == otherAttempt }
+
 type wait struct {
 	since time.Time
 	err   error // may be nil
@@ -110,10 +123,15 @@ func (p *pool) connected(t *transaction) {
 }
 
 // blocked returns the number of steps that wait for another transaction.
-func (p *pool) blocked() int {
+func (p *pool) blocked() (steps int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.waiting[locked]) + len(p.waiting[maybeLocked]) + len(p.waiting[otherAttempt])
+	for o, waiting := range p.waiting {
+		if obstacle(o).blocks() {
+			steps += len(waiting)
+		}
+	}
+	return steps
 }
 
 func (p *pool) waits() (waits []troupe.Wait) {

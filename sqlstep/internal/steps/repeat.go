@@ -12,18 +12,15 @@ import (
 
 // This file repeats the transactions of one attempt. What others have kept from committing is no failure.
 
-const (
-	// lockWait is how long a transaction waits for a lock, unless it is one of the few patient ones.
-	lockWait = 250 * time.Millisecond
-	// maxWait is how long an attempt may take besides its Timeout.
-	maxWait = 24 * time.Hour
-)
+// maxWait is how long an attempt may take besides its Timeout.
+const maxWait = 24 * time.Hour
 
 // A setback is the error of a transaction that has not committed, and can be repeated.
 type setback struct {
 	error
 	obstacle obstacle
 	took     time.Duration
+	lockWait time.Duration // the transaction's limit
 }
 
 // setbacks are those of one attempt.
@@ -53,10 +50,10 @@ func (s *setbacks) add(b setback, now time.Time, l limits, crowd int, jitter flo
 		return pause, now.Sub(s.firstConflict) < l.conflicts
 	case locked, maybeLocked:
 		if b.obstacle == locked && !l.patientTurns {
-			s.blocked += max(b.took, lockWait)
+			s.blocked += max(b.took, b.lockWait)
 		}
 		turns := min(1<<min(earlier, 16), max(crowd, 1))
-		pause = time.Duration(float64(lockWait) * float64(turns) * (1 + jitter))
+		pause = time.Duration(float64(maxLockWait) * float64(turns) * (1 + jitter))
 	case otherAttempt:
 		s.blocked += pause
 	default:
@@ -73,14 +70,17 @@ func (t *transaction) repeat(ctx context.Context, openAt time.Time) (receipt, er
 	defer cancel()
 	t.pool.note(t, noConnection, nil)
 	var history setbacks
-	l := limits{blocked: t.timeout, conflicts: t.step.Policy.RetryFor, patientTurns: t.pool.hasPatientTurns()}
-	for patient := false; ; {
-		r, err := t.executeInTurn(ctx, waiting, openAt, patient)
-		if patient {
+	l := limits{blocked: t.timeout, conflicts: t.step.Policy.RetryFor, patientTurns: t.pool.patientTurns}
+	for next := (request{}); ; {
+		r, err := t.executeInTurn(ctx, waiting, openAt, next)
+		if next.patient {
 			t.pool.patient.release()
 		}
 		b, repeatable := errors.AsType[setback](err)
 		if !repeatable {
+			if next.wasBlocked {
+				t.pool.wakeOne()
+			}
 			return r, err
 		}
 		t.pool.note(t, b.obstacle, b.error)
@@ -88,8 +88,8 @@ func (t *transaction) repeat(ctx context.Context, openAt time.Time) (receipt, er
 		if !again {
 			return r, b.error
 		}
-		patient = t.pause(waiting, b.obstacle, pause)
-		if !patient && waiting.Err() != nil {
+		next = t.pause(waiting, b, pause)
+		if !next.patient && waiting.Err() != nil {
 			return r, fmt.Errorf("%w: %w", b.error, context.Cause(waiting))
 		}
 	}
@@ -109,26 +109,33 @@ func (t *transaction) untilStopped(ctx context.Context) (context.Context, contex
 }
 
 // executeInTurn waits for a share of the pool, and executes the transaction.
-func (t *transaction) executeInTurn(ctx, waiting context.Context, openAt time.Time, patient bool) (receipt, error) {
-	acquired := await(waiting, t.pool.running, nil)
-	if !acquired {
-		return receipt{}, fmt.Errorf("sqlstep: wait for a connection: %w", context.Cause(waiting))
+func (t *transaction) executeInTurn(ctx, waiting context.Context, openAt time.Time, next request) (receipt, error) {
+	lockWait, err := t.pool.running.acquire(waiting, next)
+	if err != nil {
+		return receipt{}, fmt.Errorf("sqlstep: wait for a connection: %w", err)
 	}
 	defer t.pool.running.release()
-	r, err := t.execute(ctx, openAt, patient)
+	r, err := t.execute(ctx, openAt, lockWait)
 	if err != nil || !r.replicated {
 		return r, err
 	}
 	return r, t.confirm(ctx, r)
 }
 
-// pause waits before the next transaction, and reports whether that has a place among the patient ones.
-func (t *transaction) pause(ctx context.Context, o obstacle, d time.Duration) (patient bool) {
+// pause waits before the next transaction, and returns its request.
+func (t *transaction) pause(ctx context.Context, b setback, d time.Duration) request {
+	next := request{wasBlocked: b.obstacle.blocks()}
 	switch {
-	case o == maybeLocked: // only a transaction without the limit can tell
-		return await(ctx, t.pool.patient, nil)
-	case o == locked && t.pool.hasPatientTurns():
-		return await(ctx, t.pool.patient, time.After(d))
+	case b.obstacle == maybeLocked && b.lockWait < maxLockWait: // most functions outlast a shortened limit without any lock
+		next.fullWait = true
+	case b.obstacle == maybeLocked: // only a transaction without the limit can tell
+		next.patient = await(ctx, t.pool.patient, nil)
+	case b.obstacle == locked && t.pool.patientTurns:
+		next.patient = await(ctx, t.pool.patient, time.After(d))
+	case b.obstacle == locked:
+		await(ctx, t.pool.wake, time.After(d))
+	default:
+		await(ctx, nil, time.After(d))
 	}
-	return await(ctx, nil, time.After(d))
+	return next
 }

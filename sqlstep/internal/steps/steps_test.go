@@ -22,9 +22,9 @@ func TestBlockedStepsUseLessThanOneConnection(t *testing.T) {
 		var history setbacks
 		var pause time.Duration
 		for range 20 {
-			pause, _ = history.add(setback{obstacle: locked}, time.Time{}, limits{}, crowd, 0)
+			pause, _ = history.add(setback{obstacle: locked, lockWait: maxLockWait}, time.Time{}, limits{}, crowd, 0)
 		}
-		if used := float64(crowd) * float64(lockWait) / float64(lockWait+pause); used >= 1 || used < 0.4 {
+		if used := float64(crowd) * float64(maxLockWait) / float64(maxLockWait+pause); used >= 1 || used < 0.4 {
 			t.Errorf("%d steps pause for %v and use %.2f connections, want 0.4 to 1", crowd, pause, used)
 		}
 	}
@@ -34,7 +34,7 @@ func TestShortWaitsFailAnAttemptOnlyWithoutPatientTurns(t *testing.T) {
 	for patientTurns, want := range map[bool]int{true: 100, false: 4} {
 		var history setbacks
 		for again := true; again && history.count < 100; {
-			_, again = history.add(setback{obstacle: locked}, time.Time{}, limits{blocked: 4 * lockWait, patientTurns: patientTurns}, 1, 0)
+			_, again = history.add(setback{obstacle: locked, lockWait: maxLockWait}, time.Time{}, limits{blocked: 4 * maxLockWait, patientTurns: patientTurns}, 1, 0)
 		}
 		if history.count != want {
 			t.Errorf("with patient turns %t: got %d transactions, want %d", patientTurns, history.count, want)

@@ -112,8 +112,8 @@ func (t *transaction) lock(tx Tx, x *execution) error {
 		return nil
 	}
 	idleLimit := fmt.Sprint(min(t.timeout.Milliseconds()+1000, math.MaxInt32))
-	lockLimit := fmt.Sprint(lockWait.Milliseconds())
-	if x.patient {
+	lockLimit := fmt.Sprint(x.lockWait.Milliseconds())
+	if x.lockWait == 0 {
 		lockLimit = "" // keeps that of the session
 	}
 	var locked bool
@@ -187,7 +187,7 @@ const inFailedTransaction = "25P02"
 func (t *transaction) apply(ctx context.Context, tx Tx, x *execution) error {
 	began := time.Now()
 	result, err := t.f(ctx, tx.Native)
-	mayHaveMetLimit := t.pool.Postgres && !x.patient && time.Since(began) >= lockWait
+	mayHaveMetLimit := t.pool.Postgres && x.lockWait > 0 && time.Since(began) >= x.lockWait
 	if err != nil {
 		err = persist.Portable(err, false)
 	} else {
