@@ -41,10 +41,11 @@ type limitHost struct {
 	port     *troupe.Port // carries requests for a report, each the name of a type
 	endpoint *work.Endpoint
 
-	typ    *Type[limitState]
-	client *Client[limitState]
-	report Op[limitState, limit.Report, limit.Answer]
-	tick   Op[limitState, None, None]
+	typ            *Type[limitState]
+	client         *Client[limitState]
+	report         Op[limitState, limit.Report, limit.Answer]
+	reportExtended Op[limitState, limit.Report, limit.Answer] // release 0.4.0 refuses it, instead of ignoring its new fields
+	tick           Op[limitState, None, None]
 }
 
 func newLimitHost(l *Limit, n work.Node) *limitHost {
@@ -52,6 +53,12 @@ func newLimitHost(l *Limit, n work.Node) *limitHost {
 	h.declared.Store(l)
 	h.report = Method(h.typ, "report", func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) {
 		return h.step(s, c, &r), nil
+	})
+	h.reportExtended = Method(h.typ, "report-extended", func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) {
+		answer := h.step(s, c, &r)
+		held, waiting := s.Arbiter.Counts()
+		answer.Usage = &limit.Usage{Numbers: h.declared.Load().numbers, Held: held, Waiting: waiting}
+		return answer, nil
 	})
 	h.tick = Method(h.typ, "tick", func(s *limitState, c Ctx, _ None) (None, error) {
 		h.step(s, c, nil)
@@ -109,10 +116,11 @@ func (h *limitHost) connect(c *Client[limitState], err error) error {
 
 // Report implements work.Limit.
 func (h *limitHost) Report(r limit.Report) (limit.Answer, error) {
-	if !h.gate.AllHave(release.V05) {
-		for i, t := range r.Added {
-			r.Added[i] = t.Released()
-		}
+	if h.gate.AllHave(release.V05) {
+		return h.reportExtended(context.Background(), h.client, limitID, r)
+	}
+	for i, t := range r.Added {
+		r.Added[i] = t.Released()
 	}
 	return h.report(context.Background(), h.client, limitID, r)
 }
@@ -132,8 +140,7 @@ func (h *limitHost) stats() observe.LimitStats {
 
 func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report) limit.Answer {
 	now, members := time.Now().UnixNano(), h.members()
-	declared := h.declared.Load()
-	if settings := &declared.settings; s.Settings != settings {
+	if settings := &h.declared.Load().settings; s.Settings != settings {
 		s.Arbiter, s.Settings = limit.NewArbiter(*settings, s.Record, now), settings
 	}
 	uids := make([]int64, len(members))
@@ -148,10 +155,6 @@ func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report) limit.Answer {
 	}
 	for _, client := range out.Ask { // the answer to its report follows the commit
 		h.ask(members[slices.Index(uids, client.Node)], client.Type)
-	}
-	if h.gate.AllHave(release.V05) {
-		held, waiting := s.Arbiter.Counts()
-		out.Answer.Usage = &limit.Usage{Numbers: declared.numbers, Held: held, Waiting: waiting}
 	}
 	return out.Answer
 }
