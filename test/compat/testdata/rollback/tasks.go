@@ -37,39 +37,39 @@ func (cipherCodec) Decode(data []byte, into any) error {
 	return wire.CBOR.Decode(plain, into)
 }
 
-// A desk is an encrypted entity with an encrypted task, which has a limit and a stream.
+// An owner is an encrypted entity with an encrypted task, which has a limit and a stream.
 var (
-	errand   = entity.NewTask[int, string]("errand", entity.Codec(cipherCodec{}))
-	deskType = entity.Stored[[]string]("desk", entity.Codec(cipherCodec{}))
-	results  = entity.View(deskType, "results", func(s *[]string, _ entity.None) ([]string, error) { return *s, nil })
-	done     = entity.Method(deskType, "done", func(s *[]string, _ entity.Ctx, r entity.Result[string]) (entity.None, error) {
+	job       = entity.NewTask[int, string]("job", entity.Codec(cipherCodec{}))
+	ownerType = entity.Stored[[]string]("owner", entity.Codec(cipherCodec{}))
+	results   = entity.View(ownerType, "results", func(s *[]string, _ entity.None) ([]string, error) { return *s, nil })
+	done      = entity.Method(ownerType, "done", func(s *[]string, _ entity.Ctx, r entity.Result[string]) (entity.None, error) {
 		*s = append(*s, fmt.Sprint(r.Value, " ", r.Err))
 		return entity.None{}, nil
 	})
-	begin = entity.Method(deskType, "begin", func(_ *[]string, c entity.Ctx, from int) (entity.TaskID, error) {
-		return entity.Start(c, errand.With(slots.For(deskOf(from)), entity.Priority(2)), from, done), nil
+	begin = entity.Method(ownerType, "begin", func(_ *[]string, c entity.Ctx, from int) (entity.TaskID, error) {
+		return entity.Start(c, job.With(slots.For(ownerOf(from)), entity.Priority(2)), from, done), nil
 	})
 )
 
-func deskOf(g int) string { return fmt.Sprint("desk-", g) }
+func ownerOf(g int) string { return fmt.Sprint("owner-", g) }
 
 type tasks struct {
-	node  *troupe.Node
-	desks *entity.Client[[]string]
+	node   *troupe.Node
+	owners *entity.Client[[]string]
 }
 
 func joinTasks(node *troupe.Node) tasks {
-	check(errand.Join(node, func(ctx context.Context, from int) (string, error) {
-		attempt(ctx, deskOf(from))
+	check(job.Join(node, func(ctx context.Context, from int) (string, error) {
+		attempt(ctx, ownerOf(from))
 		return "done", writeDraft(ctx, from)
 	}, sharding))
-	return tasks{node, must(deskType.Join(node, sharding))}
+	return tasks{node, must(ownerType.Join(node, sharding))}
 }
 
 // chunks starts the task of a generation under an idempotency key, and reads its stream.
 func (t tasks) chunks(ctx context.Context, from int) iter.Seq2[entity.Chunk[string], error] {
-	task := must(begin(entity.WithKey(ctx, "begin"), t.desks, deskOf(from), from))
-	return diary.Read(ctx, errand.Streams(t.node), string(task), 0)
+	task := must(begin(entity.WithKey(ctx, "begin"), t.owners, ownerOf(from), from))
+	return diary.Read(ctx, job.Streams(t.node), string(task), 0)
 }
 
 func (t tasks) leave(ctx context.Context) {
@@ -82,8 +82,8 @@ func (t tasks) leave(ctx context.Context) {
 }
 
 func (t tasks) resume(ctx context.Context, from int) {
-	id := deskOf(from)
-	await(ctx, "results of "+id, "[done <nil>]", func() any { return must(results(ctx, t.desks, id, entity.None{})) })
+	id := ownerOf(from)
+	await(ctx, "results of "+id, "[done <nil>]", func() any { return must(results(ctx, t.owners, id, entity.None{})) })
 	equal("stream of "+id, textOf(t.chunks(ctx, from)), "[draft (reset) final]")
 	wantRepeatedUnderOneKey(id)
 }
