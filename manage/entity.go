@@ -89,7 +89,7 @@ func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id
 	if n != nil && why.Problem == "" && !stored.undeclared {
 		stored = addEntityWaits(r.Context(), n, &why)
 	}
-	if why.Problem == "" && !stored.empty && !stored.status.Finished() {
+	if undeclared != nil && why.Problem == "" && !stored.empty && !stored.status.Finished() {
 		why.Accounts[0].Waits = append(why.Accounts[0].Waits, undeclared...)
 	}
 	doc := EntityWhyOf(h.node, why)

@@ -133,6 +133,7 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 		"RecordFailure":    func() error { return s.RecordFailure(ctx, "c", message, true, 0) },
 		"DeadLetters":      func() error { return errOf(s.DeadLetters(ctx, "c", 0, 9)) },
 		"RemoveDeadLetter": func() error { return errOf(s.RemoveDeadLetter(ctx, "c", 9, true, 0)) },
+		"EraseDeadLetters": func() error { return s.EraseDeadLetters(ctx, wallets, "a") },
 		"Messages":         func() error { return errOf(s.Messages(ctx, "c", store.Position{}, 9)) },
 		"Reminders":        func() error { return errOf(s.Reminders(ctx, wallets, "a", "", 9)) },
 		"PostponeReminder": func() error { return s.PostponeReminder(ctx, "c", message, 9) },
