@@ -436,7 +436,7 @@ func TestAChildThatEndedByItselfKeepsItsResult(t *testing.T) {
 				check(l.Delete(ctx, "a"))
 				check(l.Start(ctx, "a", none))
 				equal(t, l.result(), want)
-				equal(t, strings.Count(fmt.Sprint(l.effects), "book"), 1)
+				equal(t, strings.Count(fmt.Sprint(l.executed()), "book"), 1)
 			})
 		})
 	}

@@ -109,7 +109,7 @@ func TestTheNextRunStartsWithoutTraffic(t *testing.T) {
 			is(t, err, end)
 			l.signal(3) // a plain Send starts one too
 			time.Sleep(2 * time.Hour)
-			equal(t, strings.Join(l.effects, " "), "0 1 2 3")
+			equal(t, strings.Join(l.executed(), " "), "0 1 2 3")
 			equal(t, l.Stats().Started, 4)
 			equal(t, l.Stats().Succeeded+l.Stats().Failed, 4)
 			time.Sleep(time.Hour)

@@ -88,6 +88,13 @@ func (l *lab) do(w workflow.Ctx, name string) error {
 	return err
 }
 
+// executed returns the names of the steps that have run so far.
+func (l *lab) executed() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.effects)
+}
+
 func (l *lab) undo(w workflow.Ctx, name string) {
 	w.OnFailure("on "+name, func(w workflow.Ctx) error { return l.do(w, name) })
 }
@@ -177,7 +184,7 @@ func TestStartIsIdempotentAndRunsExpire(t *testing.T) {
 				t.Errorf("an expired run is listed: %v, %v", e, err)
 			}
 		}
-		equal(t, len(l.effects), 2)
+		equal(t, len(l.executed()), 2)
 	})
 }
 
