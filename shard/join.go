@@ -278,7 +278,15 @@ func (r *router[M]) ring(ours agreement) *ring.Core {
 		Role: t.Role, Agree: ours.text, Shards: t.Shards, Exists: ours.exists, Always: r.always.shards(),
 		Group: t.Ring.Group, Groups: []string{t.Ring.Group}, Assign: t.Ring.Assign, Weight: t.Ring.Weight, Lazy: t.Ring.Lazy,
 		Poll: t.Ring.Poll, Retry: t.Retry, HandOffTimeout: t.HandOffTimeout, RollOut: t.RollOut,
+		Origin: ringGroup(r.node).Origin,
 	})
+}
+
+type ringGroupKey struct{}
+
+func ringGroup(n node) *authority.RingGroup {
+	create := func() any { return &authority.RingGroup{Origin: time.Now()} }
+	return n.Component(ringGroupKey{}, create).(*authority.RingGroup)
 }
 
 // joined are the types of one node.
@@ -378,7 +386,7 @@ func (r *router[M]) newAuthority(ours agreement) (authority.Authority, error) {
 		cfg.Allocations = r.replicas.allocations
 		return authority.NewCoordinator(r.coordinator(ours), cfg), nil
 	}
-	a, hold, err := authority.NewRing(r.ring(ours), r.typ.Ring.Lease, cfg)
+	a, hold, err := authority.NewRing(r.ring(ours), r.typ.Ring.Lease, ringGroup(r.node), cfg)
 	r.options = append(r.options, actor.Held(hold))
 	return a, err
 }

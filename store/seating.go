@@ -23,6 +23,9 @@ type SeatingConfig struct {
 	// timeout, each a fifth of TTL by default. Margin, an eighth, is how much earlier the handle
 	// expires than the store.
 	TTL, Renew, Try, Margin time.Duration
+	// Origin, if set, moves each renewal forward to a whole number of Renew intervals from it.
+	// Handles with the same Origin renew together, so the store can combine their requests.
+	Origin time.Time
 	// Lost, if set, is called each time that the ring lease is lost although it was not given up,
 	// as that of a lease is.
 	Lost func(error)
@@ -54,6 +57,7 @@ func NewSeating(locks Locks, c SeatingConfig) (*Seating, error) {
 	s := &Seating{place: &place{locks: locks, ring: c.Ring, runner: c.Runner}}
 	s.place.tell(c.Note)
 	s.lease = &Lease{leases: s.place, what: what, name: c.Ring.String(), owner: c.Runner, lost: c.Lost}
+	timing.Origin = c.Origin
 	s.lease.start(timing)
 	return s, nil
 }

@@ -16,13 +16,16 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/troupe-go/troupe/bench/internal/pgmeter"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/shard"
 )
 
 // A setup is the first message to a node process.
 type setup struct {
 	Kind        kind
 	Nodes       int
-	Types       int // for manyTypes
+	Types       int  // for manyTypes
+	Ring        bool // likewise
 	URL, Schema string
 }
 
@@ -71,10 +74,17 @@ func (s setup) startApp(ctx context.Context) (_ app, stop func()) {
 	case expiring:
 		return joinExpiring(ctx, node), stop
 	case manyTypes:
-		return joinTypes(ctx, node, s.Types), stop
+		return joinTypes(ctx, node, s.Types, s.sharding()), stop
 	default:
 		return joinSteps(ctx, node), stop
 	}
+}
+
+func (s setup) sharding() entity.Sharding {
+	if s.Ring {
+		return entity.Sharding{Ring: new(shard.Ring)}
+	}
+	return entity.Sharding{}
 }
 
 func (a app) round(l load) report {

@@ -54,15 +54,20 @@ func coldCalls(ctx context.Context) {
 	}
 }
 
-// idleNodes counts the requests of two idle clusters at the same time.
+// idleNodes counts the requests of idle clusters, two at a time.
 func idleNodes(ctx context.Context) {
+	countIdle(ctx, "coordinator", false)
+	countIdle(ctx, "ring", true)
+}
+
+func countIdle(ctx context.Context, placement string, ring bool) {
 	const settle = 5 * time.Second
 	sizes := []int{40, 120}
 	var proxies []*pgmeter.Proxy
 	for _, types := range sizes {
 		proxy := must(pgmeter.NewProxy(*url, 0))
 		defer proxy.Close()
-		c := startCluster(ctx, setup{Kind: manyTypes, Nodes: 3, Types: types, URL: proxy.URL})
+		c := startCluster(ctx, setup{Kind: manyTypes, Nodes: 3, Types: types, Ring: ring, URL: proxy.URL})
 		defer c.stop(ctx)
 		c.round(load{Callers: 24, Steps: 1}) // 24 IDs of each type, so that every node hosts some
 		proxies = append(proxies, proxy)
@@ -74,15 +79,16 @@ func idleNodes(ctx context.Context) {
 	}
 	time.Sleep(*idleFor)
 	for i, p := range proxies {
-		fmt.Printf("three idle nodes, %d types: %.1f requests a second\n", sizes[i], float64(p.Requests()-before[i])/idleFor.Seconds())
+		rate := float64(p.Requests()-before[i]) / idleFor.Seconds()
+		fmt.Printf("three idle nodes, %s, %d types: %.1f requests a second\n", placement, sizes[i], rate)
 	}
 }
 
 // joinTypes joins n types: half are entity types, a quarter tasks and a quarter workflows.
-func joinTypes(ctx context.Context, node *troupe.Node, n int) app {
+func joinTypes(ctx context.Context, node *troupe.Node, n int, sharding entity.Sharding) app {
 	var uses []func()
 	for i := range n / 4 {
-		uses = append(uses, joinFour(ctx, node, strconv.Itoa(i)))
+		uses = append(uses, joinFour(ctx, node, strconv.Itoa(i), sharding))
 	}
 	return app{run: func(steps int) int {
 		for _, use := range uses {
@@ -93,7 +99,7 @@ func joinTypes(ctx context.Context, node *troupe.Node, n int) app {
 }
 
 // joinFour joins two entity types, a task and a workflow, and returns a function that uses each once.
-func joinFour(ctx context.Context, node *troupe.Node, suffix string) (use func()) {
+func joinFour(ctx context.Context, node *troupe.Node, suffix string, sharding entity.Sharding) (use func()) {
 	logs := entity.EventSourced("log"+suffix, func(n *int, _ any) { *n++ }, entity.Event[int]("added"))
 	write := entity.Method(logs, "write", func(n *int, c entity.Ctx, _ int) (int, error) {
 		c.Emit(1)
@@ -110,9 +116,9 @@ func joinFour(ctx context.Context, node *troupe.Node, suffix string) (use func()
 	})
 	read := entity.Method(jobs, "read", func(n *int, _ entity.Ctx, _ int) (int, error) { return *n, nil })
 
-	check(task.Join(node, func(_ context.Context, arg int) (int, error) { return arg, nil }))
-	logClient, jobClient := must(logs.Join(node)), must(jobs.Join(node))
-	runs := must(workflow.New("flow"+suffix, countSteps).Join(node))
+	check(task.Join(node, func(_ context.Context, arg int) (int, error) { return arg, nil }, sharding))
+	logClient, jobClient := must(logs.Join(node, sharding)), must(jobs.Join(node, sharding))
+	runs := must(workflow.New("flow"+suffix, countSteps).Join(node, sharding))
 	return func() {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 		defer cancel()

@@ -26,6 +26,7 @@ type Config struct {
 	Renew  time.Duration
 	Try    time.Duration
 	Margin time.Duration
+	Origin time.Time // as in store.SeatingConfig
 }
 
 // retry is how long to wait after a request that failed.

@@ -3,6 +3,8 @@ package lease
 import (
 	"fmt"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/grid"
 )
 
 // A Machine is one owner's view of one lease. The owner must be unique to the
@@ -143,7 +145,7 @@ func (m *Machine) granted(now time.Time, a Answer, out *Output) {
 		return
 	}
 	m.held, m.token, m.until = true, a.Token, until
-	m.renew = m.sent.Add(m.cfg.Renew - (m.cfg.TTL - a.Left)) // what was granted to an earlier request is older
+	m.renew = grid.Next(m.sent.Add(a.Left-m.cfg.TTL), m.cfg.Origin, m.cfg.Renew) // what was granted to an earlier request is older
 	out.Events = append(out.Events, Held{Token: a.Token})
 }
 
@@ -151,7 +153,7 @@ func (m *Machine) renewed(now time.Time, a Answer, out *Output) {
 	switch granted := a.Outcome == Granted; {
 	case granted && m.held:
 		m.until = m.sent.Add(a.Left - m.cfg.Margin)
-		m.renew = m.sent.Add(m.cfg.Renew)
+		m.renew = grid.Next(m.sent, m.cfg.Origin, m.cfg.Renew)
 	case granted: // given up meanwhile
 		m.owe(now, m.token)
 	case m.held:

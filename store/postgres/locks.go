@@ -2,12 +2,13 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
 )
 
-// Every change of a ring is one script that first locks the ring's row.
+// Every change of a ring except a renewal is a script that first locks the ring's row.
 
 // a ring's row is named by the first two arguments of each statement.
 const ring = `(SELECT id FROM rings WHERE cluster = $1 AND type = $2)`
@@ -16,6 +17,7 @@ const ring = `(SELECT id FROM rings WHERE cluster = $1 AND type = $2)`
 type change struct {
 	script
 	ring store.Ring
+	err  error
 }
 
 // at begins a change of the ring: after it has the lock, seats that have run out
@@ -35,7 +37,7 @@ func (c *change) do(sql string, args ...any) *result {
 
 // carry carries the change out as one transaction, in one round trip.
 func (s *Store) carry(ctx context.Context, what string, c *change) error {
-	if err := s.control.run(ctx, &c.script); err != nil {
+	if err := s.rings.apply(ctx, c); err != nil {
 		return unknown(what, c.ring.String(), err)
 	}
 	return nil
@@ -72,18 +74,15 @@ func (s *Store) Keep(ctx context.Context, r store.Ring, seat store.Seat, token s
 	if err := store.CheckSeat(r, seat, ttl); err != nil {
 		return err
 	}
-	const keep = `
-UPDATE seats SET note = $5, until = clock() + $6
-WHERE ring = ` + ring + ` AND runner = $3 AND token = $4
-RETURNING token`
-	var kept int64
-	c := at(r)
-	c.do(keep, seat.Runner, int64(token), seat.Note, ttl).into(&kept)
-	err := s.carry(ctx, "renew a ring lease in", c)
-	if err == nil && kept == 0 {
-		err = store.NoSeat(r, seat.Runner, token)
+	seat.Note = slices.Clone(seat.Note) // the caller may stop waiting
+	call := &renewal{ring: r, seat: seat, token: token, ttl: ttl}
+	if err := s.rings.renew(ctx, call); err != nil {
+		return unknown("renew a ring lease in", r.String(), err)
 	}
-	return err
+	if !call.live {
+		return store.NoSeat(r, seat.Runner, token)
+	}
+	return nil
 }
 
 // Rise implements [store.Locks].
@@ -123,35 +122,24 @@ ON CONFLICT (ring, shard) DO UPDATE SET token = excluded.token, term = excluded.
 
 // mine reads which of the shards the runner has now.
 func (s *Store) mine(ctx context.Context, r store.Ring, runner string, token store.Token, shards []string) ([]store.Lock, error) {
-	const mine = `
-SELECT l.shard, l.term, l.n
-FROM seats s LEFT JOIN locks l ON l.ring = s.ring AND l.token = s.token
-WHERE s.ring = ` + ring + ` AND s.runner = $3 AND s.token = $4 AND s.until > clock()
-ORDER BY l.shard`
-	var q script
-	var (
-		locks   []store.Lock
-		shard   *string // nil in the only row of a runner that has none
-		term, n *int64
-		asked   = make(map[string]bool, len(shards))
-	)
+	leases, locks, err := s.Table(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(leases, func(l store.TakenSeat) bool { return l.Runner == runner && l.Token == token }) {
+		return nil, store.NoSeat(r, runner, token)
+	}
+	asked := make(map[string]bool, len(shards))
 	for _, id := range shards {
 		asked[id] = true
 	}
-	seat := q.add(mine, r.Cluster, r.Type, runner, int64(token))
-	seat.into(&shard, &term, &n).each(func() {
-		if shard != nil && asked[*shard] {
-			locks = append(locks, store.Lock{Shard: *shard, Runner: runner, Token: token, Epoch: epoch(*term, *n)})
+	var mine []store.Lock
+	for _, l := range locks {
+		if l.Token == token && asked[l.Shard] {
+			mine = append(mine, l)
 		}
-	})
-	switch err := s.control.run(ctx, &q); {
-	case err != nil:
-		return nil, unknown("take shards of", r.String(), err)
-	case seat.rows == 0:
-		return nil, store.NoSeat(r, runner, token)
-	default:
-		return locks, nil
 	}
+	return mine, nil
 }
 
 // Give implements [store.Locks].
@@ -174,35 +162,15 @@ WHERE s.ring = ` + ring + ` AND s.runner = $3 AND s.token = $4
 	return s.carry(ctx, "give shards back to", c)
 }
 
-// Table implements [store.Locks]. One statement is one look.
+// Table implements [store.Locks].
 func (s *Store) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []store.Lock, error) {
 	if err := store.CheckRing(r); err != nil {
 		return nil, nil, err
 	}
-	const look = `
-SELECT token, runner, note, until - clock(), NULL, 0, 0 FROM seats WHERE ring = ` + ring + `
-UNION ALL
-SELECT token, '', NULL, '0'::interval, shard, term, n FROM locks WHERE ring = ` + ring
-	var q script
-	var (
-		seats          []store.TakenSeat
-		locks          []store.Lock
-		seat           store.TakenSeat
-		shard          *string // nil in the row of a seat
-		token, term, n int64
-	)
-	q.add(look, r.Cluster, r.Type).into(&token, &seat.Runner, &seat.Note, &seat.Left, &shard, &term, &n).each(func() {
-		if shard != nil {
-			locks = append(locks, store.Lock{Shard: *shard, Token: store.Token(token), Epoch: epoch(term, n)})
-			return
-		}
-		seat.Token = store.Token(token)
-		seats = append(seats, seat)
-	})
-	if err := s.control.run(ctx, &q); err != nil {
+	seats, locks, err := s.rings.tables.Read(ctx, r)
+	if err != nil {
 		return nil, nil, unknown("look at", r.String(), err)
 	}
-	seats, locks = store.Seated(seats, locks)
 	return seats, locks, nil
 }
 

@@ -77,6 +77,7 @@ type Store struct {
 	writers  *writerStates
 	commits  *sharedCommits
 	batches  *batch.Queue[*lastBatchRead]
+	rings    *ringBatches
 	health   *health
 	indexes  *indexWatch
 	work     *backgroundWork // nil before Open has succeeded
@@ -143,6 +144,7 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 		_ = s.Close() // never fails
 		return nil, fmt.Errorf("connect to PostgreSQL: %w", err)
 	}
+	s.rings = newRingBatches(s.control, s.timeout)
 	if err := s.checkEncoding(ctx, settings.ConnString()); err != nil {
 		_ = s.Close() // never fails
 		return nil, err

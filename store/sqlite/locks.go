@@ -6,20 +6,22 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
 )
 
 // at runs f in a transaction on a ring, of which the seats that have run out are
-// gone: there is one moment, and after it a seat that is there lasts.
-func (s *Store) at(ctx context.Context, what string, r store.Ring, f func(tx *sql.Tx, ring int64) error) error {
+// gone: there is one moment, and after it a seat that is there lasts. If ctx ends first, f may
+// still be running when at returns.
+func (s *Store) at(ctx context.Context, what string, r store.Ring, f func(ctx context.Context, tx *sql.Tx, ring int64) error) error {
 	const (
 		enter = `INSERT INTO rings (cluster, type, term, token) VALUES (?1, ?2, 0, 0) ON CONFLICT DO NOTHING`
 		look  = `SELECT id FROM rings WHERE cluster = ?1 AND type = ?2`
 		clean = `DELETE FROM seats WHERE ring = ?1 AND ` + left + ` <= 0`
 	)
-	err := s.transact(ctx, func(tx *sql.Tx) error {
+	c := &ringChange{apply: func(ctx context.Context, tx *sql.Tx) error {
 		if _, err := tx.ExecContext(ctx, enter, r.Cluster, r.Type); err != nil {
 			return err
 		}
@@ -30,8 +32,12 @@ func (s *Store) at(ctx context.Context, what string, r store.Ring, f func(tx *sq
 		if _, err := tx.ExecContext(ctx, clean, ring); err != nil {
 			return err
 		}
-		return f(tx, ring)
-	})
+		return f(ctx, tx, ring)
+	}}
+	err := s.ringChanges.Do(ctx, r, c)
+	if err == nil {
+		err = c.err
+	}
 	if err != nil && !store.Refused(err) {
 		err = unknown(what, r.String(), err)
 	}
@@ -54,8 +60,9 @@ RETURNING token`
 INSERT INTO seats (ring, runner, note, token, boot, until)
 VALUES (?1, ?2, coalesce(?3, x''), ?5, boot(), clock() + ?4)`
 	)
+	seat.Note = slices.Clone(seat.Note)
 	var token int64
-	err := s.at(ctx, "sit down in", r, func(tx *sql.Tx, ring int64) error {
+	err := s.at(ctx, "sit down in", r, func(ctx context.Context, tx *sql.Tx, ring int64) error {
 		row := []any{ring, seat.Runner, seat.Note, ttl.Microseconds()}
 		err := tx.QueryRowContext(ctx, known, row...).Scan(&token)
 		if !errors.Is(err, sql.ErrNoRows) {
@@ -81,7 +88,8 @@ func (s *Store) Keep(ctx context.Context, r store.Ring, seat store.Seat, token s
 	const keep = `
 UPDATE seats SET note = coalesce(?4, x''), until = clock() + ?5
 WHERE ring = ?1 AND runner = ?2 AND token = ?3`
-	return s.at(ctx, "renew a ring lease in", r, func(tx *sql.Tx, ring int64) error {
+	seat.Note = slices.Clone(seat.Note)
+	return s.at(ctx, "renew a ring lease in", r, func(ctx context.Context, tx *sql.Tx, ring int64) error {
 		done, err := changed(tx.ExecContext(ctx, keep, ring, seat.Runner, int64(token), seat.Note, ttl.Microseconds()))
 		if err == nil && !done {
 			err = store.NoSeat(r, seat.Runner, token)
@@ -96,7 +104,7 @@ func (s *Store) Rise(ctx context.Context, r store.Ring, runner string, token sto
 		return err
 	}
 	const rise = `DELETE FROM seats WHERE ring = ?1 AND runner = ?2 AND token = ?3`
-	return s.at(ctx, "rise from", r, func(tx *sql.Tx, ring int64) error {
+	return s.at(ctx, "rise from", r, func(ctx context.Context, tx *sql.Tx, ring int64) error {
 		_, err := tx.ExecContext(ctx, rise, ring, runner, int64(token))
 		return err
 	})
@@ -127,7 +135,7 @@ func (s *Store) Take(ctx context.Context, r store.Ring, runner string, token sto
 		return nil, fmt.Errorf("%w: shards %q: %w", store.ErrBadArgument, shards, err)
 	}
 	var locks []store.Lock
-	err = s.at(ctx, "take shards of", r, func(tx *sql.Tx, ring int64) error {
+	err = s.at(ctx, "take shards of", r, func(ctx context.Context, tx *sql.Tx, ring int64) (err error) {
 		var there bool
 		if err := tx.QueryRowContext(ctx, sits, ring, runner, int64(token)).Scan(&there); err != nil {
 			return err
@@ -188,48 +196,21 @@ WHERE ring = ?1 AND token = ?3
 	if err != nil {
 		return fmt.Errorf("%w: locks %v: %w", store.ErrBadArgument, locks, err)
 	}
-	return s.at(ctx, "give shards back to", r, func(tx *sql.Tx, ring int64) error {
+	return s.at(ctx, "give shards back to", r, func(ctx context.Context, tx *sql.Tx, ring int64) error {
 		_, err := tx.ExecContext(ctx, give, ring, runner, int64(token), string(given))
 		return err
 	})
 }
 
-// Table implements [store.Locks]. One statement is one look.
+// Table implements [store.Locks].
 func (s *Store) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []store.Lock, error) {
 	if err := store.CheckRing(r); err != nil {
 		return nil, nil, err
 	}
-	const look = `
-SELECT s.token, s.runner, s.note, ` + left + `, NULL AS shard, 0, 0
-FROM seats s JOIN rings r ON r.id = s.ring WHERE r.cluster = ?1 AND r.type = ?2
-UNION ALL
-SELECT l.token, '', NULL, 0, l.shard, l.term, l.n
-FROM locks l JOIN rings r ON r.id = l.ring WHERE r.cluster = ?1 AND r.type = ?2`
-	rows, err := s.db.QueryContext(ctx, look, r.Cluster, r.Type)
+	seats, locks, err := s.ringTables.Read(ctx, r)
 	if err != nil {
 		return nil, nil, unknown("look at", r.String(), err)
 	}
-	defer rows.Close()
-	var seats []store.TakenSeat
-	var locks []store.Lock
-	for rows.Next() {
-		var seat store.TakenSeat
-		var shard sql.NullString
-		var token, micros, term, n int64
-		if err := rows.Scan(&token, &seat.Runner, &seat.Note, &micros, &shard, &term, &n); err != nil {
-			return nil, nil, unknown("look at", r.String(), err)
-		}
-		if shard.Valid {
-			locks = append(locks, store.Lock{Shard: shard.String, Token: store.Token(token), Epoch: epoch(term, n)})
-			continue
-		}
-		seat.Token, seat.Left = store.Token(token), time.Duration(micros)*time.Microsecond
-		seats = append(seats, seat)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, nil, unknown("look at", r.String(), err)
-	}
-	seats, locks = store.Seated(seats, locks)
 	return seats, locks, nil
 }
 
@@ -245,7 +226,7 @@ SET term = max(?2, 1 + max(term, (
 WHERE id = ?1
 RETURNING term`
 	var term int64
-	err := s.at(ctx, "raise the term of", r, func(tx *sql.Tx, ring int64) error {
+	err := s.at(ctx, "raise the term of", r, func(ctx context.Context, tx *sql.Tx, ring int64) error {
 		return tx.QueryRowContext(ctx, raise, ring, int64(atLeast)).Scan(&term)
 	})
 	if err != nil {

@@ -25,6 +25,7 @@ import (
 
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/internal/puts"
+	"github.com/troupe-go/troupe/store/internal/ringcalls"
 )
 
 // Config says where the file is and how it is used.
@@ -51,6 +52,9 @@ type Store struct {
 	path  string
 	file  os.FileInfo // what was at the path when it was opened
 	puts  *puts.Group
+
+	ringChanges ringcalls.Queue[*ringChange]
+	ringTables  *ringcalls.Tables
 }
 
 var _ store.Store = (*Store)(nil)
@@ -86,6 +90,8 @@ func open(ctx context.Context, c Config, clock clock) (*Store, error) {
 	}
 	s := &Store{db: db, state: make(chan struct{}, 1), path: path, file: file}
 	s.puts = puts.New(c.Busy+time.Minute, s.putMany)
+	s.ringChanges.Run, s.ringChanges.Max = s.changeRings, maxRingChanges
+	s.ringTables = ringcalls.NewTables(s.readRings)
 	return s, nil
 }
 

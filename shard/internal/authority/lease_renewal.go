@@ -31,11 +31,11 @@ type leaseRenewer struct {
 // that is the time between two renewals, and the limit of each request.
 const tries = 5
 
-func newLeaseRenewer(locks ringLocks, lease time.Duration, tell func(ring.Input)) (*leaseRenewer, error) {
+func newLeaseRenewer(locks ringLocks, lease time.Duration, origin time.Time, tell func(ring.Input)) (*leaseRenewer, error) {
 	s := &leaseRenewer{lease: lease, report: tell, changed: make(chan struct{}, 1), lost: make(chan string, 1), ended: make(chan struct{})}
 	var err error
 	s.handle, err = store.NewSeating(locks.store, store.SeatingConfig{
-		Ring: locks.ring, Runner: locks.runner, TTL: lease, Renew: lease / tries, Try: lease / tries,
+		Ring: locks.ring, Runner: locks.runner, TTL: lease, Renew: lease / tries, Try: lease / tries, Origin: origin,
 		Lost: func(err error) {
 			select {
 			case s.lost <- err.Error():

@@ -17,6 +17,7 @@ import (
 // ringAuthority connects the ring core to the store without blocking either.
 type ringAuthority struct {
 	core   *ring.Core
+	group  *RingGroup
 	locks  ringLocks
 	lease  *leaseRenewer
 	caller *storeCaller
@@ -27,13 +28,14 @@ type ringAuthority struct {
 
 // NewRing returns a ring authority, and the gate that pauses entities while its lease is invalid.
 // End stops its goroutines.
-func NewRing(core *ring.Core, lease time.Duration, cfg Config) (Authority, *actor.Hold, error) {
+func NewRing(core *ring.Core, lease time.Duration, group *RingGroup, cfg Config) (Authority, *actor.Hold, error) {
 	locks, log := ringLocks{cfg.Store, cfg.Ring, cfg.Self.String()}, logger{cfg.Log, cfg.Warnings}.logRing
-	a := &ringAuthority{core: core, locks: locks, caller: newStoreCaller(lease / tries), valid: newValidity(), log: log}
+	a := &ringAuthority{core: core, group: group, locks: locks, caller: newStoreCaller(lease / tries), valid: newValidity(), log: log}
 	var err error
-	if a.lease, err = newLeaseRenewer(locks, lease, func(in ring.Input) { a.caller.complete(a.completion(in)) }); err != nil {
+	if a.lease, err = newLeaseRenewer(locks, lease, group.Origin, func(in ring.Input) { a.caller.complete(a.completion(in)) }); err != nil {
 		return nil, nil, fmt.Errorf("ring lease: %w", err)
 	}
+	group.add()
 	return a, a.valid.hold(), nil
 }
 
@@ -108,7 +110,7 @@ func (a *ringAuthority) Relocate(now time.Time, want Relocation) (Output, error)
 func (a *ringAuthority) End(busy bool) {
 	a.valid.end()
 	a.caller.close()
-	a.lease.close(busy)
+	a.group.remove(func() { a.lease.close(busy) })
 }
 
 // ringLocks are the locks of one ring, as this node sees them.

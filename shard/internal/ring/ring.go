@@ -52,6 +52,8 @@ type Settings struct {
 	AckTimeout     time.Duration // 5 s, at most HandOffTimeout: how long a hand-over waits for all nodes to acknowledge
 	HandOffTimeout time.Duration // 60 s: after so long a shard that has not stopped is reported as slow
 	RollOut        time.Duration // 15 min: how long the assignment is told of versions that differ
+
+	Origin time.Time // if set, the table is read at whole numbers of Poll from it
 }
 
 func (s Settings) withDefaults() Settings {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/grid"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -81,7 +82,7 @@ func (c *Core) read(now time.Time, in Table) {
 	c.pursue()
 	c.giveAway(now)
 	if c.wish().Sit || c.waited() {
-		c.lookAt(now.Add(c.set.Poll))
+		c.lookAt(grid.Next(now, c.set.Origin, c.set.Poll))
 	}
 }
 

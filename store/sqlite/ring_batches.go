@@ -1,0 +1,85 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/internal/ringcalls"
+)
+
+// A ringChange is one call that changes a ring.
+type ringChange struct {
+	apply func(context.Context, *sql.Tx) error
+	err   error
+}
+
+// maxRingChanges bounds the calls that share a transaction.
+const maxRingChanges = 1024
+
+// changeRings applies changes in one transaction. One that fails is rolled back alone.
+func (s *Store) changeRings(ctx context.Context, changes []*ringChange) {
+	err := s.transact(ctx, func(tx *sql.Tx) error {
+		for _, c := range changes {
+			if _, err := tx.ExecContext(ctx, `SAVEPOINT change`); err != nil {
+				return err
+			}
+			c.err = c.apply(ctx, tx)
+			end := `RELEASE change`
+			if c.err != nil {
+				end = `ROLLBACK TO change; RELEASE change`
+			}
+			if _, err := tx.ExecContext(ctx, end); err != nil {
+				return fmt.Errorf("%w, after %v", err, c.err) // an error such as a full disk ends the transaction
+			}
+		}
+		return nil
+	})
+	for _, c := range changes {
+		if err != nil {
+			c.err = err
+		}
+	}
+}
+
+// readRings reads the leases and locks of rings in one statement, and so at one moment.
+func (s *Store) readRings(ctx context.Context, tables []*ringcalls.Table) error {
+	const read = `
+WITH asked AS (
+	SELECT a.key AS i, r.id AS ring FROM json_each(?1) a JOIN rings r ON r.cluster = a.value ->> 0 AND r.type = a.value ->> 1
+)
+SELECT i, token, runner, note, ` + left + `, NULL, 0, 0 FROM asked JOIN seats USING (ring)
+UNION ALL
+SELECT i, token, '', NULL, 0, shard, term, n FROM asked JOIN locks USING (ring)`
+	names := make([][2]string, len(tables))
+	for i, t := range tables {
+		names[i] = [2]string{t.Ring.Cluster, t.Ring.Type}
+	}
+	asked, err := json.Marshal(names)
+	if err != nil {
+		return err
+	}
+	rows, err := s.db.QueryContext(ctx, read, string(asked))
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var seat store.Seat
+		var shard sql.NullString
+		var i, token, micros, term, n int64
+		if err := rows.Scan(&i, &token, &seat.Runner, &seat.Note, &micros, &shard, &term, &n); err != nil {
+			return err
+		}
+		t := tables[i]
+		if shard.Valid {
+			t.Locks = append(t.Locks, store.Lock{Shard: shard.String, Token: store.Token(token), Epoch: epoch(term, n)})
+			continue
+		}
+		t.Leases = append(t.Leases, store.TakenSeat{Seat: seat, Token: store.Token(token), Left: time.Duration(micros) * time.Microsecond})
+	}
+	return rows.Err()
+}
