@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
@@ -123,7 +124,8 @@ func (k *streamKind) slot(all components) *atomic.Pointer[joinedStream] {
 
 func (k *streamKind) join(n *troupe.Node, sharding []Sharding) error {
 	sharding = ownSharding(sharding)
-	sharding[0].Shards, sharding[0].Idle = cmp.Or(sharding[0].Shards, taskShards), cmp.Or(sharding[0].Idle, taskIdle)
+	sharding[0].Idle = cmp.Or(sharding[0].Idle, taskIdle)
+	shardlayout.SetDefault(n.Component, stream.TypePrefix+k.name, taskShards)
 	return k.start(n, func() (*Client[stream.State], error) { return k.typ.Join(n, sharding...) })
 }
 

@@ -141,9 +141,6 @@ func taskSharding(given []Sharding, hasWork bool, r *work.Runner) (s Sharding, e
 	if !hasWork && s.Role == "" {
 		return s, errors.New("the function is nil on a node that would run it; set Sharding.Role to one that this node lacks")
 	}
-	if s.Shards == 0 {
-		s.Shards = taskShards
-	}
 	if s.Idle == 0 {
 		s.Idle = taskIdle
 	}

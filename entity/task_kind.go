@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
@@ -184,6 +185,7 @@ func (k *taskKind) join(n *troupe.Node, f taskFunc, given []Sharding) error {
 		if err != nil {
 			return nil, err
 		}
+		shardlayout.SetDefault(n.Component, taskPrefix+k.name, taskShards)
 		return k.typ.Join(n, sharding)
 	})
 }

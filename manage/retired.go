@@ -109,7 +109,7 @@ func storedShards(ctx context.Context, db store.Store, ring store.Ring) (shards 
 		case err != nil:
 			return 0, fmt.Errorf("look for its runs: %w", err)
 		case len(ids) > 0:
-			record, err := shardlayout.Read(ctx, db, ring) // the join checks the count again
+			record, _, err := shardlayout.Read(ctx, db, ring) // the join checks the count again
 			if err != nil {
 				return 0, fmt.Errorf("read its shard count: %w", err)
 			}

@@ -1,11 +1,9 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -15,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/appsql"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/internal/work"
 )
 
@@ -71,7 +70,8 @@ func (r *Relay) joinEntity(host entity.Host, n work.Node, sharding []entity.Shar
 	case *entity.Sandbox:
 		client, err = typ.In(h)
 	case *troupe.Node:
-		client, err = typ.Join(h, oneShard(sharding)...)
+		shardlayout.SetDefault(h.Component, relayType, 1)
+		client, err = typ.Join(h, sharding...)
 	default:
 		err = fmt.Errorf("the host is a %T; pass its *troupe.Node", host)
 	}
@@ -84,15 +84,6 @@ func (r *Relay) joinEntity(host entity.Host, n work.Node, sharding []entity.Shar
 		return owner == n.ID() || owner == troupe.ID{} // without an owner, the call's error explains the wait
 	}
 	return err
-}
-
-func oneShard(sharding []entity.Sharding) []entity.Sharding {
-	if len(sharding) == 0 {
-		return []entity.Sharding{{Shards: 1}}
-	}
-	sharding = slices.Clone(sharding)
-	sharding[0].Shards = cmp.Or(sharding[0].Shards, 1)
-	return sharding
 }
 
 // Flush returns once the messages that were committed before the call are in their inboxes, apart from

@@ -1,6 +1,7 @@
 package persist
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -144,7 +145,7 @@ func (b *backend) loadDistinct(ctx context.Context, r store.Ring, queries []stor
 	return all, nil
 }
 
-// Watch calls notify after each commit on this node, with the shard of each write that has events.
+// Watch calls notify after each commit on this node, with the shard that got each write's events.
 // notify must not block or change the slice.
 func (f *Feed) Watch(notify func(shards []string)) { f.source.watch(notify) }
 
@@ -160,7 +161,7 @@ type watchers struct {
 	all []func(shards []string)
 }
 
-func (w *watchers) committed(writes []store.Write) {
+func (w *watchers) committed(db store.Journal, r store.Ring, writes []store.Write) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	if len(w.all) == 0 {
@@ -169,10 +170,18 @@ func (w *watchers) committed(writes []store.Write) {
 	shards := make([]string, 0, len(writes))
 	for i := range writes {
 		if len(writes[i].Events) > 0 {
-			shards = append(shards, writes[i].Tenure.Shard.ID)
+			shards = append(shards, feedOf(db, r, &writes[i]))
 		}
 	}
 	for _, notify := range w.all {
 		notify(shards)
 	}
+}
+
+// feedOf returns the shard under which projections find the events of a committed write.
+func feedOf(db store.Journal, r store.Ring, w *store.Write) string {
+	if feeds, ok := db.(store.FeedLocator); ok {
+		return cmp.Or(feeds.FeedOf(r, w.Entity), w.Tenure.Shard.ID)
+	}
+	return w.Tenure.Shard.ID
 }

@@ -150,7 +150,7 @@ func (w *writer) attempt(group []*commit, timeout time.Duration) error {
 	}
 	w.applied.Store(&appliedBatch{b.Writer, b.Number, w.generation, now})
 	w.backend.observed.Meter(w.backend.ring.Type).Commit.Add(now.Sub(began))
-	w.backend.watchers.committed(b.Writes)
+	w.backend.watchers.committed(w.backend.db, w.backend.ring, b.Writes)
 	return nil
 }
 

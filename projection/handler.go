@@ -11,7 +11,8 @@ import (
 // batches of up to 1,000 events or about 1 MiB.
 //
 // After an error or a panic the events are retried with backoff, in smaller batches. An event that
-// keeps failing blocks its own shard only. It is never skipped; return nil to ignore it.
+// keeps failing blocks its own shard only, unless it precedes a change of the shard count. It is
+// never skipped; return nil to ignore it.
 type Handler struct {
 	newSink func(p *Projection, worker int) sink
 	resets  bool
@@ -23,6 +24,8 @@ type sink interface {
 	open(ctx context.Context, generation int64, epoch store.Epoch) (map[string]int64, error)
 	// apply handles the events up to the offsets. If uncertain is set, open must be called again.
 	apply(ctx context.Context, events []Event, offsets []store.Offset) (uncertain bool, err error)
+	// positions returns the offsets of all workers, or nil if the sink stores none.
+	positions(ctx context.Context, generation int64) (map[string]int64, error)
 	// verify returns an error if the read model has lost a batch that apply has reported as done.
 	verify(ctx context.Context) error
 	// reset empties the read model for a new generation.
@@ -53,6 +56,10 @@ func (s funcSink) apply(ctx context.Context, events []Event, _ []store.Offset) (
 		return false, nil
 	}
 	return false, guard(func() error { return s.handle(ctx, events) })
+}
+
+func (funcSink) positions(context.Context, int64) (none map[string]int64, err error) {
+	return none, nil
 }
 
 func (funcSink) verify(context.Context) error { return nil }

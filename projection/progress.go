@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -12,12 +13,13 @@ type progress struct {
 	cursors map[string]*cursor
 	queue   []*cursor // shards that may have unread events, longest waiting first
 	unsaved map[string]store.Offset
+	cut     shardlayout.Cut // if not nil, no shard is read beyond it
 
 	movedBack map[string]int64 // by a repair, until the sink has followed
 }
 
 type cursor struct {
-	store.Offset                 // Head is from the last scan
+	store.Offset                 // Head is from the last scan, and not beyond the cut
 	time         store.EventTime // of the event at Position; zero until known
 	queued       bool
 	limit        int // if positive, the shard has failed and is read alone, this many events at a time
@@ -44,13 +46,16 @@ func (p *progress) wake(shard string) {
 	if p.cursors[shard] == nil {
 		p.cursors[shard] = &cursor{Offset: store.Offset{Shard: shard}}
 	}
-	if c := p.cursors[shard]; !c.queued {
+	if c := p.cursors[shard]; !c.queued && !p.held(c) {
 		c.queued, p.queue = true, append(p.queue, c)
 	}
 }
 
 // observe takes a stored offset. A sink's positions, if not nil, override all others.
 func (p *progress) observe(stored store.Offset, sink map[string]int64) {
+	if p.cut != nil {
+		stored.Head = min(stored.Head, p.cut[stored.Shard])
+	}
 	c := p.cursors[stored.Shard]
 	if c == nil {
 		c = &cursor{Offset: stored}
@@ -164,6 +169,9 @@ func (p *progress) handled(r read, pages [][]store.ShardEvent) {
 
 // failed isolates the shards of a failed batch, so that retries narrow down to the failing event.
 func (p *progress) failed(r read, pages [][]store.ShardEvent, reason string, now time.Time) {
+	if p.cut != nil {
+		reason += beforeCut
+	}
 	for i, o := range r.after {
 		if c := p.cursors[o.Shard]; len(pages[i]) > 0 {
 			c.Failure, c.limit, c.backoff = reason, 1, nextBackoff(c.backoff)

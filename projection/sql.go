@@ -143,6 +143,25 @@ func (s *sqlSink) apply(ctx context.Context, events []Event, offsets []store.Off
 	return err != nil && rejected == nil, err
 }
 
+func (s *sqlSink) positions(ctx context.Context, generation int64) (map[string]int64, error) {
+	rows, err := s.db.QueryContext(ctx, `SELECT offsets FROM troupe_offsets WHERE projection = $1 AND generation = $2`, s.name, generation)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	all := map[string]int64{}
+	for rows.Next() {
+		var text []byte
+		if err := rows.Scan(&text); err != nil {
+			return nil, err
+		}
+		if err := json.Unmarshal(text, &all); err != nil {
+			return nil, err
+		}
+	}
+	return all, rows.Err()
+}
+
 // verify is needed because database/sql does not show whether a commit has reached a standby.
 func (s *sqlSink) verify(ctx context.Context) error {
 	if s.batches == 0 {

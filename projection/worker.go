@@ -42,6 +42,7 @@ type worker struct {
 	loaded          bool // status and progress are usable
 	resetFor        int64
 	progress        *progress
+	barrier         barrier
 	polled, savedAt time.Time
 	sinkVerified    time.Time
 }
@@ -151,7 +152,8 @@ func (w *worker) verifySink(ctx context.Context) error {
 	return w.sink.verify(ctx)
 }
 
-// poll makes up for lost signals. It queries the store only if the node's monitor saw a backlog.
+// poll makes up for lost signals. It queries the store only if the node's monitor saw a backlog,
+// or to learn whether the other workers have reached a cut.
 func (w *worker) poll(ctx context.Context) error {
 	s, at := w.monitor.latest(w.of.id.Name)
 	if !w.loaded || !at.After(w.polled) {
@@ -160,7 +162,7 @@ func (w *worker) poll(ctx context.Context) error {
 	w.polled = at
 	w.loaded = s.Mode == w.status.Mode && s.Generation == w.status.Generation && s.Resetting == w.status.Resetting
 	recent := s.Lag > 0 && s.Lag < 2*checkpointEvery // probably handled, and not yet saved
-	if w.loaded && w.active() && s.Position != s.Head && !recent {
+	if w.loaded && w.active() && (s.Position != s.Head && !recent || w.progress.cut != nil) {
 		return w.scan(ctx, nil)
 	}
 	return nil
@@ -190,6 +192,7 @@ func (w *worker) load(ctx context.Context) error {
 		w.progress = newProgress()
 	}
 	w.status, w.loaded, w.polled = s, true, time.Now()
+	w.barrier = barrier{} // the offsets may have gone back
 	if s.Mode != store.ProjectionRunning || s.Resetting && w.index > 0 {
 		return nil
 	}
@@ -265,6 +268,9 @@ func (w *worker) scan(ctx context.Context, positions map[string]int64) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	offsets, err := w.of.db.Offsets(ctx, w.of.id)
+	if err == nil {
+		err = w.updateBarrier(ctx, offsets)
+	}
 	if err != nil {
 		return err
 	}
@@ -295,6 +301,7 @@ func (w *worker) project(ctx context.Context) error {
 	defer cancel()
 	pages, err := w.of.db.ReadEvents(reading, w.of.feed.Ring(), r.after, r.limit)
 	if err == nil {
+		r, pages = w.progress.clip(r, pages)
 		err = w.verifyRead(ctx, r, pages)
 	}
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/budget"
@@ -113,6 +114,7 @@ func (n clusterNode) Open(name string, h troupe.PortHandler) (port, error) {
 
 func join[M any](n node, declared Type[M]) (*Entities[M], error) {
 	explicit := declared.Shards != 0
+	declared.Shards = cmp.Or(declared.Shards, shardlayout.Default(n.Component, declared.Name))
 	t, err := config[M](declared).withDefaults()
 	if err = errors.Join(err, t.Ring.needs(n.Store()), t.needs(n.Store())); err != nil {
 		return nil, fmt.Errorf("join type %q: invalid declaration: %w", t.Name, err)
@@ -410,7 +412,7 @@ func openLayout[M any](n node, t *config[M], explicit bool) (l *fence.Layout, er
 		return nil, fmt.Errorf("%w: stored with %d shards: %w", ErrLayout, t.Shards, err)
 	}
 	if err == nil && t.Remember {
-		err = l.Record(ctx)
+		err = l.Record(ctx, 0)
 	}
 	switch conflict := errors.Is(err, ErrLayout); {
 	case conflict && t.Remember:

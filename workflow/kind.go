@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 )
@@ -178,7 +179,8 @@ func (k *kind) join(n *troupe.Node, sharding []entity.Sharding) (*Manager, error
 	}
 	return k.open(n, func(m *manager) (*entity.Client[history], error) {
 		s := &sharding[0]
-		s.Shards, s.Idle, s.Observe = cmp.Or(s.Shards, 128), cmp.Or(s.Idle, 15*time.Second), m.runner.Observer(s.Observe)
+		shardlayout.SetDefault(n.Component, TypePrefix+k.name, 128)
+		s.Idle, s.Observe = cmp.Or(s.Idle, 15*time.Second), m.runner.Observer(s.Observe)
 		m.cache.every = max(s.Idle/3, 0)
 		return k.typ.Join(n, sharding...)
 	})

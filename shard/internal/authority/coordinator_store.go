@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/store"
@@ -20,7 +21,7 @@ type coordinatorStore struct {
 	warnings *drops.Log
 }
 
-func (n coordinatorStore) homes() store.Shard { return n.ring.Shard("homes") }
+func (n coordinatorStore) homes() store.Shard { return n.ring.Shard(shardlayout.PinsShard) }
 
 // raise obtains a term and reads the pins. It returns zero if either fails, and the core retries.
 func (n coordinatorStore) raise(ctx context.Context, atLeast uint64) coordinator.Raised {

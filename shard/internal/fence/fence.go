@@ -46,7 +46,7 @@ func (t *Fence) Claim(ctx context.Context) error {
 	if t.claimed.Load() {
 		return nil
 	}
-	if err := t.layout.Record(ctx); err != nil {
+	if err := t.layout.Record(ctx, t.Epoch.Term); err != nil {
 		return err
 	}
 	if err := t.Check(t.Store.Claim(ctx, t.Tenure)); err != nil {

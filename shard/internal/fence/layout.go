@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync/atomic"
+	"math"
 
 	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/placement"
@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A shardLayout is a type's shard count and function, checked against the store. It is recorded
+// A Layout is a type's shard count and function, checked against the store. It is recorded
 // there before any state is accessed; a type that stores nothing is free to change it.
 type Layout struct {
 	in       store.State
@@ -23,8 +23,10 @@ type Layout struct {
 	explicit bool // the count was declared
 	log      *slog.Logger
 
-	busy     chan struct{} // a semaphore for record
-	recorded atomic.Bool
+	busy       chan struct{} // a semaphore for the fields below
+	recorded   bool          // the store had this layout when it was last read
+	term       uint64        // the highest that had begun before that read
+	generation int           // of the first record read, or -1
 }
 
 func (l *Layout) record() shardlayout.Record {
@@ -33,21 +35,17 @@ func (l *Layout) record() shardlayout.Record {
 
 func (l *Layout) String() string { return l.record().String() }
 
-// Metadata is the tenure for facts about a whole type. Any node may write under it.
-func Metadata(r store.Ring) store.Tenure {
-	return store.Tenure{Shard: r.Shard(shardlayout.Key), Epoch: store.Epoch{Term: 1}}
-}
-
 // A storedLayout is what the store says about a layout.
 type storedLayout struct {
 	shards int
 	record shardlayout.Record // zero if the count is inferred from keys, or nothing is stored
+	at     store.Revision
 }
 
 func (s storedLayout) recorded() bool { return s.record != shardlayout.Record{} }
 
 func (l *Layout) read(ctx context.Context) (s storedLayout, err error) {
-	s.record, err = shardlayout.Read(ctx, l.in, l.ring)
+	s.record, s.at, err = shardlayout.Read(ctx, l.in, l.ring)
 	if err != nil || s.recorded() {
 		s.shards = s.record.Shards
 		return s, err
@@ -80,16 +78,31 @@ func (l *Layout) infer(found sample) (int, error) {
 	return l.shards, nil
 }
 
+// check compares the layout with the stored one, and notes whether that is complete.
 func (l *Layout) check(s storedLayout) error {
-	switch {
-	case s.record == l.record():
-		l.recorded.Store(true)
+	if l.generation < 0 {
+		l.generation = s.record.Generation
+	}
+	err := l.conflict(s)
+	l.recorded = err == nil && s.recorded() && !s.record.AnyFunction
+	return err
+}
+
+func (l *Layout) conflict(s storedLayout) error {
+	command := func(shards int) string {
+		return fmt.Sprintf(`"troupe reshard --cluster %s URL %s %d"`, l.ring.Cluster, l.ring.Type, shards)
+	}
+	switch r := s.record; {
+	case r.Next != 0:
+		return layoutError(fmt.Sprintf("shard: a change from %d to %d shards is unfinished: stop all nodes and repeat %s", r.Shards, r.Next, command(r.Next)))
+	case r.Generation > l.generation:
+		return layoutError(fmt.Sprintf("shard: the type was changed to %d shards after this node had joined it: restart the node", r.Shards))
 	case s.shards != l.shards:
-		return layoutError(fmt.Sprintf("shard: Shards cannot change once a type has stored state: stored with %d shards, declared with %d shards; "+
-			"set Shards to %[1]d or leave it unset, or copy the data to a type with another name", s.shards, l.shards))
-	case s.recorded():
-		return layoutError(fmt.Sprintf("shard: ShardOf cannot change once a type has stored state: stored with %s, declared with %v; "+
-			"restore the function, or copy the data to a type with another name", s.record, l))
+		return layoutError(fmt.Sprintf("shard: Shards differs from the stored count: stored with %d shards, declared with %d shards; "+
+			"set Shards to %[1]d or leave it unset, or stop all nodes and run %[3]s", s.shards, l.shards, command(l.shards)))
+	case s.recorded() && !r.AnyFunction && r.Fingerprint != l.record().Fingerprint:
+		return layoutError(fmt.Sprintf("shard: ShardOf differs from the stored function: stored with %s, declared with %v; "+
+			"restore the function, or stop all nodes and run %s", r, l, command(l.shards)))
 	}
 	return nil
 }
@@ -100,34 +113,42 @@ type layoutError string
 func (e layoutError) Error() string { return string(e) }
 func (layoutError) Unwrap() error   { return ErrLayout }
 
-// Record makes sure that the store has this layout on record. Any goroutine may call it.
-func (l *Layout) Record(ctx context.Context) error {
+// Record makes sure that the store has this layout on record, as of some time after a term began. A
+// change of the layout fences all earlier terms, so a node that has missed one can claim nothing. Any
+// goroutine may call Record.
+func (l *Layout) Record(ctx context.Context, term uint64) error {
 	select {
 	case l.busy <- struct{}{}:
 	case <-ctx.Done():
 		return fmt.Errorf("%w: record the shard count: %w", store.ErrUnknown, ctx.Err())
 	}
 	defer func() { <-l.busy }()
-	if err := l.verify(ctx); err != nil || l.recorded.Load() {
-		return err
+	if l.recorded && term <= l.term {
+		return nil
 	}
-	_, err := l.in.Put(ctx, Metadata(l.ring), shardlayout.Key, 0, []byte(l.String()))
+	err := l.verifyOrWrite(ctx)
 	if errors.Is(err, store.ErrConflict) { // another node was first
-		return l.verify(ctx)
+		err = l.verifyOrWrite(ctx)
 	}
-	l.recorded.Store(err == nil)
+	if err == nil {
+		l.term = max(l.term, term)
+	}
 	return err
 }
 
-func (l *Layout) verify(ctx context.Context) error {
-	if l.recorded.Load() {
-		return nil
-	}
+func (l *Layout) verifyOrWrite(ctx context.Context) error {
 	stored, err := l.read(ctx)
-	if err != nil {
+	if err == nil {
+		err = l.check(stored)
+	}
+	if err != nil || l.recorded {
 		return err
 	}
-	return l.check(stored)
+	r := l.record()
+	r.Generation = stored.record.Generation
+	_, err = shardlayout.Write(ctx, l.in, l.ring, stored.at, r)
+	l.recorded = err == nil
+	return err
 }
 
 // ErrLayout is documented in package shard.
@@ -136,7 +157,7 @@ const ErrLayout = shardlayout.ErrLayout
 // OpenLayout checks a declared layout against the store, and adopts the stored count unless shards
 // is explicit. After an error other than ErrLayout, the result repeats the check in Record.
 func OpenLayout(ctx context.Context, in store.State, r store.Ring, f placement.ShardFunc, shards int, explicit bool, log *slog.Logger) (*Layout, error) {
-	l := &Layout{in: in, ring: r, shardOf: f, shards: shards, explicit: explicit, log: log, busy: make(chan struct{}, 1)}
+	l := &Layout{in: in, ring: r, shardOf: f, shards: shards, explicit: explicit, log: log, busy: make(chan struct{}, 1), generation: -1}
 	stored, err := l.read(ctx)
 	if err != nil {
 		return l, err
@@ -157,7 +178,5 @@ func (l *Layout) Shards() int { return l.shards }
 
 // Unchecked returns the Layout for state whose keys include the layout, and so cannot conflict.
 func Unchecked(in store.State, r store.Ring) *Layout {
-	l := &Layout{in: in, ring: r, busy: make(chan struct{}, 1)}
-	l.recorded.Store(true)
-	return l
+	return &Layout{in: in, ring: r, busy: make(chan struct{}, 1), recorded: true, term: math.MaxUint64}
 }

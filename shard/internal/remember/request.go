@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
@@ -68,7 +69,7 @@ func listIfNegative(ctx context.Context, in store.State, s store.Shard) error {
 	if !strings.HasPrefix(s.ID, "-") {
 		return nil
 	}
-	_, err := in.Put(ctx, fence.Metadata(store.Ring{Cluster: s.Cluster, Type: s.Type}), negativePrefix+s.ID, 0, nil)
+	_, err := in.Put(ctx, shardlayout.Metadata(store.Ring{Cluster: s.Cluster, Type: s.Type}), negativePrefix+s.ID, 0, nil)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/store"
 )
@@ -112,7 +113,7 @@ func (w *Workers) Negative(in store.State, r store.Ring, shards int, found func(
 		defer w.listing.Store(false)
 		ctx, cancel := context.WithTimeout(w.ctx, fence.StoreTimeout)
 		defer cancel()
-		numbers, err := negativeShards(ctx, in, fence.Metadata(r).Shard, shards)
+		numbers, err := negativeShards(ctx, in, shardlayout.Metadata(r).Shard, shards)
 		if err != nil && w.ctx.Err() == nil {
 			w.warnings.Warn("cannot list the shards of remembered entities; retrying", "remember", slog.Any("error", err))
 		}

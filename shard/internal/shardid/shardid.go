@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/placement"
 )
 
@@ -52,7 +53,7 @@ func Parse(text string, shards int) (number int, ok bool) {
 const (
 	DefaultShards     = 1000
 	DefaultRingShards = 300
-	MaxShards         = 1 << 20
+	MaxShards         = shardlayout.MaxShards
 )
 
 // ErrShardNumber is documented in package shard.

@@ -39,11 +39,11 @@ func TestStoredShardCountIsAdoptedOrRefused(t *testing.T) {
 		must(t, n.Leave(t.Context()))
 
 		n = startNode(t, db)
-		refused(t, n, walletType("w", 300, nil), "Shards cannot change", "1000 shards", "300 shards", "set Shards to 1000")
+		refused(t, n, walletType("w", 300, nil), "Shards differs", "1000 shards", "300 shards", "set Shards to 1000")
 		if _, err := shard.Join(n, walletType("w", 300, nil)); strings.Contains(err.Error(), "ShardOf") {
 			t.Errorf("Join = %v, but ShardOf is unchanged", err)
 		}
-		refused(t, n, byLength(walletType("w", 0, nil)), "ShardOf cannot change", "stored with", "declared with")
+		refused(t, n, byLength(walletType("w", 0, nil)), "ShardOf differs", "stored with", "declared with")
 		credit(t, join(t, n, walletType("w", 0, patientRing())), ids, 2)
 		join(t, n, walletType("stateless", 6, nil))
 	})

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/troupe-go/troupe/internal/drivers"
+	"github.com/troupe-go/troupe/internal/reshard"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/postgres"
+)
+
+const reshardHelp = `Change the shard count of a stored type, with all nodes stopped.
+
+The type keeps its states, events, keys, messages, reminders, tasks and runs. Afterwards it
+may also have another ShardOf; to change only that, give the current count. Release 0.4.0
+cannot join the type again. If the command is interrupted, repeat it.
+
+URL is ` + databaseURLs + `.
+TYPE is an entity type, workflow.NAME, task.NAME or stream.NAME.
+--timeout limits each request to the database.`
+
+func reshardCommand(a *app) *cobra.Command {
+	var cluster, schema string
+	cmd := command("reshard URL TYPE SHARDS", "Change the shard count of a type, with all nodes stopped", cobra.ExactArgs(3), func(ctx context.Context, args []string) error {
+		shards, err := strconv.Atoi(args[2])
+		if err != nil {
+			return fail(exitUsage, "the shard count %.40q is not a number", args[2])
+		}
+		if err := reshard.CheckCount(shards); err != nil {
+			return exitError{err, exitUsage}
+		}
+		if err := store.CheckRing(store.Ring{Cluster: cluster, Type: args[1]}); err != nil || strings.ContainsAny(args[1], ":=") {
+			return fail(exitUsage, "give the database's URL, then a type's name and the shard count; --cluster must not be empty")
+		}
+		db, err := openToReshard(ctx, args[0], schema, a.timeout)
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		return a.reshard(ctx, db, store.Ring{Cluster: cluster, Type: args[1]}, shards)
+	})
+	cmd.Long = reshardHelp
+	cmd.Flags().StringVar(&cluster, "cluster", "troupe", "the cluster's `name`")
+	cmd.Flags().StringVar(&schema, "schema", "", "PostgreSQL schema `name` (default troupe)")
+	return cmd
+}
+
+func (a *app) reshard(ctx context.Context, db store.Store, ring store.Ring, shards int) error {
+	shown := time.Now()
+	change := reshard.Change{
+		Store: db, Ring: ring, Shards: shards, Timeout: a.timeout,
+		Confirm: func(old int) error {
+			return a.confirm(ctx, fmt.Sprintf("change %s from %d to %d shards", ring.Type, old, shards),
+				"Release 0.4.0 cannot join the type afterwards, so there is no rollback to it.")
+		},
+		Progress: func(step string, done, total int) {
+			if time.Since(shown) > 2*time.Second {
+				shown = time.Now()
+				a.note("%d%% of the shards are %s", 100*done/total, step)
+			}
+		},
+	}
+	if err := change.Run(ctx); err != nil {
+		return err
+	}
+	return a.done(fmt.Sprintf("%s has %d shards; start the nodes with Shards unset or set to that", ring.Type, shards))
+}
+
+// openToReshard creates no SQL database, so that a mistake in the URL leaves nothing behind.
+func openToReshard(ctx context.Context, url, schema string, timeout time.Duration) (store.Store, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	switch kind, rest, _ := strings.Cut(url, ":"); {
+	case (kind == "postgres" || kind == "postgresql") && strings.HasPrefix(rest, "//"):
+		return postgres.Open(ctx, postgres.Config{URL: url, Schema: schema, Timeout: timeout, NoMigrate: true})
+	case schema != "":
+		return nil, fail(exitUsage, "--schema needs a postgres:// URL")
+	case kind == "sqlite" && rest != "" && !strings.HasPrefix(rest, "//"):
+		if _, err := os.Stat(rest); err != nil {
+			return nil, err
+		}
+		return drivers.Stores[kind].Open(ctx, url)
+	case kind == "cassandra":
+		return drivers.Stores[kind].Open(ctx, url)
+	}
+	return nil, fail(exitUsage, "unknown database: use %s", databaseURLs)
+}

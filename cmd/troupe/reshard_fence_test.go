@@ -1,0 +1,95 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+)
+
+// An unregisteredStore is that of a node whose registration has expired and that never learns it:
+// its membership is in a store of its own. A real node soon stops, so this is the worst case.
+type unregisteredStore struct {
+	store.Leases
+	store.Founding
+	store.Runners
+	store.State
+	store.Inbox
+	store.Locks
+	frozen *atomic.Bool // it takes no new ring lease
+}
+
+func (unregisteredStore) Close() error { return nil }
+
+func (s unregisteredStore) Sit(ctx context.Context, r store.Ring, seat store.Seat, ttl time.Duration) (store.Token, error) {
+	if s.frozen.Load() {
+		return 0, store.ErrUnknown
+	}
+	return s.Locks.Sit(ctx, r, seat, ttl)
+}
+
+func reshardFencesANodeThatMissedTheStop(r *resharding) {
+	ids, own, db := purseIDs(6), store.NewMemory(), r.open()
+	var frozen atomic.Bool
+	old := r.startOn(unregisteredStore{own, own, own, db, db.(store.Inbox), db, &frozen})
+	stale := r.join(old, r.sharding(4))
+	r.pay(stale, ids, "first", 1)
+
+	paying, stopPaying := context.WithCancel(r.ctx)
+	defer stopPaying()
+	var payers sync.WaitGroup
+	sent, acknowledged := make([]int, len(ids)), make([]int, len(ids))
+	for i, id := range ids {
+		payers.Go(func() {
+			for err := error(nil); err == nil; time.Sleep(10 * time.Millisecond) {
+				sent[i]++
+				if _, err = payPurse(entity.WithKey(paying, fmt.Sprint(sent[i])), stale, id, 1); err == nil {
+					acknowledged[i]++
+				}
+			}
+		})
+	}
+	frozen.Store(true)
+	r.command("purse", 7, 0)
+	n := r.start()
+	c := r.join(n, r.sharding(7))
+	r.pay(c, ids, "second", 10)
+	frozen.Store(false)
+	r.wantNoWrites(stale, ids)
+	stopPaying()
+	payers.Wait()
+
+	for i, id := range ids {
+		cents, err := purseCents(r.ctx, c, id, entity.None{})
+		r.check(err)
+		r.equal(fmt.Sprintf("%d cents after %d acknowledged payments", cents, acknowledged[i]), cents >= 11+acknowledged[i], true)
+		for key := max(1, sent[i]-3); key <= sent[i]; key++ {
+			r.pay(c, ids[i:i+1], fmt.Sprint(key), 1)
+		}
+		r.wantCents(c, ids[i:i+1], 11+sent[i])
+	}
+}
+
+// wantNoWrites waits until the node with the old count refuses each entity. With a ring it may wait for
+// a lock instead, which the new node holds.
+func (r *resharding) wantNoWrites(stale *entity.Client[int], ids []string) {
+	r.each(ids, func(id string) error {
+		for {
+			_, err := payPurse(entity.WithKey(r.ctx, "late"), stale.WithTimeout(time.Second), id, 50)
+			switch {
+			case err == nil:
+				return fmt.Errorf("the old node has written %s after the new one", id)
+			case r.ring, errors.Is(err, shard.ErrLayout):
+				return nil
+			case r.ctx.Err() != nil:
+				return err
+			}
+		}
+	})
+}

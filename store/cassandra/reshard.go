@@ -1,0 +1,10 @@
+package cassandra
+
+import "github.com/troupe-go/troupe/store"
+
+var _ store.FeedLocator = (*Full)(nil)
+
+// FeedOf implements [store.FeedLocator]. An entity keeps the feed of the shard that first wrote it.
+func (j fullJournal) FeedOf(r store.Ring, entity string) string {
+	return j.entities.cache.get(j.entities.partition(r, entity)).mail.Feed
+}
