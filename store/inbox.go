@@ -48,6 +48,13 @@ type Confirmer interface {
 	Confirm(ctx context.Context, cluster string, page []Message) ([]Message, error)
 }
 
+// A BacklogCounter is an [Inbox] that knows the exact backlog of an entity, although its Pending may list too
+// many messages. A node asks it before it refuses sends because of a scan.
+type BacklogCounter interface {
+	// Backlogs returns the immediate messages that are stored for each entity.
+	Backlogs(ctx context.Context, r Ring, entities []string) ([]Backlog, error)
+}
+
 // A DeadLetterEraser is an [Inbox] that finds the dead letters of one entity without reading those of
 // others. Without it, each deletion of a workflow run may list all dead letters of the cluster.
 type DeadLetterEraser interface {

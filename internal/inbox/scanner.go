@@ -3,6 +3,7 @@ package inbox
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -140,5 +141,30 @@ func (sc *scanner) complete(all map[string]*Status) {
 			limit, st.Problem = q.limits.Backlog, q.dispatcher.problem(st.Entity)
 		}
 		maps.DeleteFunc(st.full, func(_ string, n int) bool { return n < limit })
+		sc.confirmFull(typ, st.full, limit)
+	}
+}
+
+// confirmFull corrects the backlogs that a scan may have counted too high. If the store cannot answer, they stay.
+func (sc *scanner) confirmFull(typ string, full map[string]int, limit int) {
+	s := sc.service
+	db, ok := s.db.(store.BacklogCounter)
+	if !ok || len(full) == 0 {
+		return
+	}
+	ids := slices.Collect(maps.Keys(full))
+	var backlogs []store.Backlog
+	err := s.request("count backlogs", func(ctx context.Context) (err error) {
+		backlogs, err = db.Backlogs(ctx, store.Ring{Cluster: s.cluster, Type: typ}, ids)
+		return err
+	})
+	if err != nil {
+		return
+	}
+	for i, id := range ids {
+		full[id] = backlogs[i].Messages
+		if full[id] < limit {
+			delete(full, id)
+		}
 	}
 }

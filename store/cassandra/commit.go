@@ -20,6 +20,11 @@ type commit struct {
 	outbox  []outboxRow // left to relay
 }
 
+type commitID struct {
+	partition
+	digest string
+}
+
 func (c *commit) run(ctx context.Context, p partition) error {
 	if c.write.NewAt != 0 || len(c.write.Mail.Recalls) > 0 {
 		return unsupported("writes without a load, or recalls")
@@ -79,14 +84,26 @@ func (c *commit) repeated(ctx context.Context, e *entity, refusal error) (bool, 
 	return receipt.Name == c.digest, err
 }
 
-// completeEarlier brings an earlier call's transaction to a quorum, and relays its outbox.
+// completeEarlier brings an earlier call's transaction to a quorum, removes the hints of the messages that it
+// has handled, and relays its outbox.
 func (c *commit) completeEarlier(ctx context.Context, p partition) (entity, error) {
 	e, err := c.entities.read(ctx, p, p.db.serial)
 	if err != nil {
 		return e, err
 	}
 	c.entities.remember(e)
+	c.removeHandled(ctx, p)
 	return e, c.relay.finish(ctx, &e)
+}
+
+// removeHandled relies on the last attempt of this process. If another attempt was applied, its messages are
+// gone too, and a hint is never used again. A scan finds what this misses.
+func (c *commit) removeHandled(ctx context.Context, p partition) {
+	id := commitID{p, c.digest}
+	if keys := c.entities.uncertain.get(id); len(keys) > 0 {
+		c.entities.uncertain.put(id, nil)
+		c.entities.hints.remove(ctx, keys...)
+	}
 }
 
 // confirm claims the entity for its shard's owner, and returns the refusal if e is still current.
@@ -153,6 +170,7 @@ func (c *commit) attempt(ctx context.Context, e entity) (entity, error) {
 	}
 	applied, err := c.entities.run(ctx, t)
 	if err != nil {
+		c.entities.uncertain.putWeighted(commitID{e.partition, c.digest}, t.obsolete, 1+len(t.obsolete)/4)
 		return e, err
 	}
 	if !applied {

@@ -92,8 +92,9 @@ func (d deadLetters) DeadLetters(ctx context.Context, cluster string, after int6
 // CountDeadLetters implements [store.Inbox]. After a failure, a count may be too high for a while.
 func (d deadLetters) CountDeadLetters(ctx context.Context, cluster string) (map[string]int, error) {
 	counts := map[string]int{}
+	var seen distinct
 	return counts, d.entities.hints.scan(ctx, cluster, []string{deadClass}, where(`due = 0`), 20*store.MaxPage, func(found []hint) (bool, error) {
-		for _, h := range d.settler.weed(ctx, found) {
+		for _, h := range seen.filter(d.settler.weed(ctx, found)) {
 			counts[h.Type]++
 		}
 		return true, nil

@@ -43,7 +43,7 @@ func (k keyspace) crashes(t *testing.T) {
 		"scan": func(c crash) {
 			eventually(c, "hints of outboxes", 0, func() any {
 				c.pending()
-				return c.count("ready", `class = 'ready' AND lane IN (0,1,2,3) AND due = -1`)
+				return c.hints("ready", ` AND due = -1`)
 			})
 		},
 	}
@@ -109,7 +109,7 @@ func (k keyspace) lateRelay(t *testing.T) {
 func (k keyspace) lateSender(t *testing.T) {
 	f := newFixture(t, k.openFull(t))
 	resume := k.pause(t, "left", func(db *cassandra.Full) error { return db.Enqueue(t.Context(), f.sends(text("left", "once"))) })
-	f.equal("hints", f.count("ready", `class = 'ready' AND lane IN (0,1,2,3)`), 1)
+	f.equal("hints", f.hints("ready", ""), 1)
 	page := must(f.db.Pending(t.Context(), f.ring.Cluster, store.Position{}, 1, 10))
 	f.equal("confirmed", must(f.db.Confirm(t.Context(), f.ring.Cluster, page)), "[]")
 	f.db.FenceEarly()

@@ -24,6 +24,7 @@ type entities struct {
 	hints   *hints
 	cache   cache[partition, entity] // a stale entry only makes a condition fail
 
+	uncertain    cache[commitID, []hintKey]      // what a commit with an unknown outcome makes false
 	reservations cache[entityVersion, time.Time] // when this process first waited for each
 }
 
@@ -131,6 +132,52 @@ func (s *entities) message(ctx context.Context, p partition, kind queueKind, at 
 	return &m, err
 }
 
+// referents returns what exists at the positions of some hints of one target.
+func (s *entities) referents(ctx context.Context, group []hint) (map[store.Position]entry, error) {
+	stored := map[store.Position]entry{}
+	if len(group) == 0 || group[0].Due == outboxDue {
+		return stored, nil
+	}
+	p, kind := s.partition(group[0].ring(), group[0].key), group[0].target().kind
+	if kind == keyTarget {
+		e, err := s.read(ctx, p, s.db.quorum)
+		if e.mail.Listed != (hintRef{}) {
+			stored[store.Position{}] = entry{Hint: e.mail.Listed}
+		}
+		return stored, err
+	}
+	for some := range slices.Chunk(group, queuePage) {
+		var keys []string
+		for _, h := range some {
+			keys = append(keys, rowKey(h.Position))
+		}
+		entries, err := readEntryRows(ctx, p.entryRows(kind, `key IN ? AND seq = 0`, keys))
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range entries {
+			stored[e.position()] = e
+		}
+	}
+	return stored, nil
+}
+
+// entryRows is a read at QUORUM.
+func (p partition) entryRows(kind queueKind, where string, args ...any) *gocql.Query {
+	return p.db.session.Query(`SELECT key, name FROM `+p.db.records+inPartition+` AND part = ? AND `+where, append(p.args(kind.part()), args...)...)
+}
+
+func readEntryRows(ctx context.Context, q *gocql.Query) (all []entry, err error) {
+	it := q.IterContext(ctx)
+	var key string
+	for text := []byte(nil); err == nil && it.Scan(&key, &text); {
+		one := entry{key: key}
+		err = decode(text, &one)
+		all = append(all, one)
+	}
+	return all, cmp.Or(unknown(it.Close()), err)
+}
+
 // take returns a message, or nil, and drops it in a transaction of change.
 func (s *entities) take(ctx context.Context, t *txn, kind queueKind, at store.Position) (*messageRow, error) {
 	m, err := s.message(ctx, t.partition, kind, at, s.db.quorum)
@@ -168,19 +215,14 @@ func (s *entities) run(ctx context.Context, t *txn) (applied bool, err error) {
 		return false, err
 	}
 	statements, err := s.prepare(ctx, t)
-	if err != nil {
-		return false, err
+	if err == nil {
+		applied, err = s.transact(ctx, statements...)
 	}
-	applied, err = s.transact(ctx, statements...)
 	switch {
-	case err != nil:
+	case err != nil && !errors.Is(err, errChanged):
 		return false, err
 	case !applied:
-		keys := make([]hintKey, len(t.hints))
-		for i, h := range t.hints {
-			keys[i] = h.hintKey
-		}
-		s.hints.remove(ctx, keys...)
+		s.hints.remove(ctx, keysOf(t.hints)...)
 	case t.owner:
 		s.remember(t.entity)
 	}
@@ -197,11 +239,9 @@ func (s *entities) transact(ctx context.Context, statements ...statement) (appli
 
 // prepare builds a transaction and writes what must precede it.
 func (s *entities) prepare(ctx context.Context, t *txn) (_ []statement, err error) {
-	lanes := map[string]int{}
-	for _, h := range t.hints {
-		if lanes[h.Class], err = s.hints.lanes.choose(ctx, h.lane().class); err != nil {
-			return nil, err
-		}
+	lanes, err := s.hints.plan(ctx, t.hints)
+	if err != nil {
+		return nil, err
 	}
 	t.setLanes(lanes)
 	statements, err := t.build()
@@ -210,7 +250,7 @@ func (s *entities) prepare(ctx context.Context, t *txn) (_ []statement, err erro
 	}
 	written := make(chan error, 1)
 	go func() { written <- writePlain(ctx, s.db, t.before...) }()
-	err = s.hints.add(ctx, t.hints...)
+	err = s.hints.add(ctx, lanes, t.hints)
 	return statements, cmp.Or(err, <-written)
 }
 

@@ -31,7 +31,20 @@ func (s *Store) StopClock(at time.Time) {
 // FenceEarly lets a scan refuse a paused writer without waiting for its request's timeout.
 func (f *Full) FenceEarly() { f.scanner.settler.fenceAfter = 0 }
 
-func (f *Full) SetLaneCapacity(hints int) { f.lanes.capacity = hints }
+func (f *Full) SetLaneCapacity(hints int) {
+	f.changeCollector(func(c *collector) { c.lanes.capacity = hints })
+}
+
+// CollectEarly shortens the waits that only a paused node of release 0.4.0 or a slow scan needs.
+func (f *Full) CollectEarly() {
+	f.changeCollector(func(c *collector) { c.waits.fixedDraining, c.waits.retired = c.waits.draining, time.Second })
+}
+
+func (f *Full) changeCollector(change func(*collector)) {
+	(*f.stopCollector)()
+	change(f.collector)
+	*f.stopCollector = background(f.collector.run)
+}
 
 // ExpireFeedHeaders treats every cached header of a feed as old.
 func (f *Full) ExpireFeedHeaders() { f.retention.feeds.headerLife = 0 }
@@ -40,3 +53,8 @@ func (f *Full) Reserved(ctx context.Context, r store.Ring, key string) (bool, er
 	version, err := f.inbox.entities.partition(r, key).read(ctx, new(entityHeader))
 	return isReserved(version), err
 }
+
+const ErasedStamp = fixedStamp + int64(stageErased)
+
+// SettlePatiently lets a scan settle all that it finds, however busy the machine is.
+func (f *Full) SettlePatiently() { f.scanner.settler.timeout = time.Minute }

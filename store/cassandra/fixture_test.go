@@ -240,6 +240,28 @@ func (f *fixture) count(table, where string, args ...any) (n int) {
 	return n
 }
 
+// lanes returns the lanes of a class that release 0.4.0 reads.
+func (f *fixture) lanes(class string) (all []int) {
+	it := f.db.Session().Query(`SELECT lane FROM test.troupe_lanes WHERE cluster = ? AND class = ?`, f.ring.Cluster, class).Iter()
+	for lane := 0; it.Scan(&lane); {
+		all = append(all, lane)
+	}
+	return must(all, it.Close())
+}
+
+// hints counts the rows in those lanes.
+func (f *fixture) hints(class, condition string) int {
+	f.Helper()
+	return f.count(tableOf(class), `class = ? AND lane IN ?`+condition, class, append(f.lanes(class), -1))
+}
+
+func tableOf(class string) string {
+	if class == "ready" {
+		return class
+	}
+	return "index"
+}
+
 // rows counts a part of an entity's partition.
 func (f *fixture) rows(id, part string) int {
 	return f.count("records", `kind = 'entity' AND type = ? AND id = ? AND part = ?`, f.ring.Type, id, part)

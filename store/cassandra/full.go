@@ -27,7 +27,8 @@ type Full struct {
 	retention
 	ringLocks
 	indexer
-	lanes *lanes
+	collector     *collector
+	stopCollector *func() // a pointer keeps Full comparable, as it was released
 }
 
 var _ interface {
@@ -35,6 +36,7 @@ var _ interface {
 	store.Splitter
 	store.Inbox
 	store.Confirmer
+	store.BacklogCounter
 	store.DeadLetterEraser
 	store.Reminders
 	store.Purger
@@ -64,28 +66,31 @@ func newFull(s *Store) *Full {
 	entities := &entities{db: s.db, journal: s.journal, hints: hints}
 	feeds := &feeds{db: s.db, turns: newTurns(), headerLife: feedHeaderLife}
 	relay := &relay{entities: entities, feeds: feeds, turns: newTurns()}
-	settler := &settler{entities: entities, relay: relay, fenceAfter: fenceAfter}
+	settler := &settler{entities: entities, relay: relay, fenceAfter: fenceAfter, timeout: settleTimeout}
 	projections := projections{s.db, feeds}
 	scanner := &scanner{entities: entities, settler: settler}
+	mover := mover{entities, settler}
+	collector := newCollector(mover)
 	return &Full{
-		Store:       s,
-		fullJournal: fullJournal{entities, relay},
-		inbox:       &inbox{entities: entities, relay: relay},
-		scanner:     scanner,
-		reminders:   reminders{entities},
-		deadLetters: deadLetters{entities, settler},
-		listing:     listing{entities, settler, relay},
-		projections: projections,
-		retention:   retention{hints, feeds, projections, scanner},
-		ringLocks:   ringLocks{s.db, s.state},
-		indexer:     indexer{entities, relay, s.state},
-		lanes:       lanes,
+		Store:         s,
+		fullJournal:   fullJournal{entities, relay},
+		inbox:         &inbox{entities: entities, relay: relay},
+		scanner:       scanner,
+		reminders:     reminders{entities},
+		deadLetters:   deadLetters{entities, settler},
+		listing:       listing{entities, settler, relay},
+		projections:   projections,
+		retention:     retention{hints, feeds, projections, scanner, new(cache[lane, int64])},
+		ringLocks:     ringLocks{s.db, s.state},
+		indexer:       indexer{entities, relay, s.state, mover},
+		collector:     collector,
+		stopCollector: new(background(collector.run)),
 	}
 }
 
 // Close closes the connections.
 func (f *Full) Close() error {
-	f.lanes.stop()
+	(*f.stopCollector)()
 	return f.Store.Close()
 }
 

@@ -49,6 +49,7 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("RemovedWorkflow", s.removedWorkflow)
 	t.Run("Expiry", s.expiry)
 	t.Run("Burst", s.burst)
+	t.Run("Upkeep", s.upkeep)
 }
 
 func (k keyspace) fullSuite(t *testing.T) {

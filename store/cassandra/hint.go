@@ -3,6 +3,7 @@ package cassandra
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
@@ -55,8 +56,8 @@ func classesBetween(from, until int64) (names []string) {
 }
 
 // A hint is an index entry that points to something in an entity's partition. It is written before the
-// transaction that makes it true, and deleted after the one that ends that. So a hint may be false, but
-// none is missing.
+// transaction that makes it true, and deleted after the one that ends that. So a hint may be false or a
+// duplicate, but none is missing.
 type hint struct {
 	hintKey
 	hintValue
@@ -92,8 +93,6 @@ func (k hintKey) lane() lane { return lane{class{k.cluster, k.Class}, k.Lane} }
 
 func (h hint) ring() store.Ring { return store.Ring{Cluster: h.cluster, Type: h.Type} }
 
-func (h hint) age(now time.Time) time.Duration { return now.Sub(time.UnixMicro(h.Written)) }
-
 func (h hint) queue() queueKind {
 	if h.Class == deadClass {
 		return dead
@@ -107,4 +106,61 @@ func (h hint) mayApply(e *entity) bool {
 	return conditional && (h.Version == nil || *h.Version == e.version) && (h.Tail == nil || *h.Tail == e.tail)
 }
 
-func compareHints(a, b hint) int { return cmp.Or(a.Compare(b.Position), cmp.Compare(a.key, b.key)) }
+func compareHints(a, b hint) int {
+	return cmp.Or(a.Compare(b.Position), cmp.Compare(a.key, b.key), cmp.Compare(a.Type, b.Type))
+}
+
+// A target is the list in an entity's partition that a hint points into.
+type target struct {
+	typ, key string
+	kind     queueKind // or one of the following
+}
+
+const (
+	outboxTarget = queueKinds + iota
+	keyTarget
+)
+
+func (h hint) target() target {
+	switch {
+	case h.Due == outboxDue:
+		return target{h.Type, h.key, outboxTarget}
+	case strings.HasPrefix(h.Class, keysClass):
+		return target{h.Type, h.key, keyTarget}
+	}
+	return target{h.Type, h.key, h.queue()}
+}
+
+// byTarget keeps the order within each group.
+func byTarget(page []hint) (groups [][]hint) {
+	places := map[target]int{}
+	for _, h := range page {
+		at, ok := places[h.target()]
+		if !ok {
+			at, groups = len(groups), append(groups, nil)
+			places[h.target()] = at
+		}
+		groups[at] = append(groups[at], h)
+	}
+	return groups
+}
+
+func keysOf(all []hint) (keys []hintKey) {
+	for _, h := range all {
+		keys = append(keys, h.hintKey)
+	}
+	return keys
+}
+
+// distinct removes the duplicates from the pages of one scan.
+type distinct struct{ last hint }
+
+func (d *distinct) filter(page []hint) (kept []hint) {
+	for _, h := range page {
+		if compareHints(h, d.last) != 0 {
+			kept = append(kept, h)
+		}
+		d.last = h
+	}
+	return kept
+}

@@ -2,11 +2,9 @@ package cassandra
 
 import (
 	"context"
-	"maps"
+	"errors"
 	"slices"
 	"time"
-
-	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/batch"
 )
@@ -34,30 +32,149 @@ func newHints(db *database, lanes *lanes) *hints {
 	return x
 }
 
-func (x *hints) add(ctx context.Context, all ...hint) error {
+// errChanged means that an attempt relied on something that has changed. The caller starts over.
+var errChanged = errors.New("changed meanwhile")
+
+// A lanePlan has the lane for each class of some new hints, and the views that it was chosen from.
+type lanePlan struct {
+	lanes map[string]lane
+	views map[string]*laneView
+}
+
+func (p lanePlan) place(ref *hintRef) {
+	l := p.lanes[ref.Class]
+	ref.Class, ref.Lane = l.name, l.number
+}
+
+// plan chooses open lanes. Timed hints go to the ready class if one is due before the barrier.
+func (x *hints) plan(ctx context.Context, all []hint) (lanePlan, error) {
+	p := lanePlan{map[string]lane{}, map[string]*laneView{}}
+	choose := func(name string, from class) (err error) {
+		if p.views[from.name] == nil {
+			p.views[from.name], err = x.lanes.writable(ctx, from)
+		}
+		if err == nil && p.lanes[name].class != from {
+			p.lanes[name] = lane{from, x.lanes.choose(p.views[from.name])}
+		}
+		return err
+	}
+	for _, h := range all {
+		var err error
+		if _, chosen := p.lanes[h.Class]; !chosen {
+			err = choose(h.Class, h.lane().class)
+		}
+		if err == nil && h.Class == timedClass && h.Due < p.views[timedClass].Barrier {
+			err = choose(timedClass, class{h.cluster, readyClass})
+		}
+		if err != nil {
+			return p, err
+		}
+	}
+	return p, nil
+}
+
+// add writes hints that were placed by a plan. It returns errChanged if the collector may have missed them.
+// They have the lowest timestamp, so that a deletion wins whatever the clocks.
+func (x *hints) add(ctx context.Context, p lanePlan, all []hint) error {
 	var writes []plainWrite
 	for _, h := range all {
-		l := h.lane()
-		x.lanes.changed(l)
-		writes = append(writes, plain(3, `INSERT INTO `+l.table(x.db)+` (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,?,?,?,?,?,?,?)`,
-			l.args(h.Due, h.ID, h.key, h.Nonce, encode(h.hintValue))...))
+		x.lanes.usage.note(h.lane(), laneUsage{added: 1})
+		writes = append(writes, x.insertion(h, 1))
 	}
-	return x.write(ctx, writes)
+	if err := x.write(ctx, writes); err != nil {
+		return err
+	}
+	for _, v := range p.views {
+		if v.age(time.Now()) < laneLease {
+			continue
+		}
+		current, err := x.lanes.refresh(ctx, v.class)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(all, func(h hint) bool { return h.Class == v.name && !current.accepts(h) }) {
+			return errChanged
+		}
+	}
+	return nil
+}
+
+// addAnywhere writes hints that no entity refers to.
+func (x *hints) addAnywhere(ctx context.Context, all []hint) error {
+	for {
+		p, err := x.plan(ctx, all)
+		if err != nil {
+			return err
+		}
+		for i := range all {
+			p.place(&all[i].hintRef)
+		}
+		err = x.add(ctx, p, all)
+		if !errors.Is(err, errChanged) {
+			return err
+		}
+	}
+}
+
+// rewrite changes the value of a hint, if that exists.
+func (x *hints) rewrite(ctx context.Context, h hint) error {
+	stamp, err := x.stamp(ctx, h.hintKey)
+	if err != nil || stamp == 0 {
+		return err
+	}
+	return x.write(ctx, []plainWrite{x.insertion(h, stamp+1)})
+}
+
+func (x *hints) insertion(h hint, stamp int64) plainWrite {
+	return plain(3, `INSERT INTO `+h.lane().table(x.db)+` (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,?,?,?,?,?,?,?) USING TIMESTAMP ?`,
+		h.args(encode(h.hintValue), stamp)...)
+}
+
+const atHint = inLane + ` AND due = ? AND id = ? AND entity = ? AND nonce = ?`
+
+func (k hintKey) args(more ...any) []any {
+	return append(k.lane().args(k.Due, k.ID, k.key, k.Nonce), more...)
+}
+
+// stamp returns the timestamp of a hint, or 0 if there is none.
+func (x *hints) stamp(ctx context.Context, k hintKey) (stamp int64, err error) {
+	it := x.db.session.Query(`SELECT WRITETIME(value) FROM `+k.lane().table(x.db)+atHint, k.args()...).IterContext(ctx)
+	it.Scan(&stamp)
+	return stamp, unknown(it.Close())
 }
 
 // remove deletes false hints, even if ctx has ended. One that remains is settled by a later reader.
 func (x *hints) remove(ctx context.Context, keys ...hintKey) {
-	var writes []plainWrite
-	for _, k := range keys {
-		l := k.lane()
-		x.lanes.changed(l)
-		writes = append(writes, plain(3, `DELETE FROM `+l.table(x.db)+inLane+` AND due = ? AND id = ? AND entity = ? AND nonce = ?`,
-			l.args(k.Due, k.ID, k.key, k.Nonce)...))
+	if len(keys) == 0 {
+		return
 	}
 	if ctx.Err() != nil {
 		var cancel func()
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), hintDeleteWait)
 		defer cancel()
+	}
+	var writes []plainWrite
+	var fixed []hintKey
+	for _, k := range keys {
+		if k.lane().fixed() {
+			fixed = append(fixed, k)
+			continue
+		}
+		x.lanes.usage.note(k.lane(), laneUsage{deleted: 1})
+		writes = append(writes, plain(3, `DELETE FROM `+k.lane().table(x.db)+atHint, k.args()...))
+	}
+	_ = x.write(ctx, writes)
+	x.removeFixed(ctx, fixed)
+}
+
+// removeFixed deletes hints of release 0.4.0, which have the timestamp of their writer's clock. A fixed high
+// timestamp would need no read, but compaction could not drop such tombstones while the lane is in use.
+func (x *hints) removeFixed(ctx context.Context, keys []hintKey) {
+	stamps, _ := mapAll(keys, func(k hintKey) (int64, error) { return x.stamp(ctx, k) })
+	stamp := slices.Max(append(stamps, time.Now().UnixMicro()))
+	var writes []plainWrite
+	for _, k := range keys {
+		writes = append(writes, plain(4, `DELETE FROM `+k.lane().table(x.db)+` USING TIMESTAMP ?`+atHint, append([]any{stamp}, k.args()...)...))
 	}
 	_ = x.write(ctx, writes)
 }
@@ -84,93 +201,4 @@ func (x *hints) flush(group []*hintWrite) {
 	for _, w := range group {
 		w.err = err
 	}
-}
-
-// A hintRange returns the condition that selects the hints of a class.
-type hintRange func(class string) statement
-
-func where(cql string, args ...any) hintRange {
-	return func(string) statement { return statement{cql, args} }
-}
-
-// A pageFunc handles a page of hints, and reports whether it wants the next.
-type pageFunc func([]hint) (more bool, err error)
-
-// scan passes the selected hints of some classes to f, in order and in pages of the given size.
-func (x *hints) scan(ctx context.Context, cluster string, classes []string, selected hintRange, size int, f pageFunc) error {
-	if size <= 0 || len(classes) == 0 {
-		return nil
-	}
-	all, err := x.lanes.list(ctx, cluster, classes...)
-	if err != nil {
-		return err
-	}
-	return x.scanLanes(ctx, slices.Collect(maps.Keys(all)), selected, size, f)
-}
-
-func (x *hints) scanLanes(ctx context.Context, all []lane, selected hintRange, size int, f pageFunc) error {
-	cursors, err := mapAll(all, func(l lane) (*laneCursor, error) {
-		s := selected(l.name)
-		q := x.db.session.Query(`SELECT due, id, entity, nonce, value FROM `+l.table(x.db)+inLane+` AND `+s.cql, l.args(s.args...)...)
-		c := &laneCursor{lane: l, rows: q.PageSize(size/len(all) + 32).Prefetch(0).IterContext(ctx)}
-		return c, c.advance()
-	})
-	if err != nil {
-		return err
-	}
-	var merged laneMerge
-	for _, c := range cursors {
-		merged.insert(c)
-	}
-	for len(merged) > 0 {
-		page, err := merged.take(size)
-		if err != nil {
-			return err
-		}
-		more, err := f(page)
-		if err != nil || !more {
-			return err
-		}
-	}
-	return nil
-}
-
-// A laneCursor reads one lane.
-type laneCursor struct {
-	lane    lane
-	rows    *gocql.Iter
-	current hint
-	ended   bool
-}
-
-func (c *laneCursor) advance() error {
-	k := hintKey{hintRef: hintRef{Class: c.lane.name, Lane: c.lane.number}, cluster: c.lane.cluster}
-	var value []byte
-	c.ended = !c.rows.Scan(&k.Due, &k.ID, &k.key, &k.Nonce, &value)
-	if c.ended {
-		return unknown(c.rows.Close())
-	}
-	c.current = hint{hintKey: k}
-	return decode(value, &c.current.hintValue)
-}
-
-// A laneMerge holds the cursors that have not ended, with the smallest hint last.
-type laneMerge []*laneCursor
-
-func (m *laneMerge) insert(c *laneCursor) {
-	if !c.ended {
-		at, _ := slices.BinarySearchFunc(*m, c, func(a, b *laneCursor) int { return compareHints(b.current, a.current) })
-		*m = slices.Insert(*m, at, c)
-	}
-}
-
-func (m *laneMerge) take(n int) (page []hint, err error) {
-	for len(page) < n && len(*m) > 0 && err == nil {
-		last := len(*m) - 1
-		c := (*m)[last]
-		*m, page = (*m)[:last], append(page, c.current)
-		err = c.advance()
-		m.insert(c)
-	}
-	return page, err
 }

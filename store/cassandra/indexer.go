@@ -1,9 +1,9 @@
 package cassandra
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -22,14 +22,16 @@ type indexer struct {
 	entities *entities
 	relay    *relay
 	state    *state
+	mover    mover
 }
 
 // Index passes over the keyspace and returns the number of entities. It lists those that nodes without all
-// features have created, publishes their events for projections, and writes the index entries of all
-// messages again. Run it after the last such node has stopped, and after a restore. It is idempotent and
+// features have created, publishes their events for projections, and replaces the index entries that
+// are missing. Run it after the last such node has stopped, and after a restore. It is idempotent and
 // can run beside traffic.
 func (x indexer) Index(ctx context.Context) (entities int, err error) {
 	var shardCounts cache[store.Ring, int]
+	var registered cache[class, bool]
 	for cursor := []byte(nil); ; {
 		var page []partition
 		var next []byte
@@ -41,7 +43,7 @@ func (x indexer) Index(ctx context.Context) (entities int, err error) {
 			return entities, fmt.Errorf("list the partitions: %w", err)
 		}
 		err = forAll(page, func(p partition) error {
-			if err := retry(ctx, func() error { return x.index(ctx, p, &shardCounts) }); err != nil {
+			if err := retry(ctx, func() error { return x.index(ctx, p, &shardCounts, &registered) }); err != nil {
 				return fmt.Errorf("index %s %v %.80q: %w", p.kind, p.ring, p.id, err)
 			}
 			return nil
@@ -79,7 +81,7 @@ func (x indexer) partitions(ctx context.Context, cursor []byte) (page []partitio
 	return page, next, unknown(it.Close())
 }
 
-func (x indexer) index(ctx context.Context, p partition, shardCounts *cache[store.Ring, int]) error {
+func (x indexer) index(ctx context.Context, p partition, shardCounts *cache[store.Ring, int], registered *cache[class, bool]) error {
 	shard, err := x.shardOf(ctx, p, shardCounts)
 	if err != nil {
 		return err
@@ -99,7 +101,7 @@ func (x indexer) index(ctx context.Context, p partition, shardCounts *cache[stor
 	if err != nil {
 		return err
 	}
-	if err := x.restoreHints(ctx, &e); err != nil {
+	if err := x.restoreHints(ctx, &e, registered); err != nil {
 		return err
 	}
 	e, err = x.entities.readWithoutOrphans(ctx, p)
@@ -145,9 +147,8 @@ func (x indexer) shardOf(ctx context.Context, p partition, counts *cache[store.R
 	return placement.ShardText(placement.JavaHash(id, shards)), nil
 }
 
-// restoreHints writes the hints that an entity refers to. Their transactions have ended, so they get no
-// conditions.
-func (x indexer) restoreHints(ctx context.Context, e *entity) error {
+// restoreHints replaces those hints of an entity that a scan would not find.
+func (x indexer) restoreHints(ctx context.Context, e *entity, registered *cache[class, bool]) error {
 	var all []hint
 	if e.mail.Listed != (hintRef{}) {
 		all = append(all, e.hint(e.mail.Listed, store.Position{}))
@@ -161,13 +162,45 @@ func (x indexer) restoreHints(ctx context.Context, e *entity) error {
 			return err
 		}
 	}
-	var registrations []plainWrite
-	seen := map[lane]bool{}
-	for _, h := range all {
-		if !seen[h.lane()] {
-			registrations = append(registrations, x.entities.hints.lanes.registration(h.lane()))
-		}
-		seen[h.lane()] = true
+	found, err := mapAll(all, func(h hint) (bool, error) { return x.findable(ctx, h, registered) })
+	if err != nil {
+		return err
 	}
-	return cmp.Or(writePlain(ctx, e.db, registrations...), x.entities.hints.add(ctx, all...))
+	var lost []hint
+	for i, h := range all {
+		if !found[i] {
+			lost = append(lost, h)
+		}
+	}
+	for _, group := range byTarget(lost) {
+		for some := range slices.Chunk(group, movePage) {
+			if err := x.mover.move(ctx, some); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// findable also lists the lanes of the hint's class in troupe_lanes again, once.
+func (x indexer) findable(ctx context.Context, h hint, registered *cache[class, bool]) (bool, error) {
+	lanes := x.entities.hints.lanes
+	v, err := lanes.recent(ctx, h.lane().class)
+	if err != nil {
+		return false, err
+	}
+	var numbers []int
+	read := false
+	for _, s := range v.readable() {
+		numbers = append(numbers, s.number)
+		read = read || s.number == h.Lane && h.Due >= s.floor
+	}
+	if !registered.get(v.class) {
+		if err := lanes.register(ctx, v.class, numbers); err != nil {
+			return false, err
+		}
+		registered.put(v.class, true)
+	}
+	stamp, err := x.entities.hints.stamp(ctx, h.hintKey)
+	return read && stamp != 0, err
 }

@@ -1,24 +1,31 @@
 package cassandra
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/troupe-go/troupe/store"
 )
 
 const (
-	// A lane closes at laneCapacity hints, and opens again below half of that. It is counted at random,
-	// countsPerFill times while it fills, so the chance that it reaches twice its capacity is e^-16.
-	laneCapacity  = 500_000
-	countsPerFill = 16
-	countTimeout  = time.Minute
+	// laneCapacity is the number of hints that a lane takes in its life. It also bounds its tombstones.
+	laneCapacity = 500_000
 
-	// A class has an open lane for each server, within these limits.
+	// A generation has a lane for each server, within these limits.
 	minOpenLanes = 4
 	maxOpenLanes = 64
 
-	laneTurn     = 50 * time.Millisecond // in one lane, so that concurrent hints share a request
-	laneListLife = 2 * time.Second
+	laneTurn = 50 * time.Millisecond // in one lane, so that concurrent hints share a request
+	viewLife = time.Second
+	// laneLease is how long a view allows writes to its open lanes. The collector waits longer before it
+	// drains a lane.
+	laneLease = 2 * time.Second
+
+	// fixedStamp plus a stage is the timestamp with which a fixed lane is closed. It stores the stage, and
+	// keeps release 0.4.0 from opening the lane again.
+	fixedStamp = 1 << 62
 )
 
 // A class is one sorted index of hints.
@@ -34,6 +41,8 @@ const inLane = ` WHERE cluster = ? AND class = ? AND lane = ?`
 
 func (l lane) args(more ...any) []any { return append([]any{l.cluster, l.name, l.number}, more...) }
 
+func (l lane) fixed() bool { return l.number < firstLane }
+
 func (c class) table(db *database) string {
 	if c.name == readyClass {
 		return db.prefix + "ready"
@@ -41,111 +50,206 @@ func (c class) table(db *database) string {
 	return db.prefix + "index"
 }
 
-// lanes divides each class into as many partitions as its size needs. A lane is registered before its
-// first hint and hints never move, so a reader of all registered lanes misses none.
+func (c class) partition(db *database) partition {
+	return partition{db, "lanes", store.Ring{Cluster: c.cluster}, c.name}
+}
+
+// A laneView is the lanes of a class at some time. It is shared, and never changed.
+type laneView struct {
+	class
+	directory
+	fixed map[int]stage
+	read  time.Time // before the request
+}
+
+// age also counts the time that the machine was suspended, which only the wall clock shows.
+func (v *laneView) age(now time.Time) time.Duration {
+	return max(now.Sub(v.read), now.Round(0).Sub(v.read.Round(0)))
+}
+
+// A laneSource is a lane to read, and the due time at which its needed hints begin.
+type laneSource struct {
+	lane
+	floor int64
+}
+
+func (v *laneView) sources(numbers []int) (all []laneSource) {
+	for _, n := range numbers {
+		s := laneSource{lane: lane{v.class, n}}
+		if !s.fixed() {
+			s.floor = v.Floor
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// readable returns the lanes that together have every hint.
+func (v *laneView) readable() []laneSource {
+	numbers := append(v.fixedAt(stageOpen), v.fixedAt(stageDraining)...)
+	for _, g := range v.Generations {
+		if g.Stage < stageRetired {
+			numbers = append(numbers, g.numbers()...)
+		}
+	}
+	return v.sources(numbers)
+}
+
+func (v *laneView) fixedAt(s stage) (numbers []int) {
+	for n, has := range v.fixed {
+		if has == s {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers
+}
+
+// lanes reads and changes the directories of the classes. It also lists each lane in troupe_lanes, from
+// before its first hint until it is retired, because release 0.4.0 looks there.
 type lanes struct {
 	db       *database
 	capacity int
 	offset   int64 // sets this process's turns apart from those of others
-	open     cache[class, openLanes]
-	toCount  chan lane
-	stop     func()
-}
-
-type openLanes struct {
-	numbers []int
-	read    time.Time
+	turns    *turns
+	views    cache[class, *laneView]
+	usage    usage
 }
 
 func newLanes(db *database) *lanes {
-	l := &lanes{db: db, capacity: laneCapacity, offset: rand.Int64N(maxOpenLanes), toCount: make(chan lane, maxOpenLanes)}
-	l.stop = background(l.run)
-	return l
+	return &lanes{db: db, capacity: laneCapacity, offset: rand.Int64N(maxOpenLanes), turns: newTurns()}
 }
 
-// list returns the lanes of some classes, and whether each is closed.
-func (l *lanes) list(ctx context.Context, cluster string, classes ...string) (map[lane]bool, error) {
-	it := l.db.session.Query(`SELECT class, lane, closed FROM `+l.db.prefix+`lanes WHERE cluster = ? AND class IN ?`, cluster, classes).IterContext(ctx)
-	all, one, closed := map[lane]bool{}, lane{class: class{cluster: cluster}}, false
-	for it.Scan(&one.name, &one.number, &closed) {
-		all[one] = closed
+// list returns the lanes to read for some classes.
+func (l *lanes) list(ctx context.Context, cluster string, classes ...string) (all []laneSource, err error) {
+	views, err := l.read(ctx, cluster, classes...)
+	for _, v := range views {
+		l.usage.touch(v.class)
+		all = append(all, v.readable()...)
 	}
-	return all, unknown(it.Close())
+	return all, err
 }
 
-// choose returns the lane for a new hint.
-func (l *lanes) choose(ctx context.Context, c class) (_ int, err error) {
-	open, now := l.open.get(c), time.Now()
-	if now.Sub(open.read) > laneListLife {
-		if open.numbers, err = l.replenish(ctx, c); err != nil {
-			return 0, err
-		}
-		l.open.put(c, openLanes{open.numbers, now})
+func (l *lanes) read(ctx context.Context, cluster string, classes ...string) (map[string]*laneView, error) {
+	views := map[string]*laneView{}
+	for _, name := range classes {
+		views[name] = &laneView{class: class{cluster, name}, fixed: map[int]stage{}, read: time.Now()}
 	}
-	turn := now.UnixNano()/int64(laneTurn) + l.offset
-	return open.numbers[turn%int64(len(open.numbers))], nil
+	fixed := make(chan error, 1)
+	go func() { fixed <- l.readFixed(ctx, cluster, classes, views) }()
+	err := l.readDirectories(ctx, cluster, classes, views)
+	if err := cmp.Or(err, <-fixed); err != nil {
+		return nil, err
+	}
+	for _, v := range views {
+		l.views.put(v.class, v)
+	}
+	return views, nil
 }
 
-// replenish returns the first open lanes, and adds lanes if there are too few.
-func (l *lanes) replenish(ctx context.Context, c class) (open []int, err error) {
-	all, err := l.list(ctx, c.cluster, c.name)
+func (l *lanes) readFixed(ctx context.Context, cluster string, classes []string, into map[string]*laneView) error {
+	it := l.db.session.Query(`SELECT class, lane, WRITETIME(closed) FROM `+l.db.prefix+`lanes WHERE cluster = ? AND class IN ? AND lane < ?`,
+		cluster, classes, firstLane).IterContext(ctx)
+	var name string
+	var number int
+	for stamp := int64(0); it.Scan(&name, &number, &stamp); {
+		into[name].fixed[number] = stage(max(stamp-fixedStamp, 0))
+	}
+	return unknown(it.Close())
+}
+
+func (l *lanes) readDirectories(ctx context.Context, cluster string, classes []string, into map[string]*laneView) error {
+	it := l.db.session.Query(`SELECT DISTINCT id, header FROM `+l.db.records+` WHERE kind = 'lanes' AND cluster = ? AND type = '' AND id IN ?`,
+		cluster, classes).IterContext(ctx)
+	var name string
+	var damaged error
+	for header := []byte(nil); damaged == nil && it.Scan(&name, &header); {
+		damaged = decode(header, &into[name].directory)
+	}
+	return cmp.Or(unknown(it.Close()), damaged)
+}
+
+func (l *lanes) refresh(ctx context.Context, c class) (*laneView, error) {
+	views, err := l.read(ctx, c.cluster, c.name)
+	return views[c.name], err
+}
+
+// recent returns a view that is at most viewLife old.
+func (l *lanes) recent(ctx context.Context, c class) (*laneView, error) {
+	if v := l.views.get(c); v != nil && v.age(time.Now()) < viewLife {
+		return v, nil
+	}
+	return l.refresh(ctx, c)
+}
+
+// writable returns a recent view with an open generation.
+func (l *lanes) writable(ctx context.Context, c class) (*laneView, error) {
+	release, err := l.turns.take(ctx, c.partition(l.db)) // concurrent writers share one read
 	if err != nil {
 		return nil, err
 	}
-	var added []plainWrite
-	want := min(max(len(l.db.session.GetHosts()), minOpenLanes), maxOpenLanes)
-	for n := 0; len(open) < want; n++ {
-		closed, exists := all[lane{c, n}]
-		if !exists {
-			added = append(added, l.registration(lane{c, n}))
+	defer release()
+	v, err := l.recent(ctx, c)
+	if err != nil || len(v.Generations) > 0 {
+		return v, err
+	}
+	if err := l.advance(ctx, c, 0, stageFull); err != nil {
+		return nil, err
+	}
+	return l.refresh(ctx, c)
+}
+
+// choose returns the lane for a new hint.
+func (l *lanes) choose(v *laneView) int {
+	g, turn := v.open(), time.Now().UnixNano()/int64(laneTurn)+l.offset
+	return g.First + int(turn%int64(g.Lanes))
+}
+
+// change edits a directory.
+func (l *lanes) change(ctx context.Context, c class, edit func(*directory) error) (directory, error) {
+	v, err := update(ctx, c.partition(l.db), func(d *directory) ([]statement, error) { return nil, edit(d) })
+	l.views.put(c, nil)
+	return v.header, err
+}
+
+// advance moves a generation on to a stage. If that is the open one, it opens the next.
+func (l *lanes) advance(ctx context.Context, c class, first int, to stage) error {
+	d, err := l.change(ctx, c, func(d *directory) error {
+		if d.open().First == first {
+			next := d.successor(l.perGeneration())
+			d.Generations = append(d.Generations, next)
+			d.advance(first, to)
+			return l.register(ctx, c, next.numbers())
 		}
-		if !closed {
-			open = append(open, n)
-		}
-	}
-	return open, writePlain(ctx, l.db, added...)
-}
-
-func (l *lanes) registration(of lane) plainWrite {
-	return plain(2, `INSERT INTO `+l.db.prefix+`lanes (cluster, class, lane) VALUES (?,?,?)`, of.args()...)
-}
-
-// changed notes that a hint was added or deleted. Sampling needs no state that a restart could lose.
-func (l *lanes) changed(of lane) {
-	if rand.IntN(l.capacity) >= countsPerFill {
-		return
-	}
-	select {
-	case l.toCount <- of:
-	default: // a later sample replaces this one
-	}
-}
-
-func (l *lanes) run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case one := <-l.toCount:
-			_ = l.count(ctx, one) // the next sample tries again
-		}
-	}
-}
-
-// count closes or opens a lane by its size. It reads pages, since one count(*) could time out.
-func (l *lanes) count(ctx context.Context, of lane) error {
-	ctx, cancel := context.WithTimeout(ctx, countTimeout)
-	defer cancel()
-	it := l.db.session.Query(`SELECT due FROM `+of.table(l.db)+inLane+` LIMIT ?`, of.args(l.capacity)...).IterContext(ctx)
-	size := 0
-	for it.Scan(nil) {
-		size++
-	}
-	full := size == l.capacity
-	err := it.Close()
-	if err != nil || !full && size >= l.capacity/2 {
+		d.advance(first, to)
+		return nil
+	})
+	if err != nil || to < stageRetired {
 		return err
 	}
-	defer l.open.put(of.class, openLanes{})
-	return writePlain(ctx, l.db, plain(2, `INSERT INTO `+l.db.prefix+`lanes (cluster, class, lane, closed) VALUES (?,?,?,?)`, of.args(full)...))
+	unused := d.unusedAround(first)
+	return writePlain(ctx, l.db, plain(2, `DELETE FROM `+l.db.prefix+`lanes WHERE cluster = ? AND class = ? AND lane >= ? AND lane < ?`,
+		c.cluster, c.name, unused.first, unused.end))
+}
+
+func (l *lanes) perGeneration() int {
+	return min(max(len(l.db.session.GetHosts()), minOpenLanes), maxOpenLanes)
+}
+
+func (l *lanes) register(ctx context.Context, c class, numbers []int) error {
+	var writes []plainWrite
+	for _, n := range numbers {
+		writes = append(writes, plain(2, `INSERT INTO `+l.db.prefix+`lanes (cluster, class, lane) VALUES (?,?,?)`, lane{c, n}.args()...))
+	}
+	return writePlain(ctx, l.db, writes...)
+}
+
+// advanceFixed moves fixed lanes on to a stage. Their rows stay, so that release 0.4.0 opens other lanes.
+func (l *lanes) advanceFixed(ctx context.Context, c class, numbers []int, to stage) error {
+	var writes []plainWrite
+	for _, n := range numbers {
+		writes = append(writes, plain(2, `INSERT INTO `+l.db.prefix+`lanes (cluster, class, lane, closed) VALUES (?,?,?,true) USING TIMESTAMP ?`,
+			lane{c, n}.args(fixedStamp+int64(to))...))
+	}
+	defer l.views.put(c, nil)
+	return writePlain(ctx, l.db, writes...)
 }

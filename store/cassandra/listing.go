@@ -34,10 +34,11 @@ func (l listing) Entities(ctx context.Context, r store.Ring, after string, limit
 
 func (l listing) page(ctx context.Context, r store.Ring, after string, limit int) (page []*entity, err error) {
 	selected := where(`due = 0 AND id = 0 AND entity > ?`, after)
+	var seen distinct
 	err = l.entities.hints.scan(ctx, r.Cluster, []string{keysClass + r.Type}, selected, limit, func(found []hint) (bool, error) {
-		listed, err := mapAll(found, func(h hint) (*entity, error) {
+		listed, err := mapAll(seen.filter(found), func(h hint) (*entity, error) {
 			e, err := l.entities.read(ctx, l.entities.partition(r, h.key), l.entities.db.quorum)
-			if err == nil && e.mail.Listed != h.hintRef {
+			if err == nil && e.mail.Listed == (hintRef{}) {
 				l.settler.discard(ctx, h)
 				return nil, nil
 			}

@@ -169,12 +169,9 @@ func (r *relay) publish(ctx context.Context, feed partition, rows []outboxRow) e
 		}
 		h := (&entity{partition: row.from}).hint(hintRef{Class: prunedClass + feed.ring.Type}, store.Position{ID: row.number})
 		h.Pruned = prunedEvents{feed.id, head, row.Pruned}
-		if h.Lane, err = r.entities.hints.lanes.choose(ctx, h.lane().class); err != nil {
-			return err
-		}
 		pruned = append(pruned, h)
 	}
-	return r.entities.hints.add(ctx, pruned...)
+	return r.entities.hints.addAnywhere(ctx, pruned)
 }
 
 // catchUp finishes an entity's outbox, and publishes to its feed what a [Store] has written, a page at a time.

@@ -4,14 +4,13 @@ import (
 	"context"
 	"math"
 	"sync"
-	"time"
 
 	"github.com/troupe-go/troupe/store"
 )
 
 const (
 	releasePage  = 256
-	releaseSkips = 10_000 // hints of a lane that a call passes over, because projections lag
+	releaseSkips = 50_000 // hints of a lane that a call passes over, because projections lag
 	// releaseBuckets is how many buckets a call passes before it shortens their hint. After a timeout, the
 	// next call continues there.
 	releaseBuckets = 16
@@ -30,27 +29,24 @@ type retention struct {
 	feeds       *feeds
 	projections projections
 	scanner     *scanner
+	resume      *cache[lane, int64] // the ID at which the next call continues
 }
 
 // ReleaseEvents implements [store.Projections]. Every pruned event stays in its feed until then, even if no
 // projection needs it. It first relays the outboxes that crashes have left, because a program without
 // durable messages never calls Pending.
 func (s retention) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (int, error) {
-	err := s.scanner.finishOutboxes(ctx, r.Cluster, time.Now())
+	err := s.scanner.finishOutboxes(ctx, r.Cluster)
 	if err != nil {
 		return 0, err
 	}
 	all, err := s.hints.lanes.list(ctx, r.Cluster, prunedClass+r.Type)
 	call := &release{retention: s, ring: r, left: limit}
-	for l := range all { // in random order, so that nodes share the work
+	for _, l := range sample(all, len(all)) { // in random order, so that nodes share the work
 		if err != nil || call.left <= 0 {
 			break
 		}
-		call.lagging, call.skipped = map[string]bool{}, 0
-		err = s.hints.scanLanes(ctx, []lane{l}, where(`due = 0`), min(limit+1, releasePage), func(found []hint) (bool, error) {
-			err := call.page(ctx, found)
-			return call.left > 0 && call.skipped < releaseSkips, err
-		})
+		err = call.lane(ctx, l)
 	}
 	return limit - call.left, err
 }
@@ -64,6 +60,23 @@ type release struct {
 	mu      sync.Mutex
 	left    int             // events that it may still delete
 	lagging map[string]bool // shards in which an older hint has unread events
+}
+
+// lane continues where the last call has stopped, so that the hints of a lagging shard hide no others.
+func (r *release) lane(ctx context.Context, l laneSource) error {
+	r.lagging, r.skipped = map[string]bool{}, 0
+	stopped := false
+	selected := where(`due = 0 AND id >= ?`, r.resume.get(l.lane))
+	err := r.hints.scanLanes(ctx, []laneSource{l}, selected, min(r.left+1, releasePage), func(found []hint) (bool, error) {
+		r.resume.put(l.lane, found[0].ID)
+		err := r.page(ctx, found)
+		stopped = r.left <= 0 || r.skipped >= releaseSkips
+		return !stopped, err
+	})
+	if err == nil && !stopped {
+		r.resume.put(l.lane, 0)
+	}
+	return err
 }
 
 // page reads the offsets after the hints, so that it sees each projection that is older than the pruning.
@@ -115,7 +128,7 @@ func (r *release) erase(ctx context.Context, h hint, read int64) error {
 	for bucket := feedBucket(h.Pruned.Seqs.First); bucket <= feedBucket(h.Pruned.Seqs.Last); bucket++ {
 		if bucket-feedBucket(h.Pruned.Seqs.First) == releaseBuckets {
 			h.Pruned.Seqs.First = bucket*feedBucketRows + 1
-			err := r.hints.add(ctx, h)
+			err := r.hints.rewrite(ctx, h)
 			if err != nil {
 				return err
 			}

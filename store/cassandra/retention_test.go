@@ -48,7 +48,42 @@ func (k keyspace) longPrunedRange(t *testing.T) {
 			break
 		}
 	}
-	f.equal("events and hints", []int{len(f.feed()), f.count("index", `class = 'pruned t' AND lane IN (0,1,2,3)`)}, "[2 0]")
+	f.equal("events and hints", []int{len(f.feed()), f.hints("pruned t", "")}, "[2 0]")
+}
+
+// stuckProjection has more unread prunings of one shard in a lane than a call passes over.
+func (k keyspace) stuckProjection(t *testing.T) {
+	f, ctx := newFixture(t, k.openFull(t)), t.Context()
+	reader := store.ProjectionID{Cluster: f.ring.Cluster, Name: "p"}
+	must(0, f.db.RegisterProjection(ctx, store.Projection{ProjectionID: reader, Type: "t", Workers: 1}))
+	stuck := store.Tenure{Shard: f.ring.Shard("stuck"), Epoch: f.owner.Epoch}
+	must(0, f.db.Claim(ctx, stuck))
+	for id, owner := range map[string]store.Tenure{"unread": stuck, "erased": f.owner} {
+		f.commit(write(owner, id, 0, 1))
+		deletion := f.state(id, 1)
+		deletion.Tenure, deletion.Prune = owner, 2
+		f.commit(deletion)
+	}
+	var lane int
+	var value string
+	from := `FROM test.troupe_index WHERE cluster = ? AND class = 'pruned t' AND lane IN ? AND entity = ? ALLOW FILTERING`
+	must(0, f.db.Session().Query(`SELECT lane `+from, f.ring.Cluster, f.lanes("pruned t"), "erased").Scan(&lane))
+	must(0, f.db.Session().Query(`SELECT value `+from, f.ring.Cluster, f.lanes("pruned t"), "unread").Scan(&value))
+	for page := range size(11, 60) {
+		b := f.db.Session().Batch(gocql.UnloggedBatch)
+		for i := range 1000 {
+			b.Query(`INSERT INTO test.troupe_index (cluster, class, lane, due, id, entity, nonce, value) VALUES (?,'pruned t',?,0,?,'unread',0,?)`,
+				f.ring.Cluster, lane, 1+1000*page+i, value)
+		}
+		must(0, b.Exec())
+	}
+	must(0, f.db.SaveOffsets(ctx, store.Checkpoint{ProjectionID: reader, Generation: 1, Worker: f.owner, Offsets: []store.Offset{{Shard: "1", Position: 1}}}))
+	released := 0
+	for range size(1, 2) {
+		released += must(f.db.ReleaseEvents(ctx, f.ring, 1000))
+	}
+	unread := must(f.db.ReadEvents(ctx, f.ring, []store.Offset{{Shard: "stuck"}}, 10))[0]
+	f.equal("released, retained and unread", []int{released, len(f.feed()), len(unread)}, "[1 0 1]")
 }
 
 // returningOwner gives a shard back to a node after the last event that it wrote there was erased.

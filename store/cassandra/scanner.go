@@ -3,14 +3,13 @@ package cassandra
 import (
 	"context"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
 )
 
-// floorLife bounds the delay of a timed hint that was written below a floor, by a node that was paused for
-// longer than dueSoon.
+// floorLife bounds the delay of a timed hint that was written below a timedFloor, by a node of release 0.4.0
+// that was paused for longer than dueSoon.
 const floorLife = 10 * time.Minute
 
 // A scanner lists the messages of a whole cluster.
@@ -20,7 +19,7 @@ type scanner struct {
 	floors   cache[string, timedFloor] // by cluster
 }
 
-// A timedFloor is a due time below which the timed class had only tombstones.
+// A timedFloor is a due time below which the fixed lanes of the timed class had only tombstones.
 type timedFloor struct {
 	due   int64
 	since time.Time // the last scan from the start
@@ -34,21 +33,19 @@ func (s *scanner) Pending(ctx context.Context, cluster string, after store.Posit
 		floor = timedFloor{since: now}
 	}
 	if fromStart {
-		if err := s.finishOutboxes(ctx, cluster, now); err != nil {
+		if err := s.finishOutboxes(ctx, cluster); err != nil {
 			return nil, err
 		}
 	}
+	var seen distinct
 	emptyBelow := min(until, now.UnixMicro())
 	err = s.entities.hints.scan(ctx, cluster, classesBetween(after.Due, until), dueBetween(after, until, floor.due), limit, func(found []hint) (bool, error) {
-		for _, h := range s.settler.weed(ctx, found) {
+		for _, h := range seen.filter(s.settler.weed(ctx, found)) {
 			page = append(page, store.Message{Position: h.Position, Type: h.Type, Entity: string(h.Entity), Sent: h.Sent})
 			if h.Class == timedClass {
 				emptyBelow = min(emptyBelow, h.Due)
 			}
 		}
-		page = slices.CompactFunc(page, func(a, b store.Message) bool {
-			return a.Position == b.Position && a.Type == b.Type && a.Entity == b.Entity
-		})
 		return len(page) < limit, nil
 	})
 	if err == nil && fromStart && len(page) < limit {
@@ -57,11 +54,11 @@ func (s *scanner) Pending(ctx context.Context, cluster string, after store.Posit
 	return page[:min(len(page), max(limit, 0))], err
 }
 
-func dueBetween(after store.Position, until, timedFloor int64) hintRange {
-	return func(class string) statement {
-		from, lowest := after, int64(0)
-		if class == timedClass {
-			lowest = timedFloor
+func dueBetween(after store.Position, until, fixedFloor int64) hintRange {
+	return func(s laneSource) statement {
+		from, lowest := after, s.floor
+		if s.name == timedClass && s.fixed() {
+			lowest = fixedFloor
 		}
 		if from.Due < lowest {
 			from = store.Position{Due: lowest}
@@ -70,14 +67,18 @@ func dueBetween(after store.Position, until, timedFloor int64) hintRange {
 	}
 }
 
-func (s *scanner) finishOutboxes(ctx context.Context, cluster string, now time.Time) error {
-	overdue := where(`due = ? AND id < ?`, outboxDue, now.Add(-doubtAfter).UnixMicro())
-	return s.entities.hints.scan(ctx, cluster, []string{readyClass}, overdue, store.MaxPage, func(found []hint) (bool, error) {
-		for before := math.MaxInt; len(found) < before && time.Since(now) < settleTimeout; {
-			before = len(found)
-			found = s.settler.weed(ctx, found)
-		}
+func (s *scanner) finishOutboxes(ctx context.Context, cluster string) error {
+	return s.entities.hints.scan(ctx, cluster, []string{readyClass}, where(`due = ?`, outboxDue), store.MaxPage, func(found []hint) (bool, error) {
+		s.settler.weed(ctx, found)
 		return false, nil
+	})
+}
+
+// Backlogs implements [store.BacklogCounter].
+func (s *scanner) Backlogs(ctx context.Context, r store.Ring, ids []string) ([]store.Backlog, error) {
+	return mapAll(ids, func(id string) (store.Backlog, error) {
+		e, err := s.entities.read(ctx, s.entities.recipient(r.Cluster, r.Type, id), s.entities.db.quorum)
+		return e.backlog(), err
 	})
 }
 

@@ -24,6 +24,7 @@ type txn struct {
 	before   []plainWrite // must precede it
 	changes  []statement
 	added    [queueKinds][]messageRow
+	moved    [queueKinds][]entry // with their new hints
 	removed  [queueKinds]map[string]bool
 	lastID   int64
 	hints    []hint    // that it makes true
@@ -84,6 +85,19 @@ func (t *txn) put(kind queueKind, due int64, m message) {
 
 // newRef returns a reference without its lane; see setLanes.
 func (t *txn) newRef(class string) hintRef { return hintRef{Class: class, Nonce: t.nonce} }
+
+// move replaces the hint of a stored message, or of the entity's key.
+func (t *txn) move(h hint, stored entry) {
+	h.hintRef, h.Version, h.Tail = t.newRef(h.Class), nil, nil
+	t.owner, t.hints = true, append(t.hints, h)
+	kind := h.target().kind
+	if kind == keyTarget {
+		t.mail.Listed = h.hintRef
+		return
+	}
+	stored.Hint = h.hintRef
+	t.moved[kind], t.queues[kind] = append(t.moved[kind], stored), queue{}
+}
 
 // rewrite changes a message in its place.
 func (t *txn) rewrite(kind queueKind, m messageRow) {
@@ -204,11 +218,16 @@ func (t *txn) unstage() {
 		t.remove(`part = 'outbox' AND key = '' AND seq > ?`, t.mail.Outbox.Last))
 }
 
-// setLanes completes the references to the new hints, given the lane for each class.
-func (t *txn) setLanes(lanes map[string]int) {
+// setLanes completes the references to the new hints.
+func (t *txn) setLanes(p lanePlan) {
 	set := func(ref *hintRef) {
 		if ref.Nonce == t.nonce {
-			ref.Lane = lanes[ref.Class]
+			p.place(ref)
+		}
+	}
+	for _, entries := range t.moved {
+		for i := range entries {
+			set(&entries[i].Hint)
 		}
 	}
 	set(&t.mail.Listed)
@@ -250,6 +269,12 @@ func (t *txn) build() ([]statement, error) {
 }
 
 func (t *txn) buildQueue(kind queueKind) {
+	for _, e := range t.moved[kind] {
+		t.changes = append(t.changes, statement{
+			`UPDATE ` + t.db.records + ` SET name = ?` + inPartition + ` AND part = ? AND key = ? AND seq = 0`,
+			append([]any{string(encode(e))}, t.args(kind.part(), e.key)...),
+		})
+	}
 	if len(t.added[kind])+len(t.removed[kind]) == 0 {
 		return
 	}

@@ -149,14 +149,18 @@ func (k keyspace) growingIndex(t *testing.T) {
 		f.commit(writes...)
 	}
 	sizes := func() (all []int) {
-		for lane := range f.count("lanes", `class = 'keys t'`) {
+		for _, lane := range f.lanes("keys t") {
 			all = append(all, f.count("index", `class = 'keys t' AND lane = ?`, lane))
 		}
 		return all
 	}
-	for f.count("lanes", `class = 'keys t' AND lane < 4 AND closed = true ALLOW FILTERING`) < 4 && len(want) < 100*capacity {
+	for len(want) < 4*capacity {
 		add()
 	}
+	eventually(t, "a hint in a further lane", true, func() any {
+		add()
+		return slices.ContainsFunc(sizes()[4:], func(n int) bool { return n > 0 })
+	})
 	f.db = k.openFull(t)
 	f.db.SetLaneCapacity(capacity)
 	closed := sizes()[:4]
@@ -187,7 +191,7 @@ func (k keyspace) erasure(t *testing.T) {
 	const buckets = ` AND type = 't' AND bucket IN (0,1,2,3,4)`
 	f.equal("copies", []int{
 		f.rows("a", "event"), f.rows("a", "outbox"), f.count("archive", `id = 'a' AND part = 'event'`+buckets),
-		f.count("feed", `shard = '1'`+buckets), f.count("positions", `id = 'a'`+buckets), f.count("index", `class = 'pruned t' AND lane IN (0,1,2,3)`),
+		f.count("feed", `shard = '1'`+buckets), f.count("positions", `id = 'a'`+buckets), f.hints("pruned t", ""),
 	}, make([]int, 6))
 
 	purge := func() int {

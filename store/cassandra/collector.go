@@ -1,0 +1,295 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/wake"
+)
+
+const (
+	collectEvery   = 500 * time.Millisecond
+	collectTimeout = time.Minute // of each step
+	collectorLease = 15 * time.Second
+	maxPassPause   = time.Minute
+
+	// Counts also follow the time, because release 0.4.0 does not report its deletions.
+	firstRecount = 10 * time.Second
+	lastRecount  = time.Hour
+
+	floorEvery = 10 * time.Second
+)
+
+// collectorWaits are the times that lanes stay in a stage.
+type collectorWaits struct {
+	draining      time.Duration // until every writer has seen the stage, or will check again
+	fixedDraining time.Duration // release 0.4.0 does not check again, but its requests have ended by then
+	retired       time.Duration // until the scans that have listed the lane have ended
+}
+
+var defaultWaits = collectorWaits{laneLease + laneLease/10, 30 * time.Second, time.Minute}
+
+// A collector keeps tombstones out of scans. It replaces the lanes that have many, after it has moved their
+// live hints. Compaction cannot be relied on for that: it does not merge repaired files with others.
+//
+// Every step is safe to repeat, and on several nodes at once. A lease for each class only saves work.
+type collector struct {
+	lanes *lanes
+	hints *hints
+	mover mover
+	name  string
+	waits collectorWaits
+}
+
+func newCollector(m mover) *collector {
+	x := m.entities.hints
+	return &collector{lanes: x.lanes, hints: x, mover: m, name: rand.Text(), waits: defaultWaits}
+}
+
+// run gives each class that this process uses a goroutine, so that a long drain delays no other class.
+func (c *collector) run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	wakeups := map[class]chan struct{}{}
+	for ; ctx.Err() == nil; wake.Sleep(ctx, collectEvery) {
+		for _, used := range c.lanes.usage.used() {
+			if wakeups[used] == nil {
+				wakeup := make(chan struct{}, 1)
+				wakeups[used] = wakeup
+				one := &classCollector{collector: c, class: used, recountAfter: firstRecount, counted: time.Now()}
+				running.Go(func() { one.run(ctx, wakeup) })
+			}
+			select {
+			case wakeups[used] <- struct{}{}:
+			default:
+			}
+		}
+	}
+}
+
+// A classCollector is the collector's goroutine for one class.
+type classCollector struct {
+	*collector
+	class class
+
+	seen         map[milestone]time.Time // when this process first saw each
+	counted      time.Time
+	recountAfter time.Duration
+	leasedUntil  time.Time
+}
+
+func (c *classCollector) run(ctx context.Context, wakeup <-chan struct{}) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-wakeup:
+		}
+		began := time.Now()
+		unfinished, err := c.pass(ctx)
+		if unfinished || err != nil {
+			c.lanes.usage.touch(c.class)
+		}
+		if err != nil { // the next pass starts over
+			wake.Sleep(ctx, min(4*time.Since(began)+time.Second, maxPassPause))
+		}
+	}
+}
+
+// pass does the tasks that are due, and reports whether some are left.
+func (c *classCollector) pass(ctx context.Context) (unfinished bool, err error) {
+	v, err := c.report(ctx)
+	if err != nil {
+		return true, err
+	}
+	now := time.Now()
+	recount := now.Sub(c.counted) >= c.recountAfter
+	if recount {
+		c.counted, c.recountAfter = now, min(2*c.recountAfter, lastRecount)
+	}
+	tasks := plan(v, planning{c.waits, c.lanes.capacity, c.lanes.perGeneration(), recount})
+	c.seen = firstSeen(c.seen, tasks, now)
+	for _, t := range tasks {
+		unfinished = unfinished || t.action != raiseBarrier && t.action != closeFixed
+		if now.Sub(c.seen[t.milestone]) < t.wait {
+			continue
+		}
+		leased, failed := c.lease(ctx)
+		if !leased {
+			return true, failed
+		}
+		err = cmp.Or(err, c.do(ctx, v, t))
+	}
+	return unfinished, err
+}
+
+// report adds this process's usage to the directory, and returns a recent view.
+func (c *classCollector) report(ctx context.Context) (*laneView, error) {
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
+	defer cancel()
+	v, err := c.lanes.recent(ctx, c.class)
+	if err != nil {
+		return nil, err
+	}
+	used := byGeneration(&v.directory, c.lanes.usage.take(c.class))
+	for first, u := range used {
+		used[first] = u.rounded(min(usageStep, c.lanes.capacity))
+	}
+	maps.DeleteFunc(used, func(_ int, u laneUsage) bool { return u == laneUsage{} })
+	if len(used) == 0 {
+		return v, nil
+	}
+	_, err = c.lanes.change(ctx, c.class, func(d *directory) error {
+		for first, u := range used {
+			if g := d.find(first); g != nil {
+				g.Added, g.Deleted = g.Added+u.added, g.Deleted+u.deleted
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		for first, u := range used { // counting twice only makes a generation close early
+			c.lanes.usage.note(lane{c.class, first}, u)
+		}
+		return nil, err
+	}
+	return c.lanes.refresh(ctx, c.class)
+}
+
+// lease acquires or renews the class's lease, and reports whether this process has it.
+func (c *classCollector) lease(ctx context.Context) (bool, error) {
+	began := time.Now()
+	if c.leasedUntil.Sub(began) > collectorLease/2 {
+		return true, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
+	defer cancel()
+	p := c.class.partition(c.lanes.db)
+	p.kind = "collector"
+	var held bool
+	err := updateAt(ctx, p, func(h *leaseHeader, now time.Time) error {
+		held = h.Owner == c.name || !now.Before(h.Until)
+		if !held {
+			return errUnchanged
+		}
+		*h = leaseHeader{Owner: c.name, Until: now.Add(collectorLease)}
+		return nil
+	})
+	if !held || err != nil {
+		return false, err
+	}
+	c.leasedUntil = began.Add(collectorLease)
+	return true, nil
+}
+
+func (c *classCollector) do(ctx context.Context, v *laneView, t task) (err error) {
+	var moved bool
+	if t.action == drainLanes || t.action == raiseFloor {
+		moved, err = c.drain(ctx, v.sources(t.lanes), t.before)
+		if err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
+	defer cancel()
+	switch t.action {
+	case closeFull:
+		return c.advance(ctx, t, stageFull)
+	case closeFixed:
+		return c.advance(ctx, t, stageDraining)
+	case countLanes:
+		return c.count(ctx, v, t)
+	case drainLanes:
+		if moved {
+			return c.advance(ctx, t, stageRetired)
+		}
+		return c.erase(ctx, t)
+	case eraseLanes:
+		return c.erase(ctx, t)
+	case raiseBarrier:
+		return c.raiseBarrier(ctx)
+	case raiseFloor:
+		_, err = c.lanes.change(ctx, c.class, func(d *directory) error {
+			d.Floor = max(d.Floor, t.before)
+			return nil
+		})
+	}
+	return err
+}
+
+func (c *classCollector) advance(ctx context.Context, t task, to stage) error {
+	if t.lanes[0] < firstLane {
+		return c.lanes.advanceFixed(ctx, c.class, t.lanes, to)
+	}
+	return c.lanes.advance(ctx, c.class, t.lanes[0], to)
+}
+
+// count starts to drain a generation if it is worn. It stops reading once it is clear that it is not.
+func (c *classCollector) count(ctx context.Context, v *laneView, t task) error {
+	g, live := v.find(t.lanes[0]), 0
+	err := c.hints.scanLanes(ctx, v.sources(t.lanes), dueBefore(endOfTime), min(g.wornAt()+1, 5000), func(found []hint) (bool, error) {
+		live += len(found)
+		return live <= g.wornAt(), nil
+	})
+	switch {
+	case err != nil:
+		return err
+	case live <= g.wornAt():
+		return c.advance(ctx, t, stageDraining)
+	}
+	_, err = c.lanes.change(ctx, c.class, func(d *directory) error {
+		current := d.find(g.First)
+		if current == nil || g.Deleted == 0 {
+			return errUnchanged
+		}
+		current.Deleted = max(current.Deleted-g.Deleted, 0)
+		return nil
+	})
+	return err
+}
+
+// drain moves the live hints that are due before a time to open lanes, and reports whether there were any.
+// After an error it goes on with the other hints.
+func (c *classCollector) drain(ctx context.Context, from []laneSource, before int64) (moved bool, err error) {
+	var failure error
+	err = c.hints.scanLanes(ctx, from, dueBefore(before), movePage, func(found []hint) (bool, error) {
+		leased, err := c.lease(ctx)
+		if !leased {
+			return false, cmp.Or(err, errChanged)
+		}
+		ctx, cancel := context.WithTimeout(ctx, collectTimeout)
+		defer cancel()
+		moved, failure = true, cmp.Or(c.mover.moveAll(ctx, found), failure)
+		return true, nil
+	})
+	return moved, cmp.Or(err, failure)
+}
+
+// erase deletes lanes with what is left in them.
+func (c *classCollector) erase(ctx context.Context, t task) error {
+	var writes []plainWrite
+	for _, n := range t.lanes {
+		writes = append(writes, plain(3, `DELETE FROM `+c.class.table(c.lanes.db)+inLane, lane{c.class, n}.args()...))
+	}
+	if err := writePlain(ctx, c.lanes.db, writes...); err != nil {
+		return err
+	}
+	return c.advance(ctx, t, stageErased)
+}
+
+// raiseBarrier stays behind the server's clock, so that most timers before the barrier are already handled.
+func (c *classCollector) raiseBarrier(ctx context.Context) error {
+	now, err := c.lanes.db.now(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = c.lanes.change(ctx, c.class, func(d *directory) error {
+		d.Barrier = max(d.Barrier+1, now.Add(-floorEvery).UnixMicro())
+		return nil
+	})
+	return err
+}

@@ -1,0 +1,127 @@
+package cassandra
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+const endOfTime = math.MaxInt64
+
+// An action is a kind of work of the collector.
+type action int
+
+const (
+	closeFull action = iota
+	closeFixed
+	countLanes
+	drainLanes
+	eraseLanes
+	raiseBarrier
+	raiseFloor
+)
+
+// A milestone identifies the state that a task waits in.
+type milestone struct {
+	action action
+	mark   int64 // a lane or a due time
+}
+
+// A task is due once this process has known its milestone for some time. That needs no common clock.
+type task struct {
+	milestone
+	wait   time.Duration
+	lanes  []int
+	before int64 // the due time up to which it moves hints
+}
+
+type planning struct {
+	waits         collectorWaits
+	capacity      int // of a lane
+	perGeneration int
+	recount       bool
+}
+
+// plan returns the tasks for a class.
+func plan(v *laneView, p planning) (tasks []task) {
+	add := func(a action, wait time.Duration, lanes []int) {
+		if len(lanes) > 0 {
+			tasks = append(tasks, task{milestone{a, int64(slices.Max(lanes))}, wait, lanes, endOfTime})
+		}
+	}
+	for _, g := range v.Generations {
+		switch {
+		case g.Stage == stageOpen && g.Added >= g.Lanes*p.capacity:
+			add(closeFull, 0, g.numbers())
+		case g.needsCount() || p.recount && g.mayBeWorn():
+			add(countLanes, 0, g.numbers())
+		case g.Stage == stageDraining:
+			add(drainLanes, p.waits.draining, g.numbers())
+		case g.Stage == stageRetired:
+			add(eraseLanes, p.waits.retired, g.numbers())
+		}
+	}
+	// Fixed lanes pass the stages one set at a time, so that a milestone stands for all lanes of its set.
+	open, draining, retired := v.fixedAt(stageOpen), v.fixedAt(stageDraining), v.fixedAt(stageRetired)
+	if len(draining)+len(retired) == 0 {
+		add(closeFixed, fixedLife((len(v.fixed)-len(open))/p.perGeneration), open)
+	}
+	add(drainLanes, p.waits.fixedDraining, draining)
+	add(eraseLanes, p.waits.retired, retired)
+	if v.name == timedClass {
+		tasks = append(tasks, planFloor(v, p)...)
+	}
+	return tasks
+}
+
+// fixedLife returns how long fixed lanes stay open, given how many sets were closed before. A running node of
+// release 0.4.0 replaces each set, and keeps reading all of them.
+func fixedLife(closed int) time.Duration {
+	return [...]time.Duration{0, 5 * time.Minute, time.Hour, 24 * time.Hour}[min(closed, 3)]
+}
+
+// planFloor moves the start of scans past the timers that have fired. Replacing lanes is not enough there,
+// because the many later timers keep a generation from counting as worn.
+func planFloor(v *laneView, p planning) []task {
+	var lanes []int
+	added := 0
+	for _, g := range v.Generations {
+		if g.Stage < stageRetired {
+			lanes, added = append(lanes, g.numbers()...), added+g.Added
+		}
+	}
+	switch {
+	case v.Barrier > v.Floor:
+		return []task{{milestone{raiseFloor, v.Barrier}, p.waits.draining, lanes, v.Barrier}}
+	case added >= minTombstones:
+		return []task{{milestone: milestone{raiseBarrier, v.Barrier}, wait: floorEvery}}
+	}
+	return nil
+}
+
+// firstSeen returns when the milestone of each task was first seen.
+func firstSeen(before map[milestone]time.Time, tasks []task, now time.Time) map[milestone]time.Time {
+	seen := map[milestone]time.Time{}
+	for _, t := range tasks {
+		seen[t.milestone] = now
+		if at, ok := before[t.milestone]; ok {
+			seen[t.milestone] = at
+		}
+	}
+	return seen
+}
+
+// byGeneration sums the usage of lanes by the first lane of each generation that may still be counted.
+func byGeneration(d *directory, byLane map[int]laneUsage) map[int]laneUsage {
+	sums := map[int]laneUsage{}
+	for number, u := range byLane {
+		first := number // of a generation that is newer than d
+		if g := d.find(number); g != nil && g.Stage <= stageFull {
+			first = g.First
+		} else if number < d.successor(0).First {
+			continue
+		}
+		sums[first] = laneUsage{sums[first].added + u.added, sums[first].deleted + u.deleted}
+	}
+	return sums
+}

@@ -1,0 +1,58 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+)
+
+const (
+	movePage    = 256
+	movesAtOnce = 4 // entities, which leaves room for traffic
+)
+
+var errUndecided = errors.New("the transaction of a hint may still apply")
+
+// A mover writes hints again, in open lanes. The old ones stay until their lane is erased, so a scan that is
+// under way misses neither.
+type mover struct {
+	entities *entities
+	settler  *settler
+}
+
+// moveAll succeeds if none of the hints is needed any longer.
+func (m mover) moveAll(ctx context.Context, page []hint) (err error) {
+	if strings.HasPrefix(page[0].Class, prunedClass) { // no entity refers to these
+		return m.entities.hints.addAnywhere(ctx, page)
+	}
+	for some := range slices.Chunk(byTarget(page), movesAtOnce) {
+		err = cmp.Or(forAll(some, func(group []hint) error { return m.settleAndMove(ctx, group) }), err)
+	}
+	return err
+}
+
+func (m mover) settleAndMove(ctx context.Context, group []hint) error {
+	v, err := m.settler.settle(ctx, group)
+	if err == nil && len(v.current) > 0 {
+		err = m.move(ctx, v.current)
+	}
+	if err == nil && v.undecided {
+		return errUndecided
+	}
+	return err
+}
+
+// move replaces those hints of one target that their entity refers to.
+func (m mover) move(ctx context.Context, group []hint) error {
+	return m.entities.change(ctx, m.entities.partition(group[0].ring(), group[0].key), func(t *txn) error {
+		stored, err := m.entities.referents(ctx, group)
+		for _, h := range group {
+			if e, ok := stored[h.Position]; ok && e.Hint == h.hintRef {
+				t.move(h, e)
+			}
+		}
+		return err
+	})
+}
