@@ -79,10 +79,11 @@ type waiter interface {
 // moves to the slow writer, and if it fails again, to the one that retries. Its entity keeps using
 // the slow writer until one of its commits is quick.
 type committer struct {
-	shared         [sharedWriters]*writer
-	slow, retrying *writer
-	patience       atomic.Int64 // the timeout of a shared batch
-	alwaysWide     bool         // the store's batches are no single transactions, or cannot be split
+	shared     [sharedWriters]*writer
+	slow       []*writer // several if the store commits each write on its own
+	retrying   *writer
+	patience   atomic.Int64 // the timeout of a shared batch
+	alwaysWide bool         // the store's batches are no single transactions, or cannot be split
 
 	mu       sync.Mutex
 	suspects map[string]suspect
@@ -107,11 +108,21 @@ func newCommitter(b *backend) *committer {
 	for i := range c.shared {
 		c.shared[i] = newWriter(b, c, fmt.Sprint(group, "/", i))
 	}
-	c.slow, c.retrying = newWriter(b, c, group+"/slow"), newWriter(b, c, group+"/retrying")
+	c.slow, c.retrying = []*writer{newWriter(b, c, group+"/slow")}, newWriter(b, c, group+"/retrying")
+	for splits && !numbers && len(c.slow) < maxAlone {
+		c.slow = append(c.slow, newWriter(b, c, fmt.Sprint(group, "/slow", len(c.slow))))
+	}
 	return c
 }
 
-func (c *committer) writers() []*writer { return append([]*writer{c.retrying, c.slow}, c.shared[:]...) }
+func (c *committer) writers() []*writer {
+	return slices.Concat([]*writer{c.retrying}, c.slow, c.shared[:])
+}
+
+// idlestSlow returns the slow writer with the fewest commits. The caller holds the mutex.
+func (c *committer) idlestSlow() *writer {
+	return slices.MinFunc(c.slow, func(a, b *writer) int { return len(a.waiting) + len(a.flying) - len(b.waiting) - len(b.flying) })
+}
 
 // submit queues a commit without waiting.
 func (c *committer) submit(one *commit) {
@@ -127,7 +138,7 @@ func (c *committer) submit(one *commit) {
 		w = c.shared[sum%sharedWriters]
 	}
 	if one.cause = c.suspects[one.write.Entity].cause; one.cause != nil || one.large {
-		w = c.slow
+		w = c.idlestSlow()
 	}
 	c.enqueue(w, one)
 	if !c.watching {
@@ -190,7 +201,7 @@ func (c *committer) take(w *writer) []*commit {
 	default:
 	}
 	limit := batch.MaxItems
-	if w == c.retrying || w == c.slow && len(w.waiting) <= maxAlone {
+	if w == c.retrying || !w.isShared() && len(w.waiting) <= maxAlone/len(c.slow) {
 		limit = 1
 	}
 	n, bytes := 0, 0
@@ -220,17 +231,14 @@ func (c *committer) widenFor(writes, bytes int) {
 func (c *committer) route(w *writer, took time.Duration) (ended []*commit) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ended, next := make([]*commit, 0, len(w.flying)), c.retrying
-	if w.isShared() {
-		next = c.slow
-	}
+	ended = make([]*commit, 0, len(w.flying))
 	for _, one := range w.flying {
 		entity := one.write.Entity
 		switch {
 		case one.failed:
 			one.failed, one.cause = false, one.err
 			c.suspects[entity] = suspect{one.cause, time.Now()}
-			c.enqueue(next, one)
+			c.enqueue(c.after(w), one)
 			continue
 		case one.cause == nil:
 		case took < time.Duration(c.patience.Load())/partOfPatience:
@@ -249,6 +257,14 @@ func (c *committer) route(w *writer, took time.Duration) (ended []*commit) {
 		w.expected = min(len(w.waiting)+len(ended), gatherUpTo)
 	}
 	return ended
+}
+
+// after returns the writer for a commit that has failed in w. The caller holds the mutex.
+func (c *committer) after(w *writer) *writer {
+	if w.isShared() {
+		return c.idlestSlow()
+	}
+	return c.retrying
 }
 
 // release reports the outcomes on the writer's goroutine, which spares each command its own. If

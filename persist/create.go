@@ -54,7 +54,7 @@ func (g *gate[M]) create(w *store.Write) bool {
 		return false
 	case err != nil:
 		g.abort(err)
-	case !w.Mail.Empty():
+	case g.inbox != nil && !w.Mail.Empty():
 		g.inbox.Committed(g.ring.Type, g.actor.Name(), w.Mail)
 	}
 	*w = store.Write{After: w.Head()}

@@ -265,7 +265,7 @@ func (e *Entity[M, S]) lookup(key string, filtered bool) (store.Result, error) {
 func (e *Entity[M, S]) execute(handler func(*Tx[S]) ([]byte, error), o *output[M]) (store.Write, error) {
 	unchanged := store.Write{After: e.image.seq}
 	tx := &Tx[S]{State: &e.image.state, model: e.journal().model, image: &e.image, write: unchanged}
-	tx.outbox = outbox{sender: e.gate.actor, service: e.gate.inbox, typ: e.gate.ring.Type}
+	tx.outbox = outbox{sender: e.gate.actor, service: e.gate.inbox, canceller: e.gate.canceller, typ: e.gate.ring.Type}
 	if e.gate.owner.Owned().Shard.ID != singletonShard {
 		tx.outbox.id = e.gate.actor.Name()
 	}

@@ -212,7 +212,7 @@ func (g *gate[M]) finish(err error) {
 		return
 	}
 	r := g.flying
-	if !r.write.Mail.Empty() {
+	if g.inbox != nil && !r.write.Mail.Empty() {
 		g.inbox.Committed(g.ring.Type, g.actor.Name(), r.write.Mail)
 	}
 	for _, o := range r.outputs {

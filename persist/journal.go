@@ -97,7 +97,8 @@ type backend struct {
 	node       Node
 	ctx        context.Context // ends with the node
 	db         store.Journal
-	inbox      *inbox.Service // nil if the store has no inbox
+	inbox      *inbox.Service          // nil if the store has no inbox
+	canceller  store.ReminderCanceller // nil for most stores
 	ring       store.Ring
 	observed   *observe.Node
 	log        *slog.Logger
@@ -122,6 +123,7 @@ func newBackend(n Node, db store.Journal, ring store.Ring) *backend {
 	if full, ok := n.(inbox.Node); ok {
 		b.inbox = inbox.Of(full)
 	}
+	b.canceller, _ = db.(store.ReminderCanceller)
 	b.commits = newCommitter(b)
 	b.observed.AddCommits(func() []observe.BlockedCommit { return b.commits.blocked(ring.Type) })
 	b.observed.Reporters.Add(func() []member.Wait { return b.outage.waits(ring.Type) })

@@ -14,10 +14,11 @@ import (
 // An outbox collects a command's messages and reminder changes.
 type outbox struct {
 	sender    context.Context
-	service   *inbox.Service // nil if the store has no inbox
-	typ, id   string         // of the entity; id is empty if it cannot receive messages
-	mail      store.Mail     // a cancelled reminder leaves a zero Message in its Outbox
-	reminders map[string]int // each name in mail.Cancels, with its index in mail.Outbox or -1
+	service   *inbox.Service          // nil if the store has no inbox
+	canceller store.ReminderCanceller // nil unless such a store may still hold reminders
+	typ, id   string                  // of the entity; id is empty if it cannot receive messages
+	mail      store.Mail              // a cancelled reminder leaves a zero Message in its Outbox
+	reminders map[string]int          // each name in mail.Cancels, with its index in mail.Outbox or -1
 	bytes     int
 	large     bool  // see txoptions.Options.AllowLarge
 	err       error // fails the command
@@ -62,7 +63,7 @@ func (o *outbox) askReceipt(r *store.Receipt) {
 }
 
 func (o *outbox) cancel(name string) {
-	if o.service == nil {
+	if o.service == nil && !o.cancelsWithoutInbox(name) {
 		return
 	}
 	if o.reminders == nil {
@@ -74,6 +75,11 @@ func (o *outbox) cancel(name string) {
 		o.mail.Outbox[at] = store.Message{}
 	}
 	o.reminders[name] = -1
+}
+
+// cancelsWithoutInbox is false for a deletion, which such a store recognizes by itself.
+func (o *outbox) cancelsWithoutInbox(name string) bool {
+	return name != store.AllReminders && o.canceller != nil && o.canceller.CancelsReminders()
 }
 
 // reminder reports whether the command has set or cancelled a reminder, and returns the one it set.

@@ -61,7 +61,7 @@ func newWriter(b *backend, c *committer, role string) *writer {
 	return &writer{backend: b, committer: c, role: role, name: role, warnings: drops.NewLog(b.log), gathered: make(chan struct{}, 1)}
 }
 
-func (w *writer) isShared() bool { return w != w.committer.slow && w != w.committer.retrying }
+func (w *writer) isShared() bool { return slices.Contains(w.committer.shared[:], w) }
 
 // commit gives each commit an outcome, or marks it as failed.
 func (w *writer) commit(group []*commit) {
@@ -73,7 +73,7 @@ func (w *writer) commit(group []*commit) {
 		w.send(group, storeTimeout)
 		return
 	}
-	if failed, _ := w.send(group, w.patience()); len(failed) > 1 {
+	if failed, _ := w.send(group, w.patience()); len(failed) > len(w.committer.slow) {
 		w.search(failed)
 	}
 }

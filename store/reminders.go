@@ -2,6 +2,13 @@ package store
 
 import "context"
 
+// A ReminderCanceller is a [Journal] that is no [Inbox], but may hold reminders from a time when it was one.
+type ReminderCanceller interface {
+	// CancelsReminders reports whether an entity that was loaded before the call may have reminders. Commit then
+	// accepts a [Mail] that has only Cancels. It does not block.
+	CancelsReminders() bool
+}
+
 // Reminders is an [Inbox] that can also list its messages, and move or delete a reminder outside
 // its entity's commit. Without it, a failing reminder delays its entity's other messages.
 //

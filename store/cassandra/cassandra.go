@@ -7,6 +7,7 @@
 package cassandra
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -29,7 +30,7 @@ type Store struct {
 	runners
 	noLocks
 	*state
-	*journal
+	basicJournal
 	db           *database
 	stopWatchdog *func() // a pointer keeps Store comparable, as it was released
 }
@@ -40,7 +41,8 @@ var (
 )
 
 // Open connects and creates the tables if they are missing. Let one process do that first:
-// Cassandra does not serialize schema changes. Open fails if too few replicas are up for a quorum.
+// Cassandra does not serialize schema changes. Open fails if too few replicas are up for a quorum, or if a
+// setting would lose acknowledged writes.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
 	set, err := cfg.parse()
 	if err != nil {
@@ -58,22 +60,46 @@ func open(ctx context.Context, url string, set settings) (*Store, error) {
 	watchdog, routing := newWatchdog(set.cluster), newRouting(set.cluster)
 	session, err := connect(ctx, set.cluster)
 	if err != nil {
-		return nil, fmt.Errorf("cassandra: %w", dsn.Error(strings.TrimSpace(url), fmt.Errorf("connect to %v: %w", set.cluster.Hosts, err)))
+		err = fmt.Errorf("connect to %v (%s): %w", set.cluster.Hosts, connectionAdvice(set, err), err)
+		return nil, fmt.Errorf("cassandra: %w", dsn.Error(strings.TrimSpace(url), err))
 	}
 	db := newDatabase(session, set.keyspace, set.cluster.Consistency, set.cluster.SerialConsistency)
-	stop := background(func(ctx context.Context) { watchdog.run(ctx, session) }, func(ctx context.Context) { routing.run(ctx, db) })
-	if err = checkCommitLog(ctx, session, set); err == nil {
-		err = createSchema(ctx, db, set)
-	}
-	if err == nil {
-		err = checkQuorum(ctx, db)
-	}
+	stopProbes := background(func(ctx context.Context) { watchdog.run(ctx, session) }, func(ctx context.Context) { routing.run(ctx, db) })
+	guard, err := prepare(ctx, db, set)
 	if err != nil {
-		stop()
+		stopProbes()
 		session.Close()
 		return nil, fmt.Errorf("cassandra: %w", err)
 	}
-	return &Store{leases: leases{db}, runners: runners{db}, state: newState(db), journal: newJournal(db), db: db, stopWatchdog: &stop}, nil
+	stopGuard := background(guard.run)
+	stop := func() {
+		stopGuard()
+		stopProbes()
+	}
+	s := &Store{leases: leases{db}, runners: runners{db}, state: newState(db), db: db, stopWatchdog: &stop}
+	s.basicJournal = basicJournal{newJournal(db), newRollback(s)}
+	return s, nil
+}
+
+// prepare checks the settings, and creates the tables.
+func prepare(ctx context.Context, db *database, set settings) (guard dataCenterGuard, err error) {
+	if err := checkCommitLog(ctx, db.session, set); err != nil {
+		return guard, err
+	}
+	if err := checkKeyspace(ctx, db, set); err != nil {
+		return guard, err
+	}
+	if err := createSchema(ctx, db, set); err != nil {
+		return guard, err
+	}
+	if err := cmp.Or(db.checkExtended(ctx), checkQuorum(ctx, db)); err != nil {
+		return guard, err
+	}
+	guard, err = newDataCenterGuard(ctx, db)
+	if err != nil {
+		return guard, err
+	}
+	return guard, guard.enter(ctx)
 }
 
 // connect returns when ctx ends. The driver takes no context, so its attempt continues until its own
@@ -102,6 +128,7 @@ func connect(ctx context.Context, c *gocql.ClusterConfig) (*gocql.Session, error
 
 // Close closes the connections.
 func (s *Store) Close() error {
+	s.rollback.close()
 	(*s.stopWatchdog)()
 	s.db.session.Close()
 	return nil
@@ -148,7 +175,7 @@ func createSchema(ctx context.Context, db *database, set settings) error {
 	}
 	for statement := range strings.SplitSeq(strings.TrimRight(script, ";\r\n"), ";") {
 		if err := db.session.Query(statement).ExecContext(ctx); err != nil {
-			return fmt.Errorf("create the tables (replication=N in the URL also creates the keyspace): %w", err)
+			return fmt.Errorf("create the tables, which needs the permission CREATE: %w", err)
 		}
 	}
 	return nil

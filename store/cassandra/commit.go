@@ -3,6 +3,7 @@ package cassandra
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -149,10 +150,18 @@ func (c *commit) attempt(ctx context.Context, e entity) (entity, error) {
 		return e, err
 	}
 	repeating, err := c.readMail(ctx, &e)
+	var excerpt queue
+	if err == nil {
+		excerpt, err = c.entities.readNamed(ctx, &e, c.write.Mail.Cancels)
+	}
+	if errors.Is(err, errChanged) {
+		return c.entities.readAfterConflict(ctx, e, e.db.quorum)
+	}
 	if err != nil {
 		return e, err
 	}
 	t := begin(e)
+	t.excerpt = excerpt
 	messages, refusal := applyMail(t, &c.write.Mail, repeating)
 	if refusal != nil {
 		return c.confirm(ctx, e, refusal)
@@ -180,7 +189,7 @@ func (c *commit) attempt(ctx context.Context, e entity) (entity, error) {
 	return t.entity, nil
 }
 
-// readMail reads the entries that the write may delete, and returns the messages that become due again.
+// readMail reads the entries that the write acknowledges, and returns the messages that become due again.
 func (c *commit) readMail(ctx context.Context, e *entity) (map[store.Position]*messageRow, error) {
 	var upTo [queueKinds]string
 	var again []store.Position
@@ -191,11 +200,8 @@ func (c *commit) readMail(ctx context.Context, e *entity) (map[store.Position]*m
 			again = append(again, a.Position)
 		}
 	}
-	if len(c.write.Mail.Cancels) > 0 {
-		upTo[timed] = endKey
-	}
 	for kind := range queueKinds {
-		if err := c.entities.readEntries(ctx, e, kind, upTo[kind]); err != nil {
+		if err := c.entities.readEntriesToChange(ctx, e, kind, upTo[kind]); err != nil {
 			return nil, err
 		}
 	}

@@ -36,6 +36,7 @@ type settings struct {
 	cluster      *gocql.ClusterConfig
 	keyspace     string
 	replication  int
+	dataCenter   string
 	anyCommitLog bool
 	allFeatures  bool
 }
@@ -70,7 +71,7 @@ func (cfg Config) parse() (s settings, err error) {
 	}
 	local := c.Consistency == gocql.LocalQuorum && c.SerialConsistency == gocql.LocalSerial
 	if !local && (c.Consistency != gocql.Quorum || c.SerialConsistency != gocql.Serial) {
-		return s, errors.New("fencing needs QUORUM with SERIAL, or LOCAL_QUORUM with LOCAL_SERIAL")
+		return s, errors.New("Configure has changed Consistency or SerialConsistency: fencing needs QUORUM with SERIAL, or LOCAL_QUORUM with LOCAL_SERIAL")
 	}
 	return s, nil
 }
@@ -89,6 +90,7 @@ func (s *settings) apply(query string) error {
 		case name == "replication" && number > 0:
 			s.replication = number
 		case name == "dc" && value != "":
+			s.dataCenter = value
 			c.Consistency, c.SerialConsistency, c.HostFilter = gocql.LocalQuorum, gocql.LocalSerial, gocql.DataCenterHostFilter(value)
 		case name == "tls" && value == "true":
 			c.SslOpts = &gocql.SslOptions{

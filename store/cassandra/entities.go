@@ -43,8 +43,9 @@ func (s *entities) stream(p partition) stream { return s.journal.stream(p.ring, 
 func (s *entities) read(ctx context.Context, p partition, level gocql.Consistency) (entity, error) {
 	e := entity{partition: p}
 	var header, inbox []byte
-	err := s.db.session.Query(`SELECT DISTINCT version, header, mail, tail, inbox FROM `+s.db.records+inPartition, p.args()...).
-		Consistency(level).ScanContext(ctx, &e.version, &header, &e.mailText, &e.tail, &inbox)
+	var ttl int
+	err := s.db.session.Query(`SELECT DISTINCT version, header, mail, tail, inbox, TTL(version) FROM `+s.db.records+inPartition, p.args()...).
+		Consistency(level).ScanContext(ctx, &e.version, &header, &e.mailText, &e.tail, &inbox, &ttl)
 	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
 		return e, unknown(err)
 	}
@@ -52,6 +53,7 @@ func (s *entities) read(ctx context.Context, p partition, level gocql.Consistenc
 		return s.read(ctx, p, s.db.serial)
 	}
 	err = cmp.Or(decode(header, &e.header), decode([]byte(e.mailText), &e.mail), decode(inbox, &e.inbox))
+	e.mail.Purged = e.mail.Purged || ttl > 0 // a claim from before the column existed
 	if cached := s.cache.get(p); cached.version == e.version && cached.mailText == e.mailText {
 		e.queues = cached.queues
 	}
@@ -75,27 +77,43 @@ func (s *entities) remember(e entity) {
 	}
 }
 
-// readEntries extends what e knows of a queue to the rows up to a key.
-func (s *entities) readEntries(ctx context.Context, e *entity, kind queueKind, upTo string) error {
-	q := e.queues[kind]
+// readEntries extends what e knows of a queue to the rows up to a key. Once it has taken longer than limit, it
+// stops after the current page.
+func (s *entities) readEntries(ctx context.Context, e *entity, kind queueKind, upTo string, limit time.Duration) (complete bool, err error) {
+	q, began := e.queues[kind], time.Now()
 	if upTo <= q.known {
-		return nil
+		return true, nil
 	}
 	q.entries = slices.Clone(q.entries)
 	from := max(q.known+"0", e.mail.Start[kind])
-	it := s.db.session.Query(`SELECT key, name FROM `+s.db.records+inPartition+` AND part = ? AND key >= ? AND key <= ?`,
-		e.args(kind.part(), from, upTo)...).Consistency(s.db.serial).PageSize(queuePage).IterContext(ctx)
+	it := e.entryRows(kind, `key >= ? AND key <= ?`, from, upTo).Consistency(s.db.serial).PageSize(queuePage).Prefetch(0).IterContext(ctx)
 	var key string
-	for text := []byte(nil); it.Scan(&key, &text); {
+	complete = true
+	for text := []byte(nil); complete && it.Scan(&key, &text); {
 		one := entry{key: key}
 		if err := decode(text, &one); err != nil {
-			return err
+			return false, err
 		}
 		q.entries, q.known = append(q.entries, one), key
+		complete = !it.WillSwitchPage() || time.Since(began) < limit
 	}
 	e.learn(kind, q)
 	s.remember(*e) // after a timeout, the next call continues here
-	return unknown(it.Close())
+	return complete, unknown(it.Close())
+}
+
+// readEntriesToChange is readEntries before a transaction. A long read reserves the entity and keeps it reserved,
+// since it would otherwise lose against every writer. It returns errChanged if it has already lost.
+func (s *entities) readEntriesToChange(ctx context.Context, e *entity, kind queueKind, upTo string) error {
+	for {
+		complete, err := s.readEntries(ctx, e, kind, upTo, renewAfter)
+		if complete || err != nil {
+			return err
+		}
+		if err := s.renewReservation(ctx, e); err != nil {
+			return err
+		}
+	}
 }
 
 // readMessages passes the messages of a queue to yield until it returns false. e learns their entries.
@@ -124,7 +142,11 @@ func (s *entities) readMessages(ctx context.Context, e *entity, kind queueKind, 
 
 // message returns nil if there is none at the position.
 func (s *entities) message(ctx context.Context, p partition, kind queueKind, at store.Position, level gocql.Consistency) (*messageRow, error) {
-	r, ok, err := first(ctx, p.rows(`part = ? AND key = ? AND seq = 0`, kind.part(), rowKey(at)).Consistency(level))
+	return p.messageAt(ctx, kind, rowKey(at), level)
+}
+
+func (p partition) messageAt(ctx context.Context, kind queueKind, key string, level gocql.Consistency) (*messageRow, error) {
+	r, ok, err := first(ctx, p.rows(`part = ? AND key = ? AND seq = 0`, kind.part(), key).Consistency(level))
 	if err != nil || !ok {
 		return nil, err
 	}
@@ -192,10 +214,18 @@ func (s *entities) take(ctx context.Context, t *txn, kind queueKind, at store.Po
 	return m, nil
 }
 
-// extend is readEntries within a transaction.
+// extend is readEntriesToChange within a transaction.
 func (s *entities) extend(ctx context.Context, t *txn, kind queueKind, upTo string) error {
-	err := s.readEntries(ctx, &t.old, kind, upTo)
-	t.queues = t.old.queues
+	err := s.readEntriesToChange(ctx, &t.old, kind, upTo)
+	t.queues, t.version = t.old.queues, t.old.version
+	return err
+}
+
+// cancel drops the named reminders in a transaction of change.
+func (s *entities) cancel(ctx context.Context, t *txn, names ...string) (err error) {
+	t.excerpt, err = s.readNamed(ctx, &t.old, names)
+	t.queues, t.version = t.old.queues, t.old.version
+	t.cancel(names)
 	return err
 }
 
@@ -216,7 +246,7 @@ func (s *entities) run(ctx context.Context, t *txn) (applied bool, err error) {
 	}
 	statements, err := s.prepare(ctx, t)
 	if err == nil {
-		applied, err = s.transact(ctx, statements...)
+		applied, err = s.db.transact(ctx, statements...)
 	}
 	switch {
 	case err != nil && !errors.Is(err, errChanged):
@@ -227,14 +257,6 @@ func (s *entities) run(ctx context.Context, t *txn) (applied bool, err error) {
 		s.remember(t.entity)
 	}
 	return applied, nil
-}
-
-func (s *entities) transact(ctx context.Context, statements ...statement) (applied bool, err error) {
-	applied, it, err := newBatch(s.db, statements).MapExecCASContext(ctx, map[string]any{})
-	if err == nil {
-		err = it.Close()
-	}
-	return applied, unknown(err)
 }
 
 // prepare builds a transaction and writes what must precede it.
@@ -260,6 +282,11 @@ func (s *entities) change(ctx context.Context, p partition, edit func(*txn) erro
 	for err == nil {
 		t := begin(e)
 		err = edit(t)
+		e = t.old
+		if errors.Is(err, errChanged) {
+			e, err = s.readAfterConflict(ctx, e, s.db.serial)
+			continue
+		}
 		if err != nil || !t.owner && !t.sender {
 			s.endReservation(ctx, e)
 			return err
@@ -310,8 +337,7 @@ func (s *entities) readWithoutOrphans(ctx context.Context, p partition) (entity,
 		if !t.hasOrphans() {
 			return nil
 		}
-		err := s.extend(ctx, t, timed, endKey)
-		t.cancel([]string{store.AllReminders})
+		err := s.cancel(ctx, t, store.AllReminders)
 		t.owner, t.mail.Origin = true, t.header.Origin
 		return err
 	})

@@ -27,6 +27,7 @@ type mailHeader struct {
 	Start   [queueKinds]string `json:"start,omitzero"` // reads begin at these keys, after most deleted rows
 	Removed backlog            `json:"removed,omitzero"`
 	Timers  int                `json:"timers,omitzero"`
+	Named   string             `json:"named,omitzero"` // reminders below this key have name rows; release 0.4.0 drops it
 	Dead    int                `json:"dead,omitzero"`
 	Largest int                `json:"largest,omitzero"` // bytes of a timed message or dead letter
 

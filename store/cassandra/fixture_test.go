@@ -22,7 +22,10 @@ import (
 	"github.com/troupe-go/troupe/store/cassandra"
 )
 
-var large = flag.Bool("large", false, "run the tests of all features at full size")
+var (
+	large    = flag.Bool("large", false, "run the tests of all features at full size")
+	replicas = flag.Bool("replicas", false, "run the tests that start several servers")
+)
 
 func size(small, full int) int {
 	if *large {

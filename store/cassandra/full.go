@@ -54,7 +54,7 @@ func OpenFull(ctx context.Context, cfg Config) (*Full, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := extendSchema(ctx, s.db, set.keyspace); err != nil {
+	if err := extendSchema(ctx, s.db); err != nil {
 		return nil, errors.Join(fmt.Errorf("cassandra: add the tables for all features: %w", err), s.Close())
 	}
 	return newFull(s), nil
@@ -94,13 +94,21 @@ func (f *Full) Close() error {
 	return f.Store.Close()
 }
 
-// extendSchema needs no permission to change anything once the tables exist.
-func extendSchema(ctx context.Context, db *database, keyspace string) error {
+// checkExtended sets db.extended if the last table of the schema exists.
+func (db *database) checkExtended(ctx context.Context) error {
 	var complete int
 	err := db.session.Query(`SELECT count(*) FROM system_schema.tables WHERE keyspace_name = ? AND table_name = 'troupe_heads'`,
-		keyspace).ScanContext(ctx, &complete)
-	if err != nil || complete > 0 {
-		return err
+		db.keyspace).ScanContext(ctx, &complete)
+	if complete > 0 {
+		db.extended.Store(true)
+	}
+	return err
+}
+
+// extendSchema needs no permission to change anything once the tables exist.
+func extendSchema(ctx context.Context, db *database) error {
+	if db.extended.Load() {
+		return nil
 	}
 	script := strings.ReplaceAll(fullSchema, "troupe_", db.prefix)
 	for statement := range strings.SplitSeq(strings.TrimRight(script, ";\r\n"), ";") {
@@ -108,5 +116,6 @@ func extendSchema(ctx context.Context, db *database, keyspace string) error {
 			return err
 		}
 	}
+	db.extended.Store(true)
 	return nil
 }

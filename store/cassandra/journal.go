@@ -23,15 +23,13 @@ func (j *journal) stream(r store.Ring, entity string) stream {
 	return stream{partition{j.db, "entity", r, entity}, &j.headers}
 }
 
-// Commit implements [store.Journal]. Each write is a transaction of its own.
-func (j *journal) Commit(ctx context.Context, b store.Batch) error {
+// commitEach applies the writes of a batch side by side, and collects the refusals.
+func commitEach(b store.Batch, apply func(*store.Write) error) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
 	refused := store.Refusals{}
-	for i, err := range each(len(b.Writes), func(i int) error {
-		return j.stream(b.Ring(), b.Writes[i].Entity).commit(ctx, writerGroup(b.Writer), &b.Writes[i])
-	}) {
+	for i, err := range each(len(b.Writes), func(i int) error { return apply(&b.Writes[i]) }) {
 		if store.Refused(err) {
 			refused[i] = err
 		} else if err != nil {

@@ -17,25 +17,36 @@ import (
 )
 
 type database struct {
-	session *gocql.Session
-	serial  gocql.Consistency
-	quorum  gocql.Consistency
-	prefix  string                                   // of all table names
-	records string                                   // a table name
-	archive map[string]string                        // table names by part
-	now     func(context.Context) (time.Time, error) // the server's clock
+	session  *gocql.Session
+	keyspace string
+	refusal  atomic.Pointer[error] // set once this store must no longer decide anything
+	extended atomic.Bool           // the keyspace has the tables for all features
+	serial   gocql.Consistency
+	quorum   gocql.Consistency
+	prefix   string                                   // of all table names
+	records  string                                   // a table name
+	archive  map[string]string                        // table names by part
+	now      func(context.Context) (time.Time, error) // the server's clock
 }
 
 func newDatabase(s *gocql.Session, keyspace string, quorum, serial gocql.Consistency) *database {
 	prefix := `"` + keyspace + `".troupe_`
 	return &database{
-		session: s, quorum: quorum, serial: serial, prefix: prefix, records: prefix + "records",
+		session: s, keyspace: keyspace, quorum: quorum, serial: serial, prefix: prefix, records: prefix + "records",
 		archive: map[string]string{eventPart: prefix + "archive", resultPart: prefix + "results"},
 		now: func(ctx context.Context) (t time.Time, err error) {
 			err = s.Query(`SELECT toTimestamp(now()) FROM system.local WHERE key = 'local'`).ScanContext(ctx, &t)
 			return t, unknown(err)
 		},
 	}
+}
+
+// stopped returns the reason why transactions and reads of headers fail, or nil.
+func (db *database) stopped() error {
+	if reason := db.refusal.Load(); reason != nil {
+		return unknown(errors.New((*reason).Error())) // not a refusal, which would drop the request
+	}
+	return nil
 }
 
 func unknown(err error) error {
@@ -123,10 +134,13 @@ func (p partition) read(ctx context.Context, header any) (version int64, err err
 }
 
 func (p partition) readAt(ctx context.Context, level gocql.Consistency, header any) (version int64, err error) {
+	if err := p.db.stopped(); err != nil {
+		return 0, err
+	}
 	var text []byte
 	err = p.db.session.Query(`SELECT DISTINCT version, header FROM `+p.db.records+inPartition, p.args()...).
 		Consistency(level).ScanContext(ctx, &version, &text)
-	if errors.Is(err, gocql.ErrNotFound) {
+	if errors.Is(err, gocql.ErrNotFound) || err == nil && len(text) == 0 { // the header may expire before the rows
 		return 0, nil
 	} else if err == nil {
 		err = json.Unmarshal(text, header)
@@ -136,6 +150,9 @@ func (p partition) readAt(ctx context.Context, level gocql.Consistency, header a
 
 // swap stores the header and applies the changes if the partition is still at the version.
 func (p partition) swap(ctx context.Context, version int64, header any, changes []statement) (applied bool, err error) {
+	if err := p.db.stopped(); err != nil {
+		return false, err
+	}
 	text, err := json.Marshal(header)
 	if err != nil {
 		return false, err

@@ -33,6 +33,17 @@ func writePlain(ctx context.Context, db *database, writes ...plainWrite) error {
 	return unknown(forAll(batches, func(b []statement) error { return newBatch(db, b).ExecContext(ctx) }))
 }
 
+func (db *database) transact(ctx context.Context, statements ...statement) (applied bool, err error) {
+	if err := db.stopped(); err != nil {
+		return false, err
+	}
+	applied, it, err := newBatch(db, statements).MapExecCASContext(ctx, map[string]any{})
+	if err == nil {
+		err = it.Close()
+	}
+	return applied, unknown(err)
+}
+
 // newBatch returns a batch that the driver does not retry: the repetition of an applied transaction
 // would be reported as refused.
 func newBatch(db *database, statements []statement) *gocql.Batch {

@@ -76,6 +76,19 @@ func (q queue) edited(removed map[string]bool, added []entry) queue {
 	return q
 }
 
+// split divides keys into those that q covers, and the others.
+func (q queue) split(keys map[string]bool) (known, beyond map[string]bool) {
+	known, beyond = map[string]bool{}, map[string]bool{}
+	for key := range keys {
+		if key <= q.known {
+			known[key] = true
+		} else {
+			beyond[key] = true
+		}
+	}
+	return known, beyond
+}
+
 // start returns a key that no row precedes.
 func (q queue) start() string {
 	if len(q.entries) > 0 {

@@ -2,6 +2,7 @@ package cassandra
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strings"
 
@@ -26,7 +27,13 @@ func (s reminders) Reminders(ctx context.Context, r store.Ring, id, from string,
 
 // page is incomplete if a reminder has gone meanwhile, because it may only have moved to another time.
 func (s reminders) page(ctx context.Context, e *entity, from string, limit int) (page []store.Message, complete bool, err error) {
-	if err := s.entities.readEntries(ctx, e, timed, endKey); err != nil {
+	if limit == 1 && e.findsByName([]string{from}) {
+		m, err := s.named(ctx, e, from)
+		if m != nil || err != nil {
+			return appendMessages(nil, []*messageRow{m}, &pageRoom{1, 1}), true, err
+		}
+	}
+	if _, err := s.entities.readEntries(ctx, e, timed, endKey, math.MaxInt64); err != nil {
 		return nil, false, err
 	}
 	named := slices.DeleteFunc(slices.Clone(e.queues[timed].entries), func(t entry) bool { return t.Reminder == "" || t.Reminder < from })
@@ -40,6 +47,19 @@ func (s reminders) page(ctx context.Context, e *entity, from string, limit int) 
 	})
 	page = appendMessages(nil, rows, &pageRoom{limit, store.PageBytes})
 	return page, len(page) == len(named), err
+}
+
+// named returns the reminder that a name row points to, or nil.
+func (s reminders) named(ctx context.Context, e *entity, name string) (*messageRow, error) {
+	keys, err := e.timerKeys(ctx, []string{name})
+	if err != nil || len(keys) == 0 {
+		return nil, err
+	}
+	m, err := e.messageAt(ctx, timed, keys[0], e.db.quorum)
+	if m == nil || m.Reminder != name {
+		return nil, err
+	}
+	return m, err
 }
 
 // PostponeReminder implements [store.Reminders].
@@ -60,9 +80,8 @@ func (s reminders) DeleteReminder(ctx context.Context, r store.Ring, id, name st
 		return false, err
 	}
 	err = s.entities.change(ctx, s.entities.partition(r, store.EntityKey(id)), func(t *txn) error {
-		err := s.entities.extend(ctx, t, timed, endKey)
-		t.owner = t.mail.Timers > 0 // even without a match, since the reminder may have moved during the read
-		t.cancel([]string{name})
+		err := s.entities.cancel(ctx, t, name)
+		t.owner = t.old.mail.Timers > 0 // even without a match, since the reminder may have moved during the read
 		existed = len(t.obsolete) > 0
 		return err
 	})

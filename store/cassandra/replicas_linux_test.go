@@ -4,7 +4,6 @@ package cassandra_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"slices"
 	"sync"
@@ -15,8 +14,6 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 )
-
-var replicas = flag.Bool("replicas", false, "run TestReplicas, which starts three servers")
 
 // TestReplicas freezes each server in turn, cuts one off and kills one, while entities count. No count
 // may be lost or repeated, and no call may wait for long.

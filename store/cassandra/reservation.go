@@ -1,6 +1,7 @@
 package cassandra
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -14,6 +15,7 @@ const (
 	reservedStep    = 1 << 20 // part of the stored format; about a second, since versions follow the clock
 	reserveAfter    = 3       // conflicts
 	reservationLife = 2 * time.Second
+	renewAfter      = reservationLife / 4
 )
 
 // contention is the state of one caller's attempts at a transaction.
@@ -64,7 +66,7 @@ func (s *entities) noteConflict(ctx context.Context, last, e entity) (entity, er
 		return e, nil
 	}
 	version := nextReservation(e.version)
-	applied, err := s.transact(ctx, statement{
+	applied, err := s.db.transact(ctx, statement{
 		`UPDATE ` + s.db.records + ` SET version = ?` + inPartition + ` IF version < ?`,
 		append([]any{version}, e.args(version)...),
 	})
@@ -80,6 +82,25 @@ func (s *entities) noteConflict(ctx context.Context, last, e entity) (entity, er
 		now.reservation = version
 	}
 	return now, nil
+}
+
+// renewReservation reserves an entity, or reserves it again, unless it has changed. What e knows stays valid.
+func (s *entities) renewReservation(ctx context.Context, e *entity) error {
+	changed, err := s.awaitReservation(ctx, e)
+	if changed || err != nil {
+		return cmp.Or(err, errChanged)
+	}
+	version := nextReservation(e.version)
+	applied, err := s.db.transact(ctx, statement{
+		`UPDATE ` + s.db.records + ` SET version = ?` + inPartition + ` IF version = ? AND mail = ?`,
+		append([]any{version}, e.args(e.version, e.mailText)...),
+	})
+	if !applied || err != nil {
+		return cmp.Or(err, errChanged)
+	}
+	e.version, e.reservation = version, version
+	s.remember(*e)
+	return nil
 }
 
 // awaitReservation waits until another caller's reservation has ended or expired, and reports whether e

@@ -64,6 +64,12 @@ func (s secureServer) passwordAndTLS(t *testing.T) {
 
 	for _, bad := range []struct{ url, want string }{
 		{address("shop:secret2@", own.CA, own), "password are incorrect"},
+		{address("shop:secret2@", own.CA, own), "USER:PASSWORD"},
+		{address("", own.CA, own), "USER:PASSWORD"},
+		{address(user, foreign.CA, own), "ca=FILE"},
+		{address(user, own.CA+".missing", own), "ca=FILE"},
+		{address(user, own.CA, certtest.Files{Cert: own.Cert, Key: foreign.Key}), "key=FILE"},
+		{address(user, own.CA, foreign), "cert=FILE"},
 		{address("", own.CA, own), "authentication required"},
 		{address(user, foreign.CA, own), "unknown authority"},
 		{address(user, own.CA, foreign), "connect to"}, // the server's alert may be lost when it closes

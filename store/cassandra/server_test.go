@@ -77,6 +77,22 @@ func TestCassandra(t *testing.T) {
 	t.Run("Full", server.allFeatures)
 }
 
+// TestCassandraPaxosV1 repeats the tests in which transactions and serial reads compete, with the server's default
+// protocol. The target cassandra-paxos-v1 repeats all.
+func TestCassandraPaxosV1(t *testing.T) {
+	k := keyspace("cassandra://" + servertest.CassandraOptions{PaxosV1: true}.Start(t).Address + "/test?replication=1")
+	t.Run("Fencing", k.fencing)
+	t.Run("Entities", k.entities)
+	t.Run("Crashes", k.crashes)
+	t.Run("LateRelay", k.lateRelay)
+	t.Run("FormerOwner", k.formerOwner)
+	t.Run("BusyOwner", k.busyOwner)
+	t.Run("BusySender", k.busySender)
+	t.Run("MailAsInMemory", k.mailAsInMemory)
+	t.Run("LateCommits", k.lateCommits)
+	t.Run("UnderFaults", k.underFaults)
+}
+
 var ring = store.Ring{Cluster: "own", Type: "t"}
 
 func write(owner store.Tenure, id string, after, events int64) store.Write {

@@ -65,21 +65,6 @@ func (s stream) refresh(ctx context.Context, t store.Tenure) (v versioned[entity
 	return next, nil
 }
 
-// claim reads the header and raises its epoch, if that is lower.
-func (s stream) claim(ctx context.Context, epoch store.Epoch) (versioned[entityHeader], error) {
-	v, err := update(ctx, s.partition, func(h *entityHeader) ([]statement, error) {
-		if epoch.Compare(h.Epoch) <= 0 {
-			return nil, errUnchanged
-		}
-		h.Epoch = epoch
-		return nil, nil
-	})
-	if err == nil && epoch != (store.Epoch{}) {
-		err = s.remember(ctx, &v)
-	}
-	return v, err
-}
-
 // remember finishes a deletion in the archive, which a crash may have interrupted, and caches v.
 func (s stream) remember(ctx context.Context, v *versioned[entityHeader]) error {
 	if err := s.archive().deleteEvents(ctx, v.header.Sweep[0], v.header.Sweep[1]); err != nil {

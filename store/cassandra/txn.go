@@ -26,6 +26,8 @@ type txn struct {
 	added    [queueKinds][]messageRow
 	moved    [queueKinds][]entry // with their new hints
 	removed  [queueKinds]map[string]bool
+	excerpt  queue    // of the timers; see readNamed
+	unnamed  []string // the dropped reminders
 	lastID   int64
 	hints    []hint    // that it makes true
 	obsolete []hintKey // that it makes false
@@ -111,19 +113,26 @@ func (t *txn) insertMessage(kind queueKind, m messageRow) statement {
 // drop deletes a message from the known part of a queue, and reports whether it was there.
 func (t *txn) drop(kind queueKind, p store.Position) bool {
 	e, ok := t.queues[kind].find(p)
-	if !ok || t.removed[kind][e.key] {
+	return ok && t.dropEntry(kind, e)
+}
+
+func (t *txn) dropEntry(kind queueKind, e entry) bool {
+	if t.removed[kind][e.key] {
 		return false
 	}
 	if t.removed[kind] == nil {
 		t.removed[kind] = map[string]bool{}
 	}
 	t.owner, t.removed[kind][e.key] = true, true
-	t.obsolete = append(t.obsolete, t.hint(e.Hint, p).hintKey)
+	t.obsolete = append(t.obsolete, t.hint(e.Hint, e.position()).hintKey)
 	switch kind {
 	case immediate:
 		t.mail.Removed.add(e.Size)
 	case timed:
 		t.mail.Timers--
+		if e.Reminder != "" {
+			t.unnamed = append(t.unnamed, e.Reminder)
+		}
 	default:
 		t.mail.Dead--
 	}
@@ -136,7 +145,7 @@ func (t *txn) repeat(m message, due int64) {
 	t.add(m)
 }
 
-// cancel drops the named reminders. All timers must be known.
+// cancel drops the named reminders. They must be among the known timers, or in the excerpt.
 func (t *txn) cancel(names []string) {
 	if len(names) == 0 {
 		return
@@ -145,9 +154,9 @@ func (t *txn) cancel(names []string) {
 	for _, name := range names {
 		named[name] = true
 	}
-	for _, e := range t.queues[timed].entries {
+	for _, e := range slices.Concat(t.queues[timed].entries, t.excerpt.entries) {
 		if e.Reminder != "" && (named[e.Reminder] || named[store.AllReminders]) {
-			t.drop(timed, e.position())
+			t.dropEntry(timed, e)
 		}
 	}
 }
@@ -250,6 +259,9 @@ func (t *txn) build() ([]statement, error) {
 	for kind := range queueKinds {
 		t.buildQueue(kind)
 	}
+	if t.owner {
+		t.buildNames()
+	}
 	for i := range t.hints {
 		h := &t.hints[i]
 		h.Written = t.now.UnixMicro()
@@ -282,14 +294,18 @@ func (t *txn) buildQueue(kind queueKind) {
 	for _, m := range t.added[kind] {
 		added, t.changes = append(added, m.entry), append(t.changes, t.insertMessage(kind, m))
 	}
-	q := t.queues[kind].edited(t.removed[kind], added)
-	for _, g := range q.gaps(t.removed[kind]) {
+	known, beyond := t.queues[kind].split(t.removed[kind])
+	q, excerpt := t.queues[kind].edited(known, added), t.excerpt.edited(beyond, added)
+	gaps := excerpt.gaps(beyond)
+	if len(known) > 0 {
+		t.mail.Start[kind] = q.start()
+	} else if len(gaps) > 0 && gaps[0].after == "" {
+		t.mail.Start[kind] = excerpt.start()
+	}
+	for _, g := range append(gaps, q.gaps(known)...) {
 		t.changes = append(t.changes, t.remove(`part = ? AND key > ? AND key < ?`, kind.part(), g.after, g.before))
 	}
 	t.queues[kind] = q
-	if len(t.removed[kind]) > 0 {
-		t.mail.Start[kind] = q.start()
-	}
 }
 
 // buildHeaders takes version and tail from the clock, so that a purged partition repeats neither. The

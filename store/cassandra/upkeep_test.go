@@ -33,6 +33,8 @@ func (k keyspace) upkeep(t *testing.T) {
 		"SkewedClocks":    k.skewedClocks,
 		"LateCommits":     k.lateCommits,
 		"StuckProjection": k.stuckProjection,
+		"LongRead":        k.longRead,
+		"SlowRequests":    k.slowRequests,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -230,12 +232,13 @@ func (f *fixture) toFixedLane(class string) {
 			f.ring.Cluster, class, h["due"], h["id"], h["entity"], h["nonce"], h["value"], stamp).Exec())
 		must(0, s.Query(`DELETE FROM `+table+` WHERE cluster = ? AND class = ? AND lane = ?`, f.ring.Cluster, class, h["lane"]).Exec())
 		fix := strings.NewReplacer(fmt.Sprintf(`%q,"lane":%d`, class, h["lane"]), fmt.Sprintf(`%q,"lane":0`, class))
-		const entity = ` WHERE kind = 'entity' AND cluster = ? AND type = 't' AND id = ?`
-		for _, r := range must(s.Query(`SELECT part, key, seq, name, mail FROM test.troupe_records`+entity, f.ring.Cluster, h["entity"]).Iter().SliceMap()) {
-			must(0, s.Query(`UPDATE test.troupe_records SET name = ?, mail = ?`+entity+` AND part = ? AND key = ? AND seq = ? IF EXISTS`,
+		for _, r := range must(s.Query(`SELECT part, key, seq, name, mail FROM test.troupe_records`+ofEntity, f.ring.Cluster, h["entity"]).Iter().SliceMap()) {
+			must(0, s.Query(`UPDATE test.troupe_records SET name = ?, mail = ?`+ofEntity+` AND part = ? AND key = ? AND seq = ? IF EXISTS`,
 				fix.Replace(r["name"].(string)), fix.Replace(r["mail"].(string)), f.ring.Cluster, h["entity"], r["part"], r["key"], r["seq"]).Exec())
 		}
 	}
+	must(0, s.Query(`UPDATE test.troupe_records SET header = ? WHERE kind = 'lanes' AND cluster = ? AND type = '' AND id = ? IF version > 0`,
+		`{"generations":[{"first":2000000,"lanes":4}]}`, f.ring.Cluster, class).Exec())
 	must(0, s.Query(`INSERT INTO test.troupe_lanes (cluster, class, lane) VALUES (?,?,0)`, f.ring.Cluster, class).Exec())
 }
 

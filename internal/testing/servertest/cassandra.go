@@ -15,6 +15,7 @@ type Cassandra struct {
 	*Process
 	Address string // host:port for clients
 
+	jmxPort int
 	index   int
 	network *replicaNetwork // nil for a single server
 }
@@ -26,6 +27,12 @@ type CassandraOptions struct {
 	TLS *certtest.Files
 	// Production selects the JVM's optimizing compiler, a larger heap and the default limit of tombstones.
 	Production bool
+	// PaxosV1 selects the server's default instead of v2. So does TROUPE_TEST_PAXOS=v1, for all servers.
+	PaxosV1 bool
+	// Nodetool opens a port for [Cassandra.Nodetool], on loopback.
+	Nodetool bool
+	// DataCenters puts each server of a cluster into its own: dc0, dc1 and so on.
+	DataCenters bool
 }
 
 // StartCassandra starts an empty server. A read fails beyond 200 tombstones instead of 100,000, so
@@ -42,13 +49,20 @@ func (o CassandraOptions) Start(t testing.TB) *Cassandra {
 }
 
 // StartCassandraCluster starts n servers on 127.0.0.1, 127.0.0.2 and so on, which needs Linux.
-func StartCassandraCluster(t testing.TB, n int) (servers []*Cassandra) {
+func StartCassandraCluster(t testing.TB, n int) []*Cassandra {
+	t.Helper()
+	return CassandraOptions{}.StartCluster(t, n)
+}
+
+// StartCluster is [StartCassandraCluster] with options.
+func (o CassandraOptions) StartCluster(t testing.TB, n int) (servers []*Cassandra) {
 	t.Helper()
 	port, storagePort := freePort(t), freePort(t)
 	network := newReplicaNetwork(t, n, storagePort)
 	for i := range n {
-		s := CassandraOptions{}.start(t, cassandraNode{
-			host: replicaHost(i).String(), broadcast: proxyHost(i).String(), seed: proxyHost(0).String(),
+		s := o.start(t, cassandraNode{
+			dataCenter: fmt.Sprint("dc", i),
+			host:       replicaHost(i).String(), broadcast: proxyHost(i).String(), seed: proxyHost(0).String(),
 			port: port, storagePort: storagePort, token: math.MaxInt64 / int64(n) * int64(2*i-n+1),
 		})
 		s.index, s.network = i, network
@@ -65,6 +79,7 @@ func (c *Cassandra) Isolate() (heal func()) {
 
 type cassandraNode struct {
 	host, broadcast, seed string
+	dataCenter            string
 	port, storagePort     int
 	token                 int64
 }
@@ -81,18 +96,49 @@ func (o CassandraOptions) start(t testing.TB, n cassandraNode) *Cassandra {
 		config += secureConfig(t, dir, *o.TLS)
 		args = append(args, "-Dcassandra.superuser_setup_delay_ms=0", "-Dcassandra.auth_bcrypt_gensalt_log2_rounds=4")
 	}
+	if !o.PaxosV1 && os.Getenv("TROUPE_TEST_PAXOS") != "v1" {
+		config += "paxos_variant: v2\n"
+	}
+	if o.DataCenters {
+		config = strings.Replace(config, "SimpleSnitch", "GossipingPropertyFileSnitch", 1)
+		write(t, dir, "rackdc.properties", "rack=r\ndc="+n.dataCenter)
+		args = append(args, "-Dcassandra-rackdc.properties=file://"+dir+"/rackdc.properties")
+	}
+	jmxPort := 0
+	if o.Nodetool {
+		jmxPort = freePort(t)
+		args = append(args, fmt.Sprint("-Dcassandra.jmx.local.port=", jmxPort), "-Djava.rmi.server.hostname=127.0.0.1")
+	}
 	write(t, dir, "cassandra.yaml", config)
 	write(t, dir, "logback.xml", `<configuration><appender name="out" class="ch.qos.logback.core.ConsoleAppender">
 <encoder><pattern>%msg%n</pattern></encoder></appender><root level="WARN"><appender-ref ref="out"/></root></configuration>`)
 	args = append(args, "-javaagent:"+lib+"/jamm-0.4.0.jar", "-cp", lib+"/*",
 		"-Dcassandra.config=file://"+dir+"/cassandra.yaml", "-Dlogback.configurationFile=logback.xml",
 		"-Dcassandra.storagedir=data", "-Dcassandra-foreground=yes", "-Dcassandra.skip_wait_for_gossip_to_settle=0")
+	args = append(append(args, openedPackages()...), "org.apache.cassandra.service.CassandraDaemon")
+	return &Cassandra{Process: start(t, dir, listening(address), args...), Address: address, jmxPort: jmxPort}
+}
+
+func openedPackages() (args []string) {
 	for name := range strings.FieldsSeq(`java.io java.nio java.lang java.lang.reflect java.util java.util.concurrent
 		java.util.concurrent.atomic sun.nio.ch jdk.internal.misc jdk.internal.ref`) {
 		args = append(args, "--add-opens=java.base/"+name+"=ALL-UNNAMED")
 	}
-	args = append(args, "org.apache.cassandra.service.CassandraDaemon")
-	return &Cassandra{Process: start(t, dir, listening(address), args...), Address: address}
+	return append(args, "--add-exports=java.rmi/sun.rmi.registry=ALL-UNNAMED", "--add-exports=java.rmi/sun.rmi.server=ALL-UNNAMED",
+		"--add-exports=java.management.rmi/com.sun.jmx.remote.internal.rmi=ALL-UNNAMED")
+}
+
+// Nodetool runs a command of that program, and returns its output.
+func (c *Cassandra) Nodetool(t testing.TB, arguments ...string) string {
+	t.Helper()
+	lib := installed(t, "cassandra-5.0.9")
+	args := append([]string{lib + "/java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-Duser.home=" + c.dir, "-cp", lib + "/*"}, openedPackages()...)
+	args = append(args, "-Dlogback.configurationFile="+c.dir+"/logback.xml", "org.apache.cassandra.tools.NodeTool", "-h", "127.0.0.1", "-p", fmt.Sprint(c.jmxPort))
+	out, err := command(c.dir, append(args, arguments...)...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("nodetool %v: %v\n%s", arguments, err, out)
+	}
+	return string(out)
 }
 
 func (n cassandraNode) config() string {
@@ -100,7 +146,6 @@ func (n cassandraNode) config() string {
 endpoint_snitch: SimpleSnitch
 num_tokens: 1
 commitlog_sync: batch
-paxos_variant: v2
 auto_snapshot: false
 auto_bootstrap: false
 initial_token: %[4]d

@@ -1,0 +1,73 @@
+package cassandra
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// claimLife is how long the claim of an entity that has stored nothing lasts. It only has to refuse the requests
+// that earlier owners have begun. Later ones find the new epoch in the shard.
+const claimLife = 24 * time.Hour
+
+// claim reads the header and raises its epoch, if that is lower.
+func (s stream) claim(ctx context.Context, epoch store.Epoch) (versioned[entityHeader], error) {
+	for attempt := 0; ; attempt++ {
+		v, ttl, err := s.readHeader(ctx)
+		if err != nil || epoch == (store.Epoch{}) {
+			return v, err
+		}
+		applied := epoch.Compare(v.header.Epoch) <= 0
+		if !applied {
+			v.header.Epoch = epoch
+			applied, err = s.writeClaim(ctx, &v, ttl)
+		}
+		if err != nil {
+			return v, err
+		}
+		if applied {
+			err = s.remember(ctx, &v)
+			return v, err
+		}
+		backOff(ctx, attempt)
+	}
+}
+
+// readHeader also returns the seconds until the header expires, or 0.
+func (s stream) readHeader(ctx context.Context) (v versioned[entityHeader], ttl int, err error) {
+	if err := s.db.stopped(); err != nil {
+		return v, 0, err
+	}
+	var text []byte
+	err = s.db.session.Query(`SELECT DISTINCT version, header, TTL(version) FROM `+s.db.records+inPartition, s.args()...).
+		Consistency(s.db.serial).ScanContext(ctx, &v.version, &text, &ttl)
+	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
+		return v, 0, unknown(err)
+	}
+	err = decode(text, &v.header)
+	return v, ttl, err
+}
+
+// writeClaim lets the header of a missing or purged entity expire. Its version comes from the clock, so that
+// no earlier one returns. The entity is marked as purged, which makes the next transaction of a [Full] write
+// all columns again.
+func (s stream) writeClaim(ctx context.Context, v *versioned[entityHeader], ttl int) (applied bool, err error) {
+	old := v.version
+	if old != 0 && ttl == 0 {
+		v.version++
+		return s.swap(ctx, old, v.header, nil)
+	}
+	v.version = nextVersion(old, time.Now())
+	columns, values := `version = ?, header = ?`, []any{max(ttl+1, seconds(claimLife)), v.version, encode(v.header)}
+	if ttl < seconds(claimLife) && s.db.extended.Load() {
+		columns, values = columns+`, mail = ?`, append(values, encode(mailHeader{Purged: true}))
+	}
+	return s.db.transact(ctx, statement{
+		`UPDATE ` + s.db.records + ` USING TTL ? SET ` + columns + inPartition + ` IF version = ?`,
+		append(values, s.args(orNull(old))...),
+	})
+}

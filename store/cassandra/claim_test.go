@@ -1,0 +1,69 @@
+//go:build acceptance
+
+package cassandra_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+const ofEntity = ` WHERE kind = 'entity' AND cluster = ? AND type = 't' AND id = ?`
+
+// lasting returns the columns of an entity's headers that are set and never expire.
+func (f *fixture) lasting(id string) (columns []string) {
+	for _, column := range []string{"version", "header", "mail", "tail", "inbox"} {
+		var written, ttl int64
+		f.db.Session().Query(fmt.Sprintf(`SELECT DISTINCT WRITETIME(%s), TTL(%[1]s) FROM test.troupe_records`, column)+ofEntity, f.ring.Cluster, id).
+			Iter().Scan(&written, &ttl)
+		if written != 0 && ttl == 0 {
+			columns = append(columns, column)
+		}
+	}
+	return columns
+}
+
+// viewsExpire loads entities that were never stored, or are purged, under successive owners.
+func (k keyspace) viewsExpire(t *testing.T) {
+	f, basic, ctx := newFixture(t, k.openFull(t)), k.open(t), t.Context()
+	deletion := f.state("purged", 0)
+	deletion.Snapshot.Origin = 1
+	f.commit(deletion)
+	_, purged, err := f.db.Purge(ctx, f.ring, "", 10, time.Now())
+	f.equal("purged", must(purged, err), 1)
+	for range 2 {
+		f.takeOver()
+		for _, id := range []string{"viewed", "purged", "written", "sent to"} {
+			f.load(id, 0)
+			f.equal("lasting columns of "+id, f.lasting(id), "[]")
+		}
+		must(basic.Load(ctx, f.ring, []store.Query{{Entity: "basic", Limit: 1, Epoch: f.owner.Epoch}}))
+		f.equal("lasting columns without all features", f.lasting("basic"), "[]")
+	}
+	f.commit(write(f.owner, "written", 0, 1))
+	f.send(text("sent to", "m"))
+	must(0, basic.Commit(ctx, batch("basic", 1, write(f.owner, "basic", 0, 1))))
+	const all = "[version header mail tail inbox]"
+	f.equal("after writes", []any{f.lasting("written"), f.lasting("sent to"), f.lasting("basic")}, []any{all, all, "[version header]"})
+}
+
+// expiredClaim has a former owner write after its own claim has expired, with or without a new one.
+func (k keyspace) expiredClaim(t *testing.T) {
+	for _, former := range []store.Journal{k.open(t), k.openFull(t)} {
+		f := newFixture(t, k.openFull(t))
+		old := f.owner
+		for _, id := range []string{"claimed again", "missing"} {
+			must(former.Load(t.Context(), f.ring, []store.Query{{Entity: id, Limit: 1, Epoch: old.Epoch}}))
+			must(0, f.db.Session().Query(`DELETE version, header, mail FROM test.troupe_records`+ofEntity+` IF version > 0`, f.ring.Cluster, id).Exec())
+		}
+		f.takeOver()
+		f.load("claimed again", 0)
+		for _, id := range []string{"claimed again", "missing"} {
+			err := former.Commit(t.Context(), batch("old", 1, write(old, id, 0, 1)))
+			f.equal("refused when "+id, errors.Is(err, store.ErrStaleEpoch), true)
+		}
+	}
+}

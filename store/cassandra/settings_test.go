@@ -1,0 +1,148 @@
+//go:build acceptance
+
+package cassandra_test
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/testing/servertest"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/cassandra"
+)
+
+func refusal(t *testing.T, url string) string {
+	s, err := cassandra.Open(t.Context(), cassandra.Config{URL: url})
+	if err == nil {
+		must(0, s.Close())
+	}
+	return fmt.Sprint(err)
+}
+
+func (k keyspace) wrongSettings(t *testing.T) {
+	admin, url := k.open(t).Session(), string(k)
+	in := func(name string) string { return strings.Replace(url, "/test?replication=1", "/"+name, 1) }
+	must(0, admin.Query(`CREATE KEYSPACE volatile WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} AND durable_writes = false`).Exec())
+	must(0, admin.Query(`CREATE KEYSPACE expiring WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}`).Exec())
+	must(0, admin.Query(`CREATE TABLE expiring.troupe_records (id text PRIMARY KEY) WITH default_time_to_live = 86400`).Exec())
+	for url, want := range map[string]string{
+		in("volatile"):                    "durable_writes",
+		in("volatile?replication=1"):      "durable_writes",
+		in("expiring"):                    "default_time_to_live",
+		in("missing"):                     "keyspace missing does not exist",
+		url + "&dc=elsewhere":             "dc=elsewhere",
+		url + "&dc=datacenter1":           "<nil>",
+		url + "&tls=true":                 "ca=FILE",
+		"cassandra://127.0.0.1:1/test":    "HOST:PORT",
+		in("test?replication=three"):      "replication",
+		in("test?tls=true&cert=only.pem"): "cert and key",
+	} {
+		if got := refusal(t, url); !strings.Contains(got, want) {
+			t.Errorf("Open(%s) = %s, want %q", url, got, want)
+		}
+	}
+}
+
+// TestReplicasInTwoDataCenters moves the nodes from one data center to the other, and back when that has failed.
+func TestReplicasInTwoDataCenters(t *testing.T) {
+	if !*replicas {
+		t.Skip("run make cassandra-replicas")
+	}
+	servers := servertest.CassandraOptions{DataCenters: true}.StartCluster(t, 2)
+	url := func(i int, name string) string {
+		return fmt.Sprintf("cassandra://%s/%s?replication=1&dc=dc%d", servers[i].Address, name, i)
+	}
+	expect := func(url, want string) {
+		t.Helper()
+		if got := refusal(t, url); !strings.Contains(got, want) {
+			t.Fatalf("Open(%s) = %s, want %q", url, got, want)
+		}
+	}
+	first := keyspace(url(0, "test")).open(t)
+	expect(url(0, "test"), "<nil>")
+	expect(url(1, "test"), "dc=dc1 while a running node has dc=dc0")
+	expect("cassandra://"+servers[0].Address+"/test", "no dc= while a running node has dc=dc0")
+
+	must(0, first.Session().Query(`CREATE KEYSPACE near WITH replication = {'class': 'NetworkTopologyStrategy', 'dc0': 1}`).Exec())
+	keyspace(url(0, "near")).open(t)
+	expect("cassandra://"+servers[0].Address+"/near", "<nil>")
+	expect(url(1, "near"), "dc=dc1, but the keyspace's replication")
+
+	must(0, first.Close())
+	second := keyspace(url(1, "test")).open(t)
+	heal := servers[0].Isolate()
+	var third *cassandra.Store
+	eventually(t, "opening during a partition", nil, func() (failure any) {
+		var err error
+		third, err = cassandra.Open(t.Context(), cassandra.Config{URL: url(0, "test")})
+		return err
+	})
+	defer third.Close()
+	heal()
+	eventually(t, "the later store stops", true, func() any {
+		return strings.Contains(fmt.Sprint(errorOf(third.Holder(t.Context(), "lease"))), "dc=dc0 while a running node has dc=dc1")
+	})
+	must(second.Acquire(t.Context(), "lease", "second", store.MaxTTL))
+}
+
+// slowRequests holds back the transactions of eight entities until all are under way at once, after the batches
+// that they shared have timed out.
+func (k keyspace) slowRequests(t *testing.T) {
+	const entities = 8
+	var mu sync.Mutex
+	var slow atomic.Bool
+	attempts, together := map[string]int{}, make(chan struct{})
+	release := sync.OnceFunc(func() { close(together) })
+	defer release()
+	db := k.openFaulty(t, func(request []byte) servertest.Fault {
+		for i := range entities {
+			id := fmt.Sprint("slow", i)
+			if !slow.Load() || !isTransaction(request, id) {
+				continue
+			}
+			mu.Lock()
+			attempts[id]++
+			attempt, repeating := attempts[id], 0
+			for _, n := range attempts {
+				if n == 2 {
+					repeating++
+				}
+			}
+			mu.Unlock()
+			if repeating == entities {
+				release()
+			}
+			if attempt == 1 {
+				return servertest.LoseRequest
+			}
+			<-together
+		}
+		return servertest.Deliver
+	})
+	n := must(troupe.Start(t.Context(), troupe.Config{Name: rand.Text(), Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
+	t.Cleanup(n.Kill)
+	client := must(counters.Join(n))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for i := range entities {
+		must(add(ctx, client, fmt.Sprint("slow", i), 1))
+	}
+	slow.Store(true)
+	var calls sync.WaitGroup
+	for i := range entities {
+		calls.Go(func() {
+			if got, err := add(ctx, client, fmt.Sprint("slow", i), 1); got != 2 || err != nil {
+				t.Errorf("entity %d: %d, %v", i, got, err)
+			}
+		})
+	}
+	calls.Wait()
+}
