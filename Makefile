@@ -67,7 +67,7 @@ soak-replica: ## the seeded tests of replicated data and topics at full size
 .PHONY: chaos-quic bench-transports bench-cassandra cassandra-replicas
 bench-cassandra: ## durable commands on Cassandra beside plain conditional batches
 	.ci/provision
-	$(GO) test -tags acceptance -v -run '^$$' -bench Append -benchtime 1x ./store/cassandra
+	$(GO) test -tags acceptance -v -run '^$$' -bench 'Append|BusyRecipient' -benchtime 1x ./store/cassandra
 
 .PHONY: bench-cassandra-costs cassandra-large cassandra-scaling
 bench-cassandra-costs: ## transactions and server CPU of each operation, beside PostgreSQL (Linux, 3 minutes)
@@ -81,6 +81,15 @@ cassandra-large: ## the tests of all features on Cassandra at full size, and rea
 cassandra-replicas: ## freeze, partition and kill three Cassandra replicas under load (Linux, 4 GB of memory)
 	.ci/provision
 	$(GO) test -tags acceptance -v -count 1 -p 1 -timeout 30m -run TestReplicas ./store/cassandra ./examples/shop -replicas
+
+.PHONY: cassandra-ageing cassandra-paxos-v1
+cassandra-ageing: ## time operations before and after 500,000 messages and 20,000 runs, with repairs (Linux, 8 GB of memory)
+	.ci/provision
+	$(GO) test -tags acceptance -v -timeout 2h -run '^$$' -bench Ageing -benchtime 1x ./store/cassandra
+
+cassandra-paxos-v1: ## all tests of the Cassandra store with the server's default Paxos
+	.ci/provision
+	TROUPE_TEST_PAXOS=v1 $(GO) test -tags acceptance -count 1 -parallel 10 -timeout 30m -run '^TestCassandra$$' ./store/cassandra
 
 cassandra-scaling: ## count transactions with one and six nodes on three Cassandra servers (Linux, 4 GB of memory)
 	.ci/provision

@@ -55,6 +55,7 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("RemovedWorkflow", s.removedWorkflow)
 	t.Run("Expiry", s.expiry)
 	t.Run("Burst", s.burst)
+	t.Run("KnownFaults", s.knownFaults)
 	t.Run("Upkeep", s.upkeep)
 }
 

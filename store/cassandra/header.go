@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
@@ -26,8 +27,11 @@ const (
 	maxWriteRows  = 60_000
 	maxWriteBytes = 15 << 20
 
-	maxTTL = 10 * 365 * 24 * time.Hour // Cassandra cannot store much later expiry times
+	maxTTL = 10 * 365 * 24 * time.Hour
 )
+
+// lastExpiry leaves a day for the difference between clocks.
+var lastExpiry = time.Unix(math.MaxInt32, 0).Add(-24 * time.Hour)
 
 // An entityHeader describes an entity's partition. Events above Pruned exist: up to Archived in the
 // archive, and up to Last here.
@@ -89,8 +93,11 @@ func (h *entityHeader) apply(p partition, w *store.Write, writer, digest string)
 }
 
 // seconds returns a TTL that lasts at least d. Cassandra counts from the start of the second.
-func seconds(d time.Duration) int {
-	if d > maxTTL {
+func seconds(d time.Duration) int { return secondsAt(d, time.Now()) }
+
+// secondsAt returns 0, for no expiry, beyond the last time that Cassandra stores by default.
+func secondsAt(d time.Duration, now time.Time) int {
+	if d > maxTTL || now.Add(d).After(lastExpiry) {
 		return 0
 	}
 	return int((max(d, 0)+time.Second-1)/time.Second) + 1

@@ -3,17 +3,10 @@
 package cassandra_test
 
 import (
-	"context"
-	"crypto/rand"
 	"fmt"
-	"log/slog"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"time"
 
-	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
@@ -91,58 +84,4 @@ func TestReplicasInTwoDataCenters(t *testing.T) {
 		return strings.Contains(fmt.Sprint(errorOf(third.Holder(t.Context(), "lease"))), "dc=dc0 while a running node has dc=dc1")
 	})
 	must(second.Acquire(t.Context(), "lease", "second", store.MaxTTL))
-}
-
-// slowRequests holds back the transactions of eight entities until all are under way at once, after the batches
-// that they shared have timed out.
-func (k keyspace) slowRequests(t *testing.T) {
-	const entities = 8
-	var mu sync.Mutex
-	var slow atomic.Bool
-	attempts, together := map[string]int{}, make(chan struct{})
-	release := sync.OnceFunc(func() { close(together) })
-	defer release()
-	db := k.openFaulty(t, func(request []byte) servertest.Fault {
-		for i := range entities {
-			id := fmt.Sprint("slow", i)
-			if !slow.Load() || !isTransaction(request, id) {
-				continue
-			}
-			mu.Lock()
-			attempts[id]++
-			attempt, repeating := attempts[id], 0
-			for _, n := range attempts {
-				if n == 2 {
-					repeating++
-				}
-			}
-			mu.Unlock()
-			if repeating == entities {
-				release()
-			}
-			if attempt == 1 {
-				return servertest.LoseRequest
-			}
-			<-together
-		}
-		return servertest.Deliver
-	})
-	n := must(troupe.Start(t.Context(), troupe.Config{Name: rand.Text(), Store: db, NoFastFailover: true, Log: slog.New(slog.DiscardHandler)}))
-	t.Cleanup(n.Kill)
-	client := must(counters.Join(n))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for i := range entities {
-		must(add(ctx, client, fmt.Sprint("slow", i), 1))
-	}
-	slow.Store(true)
-	var calls sync.WaitGroup
-	for i := range entities {
-		calls.Go(func() {
-			if got, err := add(ctx, client, fmt.Sprint("slow", i), 1); got != 2 || err != nil {
-				t.Errorf("entity %d: %d, %v", i, got, err)
-			}
-		})
-	}
-	calls.Wait()
 }

@@ -34,7 +34,6 @@ func (k keyspace) upkeep(t *testing.T) {
 		"LateCommits":     k.lateCommits,
 		"StuckProjection": k.stuckProjection,
 		"LongRead":        k.longRead,
-		"SlowRequests":    k.slowRequests,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

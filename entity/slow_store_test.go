@@ -1,0 +1,64 @@
+package entity_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/troupetest"
+)
+
+// A distantStore commits each write on its own, as Cassandra does, and takes longer than a shared batch may.
+type distantStore struct {
+	store.Store
+	store.Journal
+}
+
+const distantCommit = 2 * time.Second
+
+func (s distantStore) Commit(ctx context.Context, b store.Batch) error {
+	select {
+	case <-time.After(distantCommit):
+		return s.Journal.Commit(ctx, b)
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", store.ErrUnknown, ctx.Err())
+	}
+}
+
+func (distantStore) Abandon(context.Context, store.Batch) (applied bool, err error) {
+	return false, nil
+}
+
+func TestSlowCommitsOfSeveralEntitiesRunSideBySide(t *testing.T) {
+	for _, entities := range []int{2, 8, 9, 40} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newApp(t, true)
+			client := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[counter], error) { return a.typ.Join(n) },
+				func(_ int, c *troupe.Config) { c.Store = distantStore{a.db.Memory, a.db.Memory} }).App(0)
+			call := func(prefix string, n int) time.Duration {
+				began := time.Now()
+				var calls sync.WaitGroup
+				for i := range n {
+					calls.Go(func() {
+						ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+						defer cancel()
+						_, err := a.add(ctx, client, fmt.Sprint(prefix, i), 1)
+						equal(t, err, nil)
+					})
+				}
+				calls.Wait()
+				return time.Since(began)
+			}
+			alone := call("alone", 1)
+			if together := call("together", entities); together > 5*alone/2 {
+				t.Errorf("%d entities take %v, and one takes %v", entities, together, alone)
+			}
+		})
+	}
+}
