@@ -16,8 +16,9 @@ const ring = `(SELECT id FROM rings WHERE cluster = $1 AND type = $2)`
 // A change is the statements of one transaction on a ring.
 type change struct {
 	script
-	ring store.Ring
-	err  error
+	ring   store.Ring
+	shards int // that it locks or unlocks
+	err    error
 }
 
 // at begins a change of the ring: after it has the lock, seats that have run out
@@ -113,6 +114,7 @@ WHERE r.cluster = $1 AND r.type = $2
 	AND (holder.token IS NULL OR holder.token = s.token AND (f.term, f.n) > (l.term, l.n))
 ON CONFLICT (ring, shard) DO UPDATE SET token = excluded.token, term = excluded.term, n = excluded.n`
 	c := at(r)
+	c.shards = len(shards)
 	c.do(take, runner, int64(token), shards)
 	if err := s.carry(ctx, "take shards of", c); err != nil {
 		return nil, err
@@ -158,6 +160,7 @@ WHERE s.ring = ` + ring + ` AND s.runner = $3 AND s.token = $4
 		shards[i], terms[i], ns[i] = l.Shard, int64(l.Epoch.Term), int64(l.Epoch.N)
 	}
 	c := at(r)
+	c.shards = len(locks)
 	c.do(give, runner, int64(token), shards, terms, ns)
 	return s.carry(ctx, "give shards back to", c)
 }

@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	maxChanges  = 32 // in one transaction, which holds the rows of their rings
-	maxRenewals = 1024
+	// A transaction has about maxWeight shards, and each change counts as changeWeight more.
+	maxWeight, changeWeight = 1000, 30
+	maxRenewals             = 1024
 	// ringLockWait is how long a locked ring may hold up the changes of other rings.
 	ringLockWait = 100 * time.Millisecond
 	lockedPause  = 10 * time.Millisecond
@@ -48,7 +49,7 @@ type renewal struct {
 
 func newRingBatches(control pool, timeout time.Duration) *ringBatches {
 	b := &ringBatches{control: control, timeout: timeout}
-	b.changes.Run, b.changes.Max = b.applyAll, maxChanges
+	b.changes.Run, b.changes.Max = b.applyAll, maxWeight
 	b.tables = ringcalls.NewTables(b.readAll)
 	for i := range b.renewals {
 		b.renewals[i].Run, b.renewals[i].Max = b.renewAll, maxRenewals
@@ -59,7 +60,7 @@ func newRingBatches(control pool, timeout time.Duration) *ringBatches {
 // apply makes a change atomically.
 func (b *ringBatches) apply(ctx context.Context, c *change) error {
 	return b.whileLocked(ctx, func() error {
-		if err := b.changes.Do(ctx, c.ring, c); err != nil {
+		if err := b.changes.Do(ctx, c.ring, c, changeWeight+c.shards); err != nil {
 			return b.control.health.explain(err)
 		}
 		return c.err
@@ -70,7 +71,7 @@ func (b *ringBatches) apply(ctx context.Context, c *change) error {
 func (b *ringBatches) renew(ctx context.Context, r *renewal) error {
 	queue := &b.renewals[bits.Len64(uint64(r.ttl))]
 	return b.whileLocked(ctx, func() error {
-		if err := queue.Do(ctx, r.ring, r); err != nil {
+		if err := queue.Do(ctx, r.ring, r, 1); err != nil {
 			return b.control.health.explain(err)
 		}
 		return r.err
@@ -201,28 +202,28 @@ WITH asked AS (
 	SELECT a.i - 1 AS i, r.id AS ring
 	FROM unnest($1::text[], $2::text[]) WITH ORDINALITY a (cluster, type, i) JOIN rings r USING (cluster, type)
 )
-SELECT i, token, runner, note, until - clock(), NULL, 0, 0 FROM asked JOIN seats USING (ring)
-UNION ALL
-SELECT i, token, '', NULL, NULL, shard, term, n FROM asked JOIN locks USING (ring)`
+SELECT i, t.* FROM asked a, LATERAL (
+	SELECT token, runner, note, (extract(epoch FROM until - clock()) * 1000000)::bigint, NULL::bigint FROM seats WHERE ring = a.ring
+	UNION ALL
+	SELECT token, shard, NULL, term, n FROM locks WHERE ring = a.ring
+	OFFSET 0
+) t`
 	var clusters, types column
 	for _, t := range tables {
 		clusters.text(t.Ring.Cluster)
 		types.text(t.Ring.Type)
 	}
-	var (
-		q                 script
-		seat              store.Seat
-		left              *time.Duration
-		shard             *string // nil in the row of a lease
-		i, token, term, n int64
-	)
-	q.add(read, clusters, types).into(&i, &token, &seat.Runner, &seat.Note, &left, &shard, &term, &n).each(func() {
-		t := tables[i]
-		if shard != nil {
-			t.Locks = append(t.Locks, store.Lock{Shard: *shard, Token: store.Token(token), Epoch: epoch(term, n)})
-			return
+	q := indexed()
+	q.add(read, clusters, types).raw = func(values [][]byte) error {
+		row := textRow{values: values}
+		t, token, name := tables[row.int(0)], store.Token(row.int(1)), string(values[2])
+		if isLock := values[5] != nil; isLock {
+			t.Locks = append(t.Locks, store.Lock{Shard: name, Token: token, Epoch: epoch(row.int(4), row.int(5))})
+		} else {
+			seat, left := store.Seat{Runner: name, Note: row.bytes(3)}, time.Duration(row.int(4))*time.Microsecond
+			t.Leases = append(t.Leases, store.TakenSeat{Seat: seat, Token: token, Left: left})
 		}
-		t.Leases = append(t.Leases, store.TakenSeat{Seat: seat, Token: store.Token(token), Left: *left})
-	})
-	return b.control.run(ctx, &q)
+		return row.err
+	}
+	return b.control.run(ctx, q)
 }

@@ -15,7 +15,7 @@ import (
 // at runs f in a transaction on a ring, of which the seats that have run out are
 // gone: there is one moment, and after it a seat that is there lasts. If ctx ends first, f may
 // still be running when at returns.
-func (s *Store) at(ctx context.Context, what string, r store.Ring, f func(ctx context.Context, tx *sql.Tx, ring int64) error) error {
+func (s *Store) at(ctx context.Context, what string, r store.Ring, shards int, f func(ctx context.Context, tx *sql.Tx, ring int64) error) error {
 	const (
 		enter = `INSERT INTO rings (cluster, type, term, token) VALUES (?1, ?2, 0, 0) ON CONFLICT DO NOTHING`
 		look  = `SELECT id FROM rings WHERE cluster = ?1 AND type = ?2`
@@ -34,7 +34,7 @@ func (s *Store) at(ctx context.Context, what string, r store.Ring, f func(ctx co
 		}
 		return f(ctx, tx, ring)
 	}}
-	err := s.ringChanges.Do(ctx, r, c)
+	err := s.ringChanges.Do(ctx, r, c, 1+shards)
 	if err == nil {
 		err = c.err
 	}
@@ -62,7 +62,7 @@ VALUES (?1, ?2, coalesce(?3, x''), ?5, boot(), clock() + ?4)`
 	)
 	seat.Note = slices.Clone(seat.Note)
 	var token int64
-	err := s.at(ctx, "sit down in", r, func(ctx context.Context, tx *sql.Tx, ring int64) error {
+	err := s.at(ctx, "sit down in", r, 0, func(ctx context.Context, tx *sql.Tx, ring int64) error {
 		row := []any{ring, seat.Runner, seat.Note, ttl.Microseconds()}
 		err := tx.QueryRowContext(ctx, known, row...).Scan(&token)
 		if !errors.Is(err, sql.ErrNoRows) {
@@ -89,7 +89,7 @@ func (s *Store) Keep(ctx context.Context, r store.Ring, seat store.Seat, token s
 UPDATE seats SET note = coalesce(?4, x''), until = clock() + ?5
 WHERE ring = ?1 AND runner = ?2 AND token = ?3`
 	seat.Note = slices.Clone(seat.Note)
-	return s.at(ctx, "renew a ring lease in", r, func(ctx context.Context, tx *sql.Tx, ring int64) error {
+	return s.at(ctx, "renew a ring lease in", r, 0, func(ctx context.Context, tx *sql.Tx, ring int64) error {
 		done, err := changed(tx.ExecContext(ctx, keep, ring, seat.Runner, int64(token), seat.Note, ttl.Microseconds()))
 		if err == nil && !done {
 			err = store.NoSeat(r, seat.Runner, token)
@@ -104,7 +104,7 @@ func (s *Store) Rise(ctx context.Context, r store.Ring, runner string, token sto
 		return err
 	}
 	const rise = `DELETE FROM seats WHERE ring = ?1 AND runner = ?2 AND token = ?3`
-	return s.at(ctx, "rise from", r, func(ctx context.Context, tx *sql.Tx, ring int64) error {
+	return s.at(ctx, "rise from", r, 0, func(ctx context.Context, tx *sql.Tx, ring int64) error {
 		_, err := tx.ExecContext(ctx, rise, ring, runner, int64(token))
 		return err
 	})
@@ -135,7 +135,7 @@ func (s *Store) Take(ctx context.Context, r store.Ring, runner string, token sto
 		return nil, fmt.Errorf("%w: shards %q: %w", store.ErrBadArgument, shards, err)
 	}
 	var locks []store.Lock
-	err = s.at(ctx, "take shards of", r, func(ctx context.Context, tx *sql.Tx, ring int64) (err error) {
+	err = s.at(ctx, "take shards of", r, len(shards), func(ctx context.Context, tx *sql.Tx, ring int64) (err error) {
 		var there bool
 		if err := tx.QueryRowContext(ctx, sits, ring, runner, int64(token)).Scan(&there); err != nil {
 			return err
@@ -196,7 +196,7 @@ WHERE ring = ?1 AND token = ?3
 	if err != nil {
 		return fmt.Errorf("%w: locks %v: %w", store.ErrBadArgument, locks, err)
 	}
-	return s.at(ctx, "give shards back to", r, func(ctx context.Context, tx *sql.Tx, ring int64) error {
+	return s.at(ctx, "give shards back to", r, len(locks), func(ctx context.Context, tx *sql.Tx, ring int64) error {
 		_, err := tx.ExecContext(ctx, give, ring, runner, int64(token), string(given))
 		return err
 	})
@@ -226,7 +226,7 @@ SET term = max(?2, 1 + max(term, (
 WHERE id = ?1
 RETURNING term`
 	var term int64
-	err := s.at(ctx, "raise the term of", r, func(ctx context.Context, tx *sql.Tx, ring int64) error {
+	err := s.at(ctx, "raise the term of", r, 0, func(ctx context.Context, tx *sql.Tx, ring int64) error {
 		return tx.QueryRowContext(ctx, raise, ring, int64(atLeast)).Scan(&term)
 	})
 	if err != nil {

@@ -17,8 +17,8 @@ type ringChange struct {
 	err   error
 }
 
-// maxRingChanges bounds the calls that share a transaction.
-const maxRingChanges = 1024
+// maxRingChanges bounds the calls and their shards in one transaction.
+const maxRingChanges = 1000
 
 // changeRings applies changes in one transaction. One that fails is rolled back alone.
 func (s *Store) changeRings(ctx context.Context, changes []*ringChange) {

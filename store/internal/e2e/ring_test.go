@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"errors"
 	"net"
+	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -24,19 +26,49 @@ import (
 	"github.com/troupe-go/troupe/troupetest"
 )
 
+// A link is the way to a distant database.
+type link struct {
+	requests atomic.Int64
+	// The next renewal of a ring lease closes its connection, or is never answered.
+	breakNext, hangNext atomic.Bool
+}
+
 // A slowConn counts round trips, and adds 30 ms of a bubble's time to each.
 type slowConn struct {
 	net.Conn
-	sent     atomic.Bool
-	requests *atomic.Int64
+	*link
+	sent, hung atomic.Bool
+	timedOut   chan struct{}
+	timeOut    sync.Once
 }
 
 func (c *slowConn) Write(b []byte) (int, error) {
+	renewal := bytes.Contains(b, []byte("UPDATE seats"))
+	if renewal && c.breakNext.Swap(false) {
+		_ = c.Close()
+	}
+	if renewal && c.hangNext.Swap(false) {
+		c.hung.Store(true)
+	}
+	if c.hung.Load() {
+		return len(b), nil
+	}
 	c.sent.Store(true)
 	return c.Conn.Write(b)
 }
 
+func (c *slowConn) SetDeadline(t time.Time) error {
+	if c.hung.Load() && !t.IsZero() {
+		c.timeOut.Do(func() { close(c.timedOut) })
+	}
+	return c.Conn.SetDeadline(t)
+}
+
 func (c *slowConn) Read(b []byte) (int, error) {
+	if c.hung.Load() {
+		<-c.timedOut
+		return 0, os.ErrDeadlineExceeded
+	}
 	n, err := c.Conn.Read(b)
 	if c.sent.Swap(false) {
 		c.requests.Add(1)
@@ -47,12 +79,12 @@ func (c *slowConn) Read(b []byte) (int, error) {
 
 // openDistant opens a store whose clock stands still. Only a node can then end its leases, by the
 // bubble's clock, so the speed of the machine does not matter.
-func openDistant(t *testing.T, url, schema string, requests *atomic.Int64) store.Store {
+func openDistant(t *testing.T, url, schema string, l *link) store.Store {
 	config, err := pgxpool.ParseConfig(url + "&pool_max_conns=4")
 	must(t, err)
 	config.ConnConfig.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-		return &slowConn{Conn: conn, requests: requests}, err
+		return &slowConn{Conn: conn, link: l, timedOut: make(chan struct{})}, err
 	}
 	pool, err := pgxpool.NewWithConfig(t.Context(), config)
 	must(t, err)
@@ -66,13 +98,13 @@ func openDistant(t *testing.T, url, schema string, requests *atomic.Int64) store
 	return db
 }
 
-// idleRingRequests starts a node with ring types and uses each. It checks that no lease is lost, and
-// returns the requests of the next ten idle seconds.
+// idleRingRequests starts a node with ring types and uses each. It returns the requests of ten idle
+// seconds, and checks that no lease is lost, also when a connection then breaks or hangs.
 func idleRingRequests(t *testing.T, url string, types int) (idle int64) {
 	used := min(types, 5)
 	synctest.Test(t, func(t *testing.T) {
-		var requests atomic.Int64
-		db := openDistant(t, url, "types"+strconv.Itoa(types), &requests)
+		var l link
+		db := openDistant(t, url, "types"+strconv.Itoa(types), &l)
 		node := troupetest.New[any](t, 1, nil, func(_ int, c *troupe.Config) { c.Store = db }).Node(0)
 		var all []wallets
 		for i := range types {
@@ -82,9 +114,16 @@ func idleRingRequests(t *testing.T, url string, types int) (idle int64) {
 			credit(t, w, accounts(1), 1)
 		}
 		time.Sleep(3 * time.Second)
-		before := requests.Load()
+		before := l.requests.Load()
 		time.Sleep(10 * time.Second)
-		idle = requests.Load() - before
+		idle = l.requests.Load() - before
+		for _, fault := range []*atomic.Bool{&l.breakNext, &l.hangNext} {
+			fault.Store(true)
+			time.Sleep(4 * time.Second)
+			if fault.Load() {
+				t.Error("no renewal has met the fault")
+			}
+		}
 		expectFirstLeases(t, db, node.Name(), 0, types, 4)
 		node.Kill()
 		expectFirstLeases(t, db, node.Name(), used, types, 0) // a type with a running entity lets its lease expire

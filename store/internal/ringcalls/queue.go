@@ -15,12 +15,15 @@ import (
 // their goroutines run one after another.
 const gather = 5 * time.Millisecond
 
-// A Queue runs one batch at a time, in order of arrival. Callers wait for their calls, which bounds
-// its length. It has a goroutine only while it has work.
+// A Queue runs one batch at a time. Callers wait for their calls, which bounds its length. It has a
+// goroutine only while it has work.
+//
+// The newest calls go first. Under overload the oldest are about to time out, so serving those
+// would complete none.
 type Queue[T any] struct {
 	// Run makes the request. Its context ends when all callers in the batch have stopped waiting.
 	Run func(context.Context, []T)
-	// Max is the most calls in one batch.
+	// Max bounds the work of a batch: the call whose weight reaches it is the last one included.
 	Max int
 
 	mu      sync.Mutex
@@ -31,18 +34,19 @@ type Queue[T any] struct {
 }
 
 type call[T any] struct {
-	ctx  context.Context
-	item T
-	done chan struct{}
+	ctx    context.Context
+	item   T
+	weight int
+	done   chan struct{}
 }
 
 // Do adds a call and waits until Run has returned for it. After an error, which is that of ctx, Run
 // may still be using the item.
-func (q *Queue[T]) Do(ctx context.Context, r store.Ring, item T) error {
+func (q *Queue[T]) Do(ctx context.Context, r store.Ring, item T, weight int) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	c := &call[T]{ctx, item, make(chan struct{})}
+	c := &call[T]{ctx, item, weight, make(chan struct{})}
 	q.add(r, c)
 	select {
 	case <-c.done:
@@ -81,8 +85,12 @@ func (q *Queue[T]) work() {
 func (q *Queue[T]) next() []*call[T] {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	calls := slices.Clone(q.waiting[:min(len(q.waiting), q.Max)])
-	q.waiting = slices.Delete(q.waiting, 0, len(calls))
+	first := len(q.waiting)
+	for weight := 0; first > 0 && weight < q.Max; first-- {
+		weight += q.waiting[first-1].weight
+	}
+	calls := slices.Clone(q.waiting[first:])
+	q.waiting = slices.Delete(q.waiting, first, len(q.waiting))
 	q.running = len(calls) > 0
 	return calls
 }

@@ -15,7 +15,7 @@ import (
 
 // slowQueue takes a second for each batch, and records it with the error of its context.
 func slowQueue(batches *[]string) *Queue[int] {
-	return &Queue[int]{Max: 3, Run: func(ctx context.Context, items []int) {
+	return &Queue[int]{Max: 5, Run: func(ctx context.Context, items []int) {
 		select {
 		case <-time.After(time.Second):
 		case <-ctx.Done():
@@ -31,7 +31,7 @@ func TestCallersOfABatchAreIndependent(t *testing.T) {
 		timeouts []time.Duration // the first call runs alone
 		want     string
 	}{
-		{"batches are bounded", []time.Duration{long, long, long, long, long}, "[[0] <nil> [1 2 3] <nil> [4] <nil>]"},
+		{"batches are bounded, and the newest calls go first", []time.Duration{long, long, long, long, long}, "[[0] <nil> [2 3 4] <nil> [1] <nil>]"},
 		{"one caller gives up", []time.Duration{long, short, long}, "[[0] <nil> [1 2] <nil>]"},
 		{"all callers give up", []time.Duration{long, short, short}, "[[0] <nil> [1 2] context canceled]"},
 		{"a waiting call is withdrawn", []time.Duration{long, time.Millisecond, long}, "[[0] <nil> [2] <nil>]"},
@@ -45,7 +45,7 @@ func TestCallersOfABatchAreIndependent(t *testing.T) {
 					callers.Go(func() {
 						ctx, cancel := context.WithTimeout(t.Context(), timeout)
 						defer cancel()
-						err := q.Do(ctx, store.Ring{Type: strconv.Itoa(i)}, i)
+						err := q.Do(ctx, store.Ring{Type: strconv.Itoa(i)}, i, 2)
 						if timeout == long && err != nil || timeout != long && !errors.Is(err, context.DeadlineExceeded) {
 							t.Errorf("call %d with a timeout of %v = %v", i, timeout, err)
 						}

@@ -2,6 +2,7 @@ package ringcalls
 
 import (
 	"context"
+	"sync"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -16,7 +17,13 @@ type Table struct {
 }
 
 // Tables combines the reads of one store.
-type Tables struct{ queue Queue[*Table] }
+type Tables struct {
+	queue Queue[*Table]
+	rows  sync.Map // of each ring's last read
+}
+
+// maxRows keeps a read well within the timeout of its callers.
+const maxRows = 50_000
 
 // NewTables returns Tables that fill each batch with one call of read.
 func NewTables(read func(context.Context, []*Table) error) *Tables {
@@ -26,18 +33,21 @@ func NewTables(read func(context.Context, []*Table) error) *Tables {
 			t.err = err
 		}
 	}
-	return &Tables{Queue[*Table]{Run: run, Max: 1024}}
+	return &Tables{queue: Queue[*Table]{Run: run, Max: maxRows}}
 }
 
 // Read returns a ring's live leases and their locks, from a request that begins after the call.
 func (ts *Tables) Read(ctx context.Context, r store.Ring) ([]store.TakenSeat, []store.Lock, error) {
 	t := &Table{Ring: r}
-	if err := ts.queue.Do(ctx, r, t); err != nil {
+	last, _ := ts.rows.Load(r)
+	rows, _ := last.(int)
+	if err := ts.queue.Do(ctx, r, t, 1+rows); err != nil {
 		return nil, nil, err
 	}
 	if t.err != nil {
 		return nil, nil, t.err
 	}
+	ts.rows.Store(r, len(t.Leases)+len(t.Locks))
 	leases, locks := store.Seated(t.Leases, t.Locks)
 	return leases, locks, nil
 }
