@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/store"
 )
 
 const (
 	collectEvery   = 500 * time.Millisecond
 	collectTimeout = time.Minute // of each step
 	collectorLease = 15 * time.Second
+	releaseTimeout = 500 * time.Millisecond
 	maxPassPause   = time.Minute
 
 	// Counts also follow the time, because release 0.4.0 does not report its deletions.
@@ -83,6 +85,7 @@ type classCollector struct {
 }
 
 func (c *classCollector) run(ctx context.Context, wakeup <-chan struct{}) {
+	defer c.release(ctx)
 	for {
 		select {
 		case <-ctx.Done():
@@ -168,10 +171,8 @@ func (c *classCollector) lease(ctx context.Context) (bool, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
-	p := c.class.partition(c.lanes.db)
-	p.kind = "collector"
 	var held bool
-	err := updateAt(ctx, p, func(h *leaseHeader, now time.Time) error {
+	err := updateAt(ctx, c.leasePartition(), func(h *leaseHeader, now time.Time) error {
 		held = h.Owner == c.name || !now.Before(h.Until)
 		if !held {
 			return errUnchanged
@@ -184,6 +185,28 @@ func (c *classCollector) lease(ctx context.Context) (bool, error) {
 	}
 	c.leasedUntil = began.Add(collectorLease)
 	return true, nil
+}
+
+// release lets another process continue at once. If it fails, the lease expires.
+func (c *classCollector) release(ctx context.Context) {
+	if time.Now().After(c.leasedUntil) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+	defer cancel()
+	_, _ = update(ctx, c.leasePartition(), func(h *leaseHeader) ([]statement, error) {
+		if h.Owner != c.name {
+			return nil, errUnchanged
+		}
+		*h = leaseHeader{}
+		return nil, nil
+	})
+}
+
+func (c *classCollector) leasePartition() partition {
+	p := c.class.partition(c.lanes.db)
+	p.kind = "collector"
+	return p
 }
 
 func (c *classCollector) do(ctx context.Context, v *laneView, t task) (err error) {
@@ -269,13 +292,23 @@ func (c *classCollector) drain(ctx context.Context, from []laneSource, before in
 	return moved, cmp.Or(err, failure)
 }
 
-// erase deletes lanes with what is left in them.
+// erase deletes what is left in some lanes. In those of a generation it deletes rows: a restore of running servers
+// can bring an older directory back, and the tombstone of a whole lane would then hide new hints.
 func (c *classCollector) erase(ctx context.Context, t task) error {
-	var writes []plainWrite
+	var fixed []plainWrite
+	var others []laneSource
 	for _, n := range t.lanes {
-		writes = append(writes, plain(3, `DELETE FROM `+c.class.table(c.lanes.db)+inLane, lane{c.class, n}.args()...))
+		if l := (lane{c.class, n}); l.fixed() {
+			fixed = append(fixed, plain(3, `DELETE FROM `+l.table(c.lanes.db)+inLane, l.args()...))
+		} else {
+			others = append(others, laneSource{lane: l})
+		}
 	}
-	if err := writePlain(ctx, c.lanes.db, writes...); err != nil {
+	err := c.hints.scanLanes(ctx, others, dueBefore(endOfTime), store.MaxPage, func(found []hint) (bool, error) {
+		c.hints.remove(ctx, keysOf(found)...)
+		return true, nil
+	})
+	if err := cmp.Or(err, writePlain(ctx, c.lanes.db, fixed...)); err != nil {
 		return err
 	}
 	return c.advance(ctx, t, stageErased)

@@ -71,7 +71,7 @@ func (cfg Config) parse() (s settings, err error) {
 	}
 	local := c.Consistency == gocql.LocalQuorum && c.SerialConsistency == gocql.LocalSerial
 	if !local && (c.Consistency != gocql.Quorum || c.SerialConsistency != gocql.Serial) {
-		return s, errors.New("Configure has changed Consistency or SerialConsistency: fencing needs QUORUM with SERIAL, or LOCAL_QUORUM with LOCAL_SERIAL")
+		return s, errors.New("fencing needs QUORUM with SERIAL, or LOCAL_QUORUM with LOCAL_SERIAL: check Consistency and SerialConsistency in Configure")
 	}
 	return s, nil
 }

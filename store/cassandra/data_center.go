@@ -53,7 +53,7 @@ func (g dataCenterGuard) needed(ctx context.Context) (bool, error) {
 		return len(names) > 1, err
 	}
 	names := map[string]bool{}
-	for _, from := range []string{"system.local", "system.peers_v2"} {
+	for _, from := range []string{"system.local", "system.peers"} {
 		it := g.db.session.Query(`SELECT data_center FROM ` + from).IterContext(ctx)
 		for name := ""; it.Scan(&name); {
 			names[name] = true

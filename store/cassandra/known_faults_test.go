@@ -115,18 +115,18 @@ func clockGoesBack(f *fixture) {
 
 // replacedTimer replaces a reminder behind many timers more often than a read may skip tombstones.
 func replacedTimer(f *fixture) {
-	f.sendTimers("a", 100)
+	f.sendTimers(100)
 	for i := range int64(250) {
-		f.commit(f.mail("a", remind("a", "r", 1<<55+i)))
+		f.commit(f.mail("a", remind(1<<55+i)))
 	}
 	f.equal("timers and reminders", []int{f.rows("a", "timer"), len(must(f.db.Reminders(f.Context(), f.ring, "a", "", 10)))}, "[101 1]")
 }
 
 // deleteThenWrite leaves no time between a deletion and the next write of the same row.
 func deleteThenWrite(f *fixture) {
-	f.sendTimers("a", 100)
+	f.sendTimers(100)
 	for i := range int64(30) {
-		f.commit(f.mail("a", remind("a", "r", 1<<55+i)))
+		f.commit(f.mail("a", remind(1<<55+i)))
 		f.equal("deleted", must(f.db.DeleteReminder(f.Context(), f.ring, "a", "r")), true)
 	}
 }

@@ -22,23 +22,24 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-func (f *fixture) sendTimers(id string, n int) {
+// sendTimers and remind are for entity a.
+func (f *fixture) sendTimers(n int) {
 	var timers []store.Message
 	for i := range n {
-		timers = append(timers, delayed(id, "m", time.Now().Add(time.Hour).UnixMicro()+int64(i)*1000))
+		timers = append(timers, delayed("a", "m", time.Now().Add(time.Hour).UnixMicro()+int64(i)*1000))
 	}
 	f.send(timers...)
 }
 
-func remind(id, name string, due int64) store.Mail {
-	return store.Mail{Cancels: []string{name}, Outbox: []store.Message{reminder(id, name, due)}}
+func remind(due int64) store.Mail {
+	return store.Mail{Cancels: []string{"r"}, Outbox: []store.Message{reminder("a", "r", due)}}
 }
 
 // reminderAmongTimers counts the rows that a process without a cache reads to set, find, replace and delete a
 // reminder. Another one sends a delayed message before each step.
 func (k keyspace) reminderAmongTimers(t *testing.T) {
 	f, ctx := newFixture(t, k.openFull(t)), t.Context()
-	f.sendTimers("a", size(1000, 5000))
+	f.sendTimers(size(1000, 5000))
 	var rows atomic.Int64
 	owner := k.openWith(t, func(c *gocql.ClusterConfig) {
 		c.QueryObserver = queryObserver(func(q gocql.ObservedQuery) {
@@ -49,12 +50,12 @@ func (k keyspace) reminderAmongTimers(t *testing.T) {
 	})
 	middle := time.Now().Add(time.Hour).UnixMicro()
 	for i, step := range []func() error{
-		func() error { return owner.Commit(ctx, batch("w", 1, f.mail("a", remind("a", "r", middle)))) },
+		func() error { return owner.Commit(ctx, batch("w", 1, f.mail("a", remind(middle)))) },
 		func() error { return mustExist(len(must(owner.Reminders(ctx, f.ring, "a", "r", 1))) == 1, nil) },
-		func() error { return owner.Commit(ctx, batch("w", 2, f.mail("a", remind("a", "r", middle+5)))) },
+		func() error { return owner.Commit(ctx, batch("w", 2, f.mail("a", remind(middle+5)))) },
 		func() error { return mustExist(owner.DeleteReminder(ctx, f.ring, "a", "r")) },
 	} {
-		f.sendTimers("a", 1)
+		f.sendTimers(1)
 		rows.Store(0)
 		f.equal(fmt.Sprint("step ", i), step(), nil)
 		if rows.Load() > 12 {
@@ -119,8 +120,8 @@ func (k keyspace) namesAsInMemory(t *testing.T) {
 // longRead has a commit that must read all timers, for longer than a reservation lasts, beside a sender.
 func (k keyspace) longRead(t *testing.T) {
 	f := newFixture(t, k.openFull(t))
-	f.sendTimers("a", 1500)
-	f.commit(f.mail("a", remind("a", "r", 5)))
+	f.sendTimers(1500)
+	f.commit(f.mail("a", remind(5)))
 	slow := k.openWith(t, func(c *gocql.ClusterConfig) {
 		c.QueryObserver = queryObserver(func(q gocql.ObservedQuery) {
 			if strings.HasPrefix(q.Statement, "SELECT key, name") {
