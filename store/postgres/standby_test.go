@@ -152,6 +152,7 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 		"ReadEvents":      func() error { return errOf(s.ReadEvents(ctx, wallets, offsets, 9)) },
 		"EventTimes":      func() error { return errOf(s.EventTimes(ctx, wallets, offsets)) },
 		"ReleaseEvents":   func() error { return errOf(s.ReleaseEvents(ctx, wallets, 9)) },
+		"CutPositions":    func() error { return errOf(s.CutPositions(ctx, wallets)) },
 	}
 }
 
