@@ -146,6 +146,12 @@ bench-workflows: ## workflows on PostgreSQL beside DBOS Transact, and their reco
 bench-lag: ## projection lag on the PostgreSQL database at URL
 	$(GO) run ./bench/lag -url '$(URL)'
 
+.PHONY: bench-reshard
+bench-reshard: ## troupe reshard with a thousand entities and with a million; on Cassandra, with 30,000
+	.ci/provision
+	$(GO) test -run '^$$' -bench Reshard -benchtime 1x ./cmd/troupe
+	$(GO) test -tags acceptance -run '^$$' -bench CassandraReshard -benchtime 1x ./cmd/troupe -reshard.large 30000
+
 projection-soak: ## project a million events while other transactions stay open
 	$(GO) test ./projection/internal/e2e -run TestPER09 -events 1000000 -count 1 -v
 

@@ -16,6 +16,8 @@ func TestCassandra(t *testing.T) {
 	url := "cassandra://" + servertest.StartCassandra(t).Address + "/test?replication=1"
 	t.Run("IndexedOnlyWithAllFeatures", func(t *testing.T) { indexedOnlyWithAllFeatures(t, url) })
 	t.Run("ExactlyOnce", func(t *testing.T) { exactlyOnceOnCassandra(t, url) })
+	t.Run("Reshard", func(t *testing.T) { testReshard(t, url+"&features=all") })
+	t.Run("ReshardWithoutAllFeatures", func(t *testing.T) { reshardWithoutAllFeatures(t, url) })
 }
 
 func indexedOnlyWithAllFeatures(t *testing.T, url string) {

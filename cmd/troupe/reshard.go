@@ -24,6 +24,7 @@ cannot join the type again. If the command is interrupted, repeat it.
 
 URL is ` + databaseURLs + `.
 TYPE is an entity type, workflow.NAME, task.NAME or stream.NAME.
+Give --cluster the name that the nodes have; package app takes it from Service.Name.
 --timeout limits each request to the database.`
 
 func reshardCommand(a *app) *cobra.Command {

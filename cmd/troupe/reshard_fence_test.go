@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -92,4 +94,31 @@ func (r *resharding) wantNoWrites(stale *entity.Client[int], ids []string) {
 			}
 		}
 	})
+}
+
+// The first ID goes from shard 0 to shard -3, which the old layout lacks and no ring has ever locked.
+func reshardRaisesEpochs(r *resharding) {
+	ids, ring := purseIDs(2), r.storeRing("purse")
+	r.seed(ids, 2)
+	r.url = strings.TrimSuffix(r.url, "&features=all") // on Cassandra, the command then does not see the ring
+	db := r.open()
+	known, err := db.RaiseTerm(r.ctx, ring, 50)
+	r.check(err)
+	r.command("purse", 5, 0)
+
+	// A coordinator that could not reach the store has taken the next term, and was frozen before its claim.
+	err = r.db.Claim(r.ctx, store.Tenure{Shard: ring.Shard("0"), Epoch: store.Epoch{Term: known + 1, N: 1}})
+	r.equal("the late claim is refused", errors.Is(err, store.ErrStaleEpoch), true)
+
+	c := r.join(r.start(), r.sharding(0))
+	r.equal("the shard", c.Region().ShardOf(ids[0]), -3)
+	r.wantCents(c, ids, 1)
+	_, locks, err := r.db.Table(r.ctx, ring)
+	r.check(err)
+	r.equal("a ring has locked it", slices.ContainsFunc(locks, func(l store.Lock) bool { return l.Shard == "-3" }), r.ring)
+	for _, l := range locks { // otherwise a read on Cassandra would not fence the entity's old owner
+		r.equal(fmt.Sprintf("the epoch %v of shard %s is above the old ones", l.Epoch, l.Shard), l.Epoch.Term > known, true)
+	}
+	r.pay(c, ids, "second", 10)
+	r.wantCents(c, ids, 11)
 }

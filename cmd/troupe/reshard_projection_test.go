@@ -77,8 +77,8 @@ func (m readModel) wantInOrder(name string, ids []string, last int) {
 
 // Readers of Kinesis have overtaken a parent shard (github.com/harlow/kinesis-consumer/pull/155), also
 // after two changes (github.com/apache/flink-connector-aws/pull/145). Those of Kafka have missed new
-// partitions (github.com/IBM/sarama/issues/1739), and Akka's a lagging slice after scaling down
-// (github.com/akka/akka-projection/pull/1012).
+// partitions (github.com/IBM/sarama/issues/1739, github.com/apache/kafka/pull/10167), and Akka's a lagging
+// slice after scaling down (github.com/akka/akka-projection/pull/1012).
 func reshardKeepsProjectionsInOrder(r *resharding) {
 	ids, model, events := purseIDs(*reshardEntities), r.newReadModel(), 0
 	var n *troupe.Node

@@ -7,7 +7,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -48,7 +50,8 @@ func testReshard(t *testing.T, url string) {
 		"KeepsOpenWork": reshardKeepsOpenWork, "KeepsProjectionsInOrder": reshardKeepsProjectionsInOrder,
 		"ChangesTheFunction": reshardChangesTheFunction, "Refusals": reshardRefusals, "Interrupted": reshardInterrupted,
 		"FencesANodeThatMissedTheStop": reshardFencesANodeThatMissedTheStop, "FailingEvent": reshardWithAFailingEvent,
-		"DeletedEvents": reshardWithDeletedEvents,
+		"DeletedEvents": reshardWithDeletedEvents, "KeepsStates": reshardKeepsStates, "TwoCommands": reshardWithTwoCommands,
+		"RaisesEpochs": reshardRaisesEpochs,
 	}
 	db, err := openToReshard(t.Context(), url, "", time.Minute)
 	if err != nil {
@@ -166,6 +169,86 @@ func reshardKeepsOpenWork(r *resharding) {
 	}
 }
 
+var (
+	tabs    = entity.Stored[int]("tab", entity.Changes(), entity.Attempts(1))
+	tabSum  = entity.View(tabs, "sum", func(n *int, _ entity.None) (int, error) { return *n, nil })
+	tabAdd  = entity.Method(tabs, "add", addToTab)
+	tabSlow = entity.Method(tabs, "remind", func(_ *int, c entity.Ctx, _ int) (int, error) {
+		tabAdd.Remind(c, "yearly", deliver.After(365*24*time.Hour), 1)
+		return 0, nil
+	})
+)
+
+func addToTab(n *int, c entity.Ctx, cents int) (int, error) {
+	if cents >= 100 && !entity.Get[*atomic.Bool](c).Load() {
+		return 0, errors.New("closed")
+	}
+	*n += cents
+	return *n, nil
+}
+
+// Fewer shards keep stored states, their changes, the listing and dead letters. Removed partitions
+// have stayed assigned (github.com/Azure/durabletask/pull/683) and refused offsets
+// (github.com/apache/pinot/issues/6539), and reminders were duplicated (github.com/dapr/dapr/issues/5123).
+func reshardKeepsStates(r *resharding) {
+	ids, model := purseIDs(*reshardEntities), r.newReadModel()
+	start := func(shards int) (*troupe.Node, *entity.Client[int]) {
+		n := r.start()
+		c, err := tabs.Join(n, r.sharding(shards))
+		r.check(err)
+		return n, c.WithTimeout(2 * time.Minute)
+	}
+	n, c := start(7)
+	r.each(ids, func(id string) error {
+		_, added := tabAdd(entity.WithKey(r.ctx, "first"), c, id, 1)
+		_, reminded := tabSlow(r.ctx, c, id, 0)
+		return errors.Join(added, reminded)
+	})
+	r.check(tabAdd.SendDurable(r.ctx, c, "p1", 100))
+	letter := r.awaitDeadLetter(n)
+	r.stop(n)
+	r.command("tab", 2, 0)
+	r.command("tab", 2, 0)
+
+	r.gate.Store(true)
+	n, c = start(0)
+	r.each(ids, func(id string) error {
+		repeated, err := tabAdd(entity.WithKey(r.ctx, "first"), c, id, 1)
+		sum, addErr := tabAdd(r.ctx, c, id, 10)
+		reminders, listErr := r.db.(store.Reminders).Reminders(r.ctx, r.storeRing("tab"), id, "", 10)
+		if repeated != 1 || sum != 11 || len(reminders) != 1 {
+			err = errors.Join(err, fmt.Errorf("%s: the sums are %d and %d, with %d reminders; want 1, 11 and 1", id, repeated, sum, len(reminders)))
+		}
+		return errors.Join(err, addErr, listErr)
+	})
+	r.check(model.join(n, c, "changes").CatchUp(r.ctx))
+	model.wantInOrder("changes", ids, 2)
+	var listed []string
+	for id, err := range c.IDs(r.ctx, "") {
+		r.check(err)
+		listed = append(listed, id)
+	}
+	r.equal("the listed IDs", listed, slices.Sorted(slices.Values(ids)))
+	r.check(deliver.Retry(r.ctx, n, letter))
+	r.eventually("the sum after the dead letter", "[111 <nil>]", func() any {
+		sum, err := tabSum(r.ctx, c, "p1", entity.None{})
+		return []any{sum, err}
+	})
+	r.equal("the hosted shards", len(c.Region().Hosted()), 2)
+}
+
+func (r *resharding) awaitDeadLetter(n *troupe.Node) (id int64) {
+	r.eventually("dead letters", 1, func() any {
+		letters, err := deliver.DeadLetters(r.ctx, n, 0, 10)
+		r.check(err)
+		for _, l := range letters {
+			id = l.ID
+		}
+		return len(letters)
+	})
+	return id
+}
+
 func (r *resharding) wantLayoutError(err error, texts ...string) {
 	r.Helper()
 	if !errors.Is(err, shard.ErrLayout) {
@@ -174,6 +257,8 @@ func (r *resharding) wantLayoutError(err error, texts ...string) {
 	r.contains(err.Error(), texts...)
 }
 
+// A changed count was accepted without the data: github.com/temporalio/temporal/issues/61,
+// github.com/cadence-workflow/cadence/issues/2113.
 func reshardChangesTheFunction(r *resharding) {
 	ids, murmur := purseIDs(*reshardEntities), r.sharding(0)
 	murmur.ShardOf = placement.Murmur2
@@ -229,7 +314,8 @@ func (r *resharding) storeByShard(n *troupe.Node, name, id string, remember bool
 	r.check(err)
 }
 
-// A remembered entity ran twice after a change of the function: github.com/akka/akka-core/issues/22289.
+// After a change of the function, remembered entities ran twice (github.com/akka/akka-core/issues/22289)
+// or were forgotten (github.com/akka/akka-core/issues/25809).
 func reshardRefusals(r *resharding) {
 	n := r.start()
 	r.pay(r.join(n, r.sharding(4)), purseIDs(2), "first", 1)
@@ -260,7 +346,7 @@ func reshardRefusals(r *resharding) {
 
 	old := r.record("purse")
 	err := r.reshardOn(r.ctx, 7, func(write string) {
-		if write == "term" { // a node that has missed the stop writes before the fence
+		if write == shardlayout.Key && r.record("purse").Next != 0 { // a node that has missed the stop writes before the fence
 			_, err := r.db.Put(r.ctx, store.Tenure{Shard: r.storeRing("purse").Shard("-4"), Epoch: store.Epoch{Term: 1}}, "state/a/b", 0, nil)
 			r.check(err)
 		}
@@ -338,6 +424,32 @@ func reshardInterrupted(r *resharding) {
 		}
 		r.stop(n)
 	}
+}
+
+// A command that is overtaken by another changes nothing that the nodes need, however late it goes
+// on. Concurrent migrations have never completed: github.com/dapr/dapr/issues/2889.
+func reshardWithTwoCommands(r *resharding) {
+	ids, model := purseIDs(6), r.newReadModel()
+	r.seed(ids, 4)
+	var n *troupe.Node
+	var c *entity.Client[int]
+	overtake := sync.OnceFunc(func() {
+		r.command("purse", 7, 0)
+		n = r.start()
+		s := r.sharding(7)
+		if r.ring {
+			s.Ring.Lease = 0 // the late command releases the lease, which the next renewal notices
+		}
+		c = r.join(n, s)
+		r.pay(c, ids, "second", 1)
+	})
+	err := r.reshardOn(r.ctx, 7, func(string) { overtake() })
+	r.contains(fmt.Sprint(err), "another command")
+	r.equal("the record", []int{r.record("purse").Shards, r.record("purse").Generation, r.record("purse").Next}, "[7 1 0]")
+	r.pay(c, ids, "third", 1)
+	r.wantCents(c, ids, 3)
+	r.check(model.join(n, c, "all").CatchUp(r.ctx))
+	model.wantInOrder("all", ids, 3)
 }
 
 func TestReshardChecksItsArguments(t *testing.T) {

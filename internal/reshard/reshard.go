@@ -82,7 +82,7 @@ func (c Change) readRecord(ctx context.Context) (shardlayout.Record, store.Revis
 	case r.Shards <= 1 && strings.HasPrefix(c.Ring.Type, "limit."), r.Shards == 0 && strings.HasPrefix(c.Ring.Type, "projection."):
 		err = fmt.Errorf("the shard count of %.130q is fixed: a limit has one shard, and a projection one for each worker", c.Ring.Type)
 	case r.Shards == 0:
-		err = fmt.Errorf("cluster %.130q has no stored type %.130q: check both names; a type that has stored nothing can take any count without this command",
+		err = fmt.Errorf("cluster %.130q has no stored type %.130q: check --cluster and the type's name; a type that has stored nothing can take any count without this command",
 			c.Ring.Cluster, c.Ring.Type)
 	case r.Next != 0 && r.Next != c.Shards:
 		err = fmt.Errorf("a change to %d shards is unfinished: repeat the command with that count first", r.Next)

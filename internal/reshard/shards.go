@@ -11,12 +11,16 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-const concurrentRequests = 8
+const (
+	concurrentRequests = 8
+	// termMargin skips the terms that coordinators may have chosen while the store was down.
+	termMargin = 1000
+)
 
 var errShardState = errors.New("the type has data of shard.StateOf or Remember, which is stored by shard and cannot be moved; it keeps its count")
 
 func (c Change) checkNoShardState(ctx context.Context, shards int) error {
-	return c.eachShard(ctx, "checked", -shards, shards, func(ctx context.Context, s store.Shard) error {
+	return c.eachShard(ctx, "checked", shards, func(ctx context.Context, s store.Shard) error {
 		entries, err := c.Store.List(ctx, s, "", 1)
 		if len(entries) > 0 {
 			return fmt.Errorf("%w: shard %s has the key %.80q", errShardState, s.ID, entries[0].Key)
@@ -26,19 +30,37 @@ func (c Change) checkNoShardState(ctx context.Context, shards int) error {
 }
 
 // fence claims the shards in a new term, which refuses all writes under the old layout. A node checks
-// the layout before it claims in that term or a later one. The new shards are claimed too, so that a
-// ring gives them epochs above those that Cassandra has stored with the entities.
+// the layout before it claims in that term or a later one.
 func (c Change) fence(ctx context.Context, shards int) (store.Epoch, error) {
-	raising, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	term, err := c.Store.RaiseTerm(raising, c.Ring, 0)
+	term, err := c.raiseTerm(ctx)
 	if err != nil {
 		return store.Epoch{}, err
 	}
+	if !c.hasLocks() {
+		// The ring's own term has not risen. Cassandra stores an epoch with each entity, and a claim makes
+		// the ring give the entity's new shard a higher one.
+		shards = max(shards, c.Shards)
+	}
 	epoch := store.Epoch{Term: term}
-	return epoch, c.eachShard(ctx, "fenced", -shards, max(shards, c.Shards), func(ctx context.Context, s store.Shard) error {
+	return epoch, c.eachShard(ctx, "fenced", shards, func(ctx context.Context, s store.Shard) error {
 		return c.Store.Claim(ctx, store.Tenure{Shard: s, Epoch: epoch})
 	})
+}
+
+// hasLocks is false for a Cassandra URL without features=all. The nodes may have a ring all the same.
+func (c Change) hasLocks() bool {
+	db, ok := c.Store.(store.LockChecker)
+	return !ok || db.CheckLocks() == nil
+}
+
+func (c Change) raiseTerm(ctx context.Context) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	next, err := c.Store.RaiseTerm(ctx, c.Ring, 0)
+	if err != nil {
+		return 0, err
+	}
+	return c.Store.RaiseTerm(ctx, c.Ring, next+termMargin)
 }
 
 // deletePins deletes the pinned homes, whose shards now have other entities.
@@ -63,8 +85,8 @@ func (c Change) deletePins(ctx context.Context, epoch store.Epoch) error {
 // releaseRingLeases ends the leases that have outlasted their nodes. Each declares the old count, so the
 // new nodes would refuse all calls until it expired.
 func (c Change) releaseRingLeases(ctx context.Context) error {
-	if db, ok := c.Store.(store.LockChecker); ok && db.CheckLocks() != nil {
-		return nil // it cannot have a ring
+	if !c.hasLocks() {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -75,22 +97,22 @@ func (c Change) releaseRingLeases(ctx context.Context) error {
 	return err
 }
 
-// eachShard makes a request for each shard from first to before end, and stops at the first error. A
-// shard function may return negative numbers.
-func (c Change) eachShard(ctx context.Context, step string, first, end int, request func(context.Context, store.Shard) error) error {
+// eachShard makes a request for each shard, and stops at the first error. A shard function may return
+// negative numbers.
+func (c Change) eachShard(ctx context.Context, step string, shards int, request func(context.Context, store.Shard) error) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var workers sync.WaitGroup
 	for w := range concurrentRequests {
 		workers.Go(func() {
-			for n := first + w; n < end && ctx.Err() == nil; n += concurrentRequests {
+			for n := w - shards; n < shards && ctx.Err() == nil; n += concurrentRequests {
 				one, cancel := context.WithTimeout(ctx, c.Timeout)
 				err := request(one, c.Ring.Shard(placement.ShardText(n)))
 				cancel()
 				if err != nil {
 					fail(err)
 				} else if w == 0 {
-					c.Progress(step, n-first+1, end-first)
+					c.Progress(step, shards+n+1, 2*shards)
 				}
 			}
 		})

@@ -126,7 +126,7 @@ func shouldPublish(first, e *entity) bool {
 }
 
 // shardOf applies the default shard function to the count that package shard has recorded. Any feed would be
-// correct, but a commit wakes only the projection worker of its own shard; others find it when they poll.
+// correct, but this one is the least likely to get appends from several nodes.
 func (x indexer) shardOf(ctx context.Context, p partition, counts *cache[store.Ring, int]) (string, error) {
 	shards := counts.get(p.ring)
 	if shards == 0 {
