@@ -74,6 +74,11 @@ func TestAcceptanceCassandraAcrossReleases(t *testing.T) {
 		released, current := programs(t, "rollback")
 		rollBack(t, released, current, server+"/rollback?replication=1&features=all")
 	})
+	t.Run("resharded", func(t *testing.T) {
+		t.Parallel()
+		released, current := programs(t, "rollback")
+		reshardAfterRelease(t, released, current, server+"/resharded?replication=1&features=all")
+	})
 }
 
 // keepLedger runs the generations of testdata/ledger.

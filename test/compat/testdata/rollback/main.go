@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
 	"github.com/troupe-go/troupe/store/postgres"
@@ -30,12 +31,12 @@ var (
 	database   = flag.String("store", "", "a PostgreSQL or Cassandra URL, or an SQLite file")
 	dir        = flag.String("dir", "", "a directory that all generations share")
 	generation = flag.Int("generation", 1, "counts from 1")
+	shards     = flag.Int("shards", 2, "of each type; a few keep the start of a generation short")
 	last       = flag.Bool("last", false, "leave nothing open")
 	seed       = flag.Bool("seed", false, "only be the seed of a cluster; see seed.go")
 )
 
-// sharding keeps the start of a generation short.
-var sharding = entity.Sharding{Shards: 2}
+var sharding entity.Sharding
 
 func isReleased() bool { return *generation%2 == 1 }
 
@@ -49,6 +50,7 @@ type subject interface {
 
 func main() {
 	flag.Parse()
+	sharding.Shards = *shards
 	slog.SetLogLoggerLevel(slog.LevelError)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -61,6 +63,9 @@ func main() {
 	check(node.WhenUp(ctx))
 	tables := joinTables(ctx, node)
 	subjects := append(joinRuns(node), joinTasks(node), joinQuota(node))
+	for _, region := range shard.Regions(node) {
+		record("type", region.TypeName())
+	}
 	var all sync.WaitGroup
 	for _, s := range subjects {
 		all.Go(func() { play(ctx, s) })
