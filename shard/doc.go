@@ -1,5 +1,5 @@
 // Package shard distributes entities over a cluster. An entity is an actor that is addressed by
-// type and ID and runs on one node at a time. IDs are divided into a fixed number of shards, which
+// type and ID and runs on one node at a time. IDs are divided into [Type.Shards] shards, which
 // a coordinator or a hash ring ([Type.Ring]) assigns to nodes.
 //
 // Applications need [Type], [Join] and [Entities.Ref], and often [StateOf] and [InHand]. [Region],

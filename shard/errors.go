@@ -90,8 +90,9 @@ const (
 )
 
 // ErrLayout reports that a type's state is stored under another shard count or shard function
-// than the type declares, so its entities would not find it. The error names both values. Leave Shards
-// unset to adopt the stored count, declare what is stored, or give the type another Name.
+// than the type declares. The error names both values. Leave Shards unset to adopt the stored count,
+// declare what is stored, or stop all nodes and run "troupe reshard". It is also returned while that
+// command is unfinished, and by a node that has missed it, which must restart.
 const ErrLayout = fence.ErrLayout
 
 // ErrEnvelope reports a received frame that this version cannot parse.

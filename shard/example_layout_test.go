@@ -13,7 +13,8 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-// Once a type has stored something, its shard count is fixed. An unset count adopts it.
+// Once a type has stored something, a node cannot declare another shard count. An unset count adopts
+// the stored one.
 func ExampleJoin_storedShardCount() {
 	type ping struct{}
 	db := store.NewMemory()

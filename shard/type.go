@@ -44,7 +44,8 @@ type Type[M any] struct {
 	FastFailover bool
 	// Shards is the number of shards: about ten times the largest expected number of nodes. The
 	// default is the count of the type's stored state, if any (see [ErrLayout]); otherwise 1000, or
-	// 300 with a Ring. Neither Shards nor ShardOf can change once the type has stored state.
+	// 300 with a Ring. Once the type has stored state, Shards and ShardOf change only through the
+	// command "troupe reshard", which refuses a type with data of [StateOf] or Remember.
 	Shards int
 	// ShardOf maps an ID to its shard. It must accept any ID: [Join] calls it with samples to
 	// compare it between nodes. An ID for which it panics or returns a number out of range is
