@@ -130,7 +130,8 @@ func reshardKeepsOpenWork(r *resharding) {
 	for _, id := range ids {
 		for chunk, err := range purseNotes.Read(r.ctx, runs, id, 0) {
 			r.check(err)
-			if cursors[id] = chunk.Cursor; chunk.Value == "before" {
+			cursors[id] = chunk.Cursor
+			if chunk.Value == "before" {
 				break
 			}
 		}
