@@ -299,7 +299,7 @@ func (m touchShard) WithReply(r actor.Reply[bool]) touchShard { m.Reply = r; ret
 
 // storeByShard makes one entity of a new type store data under its shard.
 func (r *resharding) storeByShard(n *troupe.Node, name, id string, remember bool) {
-	refs, err := shard.Join(n, shard.Type[touchShard]{
+	typ := shard.Type[touchShard]{
 		Name: name, Shards: 3, Remember: remember, Ring: r.sharding(0).Ring,
 		Protocol: wire.MustProtocol[touchShard](wire.Request("touch", touchShard{})),
 		Start: func(c *actor.Ctx[touchShard]) (actor.Behavior[touchShard], error) {
@@ -309,7 +309,11 @@ func (r *resharding) storeByShard(n *troupe.Node, name, id string, remember bool
 			}
 			return func(c *actor.Ctx[touchShard], m touchShard) error { return m.Reply.Send(c, true) }, err
 		},
-	})
+	}
+	refs, err := shard.Join(n, typ)
+	for errors.Is(err, store.ErrUnknown) && r.ctx.Err() == nil { // Join waits only 5 s for the database that all cases share
+		refs, err = shard.Join(n, typ)
+	}
 	r.check(err)
 	_, err = actor.Ask(r.ctx, refs.Ref(id), touchShard{})
 	r.check(err)
