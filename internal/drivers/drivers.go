@@ -5,8 +5,10 @@ package drivers
 import (
 	"context"
 	"database/sql"
+	"time"
 
 	"github.com/troupe-go/troupe/discover"
+	"github.com/troupe-go/troupe/internal/storecopy"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -15,6 +17,9 @@ type Store struct {
 	Open func(ctx context.Context, url string) (store.Store, error)
 	// OpenSQL connects for the application's own tables. It is nil if the database has no SQL.
 	OpenSQL func(url string) (*sql.DB, error)
+	// OpenSource and OpenTarget are the two ends of "troupe copy". Each is nil unless the store can be that end.
+	OpenSource func(ctx context.Context, url string) (storecopy.Source, error)
+	OpenTarget func(ctx context.Context, url, schema string, timeout time.Duration) (storecopy.Target, error)
 }
 
 // Stores are keyed by the name of their package.

@@ -120,7 +120,17 @@ const fromTimeouts = ` FROM pg_settings WHERE name IN ('statement_timeout', 'loc
 
 // apply runs all missing migrations in one transaction.
 func (m migrator) apply(ctx context.Context) error {
-	var block, s script
+	var s script
+	m.addMigrations(&s)
+	err := m.pool.run(ctx, &s)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeLockTimeout {
+		return fmt.Errorf("%s holds a table that the migration must alter; try again when it has ended: %w", m.oldestHolder(ctx), err)
+	}
+	return err
+}
+
+func (m migrator) addMigrations(s *script) {
+	var block script
 	block.add(`
 DECLARE
 	steps text[] := $3;
@@ -147,11 +157,6 @@ END`, m.schema, pgx.Identifier{m.schema}.Sanitize(), steps())
 	s.add(`SELECT set_config(name, '0', true)` + fromTimeouts)
 	s.add(`SELECT pg_advisory_xact_lock($1)`, lock)
 	s.add(`DO $1`, string(block.sql))
-	err := m.pool.run(ctx, &s)
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeLockTimeout {
-		return fmt.Errorf("%s holds a table that the migration must alter; try again when it has ended: %w", m.oldestHolder(ctx), err)
-	}
-	return err
 }
 
 // oldestHolder describes the oldest other transaction with a lock in the schema.

@@ -13,7 +13,9 @@ import (
 )
 
 // Importing this package lets package app open sqlite:FILE.
-func init() { drivers.Stores["sqlite"] = drivers.Store{Open: openURL, OpenSQL: openSQL} }
+func init() {
+	drivers.Stores["sqlite"] = drivers.Store{Open: openURL, OpenSQL: openSQL, OpenSource: openCopySource}
+}
 
 func openURL(ctx context.Context, text string) (store.Store, error) {
 	return Open(ctx, Config{Path: strings.TrimPrefix(text, "sqlite:")})

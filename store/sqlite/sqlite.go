@@ -111,10 +111,7 @@ const walLimit = 8 << 20
 
 // source names the file and how to open it.
 func source(path string, busy time.Duration) string {
-	// No authority: in file://C:/a the drive would be a host, and the driver's VFS does not strip
-	// the first slash of file:///C:/a. Backslashes are escaped, which keeps UNC paths intact too.
-	escaped := strings.ReplaceAll(url.PathEscape(path), "%2F", "/")
-	u := url.URL{Scheme: "file", Opaque: escaped, RawQuery: url.Values{
+	return fileURL(path, url.Values{
 		"_txlock": {"immediate"}, // no transaction finds out halfway that it must wait
 		"_pragma": {
 			fmt.Sprintf("busy_timeout(%d)", busy.Milliseconds()),
@@ -124,7 +121,14 @@ func source(path string, busy time.Duration) string {
 			"synchronous(full)",
 			"foreign_keys(on)",
 		},
-	}.Encode()}
+	})
+}
+
+func fileURL(path string, options url.Values) string {
+	// No authority: in file://C:/a the drive would be a host, and the driver's VFS does not strip
+	// the first slash of file:///C:/a. Backslashes are escaped, which keeps UNC paths intact too.
+	escaped := strings.ReplaceAll(url.PathEscape(path), "%2F", "/")
+	u := url.URL{Scheme: "file", Opaque: escaped, RawQuery: options.Encode()}
 	return u.String()
 }
 

@@ -77,14 +77,24 @@ type process struct {
 	pinned  bool // Replace keeps its program
 	program atomic.Pointer[string]
 	current atomic.Pointer[os.Process]
+	store   atomic.Pointer[string]
+	held    sync.Mutex // while it is locked, the node is not started
 }
 
 func (p *process) supervise(t *testing.T, args []string, log io.Writer) {
 	for ; t.Context().Err() == nil; time.Sleep(time.Second) {
-		cmd := exec.CommandContext(t.Context(), *p.program.Load(), args...)
+		p.held.Lock()
+		cmd := exec.CommandContext(t.Context(), *p.program.Load(), slices.Concat(args, []string{"-store", *p.store.Load()})...)
 		cmd.Env, cmd.Stderr = append(os.Environ(), NodeVariable+"=1"), log
-		if _, err := cmd.StdinPipe(); err == nil && cmd.Start() == nil {
+		_, err := cmd.StdinPipe()
+		if err == nil {
+			err = cmd.Start()
+		}
+		if err == nil {
 			p.current.Store(cmd.Process)
+		}
+		p.held.Unlock()
+		if err == nil {
 			_ = cmd.Wait() // killed by the test
 		}
 	}
@@ -129,7 +139,8 @@ func Start(t *testing.T, program string, s Setup, flags ...string) *Cluster {
 		p := &c.nodes[i]
 		p.http, p.manage = freeAddress(), freeAddress()
 		p.program.Store(&program)
-		args := []string{"node", fmt.Sprint(i), "-http", p.http, "-manage", p.manage, "-listen", freeAddress(), "-store", s.Store, "-placement", s.Placement}
+		p.store.Store(&s.Store)
+		args := []string{"node", fmt.Sprint(i), "-http", p.http, "-manage", p.manage, "-listen", freeAddress(), "-placement", s.Placement}
 		running.Go(func() { p.supervise(t, slices.Concat(args, flags), log) })
 	}
 	return c
@@ -218,6 +229,21 @@ func (c *Cluster) ReplaceAll(program string, signal syscall.Signal, nodes ...int
 		}
 	}
 	c.Restart(signal, nodes...)
+}
+
+// MoveStore sends a signal to all nodes, calls move, and then lets them start on another store.
+func (c *Cluster) MoveStore(signal syscall.Signal, store string, move func()) {
+	for i := range c.nodes {
+		p := &c.nodes[i]
+		p.held.Lock()
+		p.store.Store(&store)
+		_ = p.current.Load().Signal(signal) // it may have exited
+	}
+	move()
+	for i := range c.nodes {
+		c.nodes[i].held.Unlock()
+	}
+	c.Recovered("a change of the store")
 }
 
 // Pin replaces a node with a program that it then keeps through all upgrades.

@@ -38,7 +38,7 @@ type tables struct {
 
 func joinTables(ctx context.Context, node *troupe.Node) *tables {
 	driver, url := "sqlite3", "file:"+*dir+"/app.db?_txlock=immediate&_pragma=busy_timeout(10000)"
-	if strings.HasPrefix(*database, "postgres") {
+	if strings.HasPrefix(*database, "postgres") && !*inFile {
 		driver, url = "pgx", *database
 	}
 	t := &tables{node: node, db: must(sql.Open(driver, url))}
