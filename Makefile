@@ -227,7 +227,7 @@ schedules: ## fault tests of whole nodes under SEEDS (100) reproducible goroutin
 
 sim: ## the seeded simulations over SEEDS (1600) seeds
 	$(GO) test ./internal/testing/sim ./shard/internal/shardsim -timeout 60m -seeds $(SEEDS) \
-		-run '^Test(Storm|StormWhileForming|EveryReachabilityGraph|ToleratedFaultsDownNobody|Seeds)$$'
+		-run '^Test(Storm|StormWhileForming|EveryReachabilityGraph|ToleratedFaultsDownNobody|Seeds|Deployments)$$'
 
 staticcheck: bin/staticcheck ## staticcheck over all modules
 	bin/staticcheck -tags $(TAGS) $(PACKAGES)

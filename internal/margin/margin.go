@@ -47,9 +47,10 @@ func (w *Watch) See(now time.Time, before, after *member.View) {
 		w.remember(now, before, after)
 	}
 	// Who was removed just before the first view has left no time that counts here; but there was nobody
-	// before the first member of all, which gives itself the first rank.
+	// before the first member of all, which gives itself the first rank. Its watch can begin long
+	// after that, when it joins a type late.
 	switch self, ok := after.SelfMember(); {
-	case ok && self.UpNumber == 1:
+	case ok && self.UpNumber == 1 && len(after.Departed) == 0:
 		w.since, w.blind = now, now
 	case ok && w.blind.IsZero():
 		w.since, w.blind = now, now.Add(w.of(len(after.Members)))

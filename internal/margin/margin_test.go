@@ -92,6 +92,7 @@ func TestBlindness(t *testing.T) {
 		{"not a member yet", view(2, 2, 3), time.Time{}},
 		{"it came later", view(2, 1, 2, 3), start.Add(3 * time.Second)},
 		{"the first member of all", view(1, 1, 2, 3), start},
+		{"the first member, after a removal", downed(view(1, 1, 2, 3), 4), start.Add(3 * time.Second)},
 	} {
 		w := NewWatch(func(members int) time.Duration { return time.Duration(members) * time.Second })
 		w.See(start, nil, tt.first)

@@ -12,6 +12,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/wake"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
@@ -37,7 +38,7 @@ type Loop struct {
 
 	region    *region.Core
 	authority authority.Authority
-	eligible  *coordinator.Eligibility
+	election  *coordinator.Election
 	toSelf    []received // what the cores of this node say to each other
 	settling  bool       // it is being worked off
 	alone     bool       // the region knows that nobody will take what it has
@@ -94,7 +95,7 @@ func New(cfg Config, executor Executor) *Loop {
 	c := &Loop{
 		executor: executor, self: cfg.Self, log: cfg.Log, warnings: cfg.Warnings, drop: cfg.Drop, observe: cfg.Observe,
 		region: region.New(cfg.Self, set), authority: cfg.Authority, role: set.Role,
-		eligible: coordinator.NewEligibility(cfg.Self, coordinator.Settings{Role: set.Role, Agree: set.Agree, Retry: set.Retry}, set.Own),
+		election: coordinator.NewElection(cfg.Self, coordinator.Settings{Role: set.Role, Agree: set.Agree, Retry: set.Retry}, set.Own, followsElection),
 		watch:    newWatch(cfg.Type, cfg.Overdue, set.HandOffTimeout),
 		markers:  make(chan region.Input, InboxSize), inbox: make(chan received, InboxSize), queries: make(chan func()),
 		views: wake.NewLatest[troupe.View](), posts: wake.NewList[region.Input](),
@@ -103,6 +104,8 @@ func New(cfg Config, executor Executor) *Loop {
 	c.hosts.Store(set.Role == "") // until this node's roles are known
 	return c
 }
+
+func followsElection(m troupe.Member) bool { return release.Has(m, release.V05) }
 
 // Run is the loop, until stop is called or the node is done.
 func (c *Loop) Run(port Port, nodeDone <-chan struct{}) {
@@ -158,21 +161,17 @@ func (c *Loop) view(now time.Time, v *troupe.View) {
 	if m, ok := v.SelfMember(); ok {
 		c.hosts.Store(m.HasRole(c.role))
 	}
-	v = c.eligible.See(v)
+	v = c.election.See(v)
 	c.stepRegion(now, region.ViewChanged{View: v})
 	c.apply(now, c.authority.View(now, v))
 }
 
-// elect keeps refused nodes from becoming the authority.
+// elect steps the election, and gives the cores a new view whenever its result changes.
 func (c *Loop) elect(now time.Time) {
 	for {
-		switch {
-		case c.region.Disagrees():
-			c.eligible.Refused()
-		case c.region.Registered():
-			c.eligible.Accepted(c.region.Coordinator())
-		}
-		send, view := c.eligible.Step(now)
+		r := c.region
+		standing := coordinator.Standing{Arrived: r.Arrived(), Registered: r.Registered(), Disagrees: r.Disagrees(), Coordinator: r.Coordinator()}
+		send, view := c.election.Step(now, standing)
 		c.sendAll(now, send)
 		if view == nil {
 			return
@@ -183,16 +182,19 @@ func (c *Loop) elect(now time.Time) {
 
 // dispatch steps the core that a control message is for.
 func (c *Loop) dispatch(now time.Time, w received) {
-	c.eligible.Hear(w.from, w.msg)
+	if w.from != c.self {
+		c.election.Hear(w.from, w.msg)
+		c.elect(now)
+	}
 	switch w.msg.(type) {
-	case protocol.Declaration:
+	case protocol.Declaration, protocol.Acceptance:
 	case nil:
 		c.stepRegion(now, region.NoPort{From: w.from})
 		c.apply(now, c.authority.Absent(now, w.from))
 	case protocol.Order, protocol.StaleRoute, protocol.HighestTerm:
 		c.stepRegion(now, region.Received{From: w.from, Msg: w.msg})
-		if _, order := w.msg.(protocol.Order); order && w.from != c.self {
-			c.apply(now, c.authority.Receive(now, w.from, w.msg)) // detects a second authority
+		if _, stale := w.msg.(protocol.StaleRoute); !stale && w.from != c.self {
+			c.apply(now, c.authority.Receive(now, w.from, w.msg)) // learns of terms and of a second authority
 		}
 	default:
 		c.apply(now, c.authority.Receive(now, w.from, w.msg))
@@ -264,7 +266,7 @@ func (c *Loop) wake(now time.Time) time.Time {
 		c.againAt = now.Add(RetryAfter)
 	}
 	next := now.Add(time.Hour)
-	for _, t := range [...]time.Time{c.regionWake, c.authorityWake, c.eligible.Wake(), c.againAt, c.executor.Due(), c.watch.wake()} {
+	for _, t := range [...]time.Time{c.regionWake, c.authorityWake, c.election.Wake(), c.againAt, c.executor.Due(), c.watch.wake()} {
 		if !t.IsZero() && t.Before(next) {
 			next = t
 		}
@@ -384,7 +386,7 @@ func (c *Loop) checkWaits(now time.Time) {
 		c.watch.pending = true
 		return
 	}
-	overdue, fresh := c.watch.look(now, slices.Concat(c.mismatch(), c.region.Waits(), c.authority.Waits(), c.executor.Waits()))
+	overdue, fresh := c.watch.look(now, slices.Concat(c.mismatch(), c.election.Waits(), c.region.Waits(), c.authority.Waits(), c.executor.Waits()))
 	c.trouble.Store(&overdue)
 	for _, t := range fresh {
 		c.overdue.Add(1)
@@ -476,7 +478,7 @@ func (c *Loop) Last(now time.Time) bool { return c.region.Last(now) }
 // Why returns what a shard waits for and the nodes that place it; ok is false after the loop's end.
 func (c *Loop) Why(shard string) (waits []troupe.Wait, deciders []troupe.ID, ok bool) {
 	ok = c.Query(func(time.Time) {
-		for _, w := range c.mismatch() {
+		for _, w := range slices.Concat(c.mismatch(), c.election.Waits()) {
 			waits = append(waits, w.Wait)
 		}
 		waits, deciders = slices.Concat(waits, c.region.Why(shard), c.authority.Why(shard)), c.authority.Deciders(shard)

@@ -124,6 +124,9 @@ func (c *Core) settle(now time.Time) {
 }
 
 func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
+	if m, ok := msg.(protocol.HighestTerm); ok {
+		c.heard = max(c.heard, m.Term)
+	}
 	word, ok := msg.(protocol.Word)
 	if !ok {
 		return

@@ -93,6 +93,9 @@ func (e *Eligibility) Hear(from member.ID, msg protocol.Message) {
 // Refused records that an authority has refused this node.
 func (e *Eligibility) Refused() { e.setRefused(true) }
 
+// IsRefused reports whether this node is refused at present.
+func (e *Eligibility) IsRefused() bool { return e.known[e.self].refused }
+
 // Accepted records that an authority has accepted this node. An ineligible node cannot accept
 // itself.
 func (e *Eligibility) Accepted(by member.ID) {

@@ -151,6 +151,8 @@ func (c *Core) unfit(id member.ID) string {
 		return "is no member"
 	case !m.HasRole(c.set.Role):
 		return "lacks the role " + strconv.Quote(c.set.Role)
+	case p != nil && p.absent && !p.leaving:
+		return "has not joined the type"
 	case m.Status != member.Up:
 		return "is " + m.Status.String()
 	case !c.view.Reachable(id):

@@ -41,6 +41,7 @@ const (
 	kindHanded
 	kindReleased
 	kindDeclaration
+	kindAcceptance
 )
 
 func (Claim) kind() kind            { return kindClaim }
@@ -138,6 +139,7 @@ var forms = [...]form{
 	kindHanded:           formOf[Handed](),
 	kindReleased:         formOf[Released](),
 	kindDeclaration:      formOf[Declaration](),
+	kindAcceptance:       formOf[Acceptance](),
 }
 
 func formOf[M Message, P interface {

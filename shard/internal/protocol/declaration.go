@@ -11,3 +11,15 @@ type Declaration struct {
 func (Declaration) kind() kind { return kindDeclaration }
 
 func (m *Declaration) code(c *coder) { c.text(&m.Agree); c.flag(&m.Refused); c.flag(&m.Query) }
+
+// An Acceptance says how the sender declares the type and whether an authority has accepted that.
+// A node that joins the type queries the members that may be younger. Release 0.4.0 does not know it.
+type Acceptance struct {
+	Agree    string
+	Accepted bool
+	Query    bool // the sender wants the receiver's Acceptance, and the other fields are empty
+}
+
+func (Acceptance) kind() kind { return kindAcceptance }
+
+func (m *Acceptance) code(c *coder) { c.text(&m.Agree); c.flag(&m.Accepted); c.flag(&m.Query) }

@@ -45,7 +45,8 @@ type Tenure struct {
 	Epoch Epoch
 }
 
-// A Message is an [Order], a [Word], a [Peer], a [StaleRoute], a [Declaration] or a [HighestTerm].
+// A Message is an [Order], a [Word], a [Peer], a [StaleRoute], a [Declaration], an [Acceptance]
+// or a [HighestTerm].
 type Message interface {
 	kind() kind
 }

@@ -40,6 +40,7 @@ func every() []Message {
 		Wishes{h, []Wish{{"320", id("a", 1).Address, Epoch{7, 14}}, {Shard: "1"}}},
 		Staying{},
 		Declaration{"300 shards", true, true},
+		Acceptance{"300 shards", true, true},
 		WishesKept{[]Tenure{t}},
 		Loads{[]Load{{"320", 1_000, 2_000_000, 10}, {}}},
 		Look{},

@@ -42,11 +42,12 @@ func (c *Core) arrive(now time.Time) {
 	}
 }
 
-// reigned lists the other members that may have been a coordinator.
+// reigned lists the other members that may have been a coordinator. One that is still joining in
+// this view may be Up in its own.
 func (c *Core) reigned() []member.ID {
 	var ids []member.ID
 	for _, m := range c.view.Members {
-		if m.ID != c.self && m.UpNumber != member.NeverUp && m.DataCenter == c.view.DataCenter && m.HasRole(c.set.Role) {
+		if m.ID != c.self && m.DataCenter == c.view.DataCenter && m.HasRole(c.set.Role) {
 			ids = append(ids, m.ID)
 		}
 	}

@@ -59,10 +59,20 @@ func TestArrivingRegionWaitsForMembersOnly(t *testing.T) {
 	}
 }
 
-// Who never was Up has counted on nobody.
 func TestFirstRegionArrivesAtOnce(t *testing.T) {
 	r := &rig{t: t, core: New(b, Settings{Agree: "x"}), now: time.Unix(0, 0), seq: map[uint64]uint64{}}
-	r.view("a Joining", "b Up", "c Joining")
+	r.view("b Up")
+	r.says(b, protocol.Report{Agree: "x"})
+}
+
+// A member that is joining in this view may be Up in its own, and coordinate because this node
+// lacked the type.
+func TestArrivingRegionAsksJoiningMembers(t *testing.T) {
+	r := &rig{t: t, core: New(b, Settings{Agree: "x"}), now: time.Unix(0, 0), seq: map[uint64]uint64{}}
+	r.view("b Up", "c Joining")
+	r.says(c, protocol.Arriving{})
+	r.says(b)
+	r.from(c, protocol.HighestTerm{})
 	r.says(b, protocol.Report{Agree: "x"})
 }
 

@@ -23,7 +23,7 @@ type Settings struct {
 	Agree string // what all regions of the type must have in common, such as the number of shards; compared, never read
 
 	// Own: the authority is always that of this node itself, as in a ring, and
-	// nobody else is obeyed. Otherwise it is the coordinator: the oldest member.
+	// nobody else is obeyed. Otherwise it is the coordinator: the oldest Up member of the view.
 	Own bool
 
 	Exists func(string) bool // whether there is a shard of that name; others are never hosted. nil: all exist

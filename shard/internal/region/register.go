@@ -40,6 +40,9 @@ func (c *Core) Registered() bool {
 	return l.accepted && !l.expected.IsZero() && l.obeyed == l.expected
 }
 
+// Arrived reports whether this region has learned the highest term from the other members.
+func (c *Core) Arrived() bool { return c.link.arrived() }
+
 // Disagrees tells whether the coordinator has other settings than this region:
 // what waits for homes here waits in vain.
 func (c *Core) Disagrees() bool { return c.link.disagrees }
@@ -186,7 +189,13 @@ func (c *Core) accept(now time.Time, from member.ID, term uint64) {
 	if from != c.self {
 		c.say(c.self, c.refusal()) // this node's own coordinator, if it thinks it is one
 	}
+	self, _ := c.view.SelfMember()
 	for _, s := range c.shards { // any order: nothing is put out
+		if !self.HasRole(c.set.Role) {
+			// A coordinator does not wait for proxies. If the last hosts have ended with their
+			// term, it may have issued epochs below those that a proxy remembers.
+			s.known, s.move = protocol.Epoch{}, protocol.Epoch{}
+		}
 		s.next = nil
 		if s.tenancy != nil && s.tenancy.stage == marking {
 			s.tenancy.stage, s.tenancy.expect = hosting, nil

@@ -16,6 +16,7 @@ import (
 // one of the others is left that hosts something.
 type meeting struct {
 	with  member.ID // the oldest; zero when that is this node, or nobody
+	was   member.ID // the previous value of with
 	met   bool      // there is no coordinator, as far as is known
 	until time.Time // how long an answer is waited for
 	by    member.ID // who overrules this node; zero for nobody
@@ -43,7 +44,9 @@ func (c *Core) meet(now time.Time) {
 		m.until = now.Add(c.set.Retry)
 		c.introduce(with.ID)
 	}
-	m.with = with.ID
+	if with.ID != m.with {
+		m.was, m.with = m.with, with.ID
+	}
 }
 
 // introduce tells a node what this one declares, in the words of a region.
@@ -88,7 +91,9 @@ func (c *Core) addressed(now time.Time, from member.ID, word protocol.Word) {
 
 // metBy notes that the oldest has a ring too, or nothing of the type.
 func (c *Core) metBy(now time.Time, node member.ID) {
-	if m := &c.meeting; node == m.with && (m.by.IsZero() || m.by == node) {
+	m := &c.meeting
+	asked := node == m.with || m.with.IsZero() && node == m.was // its answer has made this node the oldest
+	if asked && (m.by.IsZero() || m.by == node) {
 		c.unopposed(now)
 	}
 }

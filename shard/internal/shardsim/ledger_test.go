@@ -23,12 +23,14 @@ type ledger struct {
 	leaves  []time.Duration
 	longest time.Duration  // that a message waited
 	perHome map[string]int // how often a shard was hosted
+
+	forgotten map[uint64]bool // terms
 }
 
 func newLedger(w *world) ledger {
 	return ledger{
 		w: w, hosts: map[string]*node{}, epochs: map[string]protocol.Epoch{}, open: map[message]time.Time{},
-		last: map[[2]string]int{}, seen: map[string]int{}, perHome: map[string]int{},
+		last: map[[2]string]int{}, seen: map[string]int{}, perHome: map[string]int{}, forgotten: map[uint64]bool{},
 	}
 }
 
@@ -81,10 +83,36 @@ func (l *ledger) hosted(n *node, a region.Host) {
 	if other := l.hosts[a.Shard]; other != nil && !other.dead && other.owns() {
 		l.w.fail("%s hosts %s by %v while %s still does by %v", n.name, a.Shard, a.Epoch, other.name, l.epochs[a.Shard])
 	}
-	if !l.epochs[a.Shard].Less(a.Epoch) {
+	if n.declared != "" {
+		l.w.fail("%s hosts %s, although it declares the type differently", n.name, a.Shard)
+	}
+	if !l.epochs[a.Shard].Less(a.Epoch) && l.remembers(l.epochs[a.Shard].Term) {
 		l.w.fail("%s hosts %s by %v, after %v", n.name, a.Shard, a.Epoch, l.epochs[a.Shard])
 	}
 	l.hosts[a.Shard], l.epochs[a.Shard] = n, a.Epoch
+}
+
+// remembers reports whether later terms must be higher. Without a store, a term is forgotten with
+// the last host that knew it, as in a full restart.
+func (l *ledger) remembers(term uint64) bool {
+	w := l.w
+	if !w.deploying || w.db != nil && l.seen["unraised"] == 0 {
+		return true
+	}
+	return !l.forgotten[term]
+}
+
+// forget notes the terms that no remaining host knows.
+func (l *ledger) forget() {
+	var highest uint64
+	for _, n := range l.w.alive() {
+		if self, _ := n.selfMember(); self.HasRole("host") {
+			highest = max(highest, n.region.Term())
+		}
+	}
+	for _, e := range l.epochs {
+		l.forgotten[e.Term] = l.forgotten[e.Term] || e.Term > highest
+	}
 }
 
 func (l *ledger) unhosted(n *node, shard string) {
@@ -96,6 +124,7 @@ func (l *ledger) unhosted(n *node, shard string) {
 // ended: a node that is gone hosts nothing. One that left in good order has
 // kept nothing back, unless there was nobody to give it to.
 func (l *ledger) ended(n *node) {
+	l.forget()
 	for _, shard := range l.w.shards {
 		l.unhosted(n, shard)
 	}

@@ -92,6 +92,11 @@ func (w *world) join(roles ...string) {
 	} else {
 		n.join()
 	}
+	w.admit(n, roles...)
+}
+
+// admit makes a node a member.
+func (w *world) admit(n *node, roles ...string) {
 	version := ""
 	if w.views.versions && w.chance(0.5) {
 		version = "2"
@@ -99,6 +104,7 @@ func (w *world) join(roles ...string) {
 	w.change(func() {
 		w.views.members = append(w.views.members, member.Member{
 			ID: n.id, Status: member.Joining, UpNumber: member.NeverUp, Roles: roles, DataCenter: "dc", AppVersion: version,
+			Release: n.release,
 		})
 		w.note("%s joins %v", n.id.Host, roles)
 	})

@@ -24,6 +24,8 @@ const (
 	skipsMargin      mutant = "the coordinator does not wait for the margin of removed nodes"
 	trustsHandOff    mutant = "the authority takes a shard for stopped when it has only asked for it"
 
+	ignoresAcceptance mutant = "a node that joins late does not hear that the type has accepted hosts"
+
 	gateLeftOpen     mutant = "entities do not ask whether the seat still lasts"
 	outlivesSeat     mutant = "the end of a seat ends nothing that hangs on it"
 	countsFromAnswer mutant = "a seat is trusted from when the store's answer has come"
@@ -95,6 +97,10 @@ func (m mutant) received(n *node, from member.ID, msg protocol.Message) (member.
 	if host, ok := msg.(protocol.HostShards); ok && m == obeysAnyTerm && n.region.Term() != host.Term {
 		host.Term, host.Seq = n.region.Term(), 1<<62
 		return n.region.Coordinator(), host
+	}
+	if acceptance, ok := msg.(protocol.Acceptance); ok && m == ignoresAcceptance {
+		acceptance.Accepted = false
+		return from, acceptance
 	}
 	if released, ok := msg.(protocol.Released); ok && m == believesReleased {
 		for _, t := range released.Shards {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
@@ -18,6 +19,10 @@ type node struct {
 	name string
 	view *member.View
 
+	release  string // empty for 0.4.0, which has no election
+	declared string // empty unless it declares the type differently
+
+	election    *coordinator.Election
 	region      *region.Core
 	coordinator *coordinator.Core // nil where there is a ring
 	ring        *ring.Core        // nil where there is none
@@ -28,7 +33,7 @@ type node struct {
 	cutOff      time.Time         // until then this node does not reach the store
 	inputs      []any             // waiting to be stepped, all at one moment
 	stepping    bool
-	ticks       [2]time.Time // scheduled for region and authority
+	ticks       [3]time.Time // scheduled for region, authority and election
 
 	slots map[string]*slot
 	lanes map[string]time.Time // when the last frame of a lane arrives
@@ -38,24 +43,37 @@ type node struct {
 	outlived                    bool // by its last messages: nobody waits for those
 	leftAt                      time.Time
 	pausedUntil                 time.Time
+	isolatedUntil               time.Time // its control messages are lost until then, in both directions
 }
 
 func (w *world) newNode() *node {
 	i := len(w.nodes)
 	id := member.ID{Address: member.Address{Host: fmt.Sprintf("n%02d", i), Port: 1}, UID: int64(i + 1)}
 	n := &node{
-		w: w, id: id, name: id.Host,
-		region: region.New(id, w.cfg.region),
-		slots:  map[string]*slot{}, lanes: map[string]time.Time{},
+		w: w, id: id, name: id.Host, release: release.Current,
+		slots: map[string]*slot{}, lanes: map[string]time.Time{},
 	}
-	if w.who == byCoordinator {
-		n.coordinator = coordinator.New(id, w.coordinatorSettings(id))
-	} else {
-		n.ring = ring.New(id, w.cfg.ring)
-		n.keeper = newKeeper(n)
-	}
+	n.declare("")
 	w.nodes = append(w.nodes, n)
 	return n
+}
+
+// declare makes the cores of a node that has not joined the type yet.
+func (n *node) declare(agree string) {
+	w := n.w
+	regionSettings, settings := w.cfg.region, w.coordinatorSettings(n.id)
+	regionSettings.Agree, settings.Agree, n.declared = agree, agree, agree
+	n.region = region.New(n.id, regionSettings)
+	if n.release != "" {
+		settings.Role = regionSettings.Role
+		n.election = coordinator.NewElection(n.id, settings, w.who == byRing, func(m member.Member) bool { return release.Has(m, release.V05) })
+	}
+	if w.who == byCoordinator {
+		n.coordinator = coordinator.New(n.id, settings)
+	} else {
+		n.ring = ring.New(n.id, w.cfg.ring)
+		n.keeper = newKeeper(n)
+	}
 }
 
 func (n *node) end(how string) {
@@ -67,11 +85,54 @@ func (n *node) end(how string) {
 func (n *node) see(v *member.View) {
 	n.view = v
 	if n.joined {
-		n.step(region.ViewChanged{View: v})
+		n.show(v)
 	}
 	if self, ok := v.SelfMember(); n.doomed && (!ok || self.Status == member.Down) {
 		n.end("stops itself")
 	}
+}
+
+// show gives the cores a view as the election presents it.
+func (n *node) show(v *member.View) {
+	if n.election != nil {
+		v = n.election.See(v)
+	}
+	n.step(region.ViewChanged{View: v})
+}
+
+type electionTick struct{}
+
+func (n *node) elect() {
+	if n.election == nil || !n.joined {
+		return
+	}
+	r := n.region
+	standing := coordinator.Standing{Arrived: r.Arrived(), Registered: r.Registered(), Disagrees: r.Disagrees(), Coordinator: r.Coordinator()}
+	send, view := n.election.Step(n.w.now, standing)
+	for _, p := range send {
+		n.transmit(p)
+	}
+	n.tick(2, n.election.Wake(), electionTick{})
+	if view != nil {
+		n.show(view)
+	}
+}
+
+// hear passes another node's message to the election; nil means that it has not joined the type.
+func (n *node) hear(from member.ID, msg protocol.Message) {
+	if n.election != nil {
+		n.election.Hear(from, msg)
+		n.elect()
+	} else if _, unknown := msg.(protocol.Acceptance); unknown {
+		n.w.fail("%s of release 0.4.0 gets %T", n.name, msg)
+	}
+}
+
+func (n *node) selfMember() (member.Member, bool) {
+	if n.view == nil {
+		return member.Member{}, false
+	}
+	return n.view.SelfMember()
 }
 
 // join makes the node take part in the type.
@@ -134,6 +195,7 @@ func (n *node) settle() {
 		}
 	}
 	n.stepping = false
+	n.elect()
 }
 
 // forAuthority is what the authority hears of an input that the region gets.
@@ -322,7 +384,7 @@ func (n *node) transmit(p protocol.Packet) {
 	frame := protocol.Append(nil, p.Msg)
 	copies := 1
 	switch {
-	case w.chance(w.faults.drop):
+	case w.chance(w.faults.drop), n.separatedFrom(to):
 		copies = 0
 	case w.chance(w.faults.repeat):
 		copies = 2
@@ -333,6 +395,10 @@ func (n *node) transmit(p protocol.Packet) {
 	for i := range copies {
 		w.at(to, n.arrival(to, i > 0), func() { to.receive(n.id, frame) })
 	}
+}
+
+func (n *node) separatedFrom(o *node) bool {
+	return n.w.now.Before(n.isolatedUntil) || n.w.now.Before(o.isolatedUntil)
 }
 
 // arrival is when a control message comes to a node.
@@ -361,6 +427,7 @@ func (n *node) receive(from member.ID, frame []byte) {
 		n.w.note("%s has not joined the type, and tells %s", n.name, sender.name)
 		n.w.ledger.seen["absent"]++
 		n.w.at(sender, n.arrival(sender, false), func() {
+			sender.hear(n.id, nil)
 			sender.step(region.NoPort{From: n.id})
 		})
 		return
@@ -371,6 +438,7 @@ func (n *node) receive(from member.ID, frame []byte) {
 		return
 	}
 	from, msg = n.w.mutant.received(n, from, msg)
+	n.hear(from, msg)
 	n.step(region.Received{From: from, Msg: msg})
 }
 

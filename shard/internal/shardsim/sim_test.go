@@ -211,7 +211,7 @@ func (w *world) traffic() {
 		if w.quiet {
 			return
 		}
-		if n := w.nodes[w.rng.IntN(len(w.nodes))]; n.joined && !n.dead && !n.doomed && !n.left && !w.now.Before(n.pausedUntil) {
+		if n := w.nodes[w.rng.IntN(len(w.nodes))]; n.joined && n.declared == "" && !n.dead && !n.doomed && !n.left && !w.now.Before(n.pausedUntil) {
 			n.tell(w.shards[w.rng.IntN(len(w.shards))])
 		}
 		w.after(w.upTo(40*time.Millisecond), next)
@@ -255,11 +255,7 @@ func (w *world) storm(d time.Duration) {
 // heal ends the faults. What had begun may take its time: margins, time-outs of
 // entities. Then every node must get an answer from every shard.
 func (w *world) heal() {
-	w.note("faults end")
-	w.faults = faults{
-		delay: time.Millisecond, bulk: time.Millisecond, work: 4 * time.Millisecond,
-		gossip: 5 * time.Millisecond, store: time.Millisecond,
-	}
+	w.calmDown()
 	w.run(5 * time.Second)
 	w.quiet = true
 	w.run(40 * time.Second)
@@ -267,6 +263,14 @@ func (w *world) heal() {
 		w.fail("%d of %d messages were never handled, first %v: %s", len(waiting), w.ledger.seen["accepted"], waiting[0], w.why(waiting[0].shard))
 	}
 	w.probe()
+}
+
+func (w *world) calmDown() {
+	w.note("faults end")
+	w.faults = faults{
+		delay: time.Millisecond, bulk: time.Millisecond, work: 4 * time.Millisecond,
+		gossip: 5 * time.Millisecond, store: time.Millisecond,
+	}
 }
 
 // lossy: nodes died, and what they or their links held died with them; or a host
@@ -288,6 +292,9 @@ func (w *world) probe() {
 	const within = time.Second
 	var probes []message
 	for _, n := range w.alive() {
+		if w.deploying && (!n.joined || n.declared != "") {
+			continue
+		}
 		for _, shard := range w.shards {
 			probes = append(probes, n.tell(shard))
 		}

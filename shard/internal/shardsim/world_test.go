@@ -67,6 +67,8 @@ type world struct {
 	ringWatcher func(*node, ring.Event)
 	given       func(coordinator *node, to member.ID, a protocol.Assignment)
 
+	deploying bool // members may lack the type for good
+
 	quiet   bool // nobody tells anybody anything any more
 	tracing bool
 	trace   []string
