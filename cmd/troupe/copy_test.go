@@ -397,17 +397,18 @@ func TestCopyUsesConstantMemory(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}
-	var base, peak int64
+	var base, peak, samples int64
 	c.check(c.copyWith(c.ctx, func(job *storecopy.Copy) {
 		base = heap()
 		job.Progress = func(_ string, done, _ int64) {
 			if done == small || done > small && done%8 == 0 {
 				peak = max(peak, heap()-base)
+				samples++
 			}
 		}
 	}))
-	if peak == 0 || peak > large<<20/2 {
-		t.Errorf("the heap grew by %d bytes for %d MiB", peak, large)
+	if samples < large/8 || peak > large<<20/2 {
+		t.Errorf("the heap grew by %d bytes for %d MiB, in %d samples", peak, large, samples)
 	}
 }
 

@@ -107,6 +107,11 @@ func (r *resharding) stop(nodes ...*troupe.Node) {
 	r.Helper()
 	for _, n := range nodes {
 		r.check(n.Leave(r.ctx))
+		// If the store is too slow for the removal, the registration has to expire.
+		r.eventually("the node is registered", false, func() any {
+			live, err := r.db.Live(r.ctx, r.name)
+			return err != nil || strings.Contains(fmt.Sprint(live), n.ID().Address.String())
+		})
 	}
 }
 

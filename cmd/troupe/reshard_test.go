@@ -44,7 +44,7 @@ func TestReshard(t *testing.T) {
 	}
 }
 
-// testReshard runs all cases at once, whatever -parallel is, because they mostly wait.
+// testReshard runs many cases at once, whatever -parallel is, because they mostly wait.
 func testReshard(t *testing.T, url string) {
 	cases := map[string]func(*resharding){
 		"KeepsOpenWork": reshardKeepsOpenWork, "KeepsProjectionsInOrder": reshardKeepsProjectionsInOrder,
@@ -58,10 +58,16 @@ func testReshard(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	done := make(chan bool)
+	atOnce := 2 * len(cases)
+	if strings.HasPrefix(url, "sqlite:") {
+		atOnce = 4 // the clusters share the file's one writer
+	}
+	done, running := make(chan bool), make(chan struct{}, atOnce)
 	for name, test := range cases {
 		for placed, ring := range map[string]bool{"coordinator": false, "ring": true} {
 			go func() {
+				running <- struct{}{}
+				defer func() { <-running }()
 				done <- t.Run(name+"/"+placed, func(t *testing.T) { test(newResharding(t, url, db, ring)) })
 			}()
 		}
