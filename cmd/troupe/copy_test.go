@@ -54,6 +54,9 @@ func TestCopy(t *testing.T) {
 	}
 }
 
+// Other tools have left sequences behind their tables (github.com/matrix-org/synapse/issues/9344), and failed on
+// identity columns (github.com/element-hq/synapse/issues/18053), blobs (github.com/dimitri/pgloader/issues/1231)
+// and line breaks (github.com/wbh1/grafana-sqlite-to-postgres/issues/52).
 func copyKeepsEverything(c *copying) {
 	c.firstValue = make([]byte, store.MaxValue)
 	_, _ = rand.Read(c.firstValue) // never fails
@@ -114,6 +117,7 @@ func (c *copying) continueOn(db fullStore) string {
 	return out.String()
 }
 
+// An empty table has lost its sequence in github.com/dimitri/pgloader/issues/1517.
 func copyOfAnEmptyStore(c *copying) {
 	c.check(c.source().Close())
 	c.contains(c.command(0), "0 rows are copied")
@@ -279,6 +283,8 @@ func copyRefusesATargetWithRows(c *copying) {
 	c.target()
 }
 
+// SQLite accepts zero bytes in text (github.com/matrix-org/synapse/issues/2187) and broken references
+// (github.com/TomBursch/kitchenowl/issues/325).
 func copyRefusesDamagedData(c *copying) {
 	c.seedFile()
 	for _, text := range []string{`'a' || char(0)`, `CAST(x'ff' AS TEXT)`} {
@@ -316,6 +322,7 @@ func (f failingTarget) SetLastID(ctx context.Context, t storecopy.Table, id int6
 
 func (f failingTarget) Commit(context.Context) error { return errKilled }
 
+// A failed run has prevented the next in github.com/matrix-org/synapse/issues/8753.
 func copyInterrupted(c *copying) {
 	c.seedFile()
 	for _, at := range []string{"rings", "inbox_dead_letters", "commit"} {
@@ -397,13 +404,13 @@ func TestCopyUsesConstantMemory(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}
-	var base, peak, samples int64
+	var lowest, peak, samples int64 // the memory of earlier tests may be freed meanwhile
 	c.check(c.copyWith(c.ctx, func(job *storecopy.Copy) {
-		base = heap()
+		lowest = heap()
 		job.Progress = func(_ string, done, _ int64) {
 			if done == small || done > small && done%8 == 0 {
-				peak = max(peak, heap()-base)
-				samples++
+				now := heap()
+				lowest, peak, samples = min(lowest, now), max(peak, now-lowest), samples+1
 			}
 		}
 	}))

@@ -16,7 +16,7 @@ import (
 )
 
 // The shop is killed on SQLite while customers buy, and goes on with a copy in PostgreSQL.
-func TestOrdersInFlightSurviveACopy(t *testing.T) {
+func TestOrdersSurviveACopyUnderFaults(t *testing.T) {
 	faulttest.Require(t)
 	t.Parallel()
 	troupe := filepath.Join(t.TempDir(), "troupe")

@@ -53,7 +53,8 @@ func TestAcceptanceCopyOfReleasedFiles(t *testing.T) {
 				}
 				return out
 			})
-			if out, err := run(released, url, 3); err == nil || name == "rollback" && !strings.Contains(string(out), "was interrupted") {
+			refusal := map[bool]string{true: `"migrations" already exists`, false: "was interrupted"}[name == "bank"] // 0.1.0 runs goose
+			if out, err := run(released, url, 3); err == nil || !strings.Contains(string(out), refusal) {
 				t.Fatalf("the release on an unfinished copy: %v\n%s", err, out)
 			}
 			executeInFile(t, file, `DELETE FROM locks WHERE ring = -1`)
