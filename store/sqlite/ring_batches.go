@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"fmt"
+	"errors"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
@@ -33,7 +33,7 @@ func (s *Store) changeRings(ctx context.Context, changes []*ringChange) {
 				end = `ROLLBACK TO change; RELEASE change`
 			}
 			if _, err := tx.ExecContext(ctx, end); err != nil {
-				return fmt.Errorf("%w, after %v", err, c.err) // an error such as a full disk ends the transaction
+				return errors.Join(err, c.err) // an error such as a full disk ends the transaction
 			}
 		}
 		return nil

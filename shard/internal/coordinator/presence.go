@@ -69,7 +69,7 @@ func (p *presence) lacks(id member.ID) bool {
 }
 
 func (p *presence) endArrivals() {
-	for id, state := range p.states {
+	for id, state := range p.states { // any order: nothing is put out
 		if state == arriving {
 			p.states[id] = present
 		}

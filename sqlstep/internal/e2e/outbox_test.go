@@ -13,6 +13,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/outbox"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -293,9 +294,21 @@ func TestOutboxRefusesBadInput(t *testing.T) {
 	})
 }
 
-func TestMessagesWaitForTheDeploymentThatAddsTheOutbox(t *testing.T) {
+func TestOutboxWorksOnTheFirstNodeThatAddsIt(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
 		c := troupetest.New(t, 2, func(n *troupe.Node) (relayer, error) { return relayer{texts: must(texts.Join(n))}, nil }, withStore(store.NewMemory()))
+		must(outbox.Join(t.Context(), c.Node(1), db.faulty))
+		db.send("a", "1")
+		time.Sleep(10 * time.Second)
+		equal(t, "text", c.App(1).text("a"), "1")
+	})
+}
+
+// The oldest member has release 0.4.0, so it must coordinate every type.
+func TestMessagesWaitForTheDeploymentThatAddsTheOutbox(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *database) {
+		join := func(n *troupe.Node) (relayer, error) { return relayer{texts: must(texts.Join(n))}, nil }
+		c := troupetest.New(t, 2, join, withStore(store.NewMemory()), releasetest.OldNodes(0))
 		must(outbox.Join(t.Context(), c.Node(1), db.faulty))
 		db.send("a", "1")
 		time.Sleep(time.Minute)
