@@ -53,7 +53,7 @@ type Store struct {
 	file  os.FileInfo // what was at the path when it was opened
 	puts  *puts.Group
 
-	ringChanges ringcalls.Queue[*ringChange]
+	ringChanges *ringcalls.Queue[*ringChange]
 	ringTables  *ringcalls.Tables
 }
 
@@ -90,7 +90,7 @@ func open(ctx context.Context, c Config, clock clock) (*Store, error) {
 	}
 	s := &Store{db: db, state: make(chan struct{}, 1), path: path, file: file}
 	s.puts = puts.New(c.Busy+time.Minute, s.putMany)
-	s.ringChanges.Run, s.ringChanges.Max = s.changeRings, maxRingChanges
+	s.ringChanges = &ringcalls.Queue[*ringChange]{Run: s.changeRings, Max: maxRingChanges}
 	s.ringTables = ringcalls.NewTables(s.readRings)
 	return s, nil
 }
