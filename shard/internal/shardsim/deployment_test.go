@@ -9,8 +9,9 @@ import (
 )
 
 // TestDeployments adds a type to a running cluster. Members lack it, join it late, declare it
-// differently or run release 0.4.0, and partitions hide which. Besides the checks of [TestSeeds],
-// no node with another declaration may host, and the type must work while older members lack it.
+// differently or run release 0.4.0, and partitions hide which. No shard may have two hosts, no message
+// may be handled twice, and no node with another declaration may host. The type must work while older
+// members lack it. Unlike [TestSeeds], it does not check loss or order: the last host may leave.
 func TestDeployments(t *testing.T) {
 	t.Parallel()
 	seen := map[string]int{}

@@ -214,8 +214,12 @@ func (w *world) identify(e event) {
 // report is what a failing seed prints.
 func (w *world) report(lines int) string {
 	tail := w.trace[max(0, len(w.trace)-lines):]
-	return fmt.Sprintf("seed %d by %s: %s\nfaults %+v\n%s\nreplay: go test ./shard/internal/shardsim -run 'TestSeed$/%s' -seed %d",
-		w.seed, w.who, w.failure, w.drawn, strings.Join(tail, "\n"), w.who, w.seed)
+	replay := fmt.Sprintf("-run 'TestSeed$/%s' -seed %d", w.who, w.seed)
+	if w.deploying {
+		replay = fmt.Sprintf("-run '^TestDeployments$' -first %d -seeds 1", w.seed)
+	}
+	return fmt.Sprintf("seed %d by %s: %s\nfaults %+v\n%s\nreplay: go test ./shard/internal/shardsim %s",
+		w.seed, w.who, w.failure, w.drawn, strings.Join(tail, "\n"), replay)
 }
 
 func (w *world) chance(p float64) bool { return p > 0 && w.rng.Float64() < p }
