@@ -30,11 +30,14 @@ type Why struct {
 	Waits  []Wait // causes before what they cause; empty when all is well
 }
 
-// Why reports what blocks a join, convergence, a leave or a downing decision, and what an operator
-// can do. It is empty once the node has stopped.
+// Why reports what blocks a join, convergence, a leave or a downing decision, which entity types wait
+// for a silent node, and what an operator can do. It is empty once the node has stopped.
 func (n *Node) Why() Why {
 	w := Why{Self: n.id, At: time.Now()}
-	n.onLoop(func() { w.Waits = append(n.core.ListenerWaits(), n.core.Why(w.At)...) })
+	n.onLoop(func() {
+		hosts := observe.Of(n).Placements.Waits(w.At, n.View(), n.core.Late(w.At))
+		w.Waits = slices.Concat(n.core.ListenerWaits(), n.core.Why(w.At), hosts)
+	})
 	if self, in := n.View().SelfMember(); in {
 		w.Status = self.Status
 	}
@@ -135,3 +138,6 @@ func (w Why) String() string {
 
 // WaitHandler is the kind of the waits that [Node.Blocked] returns.
 const WaitHandler = member.WaitHandler
+
+// WaitHost is the kind of the wait of entity types for a node that does not answer.
+const WaitHost = observe.WaitHost

@@ -48,6 +48,9 @@ const DefaultTimeout = 30 * time.Second
 type Type[S any] definition
 
 // InMemory declares entities that lose their state when they move, fail or are passivated.
+//
+// If their node freezes or is cut off, they do not answer for about 25 s, until it has been removed and the downing
+// margin has passed. On a cluster with a store, set FastFailover in their [Sharding] to reduce that to about 4 s.
 func InMemory[S any](name string, options ...Option) *Type[S] {
 	return (*Type[S])(define(name, erased.TypeFor[S](), false, options))
 }

@@ -14,6 +14,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/authority"
@@ -133,6 +134,7 @@ func join[M any](n node, declared Type[M]) (*Entities[M], error) {
 		return nil, fmt.Errorf("join type %q: %w", t.Name, err)
 	}
 	all.add(regionOf[M]{r})
+	observe.Of(n).Placements.Add(observe.Placement{Type: t.Name, Ring: t.Ring != nil, FastFailover: t.FastFailover, Peers: r.control.Peers})
 	n.Subscribe(r.control.SetView) // for as long as the node lives
 	r.warnOfSlowStrategy()
 	return &Entities[M]{r}, nil

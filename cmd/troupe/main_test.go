@@ -215,6 +215,30 @@ func TestDrillPartition(t *testing.T) {
 	})
 }
 
+func TestDrillFrozenNode(t *testing.T) {
+	sessions := entity.InMemory[int]("session")
+	touch := entity.Method(sessions, "touch", func(*int, entity.Ctx, entity.None) (entity.None, error) { return entity.None{}, nil })
+	withCluster(t, 3, func(c *cluster) {
+		var clients []*entity.Client[int]
+		for i := range c.Size() {
+			client, err := sessions.Join(c.Node(i), entity.Sharding{Shards: 6})
+			c.check(err)
+			clients = append(clients, client)
+		}
+		time.Sleep(5 * time.Second)
+		for i := range 30 {
+			_, err := touch(c.t.Context(), clients[0], strconv.Itoa(i), entity.None{})
+			c.check(err)
+		}
+		time.Sleep(5 * time.Second)
+		c.Partition(2)
+		time.Sleep(12 * time.Second)
+		c.want("why", exitProblem, "their shards: session", node2+": was removed", "set FastFailover for session")
+		time.Sleep(time.Minute)
+		c.want("why", 0, "No current problems")
+	})
+}
+
 func TestDrillPoisonMessage(t *testing.T) {
 	withCluster(t, 3, func(c *cluster) {
 		c.check(work.SendDurable(c.t.Context(), c.App(0), "job-7", "poison"))

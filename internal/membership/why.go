@@ -36,6 +36,9 @@ func (c *Core) Why(now time.Time) []member.Wait {
 	return waits
 }
 
+// Late lists the monitored members that have missed two heartbeats, but are not unreachable yet.
+func (c *Core) Late(now time.Time) []member.ID { return c.machine.Silent(now) }
+
 // history remembers since when the facts have been so that a view only names.
 // It holds nothing about who is no member, but for a few strangers.
 type history struct {

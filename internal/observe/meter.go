@@ -19,6 +19,7 @@ type Node struct {
 	Unknown     UnknownFields
 	Tasks       Tasks
 	Limits      Limits
+	Placements  Placements
 	Journal
 	meters sync.Map // type name to *Meter
 }

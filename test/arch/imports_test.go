@@ -115,7 +115,7 @@ var rules = []rule{
 	{at: "shard/internal/remember", may: "internal/shardlayout internal/drops shard/internal/entity shard/internal/fence shard/internal/shardid store"},
 	{at: "shard/internal/replicated", may: ". crdt internal/reserved replica shard/internal/coordinator store"},
 	{at: "shard/internal/authority", may: "internal/shardlayout . actor internal/drops internal/member internal/node/bootstrap shard/internal/coordinator shard/internal/protocol shard/internal/replicated shard/internal/ring store"},
-	{at: "shard/internal/control", may: ". actor internal/release internal/drops internal/wake shard/internal/authority shard/internal/coordinator shard/internal/envelope shard/internal/protocol shard/internal/region transport"},
+	{at: "shard/internal/control", may: ". actor internal/observe internal/release internal/drops internal/wake shard/internal/authority shard/internal/coordinator shard/internal/envelope shard/internal/protocol shard/internal/region transport"},
 	{at: "shard/internal/transfer", may: ". shard/internal/control shard/internal/envelope transport"},
 	{at: "shard", may: "internal/shardlayout intercept internal/printable internal/observe . actor internal/drops internal/layout internal/member internal/node/remote placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/replicated shard/internal/ring shard/internal/shardid shard/internal/transfer internal/window store transport wire"},
 	{at: "internal/schedule", may: "actor"},

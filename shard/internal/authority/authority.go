@@ -32,6 +32,11 @@ type Authority interface {
 	// Why returns the waits of one shard, and Waits those of all.
 	Why(shard string) []troupe.Wait
 	Waits() []protocol.Waiting
+	// Awaited returns the nodes that this node needs as the coordinator.
+	Awaited() []troupe.ID
+	// MarginEnd returns when the shards of a removed node may start elsewhere; zero if no downing
+	// margin applies.
+	MarginEnd(node troupe.ID) time.Time
 	// Deciders returns the nodes that place a shard, the preferred one first.
 	Deciders(shard string) []troupe.ID
 	// Relocate does what an operator wants, or says why not.

@@ -97,6 +97,10 @@ func (a *coordinatorAuthority) Why(shard string) []troupe.Wait { return a.core.W
 
 func (a *coordinatorAuthority) Waits() []protocol.Waiting { return a.core.Waits() }
 
+func (a *coordinatorAuthority) Awaited() []troupe.ID { return a.core.Awaited() }
+
+func (a *coordinatorAuthority) MarginEnd(node troupe.ID) time.Time { return a.core.MarginEnd(node) }
+
 func (a *coordinatorAuthority) Deciders(string) []troupe.ID {
 	if id := a.core.Coordinator(); !id.IsZero() {
 		return []troupe.ID{id}

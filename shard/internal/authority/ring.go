@@ -80,6 +80,10 @@ func (a *ringAuthority) Why(shard string) []troupe.Wait { return a.core.Why(shar
 
 func (a *ringAuthority) Waits() []protocol.Waiting { return a.core.Waits() }
 
+func (*ringAuthority) Awaited() []troupe.ID { return nil }
+
+func (*ringAuthority) MarginEnd(troupe.ID) time.Time { return time.Time{} }
+
 // Deciders returns the shard's lock holder and its assigned node.
 func (a *ringAuthority) Deciders(shard string) (ids []troupe.ID) {
 	if home, ok := a.core.Home(shard); ok {

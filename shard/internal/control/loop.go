@@ -12,6 +12,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/wake"
 	"github.com/troupe-go/troupe/shard/internal/authority"
@@ -64,6 +65,8 @@ type Loop struct {
 
 	watch   *watch
 	trouble atomic.Pointer[[]Trouble]
+	peers   atomic.Pointer[[]observe.Peer]
+	seen    *troupe.View // the latest that the cores have got
 	overdue atomic.Uint64
 	observe func(Trouble) // hears of each trouble once
 }
@@ -161,6 +164,7 @@ func (c *Loop) view(now time.Time, v *troupe.View) {
 	if m, ok := v.SelfMember(); ok {
 		c.hosts.Store(m.HasRole(c.role))
 	}
+	c.seen = v
 	v = c.election.See(v)
 	c.stepRegion(now, region.ViewChanged{View: v})
 	c.apply(now, c.authority.View(now, v))
@@ -386,7 +390,9 @@ func (c *Loop) checkWaits(now time.Time) {
 		c.watch.pending = true
 		return
 	}
-	overdue, fresh := c.watch.look(now, slices.Concat(c.mismatch(), c.election.Waits(), c.region.Waits(), c.authority.Waits(), c.executor.Waits()))
+	waiting := slices.Concat(c.mismatch(), c.election.Waits(), c.region.Waits(), c.authority.Waits(), c.executor.Waits())
+	c.publishPeers(now, waiting)
+	overdue, fresh := c.watch.look(now, waiting)
 	c.trouble.Store(&overdue)
 	for _, t := range fresh {
 		c.overdue.Add(1)

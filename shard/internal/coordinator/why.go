@@ -52,6 +52,36 @@ func (c *Core) Waits() []protocol.Waiting {
 	return waits
 }
 
+// Awaited lists the nodes that this coordinator needs: those with shards, and those that have yet to
+// report theirs. It is empty on other nodes.
+func (c *Core) Awaited() (ids []member.ID) {
+	if c.reign == nil {
+		return nil
+	}
+	for _, r := range c.reign.state.Regions() {
+		if len(r.Shards) > 0 {
+			ids = append(ids, r.ID)
+		}
+	}
+	if c.reign.surveyed {
+		return ids
+	}
+	for _, m := range c.view.Members {
+		if c.unheard(m) {
+			ids = append(ids, m.ID)
+		}
+	}
+	for _, d := range c.gone.Gone() {
+		if c.unheard(d.Member) {
+			ids = append(ids, d.ID)
+		}
+	}
+	return ids
+}
+
+// MarginEnd returns when the downing margin of a removed node ends, and zero for other nodes.
+func (c *Core) MarginEnd(id member.ID) time.Time { return c.gone.Until(id) }
+
 // whyUnsettled tells why the home of a shard is told to nobody.
 func (c *Core) whyUnsettled(s *shard, h protocol.Home) member.Wait {
 	w := member.Wait{What: protocol.WaitHandOver, Since: s.since}

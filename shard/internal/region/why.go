@@ -2,6 +2,8 @@ package region
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -29,10 +31,7 @@ func (c *Core) Why(name string) []member.Wait {
 func (c *Core) Waits() []protocol.Waiting {
 	var waits []protocol.Waiting
 	if c.view != nil && !c.over && c.unregistered() {
-		waits = append(waits, protocol.Waiting{Wait: member.Wait{
-			What: protocol.WaitDecider, Why: "this node is not registered with the coordinator",
-			On: protocol.Holdups([]member.ID{c.link.expected}, "should coordinate, and has not confirmed"),
-		}})
+		waits = append(waits, protocol.Waiting{Wait: c.whyUnregistered(member.Wait{What: protocol.WaitDecider})})
 	}
 	if c.drainStalled() {
 		waits = append(waits, protocol.Waiting{Wait: member.Wait{
@@ -46,6 +45,16 @@ func (c *Core) Waits() []protocol.Waiting {
 		}
 	}
 	return waits
+}
+
+// Peers lists the coordinator and the known hosts, each once.
+func (c *Core) Peers() []member.ID {
+	known := map[member.ID]bool{c.link.expected: true}
+	for _, s := range c.shards { // any order: sorted below
+		known[s.home] = true
+	}
+	delete(known, member.ID{})
+	return slices.SortedFunc(maps.Keys(known), member.ID.Compare)
 }
 
 // drainStalled reports whether this node is drained and has shards, none of which is moving.
@@ -76,8 +85,7 @@ func (c *Core) whyHeld(s *shard) member.Wait {
 		w.Why = "this node has just joined the type, and asks which coordinators there have been"
 		w.On = protocol.Holdups(c.link.unheard, "has not answered")
 	case !c.Registered():
-		w.Why = "this node is not registered with the coordinator"
-		w.On = protocol.Holdups([]member.ID{c.link.expected}, "should coordinate, and has not confirmed")
+		w = c.whyUnregistered(w)
 	case s.owed:
 		w.What = protocol.WaitHandOver
 		w.Why = "its handoff backlog waits here for the next home"
@@ -86,6 +94,18 @@ func (c *Core) whyHeld(s *shard) member.Wait {
 		w.Why = "messages wait here for a home"
 		w.On = protocol.Holdups([]member.ID{c.link.obeyed}, "coordinates, and has not assigned a home")
 	}
+	return w
+}
+
+// whyUnregistered completes a wait for the expected coordinator.
+func (c *Core) whyUnregistered(w member.Wait) member.Wait {
+	state := "should coordinate, and has not confirmed"
+	if !c.set.Own && !c.link.without.IsZero() {
+		state = "should coordinate, and has not joined the type"
+		w.Act = "start a node that hosts the type; while a node of Troupe 0.4.0 is a member, the oldest member must have the type"
+	}
+	w.Why = "this node is not registered with the coordinator"
+	w.On = protocol.Holdups([]member.ID{c.link.expected}, state)
 	return w
 }
 

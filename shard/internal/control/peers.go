@@ -1,0 +1,51 @@
+package control
+
+import (
+	"slices"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
+)
+
+// Peers returns the other nodes that the type needs, as of at most a second ago. It does not block.
+func (c *Loop) Peers() []observe.Peer {
+	if peers := c.peers.Load(); peers != nil {
+		return *peers
+	}
+	return nil
+}
+
+// publishPeers records the hosts, the coordinator, and the nodes that the given waits name.
+func (c *Loop) publishPeers(now time.Time, waiting []protocol.Waiting) {
+	ids := slices.Concat(c.region.Peers(), c.authority.Awaited())
+	for _, w := range waiting {
+		for _, on := range w.Wait.On {
+			ids = append(ids, on.Node)
+		}
+	}
+	// The region forgets its routes to a downed host, whose shards stay unavailable for the margin.
+	for _, peer := range c.Peers() {
+		if c.isDown(peer.ID) || now.Before(c.authority.MarginEnd(peer.ID)) {
+			ids = append(ids, peer.ID)
+		}
+	}
+	slices.SortFunc(ids, troupe.ID.Compare)
+	var peers []observe.Peer
+	for _, id := range slices.Compact(ids) {
+		if id != c.self && !id.IsZero() {
+			peers = append(peers, observe.Peer{ID: id, MarginEnd: c.authority.MarginEnd(id)})
+		}
+	}
+	c.peers.Store(&peers)
+}
+
+// isDown uses the view that the cores have seen, because a margin begins only with that.
+func (c *Loop) isDown(id troupe.ID) bool {
+	if c.seen == nil {
+		return false
+	}
+	m, _ := c.seen.Member(id)
+	return m.Status == troupe.Down
+}
