@@ -154,8 +154,9 @@ func (m *Machine) mindSelf() {
 }
 
 // exit is the end of a graceful leave: the state counts as seen now, a few
-// members get it, and the two that are most likely to lead hear directly that
-// this node may be removed.
+// members get it, and all hear directly that this node may be removed. The leader
+// needs that, and so does whichever member lets in this node's successor: it would
+// otherwise record this node as downed, which costs a downing margin.
 func (m *Machine) exit() {
 	m.state = m.state.seenAlso(m.cfg.Self)
 	m.sendStateAround()
@@ -163,9 +164,9 @@ func (m *Machine) exit() {
 	unreachable, _ := p.suspects()
 	first := p.leader(unreachable, "", p.Self)
 	second := p.leader(unreachable, "", p.Self, first)
-	for _, to := range []member.ID{first, second} {
-		if !to.IsZero() {
-			m.send(to, ExitingConfirmed{})
+	for _, other := range p.Members {
+		if other.ID == first || other.ID == second || p.validTarget(other.ID) {
+			m.send(other.ID, ExitingConfirmed{})
 		}
 	}
 	m.stop(Left, "left cluster %q", m.cfg.Cluster)
