@@ -23,9 +23,10 @@ type permitsNode struct {
 	log    strings.Builder
 }
 
-func startPermitsNode(t *testing.T, program, dir string) *permitsNode {
+func startPermitsNode(t *testing.T, program, dir string, flags ...string) *permitsNode {
 	n := &permitsNode{t: t}
-	n.cmd = exec.CommandContext(t.Context(), program, "-store", filepath.Join(dir, "db"), "-effects", filepath.Join(dir, "effects"))
+	flags = append(flags, "-store", filepath.Join(dir, "db"), "-effects", filepath.Join(dir, "effects"))
+	n.cmd = exec.CommandContext(t.Context(), program, flags...)
 	n.cmd.Stderr = &n.log
 	output, err := n.cmd.StdoutPipe()
 	check(t, err)

@@ -1,5 +1,6 @@
 // Permits is a node that runs tasks and steps under two limits, and appends their attempts to a file. It is built
 // against both release 0.4.0 and the working tree. It answers each line of its input, and leaves at the end of that.
+// With -owners it hosts entities instead.
 package main
 
 import (
@@ -75,6 +76,16 @@ func main() {
 	defer cancel()
 	db := must(sqlite.Open(ctx, sqlite.Config{Path: *database}))
 	node := must(troupe.Start(ctx, troupe.Config{Name: "permits", Store: db}))
+	if *owners != "" {
+		serveOwners(ctx, node)
+	} else {
+		serveLimits(ctx, node)
+	}
+	check(node.Leave(ctx))
+	check(db.Close())
+}
+
+func serveLimits(ctx context.Context, node *troupe.Node) {
 	sharding := entity.Sharding{Shards: 4, RebalanceEvery: 200 * time.Millisecond}
 	check(errors.Join(few.Join(node), slow.Join(node), ping.Join(node, attempt, sharding)))
 	client, runs := must(callers.Join(node, sharding)), must(mailing.Join(node, sharding))
@@ -90,8 +101,6 @@ func main() {
 			time.Sleep(50 * time.Millisecond)
 		}
 	}
-	check(node.Leave(ctx))
-	check(db.Close())
 }
 
 func must[T any](v T, err error) T {
