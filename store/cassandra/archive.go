@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"hash/crc32"
+	"time"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
+
+	"github.com/troupe-go/troupe/store"
 )
 
 // These numbers are part of the stored format.
@@ -13,6 +16,9 @@ const (
 	bucketEvents  = 256
 	resultBuckets = 16
 )
+
+// afterAllClocks is a timestamp that wins against every write with a current time.
+const afterAllClocks = 1 << 62
 
 const inBucket = ` WHERE cluster = ? AND type = ? AND id = ? AND part = ? AND bucket = ?`
 
@@ -45,13 +51,26 @@ func (a archive) copyRows(ctx context.Context, h *entityHeader) (changes []state
 	return changes, nil
 }
 
-// insert writes with the lowest timestamp, so that a late copy cannot undo a deletion.
+// insert gives an event the lowest timestamp, so that a late copy cannot undo a deletion. A result gets the current
+// time, because compaction drops an expired row only if the partition's rows in all other files are newer.
 func (a archive) insert(part string, bucket int64, r row) statement {
+	stamp := int64(1)
+	if part == resultPart {
+		stamp = time.Now().UnixMicro()
+	}
 	return statement{
 		`INSERT INTO ` + a.of.db.archive[part] + ` (cluster, type, id, part, bucket, key, seq, name, data, checksum)
-		VALUES (?,?,?,?,?,?,?,?,?,?) USING TTL ? AND TIMESTAMP 1`,
-		a.args(part, bucket, r.key, r.Seq, r.Name, notNull(r.Data), int64(r.Checksum), r.ttl),
+		VALUES (?,?,?,?,?,?,?,?,?,?) USING TTL ? AND TIMESTAMP ?`,
+		a.args(part, bucket, r.key, r.Seq, r.Name, notNull(r.Data), int64(r.Checksum), r.ttl, stamp),
 	}
+}
+
+// deleteID deletes the exact ID that the commits up to a number have stored. Later commits have higher numbers, so
+// its timestamp can exceed that of any copy.
+func (a archive) deleteID(ctx context.Context, commits int64) error {
+	db := a.of.db
+	return unknown(db.session.Query(`DELETE FROM `+db.archive[resultPart]+inBucket+` AND key = ? AND seq <= ?`,
+		a.args(resultPart, resultBucket(store.IDResult), store.IDResult, commits)...).WithTimestamp(afterAllClocks).ExecContext(ctx))
 }
 
 func (a archive) copyPart(ctx context.Context, part string, lastEvent int64) error {

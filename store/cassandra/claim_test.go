@@ -67,3 +67,15 @@ func (k keyspace) expiredClaim(t *testing.T) {
 		}
 	}
 }
+
+// indexAfterViews has more expired claims between two entities than a read may skip tombstones.
+func (k keyspace) indexAfterViews(t *testing.T) {
+	f := newFixture(t, k.openFull(t))
+	f.commit(write(f.owner, "stored", 0, 1))
+	entities := must(f.db.Index(t.Context()))
+	for i := range 1000 {
+		must(0, f.db.Session().Query(`DELETE version, header, mail FROM test.troupe_records`+ofEntity, f.ring.Cluster, fmt.Sprint(i)).Exec())
+	}
+	got, err := f.db.Index(t.Context())
+	f.equal("entities", []any{got, err}, []any{entities, nil})
+}

@@ -32,11 +32,10 @@ type indexer struct {
 func (x indexer) Index(ctx context.Context) (entities int, err error) {
 	var shardCounts cache[store.Ring, int]
 	var registered cache[class, bool]
-	for cursor := []byte(nil); ; {
+	for all := newTableScan(x.entities.db); !all.ended; {
 		var page []partition
-		var next []byte
 		err := retry(ctx, func() (err error) {
-			page, next, err = x.partitions(ctx, cursor)
+			page, err = all.next(ctx)
 			return err
 		})
 		if err != nil {
@@ -51,11 +50,9 @@ func (x indexer) Index(ctx context.Context) (entities int, err error) {
 		if err != nil {
 			return entities, err
 		}
-		entities, cursor = entities+len(page), next
-		if len(cursor) == 0 {
-			return entities, nil
-		}
+		entities += len(page)
 	}
+	return entities, nil
 }
 
 // retry rides out a replica's failure, which would otherwise end a pass of hours.
@@ -66,19 +63,6 @@ func retry(ctx context.Context, f func() error) error {
 		err = f()
 	}
 	return err
-}
-
-// partitions returns the entities among the next partitions.
-func (x indexer) partitions(ctx context.Context, cursor []byte) (page []partition, next []byte, err error) {
-	db := x.entities.db
-	it := db.session.Query(`SELECT DISTINCT kind, cluster, type, id FROM ` + db.records).PageSize(indexPage).PageState(cursor).IterContext(ctx)
-	next = it.PageState()
-	for p := (partition{db: db}); it.Scan(&p.kind, &p.ring.Cluster, &p.ring.Type, &p.id); {
-		if p.kind == "entity" {
-			page = append(page, p)
-		}
-	}
-	return page, next, unknown(it.Close())
 }
 
 func (x indexer) index(ctx context.Context, p partition, shardCounts *cache[store.Ring, int], registered *cache[class, bool]) error {

@@ -88,9 +88,7 @@ func (l listing) purge(ctx context.Context, e entity, now time.Time) (done bool,
 		return false, err
 	}
 	if e.header.HasArchive {
-		err := writePlain(ctx, e.db, plain(5, `DELETE FROM `+e.db.archive[resultPart]+inBucket+` AND key = ? AND seq <= ?`,
-			archive{e.partition}.args(resultPart, resultBucket(store.IDResult), store.IDResult, commits)...))
-		if err != nil {
+		if err := (archive{e.partition}).deleteID(ctx, commits); err != nil {
 			return false, err
 		}
 	}

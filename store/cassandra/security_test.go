@@ -16,14 +16,14 @@ import (
 // A secureServer requires a password, and offers TLS with client certificates.
 type secureServer struct {
 	keyspace  // as the superuser, without TLS
-	address   string
+	server    *servertest.Cassandra
 	authority *certtest.Authority
 }
 
 func startSecureServer(t *testing.T) secureServer {
 	authority := certtest.NewAuthority(t)
-	address := servertest.CassandraOptions{TLS: new(authority.Issue(t, "127.0.0.1"))}.Start(t).Address
-	k := "cassandra://cassandra:cassandra@" + address + "/test?replication=1"
+	server := servertest.CassandraOptions{TLS: new(authority.Issue(t, "127.0.0.1")), Nodetool: true}.Start(t)
+	k := "cassandra://cassandra:cassandra@" + server.Address + "/test?replication=1"
 	eventually(t, "the superuser's login", nil, func() any {
 		s, err := cassandra.Open(t.Context(), cassandra.Config{URL: k})
 		if err != nil {
@@ -31,7 +31,7 @@ func startSecureServer(t *testing.T) secureServer {
 		}
 		return s.Close()
 	})
-	return secureServer{keyspace(k), address, authority}
+	return secureServer{keyspace(k), server, authority}
 }
 
 // passwordAndTLS uses a role that can only read and write the keyspace.
@@ -48,7 +48,7 @@ func (s secureServer) passwordAndTLS(t *testing.T) {
 	own, foreign := s.authority.Issue(t, "shop"), certtest.NewAuthority(t).Issue(t, "shop")
 	address := func(user, ca string, client certtest.Files) string {
 		parameters := url.Values{"tls": {"true"}, "ca": {ca}, "cert": {client.Cert}, "key": {client.Key}}
-		return fmt.Sprintf("cassandra://%s%s/test?%s", user, s.address, parameters.Encode())
+		return fmt.Sprintf("cassandra://%s%s/test?%s", user, s.server.Address, parameters.Encode())
 	}
 	const user = "shop:secret%401@"
 	f := newFixture(t, keyspace(address(user, own.CA, own)).openFull(t))

@@ -70,7 +70,6 @@ func TestCassandra(t *testing.T) {
 	t.Run("MissingFeatures", k.missingFeatures)
 	t.Run("Watches", k.watches)
 	t.Run("DeletedEntries", k.deletedEntries)
-	t.Run("ExpiredResults", k.expiredResults)
 	t.Run("LargestWrite", k.largestWrite)
 	t.Run("TooFewServers", k.tooFewServers)
 	t.Run("Example", func(t *testing.T) { t.Setenv("CASSANDRA_URL", string(k)); ExampleOpen() })
@@ -185,29 +184,35 @@ func (k keyspace) deletedEntries(t *testing.T) {
 	}
 }
 
-// expiredResults archives more results than a read may skip tombstones, and lets them expire.
-func (k keyspace) expiredResults(t *testing.T) {
-	ctx, s := t.Context(), k.open(t)
-	owner := store.Tenure{Shard: ring.Shard("expired"), Epoch: store.Epoch{Term: 50}}
-	var grace int
-	must(0, s.Session().Query(`SELECT gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = 'test' AND table_name = 'troupe_results'`).Scan(&grace))
-	must(0, s.Session().Query(fmt.Sprint(`ALTER TABLE test.troupe_results WITH gc_grace_seconds = `, grace/3600)).Exec()) // an hour is a second
-	w := write(owner, "expired", 0, 1)
-	for i := range 2000 {
-		w.Results = append(w.Results, store.Result{Key: fmt.Sprint(i), TTL: 4 * time.Second})
+// expiredResults archives more results than a read may skip tombstones, and lets them expire. Compaction must then
+// drop them, although their entity has newer ones.
+func (s secureServer) expiredResults(t *testing.T) {
+	f := newFixture(t, s.openFull(t))
+	setGrace := func(seconds int) {
+		must(0, f.db.Session().Query(fmt.Sprint(`ALTER TABLE test.troupe_results WITH gc_grace_seconds = `, seconds)).Exec())
 	}
-	w.Results = append(w.Results, store.Result{Key: "kept", TTL: time.Hour})
-	must(0, s.Claim(ctx, owner))
-	must(0, s.Commit(ctx, batch("w", 1, w)))
-	must(0, s.Commit(ctx, batch("w", 2, write(owner, "expired", 1, 1))))
-	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
-		keys, err := s.ResultKeys(ctx, ring, "expired", "", 5000)
-		if err == nil && slices.Equal(keys, []string{"kept"}) {
-			return
-		} else if time.Since(began) > time.Minute {
-			t.Fatalf("ResultKeys = %d keys, %v; want the one that has not expired", len(keys), err)
+	archive := func(after int64, n int, ttl time.Duration) {
+		w := write(f.owner, "a", after, 1)
+		for i := range n {
+			w.Results = append(w.Results, store.Result{Key: fmt.Sprint(after, "-", i), TTL: ttl})
 		}
+		f.commit(w)
+		f.commit(write(f.owner, "a", after+1, 1))
 	}
+	keys := func() any {
+		keys, err := f.db.ResultKeys(t.Context(), f.ring, "a", "", 5000)
+		return fmt.Sprint(len(keys), err)
+	}
+	var grace int
+	must(0, f.db.Session().Query(`SELECT gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = 'test' AND table_name = 'troupe_results'`).Scan(&grace))
+	setGrace(grace / 3600) // an hour is a second
+	archive(0, 4000, 6*time.Second)
+	s.server.Nodetool(t, "flush", "test", "troupe_results")
+	archive(2, 600, time.Hour)
+	eventually(t, "keys that have not expired", "600 <nil>", keys)
+	s.server.Nodetool(t, "compact", "test", "troupe_results")
+	setGrace(grace) // a read now counts the expired results that are left
+	f.equal("keys after a compaction", keys(), "600 <nil>")
 }
 
 // largestWrite exceeds the server's limit only with the names that each row repeats. Unless the store
