@@ -91,6 +91,12 @@ cassandra-paxos-v1: ## all tests of the Cassandra store with the server's defaul
 	.ci/provision
 	TROUPE_TEST_PAXOS=v1 $(GO) test -tags acceptance -count 1 -parallel 10 -timeout 30m -run '^TestCassandra$$' ./store/cassandra
 
+.PHONY: cassandra-upgrade
+cassandra-upgrade: ## a rolling upgrade from 0.4.0, and a rollback after its lanes were erased (5 minutes)
+	.ci/provision
+	.ci/build-release 0.4.0 bin/upgrade rollback
+	RELEASED_PROGRAMS=$(CURDIR)/bin/upgrade $(GO) test -tags acceptance -v -count 1 -timeout 20m -run TestCassandraUpgrade ./test/compat
+
 cassandra-scaling: ## count transactions with one and six nodes on three Cassandra servers (Linux, 4 GB of memory)
 	.ci/provision
 	$(GO) test -tags acceptance -v -count 1 -timeout 15m -run TestScaling ./store/cassandra/internal/costs -replicas

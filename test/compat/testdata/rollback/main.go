@@ -35,6 +35,7 @@ var (
 	last       = flag.Bool("last", false, "leave nothing open")
 	inFile     = flag.Bool("tables-in-file", false, "keep the application's tables in SQLite, whatever the store")
 	seed       = flag.Bool("seed", false, "only be the seed of a cluster; see seed.go")
+	serve      = flag.Bool("serve", false, "only follow commands; see serve.go")
 )
 
 var sharding entity.Sharding
@@ -53,6 +54,10 @@ func main() {
 	flag.Parse()
 	sharding.Shards = *shards
 	slog.SetLogLoggerLevel(slog.LevelError)
+	if *serve {
+		serveCommands()
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	if *seed {
