@@ -14,7 +14,11 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/drops"
+<<<<<<< HEAD
 	"github.com/troupe-go/troupe/internal/observe"
+=======
+	"github.com/troupe-go/troupe/internal/ringleases"
+>>>>>>> 6bb1476 (inbox, ring: treat an expired ring lease as a crash, and move its lazy shards)
 	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/authority"
@@ -390,6 +394,7 @@ func (r *router[M]) newAuthority(ours agreement) (authority.Authority, error) {
 		cfg.Allocations = r.replicas.allocations
 		return authority.NewCoordinator(r.coordinator(ours), cfg), nil
 	}
+	cfg.Holders = ringleases.Of(r.node)
 	a, hold, err := authority.NewRing(r.ring(ours), r.typ.Ring.Lease, ringGroup(r.node), cfg)
 	r.options = append(r.options, actor.Held(hold))
 	return a, err

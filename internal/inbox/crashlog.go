@@ -10,6 +10,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/ringleases"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -24,23 +25,31 @@ type crashLog struct {
 	started int64
 	rounds  atomic.Int64 // with late messages, in progress
 	losses  atomic.Pointer[losses]
+	leases  *ringleases.Holders
 	lock    chan struct{}
 
 	// The lock, which is held during requests, guards the rest.
 	marked   bool // there may be a marker
 	renewed  time.Time
-	lastLoss int64 // that was known at the renewal
-	suspects int64 // messages due before this time have outlived two crashes
+	lastLoss int64  // that was known at the renewal
+	suspects int64  // messages due before this time have outlived two crashes
+	ring     string // the latest type with ring placement that had late messages
 	closed   bool
 }
 
 // A marker is stored under its node's UID.
 type marker struct {
-	at    int64 // when it was renewed
-	crash int64 // the time of the latest marker that was then without its node
+	at    int64  // when it was renewed
+	crash int64  // the time of the latest marker that was then without its node
+	ring  string // a type whose lease the node held, if known; release 0.4.0 ignores it
 }
 
-const markerFormat = "%d %d"
+func (m marker) encode() []byte { return fmt.Appendf(nil, "%d %d %q", m.at, m.crash, m.ring) }
+
+func parseMarker(value []byte) (m marker, ok bool) {
+	fields, _ := fmt.Sscanf(string(value), "%d %d %q", &m.at, &m.crash, &m.ring)
+	return m, fields >= 2 // release 0.4.0 writes no ring
+}
 
 // losses records when a node last saw the cluster lose a member.
 type losses struct {
@@ -66,13 +75,13 @@ func (l losses) seeing(view *troupe.View, now int64) losses {
 	return losses{view, lost, l.at}
 }
 
-// observeLosses reads the current view, and returns the time of the last loss.
+// observeLosses reads the current view, and returns the time of the last loss of a member or a lease.
 func (c *crashLog) observeLosses() int64 {
 	for {
 		old := c.losses.Load()
 		view := c.service.link.node.View()
 		if old.view == view {
-			return old.at
+			return max(old.at, c.leases.LastLoss().UnixMicro()+1)
 		}
 		next := old.seeing(view, now())
 		c.losses.CompareAndSwap(old, &next)
@@ -100,13 +109,17 @@ func (o LateOutbox) Post(name string, m store.Message, err error) error {
 	return o.Outbox.Post(name, m, err)
 }
 
-// enter begins a round with late messages. It returns the time before which messages are suspects.
-func (c *crashLog) enter() int64 {
+// enter begins a round with late messages of a type. It returns the time before which messages are suspects.
+func (c *crashLog) enter(typ string) int64 {
 	c.rounds.Add(1)
 	c.lock <- struct{}{}
 	defer func() { <-c.lock }()
 	lastLoss := c.observeLosses()
 	outdated := time.Since(c.renewed) >= lateAfter || c.lastLoss != lastLoss // the lost member may have left a marker
+	if c.leases.IsRing(typ) {
+		outdated = outdated || c.ring == ""
+		c.ring = typ
+	}
 	if !c.closed && outdated {
 		_ = c.service.request("renew the crash marker", c.renew) // logged; messages must flow without it
 		c.renewed, c.lastLoss, c.marked = time.Now(), lastLoss, true
@@ -129,10 +142,9 @@ func (c *crashLog) renew(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	own, orphans := marker{at: now()}, map[string]marker{}
+	own, orphans := marker{at: now(), ring: c.ring}, map[string]marker{}
 	for _, e := range entries {
-		var m marker
-		if _, err := fmt.Sscanf(string(e.Value), markerFormat, &m.at, &m.crash); err == nil && !alive(view, e.Key) {
+		if m, ok := parseMarker(e.Value); ok && !c.alive(view, e.Key, m) {
 			orphans[e.Key], own.crash, c.suspects = m, max(own.crash, m.at), max(c.suspects, m.crash)
 		}
 	}
@@ -144,7 +156,7 @@ func (c *crashLog) renew(ctx context.Context) error {
 	for {
 		e, err := db.Get(ctx, t.Shard, markerKey(view.Self))
 		if err == nil {
-			_, err = db.Put(ctx, t, markerKey(view.Self), e.Revision, fmt.Appendf(nil, markerFormat, own.at, own.crash))
+			_, err = db.Put(ctx, t, markerKey(view.Self), e.Revision, own.encode())
 		}
 		if _, raced := errors.AsType[*store.ConflictError](err); !raced { // with a deletion, which changes the revision of missing keys
 			return err
@@ -152,10 +164,18 @@ func (c *crashLog) renew(ctx context.Context) error {
 	}
 }
 
-func alive(view *troupe.View, key string) bool {
-	return key == markerKey(view.Self) || slices.ContainsFunc(view.Members, func(m troupe.Member) bool {
-		return markerKey(m.ID) == key && m.Status != troupe.Down && view.Reachable(m.ID)
-	})
+// alive reports whether the node of a marker still runs. An expired lease counts as a crash, because
+// a ring does not wait for the failure detector before it moves the node's messages.
+func (c *crashLog) alive(view *troupe.View, key string, m marker) bool {
+	if key == markerKey(view.Self) {
+		return true
+	}
+	at := slices.IndexFunc(view.Members, func(node troupe.Member) bool { return markerKey(node.ID) == key })
+	if at < 0 {
+		return false
+	}
+	node := view.Members[at]
+	return node.Status != troupe.Down && view.Reachable(node.ID) && !c.leases.Lacks(m.ring, node.ID)
 }
 
 // tidy deletes the marker if no late message is being delivered. With last, it does so for good.

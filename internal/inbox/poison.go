@@ -42,7 +42,7 @@ func (t *trial) next(page []store.Message, suspectBefore int64) *store.Message {
 // runLate delivers a page that has late messages.
 func (r *round) runLate(page store.MessagePage) outcome {
 	s := r.queue.service
-	suspect := r.trial.next(page.Messages, s.crashes.enter())
+	suspect := r.trial.next(page.Messages, s.crashes.enter(r.queue.ring.Type))
 	defer s.crashes.leave()
 	if suspect == nil {
 		defer s.isolation.enter(false)()

@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/pace"
+	"github.com/troupe-go/troupe/internal/ringleases"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -76,6 +77,7 @@ func Of(n Node) *Service {
 		return nil
 	}
 	observed := observe.Of(n)
+	leases := ringleases.Of(n)
 	return n.Component(serviceKey{}, func() any {
 		ctx, cancel := context.WithCancel(context.Background())
 		s := &Service{db: db, cluster: n.Name(), node: n, observed: observed, ctx: ctx, warnings: drops.NewLog(n.Log())}
@@ -85,6 +87,7 @@ func Of(n Node) *Service {
 		s.reminders, _ = db.(store.Reminders)
 		s.crashes.service, s.crashes.started, s.crashes.lock = s, now(), make(chan struct{}, 1)
 		s.crashes.losses.Store(new(losses))
+		s.crashes.leases = leases
 		s.isolation.turn = make(chan struct{}, 1)
 		s.start, s.link.start = sync.OnceValue(s.begin), sync.OnceValue(s.link.open)
 		go func() {

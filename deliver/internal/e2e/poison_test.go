@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -93,6 +95,25 @@ func (l *crashLoop) count(delay time.Duration) (crashes int) {
 	return crashes
 }
 
+// countHung leaves the crashed nodes in the cluster, until there has been no crash for half a minute.
+func (l *crashLoop) countHung() (crashes int) {
+	for {
+		select {
+		case <-l.crashed:
+			crashes++
+		case <-time.After(30 * time.Second):
+			l.reconnect()
+			return crashes
+		}
+	}
+}
+
+func (l *crashLoop) reconnect() {
+	for _, db := range l.connections.Range {
+		db.(*storetest.Faulty).Set(storetest.None)
+	}
+}
+
 // A fast failover moves the message to the next node within half a second of each crash.
 func TestCrashesOfAPoisonMessageAreBounded(t *testing.T) {
 	sources := map[string]func(*crashLoop){
@@ -125,4 +146,46 @@ func TestCrashesOfAPoisonMessageAreBounded(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A process that runs out of memory may hang before it dies. Its ring lease then expires while the
+// other nodes still take it for reachable.
+func TestCrashesAreBoundedWhenOnlyTheLeaseShowsThem(t *testing.T) {
+	for _, lease := range []time.Duration{500 * time.Millisecond, 3 * time.Second} {
+		t.Run(lease.String(), func(t *testing.T) {
+			inBubble(t, func(a *app) {
+				a.sharding.Ring = &shard.Ring{Lazy: true, Lease: lease}
+				l := startCrashLoop(a, 8)
+				l.send("a", "poison")
+				a.equal(l.countHung(), 6)
+				a.equal(len(a.deadLetters()), 1)
+			}, entity.Attempts(10))
+		})
+	}
+}
+
+func TestRemindersOfALazyRingLeaveANodeWithoutTheStore(t *testing.T) {
+	inBubble(t, func(a *app) {
+		const entities = 30
+		a.sharding.Ring = &shard.Ring{Lazy: true}
+		l := startCrashLoop(a, 3)
+		var fired atomic.Int64
+		a.on = func(c entity.Ctx, text string) error {
+			switch text {
+			case "set":
+				a.add.Remind(c, "r", deliver.After(5*time.Second), "due")
+			case "due":
+				fired.Add(1)
+			}
+			return nil
+		}
+		for i := range entities {
+			a.send(fmt.Sprint(i), "route", "route", "set") // from each node, so that all have a route
+		}
+		time.Sleep(time.Second)
+		db, _ := l.connections.Load(0)
+		db.(*storetest.Faulty).Set(storetest.LoseRequest)
+		time.Sleep(10 * time.Second)
+		a.equal(fired.Load(), entities)
+	})
 }

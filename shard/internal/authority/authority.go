@@ -8,6 +8,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/ringleases"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/replicated"
@@ -77,6 +78,7 @@ type Config struct {
 	Warnings *drops.Log
 
 	Allocations replicated.Allocations // for a coordinator that records them
+	Holders     *ringleases.Holders    // for a ring, which records them
 }
 
 // NewCoordinator returns the authority of a type without a ring.

@@ -9,6 +9,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/node/bootstrap"
+	"github.com/troupe-go/troupe/internal/ringleases"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/ring"
 	"github.com/troupe-go/troupe/store"
@@ -16,21 +17,22 @@ import (
 
 // ringAuthority connects the ring core to the store without blocking either.
 type ringAuthority struct {
-	core   *ring.Core
-	group  *RingGroup
-	locks  ringLocks
-	lease  *leaseRenewer
-	caller *storeCaller
-	valid  *validity
-	log    func(ring.Event)
-	view   *troupe.View // nil before the first
+	core    *ring.Core
+	group   *RingGroup
+	holders *ringleases.Holders
+	locks   ringLocks
+	lease   *leaseRenewer
+	caller  *storeCaller
+	valid   *validity
+	log     func(ring.Event)
+	view    *troupe.View // nil before the first
 }
 
 // NewRing returns a ring authority, and the gate that pauses entities while its lease is invalid.
 // End stops its goroutines.
 func NewRing(core *ring.Core, lease time.Duration, group *RingGroup, cfg Config) (Authority, *actor.Hold, error) {
 	locks, log := ringLocks{cfg.Store, cfg.Ring, cfg.Self.String()}, logger{cfg.Log, cfg.Warnings}.logRing
-	a := &ringAuthority{core: core, group: group, locks: locks, caller: newStoreCaller(lease / tries), valid: newValidity(), log: log}
+	a := &ringAuthority{core: core, group: group, holders: cfg.Holders, locks: locks, caller: newStoreCaller(lease / tries), valid: newValidity(), log: log}
 	var err error
 	if a.lease, err = newLeaseRenewer(locks, lease, group.Origin, func(in ring.Input) { a.caller.complete(a.completion(in)) }); err != nil {
 		return nil, nil, fmt.Errorf("ring lease: %w", err)
@@ -40,6 +42,9 @@ func NewRing(core *ring.Core, lease time.Duration, group *RingGroup, cfg Config)
 }
 
 func (a *ringAuthority) step(now time.Time, in ring.Input) Output {
+	if table, ok := in.(ring.Table); ok {
+		a.holders.Record(now, a.locks.ring.Type, runnersOf(table.Seats))
+	}
 	out := a.core.Step(now, in)
 	a.valid.extend(out.OwnedUntil)
 	a.lease.setDesired(out.Seat)
@@ -178,6 +183,14 @@ func seatsOf(seats []store.TakenSeat) []ring.Seat {
 	out := make([]ring.Seat, len(seats))
 	for i, s := range seats {
 		out[i] = ring.Seat{Runner: s.Runner, Token: uint64(s.Token), Note: s.Note}
+	}
+	return out
+}
+
+func runnersOf(seats []ring.Seat) []string {
+	out := make([]string, len(seats))
+	for i, s := range seats {
+		out[i] = s.Runner
 	}
 	return out
 }

@@ -238,7 +238,8 @@ func (c *Core) pursue() {
 	for _, s := range c.sorted {
 		mine := c.assigned(s) == c.self
 		_, taking := c.desk.taking[s.name]
-		if mine && s.free() && (!c.set.Lazy || s.always || s.wanted || len(s.audience) > 0) {
+		needed := !c.set.Lazy || s.always || s.wanted || len(s.audience) > 0 || c.misrouted(s)
+		if mine && s.free() && needed {
 			c.takeUp(s)
 		}
 		c.seek(s)
@@ -249,6 +250,12 @@ func (c *Core) pursue() {
 			s.audience = nil
 		}
 	}
+}
+
+// misrouted reports whether regions may still route a shard to another member that has lost its
+// lease. They do not ask for a shard that has a route, so only a new owner can correct it.
+func (c *Core) misrouted(s *shard) bool {
+	return s.latest.state == lost && s.latest.node != c.self && c.lives(s.latest.node)
 }
 
 // free tells whether nobody has the lock of s, as far as is known.
