@@ -14,11 +14,8 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/drops"
-<<<<<<< HEAD
 	"github.com/troupe-go/troupe/internal/observe"
-=======
 	"github.com/troupe-go/troupe/internal/ringleases"
->>>>>>> 6bb1476 (inbox, ring: treat an expired ring lease as a crash, and move its lazy shards)
 	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/authority"
