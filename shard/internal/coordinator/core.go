@@ -133,7 +133,8 @@ func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
 	}
 	c.hear(word)
 	if _, ok := word.(protocol.Arriving); ok && c.view != nil {
-		c.say(from, protocol.HighestTerm{Term: c.heard})
+		// The sender may have joined so recently that this view lacks it.
+		c.box.Add(from, protocol.HighestTerm{Term: c.heard})
 	}
 	if c.reign == nil || !c.lives(from) || !c.listens(from, word) {
 		return

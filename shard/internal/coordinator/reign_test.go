@@ -75,6 +75,14 @@ func TestEveryNodeTellsTheHighestTerm(t *testing.T) {
 	r.says(c, protocol.HighestTerm{Term: 7})
 }
 
+// Two nodes that join together may not know each other yet, and neither registers without an answer.
+func TestHighestTermIsToldToAnUnknownNode(t *testing.T) {
+	r := newRig(t, Settings{})
+	r.view("b Up", "a Up")
+	r.from(c, protocol.Arriving{})
+	r.says(c, protocol.HighestTerm{Term: 1})
+}
+
 // A younger coordinator knows better, for nobody becomes Up again: the older one
 // does not claim a term before its view has had time to follow.
 func TestCoordinatorYieldsToAYoungerOne(t *testing.T) {
