@@ -5,6 +5,7 @@ package cassandra_test
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -73,9 +74,13 @@ func (k keyspace) indexAfterViews(t *testing.T) {
 	f := newFixture(t, k.openFull(t))
 	f.commit(write(f.owner, "stored", 0, 1))
 	entities := must(f.db.Index(t.Context()))
+	var deleting sync.WaitGroup
 	for i := range 1000 {
-		must(0, f.db.Session().Query(`DELETE version, header, mail FROM test.troupe_records`+ofEntity, f.ring.Cluster, fmt.Sprint(i)).Exec())
+		deleting.Go(func() {
+			must(0, f.db.Session().Query(`DELETE version, header, mail FROM test.troupe_records`+ofEntity, f.ring.Cluster, fmt.Sprint(i)).Exec())
+		})
 	}
+	deleting.Wait()
 	got, err := f.db.Index(t.Context())
 	f.equal("entities", []any{got, err}, []any{entities, nil})
 }

@@ -41,6 +41,26 @@ func TestURL(t *testing.T) {
 	}
 }
 
+func TestRetriesKeepTheirConsistency(t *testing.T) {
+	downgrading := &gocql.DowngradingConsistencyRetryPolicy{ConsistencyLevelsToTry: []gocql.Consistency{gocql.One}}
+	for _, tt := range []struct {
+		policy              gocql.RetryPolicy
+		idempotent, refused bool
+	}{
+		{downgrading, true, true},
+		{downgrading, false, false}, // the driver never asks it
+		{&gocql.SimpleRetryPolicy{NumRetries: 3}, true, false},
+		{&gocql.ExponentialBackoffRetryPolicy{NumRetries: 3}, true, false},
+		{nil, true, false},
+	} {
+		configure := func(c *gocql.ClusterConfig) { c.RetryPolicy, c.DefaultIdempotence = tt.policy, tt.idempotent }
+		_, err := Config{URL: "cassandra://h/k", Configure: configure}.parse()
+		if (err != nil) != tt.refused || tt.refused && !strings.Contains(err.Error(), "RetryPolicy") {
+			t.Errorf("%+v: %v", tt, err)
+		}
+	}
+}
+
 func TestOpenEndsWithItsContext(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -58,6 +58,7 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("Expiry", s.expiry)
 	t.Run("Burst", s.burst)
 	t.Run("KnownFaults", s.knownFaults)
+	t.Run("SlowKnownFaults", s.slowKnownFaults)
 	t.Run("Upkeep", s.upkeep)
 }
 

@@ -89,12 +89,13 @@ func (q queue) split(keys map[string]bool) (known, beyond map[string]bool) {
 	return known, beyond
 }
 
-// start returns a key that no row precedes.
+// start returns a key that no row precedes. It is above the removed keys before the first entry, so that their rows
+// stay hidden if a replica brings them back.
 func (q queue) start() string {
 	if len(q.entries) > 0 {
 		return q.entries[0].key
 	}
-	return q.known
+	return q.known + "0" // just above it, since keys have one length
 }
 
 // A gap is the keys between two others.

@@ -22,7 +22,7 @@ type secureServer struct {
 
 func startSecureServer(t *testing.T) secureServer {
 	authority := certtest.NewAuthority(t)
-	server := servertest.CassandraOptions{TLS: new(authority.Issue(t, "127.0.0.1")), Nodetool: true}.Start(t)
+	server := servertest.CassandraOptions{TLS: new(authority.Issue(t, "127.0.0.1")), Nodetool: *large}.Start(t)
 	k := "cassandra://cassandra:cassandra@" + server.Address + "/test?replication=1"
 	eventually(t, "the superuser's login", nil, func() any {
 		s, err := cassandra.Open(t.Context(), cassandra.Config{URL: k})

@@ -185,7 +185,7 @@ func (k keyspace) deletedEntries(t *testing.T) {
 }
 
 // expiredResults archives more results than a read may skip tombstones, and lets them expire. Compaction must then
-// drop them, although their entity has newer ones.
+// drop them, although their entity has newer ones. Only the large run has the time for nodetool.
 func (s secureServer) expiredResults(t *testing.T) {
 	f := newFixture(t, s.openFull(t))
 	setGrace := func(seconds int) {
@@ -206,13 +206,22 @@ func (s secureServer) expiredResults(t *testing.T) {
 	var grace int
 	must(0, f.db.Session().Query(`SELECT gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = 'test' AND table_name = 'troupe_results'`).Scan(&grace))
 	setGrace(grace / 3600) // an hour is a second
-	archive(0, 4000, 6*time.Second)
-	s.server.Nodetool(t, "flush", "test", "troupe_results")
+	began := time.Now()
+	archive(0, size(2000, 4000), time.Duration(size(3, 6))*time.Second)
+	if *large {
+		s.server.Nodetool(t, "flush", "test", "troupe_results")
+	}
 	archive(2, 600, time.Hour)
 	eventually(t, "keys that have not expired", "600 <nil>", keys)
-	s.server.Nodetool(t, "compact", "test", "troupe_results")
-	setGrace(grace) // a read now counts the expired results that are left
-	f.equal("keys after a compaction", keys(), "600 <nil>")
+	var oldest int64
+	must(0, f.db.Session().Query(`SELECT min(WRITETIME(checksum)) FROM test.troupe_results
+		WHERE cluster = ? AND type = 't' AND id = 'a' AND part = 'result' AND bucket = 0`, f.ring.Cluster).Scan(&oldest))
+	f.equal("timestamps are current", oldest >= began.UnixMicro(), true)
+	if *large {
+		s.server.Nodetool(t, "compact", "test", "troupe_results")
+		setGrace(grace) // a read now counts the expired results that are left
+		f.equal("keys after a compaction", keys(), "600 <nil>")
+	}
 }
 
 // largestWrite exceeds the server's limit only with the names that each row repeats. Unless the store
