@@ -181,13 +181,20 @@ func TestDeploymentAddsAProjection(t *testing.T) {
 var tokens = entity.NewStream[string]("tokens")
 
 // answering returns a workflow whose result is the text that its step has streamed.
-func answering(streams bool) *workflow.Workflow[int, string] {
+func answering(streams bool, pause time.Duration) *workflow.Workflow[int, string] {
 	return workflow.New("answer", func(w workflow.Ctx, _ int) (string, error) {
 		return workflow.Step(w, "generate", func(ctx context.Context) (string, error) {
 			if !streams {
 				return "", nil
 			}
-			return "ab", errors.Join(tokens.Write(ctx, "a"), tokens.Write(ctx, "b"))
+			if err := tokens.Write(ctx, "a"); err != nil {
+				return "", err
+			}
+			select {
+			case <-time.After(pause):
+			case <-ctx.Done():
+			}
+			return "ab", tokens.Write(ctx, "b")
 		})
 	})
 }
@@ -226,7 +233,7 @@ func TestDeploymentAddsAStream(t *testing.T) {
 					return nil, err
 				}
 			}
-			runs, err := answering(upgraded).Join(n, entity.Sharding{Shards: 6, RebalanceEvery: time.Second})
+			runs, err := answering(upgraded, 0).Join(n, entity.Sharding{Shards: 6, RebalanceEvery: time.Second})
 			if !upgraded {
 				return nil, err
 			}
@@ -243,8 +250,38 @@ func TestDeploymentAddsAStream(t *testing.T) {
 	})
 }
 
+// The step's node is rolled back while another upgraded node reads, so that the old version ends the run.
+func TestReaderEndsWhenARollbackInterruptsAStream(t *testing.T) {
+	inMixed(t, func(c mixed) {
+		join := func(i int, upgraded bool) *workflow.Runs[int, string] {
+			if upgraded {
+				c.check(tokens.Join(c.Node(i), fewShards))
+			}
+			runs, err := answering(upgraded, time.Hour).Join(c.Node(i), entity.Sharding{Shards: 1, Role: "worker"})
+			c.check(err)
+			return runs
+		}
+		reader := join(0, true)
+		join(3, true)
+		c.check(reader.Start(c.t.Context(), "run", 0))
+		for chunk, err := range tokens.Read(c.t.Context(), reader, "run", 0) {
+			c.check(err)
+			c.t.Logf("the step has written %q", chunk.Value)
+			break
+		}
+		join(4, false)
+		c.during(time.Minute, func(ctx context.Context) error {
+			_, err := readAnswer(ctx, reader, "run")
+			return err
+		}, func() { time.Sleep(time.Second); c.leave(3) })
+	})
+}
+
 // A mailer counts the attempts of a step that the new version limits.
-type mailer struct{ ids, limited, running, excess atomic.Int64 }
+type mailer struct {
+	takes                         time.Duration // of a limited attempt
+	ids, limited, running, excess atomic.Int64
+}
 
 const mailsAtOnce = 2
 
@@ -255,12 +292,15 @@ func (m *mailer) workflow(limited bool) *workflow.Workflow[int, int] {
 		if !limited {
 			return workflow.Step(w, "send", func(context.Context) (int, error) { return n, nil })
 		}
-		return workflow.Step(w, "send", func(context.Context) (int, error) {
+		return workflow.Step(w, "send", func(ctx context.Context) (int, error) {
 			m.limited.Add(1)
 			m.excess.Add(max(0, m.running.Add(1)-mailsAtOnce))
 			defer m.running.Add(-1)
-			time.Sleep(20 * time.Millisecond)
-			return n, nil
+			select {
+			case <-time.After(m.takes):
+			case <-ctx.Done():
+			}
+			return n, ctx.Err()
 		}, mails.For(""))
 	})
 }
@@ -298,12 +338,30 @@ func (m *mailer) release(n *troupe.Node, upgraded bool) (round, error) {
 
 func TestDeploymentAddsALimitToAStep(t *testing.T) {
 	eachRollout(t, func(t *testing.T) release {
-		m := new(mailer)
+		m := &mailer{takes: 20 * time.Millisecond}
 		t.Cleanup(func() {
 			if m.limited.Load() == 0 || m.excess.Load() > 0 {
 				t.Errorf("%d attempts ran under the limit, and %d beyond it", m.limited.Load(), m.excess.Load())
 			}
 		})
 		return m.release
+	})
+}
+
+func TestRunsThatWaitForALimitFinishAfterItsRollback(t *testing.T) {
+	inMixed(t, func(c mixed) {
+		m := &mailer{takes: time.Hour}
+		c.upgrade(4, m.release)
+		time.Sleep(time.Second)
+		old, err := m.workflow(false).Join(c.Node(0), entity.Sharding{Shards: 6, RebalanceEvery: -1})
+		c.check(err)
+		time.AfterFunc(3*time.Second, func() {
+			if got := m.limited.Load(); got != mailsAtOnce {
+				c.t.Errorf("%d attempts have begun under the limit", got)
+			}
+			c.leave(4)
+		})
+		c.within(time.Minute, func(ctx context.Context) error { return m.sendAll(ctx, old, 60) })
+		<-c.Node(4).Done()
 	})
 }
