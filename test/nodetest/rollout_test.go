@@ -30,11 +30,11 @@ type rollout struct {
 	stops    [3]func()
 }
 
-func startRollout(t *testing.T, r release, options ...troupetest.Option) *rollout {
+func startRollout(t *testing.T, r release) *rollout {
 	c, db := &rollout{t: t}, store.NewMemory()
 	setup := func(n *troupe.Node) (round, error) { return r(n, c.upgraded.Load()) }
 	withStore := func(_ int, cfg *troupe.Config) { cfg.Store = db }
-	c.Cluster = troupetest.New(t, len(c.stops), setup, append([]troupetest.Option{withStore}, options...)...)
+	c.Cluster = troupetest.New(t, len(c.stops), setup, withStore)
 	for i := range c.stops {
 		c.load(i)
 	}
@@ -82,14 +82,14 @@ func (c *rollout) deploy(upgraded bool, nodes ...int) {
 }
 
 // eachRollout deploys a new version, rolls it back, and deploys it again, which shows what was kept.
-func eachRollout(t *testing.T, newRelease func(*testing.T) release, options ...troupetest.Option) {
+func eachRollout(t *testing.T, newRelease func(*testing.T) release) {
 	for _, tt := range []struct{ forward, back []int }{
 		{[]int{0, 1, 2}, []int{2, 0, 1}}, // the youngest goes back first, and then the coordinator
 		{[]int{1}, []int{1}},
 	} {
 		t.Run(fmt.Sprint("upgrade ", tt.forward, " roll back ", tt.back), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := startRollout(t, newRelease(t), options...)
+				c := startRollout(t, newRelease(t))
 				c.deploy(true, tt.forward...)
 				c.deploy(false, tt.back...)
 				c.deploy(true, 2)
