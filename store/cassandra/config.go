@@ -73,20 +73,12 @@ func (cfg Config) parse() (s settings, err error) {
 	if !local && (c.Consistency != gocql.Quorum || c.SerialConsistency != gocql.Serial) {
 		return s, errors.New("fencing needs QUORUM with SERIAL, or LOCAL_QUORUM with LOCAL_SERIAL: check Consistency and SerialConsistency in Configure")
 	}
-	if c.DefaultIdempotence && !keepsConsistency(c.RetryPolicy) {
-		return s, fmt.Errorf("with DefaultIdempotence, a %T could lower the consistency of a request or hide its failure: "+
-			"in Configure, set RetryPolicy to nil, a SimpleRetryPolicy or an ExponentialBackoffRetryPolicy", c.RetryPolicy)
+	_, downgrades := c.RetryPolicy.(*gocql.DowngradingConsistencyRetryPolicy)
+	if c.DefaultIdempotence && downgrades {
+		return s, errors.New("with DefaultIdempotence, a DowngradingConsistencyRetryPolicy lowers the consistency of a request or hides its failure: " +
+			"set another RetryPolicy in Configure")
 	}
 	return s, nil
-}
-
-// keepsConsistency reports whether a policy is known to repeat a request unchanged.
-func keepsConsistency(p gocql.RetryPolicy) bool {
-	switch p.(type) {
-	case nil, *gocql.SimpleRetryPolicy, *gocql.ExponentialBackoffRetryPolicy:
-		return true
-	}
-	return false
 }
 
 func (s *settings) apply(query string) error {

@@ -52,6 +52,7 @@ func TestRetriesKeepTheirConsistency(t *testing.T) {
 		{&gocql.SimpleRetryPolicy{NumRetries: 3}, true, false},
 		{&gocql.ExponentialBackoffRetryPolicy{NumRetries: 3}, true, false},
 		{nil, true, false},
+		{struct{ gocql.RetryPolicy }{&gocql.SimpleRetryPolicy{}}, true, false}, // the user's own
 	} {
 		configure := func(c *gocql.ClusterConfig) { c.RetryPolicy, c.DefaultIdempotence = tt.policy, tt.idempotent }
 		_, err := Config{URL: "cassandra://h/k", Configure: configure}.parse()
