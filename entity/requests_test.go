@@ -14,7 +14,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/internal/testing/requestlog"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -166,25 +165,6 @@ func TestQuickTaskRunsOnItsCallersNode(t *testing.T) {
 			d.expect(id, "[done<nil> done<nil>]")
 		}
 		d.expectNoRows()
-	})
-	bubble(t, "not beside a member without a release", func(t *testing.T) {
-		d := newDepot(t, 3, false)
-		cfg := troupe.Config{Listen: "127.0.0.2:1", Transport: d.Network(), Store: d.db, Log: slog.New(slog.DiscardHandler)}
-		releasetest.Old(&cfg)
-		old, err := troupe.Start(t.Context(), cfg)
-		equal(t, err, nil)
-		defer old.Kill()
-		equal(t, old.WhenUp(t.Context()), nil)
-		requestsOfATask := func() string {
-			time.Sleep(5 * time.Second)
-			d.db.Requests()
-			d.start("warm0", 1)
-			time.Sleep(10 * time.Millisecond)
-			return d.db.Requests()
-		}
-		equal(t, strings.Count(requestsOfATask(), "commit"), 4)
-		equal(t, old.Leave(t.Context()), nil)
-		equal(t, strings.Count(requestsOfATask(), "commit"), 2)
 	})
 	bubble(t, "a store without receipts", func(t *testing.T) {
 		d := newDepot(t, 3, true)

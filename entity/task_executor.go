@@ -14,7 +14,6 @@ import (
 	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
@@ -54,7 +53,7 @@ func newExecutor(k *taskKind, n deliver.Node, f taskFunc) *executor {
 		Locate: func(id string) (troupe.ID, error) { return e.tasks.locate(id) },
 	})
 	e.cancels = cancellations{local: e.local, gone: e.claimEnds, runs: map[string]*cancellable{}}
-	e.locals = localAttempts{e: e, inbox: inbox.Of(n), gate: release.GateOf(n), running: map[string]*localAttempt{}}
+	e.locals = localAttempts{e: e, inbox: inbox.Of(n), running: map[string]*localAttempt{}}
 	e.monitor = work.NewMonitor(e.runner, k.name, fmt.Sprintf("tasks %q", k.name), WaitTask)
 	e.streams = newStreamOwner(e, n)
 	return e

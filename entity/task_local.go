@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 )
@@ -27,7 +26,6 @@ const (
 type localAttempts struct {
 	e     *executor
 	inbox *inbox.Service
-	gate  *release.Gate
 
 	mu      sync.Mutex
 	running map[string]*localAttempt
@@ -46,9 +44,6 @@ func (l *localAttempts) plan() (TaskID, *work.Claim) {
 		return id, nil
 	}
 	if e.tasks == nil || e.work.Load() == nil {
-		return id, nil
-	}
-	if !l.gate.AllHave(release.V05) { // a member without a release may be 0.3.0, which would repeat the attempt
 		return id, nil
 	}
 	if reserved := l.reserve(); !reserved {

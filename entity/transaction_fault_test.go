@@ -11,10 +11,8 @@ import (
 	"testing"
 	"time"
 
-	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -72,28 +70,6 @@ func TestTransactionSurvivesACrashAtItsCommit(t *testing.T) {
 			b.expect("900 1100")
 		})
 	}
-}
-
-func TestTransactionWaitsForAnOldNode(t *testing.T) {
-	onBanks(t, func(t *testing.T, b *bank) {
-		old := true
-		b.start(func(i int, c *troupe.Config) {
-			if i == 2 && old {
-				releasetest.Old(c)
-			}
-		})
-		_, err := b.pay("", "ann", "bob", 1)
-		equal(t, errors.Is(err, context.DeadlineExceeded) && entity.OutcomeOf(err) == entity.NotHandled, true)
-		equal(t, b.transfer.Send(t.Context(), b.App(0), "ann", remittance{"bob", 100}), nil)
-		time.Sleep(4 * time.Minute) // longer than all its attempts would take
-		b.expect("1000 1000")
-		b.expectWait(1, b.Address(2).String()+" runs Troupe <=0.4.0")
-		old = false
-		equal(t, b.Restart(2), nil)
-		time.Sleep(time.Second)
-		b.expect("900 1100")
-		equal(t, b.deadLetters(), 0)
-	})
 }
 
 func TestTransactionUsesNoAttemptsBehindAStuckCommit(t *testing.T) {

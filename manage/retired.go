@@ -9,7 +9,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
@@ -135,9 +134,6 @@ func (r *retiredWorkflows) checkUndeclared(ctx context.Context, view *troupe.Vie
 		if report.err != nil {
 			unknown = fmt.Errorf("member %s may declare it, and does not answer: %w", view.Members[i].Address, report.err)
 		}
-	}
-	if unknown == nil && !release.GateOf(r.node).AllHave(release.V05) {
-		return errors.New(`a member runs an older version of Troupe, which "troupe members" shows; repeat the request after the upgrade`)
 	}
 	return unknown
 }

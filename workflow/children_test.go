@@ -11,7 +11,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
@@ -341,29 +340,6 @@ func (s *heldInbox) Receive(ctx context.Context, r store.Ring, entities []string
 		return nil, errors.New("the inbox cannot be read")
 	}
 	return s.Memory.Receive(ctx, r, entities, now)
-}
-
-func TestRestartOfAChildWaitsForTheUpgrade(t *testing.T) {
-	bubble(t, "two nodes", func(t *testing.T) {
-		var price atomic.Int32
-		child := workflow.New("child", func(_ workflow.Ctx, n int) (int, error) { return n, nil })
-		c := troupetest.New(t, 2, func(n *troupe.Node) (testRuns, error) {
-			ok(child.Join(n, few))
-			return declare(quoting(&price, child)).Join(n, few)
-		}, releasetest.OldNodes(1), sharedStore(store.NewMemory()))
-		runs := c.App(0)
-		check(runs.Start(t.Context(), "a", none))
-		ok(runs.Result(t.Context(), "a"))
-		price.Store(5)
-		_, err := runs.Restart(t.Context(), "a", workflow.From("quote"))
-		contains(t, err, "until all members are upgraded")
-		ok(runs.Restart(t.Context(), "a", workflow.From("order")))
-		equal(t, ok(runs.Result(t.Context(), "a")), "0")
-		check(c.Leave(1))
-		time.Sleep(time.Minute)
-		ok(runs.Restart(t.Context(), "a", workflow.From("quote")))
-		equal(t, ok(runs.Result(t.Context(), "a")), "5")
-	})
 }
 
 func sharedStore(db store.Store) func(int, *troupe.Config) {

@@ -6,17 +6,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/release/releasetest"
 )
 
 func TestReleasesAreShown(t *testing.T) {
-	const current = release.Current
+	const current, previous = release.Current, releasetest.Previous
 	withCluster(t, 3, func(c *cluster) {
-		c.want("version", 0, "troupe "+current+" members of "+current+": 2 members of <=0.4.0: 1")
-		c.want("version --json", 0, `{"cli":"`+current+`","members":{"`+current+`":2,"<=0.4.0":1}}`)
+		c.want("version", 0, "troupe "+current+" members of "+previous+": 1 members of "+current+": 2")
+		c.want("version --json", 0, `{"cli":"`+current+`","members":{"`+previous+`":1,"`+current+`":2}}`)
 		c.want("version --addr nowhere", 0, "troupe "+current, "not shown")
-		c.want("members", 0, "RELEASE", current+" leader", "<=0.4.0")
+		c.want("members", 0, "RELEASE", current+" leader", previous)
 		c.want("members --json", 0, `"release":"`+current+`"`)
 
 		request, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, "http://0/ops/cluster/members", nil)
@@ -27,7 +28,7 @@ func TestReleasesAreShown(t *testing.T) {
 		body, err := io.ReadAll(response.Body)
 		c.check(err)
 		if n := strings.Count(string(body), `"release":"`+current+`"`); n != 2 {
-			c.t.Errorf("%d members have a release in %s, want 2", n, body)
+			c.t.Errorf("%d members have this release in %s, want 2", n, body)
 		}
 	}, releasetest.OldNodes(2))
 }
@@ -36,13 +37,5 @@ func TestReleasesAreShown(t *testing.T) {
 func TestOldNodeDoesNotKnowItsPeersReleases(t *testing.T) {
 	withCluster(t, 1, func(c *cluster) {
 		c.want("version", 0, "members of <=0.4.0: 1 members of unknown: 2")
-	}, releasetest.OldNodes(0, 1, 2))
-}
-
-func TestRetiredWorkflowWaitsForTheUpgrade(t *testing.T) {
-	withBilling(t, fewShards, func(b *billing) {
-		b.start("w", "wait", 1)
-		b.deploy(func(int) {})
-		b.want("workflows show bill w0", exitFailure, "older version", "troupe members")
-	}, releasetest.OldNodes(1))
+	}, func(_ int, cfg *troupe.Config) { releasetest.Publish(cfg, "") })
 }

@@ -15,8 +15,11 @@ func Publish(cfg *troupe.Config, text string) {
 	cfg.Transport = release.Override{Transport: links, Release: text}
 }
 
-// Old makes the node publish no release, as 0.4.0 does. That closes the gate on all members.
-func Old(cfg *troupe.Config) { Publish(cfg, "") }
+// Previous is the release before [release.Current].
+const Previous = "0.5.0"
+
+// Old makes the node publish the previous release. That closes the gate on all members.
+func Old(cfg *troupe.Config) { Publish(cfg, Previous) }
 
 // OldNodes is an option for package troupetest that applies [Old] to the nodes with these numbers.
 func OldNodes(numbers ...int) func(int, *troupe.Config) {

@@ -141,7 +141,7 @@ func TestDashboardInChromium(t *testing.T) {
 	}()
 	p.do(chromedp.Navigate(server.URL + "/proxy/ops/ui"))
 	p.await(`all(".node:has(.shard)").length == 3 && all(".node .shard").length == 12`)
-	p.await(`all(".node .badges").map(e => e.innerText.match(/Troupe .*/)).join() == "Troupe %[1]s,Troupe %[1]s,Troupe 0.4.0 or older"`, release.Current)
+	p.await(`all(".node .badges").map(e => e.innerText.match(/Troupe .*/)).join() == "Troupe %[1]s,Troupe %[1]s,Troupe %[2]s"`, release.Current, releasetest.Previous)
 	p.screenshot("releases")
 	p.do(chromedp.KeyEvent("/"), chromedp.SetValue(chromedp.CSS("#id"), markup), chromedp.KeyEvent("\r"))
 	p.await(`text("#entity").includes(%q) && /In shard \d+ on 127/.test(text("#entity"))`, markup)
