@@ -18,17 +18,17 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/troupe-go/troupe/internal/storecopy"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/outbox"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/sqlstep"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
 func TestCopy(t *testing.T) {
 	t.Parallel()
-	server := postgrestest.New(t)
+	server := pgtest.New(t)
 	for name, test := range map[string]func(*copying){
 		"keeps everything":            copyKeepsEverything,
 		"keeps open work":             copyKeepsOpenWork,
@@ -393,7 +393,7 @@ func copyIntoAnUnusualDatabase(c *copying) {
 
 // It is not parallel, because it measures the heap.
 func TestCopyUsesConstantMemory(t *testing.T) {
-	c := newCopying(t, postgrestest.New(t))
+	c := newCopying(t, pgtest.New(t))
 	c.check(c.source().Close())
 	const small, large = 20_000, 64 // of 1 MiB
 	c.inFile(fmt.Sprintf(`INSERT INTO journal_results SELECT 'c', 't', value, 'k', 0, zeroblob(iif(value > %d, 1 << 20, 0)) FROM generate_series(1, %d)`,

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 )
 
 // troupe copy sqlite:shop.db "$DATABASE_URL"
@@ -19,7 +19,7 @@ func Example_copy() {
 
 // The example needs a server, so it runs here.
 func TestCopyExample(t *testing.T) {
-	c := newCopying(t, postgrestest.New(t))
+	c := newCopying(t, pgtest.New(t))
 	c.path, c.schema = filepath.Join(t.TempDir(), "shop.db"), "troupe"
 	want := c.seedFile()
 	t.Chdir(filepath.Dir(c.path))

@@ -9,9 +9,9 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
 func TestIndexes(t *testing.T) {
@@ -84,7 +84,7 @@ func takeNames(t *testing.T, db store.Store, shards int, takers ...string) (resu
 
 func TestIndexesSurviveAReshardAndACopy(t *testing.T) {
 	t.Parallel()
-	c := newCopying(t, postgrestest.New(t))
+	c := newCopying(t, pgtest.New(t))
 	c.equal("at first", takeNames(t, c.source(), 4, "ann", "bob"), "succeeded succeeded a=ann b=bob ")
 	const since = `SELECT json_extract(CAST(value AS text), '$.Since') FROM state WHERE key = 'name'`
 	built := c.inFile("", since)

@@ -17,11 +17,11 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -390,7 +390,7 @@ func TestMigrate(t *testing.T) {
 	_, err := os.Stat(file)
 	c.check(err)
 	t.Run("postgres", func(t *testing.T) {
-		c, url := &cluster{t: t}, postgrestest.New(t).URL()
+		c, url := &cluster{t: t}, pgtest.New(t).URL()
 		c.want("migrate --schema app "+url, 0, "up to date")
 		db, err := postgres.Open(t.Context(), postgres.Config{URL: url, Schema: "app", NoMigrate: true})
 		c.check(err)

@@ -12,9 +12,9 @@ import (
 
 	"github.com/troupe-go/troupe/internal/drivers"
 	"github.com/troupe-go/troupe/internal/shardlayout"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
 var reshardLarge = flag.Int("reshard.large", 1_000_000, "entities of the large type in the benchmarks of resharding")
@@ -57,7 +57,7 @@ func watchedSQLite(b *testing.B) watchedDatabase {
 
 func watchedPostgres(b *testing.B) watchedDatabase {
 	rows := `SELECT xmin FROM troupe.` + strings.Join(entityTables, ` UNION ALL SELECT xmin FROM troupe.`)
-	return watchedSQL(b, postgrestest.New(b).URL(), `SELECT 1`, `SELECT concat(count(*), ' ', sum(xmin::text::bigint)) FROM (`+rows+`) r`)
+	return watchedSQL(b, pgtest.New(b).URL(), `SELECT 1`, `SELECT concat(count(*), ' ', sum(xmin::text::bigint)) FROM (`+rows+`) r`)
 }
 
 func watchedSQL(b *testing.B, url, setup, query string) watchedDatabase {

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/shardlayout"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
@@ -47,7 +47,7 @@ func (c *cluster) wantFileUnchanged(path, script, refusal string) {
 
 func TestReshardOfAnUnknownSchema(t *testing.T) {
 	c := &cluster{t: t}
-	server := postgrestest.New(t)
+	server := pgtest.New(t)
 	c.want("reshard --schema typo "+server.URL()+" purse 7", exitFailure, "check the URL and --schema", "troupe migrate")
 }
 

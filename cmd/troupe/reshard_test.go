@@ -19,10 +19,10 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/shardlayout"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -31,7 +31,7 @@ func TestReshard(t *testing.T) {
 	t.Parallel()
 	for name, url := range map[string]func(*testing.T) string{
 		"sqlite":   func(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "db") },
-		"postgres": func(t *testing.T) string { return postgrestest.New(t).URL() },
+		"postgres": func(t *testing.T) string { return pgtest.New(t).URL() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 )
 
 func TestOneLine(t *testing.T) {
@@ -23,7 +23,7 @@ func TestOneLine(t *testing.T) {
 
 // The driver gives each attempt to connect a line of its error.
 func TestConnectionErrorHasNoEscapes(t *testing.T) {
-	target, err := url.Parse(postgrestest.New(t).URL())
+	target, err := url.Parse(pgtest.New(t).URL())
 	if err != nil {
 		t.Fatal(err)
 	}

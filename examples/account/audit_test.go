@@ -16,6 +16,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
@@ -32,7 +34,7 @@ func withStandby(t *testing.T) (url string, failOver func()) {
 		t.Cleanup(func() { conn.Close(context.Background()) })
 		return conn
 	}
-	server := postgrestest.New(t)
+	server := pgtest.New(t)
 	primary, standby := connect(server), connect(server.Standby(t))
 	check(primary.Exec(t.Context(), `ALTER SYSTEM SET synchronous_standby_names = '*'`))
 	check(primary.Exec(t.Context(), `SELECT pg_reload_conf()`))
@@ -49,7 +51,7 @@ func withStandby(t *testing.T) (url string, failOver func()) {
 }
 
 func TestEveryAuditHasTheSameSumUnderFaults(t *testing.T) {
-	faulttest.Require(t)
+	tier.Need(t, tier.Faults)
 	t.Parallel()
 	url, failOver := withStandby(t)
 	b := newBank(t, faulttest.Setup{Store: url, Placement: "coordinator"})

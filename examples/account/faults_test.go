@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -121,6 +122,7 @@ func (b *bank) checkStatement(id int) {
 }
 
 func TestBalancesAreExactUnderFaults(t *testing.T) {
+	tier.Need(t, tier.Faults)
 	faulttest.EachSetup(t, func(t *testing.T, s faulttest.Setup) {
 		b := newBank(t, s)
 		b.run(b.Faults, "deposit", "withdraw", "transfer", "pay")

@@ -3,14 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func TestThePage(t *testing.T) {
@@ -82,21 +81,14 @@ func (b browser) shows(answers ...string) {
 	})
 }
 
-// openTab starts Chromium or Chrome. Without one it skips the test, or fails it in CI.
+// openTab starts Chromium or Chrome.
 func openTab(t *testing.T) context.Context {
 	t.Helper()
-	names := []string{"chromium", "chromium-browser", "google-chrome"}
-	i := slices.IndexFunc(names, func(name string) bool { _, err := exec.LookPath(name); return err == nil })
-	const missing = "Chromium is not installed: `make integration` installs it and runs this test"
-	if i < 0 && os.Getenv("CI") == "true" {
-		t.Fatal(missing)
-	} else if i < 0 {
-		t.Skip(missing)
-	}
+	path := tier.Chromium(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	t.Cleanup(cancel)
 	ctx, closeBrowser := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(names[i]), chromedp.NoSandbox)...) // root cannot have a sandbox
+		chromedp.ExecPath(path), chromedp.NoSandbox)...) // root cannot have a sandbox
 	t.Cleanup(closeBrowser)
 	tab, closeTab := chromedp.NewContext(ctx)
 	t.Cleanup(closeTab)

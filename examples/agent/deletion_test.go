@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 )
 
 // The deleted tenant has secret in all its texts.
@@ -17,7 +17,7 @@ const secret, kept = "xyzzy-secret", "plugh-kept"
 
 func TestADeletedTenantLeavesNoText(t *testing.T) {
 	t.Parallel()
-	url := postgrestest.New(t).URL()
+	url := pgtest.New(t).URL()
 	startNode(t, "-store", url).deleteBusyTenant(url, func() {})
 }
 
@@ -103,10 +103,7 @@ func (s *service) askUntilDeleted(user User, firstChat int) {
 // tablesWith searches the output of pg_dump, which has binary columns in hexadecimal.
 func (s *service) tablesWith(database, text string) (tables string) {
 	dump, err := exec.CommandContext(s.ctx, "pg_dump", database).Output()
-	if errors.Is(err, exec.ErrNotFound) {
-		err = errors.Join(err, postgrestest.ErrUnavailable)
-	}
-	postgrestest.Require(s.t, err)
+	pgtest.Require(s.t, err)
 	for table := range strings.SplitSeq(string(dump), "\nCOPY ") {
 		if strings.Contains(table, text) || strings.Contains(table, hex.EncodeToString([]byte(text))) {
 			name, _, _ := strings.Cut(table, " ")

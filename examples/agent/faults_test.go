@@ -16,7 +16,8 @@ import (
 
 	"github.com/troupe-go/troupe/client"
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -31,8 +32,8 @@ func TestMain(m *testing.M) {
 }
 
 func TestTurnsEndUnderFaults(t *testing.T) {
-	faulttest.Require(t)
-	database := postgrestest.New(t).URL()
+	tier.Need(t, tier.Faults)
+	database := pgtest.New(t).URL()
 	chatUnderFaults(t, database, database)
 }
 

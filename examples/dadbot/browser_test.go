@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // TestThePageInABrowser says something on the page of one of three nodes, in a
@@ -15,7 +15,7 @@ import (
 // chat must also be what another node's page shows.
 func TestThePageInABrowser(t *testing.T) {
 	t.Parallel()
-	path := browser(t)
+	path := tier.Chromium(t)
 	nodes := startCluster(t, 3)
 	tab := openTab(t, path)
 	do := func(what string, steps ...chromedp.Action[chromedp.Void]) {
@@ -64,20 +64,4 @@ func openTab(t *testing.T, path string) context.Context {
 	tab, closeTab := chromedp.NewContext(ctx)
 	t.Cleanup(closeTab)
 	return tab
-}
-
-// browser returns the path of Chromium or Chrome. Without one it skips the test, or fails it in CI.
-func browser(t *testing.T) string {
-	t.Helper()
-	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	const missing = "Chromium is not installed: `make integration` installs it and runs this test"
-	if os.Getenv("CI") == "true" {
-		t.Fatal(missing)
-	}
-	t.Skip(missing)
-	return ""
 }

@@ -19,6 +19,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // binary is the command under test: the one that TROUPE_DADBOT names, or else built once.
@@ -34,7 +36,8 @@ func testMain(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	if binary = os.Getenv("TROUPE_DADBOT"); binary != "" {
+	binary = os.Getenv("TROUPE_DADBOT")
+	if binary != "" || !tier.Enabled(tier.Processes) {
 		return m.Run()
 	}
 	dir, err := os.MkdirTemp("", "dadbot")
@@ -151,6 +154,7 @@ func withSeeds(flags []string, seeds string) []string {
 // start runs the process, with flags behind its arguments so far.
 func (p *process) start(t *testing.T, flags ...string) {
 	t.Helper()
+	tier.Need(t, tier.Processes)
 	p.args = append(p.args, flags...)
 	p.cmd = exec.Command(p.binary, p.args...)
 	p.cmd.Dir = filepath.Dir(p.audit)

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -49,6 +50,7 @@ func TestDemoCleansUpWhenItsTerminalCloses(t *testing.T) {
 
 // withDemo runs test against a demo with traffic, and checks that the demo leaves nothing behind.
 func withDemo(t *testing.T, test func(*demo, *os.Process, io.Writer)) {
+	tier.Need(t, tier.Processes)
 	d := new(demo)
 	eventually(t, "free ports", func() error { return d.parse([]string{"-port", fmt.Sprint(lastPort.Add(30) - 29)}) })
 	var out strings.Builder

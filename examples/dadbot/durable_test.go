@@ -16,10 +16,12 @@ import (
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/examples/dadbot/dad"
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
 
 func TestEveryMessageIsInOneJokeUnderFaults(t *testing.T) {
+	tier.Need(t, tier.Faults)
 	faulttest.EachSetup(t, func(t *testing.T, s faulttest.Setup) {
 		style := dad.StateMachine
 		if (s.Placement == "ring") == (s.Restart == nil) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 )
 
 // The flags of `make moves`.
@@ -167,9 +167,9 @@ func storeOf(t *testing.T, h housing) (url string) {
 	case "":
 		return ""
 	case "pgbouncer":
-		return postgrestest.New(t).PgBouncer(t, "transaction")
+		return pgtest.New(t).PgBouncer(t, "transaction")
 	case "sqlite":
 		return "sqlite:" + filepath.Join(t.TempDir(), "dadbot.db")
 	}
-	return postgrestest.New(t).URL()
+	return pgtest.New(t).URL()
 }

@@ -9,10 +9,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // TestThePlay runs the command as a newcomer would, with its output piped.
 func TestThePlay(t *testing.T) {
+	tier.Need(t, tier.Processes)
 	t.Parallel()
 	var stdout, stderr bytes.Buffer
 	cmd := exec.Command(binary)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -22,7 +23,7 @@ type tab struct {
 }
 
 func openBrowser(t *testing.T) context.Context {
-	path := installed(t, "chromium", "chromium-browser", "google-chrome")
+	path := tier.Chromium(t)
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-quic", true),
 		chromedp.Flag("no-sandbox", os.Geteuid() == 0), chromedp.WSURLReadTimeout(2*time.Minute))

@@ -9,7 +9,8 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -24,10 +25,10 @@ func TestMain(m *testing.M) {
 }
 
 func TestTwinsAndPagesStayRightUnderFaults(t *testing.T) {
-	faulttest.Require(t)
+	tier.Need(t, tier.Faults)
 	browser := openBrowser(t)
 	checkIdlePage := idleBehindNginx(browser, t)
-	cluster := faulttest.Start(t, os.Args[0], faulttest.Setup{Store: postgrestest.New(t).URL(), Placement: "coordinator"})
+	cluster := faulttest.Start(t, os.Args[0], faulttest.Setup{Store: pgtest.New(t).URL(), Placement: "coordinator"})
 	m := newModel(t, cluster)
 	m.tabs = []tab{openTab(browser, t, m.nodes[1]), openTab(browser, t, behindNginx(t, m.nodes[0]))}
 	m.check("the start")

@@ -12,25 +12,9 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
-)
 
-// installed returns the first of these programs that exists. Without one it skips the test, or
-// fails it in CI.
-func installed(t *testing.T, names ...string) string {
-	t.Helper()
-	for _, name := range names {
-		path, err := exec.LookPath(name)
-		if err == nil {
-			return path
-		}
-	}
-	missing := names[0] + " is not installed: `make integration` installs it and runs this test"
-	if os.Getenv("CI") == "true" {
-		t.Fatal(missing)
-	}
-	t.Skip(missing)
-	return ""
-}
+	"github.com/troupe-go/troupe/internal/testing/tier"
+)
 
 // nginxConfig sets no timeout.
 const nginxConfig = `
@@ -59,7 +43,7 @@ http {
 
 // behindNginx returns the URL of a proxy for a node.
 func behindNginx(t *testing.T, node string) string {
-	program := installed(t, "nginx", "/usr/sbin/nginx")
+	program := tier.Program(t, "nginx", "/usr/sbin/nginx")
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	address := listener.Addr().String()
@@ -85,7 +69,7 @@ func runPythonClient(t *testing.T, node string) {
 	home, err := os.UserHomeDir()
 	must(t, err)
 	servers := cmp.Or(os.Getenv("TROUPE_SERVERS"), filepath.Join(home, ".cache", "troupe"))
-	python := installed(t, filepath.Join(servers, "websockets-17.4", "bin", "python"))
+	python := tier.Program(t, filepath.Join(servers, "websockets-17.4", "bin", "python"))
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, python, "testdata/client.py", node).CombinedOutput()

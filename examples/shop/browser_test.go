@@ -13,9 +13,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -25,6 +23,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 const stockPage = `<!doctype html><script>
@@ -117,21 +116,14 @@ func TestABrowserFollowsTheStockThroughKills(t *testing.T) {
 	}
 }
 
-// openTab starts Chromium or Chrome. Without one it skips the test, or fails it in CI.
+// openTab starts Chromium or Chrome.
 func openTab(t *testing.T) context.Context {
 	t.Helper()
-	names := []string{"chromium", "chromium-browser", "google-chrome"}
-	i := slices.IndexFunc(names, func(name string) bool { _, err := exec.LookPath(name); return err == nil })
-	const missing = "Chromium is not installed: `make integration` installs it and runs this test"
-	if i < 0 && os.Getenv("CI") == "true" {
-		t.Fatal(missing)
-	} else if i < 0 {
-		t.Skip(missing)
-	}
+	path := tier.Chromium(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	ctx, closeBrowser := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(names[i]), chromedp.NoSandbox)...) // root cannot have a sandbox
+		chromedp.ExecPath(path), chromedp.NoSandbox)...) // root cannot have a sandbox
 	t.Cleanup(closeBrowser)
 	tab, closeTab := chromedp.NewContext(ctx)
 	t.Cleanup(closeTab)

@@ -12,18 +12,19 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // The shop is killed on SQLite while customers buy, and goes on with a copy in PostgreSQL.
 func TestOrdersSurviveACopyUnderFaults(t *testing.T) {
-	faulttest.Require(t)
+	tier.Need(t, tier.Faults)
 	t.Parallel()
 	troupe := filepath.Join(t.TempDir(), "troupe")
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", troupe, "../../cmd/troupe").CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
-	from, to := "sqlite:"+filepath.Join(t.TempDir(), "db"), postgrestest.New(t).URL()
+	from, to := "sqlite:"+filepath.Join(t.TempDir(), "db"), pgtest.New(t).URL()
 	m := openMarket(t, os.Args[0], faulttest.Setup{Store: from, Placement: "coordinator"})
 	stop := m.startCustomers()
 	time.Sleep(10 * time.Second)

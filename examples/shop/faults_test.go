@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -141,6 +142,7 @@ func (m *market) buy(customer int, stop *atomic.Bool) {
 }
 
 func TestOrdersEndCorrectlyUnderFaults(t *testing.T) {
+	tier.Need(t, tier.Faults)
 	faulttest.EachStore(t, "coordinator", func(t *testing.T, s faulttest.Setup) {
 		openMarket(t, os.Args[0], s).buyUnderFaults()
 	})

@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/release"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/manage/prometheus"
 	"github.com/troupe-go/troupe/store"
@@ -130,10 +131,7 @@ func newCluster(t *testing.T, size int) cluster {
 
 func promtool(t *testing.T, input string, args ...string) {
 	t.Helper()
-	if _, err := exec.LookPath("promtool"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip("promtool is missing; `make integration` installs it")
-	}
-	cmd := exec.CommandContext(t.Context(), "promtool", args...)
+	cmd := exec.CommandContext(t.Context(), tier.Program(t, "promtool"), args...)
 	cmd.Stdin = strings.NewReader(input)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("promtool %v: %v\n%s", args, err, out)

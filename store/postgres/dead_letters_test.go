@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
 func TestErasingDeadLettersReadsOnlyTheEntitys(t *testing.T) {
 	t.Parallel()
 	const letters, erased = 20_000, 50
-	c := Config{URL: postgrestest.New(t).URL(), Schema: "troupe"}
+	c := Config{URL: pgtest.New(t).URL(), Schema: "troupe"}
 	s, admin := connect(t, c), session(t, c)
 	execute(t, admin, fmt.Sprintf(`
 INSERT INTO troupe.inbox_dead_letters (due, sent, attempts, cluster, type, entity, recipient, key, reply_to, reminder, repeat, error, metadata, data)

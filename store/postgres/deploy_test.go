@@ -15,8 +15,8 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/pressly/goose/v3"
 
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
@@ -89,7 +89,7 @@ func gooseOn(t testing.TB, c Config) *goose.Provider {
 }
 
 func TestStoreBehindPgBouncer(t *testing.T) {
-	postgrestest.Require(t, errShared)
+	pgtest.Require(t, errShared)
 	url := shared.PgBouncer(t, "transaction")
 	storetest.Run(t, func(t testing.TB) storetest.Harness {
 		c := fresh(t)
@@ -182,7 +182,7 @@ func controlCalls(s *Store) []func(context.Context) error {
 }
 
 func TestAcknowledgedWritesSurviveACrash(t *testing.T) {
-	server, ctx := postgrestest.New(t), t.Context()
+	server, ctx := pgtest.New(t), t.Context()
 	c := Config{URL: server.URL(), Schema: "troupe"}
 	must(t, Migrate(ctx, c))
 	execute(t, session(t, c), `ALTER SYSTEM SET synchronous_commit = off`, `ALTER SYSTEM SET wal_writer_delay = '10s'`)
@@ -233,7 +233,7 @@ func TestEveryJournalCommitIsSynchronous(t *testing.T) {
 }
 
 func TestFailoverFromAReadOnlyPrimary(t *testing.T) {
-	primary, ctx := postgrestest.New(t), t.Context()
+	primary, ctx := pgtest.New(t), t.Context()
 	old := session(t, Config{URL: primary.URL(), Schema: "troupe"})
 	next := session(t, Config{URL: primary.Standby(t).URL(), Schema: "troupe"})
 	execute(t, old, `ALTER SYSTEM SET synchronous_standby_names = '*'`, `SELECT pg_reload_conf()`)
@@ -345,7 +345,7 @@ func TestMigrateAsASeparateStep(t *testing.T) {
 }
 
 func TestTablesMisplacedInPublicAreNotHidden(t *testing.T) {
-	c := Config{URL: postgrestest.New(t).URL(), Schema: "public"}
+	c := Config{URL: pgtest.New(t).URL(), Schema: "public"}
 	must(t, errOf(gooseOn(t, c).Up(t.Context())))
 	execute(t, session(t, c), `CREATE SCHEMA troupe`)
 	must(t, opened(t, c).Claim(t.Context(), owner))

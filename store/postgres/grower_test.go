@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
@@ -99,7 +100,7 @@ func noneFailed(t *testing.T, stop func() int64) {
 
 func TestPoolGrowth(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(5))
-	server := postgrestest.New(t)
+	server := pgtest.New(t)
 	for name, test := range map[string]func(*testing.T, tenant){
 		"follows the load":       growthFollowsLoad,
 		"chosen size":            chosenSizeIsTheLimit,

@@ -6,13 +6,13 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 )
 
 // The pooler has one server connection, so the next client gets the one of the build if that is kept.
 func TestBuildLeavesNothingForThePoolersNextClient(t *testing.T) {
 	t.Parallel()
-	server := postgrestest.New(t)
+	server := pgtest.New(t)
 	direct := Config{URL: server.URL(), Schema: "public"}
 	backup, observer := session(t, direct), session(t, direct)
 	execute(t, observer, `ALTER ROLE postgres SET statement_timeout = '1h'`)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
@@ -15,7 +16,7 @@ import (
 // outdated returns a schema of version 8 with an event, a snapshot and a reminder, on its own server.
 // Every session there has short timeouts, except the one that it returns.
 func outdated(t *testing.T) (*postgrestest.Server, Config, *pgx.Conn) {
-	server := postgrestest.New(t)
+	server := pgtest.New(t)
 	c := Config{URL: server.URL(), Schema: "troupe"}
 	s := connect(t, c)
 	must(t, s.Claim(t.Context(), owner))

@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
@@ -15,7 +16,7 @@ var errShared error // why shared is nil
 func TestMain(m *testing.M) { os.Exit(withServer(m.Run)) }
 
 func withServer(run func() int) int {
-	s, err := postgrestest.Start()
+	s, err := pgtest.Start()
 	if err != nil {
 		errShared = err
 		return run()

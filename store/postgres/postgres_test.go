@@ -11,8 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
@@ -20,7 +20,7 @@ var schemas atomic.Int64
 
 // fresh is a configuration with an empty schema.
 func fresh(t testing.TB) Config {
-	postgrestest.Require(t, errShared)
+	pgtest.Require(t, errShared)
 	return Config{URL: shared.URL(), MaxConns: 4, Schema: fmt.Sprintf(`Schema "%d"`, schemas.Add(1))}
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 )
 
 func closing(t *testing.T, db *sql.DB, err error) *sql.DB {
@@ -17,7 +17,7 @@ func closing(t *testing.T, db *sql.DB, err error) *sql.DB {
 }
 
 func TestSQLConvertsValuesAsTheDriverDoes(t *testing.T) {
-	postgrestest.Require(t, errShared)
+	pgtest.Require(t, errShared)
 	plain, err := sql.Open("pgx", shared.URL())
 	plain = closing(t, plain, err)
 	type point struct{ X int }
@@ -53,7 +53,7 @@ func TestSQLConvertsValuesAsTheDriverDoes(t *testing.T) {
 }
 
 func TestSQLFollowsTheWritableHost(t *testing.T) {
-	primary := postgrestest.New(t)
+	primary := pgtest.New(t)
 	old := session(t, Config{URL: primary.URL(), Schema: "public"})
 	execute(t, old, `CREATE TABLE t (n int)`)
 	next := session(t, Config{URL: primary.Standby(t).URL(), Schema: "public"})

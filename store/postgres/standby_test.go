@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
@@ -30,7 +31,7 @@ type pair struct {
 }
 
 func newPair(t *testing.T) *pair {
-	p := &pair{t: t, primary: postgrestest.New(t)}
+	p := &pair{t: t, primary: pgtest.New(t)}
 	must(t, Migrate(t.Context(), Config{URL: p.primary.URL()}))
 	p.standby = p.primary.Standby(t)
 	admin := p.admin()

@@ -7,13 +7,13 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
 func TestOldestTransactionIsNamed(t *testing.T) {
 	t.Parallel()
-	ctx, url := t.Context(), postgrestest.New(t).URL()
+	ctx, url := t.Context(), pgtest.New(t).URL()
 	db, err := postgres.Open(ctx, postgres.Config{URL: url})
 	if err != nil {
 		t.Fatal(err)

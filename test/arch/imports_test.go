@@ -167,6 +167,8 @@ var rules = []rule{
 	{at: "internal/testing/vectortest"},
 	{at: "internal/testing/compiletest"},
 	{at: "internal/testing/seeded"},
+	{at: "internal/testing/tier"},
+	{at: "internal/testing/pgtest", may: "internal/testing/tier store/postgres/postgrestest"},
 	{at: "internal/testing/indextest", may: ". entity store troupetest"},
 	{at: "internal/testing/requestlog", may: "store"},
 	{at: "internal/testing/servertest", may: "transport/certtest", libs: "github.com/apache/cassandra-gocql-driver/v2"},

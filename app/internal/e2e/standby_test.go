@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
@@ -222,7 +223,7 @@ func wantStandbyNamed(t *testing.T, n *troupe.Node) {
 
 func TestAcknowledgementsSurviveAFailover(t *testing.T) {
 	t.Parallel()
-	primary := postgrestest.New(t)
+	primary := pgtest.New(t)
 	onPrimary, _ := connectTo(t, primary)
 	onPrimary(`CREATE TABLE entries (name text)`)
 	standby := primary.Standby(t)

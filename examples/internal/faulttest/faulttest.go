@@ -5,7 +5,6 @@ package faulttest
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -25,16 +24,6 @@ import (
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
-var enabled = flag.Bool("faults", false, "run real processes under faults (about a minute)")
-
-// Require skips the test unless -faults is given.
-func Require(t *testing.T) {
-	t.Helper()
-	if !*enabled {
-		t.Skip("needs -faults; `make integration` runs it")
-	}
-}
-
 // A Setup is a database and a placement.
 type Setup struct {
 	Store, Placement string
@@ -51,7 +40,6 @@ func EachSetup(t *testing.T, f func(*testing.T, Setup)) {
 // EachStore is EachSetup for one placement.
 func EachStore(t *testing.T, placement string, f func(*testing.T, Setup)) {
 	t.Helper()
-	Require(t)
 	t.Run("sqlite/"+placement, func(t *testing.T) {
 		t.Parallel()
 		f(t, Setup{"sqlite:" + filepath.Join(t.TempDir(), "db"), placement, nil})

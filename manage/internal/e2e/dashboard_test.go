@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -22,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/release/releasetest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -40,15 +40,7 @@ type page struct {
 }
 
 func openBrowser(t *testing.T) *page {
-	var path string
-	for _, name := range []string{"google-chrome", "chromium-browser", "chromium"} {
-		if found, err := exec.LookPath(name); err == nil {
-			path = found
-		}
-	}
-	if path == "" && os.Getenv("CI") != "true" {
-		t.Skip("Chromium is missing; `make integration` installs it")
-	}
+	path := tier.Chromium(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	ctx, closeBrowser := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox)...)
 	tab, closeTab := chromedp.NewContext(ctx)

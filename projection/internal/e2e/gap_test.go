@@ -9,10 +9,10 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
@@ -23,7 +23,7 @@ func TestAReaderLearnsOfAGap(t *testing.T) {
 			return must(sqlite.Open(t.Context(), sqlite.Config{Path: filepath.Join(t.TempDir(), "db")}))
 		},
 		"postgres": func(t *testing.T) store.Store {
-			return must(postgres.Open(t.Context(), postgres.Config{URL: postgrestest.New(t).URL()}))
+			return must(postgres.Open(t.Context(), postgres.Config{URL: pgtest.New(t).URL()}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

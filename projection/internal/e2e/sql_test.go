@@ -16,6 +16,7 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
@@ -26,7 +27,7 @@ import (
 var eventCount = flag.Int("events", 5000, "events that TestPER09 writes, a multiple of 1000")
 
 func openPostgres(t *testing.T) (*postgrestest.Server, store.Store, *sql.DB) {
-	server := postgrestest.New(t)
+	server := pgtest.New(t)
 	s, db := must(postgres.Open(t.Context(), postgres.Config{URL: server.URL()})), must(sql.Open("pgx", server.URL()))
 	t.Cleanup(func() { s.Close(); db.Close() })
 	must(db.ExecContext(t.Context(), salesTable))

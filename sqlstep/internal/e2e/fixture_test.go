@@ -24,6 +24,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/troupetest"
@@ -37,7 +38,7 @@ var (
 
 func TestMain(m *testing.M) {
 	slog.SetDefault(slog.New(slog.DiscardHandler))
-	server, errServer = postgrestest.Start()
+	server, errServer = pgtest.Start()
 	code := m.Run()
 	if errServer == nil {
 		check(server.Close())
@@ -101,7 +102,7 @@ func open(t testing.TB, postgres bool) *database {
 	var c driver.Connector
 	setup := `PRAGMA journal_mode = wal`
 	if postgres {
-		postgrestest.Require(t, errServer)
+		pgtest.Require(t, errServer)
 		config, schema := must(pgx.ParseConfig(server.URL())), "s"+rand.Text()
 		config.RuntimeParams["search_path"], config.RuntimeParams["synchronous_commit"] = schema, "off"
 		c, setup = stdlib.GetConnector(*config), `CREATE SCHEMA `+schema

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/outbox"
 	"github.com/troupe-go/troupe/sqlstep"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
 // Two sandboxes that start a run at the same simulated time give its step the same key.
@@ -55,7 +55,7 @@ func TestJoinHoldsNoLockBetweenItsRequests(t *testing.T) {
 }
 
 func TestJoinRefusesStatementPooling(t *testing.T) {
-	postgrestest.Require(t, errServer)
+	pgtest.Require(t, errServer)
 	db := must(sql.Open("pgx", server.PgBouncer(t, "statement")+"&default_query_exec_mode=exec"))
 	defer func() { check(db.Close()) }()
 	contains(t, sqlstep.Join(t.Context(), newSandbox(t), db), "transaction or session pooling")

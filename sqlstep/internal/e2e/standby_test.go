@@ -20,6 +20,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/outbox"
 	"github.com/troupe-go/troupe/sqlstep"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
@@ -60,7 +61,7 @@ func (c opaqueConnector) Connect(ctx context.Context) (driver.Conn, error) {
 }
 
 func newPair(t *testing.T, o outage) *pair {
-	p := &pair{t: t, primary: postgrestest.New(t), pooled: o.pooled}
+	p := &pair{t: t, primary: pgtest.New(t), pooled: o.pooled}
 	p.admin = connect(t, p.primary.URL(), 2)
 	must(p.admin.Exec(sqlstep.Schema + ";" + outbox.Schema + `; CREATE TABLE effects (name text); CREATE ROLE app LOGIN;
 		GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO app;

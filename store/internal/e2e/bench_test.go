@@ -13,10 +13,10 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
 type distantConn struct{ net.Conn }
@@ -30,7 +30,7 @@ func (c distantConn) Write(b []byte) (int, error) {
 // lease and pool size, and counts how often the node loses its lease.
 func BenchmarkRingUnderWrites(b *testing.B) {
 	ctx := b.Context()
-	config, err := pgxpool.ParseConfig(postgrestest.New(b).URL() + "&pool_max_conns=4")
+	config, err := pgxpool.ParseConfig(pgtest.New(b).URL() + "&pool_max_conns=4")
 	must(b, err)
 	config.ConnConfig.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
@@ -69,7 +69,7 @@ func BenchmarkRingUnderWrites(b *testing.B) {
 // BenchmarkLoneStart measures the time from Start to an entity's first reply, with default
 // settings. Every start but the first follows a clean leave.
 func BenchmarkLoneStart(b *testing.B) {
-	db, err := postgres.Open(b.Context(), postgres.Config{URL: postgrestest.New(b).URL()})
+	db, err := postgres.Open(b.Context(), postgres.Config{URL: pgtest.New(b).URL()})
 	must(b, err)
 	defer db.Close()
 	var slowest time.Duration

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
 var deletedEvents = flag.Int("deleted", 60, "events of 512 KiB that TestDeleteOfALargeEntityIsDoneInPieces deletes")
@@ -22,7 +22,7 @@ func TestDeleteOfALargeEntityIsDoneInPieces(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
 	defer cancel()
-	url := postgrestest.New(t).URL()
+	url := pgtest.New(t).URL()
 	db, err := postgres.Open(ctx, postgres.Config{URL: url})
 	must(t, err)
 	t.Cleanup(func() { must(t, db.Close()) })

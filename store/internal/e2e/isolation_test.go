@@ -15,10 +15,10 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
@@ -54,7 +54,7 @@ func startCounters(t *testing.T, driver string, sourced bool) *counters {
 	var err error
 	source := filepath.Join(t.TempDir(), "db")
 	if driver == "pgx" {
-		url := postgrestest.New(t).URL()
+		url := pgtest.New(t).URL()
 		c.gated.Store, err = postgres.Open(t.Context(), postgres.Config{URL: url})
 		db = &c.gated
 		source = url + "&search_path=troupe"

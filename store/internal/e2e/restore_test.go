@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store/postgres"
@@ -101,7 +102,7 @@ func TestClusterGoesOnAfterTheWholeDatabaseIsRestored(t *testing.T) {
 	for placed, ring := range map[string]*shard.Ring{"coordinator": nil, "ring": patientRing()} {
 		t.Run(placed, func(t *testing.T) {
 			t.Parallel()
-			ctx, primary := t.Context(), postgrestest.New(t)
+			ctx, primary := t.Context(), pgtest.New(t)
 			connect := func(s *postgrestest.Server) *pgx.Conn {
 				conn, err := pgx.Connect(ctx, s.URL())
 				must(t, err)

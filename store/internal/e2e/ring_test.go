@@ -18,10 +18,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -147,7 +147,7 @@ func expectFirstLeases(t *testing.T, db store.Store, cluster string, from, to, w
 }
 
 func TestRingRequestsDoNotGrowWithTypes(t *testing.T) {
-	url := postgrestest.New(t).URL()
+	url := pgtest.New(t).URL()
 	few := idleRingRequests(t, url, 2)
 	for _, types := range []int{30, 120} {
 		many := idleRingRequests(t, url, types)
@@ -161,7 +161,7 @@ func TestRingRequestsDoNotGrowWithTypes(t *testing.T) {
 // Each fault hits the rings whose type begins with "bad", and lasts until the test ends.
 func TestOneRingsFaultDoesNotStopTheOthers(t *testing.T) {
 	const bad = `(SELECT id FROM rings WHERE type LIKE 'bad%')`
-	url := postgrestest.New(t).URL()
+	url := pgtest.New(t).URL()
 	for i, tt := range []struct{ name, driver, fault string }{
 		{"locked rings", "pgx", `BEGIN; SELECT FROM rings WHERE id IN ` + bad + ` FOR UPDATE`},
 		{"locked leases", "pgx", `BEGIN; SELECT FROM seats WHERE ring IN ` + bad + ` FOR UPDATE`},

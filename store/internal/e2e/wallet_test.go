@@ -10,10 +10,10 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	"github.com/troupe-go/troupe/store/sqlite"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -109,7 +109,7 @@ func onEveryStore(t *testing.T, f func(*testing.T, store.Store)) {
 			return sqlite.Open(t.Context(), sqlite.Config{Path: filepath.Join(t.TempDir(), "db")})
 		},
 		"postgres": func(t *testing.T) (store.Store, error) {
-			return postgres.Open(t.Context(), postgres.Config{URL: postgrestest.New(t).URL()})
+			return postgres.Open(t.Context(), postgres.Config{URL: pgtest.New(t).URL()})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 )
 
 // A laggingStore takes long enough for writes to queue up, and counts the batches of the eighth shared writer.
@@ -39,7 +39,7 @@ func TestWritersGrowWithoutLosingOrRepeatingAWrite(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	url := postgrestest.New(t).URL()
+	url := pgtest.New(t).URL()
 	opened, err := postgres.Open(ctx, postgres.Config{URL: url})
 	must(t, err)
 	defer opened.Close()

@@ -1,0 +1,5 @@
+//go:build !acceptance
+
+package tier
+
+const acceptance = false
