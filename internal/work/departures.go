@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
@@ -23,13 +22,18 @@ type departures struct {
 	db     store.State
 	tenure store.Tenure // shared by all nodes
 
-	mu    sync.Mutex
+	// lock guards known, and is held during a read so that callers share it. It is a channel because
+	// a wait for a mutex would stop the virtual time of an application's test.
+	lock  chan struct{}
 	known map[int64]bool
 }
 
 func newDepartures(n Node, typ string) *departures {
 	shard := store.Shard{Cluster: n.Name(), Type: "troupe.work", ID: typ}
-	return &departures{db: n.Store(), tenure: store.Tenure{Shard: shard, Epoch: store.Epoch{Term: 1}}, known: map[int64]bool{}}
+	return &departures{
+		db: n.Store(), tenure: store.Tenure{Shard: shard, Epoch: store.Epoch{Term: 1}},
+		lock: make(chan struct{}, 1), known: map[int64]bool{},
+	}
 }
 
 func (d *departures) read(ctx context.Context) (uids []int64, at store.Revision, err error) {
@@ -55,8 +59,8 @@ func (d *departures) add(ctx context.Context, uid int64) error {
 
 // has reads the store once for each node, which must have ended. If that fails, it reports false.
 func (d *departures) has(ctx context.Context, uid int64) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	d.lock <- struct{}{}
+	defer func() { <-d.lock }()
 	if left, ok := d.known[uid]; ok {
 		return left
 	}
