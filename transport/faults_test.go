@@ -177,7 +177,7 @@ func TestREM04AttemptsLeaveNothingBehind(t *testing.T) {
 			t.Errorf("after %d attempts: %d errors, links %+v", s.Dials, s.DialErrors, s.Links)
 		}
 		memory.mu.Lock()
-		if n := len(memory.conns); n > 4 {
+		if n := memory.openConns(); n > 4 {
 			t.Errorf("%d ends of connections are open, want those of one attempt", n)
 		}
 		memory.mu.Unlock()

@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -21,7 +22,7 @@ type Memory struct {
 	mu        sync.Mutex
 	listeners map[member.Address]*memListener
 	ways      map[way]condition
-	conns     map[*memConn]struct{}
+	conns     map[way][]*memConn // by the direction in which they write, oldest first
 	port      int
 	changed   chan struct{} // closed and replaced when a listener or a way changes
 }
@@ -41,7 +42,7 @@ func NewMemory() *Memory {
 	return &Memory{
 		listeners: make(map[member.Address]*memListener),
 		ways:      make(map[way]condition),
-		conns:     make(map[*memConn]struct{}),
+		conns:     make(map[way][]*memConn),
 		port:      10000,
 		changed:   make(chan struct{}),
 	}
@@ -86,11 +87,9 @@ func (m *Memory) Delay(from, to member.Address, d time.Duration) {
 func (m *Memory) Reset(a, b member.Address) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for c := range m.conns {
-		if c.out.way == (way{a, b}) || c.out.way == (way{b, a}) {
-			c.out.reset()
-			c.in.reset()
-		}
+	for _, c := range slices.Concat(m.conns[way{a, b}], m.conns[way{b, a}]) {
+		c.out.reset()
+		c.in.reset()
 	}
 }
 
@@ -105,10 +104,8 @@ func (m *Memory) change(from, to member.Address, f func(*condition)) {
 	} else {
 		m.ways[w] = c
 	}
-	for conn := range m.conns {
-		if conn.out.way == w {
-			conn.out.set(c)
-		}
+	for _, conn := range m.conns[w] {
+		conn.out.set(c)
 	}
 	m.announce()
 }
@@ -177,15 +174,19 @@ func (m *Memory) pair(from, to member.Address) (near, far *memConn) {
 	back := newStream(way{to, from}, m.ways[way{to, from}])
 	near = &memConn{memory: m, in: back, out: there}
 	far = &memConn{memory: m, in: there, out: back}
-	m.conns[near] = struct{}{}
-	m.conns[far] = struct{}{}
+	m.conns[there.way] = append(m.conns[there.way], near)
+	m.conns[back.way] = append(m.conns[back.way], far)
 	return near, far
 }
 
 func (m *Memory) forget(c *memConn) {
 	m.mu.Lock()
-	delete(m.conns, c)
-	m.mu.Unlock()
+	defer m.mu.Unlock()
+	w := c.out.way
+	m.conns[w] = slices.DeleteFunc(m.conns[w], func(other *memConn) bool { return other == c })
+	if len(m.conns[w]) == 0 {
+		delete(m.conns, w)
+	}
 }
 
 // memNetwork is the network as one endpoint sees it: it knows where it is.
