@@ -175,6 +175,7 @@ var rules = []rule{
 	{at: "internal/testing/sim", may: "internal/member internal/margin internal/phi internal/gossip internal/membership sbr"},
 	{at: "shard/internal/shardsim", may: "internal/member internal/release placement " +
 		"internal/lease store shard/internal/protocol shard/internal/coordinator shard/internal/region shard/internal/ring"},
+	{at: "test/swarm"},
 	{at: "test/stormtest", may: "internal/member transport"},
 	{at: "test/nodetest"},
 	{at: "test/loadtest"},

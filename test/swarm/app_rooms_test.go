@@ -1,0 +1,22 @@
+package swarm
+
+import (
+	"github.com/troupe-go/troupe/entity"
+)
+
+func (a *app) declareRooms() *entity.Type[Room] {
+	rooms := entity.InMemory[Room]("room", entity.KeepOnMove())
+	a.said = entity.Push[Pushed](rooms, "said")
+	a.say = entity.Method(rooms, "say", func(r *Room, c entity.Ctx, _ entity.None) (int, error) {
+		r.Said++
+		a.said(c, Pushed{Pos: r.Said})
+		return r.Said, nil
+	})
+	a.look = entity.View(rooms, "look", func(r *Room, _ entity.None) (Room, error) { return *r, nil })
+	entity.OnPresence(rooms, func(r *Room, _ entity.Ctx, present []Guest) error {
+		r.Online = names(present)
+		return nil
+	})
+	entity.OnActivate(rooms, func(_ *Room, c entity.Ctx) (func(), error) { return a.activate(c) })
+	return rooms
+}

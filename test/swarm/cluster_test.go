@@ -1,0 +1,168 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/troupetest"
+)
+
+// A process is one incarnation of a node. The simulation's mutex guards its times.
+type process struct {
+	index, version int
+	node           *troupe.Node
+	dead           atomic.Bool
+	frozen         time.Time // until then
+	cutOff         time.Time // until then the database is unreachable
+	keyless        time.Time // until then the key service is down
+	ended          time.Time
+	cached         [accounts]int // the longest log that a cached view has shown here
+}
+
+func (sim *simulation) startCluster() error {
+	cluster, err := troupetest.Start(sim.nodes, sim.setup, sim.configure)
+	if err != nil {
+		return err
+	}
+	sim.cluster = cluster
+	for i := range sim.nodes {
+		latency := time.Duration(1+(sim.seed+uint64(i))%7) * 300 * time.Microsecond
+		sim.others(i, func(a, b troupe.Address) { cluster.Network().Delay(a, b, latency) })
+		sim.background.Go(func() { sim.supervise(i) })
+	}
+	return nil
+}
+
+func (sim *simulation) configure(i int, c *troupe.Config) {
+	p := &process{index: i, version: int(sim.release.Load())}
+	sim.locked(func() { sim.starting[i] = p })
+	c.Store, c.Seeds, c.Lanes, c.Roundtrip = &faultyStore{sim, p}, nil, 1+int(sim.seed/2%2), sim.seed%5 == 0
+	if sim.on["freeze"] {
+		c.Transport = freezingTransport{c.Transport, &app{simulation: sim, process: p}}
+	}
+	c.Log = slog.New(nodeLog{sim, i})
+}
+
+func (sim *simulation) setup(n *troupe.Node) (*app, error) {
+	p := n.Store().(*faultyStore).from
+	p.node = n
+	sim.background.Go(func() {
+		<-n.Done()
+		p.dead.Store(true)
+		sim.locked(func() { p.ended = time.Now() })
+		sim.logf("node %d has ended: %v", p.index, n.Err())
+		if errors.Is(n.Err(), troupe.ErrDowned) {
+			sim.count("nodes downed")
+		}
+	})
+	a := &app{simulation: sim, process: p}
+	return a, a.join(n)
+}
+
+// supervise starts a node again whenever it has stopped.
+func (sim *simulation) supervise(i int) {
+	for {
+		select {
+		case <-sim.cluster.Node(i).Done():
+		case <-sim.ctx.Done():
+			return
+		}
+		var pause time.Duration
+		sim.locked(func() { pause = pick(sim.faultRandom, 100*time.Millisecond, time.Second, 4*time.Second) })
+		if sleep(sim.ctx, pause) != nil {
+			return
+		}
+		sim.logf("node %d starts with version %d", i, sim.release.Load())
+		if err := sim.cluster.Restart(i); err != nil {
+			sim.logf("node %d has not started: %v", i, err)
+		}
+	}
+}
+
+func (sim *simulation) kill(p *process) {
+	if sim.cluster == nil || sim.cluster.App(p.index).process != p || !sim.cluster.Running(p.index) {
+		return
+	}
+	wasDead := p.dead.Swap(true)
+	if wasDead {
+		return
+	}
+	sim.count("crashes")
+	sim.logf("node %d is killed", p.index)
+	sim.background.Go(func() { sim.cluster.Kill(p.index) })
+}
+
+func (sim *simulation) up(i int) bool {
+	a := sim.cluster.App(i)
+	m, ok := a.node.View().SelfMember()
+	return sim.cluster.Running(i) && !a.dead.Load() && ok && m.Status == troupe.Up
+}
+
+func (sim *simulation) allUp() bool {
+	for i := range sim.nodes {
+		view := sim.cluster.Node(i).View()
+		if !sim.up(i) || len(view.Members) != sim.nodes || len(view.Unreachable) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// replace stops a node gracefully, and waits for its successor.
+func (sim *simulation) replace(i int) {
+	old := sim.cluster.App(i)
+	sim.logf("node %d leaves", i)
+	sim.count("leaves")
+	if err := old.node.Leave(sim.ctx); err != nil && sim.graceful() {
+		sim.failf("leave: node %d: %v", i, err)
+	}
+	sim.await(time.Minute, 100*time.Millisecond, func() bool { return sim.cluster.App(i) != old && sim.up(i) })
+}
+
+func (sim *simulation) others(i int, f func(a, b troupe.Address)) {
+	for j := range sim.nodes {
+		if j != i {
+			f(sim.cluster.Address(i), sim.cluster.Address(j))
+		}
+	}
+}
+
+// awaitRecovery waits for all nodes, and deploys the second version. It reports whether all are up.
+func (sim *simulation) awaitRecovery() bool {
+	sim.release.Store(2)
+	up := sim.await(3*time.Minute, 250*time.Millisecond, sim.allUp)
+	for i := 0; up && i < sim.nodes; i++ {
+		if sim.cluster.App(i).version != 2 {
+			sim.replace(i)
+			up = sim.await(3*time.Minute, 250*time.Millisecond, sim.allUp)
+		}
+	}
+	return up
+}
+
+func (sim *simulation) why() (text string) {
+	for i := range sim.nodes {
+		for _, wait := range sim.cluster.Node(i).Why().Waits {
+			text += fmt.Sprintf("node %d: %v; ", i, wait)
+		}
+	}
+	return text
+}
+
+func (sim *simulation) shutDown(stop func()) {
+	stop()
+	for range 2 { // a supervisor may be starting a node
+		sim.locked(func() {
+			for _, p := range slices.Clone(sim.starting) {
+				p.dead.Store(true)
+			}
+		})
+		sim.cluster.Close()
+		time.Sleep(time.Minute)
+	}
+}

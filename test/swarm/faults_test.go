@@ -1,0 +1,155 @@
+package swarm
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/transport"
+)
+
+// injectAll returns once all faults have ended and all requests have begun.
+func (sim *simulation) injectAll() {
+	var running sync.WaitGroup
+	for _, s := range sim.faults {
+		running.Go(func() {
+			time.Sleep(s.at)
+			end := time.Now().Add(s.lasts)
+			sim.inject(s, end)
+			time.Sleep(time.Until(end))
+		})
+	}
+	running.Wait()
+	time.Sleep(time.Until(sim.began.Add(loadDuration + 2*time.Second)))
+}
+
+func (sim *simulation) inject(s fault, end time.Time) {
+	a := sim.cluster.App(s.node)
+	sim.logf("FAULT %v", s)
+	switch s.kind {
+	case "crash":
+		sim.kill(a.process)
+	case "crashAll":
+		for i := range sim.nodes {
+			sim.kill(sim.cluster.App(i).process)
+		}
+	case "crashAtWrite":
+		at := []access{write, commit, transaction}[s.n%3]
+		sim.locked(func() {
+			sim.crashPoint = &crashPoint{at: at, skip: s.n / 3 % 4, until: time.Now().Add(2 * time.Second)}
+		})
+	case "leave", "deploy":
+		sim.rollOut(s)
+	case "move":
+		regions := append(shard.Regions(a.node), a.kinds[0].client.Region(), a.kinds[1].client.Region())
+		err := regions[s.n%len(regions)].Move(sim.ctx, fmt.Sprint(s.n/16%sim.shards), sim.peerOf(s))
+		if err == nil {
+			sim.count("moves")
+		}
+	case "freeze":
+		sim.locked(func() { a.frozen = end })
+		sim.disturbNetwork(s)
+	case "partition", "oneWay", "reset", "slowNet":
+		sim.disturbNetwork(s)
+	case "nodeOutage":
+		sim.locked(func() { a.cutOff = end })
+	case "codecOutage":
+		for i := range sim.nodes {
+			p := sim.cluster.App(i)
+			if i == s.node || s.n%2 == 0 {
+				sim.locked(func() { p.keyless = end })
+			}
+		}
+	case "failover": // calls in flight get no answer, whether or not they were carried out
+		sim.failovers.Add(1)
+		sim.locked(func() { sim.until["outage"] = time.Now().Add(s.lasts / 2) })
+	default:
+		sim.locked(func() { sim.until[s.kind] = end })
+	}
+}
+
+// peerOf returns the second node of a fault that involves two.
+func (sim *simulation) peerOf(s fault) troupe.Address {
+	return sim.cluster.Address((s.node + 1 + s.n%(sim.nodes-1)) % sim.nodes)
+}
+
+// rollOut replaces nodes one at a time, unless another rollout is in progress. A deployment switches
+// to the other version of the program, and may stop halfway.
+func (sim *simulation) rollOut(s fault) {
+	inProgress := sim.rolling.Swap(true)
+	if inProgress {
+		return
+	}
+	defer sim.rolling.Store(false)
+	count := 1
+	if s.kind == "deploy" {
+		sim.release.Store(3 - sim.release.Load())
+		count += s.n % sim.nodes
+	}
+	for i := range count {
+		sim.replace((s.node + i) % sim.nodes)
+	}
+}
+
+func (sim *simulation) disturbNetwork(s fault) {
+	net, self, other := sim.cluster.Network(), sim.cluster.Address(s.node), sim.peerOf(s)
+	switch s.kind {
+	case "freeze", "partition":
+		sim.cluster.Partition(s.node)
+		time.Sleep(s.lasts)
+		sim.cluster.Heal()
+	case "oneWay":
+		net.Cut(self, other)
+		time.Sleep(s.lasts)
+		net.Heal(self, other)
+	case "reset":
+		for range 3 {
+			net.Reset(self, other)
+			time.Sleep(s.lasts / 8)
+		}
+	case "slowNet":
+		sim.others(s.node, func(a, b troupe.Address) { net.Delay(a, b, time.Duration(s.n)*400*time.Microsecond) })
+		time.Sleep(s.lasts)
+		sim.others(s.node, func(a, b troupe.Address) { net.Delay(a, b, time.Millisecond) })
+	}
+}
+
+// waitWhileFrozen holds up the application's code while its process is frozen.
+func (a *app) waitWhileFrozen() {
+	var until time.Time
+	a.locked(func() { until = a.frozen })
+	for time.Now().Before(until) && !a.dead.Load() {
+		time.Sleep(min(time.Until(until), 100*time.Millisecond))
+	}
+}
+
+// A freezingTransport is a transport that stops its node's membership loop while the process is frozen.
+type freezingTransport struct {
+	transport.Transport
+	of *app
+}
+
+type freezingEndpoint struct {
+	transport.Endpoint
+	of *app
+}
+
+func (s freezingTransport) Listen(ctx context.Context, c transport.Config, h transport.Handler) (transport.Endpoint, error) {
+	e, err := s.Transport.Listen(ctx, c, h)
+	return freezingEndpoint{e, s.of}, err
+}
+
+func (e freezingEndpoint) Send(to troupe.ID, lane transport.Lane, payload []byte) error {
+	var frozen bool
+	e.of.locked(func() { frozen = time.Now().Before(e.of.frozen) })
+	// Send must not block components, which rely on that and may hold a mutex.
+	if frozen && lane.Base() == transport.Control && !bytes.Contains(debug.Stack(), []byte("troupe.(*Port).Send")) {
+		e.of.waitWhileFrozen()
+	}
+	return e.Endpoint.Send(to, lane, payload)
+}

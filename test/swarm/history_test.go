@@ -1,0 +1,128 @@
+package swarm
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+)
+
+// A history is what clients have seen. The simulation's mutex guards it.
+type history struct {
+	recovered    time.Time
+	outcomes     map[*op]*outcome
+	observations []observation
+	floors       [accounts][]floor
+	holds        []*permit
+	excesses     []excess
+	listeners    []*listener
+	watchers     []*watcher
+	operated     map[*flow]string // what the operator knows for sure
+	streamed     map[*flow]map[string]string
+	seats        [tickets]time.Time // the latest change that any client has seen
+	said         [2]struct{ sure, unsure int }
+	projected    map[string]*projectionState
+	owners       map[string]int // incarnations between OnActivate and cleanup
+}
+
+func newHistory() history {
+	return history{
+		outcomes: map[*op]*outcome{}, operated: map[*flow]string{}, streamed: map[*flow]map[string]string{},
+		projected: map[string]*projectionState{}, owners: map[string]int{},
+	}
+}
+
+type outcome struct {
+	began, ended int64 // by the logical clock; ended is 0 while the client waits
+	is           entity.Outcome
+	err          error
+	through      *app
+}
+
+// An observation is an entry that a client was shown. It must be in the final log.
+type observation struct {
+	at, pos   int
+	entry, by string
+}
+
+// A floor is a length that an account's log had at a time.
+type floor struct {
+	since time.Time
+	pos   int
+}
+
+func (sim *simulation) observe(at, pos int, entry, by string) {
+	sim.locked(func() {
+		sim.observations = append(sim.observations, observation{at, pos, entry, by})
+		if f := sim.floors[at]; len(f) == 0 || f[len(f)-1].pos < pos {
+			sim.floors[at] = append(f, floor{time.Now(), pos})
+		}
+	})
+}
+
+// floor returns the length of the log that an account is known to have had at least some time ago.
+func (sim *simulation) floor(at int, ago time.Duration) (pos int) {
+	sim.locked(func() {
+		for _, f := range sim.floors[at] {
+			if ago == 0 || time.Since(f.since) > ago {
+				pos = f.pos
+			}
+		}
+	})
+	return pos
+}
+
+func (sim *simulation) observeTicket(n int, changed time.Time) {
+	sim.locked(func() {
+		if changed.After(sim.seats[n]) {
+			sim.seats[n] = changed
+		}
+	})
+}
+
+func (sim *simulation) waiting() (all []string) {
+	sim.locked(func() {
+		for o, out := range sim.outcomes {
+			if out.ended == 0 {
+				all = append(all, fmt.Sprint(o, ": ", out.err))
+			}
+		}
+	})
+	return all
+}
+
+type permit struct {
+	of  *process
+	key string
+}
+
+// An excess is a moment at which a limit was exceeded. That is allowed if one of the holders was about to be removed.
+type excess struct {
+	at      time.Time
+	holders []permit
+}
+
+// hold records that a limited job runs, until release is called.
+func (sim *simulation) hold(of *process, key string) (release func()) {
+	p := &permit{of, key}
+	sim.locked(func() {
+		sim.holds = append(sim.holds, p)
+		e, same := excess{at: time.Now()}, 0
+		for _, h := range sim.holds {
+			if !h.of.dead.Load() {
+				e.holders = append(e.holders, *h)
+				if h.key == key {
+					same++
+				}
+			}
+		}
+		sim.counts["permits"]++
+		if same > permitsPerKey || len(e.holders) > totalPermits {
+			sim.excesses = append(sim.excesses, e)
+		}
+	})
+	return func() {
+		sim.locked(func() { sim.holds = slices.DeleteFunc(sim.holds, func(h *permit) bool { return h == p }) })
+	}
+}

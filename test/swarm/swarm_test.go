@@ -1,0 +1,109 @@
+package swarm
+
+import (
+	"flag"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var (
+	seeds     = flag.Uint64("seeds", 2, "number of seeds")
+	firstSeed = flag.Uint64("first", 0, "first seed")
+	forceOn   = flag.String("on", "", "features and faults to turn on in every seed, separated by commas")
+	forceOff  = flag.String("off", "", "features and faults to turn off in every seed, separated by commas")
+	verbose   = flag.Bool("log", false, "print the plan, the requests, the faults and the nodes' logs")
+)
+
+// maxFailures is the number of failed seeds after which the rest are left out.
+const maxFailures = 5
+
+func TestSwarm(t *testing.T) {
+	force := forced(t)
+	totals, failures := map[string]int{}, 0
+	for seed := *firstSeed; seed < *firstSeed+*seeds && failures < maxFailures; seed++ {
+		passed := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runSeed(t, newPlan(seed, force), totals) })
+		if !passed {
+			failures++
+		}
+	}
+	t.Logf("totals: %v", totals)
+}
+
+// forced returns the features and faults that the flags turn on or off.
+func forced(t *testing.T) map[string]bool {
+	force, known := map[string]bool{}, slices.Concat(allFeatures, allFaults)
+	set := func(list string, on bool) {
+		for name := range strings.FieldsSeq(strings.ReplaceAll(list, ",", " ")) {
+			if !slices.Contains(known, name) {
+				t.Fatalf("unknown feature or fault %q: use some of %v", name, known)
+			}
+			force[name] = on
+		}
+	}
+	set(*forceOn, true)
+	set(*forceOff, false)
+	return force
+}
+
+// repeatCommand returns the command that runs one seed again.
+func repeatCommand(seed uint64) string {
+	command := fmt.Sprintf("go test ./test/swarm -run TestSwarm -count 10 -failfast -seeds 1 -first %d", seed)
+	if *forceOn != "" || *forceOff != "" {
+		command += fmt.Sprintf(" -on %q -off %q", *forceOn, *forceOff)
+	}
+	return command
+}
+
+// runSeed runs a plan in virtual time, and adds its counts to totals.
+func runSeed(t *testing.T, p *plan, totals map[string]int) {
+	defer func() {
+		// A bubble panics if goroutines are left in it. After a reported failure, other seeds go on.
+		if r := recover(); r != nil {
+			t.Errorf("panic: %v", r)
+		}
+		if t.Failed() {
+			t.Logf("plan: %v\nrepeat with: %s", p, repeatCommand(p.seed))
+		}
+	}()
+	stop := watchdog(p.seed)
+	defer stop()
+	synctest.Test(t, func(t *testing.T) {
+		sim := newSimulation(p)
+		sim.run()
+		synctest.Wait()
+		sim.checkShutdown()
+		for name, n := range sim.counts {
+			totals[name] += n
+		}
+		if sim.failed() {
+			t.Errorf("the first of %d problems: %s", len(sim.problems), sim.problems[0])
+		}
+	})
+}
+
+var progress atomic.Int64 // calls of stores
+
+// watchdog ends the process if virtual time stands still. That happens when a goroutine waits for a
+// mutex that another holds across a call of the store.
+func watchdog(seed uint64) (stop func()) {
+	done := make(chan struct{})
+	go func() {
+		for last := int64(-1); progress.Load() != last; {
+			last = progress.Load()
+			select {
+			case <-done:
+				return
+			case <-time.After(time.Minute):
+			}
+		}
+		debug.SetTraceback("all")
+		panic("virtual time stands still; look for sync.Mutex.Lock below, and repeat with: " + repeatCommand(seed))
+	}()
+	return func() { close(done) }
+}

@@ -1,0 +1,145 @@
+package swarm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+func (v *verifier) checkRun(f *flow, n int) {
+	var run workflow.Run
+	v.mustAnswer(f.id, func(ctx context.Context) (err error) {
+		run, err = v.app.runs.Status(ctx, f.id)
+		if errors.Is(err, workflow.ErrNotFound) {
+			return nil
+		}
+		return err
+	})
+	v.count("runs " + string(run.Status))
+	allowed := []workflow.Status{workflow.Succeeded}
+	switch verb, _, _ := strings.Cut(f.control, " "); {
+	case n == 0:
+		allowed = []workflow.Status{""}
+	case v.operated[f] == "terminated":
+		allowed = []workflow.Status{workflow.Terminated}
+	case v.operated[f] != "restarted" && verb != "":
+		allowed = append(allowed, map[string]workflow.Status{"cancel": workflow.Cancelled, "terminate": workflow.Terminated, "fail": workflow.Failed}[verb])
+	}
+	if !slices.Contains(allowed, run.Status) {
+		v.failf("status: %s is %q (%s), want %v: %.300v", f.id, run.Status, run.Error, allowed, f)
+	}
+	v.checkSteps(f, f, run.Status)
+	if run.Status == workflow.Succeeded && v.on["streams"] {
+		v.checkStream(f, run)
+	}
+}
+
+func (v *verifier) checkSteps(f, top *flow, status workflow.Status) {
+	why, repeats := fmt.Sprintf("a step of %s (%s, %s)", top.id, top.control, status), 0
+	if top.control == "cancel restart" || top.control == "fail restart" {
+		repeats = 1
+	}
+	for _, s := range f.steps {
+		if s.flow != nil {
+			v.checkSteps(s.flow, top, status)
+			continue
+		}
+		least, most := 0, 1
+		if status == workflow.Succeeded {
+			least = 1
+		}
+		if status == "" {
+			most, repeats = 0, 0
+		}
+		for i := 0; s.kind == "sweep" && i < len(s.effects); i++ {
+			v.expect(s.effects[i], least, most+repeats, "an item of "+why)
+		}
+		if status == workflow.Cancelled || status == workflow.Failed {
+			most = 0
+		}
+		for _, a := range s.undoable() {
+			undone := v.applied(a.id + "~")
+			v.expect(a, least+undone, most+undone, fmt.Sprintf("%s, undone %d times", why, undone))
+		}
+	}
+}
+
+func (v *verifier) checkStream(f *flow, run workflow.Run) {
+	v.mustAnswer("the stream of "+f.id, func(ctx context.Context) error {
+		result, err := v.app.runs.Result(ctx, f.id)
+		late := map[string]string{}
+		err = errors.Join(err, readFrom(ctx, v.app, f, new(int64), late))
+		for name, want := range result.Texts {
+			if run.Continued > 0 {
+				name = fmt.Sprint(name, "@", run.Continued)
+			}
+			if live, read := v.streamed[f]; err == nil && (late[name] != want || read && live[name] != want) {
+				v.failf("stream: step %s of %s has written %q; a late reader has %q, and an early one %q: %.200v", name, f.id, want, late, live, f)
+			}
+		}
+		return err
+	})
+}
+
+// checkLimit checks that the limit was kept, and that all its permits are free.
+func (v *verifier) checkLimit() {
+	for _, e := range v.excesses {
+		excused := slices.ContainsFunc(e.holders, func(p permit) bool {
+			return p.of.dead.Load() && p.of.node.Err() != nil && p.of.ended.Sub(e.at) < time.Minute
+		})
+		if !excused {
+			v.failf("limit: %d attempts ran at %v", len(e.holders), e.at.Sub(v.began))
+		}
+	}
+	if !v.on["limits"] || !v.on["flows"] || v.on["tight"] {
+		return
+	}
+	var probes sync.WaitGroup
+	began := time.Now()
+	for i := range totalPermits {
+		probes.Go(func() {
+			v.mustAnswer("a limited step", func(ctx context.Context) error {
+				id := fmt.Sprint("probe", i)
+				if err := v.app.runs.Start(ctx, id, RunInput{Flow: id}); err != nil {
+					return err
+				}
+				_, err := v.app.runs.Result(ctx, id)
+				return err
+			})
+		})
+	}
+	probes.Wait()
+	if time.Since(began) >= 2*probeTakes {
+		v.failf("permit: %d steps of %v have taken %v; %s", totalPermits, probeTakes, time.Since(began), v.why())
+	}
+}
+
+func (v *verifier) checkSchedule() {
+	if !v.on["schedule"] {
+		return
+	}
+	v.mustAnswer("the ticks", func(ctx context.Context) error {
+		s, err := v.app.kinds[0].all(ctx, v.app.kinds[0].client, tickAccount, entity.None{})
+		slices.Sort(s.Log)
+		var last time.Time
+		for _, entry := range s.Log {
+			due, _ := time.Parse(time.RFC3339Nano, entry)
+			gap := due.Sub(last)
+			if !last.IsZero() && (gap == 0 || gap%tickEvery != 0 || gap != tickEvery && v.graceful()) {
+				v.failf("schedule: %v", s.Log)
+			}
+			last = due
+		}
+		if time.Since(last) > tickEvery+2*time.Second {
+			v.failf("schedule: it has stopped after %v", last)
+		}
+		return err
+	})
+}

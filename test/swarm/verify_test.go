@@ -1,0 +1,169 @@
+package swarm
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// settleTimeout is how long anything may take once the faults have ended.
+const settleTimeout = 2 * time.Minute
+
+// A verifier compares the final logs with the plan.
+type verifier struct {
+	*simulation
+	app       *app
+	states    [accounts]Account
+	where     map[string][]position
+	dead      []deliver.DeadLetter
+	explained map[int64]bool // dead letters that the plan explains
+	sent      []sentMessage
+	causes    [][2]*effect
+}
+
+type position struct{ at, pos int }
+
+type sentMessage struct{ from, to *effect }
+
+// verify waits for all work to end, and runs the checks until one fails.
+func (sim *simulation) verify() {
+	v := &verifier{simulation: sim, where: map[string][]position{}, explained: map[int64]bool{}}
+	// Until all has settled, only the store is read: work must go on without new traffic.
+	var open []string
+	settled := func() bool {
+		open = v.unsettled()
+		return len(open) == 0
+	}
+	for range 2 {
+		if !sim.await(settleTimeout, time.Second, settled) {
+			sim.failf("stuck: %.600v; %s", fmt.Sprint(open), sim.why())
+			return
+		}
+		sim.locked(func() {
+			sim.counts["seconds to settle"] = max(sim.counts["seconds to settle"], int(time.Since(sim.recovered).Seconds()))
+		})
+		time.Sleep(3 * time.Second) // for timers
+	}
+	if !sim.await(settleTimeout, time.Second, settled) || !sim.allUp() {
+		sim.failf("stuck: %.600v; all up: %v; %s", fmt.Sprint(open), sim.allUp(), sim.why())
+		return
+	}
+	v.app = sim.cluster.App(int(sim.seed) % sim.nodes)
+	checks := []func(){
+		v.load, v.checkEffects, v.checkObservations, v.checkMessageOrder, v.checkSerialOrder, v.checkStates,
+		v.checkWatches, v.checkLive, v.checkLimit, v.checkSchedule, v.checkLeftovers,
+	}
+	for _, check := range checks {
+		check()
+		if v.failed() {
+			return
+		}
+	}
+}
+
+// rows describes the stored messages and reminders, except those of the schedule.
+func (v *verifier) rows(keep func(store.Message) bool) (all []string) {
+	rows, _ := v.db.Messages(v.ctx, "troupe", store.Position{}, store.MaxPage)
+	for _, m := range rows {
+		if m.Type != "workflow.tick" && m.Entity != tickAccount && keep(m) {
+			all = append(all, fmt.Sprintf("%s/%s %q due %s %s", m.Type, m.Entity, m.Reminder, time.UnixMicro(m.Due).UTC().Format(time.DateTime), m.Error))
+		}
+	}
+	return all
+}
+
+func (v *verifier) guests(of string) []string {
+	all := []string{}
+	v.locked(func() {
+		for _, l := range v.listeners {
+			if l.to == of && !l.ended {
+				all = append(all, l.name)
+			}
+		}
+	})
+	slices.Sort(all)
+	return all
+}
+
+// unsettled returns the work that is left. It activates no entity.
+func (v *verifier) unsettled() []string {
+	a := v.runningNode(0, true)
+	ctx, cancel := context.WithTimeout(v.ctx, time.Second)
+	defer cancel()
+	open := v.rows(func(m store.Message) bool {
+		return m.Reminder != "troupe.presence" && (m.Due == 0 || !strings.HasPrefix(m.Type, workflow.TypePrefix))
+	})
+	for _, m := range workflow.Managers(a.node) {
+		for _, status := range []workflow.Status{workflow.Running, workflow.Waiting, workflow.Stalled} {
+			runs, err := collect(m.List(ctx, status, 0))
+			runs = slices.DeleteFunc(runs, func(e workflow.Entry) bool { return m.Name() == "tick" && time.Since(e.Since) < time.Second })
+			if len(runs) > 0 || err != nil {
+				open = append(open, fmt.Sprint(m.Name(), " ", status, " ", runs, err))
+			}
+		}
+	}
+	for i := 0; len(open) == 0 && i < 2; i++ {
+		entries, err := collect(a.kinds[i].byBalance.Find(ctx, a.kinds[i].client, entity.IndexQuery{}))
+		if err != nil {
+			open = append(open, fmt.Sprint("index: ", err))
+		}
+		for _, e := range entries {
+			if want := v.guests(e.ID); !slices.Equal(e.Value.Online, want) {
+				open = append(open, fmt.Sprintf("the presence of %s is %v, want %v", e.ID, e.Value.Online, want))
+			}
+			v.locked(func() {
+				projects := v.on["projection"] && i == int(v.seed%2) && e.ID != tickAccount
+				if got := v.projected[e.ID]; projects && (got == nil || got.pos != e.Value.Len) {
+					open = append(open, fmt.Sprintf("the projection has %v of the %d entries of %s", got, e.Value.Len, e.ID))
+				}
+				for _, seen := range v.watchers {
+					if idOf(seen.at) == e.ID && seen.pos != e.Value.Len {
+						open = append(open, fmt.Sprintf("a watch has %d of the %d entries of %s", seen.pos, e.Value.Len, e.ID))
+					}
+				}
+			})
+		}
+	}
+	return open
+}
+
+// mustAnswer makes a request that a recovered cluster must answer.
+func (v *verifier) mustAnswer(what string, request func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(v.ctx, 10*time.Second)
+	defer cancel()
+	if err := request(ctx); err != nil {
+		v.failf("unavailable: %s: %v; %s", what, err, v.why())
+	}
+}
+
+func (v *verifier) load() {
+	for at := range accounts {
+		k := &v.app.kinds[at%2]
+		v.mustAnswer(idOf(at), func(ctx context.Context) (err error) {
+			v.states[at], err = k.all(ctx, k.client, idOf(at), entity.None{})
+			return err
+		})
+		for pos, entry := range v.states[at].Log {
+			v.where[entry] = append(v.where[entry], position{at, pos + 1})
+		}
+		v.logf("a%d: %+v", at, v.states[at])
+		v.locked(func() { v.counts["effects"] += len(v.states[at].Log) })
+	}
+	v.mustAnswer("dead letters", func(ctx context.Context) (err error) {
+		v.dead, err = deliver.DeadLetters(ctx, v.app.node, 0, 1000)
+		return err
+	})
+}
+
+// applied returns how often an entry is in the logs.
+func (v *verifier) applied(id string) int { return len(v.where[id]) }
+
+// pos returns the position of an applied effect in its account's log.
+func (v *verifier) pos(a *effect) int { return v.where[a.id][0].pos }
