@@ -41,8 +41,7 @@ type (
 	// An Address is the host and port of a node.
 	Address = member.Address
 	// A Member is one node's entry in the membership: its ID, Status, Roles, DataCenter, AppVersion,
-	// UpNumber (lower is older) and Release. Release is that of Troupe, such as "0.5.0". It is empty
-	// for 0.4.0 or older, and for a few gossip rounds after a node has joined through such a member.
+	// UpNumber (lower is older) and Release. Release is that of Troupe, such as "0.5.0".
 	Member = member.Member
 	// A View is an immutable snapshot of the membership on one node. Its lists are sorted.
 	//

@@ -136,10 +136,6 @@ func (c *connections) present(id string) (elsewhere bool, err error) {
 func (c *connections) ask(ctx context.Context, id string, r live.Request) (a live.Answer, err error) {
 	to := c.client.Load()
 	data, err := to.watches.ask(ctx, id, Message{Method: liveMethod, Arg: encode(liveRequests, r)})
-	if errors.Is(err, ErrUnknownMethod) {
-		owner, _ := to.locate(id)
-		return a, fmt.Errorf("its node %s has a release of Troupe without live connections: %w", owner, err)
-	}
 	if len(data) > 0 {
 		a, _, err = liveAnswers.Decode(data)
 	}

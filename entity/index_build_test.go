@@ -173,18 +173,10 @@ func (d *directory) plantRow() {
 	equal(d.t, d.team(prefix()), "gone u")
 }
 
-func TestIndexIsBuiltAgainAfterAnOldMemberOrOnRequest(t *testing.T) {
+func TestIndexIsBuiltAgainOnRequest(t *testing.T) {
 	onDirectories(t, func(t *testing.T, d *directory) {
 		d.start(2)
 		d.put("u", profile{Team: "a"})
-		equal(t, d.team(prefix()), "u")
-		d.plantRow()
-		d.unindexed, d.oldRelease = true, true
-		d.restart(0)
-		d.expectBuilding(1)
-		d.expectWait(1, "0.4.0")
-		d.unindexed, d.oldRelease = false, false
-		d.restart(0)
 		equal(t, d.team(prefix()), "u")
 		d.plantRow()
 		equal(t, index.Rebuild(t.Context(), d.Node(1), "profile", "team"), nil)

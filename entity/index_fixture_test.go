@@ -11,7 +11,6 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
@@ -77,8 +76,8 @@ type directory struct {
 	db      *indexStore
 	options []entity.Option
 
-	sourced, unindexed, notUnique, oldRelease bool
-	activations, effects                      atomic.Int64
+	sourced, unindexed, notUnique bool
+	activations, effects          atomic.Int64
 }
 
 func onDirectories(t *testing.T, f func(*testing.T, *directory)) {
@@ -94,9 +93,6 @@ func onDirectories(t *testing.T, f func(*testing.T, *directory)) {
 func (d *directory) start(nodes int) {
 	d.Cluster = troupetest.New(d.t, nodes, d.join, func(_ int, c *troupe.Config) {
 		c.Store = d.db
-		if d.oldRelease {
-			releasetest.Old(c)
-		}
 	})
 }
 

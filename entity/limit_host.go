@@ -9,7 +9,6 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/limit"
 	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/transport"
@@ -35,26 +34,25 @@ type limitState struct {
 // A limitHost is a limit on one node.
 type limitHost struct {
 	declared atomic.Pointer[Limit] // a Sandbox can replace it
-	gate     *release.Gate
 	self     troupe.ID
 	cluster  *troupe.Node // nil in a Sandbox
 	port     *troupe.Port // carries requests for a report, each the name of a type
 	endpoint *work.Endpoint
 
-	typ            *Type[limitState]
-	client         *Client[limitState]
-	report         Op[limitState, limit.Report, limit.Answer]
-	reportExtended Op[limitState, limit.Report, limit.Answer] // release 0.4.0 refuses it, instead of ignoring its new fields
-	tick           Op[limitState, None, None]
+	typ    *Type[limitState]
+	client *Client[limitState]
+	report Op[limitState, limit.Report, limit.Answer]
+	tick   Op[limitState, None, None]
 }
 
 func newLimitHost(l *Limit, n work.Node) *limitHost {
-	h := &limitHost{self: n.ID(), gate: release.GateOf(n), endpoint: work.EndpointOf(n.Component, l.name), typ: Stored[limitState](limitPrefix + l.name)}
+	h := &limitHost{self: n.ID(), endpoint: work.EndpointOf(n.Component, l.name), typ: Stored[limitState](limitPrefix + l.name)}
 	h.declared.Store(l)
-	h.report = Method(h.typ, "report", func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) {
+	// Release 0.5.0 calls this method until it knows the releases of all members.
+	Method(h.typ, "report", func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) {
 		return h.step(s, c, &r), nil
 	})
-	h.reportExtended = Method(h.typ, "report-extended", func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) {
+	h.report = Method(h.typ, "report-extended", func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) {
 		answer := h.step(s, c, &r)
 		held, waiting := s.Arbiter.Counts()
 		answer.Usage = &limit.Usage{Numbers: h.declared.Load().numbers, Held: held, Waiting: waiting}
@@ -116,20 +114,13 @@ func (h *limitHost) connect(c *Client[limitState], err error) error {
 
 // Report implements work.Limit.
 func (h *limitHost) Report(r limit.Report) (limit.Answer, error) {
-	if h.gate.AllHave(release.V05) {
-		return h.reportExtended(context.Background(), h.client, limitID, r)
-	}
-	for i, t := range r.Added {
-		r.Added[i] = t.Released()
-	}
 	return h.report(context.Background(), h.client, limitID, r)
 }
 
-// TakesBack implements work.Limit. An unused permit of a mere rate blocks nothing, and release 0.4.0 would not
-// let the work keep its turn.
+// TakesBack implements work.Limit. An unused permit of a mere rate blocks nothing.
 func (h *limitHost) TakesBack() bool {
 	s := h.declared.Load().settings
-	return (s.PerKey > 0 || s.Total > 0) && h.gate.AllHave(release.V05)
+	return s.PerKey > 0 || s.Total > 0
 }
 
 func (h *limitHost) stats() observe.LimitStats {

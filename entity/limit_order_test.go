@@ -12,7 +12,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -102,12 +101,9 @@ func (s *workshop) expect(name string, count int, within time.Duration) {
 
 func TestRetriesAndFirstAttemptsShareThePermits(t *testing.T) {
 	rate := entity.NewLimit("api", entity.Rate(1, time.Second))
-	for name, c := range map[string]struct {
-		nodes int
-		old   []int
-	}{"one node": {1, nil}, "three nodes": {3, nil}, "beside an older release": {2, []int{1}}} {
+	for name, nodes := range map[string]int{"one node": 1, "two nodes": 2, "three nodes": 3} {
 		bubble(t, name, func(t *testing.T) {
-			s := newWorkshop(t, c.nodes, 100, rate, releasetest.OldNodes(c.old...))
+			s := newWorkshop(t, nodes, 100, rate)
 			s.add(20, chore{Name: "bad", Key: "a", Failures: always})
 			s.add(1, chore{Name: "good", Key: "a"})
 			s.expect("good", 1, 45*time.Second)

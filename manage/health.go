@@ -150,8 +150,8 @@ func degraded(troubles []shard.Trouble) (lines []string) {
 // the way up: a type counts as soon as its region has registered with a
 // coordinator once, and then for good, because a coordinator that moves must
 // not take every node out of the load balancer at once (regions buffer
-// meanwhile). A type that nobody coordinates yet, such as one that is added while
-// a node of release 0.4.0 is a member, holds the node back for at most limit; then
+// meanwhile). A type that nobody coordinates yet, such as one whose hosts
+// have not joined it, holds the node back for at most limit; then
 // the node is ready and the answer names the type as degraded.
 type readiness struct {
 	limit time.Duration

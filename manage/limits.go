@@ -8,8 +8,7 @@ import (
 	"github.com/troupe-go/troupe/internal/observe"
 )
 
-// LimitOverview describes one entity.Limit. Its counts are the sums over the nodes that have reported, which those
-// of release 0.4.0 do not.
+// LimitOverview describes one entity.Limit. Its counts are the sums over the nodes that have reported.
 type LimitOverview struct {
 	Name string `json:"name"`
 	// Numbers has the limit's options, such as "PerKey(1) Total(5)". It has several entries while the nodes differ.

@@ -38,7 +38,7 @@ type NodeOverview struct {
 	UID       int64          `json:"uid,string"`
 	Status    string         `json:"status"`
 	Roles     []string       `json:"roles,omitempty"`
-	Release   string         `json:"release,omitempty"` // of Troupe; omitted for 0.4.0 or older
+	Release   string         `json:"release,omitempty"` // of Troupe
 	Leader    bool           `json:"leader"`
 	Reachable bool           `json:"reachable"`
 	Drained   bool           `json:"drained"`

@@ -49,7 +49,7 @@ type report struct {
 	Inbox       []deliver.Backlog
 	Projections []Projection
 
-	Retires     bool     // always set; release 0.4.0 sends reportRequest.Retire only then
+	Retires     bool     // unused; release 0.5.0 sends it
 	Retired     []string // the workflows among Types that it has joined only for their stored runs
 	RetireError string
 
@@ -172,7 +172,7 @@ func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) repor
 		}
 		r.Types = append(r.Types, t)
 	}
-	r.Retires, r.Retired = true, retiredOf(n).list()
+	r.Retired = retiredOf(n).list()
 	return r
 }
 

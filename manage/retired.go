@@ -63,7 +63,7 @@ func (r *retiredWorkflows) joinHere(w retirement) error {
 }
 
 // join joins a workflow if the store has runs of it, and every member says that it does not declare it.
-// All older members join it first: if a node of release 0.4.0 returns, the oldest member coordinates every type.
+// All older members join it first, and so answer for its runs too.
 func (r *retiredWorkflows) join(ctx context.Context, name string) (*workflow.Manager, error) {
 	ring := store.Ring{Cluster: r.node.Name(), Type: workflow.TypePrefix + name}
 	shards, err := storedShards(ctx, r.node.Store(), ring)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"strings"
 
 	"github.com/troupe-go/troupe/internal/textfile"
 )
@@ -25,7 +26,7 @@ type Secret string
 // ReadSecret reads a secret from a file, without the white space around it. The
 // error names the file and what to do. To rotate secrets, set Config.SecretFile instead.
 //
-// The result keeps the file's encoding and byte order mark, which nodes up to 0.3.0 need. A node
+// The result keeps the file's encoding and byte order mark. A node
 // decodes its Config.Secret as [ReadSecrets] does, so it also links with those that have the plain text.
 func ReadSecret(file string) (Secret, error) {
 	b, err := readBounded(file, maxSecretFile)
@@ -35,14 +36,14 @@ func ReadSecret(file string) (Secret, error) {
 	if secretList.MatchString(textfile.Decode(b)) {
 		return "", fmt.Errorf("transport: %s is a list of secrets: use it as Config.SecretFile", file)
 	}
-	s := trimSecret(string(b))
-	if problem := s.text.problem(); problem != "" {
+	text, saved := trimSecret(string(b)), Secret(strings.TrimSpace(string(b)))
+	if problem := text.problem(); problem != "" {
 		return "", fmt.Errorf("transport: secret in %s: %s", file, problem)
 	}
-	if s.bytes.problem() != "" {
-		return s.text, nil
+	if saved.problem() != "" {
+		return text, nil
 	}
-	return s.bytes, nil
+	return saved, nil
 }
 
 // readBounded reads a file that has no reason to be long.

@@ -34,11 +34,6 @@ var secretList = regexp.MustCompile(`(?i)\{\s*"(secrets|base64)"`)
 // Secrets that are not text go in a second list, "base64". White space around a secret is ignored.
 // Text may be in UTF-8 or UTF-16, with a byte order mark and any line endings: it is the same secret.
 func ReadSecrets(file string) ([]Secret, error) {
-	saved, err := readSecrets(file)
-	return textsOf(saved), err
-}
-
-func readSecrets(file string) ([]savedSecret, error) {
 	data, err := readBounded(file, maxSecretFile)
 	if err != nil {
 		return nil, fmt.Errorf("transport: secret: %w", err)
@@ -51,7 +46,7 @@ func readSecrets(file string) ([]savedSecret, error) {
 }
 
 // parseSecrets returns errors that quote nothing of data.
-func parseSecrets(data []byte) (secrets []savedSecret, err error) {
+func parseSecrets(data []byte) (secrets []Secret, err error) {
 	texts, decoded := []string{string(data)}, textfile.Decode(data)
 	if secretList.MatchString(decoded) {
 		var list struct {
@@ -73,11 +68,8 @@ func parseSecrets(data []byte) (secrets []savedSecret, err error) {
 	}
 	for _, text := range texts {
 		s := trimSecret(text)
-		if problem := s.text.problem(); problem != "" {
+		if problem := s.problem(); problem != "" {
 			return nil, errors.New(problem)
-		}
-		if !secretList.Match(data) { // to nodes up to 0.3.0, a list in UTF-16 is one secret
-			s.bytes = Secret(strings.TrimSpace(string(data)))
 		}
 		secrets = append(secrets, s)
 	}
@@ -98,15 +90,15 @@ type keyring struct {
 }
 
 type keyringState struct {
-	secrets []savedSecret
+	secrets []Secret
 	problem string
 }
 
 // newKeyring returns nil if links use no secret.
 func newKeyring(cfg *Config) (k *keyring, err error) {
-	secrets := []savedSecret{decodeSecret(cfg.Secret, string(cfg.Secret))}
+	secrets := []Secret{decodeSecret(cfg.Secret, string(cfg.Secret))}
 	if cfg.SecretFile != "" {
-		if secrets, err = readSecrets(cfg.SecretFile); err != nil {
+		if secrets, err = ReadSecrets(cfg.SecretFile); err != nil {
 			return nil, err
 		}
 	} else if cfg.Secret == "" {
@@ -117,12 +109,12 @@ func newKeyring(cfg *Config) (k *keyring, err error) {
 	return k, nil
 }
 
-// secrets returns all forms of those in use. A nil keyring has only the empty one, whose proof is empty.
+// secrets returns those in use. A nil keyring has only the empty one, whose proof is empty.
 func (k *keyring) secrets() []Secret {
 	if k == nil {
 		return []Secret{""}
 	}
-	return formsOf(k.state.Load().secrets, k.file != "")
+	return k.state.Load().secrets
 }
 
 func (k *keyring) status() *SecretStatus {
@@ -137,7 +129,7 @@ func (k *keyring) status() *SecretStatus {
 func (k *keyring) watch(ctx context.Context, log *slog.Logger) {
 	for wake.Sleep(ctx, secretReload) {
 		before := k.state.Load()
-		next := before.next(readSecrets(k.file))
+		next := before.next(ReadSecrets(k.file))
 		k.state.Store(&next)
 		switch {
 		case next.problem == before.problem && slices.Equal(next.secrets, before.secrets):
@@ -151,12 +143,12 @@ func (k *keyring) watch(ctx context.Context, log *slog.Logger) {
 
 // next returns the state after reading the file. One secret must stay in use, because a truncated
 // or wrong file can look like a valid secret and would cut the node off from its peers.
-func (s *keyringState) next(read []savedSecret, err error) keyringState {
+func (s *keyringState) next(read []Secret, err error) keyringState {
 	switch {
 	case err != nil:
 		return keyringState{s.secrets, err.Error()}
-	case !slices.ContainsFunc(read, func(r savedSecret) bool { return slices.Contains(textsOf(s.secrets), r.text) }):
+	case !slices.ContainsFunc(read, func(r Secret) bool { return slices.Contains(s.secrets, r) }):
 		return keyringState{s.secrets, "it has none of the secrets in use: list the old and the new one together first, or restart the node"}
 	}
-	return keyringState{secrets: keepBytes(read, s.secrets)}
+	return keyringState{secrets: read}
 }

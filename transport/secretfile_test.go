@@ -41,7 +41,7 @@ func TestSecretFileFormats(t *testing.T) {
 }
 
 func TestTruncatedSecretFileIsNeverUsed(t *testing.T) {
-	inUse := keyringState{secrets: []savedSecret{trimSecret(oldSecret), trimSecret(newSecret)}}
+	inUse := keyringState{secrets: []Secret{trimSecret(oldSecret), trimSecret(newSecret)}}
 	for _, content := range []string{newSecret, "{\n" + strings.Repeat(" ", 20) + `"secrets": ["` + oldSecret + `", "` + newSecret + `"]}`} {
 		for n := range len(content) {
 			if next := inUse.next(parseSecrets([]byte(content[:n]))); next.problem == "" || !slices.Equal(next.secrets, inUse.secrets) {

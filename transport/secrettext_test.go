@@ -51,17 +51,16 @@ func guardOf(t *testing.T, c Config) *guard {
 	return &guard{keys: keys}
 }
 
-// wantReleasedSecret checks both directions against a node up to 0.3.0, which has only the file's
-// trimmed bytes.
-func wantReleasedSecret(t *testing.T, g *guard, name, content string) {
+// wantSecret checks both directions against a node that has a plain secret.
+func wantSecret(t *testing.T, g *guard, name, content string) {
 	t.Helper()
-	released, ch, h := Secret(strings.TrimSpace(content)), &channel{binding: []byte("session")}, hello{}
-	if !slices.Contains(g.keys.secrets(), released) {
-		t.Errorf("%s: the node does not dial with the secret of a released node", name)
+	plain, ch, h := Secret(strings.TrimSpace(content)), &channel{binding: []byte("session")}, hello{}
+	if !slices.Contains(g.keys.secrets(), plain) {
+		t.Errorf("%s: the node does not dial with the secret of its peer", name)
 	}
-	h.proof = released.prove(roleDials, ch.binding, h.said())
-	if proved, refusal := g.authenticate(ch, &h); proved != released {
-		t.Errorf("%s: the node refuses a released node: %s", name, refusal)
+	h.proof = plain.prove(roleDials, ch.binding, h.said())
+	if proved, refusal := g.authenticate(ch, &h); proved != plain {
+		t.Errorf("%s: the node refuses its peer: %s", name, refusal)
 	}
 }
 
@@ -97,7 +96,7 @@ func TestSecretFilesLinkHoweverTheyAreSaved(t *testing.T) {
 	}
 }
 
-func TestMarkedSecretFilesLinkWithReleasedNodes(t *testing.T) {
+func TestMarkedSecretFilesLinkWithPlainOnes(t *testing.T) {
 	for _, text := range []string{oldSecret, oldSecret + "\n" + newSecret} {
 		for name, content := range savedForms(text) {
 			file := secretFile(t, content)
@@ -107,24 +106,20 @@ func TestMarkedSecretFilesLinkWithReleasedNodes(t *testing.T) {
 			}
 			for _, c := range []Config{{SecretFile: file}, {Secret: one}, {Secret: Secret(strings.TrimSpace(content))}} {
 				g := guardOf(t, c)
-				wantReleasedSecret(t, g, name, content)
-				wantReleasedSecret(t, g, name+" and a plain file", text)
+				wantSecret(t, g, name+" and a plain file", text)
 			}
 		}
 	}
 	const short = "\uFEFFthirteen byte" // long enough only with its mark
-	list := savedForms(`{"secrets": ["` + oldSecret + `"]}`)["UTF-16LE"]
-	for own, released := range map[string]string{
-		oldSecret: "\uFEFF" + oldSecret,
-		short:     short,
-		list:      list,
-		`{"secrets": ["\uFEFF` + oldSecret + `"]}`: "\uFEFF" + oldSecret,
+	for own, plain := range map[string]string{
+		short: short,
+		`{"secrets": ["\uFEFF` + oldSecret + `"]}`: oldSecret,
 	} {
-		wantReleasedSecret(t, guardOf(t, Config{SecretFile: secretFile(t, own)}), own, released)
+		wantSecret(t, guardOf(t, Config{SecretFile: secretFile(t, own)}), own, plain)
 	}
 }
 
-// Saving the file in another form cuts no link to released nodes. Removing a secret removes all its forms.
+// Saving the file in another form cuts no link. Removing a secret removes all its forms.
 func TestMarkedSecretFileIsReloaded(t *testing.T) {
 	for name, content := range savedForms(oldSecret) {
 		file := secretFile(t, content)
@@ -132,14 +127,14 @@ func TestMarkedSecretFileIsReloaded(t *testing.T) {
 		reload := func(content string, want int) {
 			t.Helper()
 			overwrite(t, file, content)
-			next := g.keys.state.Load().next(readSecrets(file))
+			next := g.keys.state.Load().next(ReadSecrets(file))
 			g.keys.state.Store(&next)
 			if s := g.keys.status(); s.Count != want || s.Problem != "" {
 				t.Errorf("%s: %+v; want %d secrets", name, s, want)
 			}
 		}
 		reload(oldSecret, 1)
-		wantReleasedSecret(t, g, name, content)
+		wantSecret(t, g, name, oldSecret)
 		reload(savedForms(`{"secrets": ["` + oldSecret + `", "` + newSecret + `"]}`)[name], 2)
 		reload(savedForms(newSecret)[name], 1)
 		for _, form := range savedForms(oldSecret) {

@@ -37,17 +37,16 @@ const (
 	replaceRun                   // by a new one, which inherits nothing
 )
 
-// receive decides. upgraded means that no member is of release 0.4.0, which cannot load a run with a queue.
-func receive(h *history, r *childStart, sameInput, upgraded bool) reception {
+// receive decides what a run does with the request of a parent.
+func receive(h *history, r *childStart, sameInput bool) reception {
 	over, succeeded := h.status.Finished(), h.status == Succeeded
 	superseded := slices.ContainsFunc(h.family.parents, func(p *attached) bool { return p.Started < r.Supersedes })
 	repeats := (r.Again || superseded) && h.family.onlyFor(r.Type, r.ID)
 	unwanted := r.Task == "" && abandoned(h) // an entity is told how the run has ended
 	ending := !over && (unwanted || repeats && h.failure != nil)
 	switch {
-	case ending && upgraded:
-		return letQueue
 	case ending:
+		return letQueue
 	case repeats && (!sameInput || over && (r.Whole || superseded)):
 		return repeatRun
 	case repeats && over && !succeeded:
@@ -74,12 +73,9 @@ func abandoned(h *history) bool {
 
 // A repetition is a child whose step a restart drops.
 type repetition struct {
-	of       parent
-	whole    bool // it must do all its work again
-	changes  bool // its input may, because an earlier step is repeated too
-	cancels  bool // the restart cancels it first
-	chosen   bool // the caller has said where to restart
-	upgraded bool // no member is of release 0.4.0, which repeats only the last turn of a finished child with its old input
+	of     parent
+	whole  bool // it must do all its work again
+	chosen bool // the caller has said where to restart
 }
 
 // check returns the child's own restart, or why it cannot do its work again. The restart has no history if
@@ -87,10 +83,7 @@ type repetition struct {
 func (r repetition) check(h *history) (restart, error) {
 	over, succeeded := h.status.Finished(), h.status == Succeeded
 	shared := !h.family.onlyFor(r.of.Type, r.of.ID)
-	beyondRelease := r.changes || r.cancels || r.whole && (!succeeded || h.start.Turn > 0) || abandoned(h) && (!over || shared)
 	switch {
-	case beyondRelease && !r.upgraded:
-		return restart{}, errors.New("cannot be repeated until all members are upgraded")
 	case shared && abandoned(h):
 		return restart{h: h, all: true}, nil
 	case shared && (r.whole || over && !succeeded):
@@ -135,7 +128,7 @@ func (c childCheck) check(ctx context.Context, of parent, p restart) (map[*step]
 			return nil, err
 		}
 		for i, s := range steps {
-			r := repetition{of: of, whole: whole[s], changes: p.follows(s), cancels: p.cancels(s), chosen: c.chosen, upgraded: c.m.upgraded()}
+			r := repetition{of: of, whole: whole[s], chosen: c.chosen}
 			repeats, err := c.checkOne(ctx, s, r, children[i])
 			if err != nil {
 				return nil, err

@@ -1,8 +1,6 @@
 package workflow
 
 import (
-	"slices"
-
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/work"
 )
@@ -434,8 +432,7 @@ func (s *storedEvent) extended() bool {
 	}
 }
 
-// needsRepeats reports whether release 0.4.0 would repeat a child wrongly for a run with this event. Such an event is
-// stored only when no member is of that release.
+// needsRepeats reports whether release 0.4.0 would repeat a child wrongly for a run with this event.
 func (s *storedEvent) needsRepeats() bool {
 	switch s.Kind {
 	case "started", "continued", "attached":
@@ -443,10 +440,6 @@ func (s *storedEvent) needsRepeats() bool {
 	default:
 		return s.Kind == "reset" && s.Name == strict
 	}
-}
-
-func anyExtended(events []storedEvent) bool {
-	return slices.ContainsFunc(events, func(s storedEvent) bool { return s.extended() })
 }
 
 // size is at least the length of the encoded event.

@@ -50,7 +50,7 @@ func (c control) start(ctx context.Context, id string, r startRequest) error {
 
 func (c control) signal(ctx context.Context, id string, e signalMessage) error {
 	if !entity.InMethod(ctx) && len(id) <= store.MaxKey {
-		// Release 0.3.0 would store a refusal under the key, and repeat it after the start.
+		// This also waits for a start that is still in the inbox.
 		if err := c.exists(ctx, id); err != nil {
 			return err
 		}
@@ -58,13 +58,13 @@ func (c control) signal(ctx context.Context, id string, e signalMessage) error {
 			return err
 		}
 	}
-	sealed, err := payloads{c.declared.Load()}.sealSignal(e, c.node.Log(), c.upgraded())
+	sealed, err := payloads{c.declared.Load()}.sealSignal(e, c.node.Log())
 	if err != nil {
 		return err
 	}
 	r, err := send(ctx, c.manager, c.kind.signalFor(sealed), id, sealed.encode())
-	if sealed.Codec != "" && (errors.Is(err, entity.ErrUnknownMethod) || errors.Is(err, entity.ErrKeyReused)) {
-		r, err = send(ctx, c.manager, c.kind.signal, id, e.encode()) // release 0.3.0 hosts the run, or the first attempt was not encrypted
+	if sealed.Codec != "" && errors.Is(err, entity.ErrKeyReused) {
+		r, err = send(ctx, c.manager, c.kind.signal, id, e.encode()) // the first attempt was not encrypted
 	}
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (c control) signalOrStart(ctx context.Context, id string, e signalMessage, 
 	data, err := def.encodeInput(typed)
 	sealed := e
 	if err == nil {
-		sealed, err = payloads{def}.sealSignal(e, c.node.Log(), c.upgraded())
+		sealed, err = payloads{def}.sealSignal(e, c.node.Log())
 	}
 	if err == nil && !entity.InMethod(ctx) {
 		err = c.mail.awaitDelivery(ctx, id)

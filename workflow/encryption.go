@@ -29,12 +29,11 @@ const (
 // payloads encrypts and compares the values of a workflow, whose codec may encrypt.
 type payloads struct{ *definition }
 
-// sealSignal encrypts a signal's CBOR, if the codec encrypts. Release 0.4.0 recognizes the retry of such a signal
-// only if the codec is random, so another must wait for the upgrade.
-func (p payloads) sealSignal(e signalMessage, log *slog.Logger, upgraded bool) (signalMessage, error) {
+// sealSignal encrypts a signal's CBOR, if the codec encrypts.
+func (p payloads) sealSignal(e signalMessage, log *slog.Logger) (signalMessage, error) {
 	form, err := p.sealer.Form(p.encodeAnyInput)
 	p.sealer.WarnIfUnfit(log, TypePrefix+p.name)
-	if err != nil || form == seal.Clear || form == seal.Deterministic && !upgraded {
+	if err != nil || form == seal.Clear {
 		return e, err
 	}
 	data, err := p.sealer.Seal(structure.Restore(e.Value, e.Empties))

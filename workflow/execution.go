@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/work"
 )
 
@@ -142,7 +141,7 @@ func (x *execution) turn() error {
 		return x.replica.refresh(x.ctx, true)
 	}
 	p := x.plan(next)
-	if next == nil && f.needsWriteAhead(&p, x.attempts.running) && x.m.gate.AllHave(release.V05) {
+	if next == nil && f.needsWriteAhead(&p, x.attempts.running) {
 		f.beginWriteAhead()
 		x.collected = x.attempts.ahead()
 		return x.commit(progress{}, nil)

@@ -21,8 +21,6 @@ type history struct {
 	outcome    *finished // nil unless the status is final
 	generation int64     // changes when the log is rewritten
 	executions executions
-	// hasWriteAhead means that an execution in the log has stored steps before it began them.
-	hasWriteAhead bool
 	turn
 
 	signals  signalQueues
@@ -234,9 +232,8 @@ func (h *history) addToExecutions(e event) {
 	switch e := e.(type) {
 	case *claimed:
 		x.begin(e)
-		h.hasWriteAhead = h.hasWriteAhead || e.WriteAhead
 	case *writeAhead:
-		x.writeAhead, x.unclean, x.since, h.hasWriteAhead = true, false, 0, true
+		x.writeAhead, x.unclean, x.since = true, false, 0
 	case *released:
 		x.end(e.Complete)
 	case *parked:

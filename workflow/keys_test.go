@@ -10,7 +10,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
@@ -154,7 +153,7 @@ func TestADeterministicCipherEncryptsSignals(t *testing.T) {
 			return all, nil
 		}, workflow.Codec(masking{key: 1}))
 		c := troupetest.New(t, 2, func(n *troupe.Node) (testRuns, error) { return flow.Join(n, few) },
-			releasetest.OldNodes(1), sharedStore(discreetStore{db, t}))
+			sharedStore(discreetStore{db, t}))
 		runs := c.App(0)
 		check(text.SendOrStart(entity.WithKey(ctx, "1"), runs, "a", none, "early "))
 		check(c.Leave(1))
@@ -166,7 +165,7 @@ func TestADeterministicCipherEncryptsSignals(t *testing.T) {
 		for _, s := range ok(runs.Inspect(ctx, "a")).Signals {
 			codecs = append(codecs, s.Value.Codec)
 		}
-		equal(t, fmt.Sprint(codecs), "[cbor masking masking]")
+		equal(t, fmt.Sprint(codecs), "[masking masking masking]")
 		equal(t, ok(runs.Result(ctx, "a")), "early secret secret")
 	})
 }

@@ -35,9 +35,9 @@ type kind struct {
 
 	cancel, retry, wake, delete, timer, deadline entity.Op[history, entity.None, entity.None]
 
-	claim                  entity.Op[history, work.Claim, news]
-	resume                 entity.Op[history, resumption, news]
-	record, recordExtended entity.Op[history, progress, news]
+	claim  entity.Op[history, work.Claim, news]
+	resume entity.Op[history, resumption, news]
+	record entity.Op[history, progress, news]
 
 	answered   entity.Op[history, entity.Result[entity.Raw], entity.None]
 	childEnded entity.Op[history, storedEvent, entity.None]
@@ -84,7 +84,7 @@ func newKind(d *definition) *kind {
 	}
 	k.resume = method(k, "resume", recorder.resume)
 	k.record = method(k, "record", recorder.record)
-	k.recordExtended = method(k, "record-extended", recorder.record) // release 0.3.0 would store its events as plain ones
+	method(k, "record-extended", recorder.record) // release 0.5.0 calls it
 	k.answered = method(k, "answered", relatives.answered)
 	k.childEnded = method(k, "child-ended", relatives.childEnded)
 	k.stop = method(k, "cancel-child", relatives.stop)

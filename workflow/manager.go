@@ -19,7 +19,6 @@ import (
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/printable"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
@@ -32,7 +31,6 @@ type manager struct {
 	kind     *kind
 	declared atomic.Pointer[definition] // its function and settings; a Sandbox can replace them
 	node     work.Node
-	gate     *release.Gate
 	chain    observe.Chain
 	warnings *drops.Log
 	runner   *work.Runner
@@ -67,7 +65,6 @@ func managerOf(c entity.Ctx, name string) *manager {
 
 func newManager(k *kind, n work.Node) *manager {
 	m := &manager{kind: k, node: n, chain: observe.Of(n).Chain, warnings: drops.NewLog(n.Log().With(slog.String("workflow", k.name))), ready: make(chan struct{})}
-	m.gate = release.GateOf(n)
 	m.streams = newStreamOwner(m)
 	m.public = &Manager{control{m}, m.streams.Handle()}
 	m.mail, m.listing = mail{n, TypePrefix + k.name}, listing{n, TypePrefix + k.name}
@@ -100,9 +97,6 @@ func (m *manager) begin() error {
 	go m.keepSchedule(m.kind.definition)
 	return m.runner.Start()
 }
-
-// upgraded reports whether no member is of release 0.4.0.
-func (m *manager) upgraded() bool { return m.gate.AllHave(release.V05) }
 
 func (m *manager) caller(id string) string { return TypePrefix + m.kind.name + "/" + printable.ID(id) }
 

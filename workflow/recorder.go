@@ -191,7 +191,7 @@ func (r recorder) record(p progress) (news, error) {
 		r.suspend(p)
 		n = news{Suspended: true, Total: len(h.log), Events: h.events(p.Known)}
 	}
-	if p.Compact && r.m.mayCompact(h) && (n.Held || n.Suspended) && p.Known+len(n.Events) == len(h.log) {
+	if p.Compact && (n.Held || n.Suspended) && p.Known+len(n.Events) == len(h.log) {
 		c.rewrite(compacted(h))
 		n.Seq, n.Compacted = r.c.Seq(), len(h.log)
 	}

@@ -18,8 +18,7 @@ const maxParents = 100
 // relatives is a command between a run and its parents, children and callees.
 type relatives command
 
-// A stopRequest tells a child that a parent no longer wants it. Release 0.3.0 sends an empty one, and
-// takes any as a cancellation.
+// A stopRequest tells a child that a parent no longer wants it. Release 0.3.0 has stored empty ones.
 type stopRequest struct {
 	Parent    *storedEvent `cbor:"1,keyasint,omitempty"`
 	Terminate bool         `cbor:"2,keyasint,omitempty"`
@@ -46,7 +45,7 @@ func (r relatives) startFor(request childStart) error {
 		return mismatch
 	}
 	var err error
-	switch receive(h, &request, mismatch == nil, r.m.upgraded()) {
+	switch receive(h, &request, mismatch == nil) {
 	case refuseInput:
 		return mismatch
 	case tellResult:

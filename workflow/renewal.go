@@ -23,7 +23,7 @@ func (r renewal) restart(p restart, start started) error {
 	if err := r.stopChildren(p); err != nil {
 		return err
 	}
-	c.rewrite(p.log(start, r.m.upgraded()))
+	c.rewrite(p.log(start))
 	streams(r).reopen()
 	r.execute()
 	return nil
@@ -58,7 +58,7 @@ func (r renewal) repeat(input payload) error {
 	r.c.CancelReminder(deadlineReminder)
 	start.Version, start.Deadline = r.m.declared.Load().version, c.setDeadline()
 	start.Turn, start.FirstStart, start.Digest, start.First, start.TookSignals = 0, 0, nil, nil, false
-	start.Repeats = r.m.upgraded()
+	start.Repeats = true
 	signals := appendSet(nil, r.h.signals.all()...)
 	for _, s := range r.h.steps {
 		signals = appendSet(signals, s.signal)

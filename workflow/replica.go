@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/transport"
@@ -43,10 +42,7 @@ func (r *replica) claim(kept *history) error {
 	asked := now()
 	n, err := r.insist(ctx, func() (news, error) {
 		if kept != nil {
-			n, err := k.resume(ctx, r.m.client, r.run.ID, resumption{r.run.Claim, kept.executions.suspended})
-			if !errors.Is(err, entity.ErrUnknownMethod) {
-				return n, err
-			}
+			return k.resume(ctx, r.m.client, r.run.ID, resumption{r.run.Claim, kept.executions.suspended})
 		}
 		return k.claim(ctx, r.m.client, r.run.ID, r.run.Claim)
 	})
@@ -78,9 +74,6 @@ func (r *replica) send(ctx context.Context, p progress) (news, error) {
 		p.Turn = r.h.start.Turn
 	}
 	record := r.m.kind.record
-	if p.Repeat != nil || p.Park != nil || anyExtended(p.Events) {
-		record = r.m.kind.recordExtended
-	}
 	return r.insist(ctx, func() (news, error) {
 		if r.reportsLocally() {
 			report := r.local.offer(p)
@@ -96,10 +89,10 @@ func (r *replica) send(ctx context.Context, p progress) (news, error) {
 	})
 }
 
-// reportsLocally reports whether this node has the entity, and any node that it may move to knows progress.Local.
+// reportsLocally reports whether this node has the entity.
 func (r *replica) reportsLocally() bool {
 	owner, _ := r.m.client.Locate(r.run.ID)
-	return owner == r.m.node.ID() && r.m.gate.AllHave(release.V05)
+	return owner == r.m.node.ID()
 }
 
 // update applies the answer to a call that began at asked, and reads the pages that follow.
@@ -142,7 +135,7 @@ func (r *replica) record(ctx context.Context, p progress) error {
 			p.Events, p.Ahead, p.Suspend = p.Events[:len(p.Events)-p.Ahead], 0, false
 		}
 	}
-	p.Compact, r.due = r.m.mayCompact(r.h) && r.h.compactor.due(r.h), p.Due
+	p.Compact, r.due = r.h.compactor.due(r.h), p.Due
 	return r.call(ctx, p)
 }
 

@@ -312,9 +312,8 @@ func (p restart) wholeChildren() map[*step]bool {
 	return whole
 }
 
-// log returns the events of the restarted run, which has the given start. upgraded means that no member is of
-// release 0.4.0.
-func (p restart) log(start started, upgraded bool) []event {
+// log returns the events of the restarted run, which has the given start.
+func (p restart) log(start started) []event {
 	h := p.h
 	forgotten := map[event]bool{h.cancel: !p.undoing, h.failure: !p.undoing, h.progress: true}
 	for _, e := range h.compensations {
@@ -339,7 +338,7 @@ func (p restart) log(start started, upgraded bool) []event {
 		case s.Kind == KindDetach && s.succeeded():
 			e.Repeats, e.Detached = e.Repeats+1, true
 		case isChild:
-			e.Repeats, e.Whole, e.Strict = e.Repeats+1, whole, upgraded && (whole || s.cancelling != nil && !s.done() || p.cancels(s))
+			e.Repeats, e.Whole, e.Strict = e.Repeats+1, whole, whole || s.cancelling != nil && !s.done() || p.cancels(s)
 		default:
 			return false
 		}

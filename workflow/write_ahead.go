@@ -40,9 +40,3 @@ func (h *history) announcements(starts []*branch) (events []event) {
 	}
 	return events
 }
-
-// mayCompact reports whether all members would compact a history alike. Release 0.4.0 ignores the change, and so
-// takes other executions for incomplete.
-func (m *manager) mayCompact(h *history) bool {
-	return !h.hasWriteAhead || m.upgraded()
-}

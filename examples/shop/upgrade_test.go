@@ -50,7 +50,7 @@ func TestMixedOrdersEndCorrectlyUnderFaults(t *testing.T) {
 
 func upgradeAndRollBack(t *testing.T, released string, s faulttest.Setup) {
 	secret := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte("\uFEFF0.3.0 takes the mark for part of this secret\r\n"), 0o600); err != nil {
+	if err := os.WriteFile(secret, []byte("\uFEFFa secret behind a byte order mark\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	m := openMarket(t, released, s, "-secret-file", secret)

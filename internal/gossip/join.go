@@ -328,7 +328,6 @@ func (m *Machine) welcome(from member.ID, msg Welcome) {
 		m.foreign(from, s.ID)
 		return
 	}
-	s = s.withReleases([]member.Member{newMember(m.joinRequest())})
 	m.enter(s)
 	m.state = m.saw(s)
 	m.sendState(from)

@@ -69,7 +69,7 @@ type (
 		Seen    uint64           `cbor:"2,keyasint"`           // digest of the set that has seen it
 		ID      member.ClusterID `cbor:"3,keyasint"`
 
-		Releases uint64 `cbor:"4,keyasint,omitempty"` // digest of the set whose releases the sender knows
+		Releases uint64 `cbor:"4,keyasint,omitempty"` // unused; release 0.5.0 sends it
 	}
 
 	// GossipEnvelope carries the whole state to exactly one incarnation: mail

@@ -72,7 +72,7 @@ func (m *Machine) crossOver(p Perspective) bool {
 }
 
 func (m *Machine) status() GossipStatus {
-	return GossipStatus{Version: m.state.Version, Seen: m.seenDigest(), ID: m.state.ID, Releases: m.state.releasesDigest()}
+	return GossipStatus{Version: m.state.Version, Seen: m.seenDigest(), ID: m.state.ID}
 }
 
 // sendState sends the whole state.
@@ -143,9 +143,6 @@ func (m *Machine) gossipStatus(from member.ID, msg GossipStatus) {
 	}
 	switch Clock(msg.Version).Compare(m.state.Version) {
 	case Same:
-		if msg.Releases != 0 && msg.Releases != m.state.releasesDigest() {
-			m.sendState(from)
-		}
 	case After:
 		m.send(from, m.status())
 	case Before, Concurrent:
@@ -208,12 +205,9 @@ func (m *Machine) gossipEnvelope(in Received, msg GossipEnvelope) {
 
 // takeIn brings the own state and another member's together.
 func (m *Machine) takeIn(from member.ID, received *State) {
-	m.state = m.state.withReleases(received.Members)
-	remote := received.withReleases(m.state.Members)
-	lacksReleases := remote != received && received.keepsReleases()
-	remote = remote.sharing(m.state)
+	remote := received.sharing(m.state)
 	unseen := !remote.SeenBy(m.cfg.Self) && !m.handingOver(m.state)
-	next, answer := m.state, unseen || lacksReleases
+	next, answer := m.state, unseen
 	order := remote.Version.Compare(m.state.Version)
 	switch {
 	case order == Same && m.state.sameContent(remote):

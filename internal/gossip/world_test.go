@@ -27,7 +27,6 @@ type world struct {
 	uid   int64
 	steps int
 	cut   func(from, to member.ID) bool
-	alter func(to *node, msg Message) Message    // nil: messages arrive as they were sent
 	codec bool                                   // encode and decode each message
 	delay func(from, to member.ID) time.Duration // added to each delivery; nil: none
 }
@@ -175,9 +174,6 @@ func (w *world) send(from *node, p Packet) {
 		}
 		to.last[from.id] = at
 		msg := w.travel(p.Msg)
-		if w.alter != nil {
-			msg = w.alter(to, msg)
-		}
 		w.push(to, at, Received{From: from.id, Msg: msg})
 		return
 	}

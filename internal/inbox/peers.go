@@ -11,12 +11,8 @@ import (
 // A method is a method or message type of an entity type.
 type method struct{ Type, Name string }
 
-// knowsHolds is the question with which release 0.4.0 probes for nodes that have [Hold]. Without
-// the answer it starts no task on its caller's node. No type has this name.
-var knowsHolds = method{Name: "hold"}
-
 // peers finds out whether another member declares a method that this node lacks. It asks only when
-// it meets one. Released nodes do not answer.
+// it meets one.
 type peers struct {
 	link *link
 
@@ -76,7 +72,7 @@ func (p *peers) inquire(view *troupe.View, m method, now time.Time) (may, ask bo
 // receive handles a question or an answer.
 func (p *peers) receive(from troupe.ID, f frame) {
 	if f.Question != nil {
-		if q := p.link.service.queue(f.Question.Type); *f.Question == knowsHolds || q != nil && q.host.Declares(f.Question.Name) {
+		if q := p.link.service.queue(f.Question.Type); q != nil && q.host.Declares(f.Question.Name) {
 			p.link.send(from, frame{Declared: f.Question})
 		}
 		return

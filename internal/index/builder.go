@@ -31,10 +31,9 @@ type builder struct {
 	pass    pass
 	log     *slog.Logger
 
-	woken    signal       // by a reader that has not found the index ready
-	moved    signal       // by a change of the members, or by an operator
-	arrivals atomic.Int64 // the members.arrivals for which it has reset the record
-	latest   atomic.Pointer[observation]
+	woken  signal // by a reader that has not found the index ready
+	moved  signal // by a change of the members, or by an operator
+	latest atomic.Pointer[observation]
 }
 
 // An observation is the result of reading the record.
@@ -107,15 +106,12 @@ func (b *builder) publish(o observation) {
 
 // read returns the record, and whether the index has every change that was acknowledged before the call.
 func (b *builder) read(ctx context.Context) (s stored, ready bool, err error) {
-	view, arrivals := b.members.current()
-	maintained := oldMember(view) == "" && int64(arrivals) == b.arrivals.Load()
 	s, err = b.catalog.get(ctx, b.of.Name)
-	return s, err == nil && maintained && s.readyAs(b.of.Unique), err
+	return s, err == nil && s.readyAs(b.of.Unique), err
 }
 
 // step reads the record, does one piece of work, and writes the record on the revision that it has read.
 func (b *builder) step(ctx context.Context) (wrote bool, err error) {
-	view, arrivals := b.members.current()
 	s, ready, err := b.read(ctx)
 	if err != nil {
 		return false, err
@@ -125,10 +121,7 @@ func (b *builder) step(ctx context.Context) (wrote bool, err error) {
 		s.Unique = b.of.Unique
 	}
 	asUnique, declared := s.Declarers[b.members.self.String()]
-	metOldMember := int64(arrivals) != b.arrivals.Load() || oldMember(view) != "" && s.Phase == phaseReady
 	switch {
-	case metOldMember: // which cannot reset the record itself
-		s.reset()
 	case !declared || asUnique != b.of.Unique:
 		s.Declarers = b.members.withDeclarer(s.Declarers, b.of.Unique)
 	case ready || s.Phase == phaseDropping || !b.members.mayBuild(s.Builder):
@@ -136,11 +129,7 @@ func (b *builder) step(ctx context.Context) (wrote bool, err error) {
 	default:
 		return b.build(ctx, s)
 	}
-	err = b.catalog.put(ctx, s)
-	if err == nil {
-		b.arrivals.Store(int64(arrivals))
-	}
-	return true, err
+	return true, b.catalog.put(ctx, s)
 }
 
 // build checks the members after the record was read. A host without the index that this check misses has yet

@@ -9,7 +9,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/margin"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -21,12 +20,11 @@ type members struct {
 	mu       sync.Mutex
 	view     *troupe.View
 	removals margin.Watch
-	arrivals int // how often a member of 0.4.0 has appeared
 }
 
 // alone returns the members of a sandbox.
 func alone() *members {
-	return &members{view: &troupe.View{Members: []troupe.Member{{Status: troupe.Up, Release: release.Current}}}}
+	return &members{view: &troupe.View{Members: []troupe.Member{{Status: troupe.Up}}}}
 }
 
 // follow calls changed whenever the list of members or a status has changed.
@@ -50,33 +48,20 @@ func follow(n *troupe.Node, region shard.Region, changed func()) *members {
 func (m *members) see(before, v *troupe.View) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if oldMember(m.view) == "" && oldMember(v) != "" {
-		m.arrivals++
-	}
 	m.view = v
 	m.removals.See(time.Now(), before, v)
 	m.removals.Settle(time.Now())
 }
 
-// oldMember describes a member whose release has no indexes, or returns "".
-func oldMember(v *troupe.View) string {
-	for _, m := range v.Members {
-		if !release.Has(m, release.V05) {
-			return fmt.Sprintf("%v runs Troupe %s, which does not maintain indexes", m.Address, release.Label(m.Release))
-		}
-	}
-	return ""
-}
-
-func (m *members) current() (view *troupe.View, arrivals int) {
+func (m *members) current() *troupe.View {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.view, m.arrivals
+	return m.view
 }
 
 // mayBuild reports whether this node has a build, or can take it over. Two builders only waste work.
 func (m *members) mayBuild(builder string) bool {
-	v, _ := m.current()
+	v := m.current()
 	available := func(node string) bool {
 		return slices.ContainsFunc(v.Members, func(member troupe.Member) bool {
 			return member.Status == troupe.Up && member.ID.String() == node && !slices.Contains(v.Unreachable, member.ID)
@@ -90,10 +75,7 @@ func (m *members) blocker(ctx context.Context, declarers map[string]bool, unique
 	if m.region == nil {
 		return ""
 	}
-	v, _ := m.current()
-	if old := oldMember(v); old != "" {
-		return old
-	}
+	v := m.current()
 	lacks := func(id troupe.ID) bool {
 		asUnique, declares := declarers[id.String()]
 		return !declares || asUnique != unique
@@ -134,7 +116,7 @@ func (m *members) removedThat(lacks func(troupe.ID) bool) string {
 // withDeclarer adds this node to the declarers, and drops former members once they are many.
 func (m *members) withDeclarer(declarers map[string]bool, unique bool) map[string]bool {
 	const spare = 16
-	v, _ := m.current()
+	v := m.current()
 	kept := declarers
 	crowded := len(v.Members) > 0 && len(declarers) > 2*len(v.Members)+spare
 	if crowded || declarers == nil {

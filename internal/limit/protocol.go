@@ -35,16 +35,9 @@ type Ticket struct {
 	Priority int    `cbor:"3,keyasint,omitempty"`
 	Since    int64  `cbor:"4,keyasint,omitempty"` // its age; the lowest goes first
 	Held     bool   `cbor:"5,keyasint,omitempty"` // it was granted earlier
-
-	// Release 0.4.0 lacks these.
 	Retry    bool   `cbor:"6,keyasint,omitempty"` // an attempt has failed
 	Returned bool   `cbor:"7,keyasint,omitempty"` // it has missed its turn for lack of a slot, and keeps it
 	Group    uint32 `cbor:"8,keyasint,omitempty"` // keeps the tickets of one run together among those of one age
-}
-
-// Released returns the ticket with only the fields of release 0.4.0.
-func (t Ticket) Released() Ticket {
-	return Ticket{ID: t.ID, Key: t.Key, Priority: t.Priority, Since: t.Since, Held: t.Held}
 }
 
 // A Report has a client's changes. The client sends one at a time, and takes grants only from the answer
@@ -67,7 +60,7 @@ type Answer struct {
 	Accepted bool     `cbor:"2,keyasint,omitempty"`
 	Granted  []uint64 `cbor:"3,keyasint,omitempty"`
 	Missing  int      `cbor:"4,keyasint,omitempty"` // clients whose permits are not known yet
-	Usage    *Usage   `cbor:"5,keyasint,omitempty"` // release 0.4.0 lacks the field
+	Usage    *Usage   `cbor:"5,keyasint,omitempty"`
 }
 
 // A Usage describes a limit to operators.

@@ -63,7 +63,7 @@ type Member struct {
 	Roles      []string // sorted; never changed in place
 	DataCenter string
 	AppVersion string
-	Release    string // of Troupe, such as "0.5.0"; empty for 0.4.0 or older, and until gossip has brought it
+	Release    string // of Troupe, such as "0.5.0"
 }
 
 // HasRole tells whether m has the role; every member has the empty role.

@@ -18,9 +18,6 @@ const Current = "0.6.0"
 type Number struct{ major, minor int }
 
 var (
-	// V05 is release 0.5.0, the first that members publish.
-	V05 = Number{0, 5}
-
 	// V06 is release 0.6.0.
 	V06 = Number{0, 6}
 

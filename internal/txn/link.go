@@ -10,7 +10,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/drops"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -161,11 +160,9 @@ func (l *link) unavailable(id troupe.ID) string {
 		return "its shard has no owner"
 	}
 	view := l.node.View()
-	switch m, member := view.Member(id); {
-	case !member || m.Status == troupe.Down || slices.Contains(view.Unreachable, id):
+	m, member := view.Member(id)
+	if !member || m.Status == troupe.Down || slices.Contains(view.Unreachable, id) {
 		return fmt.Sprintf("its node %v is gone or unreachable", id.Address)
-	case !release.Has(m, release.V05):
-		return fmt.Sprintf("its node %v runs Troupe %s, which has no transactions", id.Address, release.Label(m.Release))
 	}
 	return ""
 }

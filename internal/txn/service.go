@@ -8,10 +8,8 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/batch"
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/persist"
 )
 
@@ -39,7 +37,6 @@ type Service struct {
 	obstacles  obstacles // by the entity that is in the way
 	yielding   obstacles // by initiator
 	observed   *observe.Node
-	gate       *release.Gate
 	executions sync.Map // by name: the *Execution that is running
 }
 
@@ -47,8 +44,8 @@ type serviceKey struct{}
 
 // Of returns a node's service.
 func Of(n Node) (*Service, error) {
-	observed, gate := observe.Of(n), release.GateOf(n)
-	s := n.Component(serviceKey{}, func() any { return newService(n, observed, gate) }).(*Service)
+	observed := observe.Of(n)
+	s := n.Component(serviceKey{}, func() any { return newService(n, observed) }).(*Service)
 	if s.link.node == nil {
 		return s, nil
 	}
@@ -56,9 +53,9 @@ func Of(n Node) (*Service, error) {
 	return s, err
 }
 
-func newService(n Node, observed *observe.Node, gate *release.Gate) *Service {
+func newService(n Node, observed *observe.Node) *Service {
 	l := &link{self: n.ID(), dropped: drops.NewLog(n.Log()), pending: map[uint64]chan<- *reply{}}
-	s := &Service{link: l, Locks: newManager(l), commits: newCommitter(n, observed), observed: observed, gate: gate}
+	s := &Service{link: l, Locks: newManager(l), commits: newCommitter(n, observed), observed: observed}
 	l.node, _ = n.(*troupe.Node)
 	l.handle = s.handle
 	l.port = sync.OnceValues(func() (*troupe.Port, error) { return l.node.Open("troupe.transactions", l) })
@@ -66,12 +63,6 @@ func newService(n Node, observed *observe.Node, gate *release.Gate) *Service {
 	observed.Reporters.Add(s.lockWaits)
 	observed.Reporters.SetTransactions(s.entityWaits)
 	return s
-}
-
-// awaitsUpgrade reports whether a member could not read the prepared writes of a store that commits each entity
-// on its own.
-func (s *Service) awaitsUpgrade() bool {
-	return batch.IsPerEntity(s.commits.db) && !s.gate.AllHave(release.V05)
 }
 
 // handle must not block.

@@ -40,8 +40,6 @@ func (t *Transaction) Execute(deadline time.Time) *Execution {
 	switch {
 	case t.aborted != nil:
 		x.fail(&setback{giveWay, t.own, fmt.Sprint("its commit has failed: ", t.aborted)})
-	case t.service.awaitsUpgrade():
-		x.fail(&setback{giveWay, t.own, "on this store, transactions need Troupe 0.5.0 or later on every member"})
 	case t.plan.Known() > 2*maxEntities:
 		x.fail(&setback{giveWay, t.own, "each execution needs other entities"})
 	default:

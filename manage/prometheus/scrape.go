@@ -9,7 +9,6 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/printable"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/replica"
@@ -50,7 +49,7 @@ func (s scrape) cluster() {
 func (s scrape) releases() {
 	members := map[string]int{}
 	for _, m := range s.node.View().Members {
-		members[release.Label(m.Release)]++
+		members[m.Release]++
 	}
 	for label, n := range members {
 		emit(s, "members_by_release", n, label)

@@ -74,26 +74,16 @@ function shardGroup(overview, node, type, fullest) {
     h("div", { class: layout, role: "toolbar", "aria-label": `Shards of ${type.name} on ${node.address}` }, ...cells));
 }
 
-/**
- * Returns a member's release of Troupe, or "" if the overview is from a node that reports none.
- * @param {Overview} overview @param {Member} node
- */
-function releaseOf(overview, node) {
-  const reported = overview.nodes?.some((n) => n.release);
-  return reported ? `Troupe ${node.release ?? "0.4.0 or older"}` : "";
-}
-
 /** @param {Overview} overview @param {Member} node @param {number} fullest */
 function card(overview, node, fullest) {
   /** @param {string} text */
   const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
-  const release = releaseOf(overview, node);
   return h("article", { class: node.error && !node.types ? "node silent" : "node" },
     h("div", { class: "title" }, h("h3", {}, node.address),
       button("Manage", () => manageMember(overview.cluster, node.address), { "aria-label": `Manage ${node.address}` })),
     h("p", { class: "badges" }, badge(node.status, { Up: "good", Down: "bad" }[node.status] ?? "warn"),
       !node.reachable && badge("Unreachable", "bad"), node.drained && badge("Drained", "warn"), node.leader && badge("Leader"),
-      release !== "" && badge(release), h("small", {}, node.roles?.join(", "))),
+      badge(`Troupe ${node.release}`), h("small", {}, node.roles?.join(", "))),
     node.error && h("p", { class: "warn" }, `No report: ${node.error}`),
     ...(node.types ?? []).map((type) => shardGroup(overview, node, type, fullest)));
 }

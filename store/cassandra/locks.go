@@ -30,9 +30,9 @@ type ringHeader struct {
 type ringLease struct {
 	Token store.Token `json:"token"`
 	Note  []byte      `json:"note"`
-	// Until bounds what [renewals] may grant, and never decreases. Release 0.4.0 takes it for the expiry.
+	// Until bounds what [renewals] may grant, and never decreases.
 	Until time.Time `json:"until"`
-	// Expires is the expiry without later renewals. Release 0.4.0 drops it when it writes the header.
+	// Expires is the expiry without later renewals. A lease that release 0.4.0 has stored has only Until.
 	Expires time.Time `json:"expires,omitzero"`
 }
 
@@ -50,22 +50,9 @@ func (l ringLease) extended(to time.Time) ringLease {
 	return l
 }
 
-// hasOldRelease reports whether release 0.4.0 was the last to write one of the leases.
-func (h *ringHeader) hasOldRelease() bool {
-	for _, lease := range h.Leases {
-		if lease.Expires.IsZero() {
-			return true
-		}
-	}
-	return false
-}
-
-// grant starts or renews a lease. Beside release 0.4.0 it leaves no room for [renewals], because that would delay a failover.
+// grant starts or renews a lease.
 func (h *ringHeader) grant(s store.Seat, token store.Token, now time.Time, ttl time.Duration) {
 	until := now.Add(reservedTTLs * ttl)
-	if h.hasOldRelease() {
-		until = now.Add(ttl)
-	}
 	if old := h.Leases[s.Runner].Until; old.After(until) {
 		until = old
 	}

@@ -19,7 +19,6 @@ const reservedTTLs = 10
 type renewals struct {
 	db      *database
 	counted cache[leaseID, time.Time] // the expiry after this store's last renewal
-	mixed   cache[store.Ring, bool]   // the last header was from release 0.4.0, so an attempt would be in vain
 }
 
 type leaseID struct {
@@ -55,11 +54,8 @@ func (l ringLease) planRenewal(token store.Token, note []byte, now time.Time, tt
 }
 
 func (s *renewals) renew(ctx context.Context, id leaseID, note []byte, ttl time.Duration) (renewal, error) {
-	if s.mixed.get(id.ring) {
-		return notRenewed, nil
-	}
 	var h ringHeader
-	if _, err := ringPartition(s.db, id.ring).readAt(ctx, s.db.quorum, &h); err != nil || h.hasOldRelease() {
+	if _, err := ringPartition(s.db, id.ring).readAt(ctx, s.db.quorum, &h); err != nil {
 		return notRenewed, err
 	}
 	lease := h.Leases[id.runner].extended(s.counted.get(id))
@@ -90,7 +86,6 @@ func (s *renewals) write(ctx context.Context, id leaseID, expires time.Time, ttl
 
 // apply extends the leases of a header. It reads rows by token, and so passes none of the expired ones.
 func (s *renewals) apply(ctx context.Context, r store.Ring, h *ringHeader) error {
-	s.mixed.put(r, h.hasOldRelease())
 	var tokens []int64
 	runners := map[int64]string{}
 	for runner, lease := range h.Leases {

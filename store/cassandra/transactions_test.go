@@ -26,7 +26,6 @@ func (k keyspace) transactions(t *testing.T) {
 		"RepeatedCancel": k.cancelAfterTransaction,
 		"Refused":        k.refusedTransaction,
 		"Transfers":      k.transfers,
-		"OldMember":      k.transferBesideOldMember,
 	}
 	for _, m := range []mishap{lostRequest, lostAnswer, lateRequest, pausedWriter, crashedWriter} {
 		tests[string(m)] = func(t *testing.T) { k.interruptEachStep(t, m) }

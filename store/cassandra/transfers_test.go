@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/troupetest"
@@ -155,19 +153,4 @@ func (k keyspace) transfers(t *testing.T) {
 		}
 	}
 	t.Log(done.Load(), "transfers")
-}
-
-func (k keyspace) transferBesideOldMember(t *testing.T) {
-	b := k.newBank(t, 2, releasetest.OldNodes(1))
-	eventually(t, "the transaction gives way", true, func() any {
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-		defer cancel()
-		_, err := transfer(ctx, b.App(0), "0", hop{"0", 1})
-		if err == nil {
-			t.Fatal("a transaction has committed beside a member of release 0.4.0")
-		}
-		return strings.Contains(fmt.Sprint(err, b.Node(0).Why(), b.Node(1).Why()), "every member")
-	})
-	must(0, b.Leave(1))
-	b.transfer(0, 0, 1)
 }

@@ -220,7 +220,7 @@ func TestTypeThatNoHostHasJoinedIsExplained(t *testing.T) {
 		c.check(err)
 		_, err = addVolatile(c.t.Context(), caller.WithTimeout(time.Minute), "a", 1)
 		explains := func(w troupe.Wait) bool {
-			return strings.Contains(w.String(), "has not joined the type") && strings.Contains(w.Act, "0.4.0")
+			return strings.Contains(w.String(), "has not joined the type") && strings.Contains(w.Act, "start a node that hosts the type")
 		}
 		time.Sleep(10 * time.Second)
 		if waits := manage.Waits(c.Node(0)); err == nil || !slices.ContainsFunc(waits, explains) {

@@ -13,7 +13,6 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/wake"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
@@ -98,7 +97,7 @@ func New(cfg Config, executor Executor) *Loop {
 	c := &Loop{
 		executor: executor, self: cfg.Self, log: cfg.Log, warnings: cfg.Warnings, drop: cfg.Drop, observe: cfg.Observe,
 		region: region.New(cfg.Self, set), authority: cfg.Authority, role: set.Role,
-		election: coordinator.NewElection(cfg.Self, coordinator.Settings{Role: set.Role, Agree: set.Agree, Retry: set.Retry}, set.Own, followsElection),
+		election: coordinator.NewElection(cfg.Self, coordinator.Settings{Role: set.Role, Agree: set.Agree, Retry: set.Retry}, set.Own),
 		watch:    newWatch(cfg.Type, cfg.Overdue, set.HandOffTimeout),
 		markers:  make(chan region.Input, InboxSize), inbox: make(chan received, InboxSize), queries: make(chan func()),
 		views: wake.NewLatest[troupe.View](), posts: wake.NewList[region.Input](),
@@ -107,8 +106,6 @@ func New(cfg Config, executor Executor) *Loop {
 	c.hosts.Store(set.Role == "") // until this node's roles are known
 	return c
 }
-
-func followsElection(m troupe.Member) bool { return release.Has(m, release.V05) }
 
 // Run is the loop, until stop is called or the node is done.
 func (c *Loop) Run(port Port, nodeDone <-chan struct{}) {

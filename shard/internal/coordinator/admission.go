@@ -33,7 +33,7 @@ const (
 )
 
 // see begins the admission with the first view that has this node.
-func (a *admission) see(v *member.View, role string, follows func(member.Member) bool) {
+func (a *admission) see(v *member.View, role string) {
 	a.unanswered = slices.DeleteFunc(a.unanswered, func(id member.ID) bool {
 		_, isMember := v.Member(id)
 		return !isMember
@@ -45,7 +45,7 @@ func (a *admission) see(v *member.View, role string, follows func(member.Member)
 	for _, m := range v.Members {
 		// Of two members that are not Up yet, either may become the younger.
 		mayBeYounger := m.ID != self.ID && m.DataCenter == v.DataCenter && m.UpNumber >= self.UpNumber
-		if mayBeYounger && self.HasRole(role) && m.HasRole(role) && follows(m) {
+		if mayBeYounger && self.HasRole(role) && m.HasRole(role) {
 			a.unanswered = append(a.unanswered, m.ID)
 		}
 	}

@@ -12,17 +12,16 @@ import (
 // cores take the oldest Up member with the role, so the Election shows them a view in which the
 // members that must be skipped are WeaklyUp:
 //
-//   - members that have not joined the type, once all members follow this rule;
+//   - members that have not joined the type;
 //   - this node, until its [admission] is complete;
 //   - members that were refused for their declaration: see [Eligibility].
 //
 // Nodes may briefly disagree on the result. Terms and locks keep that safe.
 type Election struct {
-	self    member.ID
-	ring    bool
-	role    string
-	agree   string
-	follows func(member.Member) bool
+	self  member.ID
+	ring  bool
+	role  string
+	agree string
 
 	eligible  *Eligibility
 	presence  presence
@@ -45,11 +44,10 @@ type Standing struct {
 	Coordinator member.ID
 }
 
-// NewElection uses the Role, Agree and Retry of set. ring reports whether the type has a ring, and
-// follows whether a member's release has this election.
-func NewElection(self member.ID, set Settings, ring bool, follows func(member.Member) bool) *Election {
+// NewElection uses the Role, Agree and Retry of set. ring reports whether the type has a ring.
+func NewElection(self member.ID, set Settings, ring bool) *Election {
 	return &Election{
-		self: self, ring: ring, role: set.Role, agree: set.Agree, follows: follows,
+		self: self, ring: ring, role: set.Role, agree: set.Agree,
 		eligible:  NewEligibility(self, set, ring),
 		presence:  presence{states: map[member.ID]presenceState{}},
 		admission: admission{agree: set.Agree, retry: set.withDefaults().Retry},
@@ -60,7 +58,7 @@ func NewElection(self member.ID, set Settings, ring bool, follows func(member.Me
 func (e *Election) See(v *member.View) *member.View {
 	e.view, e.base = v, e.eligible.See(v)
 	e.presence.see(v)
-	e.admission.see(v, e.role, e.follows)
+	e.admission.see(v, e.role)
 	e.skipped = e.elect()
 	if len(e.skipped) == 0 {
 		return e.base
@@ -179,10 +177,7 @@ func (e *Election) choose() (elected member.ID, skipped []member.ID) {
 // for that, and would not learn that they have joined.
 func (e *Election) skipsAbsent() bool {
 	self, _ := e.view.SelfMember()
-	if e.ring && !self.HasRole(e.role) {
-		return false
-	}
-	return !slices.ContainsFunc(e.view.Members, func(m member.Member) bool { return !e.follows(m) })
+	return !e.ring || self.HasRole(e.role)
 }
 
 // candidates returns the Up members with the role, oldest first.

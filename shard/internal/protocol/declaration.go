@@ -13,7 +13,7 @@ func (Declaration) kind() kind { return kindDeclaration }
 func (m *Declaration) code(c *coder) { c.text(&m.Agree); c.flag(&m.Refused); c.flag(&m.Query) }
 
 // An Acceptance says how the sender declares the type and whether an authority has accepted that.
-// A node that joins the type queries the members that may be younger. Release 0.4.0 does not know it.
+// A node that joins the type queries the members that may be younger.
 type Acceptance struct {
 	Agree    string
 	Accepted bool

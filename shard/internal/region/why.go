@@ -102,7 +102,7 @@ func (c *Core) whyUnregistered(w member.Wait) member.Wait {
 	state := "should coordinate, and has not confirmed"
 	if !c.set.Own && !c.link.without.IsZero() {
 		state = "should coordinate, and has not joined the type"
-		w.Act = "start a node that hosts the type; while a node of Troupe 0.4.0 is a member, the oldest member must have the type"
+		w.Act = "start a node that hosts the type"
 	}
 	w.Why = "this node is not registered with the coordinator"
 	w.On = protocol.Holdups([]member.ID{c.link.expected}, state)

@@ -8,8 +8,8 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 )
 
-// TestDeployments adds a type to a running cluster. Members lack it, join it late, declare it
-// differently or run release 0.4.0, and partitions hide which. No shard may have two hosts, no message
+// TestDeployments adds a type to a running cluster. Members lack it, join it late or declare it
+// differently, and partitions hide which. No shard may have two hosts, no message
 // may be handled twice, and no node with another declaration may host. The type must work while older
 // members lack it. Unlike [TestSeeds], it does not check loss or order: the last host may leave.
 func TestDeployments(t *testing.T) {
@@ -25,7 +25,7 @@ func TestDeployments(t *testing.T) {
 			seen[what] += n
 		}
 	}
-	for _, what := range []string{"late joins", "other declarations", "old releases", "partitions", "older members without the type"} {
+	for _, what := range []string{"late joins", "other declarations", "partitions", "older members without the type"} {
 		if seen[what] == 0 && count >= 200 {
 			t.Errorf("no run has seen: %s", what)
 		}
@@ -100,8 +100,6 @@ func (d *deployment) disturb() {
 		d.joinLate(n)
 	case what == 3 && len(d.nodes) < 12:
 		d.join("host")
-	case what == 4 && len(d.nodes) < 12 && d.anchor == nil:
-		d.startOldRelease()
 	case what == 5 && mayEnd:
 		d.leave(n)
 	case what == 6 && mayEnd && d.faults.crash:
@@ -124,26 +122,11 @@ func (d *deployment) joinLate(n *node) {
 	n.join()
 }
 
-func (d *deployment) startOldRelease() {
-	n := d.newNode()
-	n.release, n.election = "", nil
-	if d.chance(0.7) {
-		n.join()
-	}
-	d.admit(n, "host")
-	d.ledger.seen["old releases"]++
-}
-
-// finish ends the faults and the nodes of the old release. Every node with the type must then get
+// finish ends the faults. Every node with the type must then get
 // answers, whichever members still lack it.
 func (d *deployment) finish() {
 	d.calmDown()
 	d.join("host")
-	for _, n := range d.alive() {
-		if n.release == "" {
-			d.leave(n)
-		}
-	}
 	d.run(10 * time.Second)
 	d.quiet = true
 	d.run(100 * time.Second)

@@ -104,7 +104,6 @@ func (w *world) admit(n *node, roles ...string) {
 	w.change(func() {
 		w.views.members = append(w.views.members, member.Member{
 			ID: n.id, Status: member.Joining, UpNumber: member.NeverUp, Roles: roles, DataCenter: "dc", AppVersion: version,
-			Release: n.release,
 		})
 		w.note("%s joins %v", n.id.Host, roles)
 	})

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
-	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
@@ -19,7 +18,6 @@ type node struct {
 	name string
 	view *member.View
 
-	release  string // empty for 0.4.0, which has no election
 	declared string // empty unless it declares the type differently
 
 	election    *coordinator.Election
@@ -50,7 +48,7 @@ func (w *world) newNode() *node {
 	i := len(w.nodes)
 	id := member.ID{Address: member.Address{Host: fmt.Sprintf("n%02d", i), Port: 1}, UID: int64(i + 1)}
 	n := &node{
-		w: w, id: id, name: id.Host, release: release.Current,
+		w: w, id: id, name: id.Host,
 		slots: map[string]*slot{}, lanes: map[string]time.Time{},
 	}
 	n.declare("")
@@ -64,10 +62,8 @@ func (n *node) declare(agree string) {
 	regionSettings, settings := w.cfg.region, w.coordinatorSettings(n.id)
 	regionSettings.Agree, settings.Agree, n.declared = agree, agree, agree
 	n.region = region.New(n.id, regionSettings)
-	if n.release != "" {
-		settings.Role = regionSettings.Role
-		n.election = coordinator.NewElection(n.id, settings, w.who == byRing, func(m member.Member) bool { return release.Has(m, release.V05) })
-	}
+	settings.Role = regionSettings.Role
+	n.election = coordinator.NewElection(n.id, settings, w.who == byRing)
 	if w.who == byCoordinator {
 		n.coordinator = coordinator.New(n.id, settings)
 	} else {
@@ -94,16 +90,14 @@ func (n *node) see(v *member.View) {
 
 // show gives the cores a view as the election presents it.
 func (n *node) show(v *member.View) {
-	if n.election != nil {
-		v = n.election.See(v)
-	}
+	v = n.election.See(v)
 	n.step(region.ViewChanged{View: v})
 }
 
 type electionTick struct{}
 
 func (n *node) elect() {
-	if n.election == nil || !n.joined {
+	if !n.joined {
 		return
 	}
 	r := n.region
@@ -120,12 +114,8 @@ func (n *node) elect() {
 
 // hear passes another node's message to the election; nil means that it has not joined the type.
 func (n *node) hear(from member.ID, msg protocol.Message) {
-	if n.election != nil {
-		n.election.Hear(from, msg)
-		n.elect()
-	} else if _, unknown := msg.(protocol.Acceptance); unknown {
-		n.w.fail("%s of release 0.4.0 gets %T", n.name, msg)
-	}
+	n.election.Hear(from, msg)
+	n.elect()
 }
 
 func (n *node) selfMember() (member.Member, bool) {

@@ -13,7 +13,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/outbox"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -304,16 +303,20 @@ func TestOutboxWorksOnTheFirstNodeThatAddsIt(t *testing.T) {
 	})
 }
 
-// The oldest member has release 0.4.0, so it must coordinate every type.
+// No node that hosts the outbox has joined it at first.
 func TestMessagesWaitForTheDeploymentThatAddsTheOutbox(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *database) {
 		join := func(n *troupe.Node) (relayer, error) { return relayer{texts: must(texts.Join(n))}, nil }
-		c := troupetest.New(t, 2, join, withStore(store.NewMemory()), releasetest.OldNodes(0))
-		must(outbox.Join(t.Context(), c.Node(1), db.faulty))
+		c := troupetest.New(t, 2, join, withStore(store.NewMemory()), func(i int, cfg *troupe.Config) {
+			if i == 0 {
+				cfg.Roles = []string{"relay"}
+			}
+		})
+		must(outbox.Join(t.Context(), c.Node(1), db.faulty, entity.Sharding{Role: "relay"}))
 		db.send("a", "1")
 		time.Sleep(time.Minute)
 		contains(t, c.Node(1).Why(), "troupe_outbox")
-		check(c.Leave(0))
+		must(outbox.Join(t.Context(), c.Node(0), db.faulty, entity.Sharding{Role: "relay"}))
 		time.Sleep(10 * time.Second)
 		equal(t, "text", c.App(1).text("a"), "1")
 	})
