@@ -8,7 +8,6 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/outage"
 	"github.com/troupe-go/troupe/store"
@@ -79,13 +78,13 @@ func Waits(n *troupe.Node) (waits []troupe.Wait) {
 				why += fmt.Sprintf(": %q", b.Problem)
 			}
 			waits = append(waits, troupe.Wait{
-				What: WaitInbox, Why: why, Since: b.Oldest, Act: "check that a node hosts the type and that no deployment is half finished, and look the entity up with /why?type=TYPE&id=ID",
+				What: WaitInbox, Why: why, Since: b.Oldest, Act: "mend the cause of the error, or check that a node hosts the type and that no deployment is half finished, and look the entity up with /why?type=TYPE&id=ID",
 			})
 		}
 		if b.DeadLetters > 0 {
 			waits = append(waits, troupe.Wait{
 				What: WaitDeadLetter, Why: fmt.Sprintf("%d durable messages of type %q could not be handled", b.DeadLetters, b.Type),
-				Act: "read the errors with troupe dead-letters or at /dead-letters, then retry or discard each message",
+				Act: "read the errors with troupe dead-letters or at /dead-letters, then retry or discard them, by ID or with --type",
 			})
 		}
 	}
@@ -107,7 +106,7 @@ type DeadLetter struct {
 }
 
 // ErrNoDeadLetter means that there is no dead letter with that ID.
-const ErrNoDeadLetter = actor.Error("deliver: no such dead letter")
+const ErrNoDeadLetter = inbox.ErrNoDeadLetter
 
 // DeadLetters returns up to limit, and at most 1,000, of the cluster's dead letters with IDs above
 // after. Large messages shorten the page; only an empty one is the last.
@@ -121,25 +120,22 @@ func DeadLetters(ctx context.Context, n *troupe.Node, after int64, limit int) (l
 		return nil, err
 	}
 	for _, m := range page {
-		letters = append(letters, DeadLetter{m.ID, m.Type, m.Entity, m.Key, m.Reminder, time.UnixMicro(m.Sent).UTC(), m.Attempts, m.Error, m.Data})
+		letters = append(letters, DeadLetter{m.ID, m.Type, m.Entity, m.Key, m.Reminder, time.UnixMicro(m.Sent).UTC(), m.Attempts, inbox.LastError(&m), m.Data})
 	}
 	return letters, nil
 }
 
-// Retry moves a dead letter to the end of its entity's inbox, with a new set of attempts.
+// Retry moves a dead letter to the end of its entity's inbox, with a new set of attempts. That of a reminder
+// makes the reminder due. If that was cancelled or replaced, Retry discards the dead letter and returns [ErrNoReminder].
 func Retry(ctx context.Context, n *troupe.Node, id int64) error { return remove(ctx, n, id, true) }
 
 // Discard deletes a dead letter.
 func Discard(ctx context.Context, n *troupe.Node, id int64) error { return remove(ctx, n, id, false) }
 
 func remove(ctx context.Context, n *troupe.Node, id int64, retry bool) error {
-	db, ok := n.Store().(store.Inbox)
-	if !ok {
+	service := inbox.Of(n)
+	if service == nil {
 		return ErrNoInbox
 	}
-	found, err := db.RemoveDeadLetter(ctx, n.Name(), id, retry, time.Now().UnixMicro())
-	if err == nil && !found {
-		err = fmt.Errorf("%w: %d", ErrNoDeadLetter, id)
-	}
-	return err
+	return service.Remove(ctx, id, retry)
 }

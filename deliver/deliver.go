@@ -52,11 +52,15 @@ type Type[M any] struct {
 	// Backlog is how many immediate messages may wait for one entity. Default 10,000.
 	Backlog int
 	// Attempts is how often a message may fail before it becomes a dead letter. The delay between
-	// attempts doubles from 100 ms up to 30 s. Default 10, which takes about 50 s.
+	// attempts doubles from 100 ms up to 30 s. Default 10, which takes about 50 s. Only with the default, a message
+	// whose handler wraps persist.ErrTemporary is retried until it has been due for 24 h.
 	Attempts int
 	// RollOut is how long a message of a type that its entity's node lacks may wait without using
 	// attempts, while another member declares that type. Default 15 min.
 	RollOut time.Duration
+	// RetryFor, in place of Attempts, has a message retried until it has been due for that long, and at least ten
+	// times, after any failure but a refusal. Its entity's later messages and reminders wait.
+	RetryFor time.Duration
 }
 
 // An Option changes how one message is sent.
@@ -172,8 +176,10 @@ func (t Type[M]) OpenHost(n Node, h Host[M]) (*Inbox[M], error) {
 		return nil, fmt.Errorf("open %q: %w", t.Name, inbox.WithRemedy(ErrNoInbox))
 	case t.Protocol == nil || t.Backlog < 0 || t.Attempts < 0:
 		return nil, fmt.Errorf("deliver: type %q needs a Protocol, and Backlog and Attempts must not be negative", t.Name)
+	case t.RetryFor < 0 || t.RetryFor > 0 && t.Attempts > 0:
+		return nil, fmt.Errorf("deliver: RetryFor of type %q must not be negative, or be combined with Attempts", t.Name)
 	}
-	q, err := service.Open(t.Name, decoder[M]{h, t.Protocol}, inbox.Limits{Backlog: t.Backlog, Attempts: t.Attempts, RollOut: t.RollOut})
+	q, err := service.Open(t.Name, decoder[M]{h, t.Protocol}, inbox.Limits{Backlog: t.Backlog, Attempts: t.Attempts, RollOut: t.RollOut, RetryFor: t.RetryFor})
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/store"
 )
@@ -16,7 +15,7 @@ const (
 	// ErrNoReminders means that the node's store cannot list reminders.
 	ErrNoReminders = inbox.ErrNoReminders
 	// ErrNoReminder means that the entity has no reminder of that name.
-	ErrNoReminder = actor.Error("deliver: no such reminder")
+	ErrNoReminder = inbox.ErrNoReminder
 )
 
 // A Reminder describes a stored reminder.

@@ -63,7 +63,7 @@ func modelOf(t *definition) persist.Model[erased.Box] {
 }
 
 func deliveryOf(t *definition) deliver.Type[Message] {
-	return deliver.Type[Message]{Name: t.name, Protocol: protocol, Backlog: t.settings.backlog, Attempts: t.settings.attempts}
+	return deliver.Type[Message]{Name: t.name, Protocol: protocol, Backlog: t.settings.backlog, Attempts: t.settings.attempts, RetryFor: t.settings.retry.RetryFor}
 }
 
 func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) {

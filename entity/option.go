@@ -34,13 +34,15 @@ func (s settings) check(durable bool, db store.Store) error {
 		return errors.New("the option Isolation is for the SQL steps of workflows")
 	case s.retry.Need != work.Need{}:
 		return errors.New("a limit and Priority are for tasks and the steps of workflows")
-	case s.retry != work.Policy{} || s.parallel != 0:
-		return errors.New("the options RetryFor, Backoff, Timeout and Parallel are for tasks")
+	case s.retry != work.Policy{RetryFor: s.retry.RetryFor} || s.parallel != 0:
+		return errors.New("the options Backoff, Timeout and Parallel are for tasks")
 	case s.backlog < 0 || s.attempts < 0:
 		return errors.New("the options Backlog and Attempts must not be negative")
-	case s.backlog == 0 && s.attempts == 0:
+	case s.retry.RetryFor < 0 || s.retry.RetryFor > 0 && s.attempts > 0:
+		return errors.New("the option RetryFor of a type must not be negative, or be combined with Attempts")
+	case s.backlog == 0 && s.attempts == 0 && s.retry.RetryFor == 0:
 	case !durable:
-		return fmt.Errorf("options Backlog and Attempts: %w", ErrNotDurable)
+		return fmt.Errorf("options RetryFor, Backlog and Attempts: %w", ErrNotDurable)
 	case !hasInbox:
 		return inbox.WithRemedy(deliver.ErrNoInbox)
 	}
@@ -76,7 +78,8 @@ func KeyTTL(d time.Duration) Option { return func(o *settings) { o.KeyTTL = d } 
 func Backlog(n int) Option { return func(o *settings) { o.backlog = n } }
 
 // Attempts sets how often a durable message may fail before it becomes a dead letter. The delay
-// between attempts doubles from 100 ms up to 30 s. The default is 10.
+// between attempts doubles from 100 ms up to 30 s. Without the option it is 10, and a message whose
+// method wraps [ErrTemporary] is retried until it has been due for 24 h. See also [RetryFor].
 //
 // For a task, it sets how many attempts may fail. By default only [RetryFor] limits them.
 func Attempts(n int) Option { return func(o *settings) { o.attempts = n } }

@@ -78,7 +78,7 @@ func recoverAsError(h *host, c *call, warning string, err *error) {
 	if v == nil {
 		return
 	}
-	*err = fmt.Errorf("%w: %s of %s panicked: %v", ErrTemporary, c.message.Method, c.describe(), v)
+	*err = fmt.Errorf("%w: %s of %s panicked: %v%.0w", ErrTemporary, c.message.Method, c.describe(), v, txoptions.ErrAborted)
 	h.waiters.meter.Failures.Add(1)
 	c.site.warnings.Warn(warning, c.message.Method, slog.Any("error", *err), slog.String("stack", string(debug.Stack())))
 }

@@ -26,8 +26,8 @@ const MaxTaskData = store.MaxValue - 32<<10
 // current entity with its result or error. Each runs once, whatever crashes. The request is part of
 // the current method's commit, and is ordered like [Op.SendDurable].
 //
-// Panics and temporary errors are retried. After the callee's [Attempts], the result is a
-// deliver.ErrDeadLetter. A request that cannot be made fails the current method.
+// Panics and temporary errors are retried. Once the callee gives up (see [Attempts]), the result matches
+// deliver.ErrDeadLetter, but no dead letter stays. A request that cannot be made fails the current method.
 func Request[S, T, A, R, X any](c Ctx, op Op[T, A, R], id string, arg A, done Op[S, Result[R], X]) TaskID {
 	return bind(c, op, arg).request(c, id, bindResult(c, done))
 }
@@ -231,10 +231,10 @@ func answerDeadLetter(dead store.Message) (_ store.Message, ok bool) {
 	if !ok {
 		return store.Message{}, false
 	}
-	cause := errors.New(dead.Error)
+	cause := errors.New(inbox.LastError(&dead))
 	if dead.Error == inbox.ErrWithdrawn.Error() {
 		cause = inbox.ErrWithdrawn
 	}
-	answer := r.answer("", nil, fmt.Errorf("%w after %d attempts: %w", deliver.ErrDeadLetter, dead.Attempts, cause))
+	answer := r.answer("", nil, fmt.Errorf("%.0wthe callee has given the request up after %d attempts: %w", deliver.ErrDeadLetter, dead.Attempts, cause))
 	return answer, answer.Check() == nil
 }

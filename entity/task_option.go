@@ -14,6 +14,10 @@ const Forever = work.Forever
 
 // RetryFor sets how long after its first attempt a task is still retried. The default is 24 h, or no
 // limit if [Attempts] is given.
+//
+// For a durable type, in place of Attempts, it has a failing message retried until it has been due for that long, also
+// after a panic. The entity's later messages and its reminders wait, so they keep their order over a bad release.
+// Only an [Error], or a crash of the process, makes a dead letter sooner.
 func RetryFor(d time.Duration) Option { return func(o *settings) { o.retry.RetryFor = d } }
 
 // Backoff sets the delay after a task's failed attempt. It doubles from first up to longest, less a

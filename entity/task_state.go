@@ -19,7 +19,7 @@ import (
 
 // These names are stored.
 const (
-	taskPrefix   = "task." // of the entity type
+	taskPrefix   = inbox.TaskPrefix // of the entity type
 	startMethod  = "start"
 	cancelMethod = "cancel"
 	retryMethod  = "retry"

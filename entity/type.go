@@ -37,6 +37,7 @@ const (
 	// ErrKeyReused means that the key given to [WithKey] was used for a different call.
 	ErrKeyReused = persist.ErrKeyReused
 	// ErrTemporary, wrapped in a method's error, lets a retry with the same key run the method again.
+	// A durable message then waits for up to 24 h; see [Attempts].
 	ErrTemporary = persist.ErrTemporary
 )
 

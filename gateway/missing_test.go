@@ -29,7 +29,12 @@ func TestMissingEntityIs404(t *testing.T) {
 		register, earn := entity.Method(players, "register", add).Creates(), entity.Method(players, "earn", add)
 		score := entity.View(players, "score", func(score *int, _ entity.None) (int, error) { return *score, nil })
 		give := entity.Method(players, "give", func(_ *int, c entity.Ctx, to string) (int, error) { return earn(c, players.On(c), to, 1) })
-		gifts := workflow.New("gift", func(w workflow.Ctx, to string) (int, error) { return workflow.Call(w, "earn", earn, to, 1) })
+		gifts := workflow.New("gift", func(w workflow.Ctx, to string) (int, error) {
+			if w.ID() == "nested" {
+				return workflow.Call(w, "give", give, "ann", to)
+			}
+			return workflow.Call(w, "earn", earn, to, 1)
+		})
 		sandbox := entity.NewSandbox()
 		defer sandbox.Close()
 		ctx, err := entity.Join(t.Context(), sandbox, entity.Sharding{}, players, gifts)
@@ -50,5 +55,7 @@ func TestMissingEntityIs404(t *testing.T) {
 		wantResponse(t, api, "POST /players/ann/earn", "1", 200, "6")
 		wantResponse(t, api, "POST /players/ann/give", `"bob"`, 422, "another entity")
 		wantResponse(t, api, "POST /gifts/1", `"bob"`, 422, "run-failed")
+		wantResponse(t, api, "POST /gifts/2", `"eve"`, 422, "an entity that the run needs was not found")
+		wantResponse(t, api, "POST /gifts/nested", `"eve"`, 422, "an entity that the run needs was not found")
 	})
 }

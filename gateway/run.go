@@ -131,6 +131,8 @@ func (x *exchange) failureOf(status workflow.Status, err error) *problem {
 		p.Status, p.Detail = http.StatusUnauthorized, "the run was started without valid credentials"
 	case declared && !isTroupes(constant):
 		p.Detail = string(constant)
+	default:
+		p.Detail = refusalIn(err)
 	}
 	for _, m := range x.route.errors {
 		if errors.Is(err, m.err) {
@@ -138,9 +140,24 @@ func (x *exchange) failureOf(status workflow.Status, err error) *problem {
 		}
 	}
 	if p.Detail == "" {
-		return x.hide(err, p.Status, p.Code, "the run has failed; the server has logged the cause")
+		return x.hide(err, p.Status, p.Code, "the run has failed; the cause is stored with it")
 	}
 	return p
+}
+
+// refusalIn describes a refusal of a run's call that the client's input can cause, or returns "". Its texts differ from
+// those of the errors, which would be about the client's own request.
+func refusalIn(err error) string {
+	const calleeNotFound = entity.Error("entity: another entity that the call needs was not found")
+	switch {
+	case errors.Is(err, entity.ErrNotFound), errors.Is(err, calleeNotFound):
+		return "an entity that the run needs was not found"
+	case errors.Is(err, entity.ErrDuplicate):
+		return "a value that must be unique is already in use"
+	case errors.Is(err, workflow.ErrOtherInput):
+		return "another run that it needs was started with a different input"
+	}
+	return ""
 }
 
 // isTroupes reports whether an error is one of the runtime. Within a run's error it is about some call of

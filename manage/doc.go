@@ -15,7 +15,9 @@
 //	GET    /cluster/shards/{type}/slow   entities here that are at one message for ?over= (1s), and its type
 //	GET    /metrics                    Options.Metrics
 //	GET    /inbox                      the backlog of durable messages, by type
+//	PUT    /inbox?type=&id=            operation=SetAside makes a dead letter of the entity's failing message
 //	GET    /dead-letters               a page of them: ?after=ID&limit=N; with the token, also their data
+//	PUT    /dead-letters               operation=Retry or Discard, dryRun=true: those of ?type=&id=&error=&after=&until=
 //	GET    /dead-letters/{id}          one of them
 //	PUT    /dead-letters/{id}          operation=Retry or Discard
 //	GET    /indexes                    the stored indexes, and their builds

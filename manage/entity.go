@@ -179,6 +179,7 @@ func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedF
 		if !exists && reader.typ.Durable {
 			exists, err = reader.exists(limited)
 		}
+		why.Accounts[0].Waits = append(why.Accounts[0].Waits, failingWaits(limited, n, why.Type, why.ID)...)
 		addReportedWaits(why, view, <-asked)
 		return storedFacts{empty: !exists && err == nil}
 	}
@@ -195,6 +196,7 @@ func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedF
 	}
 	if err == nil {
 		*own = append(*own, runWaits(m.Name(), detail, executing)...)
+		*own = append(*own, calleeWaits(limited, n, detail)...)
 	} else if !errors.Is(err, workflow.ErrNotFound) {
 		*own = append(*own, troupe.Wait{What: deliver.WaitStore, Why: "the run cannot be read: " + printable.Text(err.Error())})
 	}

@@ -4,12 +4,20 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/workflow"
 )
 
 // Inbox is the response to GET /inbox.
@@ -37,11 +45,11 @@ func routeInbox(n node, g guard, path string) target {
 	switch in := (inboxRoutes{node, g, id}); {
 	case !ok:
 	case path == "/inbox":
-		return target{read: in.backlogs}
+		return target{read: in.backlogs, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.setAside}}
 	case path == "/reminders":
 		return reminderRoutes{node}.target()
 	case path == "/dead-letters":
-		return target{read: in.list}
+		return target{read: in.list, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.changeMany}}
 	case err == nil && strings.HasPrefix(path, "/dead-letters/"):
 		return target{read: in.one, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.change}}
 	}
@@ -119,12 +127,108 @@ func (in inboxRoutes) change(w http.ResponseWriter, r *http.Request) {
 		notSupported(w, "Retry or Discard")
 		return
 	}
+	writeInboxResult(w, done, err)
+}
+
+func writeInboxResult(w http.ResponseWriter, done string, err error) {
 	switch {
 	case err == nil:
 		writeMessage(w, http.StatusOK, done)
-	case errors.Is(err, deliver.ErrNoDeadLetter), errors.Is(err, deliver.ErrNoInbox):
+	case errors.Is(err, deliver.ErrNoReminder):
+		writeMessage(w, http.StatusConflict, err.Error())
+	case errors.Is(err, deliver.ErrNoDeadLetter), errors.Is(err, deliver.ErrNoInbox), errors.Is(err, inbox.ErrNotFailing):
 		writeMessage(w, http.StatusNotFound, err.Error())
 	default:
 		writeMessage(w, http.StatusServiceUnavailable, err.Error())
 	}
+}
+
+func (in inboxRoutes) setAside(w http.ResponseWriter, r *http.Request) {
+	form, ok := readForm(w, r)
+	to := store.Message{Type: r.URL.Query().Get("type"), Entity: r.URL.Query().Get("id")}
+	switch {
+	case !ok:
+	case !strings.EqualFold(form("operation"), "SetAside"):
+		notSupported(w, "SetAside")
+	case to.Check() != nil:
+		writeMessage(w, http.StatusBadRequest, "a valid type and id are required")
+	default:
+		ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
+		defer cancel()
+		writeInboxResult(w, "The message is set aside; the entity goes on within 30 s", inbox.Of(in.node).SetAside(ctx, to.Type, to.Entity))
+	}
+}
+
+// parseBulk refuses what it does not know, because a mistake must not select more, or turn a dry run into a real one.
+func parseBulk(rawQuery string, form url.Values) (b inbox.Bulk, _ error) {
+	q, err := url.ParseQuery(rawQuery)
+	if err = cmp.Or(err, onlyFields("query", q, "type", "id", "error", "after", "until"), onlyFields("form", form, "operation", "dryRun")); err != nil {
+		return b, err
+	}
+	b = inbox.Bulk{Type: q.Get("type"), Entity: q.Get("id"), Error: q.Get("error"), Retry: strings.EqualFold(form.Get("operation"), "Retry")}
+	var errs [3]error
+	b.After, errs[0] = strconv.ParseInt(cmp.Or(q.Get("after"), "0"), 10, 64)
+	b.Until, errs[1] = strconv.ParseInt(cmp.Or(q.Get("until"), "0"), 10, 64)
+	b.DryRun, errs[2] = strconv.ParseBool(cmp.Or(form.Get("dryRun"), "false"))
+	switch {
+	case !b.Retry && !strings.EqualFold(form.Get("operation"), "Discard"):
+		return b, errors.New("operation must be Retry or Discard")
+	case cmp.Or(errs[:]...) != nil || b.After < 0 || b.Until < 0:
+		return b, errors.New("after and until must be IDs of dead letters, and dryRun true or false")
+	case b.Type == "" && (b.Error == "" || b.Entity != ""):
+		return b, errors.New("give type, type and id, or error")
+	}
+	return b, nil
+}
+
+func onlyFields(place string, given url.Values, names ...string) error {
+	for name, values := range given {
+		if !slices.Contains(names, name) || len(values) > 1 || values[0] == "" {
+			return fmt.Errorf("%.80q is unknown, repeated or empty; the %s takes %s", name, place, strings.Join(names, ", "))
+		}
+	}
+	return nil
+}
+
+func (in inboxRoutes) changeMany(w http.ResponseWriter, r *http.Request) {
+	if _, ok := readForm(w, r); !ok {
+		return
+	}
+	b, err := parseBulk(r.URL.RawQuery, r.PostForm)
+	if err != nil {
+		writeMessage(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
+	defer cancel()
+	result, err := inbox.Of(in.node).RemoveMany(ctx, b)
+	if err != nil {
+		writeMessage(w, http.StatusServiceUnavailable, fmt.Sprintf("Stopped after %d dead letters; repeat the request: %v", result.Done, err))
+		return
+	}
+	writeJSON(w, http.StatusOK, result)
+}
+
+// failingWaits returns the wait of an entity whose first message is being retried, or nil.
+func failingWaits(ctx context.Context, n *troupe.Node, typ, id string) []troupe.Wait {
+	m, err := inbox.Of(n).Failing(ctx, typ, id)
+	if err != nil { // /why reports an outage of the store
+		return nil
+	}
+	return []troupe.Wait{{
+		What: deliver.WaitInbox, Since: time.UnixMicro(max(m.Sent, m.Due)),
+		Why: fmt.Sprintf("the durable messages of %s %s wait for the first, which is being retried: %.300q",
+			printable.Text(typ), printable.Quote(id), withoutKey(inbox.LastError(&m), m.Key)),
+		Act: "mend the cause, and they run in order; or give that message up with: troupe dead-letters set-aside " + printable.Text(typ) + " ID",
+	}}
+}
+
+// calleeWaits returns the failingWaits of the first entities whose answers a run awaits.
+func calleeWaits(ctx context.Context, n *troupe.Node, run workflow.Detail) (waits []troupe.Wait) {
+	const atMost = 10
+	calls := slices.DeleteFunc(slices.Clone(run.Steps), func(s workflow.StepDetail) bool { return s.Kind != workflow.KindCall || !s.Ended.IsZero() })
+	for _, s := range calls[:min(len(calls), atMost)] {
+		waits = append(waits, failingWaits(ctx, n, strings.TrimSuffix(s.Target, "/"+printable.ID(s.TargetID)), s.TargetID)...)
+	}
+	return waits
 }

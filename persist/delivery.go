@@ -70,5 +70,6 @@ func (d delivery) conclude(w *store.Write, data []byte, err error, duplicate boo
 		return
 	}
 	w.Results = nil
+	d.Outage = reportsOutage(err)
 	d.Fail(err, final)
 }

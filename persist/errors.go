@@ -6,14 +6,16 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/errtree"
 	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
 
 // ErrTemporary, wrapped in a handler's error, keeps that error from being stored under the
-// command's key. A retry then runs the handler again. In the error of a codec, it makes stored
-// work wait until the codec is back.
+// command's key. A retry then runs the handler again, and a durable message waits for up to 24 h.
+// In the error of a codec, it makes stored work wait until the codec is back.
 const ErrTemporary = actor.Error("temporary failure")
 
 // Temporary reports whether a handler failed on a timeout, an unanswered ask, a full backlog or an
@@ -24,6 +26,16 @@ func Temporary(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
 		errors.Is(err, store.ErrUnknown) || errors.Is(err, ErrTemporary) || errors.Is(err, store.ErrBacklog) ||
 		errors.Is(err, actor.ErrNoReply) || errors.As(err, &ask)
+}
+
+// reportsOutage reports whether the application has wrapped [ErrTemporary] in an error, and not only Troupe.
+func reportsOutage(err error) (found bool) {
+	errtree.Walk(err, func(e error) (descend bool) {
+		added, isAdded := e.(temporaryError)                                               //nolint:errorlint // one node of the tree
+		found = found || e == error(ErrTemporary) || isAdded && reportsOutage(added.error) //nolint:errorlint // likewise
+		return !isAdded
+	})
+	return found && !errors.Is(err, txoptions.ErrAborted)
 }
 
 // recorded reports whether a handler's error is stored as its command's result.

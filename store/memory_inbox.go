@@ -119,6 +119,13 @@ func (in *memoryInbox) recall(cluster string, recalls []Recall) {
 	}
 }
 
+func (in *memoryInbox) removeDead(q streamID, at int) {
+	in.dead[q] = slices.Delete(in.dead[q], at, at+1)
+	if len(in.dead[q]) == 0 {
+		delete(in.dead, q)
+	}
+}
+
 func (in *memoryInbox) split(r Ring, entity string) (immediate, timed []Message) {
 	q := streamID{r, EntityKey(entity)}
 	at, _ := in.find(q, Position{Due: 1})
@@ -257,10 +264,7 @@ func (m *Memory) RemoveDeadLetter(ctx context.Context, cluster string, id int64,
 		if retry {
 			m.inbox.add(cluster, Message{Type: l.Type, Entity: l.Entity, Sent: now, Key: l.Key, Metadata: l.Metadata, Data: l.Data})
 		}
-		m.inbox.dead[q] = slices.Delete(letters, at, at+1)
-		if len(letters) == 1 {
-			delete(m.inbox.dead, q)
-		}
+		m.inbox.removeDead(q, at)
 		return true, nil
 	}
 	return false, nil

@@ -75,3 +75,20 @@ func (m *Memory) DeleteReminder(ctx context.Context, r Ring, entity, name string
 	m.inbox.apply(q, Mail{Cancels: []string{name}})
 	return len(m.inbox.queues[q]) < before, nil
 }
+
+// RetryReminder implements [ReminderRetrier].
+func (m *Memory) RetryReminder(ctx context.Context, cluster string, letter int64, reminder Message, due int64) (bool, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	in, q := &m.inbox, recipient(cluster, reminder)
+	dead := slices.IndexFunc(in.dead[q], func(l Message) bool { return l.ID == letter })
+	if _, pending := in.find(q, reminder.Position); !pending || dead < 0 || ctx.Err() != nil {
+		return false, ended(ctx)
+	}
+	in.removeDead(q, dead)
+	in.apply(q, Mail{Acks: []Ack{{reminder.Position, due}}})
+	if at, kept := in.find(q, Position{due, reminder.ID}); kept {
+		in.queues[q][at].Error = reminder.Error
+	}
+	return true, nil
+}

@@ -24,3 +24,13 @@ type Reminders interface {
 	// DeleteReminder deletes the named reminder and reports whether it existed.
 	DeleteReminder(ctx context.Context, r Ring, entity, name string) (bool, error)
 }
+
+// A ReminderRetrier is a [Reminders] that can retry the dead letter of a reminder as that reminder, so that a
+// cancellation still stops it. Without it, the dead letter is retried as a plain message.
+type ReminderRetrier interface {
+	// RetryReminder deletes a dead letter, and gives a reminder of the same entity its Error, no Attempts and a due
+	// time that may be earlier than before. Its ID may change. If due is 0, the reminder is deleted instead.
+	// RetryReminder changes nothing and returns false unless both exist. A wrapper whose underlying store lacks the
+	// method returns [errors.ErrUnsupported].
+	RetryReminder(ctx context.Context, cluster string, letter int64, reminder Message, due int64) (bool, error)
+}

@@ -63,7 +63,7 @@ func newKind(d *definition) *kind {
 	k := &kind{definition: d}
 	k.typ = entity.EventSourced(TypePrefix+d.name, applyStored,
 		entity.Event[storedEvent]("event"), entity.Event[extendedEvent]("extended-event"), entity.Event[repeatEvent]("repeat-event"),
-		entity.SnapshotEvery(-1), entity.Purge())
+		entity.SnapshotEvery(-1), entity.Purge(), entity.Attempts(10)) // so that no bad message holds a run up for a day
 	k.signal = method(k, signalMethod, signalCommand.signal)
 	k.sealedSignal = method(k, sealedSignalMethod, signalCommand.signal)
 	k.terminate = method(k, "terminate", command.terminate)

@@ -239,6 +239,28 @@ func TestDrillFrozenNode(t *testing.T) {
 	})
 }
 
+func TestDrillManyDeadLetters(t *testing.T) {
+	withCluster(t, 1, func(c *cluster) {
+		for _, id := range []string{"a&b", "a&b", "c"} {
+			c.check(work.SendDurable(c.t.Context(), c.App(0), id, "poison"))
+		}
+		time.Sleep(5 * time.Second)
+		c.want("why job c", exitProblem, "wait for the first", "set-aside job")
+		c.want("dead-letters set-aside job c", exitFailure, "not confirmed")
+		c.want("dead-letters set-aside job c -y", 0, "is set aside")
+		time.Sleep(3 * time.Minute)
+		for _, args := range []string{"", "--entity c", "1 --type job", "1 --dry-run"} {
+			c.want("dead-letters discard -y "+args, exitUsage)
+		}
+		c.want("dead-letters discard -y --type job --entity=", exitFailure, "empty")
+		c.want("dead-letters discard --type job", exitFailure, "discard 3 dead letters", "not confirmed")
+		c.want("dead-letters retry --type job --entity a&b --dry-run", 0, "retry: 2 dead letters; nothing was changed")
+		c.want("dead-letters discard -y --error operator --json", 0, `"done":1`)
+		c.want("dead-letters retry -y --type job", 0, "retry: 2 dead letters")
+		c.want("dead-letters --json", 0, "[]")
+	})
+}
+
 func TestDrillPoisonMessage(t *testing.T) {
 	withCluster(t, 3, func(c *cluster) {
 		c.check(work.SendDurable(c.t.Context(), c.App(0), "job-7", "poison"))

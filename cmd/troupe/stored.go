@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
@@ -82,20 +81,8 @@ func deadLettersCommand(a *app) *cobra.Command {
 	})
 	cmd.Flags().Int64Var(&after, "after", 0, "list those after this `ID`")
 	cmd.Flags().UintVar(&limit, "limit", 100, "list at most this many")
-	for _, op := range []struct{ name, short, warning string }{
-		{"retry", "Put a message back in its inbox", ""},
-		{"discard", "Delete a message", "The message will be deleted permanently."},
-	} {
-		cmd.AddCommand(command(op.name+" ID", op.short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
-			if _, err := strconv.ParseUint(args[0], 10, 63); err != nil {
-				return fail(exitUsage, `%q is not an ID from "troupe dead-letters"`, args[0])
-			}
-			if err := a.confirm(ctx, op.name+" dead letter "+args[0], op.warning); err != nil {
-				return err
-			}
-			return change(ctx, a, "/dead-letters/"+args[0], op.name)
-		}))
-	}
+	cmd.AddCommand(setAsideCommand(a), changeLettersCommand(a, "retry", "Put messages back in their inboxes", ""),
+		changeLettersCommand(a, "discard", "Delete messages", "A discarded message is deleted permanently."))
 	return cmd
 }
 

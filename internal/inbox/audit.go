@@ -105,7 +105,7 @@ func (a *audit) run() {
 }
 
 func (a *audit) scan() (findings []finding, err error) {
-	s, types := a.service, map[string]bool{}
+	s, types, tasks := a.service, map[string]bool{}, orphanedTasks{}
 	for after := (store.Position{}); ; {
 		var page []store.Message
 		began := time.Now()
@@ -117,14 +117,16 @@ func (a *audit) scan() (findings []finding, err error) {
 		}
 		if len(page) == 0 {
 			a.types.Store(&storedTypes{slices.Sorted(maps.Keys(types)), time.Now()})
-			return findings, nil
+			return append(findings, tasks.findings()...), nil
 		}
 		for _, m := range page {
 			if len(types) < maxStoredTypes {
 				types[m.Type] = true
 			}
-			if q := s.queue(m.Type); q != nil {
+			if q := s.queue(m.Type); q != nil && m.Due != parked {
 				findings = addFinding(findings, m, q.host.Check(&m))
+			} else if q == nil {
+				tasks.add(s, m)
 			}
 			after = m.Position
 		}
@@ -156,6 +158,10 @@ func (a *audit) publish(findings []finding) {
 				continue
 			}
 			what, act = "no node declares the method of", "declare the method again, or its name as an alias; or cancel the reminders at /reminders, and discard the messages once they are dead letters"
+		}
+		if f.undeclared == errNoTask {
+			waits = append(waits, f.taskWait())
+			continue
 		}
 		due := time.UnixMicro(cmp.Or(Scheduled(&f.first), f.first.Sent)).UTC().Format(time.RFC3339)
 		waits = append(waits, troupe.Wait{What: WaitStoredWork, Act: act, Why: fmt.Sprintf(

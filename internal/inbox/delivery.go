@@ -22,6 +22,8 @@ type Delivery struct {
 	// IsRefusal, if the entity sets it, selects the errors that are counted and make no dead letter. final
 	// means that the error would not be retried anyway.
 	IsRefusal func(err error, final bool) bool
+	// Outage, if the entity sets it before Fail, means that the handler itself has called its error temporary.
+	Outage bool
 
 	round  *round
 	index  int
@@ -126,7 +128,7 @@ func (d *Delivery) Acknowledge(w *store.Write, data []byte, err error) {
 // Retract undoes Acknowledge, Refuse or Fail, after a commit that was not applied.
 func (d *Delivery) Retract() {
 	d.NotApplied()
-	d.acknowledged, d.refusal = false, nil
+	d.acknowledged, d.refusal, d.Outage = false, nil, false
 	d.round.mu.Lock()
 	defer d.round.mu.Unlock()
 	d.err, d.final, d.next, d.reply = nil, false, 1, nil

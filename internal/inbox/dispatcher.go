@@ -3,6 +3,7 @@ package inbox
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,8 +15,9 @@ import (
 
 // Limits of one type on one node. Work beyond them stays in the store.
 const (
-	maxReaders   = 1 << 16
+	maxReaders   = 1 << 16 // besides the failing ones, of which there can be maxTypeBacklog
 	maxWorkers   = 1 << 13
+	maxRetries   = maxWorkers / 2 // rounds of failing readers, whose handlers may hang
 	maxHeldBytes = 256 << 20
 )
 
@@ -38,6 +40,8 @@ type dispatcher struct {
 	readers map[string]*reader
 	ready   []*reader // waiting for a worker
 	workers int
+	failing int       // readers
+	retries int       // those of them that have a round
 	pause   time.Time // the next read waits until then
 }
 
@@ -49,6 +53,7 @@ type reader struct {
 	stalls  int   // consecutive rounds without progress
 	problem error // why the last of them made none, if known
 	forward bool  // wake the owner, if that is another node
+	failing bool  // its last round has ended with a message to retry
 	timer   *time.Timer
 	trial   trial
 	blocked blockage
@@ -93,7 +98,7 @@ func (d *dispatcher) readerLocked(entity string) *reader {
 	r := d.readers[entity]
 	switch {
 	case r != nil:
-	case len(d.readers) >= maxReaders:
+	case d.fullLocked():
 		d.queue.service.drops.Add("busy")
 	default:
 		r = &reader{entity: entity}
@@ -102,12 +107,25 @@ func (d *dispatcher) readerLocked(entity string) *reader {
 	return r
 }
 
+func (d *dispatcher) fullLocked() bool {
+	return len(d.readers)-min(d.failing, maxTypeBacklog) >= maxReaders
+}
+
+func (d *dispatcher) setFailingLocked(r *reader, failing bool) {
+	if failing && !r.failing {
+		d.failing++
+	} else if r.failing && !failing {
+		d.failing--
+	}
+	r.failing = failing
+}
+
 // offer adds an ask to the entity's next round, unless that would have to wait or is full.
 func (d *dispatcher) offer(a *directAsk) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := d.readers[a.message.Entity]
-	if r == nil && len(d.readers) < maxReaders {
+	if r == nil && !d.fullLocked() {
 		r = &reader{entity: a.message.Entity}
 		d.readers[r.entity] = r
 	}
@@ -137,8 +155,12 @@ func (d *dispatcher) scheduleLocked(r *reader) {
 	asks := r.asks
 	if r.asks = nil; r.due == 0 || !d.queue.service.soon(r.due) || d.queue.service.ctx.Err() != nil {
 		endAll(asks)
+		d.setFailingLocked(r, false)
 		delete(d.readers, r.entity)
 		return
+	}
+	if r.failing && d.retries >= maxRetries {
+		r.backoff = max(r.backoff, now()+1+rand.N(scanEvery).Microseconds())
 	}
 	if wait := max(r.due, r.backoff) - now(); wait > 0 {
 		endAll(asks)
@@ -172,6 +194,9 @@ func (d *dispatcher) takeHandedLocked(r *reader) *store.Message {
 func (d *dispatcher) startLocked(r *reader, next *round) {
 	next.queue, next.entity, next.trial, next.blockage = d.queue, r.entity, &r.trial, &r.blocked
 	r.round = next
+	if r.failing {
+		d.retries++
+	}
 	if d.workers >= maxWorkers {
 		d.ready = append(d.ready, r)
 		return
@@ -189,6 +214,10 @@ func (d *dispatcher) finish(r *reader, o outcome) (next *reader) {
 	d.mu.Lock()
 	forward := r.forward && o.moved
 	r.round, r.due, r.forward = nil, earliest(r.due, o.due), r.forward || o.local
+	if r.failing {
+		d.retries--
+	}
+	d.setFailingLocked(r, o.backoff > 0)
 	if !o.stalled {
 		r.stalls, r.problem = 0, nil
 	} else {

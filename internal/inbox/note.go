@@ -15,14 +15,16 @@ type note struct {
 	starts    int    // deliveries that began and did not end; see trial
 	node      uint64 // the UID of the node that began the last one
 	earlier   span   // see lostTime
+	spared    int    // failed attempts that do not count; see Limits.patience
 	text      string // of the last error
 }
 
-// A note has up to two bracketed parts. Released nodes that know the first take the second as text.
+// A note has up to three bracketed parts. Released nodes take those that they do not know as text.
 const (
 	notePrefix    = "[troupe "
 	noteFormat    = notePrefix + "scheduled=%d starts=%d node=%x]"
 	earlierFormat = notePrefix + "lost=%d until=%d]"
+	sparedFormat  = notePrefix + "spared=%d]"
 )
 
 func noteOf(m *store.Message) (n note) {
@@ -33,6 +35,10 @@ func noteOf(m *store.Message) (n note) {
 	n.text, ok = cutPart(text, earlierFormat, &n.earlier.length, &n.earlier.end)
 	if !ok {
 		n.earlier = span{}
+	}
+	n.text, ok = cutPart(n.text, sparedFormat, &n.spared)
+	if !ok {
+		n.spared = 0
 	}
 	return n
 }
@@ -51,6 +57,9 @@ func cutPart(text, format string, fields ...any) (rest string, ok bool) {
 
 func (n note) String() string {
 	text := n.text
+	if n.spared != 0 || strings.HasPrefix(text, notePrefix) {
+		text = fmt.Sprintf(sparedFormat, n.spared) + text
+	}
 	if n.earlier.length != 0 || strings.HasPrefix(text, notePrefix) {
 		text = fmt.Sprintf(earlierFormat, n.earlier.length, n.earlier.end) + text
 	} else if n.scheduled == 0 && n.starts == 0 {
@@ -67,8 +76,13 @@ func errorText(err error) string {
 // Scheduled returns when a message was first due, or 0 for an immediate one.
 func Scheduled(m *store.Message) int64 { return cmp.Or(noteOf(m).scheduled, m.Due) }
 
-// LastError returns the error of a pending message's last attempt.
-func LastError(m *store.Message) string { return noteOf(m).text }
+// LastError returns the error of a message's last attempt.
+func LastError(m *store.Message) string {
+	if m.Due == parked {
+		return "it is a dead letter, and runs only if that is retried"
+	}
+	return noteOf(m).text
+}
 
 // dueSince returns the time from which a message has been waiting.
 func dueSince(m *store.Message) int64 { return max(Scheduled(m), m.Sent) }

@@ -37,6 +37,7 @@ type lostTime struct {
 	id      int64 // of the message that failed last
 	last    span  // on that message, up to its next attempt
 	earlier span  // on the messages that it has waited for
+	outage  bool  // that message waits for the end of one
 }
 
 // add returns l with an attempt of m that began at a time and has failed. m is as it was read, and
@@ -47,7 +48,7 @@ func (l lostTime) add(m *store.Message, began, retry int64) lostTime {
 		if total := l.earlier.length + l.last.length; total > earlier.length && dueSince(m) <= l.last.end {
 			earlier = span{total, l.last.end}
 		}
-		l = lostTime{m.ID, span{retryTime(m.Attempts + 1).Microseconds(), began}, earlier}
+		l = lostTime{id: m.ID, last: span{retryTime(m.Attempts + 1).Microseconds(), began}, earlier: earlier}
 	}
 	l.last = span{l.last.length + retry - min(l.last.end, began), retry}
 	return l
@@ -55,11 +56,11 @@ func (l lostTime) add(m *store.Message, began, retry int64) lostTime {
 
 // exceeds reports whether something that is due at a time has lost, or would lose by waiting for the
 // next attempt, more than the retries of one message. The first failing message gets all its attempts,
-// however long they take.
+// however long they take, unless it waits for the end of an outage.
 func (l lostTime) exceeds(due int64, attempts int) bool {
 	limit := cmp.Or(retryTime(attempts), time.Second) // with one attempt, a few quick failures are no delay
 	earlier := l.earlier.after(due)
-	return earlier > 0 && earlier+l.last.after(due) > limit.Microseconds()
+	return (earlier > 0 || l.outage) && earlier+l.last.after(due) > limit.Microseconds()
 }
 
 // overdue returns the reminders among messages that must run ahead of the others, because failing

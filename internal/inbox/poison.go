@@ -54,13 +54,12 @@ func (r *round) runLate(page store.MessagePage) outcome {
 	}
 	if n.starts > min(max(r.queue.limits.Attempts-1, 1), maxIsolatedCrashes) {
 		m.Attempts += n.starts
-		m.Error = fmt.Sprintf("the process crashed during each of the last %d deliveries of this message", n.starts)
-		o, _ := r.queue.bury(m, 0)
+		o, _ := s.bury(m, fmt.Sprintf("the process crashed during each of the last %d deliveries of this message", n.starts), 0)
 		return o
 	}
 	defer s.isolation.enter(n.starts > 0)()
 	unmarked := m
-	unmarked.Error = note{scheduled: n.scheduled, earlier: n.earlier, text: n.text}.String()
+	unmarked.Error = note{scheduled: n.scheduled, earlier: n.earlier, spared: n.spared, text: n.text}.String()
 	n.starts, n.node = n.starts+1, self
 	m.Error = n.String()
 	if err := s.recordFailure(m, false, 0); err != nil {

@@ -1,7 +1,6 @@
 package inbox
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,13 +31,16 @@ type Host interface {
 // Limits are the settings of a type. See deliver.Type.
 type Limits struct {
 	Backlog, Attempts int
-	RollOut           time.Duration
+	RollOut, RetryFor time.Duration
+
+	outage time.Duration // RetryFor for a handler that reports an outage
 }
 
 const (
 	defaultBacklog  = 10_000
 	defaultAttempts = 10
 	defaultRollOut  = 15 * time.Minute
+	defaultOutage   = 24 * time.Hour
 	maxBacklogBytes = 256 << 20 // of one entity
 	maxTypeBacklog  = 1_000_000
 	defaultTimeout  = 30 * time.Second
@@ -79,7 +81,7 @@ type poll struct {
 func newQueue(s *Service, typ string, host Host, l Limits) *Queue {
 	q := &Queue{
 		service: s, ring: store.Ring{Cluster: s.cluster, Type: typ}, host: host,
-		limits: Limits{cmp.Or(l.Backlog, defaultBacklog), cmp.Or(l.Attempts, defaultAttempts), cmp.Or(l.RollOut, defaultRollOut)},
+		limits: l.withDefaults(),
 	}
 	q.sends.Run, q.polls.Run = q.store, q.readReplies
 	q.sends.Overlap = batch.OverlapFor(s.db)

@@ -79,7 +79,7 @@ func (r *round) cancelledLocked(name string) bool {
 // Reminder returns an entity's stored reminder of that name, or the zero Message.
 func (s *Service) Reminder(ctx context.Context, typ, entity, name string) (store.Message, error) {
 	page, err := s.listReminders(ctx, typ, entity, name, 1)
-	if len(page) == 0 || page[0].Reminder != name {
+	if len(page) == 0 || page[0].Reminder != name || page[0].Due == parked {
 		return store.Message{}, err
 	}
 	return page[0], nil

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -27,6 +28,11 @@ type returns struct {
 // AnswerDeadLetters sets the function that returns the answer to a dead letter, if it needs one.
 func (s *Service) AnswerDeadLetters(answer func(store.Message) (_ store.Message, ok bool)) {
 	s.returns.answer.Store(&answer)
+}
+
+// isRequest reports whether a sweep, perhaps of another node, replaces a dead letter.
+func isRequest(dead *store.Message) bool {
+	return extension.RequestID != nil && extension.RequestID(dead.Data) != ""
 }
 
 // request starts a sweep, unless one is running.

@@ -48,7 +48,9 @@ type Node interface {
 // A Service is one node's part in durable messaging. It ends with the node.
 type Service struct {
 	db        store.Inbox
-	reminders store.Reminders // nil if the store is not one
+	reminders store.Reminders       // nil if the store is not one
+	retrier   store.ReminderRetrier // likewise
+	failures  chan struct{}         // a semaphore; see maxFailureWrites
 	cluster   string
 	node      Node
 	observed  *observe.Node
@@ -85,6 +87,8 @@ func Of(n Node) *Service {
 		s.returns.service = s
 		s.link.node, _ = n.(*troupe.Node)
 		s.reminders, _ = db.(store.Reminders)
+		s.retrier, _ = db.(store.ReminderRetrier)
+		s.failures = make(chan struct{}, maxFailureWrites)
 		s.crashes.service, s.crashes.started, s.crashes.lock = s, now(), make(chan struct{}, 1)
 		s.crashes.losses.Store(new(losses))
 		s.crashes.leases = leases
@@ -214,8 +218,19 @@ func (s *Service) request(what string, f func(context.Context) error) error {
 	return err
 }
 
+// writeFailure is request for a write that follows a failed delivery.
+func (s *Service) writeFailure(what string, f func(context.Context) error) error {
+	select {
+	case s.failures <- struct{}{}:
+		defer func() { <-s.failures }()
+		return s.request(what, f)
+	case <-time.After(longestRetry):
+		return fmt.Errorf("%s, behind those of other entities: %w", what, context.DeadlineExceeded)
+	}
+}
+
 func (s *Service) recordFailure(m store.Message, dead bool, next int64) error {
-	return s.request("record a failure", func(ctx context.Context) error { return s.db.RecordFailure(ctx, s.cluster, m, dead, next) })
+	return s.writeFailure("record a failure", func(ctx context.Context) error { return s.db.RecordFailure(ctx, s.cluster, m, dead, next) })
 }
 
 // Name is Host.Name. It returns "" if the message's type is not open on this node. s may be nil.

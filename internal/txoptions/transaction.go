@@ -17,6 +17,8 @@ const (
 	// ErrUndeclared accompanies ErrGaveWay if a participant's node lacks the method. A stored message then waits
 	// only as long as a deployment may take.
 	ErrUndeclared = actor.Error("its node has other code")
+	// ErrAborted accompanies the ErrTemporary of a timeout or a panic, so that a stored message does not take it for an outage.
+	ErrAborted = actor.Error("entity: the method was aborted")
 )
 
 // RetryAfter returns a random pause for a transaction of this age that has given way.

@@ -4,7 +4,11 @@
 import { messageOf, reason, request } from "./api.js";
 import { byId, h, render, visible } from "./dom.js";
 
-/** @typedef {{label: string, effect: string, form?: Record<string, string>, danger?: boolean}} Action */
+/**
+ * An action with run makes its own requests. It stops once say returns false, because the dialog was closed.
+ * @typedef {(headers: Record<string, string>, say: (text: string) => boolean) => Promise<void>} Run
+ * @typedef {{label: string, effect: string, form?: Record<string, string>, danger?: boolean, run?: Run}} Action
+ */
 
 const dialog = byId("dialog", HTMLDialogElement);
 const select = byId("operation", HTMLSelectElement);
@@ -19,6 +23,7 @@ function open(title, path, actions) {
   const outcome = h("span", {}); // a late response must not appear in the next dialog
   byId("outcome", HTMLElement).replaceChildren(outcome);
   render("title", title);
+  byId("letter-filter", HTMLElement).hidden = !actions[0].run;
   select.replaceChildren(...actions.map((a) => h("option", {}, a.label)));
   const describe = () => {
     const { label, effect, danger } = actions[select.selectedIndex];
@@ -30,14 +35,19 @@ function open(title, path, actions) {
   describe();
   byId("action", HTMLFormElement).onsubmit = async (event) => {
     event.preventDefault();
-    const { form } = actions[select.selectedIndex];
+    const { form, run } = actions[select.selectedIndex];
     const headers = { Authorization: `Bearer ${byId("token", HTMLInputElement).value.trim()}` };
     confirm.disabled = true;
-    try {
-      const body = await request(path, form ? { headers, method: "PUT", body: new URLSearchParams(form) } : { headers });
-      // Stored data is not parsed, because that would round 64-bit integers.
-      outcome.textContent = visible(form ? (messageOf(body) ?? "Done") : body);
+    /** @param {string} text */
+    const say = (text) => {
+      outcome.textContent = visible(text);
       outcome.classList.remove("bad");
+      return dialog.open && outcome.isConnected;
+    };
+    try {
+      if (run) await run(headers, say);
+      else if (form) say(messageOf(await request(path, { headers, method: "PUT", body: new URLSearchParams(form) })) ?? "Done");
+      else say(await request(path, { headers })); // not parsed, because that would round 64-bit integers
     } catch (error) {
       outcome.textContent = visible(reason(error));
       outcome.classList.add("bad");
@@ -74,6 +84,45 @@ export function manageDeadLetter(id) {
     change("Retry", "Puts the message back in its inbox."),
     change("Discard", "Deletes the message permanently.", true),
   ]);
+}
+
+/** @param {string} type */
+export function manageDeadLetters(type) {
+  const inputs = ["type", "id", "error"].map((name) => byId(`letter-${name}`, HTMLInputElement));
+  for (const input of inputs) input.value = input.name === "type" ? type : "";
+  let counted = { filter: "", until: 0 };
+  /** @param {string} operation @param {boolean} dry @returns {Run} */
+  const all = (operation, dry) => async (headers, say) => {
+    const filter = String(new URLSearchParams(inputs.filter((i) => i.value !== "").map((i) => [i.name, i.value])));
+    if (!dry && (filter !== counted.filter || counted.until === 0)) throw new Error("Make a dry run with these filters first.");
+    const body = new URLSearchParams({ operation, dryRun: String(dry) });
+    let [done, cancelled, kept, until, after] = [0, 0, 0, dry ? 0 : counted.until, 0];
+    do {
+      /** @type {{done: number, cancelled: number, kept: number, until: number, next?: number}} */
+      const part = JSON.parse(await request(`dead-letters?${filter}&after=${after}&until=${until}`, { headers, method: "PUT", body }));
+      [done, cancelled, kept, until, after] = [done + part.done, cancelled + part.cancelled, kept + part.kept, part.until, part.next ?? 0];
+      const shown = say([
+        dry ? `Matching: ${done + cancelled + kept}. Nothing was changed.` : `${operation}: ${done} done.`, after > 0 && "Working…",
+        cancelled > 0 && `Cancelled reminders, which a retry discards: ${cancelled}.`,
+        kept > 0 && `Reminders that may have been cancelled, to check and retry singly: ${kept}.`,
+      ].filter(Boolean).join("\n"));
+      if (!shown) return;
+    } while (after > 0);
+    counted = { filter, until };
+  };
+  open("Dead letters", "", [
+    { label: "Dry run", effect: "Counts the dead letters that match. Then choose Retry or Discard.", run: all("Retry", true) },
+    { label: "Retry", effect: "Puts them at the end of their inboxes, each entity's in order. Closing this dialog stops it.", run: all("Retry", false) },
+    { label: "Discard", effect: "Deletes them permanently. Closing this dialog stops it.", run: all("Discard", false), danger: true },
+  ]);
+}
+
+/** @param {string} type @param {string} queryId */
+export function manageFailingMessage(type, queryId) {
+  open("Failing message", `inbox?type=${encodeURIComponent(type)}&id=${queryId}`, [{
+    label: "Set aside", form: { operation: "SetAside" }, danger: true,
+    effect: "Makes it a dead letter, so that later messages run before it. If it is a request or the call of a run, that fails.",
+  }]);
 }
 
 /** @param {string} name */

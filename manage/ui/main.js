@@ -1,7 +1,7 @@
 // Polls the overview and draws the page.
 
 /** @import {Overview} from "./api.js" */
-import { manageDeadLetter, manageProjection } from "./actions.js";
+import { manageDeadLetter, manageDeadLetters, manageProjection } from "./actions.js";
 import * as api from "./api.js";
 import { renderCharts } from "./charts.js";
 import { button, byId, clock, count, duration, h, plural, render, sum, table, visible } from "./dom.js";
@@ -107,7 +107,8 @@ async function renderDeadLetters(o) {
   lettersDue = Infinity;
   try {
     const letters = total > 0 ? await api.deadLetters() : [];
-    render("letters", table(["Entity", "Type", "Error", "Actions"], letters.map((d) => [
+    const many = letters.length > 1 && button("Retry or discard many", () => manageDeadLetters(letters[0].type), { id: "many-letters" });
+    render("letters", many, table(["Entity", "Type", "Error", "Actions"], letters.map((d) => [
       entityLink(d.type, d.entity), d.type, h("p", {}, d.error.split("\n")[0]),
       button("Manage", () => manageDeadLetter(d.id), { "aria-label": `Manage dead letter ${d.id}` }),
     ]), "No dead letters."), letters.length > 0 && total > letters.length && h("small", {}, `The oldest ${letters.length} of ${count(total)}.`));

@@ -67,7 +67,7 @@ export async function showEntity(type, queryId) {
   unlock.hidden = true;
   panel.hidden = false;
   panel.focus();
-  const read = async () => !workflow && hasToken() && storedData(await stored(type, queryId));
+  const read = async () => !workflow && hasToken() && storedData(await stored(type, queryId), type, queryId);
   const [result, data] = await Promise.all([explain(type, queryId).catch(failure), withToken(unlock, () => showEntity(type, queryId), read).catch(failure)]);
   if (turn !== searches) return;
   render("entity-why", title(), result);

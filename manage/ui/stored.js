@@ -1,7 +1,8 @@
 // Draws what the store holds for one entity.
 
 /** @import {Stored} from "./api.js" */
-import { excerpt, h, moment, plural } from "./dom.js";
+import { manageFailingMessage } from "./actions.js";
+import { button, excerpt, h, moment, plural } from "./dom.js";
 
 /** @param {string} title @param {string} note @param {Element[]} items */
 const list = (title, note, items) => h("div", {}, h("h3", {}, title, " ", h("small", {}, note)),
@@ -10,8 +11,9 @@ const list = (title, note, items) => h("div", {}, h("h3", {}, title, " ", h("sma
 /** @param {{attempts?: number, error?: string}} item */
 const failure = ({ attempts, error }) => error && h("p", { class: "bad" }, attempts ? `${plural(attempts, "failed attempt", "failed attempts")}: ${error}` : error);
 
-/** @param {Stored} s */
-export function storedData(s) {
+/** @param {Stored} s @param {string} type @param {string} queryId */
+export function storedData(s, type, queryId) {
+  const failing = s.messages.find((m) => m.attempts);
   const none = s.deleted ? "The entity was deleted." : s.seq === 0 ? "No state is stored." : "The state cannot be shown as JSON.";
   return h("div", { class: "columns" },
     h("div", { id: "state" }, h("h3", {}, "State ", h("small", {}, s.state && `at sequence number ${s.stateSeq}`)),
@@ -21,5 +23,6 @@ export function storedData(s) {
     list("Reminders", s.moreReminders ? `the first ${s.reminders.length}` : "", s.reminders.map((r) =>
       h("li", {}, r.name, " ", h("small", {}, [r.method && `calls ${r.method}`, `due ${moment(r.due)}`, r.repeat].filter(Boolean).join(", ")), failure(r)))),
     list("Pending messages", s.moreMessages ? `the first ${s.messages.length}` : "", s.messages.map((m) =>
-      h("li", {}, m.method ?? "message", " ", h("small", {}, `sent ${moment(m.sent)}`, m.due && `, due ${moment(m.due)}`), m.argument && excerpt(m.argument, false), failure(m)))));
+      h("li", {}, m.method ?? "message", " ", h("small", {}, `sent ${moment(m.sent)}`, m.due && `, due ${moment(m.due)}`), m.argument && excerpt(m.argument, false), failure(m),
+        m === failing && button("Set aside", () => manageFailingMessage(type, queryId), { id: "set-aside" })))));
 }

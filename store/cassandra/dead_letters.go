@@ -2,7 +2,9 @@ package cassandra
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -137,4 +139,27 @@ func (d deadLetters) EraseDeadLetters(ctx context.Context, r store.Ring, id stri
 		})
 	}
 	return err
+}
+
+// RetryReminder implements [store.ReminderRetrier].
+func (d deadLetters) RetryReminder(ctx context.Context, cluster string, letter int64, m store.Message, due int64) (found bool, err error) {
+	errGone := errors.New("the reminder or its dead letter is gone")
+	err = d.entities.change(ctx, d.entities.recipient(cluster, m.Type, m.Entity), func(t *txn) error {
+		if l, err := d.entities.take(ctx, t, dead, store.Position{ID: letter}); l == nil {
+			return cmp.Or(err, errGone)
+		}
+		reminder, err := d.entities.take(ctx, t, timed, m.Position)
+		if reminder == nil {
+			return cmp.Or(err, errGone)
+		}
+		if due != 0 {
+			reminder.body.Due, reminder.body.Attempts, reminder.body.Error = due, 0, []byte(m.Error)
+			t.add(reminder.body)
+		}
+		return err
+	})
+	if errors.Is(err, errGone) {
+		return false, nil
+	}
+	return err == nil, err
 }

@@ -40,6 +40,7 @@ var _ interface {
 	store.Confirmer
 	store.BacklogCounter
 	store.DeadLetterEraser
+	store.ReminderRetrier
 	store.Reminders
 	store.Purger
 	store.Indexer

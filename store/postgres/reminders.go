@@ -53,3 +53,19 @@ func (s *Store) DeleteReminder(ctx context.Context, r store.Ring, entity, name s
 	err := s.query(ctx, "delete a reminder of", r.String(), q)
 	return deleted.rows > 0, err
 }
+
+// RetryReminder implements [store.ReminderRetrier]. The reminder gets a new ID, because the hints assume that no
+// known row becomes due earlier.
+func (s *Store) RetryReminder(ctx context.Context, cluster string, letter int64, m store.Message, due int64) (found bool, err error) {
+	const ofMessage = ` WHERE cluster = $1 AND type = $2 AND entity = $3 AND due = $4 AND id = $5`
+	change := `UPDATE inbox_messages SET id = DEFAULT, attempts = 0, error = $7, due = $8`
+	if due == 0 {
+		change = `DELETE FROM inbox_messages`
+	}
+	q := indexed()
+	changed := q.add(`WITH l AS (
+	DELETE FROM inbox_dead_letters WHERE cluster = $1 AND id = $6 AND EXISTS (SELECT FROM inbox_messages`+ofMessage+` FOR UPDATE) RETURNING id
+) `+change+ofMessage+` AND EXISTS (SELECT FROM l)`, cluster, m.Type, store.EntityKey(m.Entity), m.Due, m.ID, letter, m.Error, due)
+	err = s.query(ctx, "retry a reminder of", m.Type, q)
+	return changed.rows > 0, err
+}

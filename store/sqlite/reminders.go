@@ -52,3 +52,17 @@ func (s *Store) DeleteReminder(ctx context.Context, r store.Ring, entity, name s
 	})
 	return found, err
 }
+
+// RetryReminder implements [store.ReminderRetrier].
+func (s *Store) RetryReminder(ctx context.Context, cluster string, letter int64, m store.Message, due int64) (found bool, err error) {
+	r, entity := store.Ring{Cluster: cluster, Type: m.Type}, store.EntityKey(m.Entity)
+	err = s.session(ctx, "retry a reminder of", r, false, func(q *session) {
+		found = q.exec(`DELETE FROM inbox_dead_letters WHERE cluster = ?1 AND id = ?6 AND EXISTS (SELECT 1 FROM inbox_messages`+ofMessage+`)`,
+			cluster, m.Type, entity, m.Due, m.ID, letter) > 0
+		if found {
+			acknowledge(q, r, entity, store.Ack{Position: m.Position, Next: due})
+			q.exec(`UPDATE inbox_messages SET error = ?6`+ofMessage, cluster, m.Type, entity, due, m.ID, m.Error)
+		}
+	})
+	return found, err
+}

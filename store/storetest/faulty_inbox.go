@@ -77,3 +77,12 @@ func (f *Faulty) EraseDeadLetters(ctx context.Context, r store.Ring, entity stri
 	_, err := through(ctx, f, func(ctx context.Context) (bool, error) { return true, db.EraseDeadLetters(ctx, r, entity) })
 	return err
 }
+
+// RetryReminder implements [store.ReminderRetrier].
+func (f *Faulty) RetryReminder(ctx context.Context, cluster string, letter int64, m store.Message, due int64) (found bool, err error) {
+	db, ok := f.store.(store.ReminderRetrier)
+	if !ok {
+		return false, fmt.Errorf("%w: %T is not a store.ReminderRetrier", errors.ErrUnsupported, f.store)
+	}
+	return through(ctx, f, func(ctx context.Context) (bool, error) { return db.RetryReminder(ctx, cluster, letter, m, due) })
+}

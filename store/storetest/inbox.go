@@ -23,6 +23,7 @@ func ofInbox() []test {
 		{"InboxReminders", onInbox(testReminders)},
 		{"InboxReminderEdits", onInbox(testReminderEdits)},
 		{"InboxDeadLetters", onInbox(testDeadLetters)},
+		{"InboxRetryReminder", onInbox(testRetryReminder)},
 		{"InboxEraseDeadLetters", onInbox(testEraseDeadLetters)},
 		{"InboxRepeatedDeadLetters", onInbox(testRepeatedDeadLetters)},
 	}
@@ -283,4 +284,40 @@ func testRepeatedDeadLetters(j *inboxTest) {
 		kept += l.Error
 	}
 	j.equal([]any{kept, err}, []any{"023456", nil})
+}
+
+func testRetryReminder(j *inboxTest) {
+	const distant = 1 << 57
+	ctx := wait(j.t)
+	db, ok := j.in.(store.ReminderRetrier)
+	if ok {
+		_, err := db.RetryReminder(ctx, "c", 1, reminder("r", 9), 0)
+		ok = !errors.Is(err, errors.ErrUnsupported)
+	}
+	if !ok {
+		return // the interface is optional
+	}
+	j.equal(j.mail(0, store.Mail{Cancels: []string{"r"}, Outbox: []store.Message{reminder("r", 9)}}), nil)
+	for _, due := range []int64{50, 0} {
+		m := j.expect("a", "r", 0)[0]
+		j.equal(j.in.RecordFailure(ctx, "c", m, true, distant), nil)
+		_, err := j.in.Pending(ctx, "c", store.Position{}, 100, 10) // a store may remember that nothing is due
+		letters, failed := j.in.DeadLetters(ctx, "c", 0, 10)
+		j.equal([]any{len(letters), err, failed}, []any{1, nil, nil})
+		retry := func(letter int64, want bool) {
+			found, err := db.RetryReminder(ctx, "c", letter, m, due)
+			j.equal([]any{found, err}, []any{want, nil})
+		}
+		retry(letters[0].ID, false)
+		m.Due, m.Error = distant, "note"
+		retry(letters[0].ID+1, false)
+		j.expect("a", "", distant)
+		retry(letters[0].ID, true)
+		retry(letters[0].ID, false)
+		if due != 0 {
+			got := j.expect("a", "r", 0)[0]
+			j.equal([]any{got.Due, got.Reminder, got.Error}, []any{due, "r", "note"})
+		}
+	}
+	j.expect("a", "", 0)
 }

@@ -121,7 +121,7 @@ var rules = []rule{
 	{at: "shard", may: "internal/extension internal/ringleases internal/shardlayout intercept internal/printable internal/observe . actor internal/drops internal/layout internal/member internal/node/remote placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/replicated shard/internal/ring shard/internal/shardid shard/internal/transfer internal/window store transport wire"},
 	{at: "internal/schedule", may: "actor"},
 	{at: "internal/txoptions", may: "actor store"},
-	{at: "internal/inbox", may: "internal/txoptions internal/ringleases internal/codecwait internal/pace internal/printable intercept internal/observe . actor internal/batch internal/drops internal/schedule store transport wire"},
+	{at: "internal/inbox", may: "internal/extension internal/txoptions internal/ringleases internal/codecwait internal/pace internal/printable intercept internal/observe . actor internal/batch internal/drops internal/schedule store transport wire"},
 	{at: "deliver", may: "internal/outage internal/observe . actor internal/inbox internal/schedule shard store wire"},
 	{at: "deliver/cron", may: "actor deliver internal/schedule", libs: "github.com/netresearch/go-cron"},
 	{at: "internal/statecheck", may: "internal/codecwait internal/erased"},
@@ -131,7 +131,7 @@ var rules = []rule{
 	{at: "internal/work", may: "internal/codecwait internal/limit . internal/extension intercept internal/observe internal/pace internal/printable shard store"},
 	{at: "internal/seal", may: "internal/codecwait internal/structure internal/erased wire"},
 	{at: "internal/stream", may: "internal/codecwait actor internal/erased internal/statecheck internal/work wire"},
-	{at: "persist", may: "internal/member internal/printable internal/codecwait internal/seal internal/extension internal/txoptions internal/erased internal/pace internal/statecheck internal/structure internal/observe actor internal/inbox internal/batch internal/drops shard store wire"},
+	{at: "persist", may: "internal/errtree internal/member internal/printable internal/codecwait internal/seal internal/extension internal/txoptions internal/erased internal/pace internal/statecheck internal/structure internal/observe actor internal/inbox internal/batch internal/drops shard store wire"},
 	{at: "internal/viewcache", may: "internal/observe"},
 	{at: "internal/live", may: "actor internal/member internal/observe internal/printable shard store"},
 	{at: "internal/index", may: ". actor internal/batch internal/erased internal/inbox internal/margin internal/observe internal/printable internal/statecheck persist shard store"},
@@ -159,7 +159,7 @@ var rules = []rule{
 	{at: "manage/otel", may: "intercept internal/errtree", libs: "go.opentelemetry.io/otel"},
 	{at: "app", may: ". internal/upgraded internal/accept internal/drops internal/textfile discover entity internal/drivers internal/exporters internal/headroom manage shard store store/dsn transport", libs: "github.com/agnivade/levenshtein github.com/caarlos0/env/v11"},
 	{at: "app/otlp", may: "internal/exporters manage/otel", libs: "go.opentelemetry.io"},
-	{at: "cmd/troupe", may: "internal/console internal/index internal/storecopy internal/drivers internal/reshard store internal/release internal/textfile deliver entity store/dsn internal/printable manage store/cassandra store/postgres store/sqlite workflow", libs: "github.com/spf13/cobra"},
+	{at: "cmd/troupe", may: "internal/inbox internal/console internal/index internal/storecopy internal/drivers internal/reshard store internal/release internal/textfile deliver entity store/dsn internal/printable manage store/cassandra store/postgres store/sqlite workflow", libs: "github.com/spf13/cobra"},
 
 	// For tests only: nothing above imports them.
 	{at: "internal/member/membertest", may: "internal/member"},

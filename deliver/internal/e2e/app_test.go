@@ -40,6 +40,8 @@ type slowStore struct {
 	enqueues    atomic.Int64
 	refuse      atomic.Bool // the next commit
 	enqueueTime time.Duration
+	removeTime  time.Duration
+	removals    atomic.Int64 // of dead letters, until one has an unknown outcome
 	committed   atomic.Pointer[func()]
 }
 

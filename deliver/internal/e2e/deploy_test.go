@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -101,7 +102,7 @@ func TestFailingReminderDelaysNothingElse(t *testing.T) {
 				case "tick":
 					ticks.Add(1)
 				case "error":
-					return entity.ErrTemporary
+					return errors.New("bug")
 				case "panic":
 					panic(text)
 				}

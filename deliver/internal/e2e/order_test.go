@@ -80,7 +80,7 @@ func TestFailingMessagesDelayAReminderByOneMessagesRetries(t *testing.T) {
 				}
 				a.ringsBy(rings, due+c.limit)
 				a.equal(len(a.deadLetters()), 1)
-			})
+			}, entity.Attempts(10))
 		})
 	}
 }
@@ -110,7 +110,7 @@ func TestMessagesThatAReminderPassesKeepTheirRetriesAndOrder(t *testing.T) {
 			last = at
 		}
 		a.equal(slices.DeleteFunc(a.lines("a")[1:], func(s string) bool { return s == "ring" }), texts[5:])
-	})
+	}, entity.Attempts(10))
 }
 
 func TestAReminderKeepsItsWaitOverAMove(t *testing.T) {
@@ -126,7 +126,7 @@ func TestAReminderKeepsItsWaitOverAMove(t *testing.T) {
 					a.restartAll(0)
 				}
 				a.ringsBy(rings, 30*time.Second+oneRetry+10*time.Second)
-			})
+			}, entity.Attempts(10))
 		})
 	}
 }
@@ -155,7 +155,7 @@ func TestReminderDoesNotOvertakeEarlierMessages(t *testing.T) {
 				time.Sleep(time.Minute)
 				healthy := slices.DeleteFunc(slices.Clone(c.texts), func(s string) bool { return s == "bad" })
 				a.equal(slices.Index(a.lines("a"), "ring"), 1+len(healthy))
-			})
+			}, entity.Attempts(10))
 		})
 	}
 }

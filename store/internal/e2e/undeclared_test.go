@@ -234,3 +234,38 @@ func deleteManyRuns(t *testing.T, db *countingStore) {
 		}
 	}
 }
+
+func TestARenamedTaskIsNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, desks := store.NewMemory(), entity.Stored[int]("desk")
+		old, renamed := entity.NewTask[int, int]("mail"), entity.NewTask[int, int]("email")
+		done := entity.Method(desks, "done", func(n *int, _ entity.Ctx, _ entity.Result[int]) (int, error) { return *n, nil })
+		open := entity.Method(desks, "open", func(_ *int, c entity.Ctx, n int) (int, error) { entity.Start(c, old, n, done); return n, nil })
+		task, few := old, entity.Sharding{Shards: 2}
+		c := troupetest.New(t, 2, func(n *troupe.Node) (*entity.Client[int], error) {
+			must(t, task.Join(n, func(ctx context.Context, i int) (int, error) {
+				if i%2 == 0 {
+					<-ctx.Done()
+				}
+				return 0, entity.ErrTemporary
+			}, few))
+			return desks.Join(n, few)
+		}, func(_ int, c *troupe.Config) { c.Store = db })
+		for i := range 50 {
+			_, err := open(t.Context(), c.App(0), "a", i)
+			must(t, err)
+		}
+		for i, named := range []bool{false, true, false} { // one node is renamed, both are, and one is rolled back
+			task = []*entity.Task[int, int]{renamed, renamed, old}[i]
+			must(t, c.Leave(i%2))
+			must(t, c.Restart(i%2))
+			time.Sleep(30 * time.Second)
+			for node := range 2 {
+				why := fmt.Sprint(c.Node(node).Why().Waits)
+				if strings.Contains(why, `no member declares task "mail", which has 50 open`) != named {
+					t.Errorf("after deployment %d, /why of node %d has %s", i, node, why)
+				}
+			}
+		}
+	})
+}

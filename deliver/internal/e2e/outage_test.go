@@ -1,0 +1,196 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
+	"github.com/troupe-go/troupe/manage"
+)
+
+var errOutage = fmt.Errorf("the bank is down: %w", entity.ErrTemporary)
+
+// api sends "METHOD PATH FORM" to the management API, and matches the status and the body, which it returns.
+func (a *app) api(request, want string) []byte {
+	a.t.Helper()
+	const token = "0123456789abcdef"
+	handler, err := manage.Handler(a.Node(0), manage.Options{Token: token})
+	a.is(err, nil)
+	parts, w := strings.Split(request+" ", " "), httptest.NewRecorder()
+	r := httptest.NewRequestWithContext(a.t.Context(), parts[0], parts[1], strings.NewReader(parts[2]))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	r.Header.Set("Authorization", "Bearer "+token)
+	handler.ServeHTTP(w, r)
+	if got := fmt.Sprint(w.Code, w.Body); !regexp.MustCompile(want).MatchString(got) {
+		a.t.Fatalf("%s: got %s, want %s", request, got, want)
+	}
+	return w.Body.Bytes()
+}
+
+// failFor has the method fail for a while, except for the texts "set", which sets a reminder, and "ring".
+func (a *app) failFor(d time.Duration, fail func() error) {
+	end := time.Now().Add(d)
+	a.on = func(c entity.Ctx, text string) error {
+		if text == "set" {
+			a.add.Remind(c, "r", deliver.After(10*time.Second), "ring")
+		} else if text != "ring" && time.Now().Before(end) {
+			return fail()
+		}
+		return nil
+	}
+}
+
+// sendThroughFaults sends a message every 20 s for 15 minutes, over a move and a crash of all nodes.
+func (a *app) sendThroughFaults() (sent []string) {
+	for i := range 45 {
+		sent = append(sent, fmt.Sprint(i))
+		a.send("a", sent[i])
+		time.Sleep(20 * time.Second)
+		switch i {
+		case 5:
+			a.api("GET /why?type=notes&id=a", `^200.*wait for the first.*bank is down.*set-aside notes`)
+			owner := a.owner("a")
+			a.is(a.Leave(owner), nil)
+			a.is(a.Restart(owner), nil)
+		case 15:
+			a.restartAll(time.Second)
+		}
+	}
+	a.equal(a.deadLetters(), "[]")
+	return sent
+}
+
+func TestMessagesOutlastAnOutageInOrder(t *testing.T) {
+	bothPlacements(t, func(a *app) {
+		a.failFor(10*time.Minute, func() error { return errOutage })
+		a.start(2)
+		sent := a.sendThroughFaults()
+		a.equal(a.lines("a"), sent)
+	})
+}
+
+func TestRetryForHoldsMessagesAndRemindersOverABadRelease(t *testing.T) {
+	inBubble(t, func(a *app) {
+		a.failFor(10*time.Minute, func() error { panic("the bank is down") })
+		a.start(2)
+		a.send("b", "set", "pay")
+		sent := a.sendThroughFaults()
+		a.equal(a.lines("a"), sent)
+		a.equal(a.lines("b"), "[set pay ring]")
+	}, entity.RetryFor(entity.Forever))
+}
+
+func TestWhenAMessageIsGivenUp(t *testing.T) {
+	for name, tt := range map[string]struct {
+		err     error
+		options []entity.Option
+		after   time.Duration
+	}{
+		"outage":               {errOutage, nil, 24 * time.Hour},
+		"outage with Attempts": {errOutage, []entity.Option{entity.Attempts(10)}, 51 * time.Second},
+		"outage with RetryFor": {errOutage, []entity.Option{entity.RetryFor(5 * time.Minute)}, 5 * time.Minute},
+		"timeout":              {context.DeadlineExceeded, nil, 51 * time.Second},
+		"bug with RetryFor":    {errors.New("bug"), []entity.Option{entity.RetryFor(5 * time.Minute)}, 5 * time.Minute},
+		"refusal":              {entity.Error("no"), []entity.Option{entity.RetryFor(entity.Forever)}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(a *app) {
+				a.failFor(48*time.Hour, func() error { return tt.err })
+				a.start(1)
+				end := time.Now().Add(tt.after)
+				a.send("a", "x", "ring")
+				if tt.after > time.Hour {
+					a.restartAll(tt.after - 5*time.Minute)
+				}
+				time.Sleep(time.Until(end) - time.Second)
+				a.equal(a.deadLetters(), "[]")
+				time.Sleep(32 * time.Second)
+				a.equal(a.deadLetters()[0].Error, tt.err)
+				a.equal(a.lines("a"), "[ring]")
+			}, tt.options...)
+		})
+	}
+}
+
+func TestAnOutageLeavesAllAttemptsForOtherFailures(t *testing.T) {
+	inBubble(t, func(a *app) {
+		calls := 0
+		a.failFor(time.Hour, func() error {
+			if calls++; calls <= 15 {
+				return errOutage
+			}
+			return errors.New("bug")
+		})
+		a.start(1)
+		a.send("a", "x")
+		time.Sleep(10 * time.Minute)
+		a.equal(a.deadLetters()[0].Attempts, 25)
+	})
+}
+
+func TestAReminderPassesAWaitingMessageThatAnOperatorSetsAside(t *testing.T) {
+	inBubble(t, func(a *app) {
+		a.failFor(time.Hour, func() error { return errOutage })
+		a.start(1)
+		a.send("a", "set", "x", "ring")
+		time.Sleep(30 * time.Second)
+		a.equal(a.lines("a"), "[set]")
+		time.Sleep(32 * time.Second)
+		a.equal(a.lines("a"), "[set ring]")
+		a.api("GET /why", `^200.*2 durable messages.*bank is down`)
+		a.api("PUT /inbox?type=notes operation=SetAside", `^400`)
+		a.api("PUT /inbox?type=notes&id=a operation=SetAside", `^200`)
+		a.api("PUT /inbox?type=notes&id=a operation=SetAside", `^404`)
+		time.Sleep(30 * time.Second)
+		a.equal(a.lines("a"), "[set ring ring]")
+		a.equal(a.deadLetters()[0].Error, "set aside by an operator: "+errOutage.Error())
+	})
+}
+
+func TestAReminderThatMeetsTheSameOutageStaysBehindEarlierMessages(t *testing.T) {
+	inBubble(t, func(a *app) {
+		end := time.Now().Add(5 * time.Minute)
+		a.on = func(c entity.Ctx, text string) error {
+			if text == "set" {
+				a.add.Remind(c, "unpaid", deliver.After(10*time.Second), "lapse")
+			} else if time.Now().Before(end) {
+				return errOutage
+			}
+			return nil
+		}
+		a.start(1)
+		a.send("a", "set", "pay")
+		time.Sleep(6 * time.Minute)
+		a.equal(a.lines("a"), "[set pay lapse]")
+	})
+}
+
+// The full sizes exceed the entities that a node keeps track of, and those that it works on at once.
+func TestWaitingEntitiesDoNotStarveOthers(t *testing.T) {
+	for hang, waiting := range map[time.Duration]int{0: tier.Size(50, 66_000), 25 * time.Second: tier.Size(50, 9000)} {
+		inBubble(t, func(a *app) {
+			a.failFor(time.Hour, func() error { time.Sleep(hang); return errOutage })
+			a.start(1)
+			for i := range waiting {
+				a.send(fmt.Sprint(i), "x")
+			}
+			time.Sleep(2*hang + time.Second)
+			for i := range 5 {
+				a.send(fmt.Sprint("healthy", i), "ring")
+				time.Sleep(100 * time.Millisecond)
+				a.equal(a.lines(fmt.Sprint("healthy", i)), "[ring]")
+				time.Sleep(hang / 5)
+			}
+			a.equal(a.stored(), waiting)
+			a.Kill(0)
+		})
+	}
+}
