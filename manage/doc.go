@@ -45,6 +45,7 @@
 //	POST   /call?type=T&id=ID&method=M with Options.AllowCalls; a JSON body, &key=K, &timeout=D or &watch=true
 //	PUT    /workflows/{name}/run?id=ID operation=Cancel, Retry, Wake, Delete, Terminate (reason=TEXT) or
 //	                                   Restart (from=STEP or fromBeginning=true, dryRun=true); see [RunRestart]
+//	                                   or RestartWithKeys (also newKeys=["STEP"])
 //	POST   /cluster/members            address=A: this node joins through A
 //	PUT    /cluster/members/{address}  operation=Leave or Down; Drain or Resume
 //	DELETE /cluster/members/{address}  it leaves

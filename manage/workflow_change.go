@@ -3,6 +3,7 @@ package manage
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -18,7 +19,7 @@ import (
 // RunRestart is the response to the operation Restart.
 type RunRestart struct {
 	Message  string              `json:"message"`
-	Repeated []workflow.StepInfo `json:"repeated"` // the first 1,000 steps and calls that had succeeded and are repeated
+	Repeated []workflow.StepInfo `json:"repeated"` // the first 1,000 of Manager.Restart, those in doubt first
 	Total    int                 `json:"total"`    // all of those
 }
 
@@ -26,6 +27,8 @@ type RunRestart struct {
 type runChange struct {
 	operation, reason, from string
 	fromBeginning, dryRun   bool
+	needsKeys               bool            // it is refused if a key is in doubt
+	newKeys                 []string        // nil unless the keys are chosen
 	expect                  workflow.Status // the run must have it; empty for a request that names one run
 }
 
@@ -39,12 +42,21 @@ var (
 
 func parseRunChange(form func(string) string) (runChange, error) {
 	c := runChange{operation: strings.ToLower(form("operation")), reason: form("reason"), from: form("from"), expect: workflow.Status(form("expect"))}
-	var beginningErr, dryErr error
+	if c.operation == "restartwithkeys" { // its own name, because release 0.5.0 would ignore the field
+		c.operation = "restart"
+		if err := json.Unmarshal([]byte(form("newKeys")), &c.newKeys); err != nil || c.newKeys == nil {
+			return c, errors.New("newKeys must be a JSON array of the names of steps, which may be empty")
+		}
+	}
+	var beginningErr, dryErr, keysErr error
+	c.needsKeys, keysErr = strconv.ParseBool(cmp.Or(form("needsKeys"), "false"))
 	c.fromBeginning, beginningErr = strconv.ParseBool(cmp.Or(form("fromBeginning"), "false"))
 	c.dryRun, dryErr = strconv.ParseBool(cmp.Or(form("dryRun"), "false"))
 	switch {
-	case beginningErr != nil || dryErr != nil:
-		return c, errors.New("fromBeginning and dryRun must be true or false")
+	case beginningErr != nil || dryErr != nil || keysErr != nil:
+		return c, errors.New("needsKeys, fromBeginning and dryRun must be true or false")
+	case c.newKeys == nil && form("newKeys") != "":
+		return c, errors.New("only RestartWithKeys takes newKeys")
 	case c.operation != "restart" && (c.from != "" || c.fromBeginning || c.dryRun):
 		return c, errors.New("only Restart takes from, fromBeginning and dryRun")
 	case c.from != "" && c.fromBeginning:
@@ -100,12 +112,28 @@ func (c runChange) restart(ctx context.Context, m *workflow.Manager, id string) 
 	if c.fromBeginning {
 		options = append(options, workflow.FromBeginning())
 	}
+	if c.newKeys != nil {
+		options = append(options, workflow.NewKeys(c.newKeys...))
+	} else if c.needsKeys && !c.dryRun {
+		planned, err := m.Restart(ctx, id, append(options, workflow.DryRun())...)
+		if i := slices.IndexFunc(planned, inDoubt); i >= 0 {
+			err = fmt.Errorf("%w: choose the key of step %q, whose outcome is unknown and which a compensation may have undone", workflow.ErrCannotRestart, planned[i].Name)
+		}
+		if err != nil {
+			return RunRestart{}, err
+		}
+	}
 	if c.dryRun {
 		options, text = append(options, workflow.DryRun()), "The run can be restarted; nothing was changed"
 	}
 	repeated, err := m.Restart(ctx, id, options...)
+	if i := slices.IndexFunc(repeated, inDoubt); i >= 0 {
+		repeated = slices.Concat(repeated[i:], repeated[:i])
+	}
 	return RunRestart{text, append([]workflow.StepInfo{}, repeated[:min(len(repeated), store.MaxPage)]...), len(repeated)}, err
 }
+
+func inDoubt(s workflow.StepInfo) bool { return s.Key != "" }
 
 // outdated reports whether an error means that the run has changed since the client selected it.
 func (c runChange) outdated(err error) bool {

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,17 +111,21 @@ type childCheck struct {
 	m      *manager
 	chosen bool
 	seen   map[[2]string]bool // by type and ID
+	prefix string             // the steps that lead to the run that is being checked
+	doubts *[]StepInfo        // of all runs
 }
 
-// checkChildren returns the steps whose children repeat work that had succeeded, or [ErrCannotRestart] if a child
-// cannot do its work again.
-func (m *manager) checkChildren(ctx context.Context, id string, p restart) (map[*step]bool, error) {
-	return childCheck{m, p.chosen, map[[2]string]bool{}}.check(ctx, parent{Type: TypePrefix + m.kind.name, ID: id}, p)
+// checkChildren returns the steps whose children repeat work that had succeeded, and the steps in doubt of the run
+// and of its children. It returns [ErrCannotRestart] if a child cannot do its work again, or a step get its chosen key.
+func (m *manager) checkChildren(ctx context.Context, id string, p restart) (repeating map[*step]bool, doubts []StepInfo, err error) {
+	repeating, err = childCheck{m, p.chosen, map[[2]string]bool{}, "", &doubts}.check(ctx, parent{Type: TypePrefix + m.kind.name, ID: id}, p)
+	return repeating, doubts, cmp.Or(err, p.keys.check(doubts))
 }
 
 func (c childCheck) check(ctx context.Context, of parent, p restart) (map[*step]bool, error) {
 	const atOnce = 32
 	c.seen[[2]string{of.Type, of.ID}] = true
+	*c.doubts = append(*c.doubts, p.doubts(c.prefix)...)
 	whole, repeating := p.wholeChildren(), map[*step]bool{}
 	for steps := range slices.Chunk(p.children(), atOnce) {
 		children, err := c.read(ctx, steps)
@@ -156,6 +161,7 @@ func (c childCheck) checkOne(ctx context.Context, s *step, r repetition, h *hist
 	if !h.family.onlyFor(r.of.Type, r.of.ID) { // a new run takes its place
 		return repeats, nil
 	}
+	c.prefix += s.Step + "/"
 	below, err := c.check(ctx, child, own)
 	return repeats || len(below) > 0, err
 }

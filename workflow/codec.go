@@ -330,6 +330,7 @@ func (e *cancelling) encode() storedEvent { return e.encodeAs("cancelling") }
 func (s *storedEvent) ended() *ended {
 	e := &ended{stepInfo: s.stepInfo(), Began: s.Began, Result: s.Data, Error: s.Error, Permanent: s.Clean, Decided: s.Due, Signal: s.Name, Task: s.Task}
 	*e.number() = s.Number
+	e.Reused = s.Turn != 0
 	return e
 }
 
@@ -337,6 +338,9 @@ func (e *ended) encode() storedEvent {
 	s := e.encodeAs("ended")
 	s.Began, s.Data, s.Error, s.Clean, s.Due, s.Name, s.Task = e.Began, e.Result, e.Error, e.Permanent, e.Decided, e.Signal, e.Task
 	s.Number = *e.number()
+	if e.Reused {
+		s.Turn = 1
+	}
 	return s
 }
 
@@ -402,14 +406,15 @@ type childResult struct {
 	Started       int64 // as in the parent that has waited
 	Repeats       int   // the same, or -1 if a child on release 0.4.0 has not said
 	Result, Error []byte
+	Reused        bool // the child had finished before the request
 }
 
 func (s *storedEvent) childResult() childResult {
-	return childResult{Step: s.Step, Started: s.Began, Repeats: s.Number - 1, Result: s.Data, Error: s.Error}
+	return childResult{Step: s.Step, Started: s.Began, Repeats: s.Number - 1, Result: s.Data, Error: s.Error, Reused: s.Clean}
 }
 
 func (r childResult) encode() storedEvent {
-	return storedEvent{Step: r.Step, Began: r.Started, Number: r.Repeats + 1, Data: r.Result, Error: r.Error}
+	return storedEvent{Step: r.Step, Began: r.Started, Number: r.Repeats + 1, Data: r.Result, Error: r.Error, Clean: r.Reused}
 }
 
 // extended reports whether release 0.3.0 would execute a run with this event wrongly.

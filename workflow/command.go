@@ -101,6 +101,17 @@ func (c command) markFailing(was bool) {
 	}
 }
 
+// A startResult is empty, as that of release 0.5.0, unless a Detach has found its run.
+type startResult struct {
+	Existed bool `cbor:"existed,omitempty"`
+}
+
+func (c command) startAndReport(r startRequest) (startResult, error) {
+	existed := c.h.status != "" && c.stored() != nil && r.Parent == nil
+	_, err := c.start(r)
+	return startResult{existed}, err
+}
+
 func (c command) start(r startRequest) (entity.None, error) {
 	c.m.openings.abort(c.c.ID())
 	if r.Parent != nil {
@@ -338,9 +349,14 @@ func (c command) delete(entity.None) (_ entity.None, err error) {
 }
 
 func (c command) restart(r restartRequest) (entity.None, error) {
-	p, err := planRestart(c.h, r)
+	return c.restartWithKeys(keyedRestart{Restart: r})
+}
+
+func (c command) restartWithKeys(r keyedRestart) (entity.None, error) {
+	p, err := planRestart(c.h, r.Restart)
+	p.keys = r.Keys
 	if err == nil {
-		_, err = c.m.checkChildren(c.c, c.c.ID(), p)
+		_, _, err = c.m.checkChildren(c.c, c.c.ID(), p)
 	}
 	if err != nil {
 		return none, err

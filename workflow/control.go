@@ -204,33 +204,42 @@ func (c control) delete(ctx context.Context, id string) error {
 
 func (c control) restart(ctx context.Context, id string, o restartOptions) (repeated []StepInfo, err error) {
 	if o.dryRun || !entity.InMethod(ctx) {
-		repeated, err = c.repeatedBy(ctx, id, o.restartRequest)
+		repeated, err = c.repeatedBy(ctx, id, o)
 	}
 	if o.dryRun {
 		return repeated, err
 	}
 	// The entity decides, and recognizes a repeat by its key.
-	if err := order(ctx, c.manager, c.kind.restart, id, o.restartRequest); err != nil {
+	if o.keys == nil {
+		err = order(ctx, c.manager, c.kind.restart, id, o.restartRequest)
+	} else {
+		err = order(ctx, c.manager, c.kind.restartWithKeys, id, keyedRestart{o.restartRequest, o.keys})
+	}
+	if o.keys != nil && errors.Is(err, entity.ErrUnknownMethod) {
+		return nil, fmt.Errorf("%w: keys cannot be chosen until its node is upgraded", ErrCannotRestart)
+	} else if err != nil {
 		return nil, err
 	}
 	return repeated, nil
 }
 
-func (c control) repeatedBy(ctx context.Context, id string, r restartRequest) ([]StepInfo, error) {
+func (c control) repeatedBy(ctx context.Context, id string, o restartOptions) ([]StepInfo, error) {
 	h, err := c.history(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	p, err := planRestart(h, r)
+	p, err := planRestart(h, o.restartRequest)
 	if err != nil {
 		return nil, err
 	}
-	children, err := c.checkChildren(ctx, id, p)
+	p.keys = o.keys
+	children, doubts, err := c.checkChildren(ctx, id, p)
 	if err != nil {
 		return nil, err
 	}
-	return stepsOf(h.steps, func(s *step) bool {
+	repeated := stepsOf(h.steps, func(s *step) bool {
 		startsAnother := s.Kind == KindDetach && s.succeeded() && p.drops(s) && s.call().ID == childID(c.kind.name, id, h, s.Step)
 		return p.repeats(s) || children[s] || startsAnother
-	}), nil
+	})
+	return append(repeated, doubts...), nil
 }

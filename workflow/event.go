@@ -234,6 +234,7 @@ type (
 		Permanent     bool  // the error is
 		Decided       int64 // when a race was won, or the step's branch has lost one
 
+		Reused      bool          // of KindChild and KindDetach: it has neither started nor awaited its run
 		Attempt     int           // of KindStep
 		Winner      int           // of KindRace and KindSelect
 		Signal      string        // of KindSignal

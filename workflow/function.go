@@ -239,7 +239,7 @@ func (f *function) idle() bool {
 	taken, waited := 0, int64(0)
 	for _, s := range f.h.steps {
 		switch {
-		case s.succeeded() && s.Kind.effect():
+		case s.succeeded() && s.Kind.effect() && !s.end.Reused:
 			return false
 		case s.signal != nil:
 			taken++

@@ -25,11 +25,12 @@ type kind struct {
 
 	typ *entity.Type[history]
 
-	start                entity.Op[history, startRequest, entity.None]
+	start                entity.Op[history, startRequest, startResult]
 	signal, sealedSignal entity.Op[history, storedEvent, receipt]
 	signalOrStart        entity.Op[history, signalOrStart, receipt]
 	terminate            entity.Op[history, string, entity.None]
 	restart              entity.Op[history, restartRequest, entity.None]
+	restartWithKeys      entity.Op[history, keyedRestart, entity.None]
 	restore              entity.Op[history, []storedEvent, entity.None]
 	describe             entity.Op[history, entity.None, Run]
 
@@ -68,6 +69,7 @@ func newKind(d *definition) *kind {
 	k.sealedSignal = method(k, sealedSignalMethod, signalCommand.signal)
 	k.terminate = method(k, "terminate", command.terminate)
 	k.restart = method(k, "restart", command.restart)
+	k.restartWithKeys = method(k, "restart-with-keys", command.restartWithKeys)
 	k.restore = method(k, "restore", command.restore)
 	k.describe = method(k, "describe", command.describe)
 	k.cancel = method(k, "cancel", command.cancel)
@@ -77,7 +79,7 @@ func newKind(d *definition) *kind {
 	k.timer = method(k, "timer", command.timer)
 	k.deadline = method(k, "deadline", command.deadline)
 	if !d.retired { // without the declaration, a run would lack its version and its deadline
-		k.start = method(k, "start", command.start)
+		k.start = method(k, "start", command.startAndReport)
 		k.signalOrStart = method(k, signalOrStartMethod, signalCommand.signalOrStart)
 		method(k, requestMethod, startForEntity).Alias(work.RequestPrefix + requestMethod) // it keeps the request to answer it later
 		k.claim = method(k, claimMethod, recorder.claim)

@@ -45,6 +45,32 @@ func TestTurnsWithoutProgressAreSlowed(t *testing.T) {
 	}
 }
 
+func TestAChildThatStartsNothingIsNoProgress(t *testing.T) {
+	child := workflow.New("child", func(workflow.Ctx, entity.None) (string, error) { return "", nil })
+	for name, start := range map[string]func(workflow.Ctx, string){
+		"child":  func(w workflow.Ctx, id string) { ok(workflow.Child(w, "child", child, id, none)) },
+		"detach": func(w workflow.Ctx, id string) { check(workflow.Detach(w, "child", child, id, none)) },
+	} {
+		bubble(t, name, func(t *testing.T) {
+			s := newSite(t, 1, func(w workflow.Ctx) (string, error) {
+				start(w, map[string]string{"fixed": "one", "fresh": w.ChildID("child")}[w.ID()])
+				return "", workflow.Continue(w, none)
+			})
+			ok(child.Join(s.Node(0), few))
+			s.db.delay.Store(int64(2 * time.Millisecond))
+			s.start("fixed")
+			s.start("fresh")
+			time.Sleep(3 * time.Second)
+			if fixed, fresh := s.status("fixed").Continued, s.status("fresh").Continued; fixed < 10 || fixed > 31 || fresh < 60 {
+				t.Errorf("%d turns with one ID and %d with new ones, want up to 31 and over 60", fixed, fresh)
+			}
+			contains(t, s.why(), `1 run whose turns are slowed because they make no progress; the first is "fixed"`)
+			s.Kill(0)
+			time.Sleep(time.Second)
+		})
+	}
+}
+
 func TestTurnsWithProgressAreNotSlowed(t *testing.T) {
 	for name, turn := range map[string]func(workflow.Ctx){
 		"a step":   func(w workflow.Ctx) { check(pause(w, "step", time.Millisecond)) },

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
@@ -49,7 +51,7 @@ func (r relatives) startFor(request childStart) error {
 	case refuseInput:
 		return mismatch
 	case tellResult:
-		return r.tell(&request.parent, h.outcome.Result, h.outcome.Error)
+		return r.report(&request.parent, childResult{Result: h.outcome.Result, Error: h.outcome.Error, Reused: true})
 	case letQueue:
 		return r.enqueue(request)
 	case letWait:
@@ -139,10 +141,15 @@ func (r relatives) tellAll(e *finished) (err error) {
 
 // tell ends a parent's step.
 func (r relatives) tell(parent *parent, data, failure []byte) error {
+	return r.report(parent, childResult{Result: data, Error: failure})
+}
+
+func (r relatives) report(parent *parent, result childResult) error {
 	if parent.Task != "" {
-		return tellEntity(command(r), parent, data, failure)
+		return tellEntity(command(r), parent, result.Result, result.Error)
 	}
-	call, _, err := r.m.kind.childEnded.Encode(childResult{parent.Step, parent.Started, parent.Repeats, data, failure}.encode())
+	result.Step, result.Started, result.Repeats = parent.Step, parent.Started, parent.Repeats
+	call, _, err := r.m.kind.childEnded.Encode(result.encode())
 	if err != nil {
 		return err
 	}
@@ -201,13 +208,44 @@ func (r relatives) answered(result entity.Result[entity.Raw]) (entity.None, erro
 	switch {
 	case s == nil:
 	case errors.Is(result.Err, inbox.ErrWithdrawn):
-		r.end(s, nil, wire.AppendError(nil, unhosted(s)))
+		r.end(s, ended{Error: wire.AppendError(nil, unhosted(s))})
+	case s.Kind == KindCall && calleePanicked(result.Err):
+		r.stallAt(s, result.Err)
 	case result.Err != nil:
-		r.end(s, nil, wire.AppendError(nil, result.Err))
+		r.end(s, ended{Error: wire.AppendError(nil, result.Err)})
+	case s.Kind == KindDetach:
+		var started startResult
+		_ = wire.CBOR.Decode(result.Value, &started) // it only paces the run
+		r.end(s, ended{Result: result.Value, Reused: started.Existed})
 	case s.Kind != KindChild:
-		r.end(s, result.Value, nil)
+		r.end(s, ended{Result: result.Value})
 	}
 	return none, nil
+}
+
+// calleePanicked reports whether a request was given up because of a panic or a crash. It reads the text, which is all
+// that a dead letter of any release keeps of its error.
+func calleePanicked(err error) bool {
+	has := func(text string) bool { return strings.Contains(err.Error(), text) }
+	return errors.Is(err, deliver.ErrDeadLetter) && slices.ContainsFunc([]string{" panic: ", " panicked: ", " the process crashed "}, has)
+}
+
+// stallAt stalls the run, and forgets a call that was not applied, so that the next execution on any release sends it
+// again. An execution that is in progress ends as it would with its node.
+func (r relatives) stallAt(s *step, cause error) {
+	c, h := command(r), r.h
+	problem := fmt.Errorf("call %q: %.1000s", s.Step, cause.Error())
+	unannounced := h.executions.claim != nil && !h.executions.writeAhead
+	log := without(h, *h.start, map[event]bool{}, unannounced, func(o *step) bool { return o == s }, func(*step, *reset) bool { return false })
+	if h.status.Finished() { // it may be restarted
+		c.rewrite(append(log, h.outcome))
+		return
+	}
+	c.rewrite(log)
+	c.emit(stall(problem, true))
+	c.mark()
+	c.evict()
+	r.m.logStall(r.c.ID(), problem)
 }
 
 func unhosted(s *step) error {
@@ -220,15 +258,16 @@ func (r relatives) childEnded(stored storedEvent) (entity.None, error) {
 	awaited := s != nil && s.Kind == KindChild && e.Started == r.h.start.At
 	// A result for an earlier request of the step may have been on its way during a restart.
 	if awaited && (e.Repeats < 0 || e.Repeats >= s.call().Repeats) {
-		r.end(s, e.Result, e.Error)
+		r.end(s, ended{Result: e.Result, Error: e.Error, Reused: e.Reused})
 	}
 	return none, nil
 }
 
 // end also stores the result for a run that has finished, because it may be restarted.
-func (r relatives) end(s *step, data, failure []byte) {
+func (r relatives) end(s *step, result ended) {
 	c := command(r)
-	c.emit(&ended{header: header{At: c.arrival()}, stepInfo: stepInfo{Step: s.Step}, Result: data, Error: failure})
+	result.At, result.Step = c.arrival(), s.Step
+	c.emit(&result)
 	c.wake()
 	if s.Kind != KindCall {
 		return

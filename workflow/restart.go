@@ -22,11 +22,12 @@ type restartRequest struct {
 // A restart divides the steps of a run.
 type restart struct {
 	h       *history
-	from    *step // nil if all steps are kept, or none
-	all     bool  // none is kept
-	undoing bool  // from is part of a compensation, so the run goes on failing
-	chosen  bool  // its caller has said where
-	rewound bool  // it is that of a child, and goes back before compensated steps
+	from    *step      // nil if all steps are kept, or none
+	all     bool       // none is kept
+	undoing bool       // from is part of a compensation, so the run goes on failing
+	chosen  bool       // its caller has said where
+	rewound bool       // it is that of a child, and goes back before compensated steps
+	keys    *keyChoice // nil unless its caller has chosen
 	// alsoFailed has the other steps whose errors the function has returned. They are repeated too.
 	alsoFailed map[*step]bool
 	// dependents has the steps that may depend on those failures. If it is nil, all later ones may.
@@ -329,6 +330,7 @@ func (p restart) log(start started) []event {
 		forgotten[parent] = h.status.Finished() // it has had its answer
 	}
 	undone, children := undoneInAdvance(h), p.wholeChildren()
+	maps.Copy(undone, p.inDoubt())
 	unannounced := h.executions.claim != nil && !h.executions.writeAhead // a step may be running
 	return without(h, start, forgotten, unannounced, p.drops, func(s *step, e *reset) (changed bool) {
 		whole, isChild := children[s]

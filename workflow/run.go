@@ -41,6 +41,7 @@ type StepInfo struct {
 	Failures int       `json:"failures,omitempty"` // attempts that were retried
 	Error    string    `json:"error,omitempty"`    // its result, or that of its last attempt
 	Unhosted bool      `json:"unhosted,omitempty"` // no member has its workflow or method; only set by Inspect
+	Key      string    `json:"key,omitempty"`      // "new" or "same"; only set by Restart, for a step in doubt (see NewKeys)
 }
 
 func (s StepInfo) compare(o StepInfo) int {

@@ -165,6 +165,7 @@ type RestartOption func(*restartOptions)
 type restartOptions struct {
 	restartRequest
 	dryRun bool
+	keys   *keyChoice
 }
 
 // From makes a restart repeat the named step, and those that followed it.
@@ -177,12 +178,19 @@ func FromBeginning() RestartOption {
 	return func(o *restartOptions) { o.restartRequest = restartRequest{Beginning: true} }
 }
 
+// NewKeys chooses the idempotency keys of the steps in doubt: their outcome is unknown, and a compensation has run
+// since. Name those that it has undone, so that they take effect again. The others keep their keys, so that they do
+// not take effect twice. A dry run returns the steps in doubt, with [StepInfo.Key] set.
+func NewKeys(steps ...string) RestartOption {
+	return func(o *restartOptions) { o.keys = &keyChoice{steps} }
+}
+
 // DryRun makes a restart change nothing.
 func DryRun() RestartOption { return func(o *restartOptions) { o.dryRun = true } }
 
 // Restart executes a run of any status again, by default from the step that has failed, and takes back its
 // cancellation. It returns the steps, calls and children that had succeeded and are now repeated, and the
-// children that repeat such work.
+// children that repeat such work. After those it returns the steps whose keys are in doubt; see [NewKeys].
 //
 // A repeated step gets a new idempotency key, unless its outcome is unknown. A signal that a repeated wait
 // has taken is there to take again. Restart returns [ErrCannotRestart] if it would keep a step whose

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -40,6 +41,8 @@ type runChange struct {
 	filter                runFilter
 	reason, from          string
 	fromBeginning, dryRun bool
+	newKeys               []string
+	sameKeys              bool // for the steps in doubt that are not in newKeys, which implies it
 }
 
 func changeRunsCommand(a *app, op runOperation) *cobra.Command {
@@ -70,6 +73,8 @@ func changeRunsCommand(a *app, op runOperation) *cobra.Command {
 	case "restart":
 		flags.StringVar(&c.from, "from", "", "repeat this `step` and those after it; by default, the one that has failed")
 		flags.BoolVar(&c.fromBeginning, "from-beginning", false, "keep no step")
+		flags.StringArrayVar(&c.newKeys, "new-key", nil, "a compensation has undone this `step`, whose outcome is unknown; can be repeated")
+		flags.BoolVar(&c.sameKeys, "same-keys", false, "no compensation has undone a step whose outcome is unknown")
 	}
 	return cmd
 }
@@ -94,11 +99,42 @@ func (c *runChange) checkUsage(hasID bool) error {
 func (c *runChange) send(ctx context.Context, a *app, token, id string, more url.Values) (answer manage.RunRestart, _ error) {
 	form := url.Values{"operation": {c.name}, "reason": {c.reason}, "from": {c.from}, "fromBeginning": {fmt.Sprint(c.fromBeginning)}}
 	maps.Copy(form, more)
+	form.Set("needsKeys", "true")
+	if c.choosesKeys() {
+		names, _ := json.Marshal(append([]string{}, c.newKeys...)) // strings
+		form["operation"], form["newKeys"] = []string{"RestartWithKeys"}, []string{string(names)}
+	}
 	err := a.do(ctx, http.MethodPut, runPath(c.filter.name, id), token, form, &answer)
 	if refusal, ok := errors.AsType[*statusError](err); ok && refusal.message == "Operation not supported" {
-		err = fmt.Errorf("%w, which cannot %s a run: set --addr to an upgraded node", errOlderNode, c.name)
+		err = fmt.Errorf("%w, which cannot %s a run: set --addr to an upgraded node", errOlderNode, form.Get("operation"))
+	} else if ok && strings.Contains(refusal.message, "choose the key") {
+		err = fmt.Errorf("%w: pass --new-key STEP if it has, and otherwise --same-keys", err)
 	}
 	return answer, err
+}
+
+func (c *runChange) choosesKeys() bool { return c.sameKeys || len(c.newKeys) > 0 }
+
+func (c *runChange) askForKeys(ctx context.Context, t *terminal, plan manage.RunRestart) error {
+	const question = `The outcome of step %s is unknown, and a compensation has run since.
+  new:  that has undone it, so it must take effect again
+  same: it has not, so it must not take effect twice
+Which idempotency key? [new/same] `
+	chosen := c.choosesKeys()
+	for _, s := range plan.Repeated {
+		if s.Key == "" || chosen {
+			continue
+		}
+		switch t.ask(ctx, fmt.Sprintf(question, printable.Quote(s.Name))) {
+		case "new":
+			c.newKeys = append(c.newKeys, s.Name)
+		case "same":
+			c.sameKeys = true
+		default:
+			return errors.New("no key was chosen, so nothing was changed; scripts can pass --new-key STEP or --same-keys")
+		}
+	}
+	return nil
 }
 
 func (c *runChange) changeOne(ctx context.Context, a *app, id string) error {
@@ -115,6 +151,9 @@ func (c *runChange) changeOne(ctx context.Context, a *app, id string) error {
 			return printRestart(&a.terminal, plan)
 		}
 		printRepeated(a.note, plan)
+		if err := c.askForKeys(ctx, &a.terminal, plan); err != nil {
+			return err
+		}
 	}
 	if err := a.confirm(ctx, fmt.Sprintf("%s run %s of %s", c.name, printable.Quote(id), c.filter.name), c.warning); err != nil {
 		return err
@@ -141,6 +180,9 @@ func printRepeated(line func(string, ...any), r manage.RunRestart) {
 	line("Completed steps and calls to repeat: %d", r.Total)
 	for _, s := range r.Repeated {
 		line("  %s", strings.TrimSpace(fmt.Sprintf("%s %s %s", s.Kind, printable.Quote(s.Name), s.Target)))
+		if s.Key != "" {
+			line("    its outcome is unknown, and a compensation may have undone it; key: %s", s.Key)
+		}
 	}
 	if more := r.Total - len(r.Repeated); more > 0 {
 		line("  and %d more", more)

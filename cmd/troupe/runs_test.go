@@ -40,6 +40,9 @@ func (b *billing) bill(w workflow.Ctx, do string) (_ string, err error) {
 		return confirmed.Wait(w, "confirmation", 24*time.Hour)
 	case "fail":
 		_, err = workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, errors.New("declined") }, entity.Attempts(1))
+	case "void":
+		w.OnFailure("void", func(workflow.Ctx) error { return nil })
+		_, err = workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, errors.New("no answer") }, entity.Attempts(1))
 	case "flaky":
 		_, err = workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, errors.New("503") }, entity.Backoff(time.Minute, time.Minute))
 	case "orphan":
@@ -369,4 +372,20 @@ func TestRunsOfARetiredWorkflow(t *testing.T) {
 			b.want("workflows", 0, "bill 0 0 0 0 12 0 0 0")
 		})
 	}
+}
+
+func TestRestartAsksForAKeyInDoubt(t *testing.T) {
+	withBilling(t, entity.Sharding{Shards: 2}, func(b *billing) {
+		const restart = "workflows restart bill --from-beginning "
+		b.start("v", "void", 3)
+		b.want(restart+"v0 --dry-run", 0, `step "charge" its outcome is unknown`)
+		b.want(restart+"v0", exitFailure, "Which idempotency key?", "nothing was changed")
+		b.want(restart+"--status failed -y", exitFailure, "3 failed", "--new-key STEP")
+		b.want(restart+"v0 -y --new-key charges", exitFailure, "not in doubt")
+		b.want(restart+"v1 -y --same-keys", 0, "key: same")
+		b.input = "new\ny\n"
+		b.want(restart+"v0", 0, "is restarted", "key: new")
+		time.Sleep(time.Second)
+		b.want(restart+"--status failed -y --new-key charge", 0, "3 of 3 runs done")
+	})
 }

@@ -103,19 +103,25 @@ func (t *terminal) confirm(ctx context.Context, action, warning string) error {
 	if t.yes || warning == "" {
 		return nil
 	}
-	fmt.Fprintf(t.stderr, "%s\nReally %s? [y/N] ", warning, escape(action))
-	answer := make(chan string, 1)
+	if word := t.ask(ctx, fmt.Sprintf("%s\nReally %s? [y/N] ", warning, escape(action))); word == "y" || word == "yes" {
+		return nil
+	}
+	return errors.New("not confirmed, so nothing was changed; scripts can pass --yes")
+}
+
+// ask returns the next line in lower case. After "" it must not be called again.
+func (t *terminal) ask(ctx context.Context, prompt string) string {
+	fmt.Fprint(t.stderr, prompt)
+	lines, answer := bufio.NewReader(t.stdin), make(chan string, 1)
+	t.stdin = lines // it may have read ahead
 	go func() {
-		lines := bufio.NewScanner(t.stdin)
-		lines.Scan()
-		answer <- strings.ToLower(strings.TrimSpace(lines.Text()))
+		line, _ := lines.ReadSlice('\n') // the input may end without a newline
+		answer <- strings.ToLower(strings.TrimSpace(string(line)))
 	}()
 	select {
 	case word := <-answer:
-		if word == "y" || word == "yes" {
-			return nil
-		}
+		return word
 	case <-ctx.Done():
+		return ""
 	}
-	return errors.New("not confirmed, so nothing was changed; scripts can pass --yes")
 }

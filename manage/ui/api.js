@@ -32,7 +32,7 @@
  * @typedef {{runs: {id: string, queryId: string, since: string, started?: string}[], next?: string}} Runs
  * @typedef {{name: string, kind: string, target?: string, began: string, ended?: string, due?: string,
  *   failures?: number, error?: string, executing?: string, result?: Excerpt,
- *   unhosted?: boolean, targetType?: string, targetQueryId?: string,
+ *   key?: string, unhosted?: boolean, targetType?: string, targetQueryId?: string,
  *   retried?: {number: number, began: string, ended: string, retry: string, error: string}[]}} Step
  * @typedef {{at: string, status: string, version: number, started: string, ended?: string, stalled?: string,
  *   cancelling?: boolean, error?: string, payloads: boolean, input?: Excerpt, result?: Excerpt,

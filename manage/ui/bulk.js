@@ -2,7 +2,7 @@
 
 import * as api from "./api.js";
 
-/** @typedef {{done: number, skipped: number, failed: number, repeated: number, errors: string[]}} Summary */
+/** @typedef {{done: number, skipped: number, failed: number, repeated: number, doubts: Set<string>, errors: string[]}} Summary */
 /** @typedef {{name: string, token: string, signal: AbortSignal}} Job */
 
 const maxSelected = 100_000;
@@ -42,7 +42,7 @@ export async function selectRuns({ name, token, signal }, statuses, prefix, prog
  */
 export async function changeRuns({ name, token, signal }, ids, form, label, progress) {
   /** @type {Summary} */
-  const summary = { done: 0, skipped: 0, failed: 0, repeated: 0, errors: [] };
+  const summary = { done: 0, skipped: 0, failed: 0, repeated: 0, doubts: new Set(), errors: [] };
   const remaining = ids.values();
   /** @type {unknown} */
   let fatal;
@@ -50,7 +50,8 @@ export async function changeRuns({ name, token, signal }, ids, form, label, prog
     for (const id of remaining) {
       if (signal.aborted || fatal) return;
       try {
-        const { total = 0 } = await api.changeRun(name, id, form, token);
+        const { total = 0, repeated = [] } = await api.changeRun(name, id, form, token);
+        for (const s of repeated) if (s.key) summary.doubts.add(s.name);
         summary.done++;
         summary.repeated += total;
       } catch (error) {

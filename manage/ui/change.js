@@ -26,6 +26,8 @@ const [prefix, reason, step, token] = ["prefix", "reason", "step", "token"].map(
 const [dryRun, confirm, stop] = ["dry", "confirm", "stop"].map((id) => byId(`change-${id}`, HTMLButtonElement));
 const bar = byId("change-progress", HTMLProgressElement);
 const outcome = byId("change-outcome", HTMLElement);
+const keys = byId("change-keys", HTMLElement);
+const keyChoices = keys.getElementsByTagName("select");
 
 /** queryId is empty for a bulk operation. */
 let subject = { name: "", queryId: "", changed: () => {} };
@@ -58,14 +60,26 @@ function draw() {
   confirm.classList.toggle("danger", danger === true);
   dryRun.hidden = running !== undefined || !(bulk || restart);
   stop.hidden = running === undefined || !bulk;
-  confirm.disabled = running !== undefined || ((bulk || restart) && !planned?.length);
+  confirm.disabled = running !== undefined || ((bulk || restart) && !planned?.length) || [...keyChoices].some((k) => k.value === "");
+}
+
+/** @param {Iterable<string>} steps those whose keys are in doubt */
+function askForKeys(steps) {
+  keys.replaceChildren(...[...steps].map((name) => {
+    const choice = Object.assign(document.createElement("select"), { name });
+    choice.append(new Option("Choose its idempotency key", ""), new Option("Yes: use a new key, so that it takes effect again", "new"),
+      new Option("No: use the same key, so that it does not take effect twice", "same"));
+    return h("label", {}, `The outcome of step ${name} is unknown. Has a compensation undone it?`, choice);
+  }));
+  keys.hidden = keyChoices.length === 0;
 }
 
 /** @returns {Record<string, string>} */
 function fields() {
   const restart = operation.value === "Restart";
+  const newKeys = keys.hidden ? "" : JSON.stringify([...keyChoices].filter((k) => k.value === "new").map((k) => k.name));
   return {
-    operation: operation.value, reason: reason.value,
+    operation: newKeys ? "RestartWithKeys" : operation.value, newKeys, needsKeys: "true", reason: reason.value,
     from: restart && from.value === "step" ? step.value : "", fromBeginning: String(restart && from.value === "beginning"),
   };
 }
@@ -78,6 +92,7 @@ async function changeOne({ name, token, signal }, dry) {
   const steps = repeated.map((s) => `  ${s.kind} ${s.name} ${s.target ?? ""}`);
   say([message, ...(total === undefined ? [] : [`Completed steps and calls to repeat: ${total}`]), ...steps].join("\n"));
   if (dry) planned = [queryId];
+  if (dry) askForKeys(repeated.filter((s) => s.key).map((s) => s.name));
 }
 
 function selectedStatuses() {
@@ -114,6 +129,7 @@ async function plan(job) {
   ].join("\n"));
   bar.hidden = true;
   planned = ids;
+  askForKeys(checked?.doubts ?? []);
 }
 
 /** @param {boolean} dry */
@@ -122,6 +138,7 @@ async function submit(dry) {
   const job = { name, token: token.value.trim(), signal: own.signal };
   byId("token", HTMLInputElement).value = token.value;
   [planned, running, bar.hidden] = [undefined, own, true];
+  if (dry) askForKeys([]);
   say("");
   draw();
   try {
@@ -139,6 +156,7 @@ async function submit(dry) {
 function reset() {
   running?.abort();
   [planned, running, bar.hidden] = [undefined, undefined, true];
+  askForKeys([]);
   say("");
   draw();
 }
@@ -171,6 +189,10 @@ export function changeMatching(filter, changed) {
 
 operation.append(...Object.keys(operations).map((name) => new Option(name)));
 status.append(...api.statuses.map((name) => new Option(name)));
+keys.oninput = (event) => {
+  event.stopPropagation();
+  draw();
+};
 form.oninput = (event) => event.target === token || reset();
 form.onsubmit = (event) => {
   event.preventDefault();

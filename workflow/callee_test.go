@@ -1,0 +1,112 @@
+package workflow_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// A brokenCallee has a run that charges, and then calls a method that fails until it is mended.
+type brokenCallee struct {
+	*site
+	mended           atomic.Bool
+	charges, refunds atomic.Int64
+}
+
+func newBrokenCallee(t *testing.T, via string, fail func() error, options ...entity.Option) *brokenCallee {
+	b, depots := new(brokenCallee), entity.Stored[int]("depot", options...)
+	ship := entity.Method(depots, "ship", func(n *int, _ entity.Ctx, _ int) (int, error) {
+		if *n++; !b.mended.Load() {
+			return 0, fail()
+		}
+		return *n, nil
+	})
+	forward := func(_ *int, c entity.Ctx, _ int) (int, error) { return ship(c, depots.On(c), "other", 0) }
+	ops := map[string]entity.Op[int, int, int]{
+		"method": ship, "nested call": entity.Method(depots, "forward", forward), "transaction": entity.Transaction(depots, "transact", forward),
+	}
+	b.site = newSite(t, 2, func(w workflow.Ctx) (string, error) {
+		check(writing(w, "charge", func(context.Context) error { b.charges.Add(1); return nil }))
+		w.OnFailure("refund", func(w workflow.Ctx) error {
+			return writing(w, "pay back", func(context.Context) error { b.refunds.Add(1); return nil })
+		})
+		beside := workflow.Go(w, func(w workflow.Ctx) (int, error) { return 0, pause(w, "pack", 70*time.Second) })
+		n, err := workflow.Call(w, "ship", ops[via], "depot", 0)
+		_, failed := beside.Get(w)
+		return fmt.Sprint(n), errors.Join(err, failed)
+	})
+	b.extra.Store(new(func(n *troupe.Node) error { _, err := depots.Join(n, few); return err }))
+	b.redeploy()
+	b.start("a")
+	return b
+}
+
+func (b *brokenCallee) wantShipped() {
+	b.t.Helper()
+	equal(b.t, fmt.Sprint(b.result("a"), " ", b.charges.Load(), b.refunds.Load(), b.deadLetters()), "1<nil> 1 0 []")
+}
+
+func TestACallWaitsForTheEndOfAnOutage(t *testing.T) {
+	for _, via := range []string{"method", "nested call", "transaction"} {
+		bubble(t, via, func(t *testing.T) {
+			b := newBrokenCallee(t, via, func() error { return entity.ErrTemporary })
+			time.Sleep(2 * time.Minute)
+			b.redeploy()
+			b.mended.Store(true)
+			b.wantShipped()
+		})
+	}
+	bubble(t, "Attempts", func(t *testing.T) {
+		b := newBrokenCallee(t, "method", func() error { return entity.ErrTemporary }, entity.Attempts(3))
+		equal(t, b.result("a"), "the callee has given the request up after 3 attempts: temporary failure")
+		equal(t, b.refunds.Load(), int64(1))
+	})
+}
+
+func TestACalleesPanicStallsTheRun(t *testing.T) {
+	bug := func() error { panic("bug") }
+	for _, via := range []string{"method", "nested call", "transaction"} {
+		bubble(t, via, func(t *testing.T) {
+			b := newBrokenCallee(t, via, bug)
+			for _, mended := range []bool{false, true} {
+				time.Sleep(2 * time.Minute)
+				equal(t, b.status("a").Status, workflow.Stalled)
+				contains(t, b.status("a").Error, `call "ship"`)
+				b.redeploy()
+				b.mended.Store(mended)
+				check(b.App(0).Retry(t.Context(), "a"))
+			}
+			b.wantShipped()
+		})
+	}
+	bubble(t, "cancelled", func(t *testing.T) {
+		b := newBrokenCallee(t, "method", bug)
+		time.Sleep(2 * time.Minute)
+		check(b.App(0).Cancel(t.Context(), "a"))
+		contains(t, b.result("a"), workflow.ErrCancelled.Error())
+		equal(t, b.refunds.Load(), int64(1))
+	})
+	bubble(t, "terminated", func(t *testing.T) {
+		b := newBrokenCallee(t, "method", bug)
+		time.Sleep(10 * time.Second)
+		check(b.App(0).Terminate(t.Context(), "a", ""))
+		time.Sleep(2 * time.Minute)
+		equal(t, b.status("a").Status, workflow.Terminated)
+		b.mended.Store(true)
+		ok(b.App(0).Restart(t.Context(), "a"))
+		b.wantShipped()
+	})
+	bubble(t, "RetryFor", func(t *testing.T) {
+		b := newBrokenCallee(t, "method", bug, entity.RetryFor(entity.Forever))
+		time.Sleep(3 * time.Minute)
+		b.mended.Store(true)
+		b.wantShipped()
+	})
+}
