@@ -104,8 +104,12 @@ type Config struct {
 	// default strategy. All nodes must use the same one. Package k8s has an implementation.
 	Leases store.Leases
 	// Store is the cluster's shared database. It holds entity state, and serves discovery,
-	// bootstrap and the downing lease. The node does not close it. Default none.
+	// bootstrap and the downing lease. The node does not close it. Default none. A node whose
+	// database is not that of the members, such as a copy of it, stops with [ErrRefused].
 	Store store.Store
+	// PrivateStore lets nodes that all set it form a cluster although each has its own Store. What an
+	// entity has stored is then lost when its shard moves. It is implied for a [*store.Memory].
+	PrivateStore bool
 	// Times are the membership's intervals and timeouts.
 	Times Times
 	// LeaveWithin bounds [Node.Leave]. It is at least 1 s. The default, 28 s, fits the usual 30 s

@@ -70,11 +70,16 @@ func (h membersReceiver) Receive(from member.ID, _ transport.Lane, payload []byt
 		h.n.env.Drops.Add(node.DropBadMembership)
 		return
 	}
-	if _, join := m.(gossip.Join); join && h.n.failover.Delays(from) {
-		h.n.offer(gossip.Early{Joiner: from})
+	h.n.admission.Filter(gossip.Received{From: from, Msg: m, Arrived: time.Now()})
+}
+
+// deliverMembership takes a message that has passed the admission gate.
+func (n *Node) deliverMembership(in gossip.Received) {
+	if _, join := in.Msg.(gossip.Join); join && n.failover.Delays(in.From) {
+		n.offer(gossip.Early{Joiner: in.From})
 		return
 	}
-	h.n.offer(gossip.Received{From: from, Msg: m, Arrived: time.Now()})
+	n.offer(in)
 }
 
 // offer hands an input to the owner goroutine if its inbox has room: what

@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/membership"
 	"github.com/troupe-go/troupe/internal/node"
+	"github.com/troupe-go/troupe/internal/node/admission"
 	"github.com/troupe-go/troupe/internal/node/bootstrap"
 	"github.com/troupe-go/troupe/internal/node/evict"
 	"github.com/troupe-go/troupe/internal/node/mux"
@@ -110,6 +111,7 @@ type Node struct {
 	mux                *mux.Mux
 	remote             remoteService
 	discovery          discoverer
+	admission          admissionGate
 	failover           *evict.Monitor
 	prober             *probe.Prober
 	lease              *sbrlease.Client
@@ -200,9 +202,16 @@ func (n *Node) assemble(links transport.Config) {
 		}
 	}
 	n.failover = evict.New(n.env, n.mux, failover)
+	_, inMemory := s.Store.(*store.Memory)
+	gate := admission.New(n.env, n.mux, admission.Config{
+		Cluster: s.Name, Release: s.release, Store: s.Store, Private: s.PrivateStore || inMemory,
+		Agreed: s.agreement(), Deliver: n.deliverMembership,
+	})
+	n.admission = gate
 	n.discovery = bootstrap.Start(n.env, bootstrap.Config{
 		Name: s.Name, Seeds: s.seeds, Contacts: s.Contacts, RequiredContacts: s.RequiredContacts, Store: s.Store,
 		NoCrashDetection: s.NoCrashDetection, JoinRetry: times.JoinRetry, Agreed: s.agreement(), Send: n.sendMembership,
+		Answering: gate.Answering,
 	})
 	n.prober = probe.Start(n.env, times.Isolation, !s.NoCrashDetection)
 }

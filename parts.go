@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/gossip"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -34,6 +35,13 @@ type discoverer interface {
 	Dynamic() bool
 	Waits() []Wait
 	Close(ctx context.Context, crash bool)
+}
+
+// admissionGate is an *admission.Gate.
+type admissionGate interface {
+	Filter(in gossip.Received)
+	Waits() []Wait
+	Close()
 }
 
 // complaintFilter is a *seldom.Filter.

@@ -270,6 +270,7 @@ func (n *Node) leaveStore(crash bool) error {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
+		n.admission.Close()
 		n.failover.Close()
 		n.lease.Close(ctx)
 		n.discovery.Close(ctx, crash)

@@ -46,6 +46,7 @@ func (n *Node) Why() Why {
 	for _, more := range [][]Wait{n.pause.Waits(), n.discovery.Waits(), certificateWaits(links.Certificate), secretWaits(links.Secrets), n.progress.Waits()} {
 		w.Waits = append(w.Waits, more...)
 	}
+	w.Waits = append(w.Waits, n.admission.Waits()...)
 	if n.cfg.ownLeases { // discovery reports a failing Store
 		w.Waits = append(w.Waits, n.lease.Waits()...)
 	}

@@ -36,8 +36,9 @@ type Service struct {
 	// Usage replaces the first lines of -help.
 	Usage string
 	// Flags declares the application's own flags. The standard ones are already in the set; calling
-	// Set on one changes its default. A flag named like a standard one that begins with "http-" replaces
-	// that and its variable. Flags may be called more than once, each time with a new set.
+	// Set on one changes its default. A flag named like a standard one that begins with "http-", or like
+	// -manage-path, -grace-period or -store-password-file, replaces that and its variable.
+	// Flags may be called more than once, each time with a new set.
 	Flags func(*flag.FlagSet)
 	// Configure checks the application's flags and changes what no setting covers. Its error is
 	// reported together with those of the standard settings.

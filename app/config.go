@@ -29,6 +29,12 @@ type Config struct {
 	// HTTP and Manage are the addresses of the application's handler and of the management API.
 	// Each defaults to a free port of the loopback interface.
 	HTTP, Manage string
+	// ManagePath, such as "/_troupe", makes the port HTTP serve the management API too. Only the health
+	// checks and the dashboard's static files are served there without the token.
+	ManagePath string
+	// GracePeriod is the time within which Run returns once its context has ended, at least 5 s. The wait
+	// for requests and the leave are fitted to it. Without it, allow 50 s.
+	GracePeriod time.Duration
 	// HTTPOptions has the protocols and limits of the port HTTP.
 	HTTPOptions HTTPOptions
 	// Database is opened as Node.Store, unless that is set.
@@ -47,7 +53,7 @@ type Config struct {
 
 // config parses the settings and records their problems.
 func (s *settings) config(service string) Config {
-	c := Config{Name: s.Name, HTTP: s.HTTP, Manage: s.Manage, jsonLog: s.LogFormat == "json"}
+	c := Config{Name: s.Name, HTTP: s.HTTP, Manage: s.Manage, ManagePath: s.ManagePath, jsonLog: s.LogFormat == "json"}
 	c.Node = troupe.Config{Name: s.Cluster, Listen: s.Listen, Advertise: s.Advertise, AppVersion: s.Version}
 	s.check("http", checkAddress(s.HTTP))
 	s.check("manage", checkAddress(s.Manage))
@@ -58,6 +64,8 @@ func (s *settings) config(service string) Config {
 	}
 	s.httpOptions(&c.HTTPOptions)
 	s.database(&c, service)
+	s.storePassword(&c.Database)
+	c.GracePeriod = s.gracePeriod()
 	s.discovery(&c)
 	s.links(&c.Node)
 	s.management(&c.Management)
@@ -81,6 +89,14 @@ func (s *settings) httpOptions(o *HTTPOptions) {
 	if o.MaxConnections, err = strconv.Atoi(s.MaxConnections); err != nil || o.MaxConnections <= 0 {
 		s.reject("http-max-connections", "use a positive number")
 	}
+}
+
+func (s *settings) gracePeriod() time.Duration {
+	period, err := time.ParseDuration(s.GracePeriod)
+	if s.GracePeriod != "" && (err != nil || period == 0) {
+		s.reject("grace-period", "use a duration of at least %v with its unit, such as 30s", minGracePeriod)
+	}
+	return period
 }
 
 func checkAddress(address string) error {
@@ -120,6 +136,9 @@ func (s *settings) database(c *Config, service string) {
 		err = errors.New("the file must hold one URL, such as postgres://USER@HOST/DATABASE") // it may hold another secret
 	}
 	s.check(name, err)
+	if s.StoreFile != "" && userInfo.MatchString(url) {
+		c.Database.login = urlFile{newSecretFile(s.StoreFile, url)}
+	}
 }
 
 func (s *settings) discovery(c *Config) {
@@ -210,6 +229,9 @@ func (s *settings) logging(c *Config) {
 
 // checkCombination checks what the application's Configure function may have changed.
 func (s *settings) checkCombination(c Config) {
+	_, err := planShutdown(c.GracePeriod, c.Node.LeaveWithin)
+	s.check("grace-period", err)
+	s.check("manage-path", checkManagePath(c.ManagePath))
 	n := c.Node
 	secured := n.TLS != nil || n.Secret != "" || n.SecretFile != ""
 	switch err := (troupe.Config{Listen: n.Listen, Advertise: n.Advertise}).Validate(); {

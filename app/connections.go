@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -180,14 +181,20 @@ func markSurplus(ctx context.Context, c net.Conn) context.Context {
 // overloaded is what package gateway answers at its own limits.
 const overloaded = `{"title":"Service Unavailable","status":503,"code":"overloaded","detail":"too many connections or requests are in progress"}` + "\n"
 
-// guard answers 503 on a surplus connection, and beyond the limit of requests.
-func (m *limiter) guard(h http.Handler) http.Handler {
+// guard answers 503 on a surplus connection, and beyond the limit of requests. Health checks pass,
+// because a platform restarts a node that fails them.
+func (m *limiter) guard(h http.Handler, healthPaths []string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		inProgress := m.requests.Add(1)
 		defer m.requests.Add(-1)
-		switch {
-		case r.Context().Value(surplusKey{}) != nil:
+		surplus := r.Context().Value(surplusKey{}) != nil
+		if surplus {
 			w.Header().Set("Connection", "close") // HTTP/2 makes a GOAWAY of it
+		}
+		switch {
+		case slices.Contains(healthPaths, r.URL.Path):
+			h.ServeHTTP(w, r)
+		case surplus:
 			m.refuse(w, "connections")
 		case inProgress > int64(m.limit):
 			m.refuse(w, "requests")

@@ -14,7 +14,8 @@ import (
 // A Database names a store. It prints without its password. The zero value is no database.
 type Database struct {
 	driver string
-	url    *string // a pointer, so that no format verb prints it
+	url    *string       // a pointer, so that no format verb prints it
+	login  drivers.Login // nil unless a file has the credentials
 }
 
 // ParseDatabase reads sqlite:FILE, postgres://USER@HOST/DATABASE or cassandra://HOST/KEYSPACE. It
@@ -30,13 +31,13 @@ func ParseDatabase(url string) (Database, error) {
 	case scheme == "sqlite" && (rest == "" || strings.HasPrefix(rest, "//")):
 		return Database{}, errors.New("write the file as it is, such as sqlite:troupe.db or sqlite:/var/lib/troupe.db")
 	case scheme == "sqlite", scheme == "cassandra":
-		return Database{scheme, &url}, nil
+		return Database{driver: scheme, url: &url}, nil
 	case scheme != "postgres" && scheme != "postgresql":
 		return Database{}, fmt.Errorf("%.40q is unknown: %s", scheme, suggest(scheme, []string{"sqlite", "postgres", "cassandra"}, use))
 	case !strings.HasPrefix(rest, "//"):
 		return Database{}, fmt.Errorf("write // behind %s:, as in postgres://USER@HOST/DATABASE", scheme)
 	}
-	return Database{"postgres", &url}, nil
+	return Database{driver: "postgres", url: &url}, nil
 }
 
 // String returns the URL without its password and parameters.
@@ -55,11 +56,19 @@ func (d Database) Open(ctx context.Context) (store.Store, error) {
 	if err := d.linked(); err != nil {
 		return nil, err
 	}
-	s, err := drivers.Stores[d.driver].Open(ctx, *d.url)
+	s, err := d.opener().Open(ctx, *d.url)
 	if err != nil {
 		return nil, err // s may hold a nil pointer
 	}
 	return s, nil
+}
+
+func (d Database) opener() drivers.Store {
+	s := drivers.Stores[d.driver]
+	if d.login == nil || s.WithLogin == nil {
+		return s
+	}
+	return s.WithLogin(d.login)
 }
 
 func (d Database) linked() error {

@@ -15,7 +15,7 @@ const prefix = "TROUPE_"
 
 var (
 	// toolVariable matches the variables of the CLI and of Troupe's own tests.
-	toolVariable = regexp.MustCompile(`^TROUPE_(ADDR|TOKEN|DADBOT|RELEASED|SCREENSHOTS|SERVERS|VECTORS|TEST_\w+)=`)
+	toolVariable = regexp.MustCompile(`^TROUPE_(ADDR|TOKEN|DADBOT|RELEASED|SCREENSHOTS|SERVERS|VECTORS|TESTS|TEST_\w+)=`)
 	// databaseVariable matches what hosting platforms and PostgreSQL's tools set to name a database.
 	databaseVariable = regexp.MustCompile(`^((\w+_)?(DATABASE|DB|POSTGRES|POSTGRESQL)(_\w+)?_(URL|URI|DSN)(_\w+)?|PGHOST|POSTGRESQLCONNSTR_\w+)=.`)
 	// serviceVariable matches what Kubernetes sets for a Service named troupe or troupe-something.

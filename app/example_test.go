@@ -61,3 +61,31 @@ func ExampleService_Load() {
 	// TROUPE_SEDS is not a setting: did you mean TROUPE_SEEDS? (-help lists the settings)
 	// -log-format: "jsn" is unknown: did you mean json? (use text or json)
 }
+
+// On a platform that routes one port, and kills a process 10 s after SIGTERM.
+func Example_hostingPlatform() {
+	args := []string{"-store=none", "-http=127.0.0.1:0", "-manage=127.0.0.1:0", "-listen=127.0.0.1:0", "-log=error"}
+	config, err := app.Service{}.Load(args, []string{"TROUPE_MANAGE_PATH=/_troupe", "TROUPE_GRACE_PERIOD=10s"})
+	if err != nil {
+		panic(err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	err = app.Run(ctx, config, func(_ context.Context, n *app.Node) (http.Handler, error) {
+		go func() {
+			defer stop()
+			for _, path := range []string{"/_troupe/alive", "/_troupe/cluster/members"} {
+				if response, err := http.Get(n.URL + path); err == nil {
+					response.Body.Close()
+					fmt.Println(path, response.Status)
+				}
+			}
+		}()
+		return nil, nil
+	})
+	fmt.Println(err)
+	// Output:
+	// /_troupe/alive 200 OK
+	// /_troupe/cluster/members 401 Unauthorized
+	// <nil>
+}

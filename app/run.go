@@ -18,7 +18,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/drivers"
 	"github.com/troupe-go/troupe/internal/exporters"
 	"github.com/troupe-go/troupe/internal/headroom"
 	"github.com/troupe-go/troupe/manage"
@@ -26,11 +25,7 @@ import (
 	"github.com/troupe-go/troupe/transport"
 )
 
-const (
-	openWithin  = 30 * time.Second // the store and the cluster port
-	drainWithin = 15 * time.Second // requests in progress at shutdown
-	flushWithin = 2 * time.Second  // management requests, and then spans
-)
+const openWithin = 30 * time.Second // the store and the cluster port
 
 var errPlainLinks = errors.New("is reached from beyond this machine, and links have no encryption: use -secret-file or -tls-cert, or allow that with -insecure")
 
@@ -44,7 +39,7 @@ type Node struct {
 
 	// Drain, if the start function sets it, is called at shutdown instead of closing the application's
 	// port, which then stays open until the node has left. It must make the handler refuse new work,
-	// and return once the accepted work is done or has timed out.
+	// and return once the accepted work is done or has timed out. [Config.GracePeriod] bounds the wait for it.
 	Drain func()
 
 	database Database
@@ -56,7 +51,7 @@ type Node struct {
 // need. It is closed after the node has stopped. Without a SQLite or PostgreSQL [Config.Database],
 // the error is [errors.ErrUnsupported].
 func (n *Node) SQL() (db *sql.DB, err error) {
-	open := drivers.Stores[n.database.driver].OpenSQL
+	open := n.database.opener().OpenSQL
 	if open == nil {
 		return nil, fmt.Errorf("SQL needs a SQLite or PostgreSQL store: %w", errors.ErrUnsupported)
 	}
@@ -80,7 +75,7 @@ func (n *Node) closeSQL() error {
 // Run serves until ctx ends or the node stops. It then fails the readiness check, closes the
 // application's port, ends event streams and sockets and gives other requests 15 s, leaves the cluster, and
 // closes the management port and the store. It returns nil after a graceful leave, also one that an
-// operator asked for. Errors name the settings by their flags.
+// operator asked for. [Config.GracePeriod] changes these times. Errors name the settings by their flags.
 //
 // Run lets 32 MiB more garbage gather between two collections, for the rest of the process's life. It
 // does not if GOGC is set, or if GOMEMLIMIT or the container's memory limit is under 256 MiB.
@@ -92,8 +87,11 @@ func Run(ctx context.Context, c Config, start StartFunc) (err error) {
 		c.Node.Log = c.Node.Log.With("name", c.Name)
 	}
 	headroom.Reserve()
-	p := &process{Config: c}
-	defer func() { err = errors.Join(err, p.close()) }()
+	p, err := newProcess(c)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, p.withinGrace("close", p.plan.closing(), p.close)) }()
 	if err := p.open(ctx); err != nil {
 		return unlessStopped(ctx, err)
 	}
@@ -122,21 +120,24 @@ func (p *process) drain() {
 	defer sockets.Wait()
 	sockets.Go(p.closeSockets)
 	if p.node.Drain != nil {
-		p.node.Drain()
+		_ = p.withinGrace("drain", p.plan.drain, func() error {
+			p.node.Drain()
+			return nil
+		})
 		return
 	}
-	finished := p.api.close(drainWithin)
+	finished := p.api.close(p.plan.drain)
 	if !finished {
-		p.node.Log().Warn("requests did not finish in time and were cut off", "limit", drainWithin)
+		p.node.Log().Warn("requests did not finish in time and were cut off", "limit", p.plan.drain)
 	}
 }
 
 func (p *process) closeSockets() {
-	ctx, cancel := context.WithTimeout(context.Background(), drainWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), p.plan.drain)
 	defer cancel()
 	closed := p.api.sockets.Shutdown(ctx)
 	if !closed {
-		p.node.Log().Warn("sockets did not close in time", "limit", drainWithin)
+		p.node.Log().Warn("sockets did not close in time", "limit", p.plan.drain)
 	}
 }
 
@@ -151,10 +152,23 @@ func unlessStopped(ctx context.Context, err error) error {
 // A process holds what Run has opened so far.
 type process struct {
 	Config
+	plan            shutdownPlan
 	store           store.Store // nil if the application owns it
 	api, management *server
 	tracer          *exporters.Tracer
 	node            *Node
+}
+
+func newProcess(c Config) (*process, error) {
+	if err := checkManagePath(c.ManagePath); err != nil {
+		return nil, UsageError{fmt.Errorf("-manage-path: %w", err)}
+	}
+	plan, err := planShutdown(c.GracePeriod, c.Node.LeaveWithin)
+	if err != nil {
+		return nil, UsageError{fmt.Errorf("-grace-period: %w", err)}
+	}
+	c.Node.LeaveWithin = plan.leave
+	return &process{Config: c, plan: plan}, nil
 }
 
 func (p *process) open(ctx context.Context) (err error) {
@@ -215,7 +229,12 @@ func (p *process) serve(ctx context.Context, start StartFunc, failed func(error)
 	if p.tracer != nil {
 		h = p.tracer.Wrap(h)
 	}
-	ops, err := manage.Handler(p.node.Node, p.managementOptions(ctx))
+	options := p.managementOptions(ctx)
+	ops, err := manage.Handler(p.node.Node, options)
+	if err != nil {
+		return err
+	}
+	h, err = p.mountManagement(h, options)
 	if err != nil {
 		return err
 	}
@@ -261,11 +280,11 @@ func (p *process) close() (err error) {
 	}
 	for _, s := range []*server{p.api, p.management} {
 		if s != nil {
-			s.close(flushWithin)
+			s.close(p.plan.flush)
 		}
 	}
 	if p.tracer != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), flushWithin)
+		ctx, cancel := context.WithTimeout(context.Background(), p.plan.flush)
 		defer cancel()
 		if err := p.tracer.Shutdown(ctx); err != nil { // a collector that is down does not fail the shutdown
 			p.Node.Log.Warn("the last spans were not exported", "error", err)

@@ -65,6 +65,8 @@ type server struct {
 	serving  sync.WaitGroup
 	unused   sync.Map // connections without a request yet, as keys
 	sockets  upgraded.Set
+
+	healthPaths []string // exempt from the limits
 }
 
 // listen binds the address of a flag.
@@ -119,7 +121,7 @@ func (s *server) serve(h http.Handler, log *slog.Logger, failed func(error)) {
 	o, warnings := s.options, drops.NewLog(log)
 	limiter := newLimiter(s.listener, cmp.Or(o.MaxConnections, maxConnections), warnings)
 	s.http = http.Server{
-		Handler: timeStreams(limiter.guard(h)), ConnContext: s.connContext, ConnState: s.track,
+		Handler: timeStreams(limiter.guard(h, s.healthPaths)), ConnContext: s.connContext, ConnState: s.track,
 		ReadTimeout: readWithin, IdleTimeout: cmp.Or(o.IdleTimeout, idleFor), MaxHeaderBytes: maxHeader,
 		Protocols: new(http.Protocols),
 		HTTP2:     &http.HTTP2Config{MaxReadFrameSize: maxFrame, MaxReceiveBufferPerStream: receiveWindow},

@@ -22,10 +22,13 @@ type settings struct {
 	IdleTimeout      string `env:"HTTP_IDLE_TIMEOUT"`
 	MaxConnections   string `env:"HTTP_MAX_CONNECTIONS"`
 	Manage           string `env:"MANAGE"`
+	ManagePath       string `env:"MANAGE_PATH"`
+	GracePeriod      string `env:"GRACE_PERIOD"`
 	Listen           string `env:"LISTEN"`
 	Advertise        string `env:"ADVERTISE"`
 	Store            string `env:"STORE"`
 	StoreFile        string `env:"STORE_FILE"`
+	PasswordFile     string `env:"STORE_PASSWORD_FILE"`
 	Placement        string `env:"PLACEMENT"`
 	Cluster          string `env:"CLUSTER"`
 	Name             string `env:"NAME"`
@@ -63,7 +66,10 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 
 // replaceable are the standard flags that were added after programs could declare their own. Add each
 // new flag here.
-var replaceable = []string{"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections"}
+var replaceable = []string{
+	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
+	"manage-path", "grace-period", "store-password-file",
+}
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
 // first, so that the application can set their defaults. A FlagSet cannot remove a flag, so after a
@@ -110,10 +116,13 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.IdleTimeout, "http-idle-timeout", idleFor.String(), "`duration` for which the API keeps an idle connection; set it above a load balancer's")
 	f.StringVar(&v.MaxConnections, "http-max-connections", strconv.Itoa(maxConnections), "`number` of connections to the API, and of requests in progress, beyond which it answers 503")
 	f.StringVar(&v.Manage, "manage", local(8551), "`address` of the health checks, metrics, dashboard and management API")
+	f.StringVar(&v.ManagePath, "manage-path", "", "`path` under which -http serves them too, such as /_troupe; all but the health checks need the token")
+	f.StringVar(&v.GracePeriod, "grace-period", "", "`duration` from the platform's SIGTERM to its SIGKILL, to which the shutdown is fitted (default: it needs 50s)")
 	f.StringVar(&v.Listen, "listen", local(25520), "`address` for other nodes")
 	f.StringVar(&v.Advertise, "advertise", "", "`address` that other nodes dial (default: -listen)")
 	f.StringVar(&v.Store, "store", "", "`database` that all nodes share: sqlite:FILE, postgres://USER@HOST/DATABASE, cassandra://HOST/KEYSPACE or none (default sqlite:"+s.name()+".db)")
-	f.StringVar(&v.StoreFile, "store-file", "", "`file` with that URL, to keep its password off the command line")
+	f.StringVar(&v.StoreFile, "store-file", "", "`file` with that URL, to keep its password off the command line; its USER:PASSWORD is reloaded")
+	f.StringVar(&v.PasswordFile, "store-password-file", "", "`file` with the database's password; it is read for each new connection")
 	f.StringVar(&v.Placement, "placement", "coordinator", "coordinator or ring, the same on all nodes")
 	f.StringVar(&v.Cluster, "cluster", s.name(), "`name` of the cluster")
 	f.StringVar(&v.Name, "name", "", "`name` of this node in logs and traces")

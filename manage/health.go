@@ -27,6 +27,7 @@ const (
 type health struct {
 	failed   []string
 	degraded []string
+	public   string // a cause that names no host or entity, for callers without the token
 }
 
 func (h health) String() string {
@@ -44,6 +45,9 @@ func writeHealth(w http.ResponseWriter, r *http.Request, h health) {
 	status, text := http.StatusOK, "OK"
 	if len(h.failed) > 0 {
 		status, text = http.StatusInternalServerError, "Not Healthy"
+	}
+	if h.public != "" {
+		text += ": " + h.public
 	}
 	if !observe.Anonymous(r.Context()) {
 		text = h.String()
@@ -82,7 +86,7 @@ func (h *healthChecks) ask(ctx context.Context, path string) health {
 	var program checks
 	switch path {
 	case "/ready":
-		own, program = h.traffic(), h.ready
+		own, program = h.withUnreachable(h.traffic()), h.ready
 	case "/startup":
 		own, program = h.readiness.started(h.node.View(), h.types.regions()), h.startup
 	default:
@@ -107,6 +111,20 @@ func (h *healthChecks) traffic() health {
 	if n, ok := h.node.(interface{ Blocked() []member.Wait }); ok {
 		for _, w := range n.Blocked() {
 			found.degraded = append(found.degraded, "degraded: "+w.String())
+		}
+	}
+	return found
+}
+
+// withUnreachable adds the registered member that a joining node cannot reach.
+func (h *healthChecks) withUnreachable(found health) health {
+	if _, joined := h.node.View().SelfMember(); joined {
+		return found
+	}
+	for _, w := range h.node.Why().Waits {
+		if w.What == member.WaitMember {
+			found.failed = append(found.failed, w.String()+"; to do: "+w.Act)
+			found.public = w.Why
 		}
 	}
 	return found

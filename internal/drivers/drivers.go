@@ -24,6 +24,13 @@ type Store struct {
 	// OpenSource and OpenTarget are the two ends of "troupe copy". Each is nil unless the store can be that end.
 	OpenSource func(ctx context.Context, url string) (storecopy.Source, error)
 	OpenTarget func(ctx context.Context, url, schema string, timeout time.Duration) (storecopy.Target, error)
+	// WithLogin returns a Store whose Open and OpenSQL use a Login. It is nil if the database has no users.
+	WithLogin func(Login) Store
+}
+
+// A Login is asked for each new connection. An empty result keeps that part of the URL.
+type Login interface {
+	Credentials() (user, password string)
 }
 
 // ErrNotMigrated is the refusal of OpenExisting.

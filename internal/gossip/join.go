@@ -233,7 +233,7 @@ func (m *Machine) initJoinNack(from member.ID, msg InitJoinNack) {
 	}
 }
 
-func (m *Machine) initJoinAck(from member.ID, msg InitJoinAck) {
+func (m *Machine) initJoinAck(from member.ID, msg InitJoinAck, otherStore string) {
 	switch {
 	case m.wrongCluster(from, msg.Cluster):
 	case m.phase == joined && msg.ID != m.state.ID:
@@ -251,6 +251,10 @@ func (m *Machine) initJoinAck(from member.ID, msg InitJoinAck) {
 		if m.now.Sub(m.join.unexpected) > m.cfg.Times.JoinRetry {
 			m.foreign(from, msg.ID)
 		}
+	case otherStore != "" && msg.Invitation: // another cluster's seeds must not stop this node
+		m.foreign(from, msg.ID)
+	case otherStore != "":
+		m.stop(JoinRefused, "%s", otherStore)
 	default:
 		if err := m.cfg.CheckRelease(m.cfg.Release, msg.Release); err != nil { // 0.4.0 would let any node in
 			m.stop(JoinRefused, "%v (member %v)", err, from.Address)

@@ -187,11 +187,11 @@ func (m *Machine) receive(in Received) {
 	case InitJoin:
 		m.initJoin(in.From, msg)
 	case InitJoinAck:
-		m.initJoinAck(in.From, msg)
+		m.initJoinAck(in.From, msg, in.OtherStore)
 	case InitJoinNack:
 		m.initJoinNack(in.From, msg)
 	case Join:
-		m.letIn(in.From, msg)
+		m.letIn(in.From, msg, in.Provisional)
 	case Welcome:
 		m.welcome(in.From, msg)
 	case ExitingConfirmed:

@@ -82,6 +82,7 @@ const (
 	WaitCertificate WaitKind = "certificate"  // for somebody to renew a certificate
 	WaitSecret      WaitKind = "secret"       // for an operator to correct the secret file
 	WaitDiscovery   WaitKind = "discovery"    // for a lookup that finds nodes
+	WaitMember      WaitKind = "member"       // for a registered member to answer a joining node
 	WaitListener    WaitKind = "listener"     // for this node's address to accept connections
 	WaitStore       WaitKind = "store"        // for a store that answers and takes writes
 	WaitShutdown    WaitKind = "shutdown"     // for all members to leave: the whole cluster stops

@@ -69,7 +69,11 @@ func (s *Set) Shutdown(ctx context.Context) bool {
 	if len(sockets) == 0 {
 		return true
 	}
-	start, step := time.Now(), min(closeEvery, closeWithin/time.Duration(len(sockets)))
+	spread := closeWithin
+	if deadline, ok := ctx.Deadline(); ok {
+		spread = min(spread, time.Until(deadline)/2) // the last ones need time to close
+	}
+	start, step := time.Now(), min(closeEvery, spread/time.Duration(len(sockets)))
 	for i, socket := range sockets {
 		if ctx.Err() == nil {
 			time.Sleep(time.Duration(i)*step - time.Since(start))

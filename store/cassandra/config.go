@@ -11,6 +11,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
+	"github.com/troupe-go/troupe/internal/drivers"
 	"github.com/troupe-go/troupe/store/dsn"
 )
 
@@ -30,6 +31,8 @@ type Config struct {
 	URL string
 	// Configure, if set, adjusts the driver's settings last, such as credentials or certificates.
 	Configure func(*gocql.ClusterConfig)
+
+	login drivers.Login // or nil
 }
 
 type settings struct {
@@ -60,8 +63,12 @@ func (cfg Config) parse() (s settings, err error) {
 	if port, err := strconv.Atoi(u.Port()); err == nil {
 		c.Port = port
 	}
-	if password, ok := u.User.Password(); ok {
-		c.Authenticator = gocql.PasswordAuthenticator{Username: u.User.Username(), Password: password}
+	password, hasPassword := u.User.Password()
+	credentials := gocql.PasswordAuthenticator{Username: u.User.Username(), Password: password}
+	if cfg.login != nil && u.User != nil {
+		c.Authenticator = loginAuthenticator{credentials, cfg.login}
+	} else if hasPassword {
+		c.Authenticator = credentials
 	}
 	s.cluster = c
 	if err := s.apply(u.RawQuery); err != nil {

@@ -23,6 +23,8 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("Suite", s.fullSuite)
 	t.Run("ExpiredResults", s.expiredResults)
 	t.Run("PasswordAndTLS", s.passwordAndTLS)
+	t.Run("LoginForEachConnection", s.loginForEachConnection)
+	t.Run("NodeOnAnotherKeyspace", s.nodeOnAnotherKeyspace)
 	t.Run("Overlap", s.overlap)
 	t.Run("Crashes", s.crashes)
 	t.Run("Reaction", s.reaction)

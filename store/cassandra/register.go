@@ -1,22 +1,40 @@
 package cassandra
 
 import (
+	"cmp"
 	"context"
 	"errors"
+
+	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/drivers"
 	"github.com/troupe-go/troupe/store"
 )
 
 // Importing this package lets package app open cassandra:// URLs.
-func init() {
-	drivers.Stores["cassandra"] = drivers.Store{OpenExisting: openExisting, Open: func(ctx context.Context, url string) (store.Store, error) {
-		cfg := Config{URL: url}
+func init() { drivers.Stores["cassandra"] = driverWith(nil) }
+
+func driverWith(login drivers.Login) drivers.Store {
+	return drivers.Store{OpenExisting: openExisting, WithLogin: driverWith, Open: func(ctx context.Context, url string) (store.Store, error) {
+		cfg := Config{URL: url, login: login}
 		if set, err := cfg.parse(); err == nil && set.allFeatures {
 			return OpenFull(ctx, cfg)
 		}
 		return Open(ctx, cfg)
 	}}
+}
+
+// A loginAuthenticator gives each new connection the current credentials.
+type loginAuthenticator struct {
+	gocql.PasswordAuthenticator // from the URL
+	login                       drivers.Login
+}
+
+// Challenge implements gocql.Authenticator.
+func (a loginAuthenticator) Challenge(request []byte) ([]byte, gocql.Authenticator, error) {
+	user, password := a.login.Credentials()
+	a.Username, a.Password = cmp.Or(user, a.Username), cmp.Or(password, a.Password)
+	return a.PasswordAuthenticator.Challenge(request)
 }
 
 func openExisting(ctx context.Context, url string) (store.Store, error) {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/troupe-go/troupe/internal/drivers"
 )
 
 const (
@@ -25,6 +27,7 @@ type grower struct {
 	extra   *extraConns
 	limit   int
 	config  *pgx.ConnConfig
+	login   drivers.Login // or nil
 	control pool
 
 	pausedUntil time.Time
@@ -102,7 +105,9 @@ FROM pg_stat_activity WHERE datid IS NOT NULL`).into(&backend, &share)
 func (g *grower) connect(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, growWithin)
 	defer cancel()
-	conn, err := pgx.ConnectConfig(ctx, g.config)
+	config := g.config.Copy()
+	applyLogin(g.login, config)
+	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/troupe-go/troupe/internal/batch"
+	"github.com/troupe-go/troupe/internal/drivers"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/dsn"
 	"github.com/troupe-go/troupe/store/internal/puts"
@@ -55,6 +56,8 @@ type Config struct {
 	// NoMigrate makes Open fail with [ErrNotMigrated] instead of creating or altering tables.
 	// Run [Migrate] first.
 	NoMigrate bool
+
+	login drivers.Login // or nil
 }
 
 const (
@@ -152,7 +155,7 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	}
 	if limit := maxExtraConns(runtime.GOMAXPROCS(0)); limit > 0 && !c.sized() {
 		s.data.extra = &extraConns{lifetime: settings.MaxConnLifetime}
-		s.grower = &grower{extra: s.data.extra, limit: limit, config: settings.ConnConfig, control: s.control}
+		s.grower = &grower{extra: s.data.extra, limit: limit, config: settings.ConnConfig, login: c.login, control: s.control}
 	}
 	s.rings = newRingBatches(s.control, s.timeout)
 	if err := s.checkEncoding(ctx, settings.ConnString()); err != nil {
@@ -245,6 +248,7 @@ func (c Config) parse() (*pgxpool.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.BeforeConnect = beforeConnect(c.login)
 	if c.MaxConns != 0 || !c.sized() {
 		p.MaxConns = int32(cmp.Or(c.MaxConns, defaultConns))
 	}

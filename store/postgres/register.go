@@ -1,17 +1,46 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/troupe-go/troupe/internal/drivers"
 	"github.com/troupe-go/troupe/store"
 )
 
 // Importing this package lets package app open postgres:// URLs.
-func init() {
-	drivers.Stores["postgres"] = drivers.Store{Open: openURL, OpenSQL: openSQL, OpenTarget: openCopyTarget}
+func init() { drivers.Stores["postgres"] = driverWith(nil) }
+
+func driverWith(login drivers.Login) drivers.Store {
+	return drivers.Store{
+		Open: func(ctx context.Context, url string) (store.Store, error) {
+			return Open(ctx, Config{URL: url, login: login})
+		},
+		OpenSQL: func(url string) (*sql.DB, error) {
+			return openSQL(url, stdlib.OptionBeforeConnect(beforeConnect(login)))
+		},
+		OpenTarget: openCopyTarget,
+		WithLogin:  driverWith,
+	}
 }
 
-func openURL(ctx context.Context, url string) (store.Store, error) {
-	return Open(ctx, Config{URL: url})
+// beforeConnect returns the hook that gives each new connection the current credentials.
+func beforeConnect(login drivers.Login) func(context.Context, *pgx.ConnConfig) error {
+	return func(_ context.Context, c *pgx.ConnConfig) error {
+		applyLogin(login, c)
+		return nil
+	}
+}
+
+func applyLogin(login drivers.Login, c *pgx.ConnConfig) {
+	if login == nil {
+		return
+	}
+	user, password := login.Credentials()
+	c.Database = cmp.Or(c.Database, c.User) // the server's default, which must not follow a new user
+	c.User, c.Password = cmp.Or(user, c.User), cmp.Or(password, c.Password)
 }

@@ -20,7 +20,7 @@ const (
 
 // openSQL returns the pool for the application's own tables. It converts values as sql.Open("pgx", url)
 // does, and follows the writable host as the store does.
-func openSQL(url string) (*sql.DB, error) {
+func openSQL(url string, options ...stdlib.OptionOpenDB) (*sql.DB, error) {
 	config, err := pgxpool.ParseConfig(url) // also accepts the store's pool_* parameters
 	if err != nil {
 		return nil, dsn.Error(url, err)
@@ -38,7 +38,7 @@ func openSQL(url string) (*sql.DB, error) {
 		}
 		return keepsConnection(c, e)
 	}
-	db := stdlib.OpenDB(*conn, stdlib.OptionResetSession(dropIfReadOnly))
+	db := stdlib.OpenDB(*conn, append(options, stdlib.OptionResetSession(dropIfReadOnly))...)
 	db.SetMaxOpenConns(sqlConns)
 	db.SetMaxIdleConns(sqlConns)
 	return db, nil

@@ -79,11 +79,12 @@ var rules = []rule{
 	{at: "internal/node/mux", may: "actor internal/member internal/node internal/node/pause internal/wake transport"},
 	{at: "internal/node/remote", may: "actor internal/member internal/node internal/node/mux internal/wake transport wire"},
 	{at: "internal/node/bootstrap", may: "discover internal/wake internal/gossip internal/member internal/node store transport"},
+	{at: "internal/node/admission", may: "internal/drops internal/gossip internal/member internal/node internal/node/bootstrap internal/node/mux internal/release internal/wake store transport"},
 	{at: "internal/node/probe", may: "internal/gossip internal/member internal/node internal/wake transport"},
 	{at: "internal/node/sbrlease", may: "internal/gossip internal/member internal/membership internal/node internal/wake sbr store"},
 	{at: "internal/node/evict", may: "internal/failover internal/gossip internal/member internal/node internal/node/mux internal/wake store transport"},
 	{at: "internal/node/shutdown", may: "internal/member"},
-	{at: "", may: "internal/release internal/outage intercept internal/observe actor discover internal/gossip internal/member internal/membership internal/node internal/node/bootstrap internal/node/evict internal/node/mux internal/node/pause internal/node/probe internal/node/remote internal/node/sbrlease internal/node/shutdown internal/seldom internal/wake placement sbr store transport wire"},
+	{at: "", may: "internal/release internal/outage intercept internal/observe actor discover internal/gossip internal/member internal/membership internal/node internal/node/admission internal/node/bootstrap internal/node/evict internal/node/mux internal/node/pause internal/node/probe internal/node/remote internal/node/sbrlease internal/node/shutdown internal/seldom internal/wake placement sbr store transport wire"},
 
 	{at: "troupetest", may: "transport ."},
 
@@ -157,7 +158,7 @@ var rules = []rule{
 	{at: "internal/exporters", may: ". intercept"},
 	{at: "manage/prometheus", may: ". internal/exporters deliver internal/observe internal/printable manage projection replica shard store topic workflow", libs: "github.com/prometheus/client_golang"},
 	{at: "manage/otel", may: "intercept internal/errtree", libs: "go.opentelemetry.io/otel"},
-	{at: "app", may: ". internal/upgraded internal/accept internal/drops internal/textfile discover entity internal/drivers internal/exporters internal/headroom manage shard store store/dsn transport", libs: "github.com/agnivade/levenshtein github.com/caarlos0/env/v11"},
+	{at: "app", may: ". internal/observe internal/upgraded internal/accept internal/drops internal/textfile discover entity internal/drivers internal/exporters internal/headroom manage shard store store/dsn transport", libs: "github.com/agnivade/levenshtein github.com/caarlos0/env/v11"},
 	{at: "app/otlp", may: "internal/exporters manage/otel", libs: "go.opentelemetry.io"},
 	{at: "cmd/troupe", may: "internal/inbox internal/console internal/index internal/storecopy internal/drivers internal/reshard store internal/release internal/textfile deliver entity store/dsn internal/printable manage store/cassandra store/postgres store/sqlite workflow", libs: "github.com/spf13/cobra"},
 

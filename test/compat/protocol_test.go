@@ -31,7 +31,7 @@ func TestPortNames(t *testing.T) {
 		_, err = topic.Open[int](node, "news")
 		check(t, errors.Join(err, replica.Start(node)))
 		for _, name := range []string{
-			"troupe.membership", "troupe.reply", "troupe.alive", "troupe.actor",
+			"troupe.membership", "troupe.reply", "troupe.alive", "troupe.actor", "troupe.admission",
 			"troupe.shard/account", "troupe.singleton/audit", "troupe.replica", "troupe.topic",
 		} {
 			if _, err := node.Open(name, discard{}); !errors.Is(err, troupe.ErrPortTaken) {

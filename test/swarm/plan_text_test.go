@@ -26,8 +26,15 @@ func (a *effect) String() string {
 		on   bool
 		text string
 	}{
-		{a.txn, "txn"}, {a.v2, "v2"}, {a.fail, "fail"}, {a.flaky > 0, fmt.Sprint("flaky", a.flaky)}, {a.slow > 0, a.slow.String()}, {a.name != "", "name=" + a.name},
-		{a.swap, "swap"}, {a.cancels != nil, "cancels"}, {a.ticket != nil, fmt.Sprint(a.ticket)},
+		{a.txn, "txn"},
+		{a.v2, "v2"},
+		{a.fail, "fail"},
+		{a.flaky > 0, fmt.Sprint("flaky", a.flaky)},
+		{a.slow > 0, a.slow.String()},
+		{a.name != "", "name=" + a.name},
+		{a.swap, "swap"},
+		{a.cancels != nil, "cancels"},
+		{a.ticket != nil, fmt.Sprint(a.ticket)},
 	} {
 		if mark.on {
 			text += " " + mark.text

@@ -51,6 +51,8 @@ type Discovery struct {
 	refused atomic.Pointer[member.Wait]  // not nil: running members refuse this node
 	failure atomic.Pointer[storeFailure] // nil: the store answers, or there is none
 
+	unreachable atomic.Pointer[member.Wait] // not nil: no registered member answers
+
 	contacts  []member.Address // that were found last; owned by the goroutine, as is said
 	lastError string           // the last trouble in the log
 }
@@ -171,7 +173,7 @@ func (n *Discovery) explainLookup(found int, err error) {
 func (n *Discovery) Waits() []member.Wait {
 	waits := n.storeWaits()
 	_, joined := n.View().SelfMember()
-	for _, w := range []*member.Wait{n.lookup.Load(), n.refused.Load()} {
+	for _, w := range []*member.Wait{n.lookup.Load(), n.refused.Load(), n.unreachable.Load()} {
 		if w != nil && !joined && !n.IsEnding() {
 			waits = append(waits, *w)
 		}
@@ -190,6 +192,7 @@ type Config struct {
 	JoinRetry        time.Duration
 	Agreed           []gossip.Setting
 	Send             func(gossip.Packet)
+	Answering        func() member.ClusterID // the cluster whose members answer this joining node, or zero
 }
 
 // Start begins to join. The membership loop's inbox must have room for one input.

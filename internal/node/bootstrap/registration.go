@@ -49,6 +49,8 @@ type registration struct {
 	cautious   bool             // another node was registered or configured, or the store has failed
 	slow       bool             // this node was let found the cluster, and did not register in time
 
+	silentSince time.Time // since when members are registered, and none answers
+
 	challenge challenge
 	watched   bool      // the store knows that this member answers challenges
 	refreshAt time.Time // when the row is due
@@ -57,7 +59,7 @@ type registration struct {
 func newRegistration(n *Discovery) *registration {
 	own := newClusterID()
 	return &registration{
-		n: n, store: n.cfg.Store, own: own, began: time.Now(),
+		n: n, store: n.cfg.Store, own: own, began: time.Now(), silentSince: time.Now(),
 		row: store.Runner{Cluster: n.cfg.Name, ClusterID: own.String(), Address: n.Self.Address.String(), Incarnation: n.Self.UID},
 	}
 }
@@ -155,8 +157,11 @@ func (e *registration) enter(ctx context.Context) error {
 		e.challenge = challenge{}
 		e.n.refused.Store(nil)
 	}
+	e.explainSilence(t.live)
 	switch now := time.Now(); {
 	case e.joined(): // meanwhile, through a member that has no row
+	case e.memberAnswers(t.live): // this node joins it or is refused, once its database is known
+		e.vacant, e.cautious = time.Time{}, true
 	case crashed:
 		return e.replace(ctx, t)
 	case err != nil || len(t.live) > 0:
@@ -169,6 +174,12 @@ func (e *registration) enter(ctx context.Context) error {
 		return e.found(ctx)
 	}
 	return err
+}
+
+// memberAnswers reports whether a cluster answers that the live rows do not rule out.
+func (e *registration) memberAnswers(live []store.LiveRunner) bool {
+	id := e.n.cfg.Answering()
+	return id != 0 && (len(live) == 0 || live[0].ClusterID == id.String())
 }
 
 func (e *registration) joined() bool {

@@ -46,6 +46,26 @@ func Crashed(ctx context.Context, leases store.Leases, cluster, incarnation stri
 	return h.Owner != "", err
 }
 
+// RequestRefresh makes the members refresh their rows before these are due.
+func RequestRefresh(ctx context.Context, leases store.Leases, cluster string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, err := leases.Acquire(ctx, challengeLease(cluster), sharedOwner, challengeFor)
+	return err
+}
+
+// Registered returns the nodes that have a row, whether or not it has expired.
+func Registered(ctx context.Context, db store.Runners, cluster string) (ids []member.ID, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	live, liveErr := db.Live(ctx, cluster)
+	lapsed, lapsedErr := db.Lapsed(ctx, cluster)
+	for _, r := range (table{live, lapsed}).runners() {
+		ids = append(ids, idOf(r))
+	}
+	return ids, errors.Join(liveErr, lapsedErr)
+}
+
 // A table is the rows of a cluster's name.
 type table struct {
 	live   []store.LiveRunner
