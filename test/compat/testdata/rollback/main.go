@@ -77,6 +77,10 @@ func main() {
 	}
 	node := must(troupe.Start(ctx, troupe.Config{Name: "rollback", Store: db}))
 	check(node.WhenUp(ctx))
+	if *letters {
+		playLetters(ctx, node)
+		return
+	}
 	tables := joinTables(ctx, node)
 	subjects := append(joinRuns(node), joinTasks(node), joinQuota(node))
 	for _, region := range shard.Regions(node) {
