@@ -162,7 +162,8 @@ func (in inboxRoutes) setAside(w http.ResponseWriter, r *http.Request) {
 // parseBulk refuses what it does not know, because a mistake must not select more, or turn a dry run into a real one.
 func parseBulk(rawQuery string, form url.Values) (b inbox.Bulk, _ error) {
 	q, err := url.ParseQuery(rawQuery)
-	if err = cmp.Or(err, onlyFields("query", q, "type", "id", "error", "after", "until"), onlyFields("form", form, "operation", "dryRun")); err != nil {
+	err = cmp.Or(err, onlyFields("query", q, "type", "id", "error", "after", "until"), onlyFields("form", form, "operation", "dryRun"))
+	if err != nil {
 		return b, err
 	}
 	b = inbox.Bulk{Type: q.Get("type"), Entity: q.Get("id"), Error: q.Get("error"), Retry: strings.EqualFold(form.Get("operation"), "Retry")}

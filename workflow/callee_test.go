@@ -23,7 +23,8 @@ type brokenCallee struct {
 func newBrokenCallee(t *testing.T, via string, fail func() error, options ...entity.Option) *brokenCallee {
 	b, depots := new(brokenCallee), entity.Stored[int]("depot", options...)
 	ship := entity.Method(depots, "ship", func(n *int, _ entity.Ctx, _ int) (int, error) {
-		if *n++; !b.mended.Load() {
+		*n++
+		if !b.mended.Load() {
 			return 0, fail()
 		}
 		return *n, nil
@@ -109,4 +110,42 @@ func TestACalleesPanicStallsTheRun(t *testing.T) {
 		b.mended.Store(true)
 		b.wantShipped()
 	})
+}
+
+func TestCallsThatPanicInBranchesAreAppliedOnceAfterARetry(t *testing.T) {
+	type call = func(workflow.Ctx, string) (int, error)
+	for want, body := range map[string]func(workflow.Ctx, call) (any, error){
+		"[1 1 1]<nil>": func(w workflow.Ctx, ship call) (any, error) {
+			return workflow.Each(w, "all", []string{"x", "y", "z"}, 3, ship)
+		},
+		"1<nil>": func(w workflow.Ctx, ship call) (any, error) {
+			slow := workflow.Go(w, func(w workflow.Ctx) (int, error) { return ship(w, "x") })
+			winner := workflow.Race(w, "race", slow, sleepIn(w, "timeout", time.Second))
+			return winner, workflow.Sleep(w, "later", 3*time.Minute)
+		},
+		errDeclined.Error(): func(w workflow.Ctx, ship call) (any, error) {
+			w.OnFailure("undo", func(w workflow.Ctx) error { _, err := ship(w, "x"); return err })
+			return nil, errDeclined
+		},
+	} {
+		bubble(t, want, func(t *testing.T) {
+			depots, mended := entity.Stored[int]("depot"), time.Now().Add(2*time.Minute)
+			ship := entity.Method(depots, "ship", func(n *int, _ entity.Ctx, _ int) (int, error) {
+				if time.Now().Before(mended) {
+					panic("bug")
+				}
+				*n++
+				return *n, nil
+			})
+			s := newSite(t, 1, func(w workflow.Ctx) (string, error) {
+				result, err := body(w, func(w workflow.Ctx, id string) (int, error) { return workflow.Call(w, "ship", ship, id, 0) })
+				return fmt.Sprint(result), err
+			})
+			ok(depots.Join(s.Node(0), few))
+			s.start("a")
+			time.Sleep(2 * time.Minute)
+			check(s.App(0).Retry(t.Context(), "a"))
+			equal(t, s.result("a"), want)
+		})
+	}
 }

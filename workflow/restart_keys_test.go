@@ -22,7 +22,8 @@ func lostCharge(steps string, keys *[]string) function {
 				w.OnFailure(name, func(w workflow.Ctx) error { return pause(w, "voiding", 0) })
 			case "charge":
 				_, err = workflow.Step(w, name, func(ctx context.Context) (int, error) {
-					if *keys = append(*keys, entity.TaskKey(ctx)); len(*keys) <= 2 {
+					*keys = append(*keys, entity.TaskKey(ctx))
+					if len(*keys) <= 2 {
 						return 0, errors.New("no answer")
 					}
 					return 0, nil

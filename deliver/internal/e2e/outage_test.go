@@ -124,7 +124,8 @@ func TestAnOutageLeavesAllAttemptsForOtherFailures(t *testing.T) {
 	inBubble(t, func(a *app) {
 		calls := 0
 		a.failFor(time.Hour, func() error {
-			if calls++; calls <= 15 {
+			calls++
+			if calls <= 15 {
 				return errOutage
 			}
 			return errors.New("bug")
@@ -191,6 +192,50 @@ func TestWaitingEntitiesDoNotStarveOthers(t *testing.T) {
 			}
 			a.equal(a.stored(), waiting)
 			a.Kill(0)
+		})
+	}
+}
+
+// A release that cannot decode a message must not let later ones pass it: github.com/rebus-org/Rebus/issues/1067.
+func TestRetryForHoldsAMessageThatAReleaseCannotRead(t *testing.T) {
+	for _, name := range []string{"add", "renamed"} {
+		inBubble(t, func(a *app) {
+			good, bad := a.typ, entity.Stored[notes]("notes", entity.RetryFor(time.Hour))
+			entity.Method(bad, name, func(*notes, entity.Ctx, entity.None) ([]string, error) { return nil, nil })
+			a.failFor(time.Minute, func() error { return errOutage })
+			a.start(1)
+			a.send("a", "1", "2", "3")
+			for _, a.typ = range []*entity.Type[notes]{bad, good} {
+				a.restartAll(time.Second)
+				time.Sleep(3 * time.Minute)
+			}
+			a.equal(a.lines("a"), "[1 2 3]")
+		}, entity.RetryFor(time.Hour))
+	}
+}
+
+// github.com/dapr/dapr/issues/1867 and github.com/microsoft/service-fabric/issues/388
+func TestAReminderThatEndsItselfAfterAnOutageRunsOnce(t *testing.T) {
+	for want, end := range map[string]func(entity.Ctx){"[set ring]": func(c entity.Ctx) { c.CancelReminder("r") }, "[]": entity.Ctx.Delete} {
+		inBubble(t, func(a *app) {
+			mended := time.Now().Add(2 * time.Minute)
+			a.on = func(c entity.Ctx, text string) error {
+				switch {
+				case text == "set":
+					a.add.Remind(c, "r", deliver.Every(5*time.Second), "ring")
+				case time.Now().Before(mended):
+					return errOutage
+				default:
+					end(c)
+				}
+				return nil
+			}
+			a.start(1)
+			a.send("a", "set")
+			time.Sleep(3 * time.Minute)
+			a.restartAll(time.Second)
+			time.Sleep(time.Minute)
+			a.equal([]any{a.lines("a"), a.stored(), a.deadLetters()}, []any{want, 0, "[]"})
 		})
 	}
 }

@@ -37,6 +37,7 @@ func TestMain(m *testing.M) {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		os.Exit(1)
 	}()
+	_ = os.Unsetenv("TROUPE_TESTS") // package app would refuse it as an unknown setting
 	app.Main(app.Service{Name: "books", Start: serveBooks})
 }
 
@@ -101,6 +102,9 @@ func TestABadReleaseIsRolledBackWithoutLoss(t *testing.T) {
 	c := faulttest.Start(t, good, faulttest.Setup{Store: pgtest.New(t).URL(), Placement: "coordinator"})
 	c.Probes = []string{bookPath(0), bookPath(1)}
 	c.Recovered("the start")
+	if t.Failed() {
+		return
+	}
 	var paid [20][]int
 	var stop atomic.Bool
 	var clients sync.WaitGroup
@@ -127,7 +131,8 @@ func TestABadReleaseIsRolledBackWithoutLoss(t *testing.T) {
 		total += len(want)
 		c.Eventually(func() error {
 			var got book
-			if c.Request(bookPath(i), "", "", &got); fmt.Sprint(got) != fmt.Sprint(book{want, want}) {
+			c.Request(bookPath(i), "", "", &got)
+			if fmt.Sprint(got) != fmt.Sprint(book{want, want}) {
 				return fmt.Errorf("%s has %v, want %d payments in order", bookPath(i), got, len(want))
 			}
 			return nil

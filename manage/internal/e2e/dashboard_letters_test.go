@@ -24,7 +24,8 @@ func TestRecoveryFromABadDayInChromium(t *testing.T) {
 	p, keys, typ := openBrowser(t), make(chan string, 2), entity.Stored[string]("note")
 	var mended atomic.Bool
 	write := entity.Method(typ, "write", func(s *string, c entity.Ctx, text string) (bool, error) {
-		if *s += text; c.ID() == "stuck" {
+		*s += text
+		if c.ID() == "stuck" {
 			return false, entity.ErrTemporary
 		} else if !mended.Load() {
 			return false, entity.Error(markup)
