@@ -17,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-var letters = flag.Bool("letters", false, "only leave and resolve failing messages; see letters.go")
+var onlyLetters = flag.Bool("letters", false, "only leave and resolve failing messages; see letters.go")
 
 // A badDay has code that fails in generations 1 and 2, of which the first is release 0.5.0.
 type badDay struct {
@@ -74,6 +74,10 @@ func playLetters(ctx context.Context, node *troupe.Node) {
 	d.runs = must(workflow.New("caller", func(w workflow.Ctx, _ int) (string, error) {
 		return workflow.Call(w, "call", call, "callee", "once")
 	}).Join(node, sharding))
+	if *generation > 4 {
+		d.sideBySide()
+		return
+	}
 	switch *generation {
 	case 1:
 		d.send("old", "place")
@@ -98,13 +102,37 @@ func playLetters(ctx context.Context, node *troupe.Node) {
 	check(node.Leave(ctx))
 }
 
-func (d *badDay) retryAll() {
+// sideBySide has generation 5, of release 0.5.0, host a workflow that generation 6 uses.
+func (d *badDay) sideBySide() {
+	hosted := workflow.New("hosted", func(w workflow.Ctx, _ int) (int, error) {
+		w.OnFailure("void", func(workflow.Ctx) error { return nil })
+		return workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, errors.New("no answer") }, entity.Attempts(1))
+	})
+	runs := must(hosted.Join(d.node, entity.Sharding{Shards: 1}))
+	check(runs.Start(d.ctx, "a", 0))
+	_, err := runs.Result(d.ctx, "a")
+	equal("the run's error", err, "no answer")
+	if *generation == 5 {
+		fmt.Println("hosting")
+		awaitAttempts(d.ctx, "used", 1)
+		return
+	}
+	d.put("/workflows/hosted/run?id=a", "operation=Restart&dryRun=true", `"key":"new"`)
+	d.put("/workflows/hosted/run?id=a", "operation=RestartWithKeys&newKeys=[]", "until its node is upgraded")
+	record("used", "")
+}
+
+func (d *badDay) put(path, form, want string) {
 	const token = "0123456789abcdef"
-	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, "/dead-letters?type=note", strings.NewReader("operation=Retry"))
+	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, path, strings.NewReader(form))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.Header.Set("Authorization", "Bearer "+token)
 	must(manage.Handler(d.node, manage.Options{Token: token})).ServeHTTP(w, r)
-	equal(fmt.Sprint("the counts in ", w.Body), strings.Contains(w.Body.String(), `"done":4,"cancelled":1,"kept":1`), true)
+	equal(fmt.Sprint(want, " in ", w.Body), strings.Contains(w.Body.String(), want), true)
+}
+
+func (d *badDay) retryAll() {
+	d.put("/dead-letters?type=note", "operation=Retry", `"done":4,"cancelled":1,"kept":1`)
 	old := d.awaitLetters(1)[0].ID
 	check(deliver.Retry(d.ctx, d.node, old))
 	equal("a second retry is refused", errors.Is(deliver.Retry(d.ctx, d.node, old), deliver.ErrNoDeadLetter), true)

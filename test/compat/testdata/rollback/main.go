@@ -77,7 +77,7 @@ func main() {
 	}
 	node := must(troupe.Start(ctx, troupe.Config{Name: "rollback", Store: db}))
 	check(node.WhenUp(ctx))
-	if *letters {
+	if *onlyLetters {
 		playLetters(ctx, node)
 		return
 	}
