@@ -25,6 +25,13 @@ type leaving struct {
 	overdue chan struct{} // closed when the others took too long; nil until started
 	watch   sync.WaitGroup
 	quiet   chan struct{} // ends the watch; nil until it runs
+	until   time.Time     // the deadline of the removal; zero until started
+}
+
+// extend lets a phase of less than a second use the time that the removal has left over.
+func (h *leaving) extend(limit time.Duration) time.Duration {
+	unused := max(0, time.Until(h.until))
+	return max(limit, min(limit+unused, time.Second))
 }
 
 // enter begins the next phase of the end, and says so.
@@ -48,10 +55,10 @@ func (h *leaving) start(n *Node) {
 		h.done, h.overdue = make(chan struct{}), make(chan struct{})
 		n.log.Info("this node leaves", slog.String("plan", n.plan.String()))
 		n.watchEnd()
+		h.until = time.Now().Add(n.plan.Removed)
 		go func() {
 			defer close(h.done)
 			defer h.cancel()
-			until := time.Now().Add(n.plan.Removed)
 			late := time.NewTimer(n.plan.Removed)
 			defer late.Stop()
 			var then gossip.Input = gossip.ExitDone{}
@@ -61,7 +68,7 @@ func (h *leaving) start(n *Node) {
 			if ctx.Err() != nil { // the node ended meanwhile
 				return
 			}
-			n.enter(shutdown.PhaseRemoved, time.Until(until))
+			n.enter(shutdown.PhaseRemoved, time.Until(h.until))
 			_ = n.submit(ctx, then)
 			select {
 			case <-late.C:
@@ -216,9 +223,10 @@ func (n *Node) stop(why error) {
 	}
 	n.prober.Close()
 	n.remote.RejectAll()
-	n.enter(shutdown.PhaseActors, n.plan.Actors)
-	if err := within(n.plan.Actors, n.system.Stop); err != nil {
-		problem(&OverdueError{Phase: shutdown.PhaseActors, After: n.plan.Actors, Cause: err})
+	limit := n.leave.extend(n.plan.Actors)
+	n.enter(shutdown.PhaseActors, limit)
+	if err := within(limit, n.system.Stop); err != nil {
+		problem(&OverdueError{Phase: shutdown.PhaseActors, After: limit, Cause: err})
 	}
 	problem(n.leaveStore(errors.Is(why, ErrKilled)))
 	n.remote.Close()
@@ -239,7 +247,8 @@ func (n *Node) runEndTasks() error {
 	for i, t := range end {
 		names[i] = t.Name
 	}
-	n.enter(shutdown.PhaseComponents, n.plan.Components, names...)
+	limit := n.leave.extend(n.plan.Components)
+	n.enter(shutdown.PhaseComponents, limit, names...)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -248,24 +257,25 @@ func (n *Node) runEndTasks() error {
 			n.progress.Done(shutdown.PhaseComponents, t.Name)
 		}
 	}()
-	late := time.NewTimer(n.plan.Components)
+	late := time.NewTimer(limit)
 	defer late.Stop()
 	select {
 	case <-done:
 		return nil
 	case <-late.C:
 		_, _, _, tasks := n.progress.State()
-		return &OverdueError{Phase: shutdown.PhaseComponents, Tasks: tasks, After: n.plan.Components}
+		return &OverdueError{Phase: shutdown.PhaseComponents, Tasks: tasks, After: limit}
 	}
 }
 
 // leaveStore waits for who asks the store or looks for other nodes, and frees this
 // node's place unless it crashes. What minds no context is left behind.
 func (n *Node) leaveStore(crash bool) error {
-	n.enter(shutdown.PhaseStore, n.plan.Store)
-	late := time.NewTimer(n.plan.Store)
+	limit := n.leave.extend(n.plan.Store)
+	n.enter(shutdown.PhaseStore, limit)
+	late := time.NewTimer(limit)
 	defer late.Stop()
-	ctx, cancel := context.WithTimeout(context.Background(), n.plan.Store*3/4)
+	ctx, cancel := context.WithTimeout(context.Background(), limit*3/4)
 	defer cancel()
 	done := make(chan struct{})
 	go func() {
@@ -279,14 +289,14 @@ func (n *Node) leaveStore(crash bool) error {
 	case <-done:
 		return nil
 	case <-late.C:
-		return &OverdueError{Phase: shutdown.PhaseStore, After: n.plan.Store}
+		return &OverdueError{Phase: shutdown.PhaseStore, After: limit}
 	}
 }
 
 // closeLinks writes what is queued, unless the node was killed. A peer that does
 // not take it loses it, as it would by a crash.
 func (n *Node) closeLinks(killed bool) {
-	flush := n.plan.Links
+	flush := n.leave.extend(n.plan.Links)
 	n.enter(shutdown.PhaseLinks, flush)
 	if killed {
 		flush = 0

@@ -381,3 +381,24 @@ func TestLeavesInARowAreQuick(t *testing.T) {
 		}
 	})
 }
+
+type slowRemoval struct{ store.Store }
+
+func (s slowRemoval) Remove(ctx context.Context, r store.Runner, g store.Generation) error {
+	time.Sleep(300 * time.Millisecond)
+	return s.Store.Remove(ctx, r, g)
+}
+
+// The store's own part of this budget is 100 ms.
+func TestShortLeaveGivesUnusedTimeToTheStore(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		db := slowRemoval{store.NewMemory()}
+		nodes := w.startPair(withStore(db), func(c *troupe.Config) { c.LeaveWithin = 2800 * time.Millisecond })
+		if err := nodes[0].Leave(t.Context()); err != nil {
+			t.Errorf("Leave = %v, want nil", err)
+		}
+		if rows, err := db.Live(t.Context(), "troupe"); err != nil || len(rows) != 1 {
+			t.Errorf("the store has %+v, %v, want one row", rows, err)
+		}
+	})
+}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A Plan lists the shutdown phases in order, with their timeouts. Only the first two share unused
-// time.
+// A Plan lists the shutdown phases in order, with their timeouts. The first two share unused
+// time, and pass the rest on to later phases of less than a second.
 type Plan struct {
 	Handoff    time.Duration // components give away what they have here
 	Forward    time.Duration // then they forward what they still hold; a part of removed
