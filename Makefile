@@ -114,10 +114,9 @@ cassandra-paxos-v1: #soak# all tests of the Cassandra store with the server's de
 	TROUPE_TEST_PAXOS=v1 $(GO) test -tags acceptance -count 1 -parallel 10 -timeout 30m -run '^TestCassandra$$' ./store/cassandra
 
 .PHONY: cassandra-upgrade
-cassandra-upgrade: #soak# a rolling upgrade from 0.4.0, and a rollback after its lanes were erased (5 minutes)
+cassandra-upgrade: #soak# the stored data of each release on Cassandra, a rolling upgrade and a rollback
 	.ci/provision
-	.ci/build-release 0.4.0 bin/upgrade rollback
-	RELEASED_PROGRAMS=$(CURDIR)/bin/upgrade $(GO) test -tags acceptance -v -count 1 -timeout 20m -run TestCassandraUpgrade ./test/compat
+	.ci/acceptance -cassandra -v
 
 cassandra-scaling: #bench# count transactions with one and six nodes on three Cassandra servers (Linux, 4 GB of memory)
 	.ci/provision
@@ -153,7 +152,7 @@ integration: acceptance ## install missing servers (apt-get); run their tests, t
 	.ci/integration
 
 .PHONY: bench-speed bench-steady
-bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.4.0 (Linux, 10 minutes)
+bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.5.0 (Linux, 10 minutes)
 	$(GO) run ./bench/speed
 
 bench-steady: DURATION = 20m
@@ -219,16 +218,6 @@ mixed: ## the shop's fault test and SEEDS (12) random workloads, with nodes of t
 	$(GO) build -o bin/mixed/ ./test/compat/testdata/mixed
 	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/shop
 	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/internal/faulttest -seeds $(SEEDS)
-
-.PHONY: old-upgrades
-old-upgrades: #soak# rolling upgrades from the releases before 0.4.0, which are not promised (needs PostgreSQL)
-	rm -rf bin/old
-	.ci/build-release 0.1.0 bin/old examples/dadbot
-	.ci/build-release 0.2.0 bin/old examples/account
-	.ci/build-release 0.3.0 bin/old examples/shop trips
-	CI=true TROUPE_TEST_PREVIOUS=$(CURDIR)/bin/old $(GO) test -tags acceptance -count 1 -p 1 -parallel 4 -run '^TestAcceptanceRollingUpgrade' \
-		./test/compat ./examples/account ./examples/shop ./examples/dadbot
-	$(MAKE) mixed FROM=0.3.0
 
 mutants: #soak# inject bugs into the membership and sharding cores; the simulations must find each
 	$(GO) test ./internal/testing/sim -run TestStormsFindPlants -mutants -v -timeout 60m

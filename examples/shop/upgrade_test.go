@@ -35,7 +35,7 @@ func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
 func TestMixedOrdersEndCorrectlyUnderFaults(t *testing.T) {
 	dir := os.Getenv("MIXED_PROGRAMS")
 	if dir == "" {
-		t.Skip("`make mixed` runs it")
+		t.Fatal("MIXED_PROGRAMS is not set: run `make mixed`")
 	}
 	for node, name := range []string{"killed", "paused", "third"} {
 		t.Run(name, func(t *testing.T) {

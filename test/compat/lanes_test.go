@@ -8,15 +8,10 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	gocql "github.com/apache/cassandra-gocql-driver/v2"
-
-	"github.com/troupe-go/troupe/internal/testing/servertest"
 )
 
 // A servedNode is testdata/rollback with -serve.
@@ -27,9 +22,10 @@ type servedNode struct {
 	answers *bufio.Scanner
 }
 
-func serve(t *testing.T, program, url, dir string) *servedNode {
+func serve(s site, version string) *servedNode {
+	t := s.t
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program, "-serve", "-store", url, "-dir", dir)
+	cmd := s.command(t.Context(), version, "-serve")
 	cmd.Stderr = t.Output()
 	in, err := cmd.StdinPipe()
 	check(t, err)
@@ -72,22 +68,39 @@ func listed(open, finished int) string {
 	return fmt.Sprintf("%d messages, %d reminders, %d runs, %d entities, 8 tallies, 0 dead letters", open, 2*open+finished, open, open+finished)
 }
 
-// TestCassandraUpgradeAndRollback replaces a node of 0.4.0 beside traffic, and waits until the lanes in which the
-// pending work was indexed are erased. Then it crashes, and 0.4.0 must find and finish all of that work. A second
-// upgrade must then finish what 0.4.0 has left.
-func TestCassandraUpgradeAndRollback(t *testing.T) {
-	programs := os.Getenv("RELEASED_PROGRAMS")
-	if programs == "" {
-		t.Skip("`make cassandra-upgrade` runs it")
-	}
-	released, current := filepath.Join(programs, "rollback"), build(t, "rollback")
-	address, dir := servertest.StartCassandra(t).Address, t.TempDir()
-	url := "cassandra://" + address + "/test?replication=1&features=all"
+// wearLanes starts a node that leaves open work, and then handles many messages.
+func wearLanes(s site, version string) *servedNode {
+	n := serve(s, version)
+	n.ask("leave before")
+	n.ask("wear")
+	return n
+}
 
-	old := serve(t, released, url, dir)
-	old.ask("leave before")
-	old.ask("wear")
-	upgraded := serve(t, current, url, dir)
+// drainRecordedLanes lists the open work of a release before and after its lanes are erased, and then finishes it.
+func drainRecordedLanes(t *testing.T, b backend) {
+	for _, release := range []string{"0.4.0", "0.5.0"} {
+		inParallel(t, release, func(t *testing.T) {
+			s := b.restore(t, release+"/lanes")
+			n := serve(s, current)
+			n.await("list", listed(10, 0))
+			n.ask("leave after")
+			n.ask("wear")
+			awaitErasedLanes(s, `class > ''`)
+			n.await("list", listed(20, 0))
+			n.ask("finish")
+			n.await("list", listed(0, 20))
+			n.await("count", "2000 and 60")
+		})
+	}
+}
+
+// upgradeAndRollBack replaces a node of the previous release beside traffic, and waits until the lanes in which the
+// pending work was indexed are erased. Then it crashes, and the release must find and finish all of that work. A second
+// upgrade must then finish what the release has left.
+func upgradeAndRollBack(t *testing.T, b backend) {
+	s := b.newSite(t, "rollback")
+	old := wearLanes(s, previous)
+	upgraded := serve(s, current)
 	for round := range 2 {
 		var both sync.WaitGroup
 		for i, n := range []*servedNode{old, upgraded} {
@@ -99,25 +112,25 @@ func TestCassandraUpgradeAndRollback(t *testing.T) {
 		both.Wait()
 		old.await("list", listed(30+20*round, 0))
 		upgraded.await("list", listed(30+20*round, 0))
-		awaitErasedLanes(t, address, `class = 'ready'`)
+		awaitErasedLanes(s, `class = 'ready'`)
 	}
 	old.leave()
 	upgraded.ask("leave after")
 	upgraded.ask("wear")
 	upgraded.await("list", listed(60, 0))
-	awaitErasedLanes(t, address, `class > ''`)
+	awaitErasedLanes(s, `class > ''`)
 	check(t, upgraded.cmd.Process.Kill())
 
-	back := serve(t, released, url, dir)
+	back := serve(s, previous)
 	back.await("list", listed(60, 0))
 	back.ask("finish")
 	back.await("list", listed(0, 60))
 	back.await("count", "6000 and 180")
 
-	check(t, os.Remove(filepath.Join(dir, "effects"))) // new messages stay pending again
+	check(t, os.Remove(s.path("effects"))) // new messages stay pending again
 	back.ask("leave again")
 	back.leave()
-	again := serve(t, current, url, dir)
+	again := serve(s, current)
 	again.await("list", listed(10, 60))
 	again.ask("finish")
 	again.await("list", listed(0, 70))
@@ -126,15 +139,14 @@ func TestCassandraUpgradeAndRollback(t *testing.T) {
 
 // awaitErasedLanes waits until some classes have nothing left in the lanes that 0.4.0 has used first, and the ready
 // class has replaced its first generation too.
-func awaitErasedLanes(t *testing.T, address, classes string) {
+func awaitErasedLanes(s site, classes string) {
+	t := s.t
 	t.Helper()
 	const erased, firstGeneration = 1<<62 + 4, 1 << 20
-	session, err := gocql.NewCluster(address).CreateSession()
-	check(t, err)
-	defer session.Close()
+	session := connect(s, s.keyspace)
 	for began := time.Now(); ; time.Sleep(time.Second) {
 		var left []string
-		it := session.Query(`SELECT class, lane, WRITETIME(closed) FROM test.troupe_lanes WHERE ` + classes + ` ALLOW FILTERING`).Iter()
+		it := session.Query(`SELECT class, lane, WRITETIME(closed) FROM troupe_lanes WHERE ` + classes + ` ALLOW FILTERING`).Iter()
 		class, lane, stamp := "", 0, int64(0)
 		for it.Scan(&class, &lane, &stamp) {
 			if lane == 0 && stamp != erased || lane == firstGeneration && class == "ready" {

@@ -23,10 +23,10 @@ type permitsNode struct {
 	log    strings.Builder
 }
 
-func startPermitsNode(t *testing.T, program, dir string, flags ...string) *permitsNode {
+func startPermitsNode(t *testing.T, version, dir string, flags ...string) *permitsNode {
 	n := &permitsNode{t: t}
 	flags = append(flags, "-store", filepath.Join(dir, "db"), "-effects", filepath.Join(dir, "effects"))
-	n.cmd = exec.CommandContext(t.Context(), program, flags...)
+	n.cmd = exec.CommandContext(t.Context(), program(t, version, "permits"), flags...)
 	n.cmd.Stderr = &n.log
 	output, err := n.cmd.StdoutPipe()
 	check(t, err)
@@ -58,28 +58,27 @@ func (n *permitsNode) stop(kill bool) {
 	}
 }
 
-// Release 0.4.0 and this version replace each other in one cluster, twice with a crash, while tasks and steps
+// The previous release and this version replace each other in one cluster, twice with a crash, while tasks and steps
 // wait for limits. The numbers hold, and all work ends.
 func TestAcceptanceLimitsAcrossReleases(t *testing.T) {
 	t.Parallel()
-	released, current := programs(t, "permits")
 	dir := t.TempDir()
-	generations := []string{released, current, current, current, released, current, released}
-	var previous *permitsNode
-	for id, program := range generations {
-		n := startPermitsNode(t, program, dir)
+	generations := []string{previous, current, current, current, previous, current, previous}
+	var older *permitsNode
+	for id, version := range generations {
+		n := startPermitsNode(t, version, dir)
 		n.do("start", id)
 		time.Sleep(time.Second)
-		if previous != nil {
-			previous.stop(id == 3 || id == 4)
+		if older != nil {
+			older.stop(id == 3 || id == 4)
 		}
-		previous = n
+		older = n
 		time.Sleep(time.Second)
 	}
 	for id := range generations {
-		previous.do("await", id)
+		older.do("await", id)
 	}
-	previous.stop(false)
+	older.stop(false)
 	checkAttempts(t, filepath.Join(dir, "effects"))
 }
 

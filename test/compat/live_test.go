@@ -8,7 +8,6 @@ import (
 	"iter"
 	"log/slog"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -21,10 +20,10 @@ type visitor string
 
 func (v visitor) CallerName() string { return string(v) }
 
-// A room moves to a node of release 0.4.0 and back. Its connection waits, and then has a reset and the right list.
-func TestAcceptanceConnectionsBesideRelease040(t *testing.T) {
+// A room moves to a node of the previous release and back. Its connection gets the same list from each, and no reset.
+func TestAcceptanceConnectionsBesideThePreviousRelease(t *testing.T) {
 	t.Parallel()
-	dir, program := t.TempDir(), builtWithRelease(t, "TROUPE_RELEASED", "permits")
+	dir := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 80*time.Second)
 	defer cancel()
 	db, err := sqlite.Open(ctx, sqlite.Config{Path: filepath.Join(dir, "db")})
@@ -37,7 +36,6 @@ func TestAcceptanceConnectionsBesideRelease040(t *testing.T) {
 
 	typ := entity.InMemory[int]("coordinated", entity.KeepOnMove())
 	listed := entity.Push[[]visitor](typ, "listed")
-	touch := entity.Method(typ, "touch", func(*int, entity.Ctx, entity.None) (entity.None, error) { return entity.None{}, nil })
 	entity.OnPresence(typ, func(_ *int, c entity.Ctx, present []visitor) error {
 		listed(c, present)
 		return nil
@@ -48,8 +46,8 @@ func TestAcceptanceConnectionsBesideRelease040(t *testing.T) {
 	check(t, err)
 	next, stop := iter.Pull2(listed.Listen(ctx, rooms, "a"))
 	defer stop()
-	expectResetAndList := func() {
-		for _, want := range []string{"true [] <nil>", "false [ann] <nil>"} {
+	expect := func(chunks ...string) {
+		for _, want := range chunks {
 			chunk, err, _ := next()
 			if got := fmt.Sprint(chunk.Reset, chunk.Value, err); got != want {
 				t.Fatalf("got %s, want %s", got, want)
@@ -63,9 +61,9 @@ func TestAcceptanceConnectionsBesideRelease040(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 	}
-	expectResetAndList()
+	expect("true [] <nil>", "false [ann] <nil>")
 
-	released := startPermitsNode(t, program, dir, "-owners", "with")
+	released := startPermitsNode(t, previous, dir, "-owners", "with")
 	released.do("members", 2)
 	var old troupe.ID
 	for _, m := range node.View().Members {
@@ -74,12 +72,8 @@ func TestAcceptanceConnectionsBesideRelease040(t *testing.T) {
 		}
 	}
 	moveTo(old)
-	for !strings.Contains(fmt.Sprint(node.Why()), old.String()+" has a release of Troupe without live connections") {
-		_, err = touch(ctx, rooms, "a", entity.None{})
-		check(t, err)
-		time.Sleep(100 * time.Millisecond)
-	}
+	expect("false [ann] <nil>")
 	moveTo(node.ID())
-	expectResetAndList()
+	expect("false [ann] <nil>")
 	released.stop(false)
 }

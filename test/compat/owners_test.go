@@ -10,17 +10,16 @@ import (
 	"testing"
 )
 
-// A younger node coordinates a type that the oldest lacks. Then a node of release 0.4.0 joins, with or without the
-// type, and later leaves. No entity runs twice, and the type works again afterwards.
+// A younger node coordinates a type that the oldest lacks. Then a node of the previous release joins, with or without the
+// type, and later leaves. No entity runs twice, and the type works throughout.
 func TestAcceptanceReleasedNodeReturnsAfterATypeWasAdded(t *testing.T) {
 	t.Parallel()
-	released, current := programs(t, "permits")
 	for _, returning := range []string{"without", "with"} {
 		t.Run(returning, func(t *testing.T) {
 			t.Parallel()
 			dir, members := t.TempDir(), 0
-			join := func(program, types string) *permitsNode {
-				n := startPermitsNode(t, program, dir, "-owners", types)
+			join := func(version, types string) *permitsNode {
+				n := startPermitsNode(t, version, dir, "-owners", types)
 				members++
 				n.do("members", members)
 				return n
@@ -29,10 +28,10 @@ func TestAcceptanceReleasedNodeReturnsAfterATypeWasAdded(t *testing.T) {
 			coordinator.do("call", 4) // leaves some shards unallocated
 			host.do("call", 4)
 
-			old := join(released, returning)
-			coordinator.do("uncoordinated", 0)
+			old := join(previous, returning)
+			coordinator.do("members", members)
 			for _, n := range []*permitsNode{old, coordinator, host} {
-				n.do("try", 500)
+				n.do("call", 16)
 			}
 			old.stop(false)
 

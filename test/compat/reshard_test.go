@@ -5,8 +5,6 @@ package compat
 import (
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -16,43 +14,30 @@ import (
 	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/store"
 	_ "github.com/troupe-go/troupe/store/postgres"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
 	_ "github.com/troupe-go/troupe/store/sqlite"
 )
 
-// Release 0.4.0 crashes with open work of all kinds, and all its types get another shard count. It
-// then refuses them, and this version finishes the work.
-func TestAcceptanceReshardedDataOfRelease040(t *testing.T) {
+// A release has crashed with open work of all kinds, and all its types get another shard count. The previous release
+// then refuses the old count, and this version finishes the work.
+func TestAcceptanceReshardedDataOfReleases(t *testing.T) {
 	t.Parallel()
-	released, current := programs(t, "rollback")
-	t.Run("sqlite", func(t *testing.T) {
-		t.Parallel()
-		reshardAfterRelease(t, released, current, "sqlite:"+filepath.Join(t.TempDir(), "rollback.db"))
-	})
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		reshardAfterRelease(t, released, current, postgrestest.New(t).URL())
-	})
+	onSQL(t, reshardRecordings)
 }
 
-func reshardAfterRelease(t *testing.T, released, current, url string) {
-	dir := t.TempDir()
-	run := func(program string, args ...string) (string, error) {
-		args = append(args, "-store", strings.TrimPrefix(url, "sqlite:"), "-dir", dir)
-		out, err := exec.CommandContext(t.Context(), program, args...).CombinedOutput()
-		return string(out), err
-	}
-	if out, err := run(released); err != nil {
-		t.Fatalf("the release: %v\n%s", err, out)
-	}
-	reshardAll(t, url, filepath.Join(dir, "effects"), 5)
-	for _, shards := range []string{"2", "5"} {
-		if out, err := run(released, "-generation", "3", "-shards", shards); err == nil || !strings.Contains(out, shardlayout.ErrLayout.Error()) {
-			t.Fatalf("the release with %s shards: %v, want ErrLayout\n%s", shards, err, out)
-		}
-	}
-	if out, err := run(current, "-generation", "2", "-shards", "5", "-last"); err != nil {
-		t.Fatalf("this version: %v\n%s", err, out)
+func reshardRecordings(t *testing.T, b backend) {
+	for _, release := range []string{"0.4.0", "0.5.0"} {
+		inParallel(t, release, func(t *testing.T) {
+			s := b.restore(t, release+"/first")
+			url := s.url
+			if b == onSQLite {
+				url = "sqlite:" + url
+			} else if s.keyspace != "" {
+				url += "&features=all"
+			}
+			reshardAll(t, url, s.path("effects"), 5)
+			s.wantRefusal(previous, "-generation 3 -shards 2", "stored with 5 shards, declared with 2 shards")
+			s.run(current, "-generation 2 -shards 5 -last")
+		})
 	}
 }
 

@@ -7,48 +7,42 @@ import (
 	"fmt"
 	"log/slog"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/release"
-	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/internal/release/releasetest"
 )
 
-// Release 0.4.0 and this version take turns on a database, and each crashes with open work: runs of
-// many kinds, limits, streams, encrypted payloads, SQL steps and messages in the outbox.
-func TestAcceptanceStoredDataOfRelease040(t *testing.T) {
+// Releases have crashed with open work: runs of many kinds, limits, streams, encrypted payloads, SQL steps, messages in
+// the outbox, and from 0.5.0 on indexes, transactions, sweeps, schedules and connections. This version finishes it. It then
+// takes turns with the previous release, and each crashes with the same.
+func TestAcceptanceOpenWorkAcrossReleases(t *testing.T) {
 	t.Parallel()
-	released, current := programs(t, "rollback")
-	t.Run("sqlite", func(t *testing.T) {
-		t.Parallel()
-		rollBack(t, released, current, filepath.Join(t.TempDir(), "rollback.db"))
-	})
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		rollBack(t, released, current, postgrestest.New(t).URL())
-	})
+	onSQL(t, finishOpenWork)
 }
 
-// rollBack runs the generations of testdata/rollback.
-func rollBack(t *testing.T, released, current, db string) {
-	dir := t.TempDir()
-	for i, args := range [][]string{{released}, {current}, {released}, {current, "-last"}} {
-		cmd := exec.CommandContext(t.Context(), args[0], append(args[1:], "-store", db, "-dir", dir, "-generation", fmt.Sprint(i+1))...)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("generation %d, %v: %v\n%s", i+1, args, err, out)
-		}
+// finishOpenWork runs the generations of testdata/rollback.
+func finishOpenWork(t *testing.T, b backend) {
+	for name, flags := range map[string]string{"0.4.0/first": "-generation 2 -last", "0.4.0/rolled-back": "-generation 4 -last"} {
+		inParallel(t, name, func(t *testing.T) { b.restore(t, name).run(current, flags) })
 	}
+	inParallel(t, "previous", func(t *testing.T) {
+		s := b.restore(t, releasetest.Previous+"/first")
+		s.run(current, "-generation 2")
+		s.run(previous, "-generation 3")
+		s.run(current, "-generation 4 -last")
+	})
 }
 
-// New nodes join through a node of 0.4.0, which drops their releases from what it passes on. They
-// still learn them, and the old node sees only their own roles and versions. Gossip without the new
+// New nodes join through a node of the previous release, which closes their gates until it leaves. It sees their
+// roles and versions, and drops nothing. Gossip without a new
 // field once broke Akka's upgrades: github.com/akka/akka-core/pull/29692.
-func TestAcceptanceReleasesBesideRelease040(t *testing.T) {
+func TestAcceptanceReleasesBesideThePrevious(t *testing.T) {
 	t.Parallel()
-	old := exec.CommandContext(t.Context(), builtWithRelease(t, "TROUPE_RELEASED", "rollback"), "-seed")
+	old := exec.CommandContext(t.Context(), program(t, previous, "rollback"), "-seed")
 	old.Stderr = t.Output()
 	in, err := old.StdinPipe()
 	check(t, err)
@@ -61,11 +55,11 @@ func TestAcceptanceReleasesBesideRelease040(t *testing.T) {
 	nodes := []*troupe.Node{joinThrough(t, lines.Text()), joinThrough(t, lines.Text()), joinThrough(t, lines.Text())}
 	wantReleases := func(open bool, releases ...string) {
 		for _, n := range nodes {
-			eventually(t, fmt.Sprint(open, releases), func() string { return fmt.Sprint(release.GateOf(n).AllHave(release.V05), releasesOf(n)) })
+			eventually(t, fmt.Sprint(open, releases), func() string { return fmt.Sprint(release.GateOf(n).AllHave(release.V06), releasesOf(n)) })
 		}
 	}
 
-	wantReleases(false, "", release.Current, release.Current, release.Current)
+	wantReleases(false, releasetest.Previous, release.Current, release.Current, release.Current)
 	eventually(t, "[1.0.0 [old] Up 1.0.1 [new] Up 1.0.1 [new] Up 1.0.1 [new] Up] map[] []", func() string {
 		_, err := fmt.Fprintln(in)
 		check(t, err)

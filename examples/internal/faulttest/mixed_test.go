@@ -57,7 +57,7 @@ type workload struct {
 func TestMixedWorkload(t *testing.T) {
 	dir := os.Getenv("MIXED_PROGRAMS")
 	if dir == "" {
-		t.Skip("`make mixed` runs it")
+		t.Fatal("MIXED_PROGRAMS is not set: run `make mixed`")
 	}
 	current, released := filepath.Join(dir, "mixed"), filepath.Join(dir, "released", "mixed")
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {

@@ -33,6 +33,8 @@ type CassandraOptions struct {
 	Nodetool bool
 	// DataCenters puts each server of a cluster into its own: dc0, dc1 and so on.
 	DataCenters bool
+	// Env has variables for the server, each as NAME=value. It inherits none.
+	Env []string
 }
 
 // StartCassandra starts an empty server. A read fails beyond 200 tombstones instead of 100,000, so
@@ -120,6 +122,9 @@ func (o CassandraOptions) start(t testing.TB, n cassandraNode) *Cassandra {
 		"-Dcassandra.config=file://"+dir+"/cassandra.yaml", "-Dlogback.configurationFile=logback.xml",
 		"-Dcassandra.storagedir=data", "-Dcassandra-foreground=yes", "-Dcassandra.skip_wait_for_gossip_to_settle=0")
 	args = append(append(args, openedPackages()...), "org.apache.cassandra.service.CassandraDaemon")
+	if o.Env != nil {
+		args = append(append([]string{"env"}, o.Env...), args...)
+	}
 	return &Cassandra{Process: start(t, dir, listening(address), args...), Address: address, jmxPort: jmxPort}
 }
 

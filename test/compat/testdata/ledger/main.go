@@ -1,6 +1,5 @@
 // Ledger runs one of several generations of a program on the same database. Each checks what the
-// earlier ones stored, and leaves the same kinds of data for the next. It is built against both
-// release 0.2.0 and the working tree.
+// earlier ones stored, and leaves the same kinds of data for the next. It must build with release 0.2.0.
 package main
 
 import (

@@ -1,5 +1,5 @@
 // Permits is a node that runs tasks and steps under two limits, and appends their attempts to a file. It is built
-// against both release 0.4.0 and the working tree. It answers each line of its input, and leaves at the end of that.
+// against both the previous release and the working tree. It answers each line of its input, and leaves at the end of that.
 // With -owners it hosts entities instead.
 package main
 

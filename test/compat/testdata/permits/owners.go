@@ -19,15 +19,21 @@ import (
 
 var owners = flag.String("owners", "", `instead of limits, record the starts and stops of entities: "with" or "without" their types`)
 
-// entitiesPerType is enough for each shard to have some.
-const entitiesPerType = 32
+type visitor string
+
+func (v visitor) CallerName() string { return string(v) }
 
 // A tally calls an entity of one type.
 type tally func(ctx context.Context, id string) error
 
 func joinTally(node *troupe.Node, name string, ring *shard.Ring) tally {
-	typ := entity.InMemory[int](name)
+	typ := entity.InMemory[int](name, entity.KeepOnMove())
 	touch := entity.Method(typ, "touch", func(*int, entity.Ctx, entity.None) (entity.None, error) { return entity.None{}, nil })
+	listed := entity.Push[[]visitor](typ, "listed")
+	entity.OnPresence(typ, func(_ *int, c entity.Ctx, present []visitor) error {
+		listed(c, present)
+		return nil
+	})
 	client := must(typ.Join(node, entity.Sharding{Shards: 8, Ring: ring, RebalanceEvery: 200 * time.Millisecond, Observe: recordOwner}))
 	return func(ctx context.Context, id string) error {
 		_, err := touch(ctx, client, id, entity.None{})
@@ -56,14 +62,8 @@ func serveOwners(ctx context.Context, node *troupe.Node) {
 		switch command {
 		case "members":
 			await(ctx, func() bool { return hasMembersUp(node, n) })
-		case "uncoordinated":
-			await(ctx, func() bool { return !shard.Regions(node)[0].Registered() })
 		case "call": // the first n entities
-			callAll(ctx, tallies, n, check)
-		case "try": // all entities, for n milliseconds
-			brief, cancel := context.WithTimeout(ctx, time.Duration(n)*time.Millisecond)
-			callAll(brief, tallies, entitiesPerType, func(error) {})
-			cancel()
+			callAll(ctx, tallies, n)
 		}
 	}
 }
@@ -73,11 +73,11 @@ func hasMembersUp(node *troupe.Node, n int) bool {
 	return len(members) == n && !slices.ContainsFunc(members, func(m troupe.Member) bool { return m.Status != troupe.Up })
 }
 
-func callAll(ctx context.Context, tallies []tally, entities int, result func(error)) {
+func callAll(ctx context.Context, tallies []tally, entities int) {
 	var calls sync.WaitGroup
 	for _, call := range tallies {
 		for id := range entities {
-			calls.Go(func() { result(call(ctx, strconv.Itoa(id))) })
+			calls.Go(func() { check(call(ctx, strconv.Itoa(id))) })
 		}
 	}
 	calls.Wait()

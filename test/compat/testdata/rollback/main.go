@@ -1,8 +1,8 @@
 // Rollback runs one of several generations of a program on the same database. The odd ones are built
-// with release 0.4.0, and the even ones with the working tree and the tag "unreleased". Each finishes
-// and checks what the earlier ones have left, leaves the same for the next, and then crashes.
+// with a release, from 0.4.0 on, and the even ones with a later version. Each finishes and checks what
+// the earlier ones have left, leaves the same for the next, and then crashes.
 //
-// To test another stored form of a run, add an element to runCases in runs.go.
+// To test another stored form of a run, add an element to runCases in runs.go, and set its field since.
 package main
 
 import (
@@ -29,7 +29,7 @@ import (
 
 var (
 	database   = flag.String("store", "", "a PostgreSQL or Cassandra URL, or an SQLite file")
-	dir        = flag.String("dir", "", "a directory that all generations share")
+	dir        = flag.String("dir", ".", "a directory that all generations share")
 	generation = flag.Int("generation", 1, "counts from 1")
 	shards     = flag.Int("shards", 2, "of each type; a few keep the start of a generation short")
 	last       = flag.Bool("last", false, "leave nothing open")
@@ -37,12 +37,19 @@ var (
 	seed       = flag.Bool("seed", false, "only be the seed of a cluster; see seed.go")
 	serve      = flag.Bool("serve", false, "only follow commands; see serve.go")
 	unindexed  = flag.Uint64("unindexed", 0, "only write to entities in this term; see unindexed.go")
-	headsOf    = flag.String("heads", "", "only print the heads of this cluster; see heads.go")
+	indexed    = flag.Uint64("indexed", 0, "only write index entries in this term; see indexed.go")
 )
 
 var sharding entity.Sharding
 
-func isReleased() bool { return *generation%2 == 1 }
+// builtWith is the release, which .ci/build-release sets. The working tree counts as newer than all.
+var builtWith = "0.999.0"
+
+// minorOf returns the minor version of the release that has run a generation.
+func minorOf(g int) (minor int) {
+	must(fmt.Sscanf(recorded(fmt.Sprint("release of ", g))[0], "0.%d", &minor))
+	return minor
+}
 
 // A subject is one kind of stored data.
 type subject interface {
@@ -67,8 +74,8 @@ func main() {
 		return
 	}
 	db := must(open(ctx))
-	if *headsOf != "" {
-		printHeads(ctx, db.(*cassandra.Full), *headsOf)
+	if *indexed > 0 {
+		writeIndexed(ctx, db.(*cassandra.Full), *indexed)
 		return
 	}
 	if *unindexed > 0 {
@@ -83,6 +90,8 @@ func main() {
 	}
 	tables := joinTables(ctx, node)
 	subjects := append(joinRuns(node), joinTasks(node), joinQuota(node))
+	subjects = append(subjects, joinSince050(node)...)
+	record(fmt.Sprint("release of ", *generation), builtWith)
 	for _, region := range shard.Regions(node) {
 		record("type", region.TypeName())
 	}
@@ -139,6 +148,10 @@ func recorded(name string) (values []string) {
 	}
 	return values
 }
+
+func recordTime(name string) { record(name, time.Now().UTC().Format(time.RFC3339)) }
+
+func recordedTime(name string) time.Time { return must(time.Parse(time.RFC3339, recorded(name)[0])) }
 
 // attempt records the idempotency key of a step or a task.
 func attempt(ctx context.Context, name string) { record(name, entity.TaskKey(ctx)) }

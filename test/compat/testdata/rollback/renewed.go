@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -14,7 +15,7 @@ import (
 
 // orders continues once. It then waits for a word. It hangs in its compensation, and at the end of its repeat.
 var (
-	orders = workflow.New("orders", func(w workflow.Ctx, price int) (string, error) {
+	orders = newWorkflow("orders", func(w workflow.Ctx, price int) (string, error) {
 		if price > 0 {
 			_, err := step(w, "order", nil)
 			return "", errors.Join(err, workflow.Continue(w, -price))
@@ -23,7 +24,7 @@ var (
 			_, err := step(w, "free", func(ctx context.Context) error { return hangIn(ctx, -price%100) })
 			return err
 		})
-		text, err := word.Wait(w, "word", month)
+		text, err := word.Wait(w, "word", decades)
 		if err == nil && -price > 200 { // it is repeated
 			_, err = step(w, "confirm", func(ctx context.Context) error { return hangIn(ctx, -price%100) })
 		} else if err == nil {
@@ -36,7 +37,7 @@ var (
 
 var renewedCases = []runCase{
 	{
-		name: "next-run", unreleased: true, options: startOnSignal, body: collectTwo,
+		name: "next-run", since: 5, options: startOnSignal, body: collectTwo,
 		leave: func(r run) {
 			r.send("1")
 			r.send("2")
@@ -51,7 +52,7 @@ var renewedCases = []runCase{
 		want: "3 4", attempts: map[string]int{"open": 2},
 	},
 	{
-		name: "repeated-child", unreleased: true, refusable: true, body: quoteAndOrder,
+		name: "repeated-child", since: 5, refusable: true, body: quoteAndOrder,
 		leave: func(r run) {
 			r.order().awaitStep("word")
 			r.order().send("first")
@@ -62,7 +63,7 @@ var renewedCases = []runCase{
 		want: "first 2", attempts: map[string]int{"quote": 2, "order": 2, "free": 0},
 	},
 	{
-		name: "queued-parent", unreleased: true, refusable: true, body: quoteAndOrder,
+		name: "queued-parent", since: 5, refusable: true, body: quoteAndOrder,
 		leave: func(r run) {
 			r.order().awaitStep("word")
 			check(r.Cancel(r.ctx, r.id))
@@ -82,9 +83,18 @@ var renewedCases = []runCase{
 		want: "later 1", attempts: map[string]int{"quote": 1, "order": 1}, repeated: []string{"free"},
 	},
 	{
-		name: "deterministic", options: []workflow.Option{workflow.Codec(maskCodec{})}, body: twoWords, leave: sendFirstWord,
-		finish: func(r run) { r.send("second") },
-		want:   "greet first second", attempts: map[string]int{"greet": 1},
+		name: "deterministic", options: []workflow.Option{workflow.Codec(maskCodec{})}, body: twoWords,
+		leave: func(r run) {
+			r.sendOrStart("first")
+			r.awaitStep("second")
+		},
+		finish: func(r run) {
+			if minorOf(*generation) > 4 { // it recognizes the repeat, also if 0.4.0 has stored the signal in the clear
+				r.sendOrStart("first")
+			}
+			r.send("second")
+		},
+		want: "greet first second", attempts: map[string]int{"greet": 1},
 	},
 }
 
@@ -93,8 +103,8 @@ func collectTwo(w workflow.Ctx, from int) (string, error) {
 		_, err := step(w, "open", nil)
 		return "", errors.Join(err, workflow.Continue(w, -from))
 	}
-	first, firstErr := word.Wait(w, "first", month)
-	second, secondErr := word.Wait(w, "second", month)
+	first, firstErr := word.Wait(w, "first", decades)
+	second, secondErr := word.Wait(w, "second", decades)
 	return first + " " + second, errors.Join(firstErr, secondErr)
 }
 
@@ -108,6 +118,10 @@ func quoteAndOrder(w workflow.Ctx, from int) (string, error) {
 		return "", err
 	}
 	return workflow.Child(w, "child", orders, w.ID(), price)
+}
+
+func (r run) sendOrStart(value string) {
+	check(word.SendOrStart(entity.WithKey(r.ctx, value), r.Runs, r.id, r.from, value))
 }
 
 func (r run) order() run { return run{orderRuns, r.ctx, r.id, r.from} }

@@ -28,12 +28,17 @@ type runCase struct {
 	attempts map[string]int // of these steps, over all generations
 	repeated []string       // steps with several attempts under one key
 
-	// unreleased cases are started only by the working tree. Put their calls of new API in a file
-	// with the tag "unreleased", and a counterpart in one with "!unreleased".
-	unreleased bool
-	// refusable lets the release refuse a run that the working tree has written. It must then not
+	// since is the minor version of the first release that starts the case. Keep calls of new API from the older
+	// ones with their build tags, as api_040.go and api_050.go do.
+	since int
+	// refusable lets an older release refuse the run. It must then not
 	// execute the run, and the next generation must finish it.
 	refusable bool
+}
+
+// newWorkflow declares a workflow whose finished runs outlast a recording.
+func newWorkflow[I, O any](name string, f func(workflow.Ctx, I) (O, error), options ...workflow.Option) *workflow.Workflow[I, O] {
+	return workflow.New(name, f, append(options, workflow.Retention(decades))...)
 }
 
 // A run is that of one case and generation.
@@ -54,8 +59,8 @@ func joinRuns(node *troupe.Node) (subjects []subject) {
 	check(diary.Join(node, sharding))
 	children = must(child.Join(node, sharding))
 	orderRuns = must(orders.Join(node, sharding))
-	for _, c := range slices.Concat(runCases, renewedCases) {
-		declared := workflow.New(c.name, func(w workflow.Ctx, from int) (string, error) {
+	for _, c := range slices.Concat(runCases, renewedCases, sweepCases) {
+		declared := newWorkflow(c.name, func(w workflow.Ctx, from int) (string, error) {
 			record(w.ID()+" executed in", strconv.Itoa(*generation))
 			return c.body(w, from)
 		}, c.options...)
@@ -69,7 +74,7 @@ func (c joinedCase) run(ctx context.Context, from int) run {
 }
 
 func (c joinedCase) leave(ctx context.Context) {
-	if c.unreleased && isReleased() {
+	if minorOf(*generation) < c.since {
 		return
 	}
 	r := c.run(ctx, *generation)
@@ -79,11 +84,11 @@ func (c joinedCase) leave(ctx context.Context) {
 
 func (c joinedCase) resume(ctx context.Context, from int) {
 	r := c.run(ctx, from)
-	neverStarted := c.unreleased && from%2 == 1
+	neverStarted := minorOf(from) < c.since
 	if neverStarted {
 		return
 	}
-	if c.refusable && isReleased() && r.isRefused() {
+	if c.refusable && minorOf(*generation) < c.since && r.isRefused() {
 		return
 	}
 	if c.finish != nil && recorded(r.id+" finished") == nil {
@@ -173,5 +178,5 @@ func step(w workflow.Ctx, name string, f func(context.Context) error, options ..
 			return name, nil
 		}
 		return name, f(ctx)
-	}, options...)
+	}, append(options, entity.RetryFor(entity.Forever))...)
 }

@@ -15,7 +15,7 @@ import (
 
 const (
 	errRefused = entity.Error("refused")
-	month      = 30 * 24 * time.Hour
+	decades    = 50 * 365 * 24 * time.Hour // so that nothing in a recording expires
 
 	manyAttempts = 160 // have a log compacted
 )
@@ -23,9 +23,9 @@ const (
 var (
 	word  = workflow.NewSignal[string]("word")
 	slots = entity.NewLimit("slots", entity.PerKey(1))
-	diary = entity.NewStream[string]("diary")
+	diary = entity.NewStream[string]("diary", entity.Expire(decades))
 
-	child    = workflow.New("child", func(w workflow.Ctx, _ int) (string, error) { return word.Wait(w, "word", month) })
+	child    = newWorkflow("child", func(w workflow.Ctx, _ int) (string, error) { return word.Wait(w, "word", decades) })
 	children *workflow.Runs[int, string]
 
 	encrypted = []workflow.Option{workflow.Codec(cipherCodec{})}
@@ -70,7 +70,7 @@ var runCases = []runCase{
 		want: "evening", attempts: map[string]int{"morning": 1}, repeated: []string{"evening"},
 	},
 	{
-		name: "continued", options: []workflow.Option{workflow.Deadline(month)}, body: continueOnce,
+		name: "continued", options: []workflow.Option{workflow.Deadline(decades)}, body: continueOnce,
 		leave: func(r run) {
 			r.send("first")
 			r.awaitAttempts("turn 2", 1)
@@ -114,8 +114,8 @@ var runCases = []runCase{
 
 func twoWords(w workflow.Ctx, _ int) (string, error) {
 	greeting, greetErr := step(w, "greet", nil)
-	first, firstErr := word.Wait(w, "first", month)
-	second, secondErr := word.Wait(w, "second", month)
+	first, firstErr := word.Wait(w, "first", decades)
+	second, secondErr := word.Wait(w, "second", decades)
 	return greeting + " " + first + " " + second, errors.Join(greetErr, firstErr, secondErr)
 }
 
@@ -171,7 +171,7 @@ func shareOneSlot(w workflow.Ctx, from int) (string, error) {
 	}
 	permit := slots.For(w.ID())
 	holder := workflow.Go(w, func(w workflow.Ctx) (string, error) { return step(w, "holder", alone, permit) })
-	if _, err := word.Wait(w, "go", month); err != nil {
+	if _, err := word.Wait(w, "go", decades); err != nil {
 		return "", err
 	}
 	second, secondErr := step(w, "waiter", alone, permit, entity.Priority(1))
@@ -218,7 +218,7 @@ func verifyDiary(r run) {
 func continueOnce(w workflow.Ctx, from int) (string, error) {
 	if from > 0 {
 		_, stepErr := step(w, "turn 1", nil)
-		_, waitErr := word.Wait(w, "first", month)
+		_, waitErr := word.Wait(w, "first", decades)
 		if err := errors.Join(stepErr, waitErr); err != nil {
 			return "", err
 		}
@@ -231,7 +231,7 @@ func continueOnce(w workflow.Ctx, from int) (string, error) {
 	if _, err := step(w, "turn 2", nil); err != nil {
 		return "", err
 	}
-	return word.Wait(w, "last", month)
+	return word.Wait(w, "last", decades)
 }
 
 func awaitChild(w workflow.Ctx, from int) (string, error) {

@@ -38,12 +38,12 @@ var (
 	arm = entity.Method(heldType, "arm", func(n *int, c entity.Ctx, _ int) (int, error) {
 		*n++
 		hold.Remind(c, "soon", deliver.After(70*time.Second), 0) // far enough ahead for the index of timers
-		hold.Remind(c, "later", deliver.After(time.Hour), 0)
+		hold.Remind(c, "later", deliver.After(decades), 0)
 		return *n, nil
 	})
 	readHeld = entity.View(heldType, "read", func(n *int, _ int) (int, error) { return *n, nil })
 
-	waiter = workflow.New("waiter", func(w workflow.Ctx, _ int) (string, error) { return word.Wait(w, "word", entity.Forever) })
+	waiter = newWorkflow("waiter", func(w workflow.Ctx, _ int) (string, error) { return word.Wait(w, "word", entity.Forever) })
 )
 
 // A server is a node of a cluster in which both versions can run at once.
@@ -95,7 +95,7 @@ func (s server) wear(ctx context.Context, _ string) any {
 
 // list reads only the indexes, and activates nothing.
 func (s server) list(ctx context.Context, _ string) any {
-	page, err := s.node.Store().(store.Inbox).Pending(ctx, s.node.Name(), store.Position{}, time.Now().Add(2*time.Hour).UnixMicro(), 5000)
+	page, err := s.node.Store().(store.Inbox).Pending(ctx, s.node.Name(), store.Position{}, time.Now().Add(decades+time.Hour).UnixMicro(), 5000)
 	if err != nil {
 		return err
 	}

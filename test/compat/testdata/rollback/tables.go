@@ -23,7 +23,7 @@ var (
 		*s = append(*s, text)
 		return entity.None{}, nil
 	})
-	receipt = workflow.New("receipt", func(w workflow.Ctx, _ int) (string, error) { return step(w, "print", nil) })
+	receipt = newWorkflow("receipt", func(w workflow.Ctx, _ int) (string, error) { return step(w, "print", nil) })
 )
 
 // tables are those of packages sqlstep and outbox. A generation leaves a step that has committed
@@ -46,7 +46,7 @@ func joinTables(ctx context.Context, node *troupe.Node) *tables {
 	check(sqlstep.Join(ctx, node, t.db))
 	t.mailboxes = must(mailboxType.Join(node, sharding))
 	t.receipts = must(receipt.Join(node, sharding))
-	t.payments = must(workflow.New("payment", t.pay).Join(node, sharding))
+	t.payments = must(newWorkflow("payment", t.pay).Join(node, sharding))
 	t.relay = must(outbox.Join(ctx, node, t.db, sharding))
 	return t
 }
@@ -61,7 +61,7 @@ func (t *tables) pay(w workflow.Ctx, from int) (string, error) {
 	}); err != nil {
 		return "", err
 	}
-	if _, err := word.Wait(w, "relayed", month); err != nil {
+	if _, err := word.Wait(w, "relayed", decades); err != nil {
 		return "", err
 	}
 	return sqlstep.Do(w, "second", func(ctx context.Context, tx *sql.Tx) (string, error) {

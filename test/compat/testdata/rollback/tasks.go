@@ -39,7 +39,7 @@ func (cipherCodec) Decode(data []byte, into any) error {
 
 // An owner is an encrypted entity with an encrypted task, which has a limit and a stream.
 var (
-	job       = entity.NewTask[int, string]("job", entity.Codec(cipherCodec{}))
+	job       = entity.NewTask[int, string]("job", entity.RetryFor(entity.Forever), entity.Codec(cipherCodec{}))
 	ownerType = entity.Stored[[]string]("owner", entity.Codec(cipherCodec{}))
 	results   = entity.View(ownerType, "results", func(s *[]string, _ entity.None) ([]string, error) { return *s, nil })
 	done      = entity.Method(ownerType, "done", func(s *[]string, _ entity.Ctx, r entity.Result[string]) (entity.None, error) {
@@ -98,14 +98,16 @@ func textOf(chunks iter.Seq2[entity.Chunk[string], error]) (texts []string) {
 	return texts
 }
 
-// A quota is a limit with one grant a month. Generation 1 takes it, and the limit stores that.
+const quotaPeriod = 10 * 365 * 24 * time.Hour // the longest that a rate can have
+
+// A quota is a limit with one grant in its period. Generation 1 takes it, and the limit stores that.
 type quota struct{ runs *workflow.Runs[int, string] }
 
 func joinQuota(node *troupe.Node) quota {
-	monthly := entity.NewLimit("monthly", entity.Rate(1, month))
-	check(monthly.Join(node, sharding))
-	return quota{must(workflow.New("quota", func(w workflow.Ctx, _ int) (string, error) {
-		return step(w, "use", nil, monthly.For(""))
+	rare := entity.NewLimit("rare", entity.Rate(1, quotaPeriod))
+	check(rare.Join(node, sharding))
+	return quota{must(newWorkflow("quota", func(w workflow.Ctx, _ int) (string, error) {
+		return step(w, "use", nil, rare.For(""))
 	}).Join(node, sharding))}
 }
 
@@ -113,6 +115,7 @@ func (q quota) leave(ctx context.Context) {
 	if *generation > 1 {
 		return
 	}
+	recordTime("granted")
 	check(q.runs.Start(ctx, "granted", 0))
 	must(q.runs.Result(ctx, "granted"))
 	check(q.runs.Start(ctx, "waiting", 0))
@@ -124,6 +127,10 @@ func (q quota) resume(ctx context.Context, from int) {
 		return
 	}
 	check(q.runs.Wake(ctx, "waiting"))
+	if time.Since(recordedTime("granted")) > quotaPeriod {
+		must(q.runs.Result(ctx, "waiting"))
+		return
+	}
 	time.Sleep(time.Second) // a wrong grant takes milliseconds
 	equal("attempts beyond the quota", len(recorded("waiting use")), 0)
 	equal("status of the run beyond the quota", must(q.runs.Status(ctx, "waiting")).Status, workflow.Running)

@@ -1,7 +1,7 @@
 // Trips runs one of several generations of a program on the same database. Each ends the workflow
 // runs, tasks and requests that the previous one left open, checks those of all earlier ones, and
-// leaves the same kinds for the next. It is built against both release 0.3.0 and the working tree,
-// and for -overlap also against the previous release.
+// leaves the same kinds for the next. Release 0.3.0 has recorded the odd generations.
+// With -overlap, those are the previous release.
 package main
 
 import (
@@ -24,7 +24,7 @@ import (
 
 var (
 	database   = flag.String("store", "", "a PostgreSQL URL or an SQLite file")
-	effects    = flag.String("effects", "", "the file that stands for the outside world")
+	effects    = flag.String("effects", "effects", "the file that stands for the outside world")
 	generation = flag.Int("generation", 1, "counts from 1")
 	last       = flag.Bool("last", false, "leave nothing open")
 	overlap    = flag.Bool("overlap", false, "share a cluster with the previous and the next generation")

@@ -22,11 +22,10 @@ const rovers = 8
 
 var (
 	// Each version hosts the workflows that are named after its role.
-	parents = map[string]*workflow.Workflow[plan, int]{role: parentOf(role, otherRole), otherRole: parentOf(otherRole, role)}
-	wards   = map[string]*workflow.Workflow[plan, int]{role: wardOf(role), otherRole: wardOf(otherRole)}
+	role, otherRole = "released", "unreleased"
 
 	// A rover does one step after another, on any node, until a later generation executes it.
-	rover = workflow.New("rover", func(w workflow.Ctx, p plan) (steps int, err error) {
+	rover = newWorkflow("rover", func(w workflow.Ctx, p plan) (steps int, err error) {
 		for g := p.From; g <= p.From && err == nil; steps++ {
 			name := fmt.Sprint("step ", steps)
 			g, err = workflow.Step(w, name, func(ctx context.Context) (int, error) {
@@ -40,18 +39,21 @@ var (
 
 func parentOf(host, childHost string) *workflow.Workflow[plan, int] {
 	ward := wardOf(childHost)
-	return workflow.New("parent-"+host, func(w workflow.Ctx, p plan) (int, error) { return workflow.Child(w, "ward", ward, w.ID(), p) })
+	return newWorkflow("parent-"+host, func(w workflow.Ctx, p plan) (int, error) { return workflow.Child(w, "ward", ward, w.ID(), p) })
 }
 
 func wardOf(host string) *workflow.Workflow[plan, int] {
-	return workflow.New("ward-"+host, func(w workflow.Ctx, _ plan) (int, error) {
+	return newWorkflow("ward-"+host, func(w workflow.Ctx, _ plan) (int, error) {
 		undo(w, effect{Name: "release on " + role})
-		return seat.Wait(w, "seat", month)
+		return seat.Wait(w, "seat", decades)
 	})
 }
 
 func roll(ctx context.Context) {
 	g := *generation
+	if g%2 == 0 {
+		role, otherRole = otherRole, role
+	}
 	reached := func(stage string, g int) string { return fmt.Sprint("generation ", g, " ", stage) }
 	if g > 1 {
 		awaitAttempts(ctx, reached("is alone", g-1), 1)
@@ -66,9 +68,9 @@ func roll(ctx context.Context) {
 		}
 	}}))
 	families := map[string]runs{}
-	for host, parent := range parents {
+	for host, other := range map[string]string{role: otherRole, otherRole: role} {
 		on := entity.Sharding{Shards: 1, Role: host}
-		families[host] = runs{ctx, must(parent.Join(node, on)), must(wards[host].Join(node, on))}
+		families[host] = runs{ctx, must(parentOf(host, other).Join(node, on)), must(wardOf(host).Join(node, on))}
 	}
 	if g > 1 {
 		across(families, role, otherRole)

@@ -32,7 +32,7 @@ var (
 
 	patched = workflow.NewSignal[patch]("patched")
 	ended   = workflow.NewSignal[bool]("ended")
-	review  = workflow.New("review", func(w workflow.Ctx, _ patch) (n int, err error) {
+	review  = newWorkflow("review", func(w workflow.Ctx, _ patch) (n int, err error) {
 		if _, err := ended.Wait(w, "end", entity.Forever); err != nil {
 			return 0, err
 		}

@@ -13,15 +13,20 @@ import (
 
 const (
 	errSoldOut = entity.Error("sold out")
-	month      = 30 * 24 * time.Hour
+	decades    = 50 * 365 * 24 * time.Hour // so that nothing in a recording expires
 )
 
 var (
 	seat, meal = workflow.NewSignal[int]("seat"), workflow.NewSignal[int]("meal")
 
-	leg  = workflow.New("leg", func(w workflow.Ctx, _ plan) (int, error) { return seat.Wait(w, "seat", month) })
-	trip = workflow.New("trip", travel)
+	leg  = newWorkflow("leg", func(w workflow.Ctx, _ plan) (int, error) { return seat.Wait(w, "seat", decades) })
+	trip = newWorkflow("trip", travel)
 )
+
+// newWorkflow declares a workflow whose finished runs outlast a recording.
+func newWorkflow[I, O any](name string, f func(workflow.Ctx, I) (O, error), options ...workflow.Option) *workflow.Workflow[I, O] {
+	return workflow.New(name, f, append(options, workflow.Retention(decades))...)
+}
 
 // A plan says what a run does, and which generation has started it.
 type plan struct {
@@ -50,7 +55,7 @@ var kinds = []struct {
 	{name: "retry", pending: "pay", end: workflow.Succeeded, repeated: "pay"},
 	{name: "running", end: workflow.Succeeded, repeated: "pay"},
 	{name: "compensate", pending: "refund", end: workflow.Failed, err: errSoldOut, repeated: "refund"},
-	{name: "hibernate", pending: "month", end: workflow.Cancelled, err: workflow.ErrCancelled},
+	{name: "hibernate", pending: "decades", end: workflow.Cancelled, err: workflow.ErrCancelled},
 	{name: "sleep", end: workflow.Succeeded},
 }
 
@@ -85,8 +90,8 @@ func travel(w workflow.Ctx, p plan) (int, error) {
 		}
 		return step(w, effect{Name: "pay"})
 	case "signal":
-		seated, seatErr := seat.Wait(w, "seat", month)
-		ordered, mealErr := meal.Wait(w, "meal", month) // was sent before the seat
+		seated, seatErr := seat.Wait(w, "seat", decades)
+		ordered, mealErr := meal.Wait(w, "meal", decades) // was sent before the seat
 		return seated + ordered - p.From, errors.Join(seatErr, mealErr)
 	case "child":
 		return workflow.Child(w, "leg", leg, p.id(), p)
@@ -99,7 +104,7 @@ func travel(w workflow.Ctx, p plan) (int, error) {
 		undo(w, effect{Name: "apologize"})
 		return 0, errSoldOut
 	case "hibernate":
-		return 0, workflow.Sleep(w, "month", month)
+		return 0, workflow.Sleep(w, "decades", decades)
 	case "sleep":
 		if err := workflow.Sleep(w, "nap", nap); err != nil {
 			return 0, err
@@ -173,8 +178,8 @@ func (r runs) finish(g int) {
 	id := func(kind string) string { return plan{kind, g}.id() }
 	r.awaitListed(id("stalled"), workflow.Stalled)
 	r.awaitListed(id("hibernate"), workflow.Waiting)
-	sleep := r.awaitStep(r.trips, id("hibernate"), "month")
-	equal("the length of a sleep", sleep.Due.Sub(sleep.Began).Round(time.Hour), month)
+	sleep := r.awaitStep(r.trips, id("hibernate"), "decades")
+	equal("the length of a sleep", sleep.Due.Sub(sleep.Began).Round(time.Hour), decades)
 	check(r.trips.Retry(r.ctx, id("stalled")))
 	check(r.trips.Cancel(r.ctx, id("hibernate")))
 	check(seat.Send(r.ctx, r.trips, id("signal"), *generation))

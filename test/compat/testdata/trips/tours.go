@@ -17,11 +17,11 @@ import (
 )
 
 // Tours are runs that meet what only one of the two versions has. The odd generations are release 0.3.0.
-// The even ones are built with the tag "unreleased"; see tours_unreleased.go.
+// The even ones are later versions; see tours_later.go.
 
 var (
-	tour      = workflow.New("tour", travelOn)
-	timedTour = workflow.New("timed-tour", travelOn, withDeadline...)
+	tour      = newWorkflow("tour", travelOn)
+	timedTour = newWorkflow("timed-tour", travelOn, withDeadline...)
 
 	// A courier sends a signal with its commit.
 	couriers = entity.Stored[int]("courier")
@@ -83,14 +83,14 @@ func travelOn(w workflow.Ctx, p plan) (int, error) {
 
 // twoSeats returns the values of two signals as digits.
 func twoSeats(w workflow.Ctx, between func() error) (int, error) {
-	first, err := seat.Wait(w, "first", month)
+	first, err := seat.Wait(w, "first", decades)
 	if err == nil && between != nil {
 		err = between()
 	}
 	if err != nil {
 		return 0, err
 	}
-	second, err := seat.Wait(w, "second", month)
+	second, err := seat.Wait(w, "second", decades)
 	return 10*first + second, err
 }
 
@@ -102,7 +102,7 @@ func retryOften(w workflow.Ctx) error {
 			return 0, fmt.Errorf("%w%s", err, strings.Repeat(".", 300))
 		}
 		return n, nil
-	}, entity.Backoff(time.Millisecond, time.Millisecond))
+	}, entity.Backoff(time.Millisecond, time.Millisecond), entity.RetryFor(entity.Forever))
 	return err
 }
 

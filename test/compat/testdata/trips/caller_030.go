@@ -1,4 +1,4 @@
-//go:build !unreleased
+//go:build release0.3.0
 
 package main
 

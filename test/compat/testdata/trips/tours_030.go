@@ -1,4 +1,4 @@
-//go:build !unreleased
+//go:build release0.3.0
 
 package main
 
@@ -6,8 +6,6 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/workflow"
 )
-
-const role, otherRole = "released", "unreleased"
 
 var (
 	withDeadline []workflow.Option

@@ -1,4 +1,4 @@
-//go:build unreleased
+//go:build !release0.3.0
 
 package main
 
@@ -14,12 +14,10 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-const role, otherRole = "unreleased", "released"
-
 var (
-	withDeadline = []workflow.Option{workflow.Deadline(month)}
+	withDeadline = []workflow.Option{workflow.Deadline(decades)}
 	withLimit    = []entity.Option{entity.NewLimit("closed").For("")} // it is never joined, so it grants nothing
-	diary        = entity.NewStream[string]("diary")
+	diary        = entity.NewStream[string]("diary", entity.Expire(decades))
 )
 
 // useNewFeature does that, naps when it is told to, and returns the value of a signal.
@@ -44,13 +42,13 @@ func useNewFeature(w workflow.Ctx, p plan) (_ int, err error) {
 	if p.Kind == "in-a-step" {
 		return step(w, effect{Name: "pay", Until: 4})
 	}
-	_, told := meal.Wait(w, "told", month)
+	_, told := meal.Wait(w, "told", decades)
 	for i, awake := 0, 0; awake <= 2 && err == nil; i++ { // in case generation 2 outlasts a nap
 		if err = workflow.Sleep(w, fmt.Sprint("nap ", i), nap); err == nil {
 			awake, err = step(w, effect{Name: fmt.Sprint("wake ", i)})
 		}
 	}
-	n, seated := seat.Wait(w, "seat", month)
+	n, seated := seat.Wait(w, "seat", decades)
 	return n, errors.Join(err, told, seated)
 }
 

@@ -1,0 +1,219 @@
+//go:build !release0.4.0
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+var startOnSignal = []workflow.Option{workflow.StartOnSignal()}
+
+// sweepOnce stores pages, which release 0.4.0 must pass over.
+func sweepOnce(w workflow.Ctx) error {
+	_, err := workflow.Sweep(w, "sweep", child.IDs("1"), 2, func(context.Context, string) error { return nil })
+	return err
+}
+
+// lastItem is in the second page of a sweep.
+const lastItem = 10_050
+
+// Release 0.4.0 does not declare these workflows, and leaves their runs alone.
+var sweepCases = []runCase{{
+	name: "sweeping", since: 5, body: sweepNumbers,
+	leave: func(r run) { r.awaitAttempts("last", 1) },
+	want:  fmt.Sprint(lastItem), attempts: map[string]int{"first": 1}, repeated: []string{"last"},
+}}
+
+// sweepNumbers is left at its last item.
+func sweepNumbers(w workflow.Ctx, from int) (string, error) {
+	id := w.ID()
+	n, err := workflow.Sweep(w, "sweep", numbers, 8, func(ctx context.Context, n int) error {
+		switch n {
+		case 1:
+			attempt(ctx, id+" first")
+		case lastItem:
+			attempt(ctx, id+" last")
+			return hangIn(ctx, from)
+		}
+		return nil
+	}, entity.RetryFor(entity.Forever))
+	return fmt.Sprint(n), err
+}
+
+func numbers(_ context.Context, after int) iter.Seq2[int, error] {
+	return func(yield func(int, error) bool) {
+		for n := after + 1; n <= lastItem; n++ {
+			if !yield(n, nil) {
+				return
+			}
+		}
+	}
+}
+
+func joinSince050(node *troupe.Node) []subject {
+	entity.OnPresence(roomType, storePresence)
+	must(report.Join(node, sharding))
+	return []subject{
+		since050{accounts{must(accountType.Join(node, sharding))}},
+		since050{rooms{must(roomType.Join(node, sharding))}},
+		since050{reports{node}},
+	}
+}
+
+// since050 is a subject of which release 0.4.0 has left nothing.
+type since050 struct{ subject }
+
+func (s since050) resume(ctx context.Context, from int) {
+	if minorOf(from) >= 5 {
+		s.subject.resume(ctx, from)
+	}
+}
+
+type (
+	account struct {
+		Owner   string
+		Balance int
+	}
+	transfer struct {
+		To     string
+		Amount int
+		After  int // the last generation in which it fails
+	}
+)
+
+var (
+	accountType = entity.Stored[account]("account", entity.Attempts(1000))
+	byOwner     = entity.NewIndex(accountType, "owner", func(a *account) ([]entity.IndexKey, int) {
+		return []entity.IndexKey{{a.Owner}}, a.Balance
+	}).Unique()
+	openAccount = entity.Method(accountType, "open", func(a *account, _ entity.Ctx, owner string) (int, error) {
+		*a = account{owner, 100}
+		return a.Balance, nil
+	})
+	credit = entity.Method(accountType, "credit", func(a *account, _ entity.Ctx, amount int) (int, error) {
+		a.Balance += amount
+		return a.Balance, nil
+	})
+	remit = entity.Transaction(accountType, "remit", func(a *account, c entity.Ctx, t transfer) (int, error) {
+		if *generation <= t.After {
+			return 0, entity.ErrTemporary
+		}
+		a.Balance -= t.Amount
+		return credit(c, accountType.On(c), t.To, t.Amount)
+	})
+)
+
+// accounts have a unique index. A generation leaves a committed transaction, and one in a durable message.
+type accounts struct{ client *entity.Client[account] }
+
+func ownersOf(g int) (payer, payee, idle string) {
+	return fmt.Sprint("ann-", g), fmt.Sprint("bob-", g), fmt.Sprint("cy-", g)
+}
+
+func (a accounts) balances(ctx context.Context, owners ...string) (balances []int) {
+	for _, owner := range owners {
+		for e, err := range byOwner.Find(ctx, a.client, entity.IndexQuery{Prefix: entity.IndexKey{owner}}) {
+			balances = append(balances, must(e, err).Value)
+		}
+	}
+	return balances
+}
+
+func (a accounts) payOnce(ctx context.Context, payer, payee string) {
+	equal("reply to "+payer, must(remit(entity.WithKey(ctx, "once"), a.client, payer, transfer{To: payee, Amount: 10})), 110)
+}
+
+func (a accounts) leave(ctx context.Context) {
+	payer, payee, idle := ownersOf(*generation)
+	equal("balances before the opening", a.balances(ctx, payer), "[]") // waits for the index
+	for _, owner := range []string{payer, payee, idle} {
+		must(openAccount(ctx, a.client, owner, owner))
+	}
+	a.payOnce(ctx, payer, payee)
+	check(remit.SendDurable(ctx, a.client, payer, transfer{payee, 1, *generation}))
+	equal("balances", a.balances(ctx, payer, payee, idle), "[90 110 100]")
+}
+
+func (a accounts) resume(ctx context.Context, from int) {
+	payer, payee, idle := ownersOf(from)
+	await(ctx, "balances beside "+payer, "[89 111 100]", func() any { return a.balances(ctx, payer, payee, idle) })
+	a.payOnce(ctx, payer, payee)
+	_, err := openAccount(ctx, a.client, "another", idle)
+	equal(fmt.Sprintf("a second account of %s is refused (%v)", idle, err), errors.Is(err, entity.ErrDuplicate), true)
+}
+
+type guest string
+
+func (g guest) CallerName() string { return string(g) }
+
+var (
+	roomType = entity.Stored[int]("room")
+	counted  = entity.Push[int](roomType, "counted")
+)
+
+func storePresence(online *int, c entity.Ctx, present []guest) error {
+	record(c.ID(), fmt.Sprint(*online, " to ", len(present)))
+	*online = len(present)
+	counted(c, *online)
+	return nil
+}
+
+// rooms are left with a connection. The next generation must find out by itself that the crash has ended it.
+type rooms struct{ client *entity.Client[int] }
+
+func (r rooms) leave(ctx context.Context) {
+	// The connection must outlast main, whose end would cancel ctx.
+	connection := must(entity.WithCaller(context.WithoutCancel(ctx), guest("ann")))
+	next, _ := iter.Pull2(counted.Listen(connection, r.client, fmt.Sprint("room-", *generation)))
+	await(ctx, "guests", 1, func() any {
+		chunk, err, _ := next()
+		return must(chunk, err).Value
+	})
+}
+
+func (rooms) resume(ctx context.Context, from int) {
+	id := fmt.Sprint("room-", from)
+	await(ctx, id+" has become empty", true, func() any { return slices.Contains(recorded(id), "1 to 0") })
+}
+
+const day = 24 * time.Hour
+
+var report = newWorkflow("report", func(_ workflow.Ctx, due time.Time) (entity.None, error) {
+	record("report", due.Format(time.RFC3339))
+	return entity.None{}, nil
+}, workflow.Schedule(deliver.Every(day)))
+
+// reports have a daily schedule. After a recording, a run must start for the first day that was missed.
+type reports struct{ node *troupe.Node }
+
+func (r reports) leave(ctx context.Context) {
+	await(ctx, "the schedule is stored", true, func() any {
+		pending := must(r.node.Store().(store.Inbox).Pending(ctx, r.node.Name(), store.Position{}, time.Now().Add(2*day).UnixMicro(), 1000))
+		for _, m := range pending {
+			if m.Type == workflow.TypePrefix+"report" && m.Due > 0 {
+				return true
+			}
+		}
+		return false
+	})
+	recordTime("scheduled")
+}
+
+func (reports) resume(ctx context.Context, _ int) {
+	scheduled := recordedTime("scheduled")
+	if time.Since(scheduled) > day {
+		awaitAttempts(ctx, "report", 1)
+		equal("the report is for the first day", recordedTime("report").Sub(scheduled) <= day, true)
+	}
+}
