@@ -14,6 +14,7 @@ func TestCassandraAcrossReleases(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, backend){
 		"entities":     keepLedger,
 		"open work":    finishOpenWork,
+		"letters":      resolveFailingMessages,
 		"resharded":    reshardRecordings,
 		"index":        keepIndex,
 		"transactions": resolveTransactions,
