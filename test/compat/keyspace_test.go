@@ -70,10 +70,7 @@ func dumpTable(s site, session *gocql.Session, table string) (statements []strin
 	check(s.t, columns.Close())
 	insert := func(writes map[string]cqlRow) {
 		for using, cells := range writes {
-			data, err := json.Marshal(cells)
-			check(s.t, err)
-			quoted := strings.ReplaceAll(string(data), "'", "''")
-			statements = append(statements, fmt.Sprintf(`INSERT INTO %s JSON '%s' DEFAULT UNSET USING %s`, table, quoted, using))
+			statements = append(statements, cells.insert(table, using))
 		}
 	}
 	partitionKey := byKind["partition_key"]
@@ -93,6 +90,16 @@ func dumpTable(s site, session *gocql.Session, table string) (statements []strin
 	check(s.t, rows.Close())
 	slices.Sort(statements)
 	return slices.Compact(statements) // each row repeats the static cells
+}
+
+// insert names its columns, because INSERT JSON cannot write only static ones.
+func (r cqlRow) insert(table, using string) string {
+	var values []string
+	names := slices.Sorted(maps.Keys(r))
+	for _, name := range names {
+		values = append(values, "fromJson('"+strings.ReplaceAll(string(r[name]), "'", "''")+"')")
+	}
+	return fmt.Sprintf(`INSERT INTO %s (%s) VALUES (%s) USING %s`, table, strings.Join(names, ","), strings.Join(values, ","), using)
 }
 
 func (r cqlRow) only(columns []string) cqlRow {
