@@ -127,6 +127,7 @@ func (c *classCollector) pass(ctx context.Context) (unfinished bool, err error) 
 			return true, failed
 		}
 		err = cmp.Or(err, c.do(ctx, v, t))
+		unfinished = unfinished || t.action == closeFixed // their drain follows, also if nothing uses the class again
 	}
 	return unfinished, err
 }
