@@ -28,6 +28,9 @@ mark    = \#
 list    = awk -F ':.*$(mark)$(1)$(mark) ' '/^[a-z0-9-]+:/ && NF == 2 { printf "  make %-22s %s\n", $$1, $$2 }' Makefile
 targets = $(shell sed -nE 's/^([a-z0-9-]+):.*$(mark)$(1)$(mark) .*/\1/p' Makefile)
 
+# These targets run tests that a plain go test skips.
+cover kills moves projection-soak race-servers screenshots: export TROUPE_TESTS = postgres,browser,processes
+
 .PHONY: help-all benchmarks soaks screenshots
 help: ## list the main targets
 	@$(call list,)
@@ -208,6 +211,17 @@ clients: ## generate TypeScript, Python and Go clients, check their types and ca
 
 race: ## the tests of concurrent code with the race detector
 	.ci/race
+
+.PHONY: long race-servers swarm
+race-servers: #soak# the race detector, also on the tests with PostgreSQL and Chromium
+	.ci/race
+
+long: #soak# the tests of durable messages at full size
+	TROUPE_TESTS=long $(GO) test -timeout 30m ./deliver/internal/e2e
+
+swarm: SEEDS = 500
+swarm: #soak# all features together under random faults, over SEEDS (500) seeds
+	$(GO) test ./test/swarm -timeout 60m -seeds $(SEEDS)
 
 .PHONY: mixed
 mixed: SEEDS = 12

@@ -1,5 +1,5 @@
 // Package tier keeps costly tests out of a plain `go test`. Such a test names its group, and runs
-// only if the variable TROUPE_TESTS lists that group. Command test/ci runs every group.
+// only if the variable TROUPE_TESTS lists that group.
 package tier
 
 import (
@@ -17,7 +17,7 @@ const Variable = "TROUPE_TESTS"
 // A Group is a reason why a test is costly.
 type Group string
 
-// The groups. CI always runs the first three, and the others as its time allows.
+// The groups. CI runs all but the last, which `make long` runs.
 const (
 	Postgres  Group = "postgres"  // starts PostgreSQL or PgBouncer
 	Browser   Group = "browser"   // starts Chromium
