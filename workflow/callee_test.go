@@ -123,7 +123,7 @@ func TestCallsThatPanicInBranchesAreAppliedOnceAfterARetry(t *testing.T) {
 			winner := workflow.Race(w, "race", slow, sleepIn(w, "timeout", time.Second))
 			return winner, workflow.Sleep(w, "later", 3*time.Minute)
 		},
-		errDeclined.Error(): func(w workflow.Ctx, ship call) (any, error) {
+		errDeclined.Error(): func(w workflow.Ctx, ship call) (any, error) { //nolint:unparam // the table fixes the signature
 			w.OnFailure("undo", func(w workflow.Ctx) error { _, err := ship(w, "x"); return err })
 			return nil, errDeclined
 		},
