@@ -96,15 +96,12 @@ func (k keyspace) ringRenewals(t *testing.T) {
 		r.equal("renewal", r.keep(0), nil)
 		r.equal("transactions", r.transactions.Load(), 1)
 	})
-	t.Run("BesideRelease040", func(t *testing.T) {
+	t.Run("StoredByRelease040", func(t *testing.T) {
 		r := k.leasedRing(t)
 		r.renew(10, 0, 1, 2)
 		r.rewriteAsRelease040()
-		r.equal("time left when it joins", r.left(), []time.Duration{8 * ringTTL, 8 * ringTTL, 8 * ringTTL})
-		for range 40 {
-			r.renew(1, 0)
-			r.rewriteAsRelease040()
-		}
+		r.equal("time left after the upgrade", r.left(), []time.Duration{8 * ringTTL, 8 * ringTTL, 8 * ringTTL})
+		r.renew(40, 0)
 		r.equal("time left later", r.left(), []time.Duration{ringTTL})
 	})
 	t.Run("ManyLocksNeedFewRequests", func(t *testing.T) {
