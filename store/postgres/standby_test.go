@@ -147,6 +147,7 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 		"Reminders":        func() error { return errOf(s.Reminders(ctx, wallets, "a", "", 9)) },
 		"PostponeReminder": func() error { return s.PostponeReminder(ctx, "c", message, 9) },
 		"DeleteReminder":   func() error { return errOf(s.DeleteReminder(ctx, wallets, "a", "r")) },
+		"RetryReminder":    func() error { return errOf(s.RetryReminder(ctx, "c", 9, message, 9)) },
 
 		"RegisterProjection": func() error {
 			return s.RegisterProjection(ctx, store.Projection{ProjectionID: id, Type: wallets.Type, Workers: 1})
