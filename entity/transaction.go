@@ -161,7 +161,7 @@ func askUntilRun(ctx context.Context, to *client, id string, m Message) ([]byte,
 	for {
 		data, err := actor.Ask(ctx, to.ref(id), m)
 		if !errors.Is(err, txoptions.ErrGaveWay) {
-			return data, err
+			return data, withTimeout(ctx, err)
 		}
 		select {
 		case <-time.After(txoptions.RetryAfter(time.Since(began))):
@@ -169,4 +169,14 @@ func askUntilRun(ctx context.Context, to *client, id string, m Message) ([]byte,
 			return nil, &actor.AskError{To: to.ref(id).String(), Request: m.Method, Err: ctx.Err(), Fate: actor.NotHandled, Waited: err.Error()}
 		}
 	}
+}
+
+// withTimeout makes the error of an execution that has ended at its caller's deadline a timeout. Its reply can
+// arrive before the caller's own timer fires.
+func withTimeout(ctx context.Context, err error) error {
+	deadline, _ := ctx.Deadline()
+	if !errors.Is(err, ErrTemporary) || time.Now().Before(deadline) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", err, context.DeadlineExceeded)
 }

@@ -118,6 +118,31 @@ func TestTransactionThatEndsInAQueueLeavesNothing(t *testing.T) {
 	})
 }
 
+// A lateTimer is a context whose deadline passes before it ends, as on a busy machine.
+type lateTimer struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c lateTimer) Deadline() (time.Time, bool) { return c.deadline, true }
+
+func TestTransactionThatNoticesTheDeadlineFirstTimesOut(t *testing.T) {
+	onBanks(t, func(t *testing.T, b *bank) {
+		slow := b.method(func(*pouch, entity.Ctx, string) (int, error) { time.Sleep(500 * time.Millisecond); return 0, nil })
+		b.start()
+		for node := range 2 {
+			equal(t, slow.Send(t.Context(), b.App(0), "bob", ""), nil)
+			time.Sleep(10 * time.Millisecond)
+			_, err := b.transfer(lateTimer{t.Context(), time.Now().Add(100 * time.Millisecond)}, b.App(node), "ann", remittance{"bob", 1})
+			if !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("from node %d: got %v, want a timeout", node, err)
+			}
+			time.Sleep(time.Second)
+		}
+		b.expect("1000 1000")
+	})
+}
+
 func TestTransactionsIntoOneEntityNeverFailDuringLeaves(t *testing.T) {
 	onBanks(t, func(t *testing.T, b *bank) {
 		b.start()
