@@ -107,7 +107,7 @@ type Config struct {
 	// bootstrap and the downing lease. The node does not close it. Default none. A node whose
 	// database is not that of the members, such as a copy of it, stops with [ErrRefused].
 	Store store.Store
-	// PrivateStore lets nodes that all set it form a cluster although each has its own Store. What an
+	// PrivateStore lets nodes that all set it keep stored state although each has its own Store. What an
 	// entity has stored is then lost when its shard moves. It is implied for a [*store.Memory].
 	PrivateStore bool
 	// Times are the membership's intervals and timeouts.

@@ -14,19 +14,21 @@ import (
 func ExampleStart_anotherDatabase() {
 	type database struct{ *store.Memory } // stands for PostgreSQL; bare memory stores need not be shared
 	ctx := context.Background()
-	start := func(seeds ...string) *troupe.Node {
-		config := troupe.Config{Store: database{store.NewMemory()}, Seeds: seeds, Log: slog.New(slog.DiscardHandler)}
+	start := func(db database, seeds ...string) *troupe.Node {
+		config := troupe.Config{Store: db, Seeds: seeds, Log: slog.New(slog.DiscardHandler)}
 		node, err := troupe.Start(ctx, config)
 		if err != nil {
 			panic(err)
 		}
 		return node
 	}
-	production := start()
-	defer production.Kill()
-	fmt.Println("production:", production.WhenUp(ctx))
+	live := database{store.NewMemory()}
+	first, second := start(live), start(live)
+	defer first.Kill()
+	defer second.Kill()
+	fmt.Println("production:", errors.Join(first.WhenUp(ctx), second.WhenUp(ctx)))
 
-	staging := start(production.ID().Address.String())
+	staging := start(database{store.NewMemory()}, first.ID().Address.String())
 	fmt.Println("staging is refused:", errors.Is(staging.WhenUp(ctx), troupe.ErrRefused))
 	// Output:
 	// production: <nil>

@@ -30,6 +30,7 @@ import (
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/seldom"
+	"github.com/troupe-go/troupe/internal/storeuse"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
@@ -204,7 +205,7 @@ func (n *Node) assemble(links transport.Config) {
 	n.failover = evict.New(n.env, n.mux, failover)
 	_, inMemory := s.Store.(*store.Memory)
 	gate := admission.New(n.env, n.mux, admission.Config{
-		Cluster: s.Name, Release: s.release, Store: s.Store, Private: s.PrivateStore || inMemory,
+		Cluster: s.Name, Release: s.release, Store: s.Store, Private: s.PrivateStore || inMemory, Use: storeuse.Of(n),
 		Agreed: s.agreement(), Deliver: n.deliverMembership,
 	})
 	n.admission = gate

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/pace"
+	"github.com/troupe-go/troupe/internal/storeuse"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -41,6 +42,9 @@ func Open[S any](n Node, m Model[S]) (*Journal[S], error) {
 	db, ok := n.Store().(store.Journal)
 	if !ok {
 		return nil, fmt.Errorf("open %q: %w", m.Name, ErrNoJournal)
+	}
+	if err := storeuse.Of(n).Need(); err != nil {
+		return nil, fmt.Errorf("open %q: %w", m.Name, err)
 	}
 	ring := store.Ring{Cluster: n.Name(), Type: m.Name}
 	if err := store.CheckRing(ring); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/ringleases"
 	"github.com/troupe-go/troupe/internal/shardlayout"
+	"github.com/troupe-go/troupe/internal/storeuse"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/budget"
@@ -206,10 +207,11 @@ func (r *router[M]) registerShutdown() error {
 func newRouter[M any](n node, t config[M]) (*router[M], error) {
 	r := &router[M]{
 		node: n, self: n.ID(), typ: t, observer: newObserver[M](n, t.Name),
-		log:    n.Log().With(slog.String("type", t.Name)),
-		slots:  make([]atomic.Pointer[slot[M]], 2*t.Shards),
-		ready:  make(chan struct{}),
-		budget: budget.New(int64(t.Buffer), t.BufferBytes),
+		log:      n.Log().With(slog.String("type", t.Name)),
+		slots:    make([]atomic.Pointer[slot[M]], 2*t.Shards),
+		storeUse: storeuse.Of(n),
+		ready:    make(chan struct{}),
+		budget:   budget.New(int64(t.Buffer), t.BufferBytes),
 
 		maxMessage: int(min(int64(n.MaxPayload()-envelope.MaxOverhead), t.BufferBytes)),
 	}
@@ -411,6 +413,11 @@ func (r *router[M]) storeRing() store.Ring {
 func openLayout[M any](n node, t *config[M], explicit bool) (l *fence.Layout, err error) {
 	if n.Store() == nil {
 		return nil, nil
+	}
+	if t.Ring != nil || t.Remember {
+		if err := storeuse.Of(n).Need(); err != nil {
+			return nil, err
+		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), fence.StoreTimeout)
 	defer cancel()

@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/layout"
 	"github.com/troupe-go/troupe/internal/node/remote"
 	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/storeuse"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/budget"
@@ -47,6 +48,7 @@ type router[M any] struct {
 	control   *control.Loop
 	authority authority.Authority // owned by the loop while it runs
 	layout    *fence.Layout       // nil if nothing can be stored
+	storeUse  *storeuse.Use
 	replicas  replication
 	stuck     stuckWatch
 	ready     chan struct{} // closed when port is set: frames may come before

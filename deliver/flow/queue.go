@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/storeuse"
 	"github.com/troupe-go/troupe/internal/window"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -34,6 +35,9 @@ type queue struct {
 
 // openQueue fences out the last producer and returns its unacknowledged messages.
 func openQueue(ctx context.Context, n *troupe.Node, stream string) (q *queue, pending []item, err error) {
+	if err := storeuse.Of(n).Need(); err != nil {
+		return nil, nil, err
+	}
 	db, ok := n.Store().(store.Journal)
 	if !ok {
 		return nil, nil, ErrNoJournal

@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/pace"
 	"github.com/troupe-go/troupe/internal/ringleases"
+	"github.com/troupe-go/troupe/internal/storeuse"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -127,6 +128,9 @@ func (s *Service) begin() error {
 
 // Open starts to deliver the messages of an entity type. A second call returns the same Queue.
 func (s *Service) Open(typ string, host Host, limits Limits) (*Queue, error) {
+	if err := storeuse.Of(s.node).Need(); err != nil {
+		return nil, err
+	}
 	if err := s.start(); err != nil {
 		return nil, err
 	}

@@ -31,6 +31,7 @@ var rules = []rule{
 	{at: "internal/margin", pure: true, may: "internal/member"},
 
 	{at: "internal/layout"},
+	{at: "internal/storeuse"},
 	{at: "internal/ringleases", may: "internal/member"},
 	{at: "internal/printable"},
 	{at: "internal/batch"},
@@ -79,12 +80,12 @@ var rules = []rule{
 	{at: "internal/node/mux", may: "actor internal/member internal/node internal/node/pause internal/wake transport"},
 	{at: "internal/node/remote", may: "actor internal/member internal/node internal/node/mux internal/wake transport wire"},
 	{at: "internal/node/bootstrap", may: "discover internal/wake internal/gossip internal/member internal/node store transport"},
-	{at: "internal/node/admission", may: "internal/drops internal/gossip internal/member internal/node internal/node/bootstrap internal/node/mux internal/release internal/wake store transport"},
+	{at: "internal/node/admission", may: "internal/storeuse internal/drops internal/gossip internal/member internal/node internal/node/bootstrap internal/node/mux internal/release internal/wake store transport"},
 	{at: "internal/node/probe", may: "internal/gossip internal/member internal/node internal/wake transport"},
 	{at: "internal/node/sbrlease", may: "internal/gossip internal/member internal/membership internal/node internal/wake sbr store"},
 	{at: "internal/node/evict", may: "internal/failover internal/gossip internal/member internal/node internal/node/mux internal/wake store transport"},
 	{at: "internal/node/shutdown", may: "internal/member"},
-	{at: "", may: "internal/release internal/outage intercept internal/observe actor discover internal/gossip internal/member internal/membership internal/node internal/node/admission internal/node/bootstrap internal/node/evict internal/node/mux internal/node/pause internal/node/probe internal/node/remote internal/node/sbrlease internal/node/shutdown internal/seldom internal/wake placement sbr store transport wire"},
+	{at: "", may: "internal/storeuse internal/release internal/outage intercept internal/observe actor discover internal/gossip internal/member internal/membership internal/node internal/node/admission internal/node/bootstrap internal/node/evict internal/node/mux internal/node/pause internal/node/probe internal/node/remote internal/node/sbrlease internal/node/shutdown internal/seldom internal/wake placement sbr store transport wire"},
 
 	{at: "troupetest", may: "transport ."},
 
@@ -119,10 +120,10 @@ var rules = []rule{
 	{at: "shard/internal/authority", may: "internal/ringleases internal/shardlayout . actor internal/drops internal/member internal/node/bootstrap shard/internal/coordinator shard/internal/protocol shard/internal/replicated shard/internal/ring store"},
 	{at: "shard/internal/control", may: ". actor internal/observe internal/drops internal/wake shard/internal/authority shard/internal/coordinator shard/internal/envelope shard/internal/protocol shard/internal/region transport"},
 	{at: "shard/internal/transfer", may: ". shard/internal/control shard/internal/envelope transport"},
-	{at: "shard", may: "internal/extension internal/ringleases internal/shardlayout intercept internal/printable internal/observe . actor internal/drops internal/layout internal/member internal/node/remote placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/replicated shard/internal/ring shard/internal/shardid shard/internal/transfer internal/window store transport wire"},
+	{at: "shard", may: "internal/storeuse internal/extension internal/ringleases internal/shardlayout intercept internal/printable internal/observe . actor internal/drops internal/layout internal/member internal/node/remote placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/replicated shard/internal/ring shard/internal/shardid shard/internal/transfer internal/window store transport wire"},
 	{at: "internal/schedule", may: "actor"},
 	{at: "internal/txoptions", may: "actor store"},
-	{at: "internal/inbox", may: "internal/extension internal/txoptions internal/ringleases internal/codecwait internal/pace internal/printable intercept internal/observe . actor internal/batch internal/drops internal/schedule store transport wire"},
+	{at: "internal/inbox", may: "internal/storeuse internal/extension internal/txoptions internal/ringleases internal/codecwait internal/pace internal/printable intercept internal/observe . actor internal/batch internal/drops internal/schedule store transport wire"},
 	{at: "deliver", may: "internal/outage internal/observe . actor internal/inbox internal/schedule shard store wire"},
 	{at: "deliver/cron", may: "actor deliver internal/schedule", libs: "github.com/netresearch/go-cron"},
 	{at: "internal/statecheck", may: "internal/codecwait internal/erased"},
@@ -132,7 +133,7 @@ var rules = []rule{
 	{at: "internal/work", may: "internal/codecwait internal/limit . internal/extension intercept internal/observe internal/pace internal/printable shard store"},
 	{at: "internal/seal", may: "internal/codecwait internal/structure internal/erased wire"},
 	{at: "internal/stream", may: "internal/codecwait actor internal/erased internal/statecheck internal/work wire"},
-	{at: "persist", may: "internal/errtree internal/member internal/printable internal/codecwait internal/seal internal/extension internal/txoptions internal/erased internal/pace internal/statecheck internal/structure internal/observe actor internal/inbox internal/batch internal/drops shard store wire"},
+	{at: "persist", may: "internal/storeuse internal/errtree internal/member internal/printable internal/codecwait internal/seal internal/extension internal/txoptions internal/erased internal/pace internal/statecheck internal/structure internal/observe actor internal/inbox internal/batch internal/drops shard store wire"},
 	{at: "internal/viewcache", may: "internal/observe"},
 	{at: "internal/live", may: "actor internal/member internal/observe internal/printable shard store"},
 	{at: "internal/index", may: ". actor internal/batch internal/erased internal/inbox internal/margin internal/observe internal/printable internal/statecheck persist shard store"},
@@ -151,7 +152,7 @@ var rules = []rule{
 	{at: "gateway", may: "internal/index internal/live internal/upgraded internal/stream internal/extension internal/accept deliver entity internal/drops internal/printable internal/strictjson persist shard store transport wire workflow", libs: "github.com/coder/websocket go.opentelemetry.io/otel"},
 	{at: "client"},
 	{at: "entity/entitytest", may: "entity internal/structure"},
-	{at: "deliver/flow", may: ". actor internal/drops internal/window store transport wire"},
+	{at: "deliver/flow", may: "internal/storeuse . actor internal/drops internal/window store transport wire"},
 	{at: "projection", may: "internal/shardlayout internal/codecwait . actor internal/drops internal/inbox internal/observe persist shard store wire"},
 	{at: "manage", may: "internal/index internal/runhook internal/shardlayout internal/release internal/outage entity internal/console internal/inbox internal/strictjson internal/work workflow internal/printable internal/observe persist sbr store wire replica deliver projection internal/member internal/seldom actor . shard singleton"},
 	{at: "internal/headroom"},
@@ -177,6 +178,7 @@ var rules = []rule{
 	{at: "shard/internal/shardsim", may: "internal/member placement " +
 		"internal/lease store shard/internal/protocol shard/internal/coordinator shard/internal/region shard/internal/ring"},
 	{at: "test/swarm"},
+	{at: "test/ci", may: "internal/testing/tier"},
 	{at: "test/stormtest", may: "internal/member transport"},
 	{at: "test/nodetest"},
 	{at: "test/loadtest"},
@@ -272,7 +274,7 @@ func TestExamplesAndNestedModulesUseThePublicPackages(t *testing.T) {
 	}
 }
 
-// TestEveryModuleIsInTheWorkspace keeps `make integration`, which runs
+// TestEveryModuleIsInTheWorkspace keeps `make lint`, which checks
 // the modules of go.work, from passing over one. The tools pin their own dependencies.
 func TestEveryModuleIsInTheWorkspace(t *testing.T) {
 	top := root(t)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/release/releasetest"
+	"github.com/troupe-go/troupe/internal/storeuse"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -122,6 +123,9 @@ func TestNodeWithAnotherDatabaseIsRefused(t *testing.T) {
 			w.wantUndisturbed(nodes, func() {
 				anyway := func(cfg *troupe.Config) { cfg.JoinAnyway = true }
 				stranger = w.startWith("n3", withAll(withStore(other), withSeeds(c.seeds...), withRelease(oldJoiner), anyway))
+				if oldMembers && c.rowsLast == 0 { // they cannot tell the node whether they share a store
+					w.needStore(stranger)
+				}
 				time.Sleep(20 * time.Second)
 			})
 			if !oldJoiner {
@@ -290,6 +294,26 @@ func TestNodesWithoutASharedStoreJoin(t *testing.T) {
 			w.sees(5*time.Second, nodes, nodes)
 		})
 	}
+}
+
+func (w *world) needStore(n *troupe.Node) {
+	if err := storeuse.Of(n).Need(); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// Package app gives each machine its own file by default.
+func TestNodesWithoutStoredWorkMayHaveADatabaseEach(t *testing.T) {
+	eachPairing(t, "restart", func(w *world, oldMembers, oldJoiner bool) {
+		nodes := []*troupe.Node{w.startWith("n1", withAll(withStore(newDatabase()), withRelease(oldMembers))), nil}
+		own := withAll(withStore(newDatabase()), withRelease(oldJoiner), withSeeds("n1:2552"))
+		for range 2 {
+			nodes[1] = w.startWith("n2", own)
+			w.sees(40*time.Second, nodes, nodes)
+			time.Sleep(5 * time.Second)
+			nodes[1].Kill()
+		}
+	})
 }
 
 func TestPrivateStoreDoesNotOpenASharedOne(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/node"
 	"github.com/troupe-go/troupe/internal/node/mux"
+	"github.com/troupe-go/troupe/internal/storeuse"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -28,6 +29,7 @@ type Config struct {
 	Release string
 	Store   store.Store // or nil
 	Private bool        // the store is not meant to be shared
+	Use     *storeuse.Use
 	Agreed  []gossip.Setting
 	Deliver func(gossip.Received) // to the membership; must not block
 }

@@ -18,11 +18,14 @@ const (
 	// contactLasts is how long a member's answer shows that its cluster runs. A joiner asks every second.
 	contactLasts = 3 * time.Second
 
-	refusalAdvice = "give it the cluster's database; for a staging copy, see docs/operations/staging.md; " +
-		"nodes that share no data need no store, or Config.PrivateStore"
+	refusalAdvice = "give it the cluster's database; for a staging copy, see docs/operations/staging.md"
 )
 
-var errOtherDatabase = errors.New("this node uses another database than the cluster, such as a copy or an empty one")
+var (
+	errOtherDatabase = errors.New("this node uses another database than the cluster, such as a copy or an empty one")
+	// errUnshared is errOtherDatabase for a member that is not known to need a shared store.
+	errUnshared = fmt.Errorf("%w", errOtherDatabase)
+)
 
 // A contact is the latest answer of a member that this node has asked.
 type contact struct {
@@ -53,6 +56,9 @@ func (g *Gate) checkMember(in gossip.Received, ack gossip.InitJoinAck, answers <
 	defer func() { <-g.checks }()
 	for attempt := 1; g.ctx.Err() == nil && !g.joined(); attempt++ {
 		err := g.check(in.From, ack, answers)
+		if attempt == attempts {
+			err = g.waiveStore(in.From, err)
+		}
 		switch {
 		case err == nil:
 			g.cfg.Deliver(in)
@@ -71,6 +77,19 @@ func (g *Gate) checkMember(in gossip.Received, ack gossip.InitJoinAck, answers <
 	}
 }
 
+// waiveStore returns the error of a check, or nil if neither side has a use for a shared store.
+func (g *Gate) waiveStore(peer member.ID, err error) error {
+	if !errors.Is(err, errUnshared) || !g.sharesNothing(peer) {
+		return err
+	}
+	waived := g.cfg.Use.Waive()
+	if !waived {
+		return err
+	}
+	g.warnings.Warn("joining a member that uses another database; this node cannot have stored state", "unshared", slog.Any("member", peer))
+	return nil
+}
+
 // check returns nil if this node may join through a member, and errOtherDatabase if it must not.
 func (g *Gate) check(peer member.ID, ack gossip.InitJoinAck, answers <-chan message) error {
 	if !usesMarkers(ack.Release) {
@@ -84,6 +103,8 @@ func (g *Gate) check(peer member.ID, ack gossip.InitJoinAck, answers <-chan mess
 		return nil
 	case answer == noStore:
 		return g.checkByTable(peer, false)
+	case answer == unshared:
+		return fmt.Errorf("%w: member %v does not find what this node has just written", errUnshared, peer.Address)
 	case answer == missing:
 		return fmt.Errorf("%w: member %v does not find what this node has just written", errOtherDatabase, peer.Address)
 	}

@@ -36,6 +36,7 @@ const (
 	missing
 	unreadable
 	noStore
+	unshared // missing, but the member has no use for a shared store
 )
 
 func usesMarkers(of string) bool { return release.Has(member.Member{Release: of}, release.V06) }
@@ -94,11 +95,14 @@ func (g *Gate) findMarker(joiner member.ID, question message) result {
 	if err != nil {
 		return unreadable
 	}
-	if lease.Token < question.Marker {
-		g.logRefusal(joiner, "its marker is not in this node's database")
-		return missing
+	switch {
+	case lease.Token >= question.Marker:
+		return accepted
+	case g.sharesNothing(joiner):
+		return unshared
 	}
-	return accepted
+	g.logRefusal(joiner, "its marker is not in this node's database")
+	return missing
 }
 
 func (g *Gate) logRefusal(joiner member.ID, reason string) {

@@ -19,6 +19,8 @@ import (
 const (
 	// polls is how often the table is read for a peer's write, which is due within 3 s.
 	polls = 50
+	// setupPolls gives a member that has just started the time to declare its stored work.
+	setupPolls = 10
 	// watchTimeout bounds the wait for a registration while the store fails.
 	watchTimeout = time.Minute
 )
@@ -49,6 +51,16 @@ func (g *Gate) checkByTable(peer member.ID, hasStore bool) error {
 	return nil
 }
 
+// sharesNothing reports whether this node has no stored work, and its database knows neither the peer nor another member.
+func (g *Gate) sharesNothing(peer member.ID) bool {
+	if g.cfg.Use.Needed() {
+		return false
+	}
+	registered, err := bootstrap.Registered(g.ctx, g.cfg.Store, g.cfg.Cluster)
+	isOther := func(id member.ID) bool { return id != g.env.Self && (id.Address == peer.Address || g.isMember(id)) }
+	return err == nil && !slices.ContainsFunc(registered, isOther)
+}
+
 func (g *Gate) runs(id member.ID) bool {
 	ctx, cancel := context.WithTimeout(g.ctx, time.Second)
 	defer cancel()
@@ -72,7 +84,7 @@ func (g *Gate) awaitRefresh(peer member.ID) error {
 		}
 		before = left
 	}
-	return fmt.Errorf("%w, or member %v cannot reach it: it does not refresh its registration there", errOtherDatabase, peer.Address)
+	return fmt.Errorf("%w, or member %v cannot reach it: it does not refresh its registration there", errUnshared, peer.Address)
 }
 
 // timeLeft returns how long a node's registration lasts, or 0 if it has none.
@@ -113,7 +125,7 @@ func (g *Gate) awaitRegistration(join gossip.Join) {
 			return
 		}
 		left, err := g.timeLeft(join.Node)
-		if left > 0 {
+		if left > 0 || misses >= setupPolls && g.sharesNothing(join.Node) {
 			g.cfg.Deliver(gossip.Received{From: join.Node, Msg: join})
 		} else if err == nil {
 			misses++
