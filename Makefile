@@ -29,7 +29,8 @@ list    = awk -F ':.*$(mark)$(1)$(mark) ' '/^[a-z0-9-]+:/ && NF == 2 { printf " 
 targets = $(shell sed -nE 's/^([a-z0-9-]+):.*$(mark)$(1)$(mark) .*/\1/p' Makefile)
 
 # These targets run tests that a plain go test skips.
-cover kills moves projection-soak race-servers screenshots: export TROUPE_TESTS = postgres,browser,processes
+cover kills moves projection-soak screenshots: export TROUPE_TESTS = postgres,browser,processes
+scale: export TROUPE_TESTS = long
 
 .PHONY: help-all benchmarks soaks screenshots
 help: ## list the main targets
@@ -51,8 +52,7 @@ screenshots: ## take the manual's screenshots, and draw its benchmark chart (nee
 	$(GO) run ./bench -redraw -page docs/benchmarks/performance.md
 
 acceptance: ## install DadBot, run it behind PgBouncer, and upgrade from the releases
-	.ci/provision
-	.ci/acceptance
+	.ci/run stored-data 'upgrade*'
 
 apidiff: bin/staticcheck ## fail if the exported API is incompatible with a release
 	.ci/apidiff
@@ -75,7 +75,7 @@ chaos: #soak# all network fault tests with real processes (needs root); rewrites
 	.ci/chaos -run TestOneSideSurvives -parallel 5 -timeout 90m -whole -data ../../docs/benchmarks/data/chaos.csv
 
 chaos-quick: ## six of the network fault tests, with two strategies (needs root)
-	.ci/chaos -run TestOneSideSurvives -parallel 6 -timeout 10m
+	.ci/chaos -run 'TestOneSideSurvives|TestOutcomes' -parallel 6 -timeout 10m
 
 .PHONY: bench-replica bench-replica-large soak-replica
 bench-replica: #bench# replicated data with 100,000 keys on five nodes
@@ -118,8 +118,7 @@ cassandra-paxos-v1: #soak# all tests of the Cassandra store with the server's de
 
 .PHONY: cassandra-upgrade
 cassandra-upgrade: #soak# the stored data of each release on Cassandra, a rolling upgrade and a rollback
-	.ci/provision
-	.ci/acceptance -cassandra -v
+	.ci/run $@
 
 cassandra-scaling: #bench# count transactions with one and six nodes on three Cassandra servers (Linux, 4 GB of memory)
 	.ci/provision
@@ -151,8 +150,12 @@ fmt: $(LINT) ## format all modules with gofumpt, and sort imports
 fuzz: ## fuzz all decoders for FUZZ (1800) seconds in total
 	.ci/fuzz $(FUZZ)
 
-integration: acceptance ## install missing servers (apt-get); run their tests, the other modules and acceptance
-	.ci/integration
+integration: ## install missing servers (apt-get); run the tests with PostgreSQL, Chromium and Kubernetes, and those that kill processes
+	.ci/run tests servers 'faults-*' kubernetes
+
+.PHONY: release-check
+release-check: ## all that CI may leave out (two hours); resumes, and with KEEP=1 also after a change of the code
+	.ci/run -release $(if $(KEEP),-keep)
 
 .PHONY: bench-speed bench-steady
 bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.5.0 (Linux, 10 minutes)
@@ -210,14 +213,14 @@ clients: ## generate TypeScript, Python and Go clients, check their types and ca
 	.ci/clients
 
 race: ## the tests of concurrent code with the race detector
-	.ci/race
+	.ci/race ./... ./test/linear/... ./test/chaos/...
 
 .PHONY: long race-servers swarm
 race-servers: #soak# the race detector, also on the tests with PostgreSQL and Chromium
-	.ci/race
+	.ci/run $@
 
-long: #soak# the tests of durable messages at full size
-	TROUPE_TESTS=long $(GO) test -timeout 30m ./deliver/internal/e2e
+long: #soak# the tests with all their seeds and data
+	TROUPE_TESTS=long $(GO) test -timeout 30m ./...
 
 swarm: SEEDS = 500
 swarm: #soak# all features together under random faults, over SEEDS (500) seeds

@@ -1,0 +1,128 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+)
+
+const (
+	// budget is the sum of the costs of the rotated steps in one run.
+	budget = 6 * time.Minute
+	// limit ends the rotated steps on a slow machine. CI has 30 minutes.
+	limit = 29 * time.Minute
+)
+
+// checkCommit is CI. It stops at the first failure.
+func checkCommit(ctx context.Context, out io.Writer, steps []step, began time.Time) error {
+	main := &lane{out: out}
+	backgroundCPU, err := runRequired(ctx, main, steps)
+	if err != nil {
+		return err
+	}
+	chosen, left, err := plan(ctx, steps)
+	if err != nil {
+		return err
+	}
+	late, err := runUntil(ctx, main.run, chosen, began.Add(limit))
+	if err != nil {
+		return err
+	}
+	printCandidates(out, "Chosen, but left out because the time was over", late)
+	printLeftOut(out, steps, left)
+	fmt.Fprintf(out, "\nCI passed in %.0f s, with %.0f s of CPU\n", time.Since(began).Seconds(), (main.cpu + backgroundCPU).Seconds())
+	return nil
+}
+
+// runRequired runs the background steps on the CPU that the others leave idle, and returns their CPU time.
+func runRequired(ctx context.Context, main *lane, steps []step) (time.Duration, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, 3*limit, errHung)
+	defer cancel()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var log bytes.Buffer
+	side, done := &lane{out: &log, niceness: 19}, make(chan struct{})
+	run := func(l *lane, when schedule) {
+		if err := l.runAll(ctx, scheduled(steps, when)); err != nil {
+			fail(err)
+		}
+	}
+	go func() {
+		defer close(done)
+		run(side, background)
+	}()
+	run(main, always)
+	<-done
+	fmt.Fprint(main.out, &log)
+	return side.cpu, context.Cause(ctx)
+}
+
+var errTimeOver = errors.New("CI's time is over")
+
+// runUntil runs the steps that can end before the deadline, and returns the others. A step that the
+// deadline stops has failed if it had three times its cost.
+func runUntil(ctx context.Context, run func(context.Context, step) error, chosen []candidate, deadline time.Time) (late []candidate, _ error) {
+	ctx, cancel := context.WithDeadlineCause(ctx, deadline, errTimeOver)
+	defer cancel()
+	for _, c := range chosen {
+		available := time.Until(deadline)
+		if available < c.cost {
+			late = append(late, c)
+			continue
+		}
+		err := run(ctx, c.step)
+		switch {
+		case errors.Is(err, errTimeOver) && available < 3*c.cost:
+			late = append(late, c)
+		case err != nil:
+			return nil, err
+		}
+	}
+	return late, nil
+}
+
+// plan chooses the rotated steps for the working tree.
+func plan(ctx context.Context, steps []step) (chosen, left []candidate, _ error) {
+	g, err := loadGraph(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	commit, files, err := recentFiles(ctx)
+	chosen, left = choose(scheduled(steps, rotated), g.impacts(files), commit, budget)
+	return chosen, left, err
+}
+
+func printPlan(ctx context.Context, out io.Writer, steps []step) error {
+	chosen, left, err := plan(ctx, steps)
+	if err != nil {
+		return err
+	}
+	printSteps(out, "In every CI run", scheduled(steps, always, background))
+	printCandidates(out, "Chosen for this commit", chosen)
+	printLeftOut(out, steps, left)
+	return nil
+}
+
+func printLeftOut(out io.Writer, steps []step, left []candidate) {
+	printCandidates(out, "Left out for this commit; `.ci/run NAME` runs one, and `make release-check` all", left)
+	printSteps(out, "Only in `make release-check`", scheduled(steps, release))
+}
+
+func printSteps(out io.Writer, title string, steps []step) {
+	fmt.Fprintf(out, "\n%s:\n", title)
+	for _, s := range steps {
+		fmt.Fprintf(out, "  %-26s %5.0f s\n", s.name, s.cost.Seconds())
+	}
+}
+
+func printCandidates(out io.Writer, title string, candidates []candidate) {
+	if len(candidates) > 0 {
+		fmt.Fprintf(out, "\n%s:\n", title)
+	}
+	for _, c := range candidates {
+		fmt.Fprintf(out, "  %-26s %5.0f s  %s\n", c.name, c.cost.Seconds(), c.impact)
+	}
+}

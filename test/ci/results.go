@@ -1,0 +1,124 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
+)
+
+type testID struct{ pkg, name string }
+
+// results reads a step's output. It records the events of `go test -json`, and prints what a plain
+// `go test` would. Other lines pass through.
+type results struct {
+	out     io.Writer
+	partial []byte            // an unfinished line
+	running map[testID][]byte // the output of tests without a result
+	ended   map[testID]bool   // passed, or skipped for another reason than a group
+	skipped map[testID]tier.Group
+	passed  int
+	failed  bool
+	events  int
+}
+
+func newResults(out io.Writer) *results {
+	return &results{out: out, running: map[testID][]byte{}, ended: map[testID]bool{}, skipped: map[testID]tier.Group{}}
+}
+
+func (r *results) Write(p []byte) (int, error) {
+	r.partial = append(r.partial, p...)
+	for {
+		line, rest, complete := bytes.Cut(r.partial, []byte("\n"))
+		if !complete {
+			return len(p), nil
+		}
+		r.read(line)
+		r.partial = rest
+	}
+}
+
+var skippedForGroup = regexp.MustCompile(tier.SkipPrefix + `(\w+)`)
+
+func (r *results) read(line []byte) {
+	var e struct{ Action, Package, Test, Output string }
+	err := json.Unmarshal(line, &e)
+	if err != nil || e.Action == "" {
+		r.failed = r.failed || bytes.HasPrefix(line, []byte("FAIL")) || bytes.HasPrefix(line, []byte("--- FAIL"))
+		fmt.Fprintf(r.out, "%s\n", line)
+		return
+	}
+	r.events++
+	r.failed = r.failed || e.Action == "fail"
+	if e.Test == "" {
+		if e.Output != "PASS\n" && !strings.HasPrefix(e.Output, "?") {
+			fmt.Fprint(r.out, e.Output)
+		}
+		return
+	}
+	id := testID{e.Package, e.Test}
+	switch e.Action {
+	case "pass":
+		r.passed++
+		r.ended[id] = true
+	case "skip":
+		if m := skippedForGroup.FindSubmatch(r.running[id]); m != nil {
+			r.skipped[id] = tier.Group(m[1])
+		} else {
+			r.ended[id] = true
+		}
+	case "fail":
+		fmt.Fprintf(r.out, "%s", r.running[id])
+	default:
+		r.running[id] = append(r.running[id], e.Output...)
+		return
+	}
+	delete(r.running, id)
+}
+
+// flush prints the output of tests that a crash or a deadline has ended.
+func (r *results) flush() {
+	for _, text := range r.running {
+		fmt.Fprintf(r.out, "%s", text)
+	}
+	fmt.Fprintf(r.out, "%s", r.partial)
+}
+
+// check returns an error if `go test` has succeeded without running the tests that were meant.
+func (r *results) check(wanted []testID) error {
+	if r.events > 0 && r.passed == 0 {
+		return errors.New("no test has run")
+	}
+	var errs []error
+	for _, id := range wanted {
+		later := r.skipped[id] == tier.Faults || r.skipped[id] == tier.Long
+		if !r.ended[id] && !later {
+			errs = append(errs, fmt.Errorf("%s of %s has not run", id.name, id.pkg))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// resume makes a step select the tests that were skipped for one of its groups, and returns them.
+func (r *results) resume(s step) (step, []testID) {
+	var wanted []testID
+	packages, patterns := map[string]bool{}, map[string]bool{}
+	for id, group := range r.skipped {
+		if slices.Contains(strings.Split(s.groups, ","), string(group)) {
+			wanted = append(wanted, id)
+			packages[id.pkg] = true
+			patterns["^"+strings.ReplaceAll(regexp.QuoteMeta(id.name), "/", "$/^")+"$"] = true
+		}
+	}
+	s.packages = strings.Join(slices.Sorted(maps.Keys(packages)), " ")
+	// go test uses the first alternative that fits, so a test must precede the subtests of a namesake.
+	s.run = strings.Join(slices.Sorted(maps.Keys(patterns)), "|")
+	return s, wanted
+}

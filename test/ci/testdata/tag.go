@@ -1,0 +1,5 @@
+//go:build other && unix
+
+package sample
+
+func TestTag(t *testing.T) {}

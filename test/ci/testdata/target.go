@@ -1,0 +1,3 @@
+package sample
+
+func TestTarget(t *testing.T) { t.Skip("run make other") }
