@@ -14,6 +14,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -241,7 +242,7 @@ func TestUnsetFieldsDoNotCountTowardsLimits(t *testing.T) {
 		extras
 	}
 	n := 40_000 // about 400 kB as v1, and over 2 MB as v2
-	if testing.Short() {
+	if tier.Short() {
 		n /= 20
 	}
 	bothCodecs(t, func(t *testing.T, s *site, codec entity.Option) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/index"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -71,6 +72,7 @@ func TestIndexOfAnEmptyTypeIsReadyAtOnce(t *testing.T) {
 }
 
 func TestIndexIsAddedUnderTrafficAndItsBuilderKilled(t *testing.T) {
+	tier.Need(t, tier.Long)
 	onDirectories(t, func(t *testing.T, d *directory) {
 		n := *indexedEntities
 		d.unindexed = true

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/indextest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -314,7 +315,7 @@ func TestIndexValueIsPartOfTheSchema(t *testing.T) {
 
 func TestIndexesUnderRandomOperations(t *testing.T) {
 	seeds := uint64(4)
-	if testing.Short() {
+	if tier.Short() {
 		seeds = 1
 	}
 	for seed := range seeds {

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
@@ -329,7 +330,7 @@ func TestWatchOfAnInMemoryEntity(t *testing.T) {
 // Between two resets a connection's pushes are consecutive, and in the end the list is exact.
 func TestConnectionsUnderRandomFaults(t *testing.T) {
 	seeds := uint64(10)
-	if testing.Short() {
+	if tier.Short() {
 		seeds = 2
 	}
 	for seed := range seeds {

@@ -20,11 +20,11 @@ func TestAlwaysStartsOnTheRealClock(t *testing.T) {
 	}
 	defer node.Kill()
 	started := make(chan struct{})
-	if _, err := shard.Join(node, shard.Type[ping]{
-		Name: "daemon", Always: []string{"a"}, Protocol: wire.MustProtocol[ping](wire.Message("ping", ping{})),
-		Start: func(*actor.Ctx[ping]) (actor.Behavior[ping], error) {
+	if _, err := shard.Join(node, shard.Type[any]{
+		Name: "daemon", Always: []string{"a"}, Protocol: wire.MustProtocol[any](wire.Message("ping", ping{})),
+		Start: func(*actor.Ctx[any]) (actor.Behavior[any], error) {
 			close(started)
-			return func(*actor.Ctx[ping], ping) error { return nil }, nil
+			return func(*actor.Ctx[any], any) error { return nil }, nil
 		},
 	}); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // undying declares the tests' type with ids that always live.
@@ -64,7 +65,7 @@ func (w *linkWatch) second() (most int64) {
 // a killed node when that is removed.
 func TestSHD11AlwaysOnWorkersNeedNoKeepAlives(t *testing.T) {
 	nodes := 100
-	if testing.Short() {
+	if tier.Short() {
 		nodes = 20
 	}
 	t.Run("coordinator", func(t *testing.T) { in(t, func(w *world) { keepAlive(t, w, nodes, 10*nodes) }) })

@@ -22,7 +22,8 @@ import (
 
 // The entity of this file notes what it is told and where.
 type (
-	roomMsg interface{ isRoomMsg() }
+	// The tests share one message type, because each further one takes seconds to compile.
+	roomMsg = any
 	note    struct {
 		From string
 		N    int
@@ -32,8 +33,6 @@ type (
 	}
 )
 
-func (note) isRoomMsg()                                 {}
-func (where) isRoomMsg()                                {}
 func (m where) WithReply(r actor.Reply[string]) roomMsg { m.Reply = r; return m }
 
 // notes is what all rooms heard: sender → numbers, per room.

@@ -23,11 +23,11 @@ func ExampleJoin_storedShardCount() {
 		if err != nil {
 			panic(err)
 		}
-		_, err = shard.Join(node, shard.Type[ping]{
+		_, err = shard.Join(node, shard.Type[any]{
 			Name: "device", Shards: shards, Remember: true,
-			Protocol: wire.MustProtocol[ping](wire.Message("ping", ping{})),
-			Start: func(*actor.Ctx[ping]) (actor.Behavior[ping], error) {
-				return func(*actor.Ctx[ping], ping) error { return nil }, nil
+			Protocol: wire.MustProtocol[any](wire.Message("ping", ping{})),
+			Start: func(*actor.Ctx[any]) (actor.Behavior[any], error) {
+				return func(*actor.Ctx[any], any) error { return nil }, nil
 			},
 		})
 		fmt.Printf("Shards %d: joined %v, conflict %v\n", shards, err == nil, errors.Is(err, shard.ErrLayout))

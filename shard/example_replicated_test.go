@@ -14,16 +14,16 @@ import (
 // A remembered entity restarts on another node, without a message or a database.
 func ExampleType_replicated() {
 	started := make(chan troupe.ID, 8)
-	cluster, err := troupetest.Start(2, func(node *troupe.Node) (*shard.Entities[string], error) {
-		return shard.Join(node, shard.Type[string]{
+	cluster, err := troupetest.Start(2, func(node *troupe.Node) (*shard.Entities[any], error) {
+		return shard.Join(node, shard.Type[any]{
 			Name:       "watcher",
 			Shards:     1,
 			Replicated: true,
 			Remember:   true,
-			Protocol:   wire.MustProtocol[string](wire.Message("watch", "")),
-			Start: func(*actor.Ctx[string]) (actor.Behavior[string], error) {
+			Protocol:   wire.MustProtocol[any](wire.Message("watch", "")),
+			Start: func(*actor.Ctx[any]) (actor.Behavior[any], error) {
 				started <- node.ID()
-				return func(*actor.Ctx[string], string) error { return nil }, nil
+				return func(*actor.Ctx[any], any) error { return nil }, nil
 			},
 		})
 	})

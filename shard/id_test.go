@@ -23,15 +23,16 @@ type measure struct {
 	Reply actor.Reply[int]
 }
 
-func (m measure) WithReply(r actor.Reply[int]) measure { m.Reply = r; return m }
+func (m measure) WithReply(r actor.Reply[int]) any { m.Reply = r; return m }
 
 // withMeasures runs two nodes whose entities reply with the length of their ID.
-func withMeasures(t *testing.T, log *slog.Logger, test func(*testing.T, shard.Region, func(id string) actor.Ref[measure])) {
+func withMeasures(t *testing.T, log *slog.Logger, test func(*testing.T, shard.Region, func(id string) actor.Ref[any])) {
 	synctest.Test(t, func(t *testing.T) {
-		typ := shard.Type[measure]{
-			Name: "measure", Protocol: wire.MustProtocol[measure](wire.Request("measure", measure{})),
-			Start: func(*actor.Ctx[measure]) (actor.Behavior[measure], error) {
-				return func(c *actor.Ctx[measure], m measure) error {
+		typ := shard.Type[any]{
+			Name: "measure", Protocol: wire.MustProtocol[any](wire.Request("measure", measure{})),
+			Start: func(*actor.Ctx[any]) (actor.Behavior[any], error) {
+				return func(c *actor.Ctx[any], received any) error {
+					m := received.(measure)
 					switch m.Mode {
 					case "panic":
 						panic("broken")
@@ -42,7 +43,7 @@ func withMeasures(t *testing.T, log *slog.Logger, test func(*testing.T, shard.Re
 				}, nil
 			},
 		}
-		c := troupetest.New(t, 2, func(n *troupe.Node) (func(string) actor.Ref[measure], error) {
+		c := troupetest.New(t, 2, func(n *troupe.Node) (func(string) actor.Ref[any], error) {
 			entities, err := shard.Join(n, typ)
 			return entities.Ref, err
 		}, func(_ int, c *troupe.Config) { c.Log = log })
@@ -53,7 +54,7 @@ func withMeasures(t *testing.T, log *slog.Logger, test func(*testing.T, shard.Re
 }
 
 func TestIDLimit(t *testing.T) {
-	withMeasures(t, slog.New(slog.DiscardHandler), func(t *testing.T, _ shard.Region, ref func(string) actor.Ref[measure]) {
+	withMeasures(t, slog.New(slog.DiscardHandler), func(t *testing.T, _ shard.Region, ref func(string) actor.Ref[any]) {
 		for _, size := range []int{70_000, shard.MaxID} {
 			if got, err := actor.Ask(t.Context(), ref(strings.Repeat("x", size)), measure{}); got != size {
 				t.Errorf("an ID of %d bytes: got %d, %v", size, got, err)
@@ -80,7 +81,7 @@ func TestIDsInTextAreShortAndEscaped(t *testing.T) {
 		}
 	}
 	var log bytes.Buffer
-	withMeasures(t, slog.New(slog.NewTextHandler(&log, nil)), func(t *testing.T, region shard.Region, ref func(string) actor.Ref[measure]) {
+	withMeasures(t, slog.New(slog.NewTextHandler(&log, nil)), func(t *testing.T, region shard.Region, ref func(string) actor.Ref[any]) {
 		for _, id := range []string{"a\nforged\x1b[2J\u202e", strings.Repeat("x", 70_000), strings.Repeat("x", 2<<20)} {
 			for _, mode := range []string{"panic", "silent"} {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -18,20 +18,20 @@ import (
 
 type shardCount struct{ Reply actor.Reply[int] }
 
-func (shardCount) WithReply(r actor.Reply[int]) shardCount { return shardCount{r} }
+func (shardCount) WithReply(r actor.Reply[int]) any { return shardCount{r} }
 
 type declared struct {
 	shards int
 	ring   *shard.Ring
 }
 
-func (d declared) join(t *testing.T, n *troupe.Node) *shard.Entities[shardCount] {
+func (d declared) join(t *testing.T, n *troupe.Node) *shard.Entities[any] {
 	t.Helper()
-	e, err := shard.Join(n, shard.Type[shardCount]{
+	e, err := shard.Join(n, shard.Type[any]{
 		Name: "count", Shards: d.shards, Ring: d.ring,
-		Protocol: wire.MustProtocol[shardCount](wire.Request("count", shardCount{})),
-		Start: func(*actor.Ctx[shardCount]) (actor.Behavior[shardCount], error) {
-			return func(c *actor.Ctx[shardCount], m shardCount) error { return m.Reply.Send(c, d.shards) }, nil
+		Protocol: wire.MustProtocol[any](wire.Request("count", shardCount{})),
+		Start: func(*actor.Ctx[any]) (actor.Behavior[any], error) {
+			return func(c *actor.Ctx[any], m any) error { return m.(shardCount).Reply.Send(c, d.shards) }, nil
 		},
 	})
 	if err != nil {
@@ -41,7 +41,7 @@ func (d declared) join(t *testing.T, n *troupe.Node) *shard.Entities[shardCount]
 	return e
 }
 
-func wantShardCount(t *testing.T, want int, wantErr error, via ...*shard.Entities[shardCount]) {
+func wantShardCount(t *testing.T, want int, wantErr error, via ...*shard.Entities[any]) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
@@ -74,7 +74,7 @@ func outliveRefusal(t *testing.T, right, wrong declared, crash bool) {
 			cfg.Store = db
 		}
 	})
-	var on []*shard.Entities[shardCount]
+	var on []*shard.Entities[any]
 	for i, d := range []declared{right, wrong, wrong, right, right} {
 		on = append(on, d.join(t, c.Node(i)))
 	}

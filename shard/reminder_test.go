@@ -14,7 +14,7 @@ import (
 // tock is what a clock's timer tells it; nobody else can.
 type tock struct{}
 
-func (tock) isTallyMsg() {}
+func (tock) isMsg() {}
 
 // A clock ticks once a minute. The number of the last tick is stored, and being
 // remembered it goes on wherever its shard lives.
@@ -25,7 +25,7 @@ type clock struct {
 	heard func(id string, tick int)
 }
 
-func (k *clock) hear(c *actor.Ctx[tallyMsg], m tallyMsg) error {
+func (k *clock) hear(c *actor.Ctx[msg], m msg) error {
 	if a, asked := m.(add); asked {
 		return a.Reply.Send(c, k.ticks)
 	}
@@ -52,7 +52,7 @@ func TestSHD14TimersGoOnWhereTheEntityLives(t *testing.T) {
 			defer mu.Unlock()
 			ticks[id] = append(ticks[id], tick)
 		}
-		start := func(c *actor.Ctx[tallyMsg]) (actor.Behavior[tallyMsg], error) {
+		start := func(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
 			s, err := StateOf(c)
 			if err != nil {
 				return nil, err
@@ -70,9 +70,9 @@ func TestSHD14TimersGoOnWhereTheEntityLives(t *testing.T) {
 			return k.hear, c.After(time.Minute, tock{})
 		}
 		w := next()
-		joinClocks := func(n *fakeNode) *Entities[tallyMsg] {
-			e, err := join(n, Type[tallyMsg]{
-				Name: "clock", Start: start, Protocol: wire.MustProtocol[tallyMsg](wire.Request("add", add{})),
+		joinClocks := func(n *fakeNode) *Entities[msg] {
+			e, err := join(n, Type[msg]{
+				Name: "clock", Start: start, Protocol: wire.MustProtocol[msg](wire.Request("add", add{})),
 				Shards: 8, Remember: true, RebalanceEvery: -1, Ring: w.ring,
 			})
 			if err != nil {
@@ -81,7 +81,7 @@ func TestSHD14TimersGoOnWhereTheEntityLives(t *testing.T) {
 			return e
 		}
 		var nodes []*fakeNode
-		var on *Entities[tallyMsg]
+		var on *Entities[msg]
 		for range 3 {
 			nodes = append(nodes, w.start())
 			on = joinClocks(nodes[len(nodes)-1])

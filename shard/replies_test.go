@@ -24,12 +24,13 @@ type download struct {
 	Reply  actor.Reply[[]byte]
 }
 
-func (d download) WithReply(r actor.Reply[[]byte]) download { d.Reply = r; return d }
+func (d download) WithReply(r actor.Reply[[]byte]) any { d.Reply = r; return d }
 
 // startDownloads hosts all entities on node 0.
-func startDownloads(t *testing.T) *troupetest.Cluster[*shard.Entities[download]] {
-	return troupetest.New(t, 3, func(n *troupe.Node) (files *shard.Entities[download], err error) {
-		handle := func(c *actor.Ctx[download], m download) error {
+func startDownloads(t *testing.T) *troupetest.Cluster[*shard.Entities[any]] {
+	return troupetest.New(t, 3, func(n *troupe.Node) (files *shard.Entities[any], err error) {
+		handle := func(c *actor.Ctx[any], received any) error {
+			m := received.(download)
 			if m.Via == "" {
 				return m.Reply.Send(c, make([]byte, m.Size))
 			}
@@ -42,9 +43,9 @@ func startDownloads(t *testing.T) *troupetest.Cluster[*shard.Entities[download]]
 			}
 			return m.Reply.Fail(c, err)
 		}
-		return shard.Join(n, shard.Type[download]{
-			Name: "file", Role: "host", Protocol: wire.MustProtocol[download](wire.Request("download", download{})),
-			Start: func(c *actor.Ctx[download]) (actor.Behavior[download], error) {
+		return shard.Join(n, shard.Type[any]{
+			Name: "file", Role: "host", Protocol: wire.MustProtocol[any](wire.Request("download", download{})),
+			Start: func(c *actor.Ctx[any]) (actor.Behavior[any], error) {
 				if c.Name() == "broken" {
 					return nil, errors.New("cannot start")
 				}

@@ -36,13 +36,14 @@ func TestLeaveWaitsUntilItsBacklogIsRead(t *testing.T) {
 				nodes := startNodesOn(t, transport.NewMemory(), 3, func(*troupe.Config) {})
 				t.Cleanup(func() { time.Sleep(time.Minute) }) // killed nodes decode their dead letters
 				var handled, wrong atomic.Int64
-				join := func(n *troupe.Node, work time.Duration) actor.Ref[numbered] {
+				join := func(n *troupe.Node, work time.Duration) actor.Ref[any] {
 					t.Cleanup(n.Kill)
-					e, err := shard.Join(n, shard.Type[numbered]{
+					e, err := shard.Join(n, shard.Type[any]{
 						Name: "meter", Shards: 1, Delivery: delivery,
-						Protocol: wire.MustProtocol[numbered](wire.Message("numbered", numbered{})),
-						Start: func(*actor.Ctx[numbered]) (actor.Behavior[numbered], error) {
-							return func(c *actor.Ctx[numbered], m numbered) error {
+						Protocol: wire.MustProtocol[any](wire.Message("numbered", numbered{})),
+						Start: func(*actor.Ctx[any]) (actor.Behavior[any], error) {
+							return func(c *actor.Ctx[any], received any) error {
+								m := received.(numbered)
 								time.Sleep(work)
 								if _, repeat, _ := shard.InHand(c); handled.Add(1) != m.N || repeat {
 									wrong.Add(1)
@@ -56,7 +57,7 @@ func TestLeaveWaitsUntilItsBacklogIsRead(t *testing.T) {
 					}
 					return e.Ref("m")
 				}
-				send := func(to actor.Ref[numbered], from, upto int64) {
+				send := func(to actor.Ref[any], from, upto int64) {
 					for n := from; n <= upto; n++ {
 						if err := to.Tell(t.Context(), numbered{N: n}); err != nil {
 							t.Fatal(err)

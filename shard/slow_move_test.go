@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
@@ -33,9 +34,9 @@ type (
 	parcelAsk  parcel
 )
 
-func (m parcelTell) parcel() parcel                        { return parcel(m) }
-func (m parcelAsk) parcel() parcel                         { return parcel(m) }
-func (m parcelAsk) WithReply(r actor.Reply[int]) parcelMsg { m.Reply = r; return m }
+func (m parcelTell) parcel() parcel                  { return parcel(m) }
+func (m parcelAsk) parcel() parcel                   { return parcel(m) }
+func (m parcelAsk) WithReply(r actor.Reply[int]) any { m.Reply = r; return m }
 
 // slowLinks is a transport whose ordinary lanes each carry 50 large frames a second.
 type slowLinks struct{ transport.Transport }
@@ -61,7 +62,7 @@ func (r slowReader) Receive(from troupe.ID, lane transport.Lane, frame []byte) {
 // A depot has three nodes and a DeliverWithin of one second. Its entities begin on node 0, and move
 // to node 1. Node 2 hosts none.
 type depot struct {
-	*troupetest.Cluster[*shard.Entities[parcelMsg]]
+	*troupetest.Cluster[*shard.Entities[any]]
 	t    *testing.T
 	dead atomic.Int64
 	sent map[string]int // by entity and sender
@@ -74,7 +75,7 @@ type depot struct {
 var depotIDs = []string{"a", "b", "c", "d"}
 
 // inDepots runs f under either authority. edge changes the type on node 2.
-func inDepots(t *testing.T, delivery shard.Delivery, f func(*testing.T, *depot), edge ...func(*shard.Type[parcelMsg])) {
+func inDepots(t *testing.T, delivery shard.Delivery, f func(*testing.T, *depot), edge ...func(*shard.Type[any])) {
 	for name, ring := range map[string]*shard.Ring{"coordinator": nil, "ring": {}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { f(t, newDepot(t, ring, delivery, edge)) })
@@ -82,17 +83,18 @@ func inDepots(t *testing.T, delivery shard.Delivery, f func(*testing.T, *depot),
 	}
 }
 
-func newDepot(t *testing.T, ring *shard.Ring, delivery shard.Delivery, edge []func(*shard.Type[parcelMsg])) *depot {
+func newDepot(t *testing.T, ring *shard.Ring, delivery shard.Delivery, edge []func(*shard.Type[any])) *depot {
 	t.Cleanup(func() { time.Sleep(time.Hour) }) // lets sleeping handlers end
 	d, db := &depot{t: t, sent: map[string]int{}, handled: map[string]int{}}, store.NewMemory()
 	var started atomic.Int32
-	d.Cluster = troupetest.New(t, 3, func(n *troupe.Node) (*shard.Entities[parcelMsg], error) {
+	d.Cluster = troupetest.New(t, 3, func(n *troupe.Node) (*shard.Entities[any], error) {
 		node := started.Add(1) - 1
-		typ := shard.Type[parcelMsg]{
+		typ := shard.Type[any]{
 			Name: "depot", Shards: 8, Role: "host", Ring: ring, Delivery: delivery, DeliverWithin: time.Second, RebalanceEvery: time.Second,
-			Protocol: wire.MustProtocol[parcelMsg](wire.Message("tell", parcelTell{}), wire.Request("ask", parcelAsk{})),
-			Start: func(*actor.Ctx[parcelMsg]) (actor.Behavior[parcelMsg], error) {
-				return func(c *actor.Ctx[parcelMsg], m parcelMsg) error {
+			Protocol: wire.MustProtocol[any](wire.Message("tell", parcelTell{}), wire.Request("ask", parcelAsk{})),
+			Start: func(*actor.Ctx[any]) (actor.Behavior[any], error) {
+				return func(c *actor.Ctx[any], received any) error {
+					m := received.(parcelMsg)
 					if node == 0 {
 						time.Sleep(m.parcel().Work)
 					}
@@ -225,6 +227,7 @@ func TestSlowDrainIsNotSilence(t *testing.T) {
 
 // The backlog of one shard waits behind that of another.
 func TestLongBacklogIsNotSilence(t *testing.T) {
+	tier.Need(t, tier.Long)
 	for name, c := range map[string]struct {
 		how     string
 		from, n int
@@ -267,7 +270,7 @@ func TestDrainingHostSendsHeartbeats(t *testing.T) {
 		d.move("drain")
 		time.Sleep(time.Minute)
 		d.expectAllOnce()
-	}, func(typ *shard.Type[parcelMsg]) { typ.HandOffTimeout = time.Second })
+	}, func(typ *shard.Type[any]) { typ.HandOffTimeout = time.Second })
 }
 
 // Node 2 has left, and the others hold copies of its messages.

@@ -68,6 +68,9 @@ func (r *router[M]) fenceOf(id string) (*fence.Fence, error) {
 	if e.host.fence == nil || r.replicas.remembered != nil {
 		return nil, fmt.Errorf("state of %s: %w", r.Describe(e.id), ErrNoStore)
 	}
+	if err := r.storeUse.Need(); err != nil {
+		return nil, fmt.Errorf("state of %s: %w", r.Describe(e.id), err)
+	}
 	return e.host.fence, nil
 }
 

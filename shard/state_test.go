@@ -15,15 +15,14 @@ import (
 
 // A tally counts what it is told to add, in the store.
 type (
-	tallyMsg interface{ isTallyMsg() }
-	add      struct {
+	add struct {
 		N     int
 		Reply actor.Reply[int] `cbor:"-"`
 	}
 )
 
-func (add) isTallyMsg()                             {}
-func (m add) WithReply(r actor.Reply[int]) tallyMsg { m.Reply = r; return m }
+func (add) isMsg()                             {}
+func (m add) WithReply(r actor.Reply[int]) msg { m.Reply = r; return m }
 
 type tally struct {
 	state *State
@@ -31,7 +30,7 @@ type tally struct {
 	at    store.Revision
 }
 
-func newTally(c *actor.Ctx[tallyMsg]) (actor.Behavior[tallyMsg], error) {
+func newTally(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
 	s, err := StateOf(c)
 	if err != nil {
 		return nil, err
@@ -49,7 +48,7 @@ func newTally(c *actor.Ctx[tallyMsg]) (actor.Behavior[tallyMsg], error) {
 	return t.add, nil
 }
 
-func (t *tally) add(c *actor.Ctx[tallyMsg], m tallyMsg) error {
+func (t *tally) add(c *actor.Ctx[msg], m msg) error {
 	a := m.(add)
 	sum := t.sum + a.N
 	at, err := t.state.Put(c, "sum", t.at, fmt.Append(nil, sum))
@@ -60,10 +59,10 @@ func (t *tally) add(c *actor.Ctx[tallyMsg], m tallyMsg) error {
 	return a.Reply.Send(c, sum)
 }
 
-func joinTallies(t *testing.T, n *fakeNode) *Entities[tallyMsg] {
+func joinTallies(t *testing.T, n *fakeNode) *Entities[msg] {
 	t.Helper()
-	e, err := join(n, Type[tallyMsg]{
-		Name: "tally", Start: newTally, Protocol: wire.MustProtocol[tallyMsg](wire.Request("add", add{})), Shards: 4, RebalanceEvery: -1, Ring: n.w.ring,
+	e, err := join(n, Type[msg]{
+		Name: "tally", Start: newTally, Protocol: wire.MustProtocol[msg](wire.Request("add", add{})), Shards: 4, RebalanceEvery: -1, Ring: n.w.ring,
 	})
 	if err != nil {
 		t.Fatalf("join: %v", err)
@@ -71,7 +70,7 @@ func joinTallies(t *testing.T, n *fakeNode) *Entities[tallyMsg] {
 	return e
 }
 
-func addTo(e *Entities[tallyMsg], id string, n int) (int, error) {
+func addTo(e *Entities[msg], id string, n int) (int, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	return actor.Ask(ctx, e.Ref(id), add{N: n})
@@ -108,8 +107,8 @@ func TestOwnerWhomTheStoreDeniesStops(t *testing.T) {
 		var denied []Event
 		w := next()
 		n := w.start()
-		typ := Type[tallyMsg]{
-			Name: "tally", Start: newTally, Protocol: wire.MustProtocol[tallyMsg](wire.Request("add", add{})), Shards: 1, RebalanceEvery: -1, Ring: w.ring,
+		typ := Type[msg]{
+			Name: "tally", Start: newTally, Protocol: wire.MustProtocol[msg](wire.Request("add", add{})), Shards: 1, RebalanceEvery: -1, Ring: w.ring,
 			Observe: func(e Event) {
 				if e.Kind == TenureDenied || e.Kind == EntityStopped {
 					denied = append(denied, e)
@@ -158,9 +157,9 @@ func TestStateIsDeleted(t *testing.T) {
 		w.store = store.NewMemory()
 		n := w.start()
 		var problem error
-		e, err := join(n, Type[tallyMsg]{
-			Name: "tally", Protocol: wire.MustProtocol[tallyMsg](wire.Request("add", add{})), Shards: 4, RebalanceEvery: -1,
-			Start: func(c *actor.Ctx[tallyMsg]) (actor.Behavior[tallyMsg], error) {
+		e, err := join(n, Type[msg]{
+			Name: "tally", Protocol: wire.MustProtocol[msg](wire.Request("add", add{})), Shards: 4, RebalanceEvery: -1,
+			Start: func(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
 				problem = putAndDelete(c)
 				return newTally(c)
 			},
@@ -174,7 +173,7 @@ func TestStateIsDeleted(t *testing.T) {
 	})
 }
 
-func putAndDelete(c *actor.Ctx[tallyMsg]) error {
+func putAndDelete(c *actor.Ctx[msg]) error {
 	s, err := StateOf(c)
 	if err != nil {
 		return err

@@ -17,6 +17,8 @@ type sample struct {
 	Unit   unit
 }
 
+func (sample) isMsg() {}
+
 // A unit named "bad" can be encoded but not decoded.
 type unit struct{ name string }
 
@@ -37,11 +39,12 @@ func TestUnacknowledgedTellIsKeptAsSent(t *testing.T) {
 			in(t, func(w *world) {
 				var mu sync.Mutex
 				var got []any
-				typ := Type[sample]{
+				typ := Type[msg]{
 					Name: "meter", Shards: 1, RebalanceEvery: -1, DeliverWithin: 30 * time.Second,
-					Protocol: wire.MustProtocol[sample](wire.Message("sample", sample{})),
-					Start: func(*actor.Ctx[sample]) (actor.Behavior[sample], error) {
-						return func(_ *actor.Ctx[sample], m sample) error {
+					Protocol: wire.MustProtocol[msg](wire.Message("sample", sample{})),
+					Start: func(*actor.Ctx[msg]) (actor.Behavior[msg], error) {
+						return func(_ *actor.Ctx[msg], received msg) error {
+							m := received.(sample)
 							mu.Lock()
 							defer mu.Unlock()
 							got = append(got, m)
@@ -49,14 +52,14 @@ func TestUnacknowledgedTellIsKeptAsSent(t *testing.T) {
 						}, nil
 					},
 				}
-				join := func(n *fakeNode) actor.Ref[sample] {
+				join := func(n *fakeNode) actor.Ref[msg] {
 					e, err := join(n, typ)
 					if err != nil {
 						t.Fatal(err)
 					}
 					return e.Ref("m")
 				}
-				send := func(to actor.Ref[sample], m sample) {
+				send := func(to actor.Ref[msg], m sample) {
 					if err := to.Tell(context.Background(), m); err != nil {
 						t.Fatal(err)
 					}

@@ -108,7 +108,7 @@ func TestUPG01StateOfANewerVersion(t *testing.T) {
 	both(t, func(t *testing.T, w *world) {
 		const errNewer = actor.Error("tally: written by a newer version")
 		w.store = store.NewMemory()
-		addOne := func(e *Entities[tallyMsg]) (int, error) {
+		addOne := func(e *Entities[msg]) (int, error) {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
 			return actor.Ask(ctx, e.Ref("a"), add{N: 1})
@@ -119,8 +119,8 @@ func TestUPG01StateOfANewerVersion(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		old := w.start()
-		typ := Type[tallyMsg](onNewer.r.typ)
-		typ.Start = func(c *actor.Ctx[tallyMsg]) (actor.Behavior[tallyMsg], error) {
+		typ := Type[msg](onNewer.r.typ)
+		typ.Start = func(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
 			s, err := StateOf(c)
 			if err != nil {
 				return nil, err

@@ -15,6 +15,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -179,7 +180,7 @@ func (s *encryptedShop) sell(t *testing.T, sandbox *entity.Sandbox, lasts time.D
 func TestAllWorkOutlastsACodecOutageAtEveryCall(t *testing.T) {
 	for lasts, hangs := range map[time.Duration]time.Duration{2 * time.Second: 0, 3 * time.Minute: 0, time.Minute: 40 * time.Second} {
 		stride := int64(1)
-		if testing.Short() {
+		if tier.Short() {
 			stride = 7
 		}
 		for from, reached := int64(1), true; reached && !t.Failed(); from += stride {

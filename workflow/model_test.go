@@ -18,6 +18,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
@@ -25,7 +26,7 @@ import (
 )
 
 var (
-	modelSeeds     = flag.Int("seeds", 16, "the number of generated workflows in TestAgainstModel")
+	modelSeeds     = flag.Int("seeds", tier.Size(2, 16), "the number of generated workflows in TestAgainstModel")
 	modelFirstSeed = flag.Int("first-seed", 0, "the first seed of TestAgainstModel")
 )
 

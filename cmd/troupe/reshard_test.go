@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -30,7 +31,10 @@ import (
 func TestReshard(t *testing.T) {
 	t.Parallel()
 	for name, url := range map[string]func(*testing.T) string{
-		"sqlite":   func(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "db") },
+		"sqlite": func(t *testing.T) string {
+			tier.Need(t, tier.Long)
+			return "sqlite:" + filepath.Join(t.TempDir(), "db")
+		},
 		"postgres": func(t *testing.T) string { return pgtest.New(t).URL() },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	_ "time/tzdata" // has every zone that zones lists
 
 	"github.com/troupe-go/troupe/deliver/cron"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func TestKnownTimes(t *testing.T) {
@@ -111,6 +112,7 @@ func oracle(r rule, zone *time.Location, start, end time.Time) (runs []time.Time
 }
 
 func TestEveryClockChange(t *testing.T) {
+	tier.Need(t, tier.Long)
 	const day = 24 * time.Hour
 	checked := map[string]bool{}
 	for _, name := range zones(t) {

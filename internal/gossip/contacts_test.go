@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // find starts a node on host i that looks for a cluster together with contacts.
@@ -125,7 +126,7 @@ func TestFoundedByDecision(t *testing.T) {
 // dead or late, and restarts of those that end: never do two clusters
 // begin, and when the trouble is over all are in one.
 func TestNeverTwoClusters(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range tier.Size[uint64](40, 200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { neverTwoClusters(t, seed) })
 	}
 }

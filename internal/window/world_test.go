@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // A world is one sender, the owners of one shard one after the other, and the
@@ -263,7 +265,7 @@ func (w *world) heal() {
 // crash nothing is handled twice at all.
 func TestWorlds(t *testing.T) {
 	seeds := uint64(3000)
-	if testing.Short() {
+	if tier.Short() {
 		seeds = 300
 	}
 	for seed := range seeds {

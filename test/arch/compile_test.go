@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/testing/compiletest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // The archive's size stands in for the compiler's time, because it does not depend on the machine.
 func TestAnApplicationsPackageCompilesLittleOfTroupe(t *testing.T) {
+	tier.Need(t, tier.Processes)
 	for dir, limit := range map[string]int64{
 		"testdata/compile/small": 2_500_000,
 		"testdata/compile/large": 10_000_000,

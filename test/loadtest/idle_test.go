@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -20,7 +21,7 @@ import (
 func TestEntitiesIdleTogetherStopInTimeAndGradually(t *testing.T) {
 	const idle, mostAtOnce = 2 * time.Minute, 512
 	entities := 100_000
-	if testing.Short() {
+	if tier.Short() {
 		entities = 10_000
 	}
 	eachAuthority(t, func(t *testing.T, ring *shard.Ring) {

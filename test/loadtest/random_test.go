@@ -14,11 +14,12 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard"
 )
 
 var (
-	seeds     = flag.Int("seeds", 40, "number of random workloads")
+	seeds     = flag.Int("seeds", tier.Size(4, 40), "number of random workloads")
 	firstSeed = flag.Int("first", 0, "first seed")
 )
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/discover"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -94,7 +95,7 @@ func (s *slowSeeds) Find(ctx context.Context) ([]discover.Address, error) {
 // Whole nodes, started at once on real links in virtual time: one of them is dead or late, their
 // look-ups are slow and differ, links are slow or cut for a while, and yet there is one cluster.
 func TestFiveNodesStartedAtOnceAreOneCluster(t *testing.T) {
-	for seed := range uint64(interleavings) {
+	for seed := range tier.Size[uint64](5, interleavings) {
 		inWorld(t, func(t *testing.T, w *world) {
 			r := rand.New(rand.NewPCG(seed, 5))
 			late := r.IntN(7) // from 5 on: nobody

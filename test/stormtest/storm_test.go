@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 var (
 	seedFlag  = flag.Uint64("seed", 0, "run this seed only")
-	seedsFlag = flag.Int("seeds", usual, "how many seeds to run")
+	seedsFlag = flag.Int("seeds", tier.Size(2, usual), "how many seeds to run")
 )
 
 const (

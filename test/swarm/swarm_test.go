@@ -10,10 +10,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 var (
-	seeds     = flag.Uint64("seeds", 2, "number of seeds")
+	seeds     = flag.Uint64("seeds", tier.Size[uint64](2, 6), "number of seeds")
 	firstSeed = flag.Uint64("first", 0, "first seed")
 	forceOn   = flag.String("on", "", "features and faults to turn on in every seed, separated by commas")
 	forceOff  = flag.String("off", "", "features and faults to turn off in every seed, separated by commas")

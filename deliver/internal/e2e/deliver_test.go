@@ -15,12 +15,13 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/wire"
 )
 
-var seeds = flag.Int("seeds", 3, "number of random fault schedules")
+var seeds = flag.Int("seeds", tier.Size(1, 3), "number of random fault schedules")
 
 func seedCount() uint64 {
 	if testing.Short() {

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
@@ -129,8 +130,12 @@ func TestCrashesOfAPoisonMessageAreBounded(t *testing.T) {
 			l.send("a", "task")
 		},
 	}
+	cases := []struct{ nodes, attempts, crashes int }{{1, 3, 6}, {3, 1, 5}, {3, 2, 5}, {3, 3, 6}, {5, 10, 6}}
 	for source, send := range sources {
-		for _, c := range []struct{ nodes, attempts, crashes int }{{1, 3, 6}, {3, 1, 5}, {3, 2, 5}, {3, 3, 6}, {5, 10, 6}} {
+		for i, c := range cases {
+			if tier.Short() && i > 0 && (i != 3 || source != "message") {
+				continue
+			}
 			t.Run(fmt.Sprintf("%s/%+v", source, c), func(t *testing.T) {
 				bothPlacements(t, func(a *app) {
 					l := startCrashLoop(a, c.nodes)

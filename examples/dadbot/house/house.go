@@ -53,8 +53,14 @@ type House struct {
 	name   string
 	record audit.Recorder
 	feed   *live.Feed
-	dads   *shard.Entities[dad.Msg]
+	dads   entities
 	inbox  *deliver.Inbox[dad.Msg] // nil unless durable
+}
+
+// entities is a *shard.Entities, which each importing package would otherwise compile again.
+type entities interface {
+	Ref(id string) actor.Ref[dad.Msg]
+	Region() shard.Region
 }
 
 // Open starts the node and joins the type; both go on in the background. ctx
@@ -86,7 +92,7 @@ func Join(n *troupe.Node, c Config) (*House, error) {
 	if err != nil {
 		return nil, err
 	}
-	dads, inbox, err := c.join(n, shard.Type[dad.Msg]{
+	dads, inbox, err := join(c, n, shard.Type[dad.Msg]{
 		Name: TypeName, Start: start, Protocol: dad.Protocol,
 		Shards: c.Shards, Role: DadRole, Ring: c.ring(), Idle: idle(c.Dad), FastFailover: n.Store() != nil,
 	})
@@ -97,7 +103,7 @@ func Join(n *troupe.Node, c Config) (*House, error) {
 }
 
 // join joins the type, replacing its Dads with durable ones if configured.
-func (c Config) join(n *troupe.Node, typ shard.Type[dad.Msg]) (dads *shard.Entities[dad.Msg], inbox *deliver.Inbox[dad.Msg], err error) {
+func join(c Config, n *troupe.Node, typ shard.Type[dad.Msg]) (dads *shard.Entities[dad.Msg], inbox *deliver.Inbox[dad.Msg], err error) {
 	messages := deliver.Type[dad.Msg]{Name: typ.Name, Protocol: dad.Stored}
 	if c.Durable {
 		typ.FastFailover, typ.Backoff = true, shard.Backoff{Max: time.Second}

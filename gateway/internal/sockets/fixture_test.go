@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -27,9 +28,9 @@ const reset = `{"reset":true}`
 func said(text any) string { return fmt.Sprintf(`{"push":"said","value":"%v"}`, text) }
 func boardAt(x int) string { return fmt.Sprintf(`{"view":"board","value":%d}`, x) }
 
-// size returns a tenth of n with -short.
+// size returns a tenth of n in a short run.
 func size(n int) int {
-	if testing.Short() {
+	if tier.Short() {
 		return n / 10
 	}
 	return n

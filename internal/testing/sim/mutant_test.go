@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/gossip"
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/sbr"
 )
 
@@ -90,6 +91,7 @@ var mutants = []struct {
 }
 
 func TestMutantsAreCaught(t *testing.T) {
+	tier.Need(t, tier.Long)
 	codec, err := CBOR()
 	if err != nil {
 		t.Fatal(err)

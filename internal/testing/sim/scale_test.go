@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 var (
@@ -18,6 +20,7 @@ var (
 // A cluster that starts all at once is there within a minute, whatever its
 // size; so is one that 20 nodes join; and no node carries the others.
 func TestScale(t *testing.T) {
+	tier.Need(t, tier.Long)
 	sizes := []int{10, 50 / min(2, slowdown)}
 	if *scaleFlag != "" {
 		sizes = nil

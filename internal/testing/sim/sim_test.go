@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/sbr"
 )
 
@@ -15,11 +16,11 @@ var (
 	seedFlag    = flag.Uint64("seed", 0, "run this seed only, and tell the story")
 	fromFlag    = flag.Uint64("from", 1, "the first seed of those to run")
 	wholeFlag   = flag.Bool("whole", false, "do not shrink a world that fails")
-	seedsFlag   = flag.Int("seeds", usual/10, "seeds of the main storm; the other tests run their share of them")
+	seedsFlag   = flag.Int("seeds", usual/tier.Size(50, 10), "seeds of the main storm; the other tests run their share of them")
 	withoutFlag = flag.String("without", "", "leave `these` out, as a report says: numbers of faults, weather, clocks, node; separated by commas")
 )
 
-// usual is how many seeds the main storm needs to reach every rare path. CI runs that many.
+// usual is how many seeds the main storm needs to reach every rare path. `make sim` runs that many.
 const usual = 1600
 
 // seeds are the first n, or what the flags want instead.
@@ -142,6 +143,7 @@ func TestStormWhileForming(t *testing.T) {
 }
 
 func TestHundredNodes(t *testing.T) {
+	tier.Need(t, tier.Long)
 	const (
 		size = 100 / min(2, slowdown)
 		lost = size * 2 / 5

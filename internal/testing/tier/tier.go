@@ -17,7 +17,7 @@ const Variable = "TROUPE_TESTS"
 // A Group is a reason why a test is costly.
 type Group string
 
-// The groups. CI runs all but the last, which `make long` runs.
+// The groups. CI always runs the first three, and the others in rotation.
 const (
 	Postgres  Group = "postgres"  // starts PostgreSQL or PgBouncer
 	Browser   Group = "browser"   // starts Chromium
@@ -78,6 +78,9 @@ func Size[T any](small, full T) T {
 	}
 	return small
 }
+
+// Short reports whether a test uses its smallest size: without the group Long, or with -short.
+func Short() bool { return testing.Short() || !Enabled(Long) }
 
 // Program needs the group Processes, and returns the path of the first program that is installed.
 // The test fails if there is none.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -201,6 +202,7 @@ func TestSHD05NeverStartedBeforeTheOldOneHasStopped(t *testing.T) {
 }
 
 func TestSHD10ShardsGoOnlyToThoseWhoStay(t *testing.T) {
+	tier.Need(t, tier.Long)
 	t.Parallel()
 	w := calm(t, byCoordinator, 6, 1000, func(w *world) {
 		w.cfg.coordinator.RebalanceEvery = 2 * time.Second

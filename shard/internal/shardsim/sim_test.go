@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 )
 
 var (
-	seeds = flag.Uint64("seeds", 200, "how many seeds to run by each authority")
+	seeds = flag.Uint64("seeds", tier.Size[uint64](20, 200), "how many seeds to run by each authority")
 	first = flag.Uint64("first", 1, "the first seed")
 	seed  = flag.Uint64("seed", 0, "the one seed of TestSeed")
 	lines = flag.Int("lines", 60, "how much of the trace of a failing seed to print")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // The world of these tests is a cluster of cores in virtual time. The
@@ -24,7 +25,7 @@ const (
 )
 
 var (
-	seeds = flag.Uint64("seeds", 300, "how many seeds are played")
+	seeds = flag.Uint64("seeds", tier.Size[uint64](50, 300), "how many seeds are played")
 	first = flag.Uint64("first", 0, "the first of them")
 )
 

@@ -4,13 +4,18 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/internal/testing/indextest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/sqlite"
 )
 
 func TestIndexesUnderRandomOperations(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, db store.Store) {
 		_, inMemory := db.(*store.Memory) // package entity has that case, in virtual time
 		if _, ok := db.(store.Indexer); ok && !inMemory {
+			if _, onSQLite := db.(*sqlite.Store); onSQLite {
+				tier.Need(t, tier.Long)
+			}
 			indextest.Run(t, db, 1)
 		}
 	})
