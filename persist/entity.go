@@ -130,6 +130,9 @@ func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error),
 	}
 	defer d.countPanic()
 	w, o := e.commitIfTentative(handler, func(handler handlerFunc[S]) (store.Write, output[M]) {
+		if d.OnlyIfRepeat {
+			return e.acknowledgeRepeat(d, cmd)
+		}
 		if d.IsDirect() {
 			handler = claiming(e.gate.actor, d, handler)
 		}
@@ -146,6 +149,16 @@ func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error),
 	})
 	o.identified, o.reply, o.delivery = true, d.settle, d.Delivery
 	return e.gate.hold(w, o)
+}
+
+// acknowledgeRepeat acknowledges a message if its command has succeeded before, and otherwise changes nothing.
+func (e *Entity[M, S]) acknowledgeRepeat(d delivery, cmd Command) (store.Write, output[M]) {
+	_, o, duplicate := e.handleOnce(d.command(cmd), func(*Tx[S]) ([]byte, error) { return nil, ErrTemporary })
+	w := store.Write{After: e.image.seq}
+	if duplicate && o.err == nil && cmd.Answer == nil {
+		d.Acknowledge(&w, o.data, nil)
+	}
+	return w, output[M]{transient: true}
 }
 
 type handlerFunc[S any] = func(*Tx[S]) ([]byte, error)

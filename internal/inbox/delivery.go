@@ -24,6 +24,8 @@ type Delivery struct {
 	IsRefusal func(err error, final bool) bool
 	// Outage, if the entity sets it before Fail, means that the handler itself has called its error temporary.
 	Outage bool
+	// OnlyIfRepeat means that it is not the message's turn. The entity runs no handler, but acknowledges a duplicate.
+	OnlyIfRepeat bool
 
 	round  *round
 	index  int

@@ -68,6 +68,28 @@ func (a *app) sendThroughFaults() (sent []string) {
 	return sent
 }
 
+func TestARepeatThatWaitsBeyondItsKeyHasNoEffect(t *testing.T) {
+	for name, fail := range map[string]func() error{"outage": func() error { return errOutage }, "panic": func() error { panic("bug") }} {
+		t.Run(name, func(t *testing.T) {
+			bothPlacements(t, func(a *app) {
+				send := func(texts ...string) {
+					for _, text := range texts {
+						a.is(a.add.SendDurable(entity.WithKey(a.t.Context(), text), a.App(0), "a", text), nil)
+					}
+				}
+				a.failFor(70*time.Minute, fail)
+				a.start(1)
+				send("ring", "1", "2", "ring", "1")
+				time.Sleep(30 * time.Minute)
+				send("ring", "3")
+				time.Sleep(45 * time.Minute)
+				a.equal(a.lines("a"), "[ring 1 2 3]")
+				a.equal([]int{a.stored(), len(a.deadLetters())}, "[0 0]")
+			}, entity.KeyTTL(time.Hour), entity.RetryFor(entity.Forever))
+		})
+	}
+}
+
 func TestMessagesOutlastAnOutageInOrder(t *testing.T) {
 	bothPlacements(t, func(a *app) {
 		a.failFor(10*time.Minute, func() error { return errOutage })
