@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,8 +101,10 @@ func printPlan(ctx context.Context, out io.Writer, steps []step) error {
 	if err != nil {
 		return err
 	}
-	printSteps(out, "In every CI run", scheduled(steps, always, background))
-	printCandidates(out, "Chosen for this commit", chosen)
+	fmt.Fprintln(out, "Steps, with their usual wall time on two cores.")
+	printSteps(out, "In every CI run", scheduled(steps, always))
+	printSteps(out, "Beside those, on the CPU that they leave idle", scheduled(steps, background))
+	printCandidates(out, "Chosen for this commit, by impact and then by its hash", chosen)
 	printLeftOut(out, steps, left)
 	return nil
 }
@@ -114,7 +117,7 @@ func printLeftOut(out io.Writer, steps []step, left []candidate) {
 func printSteps(out io.Writer, title string, steps []step) {
 	fmt.Fprintf(out, "\n%s:\n", title)
 	for _, s := range steps {
-		fmt.Fprintf(out, "  %-26s %5.0f s\n", s.name, s.cost.Seconds())
+		fmt.Fprintf(out, "  %-26s %5.0f s  %.80s\n", s.name, s.cost.Seconds(), cmp.Or(s.script, s.packages))
 	}
 }
 
