@@ -65,7 +65,7 @@ const (
 const WaitStoredWork = inbox.WaitStoredWork
 
 // Waits reports a store outage, and the types that have dead letters or a message that has been
-// due for over 30 s.
+// due for over 30 s. That includes a reminder that keeps failing on this node.
 func Waits(n *troupe.Node) (waits []troupe.Wait) {
 	const overdue = 30 * time.Second
 	if o := inbox.Of(n).Outage(); o != nil {
@@ -88,7 +88,7 @@ func Waits(n *troupe.Node) (waits []troupe.Wait) {
 			})
 		}
 	}
-	return waits
+	return append(waits, inbox.Of(n).ReminderWaits()...)
 }
 
 // A DeadLetter is a stored message that was given up. It stays until it is retried or discarded.

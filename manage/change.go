@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"mime"
@@ -97,9 +98,27 @@ func (h *handler) change(w http.ResponseWriter, r *http.Request, began string, a
 	writeMessage(w, http.StatusOK, began)
 }
 
-// readForm reads the fields of a body, URL-encoded or multipart, or answers why
-// it cannot. A body without a type has no fields.
+func asksForDryRun(r *http.Request) bool {
+	return cmp.Or(r.PostFormValue("dryRun"), "false") != "false"
+}
+
+func refuseDryRun(w http.ResponseWriter) {
+	writeMessage(w, http.StatusBadRequest, "Nothing was changed: only the forms of a Restart and of PUT /dead-letters without an ID take dryRun")
+}
+
+// readForm is parseForm for a change that has no dry run. Ignoring that field would make the change.
 func readForm(w http.ResponseWriter, r *http.Request) (field func(name string) string, ok bool) {
+	field, ok = parseForm(w, r)
+	if ok && asksForDryRun(r) {
+		refuseDryRun(w)
+		return nil, false
+	}
+	return field, ok
+}
+
+// parseForm reads the fields of a body, URL-encoded or multipart, or answers why
+// it cannot. A body without a type has no fields.
+func parseForm(w http.ResponseWriter, r *http.Request) (field func(name string) string, ok bool) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	var err error
 	switch kind {

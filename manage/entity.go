@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/console"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/member"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/outage"
@@ -180,6 +181,7 @@ func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedF
 			exists, err = reader.exists(limited)
 		}
 		why.Accounts[0].Waits = append(why.Accounts[0].Waits, failingWaits(limited, n, why.Type, why.ID)...)
+		why.Accounts[0].Waits = append(why.Accounts[0].Waits, inbox.Of(n).ReminderWaitsOf(limited, why.Type, why.ID)...)
 		addReportedWaits(why, view, <-asked)
 		return storedFacts{empty: !exists && err == nil}
 	}

@@ -89,6 +89,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		t.read(w, r)
 	case write == nil || !h.guard.open():
 		h.refuse(w, t, write != nil)
+	case r.URL.Query().Has("dryRun"):
+		refuseDryRun(w)
 	case h.guard.admits(w, r):
 		r.Body = http.MaxBytesReader(w, r.Body, cmp.Or(t.maxBody, maxBody))
 		write(w, r)

@@ -174,8 +174,10 @@ func parseBulk(rawQuery string, form url.Values) (b inbox.Bulk, _ error) {
 	switch {
 	case !b.Retry && !strings.EqualFold(form.Get("operation"), "Discard"):
 		return b, errors.New("operation must be Retry or Discard")
+	case errs[2] != nil:
+		return b, fmt.Errorf("dryRun must be true or false, not %.80q", form.Get("dryRun"))
 	case cmp.Or(errs[:]...) != nil || b.After < 0 || b.Until < 0:
-		return b, errors.New("after and until must be IDs of dead letters, and dryRun true or false")
+		return b, errors.New("after and until must be IDs of dead letters")
 	case b.Type == "" && (b.Error == "" || b.Entity != ""):
 		return b, errors.New("give type, type and id, or error")
 	}
@@ -192,7 +194,7 @@ func onlyFields(place string, given url.Values, names ...string) error {
 }
 
 func (in inboxRoutes) changeMany(w http.ResponseWriter, r *http.Request) {
-	if _, ok := readForm(w, r); !ok {
+	if _, ok := parseForm(w, r); !ok {
 		return
 	}
 	b, err := parseBulk(r.URL.RawQuery, r.PostForm)

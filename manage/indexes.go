@@ -40,6 +40,10 @@ func (x indexRoutes) list(w http.ResponseWriter, r *http.Request) {
 }
 
 func (x indexRoutes) rebuild(w http.ResponseWriter, r *http.Request) {
+	if asksForDryRun(r) {
+		refuseDryRun(w)
+		return
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
 	err := index.Rebuild(ctx, x.node, r.URL.Query().Get("type"), r.URL.Query().Get("name"))

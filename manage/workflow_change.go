@@ -142,7 +142,7 @@ func (c runChange) outdated(err error) bool {
 }
 
 func (wr workflowRoutes) change(w http.ResponseWriter, r *http.Request) {
-	form, ok := readForm(w, r)
+	form, ok := parseForm(w, r)
 	if !ok {
 		return
 	}

@@ -67,6 +67,9 @@ func changeLettersCommand(a *app, name, short, warning string) *cobra.Command {
 }
 
 func (c *letterChange) changeMany(ctx context.Context, a *app) error {
+	if until, err := strconv.Atoi(c.query.Get("until")); err == nil && until == 0 { // the node would select all
+		return fail(exitUsage, "--until must be the ID of a dead letter")
+	}
 	r, err := c.pass(ctx, a, true)
 	if err != nil {
 		return explainOlderNode(err)

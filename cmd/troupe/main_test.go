@@ -253,6 +253,11 @@ func TestDrillManyDeadLetters(t *testing.T) {
 			c.want("dead-letters discard -y "+args, exitUsage)
 		}
 		c.want("dead-letters discard -y --type job --entity=", exitFailure, "empty")
+		c.want("dead-letters discard -y --type job --until 0", exitUsage, "until")
+		c.want("dead-letters --type job --entity c --error operator", 0, "job c")
+		for _, filter := range []string{"--type other", "--entity other", "--error other"} {
+			c.want("dead-letters --json "+filter, 0, "[]")
+		}
 		c.want("dead-letters discard --type job", exitFailure, "discard 3 dead letters", "not confirmed")
 		c.want("dead-letters retry --type job --entity a&b --dry-run", 0, "retry: 2 dead letters; nothing was changed")
 		c.want("dead-letters discard -y --error operator --json", 0, `"done":1`)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,6 +56,10 @@ func journalCommand(a *app) *cobra.Command {
 func deadLettersCommand(a *app) *cobra.Command {
 	var after int64
 	var limit uint
+	var typ, entity, text string
+	isOther := func(d deliver.DeadLetter) bool {
+		return cmp.Or(typ, d.Type) != d.Type || cmp.Or(entity, d.Entity) != d.Entity || !strings.Contains(d.Error, text)
+	}
 	cmd := command("dead-letters", "List durable messages that could not be handled", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		if after < 0 {
 			return errNegativeAfter
@@ -68,7 +73,7 @@ func deadLettersCommand(a *app) *cobra.Command {
 			if page.Next <= after {
 				break
 			}
-			letters, after = append(letters, page.Letters...), page.Next
+			letters, after = append(letters, slices.DeleteFunc(page.Letters, isOther)...), page.Next
 		}
 		if uint(len(letters)) > limit {
 			a.note("there are more: continue with --after %d", letters[limit].ID-1)
@@ -81,6 +86,9 @@ func deadLettersCommand(a *app) *cobra.Command {
 	})
 	cmd.Flags().Int64Var(&after, "after", 0, "list those after this `ID`")
 	cmd.Flags().UintVar(&limit, "limit", 100, "list at most this many")
+	cmd.Flags().StringVar(&typ, "type", "", "list those of this entity `type`")
+	cmd.Flags().StringVar(&entity, "entity", "", "list those of the entity with this `ID`")
+	cmd.Flags().StringVar(&text, "error", "", "list those whose error contains this `text`")
 	cmd.AddCommand(setAsideCommand(a), changeLettersCommand(a, "retry", "Put messages back in their inboxes", ""),
 		changeLettersCommand(a, "discard", "Delete messages", "A discarded message is deleted permanently."))
 	return cmd

@@ -21,7 +21,7 @@ var parked = time.Date(8999, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro()
 const (
 	ErrNoDeadLetter = actor.Error("deliver: no such dead letter")
 	ErrNoReminder   = actor.Error("deliver: no such reminder")
-	ErrNotFailing   = actor.Error("the entity has no failing message")
+	ErrNotFailing   = actor.Error("the entity has no failing message; a failing reminder can be cancelled")
 )
 
 // Failing returns the message for whose retries an entity's others wait, or [ErrNotFailing]. s may be nil.

@@ -77,6 +77,7 @@ func (q *Queue) fail(d *Delivery) (_ outcome, passed bool) {
 	}
 	if d.final || q.limits.exhausted(d.Outage, m.Attempts, n.spared, age) {
 		d.lose(0)
+		q.reminder.forget(&m)
 		return s.bury(m, n.text, d.ack().Next)
 	}
 	delay := backoff(m.Attempts, firstRetry, longestRetry)
@@ -88,6 +89,7 @@ func (q *Queue) fail(d *Delivery) (_ outcome, passed bool) {
 	s.observed.Meter(m.Type).Redeliveries.Add(1)
 	s.warnings.Warn("durable message failed; retrying", m.Type, attributes(m, n.text)...)
 	if due, moved := q.postpone(m, n, delay); moved {
+		q.reminder.note(m, n.text, due)
 		return outcome{due: due, local: true}, true
 	}
 	if steady && unstored < maxUnstored && !d.marked && m.Reminder == "" {

@@ -60,6 +60,7 @@ type Queue struct {
 	host       Host
 	limits     Limits
 	dispatcher dispatcher
+	reminder   failingReminder
 	taker      atomic.Pointer[Taker]
 
 	sends   batch.Queue[*send]

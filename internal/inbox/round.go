@@ -102,6 +102,7 @@ func (r *round) handle(page store.MessagePage, marked bool) outcome {
 	for i, d := range r.deliver(deliveries) {
 		switch d.state {
 		case settled:
+			r.queue.reminder.forget(d.Message)
 			o.due = earliest(o.due, d.next)
 		case failed:
 			after, passed := r.queue.fail(d)

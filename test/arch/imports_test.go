@@ -123,7 +123,7 @@ var rules = []rule{
 	{at: "shard", may: "internal/storeuse internal/extension internal/ringleases internal/shardlayout intercept internal/printable internal/observe . actor internal/drops internal/layout internal/member internal/node/remote placement shard/internal/authority shard/internal/budget shard/internal/control shard/internal/coordinator shard/internal/entity shard/internal/envelope shard/internal/fence shard/internal/limit shard/internal/protocol shard/internal/region shard/internal/remember shard/internal/replicated shard/internal/ring shard/internal/shardid shard/internal/transfer internal/window store transport wire"},
 	{at: "internal/schedule", may: "actor"},
 	{at: "internal/txoptions", may: "actor store"},
-	{at: "internal/inbox", may: "internal/storeuse internal/extension internal/txoptions internal/ringleases internal/codecwait internal/pace internal/printable intercept internal/observe . actor internal/batch internal/drops internal/schedule store transport wire"},
+	{at: "internal/inbox", may: "internal/outage internal/storeuse internal/extension internal/txoptions internal/ringleases internal/codecwait internal/pace internal/printable intercept internal/observe . actor internal/batch internal/drops internal/schedule store transport wire"},
 	{at: "deliver", may: "internal/outage internal/observe . actor internal/inbox internal/schedule shard store wire"},
 	{at: "deliver/cron", may: "actor deliver internal/schedule", libs: "github.com/netresearch/go-cron"},
 	{at: "internal/statecheck", may: "internal/codecwait internal/erased"},

@@ -90,6 +90,46 @@ func TestARepeatThatWaitsBeyondItsKeyHasNoEffect(t *testing.T) {
 	}
 }
 
+func TestWhyNamesAReminderThatKeepsFailing(t *testing.T) {
+	bothPlacements(t, func(a *app) {
+		end := time.Now().Add(5 * time.Minute)
+		a.on = func(c entity.Ctx, text string) error {
+			if text == "set" {
+				a.add.Remind(c, "rent", deliver.After(time.Second), "pay")
+			} else if time.Now().Before(end) {
+				return errOutage
+			}
+			return nil
+		}
+		a.start(1)
+		a.send("a", "set")
+		time.Sleep(time.Minute)
+		for time.Now().Before(end) {
+			a.api("GET /why", `^200.*rent.*bank is down`)
+			a.api("GET /why?type=notes&id=a", `^200.*rent.*bank is down`)
+			time.Sleep(7 * time.Second)
+		}
+		time.Sleep(30 * time.Second)
+		a.equal(a.lines("a"), "[set pay]")
+		a.equal(deliver.Waits(a.Node(0)), "[]")
+	})
+}
+
+func TestAChangeWithoutADryRunRefusesOne(t *testing.T) {
+	bothPlacements(t, func(a *app) {
+		a.failFor(time.Hour, func() error { return errOutage })
+		a.start(1)
+		a.send("a", "1")
+		time.Sleep(time.Second)
+		a.api("PUT /inbox?type=notes&id=a operation=SetAside&dryRun=true", `^400.*dryRun`)
+		a.api("PUT /inbox?type=notes&id=a operation=SetAside", `^200`)
+		letter := fmt.Sprint("PUT /dead-letters/", a.deadLetters()[0].ID)
+		a.api(letter+" operation=Discard&dryRun=true", `^400.*dryRun`)
+		a.api(letter+"?dryRun=true operation=Discard", `^400.*dryRun`)
+		a.equal(len(a.deadLetters()), 1)
+	})
+}
+
 func TestMessagesOutlastAnOutageInOrder(t *testing.T) {
 	bothPlacements(t, func(a *app) {
 		a.failFor(10*time.Minute, func() error { return errOutage })
