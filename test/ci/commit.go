@@ -46,18 +46,21 @@ func runRequired(ctx context.Context, main *lane, steps []step) (time.Duration, 
 	defer fail(nil)
 	var log bytes.Buffer
 	side, done := &lane{out: &log, niceness: 19}, make(chan struct{})
-	run := func(l *lane, when schedule) {
-		if err := l.runAll(ctx, scheduled(steps, when)); err != nil {
-			fail(err)
-		}
-	}
 	go func() {
 		defer close(done)
-		run(side, background)
+		if err := side.runAll(ctx, scheduled(steps, background)); err != nil {
+			fail(err)
+		}
 	}()
-	run(main, always)
+	err := main.runAll(ctx, scheduled(steps, always))
+	failedFirst := err != nil && ctx.Err() == nil
+	if failedFirst {
+		fail(err)
+	}
 	<-done
-	fmt.Fprint(main.out, &log)
+	if !failedFirst { // the failure comes last in the output
+		fmt.Fprint(main.out, &log)
+	}
 	return side.cpu, context.Cause(ctx)
 }
 

@@ -25,7 +25,7 @@ var required = []step{
 	{name: "servers", cost: 240 * sec, packages: "./...", groups: servers, resumes: true},
 	{name: "typecheck", cost: 10 * sec, script: "make typecheck"},
 	{name: "mypy", cost: 10 * sec, script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
-	{name: "stored-data", cost: 120 * sec, runner: installed, tag: acceptance, packages: "./test/compat", run: "^TestAcceptance", args: "-parallel 10"},
+	{name: "stored-data", cost: 120 * sec, runner: installed, tag: acceptance, packages: "./test/compat ./internal/testing/tier", run: "^TestAcceptance", args: "-parallel 10"},
 	{name: "upgrade", cost: 80 * sec, runner: installed, tag: acceptance, packages: "./examples/shop ./examples/quickstart", run: "^TestAcceptance", args: "-parallel 4"},
 	{name: "race", cost: 200 * sec, runner: ".ci/race", packages: commitPath},
 

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -39,8 +41,17 @@ func Enabled(g Group) bool {
 	if err != nil {
 		panic(err)
 	}
-	return slices.Contains(groups, g) || acceptance && g != Long
+	return slices.Contains(groups, g) || acceptance() && g != Long
 }
+
+// acceptance reports whether the test has that build tag, which asks for servers and processes. A constant
+// would make the tag compile every importing package again.
+var acceptance = sync.OnceValue(func() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
+		return s.Key == "-tags" && slices.Contains(strings.Split(s.Value, ","), "acceptance")
+	})
+})
 
 // parse returns the listed groups and those that they imply.
 func parse(list string) ([]Group, error) {

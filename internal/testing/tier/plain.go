@@ -1,5 +1,0 @@
-//go:build !acceptance
-
-package tier
-
-const acceptance = false
