@@ -14,6 +14,8 @@ const (
 	sec        = time.Second
 
 	commitPath = "./persist/... ./entity ./internal/batch ./internal/inbox ./internal/txn/... ./store ./deliver/internal/e2e ./test/swarm"
+	// besideCommits matches those tests of these packages that are about other features. They are rotated.
+	besideCommits = "Task|Attempt|Limit|Permit|Slot|Stream|Watch|Connection|Push|Presence|Expir|Reminder|Index|Poison|Crashes|Argument|Fields"
 )
 
 // steps has every check of the project. Those of one schedule run in this order, unless they are rotated.
@@ -27,7 +29,7 @@ var required = []step{
 	{name: "mypy", cost: 10 * sec, script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
 	{name: "stored-data", cost: 120 * sec, runner: installed, tag: acceptance, packages: "./test/compat ./internal/testing/tier", run: "^TestAcceptance", args: "-parallel 10"},
 	{name: "upgrade", cost: 80 * sec, runner: installed, tag: acceptance, packages: "./examples/shop ./examples/quickstart", run: "^TestAcceptance", args: "-parallel 4"},
-	{name: "race", cost: 200 * sec, runner: ".ci/race", packages: commitPath},
+	{name: "race", cost: 200 * sec, runner: ".ci/race", packages: commitPath, skip: besideCommits},
 
 	{name: "install", when: background, cost: 100 * sec, script: `.ci/programs "$ACCEPTANCE_PROGRAMS"`},
 	{name: "tidy", when: background, cost: 60 * sec, script: ".ci/tidy"},
@@ -41,25 +43,32 @@ var required = []step{
 // It has no step whose cost is 0.
 type area struct {
 	name             string
+	half             string // if set, these first letters of tests and the rest have a race step each
 	race, long, fuzz time.Duration
 	packages         string
 }
 
 var areas = []area{
-	{"cluster", 150 * sec, 60 * sec, 60 * sec, ". ./actor/... ./discover/... ./internal/... ./k8s/... ./sbr/... ./transport/... ./wire/... ./test/nodetest ./test/stormtest"},
-	{"sharding", 200 * sec, 80 * sec, 40 * sec, "./placement/... ./shard/... ./singleton/... ./test/loadtest"},
-	{"entities", 240 * sec, 60 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/swarm"},
-	{"workflows", 240 * sec, 60 * sec, 20 * sec, "./outbox/... ./sqlstep/... ./workflow/..."},
-	{"storage", 150 * sec, 60 * sec, 60 * sec, "./crdt/... ./projection/... ./replica/... ./store/... ./topic/... ./test/compat"},
-	{"operations", 150 * sec, 60 * sec, 40 * sec, "./app/... ./client/... ./cmd/... ./gateway/... ./intercept/... ./manage/... ./troupetest/... ./test/arch ./test/ci"},
-	{"examples", 120 * sec, 0, 30 * sec, "./examples/... ./bench/internal/report ./test/chaos/... ./test/linear"},
+	{"cluster", "", 150 * sec, 60 * sec, 60 * sec, ". ./actor/... ./discover/... ./internal/... ./k8s/... ./sbr/... ./transport/... ./wire/... ./test/nodetest ./test/stormtest"},
+	{"sharding", "[A-Q]", 200 * sec, 80 * sec, 40 * sec, "./placement/... ./shard/... ./singleton/... ./test/loadtest"},
+	{"entities", "[A-P]", 240 * sec, 60 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/swarm"},
+	{"workflows", "A", 240 * sec, 60 * sec, 20 * sec, "./outbox/... ./sqlstep/... ./workflow/..."},
+	{"storage", "", 150 * sec, 60 * sec, 60 * sec, "./crdt/... ./projection/... ./replica/... ./store/... ./topic/... ./test/compat"},
+	{"operations", "", 150 * sec, 60 * sec, 40 * sec, "./app/... ./client/... ./cmd/... ./gateway/... ./intercept/... ./manage/... ./troupetest/... ./test/arch ./test/ci"},
+	{"examples", "", 120 * sec, 0, 30 * sec, "./examples/... ./bench/internal/report ./test/chaos/... ./test/linear"},
 }
 
 func byArea() []step {
 	var all []step
 	for _, a := range areas {
-		all = append(all,
-			step{name: "race-" + a.name, when: rotated, cost: a.race, packages: a.packages, groups: "long", runner: ".ci/race"},
+		race := step{name: "race-" + a.name, when: rotated, cost: a.race, packages: a.packages, groups: "long", runner: ".ci/race"}
+		if a.half != "" {
+			second := race
+			race.name, race.run = race.name+"-1", "^Test"+a.half
+			second.name, second.skip = second.name+"-2", "^Test"+a.half
+			all = append(all, second)
+		}
+		all = append(all, race,
 			step{name: "long-" + a.name, when: rotated, cost: a.long, packages: a.packages, groups: "long"},
 			step{name: "fuzz-" + a.name, when: rotated, cost: a.fuzz, packages: a.packages, run: "^Fuzz", script: ".ci/fuzz 15 " + a.packages},
 		)
