@@ -47,11 +47,14 @@ func (r *results) Write(p []byte) (int, error) {
 
 var skippedForGroup = regexp.MustCompile(tier.SkipPrefix + `(\w+)`)
 
+// failure does not match a crash of the race detector itself, after which .ci/race repeats the package.
+var failure = regexp.MustCompile(`^(--- FAIL|panic:|fatal error:|WARNING: DATA RACE|FAIL.* failed\]$)`)
+
 func (r *results) read(line []byte) {
 	var e struct{ Action, Package, Test, Output string }
 	err := json.Unmarshal(line, &e)
 	if err != nil || e.Action == "" {
-		r.failed = r.failed || bytes.HasPrefix(line, []byte("FAIL")) || bytes.HasPrefix(line, []byte("--- FAIL"))
+		r.failed = r.failed || failure.Match(line)
 		fmt.Fprintf(r.out, "%s\n", line)
 		return
 	}

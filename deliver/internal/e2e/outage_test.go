@@ -238,7 +238,10 @@ func TestAReminderThatMeetsTheSameOutageStaysBehindEarlierMessages(t *testing.T)
 
 // The full sizes exceed the entities that a node keeps track of, and those that it works on at once.
 func TestWaitingEntitiesDoNotStarveOthers(t *testing.T) {
-	for hang, waiting := range map[time.Duration]int{0: tier.Size(50, 66_000), 25 * time.Second: tier.Size(50, 9000)} {
+	for hang, waiting := range map[time.Duration]int{0: 66_000, 25 * time.Second: 9000} {
+		if tier.Short() {
+			waiting = 50
+		}
 		inBubble(t, func(a *app) {
 			a.failFor(time.Hour, func() error { time.Sleep(hang); return errOutage })
 			a.start(1)
