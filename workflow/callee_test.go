@@ -79,7 +79,7 @@ func TestACalleesPanicStallsTheRun(t *testing.T) {
 			for _, mended := range []bool{false, true} {
 				time.Sleep(2 * time.Minute)
 				equal(t, b.status("a").Status, workflow.Stalled)
-				contains(t, b.status("a").Error, `call "ship"`)
+				contains(t, b.status("a").Error, `call "ship" to `)
 				b.redeploy()
 				b.mended.Store(mended)
 				check(b.App(0).Retry(t.Context(), "a"))

@@ -234,7 +234,7 @@ func calleePanicked(err error) bool {
 // again. An execution that is in progress ends as it would with its node.
 func (r relatives) stallAt(s *step, cause error) {
 	c, h := command(r), r.h
-	problem := fmt.Errorf("call %q: %.1000s", s.Step, cause.Error())
+	problem := fmt.Errorf("call %q to %s %.80q: %.1000s", s.Step, s.call().Type, s.call().ID, cause.Error())
 	unannounced := h.executions.claim != nil && !h.executions.writeAhead
 	log := without(h, *h.start, map[event]bool{}, unannounced, func(o *step) bool { return o == s }, func(*step, *reset) bool { return false })
 	if h.status.Finished() { // it may be restarted
