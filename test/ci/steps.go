@@ -22,16 +22,16 @@ const (
 var steps = slices.Concat(required, byArea(), processes, cassandra, releaseOnly)
 
 var required = []step{
-	{name: plainTests, cost: 400 * sec, script: "go test -json ./...", packages: "./..."},
+	{name: plainTests, cost: 540 * sec, script: "go test -json ./...", packages: "./..."},
 	{name: "provision", cost: 120 * sec, script: ".ci/provision"},
-	{name: "servers", cost: 240 * sec, packages: "./...", groups: servers, resumes: true},
+	{name: "servers", cost: 300 * sec, packages: "./...", groups: servers, resumes: true},
 	{name: "typecheck", cost: 10 * sec, script: "make typecheck"},
 	{name: "mypy", cost: 10 * sec, script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
-	{name: "stored-data", cost: 120 * sec, runner: installed, tag: acceptance, packages: "./test/compat ./internal/testing/tier", run: "^TestAcceptance", args: "-parallel 10"},
-	{name: "upgrade", cost: 80 * sec, runner: installed, tag: acceptance, packages: "./examples/shop ./examples/quickstart", run: "^TestAcceptance", args: "-parallel 4"},
+	{name: "stored-data", cost: 60 * sec, runner: installed, tag: acceptance, packages: "./test/compat ./internal/testing/tier", run: "^TestAcceptance", args: "-parallel 10"},
+	{name: "upgrade", cost: 50 * sec, runner: installed, tag: acceptance, packages: "./examples/shop ./examples/quickstart", run: "^TestAcceptance", args: "-parallel 4"},
 	{name: "race", cost: 200 * sec, runner: ".ci/race", packages: commitPath, skip: besideCommits},
 
-	{name: "install", when: background, cost: 100 * sec, script: `.ci/programs "$ACCEPTANCE_PROGRAMS"`},
+	{name: "install", when: background, cost: 130 * sec, script: `.ci/programs "$ACCEPTANCE_PROGRAMS"`},
 	{name: "tidy", when: background, cost: 60 * sec, script: ".ci/tidy"},
 	{name: "vet", when: background, cost: 25 * sec, script: "make vet-source"},
 	{name: "staticcheck", when: background, cost: 100 * sec, script: "make staticcheck"},
@@ -49,13 +49,13 @@ type area struct {
 }
 
 var areas = []area{
-	{"cluster", "", 150 * sec, 60 * sec, 60 * sec, ". ./actor/... ./discover/... ./internal/... ./k8s/... ./sbr/... ./transport/... ./wire/... ./test/nodetest ./test/stormtest"},
-	{"sharding", "[A-Q]", 200 * sec, 80 * sec, 40 * sec, "./placement/... ./shard/... ./singleton/... ./test/loadtest"},
-	{"entities", "[A-P]", 240 * sec, 60 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/swarm"},
-	{"workflows", "A", 240 * sec, 60 * sec, 20 * sec, "./outbox/... ./sqlstep/... ./workflow/..."},
-	{"storage", "", 150 * sec, 60 * sec, 60 * sec, "./crdt/... ./projection/... ./replica/... ./store/... ./topic/... ./test/compat"},
-	{"operations", "", 150 * sec, 60 * sec, 40 * sec, "./app/... ./client/... ./cmd/... ./gateway/... ./intercept/... ./manage/... ./troupetest/... ./test/arch ./test/ci"},
-	{"examples", "", 120 * sec, 0, 30 * sec, "./examples/... ./bench/internal/report ./test/chaos/... ./test/linear"},
+	{"cluster", "", 220 * sec, 90 * sec, 30 * sec, ". ./actor/... ./discover/... ./internal/... ./k8s/... ./sbr/... ./transport/... ./wire/... ./test/nodetest ./test/stormtest"},
+	{"sharding", "[A-Q]", 160 * sec, 90 * sec, 25 * sec, "./placement/... ./shard/... ./singleton/... ./test/loadtest"},
+	{"entities", "[A-P]", 190 * sec, 80 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/swarm"},
+	{"workflows", "[A-B]", 240 * sec, 70 * sec, 20 * sec, "./outbox/... ./sqlstep/... ./workflow/..."},
+	{"storage", "", 150 * sec, 60 * sec, 35 * sec, "./crdt/... ./projection/... ./replica/... ./store/... ./topic/... ./test/compat"},
+	{"operations", "", 170 * sec, 70 * sec, 35 * sec, "./app/... ./client/... ./cmd/... ./gateway/... ./intercept/... ./manage/... ./troupetest/... ./test/arch ./test/ci"},
+	{"examples", "", 130 * sec, 0, 20 * sec, "./examples/... ./bench/internal/report ./test/chaos/... ./test/linear"},
 }
 
 func byArea() []step {
@@ -77,27 +77,27 @@ func byArea() []step {
 }
 
 var processes = on(rotated, []step{
-	{name: "faults-payments", cost: 100 * sec, groups: "faults", packages: "./examples/account ./examples/shop", run: "UnderFaults$", args: "-parallel 4"},
-	{name: "faults-live", cost: 100 * sec, groups: "faults", packages: "./examples/agent ./examples/dadbot ./examples/fleet", run: "UnderFaults$", args: "-parallel 4"},
+	{name: "faults-payments", cost: 110 * sec, groups: "faults", packages: "./examples/account ./examples/shop", run: "UnderFaults$", args: "-parallel 4"},
+	{name: "faults-live", cost: 120 * sec, groups: "faults", packages: "./examples/agent ./examples/dadbot ./examples/fleet", run: "UnderFaults$", args: "-parallel 4"},
 	{name: "faults-operators", cost: 60 * sec, groups: "faults", packages: "./examples/account ./examples/internal/faulttest", run: "^Test(NodeOnARestoredDump|ABadRelease)", args: "-p 1"},
-	{name: "upgrade-account", cost: 80 * sec, runner: installed, tag: acceptance, packages: "./examples/account", run: "^TestAcceptance", args: "-parallel 4"},
-	{name: "upgrade-dadbot", cost: 90 * sec, runner: installed, tag: acceptance, packages: "./examples/dadbot", run: "^TestAcceptance", args: "-parallel 4"},
-	{name: "kubernetes", cost: 100 * sec, tag: acceptance, packages: "./k8s ./examples/dadbot", run: "^Test(Kubernetes|Failover)", args: "-parallel 6"},
+	{name: "upgrade-account", cost: 70 * sec, runner: installed, tag: acceptance, packages: "./examples/account", run: "^TestAcceptance", args: "-parallel 4"},
+	{name: "upgrade-dadbot", cost: 80 * sec, runner: installed, tag: acceptance, packages: "./examples/dadbot", run: "^TestAcceptance", args: "-parallel 4"},
+	{name: "kubernetes", cost: 70 * sec, tag: acceptance, packages: "./k8s ./examples/dadbot", run: "^Test(Kubernetes|Failover)", args: "-parallel 6"},
 	{name: "chaos", cost: 100 * sec, tag: "chaos", packages: "./test/chaos/...", run: "^Test(OneSideSurvives|Outcomes)", script: "make chaos-quick"},
-	{name: "modules", cost: 120 * sec, groups: servers, packages: "./bench/... ./test/chaos/... ./test/linear/... ./test/replay/..."},
-	{name: "sim", cost: 100 * sec, packages: "./internal/testing/sim ./shard/internal/shardsim", script: "make sim"},
-	{name: "quic", cost: 30 * sec, packages: "./transport/quic", run: "^TestSuite", args: "-each-security"},
+	{name: "modules", cost: 110 * sec, groups: servers, packages: "./bench/... ./test/chaos/... ./test/linear/... ./test/replay/..."},
+	{name: "sim", cost: 90 * sec, packages: "./internal/testing/sim ./shard/internal/shardsim", script: "make sim"},
+	{name: "quic", cost: 15 * sec, packages: "./transport/quic", run: "^TestSuite", args: "-each-security"},
 	{name: "openapi", cost: 60 * sec, packages: "./gateway ./examples/shop", run: "^$", script: ".ci/openapi"},
 	{name: "vet-cross", cost: 50 * sec, packages: "./...", run: "^$", script: "make vet-cross"},
 })
 
 var cassandra = on(rotated, []step{
-	{name: "cassandra-core", cost: 100 * sec, tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra", skip: "^TestCassandra$/^Full$", args: "-parallel 6"},
-	cassandraFeatures("features-1", "[A-K]", 150*sec),
-	cassandraFeatures("features-2", "[^A-K]", 150*sec),
-	{name: "cassandra-examples", cost: 150 * sec, tag: acceptance, packages: "./examples/account ./examples/shop", run: "^TestCassandra", args: "-parallel 6"},
-	{name: "cassandra-cli", cost: 100 * sec, tag: acceptance, packages: "./cmd/troupe", run: "^TestCassandra", args: "-parallel 6"},
-	{name: "cassandra-stored-data", cost: 150 * sec, runner: installed, tag: acceptance, packages: "./test/compat", run: "^TestCassandra", skip: "AcrossReleases/^(lanes|rolling)$", args: "-parallel 4"},
+	{name: "cassandra-core", cost: 140 * sec, tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra", skip: "^TestCassandra$/^Full$", args: "-parallel 6"},
+	cassandraFeatures("features-1", "[A-K]", 110*sec),
+	cassandraFeatures("features-2", "[^A-K]", 200*sec),
+	{name: "cassandra-examples", cost: 80 * sec, tag: acceptance, packages: "./examples/account ./examples/shop", run: "^TestCassandra", args: "-parallel 6"},
+	{name: "cassandra-cli", cost: 70 * sec, tag: acceptance, packages: "./cmd/troupe", run: "^TestCassandra", args: "-parallel 6"},
+	{name: "cassandra-stored-data", cost: 110 * sec, runner: installed, tag: acceptance, packages: "./test/compat", run: "^TestCassandra", skip: "AcrossReleases/^(lanes|rolling)$", args: "-parallel 4"},
 })
 
 // cassandraFeatures selects tests of the store with all features by their first letter.
@@ -107,7 +107,7 @@ func cassandraFeatures(name, letters string, cost time.Duration) step {
 }
 
 var releaseOnly = on(release, []step{
-	{name: "mixed", cost: 400 * sec, tag: acceptance, packages: "./examples/shop ./examples/internal/faulttest", run: "^TestMixed", script: "make mixed"},
+	{name: "mixed", cost: 250 * sec, tag: acceptance, packages: "./examples/shop ./examples/internal/faulttest", run: "^TestMixed", script: "make mixed"},
 	{name: "swarm", cost: 330 * sec, packages: "./test/swarm", script: "make swarm"},
 	{
 		name: "race-servers", cost: 600 * sec, runner: ".ci/race", groups: servers,
@@ -115,7 +115,7 @@ var releaseOnly = on(release, []step{
 	},
 	{name: "cassandra-upgrade", cost: 240 * sec, runner: installed, tag: acceptance, packages: "./test/compat", run: "^TestCassandra", args: "-parallel 4"},
 	{name: "cassandra-agent", cost: 90 * sec, tag: acceptance, packages: "./examples/agent", run: "^TestCassandra"},
-	{name: "cassandra-replicas", cost: 900 * sec, tag: acceptance, packages: "./store/cassandra ./examples/shop", run: "^TestReplicas", script: "make cassandra-replicas"},
+	{name: "cassandra-replicas", cost: 1200 * sec, tag: acceptance, packages: "./store/cassandra ./examples/shop", run: "^TestReplicas", script: "make cassandra-replicas"},
 	{name: "cassandra-large", cost: 600 * sec, tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$/^Full$", script: "make cassandra-large"},
 	{name: "cassandra-paxos-v1", cost: 360 * sec, tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$", script: "make cassandra-paxos-v1"},
 	{name: "cassandra-scaling", cost: 300 * sec, tag: acceptance, packages: "./store/cassandra/internal/costs", run: "^TestScaling", script: "make cassandra-scaling"},
