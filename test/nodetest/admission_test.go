@@ -253,6 +253,30 @@ func TestStagingClusterCannotRecruitProduction(t *testing.T) {
 	})
 }
 
+// A node that waits for its own cluster has the time to check an invitation, or the answer of a wrong seed.
+func TestNodeWithoutStoredWorkStaysWithItsDatabase(t *testing.T) {
+	for _, invited := range []bool{false, true} {
+		inWorld(t, func(_ *testing.T, w *world) {
+			db := newDatabase()
+			cut := storetest.NewFaulty(db)
+			nodes := w.startPair(withStore(cut))
+			theirs, ours := withSeeds(), withSeeds("staging:2552")
+			if invited {
+				theirs, ours = withSeeds("n3:2552"), withSeeds()
+			}
+			staging := []*troupe.Node{w.startWith("staging", withAll(withStore(newDatabase()), theirs))}
+			w.sees(30*time.Second, staging, staging)
+			cut.Set(storetest.LoseRequest)
+			time.Sleep(15 * time.Second) // no live row says which cluster to join
+			w.wantUndisturbed(staging, func() {
+				w.startWith("n3", withAll(withStore(db), ours))
+				time.Sleep(20 * time.Second)
+			})
+			w.sees(time.Second, nodes, nodes)
+		})
+	}
+}
+
 // Each new node is a seed of the other cluster, and is invited by it.
 func TestClustersThatSwapAnAddressStayApart(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {

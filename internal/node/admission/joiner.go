@@ -56,7 +56,8 @@ func (g *Gate) checkMember(in gossip.Received, ack gossip.InitJoinAck, answers <
 	defer func() { <-g.checks }()
 	for attempt := 1; g.ctx.Err() == nil && !g.joined(); attempt++ {
 		err := g.check(in.From, ack, answers)
-		if attempt == attempts {
+		requested := !ack.Invitation || g.Answering() == ack.ID // its answers are dropped meanwhile
+		if attempt == attempts && requested {
 			err = g.waiveStore(in.From, err)
 		}
 		switch {
@@ -67,7 +68,7 @@ func (g *Gate) checkMember(in gossip.Received, ack gossip.InitJoinAck, answers <
 			g.reportUnproven(in.From, err)
 			return
 		case attempt == attempts:
-			ack.Invitation = ack.Invitation && g.Answering() != ack.ID // its answers were dropped meanwhile
+			ack.Invitation = !requested
 			in.Msg = ack
 			in.OtherStore = fmt.Sprintf("%v: %s", err, refusalAdvice)
 			g.cfg.Deliver(in)
@@ -80,6 +81,10 @@ func (g *Gate) checkMember(in gossip.Received, ack gossip.InitJoinAck, answers <
 // waiveStore returns the error of a check, or nil if neither side has a use for a shared store.
 func (g *Gate) waiveStore(peer member.ID, err error) error {
 	if !errors.Is(err, errUnshared) || !g.sharesNothing(peer) {
+		return err
+	}
+	ownCluster := g.checkByTable(peer, false)
+	if ownCluster != nil { // a node that shares this database runs
 		return err
 	}
 	waived := g.cfg.Use.Waive()
