@@ -13,7 +13,6 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
@@ -87,10 +86,10 @@ type client struct {
 	maxAge time.Duration // see WithMaxAge
 }
 
-// journal hides a *persist.Journal from the compiler of an application's packages.
+// journal hides an *engine.Journal from the compiler of an application's packages.
 type journal interface {
-	IDs(ctx context.Context, after string) iter.Seq2[string, error]
-	Peek(ctx context.Context, id string) (state *erased.Box, seq int64, err error)
+	IDs(ctx context.Context, prefix, after string) iter.Seq2[string, error]
+	Peek(ctx context.Context, id string) (state any, seq int64, err error)
 }
 
 // durableInbox hides a *deliver.Inbox in the same way.
@@ -159,7 +158,7 @@ func (c *client) call(ctx context.Context, t *definition, id string, m Message) 
 		if from.scope != nil {
 			return callInTransaction(ctx, from, c, id, m)
 		}
-		if from.durable != nil {
+		if from.tx != nil {
 			defer from.site.calling(from.actor.Name())()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/live"
@@ -151,4 +152,12 @@ func connect(ctx context.Context, to *client, t *definition, id string, pushes [
 		return nil, withOutcome(fmt.Errorf("connect to %s/%s: %w", t.name, printable.ID(id), err), NotHandled)
 	}
 	return conn, nil
+}
+
+// disconnectDeleted ends the connections of a deleted entity, after the method's pushes.
+func disconnectDeleted(c *command, tx *engine.Tx, err error) error {
+	if tables, id := c.of.host.live.tables, c.call.actor.Name(); c.call.deleted && tables.Has(id) {
+		tx.AfterCommit(func(context.Context) { tables.Deleted(id) })
+	}
+	return err
 }

@@ -56,11 +56,11 @@ func (c *client) registerConsole(to components) {
 
 // peek returns a pointer to an entity's stored state. It is a nil pointer if there is none.
 func (c *client) peek(ctx context.Context, id string) (state any, seq int64, err error) {
-	box, seq, err := c.journal.Peek(ctx, id)
-	if box == nil {
+	state, seq, err = c.journal.Peek(ctx, id)
+	if state == nil {
 		return reflect.Zero(reflect.PointerTo(c.of.state.Type)).Interface(), seq, err
 	}
-	return box.Pointer(c.of.state), seq, err
+	return state, seq, err
 }
 
 func (w *watches) encoded(ctx context.Context, id, view string, arg []byte) iter.Seq2[console.Update, error] {

@@ -45,6 +45,19 @@ func (e *incarnation) isAbsent() bool {
 	return seq == deleted
 }
 
+// invoke is host.invoke for an entity that may be absent.
+func (e *incarnation) invoke(state any, c *call) ([]byte, error) {
+	if !e.isAbsent() {
+		return e.host.invoke(state, c)
+	}
+	m := e.host.of.method(c.message.Method)
+	if m == nil || m.creates {
+		return e.host.invoke(state, c)
+	}
+	c.actor.Label(m)
+	return nil, c.guard(func() error { return ErrNotFound })
+}
+
 // A calleeNotFoundError is a method's error with errCalleeNotFound in place of ErrNotFound.
 type calleeNotFoundError struct {
 	text   string

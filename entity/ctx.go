@@ -13,11 +13,13 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/printable"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -48,7 +50,7 @@ func (c Ctx) Seq() int64 {
 }
 
 // Emit applies an event to the state now, and stores it if the method succeeds. An undeclared event
-// fails the call. Validate first: an error after Emit makes the entity reload its state.
+// fails the call. An error after Emit undoes it.
 func (c Ctx) Emit(event any) {
 	if c.call.tx == nil {
 		c.call.fail(fmt.Errorf("entity: %s is not event-sourced", c.call.site.name))
@@ -65,7 +67,7 @@ func (c Ctx) Delete() { c.call.deleted = true }
 // before that, so call Sync before you pass state to an outside service. If it fails, return its
 // error, which is temporary. Calls and sends to other entities, and [Ctx.AfterCommit], need no Sync.
 func (c Ctx) Sync() error {
-	if c.call.durable == nil {
+	if c.call.tx == nil {
 		return nil
 	}
 	done := make(chan error, 1)
@@ -130,18 +132,22 @@ func (c Ctx) Value(key any) any {
 		return c.call.site.component
 	case extension.CallerKey:
 		return &c.call.message.Caller
-	case txoptions.Key:
-		return txoptions.OfTx(c.call.tx)
+	case engine.TxKey:
+		return c.call.tx
+	case extension.InternalsKey:
+		return internals(c)
 	case idempotencyKey, keyOwnerKey:
 		return nil
 	}
 	return c.call.context().Value(key)
 }
 
-// transaction is the part of persist.Tx that does not depend on the state type.
+// transaction hides an *engine.Tx from the compiler of an application's packages.
 type transaction interface {
 	Seq() int64
 	Emit(event any)
+	Sync() error
+	AskReceipt(*store.Receipt)
 	CancelReminder(name string)
 	deliver.ReminderOutbox
 }
@@ -153,16 +159,13 @@ type call struct {
 	message   Message
 	parent    context.Context
 	deadline  time.Time
-	tx        transaction               // nil in memory
-	durable   interface{ Sync() error } // nil in memory
-	open      *openTasks                // nil in memory
-	scope     scope                     // nil outside a transaction
-	execution execution                 // nil unless the call has begun one
-	waiting   *sourceTimer              // of the message that waits for this call of a participant; may be nil
-	onSuccess []func()                  // changes to the timers and the open tasks
-	seq       int64                     // without a transaction
-	probed    *push                     // see push.send
-	absent    bool                      // see incarnation.isAbsent
+	tx        transaction  // nil in memory
+	open      *openTasks   // nil in memory
+	scope     scope        // nil outside a transaction
+	waiting   *sourceTimer // of the message that waits for this call of a participant; may be nil
+	onSuccess []func()     // changes to the timers and the open tasks
+	seq       int64        // without a transaction
+	probed    *push        // see push.send
 	deleted   bool
 	err       error // from misuse of the Ctx
 
@@ -277,10 +280,10 @@ func (c *call) fail(err error) { c.err = cmp.Or(c.err, err) }
 
 // sync keeps a nested call from revealing the uncommitted changes of earlier methods.
 func (c *call) sync() error {
-	if c.durable == nil {
+	if c.tx == nil {
 		return nil
 	}
-	return c.durable.Sync()
+	return c.tx.Sync()
 }
 
 // syncIfRunning is sync before a call that c, which may be nil or have returned, makes.
@@ -347,7 +350,7 @@ func (c *call) reply(data []byte, err error) {
 	switch to := c.message.reply; {
 	case err == nil:
 		_ = to.Send(c.actor, data) // an undeliverable reply is counted as a dead letter
-	case c.message.Timer && errors.Is(err, txoptions.ErrGaveWay): // it runs again
+	case c.message.Timer && errors.Is(err, inbox.ErrGaveWay): // it runs again
 	case to == actor.Reply[[]byte]{}:
 		c.dropped(c.describe(), c.message, err)
 	case unhandled:

@@ -12,12 +12,12 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/index"
 	"github.com/troupe-go/troupe/internal/structure"
 	"github.com/troupe-go/troupe/internal/work"
-	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -53,13 +53,8 @@ func define(name string, state erased.Type, durable bool, options []Option) *def
 	return t
 }
 
-func modelOf(t *definition) persist.Model[erased.Box] {
-	m := persist.Model[erased.Box]{Name: t.name, Options: *t.settings.Options}
-	m.Codec = erased.BoxCodec{Codec: t.settings.Codec, Content: t.state}
-	if t.apply != nil {
-		m.Apply = func(state *erased.Box, event any) { t.apply(state.Pointer(t.state), event) }
-	}
-	return m
+func modelOf(t *definition) engine.Model {
+	return engine.Model{Name: t.name, State: t.state, Apply: t.apply, Options: engine.Options(*t.settings.Options)}
 }
 
 func deliveryOf(t *definition) deliver.Type[Message] {

@@ -1,40 +1,10 @@
 package entity
 
 import (
-	"strings"
-
-	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/live"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/wire"
 )
-
-// A Message's method may start with one of these prefixes, which are stored. Its argument is then an
-// envelope. A released node does not know such a method, and so does not run it.
-const (
-	requestPrefix = work.RequestPrefix // a request
-	resultPrefix  = work.ResultPrefix  // an encodedResult
-	watchPrefix   = "troupe.watch:"    // a watchRequest; the view's name may be empty
-	expirePrefix  = "troupe.expire:"   // a lastChange; no name follows
-)
-
-// These are whole names, of messages that are never delivered from the store.
-const (
-	liveMethod     = "troupe.live:"        // a live.Request
-	presenceMethod = "troupe.presence:"    // no argument
-	lockMethod     = "troupe.lock:"        // no argument; a transaction waits for the entity
-	indexMethod    = "troupe.index:"       // the name of an index that is being built
-	moveMethod     = extension.MoveMessage // a move
-)
-
-func splitMethod(name string) (prefix, method string) {
-	for _, prefix := range [...]string{requestPrefix, resultPrefix, watchPrefix, expirePrefix} {
-		if method, ok := strings.CutPrefix(name, prefix); ok {
-			return prefix, method
-		}
-	}
-	return "", name
-}
 
 // A request is the argument of a task or a method, and where its result goes.
 type request work.Request[TaskID]

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -53,8 +53,19 @@ func (h *host) newExpiry() *expiry {
 	return &expiry{after: *d, quiet: min(*d/2, h.waiters.wait)} // shorter than the time to passivation
 }
 
+func renewExpiry(c *command, tx *engine.Tx, err error) error {
+	switch x := c.of.expiry; {
+	case x == nil || err != nil:
+	case c.call.deleted:
+		tx.OnSuccess(x.reset)
+	default:
+		x.beforeCommit(&c.of.entity, tx, c.call, c.before)
+	}
+	return err
+}
+
 // beforeCommit follows a method that has succeeded and has not deleted the entity.
-func (x *expiry) beforeCommit(e *persist.Entity[Message, erased.Box], tx *persist.Tx[erased.Box], c *call, before int64) {
+func (x *expiry) beforeCommit(e *engine.Entity, tx *engine.Tx, c *call, before int64) {
 	_, deleted := e.Seq()
 	followsChange := x.last.age() < x.quiet && before != deleted
 	if followsChange || c.message.Method == "" { // without a method, it is the timer or the reminder
@@ -80,20 +91,25 @@ func (x *expiry) remind(c *call, l lastChange) {
 	c.onSuccess = append(c.onSuccess, func() { x.reminded, x.checked = l.Seq, true })
 }
 
-// changed follows a message that has raised the entity's sequence number.
-func (x *expiry) changed(c *call, seq, deleted int64) {
-	if seq == deleted {
+func restartExpiry(e *incarnation, a *actor.Ctx[Message]) {
+	x := e.expiry
+	switch seq, deleted := e.entity.Seq(); {
+	case x == nil:
+	case seq == deleted:
 		x.reset()
-	} else if x.last = (lastChange{seq, time.Now().UnixMicro()}); seq != x.reminded && !x.timing {
-		x.wait(c)
+	default:
+		x.last = lastChange{seq, time.Now().UnixMicro()}
+		if seq != x.reminded && !x.timing {
+			x.wait(a)
+		}
 	}
 }
 
 // reset follows a deletion, which has ended the reminder and the timer.
 func (x *expiry) reset() { *x = expiry{after: x.after, quiet: x.quiet} }
 
-func (x *expiry) wait(c *call) {
-	x.timing = c.actor.Schedule(expiryName, max(x.quiet-x.last.age(), 0), Message{Method: expirePrefix, Timer: true}) == nil
+func (x *expiry) wait(a *actor.Ctx[Message]) {
+	x.timing = a.Schedule(expiryName, max(x.quiet-x.last.age(), 0), Message{Method: expirePrefix, Timer: true}) == nil
 }
 
 // expire handles the timer and the reminder. A type that no longer expires ignores the reminder.
@@ -108,7 +124,7 @@ func (e *incarnation) expire(_ any, c *call) ([]byte, error) {
 	case x.last.Seq != seq || x.reminded == seq:
 		x.timing = false
 	case x.last.age() < x.quiet:
-		x.wait(c)
+		x.wait(c.actor)
 	default:
 		x.timing = false
 		x.remind(c, x.last)

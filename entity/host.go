@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
@@ -85,8 +86,8 @@ func (s *site) warnNoInbox(to string) {
 type host struct {
 	*site
 	of           *definition
-	journal      *persist.Journal[erased.Box] // nil in memory
-	versions     *versions                    // nil in memory
+	journal      *engine.Journal // nil in memory
+	versions     *versions       // nil in memory
 	waiters      *waiters
 	live         *connections
 	indexes      *index.Host   // nil in memory
@@ -96,9 +97,9 @@ type host struct {
 	remembers    bool              // its shards restart the entities that have not stopped themselves
 	creator      extension.Creator // may be nil
 	sealer       *seal.Sealer
-	movedStates  extension.StateCodec // nil without KeepOnMove
-	stateCheck   *erased.Codec        // for OnActivate of a durable type; nil if the state cannot be encoded
-	joined       chan struct{}        // closed once Type.On works
+	movedStates  *engine.StateCodec // nil without KeepOnMove
+	stateCheck   *erased.Codec      // for OnActivate of a durable type; nil if the state cannot be encoded
+	joined       chan struct{}      // closed once Type.On works
 }
 
 func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait time.Duration) (h *host, err error) {
@@ -115,7 +116,7 @@ func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait 
 	h.live = connectionsOf(n, h.site, watchWait)
 	h.connections = h.live
 	if t.settings.keepOnMove {
-		h.movedStates, err = extension.StateCodecOf(modelOf(t))
+		h.movedStates, err = engine.NewStateCodec(modelOf(t))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("entity type %q: KeepOnMove: %w", t.name, err)
@@ -143,7 +144,7 @@ func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait 
 	if _, ok := n.Store().(store.Purger); !ok && (strings.HasPrefix(h.name, taskPrefix) || strings.HasPrefix(h.name, stream.TypePrefix)) {
 		model.Purge = false // tasks and streams also run on a store that keeps their rows
 	}
-	if h.journal, err = persist.Open(n, model); err == nil {
+	if h.journal, err = engine.Open(n, model); err == nil {
 		h.versions = newVersions(n, t.name, t.version())
 		h.versions.publish()
 	}
@@ -167,7 +168,7 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 	}
 	c.locate = entities.Locate
 	if h.of.durable {
-		c.journal, c.feed = h.journal, h.journal.Feed()
+		c.journal, c.feed = h.journal, (*persist.Feed)(h.journal.Feed())
 		c.indexes = h.indexes
 		h.indexes.Start(h.component, c.region, rewriterOf(c))
 	}
@@ -187,8 +188,7 @@ func (h *host) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
 	}
 	first, stored := firstMessage(a)
 	hint := h.hint(first, stored)
-	entity, err := h.load(a, hint)
-	e := &incarnation{host: h, entity: entity, expiry: h.newExpiry()}
+	e, err := h.load(a, hint)
 	if hint.New {
 		return e.handleFirst, err
 	}
@@ -227,9 +227,6 @@ func (h *host) invoke(state any, c *call) (data []byte, err error) {
 			return unhandledError{unknownMethod(h.name, c.message.Method)}
 		}
 		c.actor.Label(m)
-		if c.absent && !m.creates {
-			return ErrNotFound
-		}
 		if m.view {
 			data, err = m.runView(state, c)
 		} else {
@@ -290,10 +287,10 @@ func (h *host) watchRequestOf(c *call) (watchRequest, error) {
 }
 
 // answerWatch adds the view's result to a change, and encodes that.
-func (h *host) answerWatch(state any, c *call, r watchRequest, now change) (_ []byte, err error) {
+func answerWatch(invoke invoker, state any, c *call, r watchRequest, now change) (_ []byte, err error) {
 	c.message.Arg = r.Arg
 	if c.message.Method != "" && !now.deleted() {
-		now.Value, err = h.invoke(state, c)
+		now.Value, err = invoke(state, c)
 	}
 	if _, unhandled := errors.AsType[unhandledError](err); unhandled || c.err != nil || codecwait.Is(err) {
 		return nil, err

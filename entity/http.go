@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/persist"
@@ -13,7 +14,7 @@ import (
 
 // adaptToHTTP applies a gateway's rules to one of its calls: a key is the same with and without quotes,
 // and a stored call that is refused is no dead letter. stored may be nil.
-func adaptToHTTP(cmd *persist.Command, stored *inbox.Delivery) {
+func adaptToHTTP(cmd *engine.Command, stored *inbox.Delivery) {
 	cmd.Alias = extension.Unquote(cmd.Key)
 	if stored != nil {
 		stored.IsRefusal = isRefusal

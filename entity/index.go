@@ -110,16 +110,6 @@ func (x *Index[S, V]) Find(ctx context.Context, in *Client[S], q IndexQuery) ite
 
 func (x *Index[S, V]) definition() *index.Definition { return x.of }
 
-func init() {
-	index.ReaderOf = func(x, in any) (*index.Reader, error) {
-		return readerOf(x.(interface{ definition() *index.Definition }).definition(), untyped(in))
-	}
-	index.HasUnique = func(in any) bool {
-		c := untyped(in)
-		return c != nil && slices.ContainsFunc(c.of.indexes, func(d *index.Definition) bool { return d.Unique })
-	}
-}
-
 func readerOf(d *index.Definition, in *client) (*index.Reader, error) {
 	if in == nil || !slices.Contains(in.of.indexes, d) {
 		return nil, fmt.Errorf("%w: %s", ErrNotJoined, d.Type)

@@ -5,11 +5,9 @@ import (
 	"errors"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/index"
-	"github.com/troupe-go/troupe/internal/txoptions"
-	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -25,8 +23,10 @@ func rewriterOf(c *client) index.Rewriter {
 }
 
 // rewriteEntries answers that call. It changes neither the state nor the time of expiry.
-func rewriteEntries(e *incarnation, c *call) error {
-	return e.entity.Handle(persist.Command{}, func(tx *persist.Tx[erased.Box]) ([]byte, error) {
+func rewriteEntries(cmd *command) error {
+	e := cmd.of
+	cmd.bare = true
+	return cmd.handleAs(engine.Command{}, func(_ any, c *call) ([]byte, error) {
 		commands := e.host.indexes.Commands
 		if commands == nil {
 			return nil, unknownMethod(e.host.name, indexMethod)
@@ -35,10 +35,10 @@ func rewriteEntries(e *incarnation, c *call) error {
 		if err != nil {
 			return nil, extension.Unrecorded{Err: err}
 		}
-		txoptions.OfTx(tx).Repeatable()
-		txoptions.OfTx(tx).SetEntries([]store.IndexEntries{entries}, index.Duplicate)
+		engine.TxOf(Ctx{c}).Repeatable()
+		engine.TxOf(Ctx{c}).SetEntries([]store.IndexEntries{entries}, index.Duplicate)
 		return []byte(conflict), nil
-	}, c.reply)
+	})
 }
 
 // wokenByBuild returns the behavior of an entity that a build has started. Unless another message arrives, it

@@ -1,50 +1,46 @@
 package entity
 
 import (
-	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/index"
-	"github.com/troupe-go/troupe/internal/txoptions"
-	"github.com/troupe-go/troupe/persist"
 )
 
-// An indexUpdate adds the changes of an entity's index entries to one command.
-type indexUpdate struct {
-	of      *incarnation
-	seq     int64 // before the command
+// An indexBaseline has an entity's index entries before a method.
+type indexBaseline struct {
 	existed bool
-	before  index.Baseline // nil if the type has no index
+	entries index.Baseline // nil if the type has no index
 }
 
-func beginIndexUpdate(e *incarnation, c *call) indexUpdate {
-	commands := e.host.indexes.Commands
-	if commands == nil {
-		return indexUpdate{of: e}
+func noteEntries(c *command) error {
+	if commands := c.of.host.indexes.Commands; commands != nil {
+		state := c.of.existingState()
+		c.entries = indexBaseline{state != nil, commands.Baseline(c.call.actor.Name(), state)}
 	}
-	seq, _ := e.entity.Seq()
-	state := e.existingState()
-	return indexUpdate{e, seq, state != nil, commands.Baseline(c.actor.Name(), state)}
+	return nil
 }
 
-// finish follows a method that has succeeded. Its error fails the method.
-func (u indexUpdate) finish(tx *persist.Tx[erased.Box], c *call) error {
-	indexes := u.of.host.indexes
-	if c.deleted {
-		txoptions.OfTx(tx).SetEntries(indexes.Guard.Removals(), index.Duplicate)
-		return nil
-	}
-	if u.before == nil || !u.existed && tx.FinalSeq() == u.seq {
-		return nil
-	}
-	changes, err := indexes.Commands.Changes(c.actor.Name(), u.before, u.of.state(tx.State))
+// addEntries adds the entries that a successful method has changed.
+func addEntries(c *command, tx *engine.Tx, err error) error {
+	indexes, id, before := c.of.host.indexes, c.call.actor.Name(), c.entries
 	switch {
-	case err != nil && tx.FinalSeq() == u.seq: // the state was stored before the index, and is not this method's fault
+	case err != nil:
+		return err
+	case c.call.deleted:
+		tx.SetEntries(indexes.Guard.Removals(), index.Duplicate)
+		return nil
+	case before.entries == nil || !before.existed && tx.FinalSeq() == c.before:
+		return nil
+	}
+	changes, err := indexes.Commands.Changes(id, before.entries, c.of.entity.State())
+	switch {
+	case err != nil && tx.FinalSeq() == c.before: // the state was stored before the index, and is not this method's fault
 		return nil
 	case err != nil || len(changes) == 0:
 		return err
 	}
-	txoptions.OfTx(tx).SetEntries(changes, index.Duplicate)
-	if c.scope != nil { // another entity of the transaction may give up the key
+	tx.SetEntries(changes, index.Duplicate)
+	if c.call.scope != nil { // another entity of the transaction may give up the key
 		return nil
 	}
-	return indexes.Commands.CheckKeys(c.actor, c.actor.Name(), changes)
+	return indexes.Commands.CheckKeys(c.call.actor, id, changes)
 }

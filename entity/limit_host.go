@@ -7,9 +7,9 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/limit"
 	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -140,7 +140,7 @@ func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report) limit.Answer {
 	}
 	out := s.Arbiter.Step(now, uids, r)
 	s.Record = out.Record
-	txoptions.Of(c).Repeatable()
+	engine.TxOf(c).Repeatable()
 	if out.Due != 0 {
 		h.tick.After(c, "tick", time.Duration(out.Due-now), None{})
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-
-	"github.com/troupe-go/troupe/internal/extension"
 )
 
 // IDs yields the IDs of a durable type's entities that are stored and not deleted, without activating
@@ -32,7 +30,7 @@ func (t *definition) ids(prefix string) func(context.Context, string) iter.Seq2[
 
 func (c *client) ids(ctx context.Context, prefix, after string) iter.Seq2[string, error] {
 	if c != nil && c.journal != nil {
-		return extension.IDsWithPrefix(ctx, c.journal, prefix, after)
+		return c.journal.IDs(ctx, prefix, after)
 	}
 	return func(yield func(string, error) bool) {
 		if c == nil {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/erased"
-	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/live"
 	"github.com/troupe-go/troupe/internal/statecheck"
 	"github.com/troupe-go/troupe/internal/work"
@@ -38,7 +38,7 @@ type liveEntity struct {
 	used    bool // it has had a message, so that of a move would come too late
 	active  bool // OnActivate has succeeded, and no deletion has followed
 	cleanup func()
-	filled  any // the durable state, if OnActivate has set unstored fields in it
+	filled  bool // OnActivate has set unstored fields of a durable state
 
 	// As of the last call of follow.
 	deleted int64
@@ -73,25 +73,17 @@ func becomeLive(h *host, a *actor.Ctx[Message], durable *incarnation, state any,
 }
 
 // isForLive reports whether a message is a request of a connection, a run of the presence function or a move.
-func isForLive(a *actor.Ctx[Message], m Message) bool {
-	return (m.Method == liveMethod || m.Method == presenceMethod || m.Method == moveMethod) && inbox.Current(a) == nil
-}
+func isForLive(a *actor.Ctx[Message], m Message) bool { return reservedFor(a, &m).live != nil }
 
 func (l *liveEntity) handle(a *actor.Ctx[Message], m Message) (err error) {
-	first := !l.used
-	l.used = true
-	if first && m.Method != moveMethod {
+	if !l.used && m.Method != moveMethod {
+		l.used = true
 		l.host.live.tables.Restart(a.Name(), l.tenure())
 	}
-	switch {
-	case !isForLive(a, m):
+	if handle := reservedFor(a, &m).live; handle != nil {
+		err = handle(l, newCall(l.host.site, a, m))
+	} else {
 		err = l.call(m)
-	case m.Method == liveMethod:
-		l.serve(newCall(l.host.site, a, m))
-	case m.Method == presenceMethod:
-		err = l.present(newCall(l.host.site, a, m))
-	default:
-		arrive(l, m.Arg, first)
 	}
 	created := l.follow()
 	if created && err == nil {
@@ -102,8 +94,8 @@ func (l *liveEntity) handle(a *actor.Ctx[Message], m Message) (err error) {
 
 // follow reacts to a deletion, a creation or an undo since its last call.
 func (l *liveEntity) follow() (created bool) {
-	replaced := l.filled != nil && l.filled != l.durable.state(l.durable.entity.State())
-	if replaced || l.lastDeletion() != l.deleted {
+	undone := l.durable != nil && l.durable.entity.TakeUndone()
+	if undone && l.filled || l.lastDeletion() != l.deleted {
 		l.deactivate()
 	}
 	recreated := l.durable != nil && l.lastDeletion() != l.deleted && l.durable.existingState() != nil
@@ -151,7 +143,7 @@ func (l *liveEntity) call(m Message) error {
 	case l.durable != nil && err != nil:
 		return requeue(l.actor, err)
 	case l.durable != nil:
-		return l.durable.handleAfterLocks(l, l.actor, m)
+		return l.durable.dispatch(l, l.actor, m)
 	case err != nil:
 		newCall(l.host.site, l.actor, m).reply(nil, err)
 	default:
@@ -161,7 +153,7 @@ func (l *liveEntity) call(m Message) error {
 }
 
 // serve gives the table a request of a node with connections.
-func (l *liveEntity) serve(c *call) {
+func (l *liveEntity) serve(c *call) error {
 	r, _, err := liveRequests.Decode(c.message.Arg)
 	if err == nil && len(r.Added) > 0 {
 		err = l.awaitDeletion()
@@ -175,6 +167,7 @@ func (l *liveEntity) serve(c *call) {
 	if err != nil {
 		c.reply(nil, err)
 	}
+	return nil
 }
 
 // awaitDeletion lets an uncommitted deletion end its connections, and no later ones.
@@ -221,10 +214,7 @@ func (l *liveEntity) present(c *call) error {
 		l.memory.run(c, run)
 		return nil
 	}
-	before, _ := l.durable.entity.Seq()
-	err := l.durable.run(c, persist.Command{Name: presenceMethod}, run)
-	l.durable.announce(c, before)
-	return err
+	return (&command{of: l.durable, call: c}).handleAs(engine.Command{Name: presenceMethod}, run)
 }
 
 // mark sets or cancels the marker by which a later owner finds an entity whose list was not empty. It is never
@@ -263,9 +253,7 @@ func (l *liveEntity) activate(callers []string) error {
 		return unhandledError{persist.Portable(fmt.Errorf("OnActivate of %s: %w", c.describe(), err), true)}
 	}
 	l.active = true
-	if l.durable != nil && !reflect.DeepEqual(before, erased.Elem(state)) {
-		l.filled = state
-	}
+	l.filled = l.durable != nil && !reflect.DeepEqual(before, erased.Elem(state))
 	c.succeeded()
 	for _, f := range c.effects {
 		f(l.actor)
@@ -279,15 +267,16 @@ func (l *liveEntity) prepareActivation(c *call) (state any, check *statecheck.Ch
 		c.seq = l.memory.change(l.actor.Name())
 		return l.memory.state, nil, nil
 	}
-	e := l.durable.entity
+	e := &l.durable.entity
+	e.TakeUndone() // an earlier undo does not concern this activation
 	c.seq, _ = e.Seq()
-	state = l.durable.state(e.State())
+	state = e.State()
 	return state, statecheck.New(l.host.of.state, l.host.stateCheck, state), e.Sync()
 }
 
 func (l *liveEntity) deactivate() {
 	cleanup := l.cleanup
-	l.active, l.cleanup, l.filled = false, nil, nil
+	l.active, l.cleanup, l.filled = false, nil, false
 	if cleanup == nil {
 		return
 	}

@@ -63,9 +63,9 @@ func (e *memoryEntity) watch(c *call) {
 			return
 		}
 	case 0 < r.After && r.After < e.deleted:
-		data, err = e.host.answerWatch(e.state, c, r, change{Seq: e.seq, Deleted: e.deleted})
+		data, err = answerWatch(e.host.invoke, e.state, c, r, change{Seq: e.seq, Deleted: e.deleted})
 	default:
-		data, err = e.host.answerWatch(e.state, c, r, change{Seq: e.seq})
+		data, err = answerWatch(e.host.invoke, e.state, c, r, change{Seq: e.seq})
 	}
 	c.reply(data, err)
 }

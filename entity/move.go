@@ -50,10 +50,12 @@ func depart(l *liveEntity) {
 	}
 }
 
-// arrive handles a move. first means that the incarnation has had no other message.
-func arrive(l *liveEntity, data []byte, first bool) {
+// arrive handles a move.
+func arrive(l *liveEntity, c *call) error {
+	first := !l.used
+	l.used = true
 	tables, id := l.host.live.tables, l.actor.Name()
-	m, _, err := moves.Decode(data)
+	m, _, err := moves.Decode(c.message.Arg)
 	if err == nil && m.State != nil {
 		err = restoreState(l, m.State, first)
 	}
@@ -61,7 +63,7 @@ func arrive(l *liveEntity, data []byte, first bool) {
 		reportLost(l, err)
 	}
 	if !first {
-		return
+		return nil
 	}
 	if m.Table != nil {
 		tables.Restore(id, m.Table)
@@ -72,6 +74,7 @@ func arrive(l *liveEntity, data []byte, first bool) {
 	if err := l.activate(nil); err != nil {
 		l.host.warnings.Warn("an entity has moved here and cannot be activated; its next call tries again", "activate", slog.Any("error", err))
 	}
+	return nil
 }
 
 func restoreState(l *liveEntity, moved *movedState, first bool) error {

@@ -16,8 +16,6 @@ func (Op[S, A, R]) of(*S)     {}
 func (ViewOp[S, A, R]) of(*S) {}
 func (PushOp[S, V]) of(*S)    {}
 
-func init() { live.Bind = bindOperations }
-
 // declarationOf calls an Operation with a probe, as bind does. It uses reflection, because an application would compile
 // a typed method for each of its operations.
 func declarationOf(operation any) (*method, *push) {

@@ -7,11 +7,10 @@ import (
 	"runtime/debug"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/engine"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/txn"
-	"github.com/troupe-go/troupe/internal/txoptions"
-	"github.com/troupe-go/troupe/persist"
 )
 
 // A participant is an entity that runs the calls of other entities' transactions, before its actor's current message.
@@ -30,10 +29,10 @@ func (p participant) Sync() {
 
 // Serve implements txn.Entity. If the entity has failed, it then restarts without handling a message.
 func (p participant) Serve(lock *txn.Lock) {
-	var branch txoptions.Branch
+	var branch *engine.Branch
 	err := p.live.prepare()
 	if err == nil {
-		branch, err = txoptions.Open(p.of.entity)
+		branch, err = p.of.entity.Branch()
 	}
 	if err != nil {
 		lock.Decline(err)
@@ -41,35 +40,30 @@ func (p participant) Serve(lock *txn.Lock) {
 	}
 	before, _ := p.of.entity.Seq()
 	p.actor.Label(observe.LockLabel)
-	outcome := lock.Run(p.actor, func(nested txn.Call, scope *txn.Scope) (txoptions.Step, error) {
+	outcome := lock.Run(p.actor, func(nested txn.Call, scope *txn.Scope) (engine.Step, error) {
 		defer p.actor.Label(observe.LockLabel)
 		return p.run(branch, nested, scope)
 	})
 	branch.End(outcome)
-	p.of.announce(&call{actor: p.actor}, before)
+	announce(p.of, p.actor, before)
 }
 
-func (p participant) run(branch txoptions.Branch, n txn.Call, scope *txn.Scope) (txoptions.Step, error) {
+func (p participant) run(branch *engine.Branch, n txn.Call, scope *txn.Scope) (engine.Step, error) {
 	e := p.of
 	method := e.host.of.method(n.Method)
 	if method == nil { // the caller's node declares it, so a deployment is under way and the transaction gives way
-		return txoptions.Step{}, txoptions.ErrUndeclared
+		return engine.Step{}, inbox.ErrUndeclared
 	}
 	m := Message{Method: n.Method, Key: n.Key, Arg: n.Arg, Empties: n.Empties, Caller: n.Caller, Callers: n.Callers}
-	c := &call{site: e.host.site, actor: p.actor, message: m, parent: withoutValues{p.actor}, deadline: scope.Deadline, scope: scope, absent: e.isAbsent()}
-	c.waiting = p.timer
-	return branch.Run(c.parent, e.commandOf(c, nil), func(tx *persist.Tx[erased.Box]) ([]byte, error) {
-		if method.view {
-			return p.invoke(e.state(tx.State), c)
-		}
-		return e.execute(tx, c, p.invoke)
-	})
+	c := &call{site: e.host.site, actor: p.actor, message: m, parent: withoutValues{p.actor}, deadline: scope.Deadline, scope: scope, waiting: p.timer}
+	cmd := &command{of: e, call: c, invoke: p.invoke, bare: method.view}
+	return branch.Run(c.parent, cmd.identify(nil), cmd)
 }
 
 // invoke turns a panic into an error, which undoes the method. A restart would blame the actor's current message.
 func (p participant) invoke(state any, c *call) (data []byte, err error) {
 	defer recoverAsError(p.of.host, c, "method panicked in a transaction", &err)
-	return p.of.host.invoke(state, c)
+	return p.of.invoke(state, c)
 }
 
 // recoverAsError must be deferred. It counts and logs a panic of c, and makes it a temporary error.
@@ -78,7 +72,7 @@ func recoverAsError(h *host, c *call, warning string, err *error) {
 	if v == nil {
 		return
 	}
-	*err = fmt.Errorf("%w: %s of %s panicked: %v%.0w", ErrTemporary, c.message.Method, c.describe(), v, txoptions.ErrAborted)
+	*err = fmt.Errorf("%w: %s of %s panicked: %v%.0w", ErrTemporary, c.message.Method, c.describe(), v, engine.ErrAborted)
 	h.waiters.meter.Failures.Add(1)
 	c.site.warnings.Warn(warning, c.message.Method, slog.Any("error", *err), slog.String("stack", string(debug.Stack())))
 }

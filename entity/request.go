@@ -12,7 +12,6 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/printable"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -105,9 +104,9 @@ func (c *call) request(r request, typ, id string, m Message, done string) TaskID
 		open := openTask{new(store.Receipt), c.site.cancellations()}
 		c.onSuccess = append(c.onSuccess, func() { c.open.add(task, open) })
 		err := messagesOf(typ).Post(tx, id, Message{Method: requestPrefix + m.Method, Arg: encode(requests, r)})
-		txoptions.OfTx(tx).AskReceipt(&store.Receipt{Order: r.Claim == nil})
+		tx.AskReceipt(&store.Receipt{Order: r.Claim == nil})
 		err = cmp.Or(err, messagesOf(c.site.name).Remind(tx, task.reminder(), deliver.At(work.Never), Message{Method: resultPrefix + done}))
-		txoptions.OfTx(tx).AskReceipt(open.reminder)
+		tx.AskReceipt(open.reminder)
 		return err
 	})
 	if !posted {

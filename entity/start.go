@@ -4,30 +4,22 @@ import (
 	"cmp"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
 
-// A hintedOwner passes a hint to persist.RecoverAs.
-type hintedOwner struct {
-	store.Owner
-	hint extension.Hint
-}
-
-func (o hintedOwner) Hint() (store.Owner, extension.Hint) { return o.Owner, o.hint }
-
 func shardOwner(a *actor.Ctx[Message]) (store.Owner, error) { return shard.OwnerOf(a) }
 
-func (h *host) load(a *actor.Ctx[Message], hint extension.Hint) (*persist.Entity[Message, erased.Box], error) {
+func (h *host) load(a *actor.Ctx[Message], hint engine.Hint) (*incarnation, error) {
+	e := &incarnation{host: h, expiry: h.newExpiry()}
 	owner, err := h.ownerOf(a)
 	if err != nil {
-		return nil, err
+		return e, err
 	}
-	return persist.RecoverAs(a, h.journal, hintedOwner{h.indexes.Guard.Before(owner), hint}, a.Name())
+	return e, e.entity.Start(a, h.journal, h.indexes.Guard.Before(owner), a.Name(), hint)
 }
 
 // firstMessage returns the message for which an entity is starting. It is zero in a Sandbox, and for an entity that
@@ -48,7 +40,7 @@ func firstMessage(a *actor.Ctx[Message]) (m Message, stored *inbox.Delivery) {
 }
 
 // hint describes a message. stored is nil unless it comes from the inbox.
-func (h *host) hint(m Message, stored *inbox.Delivery) (hint extension.Hint) {
+func (h *host) hint(m Message, stored *inbox.Delivery) (hint engine.Hint) {
 	prefix, name := splitMethod(m.Method)
 	method := h.of.method(name)
 	if method == nil || method.view {

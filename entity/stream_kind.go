@@ -10,13 +10,13 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/shardlayout"
 	"github.com/troupe-go/troupe/internal/stream"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -74,13 +74,13 @@ func (k *streamKind) takeBatch(s *stream.State, c Ctx, b stream.Batch) (None, er
 	if err != nil {
 		return None{}, extension.Unrecorded{Err: err}
 	}
-	txoptions.Of(c).Repeatable()
+	engine.TxOf(c).Repeatable()
 	if fresh {
 		c.Emit(b)
 	}
 	if drop.Through > 0 { // from here on only the snapshot has the state
 		s.Bytes, s.Dropped = s.Bytes-drop.Bytes, drop.Through
-		txoptions.Of(c).Prune(drop.Through)
+		engine.TxOf(c).Prune(drop.Through)
 	}
 	return None{}, nil
 }

@@ -39,9 +39,8 @@ func Interruptible() Option { return func(o *settings) { o.retry.Interruptible =
 // Uninterruptible undoes [Interruptible] for one step of a workflow that has made that its default.
 func Uninterruptible() Option { return func(o *settings) { o.retry.Interruptible = false } }
 
-func init() {
-	work.Option = func(change func(*work.Policy)) any { return Option(func(o *settings) { change(&o.retry) }) }
-}
+// RetryPolicy is for work.Option.
+func (s *settings) RetryPolicy() *work.Policy { return &s.retry }
 
 func apply(options []Option) settings {
 	s := settings{Options: new(persist.Options)}

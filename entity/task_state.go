@@ -11,7 +11,6 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -249,7 +248,7 @@ func (t taskCall) conclude(value []byte, failure error) error {
 		t.AfterCommit(func(context.Context) { t.monitor.GaveUp() })
 	}
 	err := messagesOf(r.Type).Post(outbox, string(r.Entity), r.result(codecName(t.kind.codec), value, failure))
-	txoptions.OfTx(t.call.tx).AskReceipt(&store.Receipt{Order: true})
+	t.call.tx.AskReceipt(&store.Receipt{Order: true})
 	return err
 }
 

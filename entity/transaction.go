@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/engine"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/txn"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -54,46 +55,67 @@ func isTransaction(t *definition, name string) bool {
 	return m != nil && m.transaction
 }
 
-// transact handles such a message. live is nil unless the entity has one.
-func transact(e *incarnation, live *liveEntity, a *actor.Ctx[Message], m Message) error {
-	t := e.host.transactions.Begin(txn.Key{Type: e.host.name, ID: a.Name()}, m.MessageName(), participant{e, live, a, m.timer})
-	for {
-		err := executeOnce(t, e, live, newCall(e.host.site, a, m))
-		if !errors.Is(err, txoptions.ErrAgain) {
-			return err
-		}
+// admitTransactions begins the transaction of such a message. Before any other, it serves those that wait for the entity.
+func admitTransactions(c *command, a *actor.Ctx[Message], m *Message) {
+	h := c.of.host
+	own := txn.Key{Type: h.name, ID: a.Name()}
+	if isTransaction(h.of, m.Method) {
+		c.transaction = h.transactions.Begin(own, m.MessageName(), participant{c.of, c.live, a, m.timer})
+		c.of.entity.ExpectUndo()
+	} else if h.lockRequests.Load() > 0 && !m.Timer { // they could no longer cancel that timer
+		h.transactions.Locks.Serve(own, participant{c.of, c.live, a, nil})
 	}
 }
 
-func executeOnce(t *txn.Transaction, e *incarnation, live *liveEntity, c *call) error {
-	if err := live.prepare(); err != nil { // before any lock, because OnActivate may call a participant
-		return requeue(c.actor, err)
-	}
-	x := t.Execute(c.deadline)
-	defer x.Release()
-	if timer := c.message.timer; timer != nil && timer.ended {
+// errTimerEnded drops the message of a [sourceTimer].
+var errTimerEnded = errors.New("the timer has ended")
+
+func beginExecution(c *command) error {
+	if c.transaction == nil {
 		return nil
 	}
-	c.execution, c.scope, c.deadline = x, x.Scope, x.Scope.Deadline
-	return e.dispatch(live, c)
+	if err := c.live.prepare(); err != nil { // before any lock, because OnActivate may call a participant
+		return requeue(c.call.actor, err)
+	}
+	x := c.transaction.Execute(c.call.deadline)
+	c.execution, c.call.scope, c.call.deadline = x, x.Scope, x.Scope.Deadline
+	if timer := c.call.message.timer; timer != nil && timer.ended {
+		return errTimerEnded
+	}
+	if err := c.live.prepare(); err != nil {
+		return requeue(c.call.actor, err)
+	}
+	return nil
 }
 
-// An execution is a *txn.Execution, and a scope a *txn.Scope, hidden from the compiler of an application's packages.
-type (
-	execution interface {
-		Locked() bool
-		Conclude(command txoptions.Options, err error) error
+func requireLocks(c *command) error {
+	if c.execution != nil && !c.execution.Locked() {
+		return ErrTemporary // concludeExecution has the cause
 	}
-	scope interface {
-		Call(ctx context.Context, k txn.Key, find txn.Locator, c txn.Call) ([]byte, error)
+	return nil
+}
+
+func endExecution(c *command) {
+	if c.execution != nil {
+		c.execution.Release()
+		c.execution = nil
 	}
-)
+}
+
+// A scope is a *txn.Scope, hidden from the compiler of an application's packages.
+type scope interface {
+	Call(ctx context.Context, k txn.Key, find txn.Locator, c txn.Call) ([]byte, error)
+}
 
 // concludeExecution returns the error of a transaction's method. A timer that has given way is set again.
-func concludeExecution(c *call, err error) error {
-	err = c.execution.Conclude(txoptions.OfTx(c.tx), err)
-	if timer := c.message.timer; timer != nil && !timer.repeats && errors.Is(err, txoptions.ErrGaveWay) {
-		_ = c.actor.Schedule(timer.name, txoptions.RetryAfter(time.Since(timer.due)), c.message) // fails only if the entity is stopping
+func concludeExecution(cmd *command, tx *engine.Tx, err error) error {
+	if cmd.execution == nil {
+		return err
+	}
+	c := cmd.call
+	err = cmd.execution.Conclude(tx, err)
+	if timer := c.message.timer; timer != nil && !timer.repeats && errors.Is(err, inbox.ErrGaveWay) {
+		_ = c.actor.Schedule(timer.name, inbox.RetryAfter(time.Since(timer.due)), c.message) // fails only if the entity is stopping
 	}
 	return err
 }
@@ -160,11 +182,11 @@ func askUntilRun(ctx context.Context, to *client, id string, m Message) ([]byte,
 	}
 	for {
 		data, err := actor.Ask(ctx, to.ref(id), m)
-		if !errors.Is(err, txoptions.ErrGaveWay) {
+		if !errors.Is(err, inbox.ErrGaveWay) {
 			return data, withTimeout(ctx, err)
 		}
 		select {
-		case <-time.After(txoptions.RetryAfter(time.Since(began))):
+		case <-time.After(inbox.RetryAfter(time.Since(began))):
 		case <-ctx.Done():
 			return nil, &actor.AskError{To: to.ref(id).String(), Request: m.Method, Err: ctx.Err(), Fate: actor.NotHandled, Waited: err.Error()}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/accept"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/index"
 )
 
@@ -63,7 +64,7 @@ func bind[S, A, R any](to *entity.Client[S], op entity.Op[S, A, R]) operation {
 
 func (a *API) addOperation(verb, path string, op operation, options []Option) {
 	r := &route{call: op.call, result: schemaOf(op.result), accepts: op.durable, keyed: op.durable, async: op.durable, repeatable: op.durable}
-	r.unique = index.HasUnique(op.client)
+	r.unique = extension.Of[index.Resolver](entity.Ctx{}).HasUnique(op.client)
 	r.serveWrite(op.argument, func(ctx context.Context, x *exchange, arg any) error {
 		if x.prefersAsync() {
 			if err := op.store(fromHTTP(ctx), x.id, arg); err == nil {

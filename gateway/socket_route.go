@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/live"
 )
 
@@ -50,7 +51,7 @@ type socketOperation struct {
 
 func (a *API) addSocket(path string, client any, operations []any, options []Option) {
 	r := &route{pattern: http.MethodGet + " " + path, takes: reflect.TypeFor[entity.None](), argument: noneSchema, result: noneSchema}
-	binding, err := live.Bind(client, operations)
+	binding, err := extension.Of[live.Binder](entity.Ctx{}).Bind(client, operations)
 	if err != nil {
 		r.refuse(err.Error())
 	}

@@ -28,7 +28,7 @@ type runLister interface {
 // undeclaredOf returns the workflows that have unfinished runs although no member declares them.
 func undeclaredOf(n *troupe.Node) map[string]runLister {
 	listers := map[string]runLister{}
-	for name, l := range runhook.Undeclared(n) {
+	for name, l := range runhook.Of(workflow.Ctx{}).Undeclared(n) {
 		listers[name] = l.(runLister)
 	}
 	return listers

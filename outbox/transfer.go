@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/internal/txoptions"
 )
 
 // These names are stored.
@@ -30,8 +30,8 @@ type transfer struct {
 
 // run deletes the previous batch and sends the next. Rows that are held until after a time stay.
 func (t transfer) run(s *relayState, c entity.Ctx, at time.Time) (none entity.None, err error) {
-	txoptions.Of(c).Repeatable()
-	txoptions.Of(c).AllowLarge()     // interceptors may add metadata to each message
+	engine.TxOf(c).Repeatable()
+	engine.TxOf(c).AllowLarge()      // interceptors may add metadata to each message
 	if err := c.Sync(); err != nil { // until then, the previous batch may be lost
 		return none, err
 	}
@@ -80,7 +80,7 @@ func (t transfer) admit(c entity.Ctx, batch []message) (admitted []message, _ er
 // post adds the messages to the method's commit. A refusal that admit could not foresee fails all of it.
 func (t transfer) post(c entity.Ctx, batch []message) (tokens []string, _ error) {
 	for _, m := range batch {
-		if refusal := extension.Post(c, m.call.Type, m.entity, entity.Message{Method: m.call.Method, Arg: m.call.Arg, Caller: m.caller}); refusal != nil {
+		if refusal := extension.Of[extension.Mail](c).Post(m.call.Type, m.entity, entity.Message{Method: m.call.Method, Arg: m.call.Arg, Caller: m.caller}); refusal != nil {
 			err := t.table.hold(c, &m, refusal)
 			return nil, cmp.Or(err, refusal)
 		}

@@ -10,43 +10,45 @@
 package persist
 
 import (
-	"fmt"
-
-	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/observe"
 )
 
 // Errors that errors.Is recognizes on every node.
 const (
 	// ErrNoJournal means that the node has no store, or one that is not a store.Journal.
-	ErrNoJournal = actor.Error("persist: troupe.Config.Store is nil or does not implement store.Journal")
+	ErrNoJournal = engine.ErrNoJournal
 	// ErrKeyReused means that an idempotency key was already used for a different command.
-	ErrKeyReused = actor.Error("persist: idempotency key reused with a different command")
+	ErrKeyReused = engine.ErrKeyReused
 	// ErrTooLarge rejects a command with an event, state or reply over 1 MiB, or 4 MiB of events.
-	ErrTooLarge = actor.Error("persist: too large")
+	ErrTooLarge = engine.ErrTooLarge
 	// ErrGap means that the events after a cursor were pruned or deleted.
-	ErrGap = actor.Error("persist: events after the cursor are no longer stored")
+	ErrGap = engine.ErrGap
 	// ErrUnjournaled fails a command that changes event-sourced state other than through Emit. It is
 	// detected only with troupe.Config.Roundtrip, and in an entity.Sandbox.
-	ErrUnjournaled = actor.Error("persist: event-sourced state was changed without Emit")
+	ErrUnjournaled = engine.ErrUnjournaled
 	// ErrUnreadable means that an entity's stored data has a gap, is damaged or is of unknown type.
-	ErrUnreadable = actor.Error("persist: unreadable stored data")
+	ErrUnreadable = engine.ErrUnreadable
 )
 
 // WaitUnknownField is the kind of the entries in troupe.Node.Why for fields that hold stored data
 // and that this version of the program does not declare.
 const WaitUnknownField = observe.WaitUnknownField
 
-// A RecoveryError names the record that stopped a recovery. It is an [ErrUnreadable].
-type RecoveryError struct {
-	Type, ID string
-	Seq      int64
-	Err      error
-}
+// A RecoveryError names the record that stopped a recovery, in its fields Type, ID and Seq. It is an [ErrUnreadable], and wraps its field Err.
+type RecoveryError = engine.RecoveryError
 
-func (e *RecoveryError) Error() string {
-	return fmt.Sprintf("recover %s %.80q at sequence number %d: %v", e.Type, e.ID, e.Seq, e.Err)
-}
+// ErrTemporary, wrapped in a handler's error, keeps that error from being stored under the
+// command's key. A retry then runs the handler again, and a durable message waits for up to 24 h.
+// In the error of a codec, it makes stored work wait until the codec is back.
+const ErrTemporary = engine.ErrTemporary
 
-// Unwrap returns ErrUnreadable and the cause.
-func (e *RecoveryError) Unwrap() []error { return []error{ErrUnreadable, e.Err} }
+// Temporary reports whether a handler failed on a timeout, an unanswered ask, a full backlog or an
+// [ErrTemporary]. Such an error is not stored, so that a retry with the same key runs the handler
+// again.
+func Temporary(err error) bool { return engine.Temporary(err) }
+
+// Portable returns a handler's error in a form that other nodes understand. If it is [Temporary], or
+// temporary is set, it matches ErrTemporary there too. An error whose methods panic, as those of a
+// nil pointer do, is replaced by one that says so. It is extension API.
+func Portable(err error, temporary bool) (portable error) { return engine.Portable(err, temporary) }

@@ -18,7 +18,6 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
 	"github.com/troupe-go/troupe/internal/lattice"
-	"github.com/troupe-go/troupe/internal/reserved"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 )
 
@@ -72,7 +71,8 @@ type options struct {
 	reserved bool
 }
 
-func init() { reserved.Option = Option(func(o *options) { o.reserved = true }) }
+// AllowReserved lets Troupe's own packages use the names that begin with "troupe.".
+func (o *options) AllowReserved() { o.reserved = true }
 
 // TTL makes the key expire when it has not been updated for d, which must be well above the
 // difference between the nodes' clocks. It then reads as empty. Zero means no expiry. An update

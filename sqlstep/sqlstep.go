@@ -54,7 +54,7 @@ func Do[R any](w workflow.Ctx, name string, f func(ctx context.Context, tx *sql.
 // step's transaction. The default is that of the database's role. SQLite is always serializable.
 // sql.LevelWriteCommitted and sql.LevelLinearizable stall the run.
 func Isolation(level sql.IsolationLevel) entity.Option {
-	return work.Option(func(p *work.Policy) { p.Isolation = int(level) }).(entity.Option)
+	return work.Option[entity.Option](func(p *work.Policy) { p.Isolation = int(level) })
 }
 
 func transact(ctx context.Context, db *sql.DB, f func(steps.Tx) error) error {

@@ -10,11 +10,11 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/stream"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -70,7 +70,7 @@ func (c command) store(e storedEvent) {
 
 // rewrite replaces the log.
 func (c command) rewrite(log []event) {
-	txoptions.Of(c.c).Truncate()
+	engine.TxOf(c.c).Truncate()
 	for _, e := range log {
 		c.store(encodeEvent(e))
 	}
@@ -290,7 +290,7 @@ func (c command) erase() {
 
 // finish stores the end of the run.
 func (c command) finish(e *finished) error {
-	txoptions.Of(c.c).AllowLarge() // each parent gets the result
+	engine.TxOf(c.c).AllowLarge() // each parent gets the result
 	c.emit(e)
 	c.mark()
 	c.m.kind.timer.Remind(c.c, timerReminder, deliver.After(c.m.declared.Load().retention), none)

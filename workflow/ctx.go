@@ -54,6 +54,9 @@ func (w Ctx) Version() int {
 
 // Value lets entity.Caller read the caller that started the run. A Ctx has no other values.
 func (w Ctx) Value(key any) any {
+	if key == (extension.InternalsKey{}) {
+		return runHook{}
+	}
 	if key != (extension.CallerKey{}) {
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
@@ -79,7 +78,7 @@ func (m mail) withdraw(ctx context.Context, steps []*step) (states map[*step]cal
 	}
 	for to, theirs := range unanswered {
 		err = errors.Join(err, m.service().Withdraw(ctx, to.typ, to.id, func(message *store.Message) bool {
-			task := entity.TaskID(extension.RequestID(message.Data))
+			task := entity.TaskID(inbox.RequestID(message.Data))
 			i := slices.IndexFunc(theirs, func(s *step) bool { return s.call().Task == task })
 			if i >= 0 {
 				states[theirs[i]] = calleeState{missing: true, withdrawn: true}

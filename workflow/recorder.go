@@ -7,8 +7,8 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/extension"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -128,7 +128,7 @@ func stall(problem error, complete bool) *stalled {
 }
 
 func (r recorder) news(claim work.Claim, known int) news {
-	txoptions.Of(r.c).Repeatable() // a stored reply would keep the events for an hour after a deletion
+	engine.TxOf(r.c).Repeatable() // a stored reply would keep the events for an hour after a deletion
 	if r.h.executions.holder() != claim || known > len(r.h.log) {
 		return news{}
 	}
@@ -137,7 +137,7 @@ func (r recorder) news(claim work.Claim, known int) news {
 
 // recordLocal is record for a localReport. It does nothing if the shard has moved away from the execution.
 func (r recorder) recordLocal(claim work.Claim, number uint64) (news, error) {
-	txoptions.Of(r.c).Repeatable()
+	engine.TxOf(r.c).Repeatable()
 	l := r.m.listeners.of(claim)
 	if l == nil {
 		return news{}, nil
@@ -269,7 +269,7 @@ func (r recorder) begin(e *began) {
 		e.Due = max(e.Due, r.at) // so that even a wait of no length takes what has arrived
 	}
 	if call := &e.Call; call.Type != "" {
-		txoptions.Of(r.c).AllowLarge() // each request has the run's ID several times
+		engine.TxOf(r.c).AllowLarge() // each request has the run's ID several times
 		extension.ActAs(r.c, r.h.start.Caller)
 		call.Task = entity.SendEncoded(r.c, entity.Encoded{Type: call.Type, Method: call.Method, Arg: call.Arg}, call.ID, r.m.kind.answered)
 		call.Arg = nil

@@ -8,9 +8,9 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -276,6 +276,6 @@ func (r relatives) end(s *step, result ended) {
 	e := *s.end
 	e.Task = s.call().Task
 	if r.m.listeners.of(r.h.executions.holder()).offer(answer{&e, r.h.generation, s.end.index}) {
-		txoptions.Of(r.c).Linger()
+		engine.TxOf(r.c).Linger()
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/work"
 )
 
-func init() { runhook.Workflow = runHook{} }
+var _ runhook.Workflow = runHook{}
 
 // runHook implements runhook.Workflow.
 type runHook struct{}
@@ -73,6 +73,14 @@ func (runHook) EncodeStart(workflow, input any) (entity.Encoded, error) {
 		return entity.Encoded{}, err
 	}
 	return def.runs.encodeStart(startRequest{Input: data, Empties: def.inputs.Empties(input)})
+}
+
+func (runHook) Undeclared(n work.Node) map[string]any {
+	lists := map[string]any{}
+	for _, w := range watchUndeclared(n).latest() {
+		lists[w.name] = storedRuns{listing{n, TypePrefix + w.name}}
+	}
+	return lists
 }
 
 func (runHook) Stall(err error) error { return unstorable{err} }

@@ -104,7 +104,7 @@ type scheduling command
 // ensure sets the reminder if it is missing or outdated, and returns its occurrence.
 func (s scheduling) ensure(proposed occurrence) (occurrence, error) {
 	var stored occurrence
-	data, err := extension.ReminderArgument(s.c, scheduleReminder)
+	data, err := extension.Of[extension.Mail](s.c).ReminderArgument(scheduleReminder)
 	if data != nil {
 		_, err = occurrences.Decode(data, &stored)
 	}

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/stream"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 )
@@ -73,7 +73,7 @@ func (s streams) open(stored storedEvent) (token int64, _ error) {
 	if !valid {
 		return 0, store.ErrBadArgument
 	}
-	txoptions.Of(s.c).Repeatable()
+	engine.TxOf(s.c).Repeatable()
 	step, last := h.steps[e.Step], h.streams[e.Stream][e.Step]
 	switch {
 	case h.executions.holder().Token != e.Claim || h.start.Turn != e.Turn || step.done() || e.Attempt <= step.failures():

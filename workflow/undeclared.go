@@ -15,7 +15,6 @@ import (
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/pace"
 	"github.com/troupe-go/troupe/internal/printable"
-	"github.com/troupe-go/troupe/internal/runhook"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 )
@@ -28,16 +27,6 @@ const (
 	undeclaredEvery   = 5 * time.Second
 	undeclaredTimeout = 10 * time.Second
 )
-
-func init() {
-	runhook.Undeclared = func(n work.Node) map[string]any {
-		lists := map[string]any{}
-		for _, w := range watchUndeclared(n).latest() {
-			lists[w.name] = storedRuns{listing{n, TypePrefix + w.name}}
-		}
-		return lists
-	}
-}
 
 // storedRuns lists the runs of a workflow that the node need not have joined.
 type storedRuns struct{ listing }

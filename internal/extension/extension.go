@@ -30,12 +30,6 @@ type Pending interface {
 // It is applied as it is.
 type ExactEvent interface{ EqualsDecodedForm() }
 
-// A Hint describes the message for which an entity is started.
-type Hint struct {
-	Key string // its idempotency key, whose result is read with the state
-	New bool   // see Creator
-}
-
 // NextKey is a key of an actor's context. The value, which only the actor may ask for, is a [Next] or nil.
 type NextKey struct{}
 
@@ -45,12 +39,3 @@ type Next struct{ Message, Receipt any }
 // MoveMessage is the MessageName of what an entity tells itself, while it stops, for its next incarnation. Package shard
 // delivers it before all of that entity's other messages, and at most once.
 const MoveMessage = "troupe.move:"
-
-// A StateCodec converts an entity's state as package persist does for a snapshot. It takes and returns pointers.
-type StateCodec interface {
-	EncodeState(state any) (name string, data []byte, err error)
-	DecodeState(name string, data []byte) (state any, unknownFields []string, err error)
-}
-
-// StateCodecOf returns that of a persist.Model[erased.Box]. Package persist sets it when it is initialized.
-var StateCodecOf func(model any) (StateCodec, error)

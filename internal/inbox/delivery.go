@@ -13,7 +13,7 @@ import (
 
 // A Delivery is one attempt to handle a durable message. It is the message's receipt in the mailbox.
 //
-// Package persist calls Begin before the handler, Acknowledge or Fail after it, and Settle once
+// The engine calls Begin before the handler, Acknowledge or Fail after it, and Settle once
 // everything that the handler saw is durable.
 type Delivery struct {
 	*store.Message

@@ -12,7 +12,6 @@ import (
 	"github.com/troupe-go/troupe/internal/codecwait"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/schedule"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -50,10 +49,10 @@ func (q *Queue) excused(d *Delivery) bool {
 		q.service.audit.request()
 		return true
 	}
-	if errors.Is(d.err, txoptions.ErrUndeclared) {
+	if errors.Is(d.err, ErrUndeclared) {
 		return age < q.limits.RollOut
 	}
-	if codecwait.Is(d.err) || errors.Is(d.err, txoptions.ErrGaveWay) {
+	if codecwait.Is(d.err) || errors.Is(d.err, ErrGaveWay) {
 		return true
 	}
 	return !d.final && errors.Is(d.err, store.ErrBacklog) && age < maxBackpressure
@@ -101,10 +100,10 @@ func (q *Queue) fail(d *Delivery) (_ outcome, passed bool) {
 
 // excuse is fail for a failure that uses no attempt.
 func (q *Queue) excuse(d *Delivery, n note, age time.Duration) (_ outcome, passed bool) {
-	m, gaveWay := *d.Message, errors.Is(d.err, txoptions.ErrGaveWay)
+	m, gaveWay := *d.Message, errors.Is(d.err, ErrGaveWay)
 	delay := min(max(age/4, time.Second), longestWait)
 	if gaveWay {
-		delay = txoptions.RetryAfter(age)
+		delay = RetryAfter(age)
 	} else {
 		q.service.warnings.Warn("durable message cannot be handled yet; waiting", m.Type, attributes(m, n.text)...)
 	}

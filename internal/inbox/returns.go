@@ -4,11 +4,15 @@ import (
 	"context"
 	"crypto/rand"
 	"math"
+	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
 )
 
 // lateCommit is how long after a dead letter with a higher ID another one may still appear.
@@ -31,8 +35,27 @@ func (s *Service) AnswerDeadLetters(answer func(store.Message) (_ store.Message,
 }
 
 // isRequest reports whether a sweep, perhaps of another node, replaces a dead letter.
-func isRequest(dead *store.Message) bool {
-	return extension.RequestID != nil && extension.RequestID(dead.Data) != ""
+func isRequest(dead *store.Message) bool { return RequestID(dead.Data) != "" }
+
+// An entityCall is the start of an entity.Message.
+type entityCall struct {
+	Method string
+	Arg    []byte
+}
+
+var entityCalls = wire.MustProtocol[entityCall](wire.Message("call", entityCall{}))
+
+// RequestID returns the entity.TaskID of the request in a stored message's Data, or "".
+func RequestID(data []byte) string {
+	call, err := entityCalls.Decode(data, nil)
+	if err != nil || !strings.HasPrefix(call.Method, work.RequestPrefix) {
+		return ""
+	}
+	var r work.Request[string]
+	if err := cbor.Unmarshal(call.Arg, &r); err != nil {
+		return ""
+	}
+	return r.ID
 }
 
 // request starts a sweep, unless one is running.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/erased"
 	"github.com/troupe-go/troupe/internal/statecheck"
-	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -49,7 +49,7 @@ func (d *Definition) entries(id string, state any) (e store.IndexEntries, err er
 	}
 	e.Value, err = d.Codec.Append(valueHeader(id), value)
 	if err == nil && len(e.Value) > store.MaxIndexValue {
-		err = fmt.Errorf("%w: a value of %d bytes, limit %d", persist.ErrTooLarge, len(e.Value), store.MaxIndexValue)
+		err = fmt.Errorf("%w: a value of %d bytes, limit %d", engine.ErrTooLarge, len(e.Value), store.MaxIndexValue)
 	}
 	return e, err
 }
@@ -64,14 +64,14 @@ func encodeKeys(keys [][]any) ([]string, error) {
 		case key == "":
 			return nil, fmt.Errorf("key %d has no parts", i)
 		case len(key) > store.MaxIndexKey:
-			return nil, fmt.Errorf("%w: a key of %d bytes, limit %d", persist.ErrTooLarge, len(key), store.MaxIndexKey)
+			return nil, fmt.Errorf("%w: a key of %d bytes, limit %d", engine.ErrTooLarge, len(key), store.MaxIndexKey)
 		}
 		encoded[i] = key
 	}
 	slices.Sort(encoded)
 	encoded = slices.Compact(encoded)
 	if len(encoded) > store.MaxIndexKeys {
-		return nil, fmt.Errorf("%w: %d keys, limit %d", persist.ErrTooLarge, len(encoded), store.MaxIndexKeys)
+		return nil, fmt.Errorf("%w: %d keys, limit %d", engine.ErrTooLarge, len(encoded), store.MaxIndexKeys)
 	}
 	return encoded, nil
 }

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
@@ -20,13 +20,13 @@ type Host struct {
 	Guard    *Guard
 	Commands *Commands // nil without a declared index
 
-	node    persist.Node
+	node    engine.Node
 	readers []*Reader
 	stop    context.CancelFunc
 }
 
 // NewHost does no I/O.
-func NewHost(n persist.Node, typ string, declared []*Definition) (*Host, error) {
+func NewHost(n engine.Node, typ string, declared []*Definition) (*Host, error) {
 	ring := store.Ring{Cluster: n.Name(), Type: typ}
 	records := newCatalog(n.Store(), ring)
 	h := &Host{node: n, Guard: &Guard{catalog: records, declared: declared, turn: make(chan struct{}, 1)}}

@@ -23,13 +23,11 @@ type Reader struct {
 	builder *builder
 }
 
-// Package entity sets these when it is initialized. They take an *entity.Index and an *entity.Client.
-var (
-	// ReaderOf returns the reader of an index.
-	ReaderOf func(index, client any) (*Reader, error)
-	// HasUnique reports whether a type has a unique index.
-	HasUnique func(client any) bool
-)
+// A Resolver takes an *entity.Index and an *entity.Client; see extension.Of.
+type Resolver interface {
+	ReaderOf(index, client any) (*Reader, error)
+	HasUnique(client any) bool
+}
 
 // An Entry is an entity.IndexEntry.
 type Entry struct {

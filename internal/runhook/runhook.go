@@ -1,4 +1,4 @@
-// Package runhook has what packages sqlstep and outbox need of package workflow beyond its API.
+// Package runhook has what packages sqlstep, outbox and manage need of package workflow beyond its API.
 package runhook
 
 import (
@@ -7,11 +7,18 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/extension"
 	"github.com/troupe-go/troupe/internal/work"
 )
 
-// Workflow is set when package workflow is initialized, and never changes.
-var Workflow interface {
+// Of takes any workflow.Ctx.
+func Of(w extension.Values) Workflow { return extension.Of[Workflow](w) }
+
+// Workflow has the internals of package workflow.
+type Workflow interface {
+	// Undeclared returns the workflows that have unfinished runs although no member declares them, by name, as last seen
+	// by n. Each value has the methods List and Find of a workflow.Manager. The first call starts the search.
+	Undeclared(n work.Node) map[string]any
 	// Step describes a step that the workflow.Ctx w is about to perform. Only the workflow's defaults may make
 	// it Interruptible. Invalid options, or a result without a codec, stall the run.
 	Step(w any, name string, result erased.Type, options []entity.Option) Step

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/txoptions"
-	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/internal/engine"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -66,7 +66,7 @@ func (x *Execution) prepare(k Key, owner troupe.ID, c *Call) (q question, refuse
 	case x.closed || x.failure != nil:
 		return q, &reply{Setback: cmp.Or(x.failure, &setback{failTemporarily, k, "the execution has ended"})}
 	case c != nil && x.writes[k] == nil && len(x.writes)+1 == maxEntities:
-		x.rejection = fmt.Errorf("%w: a transaction has at most %d entities", persist.ErrTooLarge, maxEntities)
+		x.rejection = fmt.Errorf("%w: a transaction has at most %d entities", engine.ErrTooLarge, maxEntities)
 		return q, &reply{Error: wire.AppendError(nil, x.rejection)}
 	case c != nil && x.writes[k] == nil:
 		x.writes[k] = new(store.Write)
@@ -120,8 +120,8 @@ func (x *Execution) record(k Key, r *reply, changes int) {
 	if w.Entity == "" {
 		w.Tenure, w.Entity, w.After = r.Write.Tenure, r.Write.Entity, r.Write.After
 	}
-	txoptions.Merge(w, *r.Write)
-	if size := txoptions.Size(w); size > maxBytes {
+	engine.MergeWrite(w, *r.Write)
+	if size := engine.WriteSize(w); size > maxBytes {
 		x.failure = &setback{rejectAsTooLarge, k, fmt.Sprintf("writes of %d bytes, limit %d", size, maxBytes)}
 	}
 	if r.Error != nil && x.changes > changes { // only its own changes are undone, and not those of its calls
@@ -133,7 +133,7 @@ func (x *Execution) record(k Key, r *reply, changes int) {
 }
 
 // Conclude follows the method, and tells its command how to go on. It returns the command's error.
-func (x *Execution) Conclude(command txoptions.Options, err error) error {
+func (x *Execution) Conclude(command *engine.Tx, err error) error {
 	x.fail(x.Scope.close())
 	x.close()
 	late := !time.Now().Before(x.limit)
@@ -158,18 +158,18 @@ func (x *Execution) close() {
 	x.closed = true
 }
 
-func (x *Execution) retreat(command txoptions.Options) error {
-	x.releaseOthers(txoptions.Outcome{Verdict: txoptions.Aborted}, nil)
+func (x *Execution) retreat(command *engine.Tx) error {
+	x.releaseOthers(engine.Outcome{Verdict: engine.Aborted}, nil)
 	switch x.failure.Remedy {
 	case runAgain:
 		x.of.meter.LockRefusals.Add(1)
-		command.RunAgain()
+		command.Again()
 	case giveWay:
 		return x.yield()
 	case awaitDeployment:
-		return fmt.Errorf("%w: %w", x.yield(), txoptions.ErrUndeclared)
+		return fmt.Errorf("%w: %w", x.yield(), inbox.ErrUndeclared)
 	case rejectAsTooLarge:
-		return fmt.Errorf("%w: %v", persist.ErrTooLarge, x.failure)
+		return fmt.Errorf("%w: %v", engine.ErrTooLarge, x.failure)
 	case failTemporarily:
 	}
 	return x.failure.temporary()
@@ -180,52 +180,47 @@ func (x *Execution) yield() error {
 	x.of.meter.Yields.Add(1)
 	x.of.service.obstacles.note(x.failure.About, x.of.name, x.failure)
 	x.of.service.yielding.note(x.of.own, x.of.name, x.failure)
-	return persist.Portable(fmt.Errorf("%w at %v", txoptions.ErrGaveWay, x.failure), true)
+	return engine.Portable(fmt.Errorf("%w at %v", inbox.ErrGaveWay, x.failure), true)
 }
 
-// Commit implements [txoptions.Transaction].
-func (x *Execution) Commit(own store.Write, keep bool) (_ txoptions.Outcome, rejection error) {
+// Commit implements [engine.Transaction].
+func (x *Execution) Commit(own store.Write, keep bool, send engine.Sender) (outcome engine.Outcome, rejection error) {
 	g := new(group)
 	g.add(x.id, x.of.own, own, true)
 	for k, w := range x.writes {
 		g.add(x.id, k, *w, keep)
 	}
-	rejection = g.check()
+	var err error
+	outcome.Verdict, rejection = engine.Aborted, g.check()
 	if rejection == nil {
-		x.of.service.commits.commit(g)
-		rejection = g.rejection()
+		outcome, err = send(g.writes)
+		rejection = g.refuse(err)
 	}
 	if rejection != nil && keep {
-		return txoptions.Outcome{}, rejection
+		return outcome, rejection
 	}
-	x.of.aborted = cmp.Or(rejection, g.err)
-	outcome := txoptions.Outcome{Execution: x.id, Verdict: txoptions.InDoubt, Writer: g.writer, Batch: g.number}
-	switch {
-	case x.of.aborted == nil:
-		outcome.Verdict = txoptions.Committed
-		x.of.meter.Commit.Add(g.took)
+	x.of.aborted = cmp.Or(rejection, err)
+	if outcome.Verdict == engine.Committed {
 		x.of.service.obstacles.clear(g.keys)
 		x.of.service.yielding.clear(g.keys[:1])
-	case rejection != nil || store.Refused(g.err):
-		outcome.Verdict = txoptions.Aborted
 	}
 	others := outcome
 	if !keep {
-		others.Verdict = txoptions.Aborted
+		others.Verdict = engine.Aborted
 	}
 	x.releaseOthers(others, g.refused)
 	return withRefusal(outcome, g.refused[x.of.own]), nil
 }
 
 // withRefusal adds the error of an entity's own write, which may be nil.
-func withRefusal(o txoptions.Outcome, err error) txoptions.Outcome {
+func withRefusal(o engine.Outcome, err error) engine.Outcome {
 	if err != nil && !errors.Is(err, store.ErrAborted) {
-		o.Verdict = txoptions.Refused
+		o.Verdict = engine.Refused
 	}
 	return o
 }
 
-func (x *Execution) releaseOthers(o txoptions.Outcome, refused map[Key]error) {
+func (x *Execution) releaseOthers(o engine.Outcome, refused map[Key]error) {
 	if x.released {
 		return
 	}
@@ -241,7 +236,7 @@ func (x *Execution) releaseOthers(o txoptions.Outcome, refused map[Key]error) {
 // Release ends the execution. Unless it was committed, it has no effect.
 func (x *Execution) Release() {
 	x.close()
-	x.releaseOthers(txoptions.Outcome{Verdict: txoptions.Aborted}, nil)
+	x.releaseOthers(engine.Outcome{Verdict: engine.Aborted}, nil)
 	x.of.service.executions.Delete(x.id)
 	if x.own != nil {
 		x.of.service.Locks.release(x.own)

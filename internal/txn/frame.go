@@ -6,9 +6,9 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/printable"
 	"github.com/troupe-go/troupe/internal/txn/locks"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -66,8 +66,8 @@ type reply struct {
 }
 
 type end struct {
-	Key     Key               `cbor:"1,keyasint"`
-	Outcome txoptions.Outcome `cbor:"2,keyasint"`
+	Key     Key            `cbor:"1,keyasint"`
+	Outcome engine.Outcome `cbor:"2,keyasint"`
 }
 
 // A setback ends an execution, whatever its method does about it.

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/index"
-	"github.com/troupe-go/troupe/internal/txoptions"
-	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -17,16 +16,10 @@ const markerTTL = time.Hour
 
 // A group is the writes of one execution. The first is the initiator's.
 type group struct {
-	keys   []Key
-	writes []store.Write
-	bytes  int
-
-	// The committer sets these.
-	err     error
+	keys    []Key
+	writes  []store.Write
+	bytes   int
 	refused map[Key]error
-	writer  string
-	number  int64
-	took    time.Duration
 }
 
 // add takes an entity's write. Without keep, it only confirms the entity's state.
@@ -35,86 +28,41 @@ func (g *group) add(execution string, k Key, w store.Write, keep bool) {
 		w = store.Write{Tenure: w.Tenure, Entity: w.Entity, After: w.After}
 	}
 	w.Transaction = execution
-	w.Results = append(slices.Clip(w.Results), txoptions.Marker(execution, keep, markerTTL))
+	w.Results = append(slices.Clip(w.Results), engine.Marker(execution, keep, markerTTL))
 	g.keys, g.writes = append(g.keys, k), append(g.writes, w)
-	g.bytes += txoptions.Size(&w)
-}
-
-// A resource is an entity or a unique key. A batch has each at most once.
-type resource struct {
-	of  Key
-	key store.UniqueKey
-}
-
-func (g *group) resources() (all []resource) {
-	for i, k := range g.keys {
-		all = append(all, resource{of: k})
-		for _, key := range g.writes[i].UniqueKeys() {
-			all = append(all, resource{Key{Type: k.Type}, key})
-		}
-	}
-	return all
+	g.bytes += engine.WriteSize(&w)
 }
 
 // check returns the rejection of writes that no store would take.
 func (g *group) check() error {
 	if g.bytes > maxBytes {
-		return fmt.Errorf("%w: a transaction's writes have %d bytes, limit %d", persist.ErrTooLarge, g.bytes, maxBytes)
+		return fmt.Errorf("%w: a transaction's writes have %d bytes, limit %d", engine.ErrTooLarge, g.bytes, maxBytes)
 	}
-	seen := map[resource]bool{}
-	for _, r := range g.resources() {
-		if seen[r] {
-			return index.Duplicate([]store.UniqueKey{r.key})
-		}
-		seen[r] = true
-	}
-	return nil
-}
-
-// rejection returns the error of a refusal that another execution would meet too.
-func (g *group) rejection() error {
+	seen := map[[3]string]bool{}
 	for i, k := range g.keys {
-		switch err := g.refused[k]; {
-		case errors.Is(err, store.ErrKeyTaken):
-			return index.Duplicate(g.writes[i].UniqueKeys())
-		case errors.Is(err, store.ErrBadArgument) && !errors.Is(err, store.ErrRewound):
-			return err
+		for _, key := range g.writes[i].UniqueKeys() {
+			name := [3]string{k.Type, key.Index, key.Key}
+			if seen[name] {
+				return index.Duplicate([]store.UniqueKey{key})
+			}
+			seen[name] = true
 		}
 	}
 	return nil
 }
 
-// compatible splits off the groups that share a resource with an earlier one.
-func compatible(groups []*group) (now, later []*group) {
-	seen := map[resource]bool{}
-	for _, g := range groups {
-		needs := g.resources()
-		if slices.ContainsFunc(needs, func(r resource) bool { return seen[r] }) {
-			later = append(later, g)
-			continue
-		}
-		now = append(now, g)
-		for _, r := range needs {
-			seen[r] = true
-		}
-	}
-	return now, later
-}
-
-// withoutRefused gives the groups of a batch their refusals, and returns those that have none.
-func withoutRefused(groups []*group, refusals store.Refusals) (rest []*group) {
-	at := 0
-	for _, g := range groups {
-		g.refused = map[Key]error{}
-		for _, k := range g.keys {
-			if err := refusals[at]; err != nil {
-				g.err, g.refused[k] = err, err
-			}
-			at++
-		}
-		if len(g.refused) == 0 {
-			rest = append(rest, g)
+// refuse notes the refusals in the error of a commit, and returns one that another execution would meet too.
+func (g *group) refuse(err error) (rejection error) {
+	refusals, _ := errors.AsType[store.Refusals](err)
+	g.refused = map[Key]error{}
+	for i, err := range refusals {
+		g.refused[g.keys[i]] = err
+		switch {
+		case errors.Is(err, store.ErrKeyTaken):
+			rejection = index.Duplicate(g.writes[i].UniqueKeys())
+		case errors.Is(err, store.ErrBadArgument) && !errors.Is(err, store.ErrRewound):
+			rejection = err
 		}
 	}
-	return rest
+	return rejection
 }

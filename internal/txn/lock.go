@@ -8,8 +8,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/codecwait"
-	"github.com/troupe-go/troupe/internal/txoptions"
-	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/internal/engine"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -28,8 +28,8 @@ type Lock struct {
 	asker               address // zero for the initiator's own lock
 	bytes               int
 	requested, deadline time.Time
-	steps               chan step              // of capacity 1
-	outcome             chan txoptions.Outcome // of capacity 1
+	steps               chan step           // of capacity 1
+	outcome             chan engine.Outcome // of capacity 1
 
 	// The manager's mutex guards these.
 	granted time.Time
@@ -46,7 +46,7 @@ func newLock(m *Manager, h Host, asker address, r *request) *Lock {
 	now := time.Now()
 	l := &Lock{
 		manager: m, host: h, id: lockID{r.Key, r.Execution}, name: r.Lock.Name, asker: asker, bytes: len(r.Key.ID),
-		requested: now, deadline: now.Add(min(r.Lock.Within, maxDuration)), steps: make(chan step, 1), outcome: make(chan txoptions.Outcome, 1),
+		requested: now, deadline: now.Add(min(r.Lock.Within, maxDuration)), steps: make(chan step, 1), outcome: make(chan engine.Outcome, 1),
 	}
 	if r.Call != nil {
 		l.bytes += len(r.Call.Arg)
@@ -85,7 +85,7 @@ func (l *Lock) Returned(err error) {
 // remedyFor takes the failure of an entity. If its data or its activation is at fault, the transaction fails as
 // a plain call would, so that a durable message does not hold up its inbox for ever.
 func remedyFor(err error) remedy {
-	broken := errors.Is(err, persist.ErrUnreadable) || errors.Is(err, persist.ErrTemporary)
+	broken := errors.Is(err, engine.ErrUnreadable) || errors.Is(err, engine.ErrTemporary)
 	if broken && !codecwait.Is(err) {
 		return failTemporarily
 	}
@@ -98,10 +98,10 @@ func (l *Lock) Decline(err error) {
 }
 
 // A Runner runs a call on a participant. Its error means that the entity has failed or lacks the method.
-type Runner = func(Call, *Scope) (txoptions.Step, error)
+type Runner = func(Call, *Scope) (engine.Step, error)
 
 // Run runs the execution's calls, and returns its outcome. That is in doubt if the initiator has not told it in time.
-func (l *Lock) Run(ctx context.Context, run Runner) txoptions.Outcome {
+func (l *Lock) Run(ctx context.Context, run Runner) engine.Outcome {
 	link, waited := l.manager.link, time.Since(l.requested)
 	check := time.NewTicker(checkEvery)
 	defer check.Stop()
@@ -116,7 +116,7 @@ func (l *Lock) Run(ctx context.Context, run Runner) txoptions.Outcome {
 		case <-check.C:
 			abandoned := ctx.Err() != nil || time.Since(l.deadline) >= outcomeGrace || link.unavailable(l.asker.node) != ""
 			if abandoned && len(l.outcome) == 0 {
-				return txoptions.Outcome{Execution: l.id.execution, Verdict: txoptions.InDoubt}
+				return engine.Outcome{Execution: l.id.execution, Verdict: engine.InDoubt}
 			}
 		}
 	}
@@ -131,7 +131,7 @@ func (l *Lock) perform(c *Call, run Runner) *reply {
 	if failed := scope.close(); failed != nil {
 		return &reply{Setback: failed}
 	}
-	if errors.Is(err, txoptions.ErrUndeclared) {
+	if errors.Is(err, inbox.ErrUndeclared) {
 		return refusal(awaitDeployment, l.id.key, fmt.Sprintf("unknown method: %.80q", c.Method))
 	}
 	if err != nil {

@@ -6,8 +6,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/txoptions"
-	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -67,5 +66,5 @@ func (s *Scope) close() *setback {
 func (s *setback) String() string { return describe(s.About) + ": " + s.Reason }
 
 func (s *setback) temporary() error {
-	return fmt.Errorf("%w of the transaction, at %v%.0w", persist.ErrTemporary, s, txoptions.ErrAborted)
+	return fmt.Errorf("%w of the transaction, at %v%.0w", engine.ErrTemporary, s, engine.ErrAborted)
 }

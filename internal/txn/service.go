@@ -9,8 +9,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/persist"
 )
 
 // The limits of an execution.
@@ -23,7 +23,7 @@ const (
 
 // A Node is a *troupe.Node or a sandbox.
 type Node interface {
-	persist.Node
+	engine.Node
 	ID() troupe.ID
 	Component(key any, create func() any) any
 }
@@ -33,7 +33,6 @@ type Service struct {
 	Locks *Manager
 
 	link       *link
-	commits    *committer
 	obstacles  obstacles // by the entity that is in the way
 	yielding   obstacles // by initiator
 	observed   *observe.Node
@@ -55,7 +54,7 @@ func Of(n Node) (*Service, error) {
 
 func newService(n Node, observed *observe.Node) *Service {
 	l := &link{self: n.ID(), dropped: drops.NewLog(n.Log()), pending: map[uint64]chan<- *reply{}}
-	s := &Service{link: l, Locks: newManager(l), commits: newCommitter(n, observed), observed: observed}
+	s := &Service{link: l, Locks: newManager(l), observed: observed}
 	l.node, _ = n.(*troupe.Node)
 	l.handle = s.handle
 	l.port = sync.OnceValues(func() (*troupe.Port, error) { return l.node.Open("troupe.transactions", l) })

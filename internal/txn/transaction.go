@@ -7,9 +7,9 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/txn/locks"
-	"github.com/troupe-go/troupe/internal/txoptions"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -128,7 +128,7 @@ func (x *Execution) giveWayAfter(d time.Duration) (stop func()) {
 	timer := time.AfterFunc(d, func() {
 		defer close(released)
 		x.fail(&setback{giveWay, x.of.own, busyReason})
-		x.releaseOthers(txoptions.Outcome{Verdict: txoptions.Aborted}, nil)
+		x.releaseOthers(engine.Outcome{Verdict: engine.Aborted}, nil)
 		x.cancel()
 	})
 	return func() {

@@ -26,8 +26,10 @@ type Policy struct {
 	Settles bool
 }
 
-// Option returns an entity.Option that changes a Policy. It is set when package entity is initialized.
-var Option func(change func(*Policy)) any
+// Option returns an entity.Option, which O must be, that changes a Policy.
+func Option[O ~func(S), S interface{ RetryPolicy() *Policy }](change func(*Policy)) O {
+	return func(s S) { change(s.RetryPolicy()) }
+}
 
 const century = 100 * 365 * 24 * time.Hour // keeps sums from overflowing
 

@@ -11,7 +11,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
-	"github.com/troupe-go/troupe/internal/reserved"
 	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/store"
@@ -83,7 +82,9 @@ type Allocations interface {
 }
 
 // ownKey allows the reserved names of this package.
-var ownKey = reserved.Option.(replica.Option)
+var ownKey = allowReserved[replica.Option]()
+
+func allowReserved[O ~func(S), S interface{ AllowReserved() }]() O { return S.AllowReserved }
 
 type allocations struct{ key *replica.Key[cells] }
 

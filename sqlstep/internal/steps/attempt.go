@@ -28,7 +28,7 @@ type step struct {
 }
 
 func newStep(w workflow.Ctx, name string, result erased.Type, options []entity.Option, transact Transactor, f function) *step {
-	return &step{Step: runhook.Workflow.Step(w, name, result, options), transact: transact, f: f}
+	return &step{Step: runhook.Of(w).Step(w, name, result, options), transact: transact, f: f}
 }
 
 func (s *step) attempt(ctx context.Context, into any) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/appsql"
 	"github.com/troupe-go/troupe/internal/runhook"
 	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/workflow"
 )
 
 const (
@@ -85,7 +86,7 @@ func (p pruner) unneeded(ctx context.Context, rows []row) (unneeded []row, faile
 		byRun[run] = append(byRun[run], r)
 	}
 	for run, rows := range byRun {
-		states, err := runhook.Workflow.Read(ctx, p.node, run[0], run[1])
+		states, err := runhook.Of(workflow.Ctx{}).Read(ctx, p.node, run[0], run[1])
 		if !errors.Is(err, entity.ErrNotJoined) {
 			failed = cmp.Or(failed, err)
 		}

@@ -107,7 +107,7 @@ func Do[T, R any](w workflow.Ctx, name string, transact Transactor, f func(conte
 // endless keeps package workflow from ending a step whose outcome is unknown. The step applies the
 // application's limits and a cancellation itself.
 func endless(options []entity.Option, given work.Policy) []entity.Option {
-	settles := work.Option(func(p *work.Policy) { p.Interruptible, p.Settles = false, given.Interruptible }).(entity.Option)
+	settles := work.Option[entity.Option](func(p *work.Policy) { p.Interruptible, p.Settles = false, given.Interruptible })
 	return append(slices.Clip(options), entity.Attempts(0), entity.RetryFor(entity.Forever), entity.Timeout(given.Timeout+maxWait), settles)
 }
 
@@ -116,7 +116,7 @@ type stallError struct{ error }
 func (e stallError) Unwrap() error { return e.error }
 
 // Stall marks an error that only a deployment can fix. It stalls the run.
-func Stall(err error) error { return stallError{runhook.Workflow.Stall(err)} }
+func Stall(err error) error { return stallError{runhook.Of(workflow.Ctx{}).Stall(err)} }
 
 // stalls reports whether an attempt's error stalls its run.
 func stalls(err error) bool {

@@ -1,0 +1,116 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A commit is a write on its way to the store. An entity has one at a time, which bounds the queues.
+type commit struct {
+	write      store.Write
+	others     []store.Write // of a transaction's participants
+	pruneTo    int64         // deletions that follow the commit
+	bytes      int
+	large      bool   // expected to be slow
+	generation uint32 // see rewinds
+	waiter     waiter
+
+	followsDeletion bool    // see refusal
+	link            *commit // the intake's
+
+	// The writer that has taken the commit owns these.
+	err     error         // the outcome
+	batch   *appliedBatch // if it has succeeded
+	failed  bool          // err is no outcome: the write must be sent again
+	triedAt time.Time     // when the last attempt failed
+	backoff time.Duration
+	purged  error // the refusal that suggested a purge
+
+	// The committer's mutex guards these.
+	since    time.Time
+	cause    error // the last failure of this entity's writes, while they are isolated
+	sent     bool
+	orphaned bool // the entity has stopped waiting
+}
+
+// A waiter receives the outcome of a commit.
+type waiter interface {
+	// stopped reports whether the entity is stopping. It is polled while a commit is overdue. blocked
+	// means that the database keeps refusing this entity's write, which a handoff must not wait for.
+	stopped(blocked bool) bool
+	// ended is called once. It delays other entities by releaseWithin at most.
+	ended(err error)
+}
+
+// isTransaction reports whether the commit gets only one attempt, because its entities settle an unknown outcome.
+func (c *commit) isTransaction() bool { return c.write.Transaction != "" }
+
+func (c *commit) writes(yield func(*store.Write) bool) {
+	more := yield(&c.write)
+	for i := 0; more && i < len(c.others); i++ {
+		more = yield(&c.others[i])
+	}
+}
+
+// An entityName identifies an entity among all types.
+type entityName struct{ typ, key string }
+
+func nameOf(w *store.Write) entityName { return entityName{w.Tenure.Shard.Type, w.Entity} }
+
+// claims has the entities and unique keys of a batch, which may have each only once. Of two writes that want one key,
+// the second would be refused even if the first then failed.
+type claims struct {
+	entities map[entityName]bool // nil if no commit is a transaction
+	keys     map[[3]string]bool
+}
+
+// add reports false if a commit cannot join the batch.
+func (all claims) add(c *commit) (fits bool) {
+	fits = true
+	for w := range c.writes {
+		if all.entities != nil {
+			fits = fits && !all.entities[nameOf(w)]
+			all.entities[nameOf(w)] = true
+		}
+		for _, key := range w.UniqueKeys() {
+			name := [3]string{w.Tenure.Shard.Type, key.Index, key.Key}
+			fits = fits && !all.keys[name]
+			all.keys[name] = true
+		}
+	}
+	return fits
+}
+
+// compatible returns how many of the first commits can share a batch.
+func compatible(commits []*commit) int {
+	all := claims{keys: map[[3]string]bool{}}
+	if slices.ContainsFunc(commits, (*commit).isTransaction) {
+		all.entities = map[entityName]bool{}
+	}
+	for i, c := range commits {
+		fits := all.add(c)
+		if !fits {
+			return max(i, 1)
+		}
+	}
+	return len(commits)
+}
+
+// refusalIn returns the outcome of a commit whose batch was refused, or nil if it must be sent again.
+func (c *commit) refusalIn(refused map[entityName]error) error {
+	if !c.isTransaction() {
+		return c.refusal(refused[nameOf(&c.write)])
+	}
+	own := store.Refusals{}
+	for i, w := range slices.Collect(c.writes) {
+		if err := refused[nameOf(w)]; err != nil {
+			own[i] = err
+		}
+	}
+	if len(own) == 0 {
+		return nil
+	}
+	return own
+}

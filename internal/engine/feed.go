@@ -1,0 +1,170 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"sync"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Feed reads the committed events of one type. Package projection builds on it.
+type Feed struct {
+	source feedSource
+	decode func(store.Record) (any, error)
+	prunes bool
+	sparse bool // a version without Changes may have left out events
+}
+
+// feedSource hides a *Journal, whose generic fields an application's packages would otherwise compile.
+type feedSource interface {
+	address() store.Ring
+	page(ctx context.Context, q store.Query) (store.History, error)
+	watch(notify func(shards []string))
+}
+
+func (j *Journal) address() store.Ring { return j.ring }
+
+func (j *Journal) page(ctx context.Context, q store.Query) (store.History, error) {
+	return j.pages.start(q)(ctx)
+}
+
+// Feed returns the read side of the journal, or nil if the model has neither events nor
+// [Options.Changes].
+func (j *Journal) Feed() *Feed {
+	if j.model.Apply == nil && !j.model.Changes {
+		return nil
+	}
+	return &Feed{j, j.model.decodeChange, j.model.KeepEvents > 0 && j.model.Apply != nil, j.model.Apply == nil}
+}
+
+// Ring returns the address of the type in the store.
+func (f *Feed) Ring() store.Ring { return f.source.address() }
+
+// Prunes reports whether the model deletes old events; see [Options].
+func (f *Feed) Prunes() bool { return f.prunes }
+
+// Decode verifies, decodes and upcasts a stored event. A panic becomes an error.
+func (f *Feed) Decode(r store.Record) (event any, err error) {
+	defer catch(&err)
+	return f.decode(r)
+}
+
+// Records returns an entity's stored events after a sequence number.
+func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[store.Record, error] {
+	return func(yield func(store.Record, error) bool) {
+		query := store.Query{Entity: store.EntityKey(id), After: after, Limit: store.MaxPage}
+		if f.sparse && after == 0 {
+			var err error
+			if query.After, err = f.lastGap(ctx, query); err != nil {
+				yield(store.Record{}, err)
+				return
+			}
+		}
+		gap := func() error {
+			return fmt.Errorf("%w: entity %.80q, cursor %d: read from 0 for the events that are still stored", ErrGap, id, query.After)
+		}
+		for {
+			page, err := f.source.page(ctx, query)
+			if err == nil && query.After > 0 && page.Head == 0 { // the entity may have been purged
+				page, err = f.source.page(ctx, store.Query{Entity: query.Entity, Limit: 1, Snapshot: true})
+				if err == nil && page.Head > 0 {
+					continue
+				}
+			}
+			if err == nil && query.After > 0 && query.After < max(page.Head, page.Floor) && (len(page.Events) == 0 || page.Events[0].Seq != query.After+1) {
+				err = gap()
+			}
+			if err != nil {
+				yield(store.Record{}, err)
+				return
+			}
+			for _, r := range page.Events {
+				if query.After > 0 && r.Seq != query.After+1 {
+					yield(store.Record{}, gap())
+					return
+				}
+				if query.After = r.Seq; !yield(r, nil) {
+					return
+				}
+			}
+			if len(page.Events) == 0 || query.After >= page.Head {
+				return
+			}
+		}
+	}
+}
+
+// lastGap returns the highest sequence number that has no event although an earlier one has, or 0.
+func (f *Feed) lastGap(ctx context.Context, query store.Query) (gap int64, _ error) {
+	for {
+		page, err := f.source.page(ctx, query)
+		if err != nil {
+			return 0, err
+		} else if len(page.Events) == 0 && query.After > 0 {
+			return page.Head, nil
+		}
+		for _, r := range page.Events {
+			if query.After > 0 && r.Seq != query.After+1 {
+				gap = r.Seq - 1
+			}
+			query.After = r.Seq
+		}
+		if len(page.Events) == 0 || query.After >= page.Head {
+			return gap, nil
+		}
+	}
+}
+
+// loadDistinct is store.Journal.Load that sends equal queries once. Their answers share memory.
+func (j *Journal) loadDistinct(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	var distinct []store.Query
+	index := map[store.Query]int{}
+	for _, q := range queries {
+		if _, seen := index[q]; !seen {
+			index[q], distinct = len(distinct), append(distinct, q)
+		}
+	}
+	found, err := j.db.Load(ctx, r, distinct)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]store.History, len(queries))
+	for i, q := range queries {
+		all[i] = found[index[q]]
+	}
+	return all, nil
+}
+
+// Watch calls notify after each write of events on this node.
+func (f *Feed) Watch(notify func(shards []string)) { f.source.watch(notify) }
+
+func (j *Journal) watch(notify func(shards []string)) {
+	w := &j.watchers
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.all = append(w.all, notify)
+}
+
+type watchers struct {
+	mu  sync.RWMutex
+	all []func(shards []string)
+}
+
+func (w *watchers) committed(db store.Journal, write *store.Write) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	for _, notify := range w.all {
+		notify([]string{feedOf(db, write.Ring(), write)})
+	}
+}
+
+// feedOf returns the shard under which projections find the events of a committed write.
+func feedOf(db store.Journal, r store.Ring, w *store.Write) string {
+	if feeds, ok := db.(store.FeedLocator); ok {
+		return cmp.Or(feeds.FeedOf(r, w.Entity), w.Tenure.Shard.ID)
+	}
+	return w.Tenure.Shard.ID
+}

@@ -1,0 +1,223 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"hash/maphash"
+	"time"
+
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A Command is a persist.Command.
+type Command struct {
+	Key, Alias, Name  string
+	Payload           []byte
+	Variants          func(match func(name string, payload []byte) bool) error
+	Transient, OneWay bool
+	Answer            func(reply []byte, err error) store.Message
+	Comparer          Comparer
+}
+
+// MaxReply is the size of the largest reply that can be stored.
+const MaxReply = store.MaxValue - resultHeader
+
+// A Comparer reports whether two commands with one key are the same.
+type Comparer interface {
+	// Fingerprint returns what to store with the command's result.
+	Fingerprint() ([]byte, error)
+	// Matches reports whether a stored fingerprint is that of the same command.
+	Matches(fingerprint []byte) (bool, error)
+}
+
+// Result keys are stored. Those of idempotency keys sort last.
+const (
+	deliveryPrefix    = "delivery:"
+	fingerprintPrefix = "fingerprint:" // of a Comparer; a hash of the result's key follows
+	keyPrefix         = "key:"
+)
+
+// deliveryTTL is how long a redelivery is recognized. It is well above the default of
+// shard.Type.DeliverWithin.
+const deliveryTTL = time.Hour
+
+func resultKey(idempotencyKey string) string { return keyPrefix + store.EntityKey(idempotencyKey) }
+
+// identify returns the key of the command's result, if any, and whether one may exist already.
+func (c Command) identify(ctx context.Context) (key string, check bool) {
+	if c.Key != "" {
+		return resultKey(c.Key), true
+	}
+	id, repeat, ok := shard.InHand(ctx)
+	if !ok {
+		return "", false
+	}
+	return fmt.Sprintf("%s%s/%x/%d", deliveryPrefix, id.Sender.Address, uint64(id.Sender.UID), id.Number), repeat
+}
+
+func (c Command) aliased() bool { return c.Key != "" && c.Alias != "" && c.Alias != c.Key }
+
+func (c Command) aliasKey() string { return resultKey(c.Alias) }
+
+// A stored result is a CRC-32C of the rest, the command's fingerprint, a byte that is 1 for an
+// error, and the reply or error.
+const (
+	fingerprintSize = 16
+	resultHeader    = crc32.Size + fingerprintSize + 1
+)
+
+func (c Command) fingerprint() (sum [sha256.Size]byte) {
+	if c.Key == "" {
+		return sum
+	}
+	return sha256.Sum256(append(append([]byte(c.Name), 0), c.Payload...))
+}
+
+func (c Command) encodeResult(reply []byte, err error) []byte {
+	sum := c.fingerprint()
+	data := append(make([]byte, crc32.Size, resultHeader+len(reply)), sum[:fingerprintSize]...)
+	if err != nil {
+		data = wire.AppendError(append(data, 1), err)
+	} else {
+		data = append(append(data, 0), reply...)
+	}
+	binary.BigEndian.PutUint32(data, crc32.Checksum(data[crc32.Size:], castagnoli))
+	return data
+}
+
+func fingerprintKey(resultKey string) string {
+	return fmt.Sprintf("%s%x", fingerprintPrefix, sha256.Sum256([]byte(resultKey)))
+}
+
+// ownFingerprint returns that of the Comparer, or nil.
+func (c Command) ownFingerprint() ([]byte, error) {
+	if c.Comparer == nil || c.Key == "" {
+		return nil, nil
+	}
+	data, err := c.Comparer.Fingerprint()
+	if err != nil {
+		return nil, temporaryError{fmt.Errorf("make the command's fingerprint: %w", err)}
+	}
+	return data, nil
+}
+
+// withFingerprint adds a Comparer's fingerprint, which may be nil, to each result.
+func withFingerprint(results []store.Result, fingerprint []byte) []store.Result {
+	if fingerprint == nil {
+		return results
+	}
+	for _, r := range results {
+		results = append(results, store.Result{Key: fingerprintKey(r.Key), Data: fingerprint, TTL: r.TTL})
+	}
+	return results
+}
+
+// decodeResult takes the Comparer's stored fingerprint, or nil.
+func (c Command) decodeResult(data, fingerprint []byte) ([]byte, error) {
+	if len(data) < resultHeader || binary.BigEndian.Uint32(data) != crc32.Checksum(data[crc32.Size:], castagnoli) {
+		return nil, fmt.Errorf("%w: the command was handled before, but its stored reply is damaged", ErrUnreadable)
+	}
+	if err := c.verify(data[crc32.Size:], fingerprint); err != nil {
+		return nil, err
+	}
+	if data[resultHeader-1] != 0 {
+		return nil, wire.DecodeError(data[resultHeader:])
+	}
+	return data[resultHeader:], nil
+}
+
+// verify checks that stored begins with the fingerprint of the command or of a variant. Its errors
+// omit the key, which may be a secret.
+func (c Command) verify(stored, fingerprint []byte) error {
+	matched := false
+	match := func(name string, payload []byte) bool {
+		sum := Command{Key: c.Key, Name: name, Payload: payload}.fingerprint()
+		matched = matched || bytes.HasPrefix(stored, sum[:fingerprintSize])
+		return matched
+	}
+	match(c.Name, c.Payload)
+	var err error
+	switch {
+	case matched:
+	case fingerprint != nil:
+		matched, err = c.Comparer.Matches(fingerprint)
+	case c.Variants != nil:
+		err = c.Variants(match)
+	}
+	if err != nil {
+		return temporaryError{fmt.Errorf("compare the command with an earlier one that has its key: %w", err)}
+	}
+	if !matched {
+		return ErrKeyReused
+	}
+	return nil
+}
+
+// A keyFilter spares an entity the read for an idempotency key.
+type keyFilter struct {
+	known    *knownKeys // may be nil; a pointer keeps an Entity small
+	lookups  int32      // made without hashes
+	admitted uint32     // counts the commands that may have stored a key
+}
+
+// knownKeys has the key that is read with an entity's state, until the first lookup. For an entity that
+// receives many keys, it later has the hashes of all.
+type knownKeys struct {
+	key    string
+	result *store.Result       // of key; nil if the store has not read it
+	hashes map[uint32]struct{} // nil unless complete
+}
+
+const (
+	filterAfter   = 8
+	maxFilterKeys = 1 << 18
+)
+
+// takeRead returns the result of the key if that was read with the state.
+func (f *keyFilter) takeRead(key string) (_ store.Result, ok bool) {
+	read := f.known
+	if read == nil || read.hashes != nil {
+		return store.Result{}, false
+	}
+	f.known = nil
+	if read.key != key || read.result == nil {
+		return store.Result{}, false
+	}
+	f.lookups++
+	return *read.result, true
+}
+
+func (f *keyFilter) due() bool { return f.known == nil && f.lookups%maxFilterKeys == filterAfter }
+
+// load reads the stored keys. If that fails or they are too many, lookups continue.
+func (f *keyFilter) load(s *stream) {
+	var keys []string
+	err := s.request(func(ctx context.Context) (err error) {
+		keys, err = s.db.ResultKeys(ctx, s.ring, s.entity, keyPrefix, maxFilterKeys)
+		return err
+	})
+	if f.lookups++; err == nil && len(keys) < maxFilterKeys {
+		f.known = &knownKeys{hashes: make(map[uint32]struct{}, len(keys))}
+		for _, key := range keys {
+			f.add(s.seed, key)
+		}
+	}
+}
+
+// add records a key and reports whether it is certainly new.
+func (f *keyFilter) add(seed maphash.Seed, key string) bool {
+	if f.known == nil || len(f.known.hashes) >= maxFilterKeys {
+		f.known = nil
+		f.lookups++
+		return false
+	}
+	before := len(f.known.hashes)
+	f.known.hashes[uint32(maphash.String(seed, key))] = struct{}{}
+	return len(f.known.hashes) > before
+}
