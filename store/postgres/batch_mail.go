@@ -73,38 +73,32 @@ func (m *batchMail) acknowledgedTwice() (refused store.Refusals) {
 	return refused
 }
 
-func (m *batchMail) acks() argumentList {
-	var write, entity, due, id, next column
+// addTo adds all but the cancellations. The hints say where to look for the first message of each recipient.
+func (m *batchMail) addTo(in *input) {
 	for i := range m.batch.Writes {
 		w := &m.batch.Writes[i]
 		for _, ack := range w.Mail.Acks {
-			write.int(int64(i))
-			entity.text(w.Entity)
-			due.int(ack.Due)
-			id.int(ack.ID)
-			next.int(ack.Next)
+			in.acks.row().index(i).text(w.Entity).int(ack.Due).int(ack.ID).int(ack.Next)
+		}
+		for _, r := range w.Mail.Recalls {
+			in.recalls.row().text(r.Type).text(store.EntityKey(r.Entity)).int(r.ID)
 		}
 	}
-	return columns(write, entity, due, id, next)
-}
-
-func (m *batchMail) recalls() argumentList {
-	var typ, entity, id column
-	for i := range m.batch.Writes {
-		for _, r := range m.batch.Writes[i].Mail.Recalls {
-			typ.text(r.Type)
-			entity.text(store.EntityKey(r.Entity))
-			id.int(r.ID)
-		}
+	for i := range m.messages {
+		one := &m.messages[i]
+		in.outbox.row().text(one.Type).text(store.EntityKey(one.Entity)).int(one.Due).int(max(one.Sent, 0)).
+			text(one.ReplyTo).text(one.Reminder).text(one.Repeat).text(one.Metadata).
+			bytes(&in.payload, []byte(one.Entity)).index(len(one.Key)).index(len(one.Data))
+		in.payload = append(append(in.payload, one.Key...), one.Data...)
 	}
-	return columns(typ, entity, id)
-}
-
-func (m *batchMail) outbox() argumentList {
-	if len(m.messages) == 0 {
-		return nil
+	if len(m.ordered) == 0 {
+		return
 	}
-	return messageArguments(m.messages)
+	recipients := m.recipients()
+	m.view = m.hints.floors(recipients)
+	for i, to := range recipients {
+		in.inboxes.row().text(to.ring.Type).text(to.entity).int(m.view.entities[i].floor)
+	}
 }
 
 // recipients returns those of the ordered messages.
@@ -116,38 +110,21 @@ func (m *batchMail) recipients() []recipient {
 	return all
 }
 
-// inboxes returns where to look for the first message of each recipient, according to the hints.
-func (m *batchMail) inboxes() argumentList {
-	if len(m.ordered) == 0 {
-		return nil
-	}
-	var typ, entity, floor column
-	recipients := m.recipients()
-	m.view = m.hints.floors(recipients)
-	for i, to := range recipients {
-		typ.text(to.ring.Type)
-		entity.text(to.entity)
-		floor.int(m.view.entities[i].floor)
-	}
-	return columns(typ, entity, floor)
-}
-
-// stored fills in the receipts. ids has those of all messages, and firsts those of the first messages in
-// the inboxes. state is the result of inbox_state.
-func (m *batchMail) stored(ids, firsts []int64, state string) {
+// stored fills in the receipts.
+func (m *batchMail) stored(o *outcome) {
 	for i := range m.messages {
 		if r := m.messages[i].Receipt; r != nil && !r.Order {
-			r.Fill(ids[i], false)
+			r.Fill(o.messages[i], false)
 		}
 	}
 	if len(m.ordered) == 0 {
 		return
 	}
-	_, valid := m.hints.observe(m.view, parseInboxState(state))
+	_, valid := m.hints.observe(m.view, o.inbox)
 	if valid {
-		m.hints.raiseFloors(m.view, m.recipients(), firsts)
+		m.hints.raiseFloors(m.view, m.recipients(), o.firsts)
 	}
 	for n, i := range m.ordered {
-		m.messages[i].Receipt.Fill(ids[i], valid && firsts[n] == ids[i])
+		m.messages[i].Receipt.Fill(o.messages[i], valid && o.firsts[n] == o.messages[i])
 	}
 }

@@ -1,9 +1,6 @@
 package postgres
 
-import (
-	"slices"
-	"strconv"
-)
+import "strconv"
 
 // A column builds an array literal. The server parses it as one token, which is much cheaper than
 // an ARRAY expression with one constant for each element.
@@ -39,25 +36,6 @@ func (b *blobs) add(payload *[]byte, data []byte) {
 // An argumentList is written as its elements, separated by commas.
 type argumentList []any
 
-// columns returns nil if the columns, which have the same length, are empty.
-func columns(all ...column) (list argumentList) {
-	if len(all[0]) == 0 {
-		return nil
-	}
-	for _, c := range all {
-		list = append(list, c)
-	}
-	return list
-}
-
-// orNulls returns n NULLs in place of a nil list.
-func (l argumentList) orNulls(n int) argumentList {
-	if l == nil {
-		return slices.Repeat(argumentList{null{}}, n)
-	}
-	return l
-}
-
 // A functionCall is written as a call with these arguments. The name must be trusted text.
 type functionCall struct {
 	name string
@@ -72,6 +50,3 @@ type number int64
 
 // A null is written as NULL.
 type null struct{}
-
-// An expression is written as it is. It must be trusted text.
-type expression string

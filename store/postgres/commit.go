@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,7 +18,9 @@ var (
 )
 
 const (
-	codeOutdated = "TR005" // see migration 8
+	codeOutdated = "TR005" // see migration 17
+	codeRefused  = "TR007"
+	codeBusy     = "TR008"
 	codeUnique   = "23505"
 
 	maxAttempts = 5 // each further one needs another concurrent claim or write
@@ -42,48 +45,52 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 		w.forget()
 	}
 	w.expect(b.Previous)
-	err, resultsMayExist := errOutdated, false
+	for i := range b.Writes {
+		if onlyReindexes(&b.Writes[i]) {
+			delete(w.shards, b.Writes[i].Tenure.Shard.ID) // binding it again locks it
+		}
+	}
+	err, m := errOutdated, mode{}
 	for n := 0; n < maxAttempts && errors.Is(err, errOutdated); n++ {
 		lastAttempt := n == maxAttempts-1 // no other writer can outdate one that locks
-		locking := lastAttempt || w.sharing.locks(time.Now()) || abortsTransaction(b.Writes)
-		if locking {
+		m.locking = lastAttempt || w.sharing.locks(time.Now()) || abortsTransaction(b.Writes)
+		if m.locking {
 			w.forget()
 		}
-		a := newAttempt(w, &b, mail, resultsMayExist)
-		a.locking = locking
-		var outcome string
-		outcome, err = s.send(ctx, a)
-		if err == nil {
-			err = a.conclude(outcome)
-		} else if e, ok := errors.AsType[*pgconn.PgError](err); ok && (e.Code == codeOutdated || e.Code == codeUnique && !resultsMayExist) {
+		a := newAttempt(w, &b, mail, m)
+		var o *outcome
+		o, err = s.send(ctx, a)
+		if err == nil || hasCode(err, codeRefused) {
+			err = a.conclude(o)
+		} else if overtaken(err) {
 			w.forget()
-			err, resultsMayExist = fmt.Errorf("%w: %w", errOutdated, err), true
+			err, m.mayExist = fmt.Errorf("%w: %w", errOutdated, err), true
 		}
 	}
 	if err == nil || store.Refused(err) {
 		return err
 	}
-	if refused := takenKeys(err); len(refused) > 0 {
-		return refused
-	}
 	return unknown("commit to", b.Ring().String(), err)
 }
 
+func hasCode(err error, codes ...string) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && slices.Contains(codes, e.Code)
+}
+
+// overtaken reports whether an attempt was rolled back because of another commit or a claim.
+func overtaken(err error) bool { return hasCode(err, codeOutdated, codeBusy, codeUnique) }
+
 // send runs an attempt, with those of other writers if it is small, and returns its outcome.
-func (s *Store) send(ctx context.Context, a *attempt) (outcome string, err error) {
+func (s *Store) send(ctx context.Context, a *attempt) (*outcome, error) {
 	q := s.limited(a.batch.Timeout)
 	defer q.release()
-	q.replication = alwaysWrites // the writer's row in journal_batches
-	start := len(q.sql)
-	a.addTo(q).into(&outcome)
+	outcomes := addInputs(q, &a.in)
+	alone := func() (*outcome, error) { return &outcomes[0], s.data.run(ctx, q) }
 	if !shareable(a, len(q.sql)) {
-		err = s.data.run(ctx, q)
-		return outcome, err
+		return alone()
 	}
-	return s.commits.run(ctx, q.sql[start:], func() (string, error) {
-		err := s.data.run(ctx, q)
-		return outcome, err
-	})
+	return s.commits.run(ctx, &a.in, alone)
 }
 
 // limited starts a short script that gives up after timeout, if that is positive.
@@ -106,7 +113,7 @@ func (s *Store) Abandon(ctx context.Context, b store.Batch) (applied bool, err e
 	w.expect(b.Previous)
 	var last int64
 	q := indexed()
-	q.add(`SELECT journal_last($1)`, b.Writer).into(&last)
+	q.add(`SELECT journal_last_batch($1)`, b.Writer).into(&last)
 	q.add(`UPDATE journal_batches SET batch = $2 + 1, written = now()
 WHERE writer = $1 AND batch = (SELECT batch FROM journal_batches WHERE writer = $1 ORDER BY batch DESC LIMIT 1) AND batch < $2`, b.Writer, b.Number)
 	if err := s.query(ctx, "abandon a commit to", b.Ring().String(), q); err != nil {

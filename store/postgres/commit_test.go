@@ -129,3 +129,28 @@ func BenchmarkPagesUnderAnOldSnapshot(b *testing.B) {
 		})
 	}
 }
+
+func TestCommitKeepsTextThatLooksLikeSyntax(t *testing.T) {
+	s, ctx := opened(t, fresh(t)), t.Context()
+	for _, text := range []string{`a"b""`, `\`, `a\"\\`, `(a,b)`, `)","(`, `{}`, `NULL`, ` a `, "\t\n", `'); --`, `$1`, `é世`} {
+		w := stateOf(text, 1, text)
+		w.Tenure.Shard = store.Shard{Cluster: text, Type: text, ID: text}
+		w.Snapshot.Name, w.Entries[0].Index = text, text
+		w.Events, w.Results = []store.Record{w.Snapshot.Record}, []store.Result{{Key: text, TTL: time.Hour}}
+		w.Mail.Outbox = []store.Message{{Type: text, Entity: text, Key: text, Metadata: text}}
+		must(t, s.Claim(ctx, w.Tenure))
+		must(t, s.Commit(ctx, store.Batch{Writer: text, Number: 1, Writes: []store.Write{w}}))
+
+		found, err := s.Load(ctx, w.Ring(), []store.Query{{Entity: text, Limit: 1, Snapshot: true, Key: text}})
+		must(t, err)
+		owners, err := s.KeyOwners(ctx, w.Ring(), w.UniqueKeys())
+		must(t, err)
+		messages, err := s.Messages(ctx, text, store.Position{}, 1)
+		must(t, err)
+		for i, got := range []string{found[0].Snapshot.Name, found[0].Result.Key, owners[0], messages[0].Type, messages[0].Metadata} {
+			if got != text {
+				t.Errorf("field %d = %q; want %q", i, got, text)
+			}
+		}
+	}
+}

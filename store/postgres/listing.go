@@ -48,7 +48,7 @@ func (s *Store) Purge(ctx context.Context, r store.Ring, after string, limit int
 	}
 	q := indexed()
 	q.add(`SET LOCAL enable_sort = off`)
-	q.add(`SET LOCAL lock_timeout = '100ms'`) // gives way to a commit that holds a shard's row
+	q.add(`SET LOCAL lock_timeout = '100ms'`)
 	q.add(`
 WITH page AS MATERIALIZED (
 	SELECT entity, seq, CASE WHEN seq = origin THEN data <= $5 END AS due FROM journal_snapshots WHERE`+pageOfType+`
@@ -62,16 +62,15 @@ WITH page AS MATERIALIZED (
 			AND (SELECT coalesce(sum(octet_length(data)), 0) FROM (SELECT data FROM journal_events`+ofEntityS+` LIMIT $7) e) <= $8 OFFSET 0
 		) s, LATERAL (SELECT ctid FROM journal_snapshots`+ofEntityS+` AND seq = s.seq AND data <= $5 FOR UPDATE SKIP LOCKED) l))
 	RETURNING entity, seq
-), events AS (
-	DELETE FROM journal_events WHERE ctid = ANY (ARRAY(
-		SELECT e.ctid FROM gone s, LATERAL (SELECT ctid FROM journal_events`+ofEntityS+` OFFSET 0) e))
 ), ids AS (
 	DELETE FROM journal_results WHERE ctid = ANY (ARRAY(
 		SELECT e.ctid FROM gone s, LATERAL (SELECT ctid FROM journal_results`+ofEntityS+` AND key = $6 OFFSET 0) e))
 ), raised AS (
 	INSERT INTO journal_floors AS f SELECT $1, $2, max(seq) FROM gone HAVING count(*) > 0
 	ON CONFLICT (cluster, type) DO UPDATE SET seq = excluded.seq WHERE f.seq < excluded.seq
-) SELECT CASE WHEN count(*) = $4 THEN max(entity) ELSE '' END, (SELECT count(*) FROM gone) FROM page`,
+) SELECT CASE WHEN count(*) = $4 THEN max(entity) ELSE '' END, (SELECT count(*) FROM gone),
+	journal_delete_events(ARRAY(SELECT e.ctid FROM gone s, LATERAL (SELECT ctid FROM journal_events`+ofEntityS+` OFFSET 0) e))
+FROM page`,
 		r.Cluster, r.Type, after, limit, store.PurgeTime(now), store.IDResult, store.MaxPurgedEvents, maxPurgedBytes).into(&next, &purged)
 	err = s.query(ctx, "purge entities of", r.String(), q)
 	return next, purged, err

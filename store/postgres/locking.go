@@ -33,8 +33,8 @@ func (s *sharing) lostBinding(now time.Time) {
 
 func (s *sharing) locks(now time.Time) bool { return now.Before(s.until) }
 
-// abortsTransaction reports whether an owner's writes have the marker of a transaction. That transaction
-// locks its shards before it inserts the same marker, so the owner must use the same order.
+// abortsTransaction reports whether an owner's writes have the marker of a transaction. The owner then
+// locks first, so that it checks its writes after that transaction has ended.
 func abortsTransaction(writes []store.Write) bool {
 	prefix := store.CommitKey("")
 	for i := range writes {
@@ -51,30 +51,13 @@ func abortsTransaction(writes []store.Write) bool {
 // times of reminders. That writer notices a new sequence number by itself.
 func keepsBinding(w *store.Write) bool {
 	reminds := slices.ContainsFunc(w.Mail.Outbox, func(m store.Message) bool { return m.Reminder != "" })
-	return w.Transaction != "" && len(w.Events) == 0 && w.Prune == 0 && !reminds
+	deletes := w.Snapshot != nil && w.Snapshot.Origin == w.Snapshot.Seq // it shares no row with a concurrent event
+	touchesEvents := len(w.Events) > 0 || w.Prune > 0 || deletes
+	return w.Transaction != "" && !touchesEvents && !reminds && !onlyReindexes(w)
 }
 
-// lockArguments returns those of journal_lock, and changes those of journal_write to take its result, l.
-func lockArguments(a *attempt, tenures, events argumentList) (lock, checked, numbered argumentList) {
-	var exclusive, eventTenure column
-	modes := make([]int64, len(a.unbound))
-	for i, use := range a.shards {
-		w := &a.batch.Writes[i]
-		if !keepsBinding(w) {
-			modes[use.unbound-1] = 1
-		}
-		for range w.Events {
-			eventTenure.int(int64(use.unbound))
-		}
-	}
-	for _, mode := range modes {
-		exclusive.int(mode)
-	}
-	var offsets any = null{}
-	if events != nil {
-		offsets = events[len(events)-1]
-		numbered = argumentList{events[:len(events)-2], expression("l.e_shard, l.e_position")}
-	}
-	r := a.batch.Ring()
-	return argumentList{r.Cluster, r.Type, tenures, exclusive, eventTenure, offsets}, argumentList{expression("l.stale_shard, l.stale_term, l.stale_n")}, numbered
+// onlyReindexes reports whether a write changes index rows but not its entity. Only an exclusive lock on its shard
+// then keeps a transaction away from those rows.
+func onlyReindexes(w *store.Write) bool {
+	return len(w.Entries) > 0 && w.Snapshot == nil && len(w.Events) == 0
 }

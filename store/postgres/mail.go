@@ -41,27 +41,21 @@ func messageArguments(messages []store.Message) argumentList {
 	return argumentList{payload, typ, entity, due, sent, reply, reminder, repeat, metadata, at, recipient, key, data}
 }
 
-// cancellations returns those of the batch, without the reminders that are known not to exist.
-func (a *attempt) cancellations() argumentList {
-	var entity, name, due column
-	for i, use := range a.shards {
-		w := &a.batch.Writes[i]
-		if w.NewAt != 0 {
-			continue
+// addCancellations adds those of a write, without the reminders that are known not to exist.
+func (a *attempt) addCancellations(write int) {
+	w := &a.batch.Writes[write]
+	if w.NewAt != 0 {
+		return
+	}
+	for _, reminder := range a.mail.cancels[write] {
+		known := a.writer.reminders.get(reminderID{w.Entity, reminder})
+		if known.shard != a.shards[write].binding {
+			known.due = -1
 		}
-		for _, reminder := range a.mail.cancels[i] {
-			known := a.writer.reminders.get(reminderID{w.Entity, reminder})
-			if known.shard != use.binding {
-				known.due = -1
-			}
-			if known.due != math.MaxInt64 {
-				entity.text(w.Entity)
-				name.text(reminder)
-				due.int(known.due)
-			}
+		if known.due != math.MaxInt64 {
+			a.in.cancels.row().text(w.Entity).text(reminder).int(known.due)
 		}
 	}
-	return columns(entity, name, due)
 }
 
 // rememberReminders records the reminders that a committed write has cancelled or set.
@@ -81,17 +75,6 @@ func (w *writerState) rememberReminders(write *store.Write, cancels []string, sh
 			w.reminders.set(id, reminderState{shard, min(known.due, m.Due, math.MaxInt64-1)})
 		}
 	}
-}
-
-// missingMail refuses the writes in a comma-separated list of indexes.
-func missingMail(list string) store.Refusals {
-	refused := store.Refusals{}
-	for item := range strings.SplitSeq(list, ",") {
-		if i, err := strconv.Atoi(item); err == nil {
-			refused[i] = store.ErrNoMessage
-		}
-	}
-	return refused
 }
 
 // immediateMessages returns the keys of the entities that get immediate messages, and how much each.

@@ -35,6 +35,13 @@ WITH relations AS (
 	SELECT 1, relname, 0, format(E'\nCREATE SEQUENCE %I;', relname) FROM relations r
 	WHERE relkind = 'S' AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = r.oid AND deptype = 'i')
 	UNION ALL
+	SELECT 0, relname, 0, format(E'\nCREATE TYPE %I AS (%s);', relname,
+		(SELECT string_agg(quote_ident(attname) || ' ' || format_type(atttypid, atttypmod), ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = r.oid))
+	FROM relations r WHERE relkind = 'c'
+	UNION ALL
+	SELECT 0, typname, 0, format(E'\nCREATE TYPE %I AS ENUM (%s);', typname, string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder))
+	FROM pg_type t JOIN pg_enum ON enumtypid = t.oid WHERE typnamespace = quote_ident(current_schema())::regnamespace GROUP BY typname
+	UNION ALL
 	SELECT 2, proname, 0, E'\n' || rtrim(pg_get_functiondef(oid), E'\n') || ';' FROM pg_proc
 	WHERE pronamespace = quote_ident(current_schema())::regnamespace
 	UNION ALL

@@ -98,8 +98,8 @@ func appendLiteral(b []byte, value any) []byte {
 		return v.appendLiteral(b)
 	case number:
 		return strconv.AppendInt(b, int64(v), 10)
-	case expression:
-		return append(b, v...)
+	case rows:
+		return v.appendLiteral(b)
 	case null:
 		return append(b, "NULL"...)
 	case boolean:
@@ -127,14 +127,14 @@ func appendString(b []byte, s string) []byte {
 }
 
 func appendEscaped(b, s []byte) []byte {
-	for _, c := range s {
+	copied := 0
+	for i, c := range s {
 		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
-			b = hex.AppendEncode(append(b, `\x`...), []byte{c})
-		} else {
-			b = append(b, c)
+			b = append(b, s[copied:i]...)
+			b, copied = hex.AppendEncode(append(b, `\x`...), s[i:i+1]), i+1
 		}
 	}
-	return b
+	return append(b, s[copied:]...)
 }
 
 func appendArray[T any](b []byte, values []T, element string) []byte {

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,7 +27,7 @@ const sharedFlights = 2
 func shareable(a *attempt, bytes int) bool {
 	b := a.batch
 	quick := b.Timeout >= 4*shareTimeout && b.Timeout <= 5*shareTimeout
-	return quick && len(b.Writes) < shareBelow && bytes < shareBytes && !a.resultsMayExist && !a.locksShards()
+	return quick && len(b.Writes) < shareBelow && bytes < shareBytes && !a.in.mayExist && !a.in.locksShards()
 }
 
 // sharedCommits puts the commits of several writers into one transaction. A refusal of one is a value,
@@ -47,16 +48,16 @@ func newSharedCommits(timeout time.Duration, send func(context.Context, *script)
 
 // A sharedCommit is one transaction.
 type sharedCommit struct {
-	script   *script
-	outcomes []string
+	inputs   []*input // of different types
+	outcomes []outcome
 	overdue  *time.Timer
 	done     chan struct{}
 	err      error
 }
 
-// run returns the value of a statement. alone runs it in a transaction of its own.
-func (s *sharedCommits) run(ctx context.Context, statement []byte, alone func() (string, error)) (string, error) {
-	shared, index := s.join(statement)
+// run returns the outcome of a commit. alone runs it in a transaction of its own.
+func (s *sharedCommits) run(ctx context.Context, in *input, alone func() (*outcome, error)) (*outcome, error) {
+	shared, index := s.join(in)
 	if shared == nil {
 		defer s.land()
 		return alone()
@@ -64,43 +65,39 @@ func (s *sharedCommits) run(ctx context.Context, statement []byte, alone func() 
 	select {
 	case <-shared.done:
 	case <-ctx.Done():
-		return "", ctx.Err()
+		return nil, ctx.Err()
 	}
 	if _, rolledBack := errors.AsType[*pgconn.PgError](shared.err); rolledBack {
 		return alone()
 	}
-	return shared.outcomes[index], shared.err
+	return &shared.outcomes[index], shared.err
 }
 
-// join adds a statement to the next transaction, or returns nil if it need not wait.
-func (s *sharedCommits) join(statement []byte) (_ *sharedCommit, index int) {
+// join adds a commit to the next transaction, or returns nil if it need not wait.
+func (s *sharedCommits) join(in *input) (_ *sharedCommit, index int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.flights < sharedFlights && s.next == nil {
 		s.flights++
 		return nil, 0
 	}
+	if s.next != nil && slices.ContainsFunc(s.next.inputs, func(other *input) bool { return other.ring == in.ring }) {
+		s.launchLocked() // two commits of one type would break the order of locks
+	}
 	if s.next == nil {
 		s.next = s.newCommit()
 	}
 	c := s.next
-	index = len(c.outcomes)
-	c.outcomes = append(c.outcomes, "")
-	c.script.sql = append(c.script.sql, statement...)
-	c.script.results = append(c.script.results, &result{raw: func(values [][]byte) error {
-		c.outcomes[index] = string(values[0])
-		return nil
-	}})
-	if len(c.outcomes) == maxSharing {
+	index = len(c.inputs)
+	c.inputs = append(c.inputs, in)
+	if len(c.inputs) == maxSharing {
 		s.launchLocked()
 	}
 	return c, index
 }
 
 func (s *sharedCommits) newCommit() *sharedCommit {
-	c := &sharedCommit{script: shortScript(s.timeout), done: make(chan struct{})}
-	c.script.add(`SET LOCAL lock_timeout = $1`, milliseconds(shareLockWait))
-	c.script.replication = alwaysWrites
+	c := &sharedCommit{done: make(chan struct{})}
 	c.overdue = time.AfterFunc(s.within, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -119,8 +116,11 @@ func (s *sharedCommits) launchLocked() {
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*s.timeout)
 		defer cancel()
-		c.err = s.send(ctx, c.script)
-		c.script.release()
+		q := shortScript(s.timeout)
+		q.add(`SET LOCAL lock_timeout = $1`, milliseconds(shareLockWait))
+		c.outcomes = addInputs(q, c.inputs...)
+		c.err = s.send(ctx, q)
+		q.release()
 		close(c.done)
 		s.land()
 	}()

@@ -36,7 +36,7 @@ func TestSmallCommitsShareATransactionButNotAFailure(t *testing.T) {
 		eventually(t, "the commits to gather", func() bool {
 			s.commits.mu.Lock()
 			defer s.commits.mu.Unlock()
-			return s.commits.next != nil && len(s.commits.next.outcomes) == types
+			return s.commits.next != nil && len(s.commits.next.inputs) == types
 		})
 		for range sharedFlights {
 			s.commits.land()

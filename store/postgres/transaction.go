@@ -7,22 +7,15 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/troupe-go/troupe/store"
 )
 
 var _ store.Transactor = (*Store)(nil)
 
-const codeRefused = "TR007" // see migration 16
-
 // A typePart has the writes of one type in a batch of transactions. It is one statement.
 type typePart struct {
-	batch   store.Batch   // without the markers
-	markers []store.Write // each has only its entity and its marker
-	places  []int         // of the writes in the whole batch
-	attempt *attempt
-	outcome string
+	batch  store.Batch
+	places []int // of the writes in the whole batch
 }
 
 // splitByType returns the parts in the order in which all transactions lock them.
@@ -35,10 +28,6 @@ func splitByType(b store.Batch) (parts []*typePart) {
 			p = &typePart{batch: store.Batch{Writer: b.Writer, Number: b.Number, Previous: b.Number}}
 			byType[w.Ring().Type] = p
 		}
-		key := store.CommitKey(w.Transaction)
-		at := slices.IndexFunc(w.Results, func(r store.Result) bool { return r.Key == key })
-		p.markers = append(p.markers, store.Write{Entity: w.Entity, Results: w.Results[at : at+1]})
-		w.Results = slices.Concat(w.Results[:at], w.Results[at+1:])
 		p.batch.Writes, p.places = append(p.batch.Writes, w), append(p.places, i)
 	}
 	for _, typ := range slices.Sorted(maps.Keys(byType)) {
@@ -82,47 +71,44 @@ func (s *Store) CommitAll(ctx context.Context, b store.Batch) error {
 func (s *Store) sendParts(ctx context.Context, b store.Batch, parts []*typePart, resultsMayExist bool) error {
 	q := s.limited(b.Timeout)
 	defer q.release()
-	q.replication = alwaysWrites
-	for _, p := range parts {
-		a := newAttempt(&writerState{last: p.batch.Previous}, &p.batch, newBatchMail(&p.batch, s.hints), resultsMayExist)
-		a.locking, a.markers = true, argumentList{resultArguments(p.markers), boolean(false)}
-		p.attempt, p.outcome = a, ""
-		a.addTo(q).into(&p.outcome)
+	attempts, inputs := make([]*attempt, len(parts)), make([]*input, len(parts))
+	for i, p := range parts {
+		m := mode{locking: true, mayExist: resultsMayExist, mustUndo: true}
+		attempts[i] = newAttempt(&writerState{last: p.batch.Previous}, &p.batch, newBatchMail(&p.batch, s.hints), m)
+		inputs[i] = &attempts[i].in
 	}
+	outcomes := addInputs(q, inputs...)
 	err := s.data.run(ctx, q)
-	if failed := slices.IndexFunc(parts, func(p *typePart) bool { return p.outcome == "" }); failed >= 0 {
-		return parts[failed].inBatch(s.explain(ctx, parts[failed], err))
+	if failed := slices.IndexFunc(outcomes, func(o outcome) bool { return o.verdict != applied }); failed >= 0 && err != nil {
+		return parts[failed].inBatch(s.explain(ctx, attempts[failed], &outcomes[failed], err))
 	}
 	for i := 0; i < len(parts) && err == nil; i++ {
-		err = parts[i].attempt.conclude(parts[i].outcome)
+		err = attempts[i].conclude(&outcomes[i])
 	}
 	return err
 }
 
 // explain turns the error of a part into its refusals, or errOutdated, where it can.
-func (s *Store) explain(ctx context.Context, p *typePart, err error) error {
-	e, ok := errors.AsType[*pgconn.PgError](err)
+func (s *Store) explain(ctx context.Context, a *attempt, o *outcome, err error) error {
 	switch {
-	case !ok:
-	case e.Code == codeRefused:
-		return cmp.Or(p.attempt.conclude(e.Detail), err) // without an error, the batch is a repetition
-	case e.Code == codeKeyTaken:
-		return takenKeys(err)
-	case e.Code == codeOutdated:
+	case hasCode(err, codeRefused):
+		return cmp.Or(a.conclude(o), err) // without an error, the batch is a repetition
+	case hasCode(err, codeUnique):
+		return s.findMarkers(ctx, a.batch)
+	case overtaken(err):
 		return errOutdated
-	case e.Code == codeUnique:
-		return s.findMarkers(ctx, p)
 	}
 	return err
 }
 
 // findMarkers refuses the writes whose marker exists. Without one, another result has existed, which is no error.
-func (s *Store) findMarkers(ctx context.Context, p *typePart) error {
-	ids := make([]store.CommandID, len(p.markers))
-	for i := range p.markers {
-		ids[i] = store.CommandID{Entity: p.markers[i].Entity, Key: p.markers[i].Results[0].Key}
+// Unlike the commit that was rolled back, this read waits until the standbys have the markers.
+func (s *Store) findMarkers(ctx context.Context, b *store.Batch) error {
+	ids := make([]store.CommandID, len(b.Writes))
+	for i := range b.Writes {
+		ids[i] = store.CommandID{Entity: b.Writes[i].Entity, Key: store.CommitKey(b.Writes[i].Transaction)}
 	}
-	found, err := s.Results(ctx, p.batch.Ring(), ids)
+	found, err := s.Results(ctx, b.Ring(), ids)
 	if err != nil {
 		return err
 	}
