@@ -1,10 +1,8 @@
 package entity
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -14,102 +12,56 @@ import (
 )
 
 // A Limit bounds the attempts of tasks and workflow steps across the cluster. Each attempt needs a permit,
-// which it holds until its function returns. A free permit goes to the key that holds the fewest. Within a key,
-// a higher [Priority] goes first, and then first attempts and retries take turns, each in the order of their age.
+// which it holds until its function returns. A free permit goes to the key that holds the fewest, and then to
+// the one that has recently used the least time. Within a key, a higher [Priority] goes first, and then first attempts
+// and retries take turns, each in the order of their age.
 type Limit struct {
-	name     string
-	settings limit.Settings
-	numbers  string // the settings, for reports
-	err      error
+	name    string
+	numbers limit.Numbers
+	err     error
 	joiner
 }
 
-// A LimitOption sets a number of a [Limit]. A deployment may change it.
+// A LimitOption sets a number of a [Limit]. A deployment may change it, and so may [Limit.Set] and [Limit.SetAll].
 type LimitOption func(*limitSettings)
 
-type limitSettings struct {
-	perKey, total, rate, burst *int
-	period                     time.Duration
-}
+type limitSettings limit.Numbers
 
 // PerKey allows n attempts at once for each key.
-func PerKey(n int) LimitOption { return func(s *limitSettings) { s.perKey = &n } }
+func PerKey(n int) LimitOption { return func(s *limitSettings) { s.PerKey = &n } }
 
 // Total allows n attempts at once over all keys.
-func Total(n int) LimitOption { return func(s *limitSettings) { s.total = &n } }
+func Total(n int) LimitOption { return func(s *limitSettings) { s.Total = &n } }
 
 // Rate allows n attempts to begin in each period, over all keys. They are evenly spaced, except for a [Burst].
 func Rate(n int, period time.Duration) LimitOption {
-	return func(s *limitSettings) { s.rate, s.period = &n, period }
+	return func(s *limitSettings) { s.Rate = &limit.Rate{Count: n, Period: period} }
 }
 
 // Burst lets n attempts begin ahead of the [Rate] after a quiet time. The default is what the rate allows in
 // 50 ms, which is none below 20 a second.
-func Burst(n int) LimitOption { return func(s *limitSettings) { s.burst = &n } }
+func Burst(n int) LimitOption { return func(s *limitSettings) { s.Burst = &n } }
 
-const (
-	defaultBurst = 50 * time.Millisecond
-	longestRate  = 10 * 365 * 24 * time.Hour // of a period or a burst; it keeps sums from overflowing
-)
-
-func (s limitSettings) complete() (c limit.Settings, _ error) {
-	for _, n := range []*int{s.perKey, s.total, s.rate} {
-		if n != nil && *n <= 0 {
-			return c, errors.New("PerKey, Total and Rate must be positive")
-		}
-	}
-	if s.perKey != nil {
-		c.PerKey = *s.perKey
-	}
-	if s.total != nil {
-		c.Total = *s.total
-	}
-	if s.rate == nil && s.burst == nil {
-		return c, nil
-	}
-	if s.period <= 0 || s.period > longestRate {
-		return c, errors.New("a Rate needs a positive period of up to 10 years, and a Burst needs a Rate")
-	}
-	c.Interval = (s.period-1)/time.Duration(*s.rate) + 1 // rounded up
-	c.Burst = int(defaultBurst / c.Interval)
-	if s.burst != nil {
-		c.Burst = *s.burst
-	}
-	if c.Burst < 0 || int64(c.Burst) > int64(longestRate/c.Interval) {
-		return c, errors.New("a Burst must be from 0 to what the Rate allows in 10 years")
-	}
-	return c, nil
+// KeyRate allows n attempts to begin in each period for each key, and must allow at least one a minute. They are
+// evenly spaced, except for what the rate allows in 50 ms. After the limit has moved or restarted, each key waits period/n.
+func KeyRate(n int, period time.Duration) LimitOption {
+	return func(s *limitSettings) { s.KeyRate = &limit.Rate{Count: n, Period: period} }
 }
 
-// describe returns the options that give the complete settings c.
-func (s limitSettings) describe(c limit.Settings) string {
-	var options []string
-	if c.PerKey > 0 {
-		options = append(options, fmt.Sprintf("PerKey(%d)", c.PerKey))
+func limitNumbers(options []LimitOption) limit.Numbers {
+	var s limitSettings
+	for _, set := range options {
+		set(&s)
 	}
-	if c.Total > 0 {
-		options = append(options, fmt.Sprintf("Total(%d)", c.Total))
-	}
-	if c.Interval > 0 {
-		options = append(options, fmt.Sprintf("Rate(%d, %v)", *s.rate, s.period))
-	}
-	if c.Burst > 0 {
-		options = append(options, fmt.Sprintf("Burst(%d)", c.Burst))
-	}
-	return cmp.Or(strings.Join(options, " "), "no bounds")
+	return limit.Numbers(s)
 }
 
 // NewLimit declares a limit. Its name has letters, digits, - _ and dots. Without options it allows
 // everything. [Limit.Join] reports any error in the declaration.
 func NewLimit(name string, options ...LimitOption) *Limit {
-	var s limitSettings
-	for _, set := range options {
-		set(&s)
-	}
-	l := &Limit{name: name}
+	l := &Limit{name: name, numbers: limitNumbers(options)}
 	l.joiner = extension.NewJoiner(func(n *troupe.Node, s []Sharding) error { return l.Join(n, s...) }, l.In)
-	l.settings, l.err = s.complete()
-	l.numbers = s.describe(l.settings)
+	l.err = l.numbers.Check()
 	if !validTaskName(name) {
 		l.err = errors.New("a limit's name has 1 to 100 letters, digits, - _ and dots")
 	}

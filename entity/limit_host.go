@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/engine"
 	"github.com/troupe-go/troupe/internal/limit"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -18,17 +19,27 @@ import (
 const (
 	limitPrefix = "limit." // of the entity type
 	limitID     = "permits"
+	overridesID = "overrides"
 )
 
 const reportTimeout = 5 * time.Second
 
-// A limitState is the one entity of a limit. It changes when a client comes or goes, and with each grant
-// under a rate.
+// A limitState is one of a limit's two entities, which share a shard. That of limitID has the Record, which changes
+// when a client comes or goes, and with each grant under a rate. That of overridesID has only the Overrides.
 type limitState struct {
-	Record limit.Record `cbor:"1,keyasint"`
+	Record    limit.Record     `cbor:"1,keyasint"`
+	Overrides *limit.Overrides `cbor:"2,keyasint,omitempty"`
 
-	Arbiter  *limit.Arbiter  `cbor:"-" json:"-"` // of this incarnation
-	Settings *limit.Settings `cbor:"-" json:"-"` // of Arbiter
+	Arbiter *limit.Arbiter `cbor:"-" json:"-"` // of this incarnation
+	Policy  *limit.Policy  `cbor:"-" json:"-"` // of Arbiter
+	Numbers string         `cbor:"-" json:"-"` // of Policy
+}
+
+func (s *limitState) stored() limit.Overrides {
+	if s.Overrides == nil {
+		return limit.Overrides{}
+	}
+	return *s.Overrides
 }
 
 // A limitHost is a limit on one node.
@@ -38,29 +49,40 @@ type limitHost struct {
 	cluster  *troupe.Node // nil in a Sandbox
 	port     *troupe.Port // carries requests for a report, each the name of a type
 	endpoint *work.Endpoint
+	releases *release.Gate
+	// committed has the last overrides that were stored on this node. Through it they reach the arbiter
+	// even if the caller of the change has gone.
+	committed atomic.Pointer[limit.Overrides]
 
-	typ    *Type[limitState]
-	client *Client[limitState]
-	report Op[limitState, limit.Report, limit.Answer]
-	tick   Op[limitState, None, None]
+	typ      *Type[limitState]
+	client   *Client[limitState]
+	report   Op[limitState, limit.Report, limit.Answer]
+	tick     Op[limitState, None, None]
+	override Op[limitState, limit.Change, uint64]
+	apply    Op[limitState, uint64, None]
+	status   Op[limitState, bool, limit.Status]
 }
 
 func newLimitHost(l *Limit, n work.Node) *limitHost {
 	h := &limitHost{self: n.ID(), endpoint: work.EndpointOf(n.Component, l.name), typ: Stored[limitState](limitPrefix + l.name)}
 	h.declared.Store(l)
-	// Release 0.5.0 calls this method until it knows the releases of all members.
-	Method(h.typ, "report", func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) {
-		return h.step(s, c, &r), nil
-	})
-	h.report = Method(h.typ, "report-extended", func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) {
-		answer := h.step(s, c, &r)
-		held, waiting := s.Arbiter.Counts()
-		answer.Usage = &limit.Usage{Numbers: h.declared.Load().numbers, Held: held, Waiting: waiting}
-		return answer, nil
-	})
-	h.tick = Method(h.typ, "tick", func(s *limitState, c Ctx, _ None) (None, error) {
-		h.step(s, c, nil)
-		return None{}, nil
+	h.releases = release.GateOf(n)
+	report := func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) { return h.step(s, c, &r, 0) }
+	Method(h.typ, "report", report) // release 0.5.0 calls it until it knows the releases of all members
+	h.report = Method(h.typ, "report-extended", report)
+	apply := func(s *limitState, c Ctx, version uint64) (None, error) {
+		_, err := h.step(s, c, nil, version)
+		return None{}, err
+	}
+	h.apply = Method(h.typ, "apply", apply)
+	h.tick = Method(h.typ, "tick", func(s *limitState, c Ctx, _ None) (None, error) { return apply(s, c, 0) })
+	h.override = Method(h.typ, "override", h.storeChange)
+	h.status = Method(h.typ, "status", func(s *limitState, c Ctx, withKeys bool) (limit.Status, error) {
+		engine.TxOf(c).Repeatable()
+		if err := h.refresh(s, c, 0); err != nil {
+			return limit.Status{}, err
+		}
+		return s.Policy.Status(time.Now().UnixNano(), withKeys), nil
 	})
 	return h
 }
@@ -73,7 +95,7 @@ func joinLimit(l *Limit, n *troupe.Node, sharding []Sharding) (err error) {
 		return err
 	}
 	sharding = ownSharding(sharding)
-	sharding[0].Shards, sharding[0].ShardOf, sharding[0].Idle = 1, nil, 0
+	sharding[0].Shards, sharding[0].ShardOf, sharding[0].Idle = 1, nil, -1 // after a passivation, each key would wait for its rate
 	err = h.connect(h.typ.Join(n, sharding...))
 	if err != nil {
 		h.port.Close()
@@ -117,22 +139,24 @@ func (h *limitHost) Report(r limit.Report) (limit.Answer, error) {
 	return h.report(context.Background(), h.client, limitID, r)
 }
 
-// TakesBack implements work.Limit. An unused permit of a mere rate blocks nothing.
-func (h *limitHost) TakesBack() bool {
-	s := h.declared.Load().settings
-	return s.PerKey > 0 || s.Total > 0
-}
+// Declared implements work.Limit.
+func (h *limitHost) Declared() limit.Numbers { return h.declared.Load().numbers }
 
 func (h *limitHost) stats() observe.LimitStats {
 	l := h.declared.Load()
 	held, waiting := h.endpoint.Counts()
-	return observe.LimitStats{Name: l.name, Numbers: l.numbers, Held: held, Waiting: waiting}
+	return observe.LimitStats{Name: l.name, Numbers: l.numbers.String(), Held: held, Waiting: waiting}
 }
 
-func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report) limit.Answer {
+// step runs the arbiter, with overrides of at least the given version. r may be nil.
+func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report, version uint64) (limit.Answer, error) {
+	engine.TxOf(c).Repeatable()
+	if err := h.refresh(s, c, version); err != nil {
+		return limit.Answer{}, err
+	}
 	now, members := time.Now().UnixNano(), h.members()
-	if settings := &h.declared.Load().settings; s.Settings != settings {
-		s.Arbiter, s.Settings = limit.NewArbiter(*settings, s.Record, now), settings
+	if s.Arbiter == nil {
+		s.Arbiter = limit.NewArbiter(s.Policy.Settings(), s.Record, now)
 	}
 	uids := make([]int64, len(members))
 	for i, m := range members {
@@ -140,14 +164,18 @@ func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report) limit.Answer {
 	}
 	out := s.Arbiter.Step(now, uids, r)
 	s.Record = out.Record
-	engine.TxOf(c).Repeatable()
 	if out.Due != 0 {
 		h.tick.After(c, "tick", time.Duration(out.Due-now), None{})
 	}
 	for _, client := range out.Ask { // the answer to its report follows the commit
 		h.ask(members[slices.Index(uids, client.Node)], client.Type)
 	}
-	return out.Answer
+	held, waiting := s.Arbiter.Counts()
+	out.Answer.Usage = &limit.Usage{Numbers: s.Numbers, Held: held, Waiting: waiting}
+	if out.Inform {
+		out.Answer.Policy = s.Policy
+	}
+	return out.Answer, nil
 }
 
 func (h *limitHost) members() (all []troupe.ID) {

@@ -1,6 +1,7 @@
 package entity_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,9 @@ func newWorkshop(t *testing.T, nodes, parallel int, limit *entity.Limit, configu
 			return nil, err
 		}
 		return typ.Join(n, few)
-	}, append(configure, func(_ int, c *troupe.Config) { c.Store, c.Log = db, slog.New(slog.DiscardHandler) })...)
+	}, append(configure, func(_ int, c *troupe.Config) {
+		c.Store, c.Log = cmp.Or[store.Store](c.Store, db), slog.New(slog.DiscardHandler)
+	})...)
 	return s
 }
 

@@ -27,6 +27,7 @@
 //	GET    /workflows                  the number of runs of each workflow, by status
 //	GET    /workflows/{name}?status=S  a page of runs; S may be "failing": &prefix=P&after=NEXT&limit=N
 //	GET    /workflows/{name}/run?id=ID a [Run] and a page of its steps: &after=NEXT&limit=N&steps=troubled
+//	GET    /limits?name=N              a limit's numbers, pauses and changed keys
 //	GET    /replicated-data            a page of keys with types and sizes: ?after=KEY&limit=N
 //	GET    /bootstrap/seed-nodes       whom a new node can join through
 //	GET    /ready                      may traffic come?
@@ -55,6 +56,7 @@
 //	DELETE /indexes?type=T&name=N      deletes a part of an undeclared index
 //	DELETE /reminders?type=T&id=ID&name=N  cancels a reminder
 //	PUT    /projections/{name}         operation=Pause, Resume, Rebuild or Retire
+//	PUT    /limits?name=N              operation=Set, Reset, Pause or Resume; &key=K for one key
 //	PUT    /loglevel/slog              ?level=L
 //
 // Responses come from local snapshots, and a change does not wait for gossip. The overview, stats

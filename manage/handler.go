@@ -139,6 +139,8 @@ func (h *handler) route(path string) target {
 		if n, ok := h.node.(*troupe.Node); ok {
 			return indexRoutes{n, h.guard}.target(path)
 		}
+	case "/limits":
+		return routeLimits(h.node)
 	case "/why":
 		return target{read: h.why}
 	case "/ready", "/alive", "/startup":

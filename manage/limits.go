@@ -1,11 +1,19 @@
 package manage
 
 import (
+	"context"
+	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/limit"
 	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/work"
 )
 
 // LimitOverview describes one entity.Limit. Its counts are the sums over the nodes that have reported.
@@ -15,6 +23,8 @@ type LimitOverview struct {
 	Numbers []string `json:"numbers"`
 	Held    int      `json:"held"`    // permits
 	Waiting int      `json:"waiting"` // tasks and steps
+	// Overrides summarizes the pauses and the numbers that were set at run time, or says why they are not known.
+	Overrides string `json:"overrides,omitempty"`
 }
 
 func limitsOf(n *troupe.Node) (all []LimitOverview) {
@@ -36,4 +46,102 @@ func addLimits(all, more []LimitOverview) []LimitOverview {
 		sum.Held, sum.Waiting = sum.Held+l.Held, sum.Waiting+l.Waiting
 	}
 	return all
+}
+
+// addOverrides asks each limit what applies, because the nodes report only their declarations.
+func addOverrides(ctx context.Context, n *troupe.Node, all []LimitOverview) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	var asking sync.WaitGroup
+	for i := range all {
+		asking.Go(func() { all[i].addOverrides(ctx, joinedLimit(n, all[i].Name)) })
+	}
+	asking.Wait()
+}
+
+func (l *LimitOverview) addOverrides(ctx context.Context, joined work.Limit) {
+	if joined == nil {
+		l.Overrides = "overrides unknown: this node has not joined the limit"
+		return
+	}
+	s, err := joined.Status(ctx, false)
+	if err != nil {
+		l.Overrides = "overrides unknown: " + err.Error()
+		return
+	}
+	l.Overrides = s.Summary
+	if s.Numbers != s.Declared {
+		l.Numbers = []string{s.Numbers}
+	}
+}
+
+// joinedLimit returns nil unless the node has joined the limit. It creates no endpoint for an unknown name.
+func joinedLimit(n *troupe.Node, name string) work.Limit {
+	if !slices.ContainsFunc(limitsOf(n), func(l LimitOverview) bool { return l.Name == name }) {
+		return nil
+	}
+	return work.EndpointOf(n.Component, name).Limit()
+}
+
+func routeLimits(of node) target {
+	n, ok := of.(*troupe.Node)
+	if !ok {
+		return target{}
+	}
+	on := func(serve func(http.ResponseWriter, *http.Request, work.Limit)) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			name := r.URL.Query().Get("name")
+			l := joinedLimit(n, name)
+			if l == nil {
+				writeMessage(w, http.StatusNotFound, fmt.Sprintf("This node has joined no limit with the name %.100q", name))
+				return
+			}
+			ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
+			defer cancel()
+			serve(w, r.WithContext(ctx), l)
+		}
+	}
+	return target{read: on(showLimit), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: on(changeLimit)}}
+}
+
+func showLimit(w http.ResponseWriter, r *http.Request, l work.Limit) {
+	s, err := l.Status(r.Context(), true)
+	if err != nil {
+		writeMessage(w, http.StatusServiceUnavailable, err.Error())
+		return
+	}
+	for i, k := range s.Keys {
+		s.Keys[i].Key = exactText(string(k.Raw))
+	}
+	writeJSON(w, http.StatusOK, s)
+}
+
+func changeLimit(w http.ResponseWriter, r *http.Request, l work.Limit) {
+	_, ok := readForm(w, r)
+	if !ok {
+		return
+	}
+	c, err := parseLimitChange(r.URL.RawQuery, r.PostForm)
+	if err != nil {
+		writeMessage(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	err = l.Change(r.Context(), c)
+	switch {
+	case err == nil:
+		s, _ := l.Status(r.Context(), false) // it only adds to the message
+		writeMessage(w, http.StatusOK, limitChanged(c, s))
+	case entity.OutcomeOf(err) == entity.Rejected:
+		writeMessage(w, http.StatusConflict, err.Error())
+	default:
+		writeMessage(w, http.StatusServiceUnavailable, err.Error())
+	}
+}
+
+// limitChanged also names the other overrides, since one of them may still hold up the work.
+func limitChanged(c limit.Change, s limit.Status) string {
+	if s.Summary == "" {
+		return "Done: " + c.String()
+	}
+	return fmt.Sprintf("Done: %v. The limit now: %s", c, s.Summary)
 }

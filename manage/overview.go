@@ -149,6 +149,7 @@ func (g *gatherer) gather(ctx context.Context) Overview {
 	for i, m := range members {
 		doc.add(view, m, reports[i])
 	}
+	addOverrides(context.WithoutCancel(ctx), g.node, doc.Limits) // a silent member may have used up ctx
 	slices.SortStableFunc(doc.Timeline, func(a, b TimelineEntry) int { return a.At.Compare(b.At) })
 	doc.Timeline = last(doc.Timeline, maxTimeline)
 	return doc

@@ -41,6 +41,7 @@ func (s *settings) start(ctx context.Context, n *app.Node) (http.Handler, error)
 
 	mux := http.NewServeMux()
 	mux.Handle("/", api)
+	mux.Handle("POST /tenants/{tenant}/plans/{plan}", s.key.changePlan(n.Node))
 	page.Routes(mux)
 	return mux, nil
 }

@@ -17,7 +17,7 @@ const defaultURL = "http://127.0.0.1:8080"
 
 // command runs one of the command-line client's commands.
 func command(ctx context.Context, args []string, env func(string) string, in io.Reader, out io.Writer) error {
-	operands, known := map[string]int{"token": 2, "ask": 2, "stop": 1, "delete": 1}[args[0]]
+	operands, known := map[string]int{"token": 2, "ask": 2, "stop": 1, "delete": 1, "plan": 2}[args[0]]
 	if !known || len(args) != 1+operands {
 		return fmt.Errorf("unknown command, or wrong number of arguments\n%s", usage)
 	}
@@ -36,6 +36,8 @@ func command(ctx context.Context, args []string, env func(string) string, in io.
 	switch {
 	case args[0] == "delete":
 		_, err = client.Run[struct{}](ctx, c, client.Path("tenants", args[1], "delete"), struct{}{})
+	case args[0] == "plan":
+		_, err = client.Post[struct{}](ctx, c, client.Path("tenants", args[1], "plans", args[2]), struct{}{})
 	case !chatPattern.MatchString(args[1]):
 		err = errChatNumber
 	case args[0] == "stop":

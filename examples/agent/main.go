@@ -21,7 +21,8 @@ const usage = `Usage:
   agent ask CHAT TEXT       ask in the chat with that number
   agent stop CHAT           stop its turn
   agent delete TENANT       delete a tenant, as its user "admin"
-The last three need AGENT_TOKEN, and call AGENT_URL (default ` + defaultURL + `).
+  agent plan TENANT PLAN    choose trial, standard or large, as its user "billing"
+The last four need AGENT_TOKEN, and call AGENT_URL (default ` + defaultURL + `).
 `
 
 func main() {

@@ -27,12 +27,13 @@ type provider struct {
 	arrivalsMu sync.Mutex
 	arrivals   []time.Time
 
-	mu   sync.Mutex
-	open map[string][]context.Context // by tenant
+	mu        sync.Mutex
+	open      map[string][]context.Context // by tenant
+	perTenant int
 }
 
 func newProvider(t *testing.T) *provider {
-	p := &provider{t: t, open: map[string][]context.Context{}}
+	p := &provider{t: t, perTenant: 5, open: map[string][]context.Context{}}
 	p.Server = httptest.NewServer(p)
 	t.Cleanup(p.Close)
 	return p
@@ -58,13 +59,13 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.calls(request.User) // waits for enter; [DONE] is not flushed yet
 }
 
-// enter fails the test at a tenant's sixth call, unless another's connection is found closed within 5 s:
+// enter fails the test at a call beyond perTenant, unless another's connection is found closed within 5 s:
 // a server learns of that late. No call can finish meanwhile.
 func (p *provider) enter(call context.Context, tenant string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.open[tenant] = append(p.open[tenant], call)
-	for began := time.Now(); p.count(tenant) > 5 && !p.t.Failed(); time.Sleep(10 * time.Millisecond) {
+	for began := time.Now(); p.count(tenant) > p.perTenant && !p.t.Failed(); time.Sleep(10 * time.Millisecond) {
 		if time.Since(began) > 5*time.Second {
 			p.t.Errorf("%s has %d calls at once", tenant, p.count(tenant))
 		}

@@ -16,20 +16,21 @@ const (
 
 // An Arbiter grants the permits of one limit.
 type Arbiter struct {
-	settings    Settings
 	epoch, next int64
 	queue       queue
 	clients     []*client
+	takingOver  bool // an earlier arbiter may still grant to some of them
 }
 
 type client struct {
 	Client
-	tickets map[uint64]*ticket
-	ready   [keyOrders]minHeap[*entry] // of the keys that are below their limit
-	room    int
-	number  uint64 // of its last report
-	known   bool   // it has reported all its permits
-	askAt   int64  // when to ask it for a report
+	tickets  map[uint64]*ticket
+	ready    [keyOrders]minHeap[*entry] // of the keys that are below their limit
+	room     int
+	number   uint64 // of its last report
+	known    bool   // it has reported all its permits
+	informed bool   // of the current settings
+	askAt    int64  // when to ask it for a report
 
 	granted   []uint64 // and not collected
 	grantedAt int64    // the first of them
@@ -41,11 +42,12 @@ type Output struct {
 	Record Record
 	Ask    []Client // for a report
 	Due    int64    // of the next step, or 0
+	Inform bool     // the Answer needs the Policy
 }
 
 // NewArbiter takes over from the one that has left the record, which may have had other settings.
 func NewArbiter(s Settings, r Record, now int64) *Arbiter {
-	a := &Arbiter{settings: s, epoch: max(r.Epoch+1, now), queue: newQueue(s)}
+	a := &Arbiter{takingOver: r.Epoch != 0, epoch: max(r.Epoch+1, now), queue: newQueue(s)}
 	a.next = min(r.Next, now+int64(s.Interval)+a.tolerance())
 	for _, c := range r.Clients {
 		a.register(c)
@@ -53,7 +55,22 @@ func NewArbiter(s Settings, r Record, now int64) *Arbiter {
 	return a
 }
 
-func (a *Arbiter) tolerance() int64 { return int64(a.settings.Burst) * int64(a.settings.Interval) }
+// Set replaces the settings, and keeps all tickets. A new rate counts from the last grant. Call Step next.
+func (a *Arbiter) Set(now int64, s Settings) {
+	last := a.next - int64(a.queue.settings.Interval)
+	a.queue.advance(now)
+	a.queue.set(s)
+	if a.next != 0 {
+		a.next = min(last, now+a.tolerance()) + int64(s.Interval)
+	}
+	for _, c := range a.clients {
+		c.informed = false
+	}
+}
+
+func (a *Arbiter) tolerance() int64 {
+	return int64(a.queue.settings.Burst) * int64(a.queue.settings.Interval)
+}
 
 func (a *Arbiter) register(id Client) *client {
 	c := &client{Client: id, tickets: map[uint64]*ticket{}}
@@ -64,6 +81,7 @@ func (a *Arbiter) register(id Client) *client {
 // Step takes a report, which may be nil, and grants what it can. members has the UIDs of the nodes that
 // were not removed.
 func (a *Arbiter) Step(now int64, members []int64, r *Report) (out Output) {
+	a.queue.advance(now)
 	for _, c := range slices.Clone(a.clients) {
 		if !slices.Contains(members, c.Node) {
 			a.remove(c)
@@ -74,14 +92,22 @@ func (a *Arbiter) Step(now int64, members []int64, r *Report) (out Output) {
 		from = a.accept(now, r)
 	}
 	out.Answer = Answer{Epoch: a.epoch, Accepted: from != nil, Missing: a.missing()}
-	if len(a.clients) > 0 {
+	if len(a.clients)+len(a.queue.idle) > 0 {
 		out.Due = now + checkEvery
 	}
-	if out.Answer.Missing == 0 {
+	if out.Answer.Missing == 0 && a.takingOver {
+		a.takingOver, a.queue.takeover = false, now
+		a.queue.reorderAll()
+	}
+	if out.Answer.Missing == 0 && !a.queue.settings.paused {
 		out.Due = a.grant(now, out.Due)
+		if throttled := a.queue.throttled; len(throttled) > 0 {
+			out.Due = min(out.Due, throttled[0].wakeAt)
+		}
 	}
 	if from != nil {
 		out.Answer.Granted, from.granted, from.askAt = from.granted, nil, now+silentAfter
+		out.Inform, from.informed = !from.informed, true
 	}
 	out.Record = Record{Epoch: a.epoch, Next: a.next}
 	for _, c := range a.clients {
@@ -116,7 +142,7 @@ func (a *Arbiter) accept(now int64, r *Report) *client {
 		a.queue.add(c, t)
 	}
 	for _, id := range r.Removed {
-		a.queue.remove(c, id)
+		a.queue.release(c, id)
 	}
 	c.number, c.known, c.room, c.grantedAt = r.Number, !r.More, r.Room-len(c.granted), now
 	if r.Leave {
@@ -129,7 +155,7 @@ func (a *Arbiter) clear(c *client) {
 	for id := range c.tickets { // any order: the heaps have a total order
 		a.queue.remove(c, id)
 	}
-	c.granted = nil
+	c.granted, c.informed = nil, false
 }
 
 func (a *Arbiter) remove(c *client) {
@@ -154,7 +180,7 @@ func (a *Arbiter) grant(now, due int64) int64 {
 			c.room = -1
 		}
 	}
-	for s := a.settings; s.Total == 0 || a.queue.held < s.Total; {
+	for s := &a.queue.settings; s.Total == 0 || a.queue.held < s.Total; {
 		t := a.queue.next(a.clients)
 		if t == nil {
 			break

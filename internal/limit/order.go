@@ -1,6 +1,9 @@
 package limit
 
-import "cmp"
+import (
+	"cmp"
+	"time"
+)
 
 // This file defines the order of the queue.
 
@@ -12,14 +15,29 @@ const maxSkips = 8
 type keyRank struct {
 	owed          uint64 // when one of its tickets has missed its turn for lack of a slot, or 0
 	held          int
+	rested        int64  // on the usageClock: when the others have had as much time as it has used since its last grant
 	turn, arrival uint64 // the lowest has waited longest for a grant
+}
+
+// maxCharge is the most that one attempt counts for, so that one that hangs does not keep its key out for long.
+const maxCharge = 10 * time.Minute
+
+// A usageClock is the time that all ended attempts have used, in milliseconds. Each attempt advances it, so it
+// reaches the rank of every waiting key. No key is put before its present, so none can save up time.
+type usageClock int64
+
+// charge counts an attempt of one among some competing keys, and returns that key's new keyRank.rested.
+func (c *usageClock) charge(rested int64, took time.Duration, keys int) int64 {
+	used := max(min(took, maxCharge).Milliseconds(), 1)
+	*c += usageClock(used)
+	return max(rested, int64(*c)) + used*int64(keys)
 }
 
 // A keyOrder says how keys are compared.
 type keyOrder int
 
 const (
-	// fewestFirst shares permits evenly, however long each key keeps them.
+	// fewestFirst shares permits evenly, however long each key keeps them. Keys that hold equally many share the time.
 	fewestFirst keyOrder = iota
 	// inTurn shares grants evenly. Under a rate, fewestFirst would give them all to the shortest attempts.
 	inTurn
@@ -42,6 +60,8 @@ func (o keyOrder) compareKeys(a, b keyRank) int {
 		return firstIf(b.owed == 0 || a.owed != 0 && a.owed < b.owed)
 	case o == fewestFirst && a.held != b.held:
 		return cmp.Compare(a.held, b.held)
+	case o == fewestFirst && a.rested != b.rested:
+		return cmp.Compare(a.rested, b.rested)
 	}
 	return cmp.Or(cmp.Compare(a.turn, b.turn), cmp.Compare(a.arrival, b.arrival))
 }

@@ -13,6 +13,10 @@ type Settings struct {
 	PerKey, Total int
 	Interval      time.Duration // between two grants
 	Burst         int           // grants that may come early
+
+	keyInterval time.Duration // between two grants to one key
+	paused      bool
+	keys        map[uint64]keySettings // of those with an override
 }
 
 // A Client is one kind of task or workflow on one node.
@@ -61,6 +65,7 @@ type Answer struct {
 	Granted  []uint64 `cbor:"3,keyasint,omitempty"`
 	Missing  int      `cbor:"4,keyasint,omitempty"` // clients whose permits are not known yet
 	Usage    *Usage   `cbor:"5,keyasint,omitempty"`
+	Policy   *Policy  `cbor:"6,keyasint,omitempty"` // after a reset or a change; release 0.5.0 sends none
 }
 
 // A Usage describes a limit to operators.

@@ -1,25 +1,63 @@
 package limit
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // A queue keeps the tickets of all clients in their order, and counts their permits. An operation takes
 // logarithmic time for each client that waits with the same key.
 type queue struct {
 	settings         Settings
-	keys             map[uint64]*key // those with a ticket
+	keys             map[uint64]*key // those with a ticket, and the idle ones
 	retries          map[level]retryTurn
 	held, waiting    int
 	grants, arrivals uint64
+
+	now       int64
+	takeover  int64         // until when an earlier arbiter may have granted, or 0
+	throttled minHeap[*key] // whose tickets wait for the key's rate
+	idle      minHeap[*key] // without tickets, until their past no longer matters
+	usage     usageClock
+	competing int // keys
 }
 
 func newQueue(s Settings) queue {
 	return queue{settings: s, keys: map[uint64]*key{}, retries: map[level]retryTurn{}}
 }
 
-type key struct {
-	held          int
-	turn, arrival uint64
-	lines         []*line
+// advance sets the time, and updates the keys that have waited for it.
+func (q *queue) advance(now int64) {
+	q.now = now
+	for len(q.throttled) > 0 && q.throttled[0].wakeAt <= now {
+		q.reorder(q.throttled[0])
+	}
+	for len(q.idle) > 0 && q.idle[0].wakeAt <= now {
+		q.reorder(q.idle[0])
+	}
+}
+
+// set replaces the settings. It visits all keys only if their common numbers have changed.
+func (q *queue) set(s Settings) {
+	old := q.settings
+	q.settings = s
+	if s.PerKey != old.PerKey || s.keyInterval != old.keyInterval {
+		q.reorderAll()
+		return
+	}
+	for _, overridden := range []map[uint64]keySettings{old.keys, s.keys} {
+		for hash := range overridden { // any order: the ready heaps have a total order
+			if k := q.keys[hash]; k != nil && s.of(hash) != old.of(hash) {
+				q.reorder(k)
+			}
+		}
+	}
+}
+
+func (q *queue) reorderAll() {
+	for _, k := range q.keys { // any order: the ready heaps have a total order
+		q.reorder(k)
+	}
 }
 
 // A level is one priority of one key.
@@ -43,7 +81,9 @@ type line struct {
 	owed             uint64 // see keyRank
 }
 
-func (l *line) rank() keyRank { return keyRank{l.owed, l.key.held, l.key.turn, l.key.arrival} }
+func (l *line) rank() keyRank {
+	return keyRank{l.owed, l.key.held, l.key.rested, l.key.turn, l.key.arrival}
+}
 
 // heads yields the first of each kind of ticket.
 func (l *line) heads(yield func(*ticket) bool) {
@@ -69,8 +109,9 @@ func (e *entry) before(o *entry) bool {
 type ticket struct {
 	position // in its line
 	Ticket
-	line  *line // nil once it is held
-	skips int
+	line      *line // nil once it is held
+	skips     int
+	heldSince int64
 }
 
 func (t *ticket) before(o *ticket) bool { return compareTickets(&t.Ticket, &o.Ticket, false) < 0 }
@@ -80,12 +121,16 @@ func (t *ticket) level() level { return level{t.Key, t.Priority} }
 func (q *queue) add(c *client, asked Ticket) {
 	q.remove(c, asked.ID)
 	k := q.keys[asked.Key]
-	if k == nil { // its turn is just before that of the key that was served last
-		q.arrivals++
-		k = &key{turn: 2 * q.grants, arrival: q.arrivals}
+	if k == nil {
+		k = &key{hash: asked.Key}
 		q.keys[asked.Key] = k
 	}
-	t := &ticket{Ticket: asked}
+	if k.held == 0 && len(k.lines) == 0 { // its turn is just before that of the key that was served last
+		q.arrivals++
+		k.turn, k.arrival = 2*q.grants, q.arrivals
+		k.rested = max(k.rested, int64(q.usage))
+	}
+	t := &ticket{Ticket: asked, heldSince: q.now}
 	c.tickets[t.ID] = t
 	if t.Held {
 		q.countHeld(k, 1)
@@ -145,9 +190,17 @@ func (q *queue) remove(c *client, id uint64) {
 		q.leaveLine(t)
 	}
 	q.reorder(k)
-	if k.held == 0 && len(k.lines) == 0 {
-		delete(q.keys, t.Key)
+}
+
+// release removes a ticket, and charges its key for the time of its permit. Under a rate, that is at least the
+// interval that its grant has taken from the others.
+func (q *queue) release(c *client, id uint64) {
+	if t := c.tickets[id]; t != nil && t.line == nil {
+		k, took := q.keys[t.Key], time.Duration(q.now-t.heldSince)
+		k.rested = q.usage.charge(k.rested, max(took, q.settings.Interval), q.competing)
+		k.keepUntil = max(k.keepUntil, q.now+int64(min(took, time.Minute)))
 	}
+	q.remove(c, id)
 }
 
 func (q *queue) leaveLine(t *ticket) {
@@ -179,11 +232,37 @@ func (q *queue) countWaiting(t *ticket, tickets int) {
 	}
 }
 
-// reorder updates the places of a key that has changed.
+// reorder updates the places of a key that has changed, or forgets it.
 func (q *queue) reorder(k *key) {
+	s := q.settings.of(k.hash)
+	due := k.nextGrant(s, q.takeover) - s.tolerance()
+	below := s.permits == 0 || k.held < s.permits
+	allowed := below && !s.paused && len(k.lines) > 0
+	ready := allowed && due <= q.now
 	for _, l := range k.lines {
-		l.setReady(q.settings.PerKey == 0 || k.held < q.settings.PerKey)
+		l.setReady(ready)
 	}
+	q.countCompeting(k, ready || k.held > 0)
+	k.stopTimer()
+	switch forgetAt := max(k.nextGrant(s, 0), k.keepUntil); {
+	case allowed && !ready:
+		k.setTimer(&q.throttled, due)
+	case k.held > 0 || len(k.lines) > 0:
+	case forgetAt > q.now:
+		k.setTimer(&q.idle, forgetAt)
+	default:
+		delete(q.keys, k.hash)
+	}
+}
+
+func (q *queue) countCompeting(k *key, competes bool) {
+	if k.competes {
+		q.competing--
+	}
+	if competes {
+		q.competing++
+	}
+	k.competes = competes
 }
 
 // next returns the first ticket among those of the clients with room, or nil.
@@ -226,10 +305,11 @@ func (q *queue) eligible(c *client) bool {
 	return len(c.ready[fewestFirst]) > 0 && q.hasRoom(c.ready[fewestFirst][0].line) // an owed line would be the first
 }
 
-// hasRoom reports whether a line's client can take a grant for it. Under PerKey, an owed line may exceed the room by
+// hasRoom reports whether a line's client can take a grant for it. If keys have numbers, an owed line may exceed the room by
 // one, because its key may be at its limit whenever there is room.
 func (q *queue) hasRoom(l *line) bool {
-	return l.client.room > 0 || l.client.room == 0 && l.owed != 0 && q.settings.PerKey > 0
+	keyed := q.settings.PerKey > 0 || q.settings.keyInterval > 0 || len(q.settings.keys) > 0
+	return l.client.room > 0 || l.client.room == 0 && l.owed != 0 && keyed
 }
 
 // precedes compares two tickets of one key.
@@ -274,5 +354,8 @@ func (q *queue) grant(t *ticket) {
 	q.countHeld(k, 1)
 	q.grants++
 	k.turn = 2*q.grants + 1
+	k.rested = int64(q.usage)
+	k.paced = max(k.nextGrant(q.settings.of(k.hash), q.takeover), q.now)
+	t.heldSince = q.now
 	q.reorder(k)
 }

@@ -1,6 +1,7 @@
 package work
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -19,8 +20,12 @@ type Endpoint struct {
 type Limit interface {
 	// Report calls the limit's entity.
 	Report(limit.Report) (limit.Answer, error)
-	// TakesBack reports whether a permit that is not used should be returned.
-	TakesBack() bool
+	// Declared returns the numbers of this node's declaration.
+	Declared() limit.Numbers
+	// Change stores a change, and waits until it applies.
+	Change(context.Context, limit.Change) error
+	// Status asks the limit's entity what applies. It is not for a Sandbox.
+	Status(ctx context.Context, withKeys bool) (limit.Status, error)
 }
 
 type endpointKey string
@@ -52,9 +57,12 @@ func (e *Endpoint) Counts() (held, waiting int) {
 	return held, waiting
 }
 
-func (e *Endpoint) takesBack() bool {
-	l := e.limit.Load()
-	return l != nil && (*l).TakesBack()
+// Limit returns nil unless the limit is joined.
+func (e *Endpoint) Limit() Limit {
+	if l := e.limit.Load(); l != nil {
+		return *l
+	}
+	return nil
 }
 
 func (e *Endpoint) send(r limit.Report) (limit.Answer, error) {

@@ -31,16 +31,18 @@ type gate struct {
 	endpoint *Endpoint
 	changed  chan struct{} // of capacity 1
 
-	reporter *limit.Reporter
-	listed   map[uint64]*ticket   // those that are not taken
-	byKey    map[uint64]int       // counts them
-	unused   map[*ticket]struct{} // of them, the granted ones
-	withheld map[*ticket]struct{} // of them, those that the limit does not know until a slot is free
-	patience time.Duration
-	room     int          // that the limit knows of
-	usage    *limit.Usage // of the latest answer
-	problem  error
-	since    time.Time // of the problem
+	reporter  *limit.Reporter
+	listed    map[uint64]*ticket   // those that are not taken
+	byKey     map[uint64]int       // counts them
+	unused    map[*ticket]struct{} // of them, the granted ones
+	withheld  map[*ticket]struct{} // of them, those that the limit does not know until a slot is free
+	patience  time.Duration
+	room      int          // that the limit knows of
+	usage     *limit.Usage // of the latest answer
+	policy    limit.Policy // as the limit has last sent it
+	takesBack bool         // by that policy
+	problem   error
+	since     time.Time // of the problem
 }
 
 func newGate(p *Permits, name string) *gate {
@@ -147,6 +149,9 @@ func (g *gate) run() {
 		}
 		report := g.report(idle)
 		answer, err := g.endpoint.send(report)
+		if report.Reset && answer.Accepted && answer.Policy == nil { // from release 0.5.0
+			answer.Policy = &limit.Policy{Declared: g.endpoint.Limit().Declared()}
+		}
 		pause, err := g.conclude(answer, err)
 		switch {
 		case err != nil:
@@ -166,7 +171,7 @@ func (g *gate) run() {
 func (g *gate) report(mayLeave bool) limit.Report {
 	g.permits.mu.Lock()
 	defer g.permits.mu.Unlock()
-	if len(g.unused) > 0 && g.endpoint.takesBack() {
+	if len(g.unused) > 0 && g.takesBack {
 		g.returnUnused()
 	}
 	room := g.permits.roomLocked(len(g.withheld) == 0) - len(g.unused)
@@ -186,6 +191,9 @@ func (g *gate) conclude(a limit.Answer, err error) (time.Duration, error) {
 	if err != nil {
 		g.reporter.Failed()
 		return 0, err
+	}
+	if a.Policy != nil {
+		g.policy, g.takesBack = *a.Policy, a.Policy.TakesBack()
 	}
 	g.room -= len(a.Granted)
 	for _, id := range g.reporter.Answered(a) {
@@ -214,7 +222,7 @@ func (g *gate) counts() (held, waiting int) {
 }
 
 func (g *gate) backlog(caller string) backlog {
-	b := backlog{withheld: len(g.withheld) > 0, usage: g.usage, problem: g.problem, since: g.since}
+	b := backlog{withheld: len(g.withheld) > 0, usage: g.usage, policy: g.policy, problem: g.problem, since: g.since}
 	for _, t := range g.listed {
 		if caller != "" && t.Caller != caller {
 			continue
@@ -223,6 +231,7 @@ func (g *gate) backlog(caller string) backlog {
 			b.oldest = t.Want
 		}
 		b.count++
+		b.notePause(g.policy.Overrides.Keys[t.Key])
 	}
 	return b
 }

@@ -210,6 +210,8 @@ func (m *Monitor) limitWaits(caller string) (waits []troupe.Wait) {
 		if u := b.usage; u != nil {
 			w.Why += fmt.Sprintf("; the limit has %s, and in the cluster %d hold a permit and %d wait", printable.Text(u.Numbers), u.Held, u.Waiting)
 		}
+		overrides, act := b.overrides()
+		w.Why, w.Act = w.Why+overrides, act
 		if b.withheld {
 			w.Why += "; all slots of this node are busy, so it has returned its permit until one is free"
 		}

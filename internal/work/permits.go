@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/limit"
+	"github.com/troupe-go/troupe/internal/printable"
 )
 
 // Work beyond these bounds is found again by its marker. The second half is for keys with few tickets, so
@@ -351,6 +353,31 @@ type backlog struct {
 	usage    *limit.Usage // nil if the limit's node has not sent it
 	problem  error        // nil if the limit is merely reached
 	since    time.Time
+	policy   limit.Policy
+	paused   limit.Override // of its key that has been paused longest
+}
+
+func (b *backlog) notePause(o limit.Override) {
+	if o.PausedAt != 0 && (b.paused.PausedAt == 0 || o.PausedAt < b.paused.PausedAt) {
+		b.paused = o
+	}
+}
+
+// overrides returns the clauses for /why about the overrides that concern the work, and what ends a pause.
+func (b *backlog) overrides() (why, act string) {
+	now := time.Now().UnixNano()
+	if own := b.policy.Overrides.Keys[b.oldest.Key]; own.Numbers != (limit.Numbers{}) {
+		why += fmt.Sprintf("; key %s has %v", printable.Quote(string(own.Key)), own.Numbers)
+	}
+	if b.paused.PausedAt != 0 {
+		why += fmt.Sprintf("; key %s has been paused for %v", printable.Quote(string(b.paused.Key)), b.paused.PausedFor(now))
+		act = "to end the pause: troupe limits resume " + b.oldest.Limit + " --key KEY"
+	}
+	if all := b.policy.Overrides.All; all.PausedAt != 0 {
+		why += fmt.Sprintf("; the limit has been paused for %v", all.PausedFor(now))
+		act = "to end the pause: troupe limits resume " + b.oldest.Limit
+	}
+	return why, act
 }
 
 // backlogs describes the waiting work of one caller, or with "" of all.

@@ -6,8 +6,9 @@ import { byId, h, render, visible } from "./dom.js";
 
 /**
  * An action with run makes its own requests. It stops once say returns false, because the dialog was closed.
+ * fields has the IDs of the groups of inputs that it needs.
  * @typedef {(headers: Record<string, string>, say: (text: string) => boolean) => Promise<void>} Run
- * @typedef {{label: string, effect: string, form?: Record<string, string>, danger?: boolean, run?: Run}} Action
+ * @typedef {{label: string, effect: string, form?: Record<string, string>, danger?: boolean, run?: Run, fields?: string[]}} Action
  */
 
 const dialog = byId("dialog", HTMLDialogElement);
@@ -19,14 +20,14 @@ byId("close", HTMLElement).onclick = () => dialog.close();
 const change = (operation, effect, danger = false) => ({ label: operation, effect, form: { operation }, danger });
 
 /** @param {string} title @param {string} path @param {Action[]} actions */
-function open(title, path, actions) {
+export function open(title, path, actions) {
   const outcome = h("span", {}); // a late response must not appear in the next dialog
   byId("outcome", HTMLElement).replaceChildren(outcome);
   render("title", title);
-  byId("letter-filter", HTMLElement).hidden = !actions[0].run;
   select.replaceChildren(...actions.map((a) => h("option", {}, a.label)));
   const describe = () => {
-    const { label, effect, danger } = actions[select.selectedIndex];
+    const { label, effect, danger, fields = [] } = actions[select.selectedIndex];
+    for (const group of dialog.querySelectorAll(".fields")) group.toggleAttribute("hidden", !fields.includes(group.id));
     render("effect", effect);
     render("confirm", label);
     confirm.classList.toggle("danger", danger === true);
@@ -114,7 +115,7 @@ export function manageDeadLetters(type) {
     { label: "Dry run", effect: "Counts the dead letters that match. Then choose Retry or Discard.", run: all("Retry", true) },
     { label: "Retry", effect: "Puts them at the end of their inboxes, each entity's in order. Closing this dialog stops it.", run: all("Retry", false) },
     { label: "Discard", effect: "Deletes them permanently. Closing this dialog stops it.", run: all("Discard", false), danger: true },
-  ]);
+  ].map((action) => ({ ...action, fields: ["letter-filter"] })));
 }
 
 /** @param {string} type @param {string} queryId */

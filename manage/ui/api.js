@@ -16,7 +16,7 @@
  * @typedef {{at: string, text: string, warning: boolean}} Entry
  * @typedef {{name: string, mode: string, unread: number, lagSeconds: number,
  *   failure?: string}} Projection
- * @typedef {{name: string, numbers: string[], held: number, waiting: number}} Limit
+ * @typedef {{name: string, numbers: string[], held: number, waiting: number, overrides?: string}} Limit
  * @typedef {{cluster: string, self: string, at: string, nodes: Member[], problems?: Wait[],
  *   timeline?: Entry[], inbox?: {pending: number, deadLetters: number}[],
  *   projections?: Projection[], limits?: Limit[], bucketSeconds: number[]}} Overview

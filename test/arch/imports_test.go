@@ -153,14 +153,14 @@ var rules = []rule{
 	{at: "entity/entitytest", may: "entity internal/structure"},
 	{at: "deliver/flow", may: "internal/storeuse . actor internal/drops internal/window store transport wire"},
 	{at: "projection", may: "internal/shardlayout internal/codecwait . actor internal/drops internal/inbox internal/observe persist shard store wire"},
-	{at: "manage", may: "internal/index internal/runhook internal/shardlayout internal/release internal/outage entity internal/console internal/inbox internal/strictjson internal/work workflow internal/printable internal/observe persist sbr store wire replica deliver projection internal/member internal/seldom actor . shard singleton"},
+	{at: "manage", may: "internal/limit internal/index internal/runhook internal/shardlayout internal/release internal/outage entity internal/console internal/inbox internal/strictjson internal/work workflow internal/printable internal/observe persist sbr store wire replica deliver projection internal/member internal/seldom actor . shard singleton"},
 	{at: "internal/headroom"},
 	{at: "internal/exporters", may: ". intercept"},
 	{at: "manage/prometheus", may: ". internal/exporters deliver internal/observe internal/printable manage projection replica shard store topic workflow", libs: "github.com/prometheus/client_golang"},
 	{at: "manage/otel", may: "intercept internal/errtree", libs: "go.opentelemetry.io/otel"},
 	{at: "app", may: ". internal/observe internal/upgraded internal/accept internal/drops internal/textfile discover entity internal/drivers internal/exporters internal/headroom manage shard store store/dsn transport", libs: "github.com/agnivade/levenshtein github.com/caarlos0/env/v11"},
 	{at: "app/otlp", may: "internal/exporters manage/otel", libs: "go.opentelemetry.io"},
-	{at: "cmd/troupe", may: "internal/inbox internal/console internal/index internal/storecopy internal/drivers internal/reshard store internal/release internal/textfile deliver entity store/dsn internal/printable manage store/cassandra store/postgres store/sqlite workflow", libs: "github.com/spf13/cobra"},
+	{at: "cmd/troupe", may: "internal/limit internal/inbox internal/console internal/index internal/storecopy internal/drivers internal/reshard store internal/release internal/textfile deliver entity store/dsn internal/printable manage store/cassandra store/postgres store/sqlite workflow", libs: "github.com/spf13/cobra"},
 
 	// For tests only: nothing above imports them.
 	{at: "internal/member/membertest", may: "internal/member"},

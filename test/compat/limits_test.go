@@ -82,6 +82,38 @@ func TestAcceptanceLimitsAcrossReleases(t *testing.T) {
 	checkAttempts(t, filepath.Join(dir, "effects"))
 }
 
+func TestAcceptanceAPauseReturnsAfterARollback(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	lines := func() int {
+		data, _ := os.ReadFile(filepath.Join(dir, "effects")) // it may not exist yet
+		return strings.Count(string(data), "few")
+	}
+	wantPaused := func(n *permitsNode, id int) {
+		before := lines()
+		n.do("start", id)
+		time.Sleep(2 * time.Second)
+		if lines() != before {
+			t.Errorf("run %d has made attempts during the pause", id)
+		}
+	}
+	first := startPermitsNode(t, current, dir)
+	first.do("pause", 0)
+	wantPaused(first, 0)
+	older := startPermitsNode(t, previous, dir)
+	wantPaused(older, 1) // the first node still hosts the limit
+	first.stop(false)
+	older.do("await", 0)
+	older.do("await", 1)
+	last := startPermitsNode(t, current, dir)
+	last.do("await", 0)
+	older.stop(false)
+	wantPaused(last, 2)
+	last.do("resume", 0)
+	last.do("await", 2)
+	last.stop(false)
+}
+
 func checkAttempts(t *testing.T, file string) {
 	data, err := os.ReadFile(file)
 	check(t, err)
