@@ -23,7 +23,7 @@ func TestPausedRunsStayUnderControl(t *testing.T) {
 				})
 			})
 			workflow.Race(w, "race", work, waitIn(w, ping, "ping"))
-			return "", nil
+			return "", workflow.Sleep(w, "end", time.Millisecond) // returns any cancellation
 		}, workflow.StepDefaults(limit.For("acme")), workflow.Deadline(time.Minute))
 		s.start("begun")
 		time.Sleep(2 * time.Second)
@@ -40,7 +40,8 @@ func TestPausedRunsStayUnderControl(t *testing.T) {
 		time.Sleep(time.Minute)
 		contains(t, s.result("late"), "deadline")
 		equal(t, s.status("begun").Status, workflow.Running)
-		contains(t, s.why(), "begun", `key "acme" has been paused for 1m1`)
+		contains(t, s.why(), "begun")
+		contains(t, s.why(), `key "acme" has been paused for 1m1`)
 		check(limit.Resume(ctx, s.Node(2), "acme"))
 		time.Sleep(time.Second)
 		equal(t, s.status("begun").Status, workflow.Cancelled)

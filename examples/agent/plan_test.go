@@ -18,7 +18,6 @@ func TestALargerPlanStartsTheWaitingTurns(t *testing.T) {
 		plan, err string
 	}{{User{"acme", admin}, "large", "403"}, {User{"globex", billing}, "large", "403"}, {User{"acme", billing}, "huge", "404"}} {
 		_, err := s.run(tt.user, "", "plan", "acme", tt.plan)
-		t.Log(err)
 		if !strings.Contains(fmt.Sprint(err), tt.err) {
 			t.Errorf("%v chooses %s: got %v, want %s", tt.user, tt.plan, err, tt.err)
 		}

@@ -26,7 +26,8 @@ type key struct {
 	lines         []*line
 
 	rested    int64 // see keyRank
-	competes  bool  // it holds a permit, or could take one
+	ready     bool  // it could take a permit
+	competes  bool  // it holds a permit, or is ready
 	paced     int64 // when its last grant would have been without a burst, or 0
 	keepUntil int64 // without tickets, so that it cannot shed the time that it has used
 

@@ -15,7 +15,7 @@ const maxSkips = 8
 type keyRank struct {
 	owed          uint64 // when one of its tickets has missed its turn for lack of a slot, or 0
 	held          int
-	rested        int64  // on the usageClock: when the others have had as much time as it has used since its last grant
+	rested        int64  // on the usageClock: when the others have had as much time as it has recently used
 	turn, arrival uint64 // the lowest has waited longest for a grant
 }
 
@@ -29,8 +29,18 @@ type usageClock int64
 // charge counts an attempt of one among some competing keys, and returns that key's new keyRank.rested.
 func (c *usageClock) charge(rested int64, took time.Duration, keys int) int64 {
 	used := max(min(took, maxCharge).Milliseconds(), 1)
+	rested = max(rested, int64(*c)) + used*int64(keys)
 	*c += usageClock(used)
-	return max(rested, int64(*c)) + used*int64(keys)
+	return max(rested, int64(*c))
+}
+
+// forgive returns the keyRank.rested of a key that is granted a permit. Time that no other key has wanted
+// does not count, and neither does a lead beyond maxCharge.
+func (c *usageClock) forgive(rested int64, contested bool, keys int) int64 {
+	if !contested {
+		return int64(*c)
+	}
+	return min(max(rested, int64(*c)), int64(*c)+maxCharge.Milliseconds()*int64(keys))
 }
 
 // A keyOrder says how keys are compared.

@@ -231,10 +231,25 @@ func TestKeysShareTheTime(t *testing.T) {
 			used[key] += takes[key]
 			r.add(key, 1)
 		})
-		t.Log(total, used)
-		if slices.Max(used) > 2*slices.Min(used) {
+		if slices.Max(used) > slices.Min(used)*5/4 {
 			t.Errorf("under Total(%d), keys whose attempts take %v s have used %v s", total, takes, used)
 		}
+	}
+}
+
+func TestTimeThatNobodyWantedDoesNotCount(t *testing.T) {
+	r, done := newRig(t, Numbers{Total: new(4)}), map[uint64]int{}
+	r.add(0, 10)
+	r.add(1, 1)
+	second := func(uint64) int { return 1 }
+	r.run(3600, second, func(key uint64) { r.add(key, 1) })
+	release(r.client)
+	for key := range uint64(8) {
+		r.add(key, 100)
+	}
+	r.run(60, second, func(key uint64) { done[key]++ })
+	if done[0] < 20 {
+		t.Errorf("after key 0 has used the spare permits for an hour, the keys get %v", done)
 	}
 }
 

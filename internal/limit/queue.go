@@ -14,12 +14,12 @@ type queue struct {
 	held, waiting    int
 	grants, arrivals uint64
 
-	now       int64
-	takeover  int64         // until when an earlier arbiter may have granted, or 0
-	throttled minHeap[*key] // whose tickets wait for the key's rate
-	idle      minHeap[*key] // without tickets, until their past no longer matters
-	usage     usageClock
-	competing int // keys
+	now              int64
+	takeover         int64         // until when an earlier arbiter may have granted, or 0
+	throttled        minHeap[*key] // whose tickets wait for the key's rate
+	idle             minHeap[*key] // without tickets, until their past no longer matters
+	usage            usageClock
+	ready, competing int // keys
 }
 
 func newQueue(s Settings) queue {
@@ -242,7 +242,8 @@ func (q *queue) reorder(k *key) {
 	for _, l := range k.lines {
 		l.setReady(ready)
 	}
-	q.countCompeting(k, ready || k.held > 0)
+	setCounted(&k.ready, ready, &q.ready)
+	setCounted(&k.competes, ready || k.held > 0, &q.competing)
 	k.stopTimer()
 	switch forgetAt := max(k.nextGrant(s, 0), k.keepUntil); {
 	case allowed && !ready:
@@ -255,14 +256,15 @@ func (q *queue) reorder(k *key) {
 	}
 }
 
-func (q *queue) countCompeting(k *key, competes bool) {
-	if k.competes {
-		q.competing--
+// setCounted sets a flag, and updates the count of those that are true.
+func setCounted(flag *bool, value bool, count *int) {
+	if *flag {
+		*count--
 	}
-	if competes {
-		q.competing++
+	if value {
+		*count++
 	}
-	k.competes = competes
+	*flag = value
 }
 
 // next returns the first ticket among those of the clients with room, or nil.
@@ -354,7 +356,8 @@ func (q *queue) grant(t *ticket) {
 	q.countHeld(k, 1)
 	q.grants++
 	k.turn = 2*q.grants + 1
-	k.rested = int64(q.usage)
+	contested := q.ready > 1 && k.held == 1 // before a second permit, all others have had one
+	k.rested = q.usage.forgive(k.rested, contested, q.competing)
 	k.paced = max(k.nextGrant(q.settings.of(k.hash), q.takeover), q.now)
 	t.heldSince = q.now
 	q.reorder(k)
