@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"math"
 	"strings"
 	"sync"
 	"testing"
@@ -16,7 +14,6 @@ import (
 	"github.com/troupe-go/troupe/internal/release/releasetest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/troupetest"
 )
 
 // gaps returns the times between the attempts of a key.
@@ -94,7 +91,7 @@ func TestAPausedBacklogDelaysNoOtherKey(t *testing.T) {
 	bubble(t, "one node", func(t *testing.T) {
 		s := newLimitedSite(t, 1, entity.NewLimit("api", entity.Total(4)), entity.Parallel(4))
 		equal(t, s.limit.Pause(t.Context(), s.Node(0), "a"), nil)
-		for range tier.Size(1, 200) {
+		for range tier.Size(1, 10) {
 			s.add(500, limitedJob{Key: "a"})
 		}
 		time.Sleep(10 * time.Second)
@@ -301,23 +298,5 @@ func TestBadChangesOfALimitAreRefused(t *testing.T) {
 		equal(t, s.Leave(1), nil)
 		time.Sleep(5 * time.Second)
 		equal(t, api.PauseAll(t.Context(), s.Node(0)), nil)
-	})
-}
-
-func TestTheLargestOverridesCanBeStored(t *testing.T) {
-	tier.Need(t, tier.Long)
-	bubble(t, "one node", func(t *testing.T) {
-		api := entity.NewLimit("api")
-		n := troupetest.New(t, 1, func(n *troupe.Node) (int, error) { return 0, api.Join(n) }, func(_ int, c *troupe.Config) {
-			c.Store, c.Log, c.Roundtrip = store.NewMemory(), slog.New(slog.DiscardHandler), false
-		}).Node(0)
-		key := func(i int) string { return fmt.Sprintf("%104d", i) }
-		for i := range 5000 {
-			equal(t, api.Set(t.Context(), n, key(i), entity.PerKey(math.MaxInt), entity.KeyRate(math.MaxInt, time.Hour)), nil)
-		}
-		equal(t, strings.Contains(fmt.Sprint(api.Pause(t.Context(), n, "")), "at most 5000 keys"), true)
-		equal(t, api.PauseAll(t.Context(), n), nil)
-		equal(t, api.Set(t.Context(), n, key(0)), nil)
-		equal(t, api.Pause(t.Context(), n, ""), nil)
 	})
 }

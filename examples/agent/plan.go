@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
@@ -24,20 +25,26 @@ func (k signingKey) changePlan(node entity.Host) http.HandlerFunc {
 		r.SetPathValue("user", billing)
 		user, err := k.authenticate(r, gateway.Call{})
 		if err != nil {
-			http.Error(w, err.Error(), http.StatusForbidden)
+			refuse(w, err.Error(), http.StatusForbidden)
 			return
 		}
 		numbers, known := plans[r.PathValue("plan")]
 		if !known {
-			http.Error(w, "the plans are trial, standard and large", http.StatusNotFound)
+			refuse(w, "the plans are trial, standard and large", http.StatusNotFound)
 			return
 		}
 		err = ModelCalls.Set(r.Context(), node, user.Tenant, numbers...)
 		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
+			refuse(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprintln(w, "{}")
 	}
+}
+
+func refuse(w http.ResponseWriter, detail string, status int) {
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(map[string]any{"status": status, "detail": detail}) // fails only if the client has gone
 }

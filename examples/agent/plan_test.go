@@ -16,7 +16,7 @@ func TestALargerPlanStartsTheWaitingTurns(t *testing.T) {
 	for _, tt := range []struct {
 		user      User
 		plan, err string
-	}{{User{"acme", admin}, "large", "403"}, {User{"globex", billing}, "large", "403"}, {User{"acme", billing}, "huge", "404"}} {
+	}{{User{"acme", admin}, "large", "403"}, {User{"globex", billing}, "large", "403"}, {User{"acme", billing}, "huge", "the plans are"}} {
 		_, err := s.run(tt.user, "", "plan", "acme", tt.plan)
 		if !strings.Contains(fmt.Sprint(err), tt.err) {
 			t.Errorf("%v chooses %s: got %v, want %s", tt.user, tt.plan, err, tt.err)

@@ -2,12 +2,16 @@ package limit
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
+
 	"github.com/troupe-go/troupe/internal/testing/tier"
+	"github.com/troupe-go/troupe/store"
 )
 
 // A rig has an arbiter and one client, whose reports arrive at once.
@@ -281,5 +285,22 @@ func TestChangesCauseNoReset(t *testing.T) {
 		if len(granted) != 1 || r.resets != 1 {
 			t.Fatalf("change %d gives %d grants after %d resets, want 1 and the first", i, len(granted), r.resets)
 		}
+	}
+}
+
+func TestTheLargestOverridesFitOneValue(t *testing.T) {
+	o := Overrides{Keys: map[uint64]Override{}}
+	for i := range uint64(maxOverrides) {
+		o.Keys[^i] = Override{make([]byte, maxKeyBytes/maxOverrides), Numbers{PerKey: new(math.MaxInt), KeyRate: &Rate{math.MaxInt, longestRate}}, math.MaxInt64}
+	}
+	data, err := cbor.Marshal(o)
+	if err != nil || len(data) > store.MaxValue*9/10 {
+		t.Errorf("they take %d bytes: %v", len(data), err)
+	}
+	_, another := o.With(Change{Pause: true}, 0, 1)
+	_, all := o.With(Change{All: true, Pause: true}, 0, 1)
+	fewer, err := o.With(Change{Reset: true, Resume: true}, math.MaxUint64, 1)
+	if another == nil || all != nil || err != nil || len(fewer.Keys) != maxOverrides-1 {
+		t.Errorf("another key gives %v, a pause of all %v, and a removal %v; want only the first refused", another, all, err)
 	}
 }
