@@ -70,12 +70,14 @@ func newLimitHost(l *Limit, n work.Node) *limitHost {
 	report := func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) { return h.step(s, c, &r, 0) }
 	Method(h.typ, "report", report) // release 0.5.0 calls it until it knows the releases of all members
 	h.report = Method(h.typ, "report-extended", report)
-	apply := func(s *limitState, c Ctx, version uint64) (None, error) {
+	h.apply = Method(h.typ, "apply", func(s *limitState, c Ctx, version uint64) (None, error) {
 		_, err := h.step(s, c, nil, version)
 		return None{}, err
-	}
-	h.apply = Method(h.typ, "apply", apply)
-	h.tick = Method(h.typ, "tick", func(s *limitState, c Ctx, _ None) (None, error) { return apply(s, c, 0) })
+	})
+	h.tick = Method(h.typ, "tick", func(s *limitState, c Ctx, _ None) (None, error) {
+		_, err := h.step(s, c, nil, 0)
+		return None{}, err
+	})
 	h.override = Method(h.typ, "override", h.storeChange)
 	h.status = Method(h.typ, "status", func(s *limitState, c Ctx, withKeys bool) (limit.Status, error) {
 		engine.TxOf(c).Repeatable()

@@ -119,7 +119,8 @@ func TestEveryGrantKeepsTheNumbersOfItsTime(t *testing.T) {
 			r := newRig(t, Numbers{PerKey: new(2), Total: new(5), KeyRate: &Rate{5, time.Second}})
 			var windows [keys + 1]window
 			for range 2000 {
-				switch key, n := random.Uint64N(keys), random.IntN(100); {
+				key, n := random.Uint64N(keys), random.IntN(100)
+				switch {
 				case n < 20:
 					r.add(key, 1)
 				case n < 40:
