@@ -187,9 +187,21 @@ func (e *executor) judge(value []byte, err, cause error) report {
 	return report{Error: wire.AppendError(nil, err), Permanent: IsPermanent(err), After: work.DelayOf(err)}
 }
 
+// send gives a report to the task's entity, or leaves it in the inbox if no node hosts that any more.
+func (e *executor) send(ctx context.Context, run work.Run, r report) (verdict, error) {
+	calling, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(run.Calling, cancel)()
+	v, err := work.Insist(calling, func() (verdict, error) { return e.kind.finish(calling, e.tasks, run.ID, r) }, e.retry(run))
+	if err != nil && run.MustPost() {
+		err = e.kind.finish.SendDurable(ctx, e.tasks, run.ID, r)
+	}
+	return v, err
+}
+
 func (e *executor) report(ctx context.Context, run work.Run, a attempt, r report) {
 	r.Claim = run.Claim
-	v, err := work.Insist(ctx, func() (verdict, error) { return e.kind.finish(ctx, e.tasks, run.ID, r) }, e.retry(run))
+	v, err := e.send(ctx, run, r)
 	switch {
 	case errors.Is(err, transport.ErrTooLarge) && r.Value != nil:
 		e.report(ctx, run, a, report{Error: wire.AppendError(nil, err), Permanent: true})

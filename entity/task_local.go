@@ -186,7 +186,7 @@ func (a *localAttempt) handOver() {
 		select {
 		case <-a.stored:
 			return
-		case <-run.Reporting.Done():
+		case <-run.Calling.Done():
 			return
 		case <-time.After(delay):
 		}
@@ -194,8 +194,8 @@ func (a *localAttempt) handOver() {
 			break
 		}
 	}
-	confirm := func() (attempt, error) { return e.kind.claim(run.Reporting, e.tasks, run.ID, run.Claim) }
-	_, _ = work.Insist(run.Reporting, confirm, e.retry(run)) // without the claim, the report is refused
+	confirm := func() (attempt, error) { return e.kind.claim(run.Calling, e.tasks, run.ID, run.Claim) }
+	_, _ = work.Insist(run.Calling, confirm, e.retry(run)) // without the claim, the report is refused
 }
 
 func (a *localAttempt) requestIsGone() bool {

@@ -176,7 +176,7 @@ func (t taskCall) claimPermitted(claim work.Claim) (attempt, error) {
 	case t.Claim == claim && time.Until(time.UnixMicro(t.Expires)) > provisionalClaim:
 	case t.Claim == claim, t.Claim == work.Claim{}:
 		t.begin(claim)
-	case t.runsElsewhere(claim):
+	case t.runsElsewhere(claim), t.runner.AwaitsPosted(t.Ctx, t.ID(), t.Claim):
 		return attempt{}, nil
 	case !t.runner.Alive(t.Claim) && t.runner.Left(t.Ctx, t.Claim):
 		t.begin(claim)

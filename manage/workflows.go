@@ -76,6 +76,8 @@ func routeWorkflows(n *troupe.Node, g guard, rest string) target {
 		return target{read: routes.count}
 	case sub == "":
 		return target{read: routes.list}
+	case sub == "items":
+		return target{read: withID(routes.showItems), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: withID(routes.changeItems)}}
 	case sub == "run":
 		return target{read: withID(routes.show), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: withID(routes.change)}}
 	}

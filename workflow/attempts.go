@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -28,7 +29,8 @@ type attempts struct {
 	running  int // those whose result has not arrived
 	results  chan attemptResult
 	unstored []attemptResult
-	unclean  bool // an attempt has ended with nothing to store
+	pages    []*op // of sweeps, among the running
+	unclean  bool  // an attempt has ended with nothing to store
 }
 
 type attemptResult struct {
@@ -80,6 +82,12 @@ func (a *attempts) start(h *history, b *branch) {
 	}
 	ctx, interrupt := context.WithCancelCause(a.ctx)
 	o.interrupt = interrupt
+	if o.prepare != nil {
+		var wanted context.Context
+		wanted, o.windDown = context.WithCancel(ctx)
+		o.do, attempt.Grace = o.prepare(a, b.info(), wanted), work.Century // it abandons its own items, and then stores the rest
+		a.pages = append(a.pages, o)
+	}
 	do := newStepOutput(m, a.run, h, o.name, e.Attempt).Around(o.do)
 	a.running++
 	go func() {
@@ -188,6 +196,7 @@ func (a *attempts) takeAnswer(f *function, e *ended) {
 
 func (a *attempts) note(r attemptResult) {
 	a.running--
+	a.pages = slices.DeleteFunc(a.pages, func(o *op) bool { return o == r.op })
 	if r.event == nil {
 		a.unclean = true
 	} else {
@@ -206,9 +215,17 @@ func (a *attempts) stored() {
 	a.unstored = nil
 }
 
+// windDown asks the pages of sweeps to end.
+func (a *attempts) windDown() {
+	for _, o := range a.pages {
+		o.windDown()
+	}
+}
+
 // drain waits for the attempts that run, and returns the results that are not stored. It asks every
 // second whether they are still wanted.
 func (a *attempts) drain(wanted func() bool) (events []event) {
+	a.windDown()
 	for waiting := true; waiting && a.running > 0; {
 		select {
 		case r := <-a.results:

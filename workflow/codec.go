@@ -54,6 +54,11 @@ type extendedEvent storedEvent
 // A repeatEvent is the same for release 0.4.0.
 type repeatEvent storedEvent
 
+// A sweepEvent is the same for release 0.5.0.
+type sweepEvent storedEvent
+
+const sweptKind = "swept"
+
 func encodeEvent(e event) storedEvent {
 	s := e.encode()
 	s.At = e.head().At
@@ -136,6 +141,8 @@ func (s *storedEvent) decode() event {
 		return &registered{Compensation: s.Step, Always: s.Undo}
 	case "reset":
 		return &reset{Step: s.Step, KeyChanges: s.Token, Repeats: s.Number, Detached: s.Undo, Whole: s.Clean, Strict: s.Name == strict}
+	case sweptKind:
+		return &swept{Sweep: s.Name, Change: s.Data}
 	case "streamed":
 		return &streamed{Stream: s.Name, Step: s.Step, Turn: s.Turn, Attempt: s.Number, Claim: s.Token, Writer: s.Node}
 	}
@@ -374,6 +381,10 @@ func (e *reset) encode() storedEvent {
 
 func (e *streamed) encode() storedEvent {
 	return storedEvent{Kind: "streamed", Name: e.Stream, Step: e.Step, Turn: e.Turn, Number: e.Attempt, Token: e.Claim, Node: e.Writer}
+}
+
+func (e *swept) encode() storedEvent {
+	return storedEvent{Kind: sweptKind, Name: e.Sweep, Data: e.Change}
 }
 
 // bytesOf returns nil for "", which is then left out.

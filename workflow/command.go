@@ -59,6 +59,8 @@ func (c command) emit(e event) {
 func (c command) store(e storedEvent) {
 	e.detach()
 	switch {
+	case e.Kind == sweptKind:
+		c.c.Emit(sweepEvent(e))
 	case e.needsRepeats():
 		c.c.Emit(repeatEvent(e))
 	case e.extended():

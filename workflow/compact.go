@@ -15,7 +15,7 @@ const (
 	maxCompacted = 40 << 20 // bytes that are needed
 )
 
-// needed returns the events of the run's state, apart from its start and its executions. They may be repeated.
+// needed returns the events of the run's state, apart from its start, its sweeps and its executions. They may be repeated.
 func needed(h *history) []event {
 	events := appendSet(appendSet(appendSet(nil, h.cancel), h.failure), h.progress)
 	events = appendSet(appendSet(events, h.family.kept), h.family.parents...)
@@ -39,6 +39,7 @@ func inOrder(events []event) []event {
 func compacted(h *history) []event {
 	x := &h.executions
 	log := rewritten(h, *h.start, appendSet(needed(h), x.claim))
+	log = append(log, h.sweeps.events()...)
 	if x.unclean {
 		log = slices.Insert(log, 1, event(&released{header: header{At: h.start.At}}))
 	}
@@ -106,7 +107,8 @@ func (c *compactor) due(h *history) bool {
 	for _, e := range inOrder(needed(h)) {
 		bytes += e.head().size
 	}
-	if compactRatio*bytes <= h.logBytes && bytes <= maxCompacted {
+	sweeps := h.sweeps.bytesWithout("") * 3 / 2 // a lower ratio, since they may be large
+	if compactRatio*bytes+sweeps <= h.logBytes && bytes <= maxCompacted {
 		c.next = 0
 		return true
 	}

@@ -56,14 +56,14 @@ func define(name string, input, result erased.Type, f func(Ctx, any) (any, error
 	var inputErr, resultErr, scheduleErr error
 	d.inputs, inputErr = input.NewCodec(name+"/input", d.codec)
 	d.results, resultErr = result.NewCodec(name+"/result", d.codec)
-	d.recurrence, scheduleErr = newRecurrence(d.when, input.Type)
+	d.recurrence, scheduleErr = newRecurrence(d.settings, input.Type)
 	d.err = errors.Join(inputErr, resultErr, scheduleErr)
 	policy, err := entity.PolicyOf(d.stepOptions(nil))
 	d.policy = policy
 	if err != nil {
 		d.err = errors.Join(d.err, fmt.Errorf("StepDefaults: %w", err))
 	}
-	if f == nil && !d.retired || name == "" || d.parallel < 0 || d.retention < 0 || d.deadline < 0 {
+	if f == nil && !d.retired || name == "" || d.parallel < 0 || min(d.retention, d.deadline, d.catchUp) < 0 {
 		d.err = errors.New("it needs a name and a function, and no option may be negative")
 	}
 	d.runs = newKind(d)

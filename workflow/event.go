@@ -265,6 +265,13 @@ type (
 		Strict     bool // and release 0.4.0 would not see to that, or not wait for its compensations
 	}
 
+	// swept changes the state of a sweep.
+	swept struct {
+		header
+		Sweep  string
+		Change []byte // a sweepChange
+	}
+
 	// streamed means that an attempt has begun to write to a stream.
 	streamed struct {
 		header

@@ -2,7 +2,9 @@ package workflow_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
@@ -12,7 +14,7 @@ import (
 
 var Samples = workflow.New("samples", func(w workflow.Ctx, shop string) (int, error) {
 	return workflow.Sweep(w, "reserve", Stocks.IDs(shop+"/"), 200, func(ctx context.Context, id string) error {
-		_, err := Reserve(entity.WithKey(ctx, entity.TaskKey(ctx)), Stocks.From(ctx), id, 1)
+		_, err := Reserve(entity.WithKey(ctx, workflow.ItemKey(ctx)), Stocks.From(ctx), id, 1)
 		return err
 	})
 })
@@ -37,6 +39,42 @@ func ExampleSweep() {
 	// spring-fair <nil>
 }
 
+func ExampleManager_RetryItems() {
+	var open atomic.Bool
+	Counts := workflow.New("count", func(w workflow.Ctx, _ entity.None) (int, error) {
+		return workflow.Sweep(w, "stocks", Stocks.IDs(""), 10, func(_ context.Context, id string) error {
+			if id == "lima" && !open.Load() {
+				return entity.Permanent(errors.New("the shop is closed"))
+			}
+			return nil
+		})
+	})
+	sandbox := entity.NewSandbox()
+	defer sandbox.Close()
+	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Counts)
+	check(err)
+	for _, id := range []string{"lima", "oslo"} {
+		_, err := Reserve(ctx, Stocks.From(ctx), id, 5)
+		check(err)
+	}
+	runs := Counts.From(ctx)
+	check(runs.Start(ctx, "may", entity.None{}))
+	_, err = runs.Result(ctx, "may")
+	fmt.Println(err)
+
+	sweeps, err := runs.Sweeps(ctx, "may")
+	check(err)
+	fmt.Println(sweeps[0].Succeeded, "succeeded,", sweeps[0].Failed, "failed")
+	open.Store(true)
+	_, err = runs.RetryItems(ctx, "may", "stocks", sweeps[0].Failures[0].Number)
+	check(err)
+	fmt.Println(runs.Result(ctx, "may"))
+	// Output:
+	// stocks item 1 (lima): the shop is closed
+	// 1 succeeded, 1 failed
+	// 2 <nil>
+}
+
 func ExampleSchedule() {
 	sent := make(chan string)
 	report := func(w workflow.Ctx, due time.Time) (entity.None, error) {
@@ -49,7 +87,7 @@ func ExampleSchedule() {
 		})
 	}
 	when := deliver.Every(100 * time.Millisecond) // or cron.Schedule("@daily", "Europe/Oslo")
-	Reports := workflow.New("report", report, workflow.Schedule(when))
+	Reports := workflow.New("report", report, workflow.Schedule(when), workflow.CatchUp(time.Hour), workflow.NoOverlap())
 
 	sandbox := entity.NewSandbox()
 	defer sandbox.Close()

@@ -166,6 +166,8 @@ func (x *execution) turn() error {
 	switch {
 	case f.urgent || len(report.Events) > 0 || report.Suspend || report.Repeat != nil:
 		return x.commit(report, p.starts)
+	case len(f.h.sweeps) > 0 && f.h.compactor.due(f.h): // checkpoints are not stored by the execution
+		return x.commit(report, p.starts)
 	case needs == needsLog:
 		x.start(p.starts)
 		return x.replica.refresh(x.ctx, false)
@@ -205,7 +207,7 @@ func (x *execution) plan(next *decision) plan {
 		p.lingerTo = 0
 	}
 	if f.problem != nil {
-		return plan{interrupts: p.interrupts}
+		return plan{interrupts: append(p.interrupts, x.attempts.windDown)}
 	}
 	return p
 }
@@ -410,7 +412,7 @@ func (x *execution) giveUp(cause error) {
 		if blocked {
 			x.m.blocked.note(x.run.ID, cause.Error())
 		}
-		return x.replica.stillHeld(x.run.Reporting)
+		return x.replica.stillHeld(x.run.Calling)
 	})
 	var last event = &released{Complete: !x.attempts.unclean}
 	if problem != nil {

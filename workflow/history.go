@@ -38,6 +38,7 @@ type turn struct {
 	tasks         map[string]*step // the open requests, by their TaskID
 	compensations map[string]*registered
 	resets        map[string]*reset
+	sweeps        sweepStates
 	failure       *failing
 	bytes         int  // of the input and the steps, without failed attempts
 	retrying      int  // steps that are listed
@@ -140,7 +141,7 @@ func (h *history) KeyScope(seq int64) string {
 
 // isFailing reports whether the run is listed as [Failing].
 func (h *history) isFailing() bool {
-	return h.retrying > 0 && (h.status == Running || h.status == Waiting)
+	return h.retrying+h.failingItems() > 0 && (h.status == Running || h.status == Waiting)
 }
 
 // events returns a page of the log.
@@ -219,6 +220,8 @@ func (h *history) fold(e event) {
 		h.compensations[e.Compensation] = e
 	case *streamed:
 		h.streams.add(e, h.start.Turn)
+	case *swept:
+		h.addToSweep(e)
 	case *reset:
 		h.resets[e.Step] = e
 	case *began, *retrying, *cancelling, *ended, *returned:
@@ -366,6 +369,9 @@ func (h *history) accepts(e event) bool {
 		return s != nil && s.signal != nil && s.returned == nil
 	case *registered:
 		return h.compensations[e.Compensation] == nil
+	case *swept:
+		_, err := e.change()
+		return err == nil
 	case *failing:
 		return h.failure == nil
 	default:

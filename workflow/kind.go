@@ -52,6 +52,9 @@ type kind struct {
 
 	openStream entity.Op[history, storedEvent, int64]
 
+	saveSweep   entity.Op[history, sweepReport, sweepNews]
+	changeItems entity.Op[history, itemRequest, int]
+
 	ensureSchedule entity.Op[history, occurrence, occurrence]
 	occur          entity.Op[history, occurrence, entity.None]
 }
@@ -64,7 +67,7 @@ func newKind(d *definition) *kind {
 	k := &kind{definition: d}
 	k.typ = entity.EventSourced(TypePrefix+d.name, applyStored,
 		entity.Event[storedEvent]("event"), entity.Event[extendedEvent]("extended-event"), entity.Event[repeatEvent]("repeat-event"),
-		entity.SnapshotEvery(-1), entity.Purge(), entity.Attempts(10)) // so that no bad message holds a run up for a day
+		entity.Event[sweepEvent]("sweep-event"), entity.SnapshotEvery(-1), entity.Purge(), entity.Attempts(10)) // so that no bad message holds a run up for a day
 	k.signal = method(k, signalMethod, signalCommand.signal)
 	k.sealedSignal = method(k, sealedSignalMethod, signalCommand.signal)
 	k.terminate = method(k, "terminate", command.terminate)
@@ -96,6 +99,8 @@ func newKind(d *definition) *kind {
 	k.verdict = entity.View(k.typ, "verdict", verdictOn)
 	k.settled = entity.View(k.typ, "stream-settled", streamSettled)
 	k.openStream = method(k, "open-stream", streams.open)
+	k.saveSweep = method(k, "save-sweep", sweeping.save)
+	k.changeItems = method(k, "change-items", sweeping.changeItems)
 	k.ensureSchedule = method(k, "ensure-schedule", scheduling.ensure)
 	k.occur = method(k, "start-scheduled", scheduling.occur)
 	if d.recurrence != nil {
@@ -120,6 +125,8 @@ func (h *history) PendingView() string {
 func applyStored(h *history, stored any) {
 	switch e := stored.(type) {
 	case extendedEvent:
+		h.apply(storedEvent(e))
+	case sweepEvent:
 		h.apply(storedEvent(e))
 	case repeatEvent:
 		h.apply(storedEvent(e))
@@ -150,7 +157,7 @@ func eventsOf(h *history, from int) ([]storedEvent, error) {
 }
 
 // method declares a command. A refusal is not stored under its key, because it may not hold later.
-func method[C command | recorder | relatives | scheduling | signalCommand | streams, A, R any](k *kind, name string, f func(C, A) (R, error)) entity.Op[history, A, R] {
+func method[C command | recorder | relatives | scheduling | signalCommand | streams | sweeping, A, R any](k *kind, name string, f func(C, A) (R, error)) entity.Op[history, A, R] {
 	return entity.Method(k.typ, name, func(h *history, ctx entity.Ctx, arg A) (R, error) {
 		m := managerOf(ctx, k.name)
 		<-m.ready

@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/drops"
 	"github.com/troupe-go/troupe/internal/observe"
 	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/stream"
 	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/persist"
@@ -32,6 +33,7 @@ type manager struct {
 	declared atomic.Pointer[definition] // its function and settings; a Sandbox can replace them
 	node     work.Node
 	chain    observe.Chain
+	gate     *release.Gate
 	warnings *drops.Log
 	runner   *work.Runner
 	monitor  *work.Monitor
@@ -48,7 +50,7 @@ type manager struct {
 	progress  sync.Map // by work.Claim: what an execution has set and may not have stored
 	audits    sync.Map // by ID, during a Replay
 
-	outdated, blocked, suspects, slowed, outages, postponed notes
+	outdated, blocked, suspects, slowed, outages, postponed, overlapping, crowded notes
 
 	scheduleProblem atomic.Pointer[troupe.Wait]
 }
@@ -77,6 +79,11 @@ func newManager(k *kind, n work.Node) *manager {
 	m.outages.problem, m.outages.lasting, m.outages.valid = "waiting for a codec", 2*time.Second, 3*time.Second
 	m.postponed.problem, m.postponed.act = "that its schedule cannot start", "finish the deployment"
 	m.postponed.valid = 3 * checkScheduleEvery
+	m.overlapping.problem, m.overlapping.act = "for whose end its schedule waits", "wait, or cancel the run"
+	m.overlapping.lasting, m.overlapping.valid = checkScheduleEvery, 3*checkScheduleEvery
+	m.crowded.problem, m.crowded.valid = "whose sweep takes no new items", 2*checkpointEvery
+	m.crowded.act = "remove the cause of the failures, or skip them; see: troupe workflows items " + k.name + " ID"
+	m.gate = release.GateOf(n)
 	m.declared.Store(k.definition)
 	m.runner = work.New(work.Config{
 		Node: n, Type: TypePrefix + k.name, Parallel: k.parallel, Do: m.execute,
@@ -85,7 +92,7 @@ func newManager(k *kind, n work.Node) *manager {
 	m.monitor = work.NewMonitor(m.runner, TypePrefix+k.name, fmt.Sprintf("steps of workflow %q", k.name), WaitWorkflow)
 	m.monitor.Other = func(caller string) []troupe.Wait {
 		matches := func(id string) bool { return m.caller(id) == caller }
-		return slices.Concat(m.blocked.waitsOf(matches), m.suspects.waitsOf(matches), m.slowed.waitsOf(matches), m.outages.waitsOf(matches))
+		return slices.Concat(m.blocked.waitsOf(matches), m.suspects.waitsOf(matches), m.slowed.waitsOf(matches), m.outages.waitsOf(matches), m.crowded.waitsOf(matches))
 	}
 	return m
 }

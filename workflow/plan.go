@@ -26,13 +26,19 @@ const linger = int64(time.Second / time.Microsecond)
 
 var timedOut = wire.AppendError(nil, ErrTimeout)
 
+type stepFunc = func(context.Context) ([]byte, error)
+
 // An op is what a branch waits for.
 type op struct {
 	name string // empty for a join
 	kind StepKind
 	item int // the length of its name's prefix from Each
 
-	do        func(context.Context) ([]byte, error) // of a step
+	// prepare replaces do for a page of a sweep, which would run for hours. That returns soon after wanted has ended.
+	prepare  func(a *attempts, step stepInfo, wanted context.Context) stepFunc
+	windDown context.CancelFunc // ends wanted
+
+	do        stepFunc // of a step
 	policy    work.Policy
 	interrupt context.CancelCauseFunc // set while an attempt runs
 	asked     bool                    // for its next attempt's permit
@@ -328,6 +334,8 @@ func (p *planner) plan(branches []*branch, next *decision) (result plan) {
 			result.busy = true
 			if err := interruption(o, s, c.err); err != nil && o.policy.Interruptible {
 				result.interrupts = append(result.interrupts, func() { o.interrupt(err) })
+			} else if c.err != nil && o.windDown != nil {
+				result.interrupts = append(result.interrupts, o.windDown)
 			}
 		case decided:
 		case settles && (s == nil || !o.settling.attempted || s.due() <= p.now): // it needs no permit

@@ -103,6 +103,8 @@ func (r recorder) acquire(claim work.Claim) error {
 	case claim.Node != r.m.node.ID().UID: // the shard has moved, and only this node's version is known
 		runner.Add(r.c.ID())
 		return nil
+	case other && runner.AwaitsPosted(r.c, r.c.ID(), old):
+		return nil
 	case r.m.refuses(r.c.ID(), r.h):
 		if other { // so that its status says why it waits
 			c.emit(new(released))
@@ -216,7 +218,7 @@ func (r recorder) suspend(p progress) {
 
 // repeat drops the steps that have failed a compensation, and has the run executed again.
 func (r recorder) repeat(names []string) {
-	command(r).rewrite(retryLog(r.h, names))
+	command(r).rewrite(append(retryLog(r.h, names), r.h.sweeps.events()...))
 	r.m.runner.Add(r.c.ID())
 }
 

@@ -23,7 +23,7 @@ func (r renewal) restart(p restart, start started) error {
 	if err := r.stopChildren(p); err != nil {
 		return err
 	}
-	c.rewrite(p.log(start))
+	c.rewrite(append(p.log(start), p.sweepEvents()...))
 	streams(r).reopen()
 	r.execute()
 	return nil

@@ -40,7 +40,7 @@ func (r *replica) open(o *opening) bool {
 func (r *replica) claim(kept *history) error {
 	ctx, k := r.run.Working, r.m.kind
 	asked := now()
-	n, err := r.insist(ctx, func() (news, error) {
+	n, err := insist(ctx, r.m, r.run.ID, func() (news, error) {
 		if kept != nil {
 			return k.resume(ctx, r.m.client, r.run.ID, resumption{r.run.Claim, kept.executions.suspended})
 		}
@@ -60,21 +60,27 @@ func (r *replica) claim(kept *history) error {
 	return r.update(ctx, n, asked)
 }
 
-func (r *replica) insist(ctx context.Context, call func() (news, error)) (news, error) {
-	defer r.m.monitor.Stuck(r.run.ID, nil)
+func insist[R any](ctx context.Context, m *manager, id string, call func() (R, error)) (R, error) {
+	defer m.monitor.Stuck(id, nil)
 	return work.Insist(ctx, call, func(err error) bool {
-		r.m.monitor.Stuck(r.run.ID, err)
+		m.monitor.Stuck(id, err)
 		return entity.OutcomeOf(err) != entity.Rejected && !errors.Is(err, transport.ErrTooLarge) && !errors.Is(err, persist.ErrUnreadable)
 	})
 }
 
-func (r *replica) send(ctx context.Context, p progress) (news, error) {
+// identify adds whose report it is.
+func (r *replica) identify(p progress) progress {
 	p.Claim, p.Known, p.Generation = r.run.Claim, len(r.h.log), r.h.generation
 	if r.h.start != nil {
 		p.Turn = r.h.start.Turn
 	}
+	return p
+}
+
+func (r *replica) send(ctx context.Context, p progress) (news, error) {
+	p = r.identify(p)
 	record := r.m.kind.record
-	return r.insist(ctx, func() (news, error) {
+	return insist(ctx, r.m, r.run.ID, func() (news, error) {
 		if r.reportsLocally() {
 			report := r.local.offer(p)
 			n, err := record(ctx, r.m.client, r.run.ID, progress{Claim: p.Claim, Local: report.number})
@@ -171,7 +177,10 @@ func (r *replica) abandon(events []storedEvent) {
 	for len(events) > 0 {
 		first := page(events)
 		events = events[len(first):]
-		_, _ = r.send(r.run.Reporting, progress{Events: first}) // the marker has the run resumed
+		_, err := r.send(r.run.Calling, progress{Events: first})
+		if err != nil && r.run.MustPost() {
+			_ = r.m.kind.record.SendDurable(r.run.Reporting, r.m.client, r.run.ID, r.identify(progress{Events: first})) // the marker has the run resumed
+		}
 	}
 }
 

@@ -27,6 +27,7 @@ type restart struct {
 	undoing bool       // from is part of a compensation, so the run goes on failing
 	chosen  bool       // its caller has said where
 	rewound bool       // it is that of a child, and goes back before compensated steps
+	reopens string     // the sweep whose failures are repeated, from its last page
 	keys    *keyChoice // nil unless its caller has chosen
 	// alsoFailed has the other steps whose errors the function has returned. They are repeated too.
 	alsoFailed map[*step]bool
@@ -43,6 +44,9 @@ func planRestart(h *history, r restartRequest) (p restart, err error) {
 		return p, nil
 	case r.From != "":
 		p.from = h.steps[r.From]
+		if name := strings.TrimSuffix(r.From, failuresSuffix); p.from == nil && h.sweeps[name] != nil {
+			p.from, p.reopens = h.steps[h.sweeps[name].Page], name
+		}
 		if p.from == nil {
 			return p, fmt.Errorf("%w: it has stored no step %.300q", ErrCannotRestart, r.From)
 		}

@@ -22,7 +22,7 @@ type Run struct {
 	Error      string     `json:"error,omitempty"`      // why it does not go on, or else the function's error
 	Pending    []StepInfo `json:"pending,omitempty"`    // the first 100 steps that have begun and not ended
 
-	Failing   bool            `json:"failing,omitempty"`  // a step is being retried
+	Failing   bool            `json:"failing,omitempty"`  // a step, or an item of a sweep, is being retried
 	Held      bool            `json:"held,omitempty"`     // it waits for newer code, as Error says; not set by Watch
 	Progress  json.RawMessage `json:"progress,omitempty"` // see Ctx.SetProgress
 	Deadline  time.Time       `json:"deadline,omitzero"`
@@ -98,6 +98,7 @@ func summarize(h *history) (Run, error) {
 		r.Pending = withLimited(r.Pending, e.Step, e.Limit, e.Since)
 	}
 	r.Failing = h.status != Stalled && slices.ContainsFunc(r.Pending, func(s StepInfo) bool { return s.Failures > 0 })
+	r.Failing = r.Failing || h.isFailing()
 	r.Pending = r.Pending[:min(len(r.Pending), maxPending)]
 	return r, nil
 }

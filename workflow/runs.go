@@ -94,6 +94,8 @@ type managerCore interface {
 	list(ctx context.Context, status Status, after int64) iter.Seq2[Entry, error]
 	inspect(ctx context.Context, id string) (Detail, error)
 	executing(id string) []StepInfo
+	sweeps(ctx context.Context, id string) ([]SweepInfo, error)
+	changeItems(ctx context.Context, id string, r itemRequest) (int, error)
 	stats() Stats
 	export(ctx context.Context, id string) ([]byte, error)
 	replay(ctx context.Context, id string, exported []byte) (Run, error)
@@ -168,7 +170,8 @@ type restartOptions struct {
 	keys   *keyChoice
 }
 
-// From makes a restart repeat the named step, and those that followed it.
+// From makes a restart repeat the named step, and those that followed it. The name of a [Sweep] followed by
+// "/failures" repeats only its failed items, and the later steps.
 func From(step string) RestartOption {
 	return func(o *restartOptions) { o.restartRequest = restartRequest{From: step} }
 }

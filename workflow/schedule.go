@@ -1,9 +1,11 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"time"
 
@@ -20,9 +22,16 @@ import (
 // Schedule starts a run at each due time of a cron.Schedule or a deliver.Every. The workflow's input
 // must be a time.Time. It is the due time in UTC, and the run's ID is that time in RFC 3339.
 //
-// Runs may overlap. After an outage one run starts, for the first due time that was missed. The
-// schedule ends when no member declares it any more.
+// Runs may overlap, unless there is [NoOverlap]. After an outage one run starts, for the first due time that
+// was missed. The others are logged and counted, unless there is [CatchUp]. The schedule ends when no member declares it any more.
 func Schedule(when deliver.Schedule) Option { return func(s *settings) { s.when = &when } }
+
+// CatchUp makes a [Schedule] start a run for each missed time that is at most d ago, oldest first.
+func CatchUp(d time.Duration) Option { return func(s *settings) { s.catchUp = d } }
+
+// NoOverlap makes a [Schedule] start no run until its previous one has finished. A due time waits for that
+// as long as [CatchUp] allows, by default not at all, and then counts as missed.
+func NoOverlap() Option { return func(s *settings) { s.noOverlap = true } }
 
 // These names are stored.
 const (
@@ -40,6 +49,10 @@ var errReservedID = fmt.Errorf("%w: the ID %s is reserved in a workflow with a s
 type occurrence struct {
 	Rule string `cbor:"1,keyasint"`
 	Due  int64  `cbor:"2,keyasint"` // 0 for never
+
+	// These are set only under NoOverlap.
+	Previous int64 `cbor:"3,keyasint,omitempty"` // the due time of the last run that was started
+	Waits    int   `cbor:"4,keyasint,omitempty"` // how often that was found unfinished
 }
 
 func (o occurrence) isDue(now time.Time) bool { return o.Due != 0 && o.Due <= now.UnixMicro() }
@@ -48,12 +61,18 @@ var occurrences = ownCodec[occurrence]()
 
 // A recurrence is a valid schedule.
 type recurrence struct {
-	rule string
-	next schedule.Recurrence
+	rule      string
+	next      schedule.Recurrence
+	catchUp   time.Duration
+	noOverlap bool
 }
 
 // newRecurrence returns nil without a schedule.
-func newRecurrence(when *deliver.Schedule, input reflect.Type) (*recurrence, error) {
+func newRecurrence(s settings, input reflect.Type) (*recurrence, error) {
+	when := s.when
+	if when == nil && (s.catchUp != 0 || s.noOverlap) {
+		return nil, errors.New("the options CatchUp and NoOverlap need the option Schedule")
+	}
 	if when == nil {
 		return nil, nil
 	}
@@ -65,13 +84,46 @@ func newRecurrence(when *deliver.Schedule, input reflect.Type) (*recurrence, err
 		return nil, err
 	}
 	next, err := schedule.Parse(rule)
-	return &recurrence{rule, next}, err
+	return &recurrence{rule, next, s.catchUp, s.noOverlap}, err
 }
 
 func (r *recurrence) first(now time.Time) occurrence { return r.after(now.Truncate(time.Second), now) }
 
 func (r *recurrence) after(last, now time.Time) occurrence {
-	return occurrence{r.rule, r.next(last, now)}
+	return occurrence{Rule: r.rule, Due: r.next(last, now)}
+}
+
+// A scheduleStep is what becomes of an occurrence that is due.
+type scheduleStep struct {
+	starts      bool
+	next        occurrence
+	at          int64 // of the next reminder
+	missed      int
+	firstMissed int64
+}
+
+// step decides that. busy means that the previous run may not have finished.
+func (r *recurrence) step(o occurrence, busy bool, now time.Time) scheduleStep {
+	const firstWait, maxCounted = 50 * time.Millisecond, 1_000_000
+	due, oldest := timeOf(o.Due), now.Add(-r.catchUp)
+	if busy && due.After(oldest) {
+		o.Waits++
+		return scheduleStep{next: o, at: now.Add(min(firstWait<<min(o.Waits, 10), checkScheduleEvery)).UnixMicro()}
+	}
+	if o.Rule != r.rule { // the new schedule has missed nothing
+		oldest = now
+	}
+	s := scheduleStep{starts: !busy, next: r.after(due, oldest)}
+	s.at = s.next.Due
+	if busy {
+		s.next.Previous, s.missed, s.firstMissed = o.Previous, 1, o.Due
+	} else if r.noOverlap {
+		s.next.Previous = o.Due
+	}
+	for t := r.after(due, due); o.Rule == r.rule && t.isDue(oldest) && s.missed < maxCounted; t = r.after(timeOf(t.Due), due) {
+		s.missed, s.firstMissed = s.missed+1, cmp.Or(s.firstMissed, t.Due)
+	}
+	return s
 }
 
 // following returns the next occurrence. If known is from this schedule, an interval keeps its times.
@@ -113,14 +165,15 @@ func (s scheduling) ensure(proposed occurrence) (occurrence, error) {
 	}
 	wanted := wantedOccurrence(s.m.declared.Load().recurrence, stored, proposed, timeOf(s.at))
 	if wanted != stored {
-		s.remind(wanted)
+		wanted.Previous = cmp.Or(stored.Previous, proposed.Previous)
+		s.remind(wanted, wanted.Due)
 	}
 	return wanted, nil
 }
 
-func (s scheduling) remind(o occurrence) {
+func (s scheduling) remind(o occurrence, at int64) {
 	if o.Due != 0 {
-		s.m.kind.occur.Remind(s.c, scheduleReminder, deliver.At(timeOf(o.Due)), o)
+		s.m.kind.occur.Remind(s.c, scheduleReminder, deliver.At(timeOf(at)), o)
 	}
 }
 
@@ -131,13 +184,48 @@ func (s scheduling) occur(o occurrence) (entity.None, error) {
 		s.awaitOtherHost(o)
 		return none, nil
 	}
-	s.remind(def.recurrence.after(due, timeOf(s.at)))
-	return none, startRun(s.c, s.m.public, def, due.Format(time.RFC3339Nano), &due)
+	busy := def.noOverlap && o.Previous != 0 && s.m.mayBeRunning(scheduledID(o.Previous))
+	step := def.recurrence.step(o, busy, timeOf(s.at))
+	s.remind(step.next, step.at)
+	if step.missed > 0 {
+		s.c.AfterCommit(func(context.Context) { s.m.reportMissed(step) })
+	}
+	if busy {
+		s.m.overlapping.note(scheduledID(o.Previous), "the run for "+scheduledID(o.Due)+" is due")
+		return none, nil
+	}
+	s.m.overlapping.forget(scheduledID(o.Previous))
+	return none, startRun(s.c, s.m.public, def, scheduledID(o.Due), &due)
+}
+
+func scheduledID(due int64) string { return timeOf(due).Format(time.RFC3339Nano) }
+
+// mayBeRunning reports false if a run has finished, or neither exists nor has its start in the inbox. It reads
+// the store, so that it works while the run's node is down.
+func (m *manager) mayBeRunning(id string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), entity.DefaultTimeout)
+	defer cancel()
+	waiting, _, inboxErr := m.mail.service().Immediate(ctx, m.mail.typ, id)
+	h, err := m.peek(ctx, id)
+	if errors.Is(err, ErrNotFound) {
+		return inboxErr != nil || len(waiting) > 0
+	}
+	return err != nil || !h.status.Finished()
+}
+
+func (m *manager) reportMissed(s scheduleStep) {
+	reason := "overlap"
+	if s.starts {
+		reason = "outage"
+	}
+	m.counters.missed.Add(uint64(s.missed))
+	m.warnings.Warn("scheduled runs were missed", reason, slog.Int("runs", s.missed),
+		slog.String("first", scheduledID(s.firstMissed)), slog.String("next", scheduledID(s.next.Due)))
 }
 
 // awaitOtherHost postpones an occurrence while a member has the schedule, and otherwise lets that end.
 func (s scheduling) awaitOtherHost(o occurrence) {
-	m, id := s.m, timeOf(o.Due).Format(time.RFC3339Nano)
+	m, id := s.m, scheduledID(o.Due)
 	replacedInSandbox := m.kind.recurrence != nil
 	if replacedInSandbox || !m.mail.service().Declared(s.c, TypePrefix+m.kind.name, hasSchedule) {
 		m.postponed.forget(id)
@@ -159,6 +247,7 @@ func (m *manager) keepSchedule(def *definition) {
 	for running := true; running && m.declared.Load() == def; running = pace.Sleep(m.node, checkScheduleEvery, m.node.Done()) {
 		if m.scheduleProblem.Load() == nil { // otherwise its time may have passed during the failures
 			proposed = def.recurrence.following(known, time.Now())
+			proposed.Previous = known.Previous
 		}
 		host, _ := m.client.Locate(scheduleID) // the call reports an error
 		sameHost := host == ensuredOn && !host.IsZero()
@@ -190,7 +279,7 @@ func (m *manager) reportSchedule(err error) {
 }
 
 func (m *manager) scheduleWaits() []troupe.Wait {
-	waits := m.postponed.waits(m.kind.name)
+	waits := append(m.postponed.waits(m.kind.name), m.overlapping.waits(m.kind.name)...)
 	if problem := m.scheduleProblem.Load(); problem != nil {
 		waits = append(waits, *problem)
 	}

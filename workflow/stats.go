@@ -27,11 +27,13 @@ type Stats struct {
 	Stalled int
 	// Terminated counts the runs whose termination this node has committed.
 	Terminated uint64
+	// Missed counts the due times of the [Schedule] for which this node has decided to start no run.
+	Missed uint64
 }
 
 type counters struct {
-	started, succeeded, failed, cancelled, terminated atomic.Uint64
-	stalled                                           atomic.Pointer[stalledRuns]
+	started, succeeded, failed, cancelled, terminated, missed atomic.Uint64
+	stalled                                                   atomic.Pointer[stalledRuns]
 }
 
 type stalledRuns struct {
@@ -66,7 +68,7 @@ func (m *manager) name() string {
 
 func (m *manager) stats() Stats {
 	c := &m.counters
-	s := Stats{c.started.Load(), c.succeeded.Load(), c.failed.Load(), c.cancelled.Load(), -1, c.terminated.Load()}
+	s := Stats{c.started.Load(), c.succeeded.Load(), c.failed.Load(), c.cancelled.Load(), -1, c.terminated.Load(), c.missed.Load()}
 	if found := c.stalled.Load(); found != nil {
 		s.Stalled = found.count
 	}
@@ -103,7 +105,7 @@ func (m *manager) publish() {
 	list.all = append(list.all, m.public)
 	observe.Of(m.node).Reporters.Add(func() []troupe.Wait {
 		name := m.kind.name
-		return slices.Concat(m.stalledWaits(), m.scheduleWaits(), m.outdated.waits(name), m.blocked.waits(name), m.suspects.waits(name), m.slowed.waits(name), m.outages.waits(name))
+		return slices.Concat(m.stalledWaits(), m.scheduleWaits(), m.outdated.waits(name), m.blocked.waits(name), m.suspects.waits(name), m.slowed.waits(name), m.outages.waits(name), m.crowded.waits(name))
 	})
 	go func() {
 		for pace.Sleep(m.node, 5*time.Second, m.node.Done()) {

@@ -82,7 +82,7 @@ func (s streams) open(stored storedEvent) (token int64, _ error) {
 		return last.Writer, nil
 	}
 	control := stream.Control{Token: s.c.Seq(), Step: streamLabel(e.Step, e.Turn)}
-	if last != nil {
+	if last != nil && !h.sweeps.resumes(e.Step) {
 		control.Resets = []string{control.Step}
 	}
 	e.Writer = control.Token
@@ -96,7 +96,7 @@ func (s streams) reopen() {
 	for _, name := range s.h.streams.of("") {
 		var dropped []string
 		for _, step := range slices.Sorted(maps.Keys(s.h.streams[name])) {
-			if step != "" && s.h.steps[step] == nil {
+			if step != "" && s.h.steps[step] == nil && !s.h.sweeps.resumes(step) {
 				dropped = append(dropped, streamLabel(step, s.h.start.Turn))
 			}
 		}

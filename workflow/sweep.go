@@ -3,30 +3,34 @@ package workflow
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"slices"
-	"time"
+	"sync"
 
+	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/seal"
 	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/persist"
 )
 
 // Sweep calls f at least once for each item of a source, for at most limit items at once. It stores
-// its position after 30 s or 10,000 items, so it suits millions of items, and a crash repeats only
+// its position after 5 s or 10,000 items, so it suits millions of items, and a crash repeats only
 // those since then.
 //
 // source yields the items that follow after, or all if that is T's zero value. Items must be
 // distinct, not zero, and encodable in 64 KiB. entity.Type.IDs and [Workflow.IDs] return sources.
 //
-// entity.TaskKey is the same for all items and attempts, so a call with that key changes each entity
-// once. For an outside service, or several items for one entity, add the item to the key.
+// Use [ItemKey] as the idempotency key of what f does. entity.TaskKey is the same for all items.
 //
 // The options are those of [Step], and apply to each item. The default Timeout is 30 s, and a
-// cancellation interrupts f. An item that fails for good stops no other: Sweep returns the number
-// that have succeeded, and the first ten errors.
+// cancellation interrupts f. An item that fails or hangs stops no other; see [Manager.Sweeps]. Sweep
+// returns the number that have succeeded, and the errors of the first ten that have failed for good.
 func Sweep[T any](w Ctx, name string, source func(ctx context.Context, after T) iter.Seq2[T, error], limit int,
 	f func(context.Context, T) error, options ...entity.Option,
 ) (succeeded int, err error) {
@@ -37,6 +41,17 @@ func Sweep[T any](w Ctx, name string, source func(ctx context.Context, after T) 
 		},
 		f: func(ctx context.Context, item any) error { return f(ctx, *item.(*T)) },
 	})
+}
+
+// ItemKey returns the idempotency key of the item of a [Sweep] whose context this is. It derives from the sweep's key
+// and the item's value, so it differs for each item, and is the same in every attempt and under every
+// encryption key. Outside a sweep it is entity.TaskKey.
+func ItemKey(ctx context.Context) string {
+	a := work.AttemptOf(ctx)
+	if a.Item == nil {
+		return a.Key
+	}
+	return hex.EncodeToString(digest(append([]byte(a.Key), a.Item...))[:16]) // outside services store it
 }
 
 // IDs returns a source for [Sweep]: the IDs with a prefix of the stored runs, whatever their status.
@@ -65,6 +80,20 @@ type sweep struct {
 	name, key string
 	codec     *erased.Codec
 	policy    work.Policy // of an item
+	keyRead   func()      // nil outside a Sandbox
+}
+
+// call calls the function for an encoded item.
+func (s *sweep) call(ctx context.Context, data []byte) error {
+	item, err := s.decodeItem(data)
+	if err != nil {
+		return err
+	}
+	work.AttemptOf(ctx).Item, err = seal.DigestOf(item) // before the function can change it
+	if err != nil {
+		return entity.Permanent(err)
+	}
+	return persist.Portable(s.f(ctx, item), false)
 }
 
 var (
@@ -87,21 +116,31 @@ func (w Ctx) sweep(name string, options []entity.Option, hasFunctions bool, s *s
 	if err := s.configure(w.f.def, options, hasFunctions); err != nil {
 		w.stall(fmt.Errorf("sweep %q: %w", name, err))
 	}
-	err := w.sweepStep(name, s, sweepKeys, &s.key, func(ctx context.Context) (any, error) { return new(entity.TaskKey(ctx)), nil })
-	var last checkpoint
-	var failures []error
+	if _, onNode := w.f.node.(*troupe.Node); !onNode {
+		s.keyRead = sync.OnceFunc(func() {
+			w.f.node.Log().Warn("an item of a sweep has read entity.TaskKey, which all items share; use workflow.ItemKey",
+				slog.String("workflow", w.f.def.name), slog.String("sweep", s.name))
+		})
+	}
+	fixKey := func(ctx context.Context) ([]byte, error) { return encodeResult(sweepKeys, new(entity.TaskKey(ctx))) }
+	err := w.sweepStep(&op{name: name, do: fixKey}, s, sweepKeys, &s.key)
+	last := new(sweepState)
+	var failures [][]byte
 	for number := 0; err == nil && !last.complete(); number++ {
 		var next checkpoint
-		err = w.sweepStep(fmt.Sprint(name, "/", number), s, checkpoints, &next, pageFunction(w.f, s, last))
+		err = w.sweepStep(&op{name: pageName(name, number), prepare: pageAttempt(w.f, s, last)}, s, checkpoints, &next)
 		if err == nil {
-			last = last.apply(next)
+			last.addCheckpoint(next)
 		}
-		for _, encoded := range next.Errors {
-			failures = append(failures, errorOf(encoded))
-		}
+		failures = append(failures, next.Errors...)
 	}
-	return last.Succeeded, sweepError(s.name, last, err, failures)
+	if stored := w.f.h.sweeps[s.name]; stored != nil && err != nil {
+		last, failures = stored, append(failures, stored.firstErrors()...)
+	}
+	return last.Succeeded, sweepError(s.name, last.checkpoint, err, failures)
 }
+
+func pageName(sweep string, number int) string { return fmt.Sprint(sweep, "/", number) }
 
 func (s *sweep) configure(def *definition, options []entity.Option, hasFunctions bool) error {
 	if !hasFunctions || s.limit < 1 {
@@ -115,17 +154,10 @@ func (s *sweep) configure(def *definition, options []entity.Option, hasFunctions
 }
 
 // sweepStep performs a step that needs no permit, and outlasts the attempts of its items.
-func (w Ctx) sweepStep(name string, s *sweep, codec *erased.Codec, into any, f func(context.Context) (any, error)) error {
-	policy := s.policy
-	policy.Need = work.Need{}
-	policy.Timeout += quietPageTime + time.Minute
-	stored, err := w.perform(&op{name: name, kind: KindStep, policy: policy, do: func(ctx context.Context) ([]byte, error) {
-		result, err := f(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return encodeResult(codec, result)
-	}})
+func (w Ctx) sweepStep(o *op, s *sweep, codec *erased.Codec, into any) error {
+	o.kind, o.policy = KindStep, s.policy
+	o.policy.Need, o.policy.Timeout = work.Need{}, work.Century
+	stored, err := w.perform(o)
 	if err == nil {
 		w.decode(stored, codec, into)
 	}
@@ -133,12 +165,18 @@ func (w Ctx) sweepStep(name string, s *sweep, codec *erased.Codec, into any, f f
 }
 
 // sweepError joins the error that has stopped a sweep, if any, and those of its items.
-func sweepError(name string, last checkpoint, stopped error, failures []error) error {
+func sweepError(name string, last checkpoint, stopped error, encoded [][]byte) error {
+	var failures []error
+	for _, data := range encoded[:min(len(encoded), maxSweepErrors)] {
+		failures = append(failures, errorOf(data))
+	}
 	cancelledMidway := errors.Is(stopped, ErrCancelled) && last.Taken > 0
 	if cancelledMidway && !errors.Is(stopped, ErrInterrupted) {
 		stopped = fmt.Errorf("%w; %w", stopped, ErrInterrupted)
 	}
-	if more := last.Failed - len(failures); more > 0 {
+	if more := last.Failed - len(failures); more > 0 && failures == nil {
+		failures = []error{fmt.Errorf("%d items of %s have failed", more, name)}
+	} else if more > 0 {
 		final := &failures[len(failures)-1]
 		*final = fmt.Errorf("%w; and %d more items of %s have failed", *final, more, name)
 	}

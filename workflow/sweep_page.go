@@ -1,7 +1,9 @@
 package workflow
 
 import (
+	"bytes"
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"sort"
@@ -16,204 +18,236 @@ import (
 // This file decides what one page of a sweep does next. Times are Unix microseconds.
 
 const (
-	pageItems     = 10_000
-	pageTime      = 30 * time.Second // from its first progress
-	quietPageTime = time.Hour        // without progress, so that a long outage uses few steps
+	checkpointEvery = 5 * time.Second
+	pageItems       = 10_000           // for each checkpoint, and each call of the source
+	pageTime        = 30 * time.Second // from its first progress, if the page must be short
+	quietPageTime   = time.Hour        // the same without progress, so that a long outage uses few steps
+
+	// While new items can be taken, a retry waits so much longer, and retries get one part in retryShare of the slots.
+	retryPatience = 30 * time.Second
+	retryShare    = 10
 
 	maxSweepErrors = 10
+	maxErrorChars  = 300 // of the others
 	maxItemBytes   = 64 << 10
-	maxOpenBytes   = entity.MaxTaskData / 2 // of the unfinished items, which a checkpoint must hold
 	itemOverhead   = 48
+
+	// These keep a checkpoint within one event.
+	maxUnstoredBytes = entity.MaxTaskData / 2 // of new items
+	maxChangedBytes  = entity.MaxTaskData / 4 // of the results of attempts
+	maxRequests      = 1000
+
+	// Items that have failed for good are kept up to half of these.
+	maxKeptBytes = 24 << 20 // for all sweeps of a run
+	maxKeptItems = 100_000  // for one
 )
 
-// A checkpoint is the result of a page. Its items are encoded with the workflow's codec. It is stored as its changes.
-type checkpoint struct {
-	Taken     int          `cbor:"taken"` // the counts include the earlier pages
-	Succeeded int          `cbor:"succeeded"`
-	Failed    int          `cbor:"failed"`
-	Exhausted bool         `cbor:"exhausted,omitempty"` // the source has ended
-	Panicked  bool         `cbor:"panicked,omitempty"`  // the next page takes no item, so it stalls unless that is fixed
-	First     []byte       `cbor:"first,omitempty"`     // a digest of the item at which the source last resumed
-	After     []byte       `cbor:"after,omitempty"`     // the last item taken
-	Errors    [][]byte     `cbor:"errors,omitempty"`    // of this page only
-	Open      []storedItem `cbor:"open,omitempty"`      // by Due
-	Finished  []int        `cbor:"finished,omitempty"`  // only in the stored form: the numbers that have left Open
-}
-
-func (c *checkpoint) complete() bool { return c.Exhausted && len(c.Open) == 0 }
-
-func (c *checkpoint) openByNumber() map[int]storedItem {
-	open := make(map[int]storedItem, len(c.Open))
-	for _, item := range c.Open {
-		open[item.Number] = item
-	}
-	return open
-}
-
-// changesSince returns the stored form, whose Open has only what last lacks. Otherwise a few waiting
-// items would be stored with every page, and fill the run's history.
-func (c *checkpoint) changesSince(last checkpoint) *checkpoint {
-	changes, earlier := *c, last.openByNumber()
-	changes.Open = nil
-	for _, item := range c.Open {
-		old, known := earlier[item.Number]
-		delete(earlier, item.Number)
-		if known {
-			item.Data = nil
-		}
-		if old.Began != 0 {
-			item.Began = 0
-		}
-		if !known || item.Failures != old.Failures {
-			changes.Open = append(changes.Open, item)
-		}
-	}
-	changes.Finished = slices.Sorted(maps.Keys(earlier))
-	return &changes
-}
-
-// apply returns the checkpoint whose stored form is changes.
-func (c *checkpoint) apply(changes checkpoint) checkpoint {
-	open := c.openByNumber()
-	for _, number := range changes.Finished {
-		delete(open, number)
-	}
-	for _, item := range changes.Open {
-		if old, known := open[item.Number]; known {
-			item.Data, item.Began = old.Data, cmp.Or(old.Began, item.Began)
-		}
-		open[item.Number] = item
-	}
-	byDue := func(a, b storedItem) int { return cmp.Or(cmp.Compare(a.Due, b.Due), cmp.Compare(a.Number, b.Number)) }
-	changes.Open, changes.Finished = slices.SortedFunc(maps.Values(open), byDue), nil
-	return changes
-}
-
-// A storedItem is an unfinished item.
-type storedItem struct {
-	Number   int    `cbor:"1,keyasint"` // from 1
-	Data     []byte `cbor:"2,keyasint,omitempty"`
-	Failures int    `cbor:"3,keyasint,omitempty"`
-	Began    int64  `cbor:"4,keyasint,omitempty"` // of its first attempt, once that has failed
-	Due      int64  `cbor:"5,keyasint,omitempty"`
-}
-
-func (i storedItem) size() int { return len(i.Data) + itemOverhead }
-
-// A sweepPage is a checkpoint in the making. Its Open lacks the running items.
+// A sweepPage is the state of a sweep during one attempt of a step.
 type sweepPage struct {
-	checkpoint
-	limit     int
-	policy    work.Policy
-	retryOnly bool
+	sweepState
+	limit  int
+	policy work.Policy
+	// legacy means that a member has release 0.5.0. The page is then short, and its only checkpoint is its result.
+	legacy bool
+	others int // the bytes of the run's other sweeps
 
-	room, running, openBytes int
-	closeAt                  int64
-	closed                   bool // it starts no more attempts
-	progressed               bool // it has taken or finished an item
-	problem                  error
+	waiting   []int         // by Due
+	running   map[int]int64 // since when
+	retries   int           // among those
+	retryTime int64         // that retries have held a slot
+	panic     error         // the first; such an item is neither waiting nor running
+	unsaved   unsaved
+
+	began, progressed int64 // the latter is when it has first taken or finished an item, or 0
+	closed            bool  // it starts no more attempts
+	problem           error
 }
 
-func newPage(last checkpoint, limit int, policy work.Policy, now int64) *sweepPage {
-	p := &sweepPage{checkpoint: last, limit: limit, policy: policy, retryOnly: last.Panicked, room: pageItems}
-	p.Open, p.Errors, p.Panicked = slices.Clone(last.Open), nil, false
-	p.closeAt = now + quietPageTime.Microseconds()
-	for _, item := range p.Open {
-		p.openBytes += item.size()
+// unsaved is what has happened since the last checkpoint.
+type unsaved struct {
+	before                 map[int]storedItem // the stored form of each changed item; zero for a new one
+	retried                []int
+	taken, updates         int
+	newBytes, changedBytes int
+}
+
+// newPage begins with the sweep's stored state or, if that is nil, with the results of the earlier pages.
+func newPage(s *sweep, stored, results *sweepState, legacy bool, now int64) *sweepPage {
+	p := &sweepPage{sweepState: *cmp.Or(stored, results), limit: s.limit, policy: s.policy, legacy: legacy, began: now}
+	p.items, p.requests = maps.Clone(p.items), map[int]itemAction{}
+	p.running, p.unsaved.before = map[int]int64{}, map[int]storedItem{}
+	for number, item := range p.items {
+		if !item.GaveUp {
+			p.waiting = append(p.waiting, number)
+		}
+		if stored == nil && !legacy {
+			p.addNew(item)
+		}
 	}
+	slices.SortFunc(p.waiting, func(a, b int) int { return cmp.Or(cmp.Compare(p.items[a].Due, p.items[b].Due), a-b) })
 	return p
 }
 
-func (p *sweepPage) hasSlot() bool { return !p.closed && p.running < p.limit }
+func (p *sweepPage) hasSlot() bool { return !p.closed && len(p.running) < p.limit }
 
-func (p *sweepPage) readsSource() bool { return !p.Exhausted && !p.retryOnly && p.room > 0 }
+// full reports whether the sweep must finish items before it takes more.
+func (p *sweepPage) full() bool {
+	overLimit := p.legacy || p.bytes+p.others >= maxKeptBytes || len(p.items) >= maxKeptItems
+	return overLimit && p.bytes-p.gaveUpBytes >= maxUnstoredBytes
+}
+
+func (p *sweepPage) readsSource() bool { return !p.Exhausted && !p.full() }
 
 func (p *sweepPage) wantsItem() bool {
-	return p.hasSlot() && p.readsSource() && p.openBytes < maxOpenBytes
+	return p.hasSlot() && p.readsSource() && p.unsaved.newBytes < maxUnstoredBytes
 }
 
-// over reports whether the page can be stored. Call it after starting the due items.
 func (p *sweepPage) over() bool {
-	return p.running == 0 && (p.closed || p.retryOnly || p.room == 0 || p.complete())
+	return len(p.running) == 0 && (p.closed || len(p.waiting) == 0 && !p.readsSource())
 }
 
-// wakeAt returns when the page closes or can retry an item.
-func (p *sweepPage) wakeAt() int64 {
-	if p.hasSlot() && len(p.Open) > 0 {
-		return min(p.closeAt, p.Open[0].Due)
+// overtime reports whether a page that must be short should close.
+func (p *sweepPage) overtime(now int64) bool {
+	if p.progressed == 0 {
+		return now >= p.began+quietPageTime.Microseconds()
 	}
-	return p.closeAt
+	return now >= p.progressed+pageTime.Microseconds()
+}
+
+// nextStart returns when the first waiting item may start, or 0 if that does not depend on the time.
+func (p *sweepPage) nextStart() int64 {
+	if !p.hasSlot() || len(p.waiting) == 0 {
+		return 0
+	}
+	switch item := p.items[p.waiting[0]]; {
+	case item.Failures == 0 || !p.readsSource():
+		return max(item.Due, p.began)
+	case p.retries*retryShare >= p.limit:
+		return 0
+	default:
+		return max(item.Due+retryPatience.Microseconds(), p.began+p.retryTime*retryShare/int64(p.limit))
+	}
 }
 
 // advance returns the waiting items to start now.
 func (p *sweepPage) advance(now int64) (due []storedItem) {
-	p.closed = p.closed || now >= p.closeAt
-	for p.hasSlot() && len(p.Open) > 0 && p.Open[0].Due <= now {
-		due = append(due, p.Open[0])
-		p.Open = p.Open[1:]
-		p.running++
+	for at := p.nextStart(); at != 0 && at <= now; at = p.nextStart() {
+		item := p.items[p.waiting[0]]
+		due, p.waiting = append(due, item), p.waiting[1:]
+		p.running[item.Number] = now
+		p.retries += min(item.Failures, 1)
 	}
 	return due
 }
 
 // take adds the source's next item, as running.
-func (p *sweepPage) take(data []byte, now int64) storedItem {
-	if p.room == pageItems {
-		p.First = itemDigest(data)
+func (p *sweepPage) take(data []byte, resumed bool, now int64) storedItem {
+	if resumed {
+		p.First = digest(data)
 	}
 	p.Taken++
-	p.room--
-	p.running++
-	p.After = data
+	p.unsaved.taken++
+	p.After, p.progressed = data, cmp.Or(p.progressed, now)
+	p.closed = p.legacy && p.unsaved.taken >= pageItems
 	item := storedItem{Number: p.Taken, Data: data}
-	p.openBytes += item.size()
-	p.progress(now)
+	p.put(item)
+	p.addNew(item)
+	p.running[item.Number] = now
 	return item
 }
 
-func itemDigest(data []byte) []byte {
-	sum := digest(data)
-	return sum[:]
+func (p *sweepPage) addNew(item storedItem) {
+	p.unsaved.before[item.Number] = storedItem{}
+	p.unsaved.newBytes += len(item.Data) + itemOverhead
 }
 
-func (p *sweepPage) progress(now int64) {
-	p.progressed = true
-	p.closeAt = min(p.closeAt, now+pageTime.Microseconds())
+// release frees the slot of an item, which is given as it was started. It returns the item as it is now.
+func (p *sweepPage) release(started storedItem, now int64) storedItem {
+	if started.Failures > 0 {
+		p.retries--
+		p.retryTime += now - p.running[started.Number]
+	}
+	delete(p.running, started.Number)
+	return p.items[started.Number]
 }
 
-// finish ends a running item.
-func (p *sweepPage) finish(item storedItem, err error, now int64) {
-	p.running--
-	p.openBytes -= item.size()
-	p.progress(now)
-	if err == nil {
-		p.Succeeded++
+func (p *sweepPage) update(item storedItem) {
+	if _, changed := p.unsaved.before[item.Number]; !changed {
+		p.unsaved.before[item.Number] = p.items[item.Number]
+	}
+	p.unsaved.updates++
+	p.unsaved.changedBytes += len(item.Error) + itemOverhead
+	p.put(item)
+}
+
+// finish forgets an item, and adds it to one of the counts.
+func (p *sweepPage) finish(item storedItem, count *int, now int64) {
+	*count++
+	p.progressed = cmp.Or(p.progressed, now)
+	p.remove(item.Number)
+	delete(p.requests, item.Number)
+	if before, changed := p.unsaved.before[item.Number]; changed && before.Number == 0 {
+		delete(p.unsaved.before, item.Number)
+		p.unsaved.newBytes -= len(item.Data) + itemOverhead
 		return
 	}
-	p.Failed++
-	if p.Failed <= maxSweepErrors {
-		p.Errors = append(p.Errors, wire.AppendError(nil, err))
-	}
+	p.unsaved.before[item.Number] = item
+	p.unsaved.changedBytes += itemOverhead
 }
 
-// requeue makes a running item wait.
 func (p *sweepPage) requeue(item storedItem) {
-	p.running--
-	at := sort.Search(len(p.Open), func(i int) bool { return p.Open[i].Due > item.Due })
-	p.Open = slices.Insert(p.Open, at, item)
+	at := sort.Search(len(p.waiting), func(i int) bool { return p.items[p.waiting[i]].Due > item.Due })
+	p.waiting = slices.Insert(p.waiting, at, item.Number)
 }
 
-// fail retries or finishes an item whose attempt has failed. jitter is from 0 to 1.
+// fail retries or gives up an item whose attempt has failed. jitter is from 0 to 1.
 func (p *sweepPage) fail(item storedItem, err error, now int64, jitter float64) (delay time.Duration, retry bool) {
 	item.Failures++
+	item.Error = p.encodeError(err)
 	delay, retry = retryDelay(p.policy, item.Failures, time.Duration(now-item.Began)*time.Microsecond, jitter, err)
 	if retry {
 		item.Due = now + delay.Microseconds()
+		p.update(item)
 		p.requeue(item)
 	} else {
-		p.finish(item, err, now)
+		p.giveUp(item, err, now)
 	}
 	return delay, retry
+}
+
+func (p *sweepPage) giveUp(item storedItem, err error, now int64) {
+	first := p.Failed < maxSweepErrors
+	if first {
+		item.Error = wire.AppendError(nil, err)
+	}
+	if first && p.legacy {
+		p.Errors = append(p.Errors, item.Error)
+	}
+	hasRoom := first || p.gaveUpBytes+p.others < maxKeptBytes/2 && p.gaveUp < maxKeptItems/2
+	if p.legacy || !hasRoom {
+		p.finish(item, &p.Failed, now)
+		return
+	}
+	item.GaveUp, item.Due = true, 0
+	p.update(item)
+	p.Failed++
+	p.progressed = cmp.Or(p.progressed, now)
+}
+
+// setAside keeps an item that has panicked for the next page, which may have other code.
+func (p *sweepPage) setAside(item storedItem, err error) {
+	item.Error, item.Due = p.encodeError(err), 0
+	p.update(item)
+	if p.panic == nil {
+		p.panic = err
+	}
+}
+
+func (p *sweepPage) encodeError(err error) []byte {
+	if p.legacy {
+		return nil
+	}
+	return wire.AppendError(nil, fmt.Errorf("%.*w", maxErrorChars, err))
 }
 
 // retryDelay decides whether and when a step or an item is attempted again.
@@ -225,7 +259,33 @@ func retryDelay(policy work.Policy, failures int, elapsed time.Duration, jitter 
 	return cmp.Or(work.DelayOf(err), delay), retry && !entity.IsPermanent(err)
 }
 
-// stop closes the page because of an interruption, a panic or an error of the source.
+// carryOut retries and skips items. A running one is skipped once its attempt has failed.
+func (p *sweepPage) carryOut(requests map[int]itemAction, now int64) {
+	p.waiting = slices.DeleteFunc(p.waiting, func(number int) bool { return requests[number] != 0 })
+	for _, number := range slices.Sorted(maps.Keys(requests)) {
+		item := p.items[number]
+		_, runs := p.running[number]
+		if item.GaveUp {
+			p.Failed--
+			p.progressed = cmp.Or(p.progressed, now)
+		}
+		switch {
+		case requests[number] == retryItem:
+			item.Failures, item.Due, item.GaveUp = 0, 0, false
+			p.update(item)
+			p.unsaved.retried = append(p.unsaved.retried, number)
+			if !runs {
+				p.requeue(item)
+			}
+		case runs:
+			p.requests[number] = skipItem
+		default:
+			p.finish(item, &p.Skipped, now)
+		}
+	}
+}
+
+// stop closes the page. problem is an interruption, an error of the source, or nil.
 func (p *sweepPage) stop(problem error) {
 	p.closed = true
 	if p.problem == nil {
@@ -233,25 +293,61 @@ func (p *sweepPage) stop(problem error) {
 	}
 }
 
-// endSource records that the source has ended, or failed.
-func (p *sweepPage) endSource(err error) {
-	if err != nil {
-		p.stop(err)
-		return
-	}
-	p.Exhausted = true
+func (p *sweepPage) changed() bool { return len(p.unsaved.before) > 0 || p.unsaved.taken > 0 }
+
+// mustSave reports whether the next checkpoint cannot wait for its time.
+func (p *sweepPage) mustSave() bool {
+	u := &p.unsaved
+	crowded := u.newBytes >= maxUnstoredBytes && u.updates > len(p.running)/2 // by items that have failed
+	return crowded || u.changedBytes >= maxChangedBytes || u.taken >= pageItems
 }
 
-func (p *sweepPage) recordPanic(item storedItem, err error) {
-	p.Panicked = true
-	p.requeue(item)
-	p.stop(err)
+// takeChanges returns the next checkpoint.
+func (p *sweepPage) takeChanges() sweepChange {
+	c, u := p.checkpoint, p.unsaved
+	for _, number := range slices.Sorted(maps.Keys(u.before)) {
+		item, kept := p.items[number]
+		if !kept {
+			c.Finished = append(c.Finished, number)
+			continue
+		}
+		c.Open = append(c.Open, item.without(u.before[number]))
+	}
+	p.unsaved = unsaved{before: map[int]storedItem{}}
+	p.Serial++
+	return sweepChange{Checkpoint: &c, Mark: p.sweepMark, Retried: u.retried}
+}
+
+// without leaves out what is stored already.
+func (i storedItem) without(stored storedItem) storedItem {
+	if stored.Number != 0 {
+		i.Data = nil
+	}
+	if stored.Began == i.Began {
+		i.Began = 0
+	}
+	if bytes.Equal(stored.Error, i.Error) {
+		i.Error = nil
+	}
+	return i
 }
 
 // result keeps a page's progress in spite of a problem. If that lasts, the next page fails with it.
-func (p *sweepPage) result(last checkpoint) (*checkpoint, error) {
-	if p.problem != nil && !p.progressed {
-		return nil, p.problem
+func (p *sweepPage) result(earlier *sweepState) (*checkpoint, error) {
+	if !p.closed && !p.complete() {
+		p.stop(p.panic) // only such items are left
 	}
-	return p.changesSince(last), nil
+	switch {
+	case p.problem != nil && p.progressed == 0:
+		return nil, p.problem
+	case p.legacy:
+		return p.takeChanges().Checkpoint, nil
+	}
+	c := &checkpoint{Taken: p.Taken, Succeeded: p.Succeeded, Failed: p.Failed, Finished: slices.Sorted(maps.Keys(earlier.items))}
+	if p.complete() {
+		c.Exhausted, c.Errors = true, p.firstErrors()
+	} else if p.Serial == 0 { // only the results have the position
+		c.First, c.After = p.First, p.After
+	}
+	return c, nil
 }

@@ -7,24 +7,29 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"reflect"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/release"
 	"github.com/troupe-go/troupe/internal/work"
-	"github.com/troupe-go/troupe/persist"
 )
 
-// A pageRunner runs the attempts of one page of a sweep.
+// A pageRunner runs the attempts of one page of a sweep, and stores its checkpoints while they go on.
 type pageRunner struct {
 	sweep  *sweep
 	m      *manager
+	run    work.Run
+	report sweepReport // without a change
 	caller string
 	age    int64 // of the run, for the queue of a limit
 	secret bool  // the items may be encrypted, so errors and /why show only their numbers
 
-	page    *sweepPage
-	results chan itemResult
-	idle    chan storedItem // read by the goroutines that have finished an item
+	page       *sweepPage
+	source     *sourceReader // nil between its calls
+	results    chan itemResult
+	idle       chan func()                // read by the goroutines that have finished an item
+	interrupts map[int]context.CancelFunc // of the running items that can be skipped
 }
 
 type itemResult struct {
@@ -33,83 +38,211 @@ type itemResult struct {
 	err   error
 }
 
-// pageFunction returns the function of the step that follows a checkpoint.
-func pageFunction(f *function, s *sweep, last checkpoint) func(context.Context) (any, error) {
-	m, age := slot(f.node.Component, f.def.name).Load(), ageOf(f.h)
-	caller, secret := m.caller(f.id), f.def.sealer != nil
-	return func(ctx context.Context) (any, error) {
-		r := &pageRunner{sweep: s, m: m, caller: caller, age: age, secret: secret}
-		r.page = newPage(last, s.limit, s.policy, now())
-		r.results = make(chan itemResult, min(s.limit, pageItems))
-		r.idle = make(chan storedItem)
-		defer close(r.idle)
-		r.run(ctx)
-		return r.page.result(last)
+// pageAttempt returns op.prepare for the page that follows those with the given results.
+func pageAttempt(f *function, s *sweep, earlier *sweepState) func(*attempts, stepInfo, context.Context) stepFunc {
+	return func(a *attempts, step stepInfo, wanted context.Context) stepFunc {
+		stored := f.h.sweeps[s.name]
+		r := &pageRunner{
+			sweep: s, m: a.m, run: a.run, caller: a.m.caller(f.id), age: ageOf(f.h), secret: f.def.sealer != nil,
+			report:  sweepReport{Claim: a.run.Claim, Turn: f.h.start.Turn, Page: encodeEvent(&began{stepInfo: step}), Sweep: s.name},
+			page:    newPage(s, stored, earlier, stored == nil && !a.m.gate.AllHave(release.V06), now()),
+			results: make(chan itemResult, min(s.limit, pageItems)), idle: make(chan func()), interrupts: map[int]context.CancelFunc{},
+		}
+		r.page.FirstPage, r.page.Page, r.page.others = cmp.Or(r.page.FirstPage, step.Step), step.Step, f.h.sweeps.bytesWithout(s.name)
+		return func(ctx context.Context) ([]byte, error) {
+			if err := r.do(ctx, wanted); err != nil {
+				return nil, err
+			}
+			result, err := r.page.result(earlier)
+			if err != nil {
+				return nil, err
+			}
+			return encodeResult(checkpoints, result)
+		}
 	}
 }
 
-func (r *pageRunner) run(ctx context.Context) {
+// do runs the page. Once wanted has ended, it starts no more attempts.
+func (r *pageRunner) do(ctx, wanted context.Context) (err error) {
 	p := r.page
-	open, closePage := context.WithCancel(ctx) // of the source, and of the waits for permits
-	var source *sourceReader
-	if p.readsSource() {
-		source = readSource(open, r.sweep, p.checkpoint)
-		defer func() { <-source.ended }()
+	ctx, interrupt := context.WithCancel(ctx)
+	defer r.close(interrupt)
+	if p.Serial > 0 {
+		err = r.save(true)
 	}
-	r.fill(ctx, open, source)
-	closePage()
-	for p.running > 0 {
-		r.record(ctx, <-r.results)
+	for more := err == nil; more; more = err == nil && !p.over() { // the last checkpoint may bring requests
+		err = r.loop(ctx, wanted)
+		clean := p.Serial == 0 && (!p.changed() || p.Exhausted && len(p.items) == 0)
+		if err == nil && !clean {
+			err = r.save(true)
+		}
 	}
-	if ctx.Err() == nil {
-		return
+	unfinished := err == nil && !p.complete()
+	if unfinished && r.m.runner.Stopping() {
+		<-ctx.Done() // or this execution would begin the next page
+		if !p.legacy {
+			return ctx.Err()
+		}
 	}
-	for _, item := range p.Open {
-		r.m.monitor.Forget(r.subject(item))
+	return err
+}
+
+func (r *pageRunner) close(interrupt func()) {
+	interrupt()
+	close(r.idle)
+	for range r.page.running {
+		<-r.results
+	}
+	if r.page.problem == nil && r.page.legacy {
+		return // the next page follows at once
+	}
+	for _, number := range r.page.waiting {
+		r.m.monitor.Forget(r.subject(r.page.items[number]))
 	}
 }
 
-// fill starts attempts until the page closes.
-func (r *pageRunner) fill(ctx, open context.Context, source *sourceReader) {
-	p, timer := r.page, time.NewTimer(quietPageTime)
+// loop starts attempts and records their results, until the page is over or a checkpoint is refused.
+func (r *pageRunner) loop(ctx, wanted context.Context) (err error) {
+	p, ticker, timer := r.page, time.NewTicker(checkpointEvery), time.NewTimer(0)
+	defer ticker.Stop()
 	defer timer.Stop()
-	for ctx.Err() == nil {
+	open, closePage := context.WithCancel(ctx) // of the source, and of the waits for permits
+	defer closePage()
+	defer r.closeSource()
+	for err == nil {
+		if wanted.Err() != nil || ctx.Err() != nil || r.m.runner.Stopping() {
+			p.stop(ctx.Err())
+		}
 		for _, item := range p.advance(now()) {
 			r.start(ctx, open, item)
 		}
-		if p.closed || p.over() {
-			return
+		if p.over() {
+			return nil
 		}
-		var items <-chan []byte
-		var ended <-chan struct{}
-		if p.wantsItem() {
-			items, ended = source.items, source.ended
+		unwanted := wanted.Done()
+		if p.closed {
+			closePage()
+			unwanted = nil
 		}
-		timer.Reset(time.Until(time.UnixMicro(p.wakeAt())))
+		if at := p.nextStart(); at != 0 {
+			timer.Reset(time.Until(timeOf(at)))
+		}
+		items, ended := r.read(open)
 		select {
 		case data := <-items:
-			item := p.take(data, now())
+			item := p.take(data, r.source.taken == 0, now())
+			r.source.count(now())
 			r.start(ctx, open, item)
 		case <-ended:
-			p.endSource(source.err)
+			r.endSource()
 		case result := <-r.results:
 			r.record(ctx, result)
+		case <-ticker.C:
+			err = r.tick()
 		case <-timer.C:
-		case <-ctx.Done():
+		case <-unwanted:
+		}
+		if err == nil && p.mustSave() {
+			err = r.save(true)
 		}
 	}
-	p.stop(ctx.Err())
+	return err
+}
+
+// read returns the source's channels if the page wants an item.
+func (r *pageRunner) read(ctx context.Context) (items <-chan []byte, ended <-chan struct{}) {
+	if r.source != nil && r.source.spent(now()) {
+		r.closeSource()
+	}
+	if !r.page.wantsItem() {
+		return nil, nil
+	}
+	if r.source == nil {
+		r.source = readSource(ctx, r.sweep, r.page.checkpoint)
+	}
+	return r.source.items, r.source.ended
+}
+
+func (r *pageRunner) endSource() {
+	r.page.Exhausted = r.source.err == nil
+	if r.source.err != nil {
+		r.page.stop(r.source.err)
+	}
+}
+
+func (r *pageRunner) closeSource() {
+	if r.source != nil {
+		r.source.cancel(nil)
+		<-r.source.ended
+	}
+	r.source = nil
+}
+
+func (r *pageRunner) tick() error {
+	p := r.page
+	short := p.legacy || r.m.runner.Queued() > 0 // other runs get their turn between pages
+	upgraded := p.legacy && r.m.gate.AllHave(release.V06)
+	if short && p.overtime(now()) || upgraded {
+		p.stop(nil)
+	}
+	if p.full() && !p.Exhausted && len(p.waiting) > 0 {
+		r.m.crowded.note(r.run.ID, fmt.Sprintf("sweep %q has %d unfinished items", r.sweep.name, len(p.items)-p.gaveUp))
+	}
+	return r.save(p.changed())
+}
+
+// save stores a checkpoint if something has changed, and carries out the requests that the run has for the sweep.
+func (r *pageRunner) save(changed bool) error {
+	p, report := r.page, r.report
+	for more := !p.legacy; more; more, changed = p.changed(), true {
+		if changed {
+			report.Change = p.takeChanges().event(report.Sweep).Change
+		}
+		n, err := r.send(report)
+		if err != nil || !n.Held {
+			return fmt.Errorf("store a checkpoint of %s: %w", report.Sweep, cmp.Or(err, errOver))
+		}
+		r.m.runner.Survived(r.run.ID)
+		for number, action := range n.Requests {
+			r.m.monitor.Forget(r.subject(p.items[number]))
+			if interrupt := r.interrupts[number]; interrupt != nil && action == skipItem {
+				interrupt()
+			}
+		}
+		p.others = n.Others
+		p.carryOut(n.Requests, now())
+	}
+	return nil
+}
+
+func (r *pageRunner) send(report sweepReport) (sweepNews, error) {
+	m, run := r.m, r.run
+	n, err := insist(run.Calling, m, run.ID, func() (sweepNews, error) { return m.kind.saveSweep(run.Calling, m.client, run.ID, report) })
+	if err != nil && run.MustPost() {
+		return sweepNews{Held: true}, m.kind.saveSweep.SendDurable(run.Reporting, m.client, run.ID, report)
+	}
+	return n, err
 }
 
 // start gives an item to an idle goroutine if there is one, because a new one must grow its stack.
 func (r *pageRunner) start(ctx, open context.Context, item storedItem) {
+	if item.Error != nil {
+		var interrupt, stopWaiting context.CancelFunc
+		ctx, interrupt = context.WithCancel(ctx)
+		open, stopWaiting = context.WithCancel(open)
+		r.interrupts[item.Number] = func() {
+			interrupt()
+			stopWaiting()
+		}
+	}
+	attempt := func() { r.attempt(ctx, open, item) }
 	select {
-	case r.idle <- item:
+	case r.idle <- attempt:
 	default:
 		go func() {
-			r.attempt(ctx, open, item)
+			attempt()
 			for next := range r.idle {
-				r.attempt(ctx, open, next)
+				next()
 			}
 		}()
 	}
@@ -119,6 +252,7 @@ func (r *pageRunner) start(ctx, open context.Context, item storedItem) {
 func (r *pageRunner) attempt(ctx, open context.Context, item storedItem) {
 	s := r.sweep
 	attempt := s.newAttempt(ctx, item.Failures+1, s.policy.Timeout)
+	attempt.KeyRead = s.keyRead
 	err := ctx.Err()
 	if s.policy.Need.Limit != "" {
 		want := work.Want{Subject: r.subject(item), Need: s.policy.Need, Since: now(), Age: r.age, Retry: item.Failures > 0}
@@ -133,35 +267,41 @@ func (r *pageRunner) attempt(ctx, open context.Context, item storedItem) {
 		defer end()
 	}
 	began := now()
-	attempt.Run(ctx, func(ctx context.Context) ([]byte, error) {
-		value, err := s.decodeItem(item.Data)
-		if err != nil {
-			return nil, err
-		}
-		return nil, persist.Portable(s.f(ctx, value), false)
-	}, func(_ []byte, err error) { r.results <- itemResult{item, began, err} })
+	attempt.Run(ctx, func(ctx context.Context) ([]byte, error) { return nil, s.call(ctx, item.Data) },
+		func(_ []byte, err error) { r.results <- itemResult{item, began, err} })
 }
 
 // record gives the result of an attempt to the page and the monitor.
 func (r *pageRunner) record(ctx context.Context, result itemResult) {
-	p, item := r.page, result.item
-	_, panicked := errors.AsType[*work.Panic](result.err)
+	p := r.page
+	item := p.release(result.item, now())
+	if free := r.interrupts[item.Number]; free != nil {
+		free()
+		delete(r.interrupts, item.Number)
+	}
+	crash, panicked := errors.AsType[*work.Panic](result.err)
 	switch {
 	case result.err == nil:
-		p.finish(item, nil, now())
+		p.finish(item, &p.Succeeded, now())
 		var failing work.Subject
 		if item.Failures > 0 {
 			failing = r.subject(item)
 		}
 		r.m.monitor.Count(failing, work.Succeeded)
-	case result.began == 0 || ctx.Err() != nil:
+	case p.requests[item.Number] == skipItem:
+		p.finish(item, &p.Skipped, now())
+	case result.began == 0 || ctx.Err() != nil || r.m.runner.Stopping(): // the stop may have caused the error
 		p.requeue(item)
 	case panicked:
 		subject := r.subject(item)
-		p.recordPanic(item, fmt.Errorf("%s: %w", subject.Name, result.err))
+		p.setAside(item, fmt.Errorf("%s: %w", subject.Name, result.err))
 		r.m.monitor.Count(subject, work.Failed)
+		r.m.warnings.Warn("item of a sweep panicked", "panic", slog.String("run", r.caller), slog.String("item", subject.Name),
+			slog.Any("error", result.err), slog.String("stack", string(crash.Stack)))
 	default:
-		item.Began = cmp.Or(item.Began, result.began)
+		if item.Failures == 0 {
+			item.Began = result.began
+		}
 		r.recordFailure(item, result.err)
 	}
 }
@@ -170,7 +310,7 @@ func (r *pageRunner) recordFailure(item storedItem, err error) {
 	subject, number := r.subject(item), item.Failures+1
 	delay, retry := r.page.fail(item, fmt.Errorf("%s: %w", subject.Name, err), now(), rand.Float64())
 	if retry {
-		r.m.monitor.Retry(subject, number, delay, err)
+		r.m.monitor.Retry(subject, number, delay+retryPatience, err)
 	} else {
 		r.m.monitor.Count(subject, work.Failed)
 		r.m.monitor.GaveUp()
@@ -182,7 +322,7 @@ func (r *pageRunner) recordFailure(item storedItem, err error) {
 // subject names an item by its number, and by its value if that is a string.
 func (r *pageRunner) subject(item storedItem) work.Subject {
 	name := fmt.Sprint(r.sweep.name, " item ", item.Number)
-	if r.secret {
+	if r.secret || r.sweep.item.Kind() != reflect.String {
 		return work.Subject{Name: name, Caller: r.caller}
 	}
 	value, _ := r.sweep.decodeItem(item.Data) // its attempt reports an error

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,16 +18,27 @@ import (
 // sourceSilence is how long a sweep's source may take for one item.
 const sourceSilence = 10 * time.Minute
 
-// A sourceReader runs a sweep's source for one page.
+// A sourceReader is one call of a sweep's source.
 type sourceReader struct {
 	items chan []byte
 	ended chan struct{}
 	err   error // nil at the end of the source
+
+	cancel context.CancelCauseFunc
+	taken  int
+	since  int64 // when its first item was taken
+}
+
+func (r *sourceReader) count(now int64) { r.taken, r.since = r.taken+1, cmp.Or(r.since, now) }
+
+// spent reports whether the source should be called anew, so that it holds no query or file open for hours.
+func (r *sourceReader) spent(now int64) bool {
+	return r.taken >= pageItems || r.taken > 0 && now >= r.since+pageTime.Microseconds()
 }
 
 func readSource(ctx context.Context, s *sweep, from checkpoint) *sourceReader {
-	r := &sourceReader{items: make(chan []byte), ended: make(chan struct{})}
 	ctx, cancel := context.WithCancelCause(ctx)
+	r := &sourceReader{items: make(chan []byte), ended: make(chan struct{}), cancel: cancel}
 	silence := time.AfterFunc(sourceSilence, func() {
 		cancel(fmt.Errorf("it has yielded nothing for %v: %w", sourceSilence, context.DeadlineExceeded))
 	})
@@ -38,7 +50,7 @@ func readSource(ctx context.Context, s *sweep, from checkpoint) *sourceReader {
 		case <-ctx.Done():
 		}
 	}
-	attempt := s.newAttempt(ctx, entity.TaskAttempt(ctx), 2*quietPageTime)
+	attempt := s.newAttempt(ctx, entity.TaskAttempt(ctx), work.Century)
 	go attempt.Run(ctx, func(ctx context.Context) ([]byte, error) { return nil, s.read(ctx, from, send) }, func(_ []byte, err error) { //nolint:unparam // Run fixes the signature
 		if ctx.Err() != nil { // a source that then ends without an error is not exhausted
 			err = context.Cause(ctx)
@@ -76,7 +88,7 @@ func (s *sweep) read(ctx context.Context, from checkpoint, send func([]byte)) (e
 		}
 		var data []byte
 		data, err = s.encodeItem(item)
-		if resuming && bytes.Equal(itemDigest(data), from.First) {
+		if resuming && bytes.Equal(digest(data), from.First) {
 			err = entity.Permanent(errors.New("it has started again; it must resume after the item that it is given"))
 		}
 		resuming = false

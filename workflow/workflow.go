@@ -72,6 +72,8 @@ type settings struct {
 	codec               wire.Codec
 	stepDefaults        *[]entity.Option // a pointer keeps the type comparable
 	when                *deliver.Schedule
+	catchUp             time.Duration
+	noOverlap           bool
 	startOnSignal       bool
 	retired             bool
 }

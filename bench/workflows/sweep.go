@@ -77,7 +77,7 @@ func newPlayerIDs(yield func(string, error) bool) {
 var bonus = workflow.New("bonus", func(w workflow.Ctx, _ entity.None) (int, error) {
 	p := workflow.Get[*pass](w)
 	return workflow.Sweep(w, "bonus", players.IDs(""), sweepWidth, func(ctx context.Context, id string) error {
-		p.visit(ctx, entity.TaskKey(ctx), id)
+		p.visit(ctx, workflow.ItemKey(ctx), id)
 		return nil
 	})
 })

@@ -44,7 +44,7 @@ func workflowsCommand(a *app) *cobra.Command {
 			return cells
 		})
 	})
-	cmd.AddCommand(listRunsCommand(a), startRunCommand(a),
+	cmd.AddCommand(listRunsCommand(a), startRunCommand(a), itemsCommand(a), changeItemsCommand(a, "Retry", ""), changeItemsCommand(a, "Skip", skipWarning),
 		command("show NAME ID", "Show a run and its steps; with the token, also its input and results", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			return showRun(ctx, a, args[0], args[1])
 		}, a.workflowNames))

@@ -10,7 +10,6 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/troupe-go/troupe/internal/work"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -37,6 +36,9 @@ func (s *Service) AnswerDeadLetters(answer func(store.Message) (_ store.Message,
 // isRequest reports whether a sweep, perhaps of another node, replaces a dead letter.
 func isRequest(dead *store.Message) bool { return RequestID(dead.Data) != "" }
 
+// RequestPrefix starts the method of a request. It is stored.
+const RequestPrefix = "troupe.request:"
+
 // An entityCall is the start of an entity.Message.
 type entityCall struct {
 	Method string
@@ -48,10 +50,12 @@ var entityCalls = wire.MustProtocol[entityCall](wire.Message("call", entityCall{
 // RequestID returns the entity.TaskID of the request in a stored message's Data, or "".
 func RequestID(data []byte) string {
 	call, err := entityCalls.Decode(data, nil)
-	if err != nil || !strings.HasPrefix(call.Method, work.RequestPrefix) {
+	if err != nil || !strings.HasPrefix(call.Method, RequestPrefix) {
 		return ""
 	}
-	var r work.Request[string]
+	var r struct { // the start of a work.Request
+		ID string `cbor:"1,keyasint"`
+	}
 	if err := cbor.Unmarshal(call.Arg, &r); err != nil {
 		return ""
 	}

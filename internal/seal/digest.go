@@ -25,6 +25,11 @@ func Digest(t erased.Type, c *erased.Codec, data []byte) ([]byte, error) {
 	if _, err := c.Decode(data, value); err != nil {
 		return nil, err
 	}
+	return DigestOf(value)
+}
+
+// DigestOf is [Digest] for a pointer to the decoded value.
+func DigestOf(value any) ([]byte, error) {
 	var w walker
 	sum := sha256.Sum256(w.text(reflect.ValueOf(value).Elem()))
 	return sum[:], w.err

@@ -1,6 +1,7 @@
 package work
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,6 +61,9 @@ type Attempt struct {
 	Stuck      func(error)       // gets the errors of a codec that the result waits for, and then nil
 	Release    func()            // frees its permit once the function has returned; may be nil
 	Stopping   context.Context   // ends when its step is cancelled; nil without Policy.Settles
+	Grace      time.Duration     // replaces ReturnGrace unless it is 0
+	Item       []byte            // the digest of a sweep's item
+	KeyRead    func()            // called by ReadKey; may be nil
 
 	values context.Context
 	nested []<-chan struct{} // closed when the functions of Nested have returned
@@ -73,6 +77,14 @@ func AttemptOf(ctx context.Context) *Attempt {
 		return a
 	}
 	return new(Attempt)
+}
+
+// ReadKey returns the key to the application.
+func (a *Attempt) ReadKey() string {
+	if a.KeyRead != nil {
+		a.KeyRead()
+	}
+	return a.Key
 }
 
 // Do is Run on a new goroutine, and returns the result. returned is closed once f has returned.
@@ -97,7 +109,7 @@ func (a *Attempt) Run(ctx context.Context, f func(context.Context) ([]byte, erro
 	limited, cancel := context.WithTimeout(a.In(ctx), a.Timeout)
 	var settled atomic.Bool
 	stop := context.AfterFunc(limited, func() {
-		time.AfterFunc(ReturnGrace, func() {
+		time.AfterFunc(cmp.Or(a.Grace, ReturnGrace), func() {
 			returned := settled.Swap(true)
 			if !returned {
 				end(nil, fmt.Errorf("the function did not return when its context ended: %w", limited.Err()))

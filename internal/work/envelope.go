@@ -1,8 +1,10 @@
 package work
 
+import "github.com/troupe-go/troupe/internal/inbox"
+
 // The prefixes of the methods whose arguments are a Request and a Result. They are stored.
 const (
-	RequestPrefix = "troupe.request:"
+	RequestPrefix = inbox.RequestPrefix
 	ResultPrefix  = "troupe.result:"
 )
 

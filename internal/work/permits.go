@@ -275,7 +275,7 @@ func (p *Permits) restoreAll() (patience time.Duration) {
 		if len(g.withheld) > 0 {
 			g.restore(maps.Keys(g.withheld))
 			patience = max(patience, g.patience)
-			g.patience = min(2*g.patience, century)
+			g.patience = min(2*g.patience, Century)
 		}
 	}
 	return patience
@@ -291,7 +291,7 @@ func notify(c chan<- struct{}) {
 // roomLocked returns how many attempts could begin soon. With inAdvance it is at least 1 unless the node is
 // stopping, so that work without a limit cannot keep all slots.
 func (p *Permits) roomLocked(inAdvance bool) int {
-	if p.runner.isStopping() {
+	if p.runner.Stopping() {
 		return -1
 	}
 	room := p.runner.Free()

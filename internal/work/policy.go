@@ -31,7 +31,8 @@ func Option[O ~func(S), S interface{ RetryPolicy() *Policy }](change func(*Polic
 	return func(s S) { change(s.RetryPolicy()) }
 }
 
-const century = 100 * 365 * 24 * time.Hour // keeps sums from overflowing
+// Century is the longest delay or timeout. It keeps sums from overflowing.
+const Century = 100 * 365 * 24 * time.Hour
 
 // A Delayed error chooses the delay before the next attempt.
 type Delayed struct {
@@ -46,7 +47,7 @@ func (d Delayed) Unwrap() error { return d.Err }
 // DelayOf returns the delay that an error has chosen, or 0.
 func DelayOf(err error) time.Duration {
 	d, _ := errors.AsType[Delayed](err)
-	return min(d.After, century)
+	return min(d.After, Century)
 }
 
 // Complete validates p and fills in its defaults.
@@ -59,8 +60,8 @@ func (p Policy) Complete() (Policy, error) {
 	}
 	p.RetryFor = cmp.Or(p.RetryFor, Forever)
 	p.First = cmp.Or(p.First, min(time.Second, cmp.Or(p.Longest, time.Second)))
-	p.Longest = min(cmp.Or(p.Longest, max(time.Minute, p.First)), century)
-	p.Timeout = min(cmp.Or(p.Timeout, 10*time.Minute), century)
+	p.Longest = min(cmp.Or(p.Longest, max(time.Minute, p.First)), Century)
+	p.Timeout = min(cmp.Or(p.Timeout, 10*time.Minute), Century)
 	return p, nil
 }
 

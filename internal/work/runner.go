@@ -21,6 +21,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/inbox"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
@@ -35,6 +36,8 @@ const (
 	askFor         = time.Second     // for which runs that ask for permits go before those that have one
 	leaveGrace     = 5 * time.Second // for runs to finish by themselves
 	leaveReport    = 2 * time.Second // for interrupted runs to say so
+	leavePost      = time.Second     // for them to do that with a durable message
+	postedPoll     = 100 * time.Millisecond
 )
 
 // A Node is what a Runner needs of its node. Only a *troupe.Node has other members.
@@ -72,7 +75,12 @@ type Run struct {
 	NoSlot bool
 	// Working ends with ErrStopping when the work should be interrupted. Reporting ends later.
 	Working, Reporting context.Context
+	// Calling ends between those two, when no node may be left to host the entity.
+	Calling context.Context
 }
+
+// MustPost reports whether a result must be sent as a durable message, which waits for the entity's next host.
+func (r Run) MustPost() bool { return r.Calling.Err() != nil && r.Reporting.Err() == nil }
 
 // A Runner has at most one run for each entity, and at most Config.Parallel that have a slot.
 type Runner struct {
@@ -87,6 +95,9 @@ type Runner struct {
 	interrupt  context.CancelCauseFunc
 	reporting  context.Context
 	abandon    context.CancelFunc
+	calling    context.Context
+	endCalls   context.CancelFunc
+	started    int64
 	runs       sync.WaitGroup
 	queued     atomic.Int64 // see Queued; written under mu
 
@@ -132,6 +143,8 @@ func New(c Config) *Runner {
 	r.cluster, _ = c.Node.(*troupe.Node)
 	r.suspects = suspectsOf(c.Node)
 	r.reporting, r.abandon = context.WithCancel(context.Background())
+	r.calling, r.endCalls = context.WithCancel(r.reporting)
+	r.started = time.Now().UnixMicro()
 	r.working, r.interrupt = context.WithCancelCause(context.Background())
 	r.Permits = newPermits(r)
 	r.finder = finder{Config: c, db: c.Node.Store().(store.Inbox), every: scanEvery, requested: make(chan struct{}, 1), found: r.found, members: r.members}
@@ -212,6 +225,20 @@ func (r *Runner) members() []int64 {
 
 // Left reports whether the node of a claim, which is not alive, has left and not crashed.
 func (r *Runner) Left(ctx context.Context, c Claim) bool { return r.departures.has(ctx, c.Node) }
+
+// AwaitsPosted reports whether the run with a claim may have posted a result that its entity has yet to get; see
+// [Run.MustPost]. The entity is then added again later.
+func (r *Runner) AwaitsPosted(ctx context.Context, id string, c Claim) bool {
+	if r.Alive(c) {
+		return false
+	}
+	waiting, _, _ := inbox.Of(r.config.Node).Immediate(ctx, r.config.Type, id) // after an error, the work is repeated
+	if len(waiting) == 0 || waiting[0].Sent > r.started || waiting[0].Attempts > 0 {
+		return false
+	}
+	time.AfterFunc(postedPoll, func() { r.Add(id) })
+	return true
+}
 
 // Add has Config.Do called for an entity. If that run starts at once, Add returns its claim, which
 // the entity can store in its current commit.
@@ -336,7 +363,7 @@ func (r *Runner) countQueuedLocked() {
 
 // beginLocked gives the run a slot if one is free.
 func (r *Runner) beginLocked(id string, claim Claim) Run {
-	run := Run{Claim: claim, ID: id, NoSlot: r.running >= r.config.Parallel, Working: r.working, Reporting: r.reporting}
+	run := Run{Claim: claim, ID: id, NoSlot: r.running >= r.config.Parallel, Working: r.working, Reporting: r.reporting, Calling: r.calling}
 	r.known[id] = entry{running: true}
 	r.countLocked(run, 1)
 	return run
@@ -465,7 +492,8 @@ func (r *Runner) Await(ctx context.Context, id string, limit time.Duration) {
 // Queued returns the number of entities that wait for a slot.
 func (r *Runner) Queued() int { return int(r.queued.Load()) }
 
-func (r *Runner) isStopping() bool {
+// Stopping reports whether the node is leaving or has ended.
+func (r *Runner) Stopping() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.stopping
@@ -498,18 +526,28 @@ func (r *Runner) leave(ctx context.Context) error {
 			return false
 		}
 	}
-	view := r.cluster.View()
-	if slices.ContainsFunc(view.Members, func(m troupe.Member) bool { return m.ID != view.Self && m.Status == troupe.Up }) {
+	if r.othersStay() {
 		wait(leaveGrace) // without another node, no entity is left to take a result
 	}
 	r.interrupt(ErrStopping)
-	if !wait(leaveReport) {
+	calls, posts := leaveReport, leavePost
+	if !r.othersStay() {
+		calls, posts = postedPoll, leaveReport
+	}
+	if !wait(calls) {
+		r.endCalls()
+		wait(posts)
 		limited, cancel := context.WithTimeout(ctx, leaveReport)
 		defer cancel()
-		if err := r.departures.add(limited, view.Self.UID); err != nil {
+		if err := r.departures.add(limited, r.cluster.ID().UID); err != nil {
 			r.config.Node.Log().Warn("interrupted work will count as lost in a crash", slog.String("type", r.config.Type), slog.Any("error", err))
 		}
 	}
 	r.abandon()
 	return nil
+}
+
+func (r *Runner) othersStay() bool {
+	view := r.cluster.View()
+	return slices.ContainsFunc(view.Members, func(m troupe.Member) bool { return m.ID != view.Self && m.Status == troupe.Up })
 }

@@ -123,6 +123,7 @@ var descriptions = describe([]struct{ name, labels, help string }{
 	{"tasks_given_up_total", "task", "Tasks whose result is a failure."},
 	{"workflow_runs_started_total", "workflow", "Runs whose start this node has committed."},
 	{"workflow_runs_finished_total", "workflow status", "Runs whose end this node has committed."},
+	{"workflow_runs_missed_total", "workflow", "Due times of a schedule for which no run was started."},
 	{"workflow_runs_stalled", "workflow", "Runs that need a retry, in the whole cluster, up to 1,000."},
 	{"inbox_messages", "type", "Durable messages that are due, in the whole cluster."},
 	{"inbox_oldest_age_seconds", "type", "How long the oldest durable message has been due."},

@@ -147,6 +147,7 @@ func (s scrape) workflows() {
 	for _, m := range workflow.Managers(s.node) {
 		name, stats := m.Name(), m.Stats()
 		emit(s, "workflow_runs_started_total", stats.Started, name)
+		emit(s, "workflow_runs_missed_total", stats.Missed, name)
 		emit(s, "workflow_runs_finished_total", stats.Succeeded, name, string(workflow.Succeeded))
 		emit(s, "workflow_runs_finished_total", stats.Failed, name, string(workflow.Failed))
 		emit(s, "workflow_runs_finished_total", stats.Cancelled, name, string(workflow.Cancelled))

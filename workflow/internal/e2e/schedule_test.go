@@ -150,6 +150,8 @@ func TestScheduleRefusesMistakes(t *testing.T) {
 			"or a deliver.Every":   reports(t, workflow.Schedule(deliver.After(time.Hour))),
 			"invalid schedule":     reports(t, onCron("daily", "")),
 			"never occurs":         reports(t, onCron("0 0 30 2 *", "")),
+			"need the option":      reports(t, workflow.NoOverlap()),
+			"may be negative":      reports(t, onCron("@daily", ""), workflow.CatchUp(-1)),
 			"schedule":             reports(t, onCron("", "")),
 		} {
 			_, err := entity.Join(t.Context(), sandbox, entity.Sharding{}, flow)
