@@ -28,6 +28,8 @@
 //	GET    /workflows/{name}?status=S  a page of runs; S may be "failing": &prefix=P&after=NEXT&limit=N
 //	GET    /workflows/{name}/run?id=ID a [Run] and a page of its steps: &after=NEXT&limit=N&steps=troubled
 //	GET    /limits?name=N              a limit's numbers, pauses and changed keys
+//	GET    /workflows/{name}/items?id= the counts of a run's sweeps, and the failures of one: &sweep=S&after=NEXT&limit=N
+//	PUT    /workflows/{name}/items?id= operation=Retry or Skip, with sweep=S and items=all or items=1,2,3
 //	GET    /replicated-data            a page of keys with types and sizes: ?after=KEY&limit=N
 //	GET    /bootstrap/seed-nodes       whom a new node can join through
 //	GET    /ready                      may traffic come?

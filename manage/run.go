@@ -190,6 +190,8 @@ func stepWait(name string, s workflow.StepInfo, running time.Time) troupe.Wait {
 	switch {
 	case s.Unhosted:
 		w.What, w.Act = workflow.WaitWorkflow, "deploy that workflow or method, or run: troupe workflows cancel "+name+" ID"
+	case s.Failures == 0 && s.Error != "": // a page of a sweep
+		w.What, w.Act = workflow.WaitWorkflow, "list them with: troupe workflows items "+name+" ID"
 	case s.Failures > 0:
 		w.What, w.Act = workflow.WaitWorkflow, "remove the cause of the error; the step is retried"
 		w.Why = fmt.Sprintf("the run waits for attempt %d of step %s, which has failed with: %s", s.Failures+1, printable.Quote(s.Name), printable.Text(s.Error))

@@ -121,6 +121,9 @@ func stepsOf(steps map[string]*step, wanted func(*step) bool) (all []StepInfo) {
 		} else {
 			info.Due = timeOf(s.due())
 		}
+		if s.sweep != nil && s.sweep.failing > 0 && !s.done() {
+			info.Error = cmp.Or(info.Error, fmt.Sprintf("%d of %d items are failing", s.sweep.failing, s.sweep.Taken))
+		}
 		all = append(all, info)
 	}
 	slices.SortFunc(all, StepInfo.compare)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -29,7 +30,7 @@ func Schedule(when deliver.Schedule) Option { return func(s *settings) { s.when 
 // CatchUp makes a [Schedule] start a run for each missed time that is at most d ago, oldest first.
 func CatchUp(d time.Duration) Option { return func(s *settings) { s.catchUp = d } }
 
-// NoOverlap makes a [Schedule] start no run until its previous one has finished. A due time waits for that
+// NoOverlap makes a [Schedule] start no run while the workflow has an unfinished one. A due time waits for that
 // as long as [CatchUp] allows, by default not at all, and then counts as missed.
 func NoOverlap() Option { return func(s *settings) { s.noOverlap = true } }
 
@@ -52,7 +53,7 @@ type occurrence struct {
 
 	// These are set only under NoOverlap.
 	Previous int64 `cbor:"3,keyasint,omitempty"` // the due time of the last run that was started
-	Waits    int   `cbor:"4,keyasint,omitempty"` // how often that was found unfinished
+	Waits    int   `cbor:"4,keyasint,omitempty"` // how often it has been postponed
 }
 
 func (o occurrence) isDue(now time.Time) bool { return o.Due != 0 && o.Due <= now.UnixMicro() }
@@ -102,7 +103,7 @@ type scheduleStep struct {
 	firstMissed int64
 }
 
-// step decides that. busy means that the previous run may not have finished.
+// step decides that. busy means that a run has not finished.
 func (r *recurrence) step(o occurrence, busy bool, now time.Time) scheduleStep {
 	const firstWait, maxCounted = 50 * time.Millisecond, 1_000_000
 	due, oldest := timeOf(o.Due), now.Add(-r.catchUp)
@@ -184,14 +185,24 @@ func (s scheduling) occur(o occurrence) (entity.None, error) {
 		s.awaitOtherHost(o)
 		return none, nil
 	}
-	busy := def.noOverlap && o.Previous != 0 && s.m.mayBeRunning(scheduledID(o.Previous))
+	var unfinished string
+	var err error
+	if def.noOverlap {
+		unfinished, err = s.m.findUnfinished(o.Previous)
+	}
+	if err != nil {
+		s.m.warnings.Warn("a scheduled run waits, because the earlier runs cannot be read", "unreadable", slog.Any("error", err))
+		s.remind(o, s.at+checkScheduleEvery.Microseconds())
+		return none, nil
+	}
+	busy := unfinished != ""
 	step := def.recurrence.step(o, busy, timeOf(s.at))
 	s.remind(step.next, step.at)
 	if step.missed > 0 {
 		s.c.AfterCommit(func(context.Context) { s.m.reportMissed(step) })
 	}
 	if busy {
-		s.m.overlapping.note(scheduledID(o.Previous), "the run for "+scheduledID(o.Due)+" is due")
+		s.m.overlapping.note(unfinished, "the run for "+scheduledID(o.Due)+" is due")
 		return none, nil
 	}
 	s.m.overlapping.forget(scheduledID(o.Previous))
@@ -200,17 +211,26 @@ func (s scheduling) occur(o occurrence) (entity.None, error) {
 
 func scheduledID(due int64) string { return timeOf(due).Format(time.RFC3339Nano) }
 
-// mayBeRunning reports false if a run has finished, or neither exists nor has its start in the inbox. It reads
-// the store, so that it works while the run's node is down.
-func (m *manager) mayBeRunning(id string) bool {
+// findUnfinished returns the ID of a run that has not finished, or "". The start of the previous scheduled one may
+// still be in the inbox. It reads the store, so that it works while a run's node is down.
+func (m *manager) findUnfinished(previous int64) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), entity.DefaultTimeout)
 	defer cancel()
-	waiting, _, inboxErr := m.mail.service().Immediate(ctx, m.mail.typ, id)
-	h, err := m.peek(ctx, id)
-	if errors.Is(err, ErrNotFound) {
-		return inboxErr != nil || len(waiting) > 0
+	waiting, _, err := m.mail.service().Immediate(ctx, m.mail.typ, scheduledID(previous))
+	if err != nil || len(waiting) > 0 {
+		return scheduledID(previous), err
 	}
-	return err != nil || !h.status.Finished()
+	_, listed, err := m.countUnfinished(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, id := range slices.Compact([]string{scheduledID(previous), cmp.Or(listed, scheduledID(previous))}) { // a list may lag
+		h, err := m.peek(ctx, id)
+		if !errors.Is(err, ErrNotFound) && (err != nil || !h.status.Finished()) {
+			return id, err
+		}
+	}
+	return "", nil
 }
 
 func (m *manager) reportMissed(s scheduleStep) {

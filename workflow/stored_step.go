@@ -14,7 +14,8 @@ type step struct {
 	end        *ended
 	signal     *signalled // that it has taken
 	returned   *returned
-	moment     moment // of its result
+	moment     moment      // of its result
+	sweep      *sweepState // of a page that has stored a checkpoint
 }
 
 func (s *step) done() bool { return s != nil && s.end != nil }

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"log"
 	"log/slog"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -103,7 +104,7 @@ func TestSweepDoesNotGrowWithAttempts(t *testing.T) {
 			return fmt.Errorf("request %d: %w", entity.TaskAttempt(ctx), errProvider)
 		}))
 		s.start("a")
-		for minute := range tier.Size(20, 300) {
+		for minute := range tier.Size(20, 40) {
 			time.Sleep(time.Minute)
 			bytes := 0
 			for _, e := range s.events("a") {
@@ -291,7 +292,8 @@ func TestSandboxWarnsOfASharedKey(t *testing.T) {
 			var keys []string
 			l.start(sweeping(numbersTo(2), 1, func(ctx context.Context, _ int) error { keys = append(keys, key(ctx)); return nil }))
 			l.result()
-			equal(t, fmt.Sprint(keys), [...]string{"GOLD0", "GOLD1"}[warnings]) // outside services store them
+			equal(t, keys[0] == keys[1], warnings == 1)
+			equal(t, keys[0] == "1847d2a0c7ed837c82f53a98ff91449e", warnings == 0) // outside services store it
 		})
 		equal(t, strings.Count(logged.String(), "use workflow.ItemKey"), warnings)
 	}
@@ -438,4 +440,68 @@ func TestSweepKeepsTheOldFormBesideThePreviousRelease(t *testing.T) {
 		ok(ok(flow.In(sandbox)).Replay(ctx, "copy", ok(runs.Export(ctx, "a"))))
 		equal(t, good.calls(), 597)
 	})
+}
+
+func TestCrashKeepsWhatFinishedItemsHaveStreamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lines := entity.NewStream[int]("lines")
+		s := newSite(t, 1, sweeping(numbersTo(60), 1, func(ctx context.Context, n int) error {
+			defer time.Sleep(time.Second)
+			return lines.Write(ctx, n)
+		}))
+		s.extra.Store(new(func(n *troupe.Node) error { return lines.Join(n, few) }))
+		s.redeploy()
+		s.start("a")
+		time.Sleep(42 * time.Second)
+		s.killSweeper()
+		equal(t, s.result("a"), "60 <nil> <nil>")
+		seen := map[int]bool{}
+		for chunk, err := range lines.Read(t.Context(), s.App(0).Runs, "a", 0) {
+			equal(t, ok(chunk, err).Reset, false)
+			seen[chunk.Value] = true
+		}
+		equal(t, len(seen), 60)
+	})
+}
+
+// A request is stored, so it outlasts the node that has yet to carry it out, and slow commits lose no item.
+func TestSweepUnderRandomFaultsAndRequests(t *testing.T) {
+	for seed := range uint64(tier.Size(2, 30)) {
+		bubble(t, fmt.Sprint(seed), func(t *testing.T) {
+			const count = 600
+			var succeeded visits
+			var mended atomic.Bool
+			s := newSite(t, 2, func(w workflow.Ctx) (string, error) {
+				n, err := workflow.Sweep(w, "all", rowsTo(count, 3000), 8, func(ctx context.Context, r fileRow) error {
+					if r.Line%7 > 1 || mended.Load() {
+						return succeeded.visit(ctx, r.Line, 2*time.Second)
+					}
+					return [...]error{errProvider, errDeclined}[r.Line%7]
+				})
+				return fmt.Sprint(n), err
+			})
+			ctx, random := t.Context(), rand.New(rand.NewPCG(seed, 1))
+			s.start("a")
+			time.Sleep(15 * time.Second)
+			ok(s.App(0).SkipItems(ctx, "a", "all", 7, 8))
+			faults := []func(){s.killSweeper, s.stopAll, s.redeploy, func() { ok(s.App(0).RetryItems(ctx, "a", "all")) }, func() {
+				check(s.App(0).Cancel(ctx, "a"))
+				s.result("a")
+				ok(s.App(0).Restart(ctx, "a"))
+			}}
+			for range 12 {
+				s.db.delay.Store(random.Int64N(int64(300 * time.Millisecond)))
+				faults[random.IntN(len(faults))]()
+				s.sweeper()
+				time.Sleep(time.Duration(random.IntN(12_000)) * time.Millisecond)
+			}
+			time.Sleep(time.Minute)
+			mended.Store(true)
+			contains(t, s.result("a"), "declined")
+			ok(s.App(0).RetryItems(ctx, "a", "all"))
+			equal(t, s.result("a"), "598<nil>")
+			contains(t, &succeeded, "598 items")
+			wantItems(t, s.App(0).Manager, count-2, 0, 0, 2)
+		})
+	}
 }

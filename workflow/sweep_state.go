@@ -192,6 +192,9 @@ func (h *history) addToSweep(e *swept) {
 	before := s.Taken + s.Succeeded + s.Failed
 	c, _ := e.change() // it was checked before it was stored
 	s.add(c)
+	if page := h.open[s.Page]; page != nil {
+		page.sweep = s
+	}
 	if s.Taken+s.Succeeded+s.Failed > before {
 		h.executions.lost = 0
 	}

@@ -31,9 +31,9 @@ func finishOpenWork(t *testing.T, b backend) {
 	}
 	inParallel(t, "previous", func(t *testing.T) {
 		s := b.restore(t, releasetest.Previous+"/first")
-		s.run(current, "-generation 2")
-		s.run(previous, "-generation 3")
-		s.run(current, "-generation 4 -last")
+		s.run(current, "-generation 2 -ticking")
+		s.run(previous, "-generation 3 -ticking")
+		s.run(current, "-generation 4 -ticking -last")
 	})
 }
 

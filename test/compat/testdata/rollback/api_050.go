@@ -19,6 +19,8 @@ import (
 
 var startOnSignal = []workflow.Option{workflow.StartOnSignal()}
 
+var oneAtATime []workflow.Option // see api_060.go
+
 // sweepOnce stores pages, which release 0.4.0 must pass over.
 func sweepOnce(w workflow.Ctx) error {
 	_, err := workflow.Sweep(w, "sweep", child.IDs("1"), 2, func(context.Context, string) error { return nil })
@@ -30,18 +32,22 @@ const lastItem = 10_050
 
 // Release 0.4.0 does not declare these workflows, and leaves their runs alone.
 var sweepCases = []runCase{{
-	name: "sweeping", since: 5, body: sweepNumbers,
+	name: "sweeping", since: 5, refusableBefore: 6, body: sweepNumbers,
 	leave: func(r run) { r.awaitAttempts("last", 1) },
 	want:  fmt.Sprint(lastItem), attempts: map[string]int{"first": 1}, repeated: []string{"last"},
 }}
 
-// sweepNumbers is left at its last item.
+// sweepNumbers is left at its last item, and with one that is being retried.
 func sweepNumbers(w workflow.Ctx, from int) (string, error) {
 	id := w.ID()
 	n, err := workflow.Sweep(w, "sweep", numbers, 8, func(ctx context.Context, n int) error {
 		switch n {
 		case 1:
 			attempt(ctx, id+" first")
+		case 2:
+			if *generation == from {
+				return errors.New("not yet")
+			}
 		case lastItem:
 			attempt(ctx, id+" last")
 			return hangIn(ctx, from)
@@ -68,6 +74,7 @@ func joinSince050(node *troupe.Node) []subject {
 		since050{accounts{must(accountType.Join(node, sharding))}},
 		since050{rooms{must(roomType.Join(node, sharding))}},
 		since050{reports{node}},
+		ticks{node},
 	}
 }
 
@@ -216,4 +223,22 @@ func (reports) resume(ctx context.Context, _ int) {
 		awaitAttempts(ctx, "report", 1)
 		equal("the report is for the first day", recordedTime("report").Sub(scheduled) <= day, true)
 	}
+}
+
+// ticks have a short schedule, which must go on from the reminder that another release has set. Recordings lack it.
+type ticks struct{ node *troupe.Node }
+
+func (ticks) leave(context.Context) {}
+
+func (t ticks) resume(ctx context.Context, from int) {
+	if from > 1 || !*ticking {
+		return
+	}
+	name := fmt.Sprint("tick in ", *generation)
+	tick := newWorkflow("tick", func(w workflow.Ctx, _ time.Time) (entity.None, error) {
+		record(name, w.ID())
+		return entity.None{}, nil
+	}, append(oneAtATime, workflow.Schedule(deliver.Every(time.Second)))...)
+	must(tick.Join(t.node, sharding))
+	awaitAttempts(ctx, name, 3)
 }

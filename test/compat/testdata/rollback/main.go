@@ -33,6 +33,7 @@ var (
 	generation = flag.Int("generation", 1, "counts from 1")
 	shards     = flag.Int("shards", 2, "of each type; a few keep the start of a generation short")
 	last       = flag.Bool("last", false, "leave nothing open")
+	ticking    = flag.Bool("ticking", false, "also have a schedule that is due every second")
 	inFile     = flag.Bool("tables-in-file", false, "keep the application's tables in SQLite, whatever the store")
 	seed       = flag.Bool("seed", false, "only be the seed of a cluster; see seed.go")
 	serve      = flag.Bool("serve", false, "only follow commands; see serve.go")

@@ -34,6 +34,8 @@ type runCase struct {
 	// refusable lets an older release refuse the run. It must then not
 	// execute the run, and the next generation must finish it.
 	refusable bool
+	// refusableBefore is the same for the releases before this minor version, once a later one has executed the run.
+	refusableBefore int
 }
 
 // newWorkflow declares a workflow whose finished runs outlast a recording.
@@ -88,7 +90,8 @@ func (c joinedCase) resume(ctx context.Context, from int) {
 	if neverStarted {
 		return
 	}
-	if c.refusable && minorOf(*generation) < c.since && r.isRefused() {
+	refusable := c.refusable && minorOf(*generation) < c.since || minorOf(*generation) < c.refusableBefore
+	if refusable && r.isRefused() {
 		return
 	}
 	if c.finish != nil && recorded(r.id+" finished") == nil {
