@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"log"
+	"log" //nolint:depguard // a Sandbox uses slog's default logger, whose output only this package can set and restore
 	"log/slog"
 	"math/rand/v2"
 	"strings"
@@ -221,13 +221,13 @@ func TestFullStopKeepsTheResultsOfStepsAndTasks(t *testing.T) {
 		for _, before := range []time.Duration{100 * time.Millisecond, 3 * time.Second} { // a young task has no entity yet
 			bubble(t, fmt.Sprint(nodes, " ", before), func(t *testing.T) {
 				var steps, tasks atomic.Int64
-				finish := func(count *atomic.Int64) (int, error) {
+				finish := func(count *atomic.Int64) int {
 					time.Sleep(before + time.Second/2)
 					count.Add(1)
-					return 1, nil
+					return 1
 				}
 				s := newSite(t, nodes, func(w workflow.Ctx) (string, error) {
-					_, err := workflow.Step(w, "pay", func(context.Context) (int, error) { return finish(&steps) })
+					_, err := workflow.Step(w, "pay", func(context.Context) (int, error) { return finish(&steps), nil })
 					return "paid", err
 				})
 				payers, pay := entity.Stored[int]("payer"), entity.NewTask[int, int]("pay")
@@ -237,7 +237,7 @@ func TestFullStopKeepsTheResultsOfStepsAndTasks(t *testing.T) {
 				var client *entity.Client[int]
 				s.extra.Store(new(func(n *troupe.Node) error {
 					client = ok(payers.Join(n, few))
-					return pay.Join(n, func(context.Context, int) (int, error) { return finish(&tasks) }, few)
+					return pay.Join(n, func(context.Context, int) (int, error) { return finish(&tasks), nil }, few)
 				}))
 				s.stopAll()
 				for _, id := range strings.Fields("a b c d e f g h") { // places the shards
