@@ -165,7 +165,7 @@ func (p planted) storm(t *testing.T) (string, error) {
 		t.Fatalf("%s does not build: %v\n%s", p.name, err, out)
 	}
 	run := exec.CommandContext(t.Context(), binary, "-test.run", "^TestStorm$", "-test.timeout", (10 * time.Minute).String(), "-seeds", "1000", "-whole")
-	run.Dir = filepath.Join(top, "internal", "sim")
+	run.Dir = filepath.Join(top, "internal", "testing", "sim")
 	out, err := run.CombinedOutput()
 	if err != nil && !strings.Contains(string(out), "seed ") {
 		t.Fatalf("%s: %v\n%s", p.name, err, out)
