@@ -31,11 +31,11 @@ linters:
           list-mode: lax
           files:
             - "!$test"
-            - "**/internal/member/*.go"
-            - "**/internal/phi/*.go"
-            - "**/internal/gossip/*.go"
-            - "**/internal/membership/*.go"
-            - "**/internal/lease/*.go"
+            - "**/internal/basics/member/*.go"
+            - "**/internal/cluster/phi/*.go"
+            - "**/internal/cluster/gossip/*.go"
+            - "**/internal/cluster/membership/*.go"
+            - "**/internal/storage/lease/*.go"
             - "**/sbr/*.go"
             - "**/placement/*.go"
             - "**/shard/internal/protocol/*.go"
@@ -114,7 +114,7 @@ linters:
       - std-error-handling # Close, Flush, Fprint and the like, where nothing can be done
     rules:
       - linters: [forbidigo]
-        path-except: ^(internal/(gossip|lease|member|membership|phi)|placement|sbr|shard/internal/(coordinator|protocol|region))/
+        path-except: ^(internal/(basics/member|cluster/(gossip|membership|phi)|storage/lease)|placement|sbr|shard/internal/(coordinator|protocol|region))/
       - linters: [forbidigo]
         path: _test\.go$
       # In a group of declarations a comment may say it without the name.

@@ -1,6 +1,6 @@
 package troupe
 
-import "github.com/troupe-go/troupe/internal/gossip"
+import "github.com/troupe-go/troupe/internal/cluster/gossip"
 
 // An Event is a membership change seen by one node. [Node.Events] and [Node.Follow] deliver them in
 // order. More event types may be added.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/node/mux"
-	"github.com/troupe-go/troupe/internal/node/shutdown"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
+	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
 
 // Leave hands off the node's work, leaves the cluster and shuts down, within Config.LeaveWithin. If

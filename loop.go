@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/gossip"
-	"github.com/troupe-go/troupe/internal/member"
-	"github.com/troupe-go/troupe/internal/membership"
-	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/membership"
 	"github.com/troupe-go/troupe/transport"
 )
 

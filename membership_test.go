@@ -3,7 +3,7 @@ package troupe
 import (
 	"testing"
 
-	"github.com/troupe-go/troupe/internal/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/wire/wiretest"
 )
 

@@ -2,7 +2,7 @@ package troupe
 
 import (
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/node/remote"
+	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/wire"
 )
 

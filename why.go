@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
-	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/outage"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/transport"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // An incarnation is the part of a [Ctx] that does not depend on the message type.

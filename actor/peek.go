@@ -1,6 +1,6 @@
 package actor
 
-import "github.com/troupe-go/troupe/internal/extension"
+import "github.com/troupe-go/troupe/internal/basics/extension"
 
 // peek returns the value of [extension.NextKey].
 func (c *Cell[M]) peek() any {

@@ -6,7 +6,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/troupe-go/troupe/internal/layout"
+	"github.com/troupe-go/troupe/internal/basics/layout"
 )
 
 // A Stage is the last known position of a request to an entity or singleton. It explains a

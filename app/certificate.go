@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/basics/drops"
 )
 
 // reloadEvery is how often handshakes read the certificate's files again.

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/basics/drops"
 )
 
 const (

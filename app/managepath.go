@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/manage"
 )
 

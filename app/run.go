@@ -18,8 +18,8 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/exporters"
-	"github.com/troupe-go/troupe/internal/headroom"
+	"github.com/troupe-go/troupe/internal/operations/exporters"
+	"github.com/troupe-go/troupe/internal/operations/headroom"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/drivers"
+	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/store"
 )
 

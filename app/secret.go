@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/troupe-go/troupe/internal/textfile"
+	"github.com/troupe-go/troupe/internal/basics/textfile"
 )
 
 const maxSecretFile = 64 << 10

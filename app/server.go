@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/accept"
-	"github.com/troupe-go/troupe/internal/drops"
-	"github.com/troupe-go/troupe/internal/upgraded"
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/operations/accept"
+	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
 
 // Nothing bounds a whole response, because an event stream has no end.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/troupe-go/troupe/internal/lattice"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/wire"
 )
 

@@ -18,8 +18,8 @@ package crdt
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/lattice"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
 // Value is the constraint on replicated types. Merge must be commutative, associative and

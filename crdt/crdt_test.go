@@ -14,7 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe/crdt"
 	"github.com/troupe-go/troupe/crdt/crdttest"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 var scale = flag.Int("scale", 1, "multiplies the size of the field cases; 1000 is their full size")

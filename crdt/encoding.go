@@ -3,7 +3,7 @@ package crdt
 import (
 	"fmt"
 
-	"github.com/troupe-go/troupe/internal/lattice"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/lattice"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
 // ErrReplaceSet is returned by [ORMap.Put] for a key that already holds an ORSet.

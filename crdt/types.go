@@ -4,7 +4,7 @@ import (
 	"iter"
 	"math"
 
-	"github.com/troupe-go/troupe/internal/lattice"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
 // A GCounter is a counter that only grows.

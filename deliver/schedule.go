@@ -3,7 +3,7 @@ package deliver
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/schedule"
+	"github.com/troupe-go/troupe/internal/entities/schedule"
 )
 
 // ErrSchedule means that a schedule is invalid or never occurs.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // An Address is the host and port that a node advertises.

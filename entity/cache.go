@@ -10,10 +10,10 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/printable"
-	"github.com/troupe-go/troupe/internal/seal"
-	"github.com/troupe-go/troupe/internal/viewcache"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/seal"
+	"github.com/troupe-go/troupe/internal/entities/viewcache"
 	"github.com/troupe-go/troupe/persist"
 )
 

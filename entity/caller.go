@@ -13,10 +13,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/troupe-go/troupe/internal/drops"
-	"github.com/troupe-go/troupe/internal/erased"
-	"github.com/troupe-go/troupe/internal/extension"
-	"github.com/troupe-go/troupe/internal/structure"
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/persist"
 )
 

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"reflect"
 
-	"github.com/troupe-go/troupe/internal/console"
-	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/wire"
 )
 

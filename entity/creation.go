@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/troupe-go/troupe/internal/errtree"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 )
 
 // ErrNotFound rejects a call to an entity that was never changed or is deleted; see [Op.Creates].

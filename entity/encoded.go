@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // This file is extension API, for packages that build on entities, as package workflow does.

@@ -1,8 +1,8 @@
 package entity
 
 import (
-	"github.com/troupe-go/troupe/internal/live"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/entities/live"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/wire"
 )
 

@@ -1,8 +1,8 @@
 package entity
 
 import (
-	"github.com/troupe-go/troupe/internal/engine"
-	"github.com/troupe-go/troupe/internal/index"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/index"
 )
 
 // An indexBaseline has an entity's index entries before a method.

@@ -3,9 +3,9 @@ package entity
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/extension"
-	"github.com/troupe-go/troupe/internal/index"
-	"github.com/troupe-go/troupe/internal/live"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/index"
+	"github.com/troupe-go/troupe/internal/entities/live"
 )
 
 // internals is the value of [extension.InternalsKey].

@@ -7,8 +7,8 @@ import (
 	"reflect"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/extension"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // A Joinable is a *[Type], a *[Stream], a *[Limit] or a *workflow.Workflow. A [Task] is not one,

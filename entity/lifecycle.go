@@ -3,7 +3,7 @@ package entity
 import (
 	"errors"
 
-	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/basics/erased"
 )
 
 // KeepOnMove makes the state of an [InMemory] entity follow it to another node, when its shard is rebalanced or its

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/extension"
-	"github.com/troupe-go/troupe/internal/limit"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/limit"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // A Limit bounds the attempts of tasks and workflow steps across the cluster. Each attempt needs a permit,

@@ -6,9 +6,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/limit"
-	"github.com/troupe-go/troupe/internal/release"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/entities/limit"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // Set gives one key its own [PerKey] and [KeyRate], in place of any that were set for it before. Without options,

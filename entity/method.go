@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"runtime/debug"
 
-	"github.com/troupe-go/troupe/internal/erased"
-	"github.com/troupe-go/troupe/internal/statecheck"
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/statecheck"
 )
 
 // A method is an operation or a view of any types.

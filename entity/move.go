@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/troupe-go/troupe/internal/live"
+	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/store"
 )
 

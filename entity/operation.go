@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/troupe-go/troupe/internal/live"
+	"github.com/troupe-go/troupe/internal/entities/live"
 )
 
 // An Operation is an [Op], a [ViewOp] or a [PushOp] of a type whose state is an S. gateway.Socket takes a list of them.

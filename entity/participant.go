@@ -7,10 +7,10 @@ import (
 	"runtime/debug"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/engine"
-	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/txn"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/txn"
 )
 
 // A participant is an entity that runs the calls of other entities' transactions, before its actor's current message.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/internal/printable"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"

@@ -5,8 +5,8 @@ import (
 	"iter"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/erased"
-	"github.com/troupe-go/troupe/internal/stream"
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/persist"
 )
 

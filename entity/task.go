@@ -7,9 +7,9 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/erased"
-	"github.com/troupe-go/troupe/internal/structure"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // A Task is a kind of slow work outside an entity, such as a call to another service. An entity

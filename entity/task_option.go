@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
 )
 

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/stream"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/entities/stream"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // A taskWriter is the attempt that has last opened one of a task's streams. It is stored.

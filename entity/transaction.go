@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/engine"
-	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/internal/txn"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/txn"
 	"github.com/troupe-go/troupe/store"
 )
 

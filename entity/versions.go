@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/structure"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )

@@ -7,7 +7,7 @@ import (
 	"reflect"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/stream"
+	"github.com/troupe-go/troupe/internal/entities/stream"
 )
 
 // Stream exposes the stream of a run or a task as a GET, which always answers with server-sent events.

@@ -29,8 +29,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/drops"
-	"github.com/troupe-go/troupe/internal/upgraded"
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
 
 // A Call is what a request asks for. For a workflow, Type is workflow.TypePrefix and its name, and Method

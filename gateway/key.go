@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/extension"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // maxKey is the size limit of an idempotency key without its quotes, in bytes.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/troupe-go/troupe/internal/live"
-	"github.com/troupe-go/troupe/internal/upgraded"
+	"github.com/troupe-go/troupe/internal/entities/live"
+	"github.com/troupe-go/troupe/internal/operations/upgraded"
 	"github.com/troupe-go/troupe/shard"
 )
 

@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/troupe-go/troupe/internal/strictjson"
+	"github.com/troupe-go/troupe/internal/operations/strictjson"
 )
 
 // maxCallID is the size limit of a call's id as JSON, in bytes.

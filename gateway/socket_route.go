@@ -5,8 +5,8 @@ import (
 	"reflect"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/extension"
-	"github.com/troupe-go/troupe/internal/live"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/live"
 )
 
 // Socket exposes an entity over a WebSocket with JSON text frames. The client can call the listed methods and views,

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/upgraded"
+	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
 
 // serveSocket returns after the upgrade, so that an open socket holds nothing of the HTTP server.

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/live"
-	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/live"
 )
 
 // roundBytes of pushes are written before the views have their turn.

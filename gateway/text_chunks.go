@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/stream"
+	"github.com/troupe-go/troupe/internal/entities/stream"
 )
 
 // tails has, by step, the bytes of a character that the step's last chunk has not completed.

@@ -25,8 +25,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/textfile"
-	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/internal/basics/textfile"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 const (

@@ -2,7 +2,7 @@ package k8s
 
 import (
 	"github.com/troupe-go/troupe/discover"
-	"github.com/troupe-go/troupe/internal/drivers"
+	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/store"
 )
 

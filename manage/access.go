@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 )
 
 // An access decides which requests need the token before they are routed.

@@ -3,7 +3,7 @@ package manage
 import (
 	"strings"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // parseNode reads scheme://cluster@host:port or cluster@host:port. Scheme and

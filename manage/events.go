@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // DomainEvent is one change of the membership as tools read it. Fields that an

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/seldom"
+	"github.com/troupe-go/troupe/internal/basics/seldom"
 )
 
 const minToken = 16

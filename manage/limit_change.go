@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/limit"
+	"github.com/troupe-go/troupe/internal/entities/limit"
 )
 
 // parseLimitChange reads PUT /limits. It refuses unknown fields, since a misspelled key would change all keys.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/troupe-go/troupe/internal/limit"
+	"github.com/troupe-go/troupe/internal/entities/limit"
 )
 
 var limitChanges = []struct{ query, form, want string }{

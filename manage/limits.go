@@ -11,9 +11,9 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/limit"
-	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/limit"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // LimitOverview describes one entity.Limit. Its counts are the sums over the nodes that have reported.

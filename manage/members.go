@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // Namer knows how addresses are shown: scheme://cluster@host:port. A

@@ -11,9 +11,9 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/observe"
-	"github.com/troupe-go/troupe/internal/outage"
-	"github.com/troupe-go/troupe/internal/release"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/shard"
 )
 

@@ -1,7 +1,7 @@
 package manage
 
 import (
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // SeedNodes reports a node that looks for its cluster through whom it can join.

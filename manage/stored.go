@@ -9,10 +9,10 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/console"
-	"github.com/troupe-go/troupe/internal/inbox"
-	"github.com/troupe-go/troupe/internal/printable"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )

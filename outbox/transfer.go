@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/engine"
-	"github.com/troupe-go/troupe/internal/extension"
-	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 )
 
 // These names are stored.

@@ -2,7 +2,7 @@ package persist
 
 import (
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/engine"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
 )
 

@@ -10,8 +10,8 @@
 package persist
 
 import (
-	"github.com/troupe-go/troupe/internal/engine"
-	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 )
 
 // Errors that errors.Is recognizes on every node.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"iter"
 
-	"github.com/troupe-go/troupe/internal/engine"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
 )
 

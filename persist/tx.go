@@ -3,7 +3,7 @@ package persist
 import (
 	"context"
 
-	"github.com/troupe-go/troupe/internal/engine"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
 )
 

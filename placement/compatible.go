@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // Compatible is the assignment of Effect Cluster 4, a variant of consistent hashing with bounded

@@ -3,7 +3,7 @@ package placement
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // ringPoints is how often each region's node is on the ring.

@@ -3,7 +3,7 @@ package placement
 import (
 	"cmp"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // LeastShards, the default, allocates a shard to the region with the fewest, and rebalances until

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // The numbers of docs/benchmarks/placement.md; -v shows them.

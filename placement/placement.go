@@ -9,7 +9,7 @@ package placement
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // A Region is one node's part in an entity type: a place that can host shards.

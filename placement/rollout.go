@@ -3,7 +3,7 @@ package placement
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // newest are the servers of the newest version: all, unless there is a roll-out.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // An Assigner maps a group's shards to runners. Every node calls it with the runner and lock

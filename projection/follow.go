@@ -6,7 +6,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )

@@ -13,7 +13,7 @@ import (
 	"unicode"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )

@@ -17,7 +17,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
-	"github.com/troupe-go/troupe/internal/lattice"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 )
 

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/lattice"
-	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 	"github.com/troupe-go/troupe/store"
 )

@@ -3,7 +3,7 @@ package sbr
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // verdict is what a strategy makes of two sides.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 var graphNodes = flag.Int("nodes", 4, "how many nodes the reachability graphs have at most, up to 5")

@@ -3,7 +3,7 @@ package sbr
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // An Input is something that happened: one of the types below.

@@ -3,7 +3,7 @@ package sbr
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // situation is what the strategy decides by: all that is known, but for what

@@ -3,7 +3,7 @@ package sbr
 import (
 	"fmt"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // KeepMajority keeps the side with more than half of the members. The lowest address breaks a tie.

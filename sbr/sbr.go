@@ -22,7 +22,7 @@ package sbr
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // A Strategy is a rule of survival. The package's own are the only ones:

@@ -3,7 +3,7 @@ package sbr
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // sides is a situation as the rules look at it: who is here, who is there, and

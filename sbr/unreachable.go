@@ -3,7 +3,7 @@ package sbr
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // A partition of a large cluster changes hundreds of members at once, one after the

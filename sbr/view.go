@@ -3,7 +3,7 @@ package sbr
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // observe learns what has changed from the last view to the next, in the order

@@ -3,7 +3,7 @@ package sbr
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // An Outlook tells which side would survive each split of a cluster into two

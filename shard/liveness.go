@@ -5,7 +5,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/window"
+	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/transport"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/node/remote"
-	"github.com/troupe-go/troupe/internal/window"
+	"github.com/troupe-go/troupe/internal/cluster/node/remote"
+	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/wire"
 )

@@ -6,7 +6,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/window"
+	"github.com/troupe-go/troupe/internal/cluster/window"
 )
 
 // When the last hosts leave together, their shards stop without a new home, and messages for them

@@ -1,6 +1,6 @@
 package singleton
 
-import "github.com/troupe-go/troupe/internal/drops"
+import "github.com/troupe-go/troupe/internal/basics/drops"
 
 // A Drop is a reason for discarding a frame or message. A dropped message is a dead letter, and its
 // ask fails.

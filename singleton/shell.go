@@ -14,9 +14,9 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/drops"
-	"github.com/troupe-go/troupe/internal/layout"
-	"github.com/troupe-go/troupe/internal/node/remote"
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/layout"
+	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"

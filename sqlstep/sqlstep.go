@@ -18,7 +18,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/sqlstep/internal/steps"
 	"github.com/troupe-go/troupe/workflow"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/lease"
+	"github.com/troupe-go/troupe/internal/storage/lease"
 )
 
 // LeaseConfig describes a lease and how it is renewed. The zero durations have defaults that follow

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/lease"
+	"github.com/troupe-go/troupe/internal/storage/lease"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/lease"
+	"github.com/troupe-go/troupe/internal/storage/lease"
 )
 
 // A Lease holds a named lock and renews it in the background until it is released, closed or lost.

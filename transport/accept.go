@@ -10,8 +10,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
-	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 const refusalPause = 10 * time.Second // between two log lines of one reason

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/textfile"
+	"github.com/troupe-go/troupe/internal/basics/textfile"
 )
 
 // TLS makes links mutual TLS 1.3: both sides show a certificate that comes from

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // Errors of Send and reasons of LinkDown. They are constants, so errors.Is holds

@@ -14,7 +14,7 @@ import (
 	"math/big"
 	"net"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/transport/internal/native"
 )
 

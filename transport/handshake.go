@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // The handshake is one hello from the side that dialed and one answer from the

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
-	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/transport/certtest"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // A Memory is a network inside one process, for tests: the same links as over TCP, on streams that

@@ -8,7 +8,7 @@ import (
 	"net"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // ErrGone is returned by [Endpoint].Probe when a peer has certainly stopped.

@@ -1,6 +1,6 @@
 package transport
 
-import "github.com/troupe-go/troupe/internal/member"
+import "github.com/troupe-go/troupe/internal/basics/member"
 
 // maxQuarantined bounds the memory of a node that lives through very many
 // removals; the oldest is forgotten first.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/troupe-go/troupe/internal/textfile"
+	"github.com/troupe-go/troupe/internal/basics/textfile"
 )
 
 var paddedBreak = regexp.MustCompile(`[ \t]*\n[ \t]*`)

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
-	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // Two thousand strangers say one byte every 100 ms, or nothing: more than may

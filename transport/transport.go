@@ -4,7 +4,7 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // Lane separates traffic that must not wait for other traffic, and names a stream

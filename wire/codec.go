@@ -8,7 +8,7 @@ import (
 	"runtime/debug"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
 )
 
 // A Codec turns values into bytes and back. A user's own needs no more than these methods;

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/troupe-go/troupe/internal/structure"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 )
 
 // descriptions caches a *structure.Schema for each described.

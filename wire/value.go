@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"unsafe"
 
-	"github.com/troupe-go/troupe/internal/structure"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 )
 
 // A Value encodes one Go type without a message name, as stored data needs. It is safe for

@@ -7,7 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/errtree"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 )
 
 // This file finds the steps whose failures have made a function or a compensation return an error.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/troupe-go/troupe/internal/console"
-	"github.com/troupe-go/troupe/internal/printable"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/operations/console"
 )
 
 // This file decides what happens to a run that exists when a parent asks for it, and whether a restart of the

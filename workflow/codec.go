@@ -2,7 +2,7 @@ package workflow
 
 import (
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // A storedEvent is the form of every [event] in the store, in messages and in exports. Released nodes warn of

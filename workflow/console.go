@@ -3,7 +3,7 @@ package workflow
 import (
 	"context"
 
-	"github.com/troupe-go/troupe/internal/console"
+	"github.com/troupe-go/troupe/internal/operations/console"
 )
 
 var startRequests = ownCodec[startRequest]()

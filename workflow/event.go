@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // An event is something that has happened to a run: a pointer to one of the types in this file. Times are Unix

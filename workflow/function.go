@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/structure"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/wire"
 )
 

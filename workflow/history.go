@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/statecheck"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/entities/statecheck"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // A history is the state of a run's entity. An execution keeps a copy.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/engine"
-	"github.com/troupe-go/troupe/internal/extension"
-	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
 )

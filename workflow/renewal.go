@@ -3,8 +3,8 @@ package workflow
 import (
 	"log/slog"
 
-	"github.com/troupe-go/troupe/internal/extension"
-	"github.com/troupe-go/troupe/internal/stream"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/stream"
 )
 
 // A renewal is a command that executes a run again, or puts a new run in its place.

@@ -7,10 +7,10 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/console"
-	"github.com/troupe-go/troupe/internal/erased"
-	"github.com/troupe-go/troupe/internal/runhook"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/runhook"
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/console"
 )
 
 var _ runhook.Workflow = runHook{}

@@ -6,8 +6,8 @@ import (
 	"iter"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/codecwait"
-	"github.com/troupe-go/troupe/internal/stream"
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/entities/stream"
 )
 
 // Runs reaches the runs of one workflow from one node. It is safe for concurrent use.

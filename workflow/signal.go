@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/erased"
+	"github.com/troupe-go/troupe/internal/basics/erased"
 )
 
 // A Signal is a kind of message to runs, with a value of type V.

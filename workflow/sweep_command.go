@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/engine"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // failuresSuffix follows a sweep's name in [From], to repeat only its failures.

@@ -10,9 +10,9 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/printable"
-	"github.com/troupe-go/troupe/internal/release"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 // A pageRunner runs the attempts of one page of a sweep, and stores its checkpoints while they go on.

@@ -23,7 +23,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/troupe-go/troupe/internal/exporters"
+	"github.com/troupe-go/troupe/internal/operations/exporters"
 	"github.com/troupe-go/troupe/manage/otel"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/troupe-go/troupe/internal/textfile"
+	"github.com/troupe-go/troupe/internal/basics/textfile"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store/dsn"
 )

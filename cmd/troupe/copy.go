@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/troupe-go/troupe/internal/drivers"
-	"github.com/troupe-go/troupe/internal/storecopy"
+	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/storage/storecopy"
 )
 
 const copyHelp = `Copy a store from SQLite to an empty PostgreSQL database, with all nodes stopped.

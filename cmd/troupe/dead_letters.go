@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/troupe-go/troupe/internal/inbox"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 )
 
 func setAsideCommand(a *app) *cobra.Command {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/troupe-go/troupe/internal/index"
+	"github.com/troupe-go/troupe/internal/entities/index"
 )
 
 func indexesCommand(a *app) *cobra.Command {

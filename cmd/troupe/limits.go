@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/troupe-go/troupe/internal/limit"
+	"github.com/troupe-go/troupe/internal/entities/limit"
 	"github.com/troupe-go/troupe/manage"
 )
 

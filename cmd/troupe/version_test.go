@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/release"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
+	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 )
 
 func TestReleasesAreShown(t *testing.T) {

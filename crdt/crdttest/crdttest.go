@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/troupe-go/troupe/crdt"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
-	"github.com/troupe-go/troupe/internal/schedule"
+	"github.com/troupe-go/troupe/internal/entities/schedule"
 )
 
 func init() { schedule.ParseCron = parse }

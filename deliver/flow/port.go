@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/drops"
-	"github.com/troupe-go/troupe/internal/window"
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )

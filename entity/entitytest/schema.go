@@ -12,7 +12,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/troupe-go/troupe/internal/structure"
+	"github.com/troupe-go/troupe/internal/basics/structure"
 )
 
 var update = flag.Bool("entity.update", false, "write the schemas of entity types into their files")

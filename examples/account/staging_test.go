@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
-	"github.com/troupe-go/troupe/internal/drivers"
+	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 )

@@ -18,7 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/troupe-go/troupe/intercept"
-	"github.com/troupe-go/troupe/internal/errtree"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 )
 
 // Interceptor returns the hooks to put in troupe.Config.Interceptors. A nil provider means the

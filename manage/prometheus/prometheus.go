@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/observe"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 )
 
 // Handler serves the metrics of n, the Go runtime and the process. Use it as manage.Options.Metrics.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/batch"
+	"github.com/troupe-go/troupe/internal/basics/batch"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/store"
 )

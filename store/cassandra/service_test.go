@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/drivers"
+	"github.com/troupe-go/troupe/internal/storage/drivers"
 )
 
 func (s secureServer) nodeOnAnotherKeyspace(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
-	"github.com/troupe-go/troupe/internal/wake"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/troupe-go/troupe/internal/storecopy"
+	"github.com/troupe-go/troupe/internal/storage/storecopy"
 )
 
 // A copyTarget implements [storecopy.Target]. Unlike the store, it keeps a transaction open between

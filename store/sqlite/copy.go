@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/storecopy"
+	"github.com/troupe-go/troupe/internal/storage/storecopy"
 )
 
 // A copySource implements [storecopy.Source]. It applies no migration.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3/driver"
 
-	"github.com/troupe-go/troupe/internal/drivers"
+	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/store"
 )
 

@@ -23,7 +23,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/driver"
 
-	"github.com/troupe-go/troupe/internal/batch"
+	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/internal/puts"
 	"github.com/troupe-go/troupe/store/internal/ringcalls"

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/drivers"
-	"github.com/troupe-go/troupe/internal/reshard"
-	"github.com/troupe-go/troupe/internal/shardlayout"
+	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/storage/reshard"
+	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/store"
 	_ "github.com/troupe-go/troupe/store/postgres"
 	_ "github.com/troupe-go/troupe/store/sqlite"

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/release"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
+	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 )
 
 // Releases have crashed with open work: runs of many kinds, limits, streams, encrypted payloads, SQL steps, messages in

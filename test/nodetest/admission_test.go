@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/release/releasetest"
-	"github.com/troupe-go/troupe/internal/storeuse"
+	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
+	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"

@@ -63,7 +63,7 @@ func (v *verifier) leftovers() []string {
 	if len(left) > 0 {
 		return left
 	}
-	return slices.Sorted(maps.Keys(goroutines("/internal/txn.", "/internal/live.", "/internal/viewcache.", "/workflow.(*execution)")))
+	return slices.Sorted(maps.Keys(goroutines("/internal/entities/txn.", "/internal/entities/live.", "/internal/entities/viewcache.", "/workflow.(*execution)")))
 }
 
 // checkShutdown checks that the stopped nodes have left no goroutine, and have called every cleanup.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/margin"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/margin"
 )
 
 func nodeAt(place int, uid int64) member.ID {

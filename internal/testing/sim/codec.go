@@ -6,7 +6,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/troupe-go/troupe/internal/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
 
 // A Codec turns messages into bytes and back: what travels in a world does

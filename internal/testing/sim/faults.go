@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/gossip"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
 
 // A fault is a kind of trouble. It begins with the dice of its own, and says

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/gossip"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
 
 // isolation is the default of gossip.Times.Isolation: the rhythm of dials.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/gossip"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/sbr"
 )
 

@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/gossip"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
 
 // Weather is how badly the network treats messages, everywhere alike.

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/gossip"
-	"github.com/troupe-go/troupe/internal/margin"
-	"github.com/troupe-go/troupe/internal/member"
-	"github.com/troupe-go/troupe/internal/membership"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/margin"
+	"github.com/troupe-go/troupe/internal/cluster/membership"
 )
 
 // A node is one incarnation: a process with the membership core in it.

@@ -23,23 +23,23 @@ type planted struct {
 
 var plants = []planted{
 	{
-		"agreement does not need all eyes", "internal/gossip/perspective.go",
+		"agreement does not need all eyes", "internal/cluster/gossip/perspective.go",
 		"if (mustSee && !hasSeen || mustReach && unreachable.has(m.ID)) &&", "if (mustSee && !hasSeen && m.ID == p.Self || mustReach && unreachable.has(m.ID)) &&",
 	},
 	{
-		"changes are not counted", "internal/gossip/state.go",
+		"changes are not counted", "internal/cluster/gossip/state.go",
 		"	c.Version = s.Version.Increment(id)\n", "",
 	},
 	{
-		"merged clocks take the lesser count", "internal/gossip/clock.go",
+		"merged clocks take the lesser count", "internal/cluster/gossip/clock.go",
 		"if l == nil || r != nil && r.N > l.N {", "if l == nil || r != nil && r.N < l.N {",
 	},
 	{
-		"who has seen a version counts for the next", "internal/gossip/state.go",
+		"who has seen a version counts for the next", "internal/cluster/gossip/state.go",
 		"	c.Version = s.Version.Increment(id)\n	c.Seen = seen\n", "	c.Version = s.Version.Increment(id)\n	c.Seen = ids(s.Seen).with(id)\n",
 	},
 	{
-		"a predecessor joins late", "internal/gossip/letin.go",
+		"a predecessor joins late", "internal/cluster/gossip/letin.go",
 		"case there.Replaces(from) && there.Status != member.Down:", "case there.Replaces(from) && there.Status == member.Exiting:",
 	},
 	{
@@ -47,27 +47,27 @@ var plants = []planted{
 		"return union(intersect(downable, s.doubtful), rest), fellBack", "return rest, fellBack",
 	},
 	{
-		"silence is taken for refusal", "internal/membership/crash.go",
+		"silence is taken for refusal", "internal/cluster/membership/crash.go",
 		"	case gossip.Silent:\n		k.spoken(now, s)\n	case gossip.Refused, gossip.Replaced:", "	case gossip.Silent, gossip.Refused, gossip.Replaced:",
 	},
 	{
-		"merges forget tombstones", "internal/gossip/merge.go",
+		"merges forget tombstones", "internal/cluster/gossip/merge.go",
 		"Tombstones: mergeTombstones(s.Tombstones, o.Tombstones)", "Tombstones: s.Tombstones",
 	},
 	{
-		"merges let statuses go back", "internal/gossip/merge.go",
+		"merges let statuses go back", "internal/cluster/gossip/merge.go",
 		"if is != nil && was != nil && life[was.Status] > life[is.Status] {", "if is != nil && was != nil && life[was.Status] < life[is.Status] {",
 	},
 	{
-		"older observations win", "internal/gossip/table.go",
+		"older observations win", "internal/cluster/gossip/table.go",
 		"r.version >= l.version", "r.version < l.version",
 	},
 	{
-		"a successor joins beside its predecessor", "internal/gossip/letin.go",
+		"a successor joins beside its predecessor", "internal/cluster/gossip/letin.go",
 		"next = next.Remove(there.ID, m.now.UnixMilli())", "_ = there",
 	},
 	{
-		"nobody is ever suspected", "internal/phi/detector.go",
+		"nobody is ever suspected", "internal/cluster/phi/detector.go",
 		"return d.Phi(now) < d.settings.Threshold", "return true",
 	},
 	{
@@ -83,11 +83,11 @@ var plants = []planted{
 		"return r.carryOut(now, d.Denied())", "return r.carryOut(now, d)",
 	},
 	{
-		"a third of the members confirms a crash", "internal/membership/crash.go",
+		"a third of the members confirms a crash", "internal/cluster/membership/crash.go",
 		"func majority(members int) int { return members/2 + 1 }", "func majority(members int) int { return (members + 2) / 3 }",
 	},
 	{
-		"who is cut off goes on", "internal/membership/cutoff.go",
+		"who is cut off goes on", "internal/cluster/membership/cutoff.go",
 		"return at.Add(k.isolation / 2)", "return time.Time{}",
 	},
 }

@@ -4,8 +4,8 @@ import (
 	"container/heap"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/gossip"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
 
 // event is something that will happen at a moment of virtual time. Exactly one

@@ -3,8 +3,8 @@ package sim
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/gossip"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
 
 // version is what a vector clock stood for when it was seen first.

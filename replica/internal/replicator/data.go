@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/lattice"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
 // A group is the table of the built-in types, whose name is empty, or of one application type.

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/lattice"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
 // Never is the expiry of a key without a TTL.

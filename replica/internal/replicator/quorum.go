@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // Levels other than a positive number of nodes.

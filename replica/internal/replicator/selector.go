@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/lattice"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
 // A selector decides which peers get which deltas. Each round serves a slice of the peers.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/lattice"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
 var seeds = flag.Uint64("seeds", 60, "number of seeded simulations")

@@ -3,7 +3,7 @@ package replicator
 import (
 	"math"
 
-	"github.com/troupe-go/troupe/internal/lattice"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
 // sweepBytes bounds the entries of a group that one round examines.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/troupe-go/troupe/internal/lattice"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/internal/testing/vectortest"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/troupe-go/troupe/internal/lattice"
+	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
 type traceCase struct {

@@ -3,7 +3,7 @@ package authority
 import (
 	"log/slog"
 
-	"github.com/troupe-go/troupe/internal/drops"
+	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/ring"
 )

@@ -9,8 +9,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/node/bootstrap"
-	"github.com/troupe-go/troupe/internal/ringleases"
+	"github.com/troupe-go/troupe/internal/cluster/node/bootstrap"
+	"github.com/troupe-go/troupe/internal/storage/ringleases"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/ring"
 	"github.com/troupe-go/troupe/store"

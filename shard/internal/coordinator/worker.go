@@ -3,7 +3,7 @@ package coordinator
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // A Worker is the progress of one hand-over: everybody must have forgotten the

@@ -3,7 +3,7 @@ package protocol
 import (
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // maxList bounds the entries of a merged message, and so the size of a frame: a

@@ -14,7 +14,7 @@ import (
 	"cmp"
 	"strconv"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // An Epoch numbers the tenures of a shard: the coordinator's term, and a count

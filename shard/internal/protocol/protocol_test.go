@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 func id(host string, uid int64) member.ID {

@@ -1,6 +1,6 @@
 package protocol
 
-import "github.com/troupe-go/troupe/internal/member"
+import "github.com/troupe-go/troupe/internal/basics/member"
 
 // What a shard waits for.
 const (

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/grid"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/grid"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )

@@ -3,7 +3,7 @@ package shardsim
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/lease"
+	"github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/ring"
 	"github.com/troupe-go/troupe/store"

@@ -3,7 +3,7 @@ package owner
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // A claim is this node's question to all others whether it may start.

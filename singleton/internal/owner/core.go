@@ -3,8 +3,8 @@ package owner
 import (
 	"time"
 
-	"github.com/troupe-go/troupe/internal/margin"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/margin"
 )
 
 // Core is one node's part in a singleton.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
-	"github.com/troupe-go/troupe/internal/member/membertest"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/member/membertest"
 )
 
 var a, b, c, nobody = membertest.Node("a"), membertest.Node("b"), membertest.Node("c"), member.ID{}

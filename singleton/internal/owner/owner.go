@@ -24,7 +24,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // A Term names one claim or tenure, and is higher for each later owner. Numbers

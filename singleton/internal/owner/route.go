@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // here takes in who owns the singleton. News of an owner that is older than one

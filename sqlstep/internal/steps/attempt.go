@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/codecwait"
-	"github.com/troupe-go/troupe/internal/erased"
-	"github.com/troupe-go/troupe/internal/runhook"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/runhook"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/workflow"
 )

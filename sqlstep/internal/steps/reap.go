@@ -6,8 +6,8 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/appsql"
-	"github.com/troupe-go/troupe/internal/work"
+	"github.com/troupe-go/troupe/internal/entities/appsql"
+	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/appsql"
+	"github.com/troupe-go/troupe/internal/entities/appsql"
 )
 
 // This file repeats the transactions of one attempt. What others have kept from committing is no failure.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	membership "github.com/troupe-go/troupe/internal/member"
+	membership "github.com/troupe-go/troupe/internal/basics/member"
 )
 
 func TestSharesLeaveAPartOfThePool(t *testing.T) {

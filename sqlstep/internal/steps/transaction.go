@@ -8,8 +8,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/appsql"
-	"github.com/troupe-go/troupe/internal/runhook"
+	"github.com/troupe-go/troupe/internal/entities/appsql"
+	"github.com/troupe-go/troupe/internal/entities/runhook"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/workflow"
 )

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // maxLog is the number of changes kept. A member that is further behind gets the whole set.

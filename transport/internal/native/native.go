@@ -6,7 +6,7 @@ import (
 	"crypto/tls"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/internal/member"
+	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // ErrHandshake marks a TLS handshake that either side rejected.

@@ -1,0 +1,118 @@
+// Package erased lets code that is not generic create, encode and decode the values of an
+// application's types. It passes a value as a pointer in an any.
+package erased
+
+import (
+	"reflect"
+	"sync"
+
+	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A Type is a Go type that is known only at run time.
+type Type struct {
+	reflect.Type
+	// NewCodec is [wire.NewValue] for the type.
+	NewCodec func(name string, c wire.Codec) (*Codec, error)
+}
+
+// New returns a pointer to a new zero value.
+func (t Type) New() any { return reflect.New(t.Type).Interface() }
+
+// A Format describes an encoding. [wire.Value] implements it.
+type Format interface {
+	Schema() string
+	Fields() *structure.Schema
+	Dropped(data []byte) []string
+}
+
+// A Codec is a [wire.Value] of any type. It is safe for concurrent use.
+type Codec struct {
+	Format
+	// Append appends the encoding of what from points to.
+	Append func(dst []byte, from any) ([]byte, error)
+	// Decode replaces what into points to. With a nil into, it only checks the data.
+	Decode func(data []byte, into any) (unknownFields bool, err error)
+
+	empties func() func(reflect.Value) []byte
+}
+
+// HasEmpties reports whether [Codec.Empties] can find anything in a value of the type.
+func (c *Codec) HasEmpties() bool { return c.empties != nil && c.empties() != nil }
+
+// Empties returns the empty lists and maps that the encoding of what from points to omits, for
+// [structure.Restore]. It returns nil if there are none.
+func (c *Codec) Empties(from any) []byte {
+	if !c.HasEmpties() {
+		return nil
+	}
+	return c.empties()(reflect.ValueOf(from).Elem())
+}
+
+// Exact adds its empties to data, the encoding of what from points to. Use it only for bytes that
+// are never compared with those of another release.
+func (c *Codec) Exact(data []byte, from any) []byte { return structure.Restore(data, c.Empties(from)) }
+
+// Inlined, its closures would be compiled for each of an application's types.
+//
+//go:noinline
+func emptiesOf(f Format, t reflect.Type) func() func(reflect.Value) []byte {
+	return sync.OnceValue(func() func(reflect.Value) []byte {
+		if f.Fields().Codec == structure.JSON {
+			return f.Fields().EmptiesFinder(t, wire.JSON.Append)
+		}
+		return f.Fields().EmptiesFinder(t, wire.CBOR.Append) // the types of other codecs are leaves
+	})
+}
+
+// TypeFor returns the Type of T.
+//
+//go:noinline
+func TypeFor[T any]() Type { return Type{pointee((*T)(nil)), NewCodec[T]} }
+
+// NewCodec is [wire.NewValue].
+//
+//go:noinline
+func NewCodec[T any](name string, c wire.Codec) (*Codec, error) {
+	v, err := wire.NewValue[T](name, c)
+	if err != nil {
+		return nil, err
+	}
+	return &Codec{
+		Format:  v,
+		empties: emptiesOf(v, pointee((*T)(nil))),
+		Append:  func(dst []byte, from any) ([]byte, error) { return v.Append(dst, from.(*T)) },
+		Decode: func(data []byte, into any) (bool, error) {
+			x, unknownFields, err := v.Decode(data)
+			if into != nil {
+				*into.(*T) = x
+			}
+			return unknownFields, err
+		},
+	}, nil
+}
+
+// Encode is c.Append for a hot path: x is not moved to the heap if c is from [NewCodec].
+func Encode[T any](c *Codec, x T) ([]byte, error) {
+	if v, ok := c.Format.(*wire.Value[T]); ok {
+		return v.Append(nil, &x)
+	}
+	return c.Append(nil, new(x))
+}
+
+// Decode is c.Decode for a hot path, as [Encode] is c.Append.
+func Decode[T any](c *Codec, data []byte) (x T, unknownFields bool, err error) {
+	if v, ok := c.Format.(*wire.Value[T]); ok {
+		return v.Decode(data)
+	}
+	into := new(T)
+	unknownFields, err = c.Decode(data, into)
+	return *into, unknownFields, err
+}
+
+// Elem returns the value that a pointer points to.
+func Elem(pointer any) any { return reflect.ValueOf(pointer).Elem().Interface() }
+
+// pointee is reflect.TypeFor, which an application would compile for each of its types.
+func pointee(pointer any) reflect.Type { return reflect.TypeOf(pointer).Elem() }

@@ -1,0 +1,149 @@
+package observe
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+)
+
+// WaitHost is the kind of the wait of entity types for a node that does not answer.
+const WaitHost member.WaitKind = "host"
+
+// RemovalLag is how much later than this node a coordinator may see a removal, and so end its margin.
+const RemovalLag = 3 * time.Second
+
+// A Placement lists the other nodes that an entity type needs: its hosts and its coordinator.
+type Placement struct {
+	Type               string
+	Ring, FastFailover bool
+	Peers              func() []Peer // must not block
+	Waiting            func() int    // this node's messages that no host has confirmed
+}
+
+// A Peer is a node that a type needs.
+type Peer struct {
+	ID        member.ID
+	MarginEnd time.Time // of its downing margin; zero until it is removed
+}
+
+// inMargin reports whether a removed peer's shards may still be unavailable.
+func (p Placement) inMargin(now time.Time, peer Peer) bool {
+	if peer.MarginEnd.IsZero() || now.Before(peer.MarginEnd) {
+		return true
+	}
+	return now.Before(peer.MarginEnd.Add(RemovalLag)) && p.Waiting() > 0
+}
+
+// Placements holds the placements of a node's entity types.
+type Placements struct {
+	mu  sync.Mutex
+	all []Placement
+}
+
+// Add registers a type for the rest of the node's life.
+func (p *Placements) Add(placement Placement) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.all = append(p.all, placement)
+}
+
+// Waits returns one wait for each node that does not answer and that a type needs. late lists the
+// reachable members whose heartbeats are overdue.
+func (p *Placements) Waits(now time.Time, view *member.View, late []member.ID) (waits []member.Wait) {
+	p.mu.Lock()
+	all := p.all
+	p.mu.Unlock()
+	hosts := map[member.ID]*silentHost{}
+	for _, placement := range all {
+		for _, peer := range placement.Peers() {
+			state := silence(now, view, late, peer, placement)
+			if state == "" {
+				continue
+			}
+			if hosts[peer.ID] == nil {
+				hosts[peer.ID] = &silentHost{state: state}
+			}
+			hosts[peer.ID].add(now, placement, peer)
+		}
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(hosts), member.ID.Compare) {
+		waits = append(waits, hosts[id].wait(id))
+	}
+	return waits
+}
+
+// silence describes the state of a peer that holds up a type, and is empty for any other.
+func silence(now time.Time, view *member.View, late []member.ID, peer Peer, p Placement) string {
+	m, isMember := view.Member(peer.ID)
+	_, removed := view.End(peer.ID)
+	ended := view.Ended(peer.ID) || slices.Contains(view.Crashed, peer.ID)
+	mayRun := !ended || !p.FastFailover && slices.Contains(view.Evicted, peer.ID)
+	switch {
+	case !mayRun, m.Status == member.Exiting:
+		return ""
+	case removed && p.inMargin(now, peer):
+		return "was removed, and may still run its shards"
+	case m.Status == member.Down:
+		return "was downed, and is being removed"
+	case isMember && !view.Reachable(peer.ID):
+		return "is unreachable"
+	case isMember && slices.Contains(late, peer.ID):
+		return "does not answer heartbeats"
+	default:
+		return ""
+	}
+}
+
+// A silentHost collects the types that wait for one node.
+type silentHost struct {
+	state string
+	types []string
+	slow  []string // those with a coordinator and without FastFailover
+	fast  bool     // a type with a coordinator has FastFailover
+	until time.Time
+}
+
+func (h *silentHost) add(now time.Time, p Placement, peer Peer) {
+	h.types = append(h.types, p.Type)
+	switch {
+	case p.Ring:
+	case p.FastFailover:
+		h.fast = true
+	default:
+		h.slow = append(h.slow, p.Type)
+	}
+	if peer.MarginEnd.After(now) && peer.MarginEnd.After(h.until) {
+		h.until = peer.MarginEnd
+	}
+}
+
+func (h *silentHost) wait(id member.ID) member.Wait {
+	act := "check that node's process and network"
+	if len(h.slow) > 0 {
+		act += "; its shards move after its removal and the downing margin; to move them within seconds, set FastFailover for " +
+			typeList(h.slow) + " (it needs Config.Store)"
+	} else if h.fast {
+		act += "; FastFailover evicts it if the store is available, the strategy is LeaseMajority and NoFastFailover is not set"
+	}
+	return member.Wait{
+		What: WaitHost, Until: h.until, Act: act,
+		Why: "entity types wait for a node that hosts or coordinates their shards: " + typeList(h.types),
+		On:  []member.Holdup{{Node: id, Why: h.state}},
+	}
+}
+
+// maxTypeNames bounds the names in one text.
+const maxTypeNames = 10
+
+func typeList(names []string) string {
+	names = slices.Sorted(slices.Values(names))
+	if len(names) <= maxTypeNames {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxTypeNames], ", "), len(names)-maxTypeNames)
+}

@@ -1,0 +1,135 @@
+package lattice
+
+import (
+	"encoding/binary"
+	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+)
+
+// A Type describes the states of one Go type.
+type Type struct {
+	Name string // such as "ORMap[string,GCounter]"
+
+	// Shape has an m for each enclosing Map, then one of: c Counter, p PNCounter, g GSet, s Set,
+	// f Flag, r Register, d Map with SetDeltas, x Custom.
+	Shape string
+	Funcs *Funcs // for x
+}
+
+// maxShape bounds the decoder's recursion.
+const maxShape = 16
+
+// Valid reports whether states of the type can be decoded and merged.
+func (t Type) Valid() bool {
+	last := strings.TrimLeft(t.Shape, "m")
+	return len(t.Shape) <= maxShape && len(last) == 1 && (strings.Contains("cpgsfrd", last) || last == "x" && t.Funcs != nil)
+}
+
+// Zero returns the empty state.
+func (t Type) Zero() State {
+	switch t.Shape[0] {
+	case 'c':
+		return Counter(nil)
+	case 'p':
+		return PNCounter{}
+	case 'g':
+		return GSet{}
+	case 's':
+		return Set{}
+	case 'f':
+		return Flag(false)
+	case 'r':
+		return Register{}
+	case 'x':
+		return Custom{t.Funcs.Zero(), t.Funcs}
+	}
+	return Map{SetDeltas: t.Shape == "d"}
+}
+
+// inner returns the type of a map's values.
+func (t Type) inner() Type {
+	if t.Shape == "d" {
+		return Type{Shape: "s"}
+	}
+	return Type{Shape: t.Shape[1:], Funcs: t.Funcs}
+}
+
+// AppendString appends s after its length.
+func AppendString[S string | []byte](b []byte, s S) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+}
+
+// AppendID appends a node's full identity.
+func AppendID(b []byte, id member.ID) []byte {
+	return binary.AppendVarint(binary.AppendVarint(AppendString(b, id.Host), int64(id.Port)), id.UID)
+}
+
+func (v Vector) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(v)))
+	for _, d := range v {
+		b = binary.AppendUvarint(binary.BigEndian.AppendUint64(b, uint64(d.Node)), d.N)
+	}
+	return b
+}
+
+func appendTree[V any](b []byte, t *tree[V], value func(V, []byte) []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(t.len()))
+	for k, v := range t.all {
+		b = value(v, AppendString(b, k))
+	}
+	return b
+}
+
+// Append implements State.
+func (c Counter) Append(b []byte) []byte { return Vector(c).append(b) }
+
+// Append implements State.
+func (c PNCounter) Append(b []byte) []byte { return c.Down.Append(c.Up.Append(b)) }
+
+// Append implements State.
+func (s GSet) Append(b []byte) []byte {
+	return appendTree(b, s.elements, func(_ struct{}, b []byte) []byte { return b })
+}
+
+// Append implements State.
+func (s Set) Append(b []byte) []byte { return appendTree(s.Seen.append(b), s.elements, Vector.append) }
+
+// Append implements State.
+func (m Map) Append(b []byte) []byte { return appendTree(m.keys.Append(b), m.values, State.Append) }
+
+// Append implements State.
+func (c Custom) Append(b []byte) []byte { return AppendString(b, c.Data) }
+
+// Append implements State.
+func (f Flag) Append(b []byte) []byte {
+	if f {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
+
+// Append implements State.
+func (r Register) Append(b []byte) []byte {
+	if b = Flag(r.Written).Append(b); !r.Written {
+		return b
+	}
+	return AppendString(AppendID(binary.AppendVarint(b, r.Time), r.By), r.Data)
+}
+
+// Append appends the encoding of d.
+func (d Delta) Append(b []byte) []byte {
+	b = binary.AppendUvarint(d.gives.append(d.needs.append(b)), uint64(d.Len()))
+	for _, o := range d.ops {
+		if b = append(b, byte(o.kind)); o.kind != opMerge {
+			b = o.keys.Append(b)
+		}
+		if o.state != nil {
+			b = o.state.Append(b)
+		}
+		if o.kind == opUpdate {
+			b = appendTree(b, o.inner, Delta.Append)
+		}
+	}
+	return b
+}

@@ -1,0 +1,174 @@
+package lattice
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+)
+
+// ErrMalformed is documented in package crdt.
+var ErrMalformed = errors.New("crdt: malformed encoding")
+
+// A Reader decodes from Data. After an error, its methods return empty values.
+type Reader struct {
+	Data []byte
+	Err  error
+}
+
+// Require fails the reader unless ok, and reports whether it is still good.
+func (r *Reader) Require(ok bool, problem string) bool {
+	if !ok && r.Err == nil {
+		r.Data, r.Err = nil, fmt.Errorf("%w: %s", ErrMalformed, problem)
+	}
+	return r.Err == nil
+}
+
+// End returns the first error, or an error if data is left.
+func (r *Reader) End() error {
+	r.Require(len(r.Data) == 0, "trailing bytes")
+	return r.Err
+}
+
+// Uint reads an unsigned varint.
+func (r *Reader) Uint() uint64 {
+	v, n := binary.Uvarint(r.Data)
+	if !r.Require(n > 0, "truncated or overlong number") {
+		return 0
+	}
+	r.Data = r.Data[n:]
+	return v
+}
+
+// Int reads a signed varint.
+func (r *Reader) Int() int64 {
+	u := r.Uint()
+	return int64(u>>1) ^ -int64(u&1)
+}
+
+// Fixed reads eight bytes.
+func (r *Reader) Fixed() uint64 {
+	if !r.Require(len(r.Data) >= 8, "truncated number") {
+		return 0
+	}
+	v := binary.BigEndian.Uint64(r.Data)
+	r.Data = r.Data[8:]
+	return v
+}
+
+// Count reads the length of a list whose items take at least size bytes each.
+func (r *Reader) Count(size int) int {
+	n := r.Uint()
+	if !r.Require(n <= uint64(len(r.Data)/size), "length exceeds the input") {
+		return 0
+	}
+	return int(n)
+}
+
+// Bytes reads what AppendString wrote. The result aliases Data.
+func (r *Reader) Bytes() []byte {
+	n := r.Count(1)
+	b := r.Data[:n]
+	r.Data = r.Data[n:]
+	return b
+}
+
+// ID reads what AppendID wrote.
+func (r *Reader) ID() member.ID {
+	return member.ID{Address: member.Address{Host: string(r.Bytes()), Port: int(r.Int())}, UID: r.Int()}
+}
+
+// Bool reads a Flag.
+func (r *Reader) Bool() bool {
+	n := r.Uint()
+	return r.Require(n <= 1, "invalid boolean") && n == 1
+}
+
+func (r *Reader) vector() Vector {
+	v := make(Vector, r.Count(9))
+	for i := range v {
+		v[i] = Dot{Node(r.Fixed()), r.Uint()}
+		if !r.Require(v[i].N > 0 && (i == 0 || v[i-1].Node < v[i].Node), "invalid version vector") {
+			return nil
+		}
+	}
+	return v
+}
+
+func readTree[V any](r *Reader, value func() V) (t *tree[V]) {
+	var previous string
+	for i := range r.Count(1) {
+		key := string(r.Bytes())
+		if !r.Require(i == 0 || previous < key, "keys out of order") {
+			return nil
+		}
+		t, previous = t.push(leaf(key, value())), key
+	}
+	return t
+}
+
+func (r *Reader) set() Set {
+	seen := r.vector()
+	return Set{readTree(r, func() Vector {
+		dots := r.vector()
+		r.Require(seen.Covers(dots), "element newer than its set")
+		return dots
+	}), seen}
+}
+
+// State reads a state of a valid type.
+func (r *Reader) State(t Type) State {
+	switch t.Shape[0] {
+	case 'c':
+		return Counter(r.vector())
+	case 'p':
+		return PNCounter{Counter(r.vector()), Counter(r.vector())}
+	case 'g':
+		return GSet{readTree(r, func() struct{} { return struct{}{} })}
+	case 's':
+		return r.set()
+	case 'f':
+		return Flag(r.Bool())
+	case 'r':
+		if !r.Bool() {
+			return Register{}
+		}
+		return Register{true, r.Int(), r.ID(), string(r.Bytes())}
+	case 'x':
+		data := string(r.Bytes())
+		if err := t.Funcs.Check(data); err != nil {
+			r.Require(false, err.Error())
+		}
+		return Custom{data, t.Funcs}
+	}
+	return Map{r.set(), readTree(r, func() State { return r.State(t.inner()) }), t.Shape == "d"}
+}
+
+// Delta reads a delta for states of a valid type.
+func (r *Reader) Delta(t Type) Delta {
+	d := Delta{needs: r.vector(), gives: r.vector()}
+	isSet, isMap := t.Shape == "s", t.Shape[0] == 'm' || t.Shape == "d"
+	for range r.Count(2) {
+		o := &op{kind: opKind(min(r.Uint(), 255))}
+		if o.kind != opMerge {
+			o.keys = r.set()
+		}
+		switch single := o.keys.Len() == 1; {
+		case o.kind == opMerge:
+			o.state = r.State(t)
+		case o.kind == opAdd && isSet, o.kind == opRemove && single && (isSet || isMap):
+		case o.kind == opPut && single && isMap:
+			o.state = r.State(t.inner())
+		case o.kind == opUpdate && t.Shape == "d":
+			o.inner = readTree(r, func() Delta { return r.Delta(t.inner()) })
+		default:
+			r.Require(false, "invalid operation")
+		}
+		if r.Err != nil {
+			return Delta{}
+		}
+		d.ops = append(d.ops, o)
+	}
+	return d
+}

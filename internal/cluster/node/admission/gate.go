@@ -1,0 +1,136 @@
+// Package admission lets a node join only members that use the same live database. It sits between
+// the links and the membership, and holds back the messages of a join until it has proof. See ADR 58.
+package admission
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/node"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
+	"github.com/troupe-go/troupe/internal/storage/storeuse"
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	requestTimeout = 3 * time.Second
+	pollEvery      = 100 * time.Millisecond
+	maxPeers       = 1024 // with a task in progress
+	maxChecks      = 3    // of members at a time: one proof is enough
+)
+
+// Config configures a Gate.
+type Config struct {
+	Cluster string
+	Release string
+	Store   store.Store // or nil
+	Private bool        // the store is not meant to be shared
+	Use     *storeuse.Use
+	Agreed  []gossip.Setting
+	Deliver func(gossip.Received) // to the membership; must not block
+}
+
+// A Gate is safe for concurrent use.
+type Gate struct {
+	env      *node.Env
+	cfg      Config
+	port     *mux.Port
+	warnings *drops.Log
+	checks   chan struct{} // has an element for each member that is being checked
+	ctx      context.Context
+	cancel   context.CancelFunc
+	work     sync.WaitGroup
+
+	mu        sync.Mutex
+	tasks     map[task]chan message // each gets the answers to its questions
+	contact   contact
+	unproven  member.Wait // of the last check without a result
+	storeless []member.ID // the latest joiners whose settings need no store
+}
+
+// A task is the work for one peer. Messages that the peer repeats meanwhile start no other.
+type task struct {
+	peer member.ID
+	kind taskKind
+}
+
+type taskKind int
+
+const (
+	checkingMember taskKind = iota
+	answeringJoiner
+	awaitingRegistration
+)
+
+// New opens the gate's port.
+func New(env *node.Env, ports *mux.Mux, cfg Config) *Gate {
+	g := &Gate{env: env, cfg: cfg, warnings: drops.NewLog(env.Log), checks: make(chan struct{}, maxChecks), tasks: map[task]chan message{}}
+	g.ctx, g.cancel = context.WithCancel(context.Background())
+	g.port = ports.MustOpen("troupe.admission", g, true)
+	return g
+}
+
+// Close ends the gate's tasks and waits for them.
+func (g *Gate) Close() {
+	g.locked(g.cancel) // so that no task starts later
+	g.work.Wait()
+}
+
+// Filter delivers a message of the membership, at once or after a check. It does not block.
+func (g *Gate) Filter(in gossip.Received) {
+	switch msg := in.Msg.(type) {
+	case gossip.InitJoinAck:
+		if msg.Refusal == "" && g.enabled() && !g.joined() {
+			g.noteContact(msg)
+			g.start(task{in.From, checkingMember}, func(answers <-chan message) { g.checkMember(in, msg, answers) })
+			return
+		}
+	case gossip.InitJoin:
+		g.noteSettings(in.From, msg.Settings)
+	case gossip.Join:
+		if g.mustRegisterFirst(in.From, msg) {
+			g.start(task{in.From, awaitingRegistration}, func(<-chan message) { g.awaitRegistration(msg) })
+			in.Provisional = true
+		}
+	default:
+	}
+	g.cfg.Deliver(in)
+}
+
+// start runs a task, unless it is in progress.
+func (g *Gate) start(t task, run func(answers <-chan message)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.ctx.Err() != nil || g.tasks[t] != nil {
+		return
+	}
+	if len(g.tasks) >= maxPeers {
+		g.env.Drops.Add(node.DropMembershipBusy)
+		return
+	}
+	answers := make(chan message, 1)
+	g.tasks[t] = answers
+	g.work.Go(func() {
+		run(answers)
+		g.locked(func() { delete(g.tasks, t) })
+	})
+}
+
+func (g *Gate) locked(f func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	f()
+}
+
+func (g *Gate) enabled() bool { return g.cfg.Store != nil && usesMarkers(g.cfg.Release) }
+
+func (g *Gate) joined() bool { return g.isMember(g.env.Self) }
+
+func (g *Gate) isMember(id member.ID) bool {
+	_, is := g.env.View().Member(id)
+	return is
+}

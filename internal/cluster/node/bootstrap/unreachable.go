@@ -1,0 +1,47 @@
+package bootstrap
+
+import (
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/store"
+)
+
+// reportSilenceAfter is how long registered members may leave a joining node without an answer.
+const reportSilenceAfter = 5 * time.Second
+
+// explainSilence reports registered members of which none answers. It logs that once.
+func (e *registration) explainSilence(live []store.LiveRunner) {
+	if len(live) == 0 || e.memberAnswers(live) {
+		e.silentSince = time.Now()
+		e.n.unreachable.Store(nil)
+		return
+	}
+	if time.Since(e.silentSince) < reportSilenceAfter {
+		return
+	}
+	peer := idOf(live[0].Runner)
+	w := &member.Wait{
+		What: member.WaitMember, Since: e.silentSince,
+		Why: fmt.Sprintf("cannot reach a registered member on port %d", peer.Port),
+		On:  []member.Holdup{{Node: peer, Why: e.n.describeLink(peer.Address)}},
+		Act: fmt.Sprintf("open that port between the nodes, and let them reach this node at %v, or set Advertise", e.n.Self.Address),
+	}
+	if before := e.n.unreachable.Swap(w); before == nil {
+		e.n.Log.Warn("cannot join the registered members", slog.String("why", w.String()), slog.String("act", w.Act))
+	}
+}
+
+func (n *Discovery) describeLink(to member.Address) string {
+	if to == n.Self.Address {
+		return "advertises the same address as this node"
+	}
+	for _, l := range n.Endpoint.Stats().Links {
+		if l.Peer.Address == to && l.State != "up" && l.LastError != "" {
+			return "does not answer: " + l.LastError
+		}
+	}
+	return "does not answer"
+}

@@ -1,0 +1,288 @@
+// Package pause stops a node from acting while it may have been removed from its cluster.
+package pause
+
+import (
+	"encoding/binary"
+	"log/slog"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/membership"
+	"github.com/troupe-go/troupe/internal/cluster/node"
+	"github.com/troupe-go/troupe/transport"
+)
+
+// A Guard knows whether this node may act on what it is told. A process that was
+// not running for a while (a pause, a starved CPU) may have been removed from
+// the cluster meanwhile, and what it hosted may live elsewhere. So after such a
+// gap it takes no messages, and fires no timers, until a majority of the members has
+// confirmed that it is still one of them.
+//
+// Whoever notices the gap first holds everything: all goroutines wake at the same
+// time, and the owner goroutine need not be the first to run.
+//
+// The same holds for a node that has lost its links to so many members that they
+// may be about to confirm its crash: see membership.Output.CutOff.
+type Guard struct {
+	Queries   chan Query    // of other nodes, for the loop to answer; they retry
+	Confirmed chan struct{} // wakes the loop
+
+	env      *node.Env
+	began    time.Time
+	limit    time.Duration         // a gap beyond it must be confirmed
+	last     atomic.Int64          // when the owner goroutine ran last, since began
+	cutOff   atomic.Int64          // when this node has to stop acting, since began; zero: it need not
+	expiry   atomic.Int64          // like cutOff, for fast failover
+	wall     func(time.Time) int64 // reads the wall clock; tests replace it
+	lastWall atomic.Int64          // last, by the wall clock
+	held     atomic.Pointer[hold]
+}
+
+// A hold is one time of not acting.
+type hold struct {
+	over   chan struct{} // closed when it is, or when another takes its place
+	woken  bool          // it is for a gap
+	since  time.Duration // since the pulse began
+	asked  time.Duration // the last time; owned by the owner goroutine, as is said
+	logged bool          // in the log
+
+	mu  sync.Mutex
+	yes map[member.ID]bool // who has confirmed
+}
+
+func newHold(woken bool, since time.Duration) *hold {
+	return &hold{over: make(chan struct{}), woken: woken, since: since, asked: -askAliveEvery, yes: map[member.ID]bool{}}
+}
+
+// why tells people.
+func (h *hold) why() string {
+	if h.woken {
+		return "this node was not running for a while"
+	}
+	return "the links of this node to most members are broken, a downing decision is overdue, or a peer is silent and the liveness lease is not held"
+}
+
+func (h *hold) confirm(by member.ID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.yes[by] = true
+}
+
+func (h *hold) confirmedBy() map[member.ID]bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return maps.Clone(h.yes)
+}
+
+// askAliveEvery is how often a held node asks those who have not answered.
+const askAliveEvery = 100 * time.Millisecond
+
+// CutAt takes over when this node has to stop acting; zero: it need not.
+func (p *Guard) CutAt(t time.Time) { p.cutOff.Store(p.offset(t)) }
+
+// ExpireAt sets the time after which this node may be evicted; zero means never.
+func (p *Guard) ExpireAt(t time.Time) { p.expiry.Store(p.offset(t)) }
+
+func (p *Guard) offset(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return max(1, int64(t.Sub(p.began)))
+}
+
+// isCut reports whether the time to stop acting has come, and is not over.
+func (p *Guard) isCut(now time.Duration) bool {
+	at, expiry := p.cutOff.Load(), p.expiry.Load()
+	return at != 0 && int64(now) >= at || expiry != 0 && int64(now) >= expiry
+}
+
+// Paused reports whether the node may not act now. It reads the clock on each call, so
+// that it is right on any goroutine of a process that has just woken.
+func (p *Guard) Paused() bool { return p.pausedAt(time.Now()) }
+
+// pausedAt also consults the wall clock, because the monotonic one stops while the machine is
+// suspended. A wall clock that was merely set ahead costs one round of confirmations.
+func (p *Guard) pausedAt(t time.Time) bool {
+	now := t.Sub(p.began)
+	switch last := time.Duration(p.last.Load()); {
+	case now-last > p.limit, p.wall(t)-p.lastWall.Load() > int64(p.limit):
+		p.wake(last, now)
+	case p.isCut(now):
+		p.held.CompareAndSwap(nil, newHold(false, now))
+	}
+	return p.held.Load() != nil
+}
+
+// wake holds everything because nothing ran from last to now. A hold from before
+// that gap gives way: what was confirmed then, or was on its way here, says nothing
+// about the time since.
+func (p *Guard) wake(last, now time.Duration) {
+	before := p.held.Load()
+	if before != nil && before.woken && before.since > last {
+		return // noticed already
+	}
+	if p.held.CompareAndSwap(before, newHold(true, now)) && before != nil {
+		close(before.over)
+	}
+}
+
+// HasWoken reports whether this node did not run for a while, and no majority has
+// confirmed since that it is still a member.
+func (p *Guard) HasWoken() bool {
+	h := p.held.Load()
+	return h != nil && h.woken
+}
+
+// Holds reports whether somebody has noticed a gap that is not confirmed yet. It
+// does not read the clock.
+func (p *Guard) Holds() bool { return p.held.Load() != nil }
+
+// Beat is called by the owner goroutine whenever it runs.
+func (p *Guard) Beat() {
+	t := time.Now()
+	p.pausedAt(t) // a gap must be seen before it is closed
+	p.lastWall.Store(p.wall(t))
+	p.last.Store(int64(t.Sub(p.began)))
+}
+
+// NextBeat is when the owner goroutine must run again at the latest.
+func (p *Guard) NextBeat() time.Duration {
+	switch at := p.cutOff.Load(); {
+	case p.held.Load() != nil:
+		return askAliveEvery
+	case at != 0:
+		return max(0, time.Duration(at)-time.Since(p.began))
+	default:
+		return p.limit / 3
+	}
+}
+
+// Wait returns when the node may act; false when it never will again.
+func (p *Guard) Wait() bool {
+	for p.Paused() {
+		h := p.held.Load()
+		if h == nil {
+			continue
+		}
+		select {
+		case <-h.over:
+		case <-p.env.Ending:
+			return false
+		}
+	}
+	return true
+}
+
+// Confirm asks members to confirm this node's membership, and ends the pause. It runs on the node's
+// loop.
+func (p *Guard) Confirm(port Port) {
+	h := p.held.Load()
+	if h == nil {
+		return
+	}
+	cut := p.isCut(time.Since(p.began))
+	if !h.logged {
+		h.logged = true
+		p.env.Log.Warn("this node is paused until a majority has confirmed that it is still a member", slog.String("why", h.why()))
+	}
+	v := p.env.View()
+	if self, in := v.SelfMember(); in && self.Status == member.Down {
+		return
+	}
+	yes := h.confirmedBy()
+	if !cut && membership.Confirmed(v, func(id member.ID) bool { return yes[id] }) && p.held.CompareAndSwap(h, nil) { // unless another gap was just noticed
+		close(h.over)
+		p.env.Log.Info("this node has resumed", slog.Duration("held", time.Since(p.began)-h.since))
+		return
+	}
+	if now := time.Since(p.began); now-h.asked >= askAliveEvery {
+		h.asked = now
+		p.askAlive(port, v, h.since, yes)
+	}
+}
+
+// The questions and answers of the alive port: kind and the time of the hold, so
+// that answers to an earlier one do not count.
+const (
+	aliveAsk byte = iota + 1
+	aliveYes
+)
+
+const aliveBytes = 9
+
+func (p *Guard) askAlive(port Port, v *member.View, since time.Duration, yes map[member.ID]bool) {
+	question := binary.BigEndian.AppendUint64([]byte{aliveAsk}, uint64(since))
+	for _, m := range v.Members {
+		if m.ID != p.env.Self && !yes[m.ID] {
+			_ = port.Send(m.ID, transport.Control, question) // asked again
+		}
+	}
+}
+
+// A Query asks whether its sender is still a member.
+type Query struct {
+	from  member.ID
+	stamp [8]byte
+}
+
+// Answer confirms a query, or stays silent. It runs on the node's loop, which knows this node's
+// crash votes.
+func (q Query) Answer(port Port, core *membership.Core) {
+	if core.Vouches(time.Now(), q.from) {
+		_ = port.Send(q.from, transport.Control, append([]byte{aliveYes}, q.stamp[:]...)) // it asks again
+	}
+}
+
+// Receive handles a query or a confirmation from a peer.
+func (p *Guard) Receive(from member.ID, _ transport.Lane, payload []byte) {
+	if len(payload) != aliveBytes {
+		p.env.Drops.Add(node.DropShortFrame)
+		return
+	}
+	stamp := payload[1:]
+	switch payload[0] {
+	case aliveAsk:
+		select {
+		case p.Queries <- Query{from, [8]byte(stamp)}:
+		default:
+			p.env.Drops.Add(node.DropMembershipBusy) // it asks again
+		}
+	case aliveYes:
+		since := time.Duration(binary.BigEndian.Uint64(stamp))
+		if h := p.held.Load(); h != nil && h.since == since {
+			h.confirm(from)
+			select {
+			case p.Confirmed <- struct{}{}:
+			default: // the owner goroutine is about to look anyway
+			}
+		}
+	}
+}
+
+// Waits tells since when this node does not act.
+func (p *Guard) Waits() []member.Wait {
+	h := p.held.Load()
+	if h == nil {
+		return nil
+	}
+	return []member.Wait{{
+		What: member.WaitPause, Since: p.began.Add(h.since),
+		Why: h.why() + ", and it is paused until a majority of the members says that it is still one of them",
+	}}
+}
+
+// A Port sends to the guards of other nodes.
+type Port interface {
+	Send(to member.ID, lane transport.Lane, payload []byte) error
+}
+
+// New returns a guard that pauses the node after a gap longer than limit.
+func New(env *node.Env, limit time.Duration) *Guard {
+	const inbox = 1024
+	p := &Guard{env: env, wall: time.Time.UnixNano, began: time.Now(), limit: limit, Queries: make(chan Query, inbox), Confirmed: make(chan struct{}, 1)}
+	p.lastWall.Store(p.wall(p.began))
+	return p
+}

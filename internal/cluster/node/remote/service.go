@@ -1,0 +1,61 @@
+// Package remote implements asks and replies between nodes, and actors served by name.
+package remote
+
+import (
+	"context"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/cluster/node"
+	"github.com/troupe-go/troupe/internal/cluster/node/mux"
+)
+
+// A Service holds a node's pending asks, unacknowledged replies and served actors.
+type Service struct {
+	*node.Env
+	home                  actor.Home
+	maxFrame              int
+	replyPort, servedPort *mux.Port
+
+	replies  replies
+	outboxes outboxes
+	inbound  inboundAsks
+	blocked  blockedActors
+	removed  removed
+	served   served
+}
+
+// New opens the service's ports. Close stops its goroutines.
+func New(env *node.Env, ports *mux.Mux, home actor.Home, maxFrame int) *Service {
+	n := &Service{Env: env, home: home, maxFrame: maxFrame}
+	n.served.service = n
+	n.replyPort = ports.MustOpen("troupe.reply", replyReceiver{n}, true)
+	n.servedPort = ports.MustOpen("troupe.actor", &n.served, false)
+	n.outboxes.open(n, ports)
+	n.inbound.open(n, ports)
+	n.outboxes.running.Go(func() { n.inbound.run(n.outboxes.ctx) })
+	return n
+}
+
+// Removed fails the present and future asks to a member that has been removed.
+func (n *Service) Removed(peer member.ID) {
+	n.removed.add(peer)
+	n.replies.reject(func(w waiting) bool {
+		if w.to == peer && w.kept {
+			n.rejectLater(peer)
+		}
+		return w.to == peer && !w.kept
+	}, ErrPeerRemoved)
+}
+
+// LinkChanged records that replies sent to peer so far may be lost.
+func (n *Service) LinkChanged(peer member.ID) { n.outboxes.linkChanged(peer) }
+
+// Flush waits until the replies sent so far are acknowledged.
+func (n *Service) Flush(ctx context.Context) { n.outboxes.flush(ctx) }
+
+// RejectAll fails all pending asks, at shutdown.
+func (n *Service) RejectAll() { n.replies.reject(func(waiting) bool { return true }, errEnded) }
+
+// Close drops the unacknowledged replies.
+func (n *Service) Close() { n.outboxes.close() }

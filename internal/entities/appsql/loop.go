@@ -1,0 +1,72 @@
+package appsql
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/work"
+)
+
+// NodeOf returns the node of a host.
+func NodeOf(host entity.Host) (work.Node, error) {
+	switch h := host.(type) {
+	case *entity.Sandbox:
+		return h.Node(), nil
+	case work.Node:
+		return h, nil
+	}
+	return nil, fmt.Errorf("the host is a %T, not a node or a Sandbox", host)
+}
+
+// A Loop is periodic work that ends with its node. While it fails, /why has its error.
+type Loop struct {
+	Kind  troupe.WaitKind
+	Act   string // what an operator can do about an error
+	Every time.Duration
+	Do    func(context.Context) error
+}
+
+// Start runs the loop on n.
+func (l Loop) Start(n work.Node) {
+	var failure atomic.Pointer[troupe.Wait]
+	observe.Of(n).Reporters.Add(func() []troupe.Wait {
+		if w := failure.Load(); w != nil {
+			return []troupe.Wait{*w}
+		}
+		return nil
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		<-n.Done()
+		cancel()
+	}()
+	go l.run(ctx, n, &failure)
+}
+
+func (l Loop) run(ctx context.Context, n work.Node, failure *atomic.Pointer[troupe.Wait]) {
+	warnings, healthy := drops.NewLog(n.Log()), time.Now()
+	for delay := l.Every; ; {
+		running := pace.Sleep(n, delay, n.Done())
+		if !running {
+			return
+		}
+		err := l.Do(ctx)
+		if err == nil || ctx.Err() != nil {
+			failure.Store(nil)
+			delay, healthy = l.Every, time.Now()
+			continue
+		}
+		failure.Store(&troupe.Wait{What: l.Kind, Why: printable.Text(err.Error()), Since: healthy, Act: l.Act})
+		warnings.Warn("work on a table of the application's database failed", string(l.Kind), slog.Any("error", err))
+		delay = max(l.Every, min(2*delay, time.Second))
+	}
+}

@@ -1,0 +1,364 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/statecheck"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Handler is a shell's side of one command.
+type Handler interface {
+	// Begin precedes each attempt, and may run branches of other transactions. After its error, Handle returns that and leaves the message alone.
+	Begin() error
+	// Run is not called for a duplicate.
+	Run(*Tx) ([]byte, error)
+	// End follows each Begin.
+	End()
+	// Defer is actor.Ctx.Defer.
+	Defer() (Message, error)
+	replier
+}
+
+// A replier gets a result after its commit, possibly on another goroutine.
+type replier interface{ Reply([]byte, error) }
+
+// A Message is an actor.Deferred of any type.
+type Message interface {
+	Handled()
+	Fail(error)
+	Requeue()
+	IsAsk() bool
+}
+
+// A command is a message, or a participant's call, on its way through these steps: admit, run, prepare, commit, and
+// apply or undo. A step that finds the state unusable fails the gate, which then discards the result.
+type command struct {
+	Command
+	entity   *Entity
+	handler  Handler
+	sender   context.Context // of the messages that it posts
+	delivery delivery        // zero unless it comes from the inbox
+	branch   *Branch         // nil unless it is a participant's
+	newKeyAt uint32          // keyFilter.admitted when its key was last known to be new, or 0
+	pause    time.Duration   // the last one for the codec
+
+	// These belong to the current attempt.
+	resultKey string // empty if a repeat would not be recognized
+	digest    []byte // of the Comparer
+	duplicate bool
+	tx        *Tx         // nil unless the handler has run
+	write     store.Write // what the gate must commit
+	out       output
+	failure   error // of a commit that was awaited
+}
+
+func (c *command) isStored() bool { return c.delivery.Delivery != nil }
+
+// attempt takes the command through its steps once.
+func (c *command) attempt() (again bool, err error) {
+	defer c.handler.End()
+	if err := c.handler.Begin(); err != nil {
+		return false, err
+	}
+	c.reset()
+	if !c.hasTurn() {
+		return false, nil
+	}
+	isNew := c.admit()
+	if c.isStored() && c.delivery.OnlyIfRepeat {
+		c.acknowledgeRepeat()
+		return false, nil
+	}
+	if isNew {
+		c.run()
+	}
+	again = c.retreat()
+	if again {
+		return true, nil
+	}
+	for { // at most twice: the store's refusal becomes a rejection, which is committed in turn
+		c.prepare()
+		rejection, err := c.commit()
+		if rejection == nil && !errors.Is(err, store.ErrAborted) {
+			c.apply(err)
+			return false, nil
+		}
+		c.undo(rejection)
+		if rejection == nil {
+			return true, nil
+		}
+	}
+}
+
+func (c *command) reset() {
+	c.tx, c.write, c.out = nil, store.Write{After: c.entity.image.seq}, output{transient: c.Transient, replier: c.handler}
+	if c.isStored() {
+		c.out.identified, c.out.replier, c.out.delivery = true, c.delivery, c.delivery.Delivery
+	}
+}
+
+// hasTurn is false for a stored message behind one that has failed, and for a cancelled reminder.
+func (c *command) hasTurn() bool {
+	if !c.isStored() {
+		return true
+	}
+	cancelling := c.entity.gate.cancelling(c.delivery.Reminder) // first: the delivery learns of it before the gate forgets it
+	begun := c.delivery.Begin()
+	return begun && !cancelling
+}
+
+// admit reports whether the handler must run. A duplicate gets its stored result instead.
+func (c *command) admit() (isNew bool) {
+	earlier, err := c.findEarlier()
+	c.duplicate = earlier.Key != ""
+	c.out.identified = c.out.identified || c.resultKey != ""
+	var digest store.Result
+	if c.duplicate && c.Comparer != nil {
+		digest, err = c.lookup(fingerprintKey(earlier.Key), false)
+	}
+	if c.duplicate {
+		c.out.data, c.out.err = c.decodeResult(earlier.Data, digest.Data)
+	} else {
+		c.digest, c.out.err = c.ownFingerprint()
+	}
+	c.entity.gate.abort(err)
+	return !c.duplicate && err == nil && c.out.err == nil
+}
+
+// findEarlier returns the result of an earlier command with the same identity, or the zero Result.
+func (c *command) findEarlier() (earlier store.Result, err error) {
+	keys, mayExist := &c.entity.keys, false
+	if c.branch == nil || c.Key != "" { // the actor's current message does not identify a participant's call
+		c.resultKey, mayExist = c.identify(c.entity.gate.actor)
+	}
+	err = c.entity.gate.usable()
+	stillNew := c.newKeyAt != 0 && c.newKeyAt == keys.admitted
+	if err != nil || !mayExist || stillNew {
+		return earlier, err
+	}
+	keys.admitted++
+	earlier, err = c.lookup(c.resultKey, c.Key != "")
+	if err == nil && earlier.Key == "" && c.aliased() {
+		earlier, err = c.lookup(c.aliasKey(), true)
+	}
+	if earlier.Key == "" {
+		c.newKeyAt = keys.admitted
+	}
+	return earlier, err
+}
+
+func (c *command) lookup(key string, filtered bool) (store.Result, error) {
+	g, keys := &c.entity.gate, &c.entity.keys
+	if r, ok := keys.takeRead(key); ok {
+		return r, nil
+	}
+	if filtered && keys.due() && g.phase != inBranch {
+		if err := g.sync(); err != nil {
+			return store.Result{}, err
+		}
+		keys.load(&g.stream)
+	}
+	isNew := filtered && keys.add(g.seed, key)
+	held := store.Result{}
+	switch {
+	case isNew:
+	case c.branch != nil:
+		held = resultIn(&c.branch.write, key)
+	default:
+		held = g.heldResult(key)
+	}
+	if isNew || held.Key != "" {
+		return held, nil
+	}
+	return g.results.start(store.CommandID{Entity: g.entity, Key: key})(g.actor)
+}
+
+// acknowledgeRepeat ends a message before its turn, if its command has succeeded before.
+func (c *command) acknowledgeRepeat() {
+	c.entity.Load()
+	c.write.After = c.entity.image.seq
+	if c.duplicate && c.out.err == nil && c.Answer == nil {
+		c.delivery.Acknowledge(&c.write, c.out.data, nil)
+	}
+}
+
+// run calls the handler, and undoes it if it fails.
+func (c *command) run() {
+	e, g := c.entity, &c.entity.gate
+	tx := &Tx{change: e.open(), model: g.model, image: &e.image, entity: e, branch: c.branch}
+	tx.outbox = outbox{sender: c.sender, service: g.inbox, canceller: g.canceller, typ: g.ring.Type}
+	if g.owner.Owned().Shard.ID != singletonShard {
+		tx.outbox.id = g.actor.Name()
+	}
+	if g.model.Apply != nil && statecheck.Enabled(g.node) {
+		tx.check = statecheck.New(g.model.State, g.model.state, e.image.state)
+	}
+	data, err := c.handler.Run(tx)
+	unjournaled := tx.unjournaled()
+	err = cmp.Or(unjournaled, Portable(cmp.Or(c.claim(), tx.err, tx.outbox.err, err), false), checkSize("reply", len(data), MaxReply))
+	if err == nil {
+		err = tx.finish(&g.stream)
+	}
+	c.tx, c.out.err = tx, err
+	if err != nil {
+		e.undo(&tx.change, c.branch, unjournaled != nil)
+		c.write.After = e.image.seq
+		g.abort(g.actor.Err()) // interrupted by a stop: the next incarnation runs it again
+		return
+	}
+	if tx.creates && !tx.deleted {
+		tx.write.Results = g.exactID(g.actor.Name())
+	}
+	tx.write.Mail = tx.outbox.close()
+	c.write, c.out.data, c.out.effects, c.out.lingers = tx.write, data, tx.effects, tx.lingers
+}
+
+func (c *command) succeeded() bool { return c.tx != nil && c.out.err == nil }
+
+// claim fails a direct delivery whose commit could repeat the effect of its stored copy.
+func (c *command) claim() error {
+	if !c.isStored() || !c.delivery.IsDirect() {
+		return nil
+	}
+	return Portable(c.delivery.Claim(c.entity.gate.actor), true)
+}
+
+// retreat reports whether the result must be dropped without a commit, and then prepares the next attempt.
+func (c *command) retreat() (again bool) {
+	g := &c.entity.gate
+	switch {
+	case g.phase == presumedNew && c.write.Head() == 0: // no commit would check the state that it has seen
+		c.entity.Load()
+		return true
+	case c.OneWay && !c.isStored() && codecwait.Is(c.out.err) && g.usable() == nil: // nobody would see the error
+		g.outage.note(c.out.err)
+		c.pause = min(max(2*c.pause, 20*time.Millisecond), time.Second)
+		select {
+		case <-time.After(c.pause):
+		case <-g.actor.Done():
+			g.abort(g.actor.Err())
+		}
+		return true
+	case c.pause > 0:
+		g.outage.note(nil)
+	}
+	return c.tx != nil && c.tx.again
+}
+
+// prepare completes the write with what recognizes a duplicate, and with a stored message's acknowledgement.
+func (c *command) prepare() {
+	o := &c.out
+	if c.resultKey != "" && !c.duplicate {
+		c.write.Results = append(withFingerprint(c.results(), c.digest), c.write.Results...)
+	}
+	switch {
+	case !c.isStored():
+	case c.Answer != nil && (o.err == nil || !Temporary(o.err)):
+		c.delivery.answer(&c.write, c.Answer(o.data, o.err))
+	default:
+		c.delivery.conclude(&c.write, o.data, o.err, c.duplicate)
+	}
+}
+
+func (c *command) results() []store.Result {
+	o, ttl := &c.out, deliveryTTL
+	switch {
+	case c.succeeded() && c.tx.repeatable, o.err != nil && !recorded(o.err):
+		return nil
+	case c.Key != "":
+		ttl = max(ttl, c.entity.gate.model.KeyTTL)
+	default:
+		o.readOnly = c.write.Empty() && len(o.effects) == 0
+	}
+	results := []store.Result{{Key: c.resultKey, Data: c.encodeResult(o.data, o.err), TTL: ttl}}
+	if c.aliased() {
+		results = append(results, store.Result{Key: c.aliasKey(), Data: results[0].Data, TTL: ttl})
+	}
+	return results
+}
+
+// A strategy is how a write gets to the store.
+type strategy uint8
+
+const (
+	shared     strategy = iota // the gate merges it with later commands, and the entity goes on
+	alone                      // the entity waits, because the store may refuse it
+	withOthers                 // likewise, in a transaction
+)
+
+func (c *command) strategy() strategy {
+	switch {
+	case c.tx != nil && c.tx.transaction != nil && (c.out.err == nil || !Temporary(c.out.err)):
+		return withOthers
+	case c.entity.gate.phase == presumedNew || len(c.write.UniqueKeys()) > 0:
+		return alone
+	}
+	return shared
+}
+
+// commit waits for the outcome, unless the strategy is shared. After a rejection or store.ErrAborted, nothing is stored.
+func (c *command) commit() (rejection, err error) {
+	g, how := &c.entity.gate, c.strategy()
+	if how == shared {
+		return nil, nil
+	}
+	if err := g.sync(); err != nil {
+		return nil, errWithdrawn
+	}
+	committed := observe.Commit(g.actor.Values())
+	if how == alone {
+		rejection, err = c.commitAlone()
+	} else {
+		rejection, err = g.commitWithOthers(c.tx.transaction, c.write, c.succeeded())
+	}
+	if committed != nil {
+		g.guard(func() { committed(cmp.Or(err, rejection)) })
+	}
+	c.write = store.Write{After: c.write.Head()}
+	return rejection, err
+}
+
+func (c *command) commitAlone() (rejection, err error) {
+	g := &c.entity.gate
+	if g.phase == presumedNew {
+		c.write.NewAt = c.tx.before.next()
+	}
+	err = g.commit(g.actor, &commit{write: c.write, bytes: WriteSize(&c.write)})
+	switch {
+	case g.phase == presumedNew && store.Refused(err):
+		return nil, fmt.Errorf("%w%.0w", err, store.ErrAborted)
+	case errors.Is(err, store.ErrKeyTaken):
+		return c.tx.ifTaken(c.write.UniqueKeys()), err
+	}
+	g.phase = loaded
+	return nil, err
+}
+
+// apply takes the error of the commit.
+func (c *command) apply(err error) {
+	c.failure = err
+	if err == nil && c.succeeded() {
+		c.entity.apply(&c.tx.change)
+	}
+}
+
+// undo follows a commit that has stored nothing. A rejection, which may be nil, becomes the command's result.
+func (c *command) undo(rejection error) {
+	tx, identified := c.tx, c.out.identified
+	if c.isStored() {
+		c.delivery.Retract()
+	}
+	c.entity.undo(&tx.change, nil, false)
+	c.entity.Load()
+	if rejection != nil {
+		c.reset()
+		c.tx, c.out.identified, c.out.err = tx, identified, Portable(cmp.Or(c.claim(), rejection), false)
+	}
+}

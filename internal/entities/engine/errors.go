@@ -1,0 +1,89 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// Package persist documents these errors.
+const (
+	ErrTemporary   = codecwait.ErrTemporary
+	ErrNoJournal   = actor.Error("persist: troupe.Config.Store is nil or does not implement store.Journal")
+	ErrKeyReused   = actor.Error("persist: idempotency key reused with a different command")
+	ErrTooLarge    = actor.Error("persist: too large")
+	ErrGap         = actor.Error("persist: events after the cursor are no longer stored")
+	ErrUnjournaled = actor.Error("persist: event-sourced state was changed without Emit")
+	ErrUnreadable  = actor.Error("persist: unreadable stored data")
+)
+
+// ErrAborted accompanies the ErrTemporary of a timeout or a panic, so that a stored message does not take it for an outage.
+const ErrAborted = actor.Error("entity: the method was aborted")
+
+// A RecoveryError names the record that stopped a recovery. It is an [ErrUnreadable].
+type RecoveryError struct {
+	Type, ID string
+	Seq      int64
+	Err      error
+}
+
+func (e *RecoveryError) Error() string {
+	return fmt.Sprintf("recover %s %.80q at sequence number %d: %v", e.Type, e.ID, e.Seq, e.Err)
+}
+
+// Unwrap returns ErrUnreadable and the cause.
+func (e *RecoveryError) Unwrap() []error { return []error{ErrUnreadable, e.Err} }
+
+// Temporary reports whether a retry may not get an error, which is then not stored.
+func Temporary(err error) bool {
+	var ask *actor.AskError
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
+		errors.Is(err, store.ErrUnknown) || errors.Is(err, ErrTemporary) || errors.Is(err, store.ErrBacklog) ||
+		errors.Is(err, actor.ErrNoReply) || errors.As(err, &ask)
+}
+
+// reportsOutage reports whether the application has wrapped [ErrTemporary] in an error, and not only Troupe.
+func reportsOutage(err error) (found bool) {
+	errtree.Walk(err, func(e error) (descend bool) {
+		added, isAdded := e.(temporaryError)                                               //nolint:errorlint // one node of the tree
+		found = found || e == error(ErrTemporary) || isAdded && reportsOutage(added.error) //nolint:errorlint // likewise
+		return !isAdded
+	})
+	return found && !errors.Is(err, ErrAborted)
+}
+
+// recorded reports whether a handler's error is stored as its command's result.
+func recorded(err error) bool {
+	_, unrecorded := errors.AsType[extension.Unrecorded](err)
+	return !unrecorded && !Temporary(err)
+}
+
+// Portable returns a handler's error in a form that other nodes understand.
+func Portable(err error, temporary bool) (portable error) {
+	if err == nil {
+		return nil
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			portable = fmt.Errorf("the handler returned an unusable error of type %T; if that is a nil pointer, return a plain nil: %v", err, p)
+		}
+	}()
+	wire.AppendError(nil, err)                                                                                                   // calls the error's methods
+	if _, marked := errors.AsType[temporaryError](err); !marked && (temporary || Temporary(err)) && err != error(ErrTemporary) { //nolint:errorlint // keeps the identity of the bare constant
+		return temporaryError{err}
+	}
+	return err
+}
+
+// A temporaryError matches ErrTemporary, and keeps the text and identity of the error it wraps.
+type temporaryError struct{ error }
+
+// Unwrap puts ErrTemporary first, because only the first causes are sent to another node.
+func (e temporaryError) Unwrap() []error { return []error{ErrTemporary, e.error} }

@@ -1,0 +1,250 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/batch"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/storage/storeuse"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Node is what a Journal needs of its node. *troupe.Node implements it.
+type Node interface {
+	Name() string
+	Store() store.Store
+	Log() *slog.Logger
+	Done() <-chan struct{}
+}
+
+// Open validates a model and connects it to the node's store. Call it once for each node.
+func Open(n Node, m Model) (*Journal, error) {
+	compiled, err := m.compile()
+	if err != nil {
+		return nil, err
+	}
+	db, ok := n.Store().(store.Journal)
+	if !ok {
+		return nil, fmt.Errorf("open %q: %w", m.Name, ErrNoJournal)
+	}
+	if err := storeuse.Of(n).Need(); err != nil {
+		return nil, fmt.Errorf("open %q: %w", m.Name, err)
+	}
+	ring := store.Ring{Cluster: n.Name(), Type: m.Name}
+	if err := store.CheckRing(ring); err != nil {
+		return nil, err
+	}
+	purger, purgeable := db.(store.Purger)
+	if _, ok := db.(store.Projections); m.Changes && !ok {
+		return nil, fmt.Errorf("open %q: option Changes: the store has no projections: %w", m.Name, inbox.WithRemedy(errors.ErrUnsupported))
+	} else if m.Purge && !purgeable {
+		return nil, fmt.Errorf("open %q: option Purge: %w", m.Name, inbox.WithRemedy(store.ErrNoPurge))
+	}
+	compiled.purgeable = purgeable
+	compiled.reportTo(n)
+	j := newJournal(n, db, ring, compiled)
+	if m.Purge {
+		go j.purge(purger)
+	}
+	return j, nil
+}
+
+// Decode verifies, decodes and upcasts a stored event.
+func (j *Journal) Decode(r store.Record) (event any, err error) { return j.model.decodeChange(r) }
+
+// Singleton returns the owner that a singleton's lease stands for.
+func (j *Journal) Singleton(token store.Token) store.Owner {
+	epoch := store.Epoch{Term: 1, N: uint64(token)}
+	return &leaseOwner{j.node.Store(), store.Tenure{Shard: j.ring.Shard(singletonShard), Epoch: epoch}}
+}
+
+const singletonShard = "singleton"
+
+type leaseOwner struct {
+	state  store.State
+	tenure store.Tenure
+}
+
+func (o *leaseOwner) Owned() store.Tenure             { return o.tenure }
+func (o *leaseOwner) Claim(ctx context.Context) error { return o.state.Claim(ctx, o.tenure) }
+func (o *leaseOwner) Check(err error) error           { return err }
+
+const (
+	maxRecoveries = 64
+	storeTimeout  = 10 * time.Second       // of one request
+	readRetryFor  = 5 * time.Second        // before a failing read fails its entity
+	stopPoll      = 250 * time.Millisecond // polling spares each entity the memory of a Done channel
+	expireEvery   = time.Minute
+)
+
+// A Journal batches the store requests of one type on one node. It ends with the node.
+type Journal struct {
+	model      *model
+	node       Node
+	ctx        context.Context // ends with the node
+	db         store.Journal
+	inbox      *inbox.Service          // nil if the store has no inbox
+	canceller  store.ReminderCanceller // nil for most stores
+	ring       store.Ring
+	observed   *observe.Node
+	log        *slog.Logger
+	seed       maphash.Seed
+	commits    *committer
+	rewinds    rewinds
+	foreign    foreignBatches
+	histories  *reader[store.Query, store.History]
+	pages      *reader[store.Query, store.History] // of the Feed
+	results    *reader[store.CommandID, store.Result]
+	recoveries chan struct{} // a semaphore
+	watchers   watchers
+	creations  newEntities
+	outage     codecOutage
+	undoes     atomic.Bool // the type has had an undo or a transaction, so its entities keep checkpoints
+}
+
+func newJournal(n Node, db store.Journal, ring store.Ring, m *model) *Journal {
+	ctx, cancel := context.WithCancel(context.Background())
+	j := &Journal{
+		model: m, node: n, ctx: ctx, db: db, ring: ring, log: n.Log().With(slog.String("type", ring.Type)),
+		observed: observe.Of(n), seed: maphash.MakeSeed(), recoveries: make(chan struct{}, maxRecoveries),
+	}
+	if full, ok := n.(inbox.Node); ok {
+		j.inbox = inbox.Of(full)
+	}
+	j.canceller, _ = db.(store.ReminderCanceller)
+	j.commits = newCommitter(j)
+	j.observed.AddCommits(func() []observe.BlockedCommit { return j.commits.blocked(ring.Type) })
+	j.observed.Reporters.Add(func() []member.Wait { return j.outage.waits(ring.Type) })
+	j.histories, j.pages, j.results = newReader(j, db.Load), newReader(j, j.loadDistinct), newReader(j, db.Results)
+	go func() {
+		<-n.Done()
+		cancel()
+	}()
+	go func() {
+		for j.sleep(forgetSuspect) {
+			j.commits.forgetSuspects()
+		}
+	}()
+	j.observed.ExpireResults.Do(func() { go j.expire("expired command results", db.ExpireResults) })
+	if p, ok := db.(store.Projections); ok {
+		go j.expire("retained events", func(ctx context.Context, limit int) (int, error) { return p.ReleaseEvents(ctx, ring, limit) })
+	}
+	if w, ok := db.(store.Witness); ok {
+		go j.verify(w)
+	}
+	if v, ok := db.(store.Vacuumed); ok {
+		j.observed.WatchVacuum.Do(func() { go j.watchVacuum(v) })
+	}
+	return j
+}
+
+// request makes one call to the store.
+func (j *Journal) request(f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(j.ctx, storeTimeout)
+	defer cancel()
+	err := f(ctx)
+	if err != nil && !store.Refused(err) {
+		j.observed.StoreErrors.Add(1)
+	}
+	return err
+}
+
+// retry repeats a request with backoff while its outcome is unknown and again returns true.
+func (j *Journal) retry(f func(context.Context) error, again func(error) bool) error {
+	for delay := 10 * time.Millisecond; ; delay = min(2*delay, time.Second) {
+		err := j.request(f)
+		if err == nil || store.Refused(err) || !again(err) || !j.sleep(delay) {
+			return err
+		}
+	}
+}
+
+// retryBriefly rides out a short outage, such as a database restart.
+func (j *Journal) retryBriefly(ctx context.Context, f func(context.Context) error) error {
+	began := time.Now()
+	return j.retry(f, func(error) bool { return ctx.Err() == nil && time.Since(began) < readRetryFor })
+}
+
+func (j *Journal) sleep(d time.Duration) (running bool) { return pace.Sleep(j.node, d, j.ctx.Done()) }
+
+// awaitChore is sleep before periodic work, of which a node does only so much whatever its number of types.
+func (j *Journal) awaitChore(d time.Duration) (running bool) {
+	if !j.sleep(d) {
+		return false
+	}
+	select {
+	case <-j.observed.Chores.Turn(j.node):
+		return true
+	case <-j.ctx.Done():
+		return false
+	}
+}
+
+// await waits for done. It gives up within stopPoll of the end of ctx.
+func await(ctx context.Context, done <-chan struct{}) error {
+	poll := time.NewTicker(stopPoll)
+	defer poll.Stop()
+	for {
+		select {
+		case <-done:
+			return nil
+		case <-poll.C:
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// A reader combines concurrent reads of one kind.
+type reader[Q, A any] struct{ queue batch.Queue[*read[Q, A]] }
+
+type read[Q, A any] struct {
+	query  Q
+	answer A
+	err    error
+}
+
+func newReader[Q, A any](j *Journal, fetch func(context.Context, store.Ring, []Q) ([]A, error)) *reader[Q, A] {
+	r := new(reader[Q, A])
+	r.queue.Overlap = batch.OverlapFor(j.db)
+	r.queue.Run = func(reads []*read[Q, A]) {
+		queries := make([]Q, len(reads))
+		for i, one := range reads {
+			queries[i] = one.query
+		}
+		var answers []A
+		err := j.retryBriefly(j.ctx, func(ctx context.Context) (err error) {
+			answers, err = fetch(ctx, j.ring, queries)
+			return err
+		})
+		for i, one := range reads {
+			if one.err = err; err == nil {
+				one.answer = answers[i]
+			}
+		}
+	}
+	return r
+}
+
+// start queues a read and returns a function that waits for it.
+func (r *reader[Q, A]) start(query Q) func(context.Context) (A, error) {
+	one := &read[Q, A]{query: query}
+	ticket := r.queue.Add(one, 0)
+	return func(ctx context.Context) (none A, err error) {
+		if err := await(ctx, ticket.Done()); err != nil {
+			r.queue.Cancel(ticket)
+			return none, err
+		}
+		return one.answer, one.err
+	}
+}

@@ -1,0 +1,281 @@
+package engine
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"log/slog"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/seal"
+	"github.com/troupe-go/troupe/internal/entities/statecheck"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A Model declares how a state is stored. A state is always passed as a pointer.
+type Model struct {
+	Name    string
+	State   erased.Type
+	Apply   func(state, event any) // nil unless it is event-sourced
+	InPlace bool                   // an undo or a deletion keeps the state's address
+	Options
+}
+
+// Options are persist.Options.
+type Options struct {
+	Formats                   []Format
+	StateName                 string
+	Codec                     wire.Codec
+	SnapshotEvery, KeepEvents int
+	KeyTTL                    time.Duration
+	Changes, Purge            bool
+}
+
+// A Format is a stored name and its Go type.
+type Format struct {
+	name    string
+	yields  reflect.Type
+	compile func(wire.Codec) (Encoding, error)
+}
+
+// NewFormat declares a name whose values are read as the type yields.
+func NewFormat(name string, yields reflect.Type, compile func(wire.Codec) (Encoding, error)) Format {
+	return Format{name, yields, compile}
+}
+
+// An Encoding is a [Format] with its codec.
+type Encoding struct {
+	Name, Schema string
+	Encode       func(any) ([]byte, error) // nil for an old version
+	Decode       func([]byte) (value any, dropped []string, err error)
+	Fields       func() *structure.Schema
+}
+
+// tombstone names the snapshot of a deleted entity. No format can have this name.
+const tombstone = "(deleted)"
+
+// A model is a validated Model with its codecs.
+type model struct {
+	Model
+	state        *erased.Codec // nil if the state is never stored
+	events       map[string]Encoding
+	oldStates    map[string]Encoding
+	byType       map[reflect.Type]Encoding
+	purgeable    bool // the store can purge, and another node may have the option
+	sealer       *seal.Sealer
+	disambiguate func(state []byte) []byte
+	dropped      func(in string, fields []string) // reports unknown fields that hold data
+}
+
+func (m Model) compile() (*model, error) {
+	m.StateName = cmp.Or(m.StateName, "state")
+	m.SnapshotEvery = cmp.Or(m.SnapshotEvery, 1000)
+	m.KeyTTL = cmp.Or(m.KeyTTL, 24*time.Hour)
+	c := &model{Model: m, events: map[string]Encoding{}, oldStates: map[string]Encoding{}, byType: map[reflect.Type]Encoding{}}
+	c.sealer = seal.New(c.Codec)
+	var err error
+	if m.Apply == nil || m.SnapshotEvery > 0 {
+		if c.state, err = c.State.NewCodec(m.StateName, c.Codec); err == nil {
+			c.disambiguate = c.state.Fields().Disambiguator()
+		}
+	}
+	for _, f := range m.Formats {
+		err = errors.Join(err, c.add(f))
+	}
+	for _, f := range m.Formats {
+		if _, ok := c.byType[f.yields]; !ok && err == nil && f.yields != c.State.Type {
+			err = fmt.Errorf("%q is upcast to %v, which is neither a declared event nor the state", f.name, f.yields)
+		}
+	}
+	switch {
+	case err != nil:
+	case (m.Apply == nil) != (len(c.events) == 0):
+		err = errors.New("declare both Apply and events, or neither")
+	case m.KeyTTL < 0 || m.KeepEvents < 0:
+		err = errors.New("KeyTTL and KeepEvents must not be negative")
+	case m.KeepEvents > 0 && m.SnapshotEvery < 0:
+		err = errors.New("KeepEvents requires snapshots")
+	default:
+		return c, nil
+	}
+	return nil, fmt.Errorf("persist: model %q: %w", m.Name, err)
+}
+
+func (m *model) encodeState(state any) ([]byte, error) { return m.state.Append(nil, state) }
+
+// sameState compares two encoded states, also if the codec has a random nonce.
+func (m *model) sameState(a []byte, b string) bool {
+	if string(a) == b {
+		return true
+	}
+	form, _ := m.sealer.FormFor(m.State, m.state, a) // after an error, the state is stored again
+	random := form == seal.Random
+	return random && statecheck.Equal(m.State, m.state, a, []byte(b))
+}
+
+func (m *model) add(declared Format) error {
+	if declared.compile == nil {
+		return errors.New("zero Format")
+	}
+	f, err := declared.compile(m.Codec)
+	switch {
+	case err != nil:
+		return err
+	case f.Name == m.StateName || m.events[f.Name].Name != "" || m.oldStates[f.Name].Name != "":
+		return fmt.Errorf("name %q is declared twice", f.Name)
+	case f.Encode == nil && declared.yields == m.State.Type:
+		m.oldStates[f.Name] = f
+	case f.Encode == nil:
+		m.events[f.Name] = f
+	case m.byType[declared.yields].Name != "":
+		return fmt.Errorf("event type %v is declared twice", declared.yields)
+	default:
+		m.events[f.Name], m.byType[declared.yields] = f, f
+	}
+	return nil
+}
+
+// Schema validates the model and describes its stored formats.
+func (m Model) Schema() (text string, err error) {
+	c, err := m.compile()
+	if err != nil {
+		return "", err
+	}
+	if c.state != nil {
+		text = c.state.Schema()
+	}
+	for _, formats := range []map[string]Encoding{c.oldStates, c.events} {
+		for _, name := range slices.Sorted(maps.Keys(formats)) {
+			text += formats[name].Schema
+		}
+	}
+	return text, nil
+}
+
+// Declaration validates the model and returns the structure of its stored formats.
+func (m Model) Declaration() (structure.Declaration, error) {
+	c, err := m.compile()
+	if err != nil {
+		c = &model{Model: Model{Name: m.Name}}
+	}
+	return c.declaration(), err
+}
+
+func (m *model) declaration() structure.Declaration {
+	d := structure.Declaration{Name: m.Name, Storage: structure.Stored, States: map[string]*structure.Schema{}, Events: map[string]*structure.Schema{}}
+	if m.KeepEvents > 0 && m.Apply != nil {
+		d.Storage = structure.Pruned
+	} else if m.Apply != nil {
+		d.Storage = structure.EventSourced
+	}
+	if m.state != nil {
+		d.States[m.StateName] = m.state.Fields()
+	}
+	for name, f := range m.oldStates {
+		d.States[name] = f.Fields()
+	}
+	for name, f := range m.events {
+		d.Events[name] = f.Fields()
+	}
+	return d
+}
+
+// reportTo makes the model warn of stored fields that it drops.
+func (m *model) reportTo(n Node) {
+	observed := observe.Of(n)
+	m.dropped = func(in string, fields []string) { observed.Unknown.Add(n.Log(), m.Name, in, fields) }
+	for _, field := range m.declaration().Hidden() {
+		n.Log().Warn(`a field with the tag json:"-" is not stored`,
+			slog.String("type", m.Name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
+	}
+}
+
+var errChecksum = errors.New("checksum mismatch")
+
+func (m *model) decodeEvent(r store.Record) (any, error) {
+	f, ok := m.events[r.Name]
+	if !ok {
+		return nil, fmt.Errorf("unknown event %.80q", r.Name)
+	}
+	if r.Checksum != checksum(r) {
+		return nil, errChecksum
+	}
+	event, dropped, err := f.Decode(r.Data)
+	if len(dropped) > 0 {
+		m.dropped("event "+r.Name, dropped)
+	}
+	return event, err
+}
+
+// decodeState is strict about a snapshot's fields, because replay can rebuild a renamed one. Where
+// events are deleted, it accepts unknown fields that are unset.
+func (m *model) decodeState(r store.Record) (state any, err error) {
+	defer catch(&err)
+	state = m.State.New()
+	switch old, isOld := m.oldStates[r.Name]; {
+	case r.Checksum != checksum(r):
+		return state, errChecksum
+	case r.Name == tombstone:
+		return state, nil
+	case isOld:
+		v, _, err := old.Decode(r.Data)
+		if v != nil {
+			reflect.ValueOf(state).Elem().Set(reflect.ValueOf(v))
+		}
+		return state, err
+	case r.Name != m.StateName || m.state == nil:
+		return state, fmt.Errorf("unknown state format %.80q", r.Name)
+	}
+	unknown, err := m.state.Decode(r.Data, state)
+	if !unknown {
+		return state, err
+	}
+	dropped := m.state.Dropped(r.Data)
+	if m.Apply == nil || m.KeepEvents > 0 {
+		m.dropped("the state", dropped)
+	}
+	if m.Apply != nil && (len(dropped) > 0 || m.KeepEvents == 0) {
+		err = fmt.Errorf("%w: %.200q", wire.ErrUnknownFields, dropped)
+	}
+	return state, err
+}
+
+func checkSize(what string, size, limit int) error {
+	if size > limit {
+		return fmt.Errorf("%w: %s of %d bytes, limit %d", ErrTooLarge, what, size, limit)
+	}
+	return nil
+}
+
+func newRecord(seq int64, name string, data []byte) store.Record {
+	r := store.Record{Seq: seq, Name: name, Data: data}
+	r.Checksum = checksum(r)
+	return r
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// checksum is the CRC-32C of the big-endian sequence number, the name and the data. It is stored.
+func checksum(r store.Record) uint32 {
+	sum := ^uint32(0) // by hand for the first bytes, because a slice that is passed to crc32 is allocated
+	for _, b := range append(binary.BigEndian.AppendUint64(make([]byte, 0, 64), uint64(r.Seq)), r.Name...) {
+		sum = castagnoli[byte(sum)^b] ^ sum>>8
+	}
+	return crc32.Update(^sum, castagnoli, r.Data)
+}
+
+// catch, when deferred, turns a panic in application code into an error.
+func catch(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v", p)
+	}
+}

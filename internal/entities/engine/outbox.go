@@ -1,0 +1,92 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/store"
+)
+
+// An outbox collects a command's messages and reminder changes.
+type outbox struct {
+	sender    context.Context
+	service   *inbox.Service          // nil if the store has no inbox
+	canceller store.ReminderCanceller // nil unless such a store may still hold reminders
+	typ, id   string                  // of the entity; id is empty if it cannot receive messages
+	mail      store.Mail              // a cancelled reminder leaves a zero Message in its Outbox
+	reminders map[string]int          // each name in mail.Cancels, with its index in mail.Outbox or -1
+	bytes     int
+	large     bool  // see Tx.AllowLarge
+	err       error // fails the command
+}
+
+// limit returns how many bytes of messages, and of events, the command may store.
+func (o *outbox) limit() int {
+	if o.large {
+		return 256 << 20
+	}
+	return maxHeldBytes
+}
+
+func (o *outbox) post(name string, m store.Message) error {
+	if o.service == nil {
+		return inbox.ErrNoInbox
+	}
+	if m.Reminder != "" {
+		if m.Entity = o.id; m.Type != o.typ || o.id == "" {
+			return fmt.Errorf("persist: only a sharded entity of type %s can set its reminder %q", m.Type, m.Reminder)
+		}
+		o.cancel(m.Reminder)
+	}
+	return o.service.Intercept(o.sender, name, m, o.add)
+}
+
+func (o *outbox) add(m store.Message) error {
+	if m.Reminder != "" {
+		o.reminders[m.Reminder] = len(o.mail.Outbox)
+	}
+	o.bytes += inbox.Size(&m)
+	o.mail.Outbox = append(o.mail.Outbox, m)
+	toSelf := m.Type == o.typ && m.Entity == o.id // waiting for its own backlog would never end
+	return cmp.Or(o.service.Admit(&m, !toSelf), checkSize("outbox", o.bytes, o.limit()))
+}
+
+func (o *outbox) cancel(name string) {
+	if o.service == nil && !o.cancelsWithoutInbox(name) {
+		return
+	}
+	if o.reminders == nil {
+		o.reminders = map[string]int{}
+	}
+	if at, cancelled := o.reminders[name]; !cancelled {
+		o.mail.Cancels = append(o.mail.Cancels, name)
+	} else if at >= 0 {
+		o.mail.Outbox[at] = store.Message{}
+	}
+	o.reminders[name] = -1
+}
+
+// cancelsWithoutInbox is false for a deletion, which such a store recognizes by itself.
+func (o *outbox) cancelsWithoutInbox(name string) bool {
+	return name != store.AllReminders && o.canceller != nil && o.canceller.CancelsReminders()
+}
+
+// reminder reports whether the command has set or cancelled a reminder, and returns the one it set.
+func (o *outbox) reminder(name string) (m store.Message, changed bool) {
+	at, changed := o.reminders[name]
+	if changed && at >= 0 {
+		m = o.mail.Outbox[at]
+	}
+	return m, changed
+}
+
+// close returns the mail to commit.
+func (o *outbox) close() store.Mail {
+	if _, all := o.reminders[store.AllReminders]; o.reminders != nil {
+		o.mail.Outbox = slices.DeleteFunc(o.mail.Outbox, func(m store.Message) bool { return m.Type == "" || all && m.Reminder != "" })
+	}
+	return o.mail
+}

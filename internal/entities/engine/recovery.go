@@ -1,0 +1,211 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/store"
+)
+
+// An image is an entity's state in memory, including uncommitted changes.
+type image struct {
+	state any
+	position
+	checkpoint *checkpoint // nil unless an event-sourced entity keeps one
+}
+
+func (im *image) setState(m *model, state any) {
+	if m.InPlace {
+		reflect.ValueOf(im.state).Elem().Set(reflect.ValueOf(state).Elem())
+	} else {
+		im.state = state
+	}
+}
+
+// A position is the part of an image that is undone by assignment.
+type position struct {
+	seq      int64
+	snapshot int64  // the sequence number of the last snapshot, or the floor while seq is 0
+	origin   int64  // that of the last deletion
+	saved    string // the encoded state; empty if event-sourced
+}
+
+func (p position) next() int64 { return max(p.seq, p.floor()) + 1 }
+
+// floor returns the number that the first change of a new entity follows; see store.History. It has
+// no field of its own, because that would cost every idle entity 16 bytes.
+func (p position) floor() int64 {
+	if p.seq > 0 {
+		return 0
+	}
+	return p.snapshot
+}
+
+// A recovery builds an image from a stream.
+type recovery struct {
+	image
+	model *model
+	from  *stream
+	read  *knownKeys // may be nil
+}
+
+func newRecovery(m *model) recovery { return recovery{image: image{state: m.State.New()}, model: m} }
+
+// load reads an entity, and adds its records to keep. read and keep may be nil.
+func load(ctx context.Context, s *stream, read *knownKeys, keep *checkpoint) (image, error) {
+	r := newRecovery(s.model)
+	r.from, r.read, r.checkpoint = s, read, keep
+	if err := r.acquire(ctx); err != nil {
+		return r.image, err
+	}
+	defer func() { <-s.recoveries }()
+	err := r.run(ctx)
+	if err == nil {
+		err = r.markSaved(s.model)
+	}
+	s.outage.note(err)
+	return r.image, err
+}
+
+// markSaved records that the state is the stored one.
+func (im *image) markSaved(m *model) error {
+	if m.Apply != nil {
+		return nil
+	}
+	data, err := m.encodeState(im.state)
+	im.saved = string(data)
+	return err
+}
+
+func (r *recovery) acquire(ctx context.Context) error {
+	select {
+	case r.from.recoveries <- struct{}{}:
+		return nil
+	case <-time.After(stopPoll):
+	}
+	select {
+	case r.from.recoveries <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (r *recovery) run(ctx context.Context) error {
+	s := r.from
+	if err := s.retryBriefly(ctx, s.prepare); err != nil {
+		return err
+	}
+	query := store.Query{Entity: s.entity, Limit: store.MaxPage, Snapshot: true, Epoch: s.owner.Owned().Epoch}
+	if r.read != nil {
+		query.Key = r.read.key
+	}
+	page, err := s.histories.start(query)(ctx)
+	if err != nil {
+		return err
+	}
+	if r.read != nil {
+		r.read.result = page.Result
+	}
+	s.creations.loaded(&page)
+	r.snapshot, s.pruned = page.Floor, max(s.pruned, page.Floor)
+	s.purgeable = r.model.purgeable && page.Head > 0 && page.Head == page.Snapshot.Origin
+	if r.origin = page.Snapshot.Origin; page.Snapshot.Seq > 0 {
+		state, err := r.model.decodeState(page.Snapshot.Record)
+		if err != nil {
+			return r.withoutSnapshot(ctx, page.Snapshot.Seq, err)
+		}
+		r.state, r.seq, r.snapshot = state, page.Snapshot.Seq, page.Snapshot.Seq
+		r.checkpoint.add(new(page.Snapshot), nil)
+	}
+	if r.model.Apply == nil {
+		s.pruned = max(s.pruned, page.Head) // it has few events, if any, so one write can delete them
+	} else if r.origin > blindPrune { // a crash may have interrupted the deletion
+		if err := s.resumePrune(ctx, page.Head, &page.Snapshot, r.origin-1); err != nil {
+			return err
+		}
+	}
+	return r.replay(ctx, page)
+}
+
+func (r *recovery) withoutSnapshot(ctx context.Context, seq int64, cause error) error {
+	if r.model.Apply == nil || codecwait.Is(cause) {
+		return r.unreadable(seq, cause)
+	}
+	r.from.log.Warn("snapshot is unreadable; replaying all events",
+		slog.String("entity", r.from.entity), slog.Int64("seq", seq), slog.Any("error", cause))
+	r.seq = r.origin
+	r.checkpoint.add(emptyAt(r.origin), nil)
+	page, err := r.pageAfter(r.seq, 0)(ctx)
+	if err == nil {
+		err = r.replay(ctx, page)
+	}
+	if err != nil {
+		return fmt.Errorf("snapshot %d is unreadable (%w): %w", seq, cause, err)
+	}
+	return nil
+}
+
+func (r *recovery) pageAfter(seq int64, long int) func(context.Context) (store.History, error) {
+	return r.from.histories.start(store.Query{Entity: r.from.entity, After: seq, Limit: store.MaxPage, LongPage: long})
+}
+
+// longPage returns how many events fit a page if they are no larger than these.
+func longPage(events []store.Record) int {
+	largest := 1
+	for i := range events {
+		largest = max(largest, len(events[i].Data))
+	}
+	return store.PageBytes / largest
+}
+
+// replay applies one page while the next is read.
+func (r *recovery) replay(ctx context.Context, page store.History) (err error) {
+	for head := page.Head; r.seq < head; {
+		if len(page.Events) == 0 {
+			return r.unreadable(r.seq+1, fmt.Errorf("events up to %d are missing", head))
+		}
+		var next func(context.Context) (store.History, error)
+		if last := page.Events[len(page.Events)-1].Seq; last < head {
+			next = r.pageAfter(last, int(min(int64(longPage(page.Events)), head-last)))
+		}
+		if err := r.apply(page.Events); err != nil {
+			return r.unreadable(r.seq+1, err)
+		}
+		r.checkpoint.add(nil, page.Events)
+		if err = ctx.Err(); err == nil && next != nil {
+			page, err = next(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *recovery) apply(events []store.Record) (err error) {
+	defer catch(&err)
+	for _, record := range events {
+		if record.Seq != r.seq+1 {
+			return fmt.Errorf("gap in the journal: expected %d, got %d", r.seq+1, record.Seq)
+		}
+		event, err := r.model.decodeEvent(record)
+		if err != nil {
+			return err
+		}
+		r.model.Apply(r.state, event)
+		r.seq++
+	}
+	return nil
+}
+
+func (r *recovery) unreadable(seq int64, err error) error {
+	if codecwait.Is(err) { // nothing is wrong with the record
+		return fmt.Errorf("read record %d: %w", seq, err)
+	}
+	return &RecoveryError{Type: r.model.Name, ID: r.from.entity, Seq: seq, Err: err}
+}

@@ -1,0 +1,71 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/store"
+)
+
+// MergeWrite adds a later write of an entity to an earlier one.
+func MergeWrite(earlier *store.Write, later store.Write) {
+	earlier.Events = append(earlier.Events, later.Events...)
+	earlier.Results = append(earlier.Results, later.Results...)
+	earlier.Mail.Merge(later.Mail)
+	earlier.Entries = mergeEntries(earlier.Entries, later.Entries)
+	earlier.Prune = max(earlier.Prune, later.Prune)
+	earlier.Snapshot = cmp.Or(later.Snapshot, earlier.Snapshot)
+}
+
+// WriteSize returns what a command's write counts for in a batch, without its reply.
+func WriteSize(w *store.Write) int {
+	bytes := rowCost
+	if w.Snapshot != nil {
+		bytes += len(w.Snapshot.Data)
+	}
+	for i := range w.Events {
+		bytes += rowCost + len(w.Events[i].Data)
+	}
+	for i := range w.Mail.Outbox {
+		bytes += inbox.Size(&w.Mail.Outbox[i])
+	}
+	return bytes + entryBytes(w.Entries)
+}
+
+// resultIn returns the zero Result if w has none with the key.
+func resultIn(w *store.Write, key string) store.Result {
+	for _, r := range w.Results {
+		if r.Key == key {
+			return r
+		}
+	}
+	return store.Result{}
+}
+
+// mergeEntries changes the index entries of earlier commands to include those of a later one.
+func mergeEntries(earlier, later []store.IndexEntries) []store.IndexEntries {
+	for _, e := range later {
+		i := slices.IndexFunc(earlier, func(old store.IndexEntries) bool { return old.Index == e.Index })
+		switch {
+		case i < 0:
+			earlier = append(earlier, e)
+		case e.ValueOnly:
+			earlier[i].Value = e.Value
+		default:
+			earlier[i] = e
+		}
+	}
+	return earlier
+}
+
+// entryBytes returns what index entries count for in a batch.
+func entryBytes(entries []store.IndexEntries) (bytes int) {
+	for _, e := range entries {
+		bytes += rowCost + len(e.Value)
+		for _, key := range e.Keys {
+			bytes += rowCost + len(key) + len(e.Value)
+		}
+	}
+	return bytes
+}

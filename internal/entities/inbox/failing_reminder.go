@@ -1,0 +1,75 @@
+package inbox
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/storage/outage"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A failingReminder is the reminder of a type that has failed last on this node, among those that have been
+// failing for a while. A scan does not count it, because it is not due between its attempts.
+type failingReminder struct{ last atomic.Pointer[store.Message] }
+
+// note takes a reminder that is postponed until due.
+func (f *failingReminder) note(m store.Message, cause string, due int64) {
+	if now()-dueSince(&m) >= longestRetry.Microseconds() {
+		m.Error = note{scheduled: Scheduled(&m), text: cause}.String()
+		m.Due, m.Data = due, nil
+		f.last.Store(&m)
+	}
+}
+
+// forget takes a message that has succeeded or is given up.
+func (f *failingReminder) forget(m *store.Message) {
+	if last := f.last.Load(); last != nil && last.Entity == m.Entity && last.Reminder == m.Reminder {
+		f.last.CompareAndSwap(last, nil)
+	}
+}
+
+// ReminderWaits reports at most one failing reminder of each type. One that was cancelled, or whose entity has moved, goes
+// within a minute. s may be nil.
+func (s *Service) ReminderWaits() (all []troupe.Wait) {
+	if s == nil {
+		return nil
+	}
+	for _, q := range s.queues.Range {
+		if m := q.(*Queue).reminder.last.Load(); m != nil && now() < m.Due+longestRetry.Microseconds() {
+			all = append(all, reminderWait(m))
+		}
+	}
+	slices.SortFunc(all, func(a, b troupe.Wait) int { return strings.Compare(a.Why, b.Why) })
+	return all
+}
+
+// ReminderWaitsOf reads the first few reminders of an entity that are being retried. s may be nil.
+func (s *Service) ReminderWaitsOf(ctx context.Context, typ, entity string) (all []troupe.Wait) {
+	const atMost = 5
+	if s == nil {
+		return nil
+	}
+	pages, err := s.db.Receive(ctx, store.Ring{Cluster: s.cluster, Type: typ}, []string{entity}, time.Now().Add(2*longestRetry).UnixMicro())
+	if err != nil { // /why reports an outage of the store
+		return nil
+	}
+	for _, m := range pages[0].Messages {
+		if m.Reminder != "" && m.Attempts > 0 && len(all) < atMost {
+			all = append(all, reminderWait(&m))
+		}
+	}
+	return all
+}
+
+func reminderWait(m *store.Message) troupe.Wait {
+	return troupe.Wait{
+		What: outage.WaitInbox, Since: time.UnixMicro(dueSince(m)),
+		Why: fmt.Sprintf("the reminder %.80q of %.80q, of type %q, has failed %d times and is being retried: %.300q", m.Reminder, m.Entity, m.Type, m.Attempts, LastError(m)),
+		Act: "mend the cause, or give it up with: troupe reminders cancel TYPE ID NAME",
+	}
+}

@@ -1,0 +1,254 @@
+package inbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/batch"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Host gives messages to the entities of one type.
+type Host interface {
+	// Locate is shard.Local.Locate.
+	Locate(id string) (troupe.ID, error)
+	// Offer sets d.Next, decodes the message and reports whether its entity took it, with d as its
+	// receipt. An error counts as a failed attempt.
+	Offer(d *Delivery) (bool, error)
+	// Check returns the error that Offer would, such as an *UndeclaredError.
+	Check(m *store.Message) error
+	// Name returns the method or type of a message, or "" if it cannot be decoded.
+	Name(m *store.Message) string
+	// Declares reports whether this node has the named method or message type.
+	Declares(name string) bool
+}
+
+// Limits are the settings of a type. See deliver.Type.
+type Limits struct {
+	Backlog, Attempts int
+	RollOut, RetryFor time.Duration
+
+	outage time.Duration // RetryFor for a handler that reports an outage
+}
+
+const (
+	defaultBacklog  = 10_000
+	defaultAttempts = 10
+	defaultRollOut  = 15 * time.Minute
+	defaultOutage   = 24 * time.Hour
+	maxBacklogBytes = 256 << 20 // of one entity
+	maxTypeBacklog  = 1_000_000
+	defaultTimeout  = 30 * time.Second
+	replyPoll       = time.Second
+	rowCost         = 200 // bytes that a message counts for, besides its variable fields
+)
+
+// Size returns the bytes that a message counts for in a batch.
+func Size(m *store.Message) int {
+	return rowCost + len(m.Entity) + len(m.Key) + len(m.Reminder) + len(m.Metadata) + len(m.Data)
+}
+
+// A Queue sends messages to the entities of one type.
+type Queue struct {
+	service    *Service
+	ring       store.Ring
+	host       Host
+	limits     Limits
+	dispatcher dispatcher
+	reminder   failingReminder
+	taker      atomic.Pointer[Taker]
+
+	sends   batch.Queue[*send]
+	writers writerPool
+	polls   batch.Queue[*poll]
+}
+
+type send struct {
+	message store.Message
+	err     error
+}
+
+// A poll looks for a stored reply.
+type poll struct {
+	id    store.CommandID
+	found store.Result
+}
+
+func newQueue(s *Service, typ string, host Host, l Limits) *Queue {
+	q := &Queue{
+		service: s, ring: store.Ring{Cluster: s.cluster, Type: typ}, host: host,
+		limits: l.withDefaults(),
+	}
+	q.sends.Run, q.polls.Run = q.store, q.readReplies
+	q.sends.Overlap = batch.OverlapFor(s.db)
+	q.sends.Ordered = func(a, b *send) bool { return a.message.Entity == b.message.Entity }
+	q.dispatcher.init(q)
+	return q
+}
+
+func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, defaultTimeout)
+}
+
+// Send returns once m is stored. After an error it is not, unless that is a store.ErrUnknown.
+func (q *Queue) Send(ctx context.Context, name string, m store.Message) error {
+	return q.sendBy(ctx, name, m, q.add)
+}
+
+// sendBy passes m to add, within the interceptors and after validating it.
+func (q *Queue) sendBy(ctx context.Context, name string, m store.Message, add func(context.Context, store.Message) error) error {
+	outcome := actor.NotHandled
+	err := q.service.Intercept(ctx, name, m, func(m store.Message) error {
+		err := q.admit(ctx, &m)
+		if err == nil {
+			err = add(ctx, m)
+		}
+		if err == nil || errors.Is(err, store.ErrUnknown) {
+			outcome = actor.Unknown
+		}
+		return err
+	})
+	if err != nil && outcome == actor.Unknown && !errors.Is(err, store.ErrUnknown) { // an interceptor failed afterwards
+		err = fmt.Errorf("%w: %w", store.ErrUnknown, err)
+	}
+	return actor.Fated(err, outcome)
+}
+
+func (q *Queue) admit(ctx context.Context, m *store.Message) error {
+	if err := q.service.Admit(m, false); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("store a message for %s %.80q: %w", m.Type, m.Entity, err)
+	}
+	return nil
+}
+
+// add stores m with the next batch.
+func (q *Queue) add(ctx context.Context, m store.Message) error {
+	ctx, cancel := withDeadline(ctx)
+	defer cancel()
+	one := &send{message: m}
+	ticket := q.sends.Add(one, Size(&m))
+	select {
+	case <-ticket.Done():
+		return one.err
+	case <-ctx.Done():
+	}
+	err := fmt.Errorf("store a message for %s %.80q: %w", m.Type, m.Entity, ctx.Err())
+	if q.sends.Cancel(ticket) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", store.ErrUnknown, err)
+}
+
+func (q *Queue) store(sends []*send) {
+	for len(sends) > 0 {
+		err := q.enqueue(sends)
+		refused, _ := errors.AsType[store.Refusals](err)
+		var rest []*send
+		for i, one := range sends {
+			switch {
+			case err == nil:
+				q.wake(one.message.Entity, one.message.Due, true)
+			case len(refused) == 0:
+				one.err = err
+			case refused[i] != nil:
+				one.err = refused[i]
+			default:
+				rest = append(rest, one)
+			}
+		}
+		sends = rest
+	}
+}
+
+// enqueue repeats one batch until its outcome is known or the node ends.
+func (q *Queue) enqueue(sends []*send) error {
+	s := q.service
+	if s.ctx.Err() != nil {
+		return troupe.ErrEnding
+	}
+	w := q.writers.take()
+	defer q.writers.put(w)
+	b := store.MessageBatch{
+		Ring: q.ring, Writer: w.name, Number: w.batches, Messages: make([]store.Message, len(sends)),
+		Limit: store.Backlog{Messages: q.limits.Backlog, Bytes: maxBacklogBytes},
+	}
+	for i, one := range sends {
+		b.Messages[i] = one.message
+	}
+	for tries := 1; ; tries++ {
+		err := s.request("enqueue", func(ctx context.Context) error { return s.db.Enqueue(ctx, b) })
+		if err == nil || store.Refused(err) || !s.sleep(backoff(tries, 10*time.Millisecond, time.Second)) {
+			return err
+		}
+	}
+}
+
+// wake has an entity's inbox read at due. If another node owns it, forward passes that on.
+func (q *Queue) wake(entity string, due int64, forward bool) {
+	if due != 0 && !q.service.soon(due) {
+		return
+	}
+	if owner, _ := q.host.Locate(entity); owner.IsZero() || owner == q.service.node.ID() {
+		q.dispatcher.wake(entity, max(due, 1), forward)
+	} else if forward {
+		q.service.link.send(owner, frame{Type: q.ring.Type, Entity: []byte(entity), Due: due})
+	}
+}
+
+// Ask sends m and waits for its reply, which normally comes over the link. It also polls the store,
+// in case the owner crashes after its commit.
+func (q *Queue) Ask(ctx context.Context, name string, m store.Message) ([]byte, error) {
+	ctx, cancel := withDeadline(ctx)
+	defer cancel()
+	address, replies := q.service.link.expect()
+	defer q.service.link.forget(address)
+	m.ReplyTo = address
+	if err := q.sendBy(ctx, name, m, q.deliverOrStore); err != nil {
+		return nil, err
+	}
+	if len(replies) > 0 {
+		return decodeReply(<-replies)
+	}
+	tick := time.NewTicker(replyPoll)
+	defer tick.Stop()
+	for {
+		select {
+		case data := <-replies:
+			return decodeReply(data)
+		case <-tick.C:
+			p := &poll{id: store.CommandID{Entity: store.EntityKey(m.Entity), Key: replyPrefix + address}}
+			if q.polls.Do(ctx, p, 0) == nil && p.found.Key != "" {
+				return decodeReply(p.found.Data)
+			}
+		case <-ctx.Done():
+			return nil, fmt.Errorf("ask %s %.80q: %w: %w", m.Type, m.Entity, ErrPending, ctx.Err())
+		case <-q.service.ctx.Done():
+			return nil, fmt.Errorf("ask %s %.80q: %w: %w", m.Type, m.Entity, ErrPending, troupe.ErrEnding)
+		}
+	}
+}
+
+func (q *Queue) readReplies(polls []*poll) {
+	ids := make([]store.CommandID, len(polls))
+	for i, p := range polls {
+		ids[i] = p.id
+	}
+	_ = q.service.request("read replies", func(ctx context.Context) error { // logged; the askers poll again
+		found, err := q.service.db.Results(ctx, q.ring, ids)
+		for i := 0; err == nil && i < len(polls); i++ {
+			polls[i].found = found[i]
+		}
+		return err
+	})
+}

@@ -1,0 +1,272 @@
+// Package inbox moves durable messages from senders to the store, and from the store to entities.
+// Packages deliver and persist are its typed ends.
+//
+// The store is the only queue. Wake-ups, timers and the periodic scan are hints that make an
+// entity's owner read it, so any of them may be lost or repeated. A message takes effect once
+// because the commit that handles it also deletes it, and is refused if it is already gone. An ask
+// to an empty inbox on the same node is stored only if it must wait; see directAsk.
+package inbox
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/storage/ringleases"
+	"github.com/troupe-go/troupe/internal/storage/storeuse"
+	"github.com/troupe-go/troupe/store"
+)
+
+// Errors that package deliver exports.
+const (
+	ErrNoInbox     = actor.Error("deliver: troupe.Config.Store is nil or does not implement store.Inbox")
+	ErrNoReminders = actor.Error("deliver: troupe.Config.Store does not implement store.Reminders")
+	ErrDeadLetter  = actor.Error("deliver: the message became a dead letter")
+	ErrPending     = actor.Error("deliver: the message is stored but has no reply yet")
+)
+
+const storeTimeout = 10 * time.Second
+
+// A Node is what a Service needs of its node. Only a *troupe.Node reaches other nodes.
+type Node interface {
+	ID() troupe.ID
+	Name() string
+	Store() store.Store
+	Log() *slog.Logger
+	Done() <-chan struct{}
+	Component(key any, create func() any) any
+}
+
+// A Service is one node's part in durable messaging. It ends with the node.
+type Service struct {
+	db        store.Inbox
+	reminders store.Reminders       // nil if the store is not one
+	retrier   store.ReminderRetrier // likewise
+	failures  chan struct{}         // a semaphore; see maxFailureWrites
+	cluster   string
+	node      Node
+	observed  *observe.Node
+	ctx       context.Context
+	warnings  *drops.Log
+	drops     drops.Counter[string]
+	queues    sync.Map // type name to *Queue
+	link      link
+	scanner   scanner
+	peers     peers
+	audit     audit
+	returns   returns
+	crashes   crashLog
+	isolation isolation
+	delivered delivered
+	announced atomic.Uint64 // see Cancellations
+	start     func() error
+}
+
+type serviceKey struct{}
+
+// Of returns the node's Service, or nil if its store is not a store.Inbox.
+func Of(n Node) *Service {
+	db, ok := n.Store().(store.Inbox)
+	if !ok {
+		return nil
+	}
+	observed := observe.Of(n)
+	leases := ringleases.Of(n)
+	return n.Component(serviceKey{}, func() any {
+		ctx, cancel := context.WithCancel(context.Background())
+		s := &Service{db: db, cluster: n.Name(), node: n, observed: observed, ctx: ctx, warnings: drops.NewLog(n.Log())}
+		s.link.service, s.scanner.service, s.audit.service, s.peers.link = s, s, s, &s.link
+		s.returns.service = s
+		s.link.node, _ = n.(*troupe.Node)
+		s.reminders, _ = db.(store.Reminders)
+		s.retrier, _ = db.(store.ReminderRetrier)
+		s.failures = make(chan struct{}, maxFailureWrites)
+		s.crashes.service, s.crashes.started, s.crashes.lock = s, now(), make(chan struct{}, 1)
+		s.crashes.losses.Store(new(losses))
+		s.crashes.leases = leases
+		s.isolation.turn = make(chan struct{}, 1)
+		s.start, s.link.start = sync.OnceValue(s.begin), sync.OnceValue(s.link.open)
+		go func() {
+			<-n.Done()
+			cancel()
+		}()
+		return s
+	}).(*Service)
+}
+
+func (s *Service) begin() error {
+	go s.scanner.run()
+	if s.link.node == nil {
+		return nil
+	}
+	if err := s.link.start(); err != nil {
+		return err
+	}
+	s.StartAudit()
+	go func() {
+		for s.sleep(lateAfter) {
+			s.crashes.observeLosses()                                                                                       // so that an old loss does not make the next message late
+			_ = s.request("delete the crash marker", func(ctx context.Context) error { return s.crashes.tidy(ctx, false) }) // logged
+		}
+	}()
+	return s.link.node.AfterHandoff("inbox", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, lateAfter/2)
+		defer cancel()
+		_ = s.crashes.tidy(ctx, true) // must not fail the leave: a leftover marker only counts as one crash
+		return nil
+	})
+}
+
+// Open starts to deliver the messages of an entity type. A second call returns the same Queue.
+func (s *Service) Open(typ string, host Host, limits Limits) (*Queue, error) {
+	if err := storeuse.Of(s.node).Need(); err != nil {
+		return nil, err
+	}
+	if err := s.start(); err != nil {
+		return nil, err
+	}
+	q, _ := s.queues.LoadOrStore(typ, newQueue(s, typ, host, limits))
+	s.audit.request()
+	return q.(*Queue), nil
+}
+
+func (s *Service) queue(typ string) *Queue {
+	v, _ := s.queues.Load(typ)
+	q, _ := v.(*Queue)
+	return q
+}
+
+// Intercept runs the node's interceptors around send, which gets m with their metadata.
+func (s *Service) Intercept(ctx context.Context, name string, m store.Message, send func(store.Message) error) error {
+	return s.observed.Chain.Send(ctx, intercept.Message{Type: m.Type, ID: m.Entity, Name: name, Durable: true}, func(md observe.Metadata) error {
+		m.Metadata = string(md)
+		return send(m)
+	})
+}
+
+// Admit validates a new message, and refuses it if the last scan found its type's backlog full.
+// The store cannot refuse a message in an outbox, so for those it also checks the recipient.
+func (s *Service) Admit(m *store.Message, outbox bool) error {
+	if err := m.Check(); err != nil {
+		return err
+	}
+	if q := s.queue(m.Type); q != nil {
+		if _, err := q.host.Locate(m.Entity); err != nil {
+			return err
+		}
+	}
+	switch st := s.scanner.last()[m.Type]; {
+	case st == nil || m.Reminder != "":
+	case st.Pending+st.DeadLetters >= maxTypeBacklog:
+		return fmt.Errorf("%w: type %s has %d pending messages and %d dead letters", store.ErrBacklog, m.Type, st.Pending, st.DeadLetters)
+	case outbox && m.Due == 0 && st.full[m.Entity] > 0:
+		return fmt.Errorf("%w: %s %.80q has %d messages", store.ErrBacklog, m.Type, m.Entity, st.full[m.Entity])
+	}
+	return nil
+}
+
+// Committed wakes the recipients of an entity's outbox. The caller must treat the cancelled
+// reminders as uncommitted until it returns.
+func (s *Service) Committed(typ, entity string, mail store.Mail) {
+	s.cancelled(typ, entity, mail.Cancels...)
+	var receipts []store.Message // last, so that none is held back with another message behind it
+	for _, m := range mail.Outbox {
+		switch q := s.queue(m.Type); {
+		case q == nil:
+		case m.Receipt != nil && m.Due == 0:
+			receipts = append(receipts, m)
+		default:
+			q.wake(m.Entity, m.Due, true)
+		}
+	}
+	for _, m := range receipts {
+		s.queue(m.Type).committed(m)
+	}
+}
+
+// Status returns the result of the last scan, by type. The caller must not change it.
+func (s *Service) Status() map[string]*Status { return s.scanner.last() }
+
+// Delivers reports whether this node has opened a type.
+func (s *Service) Delivers(typ string) bool { return s.queue(typ) != nil }
+
+// Outage returns nil unless the last scan failed. s may be nil.
+func (s *Service) Outage() *Outage {
+	if s == nil {
+		return nil
+	}
+	return s.scanner.outage.Load()
+}
+
+// Drops counts the wake-ups and replies that were left to polling.
+func (s *Service) Drops() map[string]uint64 { return s.drops.Read() }
+
+// request makes one call to the store.
+func (s *Service) request(what string, f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(s.ctx, storeTimeout)
+	defer cancel()
+	err := f(ctx)
+	if err != nil && !store.Refused(err) && s.ctx.Err() == nil {
+		s.observed.StoreErrors.Add(1)
+		s.warnings.Warn("inbox request failed; retrying", what, slog.Any("error", err))
+	}
+	return err
+}
+
+// writeFailure is request for a write that follows a failed delivery.
+func (s *Service) writeFailure(what string, f func(context.Context) error) error {
+	select {
+	case s.failures <- struct{}{}:
+		defer func() { <-s.failures }()
+		return s.request(what, f)
+	case <-time.After(longestRetry):
+		return fmt.Errorf("%s, behind those of other entities: %w", what, context.DeadlineExceeded)
+	}
+}
+
+func (s *Service) recordFailure(m store.Message, dead bool, next int64) error {
+	return s.writeFailure("record a failure", func(ctx context.Context) error { return s.db.RecordFailure(ctx, s.cluster, m, dead, next) })
+}
+
+// Name is Host.Name. It returns "" if the message's type is not open on this node. s may be nil.
+func (s *Service) Name(m *store.Message) string {
+	if s == nil || s.queue(m.Type) == nil {
+		return ""
+	}
+	return s.queue(m.Type).host.Name(m)
+}
+
+func (s *Service) sleep(d time.Duration) (running bool) { return pace.Sleep(s.node, d, s.ctx.Done()) }
+
+// soon reports whether a time is close enough to need a timer. An idle sandbox hardly scans.
+func (s *Service) soon(due int64) bool {
+	ahead := lookahead
+	if _, idles := s.node.(pace.Idler); idles {
+		ahead = 100 * 365 * 24 * time.Hour
+	}
+	return due <= now()+ahead.Microseconds()
+}
+
+// backoff doubles first for each try after the first, up to limit.
+func backoff(tries int, first, limit time.Duration) time.Duration {
+	return min(first<<min(max(tries-1, 0), 20), limit)
+}
+
+func now() int64 { return time.Now().UnixMicro() }
+
+// earliest returns the earlier of two times, where 0 means never.
+func earliest(a, b int64) int64 {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
+}

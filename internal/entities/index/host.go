@@ -1,0 +1,113 @@
+package index
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Host has the indexes of one durable type on one node. The type may declare none.
+type Host struct {
+	Guard    *Guard
+	Commands *Commands // nil without a declared index
+
+	node    engine.Node
+	readers []*Reader
+	stop    context.CancelFunc
+}
+
+// NewHost does no I/O.
+func NewHost(n engine.Node, typ string, declared []*Definition) (*Host, error) {
+	ring := store.Ring{Cluster: n.Name(), Type: typ}
+	records := newCatalog(n.Store(), ring)
+	h := &Host{node: n, Guard: &Guard{catalog: records, declared: declared, turn: make(chan struct{}, 1)}}
+	db, indexes := n.Store().(store.Indexer)
+	if len(declared) == 0 {
+		h.Guard.cannotRemove = !indexes
+		return h, nil
+	}
+	if !indexes {
+		return nil, fmt.Errorf("%v: the store has no indexes: %w", declared[0], inbox.WithRemedy(errors.ErrUnsupported))
+	}
+	h.Commands = newCommands(db, ring, declared)
+	for _, d := range declared {
+		b := &builder{of: d, catalog: records, log: n.Log(), woken: make(signal, 1), moved: make(signal, 1)}
+		b.pass = pass{db: db, store: n.Store(), ring: ring, index: d.Name}
+		b.publish(observation{progress: progress{Since: time.Now()}})
+		h.readers = append(h.readers, &Reader{d, db, ring, b})
+	}
+	return h, nil
+}
+
+// Start runs the builders until the node ends, or a sandbox declares the type again. region is nil in a sandbox.
+func (h *Host) Start(in components, region shard.Region, rewrite Rewriter) {
+	ctx, cancel := context.WithCancel(context.Background())
+	h.stop = cancel
+	nodes := alone()
+	if n, ok := h.node.(*troupe.Node); ok && len(h.readers) > 0 {
+		nodes = follow(n, region, h.wake)
+	}
+	for _, r := range h.readers {
+		r.builder.members, r.builder.pass.rewrite = nodes, rewrite
+	}
+	earlier, replaced := hostsOf(in).Swap(h.Guard.catalog.tenure.Shard.ID, h)
+	if replaced {
+		earlier.(*Host).stop()
+	}
+	if len(h.readers) == 0 {
+		return
+	}
+	for _, r := range h.readers {
+		observe.Of(h.node).Reporters.Add(r.builder.waits)
+		go r.builder.run(ctx)
+	}
+	go func() {
+		<-h.node.Done()
+		cancel()
+	}()
+}
+
+func (h *Host) wake() {
+	for _, r := range h.readers {
+		r.builder.moved.send()
+	}
+}
+
+// Reader returns nil unless the host, which may be nil, declares the index.
+func (h *Host) Reader(name string) *Reader {
+	if h == nil {
+		return nil
+	}
+	for _, r := range h.readers {
+		if r.Name == name {
+			return r
+		}
+	}
+	return nil
+}
+
+// components has the signature of troupe.Node.Component.
+type components = func(key any, create func() any) any
+
+type hostsKey struct{}
+
+// hostsOf maps the name of a type to its *Host.
+func hostsOf(in components) *sync.Map {
+	return in(hostsKey{}, func() any { return new(sync.Map) }).(*sync.Map)
+}
+
+// HostOf returns nil unless the node has joined the type.
+func HostOf(in components, typ string) *Host {
+	found, _ := hostsOf(in).Load(typ)
+	h, _ := found.(*Host)
+	return h
+}

@@ -1,0 +1,208 @@
+// Package seal supports codecs that encrypt. Their bytes change with a random nonce or a new key, and so cannot
+// be compared.
+//
+// Values are compared by a digest instead. A digest that is stored is encrypted with the same codec, because
+// it would otherwise confirm a guess of the value.
+package seal
+
+import (
+	"bytes"
+	"encoding/base64"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A Sealer encrypts bytes with an application's codec. It is nil for the built-in codecs.
+type Sealer struct {
+	name    string
+	bytes   *erased.Codec
+	known   atomic.Bool
+	form    atomic.Uint32
+	unfit   atomic.Bool // it is random, but refuses bytes
+	warning sync.Once
+}
+
+// New accepts nil.
+func New(c wire.Codec) *Sealer {
+	if c == nil || c == wire.CBOR || c == wire.JSON {
+		return nil
+	}
+	encoding, err := erased.NewCodec[[]byte]("sealed", c)
+	if err != nil {
+		return nil
+	}
+	return &Sealer{name: c.Name(), bytes: encoding}
+}
+
+// Name returns that of the codec.
+func (s *Sealer) Name() string { return s.name }
+
+// probes is how often a codec must refuse bytes and accept another value in turn, before that is taken for its
+// design and not for an outage.
+const probes = 10
+
+// A Form is what a codec makes of a value.
+type Form uint32
+
+// The forms.
+const (
+	Clear         Form = iota // its bytes can be read, or it refuses a []byte
+	Deterministic             // it encrypts, and gives the same bytes until its key changes
+	Random                    // it gives other bytes each time
+)
+
+// probe fills whole groups of base64.
+const probe = "a text that a codec hides if it encrypts.."
+
+func formOf(first, second []byte) Form {
+	shows := func(text string) bool { return bytes.Contains(first, []byte(text)) }
+	switch {
+	case !bytes.Equal(first, second):
+		return Random
+	case shows(probe) || shows(base64.StdEncoding.EncodeToString([]byte(probe))):
+		return Clear
+	}
+	return Deterministic
+}
+
+// Form finds out whether the codec encrypts. encode gives it a value of the application, always the same. After an
+// error the answer is not known: the codec may lack its key for now.
+func (s *Sealer) Form(encode func() ([]byte, error)) (Form, error) {
+	if s == nil {
+		return Clear, nil
+	}
+	if s.known.Load() {
+		return Form(s.form.Load()), nil
+	}
+	encodings := map[string]bool{}
+	for range probes {
+		first, err := s.Seal([]byte(probe))
+		second, again := s.Seal([]byte(probe))
+		err = errors.Join(err, again)
+		if err == nil {
+			s.form.Store(uint32(formOf(first, second)))
+			break
+		} else if codecwait.Is(err) {
+			return Clear, err
+		}
+		data, err := encode()
+		if err != nil {
+			return Clear, err
+		}
+		encodings[string(data)] = true
+	}
+	s.unfit.Store(len(encodings) == probes)
+	s.known.Store(true)
+	return Form(s.form.Load()), nil
+}
+
+// FormFor is Form with an encoded value of the application.
+func (s *Sealer) FormFor(t erased.Type, c *erased.Codec, data []byte) (Form, error) {
+	return s.Form(func() ([]byte, error) { return Recode(t, c, c, data) })
+}
+
+// Recode decodes a value and encodes it again.
+func Recode(t erased.Type, from, to *erased.Codec, data []byte) ([]byte, error) {
+	value := t.New()
+	_, err := from.Decode(data, value)
+	if err != nil {
+		return nil, err
+	}
+	return to.Append(nil, value)
+}
+
+// An Encoding is a value in a built-in codec.
+type Encoding struct {
+	Data   []byte
+	Fields *structure.Schema
+}
+
+// Plain returns what the built-in codecs make of a value. Its only error is that the codec is unavailable.
+func Plain(t erased.Type, c *erased.Codec, data []byte) (all []Encoding, _ error) {
+	for _, builtIn := range []wire.Codec{wire.CBOR, wire.JSON} {
+		to, err := t.NewCodec("plain", builtIn)
+		if err != nil {
+			continue
+		}
+		plain, err := Recode(t, c, to, data)
+		if codecwait.Is(err) {
+			return nil, err
+		} else if err == nil {
+			all = append(all, Encoding{plain, to.Fields()})
+		}
+	}
+	return all, nil
+}
+
+// WarnIfUnfit logs once that [Sealer.Form] has found a random codec that refuses bytes. That is no error,
+// because released programs may have one.
+func (s *Sealer) WarnIfUnfit(log *slog.Logger, typ string) {
+	if s == nil || !s.unfit.Load() {
+		return
+	}
+	s.warning.Do(func() {
+		log.Warn("the codec has a random nonce and refuses a []byte, so retries are refused and signal values are not encrypted",
+			slog.String("type", typ), slog.String("codec", s.name), slog.String("advice", "let Append accept a []byte, and Decode a *[]byte"))
+	})
+}
+
+// Seal encrypts.
+func (s *Sealer) Seal(plain []byte) ([]byte, error) { return s.bytes.Append(nil, &plain) }
+
+// Open decrypts.
+func (s *Sealer) Open(sealed []byte) (plain []byte, err error) {
+	if s == nil {
+		return nil, errNoCodec
+	}
+	_, err = s.bytes.Decode(sealed, &plain)
+	return plain, err
+}
+
+// A Comparer implements persist.Comparer.
+type Comparer struct {
+	Sealer *Sealer
+	Names  []string // of the method: its own, and then its aliases
+	Digest func() ([]byte, error)
+	// Clear means that the codec does not encrypt. It needs no fingerprints, and may still read its earlier ones.
+	Clear bool
+}
+
+// Fingerprint returns the encrypted digest and name, or nil.
+func (c Comparer) Fingerprint() ([]byte, error) {
+	if c.Clear {
+		return nil, nil
+	}
+	digest, err := c.Digest()
+	if err != nil {
+		return nil, err
+	}
+	return c.Sealer.Seal(append(digest, c.Names[0]...))
+}
+
+// Matches reports whether a fingerprint is that of the same call.
+func (c Comparer) Matches(fingerprint []byte) (bool, error) {
+	digest, err := c.Digest()
+	if err != nil {
+		return false, err
+	}
+	plain, err := c.Sealer.Open(fingerprint)
+	name, same := bytes.CutPrefix(plain, digest)
+	return same && slices.Contains(c.Names, string(name)), err
+}
+
+// A Digester is a state whose methods' arguments have encrypted parts, although its own codec is built in.
+type Digester interface {
+	// Comparer returns the zero Comparer for a call whose bytes can be compared. arg decodes the argument,
+	// and returns a pointer.
+	Comparer(components func(any, func() any) any, typ, method string, arg func() (any, error)) Comparer
+}
+
+var errNoCodec = errors.New("the value is encrypted, and the declaration no longer has its codec")

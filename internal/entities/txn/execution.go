@@ -1,0 +1,247 @@
+package txn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// An Execution is one run of a transaction's method.
+type Execution struct {
+	Scope *Scope
+
+	of     *Transaction
+	id     string
+	own    *Lock
+	limit  time.Time
+	ctx    context.Context // ends at limit, or with the method
+	cancel context.CancelFunc
+
+	mu        sync.Mutex
+	writes    map[Key]*store.Write
+	changes   int           // calls that have had an effect
+	waited    time.Duration // for locks, since the clock has started
+	awaited   Key           // of the innermost call in progress, for reports
+	failure   *setback
+	rejection error // fails the transaction even if its method handles it
+	closed    bool  // the method has returned, so only the initiator uses these fields
+	released  bool
+}
+
+// startClock begins the execution's time, unless that has happened. Until then it keeps no other entity waiting.
+func (x *Execution) startClock() {
+	if x.ctx != nil {
+		return
+	}
+	if own := time.Now().Add(maxDuration); own.Before(x.limit) {
+		x.limit = own
+	}
+	x.ctx, x.cancel = context.WithDeadline(context.Background(), x.limit)
+}
+
+// fail keeps the first setback. s may be nil.
+func (x *Execution) fail(s *setback) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.failure = cmp.Or(x.failure, s)
+}
+
+// Locked reports whether the method can run.
+func (x *Execution) Locked() bool { return x.failure == nil }
+
+// prepare returns the question for a call, or for a lock if c is nil. It returns a reply instead if none may be asked.
+func (x *Execution) prepare(k Key, owner troupe.ID, c *Call) (q question, refused *reply) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	switch {
+	case x.closed || x.failure != nil:
+		return q, &reply{Setback: cmp.Or(x.failure, &setback{failTemporarily, k, "the execution has ended"})}
+	case c != nil && x.writes[k] == nil && len(x.writes)+1 == maxEntities:
+		x.rejection = fmt.Errorf("%w: a transaction has at most %d entities", engine.ErrTooLarge, maxEntities)
+		return q, &reply{Error: wire.AppendError(nil, x.rejection)}
+	case c != nil && x.writes[k] == nil:
+		x.writes[k] = new(store.Write)
+	}
+	t, r := x.of, &request{Execution: x.id, Key: k, Call: c}
+	needed, inOrder := t.plan.Take(k)
+	if needed {
+		t.owners[k] = owner
+		r.Lock = &lockRequest{t.name, time.Until(x.limit), inOrder, t.service.obstacles.lasting(k)}
+	}
+	return question{to: t.owners[k], execution: x.id, about: k, frame: frame{Request: r}}, nil
+}
+
+// call makes a call of the initiator or of a participant.
+func (x *Execution) call(ctx context.Context, k Key, owner troupe.ID, c *Call) *reply {
+	q, refused := x.prepare(k, owner, c)
+	if refused != nil {
+		return refused
+	}
+	ctx, cancel := context.WithDeadline(ctx, x.limit)
+	defer cancel()
+	q.done = ctx.Done()
+	x.mu.Lock()
+	before, outer := x.changes, x.awaited
+	x.awaited = k
+	x.mu.Unlock()
+	r := x.of.service.link.ask(q)
+	x.mu.Lock()
+	x.awaited = outer
+	x.mu.Unlock()
+	if r == nil || r.Setback == nil && r.Write == nil {
+		r = refusal(failTemporarily, k, "its call has not returned in time")
+	}
+	x.record(k, r, before)
+	return &reply{Setback: r.Setback, Data: r.Data, Error: r.Error}
+}
+
+// record takes a participant's reply. changes is the count from before its call.
+func (x *Execution) record(k Key, r *reply, changes int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.closed {
+		return
+	}
+	x.waited += r.Waited
+	x.failure = cmp.Or(x.failure, r.Setback)
+	if r.Setback != nil {
+		return
+	}
+	w := x.writes[k]
+	if w.Entity == "" {
+		w.Tenure, w.Entity, w.After = r.Write.Tenure, r.Write.Entity, r.Write.After
+	}
+	engine.MergeWrite(w, *r.Write)
+	if size := engine.WriteSize(w); size > maxBytes {
+		x.failure = &setback{rejectAsTooLarge, k, fmt.Sprintf("writes of %d bytes, limit %d", size, maxBytes)}
+	}
+	if r.Error != nil && x.changes > changes { // only its own changes are undone, and not those of its calls
+		x.rejection = cmp.Or(x.rejection, wire.DecodeError(r.Error))
+	}
+	if r.Changed {
+		x.changes++
+	}
+}
+
+// Conclude follows the method, and tells its command how to go on. It returns the command's error.
+func (x *Execution) Conclude(command *engine.Tx, err error) error {
+	x.fail(x.Scope.close())
+	x.close()
+	late := !time.Now().Before(x.limit)
+	switch unexplained := x.failure == nil || x.failure.Remedy == failTemporarily; {
+	case late && unexplained && x.waited > maxLockWait:
+		x.failure = &setback{giveWay, x.of.own, "it has spent its time waiting for locks"}
+	case late && x.failure == nil:
+		x.failure = &setback{failTemporarily, x.of.own, fmt.Sprintf("it has run for over %v, or beyond its caller's deadline", maxDuration)}
+	}
+	if x.failure != nil {
+		return x.retreat(command)
+	}
+	if len(x.writes) > 0 {
+		command.Join(x)
+	}
+	return cmp.Or(err, x.rejection)
+}
+
+func (x *Execution) close() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.closed = true
+}
+
+func (x *Execution) retreat(command *engine.Tx) error {
+	x.releaseOthers(engine.Outcome{Verdict: engine.Aborted}, nil)
+	switch x.failure.Remedy {
+	case runAgain:
+		x.of.meter.LockRefusals.Add(1)
+		command.Again()
+	case giveWay:
+		return x.yield()
+	case awaitDeployment:
+		return fmt.Errorf("%w: %w", x.yield(), inbox.ErrUndeclared)
+	case rejectAsTooLarge:
+		return fmt.Errorf("%w: %v", engine.ErrTooLarge, x.failure)
+	case failTemporarily:
+	}
+	return x.failure.temporary()
+}
+
+// yield records that the transaction gives way, and returns its error.
+func (x *Execution) yield() error {
+	x.of.meter.Yields.Add(1)
+	x.of.service.obstacles.note(x.failure.About, x.of.name, x.failure)
+	x.of.service.yielding.note(x.of.own, x.of.name, x.failure)
+	return engine.Portable(fmt.Errorf("%w at %v", inbox.ErrGaveWay, x.failure), true)
+}
+
+// Commit implements [engine.Transaction].
+func (x *Execution) Commit(own store.Write, keep bool, send engine.Sender) (outcome engine.Outcome, rejection error) {
+	g := new(group)
+	g.add(x.id, x.of.own, own, true)
+	for k, w := range x.writes {
+		g.add(x.id, k, *w, keep)
+	}
+	var err error
+	outcome.Verdict, rejection = engine.Aborted, g.check()
+	if rejection == nil {
+		outcome, err = send(g.writes)
+		rejection = g.refuse(err)
+	}
+	if rejection != nil && keep {
+		return outcome, rejection
+	}
+	x.of.aborted = cmp.Or(rejection, err)
+	if outcome.Verdict == engine.Committed {
+		x.of.service.obstacles.clear(g.keys)
+		x.of.service.yielding.clear(g.keys[:1])
+	}
+	others := outcome
+	if !keep {
+		others.Verdict = engine.Aborted
+	}
+	x.releaseOthers(others, g.refused)
+	return withRefusal(outcome, g.refused[x.of.own]), nil
+}
+
+// withRefusal adds the error of an entity's own write, which may be nil.
+func withRefusal(o engine.Outcome, err error) engine.Outcome {
+	if err != nil && !errors.Is(err, store.ErrAborted) {
+		o.Verdict = engine.Refused
+	}
+	return o
+}
+
+func (x *Execution) releaseOthers(o engine.Outcome, refused map[Key]error) {
+	if x.released {
+		return
+	}
+	x.released, o.Execution = true, x.id
+	link := x.of.service.link
+	for _, k := range x.of.plan.Held() {
+		if owner := x.of.owners[k]; k != x.of.own && link.unavailable(owner) == "" {
+			_ = link.send(owner, x.id, frame{End: &end{k, withRefusal(o, refused[k])}}) // a participant can find out by itself
+		}
+	}
+}
+
+// Release ends the execution. Unless it was committed, it has no effect.
+func (x *Execution) Release() {
+	x.close()
+	x.releaseOthers(engine.Outcome{Verdict: engine.Aborted}, nil)
+	x.of.service.executions.Delete(x.id)
+	if x.own != nil {
+		x.of.service.Locks.release(x.own)
+	}
+	if x.cancel != nil {
+		x.cancel()
+	}
+}

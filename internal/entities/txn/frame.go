@@ -1,0 +1,100 @@
+package txn
+
+import (
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/txn/locks"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Key names an entity.
+type Key = locks.Key
+
+func describe(k Key) string { return k.Type + "/" + printable.ID(k.ID) }
+
+// A Call is an entity.Message within a transaction.
+type Call struct {
+	Method, Key          string
+	Arg, Empties, Caller []byte
+	Callers              []string
+}
+
+// A frame has one of its pointers set. A reply has the number of its request.
+type frame struct {
+	Number  uint64   `cbor:"1,keyasint,omitempty"`
+	Request *request `cbor:"2,keyasint,omitempty"` // from the initiator to a participant
+	Nested  *nested  `cbor:"3,keyasint,omitempty"` // from a participant to the initiator
+	Reply   *reply   `cbor:"4,keyasint,omitempty"`
+	End     *end     `cbor:"5,keyasint,omitempty"`
+}
+
+// A request takes a lock, makes a call under it, or both.
+type request struct {
+	Execution string       `cbor:"1,keyasint"`
+	Key       Key          `cbor:"2,keyasint"`
+	Lock      *lockRequest `cbor:"3,keyasint,omitempty"`
+	Call      *Call        `cbor:"4,keyasint,omitempty"`
+}
+
+type lockRequest struct {
+	Name    string        `cbor:"1,keyasint"` // of the transaction, for reports
+	Within  time.Duration `cbor:"2,keyasint"` // what is left of the execution's time
+	InOrder bool          `cbor:"3,keyasint,omitempty"`
+	Patient bool          `cbor:"4,keyasint,omitempty"`
+}
+
+// A nested is a participant's call. The initiator makes it, because it has all locks and writes.
+type nested struct {
+	Execution string `cbor:"1,keyasint"`
+	Key       Key    `cbor:"2,keyasint"`
+	Owner     int64  `cbor:"3,keyasint"` // the UID of the entity's node
+	Call      Call   `cbor:"4,keyasint"`
+}
+
+type reply struct {
+	Setback *setback      `cbor:"1,keyasint,omitempty"`
+	Data    []byte        `cbor:"2,keyasint,omitempty"`
+	Error   []byte        `cbor:"3,keyasint,omitempty"`
+	Write   *store.Write  `cbor:"4,keyasint,omitempty"`
+	Changed bool          `cbor:"5,keyasint,omitempty"`
+	Waited  time.Duration `cbor:"6,keyasint,omitempty"` // for the lock
+}
+
+type end struct {
+	Key     Key            `cbor:"1,keyasint"`
+	Outcome engine.Outcome `cbor:"2,keyasint"`
+}
+
+// A setback ends an execution, whatever its method does about it.
+type setback struct {
+	Remedy remedy `cbor:"1,keyasint"`
+	About  Key    `cbor:"2,keyasint"`
+	Reason string `cbor:"3,keyasint"`
+}
+
+type remedy uint8
+
+const (
+	failTemporarily remedy = iota
+	runAgain
+	giveWay
+	rejectAsTooLarge
+	awaitDeployment
+)
+
+// An address is where a reply goes.
+type address struct {
+	node   troupe.ID
+	number uint64
+}
+
+// IDs and keys have any bytes, so strings are not sent as text. The options are constants, and valid.
+var (
+	frameEncoder, _ = cbor.EncOptions{String: cbor.StringToByteString}.EncMode()
+	frameDecoder, _ = cbor.DecOptions{ByteStringToString: cbor.ByteStringToStringAllowed}.DecMode()
+)

@@ -1,0 +1,181 @@
+package txn
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"sync"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/transport"
+)
+
+// checkEvery is how often a wait for another node looks whether that is still there.
+const checkEvery = 250 * time.Millisecond
+
+// A link exchanges frames. Those of one execution stay in order, and those to its own node are not encoded.
+type link struct {
+	self    troupe.ID
+	node    *troupe.Node // nil in a sandbox
+	port    func() (*troupe.Port, error)
+	handle  func(from troupe.ID, f frame)
+	dropped *drops.Log
+
+	mu      sync.Mutex
+	last    uint64
+	pending map[uint64]chan<- *reply
+}
+
+// Receive implements troupe.PortHandler.
+func (l *link) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
+	var f frame
+	err := frameDecoder.Unmarshal(payload, &f)
+	if err != nil {
+		l.drop(err)
+		return
+	}
+	l.deliver(from, f)
+}
+
+func (l *link) deliver(from troupe.ID, f frame) {
+	if f.Reply == nil {
+		l.handle(from, f)
+	} else if replies := l.forget(f.Number); replies != nil {
+		replies <- f.Reply
+	}
+}
+
+func (l *link) drop(err error) {
+	l.dropped.Warn("a frame of a transaction was dropped", "transaction", "error", err)
+}
+
+func (l *link) send(to troupe.ID, execution string, f frame) error {
+	if to == l.self {
+		l.deliver(to, f)
+		return nil
+	}
+	port, err := l.port()
+	if err != nil {
+		return err
+	}
+	data, err := frameEncoder.Marshal(f)
+	if err == nil {
+		err = port.Send(to, port.Lane(crc32.ChecksumIEEE([]byte(execution))), data)
+	}
+	if err != nil {
+		l.drop(err)
+	}
+	return err
+}
+
+// answer sends a reply, or else the reason why it cannot.
+func (l *link) answer(to address, execution string, about Key, r *reply) {
+	err := l.send(to.node, execution, frame{Number: to.number, Reply: r})
+	if err != nil {
+		_ = l.send(to.node, execution, frame{Number: to.number, Reply: unsent(about, err)}) // the asker has a deadline
+	}
+}
+
+func unsent(about Key, err error) *reply {
+	if errors.Is(err, transport.ErrTooLarge) {
+		return refusal(rejectAsTooLarge, about, err.Error())
+	}
+	return refusal(giveWay, about, err.Error())
+}
+
+func refusal(r remedy, about Key, reason string) *reply {
+	return &reply{Setback: &setback{r, about, reason}}
+}
+
+// A question is a frame that needs a reply.
+type question struct {
+	to        troupe.ID
+	execution string
+	about     Key
+	frame     frame
+	done      <-chan struct{}
+	interrupt <-chan struct{} // may be nil
+	meanwhile func()          // called after each value of interrupt
+}
+
+// ask returns nil if done was closed first.
+func (l *link) ask(q question) *reply {
+	if reason := l.unavailable(q.to); reason != "" {
+		return refusal(giveWay, q.about, reason)
+	}
+	replies := make(chan *reply, 1)
+	q.frame.Number = l.expect(replies)
+	defer l.forget(q.frame.Number)
+	if err := l.send(q.to, q.execution, q.frame); err != nil {
+		return unsent(q.about, err)
+	}
+	for {
+		select {
+		case r := <-replies:
+			return r
+		case <-q.interrupt:
+			q.meanwhile()
+		case <-q.done:
+			return nil
+		case <-l.nextCheck(q.to):
+			if reason := l.unavailable(q.to); reason != "" {
+				return refusal(giveWay, q.about, reason)
+			}
+		}
+	}
+}
+
+func (l *link) nextCheck(of troupe.ID) <-chan time.Time {
+	if of == l.self {
+		return nil
+	}
+	return time.After(checkEvery)
+}
+
+func (l *link) expect(replies chan<- *reply) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.last++
+	l.pending[l.last] = replies
+	return l.last
+}
+
+func (l *link) forget(number uint64) chan<- *reply {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	replies := l.pending[number]
+	delete(l.pending, number)
+	return replies
+}
+
+// unavailable says why a node cannot take part in a transaction, or returns "".
+func (l *link) unavailable(id troupe.ID) string {
+	if id == l.self {
+		return ""
+	}
+	if id.IsZero() {
+		return "its shard has no owner"
+	}
+	view := l.node.View()
+	m, member := view.Member(id)
+	if !member || m.Status == troupe.Down || slices.Contains(view.Unreachable, id) {
+		return fmt.Sprintf("its node %v is gone or unreachable", id.Address)
+	}
+	return ""
+}
+
+// member returns the node with a UID, or the zero ID.
+func (l *link) member(uid int64) troupe.ID {
+	if uid == l.self.UID || l.node == nil {
+		return l.self
+	}
+	for _, m := range l.node.View().Members {
+		if m.UID == uid {
+			return m.ID
+		}
+	}
+	return troupe.ID{}
+}

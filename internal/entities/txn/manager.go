@@ -1,0 +1,279 @@
+package txn
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/txn/locks"
+	"github.com/troupe-go/troupe/shard"
+)
+
+const (
+	blockedAfter    = 20 * time.Millisecond
+	maxWaitingBytes = 64 << 20 // of the calls in all requests of a node
+	blockedReason   = "its method waits for a call to another entity"
+	busyReason      = "it is starting, or busy with a method or a commit"
+)
+
+// A Host has the entities of one type on one node.
+type Host struct {
+	Locate Locator
+	// Wake has an entity look for its requests. It is shard.Local.Offer.
+	Wake  func(id string, receipt shard.LocalReceipt) bool
+	Meter *observe.Meter
+}
+
+// An Entity is one in memory, on its own goroutine.
+type Entity interface {
+	// Sync activates it if necessary, and waits for its earlier commits and their callbacks. All of that may call other
+	// entities. So it precedes each grant, because only a request can give way.
+	Sync()
+	// Serve returns when the lock can be released.
+	Serve(*Lock)
+}
+
+// A Manager has the locks of a node's entities. Each entity grants its own, between messages.
+type Manager struct {
+	link *link
+
+	mu      sync.Mutex
+	table   locks.Table
+	hosts   map[string]Host
+	pending map[string]*atomic.Int64 // by type: its locks and requests
+	locks   map[lockID]*Lock
+	signals map[Key]chan struct{} // of initiators that wait for lower locks
+	bytes   int
+}
+
+type lockID struct {
+	key       Key
+	execution string
+}
+
+func newManager(l *link) *Manager {
+	return &Manager{link: l, hosts: map[string]Host{}, pending: map[string]*atomic.Int64{}, locks: map[lockID]*Lock{}, signals: map[Key]chan struct{}{}}
+}
+
+// Add returns a number that is 0 while no entity of the type has a request.
+func (m *Manager) Add(typ string, h Host) *atomic.Int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.hosts[typ] = h
+	if m.pending[typ] == nil {
+		m.pending[typ] = new(atomic.Int64)
+	}
+	return m.pending[typ]
+}
+
+func (m *Manager) receive(asker address, r *request) {
+	l, refused := m.admit(asker, r)
+	if refused != nil {
+		m.link.answer(asker, r.Execution, r.Key, refused)
+	} else if r.Lock != nil {
+		l.wake()
+	}
+}
+
+// admit gives a request to its lock, which it queues if it is new.
+func (m *Manager) admit(asker address, r *request) (l *Lock, refused *reply) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l = m.locks[lockID{r.Key, r.Execution}]
+	if l == nil && r.Lock != nil {
+		l, refused = m.enqueue(asker, r)
+	}
+	if refused != nil {
+		return nil, refused
+	}
+	if l == nil || len(l.steps) == cap(l.steps) {
+		return nil, refusal(giveWay, r.Key, "its lock was lost")
+	}
+	l.steps <- step{asker, r.Call}
+	return l, nil
+}
+
+// enqueue adds a lock. The caller holds the mutex.
+func (m *Manager) enqueue(asker address, r *request) (*Lock, *reply) {
+	host, hosted := m.hosts[r.Key.Type]
+	l := newLock(m, host, asker, r)
+	if !hosted || m.bytes+l.bytes > maxWaitingBytes {
+		return nil, refusal(giveWay, r.Key, "its node cannot take the request now")
+	}
+	switch m.table.Request(r.Key, locks.Request{Execution: r.Execution, InOrder: r.Lock.InOrder, Patient: r.Lock.Patient}) {
+	case locks.Busy:
+		return nil, refusal(runAgain, r.Key, "it is locked")
+	case locks.Blocked:
+		return nil, refusal(giveWay, r.Key, blockedReason)
+	case locks.Full:
+		return nil, refusal(giveWay, r.Key, "too many transactions wait for it")
+	case locks.Queued:
+	}
+	m.locks[l.id] = l
+	m.bytes += l.bytes
+	m.pending[r.Key.Type].Add(1)
+	if asker != (address{}) {
+		l.overdue = time.AfterFunc(maxLockWait, func() { m.refuse(l, giveWay, m.holderOf(l.id.key)) })
+	}
+	select {
+	case m.signals[r.Key] <- struct{}{}:
+	default:
+	}
+	return l, nil
+}
+
+func (m *Manager) holderOf(k Key) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if holder, _ := m.table.State(k); holder != "" {
+		return "it is locked by " + m.locks[lockID{k, holder}].name
+	}
+	return busyReason
+}
+
+// isRequest reports whether a lock is still a request.
+func (m *Manager) isRequest(l *Lock) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.locks[l.id] == l && l.granted.IsZero()
+}
+
+// refuse ends a request, unless it has been granted.
+func (m *Manager) refuse(l *Lock, r remedy, reason string) {
+	m.mu.Lock()
+	waiting := m.locks[l.id] == l && l.granted.IsZero()
+	if waiting {
+		m.remove(l)
+	}
+	m.mu.Unlock()
+	if waiting {
+		l.host.Meter.LockWait.Add(time.Since(l.requested))
+		m.link.answer(l.asker, l.id.execution, l.id.key, refusal(r, l.id.key, reason))
+	}
+}
+
+// remove deletes a lock or a request. The caller holds the mutex.
+func (m *Manager) remove(l *Lock) {
+	m.table.Release(l.id.key, l.id.execution)
+	delete(m.locks, l.id)
+	m.bytes -= l.bytes
+	m.pending[l.id.key.Type].Add(-1)
+	if l.overdue != nil {
+		l.overdue.Stop()
+	}
+}
+
+func (m *Manager) release(l *Lock) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.remove(l)
+}
+
+func (m *Manager) end(e *end) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch l := m.locks[lockID{e.Key, e.Outcome.Execution}]; {
+	case l == nil:
+	case l.granted.IsZero():
+		m.remove(l)
+	case len(l.outcome) == 0:
+		l.outcome <- e.Outcome
+	}
+}
+
+// grant returns nil if there is no request, or if an earlier incarnation still has the lock.
+func (m *Manager) grant(k Key) *Lock {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l := m.locks[lockID{k, m.table.Grant(k)}]
+	if l != nil {
+		l.granted = time.Now()
+		l.host.Meter.LockWait.Add(l.granted.Sub(l.requested))
+	}
+	return l
+}
+
+// waiting returns the number of an entity's requests.
+func (m *Manager) waiting(k Key) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, waiting := m.table.State(k)
+	return waiting
+}
+
+// Serve grants an entity's lock to each request that is waiting now.
+func (m *Manager) Serve(k Key, e Entity) { m.serveUntil(k, nil, e) }
+
+// serveUntil is Serve that stops at the entity's own request, and reports whether it has granted that.
+func (m *Manager) serveUntil(k Key, own *Lock, e Entity) (granted bool) {
+	for range m.waiting(k) {
+		e.Sync()
+		l := m.grant(k)
+		if l == nil || l == own {
+			return l != nil
+		}
+		func() {
+			defer m.release(l)
+			e.Serve(l)
+		}()
+	}
+	return false
+}
+
+// watch returns a channel that has a value at first, and after each new request for an entity.
+func (m *Manager) watch(k Key) (requests <-chan struct{}, stop func()) {
+	signal := make(chan struct{}, 1)
+	signal <- struct{}{}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.signals[k] = signal
+	return signal, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.signals, k)
+	}
+}
+
+// Calling notes that a plain method of an entity waits for another entity, until returned is called. That one may be
+// in a transaction that needs this entity, so after a moment the transaction must give way.
+func (m *Manager) Calling(k Key) (returned func()) {
+	blocked := make(chan struct{})
+	timer := time.AfterFunc(blockedAfter, func() {
+		defer close(blocked)
+		for _, l := range m.block(k) {
+			m.refuse(l, giveWay, blockedReason)
+		}
+	})
+	return func() {
+		if timer.Stop() {
+			return
+		}
+		<-blocked
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.table.Unblock(k)
+	}
+}
+
+func (m *Manager) block(k Key) (refused []*Lock) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, execution := range m.table.Block(k) {
+		refused = append(refused, m.locks[lockID{k, execution}])
+	}
+	return refused
+}
+
+// oldLocks returns the locks that are worth a report, oldest first.
+func (m *Manager) oldLocks() []*Lock {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	held := slices.DeleteFunc(slices.Collect(maps.Values(m.locks)), func(l *Lock) bool {
+		return l.granted.IsZero() || time.Since(l.granted) < reportAfter
+	})
+	slices.SortFunc(held, func(a, b *Lock) int { return a.granted.Compare(b.granted) })
+	return held
+}

@@ -1,0 +1,101 @@
+// Package txn runs the transactions of package entity. Locks are only in memory. The initiator collects the
+// writes of all participants, and the store commits them together; see ADR 55.
+package txn
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+)
+
+// The limits of an execution.
+const (
+	maxEntities = 100
+	maxBytes    = 4 << 20
+	maxDuration = 5 * time.Second
+	maxLockWait = time.Second
+)
+
+// A Node is a *troupe.Node or a sandbox.
+type Node interface {
+	engine.Node
+	ID() troupe.ID
+	Component(key any, create func() any) any
+}
+
+// A Service is one node's part in all transactions.
+type Service struct {
+	Locks *Manager
+
+	link       *link
+	obstacles  obstacles // by the entity that is in the way
+	yielding   obstacles // by initiator
+	observed   *observe.Node
+	executions sync.Map // by name: the *Execution that is running
+}
+
+type serviceKey struct{}
+
+// Of returns a node's service.
+func Of(n Node) (*Service, error) {
+	observed := observe.Of(n)
+	s := n.Component(serviceKey{}, func() any { return newService(n, observed) }).(*Service)
+	if s.link.node == nil {
+		return s, nil
+	}
+	_, err := s.link.port()
+	return s, err
+}
+
+func newService(n Node, observed *observe.Node) *Service {
+	l := &link{self: n.ID(), dropped: drops.NewLog(n.Log()), pending: map[uint64]chan<- *reply{}}
+	s := &Service{link: l, Locks: newManager(l), observed: observed}
+	l.node, _ = n.(*troupe.Node)
+	l.handle = s.handle
+	l.port = sync.OnceValues(func() (*troupe.Port, error) { return l.node.Open("troupe.transactions", l) })
+	observed.Reporters.Add(s.obstacles.waits)
+	observed.Reporters.Add(s.lockWaits)
+	observed.Reporters.SetTransactions(s.entityWaits)
+	return s
+}
+
+// handle must not block.
+func (s *Service) handle(from troupe.ID, f frame) {
+	asker := address{from, f.Number}
+	switch {
+	case f.Request != nil:
+		s.Locks.receive(asker, f.Request)
+	case f.End != nil:
+		s.Locks.end(f.End)
+	case f.Nested != nil: // one at a time for each lock that an execution holds
+		go s.callFor(asker, f.Nested)
+	}
+}
+
+func (s *Service) callFor(asker address, n *nested) {
+	r := refusal(giveWay, n.Key, "the execution has ended")
+	if found, ok := s.executions.Load(n.Execution); ok {
+		x := found.(*Execution)
+		r = x.call(x.ctx, n.Key, s.link.member(n.Owner), &n.Call)
+	}
+	s.link.answer(asker, n.Execution, n.Key, r)
+}
+
+// A Locator returns the owner of an entity, or the zero ID while there is none.
+type Locator = func(id string) (troupe.ID, error)
+
+// locate waits briefly for the allocation of a shard.
+func locate(ctx context.Context, find Locator, id string) (troupe.ID, error) {
+	for pause := time.Millisecond / 2; ; pause *= 2 {
+		owner, err := find(id)
+		if err != nil || !owner.IsZero() || ctx.Err() != nil || pause > maxLockWait/8 {
+			return owner, err
+		}
+		time.Sleep(pause)
+	}
+}

@@ -1,0 +1,44 @@
+// Package drivers lists the stores and discovery clients that a program links. Each adds itself
+// from an init function, so package app can use it without importing it.
+package drivers
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"time"
+
+	"github.com/troupe-go/troupe/discover"
+	"github.com/troupe-go/troupe/internal/storage/storecopy"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Store opens databases of one kind by URL. Its errors show no password.
+type Store struct {
+	Open func(ctx context.Context, url string) (store.Store, error)
+	// OpenExisting is Open for a database whose tables are up to date. It refuses any other, and leaves it
+	// unchanged. It is nil if the store's Config has a setting for that.
+	OpenExisting func(ctx context.Context, url string) (store.Store, error)
+	// OpenSQL connects for the application's own tables. It is nil if the database has no SQL.
+	OpenSQL func(url string) (*sql.DB, error)
+	// OpenSource and OpenTarget are the two ends of "troupe copy". Each is nil unless the store can be that end.
+	OpenSource func(ctx context.Context, url string) (storecopy.Source, error)
+	OpenTarget func(ctx context.Context, url, schema string, timeout time.Duration) (storecopy.Target, error)
+	// WithLogin returns a Store whose Open and OpenSQL use a Login. It is nil if the database has no users.
+	WithLogin func(Login) Store
+}
+
+// A Login is asked for each new connection. An empty result keeps that part of the URL.
+type Login interface {
+	Credentials() (user, password string)
+}
+
+// ErrNotMigrated is the refusal of OpenExisting.
+var ErrNotMigrated = errors.New(`the tables of Troupe are missing or from an earlier release: check the URL; if it is right, run "troupe migrate"`)
+
+// Stores are keyed by the name of their package.
+var Stores = map[string]Store{}
+
+// Kubernetes returns the discovery of pods and the leases of their namespace. It is nil unless
+// package k8s is linked.
+var Kubernetes func(accountDir, selector string, port int) (discover.Seeds, store.Leases, error)
