@@ -31,3 +31,20 @@ func TestInitSetsNoVariableOfAnotherPackage(t *testing.T) {
 		}
 	}
 }
+
+func TestInternalPackagesImportNoHigherLayer(t *testing.T) {
+	layerOf := func(at string) int {
+		layers := []string{"basics", "storage", "cluster", "entities", "operations", "testing"}
+		return slices.IndexFunc(layers, func(layer string) bool { return strings.HasPrefix(at, "internal/"+layer+"/") })
+	}
+	for _, s := range load(t, root(t), "internal") {
+		if layerOf(s.at) < 0 {
+			t.Errorf("package %q is in no layer", s.at)
+		}
+		for _, p := range s.imports() {
+			if layerOf(strings.TrimPrefix(p, module+"/")) > layerOf(s.at) {
+				t.Errorf("package %q imports %s, of a higher layer", s.at, p)
+			}
+		}
+	}
+}
