@@ -70,6 +70,10 @@ func (a *attempts) start(h *history, b *branch) {
 			return
 		}
 	}
+	if release != nil && o.prepare != nil { // the items of a page take their own permits
+		release()
+		release = nil
+	}
 	e := &ended{stepInfo: b.info(), Began: now(), Attempt: 1}
 	if s := h.steps[o.name]; s.failures() > 0 {
 		e.Began, e.Attempt = s.began(), s.failures()+1

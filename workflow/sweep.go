@@ -123,12 +123,13 @@ func (w Ctx) sweep(name string, options []entity.Option, hasFunctions bool, s *s
 		})
 	}
 	fixKey := func(ctx context.Context) ([]byte, error) { return encodeResult(sweepKeys, new(entity.TaskKey(ctx))) }
-	err := w.sweepStep(&op{name: name, do: fixKey}, s, sweepKeys, &s.key)
-	last := new(sweepState)
+	err := w.sweepStep(&op{name: name, do: fixKey}, s, false, sweepKeys, &s.key)
+	last, paused := new(sweepState), false
 	var failures [][]byte
 	for number := 0; err == nil && !last.complete(); number++ {
 		var next checkpoint
-		err = w.sweepStep(&op{name: pageName(name, number), prepare: pageAttempt(w.f, s, last)}, s, checkpoints, &next)
+		err = w.sweepStep(&op{name: pageName(name, number), prepare: pageAttempt(w.f, s, last)}, s, paused, checkpoints, &next)
+		paused = next.Paused
 		if err == nil {
 			last.addCheckpoint(next)
 		}
@@ -153,10 +154,13 @@ func (s *sweep) configure(def *definition, options []entity.Option, hasFunctions
 	return cmp.Or(unencodable, invalid)
 }
 
-// sweepStep performs a step that needs no permit, and outlasts the attempts of its items.
-func (w Ctx) sweepStep(o *op, s *sweep, codec *erased.Codec, into any) error {
+// sweepStep performs a step that outlasts the attempts of its items. It needs a permit only to wait out a pause without a slot.
+func (w Ctx) sweepStep(o *op, s *sweep, paused bool, codec *erased.Codec, into any) error {
 	o.kind, o.policy = KindStep, s.policy
-	o.policy.Need, o.policy.Timeout = work.Need{}, work.Century
+	o.policy.Timeout = work.Century
+	if !paused {
+		o.policy.Need = work.Need{}
+	}
 	stored, err := w.perform(o)
 	if err == nil {
 		w.decode(stored, codec, into)

@@ -505,3 +505,33 @@ func TestSweepUnderRandomFaultsAndRequests(t *testing.T) {
 		})
 	}
 }
+
+func TestAPausedSweepLeavesItsSlotToOtherKeys(t *testing.T) {
+	bubble(t, "one slot", func(t *testing.T) {
+		ctx, limit := t.Context(), entity.NewLimit("api", entity.Total(1))
+		var calls atomic.Int64
+		s := limitedSite(t, 1, limit, func(w workflow.Ctx) (string, error) {
+			n, err := workflow.Sweep(w, "rows", numbersTo(20), 4, func(context.Context, int) error {
+				calls.Add(1)
+				time.Sleep(time.Second)
+				return nil
+			}, limit.For(w.ID()))
+			return fmt.Sprint(n), err
+		}, workflow.Parallel(1))
+		check(limit.Pause(ctx, s.Node(0), "cancelled"))
+		s.start("paused")
+		time.Sleep(8500 * time.Millisecond)
+		check(limit.Pause(ctx, s.Node(0), "paused"))
+		s.start("cancelled")
+		s.start("other")
+		time.Sleep(40 * time.Second)
+		equal(t, s.status("other").Status, workflow.Succeeded)
+		check(s.App(0).Cancel(ctx, "cancelled"))
+		time.Sleep(time.Minute)
+		equal(t, s.status("cancelled").Status, workflow.Cancelled)
+		contains(t, s.why(), `key "paused" has been paused`)
+		check(limit.Resume(ctx, s.Node(0), "paused"))
+		contains(t, s.result("paused"), "20")
+		equal(t, calls.Load(), 40)
+	})
+}

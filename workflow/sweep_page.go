@@ -60,6 +60,7 @@ type sweepPage struct {
 
 	began, progressed int64 // the latter is when it has first taken or finished an item, or 0
 	closed            bool  // it starts no more attempts
+	paused            bool  // it has closed because its limit is paused, and other runs wait
 	problem           error
 }
 
@@ -343,7 +344,7 @@ func (p *sweepPage) result(earlier *sweepState) (*checkpoint, error) {
 	case p.legacy:
 		return p.takeChanges().Checkpoint, nil
 	}
-	c := &checkpoint{Taken: p.Taken, Succeeded: p.Succeeded, Failed: p.Failed, Finished: slices.Sorted(maps.Keys(earlier.items))}
+	c := &checkpoint{Taken: p.Taken, Succeeded: p.Succeeded, Failed: p.Failed, Paused: p.paused, Finished: slices.Sorted(maps.Keys(earlier.items))}
 	if p.complete() {
 		c.Exhausted, c.Errors = true, p.firstErrors()
 	} else if p.Serial == 0 { // only the results have the position

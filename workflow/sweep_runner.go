@@ -182,7 +182,8 @@ func (r *pageRunner) tick() error {
 	p := r.page
 	short := p.legacy || r.m.runner.Queued() > 0 // other runs get their turn between pages
 	upgraded := p.legacy && r.m.gate.AllHave(release.V06)
-	if short && p.overtime(now()) || upgraded {
+	p.paused = p.paused || short && !p.legacy && r.m.runner.Permits.Paused(p.policy.Need)
+	if short && p.overtime(now()) || upgraded || p.paused {
 		p.stop(nil)
 	}
 	if p.full() && !p.Exhausted && len(p.waiting) > 0 {

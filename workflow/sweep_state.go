@@ -16,6 +16,7 @@ type checkpoint struct {
 	Failed    int          `cbor:"failed"`
 	Exhausted bool         `cbor:"exhausted,omitempty"` // the source has ended
 	Panicked  bool         `cbor:"panicked,omitempty"`  // only release 0.5.0 uses it
+	Paused    bool         `cbor:"paused,omitempty"`    // in the result of a page that has given up its slot for a pause
 	First     []byte       `cbor:"first,omitempty"`     // a digest of the item at which the source last resumed
 	After     []byte       `cbor:"after,omitempty"`     // the last item taken
 	Errors    [][]byte     `cbor:"errors,omitempty"`    // for Sweep to return
@@ -148,7 +149,7 @@ func (s *sweepState) addCheckpoint(c checkpoint) {
 		}
 		s.put(item)
 	}
-	c.Open, c.Finished, c.Errors, c.Panicked = nil, nil, nil, false
+	c.Open, c.Finished, c.Errors, c.Panicked, c.Paused = nil, nil, nil, false, false
 	s.checkpoint = c
 }
 

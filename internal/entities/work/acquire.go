@@ -6,6 +6,14 @@ import (
 	"time"
 )
 
+// Paused reports whether a limit for which work waits is known to be paused for a key.
+func (p *Permits) Paused(n Need) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	g := p.gates[n.Limit]
+	return g != nil && max(g.policy.Overrides.All.PausedAt, g.policy.Overrides.Keys[n.Key].PausedAt) != 0
+}
+
 // Acquire waits for a permit for a part of an attempt, which keeps its slot meanwhile. Its only
 // error is that of ctx.
 func (p *Permits) Acquire(ctx context.Context, w Want) (release func(), err error) {
