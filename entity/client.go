@@ -81,6 +81,7 @@ type client struct {
 	inbox       durableInbox // nil in memory, or if the store has none
 	stores      bool         // calls go through the inbox; see Op.CallDurable
 	capture     *boundCall   // set in a probe; see bind
+	within      *call        // the method of a transaction that has obtained the client, or nil
 
 	cache  viewCache
 	maxAge time.Duration // see WithMaxAge
@@ -119,7 +120,7 @@ func (c *client) storing() *client {
 	if c == nil {
 		return nil
 	}
-	return &client{of: c.of, inbox: c.inbox, timeout: c.timeout, stores: true, cache: c.cache}
+	return &client{of: c.of, inbox: c.inbox, timeout: c.timeout, stores: true, within: c.within, cache: c.cache}
 }
 
 // messageOverhead is a generous bound on the bytes around a call's argument, ID and key.
@@ -134,6 +135,9 @@ func (c *client) prepare(ctx context.Context, t *definition, id string, m *Messa
 		*m = t.compact(*m)
 	}
 	from, _ = ctx.Value(callKey{}).(*call)
+	if from == nil && c.within != nil && c.within.running() {
+		from = c.within
+	}
 	return from, nil
 }
 

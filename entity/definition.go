@@ -88,11 +88,14 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 }
 
 //go:noinline
-func (t *definition) on(c Ctx) *client { return clientSlot(c.call.site.component, t).Load() }
+func (t *definition) on(c Ctx) *client {
+	return within(clientSlot(c.call.site.component, t).Load(), c.call)
+}
 
 //go:noinline
 func (t *definition) from(ctx context.Context) *client {
-	return work.AwaitJoin(ctx, func(all components) *atomic.Pointer[client] { return clientSlot(all, t) })
+	method, _ := ctx.Value(callKey{}).(*call)
+	return within(work.AwaitJoin(ctx, func(all components) *atomic.Pointer[client] { return clientSlot(all, t) }), method)
 }
 
 // method finds a method by its name or an alias. It returns nil if there is none.

@@ -52,6 +52,7 @@ type site struct {
 		Warn(msg, reason string, attrs ...any)
 	} // a *drops.Log, which has a generic field
 	roundtrip   bool
+	chain       observe.Chain
 	log         *slog.Logger
 	noInbox     sync.Once
 	connections connector
@@ -69,8 +70,8 @@ func newSite(name string, n persist.Node, id troupe.ID, all components) *site {
 		cancellations = inbox.Of(full).Cancellations
 	}
 	return &site{
-		cancellations: cancellations,
-		name:          name, node: id, component: all, warnings: drops.NewLog(n.Log()), roundtrip: statecheck.Enabled(n), log: n.Log(),
+		cancellations: cancellations, chain: observed.Chain,
+		name: name, node: id, component: all, warnings: drops.NewLog(n.Log()), roundtrip: statecheck.Enabled(n), log: n.Log(),
 		unknownFields: func(in string, fields []string) { observed.Unknown.Add(n.Log(), name, in, fields) },
 	}
 }

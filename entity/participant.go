@@ -1,12 +1,14 @@
 package entity
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/intercept"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
@@ -40,22 +42,36 @@ func (p participant) Serve(lock *txn.Lock) {
 	}
 	before, _ := p.of.entity.Seq()
 	p.actor.Label(observe.LockLabel)
+	var committed []func(error)
 	outcome := lock.Run(p.actor, func(nested txn.Call, scope *txn.Scope) (engine.Step, error) {
 		defer p.actor.Label(observe.LockLabel)
-		return p.run(branch, nested, scope)
+		h := p.of.host
+		if len(h.chain) == 0 {
+			return p.run(context.Background(), branch, nested, scope)
+		}
+		values, handled := h.chain.Handle(intercept.Message{Type: h.name, ID: p.actor.Name(), Name: nested.Method}, nested)
+		step, err := p.run(values, branch, nested, scope)
+		if !step.Write.Empty() {
+			committed = append(committed, observe.Commit(values))
+		}
+		handled(cmp.Or(err, step.Err))
+		return step, err
 	})
-	branch.End(outcome)
+	err = branch.End(outcome)
+	for _, f := range committed {
+		f(err)
+	}
 	announce(p.of, p.actor, before)
 }
 
-func (p participant) run(branch *engine.Branch, n txn.Call, scope *txn.Scope) (engine.Step, error) {
+func (p participant) run(values context.Context, branch *engine.Branch, n txn.Call, scope *txn.Scope) (engine.Step, error) {
 	e := p.of
 	method := e.host.of.method(n.Method)
 	if method == nil { // the caller's node declares it, so a deployment is under way and the transaction gives way
 		return engine.Step{}, inbox.ErrUndeclared
 	}
 	m := Message{Method: n.Method, Key: n.Key, Arg: n.Arg, Empties: n.Empties, Caller: n.Caller, Callers: n.Callers}
-	c := &call{site: e.host.site, actor: p.actor, message: m, parent: withoutValues{p.actor}, deadline: scope.Deadline, scope: scope, waiting: p.timer}
+	c := &call{site: e.host.site, actor: p.actor, message: m, parent: callContext{p.actor, values}, deadline: scope.Deadline, scope: scope, waiting: p.timer}
 	cmd := &command{of: e, call: c, invoke: p.invoke, bare: method.view}
 	return branch.Run(c.parent, cmd.identify(nil), cmd)
 }
@@ -77,7 +93,10 @@ func recoverAsError(h *host, c *call, warning string, err *error) {
 	c.site.warnings.Warn(warning, c.message.Method, slog.Any("error", *err), slog.String("stack", string(debug.Stack())))
 }
 
-// withoutValues hides what interceptors have added for the actor's current message.
-type withoutValues struct{ context.Context }
+// A callContext has the interceptors' values for a participant's call, in place of those for the actor's current message.
+type callContext struct {
+	context.Context
+	values context.Context
+}
 
-func (withoutValues) Value(any) any { return nil }
+func (c callContext) Value(key any) any { return c.values.Value(key) }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/txn"
@@ -62,8 +64,8 @@ func admitTransactions(c *command, a *actor.Ctx[Message], m *Message) {
 	if isTransaction(h.of, m.Method) {
 		c.transaction = h.transactions.Begin(own, m.MessageName(), participant{c.of, c.live, a, m.timer})
 		c.of.entity.ExpectUndo()
-	} else if h.lockRequests.Load() > 0 && !m.Timer { // they could no longer cancel that timer
-		h.transactions.Locks.Serve(own, participant{c.of, c.live, a, nil})
+	} else if woken := m.Method == lockMethod; woken || h.lockRequests.Load() > 0 && !m.Timer { // they could no longer cancel that timer
+		h.transactions.Locks.Serve(own, participant{c.of, c.live, a, nil}, woken)
 	}
 }
 
@@ -154,6 +156,16 @@ func sendTransaction(ctx context.Context, from *call, to *client, id string, m M
 	return d.send(ctx, id)
 }
 
+// within returns a client whose calls join the transaction of a method, whatever their context. Both may be nil.
+func within(c *client, method *call) *client {
+	if c == nil || method == nil || method.scope == nil {
+		return c
+	}
+	bound := *c
+	bound.within = method
+	return &bound
+}
+
 // callInTransaction makes an entity a participant.
 func callInTransaction(ctx context.Context, from *call, to *client, id string, m Message) ([]byte, error) {
 	if !to.of.durable {
@@ -165,6 +177,13 @@ func callInTransaction(ctx context.Context, from *call, to *client, id string, m
 		defer cancel()
 	}
 	nested := txn.Call{Method: m.Method, Key: m.Key, Arg: m.Arg, Empties: m.Empties, Caller: m.Caller, Callers: m.Callers}
+	err := from.site.chain.Send(ctx, intercept.Message{Type: to.of.name, ID: id, Name: m.Method}, func(md observe.Metadata) error {
+		nested.Metadata = md
+		return nil
+	})
+	if err != nil {
+		return nil, withOutcome(err, NotHandled)
+	}
 	data, err := from.scope.Call(ctx, txn.Key{Type: to.of.name, ID: id}, to.locate, nested)
 	if err != nil {
 		err = from.observe(askFailed(err, to.ref(id), m.Method))

@@ -83,7 +83,8 @@ func (t *Type[S]) Join(n *troupe.Node, sharding ...Sharding) (*Client[S], error)
 	return (*Client[S])(c), err
 }
 
-// On returns the type's client on the node that runs a method, for calls between entities.
+// On returns the type's client on the node that runs a method, for calls between entities. In a [Transaction],
+// its calls and sends are part of that until the method returns, whatever their context.
 func (t *Type[S]) On(c Ctx) *Client[S] { return (*Client[S])((*definition)(t).on(c)) }
 
 // From is [Type.On] for the context of a task, a workflow's step, a method, an AfterCommit function or [Join]. In a

@@ -107,6 +107,7 @@ type walletApp struct {
 	types [2]*entity.Type[int]
 	ops   [2]map[string]entity.Op[int, walletOp, wallets]
 	bug   string
+	nodes sync.Map // by troupe.ID: the context of its Join
 }
 
 func newWalletApp(bug string) *walletApp {
@@ -155,7 +156,8 @@ func (a *walletApp) audit(n *int, c entity.Ctx, op walletOp) (seen wallets, _ er
 	ctx := context.Context(c)
 	if a.bug == unlockedRead {
 		var cancel func()
-		ctx, cancel = context.WithTimeout(context.Background(), 20*time.Millisecond)
+		joined, _ := a.nodes.Load(c.Node()) // its clients know no transaction
+		ctx, cancel = context.WithTimeout(joined.(context.Context), 20*time.Millisecond)
 		defer cancel()
 	}
 	seen[op.From] = *n
@@ -163,7 +165,7 @@ func (a *walletApp) audit(n *int, c entity.Ctx, op walletOp) (seen wallets, _ er
 		if i == op.From {
 			continue
 		}
-		one, err := a.call(ctx, c, walletOp{Kind: "view", From: i})
+		one, err := a.call(ctx, ctx, walletOp{Kind: "view", From: i})
 		if err != nil {
 			return seen, err
 		}
@@ -188,7 +190,9 @@ func (a *walletApp) settle(ctx context.Context, c *troupetest.Cluster[context.Co
 func walletHistory(t *testing.T, seed uint64, bug string) []porcupine.Operation {
 	app, db := newWalletApp(bug), &lossyStore{Memory: store.NewMemory(), bug: bug}
 	c := troupetest.New(t, 3, func(n *troupe.Node) (context.Context, error) {
-		return entity.Join(t.Context(), n, entity.Sharding{Shards: 4}, app.types[0], app.types[1])
+		joined, err := entity.Join(t.Context(), n, entity.Sharding{Shards: 4}, app.types[0], app.types[1])
+		app.nodes.Store(n.ID(), joined)
+		return joined, err
 	}, func(_ int, c *troupe.Config) { c.Store = db })
 	var clock atomic.Int64
 	var stop atomic.Bool

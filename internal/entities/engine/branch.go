@@ -58,14 +58,15 @@ func (b *Branch) Run(ctx context.Context, cmd Command, h Handler) (Step, error) 
 	return step, nil
 }
 
-// End applies or undoes all calls. If it is in doubt, it first rules out a late commit.
-func (b *Branch) End(outcome Outcome) {
+// End applies or undoes all calls. If it is in doubt, it first rules out a late commit. It returns nil if they are committed.
+func (b *Branch) End(outcome Outcome) error {
 	g := &b.entity.gate
 	g.phase = loaded
 	if len(b.outputs) == 0 { // so the initiator has no write
-		return
+		return store.ErrAborted
 	}
-	switch err := g.settle(b.write, outcome); {
+	err := g.settle(b.write, outcome)
+	switch {
 	case err == nil:
 		b.entity.apply(&b.change)
 		for _, o := range b.outputs {
@@ -76,6 +77,7 @@ func (b *Branch) End(outcome Outcome) {
 	case b.entity.image.seq != b.before.seq:
 		b.entity.undo(&b.change, nil, true)
 	}
+	return err
 }
 
 // reminderIn returns the reminder that some mail sets, or the zero Message.

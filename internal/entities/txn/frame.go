@@ -6,6 +6,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/txn/locks"
@@ -22,7 +23,11 @@ type Call struct {
 	Method, Key          string
 	Arg, Empties, Caller []byte
 	Callers              []string
+	Metadata             observe.Metadata `cbor:",omitempty"`
 }
+
+// Carried implements observe.Carrier.
+func (c Call) Carried() (m observe.Metadata, durable bool) { return c.Metadata, false }
 
 // A frame has one of its pointers set. A reply has the number of its request.
 type frame struct {
@@ -31,6 +36,14 @@ type frame struct {
 	Nested  *nested  `cbor:"3,keyasint,omitempty"` // from a participant to the initiator
 	Reply   *reply   `cbor:"4,keyasint,omitempty"`
 	End     *end     `cbor:"5,keyasint,omitempty"`
+	Probe   *probe   `cbor:"6,keyasint,omitempty"` // release 0.5.0 ignores it
+}
+
+// A probe asks whether a reply with the frame's number is still to come or, without a number, an end. If it is not, a
+// frame was lost, and the execution ends. No call is sent twice, so none can run twice.
+type probe struct {
+	Execution string `cbor:"1,keyasint"`
+	Key       Key    `cbor:"2,keyasint"`
 }
 
 // A request takes a lock, makes a call under it, or both.

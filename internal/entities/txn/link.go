@@ -18,11 +18,12 @@ const checkEvery = 250 * time.Millisecond
 
 // A link exchanges frames. Those of one execution stay in order, and those to its own node are not encoded.
 type link struct {
-	self    troupe.ID
-	node    *troupe.Node // nil in a sandbox
-	port    func() (*troupe.Port, error)
-	handle  func(from troupe.ID, f frame)
-	dropped *drops.Log
+	self      troupe.ID
+	node      *troupe.Node // nil in a sandbox
+	port      func() (*troupe.Port, error)
+	handle    func(from troupe.ID, f frame)
+	dropped   *drops.Log
+	answering sync.Map // by address: the questions of other nodes that will get a reply
 
 	mu      sync.Mutex
 	last    uint64
@@ -36,6 +37,9 @@ func (l *link) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
 	if err != nil {
 		l.drop(err)
 		return
+	}
+	if f.Request != nil || f.Nested != nil {
+		l.answering.Store(address{from, f.Number}, nil)
 	}
 	l.deliver(from, f)
 }
@@ -73,6 +77,7 @@ func (l *link) send(to troupe.ID, execution string, f frame) error {
 
 // answer sends a reply, or else the reason why it cannot.
 func (l *link) answer(to address, execution string, about Key, r *reply) {
+	defer l.answering.Delete(to) // last, so that the reply precedes that to a probe
 	err := l.send(to.node, execution, frame{Number: to.number, Reply: r})
 	if err != nil {
 		_ = l.send(to.node, execution, frame{Number: to.number, Reply: unsent(about, err)}) // the asker has a deadline
@@ -124,7 +129,14 @@ func (l *link) ask(q question) *reply {
 			if reason := l.unavailable(q.to); reason != "" {
 				return refusal(giveWay, q.about, reason)
 			}
+			l.probe(q.to, q.frame.Number, probe{q.execution, q.about})
 		}
+	}
+}
+
+func (l *link) probe(to troupe.ID, number uint64, p probe) {
+	if to != l.self {
+		_ = l.send(to, p.Execution, frame{Number: number, Probe: &p}) // it is repeated
 	}
 }
 

@@ -13,11 +13,8 @@ import (
 	"github.com/troupe-go/troupe/wire"
 )
 
-const (
-	wakeAgain = 10 * time.Millisecond
-	// outcomeGrace lets a commit finish that has begun at the end of an execution's time.
-	outcomeGrace = 500 * time.Millisecond
-)
+// outcomeGrace lets a commit finish that has begun at the end of an execution's time.
+const outcomeGrace = 500 * time.Millisecond
 
 // A Lock is an execution's request for one entity, and then its hold on it.
 type Lock struct {
@@ -52,34 +49,6 @@ func newLock(m *Manager, h Host, asker address, r *request) *Lock {
 		l.bytes += len(r.Call.Arg)
 	}
 	return l
-}
-
-// wake makes sure that the entity sees the request, or refuses it.
-func (l *Lock) wake() {
-	if !l.manager.isRequest(l) {
-		return
-	}
-	woken := l.host.Wake(l.id.key.ID, l)
-	if woken {
-		return
-	}
-	if owner, _ := l.host.Locate(l.id.key.ID); owner != l.manager.link.self {
-		l.manager.refuse(l, giveWay, "its shard is moving")
-		return
-	}
-	time.AfterFunc(wakeAgain, l.wake) // its mailbox is full, or it is being passivated
-}
-
-// Handled implements shard.LocalReceipt.
-func (*Lock) Handled() {}
-
-// Returned implements shard.LocalReceipt.
-func (l *Lock) Returned(err error) {
-	if err == nil {
-		time.AfterFunc(wakeAgain, l.wake)
-		return
-	}
-	l.manager.refuse(l, remedyFor(err), err.Error())
 }
 
 // remedyFor takes the failure of an entity. If its data or its activation is at fault, the transaction fails as
@@ -118,6 +87,7 @@ func (l *Lock) Run(ctx context.Context, run Runner) engine.Outcome {
 			if abandoned && len(l.outcome) == 0 {
 				return engine.Outcome{Execution: l.id.execution, Verdict: engine.InDoubt}
 			}
+			link.probe(l.asker.node, 0, probe{l.id.execution, l.id.key})
 		}
 	}
 }

@@ -46,6 +46,7 @@ type Manager struct {
 	pending map[string]*atomic.Int64 // by type: its locks and requests
 	locks   map[lockID]*Lock
 	signals map[Key]chan struct{} // of initiators that wait for lower locks
+	turns   map[Key]turn
 	bytes   int
 }
 
@@ -55,7 +56,7 @@ type lockID struct {
 }
 
 func newManager(l *link) *Manager {
-	return &Manager{link: l, hosts: map[string]Host{}, pending: map[string]*atomic.Int64{}, locks: map[lockID]*Lock{}, signals: map[Key]chan struct{}{}}
+	return &Manager{link: l, turns: map[Key]turn{}, hosts: map[string]Host{}, pending: map[string]*atomic.Int64{}, locks: map[lockID]*Lock{}, signals: map[Key]chan struct{}{}}
 }
 
 // Add returns a number that is 0 while no entity of the type has a request.
@@ -70,11 +71,11 @@ func (m *Manager) Add(typ string, h Host) *atomic.Int64 {
 }
 
 func (m *Manager) receive(asker address, r *request) {
-	l, refused := m.admit(asker, r)
+	_, refused := m.admit(asker, r)
 	if refused != nil {
 		m.link.answer(asker, r.Execution, r.Key, refused)
 	} else if r.Lock != nil {
-		l.wake()
+		m.wake(r.Key)
 	}
 }
 
@@ -134,11 +135,38 @@ func (m *Manager) holderOf(k Key) string {
 	return busyReason
 }
 
-// isRequest reports whether a lock is still a request.
-func (m *Manager) isRequest(l *Lock) bool {
+// wake makes sure that an entity sees its requests, and forgets one that has none.
+func (m *Manager) wake(k Key) {
+	var next *wakeUp
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.locks[l.id] == l && l.granted.IsZero()
+	t := m.turns[k]
+	switch holder, waiting := m.table.State(k); {
+	case t.rounds > 0 || t.wakeUp != nil || holder != "":
+	case waiting == 0:
+		delete(m.turns, k)
+	default:
+		next = &wakeUp{m, m.hosts[k.Type], k}
+		m.turns[k] = turn{wakeUp: next, resumeAt: t.resumeAt}
+	}
+	m.mu.Unlock()
+	if next != nil {
+		next.send()
+	}
+}
+
+// refuseAll ends the requests that other entities have for one.
+func (m *Manager) refuseAll(k Key, r remedy, reason string) {
+	var requests []*Lock
+	m.mu.Lock()
+	for _, waiting := range m.table.Waiting(k) {
+		requests = append(requests, m.locks[lockID{k, waiting.Execution}])
+	}
+	m.mu.Unlock()
+	for _, l := range requests {
+		if l.asker != (address{}) {
+			m.refuse(l, r, reason)
+		}
+	}
 }
 
 // refuse ends a request, unless it has been granted.
@@ -166,10 +194,19 @@ func (m *Manager) remove(l *Lock) {
 	}
 }
 
+// discard is remove for a lock whose last question, if any, gets no reply.
+func (m *Manager) discard(l *Lock) {
+	m.remove(l)
+	if len(l.steps) > 0 { // nobody else reads them now
+		m.link.answering.Delete((<-l.steps).asker)
+	}
+}
+
 func (m *Manager) release(l *Lock) {
+	defer m.wake(l.id.key)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.remove(l)
+	m.discard(l)
 }
 
 func (m *Manager) end(e *end) {
@@ -178,7 +215,7 @@ func (m *Manager) end(e *end) {
 	switch l := m.locks[lockID{e.Key, e.Outcome.Execution}]; {
 	case l == nil:
 	case l.granted.IsZero():
-		m.remove(l)
+		m.discard(l)
 	case len(l.outcome) == 0:
 		l.outcome <- e.Outcome
 	}
@@ -196,20 +233,43 @@ func (m *Manager) grant(k Key) *Lock {
 	return l
 }
 
-// waiting returns the number of an entity's requests.
-func (m *Manager) waiting(k Key) int {
+// beginRound returns the number of requests to serve.
+func (m *Manager) beginRound(k Key) (waiting int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_, waiting := m.table.State(k)
-	return waiting
+	t := m.turns[k]
+	t.rounds++
+	m.turns[k] = t
+	return len(m.table.Waiting(k))
 }
 
-// Serve grants an entity's lock to each request that is waiting now.
-func (m *Manager) Serve(k Key, e Entity) { m.serveUntil(k, nil, e) }
+func (m *Manager) endRound(k Key, began time.Time) {
+	defer m.wake(k)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	t := m.turns[k]
+	m.turns[k] = turn{t.rounds - 1, t.wakeUp, time.Now().Add(min(time.Since(began), maxMessagesTurn))}
+}
 
-// serveUntil is Serve that stops at the entity's own request, and reports whether it has granted that.
+// Serve precedes an entity's message, and makes a round if it is the [turn] of the locks. woken means that the message is a wake-up.
+func (m *Manager) Serve(k Key, e Entity, woken bool) {
+	m.mu.Lock()
+	t := m.turns[k]
+	if woken {
+		m.turns[k] = turn{rounds: t.rounds}
+	}
+	due := woken || len(m.table.Waiting(k)) > 0 && !time.Now().Before(t.resumeAt)
+	m.mu.Unlock()
+	if due {
+		m.serveUntil(k, nil, e)
+	}
+}
+
+// serveUntil makes a round. It stops at the entity's own request, and reports whether it has granted that.
 func (m *Manager) serveUntil(k Key, own *Lock, e Entity) (granted bool) {
-	for range m.waiting(k) {
+	waiting := m.beginRound(k)
+	defer m.endRound(k, time.Now())
+	for range waiting {
 		e.Sync()
 		l := m.grant(k)
 		if l == nil || l == own {

@@ -70,10 +70,23 @@ func (s *Service) handle(from troupe.ID, f frame) {
 	switch {
 	case f.Request != nil:
 		s.Locks.receive(asker, f.Request)
+	case f.Probe != nil:
+		s.answerProbe(asker, f.Probe)
 	case f.End != nil:
 		s.Locks.end(f.End)
 	case f.Nested != nil: // one at a time for each lock that an execution holds
 		go s.callFor(asker, f.Nested)
+	}
+}
+
+func (s *Service) answerProbe(asker address, p *probe) {
+	_, answering := s.link.answering.Load(asker)
+	_, running := s.executions.Load(p.Execution)
+	if asker.number != 0 && !answering {
+		s.link.answer(asker, p.Execution, p.Key, refusal(giveWay, p.Key, "a frame was lost"))
+	} else if asker.number == 0 && !running {
+		unknown := engine.Outcome{Execution: p.Execution, Verdict: engine.InDoubt}
+		_ = s.link.send(asker.node, p.Execution, frame{End: &end{p.Key, unknown}}) // the probe is repeated
 	}
 }
 

@@ -36,6 +36,7 @@ func (s *Service) Begin(own Key, method string, e Entity) *Transaction {
 // Execute takes the locks that earlier executions have needed. The caller must call Release.
 func (t *Transaction) Execute(deadline time.Time) *Execution {
 	x := &Execution{of: t, id: rand.Text(), writes: map[Key]*store.Write{}, limit: deadline}
+	t.service.executions.Store(x.id, x)
 	keys := t.plan.Begin()
 	switch {
 	case t.aborted != nil:
@@ -47,7 +48,6 @@ func (t *Transaction) Execute(deadline time.Time) *Execution {
 		t.lockAll(x, keys)
 	}
 	x.startClock()
-	t.service.executions.Store(x.id, x)
 	x.Scope = newScope(t.own, x.limit, x.call)
 	return x
 }
@@ -94,7 +94,7 @@ func (t *Transaction) lockOther(x *Execution, k Key) {
 	if x.own == nil {
 		var stop func()
 		q.interrupt, stop = t.service.Locks.watch(t.own)
-		q.meanwhile = func() { t.service.Locks.Serve(t.own, initiator{t.entity, x}) }
+		q.meanwhile = func() { t.service.Locks.serveUntil(t.own, nil, initiator{t.entity, x}) }
 		defer stop()
 	}
 	began := time.Now()

@@ -35,7 +35,7 @@ func (s *Service) describeLock(l *Lock) troupe.Wait {
 	return troupe.Wait{What: waitKind, Since: l.granted, Why: why}
 }
 
-// describeWait returns a clause that follows the transaction's name, or "" while its own method runs.
+// describeWait returns a clause that follows the transaction's name, or "".
 func (x *Execution) describeWait() string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -44,6 +44,8 @@ func (x *Execution) describeWait() string {
 		return ", which waits for its commit"
 	case x.awaited != Key{}:
 		return ", which waits for " + describe(x.awaited)
+	case len(x.writes) > 0:
+		return ", whose method is slow, or has called one of its locked entities without its Ctx"
 	}
 	return ""
 }

@@ -125,3 +125,11 @@ func (t *Table) State(k Key) (holder string, waiting int) {
 	}
 	return "", 0
 }
+
+// Waiting returns the queue of an entity, which is valid until the next change.
+func (t *Table) Waiting(k Key) []Request {
+	if q := t.queues[k]; q != nil {
+		return q.waiting
+	}
+	return nil
+}
