@@ -46,6 +46,9 @@ func Sweep[T any](w Ctx, name string, source func(ctx context.Context, after T) 
 // ItemKey returns the idempotency key of the item of a [Sweep] whose context this is. It derives from the sweep's key
 // and the item's value, so it differs for each item, and is the same in every attempt and under every
 // encryption key. Outside a sweep it is entity.TaskKey.
+//
+// If an item has a method ItemID() string, its result takes the place of the value. Give that to a struct: a source
+// that yields a row with other fields after a crash would otherwise give it a new key.
 func ItemKey(ctx context.Context) string {
 	a := work.AttemptOf(ctx)
 	if a.Item == nil {
@@ -84,16 +87,43 @@ type sweep struct {
 }
 
 // call calls the function for an encoded item.
-func (s *sweep) call(ctx context.Context, data []byte) error {
-	item, err := s.decodeItem(data)
+func (s *sweep) call(ctx context.Context, stored storedItem) error {
+	item, err := s.decodeItem(stored.Data)
 	if err != nil {
 		return err
 	}
-	work.AttemptOf(ctx).Item, err = seal.DigestOf(item) // before the function can change it
+	if stored.Identity == nil {
+		stored.Identity, err = identify(item) // before the function can change it
+	}
+	work.AttemptOf(ctx).Item = stored.Identity
 	if err != nil {
 		return entity.Permanent(err)
 	}
 	return persist.Portable(s.f(ctx, item), false)
+}
+
+// identify returns what [ItemKey] takes of an item.
+func identify(item any) ([]byte, error) {
+	for _, form := range []any{item, erased.Elem(item)} {
+		if named, ok := form.(interface{ ItemID() string }); ok {
+			return seal.DigestOf(new(named.ItemID()))
+		}
+	}
+	return seal.DigestOf(item)
+}
+
+// identityOf returns nil for an item whose attempts fail before they have a key.
+func (s *sweep) identityOf(data []byte) []byte {
+	defer func() { _ = recover() }() // each attempt reports the same panic
+	item, err := s.decodeItem(data)
+	if err != nil {
+		return nil
+	}
+	identity, err := identify(item)
+	if err != nil {
+		return nil
+	}
+	return identity
 }
 
 var (

@@ -535,3 +535,80 @@ func TestAPausedSweepLeavesItsSlotToOtherKeys(t *testing.T) {
 		equal(t, calls.Load(), 40)
 	})
 }
+
+type (
+	billedRow struct {
+		Line int
+		Note string
+	}
+	bareRow  struct{ Line int }
+	namedRow billedRow
+)
+
+func (r namedRow) ItemID() string { return fmt.Sprint(r.Line) }
+
+// chargingOne sweeps one row, whose attempts each take 2 s and then fail.
+func chargingOne[T comparable](row func() T, keys *sync.Map) function {
+	source := func(_ context.Context, after T) iter.Seq2[T, error] {
+		return func(yield func(T, error) bool) {
+			if after == *new(T) {
+				yield(row(), nil)
+			}
+		}
+	}
+	return sweeping(source, 1, func(ctx context.Context, r T) error {
+		keys.Store(r, workflow.ItemKey(ctx))
+		time.Sleep(2 * time.Second)
+		return errDeclined
+	})
+}
+
+func TestItemKeySurvivesAChangedRow(t *testing.T) {
+	same := func(t *testing.T, keys *sync.Map, before, after any) {
+		first, _ := keys.Load(before)
+		second, repeated := keys.Load(after)
+		equal(t, repeated, true)
+		equal(t, first, second)
+	}
+	inLab(t, func(t *testing.T, l *lab) {
+		var keys sync.Map
+		l.start(chargingOne(func() billedRow { return billedRow{1, "EUR"} }, &keys))
+		l.deploy(chargingOne(func() bareRow { return bareRow{1} }, &keys))
+		ok(l.Restart(t.Context(), "a", workflow.From("all/failures")))
+		time.Sleep(time.Minute)
+		same(t, &keys, billedRow{1, "EUR"}, bareRow{1})
+	})
+	bubble(t, "read again after a crash", func(t *testing.T) {
+		var keys sync.Map
+		var reads atomic.Int64
+		s := newSite(t, 1, chargingOne(func() namedRow { return namedRow{1, fmt.Sprint(reads.Add(1))} }, &keys))
+		s.start("a")
+		time.Sleep(time.Second)
+		s.crashEach()
+		s.result("a")
+		same(t, &keys, namedRow{1, "1"}, namedRow{1, "2"})
+	})
+}
+
+func TestLimitedItemsGoInOrderAndAHolderIsNamed(t *testing.T) {
+	bubble(t, "one permit", func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Second) }) // lets the next item end
+		limit := entity.NewLimit("api", entity.Total(1))
+		var calls atomic.Int64
+		s := limitedSite(t, 1, limit, sweeping(numbersTo(400), 16, func(_ context.Context, n int) error {
+			if turn := int(calls.Add(1)); turn > n+1 {
+				t.Errorf("item %d has turn %d", n, turn)
+			}
+			time.Sleep(10 * time.Millisecond)
+			if n == 300 {
+				<-t.Context().Done()
+			}
+			return nil
+		}, limit.For("acme")))
+		s.start("a")
+		time.Sleep(time.Minute)
+		ok(s.App(0).SkipItems(t.Context(), "a", "all"))
+		time.Sleep(time.Minute)
+		contains(t, s.why(), "all item 300")
+	})
+}

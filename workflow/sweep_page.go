@@ -322,7 +322,7 @@ func (p *sweepPage) takeChanges() sweepChange {
 // without leaves out what is stored already.
 func (i storedItem) without(stored storedItem) storedItem {
 	if stored.Number != 0 {
-		i.Data = nil
+		i.Data, i.Identity = nil, nil
 	}
 	if stored.Began == i.Began {
 		i.Began = 0

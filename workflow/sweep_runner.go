@@ -197,6 +197,7 @@ func (r *pageRunner) save(changed bool) error {
 	p, report := r.page, r.report
 	for more := !p.legacy; more; more, changed = p.changed(), true {
 		if changed {
+			r.identifyNew()
 			report.Change = p.takeChanges().event(report.Sweep).Change
 		}
 		n, err := r.send(report)
@@ -214,6 +215,20 @@ func (r *pageRunner) save(changed bool) error {
 		p.carryOut(n.Requests, now())
 	}
 	return nil
+}
+
+// identifyNew fixes the keys of the items that are about to be stored. That of an encrypted item would let a
+// reader of the database confirm a guess of it, and that of a number or a string cannot change.
+func (r *pageRunner) identifyNew() {
+	if kind := r.sweep.item.Kind(); r.secret || kind <= reflect.Complex128 || kind == reflect.String {
+		return
+	}
+	for number := range r.page.unsaved.before {
+		if item, kept := r.page.items[number]; kept && item.Identity == nil {
+			item.Identity = r.sweep.identityOf(item.Data)
+			r.page.put(item)
+		}
+	}
 }
 
 func (r *pageRunner) send(report sweepReport) (sweepNews, error) {
@@ -256,19 +271,19 @@ func (r *pageRunner) attempt(ctx, open context.Context, item storedItem) {
 	attempt.KeyRead = s.keyRead
 	err := ctx.Err()
 	if s.policy.Need.Limit != "" {
-		want := work.Want{Subject: r.subject(item), Need: s.policy.Need, Since: now(), Age: r.age, Retry: item.Failures > 0}
+		want := work.Want{Subject: r.subject(item), Need: s.policy.Need, Since: now(), Age: r.age + int64(item.Number), Retry: item.Failures > 0}
 		attempt.Release, err = r.m.runner.Permits.Acquire(open, want)
 	}
 	if err != nil {
 		r.results <- itemResult{item: item, err: err}
 		return
 	}
-	if item.Failures > 0 { // so that its last failure stays in /why
+	if item.Failures > 0 || attempt.Release != nil { // so that /why has its last failure, or the holder of the permit
 		end := r.m.monitor.Begin(r.subject(item), attempt.Number, attempt.Timeout)
 		defer end()
 	}
 	began := now()
-	attempt.Run(ctx, func(ctx context.Context) ([]byte, error) { return nil, s.call(ctx, item.Data) },
+	attempt.Run(ctx, func(ctx context.Context) ([]byte, error) { return nil, s.call(ctx, item) },
 		func(_ []byte, err error) { r.results <- itemResult{item, began, err} })
 }
 

@@ -33,11 +33,12 @@ type storedItem struct {
 	Due      int64  `cbor:"5,keyasint,omitempty"`
 
 	// These are never in the result of a page.
-	Error  []byte `cbor:"6,keyasint,omitempty"`
-	GaveUp bool   `cbor:"7,keyasint,omitempty"`
+	Error    []byte `cbor:"6,keyasint,omitempty"`
+	GaveUp   bool   `cbor:"7,keyasint,omitempty"`
+	Identity []byte `cbor:"8,keyasint,omitempty"` // for ItemKey, since other code may decode Data differently
 }
 
-func (i storedItem) size() int { return len(i.Data) + len(i.Error) + itemOverhead }
+func (i storedItem) size() int { return len(i.Data) + len(i.Identity) + len(i.Error) + itemOverhead }
 
 // An itemSet has items by number, and their totals.
 type itemSet struct {
@@ -142,7 +143,7 @@ func (s *sweepState) addCheckpoint(c checkpoint) {
 	}
 	for _, item := range c.Open {
 		if old, known := s.items[item.Number]; known {
-			item.Data, item.Began = old.Data, cmp.Or(item.Began, old.Began)
+			item.Data, item.Identity, item.Began = old.Data, old.Identity, cmp.Or(item.Began, old.Began)
 			if item.Error == nil {
 				item.Error = old.Error
 			}

@@ -236,6 +236,13 @@ func (m *Monitor) waits() (waits []troupe.Wait) {
 	s := m.Stats()
 	waits = m.limitWaits("")
 	running := m.running.all()
+	overdue := maps.Clone(running)
+	maps.DeleteFunc(overdue, func(_ Subject, t tracked) bool {
+		return time.Since(t.until) <= ReturnGrace || time.Since(t.Since) < slowAttempt
+	})
+	if len(overdue) > 0 { // an older attempt must not hide them
+		running = overdue
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t := oldest(running); len(running) > 0 && time.Since(t.Since) >= slowAttempt {
