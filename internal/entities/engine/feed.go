@@ -86,7 +86,8 @@ func (f *Feed) Records(ctx context.Context, id string, after int64) iter.Seq2[st
 					yield(store.Record{}, gap())
 					return
 				}
-				if query.After = r.Seq; !yield(r, nil) {
+				query.After = r.Seq
+				if !yield(r, nil) {
 					return
 				}
 			}

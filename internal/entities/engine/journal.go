@@ -228,7 +228,8 @@ func newReader[Q, A any](j *Journal, fetch func(context.Context, store.Ring, []Q
 			return err
 		})
 		for i, one := range reads {
-			if one.err = err; err == nil {
+			one.err = err
+			if err == nil {
 				one.answer = answers[i]
 			}
 		}
