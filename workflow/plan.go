@@ -35,8 +35,8 @@ type op struct {
 	item int // the length of its name's prefix from Each
 
 	// prepare replaces do for a page of a sweep, which would run for hours. That returns soon after wanted has ended.
-	prepare  func(a *attempts, step stepInfo, wanted context.Context) stepFunc
-	windDown context.CancelFunc // ends wanted
+	prepare  func(attempts any, step stepInfo, wanted context.Context) stepFunc // an application would compile what *attempts reaches
+	windDown context.CancelFunc                                                 // ends wanted
 
 	do        stepFunc // of a step
 	policy    work.Policy

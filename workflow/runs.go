@@ -101,6 +101,7 @@ type managerCore interface {
 	replay(ctx context.Context, id string, exported []byte) (Run, error)
 }
 
+// Each Runs of an application has a copy of the methods that are inlined, so the others forbid that.
 func (m *Manager) manager() *Manager { return m }
 
 var errNotJoined = fmt.Errorf("%w: join the workflow on every node that uses it", entity.ErrNotJoined)
@@ -108,6 +109,8 @@ var errNotJoined = fmt.Errorf("%w: join the workflow on every node that uses it"
 func notJoined[T any](yield func(T, error) bool) { yield(*new(T), errNotJoined) }
 
 // Name returns the workflow's name.
+//
+//go:noinline
 func (m *Manager) Name() string {
 	if m == nil {
 		return ""
@@ -118,6 +121,8 @@ func (m *Manager) Name() string {
 // Cancel asks a run to stop. Its waits and later steps return [ErrCancelled], while a step or a call
 // that has begun finishes first, unless it is interruptible. A stalled run is executed again. Cancel does not wait for any of
 // that. It may return [ErrNotFound] or [ErrFinished].
+//
+//go:noinline
 func (m *Manager) Cancel(ctx context.Context, id string) error {
 	if m == nil {
 		return errNotJoined
@@ -126,6 +131,8 @@ func (m *Manager) Cancel(ctx context.Context, id string) error {
 }
 
 // Retry executes a stalled run again. It may return [ErrNotFound] or [ErrNotStalled].
+//
+//go:noinline
 func (m *Manager) Retry(ctx context.Context, id string) error {
 	if m == nil {
 		return errNotJoined
@@ -135,6 +142,8 @@ func (m *Manager) Retry(ctx context.Context, id string) error {
 
 // Wake executes a waiting run once, for example after a deployment has removed what it waits for. It does
 // nothing to one that is running or stalled, and may return [ErrNotFound] or [ErrFinished].
+//
+//go:noinline
 func (m *Manager) Wake(ctx context.Context, id string) error {
 	if m == nil {
 		return errNotJoined
@@ -145,6 +154,8 @@ func (m *Manager) Wake(ctx context.Context, id string) error {
 // Terminate ends a run at once, whatever its code does. No compensation runs, the contexts of its steps
 // end, and its own children are terminated too. Its result is [ErrTerminated] with the reason, of which
 // 1,000 characters are kept. It may return [ErrNotFound] or [ErrFinished].
+//
+//go:noinline
 func (m *Manager) Terminate(ctx context.Context, id, reason string) error {
 	if m == nil {
 		return errNotJoined
@@ -154,6 +165,8 @@ func (m *Manager) Terminate(ctx context.Context, id, reason string) error {
 
 // Delete terminates a run unless it has finished, and erases its input, results and signals. Its ID is then
 // free. Its children are runs of their own, and stay stored. It may return [ErrNotFound].
+//
+//go:noinline
 func (m *Manager) Delete(ctx context.Context, id string) error {
 	if m == nil {
 		return errNotJoined
@@ -211,6 +224,8 @@ func (m *Manager) Restart(ctx context.Context, id string, options ...RestartOpti
 }
 
 // Status describes a run, or returns [ErrNotFound].
+//
+//go:noinline
 func (m *Manager) Status(ctx context.Context, id string) (Run, error) {
 	if m == nil {
 		return Run{}, errNotJoined
@@ -219,6 +234,8 @@ func (m *Manager) Status(ctx context.Context, id string) (Run, error) {
 }
 
 // Watch is entity.ViewOp.Watch for [Manager.Status]. It lists a [Step] only once an attempt has failed.
+//
+//go:noinline
 func (m *Manager) Watch(ctx context.Context, id string, after int64) iter.Seq2[entity.Update[Run], error] {
 	if m == nil {
 		return notJoined[entity.Update[Run]]
@@ -227,6 +244,8 @@ func (m *Manager) Watch(ctx context.Context, id string, after int64) iter.Seq2[e
 }
 
 // Steps returns the stored steps of a run, in the order in which they began.
+//
+//go:noinline
 func (m *Manager) Steps(ctx context.Context, id string) ([]StepInfo, error) {
 	if m == nil {
 		return nil, errNotJoined
@@ -236,6 +255,8 @@ func (m *Manager) Steps(ctx context.Context, id string) ([]StepInfo, error) {
 
 // List yields the runs with a status, in the order in which they got it. after is 0 or the Cursor of
 // an entry. It activates no run. One whose status changes meanwhile may be missed or repeated.
+//
+//go:noinline
 func (m *Manager) List(ctx context.Context, status Status, after int64) iter.Seq2[Entry, error] {
 	if m == nil {
 		return notJoined[Entry]
@@ -245,6 +266,8 @@ func (m *Manager) List(ctx context.Context, status Status, after int64) iter.Seq
 
 // Find is [Manager.List] with a filter, and also reads when each run was started. A run with a step that is
 // being retried is found as [Failing], not as running or waiting. A Prefix does not make it faster.
+//
+//go:noinline
 func (m *Manager) Find(ctx context.Context, f Filter) iter.Seq2[Entry, error] {
 	if m == nil {
 		return notJoined[Entry]
@@ -255,6 +278,8 @@ func (m *Manager) Find(ctx context.Context, f Filter) iter.Seq2[Entry, error] {
 // Inspect reads a run from the store, or returns [ErrNotFound]. It does not activate the run, and
 // works while the run's node is down. A [Step] is stored only once an attempt has ended; see
 // [Manager.Executing].
+//
+//go:noinline
 func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
 	if m == nil {
 		return Detail{}, errNotJoined
@@ -263,6 +288,8 @@ func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
 }
 
 // Executing returns the steps of a run whose functions are running on this node.
+//
+//go:noinline
 func (m *Manager) Executing(id string) (steps []StepInfo) {
 	if m == nil {
 		return nil
@@ -271,6 +298,8 @@ func (m *Manager) Executing(id string) (steps []StepInfo) {
 }
 
 // Stats returns the current values. It makes no query.
+//
+//go:noinline
 func (m *Manager) Stats() Stats {
 	if m == nil || m.core == nil {
 		return Stats{Stalled: -1}
@@ -279,6 +308,8 @@ func (m *Manager) Stats() Stats {
 }
 
 // Export returns a run's history as JSON, for [Manager.Replay]. It includes the input and all results.
+//
+//go:noinline
 func (m *Manager) Export(ctx context.Context, id string) ([]byte, error) {
 	if m == nil {
 		return nil, errNotJoined

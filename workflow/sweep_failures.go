@@ -37,6 +37,8 @@ type FailedItem struct {
 
 // Sweeps reads the counts and the failures of a run's sweeps from the store, by name. It leaves out a sweep
 // that has succeeded before its first checkpoint. It may return [ErrNotFound].
+//
+//go:noinline
 func (m *Manager) Sweeps(ctx context.Context, id string) ([]SweepInfo, error) {
 	if m == nil {
 		return nil, errNotJoined
@@ -49,17 +51,21 @@ func (m *Manager) Sweeps(ctx context.Context, id string) ([]SweepInfo, error) {
 //
 // If [Sweep] has returned, the run must have finished, and is restarted there. If that would repeat a later
 // step, the error is [ErrCannotRestart].
+//
+//go:noinline
 func (m *Manager) RetryItems(ctx context.Context, id, sweep string, numbers ...int) (int, error) {
-	return m.changeItems(ctx, id, itemRequest{sweep, retryItem, numbers})
+	return changeItems(ctx, m, id, itemRequest{sweep, retryItem, numbers})
 }
 
 // SkipItems is like [Manager.RetryItems], but drops the items, and interrupts their attempts. [Sweep] counts
 // them neither as successes nor as errors.
+//
+//go:noinline
 func (m *Manager) SkipItems(ctx context.Context, id, sweep string, numbers ...int) (int, error) {
-	return m.changeItems(ctx, id, itemRequest{sweep, skipItem, numbers})
+	return changeItems(ctx, m, id, itemRequest{sweep, skipItem, numbers})
 }
 
-func (m *Manager) changeItems(ctx context.Context, id string, r itemRequest) (int, error) {
+func changeItems(ctx context.Context, m *Manager, id string, r itemRequest) (int, error) {
 	if m == nil {
 		return 0, errNotJoined
 	}

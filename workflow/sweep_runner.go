@@ -39,8 +39,9 @@ type itemResult struct {
 }
 
 // pageAttempt returns op.prepare for the page that follows those with the given results.
-func pageAttempt(f *function, s *sweep, earlier *sweepState) func(*attempts, stepInfo, context.Context) stepFunc {
-	return func(a *attempts, step stepInfo, wanted context.Context) stepFunc {
+func pageAttempt(f *function, s *sweep, earlier *sweepState) func(any, stepInfo, context.Context) stepFunc {
+	return func(of any, step stepInfo, wanted context.Context) stepFunc {
+		a := of.(*attempts)
 		stored := f.h.sweeps[s.name]
 		r := &pageRunner{
 			sweep: s, m: a.m, run: a.run, caller: a.m.caller(f.id), age: ageOf(f.h), secret: f.def.sealer != nil,
