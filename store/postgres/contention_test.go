@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
@@ -80,6 +82,9 @@ func (l *workload) tolerate(err error) {
 	lost := isOneOf(err, nil, errOutdated, store.ErrConflict, store.ErrStaleEpoch, store.ErrKeyTaken, store.ErrNoMessage, store.ErrAborted)
 	if !lost && !hasCode(err, codeBusy, codeLockTimeout, codeTimeout) {
 		l.t.Error(err)
+		if server, ok := errors.AsType[*pgconn.PgError](err); ok {
+			l.t.Log(server.Detail, "\n", server.Where)
+		}
 	}
 }
 

@@ -133,6 +133,13 @@ func TestOverlappingCommitsDoNotDeadlock(t *testing.T) {
 			must(c.t, c.commit(stateOf("a1", 1), stateOf("b2", 1))())
 			return c.overlap(atState, c.commit(stateOf("b2", 2), stateOf("a1", 2)), c.transact("t", stateOf("a1", 2), stateOf("b2", 2)))
 		}, [2][]error{{nil}, {store.ErrConflict}}},
+		"another state has the address that the owner remembers": {func(c *contest) []error {
+			must(c.t, c.commit(stateOf("a1", 1), stateOf("c1", 1), stateOf("z1", 1))())
+			must(c.t, c.commit(stateOf("a1", 2), stateOf("c1", 2), stateOf("z1", 2))())
+			execute(c.t, c.admin, `CREATE TABLE moved AS TABLE journal_snapshots`, `TRUNCATE journal_snapshots`,
+				`INSERT INTO journal_snapshots SELECT * FROM moved ORDER BY entity DESC`, `UPDATE journal_snapshots SET seq = 2`)
+			return c.overlap(atState, c.transact("t", stateOf("c1", 3), stateOf("z1", 3)), c.commit(stateOf("a1", 3), stateOf("b1", 1), stateOf("c1", 3)))
+		}, [2][]error{{nil}, {store.ErrConflict}}},
 		"an event follows a transaction's deletion": {func(c *contest) []error {
 			must(c.t, c.commit(eventOf("a1", 1))())
 			deletion := deletionOf("a1", 2)

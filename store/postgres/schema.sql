@@ -722,7 +722,7 @@ DECLARE
 BEGIN
 	IF repeated IS NOT NULL THEN
 		PERFORM FROM (SELECT * FROM unnest(gone || repeated) ORDER BY id OFFSET 0) m
-		WHERE (SELECT id FROM inbox_messages WHERE ctid = m.address FOR UPDATE) IS DISTINCT FROM m.id;
+		WHERE (SELECT id FROM inbox_messages WHERE ctid = m.address AND (id = m.id) IS TRUE FOR UPDATE) IS DISTINCT FROM m.id;
 		IF FOUND THEN
 			RETURN false;
 		END IF;
@@ -955,7 +955,8 @@ BEGIN
 		END IF;
 		IF replaced IS NOT NULL THEN
 			PERFORM FROM unnest(replaced) s WHERE s.entity < (SELECT added[cardinality(added)].entity) COLLATE "C"
-				AND (SELECT true FROM journal_snapshots WHERE ctid = s.address FOR NO KEY UPDATE SKIP LOCKED) IS NULL;
+				AND (SELECT true FROM journal_snapshots WHERE ctid = s.address -- which another row may have by now
+					AND (entity = s.entity AND type = b.type AND cluster = b.cluster) IS TRUE FOR NO KEY UPDATE SKIP LOCKED) IS NULL;
 			IF FOUND THEN
 				RAISE 'a snapshot is busy or has moved' USING ERRCODE = 'TR005';
 			END IF;
