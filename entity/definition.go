@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -54,7 +55,16 @@ func define(name string, state erased.Type, durable bool, options []Option) *def
 }
 
 func modelOf(t *definition) engine.Model {
-	return engine.Model{Name: t.name, State: t.state, Apply: t.apply, Options: engine.Options(*t.settings.Options)}
+	m, o := engine.Model{Name: t.name, State: t.state, Apply: t.apply}, t.settings.Options
+	m.Unreadable = func(r engine.BadRecord) error { return (*persist.RecoveryError)(&r) }
+	m.Options = engine.Options{
+		StateName: o.StateName, Codec: o.Codec, SnapshotEvery: o.SnapshotEvery, KeepEvents: o.KeepEvents,
+		KeyTTL: o.KeyTTL, Changes: o.Changes, Purge: o.Purge,
+	}
+	for _, f := range o.Formats {
+		m.Formats = append(m.Formats, engine.Format(f))
+	}
+	return m
 }
 
 func deliveryOf(t *definition) deliver.Type[Message] {

@@ -32,9 +32,20 @@ type Command struct {
 	Comparer Comparer
 }
 
-// A Comparer reports whether two commands with one key are the same. Its method Fingerprint returns what to store
-// with the command's result, and Matches reports whether a stored fingerprint is that of the same command.
-type Comparer = engine.Comparer
+// A Comparer reports whether two commands with one key are the same.
+type Comparer interface {
+	// Fingerprint returns what to store with the command's result.
+	Fingerprint() ([]byte, error)
+	// Matches reports whether a stored fingerprint is that of the same command.
+	Matches(fingerprint []byte) (bool, error)
+}
+
+func (c Command) erase() engine.Command {
+	return engine.Command{
+		Key: c.Key, Alias: c.Alias, Name: c.Name, Payload: c.Payload, Variants: c.Variants,
+		Transient: c.Transient, OneWay: c.OneWay, Answer: c.Answer, Comparer: c.Comparer,
+	}
+}
 
 // A request implements [engine.Handler].
 type request[M, S any] struct {

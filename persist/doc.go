@@ -10,6 +10,8 @@
 package persist
 
 import (
+	"fmt"
+
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 )
@@ -35,8 +37,19 @@ const (
 // and that this version of the program does not declare.
 const WaitUnknownField = observe.WaitUnknownField
 
-// A RecoveryError names the record that stopped a recovery, in its fields Type, ID and Seq. It is an [ErrUnreadable], and wraps its field Err.
-type RecoveryError = engine.RecoveryError
+// A RecoveryError names the record that stopped a recovery. It is an [ErrUnreadable].
+type RecoveryError struct {
+	Type, ID string
+	Seq      int64
+	Err      error
+}
+
+func (e *RecoveryError) Error() string {
+	return fmt.Sprintf("recover %s %.80q at sequence number %d: %v", e.Type, e.ID, e.Seq, e.Err)
+}
+
+// Unwrap returns ErrUnreadable and the cause.
+func (e *RecoveryError) Unwrap() []error { return []error{ErrUnreadable, e.Err} }
 
 // ErrTemporary, wrapped in a handler's error, keeps that error from being stored under the
 // command's key. A retry then runs the handler again, and a durable message waits for up to 24 h.

@@ -65,7 +65,7 @@ func (e *Entity[M, S]) Sync() error { return e.core.Sync() }
 // For a message of package deliver, the commit also acknowledges it, and the result goes to its
 // sender in place of reply. handler is skipped if an earlier message must be retried first.
 func (e *Entity[M, S]) Handle(cmd Command, handler func(*Tx[S]) ([]byte, error), reply func([]byte, error)) error {
-	return e.core.Handle(engine.Command(cmd), &request[M, S]{of: e, handler: handler, reply: reply})
+	return e.core.Handle(cmd.erase(), &request[M, S]{of: e, handler: handler, reply: reply})
 }
 
 // Respond is [Entity.Handle] for a request with a typed reply.

@@ -46,7 +46,7 @@ type Options struct {
 }
 
 // A Format is a stored name and its Go type. See [Event] and [Upcast].
-type Format = engine.Format
+type Format engine.Format
 
 // Event declares that events of type E are stored under name.
 func Event[E any](name string) Format {
@@ -60,7 +60,7 @@ func Upcast[Old, New any](name string, convert func(Old) New) Format {
 }
 
 func newFormat[Old, New any](name string, convert func(Old) New, current bool) Format {
-	return engine.NewFormat(name, reflect.TypeFor[New](), func(c wire.Codec) (engine.Encoding, error) {
+	return Format(engine.NewFormat(name, reflect.TypeFor[New](), func(c wire.Codec) (engine.Encoding, error) {
 		v, err := wire.NewValue[Old](name, c)
 		if err != nil {
 			return engine.Encoding{}, err
@@ -84,11 +84,19 @@ func newFormat[Old, New any](name string, convert func(Old) New, current bool) F
 			}
 		}
 		return f, nil
-	})
+	}))
 }
 
 func (m Model[S]) erase() engine.Model {
-	untyped := engine.Model{Name: m.Name, State: erased.TypeFor[S](), Options: engine.Options(m.Options), InPlace: true}
+	untyped := engine.Model{Name: m.Name, State: erased.TypeFor[S](), InPlace: true}
+	untyped.Unreadable = func(r engine.BadRecord) error { return (*RecoveryError)(&r) }
+	untyped.Options = engine.Options{
+		StateName: m.StateName, Codec: m.Codec, SnapshotEvery: m.SnapshotEvery, KeepEvents: m.KeepEvents,
+		KeyTTL: m.KeyTTL, Changes: m.Changes, Purge: m.Purge,
+	}
+	for _, f := range m.Formats {
+		untyped.Formats = append(untyped.Formats, engine.Format(f))
+	}
 	if m.Apply != nil {
 		untyped.Apply = func(state, event any) { m.Apply(state.(*S), event) }
 	}

@@ -27,19 +27,12 @@ const (
 // ErrAborted accompanies the ErrTemporary of a timeout or a panic, so that a stored message does not take it for an outage.
 const ErrAborted = actor.Error("entity: the method was aborted")
 
-// A RecoveryError names the record that stopped a recovery. It is an [ErrUnreadable].
-type RecoveryError struct {
+// A BadRecord is one that has stopped a recovery.
+type BadRecord struct {
 	Type, ID string
 	Seq      int64
 	Err      error
 }
-
-func (e *RecoveryError) Error() string {
-	return fmt.Sprintf("recover %s %.80q at sequence number %d: %v", e.Type, e.ID, e.Seq, e.Err)
-}
-
-// Unwrap returns ErrUnreadable and the cause.
-func (e *RecoveryError) Unwrap() []error { return []error{ErrUnreadable, e.Err} }
 
 // Temporary reports whether a retry may not get an error, which is then not stored.
 func Temporary(err error) bool {

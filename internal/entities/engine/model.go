@@ -23,10 +23,11 @@ import (
 
 // A Model declares how a state is stored. A state is always passed as a pointer.
 type Model struct {
-	Name    string
-	State   erased.Type
-	Apply   func(state, event any) // nil unless it is event-sourced
-	InPlace bool                   // an undo or a deletion keeps the state's address
+	Name       string
+	State      erased.Type
+	Apply      func(state, event any) // nil unless it is event-sourced
+	InPlace    bool                   // an undo or a deletion keeps the state's address
+	Unreadable func(BadRecord) error  // returns a *persist.RecoveryError
 	Options
 }
 

@@ -32,7 +32,7 @@ func (j *Journal) Peek(ctx context.Context, id string) (state any, seq int64, er
 			err = r.apply(page.Events)
 		}
 		if err != nil {
-			return nil, head, &RecoveryError{Type: j.model.Name, ID: q.Entity, Seq: r.seq + 1, Err: err}
+			return nil, head, j.model.Unreadable(BadRecord{Type: j.model.Name, ID: q.Entity, Seq: r.seq + 1, Err: err})
 		}
 	}
 	if r.seq == r.origin {

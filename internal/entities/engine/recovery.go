@@ -207,5 +207,5 @@ func (r *recovery) unreadable(seq int64, err error) error {
 	if codecwait.Is(err) { // nothing is wrong with the record
 		return fmt.Errorf("read record %d: %w", seq, err)
 	}
-	return &RecoveryError{Type: r.model.Name, ID: r.from.entity, Seq: seq, Err: err}
+	return r.model.Unreadable(BadRecord{Type: r.model.Name, ID: r.from.entity, Seq: seq, Err: err})
 }

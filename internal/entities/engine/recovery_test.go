@@ -46,7 +46,8 @@ func (g *generated) Load(_ context.Context, _ store.Ring, queries []store.Query)
 func (g *generated) open(t *testing.T, apply func(*int64, any)) *Journal {
 	g.Memory, g.done = store.NewMemory(), t.Context().Done()
 	j, err := Open(g, Model{
-		Name: "t", State: erased.TypeFor[int64](), Apply: func(s, e any) { apply(s.(*int64), e) },
+		Unreadable: func(r BadRecord) error { return r.Err },
+		Name:       "t", State: erased.TypeFor[int64](), Apply: func(s, e any) { apply(s.(*int64), e) },
 		Options: Options{Codec: wire.JSON, Formats: []Format{formatOf("e", wire.JSON, func(e int) int { return e })}},
 	})
 	if err != nil {
