@@ -31,7 +31,7 @@ type sourceReader struct {
 
 func (r *sourceReader) count(now int64) { r.taken, r.since = r.taken+1, cmp.Or(r.since, now) }
 
-// spent reports whether the source should be called anew, so that it holds no query or file open for hours.
+// spent reports whether the source should be called again, so that it holds no query or file open for hours.
 func (r *sourceReader) spent(now int64) bool {
 	return r.taken >= pageItems || r.taken > 0 && now >= r.since+pageTime.Microseconds()
 }
