@@ -236,7 +236,8 @@ mixed: ## the shop's fault test and SEEDS (12) random workloads, with nodes of t
 	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/shop
 	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/internal/faulttest -seeds $(SEEDS)
 
-mutants: #soak# inject bugs into the membership and sharding cores; the simulations must find each
+mutants: #soak# inject bugs into membership, sharding and transactions; the simulations must find each
+	$(GO) test ./test/linear -run TestBugsInTheSource -mutants -v -timeout 60m
 	$(GO) test ./internal/testing/sim -run TestStormsFindPlants -mutants -v -timeout 60m
 	$(GO) test ./shard/internal/shardsim -run TestMutants -v -timeout 60m
 

@@ -79,6 +79,7 @@ type client struct {
 	watches     *watches
 	connections connector
 	inbox       durableInbox // nil in memory, or if the store has none
+	order       sendOrder    // nil unless the type has transactions and an inbox
 	stores      bool         // calls go through the inbox; see Op.CallDurable
 	capture     *boundCall   // set in a probe; see bind
 	within      *call        // the method of a transaction that has obtained the client, or nil
@@ -134,11 +135,7 @@ func (c *client) prepare(ctx context.Context, t *definition, id string, m *Messa
 	if len(m.Arg) > compactAbove && c.checkSize != nil && c.checkSize(len(m.Arg)+len(m.Empties)+len(id)+len(m.Key)+len(m.Caller)+messageOverhead) != nil {
 		*m = t.compact(*m)
 	}
-	from, _ = ctx.Value(callKey{}).(*call)
-	if from == nil && c.within != nil && c.within.running() {
-		from = c.within
-	}
-	return from, nil
+	return methodOf(ctx, c), nil
 }
 
 func (c *client) call(ctx context.Context, t *definition, id string, m Message) ([]byte, error) {
@@ -172,6 +169,9 @@ func (c *client) call(ctx context.Context, t *definition, id string, m Message) 
 	if err := from.syncIfRunning(); err != nil {
 		return nil, err
 	}
+	if err := awaitSent(ctx, from, c, id); err != nil {
+		return nil, from.observe(sendFailed(err, NotHandled, t.name, id, m.Method))
+	}
 	var data []byte
 	if isTransaction(t, m.Method) {
 		data, err = askUntilRun(ctx, c, id, m)
@@ -195,26 +195,23 @@ func (c *client) send(ctx context.Context, t *definition, id string, m Message) 
 	if from != nil && from.tx != nil && c.inbox != nil {
 		return c.sendDurable(ctx, t, id, m)
 	}
-	if isTransaction(t, m.Method) {
-		return sendTransaction(ctx, from, c, id, m)
+	if isTransaction(t, m.Method) && c.order == nil {
+		return c.sendDurable(ctx, t, id, m) // which has the reason
 	}
 	if from != nil && from.tx != nil && t.durable {
 		from.site.warnNoInbox(t.name)
 	}
-	if m.Key == "" && t.durable {
+	if m.Key == "" && t.durable && !isTransaction(t, m.Method) {
 		m.Key = rand.Text() // no caller will retry after an unknown outcome, so the entity must
 	}
 	if from != nil && from.afterCommit(func(ctx context.Context) {
-		if err := c.ref(id).Tell(ctx, m); err != nil {
+		if err := tell(ctx, from, c, id, m); err != nil {
 			from.dropped(c.ref(id).String(), m, err)
 		}
 	}) {
 		return nil
 	}
-	if err = c.ref(id).Tell(ctx, m); timedOut(err) {
-		err = fmt.Errorf("not queued: %w", err)
-	}
-	return sendFailed(err, NotHandled, t.name, id, m.Method)
+	return tell(ctx, nil, c, id, m)
 }
 
 func (c *client) sendDurable(ctx context.Context, t *definition, id string, m Message, options ...deliver.Option) error {

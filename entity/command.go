@@ -25,11 +25,11 @@ var features []feature
 
 func init() { // a transaction's hook runs other commands
 	features = []feature{
-		{beforeMethod: noteEntries, afterMethod: addEntries},                                                   // indexes
-		{begin: beginExecution, beforeMethod: requireLocks, afterMethod: concludeExecution, end: endExecution}, // transactions
-		{afterMethod: renewExpiry, changed: restartExpiry},                                                     // expiry
-		{changed: wakeWatchers},          // watches
-		{afterMethod: disconnectDeleted}, // connections
+		{beforeMethod: noteEntries, afterMethod: addEntries},                       // indexes
+		{begin: beginExecution, afterMethod: concludeExecution, end: endExecution}, // transactions
+		{afterMethod: renewExpiry, changed: restartExpiry},                         // expiry
+		{changed: wakeWatchers},                                                    // watches
+		{afterMethod: disconnectDeleted},                                           // connections
 	}
 }
 
@@ -128,7 +128,9 @@ func (c *command) Run(tx *engine.Tx) (data []byte, err error) {
 			err = f.beforeMethod(c)
 		}
 	}
-	if err == nil {
+	if err == nil && c.execution != nil {
+		data, err = invokeInitiator(c)
+	} else if err == nil {
 		data, err = c.invoke(c.of.entity.State(), c.call)
 	}
 	for _, f := range c.call.effects {

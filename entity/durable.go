@@ -26,7 +26,7 @@ type durableMessage struct {
 }
 
 func newDurableMessage(ctx context.Context, t *definition, c *client, id string, m Message, options ...deliver.Option) (d durableMessage, err error) {
-	d.from, err = c.prepare(ctx, t, id, &m)
+	from, err := c.prepare(ctx, t, id, &m)
 	switch {
 	case err != nil:
 		return d, err
@@ -35,12 +35,18 @@ func newDurableMessage(ctx context.Context, t *definition, c *client, id string,
 	case c.inbox == nil:
 		return d, inbox.WithRemedy(deliver.ErrNoInbox)
 	}
+	return storable(ctx, from, c, m, options...), nil
+}
+
+// storable takes a message that its client has prepared.
+func storable(ctx context.Context, from *call, c *client, m Message, options ...deliver.Option) durableMessage {
+	t := c.of
 	if m.Key == "" || len(m.Arg)+len(m.Empties)+len(m.Caller) > store.MaxValue-messageOverhead {
 		m = t.compact(m)
 	}
 	m.HTTP = ctx.Value(extension.HTTPKey{}) != nil
 	options, m.Key = append(options, deliver.Key(m.Key)), ""
-	return durableMessage{deliveryOf(t), c.inbox, d.from, m, options, c.timeout}, nil
+	return durableMessage{deliveryOf(t), c.inbox, from, m, options, c.timeout}
 }
 
 func (d durableMessage) send(ctx context.Context, id string) error {

@@ -51,11 +51,12 @@ type site struct {
 	warnings  interface {
 		Warn(msg, reason string, attrs ...any)
 	} // a *drops.Log, which has a generic field
-	roundtrip   bool
-	chain       observe.Chain
-	log         *slog.Logger
-	noInbox     sync.Once
-	connections connector
+	roundtrip     bool
+	chain         observe.Chain
+	log           *slog.Logger
+	noInbox       sync.Once
+	uncheckedFind sync.Once
+	connections   connector
 
 	cancellations func() uint64                     // see inbox.Service.Cancellations
 	calling       func(id string) (returned func()) // see txn.Manager.Calling; nil in memory
@@ -155,7 +156,7 @@ func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait 
 func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message], rollOut time.Duration) (_ *client, err error) {
 	if h.of.durable {
 		wake := func(id string, r shard.LocalReceipt) bool { return entities.Offer(id, Message{Method: lockMethod}, r) }
-		h.lockRequests = h.transactions.Locks.Add(h.name, txn.Host{Locate: entities.Locate, Wake: wake, Meter: h.waiters.meter})
+		h.lockRequests = h.transactions.Locks.Add(h.name, txn.Host{Locate: entities.Locate, Wake: wake, Meter: h.waiters.meter, IsView: h.of.isView})
 	}
 	if _, ok := n.Store().(store.Inbox); ok && h.of.durable {
 		methods := h.component(methodsKey(h.name), func() any { return &methodHost{Host: entities, typ: h.name} }).(*methodHost)
@@ -166,6 +167,9 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 			return nil, err
 		}
 		inbox.Of(n).AnswerDeadLetters(answerDeadLetter)
+		if h.of.hasTransactions {
+			c.order = inbox.NewSendOrder(n.Store().(store.Inbox), store.Ring{Cluster: n.Name(), Type: h.name}, h.warnings)
+		}
 	}
 	c.locate = entities.Locate
 	if h.of.durable {

@@ -96,7 +96,8 @@ type IndexEntry[V any] struct {
 // It shows every change that was acknowledged before the loop began. An entry that is unchanged throughout the
 // loop is yielded once. It reads a page at a time, and holds no connection in between. An error is the last value.
 //
-// While the index is being built, Find waits as long as a call would. In a method, it does not see that method's changes.
+// While the index is being built, Find waits as long as a call would. In a plain method, it does not see that method's changes.
+// In a [Transaction] it does, and the transaction runs again if the entries have changed before its commit; see [StrictFind].
 func (x *Index[S, V]) Find(ctx context.Context, in *Client[S], q IndexQuery) iter.Seq2[IndexEntry[V], error] {
 	return func(yield func(IndexEntry[V], error) bool) {
 		err := find(ctx, x.of, (*client)(in), q, func(id, cursor string, value any) bool {
@@ -134,12 +135,19 @@ func find(ctx context.Context, d *index.Definition, in *client, q IndexQuery, yi
 	if deadline, limited := ctx.Deadline(); limited && in.timeout == 0 {
 		patience = time.Until(deadline)
 	}
-	from, _ := ctx.Value(callKey{}).(*call)
+	from := methodOf(ctx, in)
 	if from != nil && from.running() {
 		patience = min(patience, findPatienceInMethod)
 		if err := (Ctx{from}).Sync(); err != nil {
 			return err
 		}
+	}
+	overlay, err := overlayFor(ctx, from, d, in)
+	if err != nil {
+		return from.observe(err)
+	}
+	if overlay != nil {
+		r = overlay.Over(r)
 	}
 	for e, err := range r.Find(ctx, index.Query(q), index.FirstPage, patience) {
 		switch {
@@ -148,6 +156,7 @@ func find(ctx context.Context, d *index.Definition, in *client, q IndexQuery, yi
 		case persist.Temporary(err):
 			return from.observe(err)
 		case err != nil || !yield(e.ID, e.Cursor, e.Value):
+			overlay.StopAt(e)
 			return err
 		}
 	}

@@ -23,6 +23,7 @@ type settings struct {
 	retry             work.Policy    // of a task
 	parallel          int            // of a task
 	keepOnMove        bool
+	strictFind        bool
 	twoLimits         bool
 }
 

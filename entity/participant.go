@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
@@ -21,6 +22,12 @@ type participant struct {
 	live  *liveEntity // may be nil
 	actor *actor.Ctx[Message]
 	timer *sourceTimer // of that message; may be nil
+	woken bool         // that message is only a wake-up
+}
+
+// Idle implements txn.Entity.
+func (p participant) Idle() bool {
+	return p.woken && p.actor.Err() == nil && !p.actor.Draining() && p.actor.Value(extension.NextKey{}) == nil
 }
 
 // Sync implements txn.Entity. The entity's next command or branch meets the same errors.
@@ -30,20 +37,19 @@ func (p participant) Sync() {
 }
 
 // Serve implements txn.Entity. If the entity has failed, it then restarts without handling a message.
-func (p participant) Serve(lock *txn.Lock) {
+func (p participant) Serve(session *txn.Session) {
 	var branch *engine.Branch
 	err := p.live.prepare()
 	if err == nil {
 		branch, err = p.of.entity.Branch()
 	}
 	if err != nil {
-		lock.Decline(err)
+		session.Decline(err)
 		return
 	}
 	before, _ := p.of.entity.Seq()
 	p.actor.Label(observe.LockLabel)
-	var committed []func(error)
-	outcome := lock.Run(p.actor, func(nested txn.Call, scope *txn.Scope) (engine.Step, error) {
+	session.Run(p.actor, branch, func(nested txn.Call, scope *txn.Scope) (engine.Step, error) {
 		defer p.actor.Label(observe.LockLabel)
 		h := p.of.host
 		if len(h.chain) == 0 {
@@ -52,15 +58,11 @@ func (p participant) Serve(lock *txn.Lock) {
 		values, handled := h.chain.Handle(intercept.Message{Type: h.name, ID: p.actor.Name(), Name: nested.Method}, nested)
 		step, err := p.run(values, branch, nested, scope)
 		if !step.Write.Empty() {
-			committed = append(committed, observe.Commit(values))
+			branch.Observe(observe.Commit(values))
 		}
 		handled(cmp.Or(err, step.Err))
 		return step, err
 	})
-	err = branch.End(outcome)
-	for _, f := range committed {
-		f(err)
-	}
 	announce(p.of, p.actor, before)
 }
 
@@ -79,6 +81,9 @@ func (p participant) run(values context.Context, branch *engine.Branch, n txn.Ca
 // invoke turns a panic into an error, which undoes the method. A restart would blame the actor's current message.
 func (p participant) invoke(state any, c *call) (data []byte, err error) {
 	defer recoverAsError(p.of.host, c, "method panicked in a transaction", &err)
+	if p.of.host.of.isView(c.message.Method) {
+		c.tx.(*engine.Tx).ReadOnly()
+	}
 	return p.of.invoke(state, c)
 }
 

@@ -62,10 +62,10 @@ func admitTransactions(c *command, a *actor.Ctx[Message], m *Message) {
 	h := c.of.host
 	own := txn.Key{Type: h.name, ID: a.Name()}
 	if isTransaction(h.of, m.Method) {
-		c.transaction = h.transactions.Begin(own, m.MessageName(), participant{c.of, c.live, a, m.timer})
+		c.transaction = h.transactions.Begin(own, m.MessageName(), participant{c.of, c.live, a, m.timer, false})
 		c.of.entity.ExpectUndo()
 	} else if woken := m.Method == lockMethod; woken || h.lockRequests.Load() > 0 && !m.Timer { // they could no longer cancel that timer
-		h.transactions.Locks.Serve(own, participant{c.of, c.live, a, nil}, woken)
+		h.transactions.Locks.Serve(own, participant{c.of, c.live, a, nil, woken}, woken)
 	}
 }
 
@@ -90,11 +90,18 @@ func beginExecution(c *command) error {
 	return nil
 }
 
-func requireLocks(c *command) error {
-	if c.execution != nil && !c.execution.Locked() {
-		return ErrTemporary // concludeExecution has the cause
+// invokeInitiator runs a transaction's method if it has its locks. A panic that follows a refused lock counts as little as
+// the method's result would. In both cases concludeExecution has the cause.
+func invokeInitiator(c *command) (data []byte, err error) {
+	defer func() {
+		if !c.execution.Locked() {
+			_, err = recover(), ErrTemporary
+		}
+	}()
+	if !c.execution.Locked() {
+		return nil, ErrTemporary
 	}
-	return nil
+	return c.invoke(c.of.entity.State(), c.call)
 }
 
 func endExecution(c *command) {
@@ -138,24 +145,6 @@ func (t *sourceTimer) end(name string) {
 	}
 }
 
-// sendTransaction stores a message, because nobody would repeat a plain one that gives way. An in-memory
-// method, which from may be, does so once it has succeeded.
-func sendTransaction(ctx context.Context, from *call, to *client, id string, m Message) error {
-	d, err := newDurableMessage(ctx, to.of, to, id, m)
-	if err != nil {
-		return withOutcome(err, NotHandled)
-	}
-	postponed := from != nil && from.afterCommit(func(ctx context.Context) {
-		if err := d.send(ctx, id); err != nil {
-			from.dropped(to.ref(id).String(), m, err)
-		}
-	})
-	if postponed {
-		return nil
-	}
-	return d.send(ctx, id)
-}
-
 // within returns a client whose calls join the transaction of a method, whatever their context. Both may be nil.
 func within(c *client, method *call) *client {
 	if c == nil || method == nil || method.scope == nil {
@@ -164,6 +153,15 @@ func within(c *client, method *call) *client {
 	bound := *c
 	bound.within = method
 	return &bound
+}
+
+// methodOf returns the method that uses a client, or nil.
+func methodOf(ctx context.Context, c *client) *call {
+	from, _ := ctx.Value(callKey{}).(*call)
+	if from == nil && c.within != nil && c.within.running() {
+		return c.within
+	}
+	return from
 }
 
 // callInTransaction makes an entity a participant.

@@ -13,6 +13,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/intercept"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 )
 
 func TestTransactionsAndMessagesTakeTurns(t *testing.T) {
@@ -20,7 +21,7 @@ func TestTransactionsAndMessagesTakeTurns(t *testing.T) {
 		b.start()
 		var customers sync.WaitGroup
 		var paid atomic.Int64
-		end := time.Now().Add(2 * time.Second)
+		end := time.Now().Add(400 * time.Millisecond)
 		for i := range 16 {
 			customers.Go(func() {
 				for time.Now().Before(end) {
@@ -30,7 +31,7 @@ func TestTransactionsAndMessagesTakeTurns(t *testing.T) {
 				}
 			})
 		}
-		time.Sleep(time.Second)
+		time.Sleep(100 * time.Millisecond)
 		for range 100 {
 			equal(t, b.add.Send(t.Context(), b.App(0), "bob", 1), nil)
 		}
@@ -43,6 +44,7 @@ func TestTransactionsAndMessagesTakeTurns(t *testing.T) {
 		}
 		customers.Wait()
 		equal(t, paid.Load() > 800, true)
+		equal(t, observe.Of(b.Node(2)).Meter("pouch").Failures.Load(), 0)
 		b.expect("1000 1100")
 	})
 }

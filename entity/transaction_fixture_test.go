@@ -43,9 +43,10 @@ type remittance struct {
 // A bankStore takes 2 ms for a commit, and lets a test replace the next commit of transactions.
 type bankStore struct {
 	*store.Memory
-	unreadable atomic.Bool // loads fail
-	stuck      atomic.Bool // plain commits fail
-	next       atomic.Pointer[func(commit func() error) error]
+	unreadable  atomic.Bool // loads fail
+	stuck       atomic.Bool // plain commits fail
+	resultReads atomic.Int64
+	next        atomic.Pointer[func(commit func() error) error]
 }
 
 func (s *bankStore) Commit(ctx context.Context, b store.Batch) error {
@@ -70,6 +71,11 @@ func (s *bankStore) Load(ctx context.Context, r store.Ring, queries []store.Quer
 		return nil, store.ErrUnknown
 	}
 	return s.Memory.Load(ctx, r, queries)
+}
+
+func (s *bankStore) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
+	s.resultReads.Add(1)
+	return s.Memory.Results(ctx, r, ids)
 }
 
 func (s *bankStore) onNext(f func(commit func() error) error) { s.next.Store(&f) }
@@ -98,8 +104,8 @@ func onBanks(t *testing.T, f func(*testing.T, *bank)) {
 	}
 }
 
-func newBank(t *testing.T, sourced bool) *bank {
-	b := &bank{t: t, sourced: sourced, db: &bankStore{Memory: store.NewMemory()}, typ: entity.Stored[pouch]("pouch")}
+func newBank(t *testing.T, sourced bool, options ...entity.Option) *bank {
+	b := &bank{t: t, sourced: sourced, db: &bankStore{Memory: store.NewMemory()}, typ: entity.Stored[pouch]("pouch", options...)}
 	if sourced {
 		b.typ = entity.EventSourced("pouch", (*pouch).apply, entity.Event[int]("added"), entity.Event[string]("renamed"))
 	}

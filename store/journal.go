@@ -50,6 +50,8 @@ type Batch struct {
 	// Previous is the number of the writer's last batch that Commit has acknowledged, or 0. A
 	// [Witness] refuses this batch if it has lost that one.
 	Previous int64
+	// Reads is empty unless the store is an [Isolator], and is set only for CommitAll.
+	Reads []IndexRead
 }
 
 // WriterTTL is how long a batch can be repeated.

@@ -109,6 +109,9 @@ func (m *Memory) CommitAll(ctx context.Context, b Batch) error {
 	return m.commit(b)
 }
 
+// Isolates implements [Isolator].
+func (*Memory) Isolates() bool { return true }
+
 func (m *Memory) commit(b Batch) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -117,6 +120,11 @@ func (m *Memory) commit(b Batch) error {
 		return err
 	}
 	refused := Refusals{}
+	for _, r := range b.Reads {
+		if DigestRows(m.journal.indexes.get(Ring{Cluster: b.Ring().Cluster, Type: r.Type}, r.Range.Index).page(r.Range)) != r.Digest {
+			refused[r.Write] = fmt.Errorf("%w: index %q has changed", ErrAborted, r.Range.Index)
+		}
+	}
 	for i, w := range b.Writes {
 		if w.Transaction != "" && m.journal.stream(w.Ring(), w.Entity).result(CommitKey(w.Transaction)).Key != "" {
 			refused[i] = ErrAborted

@@ -8,7 +8,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 )
 
-// ErrAborted refuses a write whose entity already has the result [CommitKey] of its transaction.
+// ErrAborted refuses a write whose entity already has the result [CommitKey] of its transaction, or whose [IndexRead] is outdated.
 const ErrAborted = actor.Error("store: the transaction was aborted")
 
 // A Transactor is a [Journal] that can commit the writes of several entities atomically.
@@ -36,6 +36,14 @@ func (w *Write) Ring() Ring { return ringOf(w.Tenure.Shard) }
 
 // CheckAll is [Batch.Check] for [Transactor.CommitAll].
 func (b Batch) CheckAll() error {
+	for _, r := range b.Reads {
+		if err := checkRange("write of a read", int64(r.Write), 0, int64(len(b.Writes)-1)); err != nil {
+			return err
+		}
+		if err := r.Range.Check(Ring{Cluster: b.Ring().Cluster, Type: r.Type}); err != nil {
+			return Refusals{r.Write: err}
+		}
+	}
 	return b.check(func(w *Write) error {
 		key := CommitKey(w.Transaction)
 		marked := slices.ContainsFunc(w.Results, func(r Result) bool { return r.Key == key })

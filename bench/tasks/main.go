@@ -25,7 +25,7 @@ import (
 var (
 	url      = flag.String("url", "", "a PostgreSQL database with fsync on (required); a temporary schema is created in it")
 	duration = flag.Duration("for", 4*time.Second, "length of each measurement of a rate")
-	only     = flag.String("only", "", "regular expression that selects measurements: rate, requests, sleep, fanout, idle, view, list, purge, index-commands, index-page, transfers, mixed-writes, limit-fair, limit-free, stream, limit-backlog")
+	only     = flag.String("only", "", "regular expression that selects measurements: rate, requests, sleep, fanout, idle, view, list, purge, index-commands, index-page, transfers, merchant, mixed-writes, limit-fair, limit-free, stream, limit-backlog")
 	profile  = flag.String("cpuprofile", "", "file for a CPU profile")
 	schema   = flag.String("schema", fmt.Sprint("tasks", time.Now().UnixNano()), "internal: the schema to use")
 	reader   = flag.String("reader", "", "internal: run the reading node of this measurement; the argument is the host's address")
@@ -75,6 +75,7 @@ func main() {
 		{"index-commands", indexedCommands},
 		{"index-page", indexPages},
 		{"transfers", transfers},
+		{"merchant", merchant},
 		{"mixed-writes", mixedWrites},
 		{"limit-fair", fairness},
 		{"limit-free", freePermits},

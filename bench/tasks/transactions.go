@@ -19,6 +19,7 @@ type bank struct {
 	client   *entity.Client[int]
 	add      entity.Op[int, int, int]
 	transfer entity.Op[int, string, int]
+	checked  entity.Op[int, string, int] // a transfer that first reads the settings
 }
 
 func joinBank(node *troupe.Node, events bool) (b bank) {
@@ -36,11 +37,19 @@ func joinBank(node *troupe.Node, events bool) (b bank) {
 		return *balance
 	}
 	b.add = entity.Method(typ, "add", func(balance *int, c entity.Ctx, n int) (int, error) { return add(balance, c, n), nil })
-	b.transfer = entity.Transaction(typ, "transfer", func(balance *int, c entity.Ctx, to string) (int, error) {
+	transfer := func(balance *int, c entity.Ctx, to string) (int, error) {
 		if _, err := b.add(c, typ.On(c), to, 1); err != nil {
 			return 0, err
 		}
 		return add(balance, c, -1), nil
+	}
+	b.transfer = entity.Transaction(typ, "transfer", transfer)
+	read := entity.View(typ, "read", func(n *int, _ entity.None) (int, error) { return *n, nil })
+	b.checked = entity.Transaction(typ, "checked", func(balance *int, c entity.Ctx, to string) (int, error) {
+		if _, err := read(c, typ.On(c), "settings", entity.None{}); err != nil {
+			return 0, err
+		}
+		return transfer(balance, c, to)
 	})
 	b.client = must(typ.Join(node))
 	return b
@@ -74,33 +83,55 @@ func (b bank) sagas(node *troupe.Node) func(context.Context, int64) {
 	}
 }
 
-// plainTransfers sends two prepared updates in one request, in an order that cannot deadlock. They have no key.
-func plainTransfers(ctx context.Context, pool *pgxpool.Pool) func(context.Context, int64) {
-	table := pgx.Identifier{*schema, "accounts"}.Sanitize()
-	must(pool.Exec(ctx, `CREATE TABLE `+table+` (id text PRIMARY KEY, balance bigint); INSERT INTO `+table+` SELECT i, 0 FROM generate_series(0, 999) i`))
-	return func(ctx context.Context, _ int64) {
-		pair, update := twoOf(1000), `UPDATE `+table+` SET balance = balance + $2 WHERE id = $1`
-		var both pgx.Batch
-		both.Queue(update, min(pair[0], pair[1]), -1)
-		both.Queue(update, max(pair[0], pair[1]), 1)
-		check(pool.SendBatch(ctx, &both).Close())
+// sqlTransfers stores a key and changes two rows, in an order that cannot deadlock. The three statements are prepared and sent in
+// one request. With stepwise they are sent in turn, as by code that looks at each result.
+func sqlTransfers(ctx context.Context, pool *pgxpool.Pool, stepwise bool, choose func() [2]string) func(context.Context, int64) {
+	name := fmt.Sprint("sql", callNumbers.Add(1))
+	accounts, keys := pgx.Identifier{*schema, name}.Sanitize(), pgx.Identifier{*schema, name + "keys"}.Sanitize()
+	must(pool.Exec(ctx, `CREATE TABLE `+keys+` (account text, key text, expires timestamptz, reply bigint, PRIMARY KEY (account, key)); CREATE INDEX ON `+keys+` (expires);
+CREATE TABLE `+accounts+` (id text PRIMARY KEY, balance bigint); INSERT INTO `+accounts+` SELECT i::text, 0 FROM generate_series(0, 999) i UNION SELECT 'shop', 0`))
+	return func(ctx context.Context, n int64) {
+		pair, update := choose(), `UPDATE `+accounts+` SET balance = balance + $2 WHERE id = $1`
+		var all pgx.Batch
+		all.Queue(`INSERT INTO `+keys+` VALUES ($1, $2, now() + interval '1 day', 0)`, pair[0], fmt.Sprint(n))
+		all.Queue(update, min(pair[0], pair[1]), -1)
+		all.Queue(update, max(pair[0], pair[1]), 1)
+		if !stepwise {
+			check(pool.SendBatch(ctx, &all).Close())
+			return
+		}
+		tx := must(pool.Begin(ctx))
+		for _, q := range all.QueuedQueries {
+			must(tx.Exec(ctx, q.SQL, q.Arguments...))
+		}
+		check(tx.Commit(ctx))
 	}
+}
+
+func openPool(ctx context.Context, url string) *pgxpool.Pool {
+	config := must(pgxpool.ParseConfig(url))
+	config.MaxConns = 16
+	return must(pgxpool.NewWithConfig(ctx, config))
 }
 
 func transfers(ctx context.Context) {
 	node, stop := start(ctx, "transfers", open(ctx))
 	defer stop()
-	config := must(pgxpool.ParseConfig(*url))
-	config.MaxConns = 16
-	pool := must(pgxpool.NewWithConfig(ctx, config))
+	pool := openPool(ctx, *url)
 	defer pool.Close()
 	b := joinBank(node, false)
 	compare(ctx,
-		contender{"keyed commands", b.deposits},
+		contender{"SQL among 1,000", sqlTransfers(ctx, pool, false, func() [2]string { return twoOf(1000) })},
 		contender{"transfers among 1,000", b.transfersAmong(1000)},
-		contender{"transfers among 10", b.transfersAmong(10)},
-		contender{"workflows of two calls", b.sagas(node)},
-		contender{"two UPDATEs", plainTransfers(ctx, pool)})
+		contender{"the same, reading one entity", func(ctx context.Context, _ int64) {
+			pair := twoOf(1000)
+			must(b.checked(ctx, b.client, pair[0], pair[1]))
+		}},
+		contender{"keyed commands", b.deposits},
+		contender{"workflows of two calls", b.sagas(node)})
+	compare(ctx,
+		contender{"SQL among 10", sqlTransfers(ctx, pool, false, func() [2]string { return twoOf(10) })},
+		contender{"transfers among 10", b.transfersAmong(10)})
 }
 
 // mixedWrites puts a fifth of the writes into transactions. Nine of its calls make ten writes.

@@ -23,6 +23,7 @@ type input struct {
 	added, replaced, prunings                rows
 	acks, cancels, outbox, recalls, inboxes  rows
 	cleared, revalued, plainKeys, uniqueKeys rows
+	indexes                                  []string // that it changes
 }
 
 // A mode says how a batch is committed.
@@ -34,6 +35,12 @@ type mode struct {
 
 // addInputs appends the statements for inputs of different types, in the order of locks. Running the script fills in the outcomes.
 func addInputs(q *script, inputs ...*input) []outcome {
+	lockIndexes(q, inputs, nil)
+	return addLocked(q, inputs)
+}
+
+// addLocked is addInputs after lockIndexes.
+func addLocked(q *script, inputs []*input) []outcome {
 	q.replication = alwaysWrites // the writer's row in journal_batches
 	outcomes := make([]outcome, len(inputs))
 	order := sortedBy(inputs, func(in **input) string { return (*in).ring.Type + "\x00" + (*in).ring.Cluster })
@@ -112,6 +119,9 @@ func (in *input) addResults(w *store.Write) {
 
 func (in *input) addEntries(write int, w *store.Write) {
 	for _, e := range w.Entries {
+		if !slices.Contains(in.indexes, e.Index) {
+			in.indexes = append(in.indexes, e.Index)
+		}
 		oldRows, newRows := &in.cleared, &in.plainKeys
 		if e.ValueOnly {
 			oldRows = &in.revalued

@@ -77,8 +77,13 @@ func (s *Store) sendParts(ctx context.Context, b store.Batch, parts []*typePart,
 		attempts[i] = newAttempt(&writerState{last: p.batch.Previous}, &p.batch, newBatchMail(&p.batch, s.hints), m)
 		inputs[i] = &attempts[i].in
 	}
-	outcomes := addInputs(q, inputs...)
+	lockIndexes(q, inputs, b.Reads)
+	changed := checkReads(q, b.Ring().Cluster, b.Reads)
+	outcomes := addLocked(q, inputs)
 	err := s.data.run(ctx, q)
+	if len(changed) > 0 && hasCode(err, codeRefused) {
+		return changed
+	}
 	if failed := slices.IndexFunc(outcomes, func(o outcome) bool { return o.verdict != applied }); failed >= 0 && err != nil {
 		return parts[failed].inBatch(s.explain(ctx, attempts[failed], &outcomes[failed], err))
 	}

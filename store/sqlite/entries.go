@@ -48,19 +48,22 @@ func (s *Store) IndexRows(ctx context.Context, r store.Ring, in store.IndexRange
 	if err := in.Check(r); err != nil {
 		return nil, err
 	}
+	err = s.session(ctx, "read an index of", r, true, func(q *session) { page = indexRows(q, r, in) })
+	return page, err
+}
+
+func indexRows(q *session, r store.Ring, in store.IndexRange) (page []store.IndexRow) {
 	selected := ` AND (key, entity) > (?4, ?6) AND key < ?5 ORDER BY key, entity`
 	if in.Reverse {
 		selected = ` AND (key, entity) < (?5, ?6) AND key >= ?4 ORDER BY key DESC, entity DESC`
 	}
 	args := []any{r.Cluster, r.Type, in.Index, []byte(in.From), []byte(in.To), in.After, in.Limit}
-	err = s.session(ctx, "read an index of", r, true, func(q *session) {
-		var row store.IndexRow
-		q.query(`SELECT key, entity, value`+entriesOfIndex+selected+` LIMIT ?7`, args, []any{&row.Key, &row.Entity, &row.Value}, func() bool {
-			page = append(page, row)
-			return true
-		})
+	var row store.IndexRow
+	q.query(`SELECT key, entity, value`+entriesOfIndex+selected+` LIMIT ?7`, args, []any{&row.Key, &row.Entity, &row.Value}, func() bool {
+		page = append(page, row)
+		return true
 	})
-	return page, err
+	return page
 }
 
 // KeyOwners implements [store.Indexer].

@@ -2,15 +2,16 @@ package sqlite
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
 )
 
 var (
-	_ store.Transactor = (*Store)(nil)
-	_ store.Splitter   = (*Store)(nil)
-	_ store.Witness    = (*Store)(nil)
+	_ store.Isolator = (*Store)(nil)
+	_ store.Splitter = (*Store)(nil)
+	_ store.Witness  = (*Store)(nil)
 )
 
 const ofEntity = ` WHERE cluster = ?1 AND type = ?2 AND entity = ?3`
@@ -48,6 +49,20 @@ func (s *Store) CommitAll(ctx context.Context, b store.Batch) error {
 	return s.commit(ctx, b)
 }
 
+// Isolates implements [store.Isolator].
+func (*Store) Isolates() bool { return true }
+
+func changedReads(q *session, b store.Batch) store.Refusals {
+	refused := store.Refusals{}
+	for _, r := range b.Reads {
+		rows := indexRows(q, store.Ring{Cluster: b.Ring().Cluster, Type: r.Type}, r.Range)
+		if store.DigestRows(rows) != r.Digest {
+			refused[r.Write] = fmt.Errorf("%w: index %q has changed", store.ErrAborted, r.Range.Index)
+		}
+	}
+	return refused
+}
+
 // aborted reports whether w belongs to a transaction that has ended in its entity.
 func aborted(q *session, w *store.Write) (found bool) {
 	if w.Transaction != "" {
@@ -64,7 +79,7 @@ func (s *Store) commit(ctx context.Context, b store.Batch) error {
 		if repeated(q, b.Writer, b.Number, now) {
 			return
 		}
-		shards, refused := map[store.Shard]*shardRow{}, store.Refusals{}
+		shards, refused := map[store.Shard]*shardRow{}, changedReads(q, b)
 		for i, w := range b.Writes {
 			r, id := w.Ring(), w.Tenure.Shard
 			row := shards[id]

@@ -79,3 +79,9 @@ func (f *Faulty) CommitAll(ctx context.Context, b store.Batch) error {
 	_, err := through(ctx, f, func(ctx context.Context) (bool, error) { return true, db.CommitAll(ctx, b) })
 	return err
 }
+
+// Isolates implements [store.Isolator].
+func (f *Faulty) Isolates() bool {
+	db, ok := f.store.(store.Isolator)
+	return ok && db.Isolates()
+}

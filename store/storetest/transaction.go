@@ -19,6 +19,8 @@ func ofTransactions() []test {
 		{"TransactionRacesItsAbort", onTransactor(testRaceWithAbort)},
 		{"TransactionReminderIsCancelledByItsOwner", onTransactor(testForeignReminder)},
 		{"TransactionSwapsUniqueKeys", onTransactor(testSwappedKeys)},
+		{"TransactionReadsAreChecked", onIsolator(testCheckedReads)},
+		{"TransactionReadsExcludeEachOther", onIsolator(testRacingReads)},
 	}
 }
 

@@ -24,7 +24,8 @@ import (
 // The even wallets are Stored, and the odd ones EventSourced.
 type wallets [4]int
 
-// A walletOp is a transfer, a deposit, a view of one wallet or a transaction that reads all.
+// A walletOp is a transfer, a deposit, a view of one wallet or a transaction that reads all. A "peek" reads one wallet under a
+// shared lock, and a "find" reads all through their indexes; both then add 1 to their own.
 type walletOp struct {
 	Kind          string
 	From, To, Sum int
@@ -46,6 +47,12 @@ var walletModel = porcupine.Model{
 		switch {
 		case op.Kind == "audit":
 			want.Seen = w
+		case op.Kind == "peek":
+			want.Seen[op.To] = w[op.To]
+			w[op.From]++
+		case op.Kind == "find":
+			w[op.From]++
+			want.Seen = w
 		case op.Kind == "view":
 			want.Seen[op.From] = w[op.From]
 		case op.Kind == "deposit":
@@ -62,14 +69,15 @@ var walletModel = porcupine.Model{
 	},
 }
 
-// The planted bugs. The store has the first two, and the application the last.
+// The planted bugs. The store has the first three, and the application the last.
 const (
-	noMarker     = "no marker"
-	earlyRelease = "early release" // the locks end before the commit, which may still fail
-	unlockedRead = "read without a lock"
+	noMarker      = "no marker"
+	earlyRelease  = "early release" // the locks end before the commit, which may still fail
+	uncheckedFind = "unchecked Find"
+	unlockedRead  = "read without a lock"
 )
 
-// A lossyStore loses some commits of transactions, or their answers, or applies them late.
+// A lossyStore refuses or loses some commits of transactions, or their answers, or applies them late.
 type lossyStore struct {
 	*store.Memory
 	bug     string
@@ -86,10 +94,15 @@ func (s *lossyStore) CommitAll(ctx context.Context, b store.Batch) error {
 		b.Writes[i].Transaction += "!"
 		b.Writes[i].Results = append(slices.Clip(b.Writes[i].Results), store.Result{Key: store.CommitKey(b.Writes[i].Transaction)})
 	}
+	if s.bug == uncheckedFind {
+		b.Reads = nil
+	}
 	commit := func() error { return s.Memory.CommitAll(context.WithoutCancel(ctx), b) }
 	time.Sleep(2 * time.Millisecond)
 	switch s.commits.Add(1) % 20 {
 	case 0:
+	case 3:
+		return store.Refusals{len(b.Writes) - 1: store.ErrAborted}
 	case 7:
 		_ = commit()
 	case 14:
@@ -104,10 +117,11 @@ func (s *lossyStore) CommitAll(ctx context.Context, b store.Batch) error {
 }
 
 type walletApp struct {
-	types [2]*entity.Type[int]
-	ops   [2]map[string]entity.Op[int, walletOp, wallets]
-	bug   string
-	nodes sync.Map // by troupe.ID: the context of its Join
+	types   [2]*entity.Type[int]
+	ops     [2]map[string]entity.Op[int, walletOp, wallets]
+	indexes [2]*entity.Index[int, int]
+	bug     string
+	nodes   sync.Map // by troupe.ID: the context of its Join
 }
 
 func newWalletApp(bug string) *walletApp {
@@ -120,7 +134,9 @@ func newWalletApp(bug string) *walletApp {
 		a.ops[i] = map[string]entity.Op[int, walletOp, wallets]{
 			"view": entity.Op[int, walletOp, wallets](view), "deposit": entity.Method(typ, "deposit", a.deposit),
 			"transfer": entity.Transaction(typ, "transfer", a.transfer), "audit": entity.Transaction(typ, "audit", a.audit),
+			"peek": entity.Transaction(typ, "peek", a.peek), "find": entity.Transaction(typ, "find", a.find),
 		}
+		a.indexes[i] = entity.NewIndex(typ, "tens", func(n *int) ([]entity.IndexKey, int) { return []entity.IndexKey{{*n / 10}}, *n })
 	}
 	return a
 }
@@ -144,12 +160,35 @@ func (*walletApp) deposit(n *int, c entity.Ctx, op walletOp) (seen wallets, _ er
 }
 
 func (a *walletApp) transfer(n *int, c entity.Ctx, op walletOp) (wallets, error) {
+	if op.Sum%3 == 0 { // its lock must be upgraded
+		_, _ = a.call(c, c, walletOp{Kind: "view", From: op.To})
+	}
 	seen, err := a.call(c, c, walletOp{Kind: "deposit", From: op.To, Sum: op.Sum})
 	if err == nil {
 		_, err = a.deposit(n, c, walletOp{From: op.From, Sum: -op.Sum})
 	}
 	seen[op.From] = *n
 	return seen, err
+}
+
+func (a *walletApp) peek(n *int, c entity.Ctx, op walletOp) (wallets, error) {
+	_, _ = a.deposit(n, c, walletOp{From: op.From, Sum: 1})
+	defer time.Sleep(time.Millisecond)
+	return a.call(c, c, walletOp{Kind: "view", From: op.To})
+}
+
+func (a *walletApp) find(n *int, c entity.Ctx, op walletOp) (seen wallets, _ error) {
+	_, _ = a.deposit(n, c, walletOp{From: op.From, Sum: 1})
+	for i, index := range a.indexes {
+		for e, err := range index.Find(c, a.types[i].On(c), entity.IndexQuery{Reverse: op.Sum < 0}) {
+			if err != nil {
+				return seen, fmt.Errorf("%w: %w", entity.ErrTemporary, err)
+			}
+			seen[e.ID[0]-'0'] = e.Value
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return seen, nil
 }
 
 func (a *walletApp) audit(n *int, c entity.Ctx, op walletOp) (seen wallets, _ error) {
@@ -202,10 +241,15 @@ func walletHistory(t *testing.T, seed uint64, bug string) []porcupine.Operation 
 		clients.Go(func() {
 			random := rand.New(rand.NewPCG(seed, uint64(i)))
 			for n := 0; !stop.Load(); n++ {
-				kinds, pair := []string{"transfer", "transfer", "transfer", "audit", "view", "view", "deposit"}, random.Perm(4)
+				kinds, pair := []string{"transfer", "transfer", "transfer", "transfer", "peek", "peek", "find", "audit", "view", "view", "deposit"}, random.Perm(4)
 				op := walletOp{kinds[random.IntN(len(kinds))], pair[0], pair[1], random.IntN(61) - 30}
 				if op.Kind == "deposit" {
 					op.Sum = 1
+				}
+				if burst := time.Now().Unix()%2 == 0; burst { // at one wallet, which gives shared locks and chains
+					time.Sleep(time.Until(time.Now().Truncate(100 * time.Millisecond).Add(100 * time.Millisecond)))
+					op.To = int(time.Now().Unix() / 2 % 4)
+					op.From = (op.To + 1 + i%3) % 4
 				}
 				record := porcupine.Operation{ClientId: i, Input: op, Call: clock.Add(1), Return: math.MaxInt64}
 				began := time.Now()
@@ -298,7 +342,7 @@ func TestTransactionsAreStrictlySerializable(t *testing.T) {
 }
 
 func TestPlantedBugsInTransactionsAreFound(t *testing.T) {
-	for _, bug := range []string{noMarker, earlyRelease, unlockedRead} {
+	for _, bug := range []string{noMarker, earlyRelease, uncheckedFind, unlockedRead} {
 		t.Run(bug, func(t *testing.T) {
 			for seed := range uint64(20) {
 				if checkWallets(t, seed, bug) == porcupine.Illegal {

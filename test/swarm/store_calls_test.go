@@ -16,6 +16,8 @@ func (l *faultyStore) CommitAll(ctx context.Context, b store.Batch) error {
 	return l.send(ctx, transaction, b, l.db.CommitAll)
 }
 
+func (*faultyStore) Isolates() bool { return true }
+
 func (l *faultyStore) Abandon(ctx context.Context, b store.Batch) (bool, error) {
 	b.Writes = slices.Clone(b.Writes)
 	return get(ctx, l.nextFault(write), func(ctx context.Context) (bool, error) { return l.db.Abandon(ctx, b) })

@@ -8,12 +8,25 @@ import (
 	"github.com/troupe-go/troupe/store"
 )
 
-// A Branch runs the calls of a transaction on a participant. They form one open change, and the entity handles no
-// message until that has ended.
+// A Branch runs the calls of transactions on a participant. They form one open change, and the entity handles no
+// message until that has ended. It has a part for each execution that was handed over, and one for the current execution.
 type Branch struct {
-	change
 	entity  *Entity
-	outputs []output
+	write   store.Write // of all parts
+	current *part
+	chain   chain
+	undone  bool // a call has failed after a change
+}
+
+// A part is what one execution has done to the entity.
+type part struct {
+	change
+	outputs   []output
+	observers []func(error)
+
+	// These are set by a hand-over.
+	others []store.Write
+	done   func(_ Outcome, refused []int)
 }
 
 // A Step is the result of one call in a [Branch].
@@ -32,7 +45,7 @@ func (e *Entity) Branch() (*Branch, error) {
 		return nil, err
 	}
 	e.ExpectUndo()
-	b := &Branch{change: e.open(), entity: e}
+	b := &Branch{entity: e, current: &part{change: e.open()}, chain: chain{stream: &e.gate.stream, sending: make(chan struct{}, 1)}}
 	e.gate.phase = inBranch
 	return b, nil
 }
@@ -50,34 +63,85 @@ func (b *Branch) Run(ctx context.Context, cmd Command, h Handler) (Step, error) 
 	}
 	step := Step{Write: b.entity.gate.forTransaction(c.write), Data: c.out.data, Err: c.out.err}
 	MergeWrite(&b.write, c.write)
-	b.outputs = append(b.outputs, output{effects: c.out.effects, ctx: ctx})
+	p := b.current
+	MergeWrite(&p.write, c.write)
+	if len(c.out.effects) > 0 {
+		p.outputs = append(p.outputs, output{effects: c.out.effects, ctx: ctx})
+	}
 	if c.succeeded() {
-		b.onSuccess = append(b.onSuccess, c.tx.onSuccess...)
+		p.onSuccess = append(p.onSuccess, c.tx.onSuccess...)
 		step.Changed = !c.write.Empty() || len(c.out.effects)+len(c.tx.onSuccess) > 0
 	}
 	return step, nil
 }
 
-// End applies or undoes all calls. If it is in doubt, it first rules out a late commit. It returns nil if they are committed.
-func (b *Branch) End(outcome Outcome) error {
+// Observe calls f with nil if the current execution is committed, and otherwise with an error.
+func (b *Branch) Observe(f func(error)) { b.current.observers = append(b.current.observers, f) }
+
+// HandOver commits the current execution with the writes of its other entities, in the background, and passes the outcome to
+// done. It reports whether another execution may follow before that. It may not if the entity must be activated again.
+func (b *Branch) HandOver(others []store.Write, done func(_ Outcome, refused []int)) (extensible bool) {
+	e, p := b.entity, b.current
+	p.others, p.done = others, done
+	hasRoom := b.chain.add(p)
+	b.current = &part{change: e.open()}
+	existedThroughout := p.before.seq != p.before.origin && e.image.origin == p.before.origin
+	return hasRoom && existedThroughout && !b.undone
+}
+
+// Chained returns the number of hand-overs.
+func (b *Branch) Chained() int { return b.chain.length }
+
+// Flush waits until they are durable. Any goroutine may call it.
+func (b *Branch) Flush() error { return b.chain.flush() }
+
+// Confirm takes the outcome of an execution that has only read the entity.
+func (b *Branch) Confirm(outcome Outcome) {
 	g := &b.entity.gate
-	g.phase = loaded
-	if len(b.outputs) == 0 { // so the initiator has no write
-		return store.ErrAborted
-	}
-	err := g.settle(b.write, outcome)
-	switch {
-	case err == nil:
-		b.entity.apply(&b.change)
-		for _, o := range b.outputs {
-			g.submit(store.Write{After: b.write.Head()}, o)
-		}
-	case !errors.Is(err, store.ErrAborted):
+	err := g.settle(b.current.write, outcome)
+	if !errors.Is(err, store.ErrAborted) {
 		g.abort(err)
-	case b.entity.image.seq != b.before.seq:
-		b.entity.undo(&b.change, nil, true)
 	}
-	return err
+}
+
+// End takes the outcome of the current execution. It applies the parts up to the first that was not committed, and undoes
+// the rest. If an outcome is in doubt, it first rules out a late commit.
+func (b *Branch) End(outcome Outcome) {
+	e, g := b.entity, &b.entity.gate
+	var committed, lost []*part
+	var err error
+	for _, l := range append(b.chain.close(), link{[]*part{b.current}, b.current.write, outcome}) {
+		if err == nil {
+			err = g.settle(l.write, l.outcome)
+		}
+		if err == nil {
+			committed = append(committed, l.parts...)
+		} else {
+			lost = append(lost, l.parts...)
+		}
+	}
+	g.phase = loaded
+	for _, p := range committed {
+		e.apply(&p.change)
+		for _, o := range p.outputs { // the next command may join their round, which must follow the last part
+			g.submit(store.Write{After: committed[len(committed)-1].write.Head()}, o)
+		}
+		p.report(nil)
+	}
+	if !errors.Is(err, store.ErrAborted) {
+		g.abort(err)
+	} else if e.image.seq != lost[0].before.seq {
+		e.undo(&lost[0].change, nil, true)
+	}
+	for _, p := range lost {
+		p.report(err)
+	}
+}
+
+func (p *part) report(err error) {
+	for _, f := range p.observers {
+		f(err)
+	}
 }
 
 // reminderIn returns the reminder that some mail sets, or the zero Message.

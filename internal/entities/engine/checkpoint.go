@@ -18,9 +18,10 @@ const (
 type checkpoint struct {
 	snapshot *store.Snapshot // nil for the start of the journal
 	events   []store.Record
-	bytes    int  // of the events since the snapshot, kept or not
-	renewAt  int  // the bytes at which a copy of the state is tried
-	complete bool // otherwise it has no records, and only counts
+	seq      int64 // of the last record; a load may have read those of a chain before they are applied
+	bytes    int   // of the events since the snapshot, kept or not
+	renewAt  int   // the bytes at which a copy of the state is tried
+	complete bool  // otherwise it has no records, and only counts
 }
 
 func emptyAt(seq int64) *store.Snapshot {
@@ -33,11 +34,11 @@ func (c *checkpoint) add(s *store.Snapshot, events []store.Record) {
 		return
 	}
 	if s != nil {
-		*c = checkpoint{snapshot: s, renewAt: len(s.Data) + minRenewal, complete: true}
+		*c = checkpoint{snapshot: s, seq: s.Seq, renewAt: len(s.Data) + minRenewal, complete: true}
 	}
 	for _, e := range events {
-		if s == nil || e.Seq > s.Seq {
-			c.events, c.bytes = append(c.events, e), c.bytes+rowCost+len(e.Data)
+		if e.Seq > c.seq {
+			c.events, c.seq, c.bytes = append(c.events, e), e.Seq, c.bytes+rowCost+len(e.Data)
 		}
 	}
 	if !c.complete || c.bytes > maxCheckpoint {

@@ -11,7 +11,8 @@ import (
 type commit struct {
 	write      store.Write
 	others     []store.Write // of a transaction's participants
-	pruneTo    int64         // deletions that follow the commit
+	reads      []Read
+	pruneTo    int64 // deletions that follow the commit
 	bytes      int
 	large      bool   // expected to be slow
 	generation uint32 // see rewinds
@@ -58,45 +59,6 @@ func (c *commit) writes(yield func(*store.Write) bool) {
 type entityName struct{ typ, key string }
 
 func nameOf(w *store.Write) entityName { return entityName{w.Tenure.Shard.Type, w.Entity} }
-
-// claims has the entities and unique keys of a batch, which may have each only once. Of two writes that want one key,
-// the second would be refused even if the first then failed.
-type claims struct {
-	entities map[entityName]bool // nil if no commit is a transaction
-	keys     map[[3]string]bool
-}
-
-// add reports false if a commit cannot join the batch.
-func (all claims) add(c *commit) (fits bool) {
-	fits = true
-	for w := range c.writes {
-		if all.entities != nil {
-			fits = fits && !all.entities[nameOf(w)]
-			all.entities[nameOf(w)] = true
-		}
-		for _, key := range w.UniqueKeys() {
-			name := [3]string{w.Tenure.Shard.Type, key.Index, key.Key}
-			fits = fits && !all.keys[name]
-			all.keys[name] = true
-		}
-	}
-	return fits
-}
-
-// compatible returns how many of the first commits can share a batch.
-func compatible(commits []*commit) int {
-	all := claims{keys: map[[3]string]bool{}}
-	if slices.ContainsFunc(commits, (*commit).isTransaction) {
-		all.entities = map[entityName]bool{}
-	}
-	for i, c := range commits {
-		fits := all.add(c)
-		if !fits {
-			return max(i, 1)
-		}
-	}
-	return len(commits)
-}
 
 // refusalIn returns the outcome of a commit whose batch was refused, or nil if it must be sent again.
 func (c *commit) refusalIn(refused map[entityName]error) error {

@@ -173,6 +173,10 @@ func (e *Entity) undo(c *change, within *Branch, dirty bool) {
 		return
 	}
 	g.undone = true
+	if within != nil {
+		within.undone = true
+		_ = within.Flush() // restore may read the store, and any outcome will do
+	}
 	g.abort(g.outage.await(g.actor, func() error {
 		r, err := e.restore()
 		if err == nil && within != nil && g.model.Apply != nil {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
@@ -20,7 +21,7 @@ type Transaction interface {
 }
 
 // A Sender makes one attempt to commit writes together. The first is the initiator's. Its error may be store.Refusals.
-type Sender = func([]store.Write) (Outcome, error)
+type Sender = func([]store.Write, []Read) (Outcome, error)
 
 // An Outcome tells an entity what has become of its write.
 type Outcome struct {
@@ -41,8 +42,22 @@ const (
 	Refused // aborted because of this entity's write, so its state in memory may be wrong
 )
 
-// Marker returns the result that says whether an execution has applied an entity's changes.
-func Marker(execution string, applied bool, ttl time.Duration) store.Result {
+// markerTTL is how long an entity that has missed the outcome can read it. After that it restarts.
+const markerTTL = time.Hour
+
+// Marked makes a write a part of an execution. Without applied, it must be empty, and its entity needs no outcome.
+func Marked(w store.Write, execution string, applied bool) store.Write {
+	w.Transaction, w.Results = execution, append(slices.Clip(w.Results), newMarker(execution, applied, markerTTL))
+	return w
+}
+
+// onlyConfirms reports whether a write was [Marked] as not applied.
+func onlyConfirms(w *store.Write) bool {
+	return w.Transaction != "" && w.Results[len(w.Results)-1].Data[0] == 0
+}
+
+// newMarker returns the result that says whether an execution has applied an entity's changes.
+func newMarker(execution string, applied bool, ttl time.Duration) store.Result {
 	r := store.Result{Key: store.CommitKey(execution), Data: []byte{0}, TTL: ttl}
 	if applied {
 		r.Data[0] = 1
@@ -60,8 +75,8 @@ func (s *stream) commitWithOthers(t Transaction, w store.Write, keep bool) (reje
 }
 
 // sendAll is a [Sender].
-func (s *stream) sendAll(writes []store.Write) (Outcome, error) {
-	c, o := &commit{write: writes[0], others: writes[1:]}, Outcome{Execution: writes[0].Transaction}
+func (s *stream) sendAll(writes []store.Write, reads []Read) (Outcome, error) {
+	c, o := &commit{write: writes[0], others: writes[1:], reads: reads}, Outcome{Execution: writes[0].Transaction}
 	for i := range writes {
 		c.bytes += WriteSize(&writes[i])
 	}
@@ -102,7 +117,7 @@ func (s *stream) settle(w store.Write, o Outcome) error {
 // resolve stores an execution's marker unless its commit has, and returns nil if that has applied the entity's write.
 // No later incarnation loads the entity until the marker is stored.
 func resolve(ctx context.Context, s *stream, execution string, after int64) error {
-	marker := Marker(execution, false, store.WriterTTL)
+	marker := newMarker(execution, false, store.WriterTTL)
 	stored, detached, unpin := make(chan error, 1), *s, s.commits.pin(s.entity)
 	go func() {
 		err := detached.commit(detached.ctx, &commit{write: store.Write{After: after, Results: []store.Result{marker}}, bytes: rowCost})
@@ -121,7 +136,7 @@ func resolve(ctx context.Context, s *stream, execution string, after int64) erro
 		found, unread = s.results.start(store.CommandID{Entity: s.entity, Key: marker.Key})(ctx)
 	}
 	switch {
-	case bytes.Equal(found.Data, Marker(execution, true, 0).Data):
+	case bytes.Equal(found.Data, newMarker(execution, true, 0).Data):
 		return nil
 	case bytes.Equal(found.Data, marker.Data) && err == nil:
 		return store.ErrAborted

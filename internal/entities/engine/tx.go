@@ -18,21 +18,21 @@ import (
 // methods that applications have.
 type Tx struct {
 	change
-	model                      *model
-	image                      *image
-	entity                     *Entity
-	branch                     *Branch           // nil unless the command is a participant's
-	check                      *statecheck.Check // nil unless the node has Roundtrip set
-	bytes                      int
-	outbox                     outbox
-	effects                    []func(context.Context)
-	transaction                Transaction // see Join
-	ifTaken                    func([]store.UniqueKey) error
-	deleted                    bool
-	creates                    bool // it makes the first change, or the first after a deletion
-	compact                    bool // the events would not fit with their unset fields
-	repeatable, lingers, again bool // see the methods of those names
-	err                        error
+	model                                *model
+	image                                *image
+	entity                               *Entity
+	branch                               *Branch           // nil unless the command is a participant's
+	check                                *statecheck.Check // nil unless the node has Roundtrip set
+	bytes                                int
+	outbox                               outbox
+	effects                              []func(context.Context)
+	transaction                          Transaction // see Join
+	ifTaken                              func([]store.UniqueKey) error
+	deleted                              bool
+	creates                              bool // it makes the first change, or the first after a deletion
+	compact                              bool // the events would not fit with their unset fields
+	repeatable, lingers, again, readOnly bool // see the methods of those names
+	err                                  error
 }
 
 // TxKey is the key under which the entity.Ctx of a durable method has its [Tx].
@@ -152,8 +152,24 @@ func (tx *Tx) Reminder(name string) (store.Message, error) {
 	return g.inbox.Reminder(g.actor, g.ring.Type, g.actor.Name(), name)
 }
 
-// Sync is [Entity.Sync].
-func (tx *Tx) Sync() error { return tx.entity.Sync() }
+// Sync waits until the changes of earlier commands and transactions are durable.
+func (tx *Tx) Sync() error {
+	if tx.branch != nil {
+		return cmp.Or(tx.entity.Sync(), tx.branch.Flush())
+	}
+	return tx.entity.Sync()
+}
+
+// Existing returns the state, or nil if the entity does not exist and the handler has not changed it.
+func (tx *Tx) Existing() any {
+	if im := tx.image; im.seq == im.origin && tx.FinalSeq() == im.seq {
+		return nil
+	}
+	return tx.image.state
+}
+
+// ReadOnly keeps the state out of the write.
+func (tx *Tx) ReadOnly() { tx.readOnly = true }
 
 // AllowLarge raises the limits on the command's events and outbox to 256 MiB.
 func (tx *Tx) AllowLarge() { tx.outbox.large = true }
@@ -220,6 +236,7 @@ func (tx *Tx) OnSuccess(f func()) { tx.onSuccess = append(tx.onSuccess, f) }
 func (tx *Tx) finish(s *stream) (err error) {
 	m, im := tx.model, tx.image
 	switch {
+	case tx.readOnly:
 	case tx.deleted:
 		fresh := image{state: m.State.New(), position: position{seq: im.next(), origin: im.next()}}
 		if err := fresh.markSaved(m); err != nil {

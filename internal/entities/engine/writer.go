@@ -217,9 +217,7 @@ func (w *writer) nextBatch(group []*commit) store.Batch {
 	if last := w.applied.Load(); last.remembered(w.generation) && last.writer == w.name {
 		b.Previous = last.number
 	}
-	for _, c := range group {
-		b.Writes = append(append(b.Writes, c.write), c.others...)
-	}
+	fill(&b, group)
 	return b
 }
 

@@ -27,7 +27,8 @@ type Execution struct {
 	cancel context.CancelFunc
 
 	mu        sync.Mutex
-	writes    map[Key]*store.Write
+	members   map[Key]*member
+	reads     []engine.Read
 	changes   int           // calls that have had an effect
 	waited    time.Duration // for locks, since the clock has started
 	awaited   Key           // of the innermost call in progress, for reports
@@ -35,6 +36,15 @@ type Execution struct {
 	rejection error // fails the transaction even if its method handles it
 	closed    bool  // the method has returned, so only the initiator uses these fields
 	released  bool
+}
+
+// A member is a participant, as its replies describe it.
+type member struct {
+	write      store.Write
+	changed    bool // a call was no view
+	chained    bool
+	contenders int
+	released   bool // by a hand-over
 }
 
 // startClock begins the execution's time, unless that has happened. Until then it keeps no other entity waiting.
@@ -55,8 +65,12 @@ func (x *Execution) fail(s *setback) {
 	x.failure = cmp.Or(x.failure, s)
 }
 
-// Locked reports whether the method can run.
-func (x *Execution) Locked() bool { return x.failure == nil }
+// Locked reports whether the execution has had no setback.
+func (x *Execution) Locked() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.failure == nil
+}
 
 // prepare returns the question for a call, or for a lock if c is nil. It returns a reply instead if none may be asked.
 func (x *Execution) prepare(k Key, owner troupe.ID, c *Call) (q question, refused *reply) {
@@ -65,17 +79,16 @@ func (x *Execution) prepare(k Key, owner troupe.ID, c *Call) (q question, refuse
 	switch {
 	case x.closed || x.failure != nil:
 		return q, &reply{Setback: cmp.Or(x.failure, &setback{failTemporarily, k, "the execution has ended"})}
-	case c != nil && x.writes[k] == nil && len(x.writes)+1 == maxEntities:
+	case c != nil && x.members[k] == nil && len(x.members)+1 == maxEntities:
 		x.rejection = fmt.Errorf("%w: a transaction has at most %d entities", engine.ErrTooLarge, maxEntities)
 		return q, &reply{Error: wire.AppendError(nil, x.rejection)}
-	case c != nil && x.writes[k] == nil:
-		x.writes[k] = new(store.Write)
+	case c != nil && x.members[k] == nil:
+		x.members[k] = new(member)
 	}
-	t, r := x.of, &request{Execution: x.id, Key: k, Call: c}
-	needed, inOrder := t.plan.Take(k)
-	if needed {
+	t := x.of
+	r := &request{Execution: x.id, Key: k, Call: c, Lock: t.requestFor(k, x.limit)}
+	if r.Lock != nil {
 		t.owners[k] = owner
-		r.Lock = &lockRequest{t.name, time.Until(x.limit), inOrder, t.service.obstacles.lasting(k)}
 	}
 	return question{to: t.owners[k], execution: x.id, about: k, frame: frame{Request: r}}, nil
 }
@@ -113,10 +126,16 @@ func (x *Execution) record(k Key, r *reply, changes int) {
 	}
 	x.waited += r.Waited
 	x.failure = cmp.Or(x.failure, r.Setback)
+	if !r.View {
+		x.of.plan.Changes(k)
+	}
 	if r.Setback != nil {
 		return
 	}
-	w := x.writes[k]
+	m := x.members[k]
+	m.changed, m.chained, m.contenders = m.changed || !r.View, r.Chained, r.Contenders
+	x.reads = append(x.reads, r.Reads...)
+	w := &m.write
 	if w.Entity == "" {
 		w.Tenure, w.Entity, w.After = r.Write.Tenure, r.Write.Entity, r.Write.After
 	}
@@ -130,6 +149,21 @@ func (x *Execution) record(k Key, r *reply, changes int) {
 	if r.Changed {
 		x.changes++
 	}
+}
+
+// entries returns what the participants have changed in an index.
+func (x *Execution) entries(_ context.Context, typ, index string) *reply {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	r := &reply{Entries: map[string]store.IndexEntries{}}
+	for k, m := range x.members {
+		for _, e := range m.write.Entries {
+			if k.Type == typ && e.Index == index {
+				r.Entries[m.write.Entity] = e
+			}
+		}
+	}
+	return r
 }
 
 // Conclude follows the method, and tells its command how to go on. It returns the command's error.
@@ -146,7 +180,8 @@ func (x *Execution) Conclude(command *engine.Tx, err error) error {
 	if x.failure != nil {
 		return x.retreat(command)
 	}
-	if len(x.writes) > 0 {
+	x.reads = append(x.reads, x.Scope.reads()...)
+	if len(x.members)+len(x.reads) > 0 {
 		command.Join(x)
 	}
 	return cmp.Or(err, x.rejection)
@@ -161,6 +196,9 @@ func (x *Execution) close() {
 func (x *Execution) retreat(command *engine.Tx) error {
 	x.releaseOthers(engine.Outcome{Verdict: engine.Aborted}, nil)
 	switch x.failure.Remedy {
+	case awaitSenior:
+		x.of.behind = &x.failure.About
+		fallthrough
 	case runAgain:
 		x.of.meter.LockRefusals.Add(1)
 		command.Again()
@@ -185,15 +223,11 @@ func (x *Execution) yield() error {
 
 // Commit implements [engine.Transaction].
 func (x *Execution) Commit(own store.Write, keep bool, send engine.Sender) (outcome engine.Outcome, rejection error) {
-	g := new(group)
-	g.add(x.id, x.of.own, own, true)
-	for k, w := range x.writes {
-		g.add(x.id, k, *w, keep)
-	}
+	g := newGroup(x, own, keep)
 	var err error
 	outcome.Verdict, rejection = engine.Aborted, g.check()
 	if rejection == nil {
-		outcome, err = send(g.writes)
+		outcome, err = g.commit(keep, send)
 		rejection = g.refuse(err)
 	}
 	if rejection != nil && keep {
@@ -203,6 +237,11 @@ func (x *Execution) Commit(own store.Write, keep bool, send engine.Sender) (outc
 	if outcome.Verdict == engine.Committed {
 		x.of.service.obstacles.clear(g.keys)
 		x.of.service.yielding.clear(g.keys[:1])
+		x.of.service.suspects.clear(g.keys)
+	} else {
+		for _, k := range g.keys {
+			x.of.service.suspects.note(k, x.of.name, &setback{giveWay, k, "its commit has failed"})
+		}
 	}
 	others := outcome
 	if !keep {
@@ -227,7 +266,8 @@ func (x *Execution) releaseOthers(o engine.Outcome, refused map[Key]error) {
 	x.released, o.Execution = true, x.id
 	link := x.of.service.link
 	for _, k := range x.of.plan.Held() {
-		if owner := x.of.owners[k]; k != x.of.own && link.unavailable(owner) == "" {
+		held := k != x.of.own && (x.members[k] == nil || !x.members[k].released)
+		if owner := x.of.owners[k]; held && link.unavailable(owner) == "" {
 			_ = link.send(owner, x.id, frame{End: &end{k, withRefusal(o, refused[k])}}) // a participant can find out by itself
 		}
 	}

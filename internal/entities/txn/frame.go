@@ -52,6 +52,10 @@ type request struct {
 	Key       Key          `cbor:"2,keyasint"`
 	Lock      *lockRequest `cbor:"3,keyasint,omitempty"`
 	Call      *Call        `cbor:"4,keyasint,omitempty"`
+
+	// These replace Call, and are sent only after a reply with Contenders.
+	Flush    bool          `cbor:"5,keyasint,omitempty"` // wait until the entity's chain is durable
+	HandOver []store.Write `cbor:"6,keyasint,omitempty"` // commit with these writes of the other entities, and end the lock
 }
 
 type lockRequest struct {
@@ -59,6 +63,13 @@ type lockRequest struct {
 	Within  time.Duration `cbor:"2,keyasint"` // what is left of the execution's time
 	InOrder bool          `cbor:"3,keyasint,omitempty"`
 	Patient bool          `cbor:"4,keyasint,omitempty"`
+
+	// Release 0.5.0 neither sets nor reads these.
+	Isolated bool       `cbor:"5,keyasint,omitempty"` // see Transaction.isolated
+	Shared   bool       `cbor:"6,keyasint,omitempty"`
+	Holding  bool       `cbor:"7,keyasint,omitempty"`
+	Rank     locks.Rank `cbor:"8,keyasint,omitempty"`
+	Chains   bool       `cbor:"9,keyasint,omitempty"` // the execution may see changes that are not durable yet
 }
 
 // A nested is a participant's call. The initiator makes it, because it has all locks and writes.
@@ -67,6 +78,7 @@ type nested struct {
 	Key       Key    `cbor:"2,keyasint"`
 	Owner     int64  `cbor:"3,keyasint"` // the UID of the entity's node
 	Call      Call   `cbor:"4,keyasint"`
+	Index     string `cbor:"5,keyasint,omitempty"` // replaces Call, and asks for the execution's entries in this index of Key.Type
 }
 
 type reply struct {
@@ -76,6 +88,14 @@ type reply struct {
 	Write   *store.Write  `cbor:"4,keyasint,omitempty"`
 	Changed bool          `cbor:"5,keyasint,omitempty"`
 	Waited  time.Duration `cbor:"6,keyasint,omitempty"` // for the lock
+
+	View       bool                          `cbor:"7,keyasint,omitempty"` // the call, which may be refused, only reads
+	Reads      []engine.Read                 `cbor:"8,keyasint,omitempty"`
+	Entries    map[string]store.IndexEntries `cbor:"9,keyasint,omitempty"`  // by entity
+	Contenders int                           `cbor:"10,keyasint,omitempty"` // in the entity's queue and chain; 0 if it takes no hand-over
+	Chained    bool                          `cbor:"11,keyasint,omitempty"` // the call has seen the changes of a chain
+	Outcome    *engine.Outcome               `cbor:"12,keyasint,omitempty"` // of a hand-over
+	Refused    []int                         `cbor:"13,keyasint,omitempty"` // its writes that are to blame
 }
 
 type end struct {
@@ -98,6 +118,7 @@ const (
 	giveWay
 	rejectAsTooLarge
 	awaitDeployment
+	awaitSenior // only for a request with Holding
 )
 
 // An address is where a reply goes.

@@ -27,6 +27,11 @@ func TestAWriteSurvivesItsFrame(t *testing.T) {
 		case v.Kind() == reflect.Slice:
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 			fill(v.Index(0))
+		case v.Kind() == reflect.Map:
+			value := reflect.New(v.Type().Elem()).Elem()
+			fill(value)
+			v.Set(reflect.MakeMap(v.Type()))
+			v.SetMapIndex(reflect.ValueOf("\xff\x00"), value)
 		default:
 			for i := range v.NumField() {
 				fill(v.Field(i))

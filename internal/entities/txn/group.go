@@ -1,36 +1,117 @@
 package txn
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/store"
 )
 
-// markerTTL is how long an entity that has missed the outcome can read it. After that it restarts.
-const markerTTL = time.Hour
+// maxHandOver is the size of the largest group that another entity commits.
+const maxHandOver = 64 << 10
 
 // A group is the writes of one execution. The first is the initiator's.
 type group struct {
+	of      *Execution
 	keys    []Key
 	writes  []store.Write
 	bytes   int
 	refused map[Key]error
 }
 
+func newGroup(x *Execution, own store.Write, keep bool) *group {
+	g := &group{of: x}
+	g.add(x.of.own, own, true)
+	for k, m := range x.members {
+		g.add(k, m.write, keep && m.changed)
+	}
+	return g
+}
+
 // add takes an entity's write. Without keep, it only confirms the entity's state.
-func (g *group) add(execution string, k Key, w store.Write, keep bool) {
+func (g *group) add(k Key, w store.Write, keep bool) {
 	if !keep {
 		w = store.Write{Tenure: w.Tenure, Entity: w.Entity, After: w.After}
 	}
-	w.Transaction = execution
-	w.Results = append(slices.Clip(w.Results), engine.Marker(execution, keep, markerTTL))
-	g.keys, g.writes = append(g.keys, k), append(g.writes, w)
+	g.keys, g.writes = append(g.keys, k), append(g.writes, engine.Marked(w, g.of.id, keep))
 	g.bytes += engine.WriteSize(&w)
+}
+
+// commit makes one attempt. Whoever commits, the changes that the execution has seen are durable first, or in the same commit.
+func (g *group) commit(keep bool, send engine.Sender) (engine.Outcome, error) {
+	committer := 0
+	if keep {
+		committer = g.committer()
+	}
+	for i := 1; i < len(g.keys); i++ {
+		if i == committer || !g.of.members[g.keys[i]].chained {
+			continue
+		}
+		r := g.ask(&request{Key: g.keys[i], Flush: true})
+		if r.Setback != nil {
+			return engine.Outcome{Verdict: engine.Aborted}, r.Setback.temporary()
+		}
+	}
+	if committer == 0 {
+		return send(g.writes, g.of.reads)
+	}
+	return g.handOver(committer)
+}
+
+// committer returns the place of the most contended participant, or 0 for the initiator. A commit that is likely to be
+// refused stays with the initiator, because it would undo a whole chain.
+func (g *group) committer() (place int) {
+	most := 0
+	for i, k := range g.keys[1:] {
+		if n := g.of.members[k].contenders; n > most {
+			place, most = i+1, n
+		}
+	}
+	if place == 0 || len(g.of.reads) > 0 || g.bytes > maxHandOver {
+		return 0
+	}
+	for i, k := range g.keys {
+		if len(g.writes[i].UniqueKeys()) > 0 || g.of.of.service.suspects.has(k) {
+			return 0
+		}
+	}
+	return place
+}
+
+// handOver has a participant commit the group. That entity has its own write already.
+func (g *group) handOver(to int) (engine.Outcome, error) {
+	last := len(g.keys) - 1
+	g.keys[to], g.keys[last] = g.keys[last], g.keys[to]
+	g.writes[to], g.writes[last] = g.writes[last], g.writes[to]
+	r := g.ask(&request{Key: g.keys[last], HandOver: g.writes[:last]})
+	if r.Outcome == nil {
+		return engine.Outcome{Execution: g.of.id, Verdict: engine.InDoubt}, fmt.Errorf("%w: %v", store.ErrUnknown, r.Setback)
+	}
+	g.of.members[g.keys[last]].released = true
+	if r.Outcome.Verdict == engine.Committed {
+		return *r.Outcome, nil
+	}
+	refusals := store.Refusals{}
+	for _, i := range r.Refused {
+		refusals[i] = store.ErrConflict // the entity finds the cause itself
+	}
+	return *r.Outcome, fmt.Errorf("it was shared with other transactions of %s%.0w", describe(g.keys[last]), refusals)
+}
+
+// ask waits as long as the other participants would.
+func (g *group) ask(r *request) *reply {
+	x := g.of
+	ctx, cancel := context.WithDeadline(context.Background(), x.limit.Add(outcomeGrace))
+	defer cancel()
+	r.Execution = x.id
+	answer := x.of.service.link.ask(question{to: x.of.owners[r.Key], execution: x.id, about: r.Key, frame: frame{Request: r}, done: ctx.Done()})
+	if answer == nil {
+		return refusal(giveWay, r.Key, "its commit has not ended in time")
+	}
+	return answer
 }
 
 // check returns the rejection of writes that no store would take.

@@ -18,35 +18,39 @@ const outcomeGrace = 500 * time.Millisecond
 
 // A Lock is an execution's request for one entity, and then its hold on it.
 type Lock struct {
-	manager             *Manager
-	host                Host
-	id                  lockID
-	name                string
+	manager *Manager
+	host    Host
+	id      lockID
+	lockRequest
 	asker               address // zero for the initiator's own lock
 	bytes               int
 	requested, deadline time.Time
-	steps               chan step           // of capacity 1
-	outcome             chan engine.Outcome // of capacity 1
+	called              bool // its session has run a call
 
 	// The manager's mutex guards these.
 	granted time.Time
 	overdue *time.Timer
+	step    *step // that waits for the session
+	outcome *engine.Outcome
+	signal  chan struct{} // of its session
 }
 
-// A step is a call, or without one the request for the lock alone.
+// A step is a request under a lock.
 type step struct {
+	*request
 	asker address
-	call  *Call
+	view  bool // its call only reads
 }
 
 func newLock(m *Manager, h Host, asker address, r *request) *Lock {
 	now := time.Now()
 	l := &Lock{
-		manager: m, host: h, id: lockID{r.Key, r.Execution}, name: r.Lock.Name, asker: asker, bytes: len(r.Key.ID),
-		requested: now, deadline: now.Add(min(r.Lock.Within, maxDuration)), steps: make(chan step, 1), outcome: make(chan engine.Outcome, 1),
+		manager: m, host: h, id: lockID{r.Key, r.Execution}, lockRequest: *r.Lock, asker: asker, bytes: len(r.Key.ID),
+		requested: now, deadline: now.Add(min(r.Lock.Within, maxDuration)),
 	}
 	if r.Call != nil {
 		l.bytes += len(r.Call.Arg)
+		l.Shared = l.Shared && h.onlyReads(r.Call)
 	}
 	return l
 }
@@ -61,42 +65,23 @@ func remedyFor(err error) remedy {
 	return giveWay
 }
 
-// Decline answers for an entity that has been granted the lock, but is about to restart.
-func (l *Lock) Decline(err error) {
-	l.manager.link.answer(l.asker, l.id.execution, l.id.key, refusal(remedyFor(err), l.id.key, err.Error()))
-}
+func (l *Lock) answer(to address, r *reply) { l.manager.link.answer(to, l.id.execution, l.id.key, r) }
 
 // A Runner runs a call on a participant. Its error means that the entity has failed or lacks the method.
 type Runner = func(Call, *Scope) (engine.Step, error)
 
-// Run runs the execution's calls, and returns its outcome. That is in doubt if the initiator has not told it in time.
-func (l *Lock) Run(ctx context.Context, run Runner) engine.Outcome {
-	link, waited := l.manager.link, time.Since(l.requested)
-	check := time.NewTicker(checkEvery)
-	defer check.Stop()
-	for {
-		select {
-		case s := <-l.steps:
-			r := l.perform(s.call, run)
-			r.Waited, waited = waited, 0
-			link.answer(s.asker, l.id.execution, l.id.key, r)
-		case outcome := <-l.outcome:
-			return outcome
-		case <-check.C:
-			abandoned := ctx.Err() != nil || time.Since(l.deadline) >= outcomeGrace || link.unavailable(l.asker.node) != ""
-			if abandoned && len(l.outcome) == 0 {
-				return engine.Outcome{Execution: l.id.execution, Verdict: engine.InDoubt}
-			}
-			link.probe(l.asker.node, 0, probe{l.id.execution, l.id.key})
-		}
+// check ends a lock in doubt if its initiator has not told the outcome in time. Otherwise it looks for a lost frame.
+func (l *Lock) check(stopping bool) {
+	link := l.manager.link
+	if stopping || time.Since(l.deadline) >= outcomeGrace || link.unavailable(l.asker.node) != "" {
+		l.manager.end(&end{l.id.key, engine.Outcome{Execution: l.id.execution, Verdict: engine.InDoubt}})
+	} else if time.Since(l.granted) >= checkEvery/2 {
+		link.probe(l.asker.node, 0, probe{l.id.execution, l.id.key})
 	}
 }
 
 func (l *Lock) perform(c *Call, run Runner) *reply {
-	if c == nil {
-		return new(reply)
-	}
-	scope := newScope(l.id.key, l.deadline, l.callNested)
+	scope := newScope(l.id.key, l.deadline, l.Isolated, l)
 	done, err := run(*c, scope)
 	if failed := scope.close(); failed != nil {
 		return &reply{Setback: failed}
@@ -107,20 +92,28 @@ func (l *Lock) perform(c *Call, run Runner) *reply {
 	if err != nil {
 		return refusal(giveWay, l.id.key, err.Error())
 	}
-	r := &reply{Data: done.Data, Write: &done.Write, Changed: done.Changed}
+	r := &reply{Data: done.Data, Write: &done.Write, Changed: done.Changed, Reads: scope.reads()}
 	if done.Err != nil {
 		r.Error = wire.AppendError(nil, done.Err)
 	}
 	return r
 }
 
-func (l *Lock) callNested(ctx context.Context, k Key, owner troupe.ID, c *Call) *reply {
+func (l *Lock) call(ctx context.Context, k Key, owner troupe.ID, c *Call) *reply {
+	return l.askInitiator(ctx, &nested{Key: k, Owner: owner.UID, Call: *c})
+}
+
+func (l *Lock) entries(ctx context.Context, typ, index string) *reply {
+	return l.askInitiator(ctx, &nested{Key: Key{Type: typ}, Index: index})
+}
+
+func (l *Lock) askInitiator(ctx context.Context, n *nested) *reply {
 	ctx, cancel := context.WithDeadline(ctx, l.deadline)
 	defer cancel()
-	f := frame{Nested: &nested{l.id.execution, k, owner.UID, *c}}
-	r := l.manager.link.ask(question{to: l.asker.node, execution: l.id.execution, about: k, frame: f, done: ctx.Done()})
+	n.Execution = l.id.execution
+	r := l.manager.link.ask(question{to: l.asker.node, execution: n.Execution, about: n.Key, frame: frame{Nested: n}, done: ctx.Done()})
 	if r == nil {
-		return refusal(failTemporarily, k, "its call has not returned in time")
+		return refusal(failTemporarily, n.Key, "its call has not returned in time")
 	}
 	return r
 }

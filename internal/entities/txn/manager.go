@@ -16,6 +16,7 @@ const (
 	blockedAfter    = 20 * time.Millisecond
 	maxWaitingBytes = 64 << 20 // of the calls in all requests of a node
 	blockedReason   = "its method waits for a call to another entity"
+	seniorReason    = "an older transaction needs it"
 	busyReason      = "it is starting, or busy with a method or a commit"
 )
 
@@ -23,8 +24,14 @@ const (
 type Host struct {
 	Locate Locator
 	// Wake has an entity look for its requests. It is shard.Local.Offer.
-	Wake  func(id string, receipt shard.LocalReceipt) bool
-	Meter *observe.Meter
+	Wake   func(id string, receipt shard.LocalReceipt) bool
+	Meter  *observe.Meter
+	IsView func(method string) bool
+}
+
+// onlyReads reports whether a call, which may be nil, stores nothing. A key would be stored.
+func (h Host) onlyReads(c *Call) bool {
+	return c != nil && c.Key == "" && h.IsView != nil && h.IsView(c.Method)
 }
 
 // An Entity is one in memory, on its own goroutine.
@@ -32,8 +39,10 @@ type Entity interface {
 	// Sync activates it if necessary, and waits for its earlier commits and their callbacks. All of that may call other
 	// entities. So it precedes each grant, because only a request can give way.
 	Sync()
-	// Serve returns when the lock can be released.
-	Serve(*Lock)
+	// Serve returns when the locks can be released.
+	Serve(*Session)
+	// Idle reports whether it has nothing to do but serve locks.
+	Idle() bool
 }
 
 // A Manager has the locks of a node's entities. Each entity grants its own, between messages.
@@ -87,13 +96,16 @@ func (m *Manager) admit(asker address, r *request) (l *Lock, refused *reply) {
 	if l == nil && r.Lock != nil {
 		l, refused = m.enqueue(asker, r)
 	}
+	view := m.hosts[r.Key.Type].onlyReads(r.Call)
 	if refused != nil {
+		refused.View = view
 		return nil, refused
 	}
-	if l == nil || len(l.steps) == cap(l.steps) {
+	if l == nil || l.step != nil {
 		return nil, refusal(giveWay, r.Key, "its lock was lost")
 	}
-	l.steps <- step{asker, r.Call}
+	l.step = &step{r, asker, view}
+	notify(l.signal)
 	return l, nil
 }
 
@@ -104,7 +116,9 @@ func (m *Manager) enqueue(asker address, r *request) (*Lock, *reply) {
 	if !hosted || m.bytes+l.bytes > maxWaitingBytes {
 		return nil, refusal(giveWay, r.Key, "its node cannot take the request now")
 	}
-	switch m.table.Request(r.Key, locks.Request{Execution: r.Execution, InOrder: r.Lock.InOrder, Patient: r.Lock.Patient}) {
+	switch m.table.Request(r.Key, locks.Request{Execution: r.Execution, InOrder: l.InOrder, Patient: l.Patient, Shared: l.Shared, Holding: l.Holding, Rank: l.Rank}) {
+	case locks.Outranked:
+		return nil, refusal(awaitSenior, r.Key, seniorReason)
 	case locks.Busy:
 		return nil, refusal(runAgain, r.Key, "it is locked")
 	case locks.Blocked:
@@ -119,9 +133,9 @@ func (m *Manager) enqueue(asker address, r *request) (*Lock, *reply) {
 	if asker != (address{}) {
 		l.overdue = time.AfterFunc(maxLockWait, func() { m.refuse(l, giveWay, m.holderOf(l.id.key)) })
 	}
-	select {
-	case m.signals[r.Key] <- struct{}{}:
-	default:
+	notify(m.signals[r.Key])
+	if holder, _ := m.table.State(r.Key); holder != "" && l.Shared {
+		notify(m.locks[lockID{r.Key, holder}].signal)
 	}
 	return l, nil
 }
@@ -130,7 +144,7 @@ func (m *Manager) holderOf(k Key) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if holder, _ := m.table.State(k); holder != "" {
-		return "it is locked by " + m.locks[lockID{k, holder}].name
+		return "it is locked by " + m.locks[lockID{k, holder}].Name
 	}
 	return busyReason
 }
@@ -179,7 +193,7 @@ func (m *Manager) refuse(l *Lock, r remedy, reason string) {
 	m.mu.Unlock()
 	if waiting {
 		l.host.Meter.LockWait.Add(time.Since(l.requested))
-		m.link.answer(l.asker, l.id.execution, l.id.key, refusal(r, l.id.key, reason))
+		l.answer(l.asker, refusal(r, l.id.key, reason))
 	}
 }
 
@@ -197,8 +211,8 @@ func (m *Manager) remove(l *Lock) {
 // discard is remove for a lock whose last question, if any, gets no reply.
 func (m *Manager) discard(l *Lock) {
 	m.remove(l)
-	if len(l.steps) > 0 { // nobody else reads them now
-		m.link.answering.Delete((<-l.steps).asker)
+	if l.step != nil {
+		m.link.answering.Delete(l.step.asker)
 	}
 }
 
@@ -216,21 +230,23 @@ func (m *Manager) end(e *end) {
 	case l == nil:
 	case l.granted.IsZero():
 		m.discard(l)
-	case len(l.outcome) == 0:
-		l.outcome <- e.Outcome
+	case l.outcome == nil:
+		l.outcome = &e.Outcome
+		notify(l.signal)
 	}
 }
 
 // grant returns nil if there is no request, or if an earlier incarnation still has the lock.
-func (m *Manager) grant(k Key) *Lock {
+func (m *Manager) grant(k Key) *Session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	l := m.locks[lockID{k, m.table.Grant(k)}]
-	if l != nil {
-		l.granted = time.Now()
-		l.host.Meter.LockWait.Add(l.granted.Sub(l.requested))
+	execution := m.table.Grant(k)
+	if execution == "" {
+		return nil
 	}
-	return l
+	s := &Session{manager: m, key: k, began: time.Now(), signal: make(chan struct{}, 1)}
+	s.take(execution)
+	return s
 }
 
 // beginRound returns the number of requests to serve.
@@ -269,16 +285,13 @@ func (m *Manager) Serve(k Key, e Entity, woken bool) {
 func (m *Manager) serveUntil(k Key, own *Lock, e Entity) (granted bool) {
 	waiting := m.beginRound(k)
 	defer m.endRound(k, time.Now())
-	for range waiting {
+	for waiting > 0 || own != nil {
 		e.Sync()
-		l := m.grant(k)
-		if l == nil || l == own {
-			return l != nil
+		s := m.grant(k)
+		if s == nil || s.holders[0] == own {
+			return s != nil
 		}
-		func() {
-			defer m.release(l)
-			e.Serve(l)
-		}()
+		waiting = s.serve(e, waiting)
 	}
 	return false
 }

@@ -65,6 +65,13 @@ func (all *obstacles) clear(keys []Key) {
 	}
 }
 
+func (all *obstacles) has(k Key) bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	o, known := all.byKey[k]
+	return known && !o.over()
+}
+
 // lasting reports whether giving way to an entity has not helped. Its methods then always wait for others, and a
 // transaction gets its turn only by waiting too.
 func (all *obstacles) lasting(k Key) bool {

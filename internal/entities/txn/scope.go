@@ -7,6 +7,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -15,41 +16,82 @@ import (
 type Scope struct {
 	Deadline time.Time
 
-	own    Key
-	turn   chan struct{} // a semaphore
-	closed chan struct{}
-	call   func(ctx context.Context, k Key, owner troupe.ID, c *Call) *reply
-	failed *setback // the turn guards it
+	own       Key
+	isolated  bool // see Transaction.isolated
+	execution coordinator
+	turn      chan struct{} // a semaphore
+	closed    chan struct{}
+
+	// The turn guards these.
+	failed   *setback
+	overlays []*index.Overlay
 }
 
-func newScope(own Key, deadline time.Time, call func(context.Context, Key, troupe.ID, *Call) *reply) *Scope {
-	return &Scope{Deadline: deadline, own: own, turn: make(chan struct{}, 1), closed: make(chan struct{}), call: call}
+// A coordinator is an execution, or a participant's way to it.
+type coordinator interface {
+	call(ctx context.Context, k Key, owner troupe.ID, c *Call) *reply
+	entries(ctx context.Context, typ, index string) *reply
 }
 
-// Call runs a method or a view of a participant.
-func (s *Scope) Call(ctx context.Context, k Key, find Locator, c Call) ([]byte, error) {
+func newScope(own Key, deadline time.Time, isolated bool, execution coordinator) *Scope {
+	return &Scope{Deadline: deadline, own: own, isolated: isolated, execution: execution, turn: make(chan struct{}, 1), closed: make(chan struct{})}
+}
+
+// inTurn runs f, unless the method has returned or the execution has failed. f may set s.failed.
+func (s *Scope) inTurn(f func() error) (err error) {
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
 	case <-s.closed:
-		return nil, context.Canceled
+		return context.Canceled
+	}
+	if s.failed == nil {
+		err = f()
 	}
 	if s.failed != nil {
-		return nil, s.failed.temporary()
+		return s.failed.temporary()
 	}
-	owner, err := locate(ctx, find, k.ID)
-	if err != nil {
-		return nil, err
+	return err
+}
+
+// Call runs a method or a view of a participant.
+func (s *Scope) Call(ctx context.Context, k Key, find Locator, c Call) (data []byte, err error) {
+	err = s.inTurn(func() error {
+		owner, err := locate(ctx, find, k.ID)
+		if err != nil {
+			return err
+		}
+		r := s.execution.call(ctx, k, owner, &c)
+		s.failed = r.Setback
+		if r.Error != nil {
+			return wire.DecodeError(r.Error)
+		}
+		data = r.Data
+		return nil
+	})
+	return data, err
+}
+
+// Overlay returns what one Find must read through, or nil if the commit cannot check that.
+func (s *Scope) Overlay(ctx context.Context, d *index.Definition) (o *index.Overlay, err error) {
+	if !s.isolated {
+		return nil, nil
 	}
-	r := s.call(ctx, k, owner, &c)
-	s.failed = r.Setback
-	switch {
-	case r.Setback != nil:
-		return nil, r.Setback.temporary()
-	case r.Error != nil:
-		return nil, wire.DecodeError(r.Error)
+	err = s.inTurn(func() error {
+		r := s.execution.entries(ctx, d.Type, d.Name)
+		o = index.NewOverlay(d, r.Entries)
+		s.failed, s.overlays = r.Setback, append(s.overlays, o)
+		return nil
+	})
+	return o, err
+}
+
+// reads follows a close without a setback.
+func (s *Scope) reads() (all []engine.Read) {
+	for _, o := range s.overlays {
+		all = append(all, o.Reads()...)
 	}
-	return r.Data, nil
+	return all
 }
 
 // close follows the method, and returns what keeps its execution from committing.

@@ -10,7 +10,9 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/store"
 )
 
 // The limits of an execution.
@@ -35,6 +37,9 @@ type Service struct {
 	link       *link
 	obstacles  obstacles // by the entity that is in the way
 	yielding   obstacles // by initiator
+	suspects   obstacles // by the entities of a failed commit, which stay out of chains
+	isolates   bool      // see store.Isolator
+	members    *release.Gate
 	observed   *observe.Node
 	executions sync.Map // by name: the *Execution that is running
 }
@@ -43,8 +48,8 @@ type serviceKey struct{}
 
 // Of returns a node's service.
 func Of(n Node) (*Service, error) {
-	observed := observe.Of(n)
-	s := n.Component(serviceKey{}, func() any { return newService(n, observed) }).(*Service)
+	observed, members := observe.Of(n), release.GateOf(n)
+	s := n.Component(serviceKey{}, func() any { return newService(n, observed, members) }).(*Service)
 	if s.link.node == nil {
 		return s, nil
 	}
@@ -52,9 +57,12 @@ func Of(n Node) (*Service, error) {
 	return s, err
 }
 
-func newService(n Node, observed *observe.Node) *Service {
+func newService(n Node, observed *observe.Node, members *release.Gate) *Service {
 	l := &link{self: n.ID(), dropped: drops.NewLog(n.Log()), pending: map[uint64]chan<- *reply{}}
-	s := &Service{link: l, Locks: newManager(l), observed: observed}
+	s := &Service{link: l, Locks: newManager(l), observed: observed, members: members}
+	if db, ok := n.Store().(store.Isolator); ok {
+		s.isolates = db.Isolates()
+	}
 	l.node, _ = n.(*troupe.Node)
 	l.handle = s.handle
 	l.port = sync.OnceValues(func() (*troupe.Port, error) { return l.node.Open("troupe.transactions", l) })
@@ -92,8 +100,10 @@ func (s *Service) answerProbe(asker address, p *probe) {
 
 func (s *Service) callFor(asker address, n *nested) {
 	r := refusal(giveWay, n.Key, "the execution has ended")
-	if found, ok := s.executions.Load(n.Execution); ok {
-		x := found.(*Execution)
+	found, _ := s.executions.Load(n.Execution)
+	if x, running := found.(*Execution); running && n.Index != "" {
+		r = x.entries(x.ctx, n.Key.Type, n.Index)
+	} else if running {
 		r = x.call(x.ctx, n.Key, s.link.member(n.Owner), &n.Call)
 	}
 	s.link.answer(asker, n.Execution, n.Key, r)

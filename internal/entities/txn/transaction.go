@@ -8,9 +8,9 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/txn/locks"
-	"github.com/troupe-go/troupe/store"
 )
 
 // A Transaction is one message to its initiator, which may take several executions. Only one runs at a time.
@@ -20,25 +20,69 @@ type Transaction struct {
 	name    string
 	meter   *observe.Meter
 	entity  Entity
+	// isolated means that the store is an Isolator, and that no member has release 0.5.0. Only then are reads of indexes
+	// checked, locks shared and commits handed over.
+	isolated bool
+	chains   bool
 
 	// The mutex of the current execution guards these.
 	plan    locks.Plan
 	owners  map[Key]troupe.ID
 	aborted error // why the last commit was not applied
+	behind  *Key  // where the last execution has met a senior
 }
 
 // Begin starts a transaction of an entity. Until it has its own lock, the entity lets others have that.
 func (s *Service) Begin(own Key, method string, e Entity) *Transaction {
-	name := method + " of " + describe(own)
-	return &Transaction{service: s, own: own, name: name, meter: s.observed.Meter(own.Type), entity: e, plan: locks.NewPlan(own), owners: map[Key]troupe.ID{}}
+	t := &Transaction{service: s, own: own, name: method + " of " + describe(own), meter: s.observed.Meter(own.Type), entity: e, owners: map[Key]troupe.ID{}}
+	var began locks.Rank
+	if s.members.AllHave(release.V06) {
+		began, t.isolated = locks.Rank(time.Now().UnixNano()), s.isolates
+	}
+	t.plan, t.chains = locks.NewPlan(own, began), t.isolated && !s.suspects.has(own)
+	return t
+}
+
+// requestFor returns nil if the execution has the lock.
+func (t *Transaction) requestFor(k Key, limit time.Time) *lockRequest {
+	r, needed := t.plan.Take(k)
+	if !needed {
+		return nil
+	}
+	return &lockRequest{
+		Name: t.name, Within: time.Until(limit), InOrder: r.InOrder, Patient: t.service.obstacles.lasting(k),
+		Isolated: t.isolated, Shared: r.Shared && t.isolated, Holding: r.Holding, Rank: r.Rank,
+		Chains: t.chains && r.Rank == 0, // so a senior is the first of its session; see initiator.Serve
+	}
+}
+
+func (t *Transaction) newExecution(deadline time.Time) *Execution {
+	x := &Execution{of: t, id: rand.Text(), members: map[Key]*member{}, limit: deadline}
+	t.service.executions.Store(x.id, x)
+	return x
+}
+
+// awaitSenior waits, without any other lock, for the entity at which the last execution was outranked.
+func (t *Transaction) awaitSenior(deadline time.Time) *setback {
+	if t.behind == nil {
+		return nil
+	}
+	k, x := *t.behind, t.newExecution(deadline)
+	defer x.Release()
+	t.behind = nil
+	t.plan.Release()
+	t.lockOther(x, k)
+	return x.failure
 }
 
 // Execute takes the locks that earlier executions have needed. The caller must call Release.
 func (t *Transaction) Execute(deadline time.Time) *Execution {
-	x := &Execution{of: t, id: rand.Text(), writes: map[Key]*store.Write{}, limit: deadline}
-	t.service.executions.Store(x.id, x)
+	stillBehind := t.awaitSenior(deadline)
+	x := t.newExecution(deadline)
 	keys := t.plan.Begin()
 	switch {
+	case stillBehind != nil:
+		x.fail(stillBehind)
 	case t.aborted != nil:
 		x.fail(&setback{giveWay, t.own, fmt.Sprint("its commit has failed: ", t.aborted)})
 	case t.plan.Known() > 2*maxEntities:
@@ -48,7 +92,7 @@ func (t *Transaction) Execute(deadline time.Time) *Execution {
 		t.lockAll(x, keys)
 	}
 	x.startClock()
-	x.Scope = newScope(t.own, x.limit, x.call)
+	x.Scope = newScope(t.own, x.limit, t.isolated, x)
 	return x
 }
 
@@ -72,7 +116,7 @@ func (t *Transaction) lockAll(x *Execution, keys []Key) {
 func (t *Transaction) lockOwn(x *Execution) {
 	manager, began := t.service.Locks, time.Now()
 	t.plan.Take(t.own)
-	l, refused := manager.admit(address{}, &request{Execution: x.id, Key: t.own, Lock: &lockRequest{Name: t.name, InOrder: true, Patient: true}})
+	l, refused := manager.admit(address{}, &request{Execution: x.id, Key: t.own, Lock: &lockRequest{Name: t.name, InOrder: true, Patient: true, Rank: t.plan.Rank()}})
 	if refused != nil {
 		x.fail(refused.Setback)
 		return
@@ -121,15 +165,28 @@ func (i initiator) Sync() {
 	i.Entity.Sync()
 }
 
+// Serve gives up those locks before it serves a senior, which may wait for them.
+func (i initiator) Serve(s *Session) {
+	x := i.execution
+	if x.ctx != nil && s.holders[0].Rank.Outranks(x.of.plan.Rank()) {
+		x.giveUp(&setback{runAgain, x.of.own, seniorReason})
+	}
+	i.Entity.Serve(s)
+}
+
+func (x *Execution) giveUp(s *setback) {
+	x.fail(s)
+	x.releaseOthers(engine.Outcome{Verdict: engine.Aborted}, nil)
+	x.cancel()
+}
+
 // giveWayAfter releases the other entities after d, unless stop is called first. Until stop has returned, the
 // initiator must not use the execution.
 func (x *Execution) giveWayAfter(d time.Duration) (stop func()) {
 	released := make(chan struct{})
 	timer := time.AfterFunc(d, func() {
 		defer close(released)
-		x.fail(&setback{giveWay, x.of.own, busyReason})
-		x.releaseOthers(engine.Outcome{Verdict: engine.Aborted}, nil)
-		x.cancel()
+		x.giveUp(&setback{giveWay, x.of.own, busyReason})
 	})
 	return func() {
 		inTime := timer.Stop()

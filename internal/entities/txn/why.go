@@ -28,7 +28,7 @@ func (s *Service) entityWaits(typ, id string) (all []troupe.Wait) {
 
 // describeLock takes a lock that has been granted. The initiator's node also knows what the holder waits for.
 func (s *Service) describeLock(l *Lock) troupe.Wait {
-	why := fmt.Sprintf("%s is locked by %s", describe(l.id.key), l.name)
+	why := fmt.Sprintf("%s is locked by %s", describe(l.id.key), l.Name)
 	if x, here := s.executions.Load(l.id.execution); here {
 		why += x.(*Execution).describeWait()
 	}
@@ -44,7 +44,7 @@ func (x *Execution) describeWait() string {
 		return ", which waits for its commit"
 	case x.awaited != Key{}:
 		return ", which waits for " + describe(x.awaited)
-	case len(x.writes) > 0:
+	case len(x.members) > 0:
 		return ", whose method is slow, or has called one of its locked entities without its Ctx"
 	}
 	return ""

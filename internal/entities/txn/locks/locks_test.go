@@ -10,16 +10,26 @@ import (
 // A simulated transaction calls some entities in a fixed order.
 type simulated struct {
 	name       string
-	calls      []Key
+	calls      []access
 	plan       Plan
-	todo       []Key
+	todo       []access
 	waiting    bool // for the first of todo
 	executions int
+	behind     bool // it only waits for a senior
+}
+
+type access struct {
+	Key
+	writes bool
 }
 
 func (s *simulated) restart(t *Table) {
 	s.release(t)
-	s.todo, s.waiting = append(s.plan.Begin(), s.calls...), false
+	s.todo, s.waiting, s.behind = nil, false, false
+	for _, k := range s.plan.Begin() {
+		s.todo = append(s.todo, access{Key: k})
+	}
+	s.todo = append(s.todo, s.calls...)
 	s.executions++
 }
 
@@ -30,22 +40,43 @@ func (s *simulated) release(t *Table) {
 }
 
 // step reports false if the transaction has to wait.
-func (s *simulated) step(t *Table, alwaysWait bool) bool {
-	k := s.todo[0]
+func (s *simulated) step(t *Table, alwaysWait, closes bool) bool {
+	next, k := s.todo[0], s.todo[0].Key
+	if next.writes {
+		s.plan.Changes(k)
+	}
 	if s.waiting {
 		granted := t.Grant(k)
-		if holder, _ := t.State(k); holder != s.name {
-			return granted != ""
+		joined := t.Join(k, closes)
+		if !s.holds(t, access{Key: k}) {
+			return granted != "" || joined != nil
 		}
-	} else if request, inOrder := s.plan.Take(k); request {
-		s.waiting = true
-		if t.Request(k, Request{Execution: s.name, InOrder: inOrder || alwaysWait}) != Queued {
+	} else if r, needed := s.plan.Take(k); needed {
+		s.waiting, r.Execution, r.InOrder = true, s.name, r.InOrder || alwaysWait
+		if answer := t.Request(k, r); answer == Outranked {
+			s.release(t)
+			s.plan.Release()
+			s.waiting, s.behind = false, true
+		} else if answer != Queued {
 			s.restart(t)
 		}
 		return true
 	}
-	s.todo, s.waiting = s.todo[1:], false
+	if s.behind || !s.holds(t, next) && !t.Upgrade(k) {
+		s.restart(t)
+	} else {
+		s.todo, s.waiting = s.todo[1:], false
+	}
 	return true
+}
+
+func (s *simulated) holds(t *Table, a access) bool {
+	holders := t.queues[a.Key].holders
+	its := slices.ContainsFunc(holders, func(r Request) bool { return r.Execution == s.name })
+	if slices.ContainsFunc(holders, func(r Request) bool { return !r.Shared }) {
+		return its && len(holders) == 1
+	}
+	return its && !a.writes
 }
 
 // simulate runs transactions in a random order of steps, without any timeout.
@@ -55,28 +86,34 @@ func simulate(seed uint64, alwaysWait bool) error {
 	var table Table
 	var open []*simulated
 	for i := range 8 {
-		s := &simulated{name: fmt.Sprint(i), plan: NewPlan(anyKey())}
+		s := &simulated{name: fmt.Sprint(i), plan: NewPlan(anyKey(), Rank(seed%2)*Rank(1+i))}
 		for range 1 + random.IntN(5) {
-			s.calls = append(s.calls, anyKey())
+			s.calls = append(s.calls, access{anyKey(), random.IntN(2) == 0})
 		}
 		s.restart(&table)
 		open = append(open, s)
 	}
 	for len(open) > 0 {
 		random.Shuffle(len(open), func(i, j int) { open[i], open[j] = open[j], open[i] })
-		at := slices.IndexFunc(open, func(s *simulated) bool { return s.step(&table, alwaysWait) })
+		at := slices.IndexFunc(open, func(s *simulated) bool { return s.step(&table, alwaysWait, random.IntN(4) == 0) })
 		if at < 0 {
 			return fmt.Errorf("%d transactions wait for each other", len(open))
 		}
 		s := open[at]
-		if s.executions > s.plan.Known() {
+		limit := s.plan.Known() + len(s.plan.exclusive) - 1 // each refusal tells it of an entity, or of a change to one
+		if oldest := s.plan.began == 1; oldest {
+			limit = seniorAfter + 1
+		} else if s.plan.began != 0 {
+			limit = 50
+		}
+		if s.executions > limit {
 			return fmt.Errorf("%d executions for %d entities", s.executions, s.plan.Known())
 		}
 		if len(s.todo) > 0 {
 			continue
 		}
 		for _, k := range s.calls {
-			if holder, _ := table.State(k); holder != s.name {
+			if holder, _ := table.State(k.Key); !s.holds(&table, k) {
 				return fmt.Errorf("%s commits while %q has %v", s.name, holder, k)
 			}
 		}
@@ -107,16 +144,16 @@ func TestSimulatedTransactionsAllCommit(t *testing.T) {
 func TestABlockedEntityKeepsOnlyPatientRequests(t *testing.T) {
 	var table Table
 	var k Key
-	table.Request(k, Request{"hasty", true, false})
-	table.Request(k, Request{"patient", true, true})
+	table.Request(k, Request{Execution: "hasty", InOrder: true, Patient: false})
+	table.Request(k, Request{Execution: "patient", InOrder: true, Patient: true})
 	refused := table.Block(k)
-	late := table.Request(k, Request{"late", true, false})
+	late := table.Request(k, Request{Execution: "late", InOrder: true, Patient: false})
 	table.Unblock(k)
 	if first := table.Grant(k); !slices.Equal(refused, []string{"hasty"}) || late != Blocked || first != "patient" {
 		t.Errorf("refused %v, answered %v, granted to %q", refused, late, first)
 	}
 	for i := range MaxWaiting + 1 {
-		if answer := table.Request(k, Request{fmt.Sprint(i), true, false}); (answer == Full) != (i == MaxWaiting) {
+		if answer := table.Request(k, Request{Execution: fmt.Sprint(i), InOrder: true, Patient: false}); (answer == Full) != (i == MaxWaiting) {
 			t.Fatalf("request %d: %v", i, answer)
 		}
 	}

@@ -3,6 +3,9 @@
 // Locks are ordered by [Key]. An execution waits only for a lock above all that it holds, so no two wait for
 // each other. Any other request is refused unless the entity is free. The next execution then takes all the locks
 // that it knows of first, in order.
+//
+// A transaction that keeps being refused becomes a senior, which waits in any order. No cycle can include one, because
+// an execution that holds a lock waits for a senior only if it is an older senior itself.
 package locks
 
 import (
@@ -24,27 +27,31 @@ type Request struct {
 	Execution string
 	InOrder   bool // the lock is above all that the execution holds
 	Patient   bool // it waits even while the entity is blocked
+	Shared    bool
+	Holding   bool // the execution has other locks
+	Rank      Rank
 }
+
+// A Rank is the time at which a senior's transaction began. It is 0 for all others.
+type Rank int64
+
+// Outranks reports whether an execution of the other rank must not wait for one of r while it holds a lock.
+func (r Rank) Outranks(other Rank) bool { return r != 0 && (other == 0 || r <= other) }
 
 // An Answer says what has become of a request.
 type Answer uint8
 
 // The answers.
 const (
-	Queued  Answer = iota
-	Busy           // waiting could close a cycle of transactions
-	Blocked        // the entity waits for a plain call, which may be waiting for the transaction
+	Queued    Answer = iota
+	Busy             // waiting could close a cycle of transactions
+	Blocked          // the entity waits for a plain call, which may be waiting for the transaction
+	Outranked        // a senior has the lock, or waits for it
 	Full
 )
 
 // A Table has the locks of one node. Its zero value is empty.
 type Table struct{ queues map[Key]*queue }
-
-type queue struct {
-	holder  string
-	waiting []Request
-	blocked int // plain calls that the entity has long been waiting for
-}
 
 // edit changes the queue of an entity, and keeps it only while it is needed.
 func (t *Table) edit(k Key, change func(*queue)) {
@@ -56,7 +63,7 @@ func (t *Table) edit(k Key, change func(*queue)) {
 	if t.queues == nil {
 		t.queues = map[Key]*queue{}
 	}
-	if q.holder == "" && len(q.waiting) == 0 && q.blocked == 0 {
+	if len(q.holders)+len(q.waiting) == 0 && q.blocked == 0 {
 		delete(t.queues, k)
 	} else {
 		t.queues[k] = q
@@ -66,14 +73,8 @@ func (t *Table) edit(k Key, change func(*queue)) {
 // Request queues a request, or refuses it.
 func (t *Table) Request(k Key, r Request) (answer Answer) {
 	t.edit(k, func(q *queue) {
-		switch {
-		case q.blocked > 0 && !r.Patient:
-			answer = Blocked
-		case !r.InOrder && (q.holder != "" || len(q.waiting) > 0):
-			answer = Busy
-		case len(q.waiting) == MaxWaiting:
-			answer = Full
-		default:
+		answer = q.answer(r)
+		if answer == Queued {
 			q.waiting = append(q.waiting, r)
 		}
 	})
@@ -83,21 +84,43 @@ func (t *Table) Request(k Key, r Request) (answer Answer) {
 // Grant gives a free lock to the first request, and returns its execution or "".
 func (t *Table) Grant(k Key) (execution string) {
 	t.edit(k, func(q *queue) {
-		if q.holder == "" && len(q.waiting) > 0 {
-			execution = q.waiting[0].Execution
-			q.holder, q.waiting = execution, q.waiting[1:]
+		if len(q.holders) == 0 && len(q.waiting) > 0 {
+			q.closed = false
+			execution = q.grantFirst()
 		}
 	})
 	return execution
 }
 
+// Join adds the shared requests at the head of the queue to a shared lock, and returns their executions. With last,
+// later ones wait until the lock is free.
+func (t *Table) Join(k Key, last bool) (executions []string) {
+	t.edit(k, func(q *queue) {
+		for q.joinable() && len(q.waiting) > 0 && q.waiting[0].Shared {
+			executions = append(executions, q.grantFirst())
+		}
+		q.closed = q.closed || last
+	})
+	return executions
+}
+
+// Upgrade makes a shared lock exclusive, unless another execution has it or is about to.
+func (t *Table) Upgrade(k Key) (upgraded bool) {
+	t.edit(k, func(q *queue) {
+		aboutToJoin := q.joinable() && len(q.waiting) > 0 && q.waiting[0].Shared
+		upgraded = len(q.holders) == 1 && !aboutToJoin
+		if upgraded {
+			q.holders[0].Shared = false
+		}
+	})
+	return upgraded
+}
+
 // Release removes an execution's lock or request.
 func (t *Table) Release(k Key, execution string) {
+	its := func(r Request) bool { return r.Execution == execution }
 	t.edit(k, func(q *queue) {
-		q.waiting = slices.DeleteFunc(q.waiting, func(r Request) bool { return r.Execution == execution })
-		if q.holder == execution {
-			q.holder = ""
-		}
+		q.holders, q.waiting = slices.DeleteFunc(q.holders, its), slices.DeleteFunc(q.waiting, its)
 	})
 }
 
@@ -118,12 +141,12 @@ func (t *Table) Block(k Key) (refused []string) {
 // Unblock undoes one [Table.Block].
 func (t *Table) Unblock(k Key) { t.edit(k, func(q *queue) { q.blocked-- }) }
 
-// State returns the holder of a lock, or "", and the length of its queue.
+// State returns the first holder of a lock, or "", and the length of its queue.
 func (t *Table) State(k Key) (holder string, waiting int) {
-	if q := t.queues[k]; q != nil {
-		return q.holder, len(q.waiting)
+	if q := t.queues[k]; q != nil && len(q.holders) > 0 {
+		holder = q.holders[0].Execution
 	}
-	return "", 0
+	return holder, len(t.Waiting(k))
 }
 
 // Waiting returns the queue of an entity, which is valid until the next change.

@@ -1,0 +1,41 @@
+package entity
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/index"
+	"github.com/troupe-go/troupe/internal/entities/txn"
+)
+
+// StrictFind makes [Index.Find] on the type's indexes fail in a transaction whose commit cannot check what it has read.
+// That is so on a store that is no store.Isolator, such as Cassandra, and while release 0.5.0 is a member. The error
+// matches [ErrTemporary]. Without the option, Find then shows committed entries and warns once.
+func StrictFind() Option { return func(o *settings) { o.strictFind = true } }
+
+const uncheckedFind = "the commit cannot check what Find has read, because the store is no store.Isolator or a member has release 0.5.0"
+
+// overlayFor returns what a Find must read through, or nil. from is the running method, or nil.
+func overlayFor(ctx context.Context, from *call, d *index.Definition, in *client) (*index.Overlay, error) {
+	if from == nil || from.scope == nil || !from.running() {
+		return nil, nil
+	}
+	o, err := from.scope.(*txn.Scope).Overlay(ctx, d)
+	switch {
+	case err != nil:
+		return nil, err
+	case o == nil && in.of.settings.strictFind:
+		return nil, fmt.Errorf("%w: %v has StrictFind, and %s", ErrTemporary, d, uncheckedFind)
+	case o == nil:
+		from.site.uncheckedFind.Do(func() {
+			from.site.log.Warn(uncheckedFind, slog.String("type", d.Type), slog.String("index", d.Name), slog.String("advice", "use a unique index, or entity.StrictFind"))
+		})
+	case from.site.name == d.Type && from.deleted:
+		o.SetState(from.actor.Name(), nil)
+	case from.site.name == d.Type:
+		o.SetState(from.actor.Name(), from.tx.(*engine.Tx).Existing())
+	}
+	return o, nil
+}

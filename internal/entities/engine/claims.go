@@ -1,0 +1,92 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A Read is a page of an index on which a transaction depends.
+type Read struct {
+	store.IndexRead
+	Entities []string // of its rows, unless Large is set
+	Large    bool
+}
+
+// mayChangeWith reports whether a write could give the page other rows.
+func (r *Read) mayChangeWith(w *store.Write) bool {
+	inRange := func(key string) bool { return r.Range.From <= key && key <= r.Range.To }
+	return w.Tenure.Shard.Type == r.Type && slices.ContainsFunc(w.Entries, func(e store.IndexEntries) bool {
+		return e.Index == r.Range.Index && (r.Large || slices.Contains(r.Entities, w.Entity) || slices.ContainsFunc(e.Keys, inRange))
+	})
+}
+
+// claims has what the commits of a batch use. The store checks them all against the state before the batch, so none may depend
+// on an earlier one. Of two writes that want one key, the second would be refused even if the first then failed.
+type claims struct {
+	entities map[entityName]*store.Write // nil if no commit is a transaction
+	keys     map[[3]string]bool
+	indexed  []*store.Write // of transactions, with entries
+}
+
+// add reports false if a commit cannot join the batch.
+func (all *claims) add(c *commit) (fits bool) {
+	fits = !slices.ContainsFunc(c.reads, func(r Read) bool { return slices.ContainsFunc(all.indexed, r.mayChangeWith) })
+	for w := range c.writes {
+		if all.entities != nil {
+			earlier := all.entities[nameOf(w)]
+			fits = fits && (earlier == nil || confirmSame(earlier, w))
+			all.entities[nameOf(w)] = w
+		}
+		if all.entities != nil && len(w.Entries) > 0 {
+			all.indexed = append(all.indexed, w)
+		}
+		for _, key := range w.UniqueKeys() {
+			name := [3]string{w.Tenure.Shard.Type, key.Index, key.Key}
+			fits = fits && !all.keys[name]
+			all.keys[name] = true
+		}
+	}
+	return fits
+}
+
+// confirmSame reports whether one of two writes to an entity can stand for both.
+func confirmSame(a, b *store.Write) bool {
+	return onlyConfirms(a) && onlyConfirms(b) && a.Tenure == b.Tenure && a.After == b.After
+}
+
+// compatible returns how many of the first commits can share a batch.
+func compatible(commits []*commit) int {
+	all := claims{keys: map[[3]string]bool{}}
+	if slices.ContainsFunc(commits, (*commit).isTransaction) {
+		all.entities = map[entityName]*store.Write{}
+	}
+	for i, c := range commits {
+		fits := all.add(c)
+		if !fits {
+			return max(i, 1)
+		}
+	}
+	return len(commits)
+}
+
+// fill adds the writes and reads of compatible commits to a batch. The holders of a shared lock confirm their entity once.
+func fill(b *store.Batch, commits []*commit) {
+	confirmed := map[entityName]*store.Write{}
+	for _, c := range commits {
+		for _, r := range c.reads {
+			r.Write = len(b.Writes)
+			b.Reads = append(b.Reads, r.IndexRead)
+		}
+		b.Writes = append(b.Writes, c.write)
+		for i := range c.others {
+			w := &c.others[i]
+			if earlier := confirmed[nameOf(w)]; earlier == nil || !confirmSame(earlier, w) {
+				b.Writes = append(b.Writes, *w)
+			}
+			if onlyConfirms(w) {
+				confirmed[nameOf(w)] = w
+			}
+		}
+	}
+}

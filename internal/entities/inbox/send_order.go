@@ -1,0 +1,141 @@
+package inbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"hash/maphash"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	maxOrdered = 1 << 15 // pairs of a sender and a recipient, in each of two generations
+
+	// An inbox is stuck if its first message is this old, and stays first for this long. One execution of a transaction is shorter.
+	stuckAge, stuckFor = 6 * time.Second, time.Second
+)
+
+// A SendOrder remembers the senders on a node whose messages to one type were stored although they were sent as plain ones.
+// Their later messages must not overtake those.
+type SendOrder struct {
+	db       store.Inbox
+	ring     store.Ring
+	warnings warner
+	seed     maphash.Seed
+	size     atomic.Int64
+
+	mu                sync.Mutex
+	current, previous map[uint64]int64 // by pair: a time that no Message.Sent of its messages exceeds
+}
+
+// A warner is a *drops.Log.
+type warner interface {
+	Warn(msg, reason string, attrs ...any)
+}
+
+// NewSendOrder returns that of a type.
+func NewSendOrder(db store.Inbox, r store.Ring, warnings warner) *SendOrder {
+	return &SendOrder{db: db, ring: r, warnings: warnings, seed: maphash.MakeSeed(), current: map[uint64]int64{}}
+}
+
+func (o *SendOrder) edit(sender, id string, f func(pair uint64)) {
+	pair := maphash.Comparable(o.seed, [2]string{sender, id})
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	f(pair)
+	o.size.Store(int64(len(o.current) + len(o.previous)))
+}
+
+// Stored follows each such message.
+func (o *SendOrder) Stored(sender, id string) {
+	o.edit(sender, id, func(pair uint64) {
+		if len(o.current) == maxOrdered {
+			o.current, o.previous = map[uint64]int64{}, o.current
+		}
+		o.current[pair] = max(time.Now().UnixMicro(), o.current[pair]+1)
+	})
+}
+
+// lastSent returns 0 if the pair has no such message.
+func (o *SendOrder) lastSent(sender, id string) (sent int64) {
+	if o.size.Load() > 0 {
+		o.edit(sender, id, func(pair uint64) { sent = max(o.current[pair], o.previous[pair]) })
+	}
+	return sent
+}
+
+func (o *SendOrder) forget(sender, id string, sent int64) {
+	o.edit(sender, id, func(pair uint64) {
+		if max(o.current[pair], o.previous[pair]) == sent {
+			delete(o.current, pair)
+			delete(o.previous, pair)
+		}
+	})
+}
+
+// first returns the entity's oldest immediate message that was sent by then, or the zero Message.
+func (o *SendOrder) first(ctx context.Context, id string, sent int64) (store.Message, error) {
+	ctx, cancel := context.WithTimeout(ctx, stuckAge)
+	defer cancel()
+	pages, err := o.db.Receive(ctx, o.ring, []string{id}, 0)
+	if err != nil {
+		return store.Message{}, err
+	}
+	at := slices.IndexFunc(pages[0].Messages, func(m store.Message) bool { return m.Due == 0 && m.Sent <= sent })
+	if at < 0 {
+		return store.Message{}, nil
+	}
+	return pages[0].Messages[at], nil
+}
+
+// Pending reports whether one of the sender's messages may still be in the inbox.
+func (o *SendOrder) Pending(ctx context.Context, sender, id string) bool {
+	sent := o.lastSent(sender, id)
+	if sent == 0 {
+		return false
+	}
+	m, err := o.first(ctx, id, sent)
+	if err != nil || m.ID != 0 {
+		return true
+	}
+	o.forget(sender, id, sent)
+	return false
+}
+
+// Await waits until the sender's messages are handled. It does not wait for an inbox that is failing or stuck, because
+// one such message must not stop the entity's calls.
+func (o *SendOrder) Await(ctx context.Context, sender, id string, timeout time.Duration) error {
+	sent := o.lastSent(sender, id)
+	if sent == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	head, since := int64(0), time.Now()
+	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+		m, err := o.first(ctx, id, sent)
+		if m.ID != head {
+			head, since = m.ID, time.Now()
+		}
+		handled := err == nil && m.ID == 0
+		stuck := m.Attempts > 0 || time.Since(since) >= stuckFor && time.Since(time.UnixMicro(cmp.Or(m.Sent, sent))) >= stuckAge
+		if stuck && !handled {
+			o.warnings.Warn("a call has overtaken a sent transaction, whose inbox makes no progress", "overtaken", slog.String("type", o.ring.Type), slog.String("id", id))
+		}
+		if stuck || handled {
+			o.forget(sender, id, sent)
+			return nil
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return fmt.Errorf("wait for a transaction that was sent earlier: %w", ctx.Err())
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package index
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/store"
+)
+
+// An Overlay is an index as one Find of a transaction sees it: the stored rows, with the transaction's changes. It
+// records the stored pages, so that the commit can check them.
+type Overlay struct {
+	store.Indexer
+	of      *Definition
+	changes map[string]store.IndexEntries // by entity
+	page    []store.IndexRow              // of the last read
+
+	mu    sync.Mutex // the loop may outlive its method
+	reads []engine.Read
+}
+
+// NewOverlay keeps changes, which may be nil.
+func NewOverlay(d *Definition, changes map[string]store.IndexEntries) *Overlay {
+	if changes == nil {
+		changes = map[string]store.IndexEntries{}
+	}
+	return &Overlay{of: d, changes: changes}
+}
+
+// SetState adds the entity whose method is running. If that state has no valid entries yet, its earlier ones stay.
+func (o *Overlay) SetState(id string, state any) {
+	e, err := o.of.entries(id, state)
+	if err == nil {
+		o.changes[store.EntityKey(id)] = e
+	}
+}
+
+// Over returns a reader that reads through the overlay.
+func (o *Overlay) Over(r *Reader) *Reader {
+	overlaid := *r
+	o.Indexer, overlaid.db = r.db, o
+	return &overlaid
+}
+
+// IndexRows implements store.Indexer.
+func (o *Overlay) IndexRows(ctx context.Context, ring store.Ring, q store.IndexRange) (rows []store.IndexRow, err error) {
+	for stored := q; ; stored = resume(stored, o.page[len(o.page)-1]) {
+		o.page, err = o.Indexer.IndexRows(ctx, ring, stored)
+		if err != nil {
+			return nil, err
+		}
+		o.mu.Lock()
+		o.reads = append(o.reads, newRead(ring.Type, stored, o.page))
+		o.mu.Unlock()
+		rows = append(rows, o.remaining(o.page)...)
+		if len(o.page) < q.Limit || len(rows) >= q.Limit {
+			break
+		}
+	}
+	rows = append(rows, o.added(q)...)
+	slices.SortFunc(rows, compareRows)
+	if q.Reverse {
+		slices.Reverse(rows)
+	}
+	return rows[:min(len(rows), q.Limit)], nil
+}
+
+func (o *Overlay) remaining(stored []store.IndexRow) (rows []store.IndexRow) {
+	for _, row := range stored {
+		e, changed := o.changes[row.Entity]
+		if e.ValueOnly {
+			row.Value = e.Value
+		}
+		if !changed || e.ValueOnly {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+func (o *Overlay) added(q store.IndexRange) (rows []store.IndexRow) {
+	lower, upper := store.IndexRow{Key: q.From, Entity: q.After}, store.IndexRow{Key: q.To}
+	if q.Reverse {
+		lower.Entity, upper.Entity = "", q.After
+	}
+	for entity, e := range o.changes {
+		for _, key := range e.Keys {
+			if row := (store.IndexRow{Key: key, Entity: entity, Value: e.Value}); compareRows(lower, row) < 0 && compareRows(row, upper) < 0 {
+				rows = append(rows, row)
+			}
+		}
+	}
+	return rows
+}
+
+func compareRows(a, b store.IndexRow) int {
+	return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Entity, b.Entity))
+}
+
+// StopAt notes that the loop has ended at an entry, so that later rows may change. o may be nil.
+func (o *Overlay) StopAt(e Entry) {
+	if o == nil {
+		return
+	}
+	seen := 1 + slices.IndexFunc(o.page, func(row store.IndexRow) bool { return row.Key == e.key && idOf(row) == e.ID })
+	if seen == 0 {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	last := &o.reads[len(o.reads)-1]
+	last.Range.Limit = seen
+	*last = newRead(last.Type, last.Range, o.page[:seen])
+}
+
+// Reads returns the pages so far.
+func (o *Overlay) Reads() []engine.Read {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Clone(o.reads)
+}
+
+func newRead(typ string, q store.IndexRange, rows []store.IndexRow) engine.Read {
+	r := engine.Read{IndexRead: store.IndexRead{Type: typ, Range: q, Digest: store.DigestRows(rows)}, Large: len(rows) > FirstPage}
+	for i := 0; i < len(rows) && !r.Large; i++ {
+		r.Entities = append(r.Entities, rows[i].Entity)
+	}
+	return r
+}

@@ -1,0 +1,43 @@
+package locks
+
+import "slices"
+
+// A queue is the lock of one entity. It has one holder, or only shared ones. A request that is neither in order nor a
+// senior's is queued only if no holder has to leave for it.
+type queue struct {
+	holders []Request
+	waiting []Request
+	closed  bool // no request joins the present holders
+	blocked int  // plain calls that the entity has long been waiting for
+}
+
+func (q *queue) answer(r Request) Answer {
+	outranks := func(other Request) bool { return other.Rank.Outranks(r.Rank) }
+	switch {
+	case q.blocked > 0 && !r.Patient:
+		return Blocked
+	case r.Holding && (slices.ContainsFunc(q.holders, outranks) || slices.ContainsFunc(q.waiting, outranks)):
+		return Outranked
+	case !r.InOrder && r.Rank == 0 && !q.freeFor(r):
+		return Busy
+	case len(q.waiting) == MaxWaiting:
+		return Full
+	}
+	return Queued
+}
+
+func (q *queue) freeFor(r Request) bool {
+	if !r.Shared {
+		return len(q.holders)+len(q.waiting) == 0
+	}
+	writerWaits := slices.ContainsFunc(q.waiting, func(other Request) bool { return !other.Shared })
+	return !writerWaits && (len(q.holders) == 0 || q.joinable())
+}
+
+func (q *queue) joinable() bool { return len(q.holders) > 0 && q.holders[0].Shared && !q.closed }
+
+func (q *queue) grantFirst() (execution string) {
+	first := q.waiting[0]
+	q.holders, q.waiting = append(q.holders, first), q.waiting[1:]
+	return first.Execution
+}
