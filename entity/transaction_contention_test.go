@@ -346,3 +346,52 @@ func TestTransactionReadsItsKeyOnceForAllExecutions(t *testing.T) {
 		equal(t, fmt.Sprint(reads), "[1 1]")
 	})
 }
+
+// With 5 ms on each link, a hot entity that waited for each hand-over would need 10 ms for a payment.
+func TestTransactionChainOverlapsItsRoundTrips(t *testing.T) {
+	for _, odd := range []string{"none", "declined", "second call", "slow", "panic"} {
+		t.Run(odd, func(t *testing.T) {
+			onBanks(t, func(t *testing.T, b *bank) {
+				hold := b.holder()
+				pay := b.transaction(func(p *pouch, c entity.Ctx, how string) (int, error) {
+					b.change(p, c, -1)
+					n, err := b.add(c, b.typ.On(c), "bob", 1)
+					switch how {
+					case "declined":
+						err = ErrFunds
+					case "second call":
+						_, err = b.add(c, b.typ.On(c), "bob", 0)
+					case "slow":
+						time.Sleep(300 * time.Millisecond)
+					case "panic":
+						panic("planned")
+					}
+					return n, err
+				})
+				b.start()
+				for i := range 32 {
+					ok(b.run(pay, fmt.Sprint("a", i), ""))
+				}
+				for i := range 2 {
+					b.Network().Delay(b.Address(i), b.Address(2), 5*time.Millisecond)
+					b.Network().Delay(b.Address(2), b.Address(i), 5*time.Millisecond)
+				}
+				fails := odd == "declined" || odd == "panic"
+				balance := map[bool]int{false: 1064, true: 1063}[fails]
+				var seen sync.Map
+				took := payTogether(b, hold, 32, func(i int, from string) {
+					n, err := b.run(pay, from, map[int]string{9: odd}[i])
+					_, twice := seen.LoadOrStore(n, true)
+					if twice || n > balance || (err != nil) != (fails && i == 9) {
+						t.Errorf("%s has seen %d, %v", from, n, err)
+					}
+				})
+				if took > time.Second || odd == "none" && took > 50*time.Millisecond {
+					t.Errorf("the payments took %v", took)
+				}
+				b.expect(fmt.Sprint("1000 ", balance))
+				equal(t, int(b.effects.Load()), balance-opening+map[string]int{"second call": 1}[odd])
+			})
+		})
+	}
+}

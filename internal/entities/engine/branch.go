@@ -9,7 +9,7 @@ import (
 )
 
 // A Branch runs the calls of transactions on a participant. They form one open change, and the entity handles no
-// message until that has ended. It has a part for each execution that was handed over, and one for the current execution.
+// message until that has ended. It has a part for each execution that was sealed, and one for the current execution.
 type Branch struct {
 	entity  *Entity
 	write   store.Write // of all parts
@@ -23,10 +23,7 @@ type part struct {
 	change
 	outputs   []output
 	observers []func(error)
-
-	// These are set by a hand-over.
-	others []store.Write
-	done   func(_ Outcome, refused []int)
+	handOver  chan HandOver // nil until it is sealed
 }
 
 // A Step is the result of one call in a [Branch].
@@ -78,18 +75,18 @@ func (b *Branch) Run(ctx context.Context, cmd Command, h Handler) (Step, error) 
 // Observe calls f with nil if the current execution is committed, and otherwise with an error.
 func (b *Branch) Observe(f func(error)) { b.current.observers = append(b.current.observers, f) }
 
-// HandOver commits the current execution with the writes of its other entities, in the background, and passes the outcome to
-// done. It reports whether another execution may follow before that. It may not if the entity must be activated again.
-func (b *Branch) HandOver(others []store.Write, done func(_ Outcome, refused []int)) (extensible bool) {
+// Seal ends the calls of the current execution, and adds it to the chain. The caller must soon send one value, which does not block.
+// Another execution may follow at once, unless the chain is full or broken, or the entity must be activated again.
+func (b *Branch) Seal() (_ chan<- HandOver, extensible bool) {
 	e, p := b.entity, b.current
-	p.others, p.done = others, done
+	p.handOver = make(chan HandOver, 1)
 	hasRoom := b.chain.add(p)
 	b.current = &part{change: e.open()}
 	existedThroughout := p.before.seq != p.before.origin && e.image.origin == p.before.origin
-	return hasRoom && existedThroughout && !b.undone
+	return p.handOver, hasRoom && existedThroughout && !b.undone
 }
 
-// Chained returns the number of hand-overs.
+// Chained returns the number of sealed executions.
 func (b *Branch) Chained() int { return b.chain.length }
 
 // Flush waits until they are durable. Any goroutine may call it.

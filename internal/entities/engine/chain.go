@@ -11,7 +11,8 @@ import (
 
 const (
 	chainLinger   = 2 * time.Millisecond // for further parts, unless the branch ends first
-	maxChainBytes = 1 << 20
+	maxChainParts = 128
+	maxChainBytes = 1 << 20 // of the entity's own writes
 )
 
 var errChainBroken = errors.New("the commit of an earlier transaction has failed")
@@ -31,6 +32,13 @@ type chain struct {
 	links   []link        // sending guards it
 }
 
+// A HandOver completes a sealed execution. The zero value aborts it, and all that follow it.
+type HandOver struct {
+	Others []store.Write // of its other entities
+	// Done gets the outcome, and the writes whose entities may have a wrong state in memory.
+	Done func(_ Outcome, refused []int)
+}
+
 // A link is one commit of a chain.
 type link struct {
 	parts   []*part
@@ -41,9 +49,6 @@ type link struct {
 func (c *chain) add(p *part) (hasRoom bool) {
 	c.length++
 	c.bytes += WriteSize(&p.write)
-	for i := range p.others {
-		c.bytes += WriteSize(&p.others[i])
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.waiting) == 0 {
@@ -51,7 +56,7 @@ func (c *chain) add(p *part) (hasRoom bool) {
 		time.AfterFunc(chainLinger, func() { _ = c.flush() }) // each part gets its outcome
 	}
 	c.waiting = append(c.waiting, p)
-	return c.bytes < maxChainBytes && !c.broken.Load()
+	return c.length < maxChainParts && c.bytes < maxChainBytes && !c.broken.Load()
 }
 
 // flush returns nil once all parts so far are durable.
@@ -63,7 +68,7 @@ func (c *chain) flush() error {
 	c.waiting = nil
 	c.mu.Unlock()
 	if len(parts) > 0 {
-		c.links = append(c.links, c.commit(parts))
+		c.complete(parts)
 		unpin()
 	}
 	if c.broken.Load() {
@@ -78,26 +83,44 @@ func (c *chain) close() []link {
 	return c.links
 }
 
-func (c *chain) commit(parts []*part) link {
-	l := link{parts, store.Write{After: parts[0].write.After}, Outcome{Verdict: Aborted}}
+// complete waits for the hand-overs of some parts, and commits those before the first that was aborted.
+func (c *chain) complete(parts []*part) {
+	all, sound := make([]HandOver, len(parts)), 0
+	for i, p := range parts {
+		all[i] = <-p.handOver
+		if sound == i && all[i].Done != nil && !c.broken.Load() {
+			sound++
+		}
+	}
+	if sound > 0 {
+		c.links = append(c.links, c.commit(parts[:sound], all[:sound]))
+	}
+	if sound < len(parts) {
+		c.links = append(c.links, link{parts: parts[sound:], outcome: Outcome{Verdict: Aborted}})
+	}
+	c.broken.Store(c.links[len(c.links)-1].outcome.Verdict != Committed)
+	for _, h := range all[sound:] {
+		if h.Done != nil {
+			h.Done(Outcome{Verdict: Aborted}, nil)
+		}
+	}
+}
+
+func (c *chain) commit(parts []*part, all []HandOver) link {
+	l := link{parts: parts, write: store.Write{After: parts[0].write.After}}
 	writes := make([]store.Write, 1, 1+len(parts))
-	for _, p := range parts {
+	for i, p := range parts {
 		MergeWrite(&l.write, p.write)
-		writes = append(writes, p.others...)
+		writes = append(writes, all[i].Others...)
 	}
 	writes[0] = Marked(c.stream.forTransaction(l.write), writes[1].Transaction, true)
 	var err error
-	if !c.broken.Load() {
-		l.outcome, err = c.stream.sendAll(writes, nil)
-	}
-	c.broken.Store(l.outcome.Verdict != Committed)
+	l.outcome, err = c.stream.sendAll(writes, nil)
 	refusals, _ := errors.AsType[store.Refusals](err)
 	first := 1
-	for _, p := range parts {
-		outcome := l.outcome
-		outcome.Execution = p.others[0].Transaction
-		p.done(outcome, toBlame(refusals, first, len(p.others)))
-		first += len(p.others)
+	for _, h := range all {
+		h.Done(l.outcome, toBlame(refusals, first, len(h.Others)))
+		first += len(h.Others)
 	}
 	if toBlame(refusals, 0, 1) != nil {
 		l.outcome.Verdict = Refused

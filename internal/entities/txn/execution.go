@@ -29,6 +29,9 @@ type Execution struct {
 	mu        sync.Mutex
 	members   map[Key]*member
 	reads     []engine.Read
+	lastCall  int // see forecast
+	course    course
+	repliedAt time.Time     // of the last call
 	changes   int           // calls that have had an effect
 	waited    time.Duration // for locks, since the clock has started
 	awaited   Key           // of the innermost call in progress, for reports
@@ -44,6 +47,7 @@ type member struct {
 	changed    bool // a call was no view
 	chained    bool
 	contenders int
+	sealed     bool
 	released   bool // by a hand-over
 }
 
@@ -76,6 +80,9 @@ func (x *Execution) Locked() bool {
 func (x *Execution) prepare(k Key, owner troupe.ID, c *Call) (q question, refused *reply) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if x.course.sealed && !x.closed {
+		x.failure = cmp.Or(x.failure, x.misguessed())
+	}
 	switch {
 	case x.closed || x.failure != nil:
 		return q, &reply{Setback: cmp.Or(x.failure, &setback{failTemporarily, k, "the execution has ended"})}
@@ -87,10 +94,18 @@ func (x *Execution) prepare(k Key, owner troupe.ID, c *Call) (q question, refuse
 	}
 	t := x.of
 	r := &request{Execution: x.id, Key: k, Call: c, Lock: t.requestFor(k, x.limit)}
+	if t.service.suspects.has(k) {
+		x.lastCall = 0
+	}
+	r.Last = c != nil && x.course.calls+1 == x.lastCall
 	if r.Lock != nil {
 		t.owners[k] = owner
 	}
 	return question{to: t.owners[k], execution: x.id, about: k, frame: frame{Request: r}}, nil
+}
+
+func (x *Execution) misguessed() *setback {
+	return &setback{runAgain, x.of.own, "a lock has ended too early"}
 }
 
 // call makes a call of the initiator or of a participant.
@@ -134,6 +149,13 @@ func (x *Execution) record(k Key, r *reply, changes int) {
 	}
 	m := x.members[k]
 	m.changed, m.chained, m.contenders = m.changed || !r.View, r.Chained, r.Contenders
+	if x.course.sealed && r.Sealed { // a nested call was sealed too
+		x.failure = cmp.Or(x.failure, x.misguessed())
+	}
+	if r.Error == nil {
+		x.course.calls++
+	}
+	m.sealed, x.course.sealed, x.repliedAt = r.Sealed, x.course.sealed || r.Sealed, time.Now()
 	x.reads = append(x.reads, r.Reads...)
 	w := &m.write
 	if w.Entity == "" {
@@ -238,7 +260,7 @@ func (x *Execution) Commit(own store.Write, keep bool, send engine.Sender) (outc
 		x.of.service.obstacles.clear(g.keys)
 		x.of.service.yielding.clear(g.keys[:1])
 		x.of.service.suspects.clear(g.keys)
-	} else {
+	} else if x.of.aborted != nil {
 		for _, k := range g.keys {
 			x.of.service.suspects.note(k, x.of.name, &setback{giveWay, k, "its commit has failed"})
 		}
@@ -277,6 +299,7 @@ func (x *Execution) releaseOthers(o engine.Outcome, refused map[Key]error) {
 func (x *Execution) Release() {
 	x.close()
 	x.releaseOthers(engine.Outcome{Verdict: engine.Aborted}, nil)
+	x.of.forecast.learn(x.course)
 	x.of.service.executions.Delete(x.id)
 	if x.own != nil {
 		x.of.service.Locks.release(x.own)

@@ -52,6 +52,7 @@ type request struct {
 	Key       Key          `cbor:"2,keyasint"`
 	Lock      *lockRequest `cbor:"3,keyasint,omitempty"`
 	Call      *Call        `cbor:"4,keyasint,omitempty"`
+	Last      bool         `cbor:"7,keyasint,omitempty"` // a hand-over is expected to follow the call; see forecast
 
 	// These replace Call, and are sent only after a reply with Contenders.
 	Flush    bool          `cbor:"5,keyasint,omitempty"` // wait until the entity's chain is durable
@@ -96,6 +97,7 @@ type reply struct {
 	Chained    bool                          `cbor:"11,keyasint,omitempty"` // the call has seen the changes of a chain
 	Outcome    *engine.Outcome               `cbor:"12,keyasint,omitempty"` // of a hand-over
 	Refused    []int                         `cbor:"13,keyasint,omitempty"` // its writes that are to blame
+	Sealed     bool                          `cbor:"14,keyasint,omitempty"` // the lock has ended, and only a hand-over can commit the execution
 }
 
 type end struct {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
@@ -11,7 +13,7 @@ import (
 )
 
 // maxHandOver is the size of the largest group that another entity commits.
-const maxHandOver = 64 << 10
+const maxHandOver = 32 << 10
 
 // A group is the writes of one execution. The first is the initiator's.
 type group struct {
@@ -41,10 +43,13 @@ func (g *group) add(k Key, w store.Write, keep bool) {
 }
 
 // commit makes one attempt. Whoever commits, the changes that the execution has seen are durable first, or in the same commit.
+// After an abort without an error, the transaction runs again at once.
 func (g *group) commit(keep bool, send engine.Sender) (engine.Outcome, error) {
-	committer := 0
-	if keep {
-		committer = g.committer()
+	x, committer := g.of, 0
+	if keep && g.fitsChain() {
+		committer, x.course.fit = g.committer(), time.Since(x.repliedAt) < maxChain
+	} else if x.course.sealed {
+		return engine.Outcome{Verdict: engine.Aborted}, nil
 	}
 	for i := 1; i < len(g.keys); i++ {
 		if i == committer || !g.of.members[g.keys[i]].chained {
@@ -52,7 +57,7 @@ func (g *group) commit(keep bool, send engine.Sender) (engine.Outcome, error) {
 		}
 		r := g.ask(&request{Key: g.keys[i], Flush: true})
 		if r.Setback != nil {
-			return engine.Outcome{Verdict: engine.Aborted}, r.Setback.temporary()
+			return engine.Outcome{Verdict: engine.Aborted}, nil
 		}
 	}
 	if committer == 0 {
@@ -61,22 +66,26 @@ func (g *group) commit(keep bool, send engine.Sender) (engine.Outcome, error) {
 	return g.handOver(committer)
 }
 
-// committer returns the place of the most contended participant, or 0 for the initiator. A commit that is likely to be
-// refused stays with the initiator, because it would undo a whole chain.
+// fitsChain is false for a large commit, and for one that the store may well refuse, which would undo its successors.
+func (g *group) fitsChain() bool {
+	takesKey := slices.ContainsFunc(g.writes, func(w store.Write) bool { return len(w.UniqueKeys()) > 0 })
+	return !takesKey && len(g.of.reads) == 0 && g.bytes <= maxHandOver
+}
+
+// committer returns the place of the sealed participant, or else of the most contended one, or 0 for the initiator.
 func (g *group) committer() (place int) {
 	most := 0
 	for i, k := range g.keys[1:] {
-		if n := g.of.members[k].contenders; n > most {
-			place, most = i+1, n
+		m := g.of.members[k]
+		if m.sealed {
+			return i + 1
+		}
+		if m.contenders > most {
+			place, most = i+1, m.contenders
 		}
 	}
-	if place == 0 || len(g.of.reads) > 0 || g.bytes > maxHandOver {
+	if place > 0 && slices.ContainsFunc(g.keys, g.of.of.service.suspects.has) {
 		return 0
-	}
-	for i, k := range g.keys {
-		if len(g.writes[i].UniqueKeys()) > 0 || g.of.of.service.suspects.has(k) {
-			return 0
-		}
 	}
 	return place
 }
@@ -88,10 +97,11 @@ func (g *group) handOver(to int) (engine.Outcome, error) {
 	g.writes[to], g.writes[last] = g.writes[last], g.writes[to]
 	r := g.ask(&request{Key: g.keys[last], HandOver: g.writes[:last]})
 	if r.Outcome == nil {
+		g.of.course.fit = false
 		return engine.Outcome{Execution: g.of.id, Verdict: engine.InDoubt}, fmt.Errorf("%w: %v", store.ErrUnknown, r.Setback)
 	}
 	g.of.members[g.keys[last]].released = true
-	if r.Outcome.Verdict == engine.Committed {
+	if r.Outcome.Verdict != engine.InDoubt && r.Refused == nil {
 		return *r.Outcome, nil
 	}
 	refusals := store.Refusals{}

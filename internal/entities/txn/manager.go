@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/txn/locks"
 	"github.com/troupe-go/troupe/shard"
 )
@@ -47,7 +48,8 @@ type Entity interface {
 
 // A Manager has the locks of a node's entities. Each entity grants its own, between messages.
 type Manager struct {
-	link *link
+	link   *link
+	sealed sealedLocks
 
 	mu      sync.Mutex
 	table   locks.Table
@@ -80,6 +82,12 @@ func (m *Manager) Add(typ string, h Host) *atomic.Int64 {
 }
 
 func (m *Manager) receive(asker address, r *request) {
+	if len(r.HandOver) > 0 {
+		wasSealed := m.sealed.complete(lockID{r.Key, r.Execution}, handOverOf(m.link, asker, r))
+		if wasSealed {
+			return
+		}
+	}
 	_, refused := m.admit(asker, r)
 	if refused != nil {
 		m.link.answer(asker, r.Execution, r.Key, refused)
@@ -228,6 +236,7 @@ func (m *Manager) end(e *end) {
 	defer m.mu.Unlock()
 	switch l := m.locks[lockID{e.Key, e.Outcome.Execution}]; {
 	case l == nil:
+		m.sealed.complete(lockID{e.Key, e.Outcome.Execution}, engine.HandOver{})
 	case l.granted.IsZero():
 		m.discard(l)
 	case l.outcome == nil:

@@ -41,6 +41,7 @@ type Service struct {
 	isolates   bool      // see store.Isolator
 	members    *release.Gate
 	observed   *observe.Node
+	forecasts  sync.Map // by type and method: a *forecast
 	executions sync.Map // by name: the *Execution that is running
 }
 

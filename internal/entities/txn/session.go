@@ -12,7 +12,7 @@ import (
 const maxChain = 50 * time.Millisecond
 
 // A Session serves the locks that use one engine.Branch, on their entity's goroutine. It has several holders while they
-// share the lock. An exclusive holder has a successor if it hands its commit to the entity.
+// share the lock. An exclusive holder has a successor once it is sealed: at its hand-over, or at a call that is expected to be its last.
 type Session struct {
 	manager *Manager
 	key     Key
@@ -72,10 +72,14 @@ func (s *Session) Run(ctx context.Context, branch *engine.Branch, run Runner) {
 		switch {
 		case l == nil:
 			s.wait(ctx, check.C)
-		case next != nil && next.HandOver != nil:
-			s.handOver(l, next)
+		case next != nil && len(next.HandOver) > 0:
+			chain := s.seal(l)
+			chain <- handOverOf(s.manager.link, next.asker, next.request)
 		case next != nil:
 			r := s.perform(l, next)
+			if r.Sealed {
+				s.sealEarly(l)
+			}
 			l.answer(next.asker, r)
 		case !l.called: // so the initiator has no write
 			s.release(l)
@@ -145,6 +149,7 @@ func (s *Session) perform(l *Lock, next *step) *reply {
 	if l.Chains && !l.Shared {
 		r.Contenders = waiting + s.branch.Chained()
 	}
+	r.Sealed = next.Last && r.Contenders > 0 && r.Setback == nil && r.Error == nil
 	return r
 }
 
@@ -159,23 +164,28 @@ func (s *Session) prepareCall(l *Lock, view bool) (waiting int, allowed bool) {
 	return len(s.manager.table.Waiting(s.key)), view || !l.Shared
 }
 
-// handOver takes over the holder's commit, and gives the lock to the next request if that can follow it.
-func (s *Session) handOver(l *Lock, next *step) {
-	extensible := s.branch.HandOver(next.HandOver, func(o engine.Outcome, refused []int) {
-		l.answer(next.asker, &reply{Outcome: &o, Refused: refused})
-	})
-	m, hasTurn := s.manager, s.hasTurn(maxChain)
+func (s *Session) sealEarly(l *Lock) {
+	chain := s.seal(l)
+	s.manager.sealed.add(l.id, chain)
+	if l.outcome != nil { // the execution has ended during its call
+		s.manager.sealed.complete(l.id, engine.HandOver{})
+	}
+}
+
+// seal ends the holder's lock, and gives it to the next request if that can follow in the chain.
+func (s *Session) seal(l *Lock) chan<- engine.HandOver {
+	chain, extensible := s.branch.Seal()
+	m, goesOn := s.manager, extensible && s.hasTurn(maxChain)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.discard(l)
 	s.holders = s.holders[:0]
-	queue := m.table.Waiting(s.key)
-	if !extensible || !hasTurn || len(queue) == 0 {
-		return
+	if queue := m.table.Waiting(s.key); goesOn && len(queue) > 0 {
+		if first := m.locks[lockID{s.key, queue[0].Execution}]; first.Chains && !first.Shared {
+			s.take(m.table.Grant(s.key))
+		}
 	}
-	if first := m.locks[lockID{s.key, queue[0].Execution}]; first.Chains && !first.Shared {
-		s.take(m.table.Grant(s.key))
-	}
+	return chain
 }
 
 // notify wakes the reader of a channel of capacity 1, which may be nil.

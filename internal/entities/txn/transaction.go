@@ -24,6 +24,7 @@ type Transaction struct {
 	// checked, locks shared and commits handed over.
 	isolated bool
 	chains   bool
+	forecast *forecast
 
 	// The mutex of the current execution guards these.
 	plan    locks.Plan
@@ -35,6 +36,8 @@ type Transaction struct {
 // Begin starts a transaction of an entity. Until it has its own lock, the entity lets others have that.
 func (s *Service) Begin(own Key, method string, e Entity) *Transaction {
 	t := &Transaction{service: s, own: own, name: method + " of " + describe(own), meter: s.observed.Meter(own.Type), entity: e, owners: map[Key]troupe.ID{}}
+	f, _ := s.forecasts.LoadOrStore([2]string{own.Type, method}, new(forecast))
+	t.forecast = f.(*forecast)
 	var began locks.Rank
 	if s.members.AllHave(release.V06) {
 		began, t.isolated = locks.Rank(time.Now().UnixNano()), s.isolates
@@ -57,7 +60,7 @@ func (t *Transaction) requestFor(k Key, limit time.Time) *lockRequest {
 }
 
 func (t *Transaction) newExecution(deadline time.Time) *Execution {
-	x := &Execution{of: t, id: rand.Text(), members: map[Key]*member{}, limit: deadline}
+	x := &Execution{of: t, id: rand.Text(), members: map[Key]*member{}, limit: deadline, lastCall: t.forecast.lastCall()}
 	t.service.executions.Store(x.id, x)
 	return x
 }
