@@ -56,6 +56,19 @@ func (c *Cell[M]) cancelTimers() {
 	}
 }
 
+// reportTimers tells the door of a managed cell which named timers end with its passivation.
+func (c *Cell[M]) reportTimers(reason StopReason) {
+	if reason != Passivated || c.owner == nil {
+		return
+	}
+	door, listens := c.owner.self.door.(interface{ TimerLost(name string) })
+	for n := c.own.notes.last; n != nil && listens; n = n.before {
+		if n.keyed {
+			door.TimerLost(n.key)
+		}
+	}
+}
+
 // A timing describes a timer or a ticker.
 type timing struct {
 	delay          time.Duration

@@ -17,6 +17,7 @@ func (c *Cell[M]) leave(reason StopReason) {
 		child.impl.end(Requested)
 	}
 	if c.own != nil {
+		c.reportTimers(reason)
 		c.takeBack()
 	}
 }

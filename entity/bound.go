@@ -92,6 +92,7 @@ func (b *boundCall) schedule(c *call, timer string, d time.Duration, repeat bool
 	}
 	b.message.Timer, b.message.Caller = true, c.message.Caller
 	c.onSuccess = append(c.onSuccess, func() { // either fails only if the entity is stopping, which ends its timers
+		c.site.timerSet(c.actor.Name(), timer, d)
 		c.waiting.end(timer)
 		if b.method.transaction {
 			b.message.timer = &sourceTimer{name: timer, due: time.Now().Add(d), repeats: repeat}

@@ -13,6 +13,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
@@ -52,7 +53,7 @@ func (m Message) MessageName() string {
 
 var protocol = wire.MustProtocol[Message](wire.Request("call", Message{}))
 
-type idempotencyKey struct{}
+type idempotencyKey = extension.IdempotencyKey
 
 // WithKey attaches an idempotency key to the calls and sends made with the returned context. A
 // durable entity runs the first call with a key and returns its result, or its error, to repeats

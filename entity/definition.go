@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
@@ -50,7 +51,14 @@ func define(name string, state erased.Type, durable bool, options []Option) *def
 		name: name, state: state, settings: apply(options), durable: durable,
 		methods: map[string]*method{}, aliases: map[string]string{},
 	}
-	t.joiner = extension.NewClientJoiner(t.join, func(s *Sandbox) (*client, error) { return s.join(t) })
+	t.joiner = extension.JoinerOf(func(host, sharding any) (err error) {
+		if s, ok := host.(*Sandbox); ok {
+			_, err = s.join(t, idleOf(sharding.(Sharding)))
+		} else {
+			_, err = t.join(host.(*troupe.Node), []Sharding{sharding.(Sharding)})
+		}
+		return err
+	})
 	return t
 }
 
@@ -84,6 +92,8 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 	}
 	h.remembers = typ.Remember
 	typ.Name, typ.Start, typ.Protocol = t.name, h.start, protocol
+	warnOfTimers(h, observe.Of(n), idleOf(typ))
+	simulate(observe.Of(n).Simulation, t, &typ)
 	typ.Backoff = cmp.Or(typ.Backoff, shard.Backoff{Max: 5 * time.Second, Wakes: true})
 	typ.FastFailover = typ.FastFailover || t.durable
 	if t.hasMarkers() {

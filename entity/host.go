@@ -58,8 +58,9 @@ type site struct {
 	uncheckedFind sync.Once
 	connections   connector
 
-	cancellations func() uint64                     // see inbox.Service.Cancellations
-	calling       func(id string) (returned func()) // see txn.Manager.Calling; nil in memory
+	cancellations func() uint64                          // see inbox.Service.Cancellations
+	calling       func(id string) (returned func())      // see txn.Manager.Calling; nil in memory
+	timerSet      func(id, name string, d time.Duration) // see observe.Timers.Set
 	unknownFields func(in string, fields []string)
 	dropped       func(to string, m Message, err error) // nil outside a Sandbox
 }

@@ -18,7 +18,7 @@ type Joinable interface{ extension.Joiner }
 type joiner = extension.Joiner
 
 // Join registers declarations on a *troupe.Node or a *[Sandbox], in order, as their own Join or In
-// would. A Sandbox ignores the sharding. The error names each declaration that has failed; the
+// would. A Sandbox uses only the Idle and Remember of the sharding. The error names each declaration that has failed; the
 // others stay joined.
 //
 // With the returned context, [Type.From] and workflow.Workflow.From return the clients, and [Get]

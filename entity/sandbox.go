@@ -1,39 +1,33 @@
 package entity
 
 import (
-	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
 
-// A Sandbox runs entities for unit tests, on a memory store and without a node or a network.
-// Encoding, recovery, deduplication, timers, durable messages, reminders, tasks and watches work as
-// in a cluster. It works in testing/synctest. A method that changes event-sourced state without Emit
-// fails, and so does a view that changes any state.
+// A Sandbox runs entities for unit tests, on a memory store and without a node or a network. It has encoding, recovery,
+// deduplication, timers, durable messages, reminders, tasks and watches, and works in testing/synctest. A method that
+// changes event-sourced state without Emit fails, and so does a view that changes any state.
 type Sandbox struct {
-	node *sandboxNode
+	node   *sandboxNode
+	strict bool
+	warned sync.Map // by the text of a difference from a node
 
 	mu      sync.Mutex
 	system  *actor.System
-	starts  map[string]actor.Start[Message] // of each type's latest declaration
-	cells   map[[2]string]sandboxCell       // by type and ID
-	dropped []DeadLetter                    // the first maxDropped
-}
-
-// sandboxCell hides an *actor.Cell, which an application's packages would otherwise compile.
-type sandboxCell interface {
-	Deliver(ctx context.Context, id string, m Message) error
-	DeliverWith(m Message, r actor.Receipt) error
+	doors   map[string]any               // the *sandboxDoor of each type's latest declaration
+	cells   map[[2]string]*sandboxEntity // by type and ID
+	dropped []DeadLetter                 // the first maxDropped
 }
 
 type sandboxNode struct {
@@ -83,11 +77,19 @@ func (o sandboxOwner) Owned() store.Tenure             { return o.tenure }
 func (o sandboxOwner) Claim(ctx context.Context) error { return o.db.Claim(ctx, o.tenure) }
 func (o sandboxOwner) Check(err error) error           { return err }
 
-// NewSandbox returns an empty Sandbox. The caller must call Close.
+// NewStrictSandbox returns an empty Sandbox that behaves as a node does. It passivates an entity that has been idle for 2 minutes, or for
+// the Idle given to [Join], and refuses an empty ID and an invalid name of a type. The caller must call Close.
+func NewStrictSandbox() *Sandbox {
+	s := NewSandbox()
+	s.strict = true
+	return s
+}
+
+// NewSandbox is [NewStrictSandbox] without passivation and those two checks. It logs a warning where a node would differ.
 func NewSandbox() *Sandbox {
 	return &Sandbox{
 		node:   &sandboxNode{db: store.NewMemory(), done: make(chan struct{}), components: map[any]any{}},
-		system: actor.NewSystem(actor.Config{}), starts: map[string]actor.Start[Message]{}, cells: map[[2]string]sandboxCell{},
+		system: actor.NewSystem(actor.Config{}), doors: map[string]any{}, cells: map[[2]string]*sandboxEntity{},
 	}
 }
 
@@ -96,11 +98,32 @@ const sandboxWait = 365 * 24 * time.Hour
 
 // In is [Type.Join] for a Sandbox.
 func (t *Type[S]) In(s *Sandbox) (*Client[S], error) {
-	c, err := s.join((*definition)(t))
+	c, err := s.join((*definition)(t), defaultIdle)
 	return (*Client[S])(c), err
 }
 
-func (s *Sandbox) join(t *definition) (*client, error) {
+// differs takes what a node would do to a type. It returns that in a strict Sandbox, and otherwise warns once.
+func (s *Sandbox) differs(typ string, onNode error) error {
+	if s.strict {
+		return onNode
+	}
+	_, repeated := s.warned.LoadOrStore(typ+onNode.Error(), true)
+	if !repeated {
+		s.node.Log().Warn("a node would behave differently", slog.String("type", typ), slog.Any("node", onNode), slog.String("advice", "use entity.NewStrictSandbox"))
+	}
+	return nil
+}
+
+func (s *Sandbox) join(t *definition, idle time.Duration) (*client, error) {
+	if !typeName.MatchString(t.name) {
+		err := s.differs(t.name, fmt.Errorf("type name %q: use 1 to 128 letters, digits, - _ and dots, a letter or digit first", t.name))
+		if err != nil {
+			return nil, err
+		}
+	}
+	if ownType.MatchString(t.name) { // no application can tell
+		idle = -1
+	}
 	h, err := newHost(t, s.node, troupe.ID{}, s.node.Component, sandboxWait)
 	if err != nil {
 		return nil, err
@@ -109,10 +132,11 @@ func (s *Sandbox) join(t *definition) (*client, error) {
 	h.dropped = s.addDropped
 	tenure := store.Tenure{Shard: store.Shard{Cluster: s.node.Name(), Type: h.name, ID: "0"}, Epoch: store.Epoch{Term: 1}}
 	h.ownerOf = func(*actor.Ctx[Message]) (store.Owner, error) { return sandboxOwner{s.node.db, tenure}, nil }
+	warnOfTimers(h, observe.Of(s.node), idle)
+	door := &sandboxDoor{s, h, idle}
 	s.mu.Lock()
-	s.starts[h.name] = h.start
+	s.doors[h.name] = door
 	s.mu.Unlock()
-	door := &sandboxDoor{s, h.name}
 	return h.publish(&client{of: t, ref: func(id string) actor.Ref[Message] { return actor.NewRef[Message](door, id) }}, s.node, door, 0)
 }
 
@@ -176,89 +200,4 @@ func (s *Sandbox) stop() {
 	system := s.system
 	s.mu.Unlock()
 	_ = system.Stop(context.Background()) // fails only when its context ends
-}
-
-// A sandboxDoor starts the entities of one type on demand.
-type sandboxDoor struct {
-	in   *Sandbox
-	name string
-}
-
-func (d *sandboxDoor) Describe(id string) string { return d.name + "/" + printable.ID(id) }
-
-func (d *sandboxDoor) Deliver(ctx context.Context, id string, m Message) error {
-	for {
-		cell, err := d.cell(id)
-		if err != nil {
-			return err
-		}
-		err = cell.Deliver(ctx, id, m)
-		if !errors.Is(err, actor.ErrStopped) || d.isCurrent(id, cell) {
-			return err
-		}
-	}
-}
-
-// isCurrent reports false for an entity that has failed to start. A call that came too late to get the cause
-// of that starts it again.
-func (d *sandboxDoor) isCurrent(id string, cell sandboxCell) bool {
-	d.in.mu.Lock()
-	defer d.in.mu.Unlock()
-	return d.in.cells[[2]string{d.name, id}] == cell
-}
-
-func (d *sandboxDoor) Locate(string) (troupe.ID, error) { return d.in.node.ID(), nil }
-
-func (d *sandboxDoor) Offer(id string, m Message, receipt shard.LocalReceipt) bool {
-	cell, err := d.cell(id)
-	return err == nil && cell.DeliverWith(m, receipt) == nil
-}
-
-func (d *sandboxDoor) cell(id string) (cell sandboxCell, err error) {
-	if err := shard.CheckID(id); errors.Is(err, shard.ErrLongID) {
-		return nil, err
-	}
-	s, key := d.in, [2]string{d.name, id}
-	s.node.activity.Touch()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.cells[key] == nil {
-		if cell, err = s.newCell(key); err != nil {
-			return nil, err
-		}
-		s.cells[key] = cell
-	}
-	return s.cells[key], nil
-}
-
-// newCell starts an entity that restarts after a panic. If it cannot recover, its waiting calls
-// fail with the cause, and the next call tries again. The caller holds mu.
-func (s *Sandbox) newCell(key [2]string) (sandboxCell, error) {
-	declared := s.starts[key[0]]
-	var failure error
-	start := func(a *actor.Ctx[Message]) (behavior actor.Behavior[Message], _ error) {
-		if behavior, failure = declared(a); failure != nil {
-			s.mu.Lock()
-			delete(s.cells, key)
-			s.mu.Unlock()
-			a.Stop()
-		}
-		return behavior, nil
-	}
-	return actor.NewCell(s.system, actor.CellConfig[Message]{
-		Name: key[1], Start: start, Options: []actor.Option{actor.Restart(-1)},
-		Ended: func(left []actor.Leftover[Message], _ actor.StopReason, err error) {
-			returnUnhandled(left, cmp.Or(failure, err))
-		},
-	})
-}
-
-func returnUnhandled(left []actor.Leftover[Message], err error) {
-	for _, l := range left {
-		if stored, ok := l.Receipt.(shard.LocalReceipt); ok {
-			stored.Returned(err)
-		} else if ask, ok := l.Message.reply.Promise(); ok {
-			ask.Reject(actor.Fated(errors.Join(actor.ErrNoReply, err), actor.NotHandled))
-		}
-	}
 }

@@ -26,10 +26,11 @@ func (h *host) load(a *actor.Ctx[Message], hint engine.Hint) (*incarnation, erro
 // starts without one. stored is nil unless it comes from the inbox.
 func firstMessage(a *actor.Ctx[Message]) (m Message, stored *inbox.Delivery) {
 	router, sharded := a.Self().Door().(interface{ AwaitActivation(id string) })
-	if !sharded {
-		return m, nil
-	}
 	next, queued := a.Value(extension.NextKey{}).(extension.Next)
+	if !sharded { // a Sandbox takes no shortcut for the first message
+		m, _ = next.Message.(Message)
+		return Message{Callers: m.Callers}, nil
+	}
 	if !queued {
 		router.AwaitActivation(a.Name())
 		next, _ = a.Value(extension.NextKey{}).(extension.Next)

@@ -44,6 +44,12 @@ func renewal(idle time.Duration, lossless bool) time.Duration {
 	return min(max(idle/2, 10*time.Millisecond), longestWait)
 }
 
+func (w *waiters) has(id string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.byID[id] != nil
+}
+
 func (w *waiters) raiseSeq(seq int64) {
 	for last := w.lastSeq.Load(); last < seq; last = w.lastSeq.Load() {
 		w.lastSeq.CompareAndSwap(last, seq)

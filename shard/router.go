@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/layout"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
@@ -193,6 +194,9 @@ func (r *router[M]) sizeOf(m M) int {
 
 // Expired counts an ask that an entity has skipped.
 func (r *router[M]) Expired(string) { r.drops.Add(DropExpired) }
+
+// TimerLost reports a timer of a passivated entity.
+func (r *router[M]) TimerLost(name string) { observe.Of(r.node).Timers.Lost(r.typ.Name, name) }
 
 // Stage refines what was recorded about an ask that has timed out.
 func (r *router[M]) Stage(id string, recorded actor.Stage) actor.Stage {

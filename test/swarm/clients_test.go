@@ -14,7 +14,7 @@ import (
 func (sim *simulation) runningNode(node int, v2 bool) *app {
 	for i := node; ; i++ {
 		a := sim.cluster.App(i % sim.nodes)
-		if sim.ctx.Err() != nil || sim.cluster.Running(i%sim.nodes) && !a.dead.Load() && (!v2 || a.version == 2) {
+		if sim.ctx.Err() != nil || sim.cluster.Running(i%sim.nodes) && !a.conn.Dead.Load() && (!v2 || a.version == 2) {
 			return a
 		}
 		if (i-node)%sim.nodes == sim.nodes-1 {
@@ -100,7 +100,7 @@ func (sim *simulation) perform(o *op, clients *sync.WaitGroup) {
 
 // failUnlessStopping reports a problem of a node that is not about to end.
 func (sim *simulation) failUnlessStopping(a *app, format string, args ...any) {
-	if !sim.await(10*time.Second, time.Second, a.dead.Load) && sim.ctx.Err() == nil && sim.up(a.index) {
+	if !sim.await(10*time.Second, time.Second, a.conn.Dead.Load) && sim.ctx.Err() == nil && sim.up(a.index) {
 		sim.failf(format, args...)
 	}
 }

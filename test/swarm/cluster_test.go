@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -16,9 +16,8 @@ import (
 type process struct {
 	index, version int
 	node           *troupe.Node
-	dead           atomic.Bool
+	conn           *faulty.Conn
 	frozen         time.Time // until then
-	cutOff         time.Time // until then the database is unreachable
 	keyless        time.Time // until then the key service is down
 	ended          time.Time
 	cached         [accounts]int // the longest log that a cached view has shown here
@@ -40,8 +39,9 @@ func (sim *simulation) startCluster() error {
 
 func (sim *simulation) configure(i int, c *troupe.Config) {
 	p := &process{index: i, version: int(sim.release.Load())}
+	p.conn = sim.db.Connect(func() { sim.kill(p) })
 	sim.locked(func() { sim.starting[i] = p })
-	c.Store, c.Seeds, c.Lanes, c.Roundtrip = &faultyStore{sim, p}, nil, 1+int(sim.seed/2%2), sim.seed%5 == 0
+	c.Store, c.Seeds, c.Lanes, c.Roundtrip = p.conn.Store(), nil, 1+int(sim.seed/2%2), sim.seed%5 == 0
 	if sim.on["freeze"] {
 		c.Transport = freezingTransport{c.Transport, &app{simulation: sim, process: p}}
 	}
@@ -49,11 +49,14 @@ func (sim *simulation) configure(i int, c *troupe.Config) {
 }
 
 func (sim *simulation) setup(n *troupe.Node) (*app, error) {
-	p := n.Store().(*faultyStore).from
+	var p *process
+	sim.locked(func() {
+		p = sim.starting[slices.IndexFunc(sim.starting, func(p *process) bool { return p.conn.Store() == n.Store() })]
+	})
 	p.node = n
 	sim.background.Go(func() {
 		<-n.Done()
-		p.dead.Store(true)
+		p.conn.Dead.Store(true)
 		sim.locked(func() { p.ended = time.Now() })
 		sim.logf("node %d has ended: %v", p.index, n.Err())
 		if errors.Is(n.Err(), troupe.ErrDowned) {
@@ -88,7 +91,7 @@ func (sim *simulation) kill(p *process) {
 	if sim.cluster == nil || sim.cluster.App(p.index).process != p || !sim.cluster.Running(p.index) {
 		return
 	}
-	wasDead := p.dead.Swap(true)
+	wasDead := p.conn.Dead.Swap(true)
 	if wasDead {
 		return
 	}
@@ -100,7 +103,7 @@ func (sim *simulation) kill(p *process) {
 func (sim *simulation) up(i int) bool {
 	a := sim.cluster.App(i)
 	m, ok := a.node.View().SelfMember()
-	return sim.cluster.Running(i) && !a.dead.Load() && ok && m.Status == troupe.Up
+	return sim.cluster.Running(i) && !a.conn.Dead.Load() && ok && m.Status == troupe.Up
 }
 
 func (sim *simulation) allUp() bool {
@@ -159,7 +162,7 @@ func (sim *simulation) shutDown(stop func()) {
 	for range 2 { // a supervisor may be starting a node
 		sim.locked(func() {
 			for _, p := range slices.Clone(sim.starting) {
-				p.dead.Store(true)
+				p.conn.Dead.Store(true)
 			}
 		})
 		sim.cluster.Close()

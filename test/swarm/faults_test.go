@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -39,10 +40,8 @@ func (sim *simulation) inject(s fault, end time.Time) {
 			sim.kill(sim.cluster.App(i).process)
 		}
 	case "crashAtWrite":
-		at := []access{write, commit, transaction}[s.n%3]
-		sim.locked(func() {
-			sim.crashPoint = &crashPoint{at: at, skip: s.n / 3 % 4, until: time.Now().Add(2 * time.Second)}
-		})
+		loss := []faulty.Fault{faulty.LostRequest, faulty.LostReply, faulty.LateWrite}[s.n/12%3]
+		sim.db.Set(faulty.Trap{At: faulty.Write + faulty.Access(s.n%3), Skip: s.n / 3 % 4, Until: time.Now().Add(2 * time.Second), Loss: loss, Kills: true})
 	case "leave", "deploy":
 		sim.rollOut(s)
 	case "move":
@@ -53,11 +52,12 @@ func (sim *simulation) inject(s fault, end time.Time) {
 		}
 	case "freeze":
 		sim.locked(func() { a.frozen = end })
+		a.conn.Freeze(end)
 		sim.disturbNetwork(s)
 	case "partition", "oneWay", "reset", "slowNet":
 		sim.disturbNetwork(s)
 	case "nodeOutage":
-		sim.locked(func() { a.cutOff = end })
+		a.conn.CutOff(end)
 	case "codecOutage":
 		for i := range sim.nodes {
 			p := sim.cluster.App(i)
@@ -65,11 +65,12 @@ func (sim *simulation) inject(s fault, end time.Time) {
 				sim.locked(func() { p.keyless = end })
 			}
 		}
-	case "failover": // calls in flight get no answer, whether or not they were carried out
-		sim.failovers.Add(1)
-		sim.locked(func() { sim.until["outage"] = time.Now().Add(s.lasts / 2) })
-	default:
+	case "failover":
+		sim.db.Failover(time.Now().Add(s.lasts / 2))
+	case "codecBlips":
 		sim.locked(func() { sim.until[s.kind] = end })
+	default:
+		sim.db.Begin(faulty.Fault(s.kind), end)
 	}
 }
 
@@ -123,7 +124,7 @@ func (sim *simulation) disturbNetwork(s fault) {
 func (a *app) waitWhileFrozen() {
 	var until time.Time
 	a.locked(func() { until = a.frozen })
-	for time.Now().Before(until) && !a.dead.Load() {
+	for time.Now().Before(until) && !a.conn.Dead.Load() {
 		time.Sleep(min(time.Until(until), 100*time.Millisecond))
 	}
 }

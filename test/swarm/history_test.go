@@ -110,7 +110,7 @@ func (sim *simulation) hold(of *process, key string) (release func()) {
 		sim.holds = append(sim.holds, p)
 		e, same := excess{at: time.Now()}, 0
 		for _, h := range sim.holds {
-			if !h.of.dead.Load() {
+			if !h.of.conn.Dead.Load() {
 				e.holders = append(e.holders, *h)
 				if h.key == key {
 					same++

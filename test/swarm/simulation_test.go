@@ -9,21 +9,19 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
 // A simulation is a cluster, its database, its clients and all that they have seen.
 type simulation struct {
 	*plan
-	db         *store.Memory
+	db         *faulty.Database
 	cluster    *troupetest.Cluster[*app]
 	ctx        context.Context
 	began      time.Time
-	hangs      bool         // an outage gives no answer, instead of an error
 	release    atomic.Int64 // the version with which nodes start
 	rolling    atomic.Bool  // a rollout is in progress
-	failovers  atomic.Int64
 	clock      atomic.Int64 // logical; orders requests
 	active     atomic.Int64 // entities whose cleanup has not run
 	background sync.WaitGroup
@@ -31,8 +29,7 @@ type simulation struct {
 	mu          sync.Mutex
 	faultRandom *rand.Rand
 	starting    []*process
-	until       map[string]time.Time // of the store's faults
-	crashPoint  *crashPoint
+	until       map[string]time.Time // of faults
 	counts      map[string]int
 	notes       map[string]string
 	problems    []string
@@ -41,9 +38,14 @@ type simulation struct {
 
 func newSimulation(p *plan) *simulation {
 	sim := &simulation{
-		plan: p, db: store.NewMemory(), began: time.Now(), hangs: p.seed%3 == 0,
+		plan: p, db: faulty.New(p.seed), began: time.Now(),
 		faultRandom: rand.New(rand.NewPCG(p.seed, 2)), starting: make([]*process, p.nodes),
 		until: map[string]time.Time{}, counts: map[string]int{}, notes: map[string]string{}, history: newHistory(),
+	}
+	sim.db.Persists = p.on["lateWrite"]
+	sim.db.Count = func(what string) {
+		progress.Add(1)
+		sim.count(what)
 	}
 	sim.release.Store(2)
 	if p.on["deploy"] {

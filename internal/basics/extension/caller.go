@@ -17,6 +17,9 @@ func CallerOf(ctx Values) []byte {
 // ActAs replaces the caller of a running method, for the messages that it sends from now on. c is its Ctx.
 func ActAs(c Values, caller []byte) { *c.Value(CallerKey{}).(*[]byte) = caller }
 
+// IdempotencyKey is the context key of entity.WithKey. Its value is a string.
+type IdempotencyKey struct{}
+
 // HTTPKey is the context key that marks the calls of a gateway. Its value is true.
 type HTTPKey struct{}
 

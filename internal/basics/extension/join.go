@@ -9,6 +9,9 @@ type joinFunc func(host, sharding any) error
 
 func (f *joinFunc) joinTo(host, sharding any) error { return (*f)(host, sharding) }
 
+// JoinerOf takes a function that gets a node or a sandbox.
+func JoinerOf(f func(host, sharding any) error) Joiner { return new(joinFunc(f)) }
+
 // NewJoiner takes a declaration's functions that join a node N with a sharding S, and a sandbox B.
 func NewJoiner[N, S, B any](onNode func(N, []S) error, inSandbox func(B) error) Joiner {
 	return new(joinFunc(func(host, sharding any) error {

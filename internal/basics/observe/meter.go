@@ -20,6 +20,8 @@ type Node struct {
 	Tasks       Tasks
 	Limits      Limits
 	Placements  Placements
+	Timers      Timers
+	Simulation  *Simulation // nil outside troupetest.Explore
 	Journal
 	meters sync.Map // type name to *Meter
 }

@@ -1,0 +1,17 @@
+package observe
+
+import "time"
+
+// A Simulation connects troupetest.Explore with package entity, which it does not import.
+type Simulation struct {
+	// Started gets each of the application's entities, and what it would lose by a restart. p is nil if it is never passivated.
+	Started  func(entity string, volatile []string, p Passivator)
+	TimerSet func(entity, timer string, d time.Duration)
+
+	// Package entity sets these when a type joins.
+	Rejected   func(error) bool
+	InProgress func(typ string, due int64) bool // a reminder marks a running task or workflow
+}
+
+// A Passivator is an *actor.Cell.
+type Passivator interface{ Passivate() bool }
