@@ -97,6 +97,7 @@ func (b *boundCall) schedule(c *call, timer string, d time.Duration, repeat bool
 		if b.method.transaction {
 			b.message.timer = &sourceTimer{name: timer, due: time.Now().Add(d), repeats: repeat}
 		}
+		keepTimer(c.timers, timer, d, repeat, &b.message)
 		if repeat {
 			_ = c.actor.Every(timer, d, b.message)
 		} else {

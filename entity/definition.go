@@ -39,6 +39,7 @@ type definition struct {
 	indexes  []*index.Definition
 	activate func(state any, c Ctx) (cleanup func(), err error) // nil without OnActivate
 	present  func(state any, c Ctx, callers [][]byte) error     // nil without OnPresence
+	admit    func(state any, c Ctx) error                       // nil without OnConnect
 	err      error
 
 	joiner

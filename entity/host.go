@@ -233,6 +233,9 @@ func (h *host) invoke(state any, c *call) (data []byte, err error) {
 			return unhandledError{unknownMethod(h.name, c.message.Method)}
 		}
 		c.actor.Label(m)
+		if isUnlisted(h, c) {
+			return unhandledError{errUnlisted}
+		}
 		if m.view {
 			data, err = m.runView(state, c)
 		} else {

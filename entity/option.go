@@ -24,6 +24,7 @@ type settings struct {
 	parallel          int            // of a task
 	keepOnMove        bool
 	strictFind        bool
+	keepTimers        bool
 	twoLimits         bool
 }
 

@@ -57,6 +57,8 @@ func init() { // the handlers refer to the table
 		{name: lockMethod, from: fromMailbox, durable: func(*command) error { return nil }}, // locks are served before each message
 		{name: indexMethod, from: fromMailbox, durable: rewriteEntries},
 		{name: liveMethod, from: fromMailbox, live: (*liveEntity).serve},
+		{name: admitMethod, from: fromMailbox, live: (*liveEntity).serve},
+		{name: admittedPrefix, isPrefix: true, from: fromMailbox, live: callAdmitted},
 		{name: presenceMethod, from: fromMailbox, live: (*liveEntity).present},
 		{name: moveMethod, from: fromMailbox, live: arrive},
 	}
