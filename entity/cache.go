@@ -66,6 +66,7 @@ func (c *client) invalidate(id, method string) {
 // readCached calls a view through the cache. from is the calling method, or nil.
 func (c *client) readCached(ctx context.Context, from *call, id string, m Message) ([]byte, error) {
 	view := c.of.method(m.Method)
+	m.Socket = ""       // other callers share the request
 	if !view.personal { // so a newer version on the owner cannot give one caller's result to all
 		m.Caller = nil
 	}

@@ -47,7 +47,7 @@ type (
 )
 
 func (t *definition) isLive() bool {
-	return len(t.pushes) > 0 || t.present != nil || t.activate != nil || t.settings.keepOnMove
+	return len(t.pushes) > 0 || t.present != nil || t.admit != nil || t.activate != nil || t.settings.keepOnMove
 }
 
 func (t *definition) checkLive(db store.Store) error {
@@ -71,7 +71,7 @@ func connectionsOf(n persist.Node, s *site, renewal time.Duration) *connections 
 		}
 	}
 	c.tables = live.NewTables(live.Host{Type: s.name, Meter: c.meter, Done: n.Done(), Renewal: renewal, MaxBatch: batch, Gone: gone, Present: c.present})
-	c.hub = live.NewHub(live.Route{Type: s.name, Node: s.node, Meter: c.meter, Budget: budget, Done: n.Done(), MaxBatch: batch, Ask: c.ask, Final: endsWatch})
+	c.hub = live.NewHub(live.Route{Type: s.name, Node: s.node, Meter: c.meter, Budget: budget, Done: n.Done(), MaxBatch: batch, Ask: c.ask, Final: endsWatch, DecodeReason: decodeReason})
 	return s.component(connectionsKey(s.name), func() any { return c }).(*connections)
 }
 
@@ -130,23 +130,33 @@ func (c *connections) present(id string) (elsewhere bool, err error) {
 		return true, nil
 	}
 	_, err = actor.AskWithin(context.Background(), to.ref(id), Message{Method: presenceMethod}, DefaultTimeout)
+	if err != nil && !unresolved(err) { // the function may have succeeded with a state that cannot be stored
+		c.tables.Fail(id, encodeReason(err))
+	}
 	return false, err
 }
 
 // ask implements live.Route.Ask.
 func (c *connections) ask(ctx context.Context, id string, r live.Request) (a live.Answer, err error) {
 	to := c.client.Load()
-	data, err := to.watches.ask(ctx, id, Message{Method: liveMethod, Arg: encode(liveRequests, r)})
+	m := Message{Method: liveMethod, Arg: encode(liveRequests, r)}
+	if to.of.admit != nil {
+		m.Method = admitMethod
+	}
+	data, err := to.watches.ask(ctx, id, m)
 	if len(data) > 0 {
 		a, _, err = liveAnswers.Decode(data)
 	}
 	return a, err
 }
 
-func connect(ctx context.Context, to *client, t *definition, id string, pushes []string, ready func()) (conn *live.Conn, err error) {
+func connect(ctx context.Context, to *client, t *definition, id string, o live.Options) (conn *live.Conn, err error) {
 	err = to.checkWatch(ctx, t)
 	if err == nil {
-		conn, err = to.connections.(*connections).hub.Connect(ctx, id, extension.CallerOf(ctx), pushes, ready)
+		conn, err = to.connections.(*connections).hub.Connect(ctx, id, extension.CallerOf(ctx), o)
+	}
+	if outcome, _ := leastKnown(err); outcome == Rejected {
+		return nil, err
 	}
 	if err != nil {
 		return nil, withOutcome(fmt.Errorf("connect to %s/%s: %w", t.name, printable.ID(id), err), NotHandled)

@@ -7,7 +7,7 @@ import (
 )
 
 // KeepOnMove makes the state of an [InMemory] entity follow it to another node, when its shard is rebalanced or its
-// node leaves. A crash, a panic or a passivation still loses it. Timers do not move; set them in [OnActivate].
+// node leaves. A crash, a panic or a passivation still loses it. Timers move only with [KeepTimers].
 //
 // The state must be encodable, and fit troupe.Config.MaxFrame. Between versions of the program it can change as a
 // stored state can, also with [StateName] and [Upcast].
@@ -33,7 +33,8 @@ func OnActivate[S any](t *Type[S], f func(*S, Ctx) (cleanup func(), err error)) 
 // a caller of type U is listed as the zero U. It runs like a method without a caller, after the list has changed and
 // when an entity with connections starts. Several changes may give one run, and a run may repeat the last list.
 //
-// A new connection waits until f has succeeded with it. After an error or a panic, f is repeated with the latest list.
+// A new connection waits until f has succeeded with it. After an error or a panic, f is repeated with fewer new
+// connections. If it fails with one and succeeds without it, that one is refused with the error.
 // For a durable type it also runs when crashes have ended all connections, so a stored "online" does not stay true.
 //
 // Call OnPresence before the first Join, such as in an init function.

@@ -10,12 +10,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/erased"
-	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
-	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -138,6 +135,9 @@ func (l *liveEntity) tenure() store.Epoch {
 
 // call handles a method, a view or a watch.
 func (l *liveEntity) call(m Message) error {
+	if l.memory != nil {
+		noteFired(l.memory.timers, l.actor, m)
+	}
 	err := l.activate(m.Callers)
 	switch {
 	case l.durable != nil && err != nil:
@@ -155,12 +155,17 @@ func (l *liveEntity) call(m Message) error {
 // serve gives the table a request of a node with connections.
 func (l *liveEntity) serve(c *call) error {
 	r, _, err := liveRequests.Decode(c.message.Arg)
+	err = cmp.Or(err, checkAdmission(l.host.of, c.message.Method == admitMethod))
 	if err == nil && len(r.Added) > 0 {
 		err = l.awaitDeletion()
 	}
+	policy := live.Policy{Admits: l.host.of.admit != nil}
+	if l.durable.isAbsent() {
+		policy.Missing = encodeReason(ErrNotFound)
+	}
 	if err == nil {
 		to := c.message.reply
-		err = l.host.live.tables.Serve(l.actor.Name(), r, func(a live.Answer) {
+		err = l.host.live.tables.Serve(l.actor.Name(), r, policy, func(a live.Answer) {
 			_ = to.Send(context.Background(), encode(liveAnswers, a)) // an undeliverable reply is counted, and its node asks again
 		})
 	}
@@ -176,56 +181,6 @@ func (l *liveEntity) awaitDeletion() error {
 		return nil
 	}
 	return l.durable.entity.Sync()
-}
-
-// present activates the entity, and runs its presence function if the list has changed.
-func (l *liveEntity) present(c *call) error {
-	tables, id, f := l.host.live.tables, l.actor.Name(), l.host.of.present
-	_ = l.awaitDeletion() // if its commit fails, so does this run
-	if !tables.Changed(id) {
-		c.reply(nil, nil)
-		return nil
-	}
-	if err := l.activate(nil); err != nil {
-		if l.durable != nil {
-			return requeue(l.actor, err)
-		}
-		c.reply(nil, err)
-		return nil
-	}
-	callers, listed := tables.List(id, f != nil)
-	if f == nil || l.durable.isAbsent() {
-		listed()
-		c.reply(nil, nil)
-		return nil
-	}
-	run := func(state any, c *call) (_ []byte, err error) {
-		// A restart would get the same list, so one client could keep resetting all others.
-		defer recoverAsError(l.host, c, "presence function panicked", &err)
-		return nil, c.guard(func() error {
-			if c.tx != nil {
-				mark(c, len(callers) > 0)
-			}
-			c.afterCommit(func(context.Context) { listed() })
-			return f(state, Ctx{c}, callers)
-		})
-	}
-	if l.durable == nil {
-		l.memory.run(c, run)
-		return nil
-	}
-	return (&command{of: l.durable, call: c}).handleAs(engine.Command{Name: presenceMethod}, run)
-}
-
-// mark sets or cancels the marker by which a later owner finds an entity whose list was not empty. It is never
-// delivered, and names a method that every type has in every release, so that no node reports it as undeclared.
-func mark(c *call, connected bool) {
-	if !connected {
-		c.tx.CancelReminder(presenceMarker)
-		return
-	}
-	typ := c.site.name
-	_ = messagesOf(typ).Remind(c.tx, presenceMarker, deliver.At(work.Marker(typ)), Message{Method: expirePrefix}) // an error has failed the transaction
 }
 
 // activate runs the function of OnActivate, unless it has. callers wait for this entity; see [ErrCycle].
@@ -264,7 +219,7 @@ func (l *liveEntity) activate(callers []string) error {
 // prepareActivation returns the state, and for a durable entity a check that it stays as it is.
 func (l *liveEntity) prepareActivation(c *call) (state any, check *statecheck.Check, err error) {
 	if l.durable == nil {
-		c.seq = l.memory.change(l.actor.Name())
+		c.seq, c.timers = l.memory.change(l.actor.Name()), l.memory.timers
 		return l.memory.state, nil, nil
 	}
 	e := &l.durable.entity

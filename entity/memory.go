@@ -13,11 +13,16 @@ type memoryEntity struct {
 	state   any
 	seq     int64
 	deleted int64 // the sequence number of the last deletion, or 0
+	timers  keptTimers
 }
 
 // newMemoryEntity counts from the time in microseconds, so that the cursors of other incarnations do not match.
 func newMemoryEntity(h *host, state any) *memoryEntity {
-	return &memoryEntity{host: h, state: state, seq: max(time.Now().UnixMicro(), h.waiters.lastSeq.Load()+1)}
+	e := &memoryEntity{host: h, state: state, seq: max(time.Now().UnixMicro(), h.waiters.lastSeq.Load()+1)}
+	if h.of.settings.keepTimers {
+		e.timers = keptTimers{}
+	}
+	return e
 }
 
 func (e *memoryEntity) handle(c *call) {
@@ -37,11 +42,12 @@ func (e *memoryEntity) handle(c *call) {
 func (e *memoryEntity) run(c *call, invoke func(any, *call) ([]byte, error)) {
 	seq := e.change(c.actor.Name())
 	if e.host.of.isLive() {
-		c.seq = seq
+		c.seq, c.timers = seq, e.timers
 	}
 	succeeded := e.host.handleInMemory(e.state, c, invoke)
 	if succeeded && c.deleted {
 		e.deleted = e.seq
+		clear(e.timers)
 	}
 }
 

@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,12 +15,16 @@ type move struct {
 	Table *live.Snapshot `cbor:"1,keyasint,omitempty"`
 	State *movedState    `cbor:"2,keyasint,omitempty"`
 	Lost  bool           `cbor:"3,keyasint,omitempty"` // there should be a state
+	// Guarded replaces a Table that release 0.5.0 must not take.
+	Guarded *live.Snapshot `cbor:"4,keyasint,omitempty"`
 }
 
 type movedState struct {
 	Name string `cbor:"1,keyasint"`
 	Data []byte `cbor:"2,keyasint"`
 	Seq  int64  `cbor:"3,keyasint"`
+
+	Timers []movedTimer `cbor:"4,keyasint,omitempty"`
 }
 
 var moves = mustValue[move]()
@@ -29,11 +34,14 @@ func depart(l *liveEntity) {
 	h := l.host
 	table := h.live.tables.Take(l.actor.Name())
 	tell := func(m move) error {
+		if m.Table.NeedsNotices() {
+			m.Table, m.Guarded = nil, m.Table
+		}
 		return l.actor.Self().Tell(l.actor, Message{Method: moveMethod, Arg: encode(moves, m)})
 	}
 	if h.movedStates != nil {
 		name, data, err := h.movedStates.EncodeState(l.memory.state)
-		state := &movedState{name, data, l.memory.seq}
+		state := &movedState{name, data, l.memory.seq, packTimers(l.memory.timers)}
 		if err == nil {
 			err = tell(move{Table: table, State: state})
 			if err != nil && table != nil {
@@ -65,11 +73,16 @@ func arrive(l *liveEntity, c *call) error {
 	if !first {
 		return nil
 	}
-	if m.Table != nil {
-		tables.Restore(id, m.Table)
+	table := cmp.Or(m.Table, m.Guarded)
+	usable := table != nil && table.Admits == (l.host.of.admit != nil)
+	if usable {
+		tables.Restore(id, table)
 	}
-	if m.Table == nil || m.Lost || err != nil {
+	switch {
+	case !usable || m.Lost || err != nil:
 		tables.Restart(id, store.Epoch{})
+	case l.memory != nil && m.State == nil:
+		tables.Relist(id)
 	}
 	if err := l.activate(nil); err != nil {
 		l.host.warnings.Warn("an entity has moved here and cannot be activated; its next call tries again", "activate", slog.Any("error", err))
@@ -93,6 +106,7 @@ func restoreState(l *liveEntity, moved *movedState, first bool) error {
 	}
 	l.deactivate() // a remembered entity may have started without waiting for a message
 	l.memory.state, l.memory.seq = state, moved.Seq
+	resumeTimers(l.memory.timers, l.actor, moved.Timers)
 	return nil
 }
 

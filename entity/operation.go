@@ -47,9 +47,9 @@ func bindOperations(typed any, operations []any) (*live.Binding, error) {
 	if to == nil {
 		return nil, ErrNotJoined
 	}
-	b := &live.Binding{Type: to.of.name, Durable: to.of.durable}
-	b.Connect = func(ctx context.Context, id string, pushes []string, ready func()) (*live.Conn, error) {
-		return connect(ctx, to, to.of, id, pushes, ready)
+	b := &live.Binding{Type: to.of.name, Durable: to.of.durable, Admits: to.of.admit != nil, Sync: to.connections.(*connections).hub.Sync}
+	b.Connect = func(ctx context.Context, id string, o live.Options) (*live.Conn, error) {
+		return connect(ctx, to, to.of, id, o)
 	}
 	for _, o := range operations {
 		if v := reflect.ValueOf(o); v.Kind() != reflect.Func || v.IsNil() {
@@ -69,11 +69,19 @@ func bindOperations(typed any, operations []any) (*live.Binding, error) {
 }
 
 func bindMethod(m *method, to *client) live.Operation {
-	o := live.Operation{Name: m.name, Argument: m.argument.Type, Result: m.result.Type, Personal: m.personal}
-	o.Call = func(ctx context.Context, id string, arg any) (any, error) {
+	o := live.Operation{Name: m.name, Argument: m.argument.Type, Result: m.result.Type, Personal: m.personal, Creates: m.creates}
+	o.Call = func(ctx context.Context, from *live.Conn, id string, arg any) (any, error) {
 		data, err := m.args.Append(nil, arg)
-		data, replied, err := m.call(ctx, to, id, data, m.args.Empties(arg), err)
-		if !replied {
+		if err != nil {
+			return nil, withOutcome(err, NotHandled)
+		}
+		message := Message{Method: m.name, Arg: data, Empties: m.args.Empties(arg)}
+		if from == nil {
+			data, err = to.withMaxAge(0).call(ctx, m.of, id, message)
+		} else {
+			data, err = callFrom(ctx, from, to, id, message)
+		}
+		if err != nil {
 			return nil, err
 		}
 		result := m.result.New()

@@ -15,8 +15,9 @@ import (
 )
 
 // A PushOp sends a value to the connections of the current entity, once the current method has succeeded and its
-// changes are durable. With names in to, only the connections of those callers get it; see [Identity]. An empty
-// list that is not nil reaches no connection.
+// changes are durable. [PushOp.To] sends it to some callers.
+//
+// The parameter to is deprecated: it selects callers too, but a nil slice reaches everybody.
 //
 // A push is not stored. A connection gets each once and in order, or a reset in place of those that it has missed.
 // A value of over 64 KiB fails the method with persist.ErrTooLarge.
@@ -29,11 +30,20 @@ func Push[V, S any](t *Type[S], name string) PushOp[S, V] {
 	return func(c Ctx, value V, to ...string) { p.send(c.call, &value, to) }
 }
 
+// To sends a value only to the connections of the callers with these names; see [Identity]. Without names, nobody gets it.
+func (p PushOp[S, V]) To(c Ctx, value V, callers ...string) {
+	if callers == nil {
+		callers = []string{}
+	}
+	p(c, value, callers...)
+}
+
 // Listen connects to an entity as the caller of ctx, and yields these pushes until the loop or ctx ends. The connection
 // is on the entity's presence list before the first chunk, which is a reset. It stays open when the entity moves or
 // crashes. A later reset means that pushes may be missing; a reader that is 1 MiB behind gets one, and delays nobody.
 //
-// A chunk has only Value or Reset. An error is the last item. If the entity is deleted, the loop ends without one.
+// A chunk has only Value or Reset. An error, such as that of [OnConnect] or [Ctx.Disconnect], is the last item.
+// If the entity is deleted, the loop ends without one.
 func (p PushOp[S, V]) Listen(ctx context.Context, to *Client[S], id string) iter.Seq2[Chunk[V], error] {
 	return func(yield func(Chunk[V], error) bool) {
 		_, declared := declarationOf(p)
@@ -125,12 +135,12 @@ func (p *push) listen(ctx context.Context, to *client, id string, yield func(any
 		return withOutcome(p.err, NotHandled)
 	}
 	ready := make(chan struct{}, 1)
-	conn, err := connect(ctx, to, p.of, id, []string{p.name}, func() {
+	conn, err := connect(ctx, to, p.of, id, live.Options{Pushes: []string{p.name}, Ready: func() {
 		select {
 		case ready <- struct{}{}:
 		default:
 		}
-	})
+	}})
 	if err == nil {
 		defer conn.Close()
 	}

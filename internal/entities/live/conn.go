@@ -40,6 +40,10 @@ type Conn struct {
 	meter  *observe.Meter
 	budget *Budget
 	leave  func()
+	key    string
+
+	decodeReason func([]byte) error
+	suspended    atomic.Bool // it waits to be admitted again
 
 	mu    sync.Mutex
 	queue []*Push
@@ -57,6 +61,19 @@ func (c *Conn) Next() (*Push, error) {
 	}
 	return c.popLocked(), nil
 }
+
+// Key identifies the connection in the cluster.
+func (c *Conn) Key() string { return c.key }
+
+// Ended reports whether an error follows the queue.
+func (c *Conn) Ended() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err != nil
+}
+
+// Admitted reports whether the connection may see its entity's state. A reset follows each change to true.
+func (c *Conn) Admitted() bool { return !c.suspended.Load() && !c.Ended() }
 
 // Close takes the connection off its entity's list, without waiting for that. Call it also after an error.
 func (c *Conn) Close() {
@@ -138,7 +155,8 @@ func (c *Conn) overflowLocked() {
 	}
 }
 
-func (c *Conn) end(err error) {
+// End has an error follow the pushes that are queued.
+func (c *Conn) End(err error) {
 	c.mu.Lock()
 	c.err = cmp.Or(c.err, err)
 	c.mu.Unlock()

@@ -24,6 +24,8 @@ type Route struct {
 	Ask      func(ctx context.Context, id string, r Request) (Answer, error)
 	// Final reports whether an error of Ask would recur, whatever happens in the cluster.
 	Final func(error) bool
+	// DecodeReason returns the error with which an entity has refused or closed a connection.
+	DecodeReason func([]byte) error
 }
 
 // A Hub has one node's connections to the entities of one type.
@@ -31,8 +33,9 @@ type Hub struct {
 	route    Route
 	requests atomic.Uint64
 
-	mu    sync.Mutex // is locked before that of a poller
-	polls map[string]*poller
+	mu     sync.Mutex // is locked before that of a poller
+	polls  map[string]*poller
+	lastID uint64 // of a connection
 }
 
 // A poller is a subscription with its lock and its goroutine.
@@ -48,16 +51,22 @@ type poller struct {
 // NewHub returns a Hub without connections.
 func NewHub(r Route) *Hub { return &Hub{route: r, polls: map[string]*poller{}} }
 
-// Connect returns a connection once the entity's presence function has had it. ctx bounds only that wait. The
-// connection gets the pushes with the given names.
-//
-// ready is called when [Conn.Next] has something new after it has returned nothing, perhaps before Connect returns.
-// It must not block, or call a method of a Conn.
-func (h *Hub) Connect(ctx context.Context, id string, caller []byte, pushes []string, ready func()) (*Conn, error) {
-	c := &Conn{pushes: pushes, ready: ready, meter: h.route.Meter, budget: h.route.Budget}
+// Options describe a new connection.
+type Options struct {
+	Pushes    []string // the names of those that it gets
+	MustExist bool     // see [Connection]
+	// Ready is called when [Conn.Next] has something new after it has returned nothing, perhaps before Connect
+	// returns. It must not block, or call a method of a Conn.
+	Ready func()
+}
+
+// Connect returns a connection once the entity's presence function has had it. ctx bounds only that wait.
+func (h *Hub) Connect(ctx context.Context, id string, caller []byte, o Options) (*Conn, error) {
+	c := &Conn{pushes: o.Pushes, ready: o.Ready, decodeReason: h.route.DecodeReason, meter: h.route.Meter, budget: h.route.Budget}
 	c.budget.add(c)
 	c.meter.Connections.Add(1)
-	p, m := h.subscribe(id, caller, c)
+	p, m := h.subscribe(id, Connection{Caller: caller, MustExist: o.MustExist}, c)
+	c.key = keyOf(prefixOf(h.route.Node), m.ID)
 	c.leave = func() { p.change(func() { p.remove(m) }) }
 	var err error
 	select {
@@ -72,7 +81,7 @@ func (h *Hub) Connect(ctx context.Context, id string, caller []byte, pushes []st
 	return c, nil
 }
 
-func (h *Hub) subscribe(id string, caller []byte, c *Conn) (p *poller, m *subscriber) {
+func (h *Hub) subscribe(id string, entry Connection, c *Conn) (p *poller, m *subscriber) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	p = h.polls[id]
@@ -81,8 +90,30 @@ func (h *Hub) subscribe(id string, caller []byte, c *Conn) (p *poller, m *subscr
 		h.polls[id] = p
 		go h.run(p)
 	}
-	p.change(func() { m = p.add(caller, c) })
+	h.lastID++
+	entry.ID = h.lastID
+	p.change(func() { m = p.add(entry, c) })
 	return p, m
+}
+
+// Sync waits until this node's connections to an entity have the pushes and closures of all methods that have
+// been answered.
+func (h *Hub) Sync(ctx context.Context, id string) error {
+	var ended <-chan struct{}
+	h.mu.Lock()
+	if p := h.polls[id]; p != nil {
+		p.change(func() { ended = p.barriers.join() })
+	}
+	h.mu.Unlock()
+	if ended == nil {
+		return nil
+	}
+	select {
+	case <-ended:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // change calls f under the lock, and has a waiting request replaced.
@@ -135,6 +166,7 @@ func (h *Hub) removeIfFinished(p *poller) bool {
 	defer p.mu.Unlock()
 	if p.finished() {
 		delete(h.polls, p.id)
+		p.barriers.release()
 	}
 	return p.finished()
 }
@@ -186,7 +218,7 @@ func (h *Hub) ask(ctx context.Context, p *poller, r Request) (Answer, error) {
 func (p *poller) hasChanges() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.added)+len(p.removed) > 0
+	return len(p.added)+len(p.removed) > 0 || p.barriers.due()
 }
 
 func (h *Hub) conclude(p *poller, r Request, a Answer, err error) {

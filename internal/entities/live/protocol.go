@@ -6,6 +6,10 @@
 package live
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -38,6 +42,7 @@ type Request struct {
 	Added   []Connection `cbor:"6,keyasint,omitempty"` // by rising ID
 	Removed []uint64     `cbor:"7,keyasint,omitempty"`
 	Last    bool         `cbor:"8,keyasint,omitempty"` // the node has no connection left
+	Notices bool         `cbor:"9,keyasint,omitempty"` // the node understands them; release 0.5.0 would take one for a reset
 }
 
 func (r *Request) hasChanges() bool { return len(r.Added)+len(r.Removed) > 0 }
@@ -55,6 +60,30 @@ type Connection struct {
 	Caller []byte `cbor:"2,keyasint,omitempty"`
 	Since  int64  `cbor:"3,keyasint,omitempty"` // Unix microseconds; its first table sets it, and later ones keep it
 	From   uint64 `cbor:"4,keyasint,omitempty"` // the number of its first push
+	Stage  Stage  `cbor:"5,keyasint,omitempty"`
+
+	MustExist bool `cbor:"6,keyasint,omitempty"` // a missing entity refuses it
+}
+
+// A Stage is how far a connection has got in its table.
+type Stage uint8
+
+const (
+	listed    Stage = iota // the presence function has had it, so its calls run
+	unlisted               // it gets pushes, and waits for the presence function
+	arriving               // it waits for its first admission
+	returning              // it waits for another, because its entity has restarted
+	closing                // a method has closed it, and waits for its commit
+)
+
+func (s Stage) isPresent() bool { return s == listed || s == unlisted }
+
+// A connection's key identifies it in the cluster. It is its node's prefix, a dash and its ID.
+func keyOf(prefix string, id uint64) string { return prefix + "-" + strconv.FormatUint(id, 10) }
+
+func prefixOf(node member.ID) string {
+	sum := sha256.Sum256(fmt.Append(nil, node.Address, " ", node.UID))
+	return hex.EncodeToString(sum[:8])
 }
 
 func (c *Connection) name() string { return string(c.Caller[:min(nameBytes, len(c.Caller))]) }
@@ -66,6 +95,8 @@ type Answer struct {
 	Pushes   []Message    `cbor:"3,keyasint,omitempty"`
 	Accepted []Connection `cbor:"4,keyasint,omitempty"` // those of Request.Added that the table has, without callers
 	Token    uint64       `cbor:"5,keyasint,omitempty"` // tells the session from one that a late request has begun in another table
+	Admits   bool         `cbor:"6,keyasint,omitempty"` // an accepted connection gets nothing before the notice of its admission
+	Rest     uint64       `cbor:"7,keyasint,omitempty"` // the number of queued messages after Pushes
 }
 
 // A Status says what a table has done with a request.
@@ -77,11 +108,25 @@ const (
 	unknownSession
 )
 
-// A Message is an encoded push. One without a name is a reset.
+// A Message is an encoded push or a notice. The zero Message is a reset.
 type Message struct {
 	Name string   `cbor:"1,keyasint,omitempty"`
 	Data []byte   `cbor:"2,keyasint,omitempty"`
 	To   [][]byte `cbor:"3,keyasint,omitempty"` // distinct hashes of callers' names; none for all connections
+
+	Notice Notice `cbor:"4,keyasint,omitempty"`
+	About  uint64 `cbor:"5,keyasint,omitempty"` // the ID of the notice's connection
 }
+
+// A Notice changes connections at its place among the pushes. It is never dropped, and may be repeated.
+type Notice uint8
+
+const (
+	admitOne   Notice = iota + 1
+	closeOne          // Data is the encoded reason, or empty after a deletion
+	suspendAll        // until each is admitted again
+)
+
+func isNotice(m Message) bool { return m.Notice != 0 }
 
 func (m *Message) size() int { return entryBytes + len(m.Name) + len(m.Data) + len(m.To)*(nameBytes+1) }

@@ -34,13 +34,16 @@ func drain(c *Conn) (numbers []int) {
 
 // A world is one node and one table, with a network that loses, delays and repeats.
 type world struct {
-	table   table
-	node    subscription
-	budget  Budget
-	sent    []Request
-	waiting bool // the node would take an answer to the last request
-	pushed  int
-	tokens  uint64
+	table    table
+	node     subscription
+	budget   Budget
+	sent     []Request
+	waiting  bool // the node would take an answer to the last request
+	pushed   int
+	tokens   uint64
+	lastID   uint64
+	admits   bool
+	closedAt map[*Conn]int // the last push before the table closed it
 }
 
 func (w *world) ask() {
@@ -50,7 +53,7 @@ func (w *world) ask() {
 
 func (w *world) deliver(r Request) {
 	w.tokens++
-	w.table.serve(time.Unix(1, 0), r, w.tokens, func(a Answer) {
+	w.table.serve(time.Unix(1, 0), r, Policy{Admits: w.admits}, w.tokens, func(a Answer) {
 		if w.waiting && r.Number == uint64(len(w.sent)) {
 			w.waiting = false
 			w.node.apply(r, a)
@@ -71,11 +74,33 @@ func (w *world) push(limit int) {
 	w.table.push(Message{Name: "p", Data: []byte(strconv.Itoa(w.pushed))}, limit)
 }
 
+// run is the entity's next step. Its admission function refuses every third connection.
+func (w *world) run() {
+	switch s := w.table.next(); {
+	case s == nil:
+	case s.admission && s.subjects[0].id%3 == 0:
+		w.table.fail(s, nil)
+	default:
+		w.table.apply(s)
+		w.table.commit(s)
+	}
+}
+
+func (w *world) closeOldest() {
+	for _, h := range w.table.matching(isPresent) {
+		if m := w.node.members[h.id]; m != nil {
+			w.closedAt[m.conn] = w.pushed
+			w.table.close([]handle{h}, nil)
+			return
+		}
+	}
+}
+
 func (w *world) settle() {
 	for range 200 {
 		w.ask()
 		w.deliver(w.sent[len(w.sent)-1])
-		w.table.listed(w.table.listing())
+		w.run()
 		w.answer(false)
 	}
 }
@@ -83,9 +108,13 @@ func (w *world) settle() {
 func (w *world) step(random *rand.Rand, crashes bool) {
 	switch n := random.IntN(20); {
 	case n < 2:
-		w.node.add(fmt.Append(nil, w.node.lastID+1), newConn(&w.budget))
+		w.lastID++
+		w.node.add(Connection{ID: w.lastID, Caller: fmt.Append(nil, w.lastID)}, newConn(&w.budget))
+		if w.admits && w.lastID%3 == 0 {
+			w.closedAt[w.node.members[w.lastID].conn] = -1 // not even a reset
+		}
 	case n < 4:
-		if m := w.node.members[random.Uint64N(w.node.lastID+1)]; m != nil {
+		if m := w.node.members[random.Uint64N(w.lastID+1)]; m != nil {
 			w.node.remove(m)
 		}
 	case n < 8:
@@ -98,15 +127,21 @@ func (w *world) step(random *rand.Rand, crashes bool) {
 		w.table = table{}
 	case n == 16 && crashes:
 		w.push(0)
+	case n == 15 && w.admits:
+		w.closeOldest()
+	case n == 17 && crashes:
+		w.table.repeatList()
+		w.table.relist()
 	default:
+		w.run()
 		w.push(maxQueued)
 	}
 	w.answer(random.IntN(4) == 0)
 }
 
 func TestLateLostAndRepeatedRequests(t *testing.T) {
-	for seed := range uint64(400) {
-		w, random, crashes := &world{node: newSubscription()}, rand.New(rand.NewPCG(seed, 0)), seed%2 == 1
+	for seed := range uint64(800) {
+		w, random, crashes := &world{node: newSubscription(), admits: seed >= 400, closedAt: map[*Conn]int{}}, rand.New(rand.NewPCG(seed, 0)), seed%2 == 1
 		w.ask()
 		for range 200 {
 			w.step(random, crashes)
@@ -122,8 +157,13 @@ func TestLateLostAndRepeatedRequests(t *testing.T) {
 				t.Fatalf("seed %d: connection %d has got %v of %d pushes; listed: %d", seed, m.ID, got, w.pushed, len(m.listed))
 			}
 		}
-		for _, caller := range w.table.callers() {
-			listed = append(listed, string(caller))
+		for _, h := range w.table.matching(func(Connection) bool { return true }) {
+			listed = append(listed, fmt.Sprint(h.id))
+		}
+		for c, last := range w.closedAt {
+			if got := drain(c); len(got) > 0 && slices.Max(got) > last {
+				t.Fatalf("seed %d: a connection that was closed after push %d has got %v", seed, last, got)
+			}
 		}
 		slices.Sort(open)
 		slices.Sort(listed)
@@ -193,14 +233,14 @@ func TestSilentNodeIsDropped(t *testing.T) {
 				if !tables.Changed(id) {
 					return false, nil
 				}
-				callers, listed := tables.List(id, true)
-				listed()
-				lists <- len(callers)
+				run := tables.Next(id, true)
+				run.Commit()
+				lists <- len(run.Callers)
 				return false, nil
 			},
 		})
 		began := time.Now()
-		err := tables.Serve("a", Request{Number: 1, Session: 1, Added: []Connection{{ID: 1}}}, func(Answer) {})
+		err := tables.Serve("a", Request{Number: 1, Session: 1, Added: []Connection{{ID: 1}}}, Policy{}, func(Answer) {})
 		tables.Push("a", Message{Name: "p"})
 		first, second := <-lists, <-lists
 		if err != nil || first != 1 || second != 0 || time.Since(began) != dropAfter {

@@ -11,6 +11,7 @@ import (
 // A session is one node's part of a table.
 type session struct {
 	sessionState
+	prefix  string         // of its connections' keys
 	names   map[string]int // its connections, by the hash of the caller's name
 	bytes   int            // of Pushes
 	asked   time.Time
@@ -29,12 +30,16 @@ type sessionState struct {
 	Connections map[uint64]Connection `cbor:"6,keyasint"`
 	Highest     uint64                `cbor:"7,keyasint"` // of all connections that were added or refused
 	Token       uint64                `cbor:"8,keyasint"`
+	Notices     bool                  `cbor:"9,keyasint,omitempty"` // see Request
 }
 
 func newSession(state sessionState, now time.Time) *session {
-	s := &session{sessionState: state, names: map[string]int{}, asked: now}
+	s := &session{sessionState: state, prefix: prefixOf(state.Node), names: map[string]int{}, asked: now}
 	s.Connections = map[uint64]Connection{}
 	for c := range maps.Values(state.Connections) {
+		if c.Stage == listed && c.ID > state.Progress.Listed { // release 0.5.0 has no stages
+			c.Stage = unlisted
+		}
 		s.add(c)
 	}
 	for _, m := range s.Pushes {
@@ -48,7 +53,7 @@ func (s *session) add(c Connection) {
 	s.names[c.name()]++
 }
 
-func (s *session) remove(id uint64) (found bool) {
+func (s *session) remove(id uint64) (changesList bool) {
 	c, found := s.Connections[id]
 	if !found {
 		return false
@@ -58,7 +63,7 @@ func (s *session) remove(id uint64) (found bool) {
 	if s.names[c.name()] == 0 {
 		delete(s.names, c.name())
 	}
-	return true
+	return c.Stage != arriving && c.Stage != closing
 }
 
 // confirm drops the pushes before a cursor.
@@ -80,12 +85,36 @@ func (s *session) push(m Message, limit int) (dropped int) {
 		return 0
 	}
 	if len(s.Pushes) > 0 && s.bytes+m.size() > limit {
-		dropped = len(s.Pushes)
-		s.confirm(s.Progress.Cursor)
-		s.append(Message{})
+		dropped = s.overflow()
 	}
 	s.append(m)
 	return dropped
+}
+
+// overflow replaces the queued pushes by a reset.
+func (s *session) overflow() (dropped int) {
+	queued := s.Pushes
+	s.confirm(s.Progress.Cursor)
+	s.append(Message{})
+	for _, m := range queued {
+		if isNotice(m) {
+			s.append(m)
+		} else {
+			dropped++
+		}
+	}
+	return dropped
+}
+
+// advanceListed raises Progress.Listed up to the first connection that is not listed.
+func (s *session) advanceListed() {
+	last := s.Highest
+	for id, c := range s.Connections {
+		if id > s.Progress.Listed && c.Stage != listed {
+			last = min(last, id-1)
+		}
+	}
+	s.Progress.Listed = last
 }
 
 func (s *session) append(m Message) {
@@ -104,8 +133,12 @@ func (s *session) answer(limit int) Answer {
 	}
 	a := Answer{Status: applied, Token: s.Token, Progress: s.Progress, Pushes: s.Pushes[:n:n]}
 	if rest := len(s.Pushes) - n; rest > 0 {
-		a.Progress.Cursor -= uint64(rest)
+		a.Rest = uint64(rest)
+		a.Progress.Cursor -= a.Rest
 		a.Progress.Ended = s.request.Known.Ended // the pushes before a deletion go first
+	}
+	if slices.ContainsFunc(s.Pushes[n:], isNotice) { // a refused connection must not count as listed
+		a.Progress.Listed = s.request.Known.Listed
 	}
 	for _, asked := range s.request.Added {
 		if c, found := s.Connections[asked.ID]; found {

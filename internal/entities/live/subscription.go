@@ -8,19 +8,20 @@ import (
 	"github.com/troupe-go/troupe/actor"
 )
 
-var errFull = fmt.Errorf("%w: the entity has %d connections", actor.ErrFull, MaxConnections)
+// ErrFull refuses a connection beyond [MaxConnections].
+var ErrFull = fmt.Errorf("%w: the entity has %d connections", actor.ErrFull, MaxConnections)
 
 // A subscription is one node's side of its session with an entity's table. It does no I/O.
 type subscription struct {
 	session, token uint64 // 0 until the session's first request, and its first answer
 	known          Progress
 
-	lastID   uint64
 	members  map[uint64]*subscriber
 	byName   map[string]map[uint64]*subscriber
 	added    []*subscriber // that the table has not confirmed, by rising ID
 	removed  []uint64      // likewise
 	unlisted map[uint64]*subscriber
+	barriers barriers
 }
 
 // A subscriber is a connection in its subscription.
@@ -30,6 +31,18 @@ type subscriber struct {
 	listed   chan error // of capacity 1; gets one value
 	sent     bool       // the table may have it
 	accepted bool       // the table has it, and From is set
+	admitted bool       // it gets pushes
+}
+
+func (m *subscriber) admit() {
+	m.admitted, m.Stage = true, returning // for the next table
+	m.conn.suspended.Store(false)
+	m.conn.add(new(Push))
+}
+
+func (m *subscriber) suspend() {
+	m.admitted = false
+	m.conn.suspended.Store(true)
 }
 
 func newSubscription() subscription {
@@ -38,11 +51,10 @@ func newSubscription() subscription {
 
 func (s *subscription) finished() bool { return len(s.members)+len(s.removed) == 0 }
 
-func (s *subscription) add(caller []byte, conn *Conn) *subscriber {
-	s.lastID++
-	m := &subscriber{Connection: Connection{ID: s.lastID, Caller: caller}, conn: conn, listed: make(chan error, 1)}
+func (s *subscription) add(c Connection, conn *Conn) *subscriber {
+	m := &subscriber{Connection: c, conn: conn, listed: make(chan error, 1)}
 	if len(s.members) >= MaxConnections {
-		m.listed <- errFull
+		m.listed <- ErrFull
 		return m
 	}
 	if s.byName[m.name()] == nil {
@@ -77,7 +89,7 @@ func (s *subscription) end(m *subscriber, err error) {
 		m.listed <- err
 	}
 	s.remove(m)
-	m.conn.end(err)
+	m.conn.End(err)
 }
 
 // abandon ends all connections, and gives up reporting that.
@@ -92,9 +104,11 @@ func (s *subscription) abandon(err error) {
 // restart begins a new session, which reports all connections again.
 func (s *subscription) restart() {
 	s.session, s.token, s.known, s.added, s.removed = 0, 0, Progress{}, nil, nil
+	s.barriers.restart()
 	for _, id := range slices.Sorted(maps.Keys(s.members)) {
 		m := s.members[id]
 		m.sent, m.accepted = false, false
+		m.suspend()
 		s.added = append(s.added, m)
 	}
 }
@@ -107,8 +121,12 @@ func (s *subscription) request(number uint64, limit int) Request {
 	if s.session == 0 {
 		s.session = number
 	}
-	r := Request{Number: number, Session: s.session, Token: s.token, Known: s.known, Last: len(s.members) == 0}
+	r := Request{Number: number, Session: s.session, Token: s.token, Known: s.known, Last: len(s.members) == 0, Notices: true}
 	r.Removed = slices.Clone(s.removed[:min(len(s.removed), limit/entryBytes)])
+	prompt := s.barriers.begin()
+	if prompt {
+		r.Removed = append(r.Removed, noConnection)
+	}
 	for i := 0; i < len(s.added) && limit > 0; i++ {
 		m := s.added[i]
 		m.sent = true
@@ -126,44 +144,73 @@ func (s *subscription) apply(r Request, a Answer) {
 	if a.Status != applied {
 		return
 	}
-	s.token, s.removed = a.Token, s.removed[len(r.Removed):]
-	s.accept(a.Accepted)
+	removed := len(r.Removed)
+	if slices.Contains(r.Removed, noConnection) {
+		removed--
+	}
+	s.token, s.removed = a.Token, s.removed[removed:]
+	s.accept(a)
 	first := a.Progress.Cursor - uint64(len(a.Pushes))
 	for i, m := range a.Pushes {
-		s.deliver(first+uint64(i), m)
+		if isNotice(m) {
+			s.obey(m)
+		} else {
+			s.deliver(first+uint64(i), m)
+		}
 	}
 	if a.Progress.Ended > s.known.Ended {
 		s.endUpTo(a.Progress.Ended)
 	}
 	for _, c := range r.Added {
 		if m := s.members[c.ID]; m != nil && !m.accepted {
-			s.end(m, errFull)
+			s.end(m, ErrFull)
 		}
 	}
 	for id, m := range s.unlisted {
-		if m.accepted && id <= a.Progress.Listed {
+		if m.admitted && id <= a.Progress.Listed {
 			delete(s.unlisted, id)
 			m.listed <- nil
 		}
 	}
+	s.barriers.answer(a, first > s.known.Cursor)
 	s.known = a.Progress
 }
 
-func (s *subscription) accept(accepted []Connection) {
-	for _, c := range accepted {
-		if m := s.members[c.ID]; m != nil {
-			m.accepted, m.Since, m.From = true, c.Since, c.From
-			m.conn.add(new(Push))
+func (s *subscription) accept(a Answer) {
+	for _, c := range a.Accepted {
+		m := s.members[c.ID]
+		if m == nil {
+			continue
+		}
+		m.accepted, m.Since, m.From = true, c.Since, c.From
+		if !a.Admits {
+			m.admit()
 		}
 	}
 	s.added = slices.DeleteFunc(s.added, func(m *subscriber) bool { return m.accepted })
+}
+
+func (s *subscription) obey(notice Message) {
+	switch m := s.members[notice.About]; {
+	case notice.Notice == suspendAll:
+		for _, m := range s.members {
+			m.suspend()
+		}
+	case m == nil:
+	case notice.Notice == admitOne:
+		m.admit()
+	case len(notice.Data) == 0:
+		s.end(m, ErrDeleted)
+	default:
+		s.end(m, m.conn.decodeReason(notice.Data))
+	}
 }
 
 func (s *subscription) deliver(number uint64, message Message) {
 	p := &Push{Name: message.Name, Data: message.Data}
 	to := func(recipients map[uint64]*subscriber) {
 		for _, m := range recipients {
-			if m.accepted && m.From <= number {
+			if m.admitted && m.From <= number {
 				m.conn.add(p)
 				m.conn.budget.enforce()
 			}

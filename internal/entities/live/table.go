@@ -2,7 +2,6 @@ package live
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 )
@@ -14,6 +13,10 @@ type table struct {
 	version   uint64    // rises whenever the presence function must run
 	presented uint64    // the version that it has had
 	replies   []pending // for the owner to send
+
+	admits   bool // the type has an admission function
+	arrivals bool // a connection may be waiting for that
+	search   search
 }
 
 type pending struct {
@@ -25,6 +28,19 @@ type pending struct {
 type Snapshot struct {
 	Sessions []sessionState `cbor:"1,keyasint"`
 	Changed  bool           `cbor:"2,keyasint"` // the presence function has not had its list
+	Admits   bool           `cbor:"3,keyasint,omitempty"`
+}
+
+// NeedsNotices reports whether release 0.5.0 would misread the snapshot, which may be nil.
+func (s *Snapshot) NeedsNotices() bool {
+	hasNotice := func(state sessionState) bool { return slices.ContainsFunc(state.Pushes, isNotice) }
+	return s != nil && (s.Admits || slices.ContainsFunc(s.Sessions, hasNotice))
+}
+
+// A Policy is what an entity asks of new connections.
+type Policy struct {
+	Admits  bool   // the type has an admission function
+	Missing []byte // the encoded error for those with MustExist, or nil if the entity exists
 }
 
 func (t *table) connections() (n int) {
@@ -44,7 +60,8 @@ func (t *table) bytes() (n int) {
 func (t *table) changed() bool { return t.presented < t.version }
 
 // serve applies a request. flush answers it. token is a random number other than 0, for a new session.
-func (t *table) serve(now time.Time, r Request, token uint64, reply func(Answer)) {
+func (t *table) serve(now time.Time, r Request, p Policy, token uint64, reply func(Answer)) {
+	t.admits = p.Admits
 	var s *session
 	if i := slices.IndexFunc(t.sessions, func(s *session) bool { return s.Node == r.Node }); i >= 0 {
 		s = t.sessions[i]
@@ -65,31 +82,49 @@ func (t *table) serve(now time.Time, r Request, token uint64, reply func(Answer)
 	}
 	t.respond(s, Answer{})
 	s.Number, s.asked, s.request, s.reply = r.Number, now, r, reply
-	s.probed = time.Time{}
+	s.probed, s.Notices = time.Time{}, r.Notices
 	s.confirm(r.Known.Cursor)
-	t.applyChanges(now, s, r)
+	t.applyChanges(now, s, r, p.Missing)
 }
 
-func (t *table) applyChanges(now time.Time, s *session, r Request) {
+func (t *table) applyChanges(now time.Time, s *session, r Request, missing []byte) {
 	for _, id := range r.Removed {
-		found := s.remove(id)
-		if found {
-			t.version++
-		}
+		t.remove(handle{s, id})
 	}
 	room := MaxConnections - t.connections()
 	for _, c := range r.Added {
-		if c.ID > s.Highest && room > 0 {
-			c.Since, c.From = cmp.Or(c.Since, max(now.UnixMicro(), t.lastSince+1)), s.Progress.Cursor
-			t.lastSince = max(t.lastSince, c.Since)
-			s.add(c)
-			t.version++
+		switch {
+		case c.ID <= s.Highest:
+		case c.MustExist && missing != nil:
+			s.append(Message{Notice: closeOne, About: c.ID, Data: missing})
+		case room > 0:
+			t.add(now, s, c)
 			room--
 		}
 		s.Highest = max(s.Highest, c.ID)
 	}
 	if r.Last {
 		s.confirm(s.Progress.Cursor)
+	}
+}
+
+func (t *table) add(now time.Time, s *session, c Connection) {
+	c.Since, c.From = cmp.Or(c.Since, max(now.UnixMicro(), t.lastSince+1)), s.Progress.Cursor
+	t.lastSince = max(t.lastSince, c.Since)
+	if !t.admits {
+		c.Stage = unlisted
+		t.version++
+	} else if c.Stage != returning {
+		c.Stage = arriving
+	}
+	t.arrivals = t.admits
+	s.add(c)
+}
+
+func (t *table) remove(h handle) {
+	changesList := h.session.remove(h.id)
+	if changesList {
+		t.version++
 	}
 }
 
@@ -112,6 +147,7 @@ func (t *table) drop(matches func(*session) bool) {
 		if len(s.Connections) > 0 {
 			t.version++
 		}
+		s.Connections = nil // for the handles that remain
 	}
 	clear(t.sessions[len(kept):])
 	t.sessions = kept
@@ -124,51 +160,19 @@ func (t *table) push(m Message, limit int) (dropped int) {
 	return dropped
 }
 
-// endAll ends the connections of a deleted entity. The presence function must not run, because it could
-// create the entity again.
+// endAll ends the connections of a deleted entity, apart from those that it has never admitted. The presence function
+// must not run, because it could create the entity again.
 func (t *table) endAll() {
-	for _, s := range t.sessions {
-		clear(s.Connections)
-		clear(s.names)
-		s.Progress.Ended = s.Highest
+	if t.admits {
+		t.close(t.matching(func(c Connection) bool { return c.Stage != arriving }), nil)
+	} else {
+		for _, s := range t.sessions {
+			clear(s.Connections)
+			clear(s.names)
+			s.Progress.Ended = s.Highest
+		}
 	}
-	t.presented = t.version
-}
-
-// callers returns those of all connections, oldest first.
-func (t *table) callers() [][]byte {
-	var all []Connection
-	for _, s := range t.sessions {
-		all = slices.AppendSeq(all, maps.Values(s.Connections))
-	}
-	slices.SortFunc(all, func(a, b Connection) int { return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.ID, b.ID)) })
-	callers := make([][]byte, len(all))
-	for i, c := range all {
-		callers[i] = c.Caller
-	}
-	return callers
-}
-
-// A listing identifies the connections that one run of the presence function gets.
-type listing struct {
-	version uint64
-	highest map[*session]uint64
-}
-
-func (t *table) listing() listing {
-	l := listing{t.version, map[*session]uint64{}}
-	for _, s := range t.sessions {
-		l.highest[s] = s.Highest
-	}
-	return l
-}
-
-// listed records that such a run has succeeded.
-func (t *table) listed(l listing) {
-	t.presented = max(t.presented, l.version)
-	for _, s := range t.sessions {
-		s.Progress.Listed = max(s.Progress.Listed, l.highest[s])
-	}
+	t.presented, t.search = t.version, search{}
 }
 
 // flush answers the requests that have news or have waited for renewal. It returns when the next one is due or a
@@ -177,7 +181,9 @@ func (t *table) flush(now time.Time, renewal time.Duration, maxAnswer int) (next
 	for _, s := range t.sessions {
 		due := s.asked.Add(renewal)
 		if s.reply != nil && (s.hasNews() || !now.Before(due)) {
-			t.respond(s, s.answer(maxAnswer))
+			a := s.answer(maxAnswer)
+			a.Admits = t.admits
+			t.respond(s, a)
 		}
 		if s.reply == nil {
 			due = s.expiry(renewal)
@@ -194,25 +200,27 @@ func (t *table) flush(now time.Time, renewal time.Duration, maxAnswer int) (next
 
 // empty drops all sessions and returns them.
 func (t *table) empty() *Snapshot {
-	snapshot := &Snapshot{Changed: t.changed()}
+	snapshot := &Snapshot{Changed: t.changed(), Admits: t.admits}
 	for _, s := range t.sessions {
 		snapshot.Sessions = append(snapshot.Sessions, s.sessionState)
 	}
 	t.drop(func(*session) bool { return true })
-	t.presented = t.version
+	t.presented, t.arrivals, t.search = t.version, false, search{}
 	return snapshot
 }
 
 // restore replaces the sessions by those of another node's table.
 func (t *table) restore(now time.Time, snapshot *Snapshot) {
 	t.empty()
+	t.admits, t.arrivals = snapshot.Admits, snapshot.Admits
 	for _, state := range snapshot.Sessions {
 		t.sessions = append(t.sessions, newSession(state, now))
 		for _, c := range state.Connections {
 			t.lastSince = max(t.lastSince, c.Since)
 		}
 	}
-	if snapshot.Changed || t.connections() > 0 {
+	t.repeatList()
+	if snapshot.Changed {
 		t.version++
 	}
 }

@@ -29,7 +29,7 @@ type Host struct {
 	MaxBatch int           // bytes of pushes in one answer
 	// Gone reports whether a node is down or removed.
 	Gone func(member.ID) bool
-	// Present has the entity call [Tables.Changed] and, after a change, [Tables.List] and its presence function. It
+	// Present has the entity call [Tables.Changed] and, after a change, [Tables.Next] and that function. It
 	// returns after the commit, or reports that another node owns the entity.
 	Present func(id string) (elsewhere bool, err error)
 }
@@ -56,6 +56,8 @@ type entry struct {
 	presenting bool        // a goroutine runs present
 	failure    failure     // of that
 	reached    bool        // the entity has called Changed since the last Host.Present returned
+	progress   bool        // since then, so the next need not wait
+	current    *step       // nil once it has failed
 }
 
 // NewTables returns empty Tables.
@@ -139,7 +141,7 @@ func (t *Tables) settle(e *entry, now time.Time) {
 }
 
 func (t *Tables) needsEntity(e *entry, now time.Time) bool {
-	return e.changed() || e.needsProbe(now, t.host.Renewal)
+	return e.changed() || e.arrivals || e.needsProbe(now, t.host.Renewal)
 }
 
 func (t *Tables) remove(e *entry) {
@@ -158,9 +160,10 @@ func (t *Tables) present(e *entry) {
 		sent := time.Now()
 		elsewhere, err := t.host.Present(e.id)
 		again = false
+		progress := false
 		t.update(e, func(e *entry, now time.Time) {
 			e.endProbe(sent, now, t.host.Renewal, e.reached)
-			e.reached = false
+			progress, e.progress, e.reached = e.progress, false, false
 			if elsewhere || isClosed(t.host.Done) {
 				e.empty()
 			}
@@ -172,19 +175,19 @@ func (t *Tables) present(e *entry) {
 			again = t.needsEntity(e, now)
 			e.presenting = again
 		})
-		if again && failures > 0 {
+		if again && failures > 0 && !progress {
 			backOff(t.host.Done, failures)
 		}
 	}
 }
 
 // Serve applies a request, and calls reply once, unless it returns an error. Call it on the entity.
-func (t *Tables) Serve(id string, r Request, reply func(Answer)) (err error) {
+func (t *Tables) Serve(id string, r Request, p Policy, reply func(Answer)) (err error) {
 	t.create(id, func(e *entry, now time.Time) {
 		if t.host.Gone(r.Node) {
 			err = errNodeGone
 		} else {
-			e.serve(now, r, rand.Uint64()|1, reply)
+			e.serve(now, r, p, rand.Uint64()|1, reply)
 		}
 	})
 	return err
@@ -203,17 +206,21 @@ func (t *Tables) Push(id string, m Message) {
 }
 
 // Restart follows the start of an entity. The presence function runs again. The connections get a
-// reset, unless the entity was suspended under the same tenure.
+// reset and are admitted again, unless the entity was suspended under the same tenure.
 func (t *Tables) Restart(id string, tenure store.Epoch) {
 	t.update(t.find(id), func(e *entry, _ time.Time) {
+		e.repeatList()
 		if tenure == (store.Epoch{}) || tenure != e.tenure {
+			e.relist()
 			e.push(Message{}, maxQueued)
 		}
 		e.tenure = store.Epoch{}
-		if e.connections() > 0 {
-			e.version++
-		}
 	})
+}
+
+// Relist follows a move that has left an entity's state behind.
+func (t *Tables) Relist(id string) {
+	t.update(t.find(id), func(e *entry, _ time.Time) { e.relist() })
 }
 
 // Wake has an entity that has failed started again, if it has connections.
@@ -245,26 +252,13 @@ func (t *Tables) Adopt(id string) {
 	})
 }
 
-// Changed reports whether an entity's presence function must run now. Call it on the entity.
+// Changed reports whether an entity may have a [Run]. Call it on the entity.
 func (t *Tables) Changed(id string) (changed bool) {
 	t.update(t.find(id), func(e *entry, _ time.Time) {
-		e.reached = true
-		changed = e.changed() && e.presentAt.IsZero()
+		e.reached, e.current = true, nil
+		changed = (e.changed() || e.arrivals) && e.presentAt.IsZero()
 	})
 	return changed
-}
-
-// List returns the encoded callers for the presence function, if they are wanted, and what to call after its commit.
-func (t *Tables) List(id string, wanted bool) (callers [][]byte, listed func()) {
-	var l listing
-	found := t.find(id)
-	t.update(found, func(e *entry, _ time.Time) {
-		l = e.listing()
-		if wanted {
-			callers = e.callers()
-		}
-	})
-	return callers, func() { t.update(found, func(e *entry, _ time.Time) { e.listed(l) }) }
 }
 
 // Take removes an entity's table for its move, and has the nodes ask again. It returns nil if there is none.
