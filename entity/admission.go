@@ -18,6 +18,7 @@ import (
 // a time, and for a new one after [OnPresence] has had the current list. Without a caller of type U, it gets the zero U.
 //
 // A refused socket is closed with 4422, or 4000 + the status of gateway.OnError. A temporary error or a panic gives 4503.
+// The Ctx ends after 5 s.
 //
 // f runs again for each open connection when the entity has crashed or lost its state, with the same [Ctx.Connection].
 // So it must admit a caller who already has a seat, and a ban must be part of the state. Calls that come from no

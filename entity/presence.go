@@ -2,12 +2,16 @@ package entity
 
 import (
 	"context"
+	"time"
 
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
+
+// admitWithin ends the Ctx of the admission function, which any client can make the entity run.
+const admitWithin = 5 * time.Second
 
 // present activates the entity, and runs its admission function or its presence function if one is due.
 func (l *liveEntity) present(c *call) error {
@@ -29,6 +33,7 @@ func (l *liveEntity) present(c *call) error {
 	case run.Admission && l.durable.isAbsent():
 		tables.Fail(id, encodeReason(ErrNotFound))
 	case run.Admission:
+		c.deadline = time.Now().Add(admitWithin)
 		c.message.Method, c.message.Caller, c.message.Socket = admitMethod, run.Callers[0], run.Keys()[0]
 		return l.perform(c, run, "admission function panicked", t.admit)
 	case t.present == nil || l.durable.isAbsent():

@@ -2,7 +2,6 @@ package entity_test
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -77,8 +76,10 @@ func TestPanicOfThePresenceFunctionResetsNoConnection(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		a.mustSay(0, saying{})
 		ann.expect(0, 1, 2)
-		equal(t, strings.Contains(fmt.Sprint(a.Node(2).Why()), "panicked: on purpose"), true)
-		poison.leave()
+		refusal := <-poison.ended
+		contains(t, fmt.Sprint(refusal), "panicked: on purpose")
+		equal(t, entity.OutcomeOf(refusal), entity.NotHandled)
+		poison.expect()
 		bob := a.join(1, "bob")
 		time.Sleep(2 * time.Second)
 		bob.expect(0)

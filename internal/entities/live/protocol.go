@@ -124,6 +124,7 @@ type Notice uint8
 const (
 	admitOne   Notice = iota + 1
 	closeOne          // Data is the encoded reason, or empty after a deletion
+	refuseOne         // likewise, but a new connection gets none of its pushes
 	suspendAll        // until each is admitted again
 )
 

@@ -90,7 +90,7 @@ func (w *world) closeOldest() {
 	for _, h := range w.table.matching(isPresent) {
 		if m := w.node.members[h.id]; m != nil {
 			w.closedAt[m.conn] = w.pushed
-			w.table.close([]handle{h}, nil)
+			w.table.close([]handle{h}, closeOne, nil)
 			return
 		}
 	}

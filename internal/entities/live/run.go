@@ -100,7 +100,7 @@ func (t *Tables) Close(id string, which Selection, reason []byte) (apply, commit
 	found := t.find(id)
 	t.update(found, func(e *entry, _ time.Time) { handles = e.selected(which) })
 	apply = func() { t.update(found, func(e *entry, _ time.Time) { e.beginClosing(handles) }) }
-	commit = func() { t.update(found, func(e *entry, _ time.Time) { e.close(handles, reason) }) }
+	commit = func() { t.update(found, func(e *entry, _ time.Time) { e.close(handles, closeOne, reason) }) }
 	return apply, commit
 }
 

@@ -120,11 +120,11 @@ func (t *table) beginClosing(handles []handle) {
 }
 
 // close removes connections, and tells their nodes why.
-func (t *table) close(handles []handle, reason []byte) {
+func (t *table) close(handles []handle, how Notice, reason []byte) {
 	for _, h := range handles {
 		if _, found := h.connection(); found {
 			t.remove(h)
-			h.session.append(Message{Notice: closeOne, About: h.id, Data: reason})
+			h.session.append(Message{Notice: how, About: h.id, Data: reason})
 		}
 	}
 	t.advanceListed()

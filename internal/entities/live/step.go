@@ -109,7 +109,7 @@ func (t *table) commit(s *step) {
 // fail records that a step's function has failed. Without progress, the next step should wait.
 func (t *table) fail(s *step, reason []byte) (progress bool) {
 	if s.admission {
-		t.close(s.subjects, reason)
+		t.close(s.subjects, refuseOne, reason)
 		return true
 	}
 	search := &t.search
@@ -123,7 +123,7 @@ func (t *table) fail(s *step, reason []byte) (progress bool) {
 	h := s.subjects[0]
 	suspected := slices.Contains(search.suspects, h)
 	if suspected && confirmed && h.session.Notices {
-		t.close(s.subjects, reason)
+		t.close(s.subjects, refuseOne, reason)
 		return true
 	}
 	search.suspects = append(without(search.suspects, s.subjects), h)

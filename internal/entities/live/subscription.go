@@ -83,6 +83,14 @@ func (s *subscription) remove(m *subscriber) {
 	}
 }
 
+// open lets [Hub.Connect] return a connection, unless it has.
+func (s *subscription) open(m *subscriber) {
+	if s.unlisted[m.ID] != nil {
+		delete(s.unlisted, m.ID)
+		m.listed <- nil
+	}
+}
+
 // end removes a connection with an error.
 func (s *subscription) end(m *subscriber, err error) {
 	if s.unlisted[m.ID] != nil {
@@ -168,8 +176,7 @@ func (s *subscription) apply(r Request, a Answer) {
 	}
 	for id, m := range s.unlisted {
 		if m.admitted && id <= a.Progress.Listed {
-			delete(s.unlisted, id)
-			m.listed <- nil
+			s.open(m)
 		}
 	}
 	s.barriers.answer(a, first > s.known.Cursor)
@@ -202,6 +209,9 @@ func (s *subscription) obey(notice Message) {
 	case len(notice.Data) == 0:
 		s.end(m, ErrDeleted)
 	default:
+		if notice.Notice == closeOne && m.admitted {
+			s.open(m) // for the pushes before its closure
+		}
 		s.end(m, m.conn.decodeReason(notice.Data))
 	}
 }

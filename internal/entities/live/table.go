@@ -96,7 +96,7 @@ func (t *table) applyChanges(now time.Time, s *session, r Request, missing []byt
 		switch {
 		case c.ID <= s.Highest:
 		case c.MustExist && missing != nil:
-			s.append(Message{Notice: closeOne, About: c.ID, Data: missing})
+			s.append(Message{Notice: refuseOne, About: c.ID, Data: missing})
 		case room > 0:
 			t.add(now, s, c)
 			room--
@@ -164,7 +164,7 @@ func (t *table) push(m Message, limit int) (dropped int) {
 // must not run, because it could create the entity again.
 func (t *table) endAll() {
 	if t.admits {
-		t.close(t.matching(func(c Connection) bool { return c.Stage != arriving }), nil)
+		t.close(t.matching(func(c Connection) bool { return c.Stage != arriving }), closeOne, nil)
 	} else {
 		for _, s := range t.sessions {
 			clear(s.Connections)
