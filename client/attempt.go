@@ -61,7 +61,7 @@ func (f failure) endedBy(ctx context.Context) failure {
 	return f
 }
 
-// send makes one request. It returns a response only of the class 2xx.
+// send makes one request. It returns a response only of the class 2xx, or of an upgrade.
 func (w *call) send(ctx context.Context, header http.Header) (*http.Response, *failure) {
 	r, err := w.request(ctx, header)
 	if err != nil {
@@ -81,7 +81,8 @@ func (w *call) send(ctx context.Context, header http.Header) (*http.Response, *f
 		}
 		return nil, f
 	}
-	if response.StatusCode/100 == 2 {
+	upgraded := response.StatusCode == http.StatusSwitchingProtocols && header.Get("Upgrade") != ""
+	if response.StatusCode/100 == 2 || upgraded {
 		return response, nil
 	}
 	defer response.Body.Close()

@@ -90,9 +90,11 @@ type call struct {
 	method, path string
 	body         []byte // nil for a read
 	key          string
-	invalid      error // why it cannot be sent
+	invalid      error   // why it cannot be sent
+	socket       *Socket // nil over HTTP; otherwise method is the entity's
 
 	async, waits, once bool
+	renewed            bool // it has had its socket reconnect for fresh credentials
 
 	// unsettled is when the first attempt that may have taken effect was sent, or zero. It is read
 	// from the wall clock, which goes on while this machine sleeps.
@@ -160,6 +162,9 @@ func (w *call) retrying(f failure) {
 }
 
 func (w *call) attempt(ctx context.Context, result any) *failure {
+	if w.socket != nil {
+		return w.socket.attempt(ctx, w, result)
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, w.client.attemptTimeout, errSilent)
 	defer cancel()
 	header := http.Header{"Accept": {"application/json"}}

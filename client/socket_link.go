@@ -1,0 +1,198 @@
+package client
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+)
+
+// closeWithin is how long the close frame may take.
+const closeWithin = time.Second
+
+// A callFrame is what a socket sends.
+type callFrame struct {
+	ID     uint64          `json:"id"`
+	Call   string          `json:"call"`
+	Arg    json.RawMessage `json:"arg"`
+	Key    string          `json:"key"`
+	Repeat bool            `json:"repeat,omitempty"`
+}
+
+// A frame is what the gateway sends.
+type frame struct {
+	topic
+	ID                     uint64
+	Value, Result, Problem json.RawMessage
+}
+
+func (f *frame) failure() *failure {
+	var problem struct{ Status int }
+	_ = json.Unmarshal(f.Problem, &problem) // without a status it is still an error
+	return failureOf(problem.Status, f.Problem)
+}
+
+// A link is one connection of a socket.
+type link struct {
+	drop         context.CancelCauseFunc
+	calls, pongs chan []byte // for the writer
+	ended        chan struct{}
+
+	// These belong to the reader until ended is closed.
+	opened time.Time
+	cause  failure
+
+	mu      sync.Mutex
+	lastID  uint64
+	answers map[uint64]chan frame
+	largest int // of the calls that the writer has taken, in bytes
+}
+
+func newLink(drop context.CancelCauseFunc) *link {
+	return &link{drop: drop, calls: make(chan []byte), pongs: make(chan []byte, 1), ended: make(chan struct{}), answers: map[uint64]chan frame{}}
+}
+
+// write sends frames until ctx ends, and then closes the connection. The reader notices a broken one.
+func (l *link) write(ctx context.Context, conn io.WriteCloser) {
+	closeNow := func() { _ = conn.Close() }
+	defer closeNow()
+	context.AfterFunc(ctx, func() { time.AfterFunc(closeWithin, closeNow) })
+	for {
+		select {
+		case text := <-l.calls:
+			l.mu.Lock()
+			l.largest = max(l.largest, len(text))
+			l.mu.Unlock()
+			_, _ = conn.Write(maskedFrame(opText, text))
+		case payload := <-l.pongs:
+			_, _ = conn.Write(maskedFrame(opPong, payload))
+		case <-ctx.Done():
+			_, _ = conn.Write(maskedFrame(opClose, binary.BigEndian.AppendUint16(nil, normalClosure)))
+			return
+		}
+	}
+}
+
+func (l *link) pong(payload []byte) {
+	select {
+	case <-l.pongs: // only the latest ping needs an answer
+	default:
+	}
+	l.pongs <- payload
+}
+
+// read returns when it has set the cause of the connection's end.
+func (l *link) read(ctx context.Context, conn io.Reader, s *Socket) {
+	for r := bufio.NewReader(conn); ; {
+		var f frame
+		text, err := readMessage(r, l.pong)
+		if err == nil {
+			err = json.Unmarshal(text, &f)
+		}
+		switch {
+		case err != nil:
+			l.cause = *interrupted(ctx, cmp.Or(context.Cause(ctx), err))
+			return
+		case f.ID != 0:
+			l.answer(f)
+		case f.Problem != nil:
+			l.cause = *f.failure()
+			l.cause.temporary = mayReconnect(l.cause, !l.opened.IsZero())
+			return
+		case f.Reset && l.opened.IsZero():
+			l.opened = time.Now()
+			s.update(l, nil)
+		}
+		s.events.add(f)
+	}
+}
+
+// mayReconnect reports whether another connection may not get the problem that has closed one.
+func mayReconnect(f failure, wasOpen bool) bool {
+	ofConnection := f.code == "unauthenticated" || f.code == "too-large"
+	return f.temporary || f.status >= http.StatusInternalServerError || wasOpen && ofConnection
+}
+
+func (l *link) expect() (id uint64, answer <-chan frame) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lastID++
+	l.answers[l.lastID] = make(chan frame, 1)
+	return l.lastID, l.answers[l.lastID]
+}
+
+func (l *link) forget(id uint64) chan<- frame {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	answer := l.answers[id]
+	delete(l.answers, id)
+	return answer
+}
+
+func (l *link) answer(f frame) {
+	waiter := l.forget(f.ID)
+	if waiter != nil {
+		waiter <- f
+	}
+}
+
+func (l *link) attempt(ctx context.Context, w *call, result any) *failure {
+	id, answer := l.expect()
+	defer l.forget(id)
+	text, _ := json.Marshal(callFrame{id, w.method, w.body, w.key, !w.unsettled.IsZero()}) // the body is valid
+	select {
+	case l.calls <- text:
+	case <-l.ended:
+		return &failure{err: l.cause.err, temporary: true}
+	case <-ctx.Done():
+		return &failure{temporary: true}
+	}
+	select {
+	case f := <-answer:
+		return l.conclude(w, f, result)
+	case <-ctx.Done():
+		return interrupted(ctx, ctx.Err())
+	case <-l.ended:
+	}
+	if len(answer) > 0 {
+		return l.conclude(w, <-answer, result)
+	}
+	return l.unanswered(len(text))
+}
+
+// unanswered returns the failure of a call of some size whose connection has ended.
+func (l *link) unanswered(size int) *failure {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f := l.cause
+	f.effect = possible
+	if f.code == "too-large" { // the gateway has answered all before that frame, and read none after it
+		f.effect, f.temporary = none, size < l.largest
+	}
+	return &f
+}
+
+func (l *link) conclude(w *call, answer frame, result any) *failure {
+	if answer.Problem == nil {
+		return decodeResult(answer.Result, result)
+	}
+	f := answer.failure()
+	if f.code == "unauthenticated" && !w.renewed {
+		w.renewed, f.temporary = true, true
+		l.drop(ErrUnauthenticated)
+	}
+	return f
+}
+
+func decodeResult(data []byte, result any) *failure {
+	if err := json.Unmarshal(data, result); err != nil {
+		return &failure{err: fmt.Errorf("the result cannot be decoded: %w", err), effect: possible}
+	}
+	return nil
+}
