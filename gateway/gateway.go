@@ -160,6 +160,7 @@ type exchange struct {
 	r     *http.Request
 	route *route // nil until it is found
 	id    string
+	arg   any // that IDFrom has got
 
 	private bool // the response may depend on the caller
 }
@@ -177,6 +178,9 @@ func (x *exchange) serve() (err error) {
 	defer x.catchPanic(&err)
 	if x.r.URL.Path == documentPath {
 		return x.serveDocument()
+	}
+	if x.r.URL.Path == modulePath && x.api.servesModule() {
+		return x.serveModule()
 	}
 	if err := x.findRoute(); err != nil {
 		return err

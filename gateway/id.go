@@ -28,6 +28,7 @@ func FixedID(id string) Option {
 // f gets the validated argument, and a request whose context has the caller. An empty ID gives 400.
 //
 // Authorization comes first and sees an empty Call.ID, so f must return only IDs that the caller may use.
+// For a socket, f runs again after each authorization, and another ID closes it with 4403.
 func IDFrom[A any](f func(r *http.Request, arg A) string) Option {
 	var derive func(*http.Request, any) string
 	if f != nil {
@@ -114,7 +115,7 @@ func (x *exchange) identifyBy(arg any) error {
 	if x.route.deriveID == nil {
 		return nil
 	}
-	x.id = x.route.deriveID(x.r, arg)
+	x.id, x.arg = x.route.deriveID(x.r, arg), arg
 	if x.id == "" {
 		return invalid("the request does not say which ID it is for")
 	}

@@ -14,7 +14,7 @@ const maxKey = 255
 // withKey adds the request's idempotency key to ctx.
 func (x *exchange) withKey(ctx context.Context) (context.Context, error) {
 	if x.r.Header["Idempotency-Repeat"] != nil && !x.route.repeatable {
-		return nil, &problem{Status: http.StatusPreconditionFailed, Code: "not-repeatable", Detail: "this route cannot recognize a repeat, so it would apply it again"}
+		return nil, notRepeatable()
 	}
 	keys := x.r.Header["Idempotency-Key"]
 	if len(keys) == 0 {
@@ -33,4 +33,8 @@ func (x *exchange) withKey(ctx context.Context) (context.Context, error) {
 // fromHTTP has a call's key count without its quotes, and a refusal of a stored call make no dead letter.
 func fromHTTP(ctx context.Context) context.Context {
 	return context.WithValue(ctx, extension.HTTPKey{}, true)
+}
+
+func notRepeatable() *problem {
+	return &problem{Status: http.StatusPreconditionFailed, Code: "not-repeatable", Detail: "this route cannot recognize a repeat, so it would apply it again"}
 }

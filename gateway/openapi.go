@@ -118,12 +118,14 @@ func (a *API) describe() ([]byte, error) {
 		}
 		paths[path][strings.ToLower(verb)] = operation
 	}
+	schemas := c.describeAll()
+	addSocketSchemas(schemas, c, routes, ids)
 	return json.MarshalIndent(object{
 		"openapi":    "3.1.0",
 		"info":       object{"title": a.Title, "version": a.Version},
 		"servers":    []object{{"url": "."}}, // relative to the document, so it holds under any prefix
 		"paths":      paths,
-		"components": object{"schemas": c.describeAll(), "securitySchemes": schemes},
+		"components": object{"schemas": schemas, "securitySchemes": schemes},
 	}, "", "  ")
 }
 

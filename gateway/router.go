@@ -39,6 +39,8 @@ type route struct {
 	starts     bool // a run, so its 202 has a Location
 	waits      bool // for a run's result
 	repeatable bool // a repeat with the same key is not applied again
+
+	reauthorizes bool // its streams
 }
 
 // A path has the routes of one pattern. http.ServeMux cannot do this job: it redirects IDs that are

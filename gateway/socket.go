@@ -22,7 +22,6 @@ import (
 // finish waits for those that run. So the entity drops the connection only after its last call.
 type socket struct {
 	exchange                 // the opening request
-	call     Call            // as the authorization function sees it
 	caller   context.Context // of the first authorization
 	link     *link
 	server   *upgraded.Set
@@ -36,15 +35,18 @@ type socket struct {
 	grants    map[string]grant // by method; belongs to the reader
 	lastWrite atomic.Int64     // in nanoseconds since opened
 	opened    time.Time
+	rate      bucket      // belongs to the reader
+	draining  atomic.Bool // a watched view has failed, so no call begins
 
 	tasks  sync.WaitGroup
 	reader sync.WaitGroup
 
-	mu      sync.Mutex
-	ended   bool
-	writing bool // a writer runs, or the socket is still opening
-	news    bool // the writer must look again
-	timers  []*time.Timer
+	mu        sync.Mutex
+	ended     bool
+	connected bool // conn and views are set
+	writing   bool // a writer runs, or the socket is still opening
+	news      bool // the writer must look again
+	timers    []*time.Timer
 }
 
 func (s *socket) start(server *upgraded.Set) {
@@ -65,6 +67,9 @@ func (s *socket) open() {
 		s.closeWith(err)
 		return
 	}
+	s.mu.Lock()
+	s.connected = true
+	s.mu.Unlock()
 	s.writeRound() // the reset and the views precede the first answer
 	s.reader.Go(s.read)
 	s.repeat(keepAlive, s.ping)
@@ -73,12 +78,26 @@ func (s *socket) open() {
 	s.writeAll()
 }
 
-// connect reports the connection to the entity, once each watched view has given a result.
+// connect reports the connection to the entity, and starts the watched views. Whichever can refuse the socket comes first.
 func (s *socket) connect() (err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.api.Timeout)
 	defer cancel()
 	route := s.route.socket
-	for _, o := range route.watched {
+	if !route.Admits {
+		err = s.watch(ctx)
+	}
+	if err == nil {
+		s.conn, err = route.Connect(ctx, s.id, live.Options{Pushes: route.pushNames, MustExist: !route.creates, Ready: s.wake})
+	}
+	if err == nil && route.Admits {
+		err = s.watch(ctx)
+	}
+	return err
+}
+
+// watch waits until each watched view has given a result.
+func (s *socket) watch(ctx context.Context) error {
+	for _, o := range s.route.socket.watched {
 		v := &socketView{socket: s, op: o}
 		v.subscribe(s.caller)
 		s.views = append(s.views, v)
@@ -95,8 +114,7 @@ func (s *socket) connect() (err error) {
 	case ctx.Err() != nil:
 		return s.hide(errors.New("a watched view has not answered in time"), http.StatusServiceUnavailable, "not-handled", "the entity has not answered; connect again")
 	}
-	s.conn, err = route.Connect(ctx, s.id, route.pushNames, s.wake)
-	return err
+	return nil
 }
 
 // run runs a task, unless the socket has ended.
@@ -140,8 +158,31 @@ func (s *socket) closeWith(err error) {
 	case errors.Is(err, live.ErrDeleted):
 		s.api.feeds.retire(s)
 		err = &problem{Status: http.StatusNotFound, Code: "not-found", Detail: "the entity was deleted"}
+	case errors.Is(err, live.ErrFull): // also when an open socket is reported to a new owner
+		err = s.hide(err, http.StatusServiceUnavailable, "not-handled", "the entity has too many connections; connect again")
 	}
 	s.end(func() closure { return s.closureFor(s.problemOf(err)) })
+}
+
+// closeAfterPushes is closeWith after the pushes that the entity has sent so far. It does not block.
+func (s *socket) closeAfterPushes(err error) {
+	s.draining.Store(true)
+	s.mu.Lock()
+	drains := s.connected && !s.ended
+	if drains {
+		s.tasks.Go(func() { s.drain(err) })
+	}
+	s.mu.Unlock()
+	if !drains {
+		s.closeWith(err)
+	}
+}
+
+func (s *socket) drain(cause error) {
+	ctx, cancel := context.WithTimeout(s.ctx, s.api.Timeout)
+	defer cancel()
+	_ = s.route.socket.Sync(ctx, s.id) // the socket must close, even if its entity does not answer
+	s.conn.End(cause)
 }
 
 // cutOff ends the socket after a read or write has failed.
@@ -179,6 +220,7 @@ func (s *socket) finish(cause func() closure) {
 	for _, v := range s.views {
 		v.unsubscribe()
 	}
+	s.route.socket.callers.release(s.caller)
 	s.link.close(cause())
 	s.reader.Wait()
 	s.api.streams.Add(-1)

@@ -3,17 +3,11 @@ package gateway
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"net/http"
 	"time"
 
-	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/extension"
-	"github.com/troupe-go/troupe/internal/entities/live"
 )
-
-// authorizeEvery is how long an answer of the authorization function holds.
-const authorizeEvery = time.Minute
 
 // A grant allows a socket to call one method.
 type grant struct {
@@ -21,38 +15,15 @@ type grant struct {
 	until  time.Time
 }
 
-// authorize shows the authorization function its own copy of the opening request, and returns the caller's context.
-func (s *socket) authorize(method string) (_ context.Context, err error) {
-	defer s.catchPanic(&err)
-	ctx, cancel := context.WithTimeout(s.r.Context(), s.api.Timeout)
-	defer cancel()
-	x := s.exchange
-	x.r = s.r.Clone(ctx)
-	err = s.api.authorize(&x, Call{Type: s.call.Type, ID: s.call.ID, Method: method})
-	if err != nil && ctx.Err() != nil {
-		err = s.denial(fmt.Errorf("%w: the authorization function has taken over %v", entity.ErrTemporary, s.api.Timeout))
-	}
-	return context.WithoutCancel(x.r.Context()), err
-}
-
-// reauthorize also refuses another caller than the one who has opened the socket.
-func (s *socket) reauthorize(method string) (context.Context, *problem) {
-	caller, err := s.authorize(method)
-	if err != nil {
-		return nil, s.problemOf(err)
-	}
-	if !live.SameCaller(extension.CallerOf(caller), extension.CallerOf(s.caller)) {
-		return nil, &problem{Status: http.StatusUnauthorized, Code: "unauthenticated", Detail: "the credentials are now those of another caller"}
-	}
-	return caller, nil
-}
-
-// callerOf authorizes a call, unless its method has a grant. A refusal leaves the socket open.
+// callerOf authorizes a call, unless its method has a grant. A refusal leaves the socket open, unless its ID has changed.
 func (s *socket) callerOf(method string) (context.Context, error) {
 	if g := s.grants[method]; time.Now().Before(g.until) {
 		return g.caller, nil
 	}
-	caller, p := s.reauthorize(method)
+	caller, p := s.reauthorize(s.caller, method)
+	if p != nil && p.Code == otherID {
+		s.closeWith(new(*p))
+	}
 	if p != nil {
 		return nil, p
 	}
@@ -65,7 +36,7 @@ func (s *socket) callerOf(method string) (context.Context, error) {
 
 // renew authorizes the socket again. If the caller's fields have changed, such as its roles, its personal views follow.
 func (s *socket) renew() time.Duration {
-	caller, p := s.reauthorize(s.call.Method)
+	caller, p := s.reauthorize(s.caller, s.route.call.Method)
 	if p != nil {
 		if p.Status != http.StatusServiceUnavailable {
 			s.closeWith(p)

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bufio"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -9,6 +10,9 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
+
+	"github.com/coder/websocket"
 )
 
 // maxSilence is how long a read waits. A ping is sent in its first half, so the pong has at least the second.
@@ -21,11 +25,15 @@ type timedConn struct {
 	net.Conn
 	writeWithin time.Duration
 	stalled     atomic.Bool // a write has timed out
+	broken      atomic.Bool // a read has failed
 }
 
 func (c *timedConn) Read(p []byte) (int, error) {
 	_ = c.SetReadDeadline(time.Now().Add(maxSilence)) // the read reports a closed connection
 	n, err := c.Conn.Read(p)
+	if err != nil {
+		c.broken.Store(true)
+	}
 	if errors.Is(err, io.EOF) {
 		err = net.ErrClosed // the library would take it for the end of a partial frame
 	}
@@ -34,12 +42,23 @@ func (c *timedConn) Read(p []byte) (int, error) {
 
 func (c *timedConn) Write(p []byte) (int, error) {
 	_ = c.SetWriteDeadline(time.Now().Add(c.writeWithin)) // likewise
+	if isInvalidClose(p) {                                // the library echoes a client's reason unchecked (RFC 6455, section 8.1)
+		_, err := c.Conn.Write(controlFrame(closeCode, binary.BigEndian.AppendUint16(nil, uint16(websocket.StatusInvalidFramePayloadData))))
+		return len(p), err
+	}
 	n, err := c.Conn.Write(p)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		c.stalled.Store(true)
 		_ = c.Close() // nothing can follow a partial frame
 	}
 	return n, err
+}
+
+// isInvalidClose reports whether a write is a close frame whose reason is not UTF-8. No part of a text frame looks
+// like one: a close code begins with a control character, which compact JSON lacks.
+func isInvalidClose(p []byte) bool {
+	isClose := len(p) > 4 && p[0] == closeCode && int(p[1]) == len(p)-2 && p[2] < ' '
+	return isClose && !utf8.Valid(p[4:])
 }
 
 // A hijacker gives the library a timedConn.

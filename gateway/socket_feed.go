@@ -36,6 +36,7 @@ type socketView struct {
 // one socket, so that the view admits each by the current state.
 type feed struct {
 	api    *API
+	route  *socketRoute
 	key    feedKey
 	op     *socketOperation
 	caller []byte // encoded
@@ -45,7 +46,7 @@ type feed struct {
 
 	mu    sync.Mutex
 	views map[*socketView]struct{}
-	frame *[]byte
+	frame *[]byte // only publish changes it
 }
 
 type feedKey struct {
@@ -119,7 +120,7 @@ func (all *feeds) remove(f *feed) {
 
 func startFeed(ctx context.Context, first *socketView) *feed {
 	f := &feed{
-		api: first.socket.api, key: first.key(), op: first.op, caller: extension.CallerOf(ctx),
+		api: first.socket.api, route: first.socket.route.socket, key: first.key(), op: first.op, caller: extension.CallerOf(ctx),
 		begun: make(chan struct{}), views: map[*socketView]struct{}{first: {}},
 	}
 	ctx, f.cancel = context.WithCancel(ctx)
@@ -141,7 +142,7 @@ func (f *feed) follow(ctx context.Context) (failure error) {
 			u.Value, err = f.readDeleted(ctx, first)
 		}
 		if err == nil {
-			err = f.publish(u.Value)
+			err = f.publish(ctx, u.Value)
 		}
 		if err == nil {
 			pause(ctx, viewEvery)
@@ -163,20 +164,26 @@ func (f *feed) readDeleted(ctx context.Context, first bool) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.api.Timeout)
 	defer cancel()
-	return f.op.Call(ctx, f.key.id, reflect.New(f.op.Argument).Interface())
+	return f.op.Call(ctx, nil, f.key.id, reflect.New(f.op.Argument).Interface())
 }
 
-func (f *feed) publish(value any) error {
+func (f *feed) publish(ctx context.Context, value any) error {
 	frame, err := valueFrame("view", f.op.Name, value)
 	if err != nil {
 		return fmt.Errorf("%w: the view %s as JSON: %w", wire.ErrUnencodable, f.op.Name, err)
+	}
+	if f.frame != nil && bytes.Equal(*f.frame, frame) {
+		return nil
+	}
+	if f.route.Admits { // the result must not overtake the closure of a socket
+		if err := f.route.Sync(ctx, f.key.id); err != nil {
+			return err
+		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.frame == nil {
 		defer close(f.begun)
-	} else if bytes.Equal(*f.frame, frame) {
-		return nil
 	}
 	f.frame = &frame
 	for v := range f.views {
@@ -192,7 +199,7 @@ func (f *feed) fail(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for v := range f.views {
-		v.socket.closeWith(err)
+		v.socket.closeAfterPushes(err)
 	}
 }
 

@@ -22,6 +22,7 @@ var resetFrame, emptyFrame = []byte(`{"reset":true}`), []byte(`{}`)
 type callFrame struct {
 	id, arg   []byte // JSON, or nil
 	call, key string
+	repeat    bool // an earlier attempt may have taken effect
 }
 
 // decodeCall returns the id also with an error, if the frame is an object that has a valid one.
@@ -61,9 +62,13 @@ func (f *callFrame) set(name string, value []byte) error {
 		f.arg = value
 	case name == "call":
 		f.call = stringOf(value)
-	case name != "id" && name != "key":
-		return invalid("unknown field %.80q; a frame has id, call, arg and key", name)
+	case name != "id" && name != "key" && name != "repeat":
+		return invalid("unknown field %.80q; a frame has id, call, arg, key and repeat", name)
 	case string(value) == "null":
+	case name == "repeat":
+		if err := json.Unmarshal(value, &f.repeat); err != nil {
+			return invalid(`the field "repeat" must be true or false`)
+		}
 	case name == "key":
 		f.key = stringOf(value)
 		// As in a header: the stored keys of callers begin with a control character.
@@ -90,6 +95,9 @@ func stringOf(value []byte) (text string) {
 func (f *callFrame) decodeArg(s *schema, into any) error {
 	if f.arg == nil && s.form != structForm {
 		return invalid(`the field "arg" is missing; it must be a JSON %s`, cmp.Or(s.form.jsonType(), "value"))
+	}
+	if string(f.arg) == "null" && s.form == structForm { // for a list or a map it is a value
+		return decode(nil, s, into)
 	}
 	return decode(f.arg, s, into)
 }

@@ -13,6 +13,7 @@ import (
 func FuzzDecodeCall(f *testing.F) {
 	for _, seed := range []string{
 		`{"id":1,"call":"say","arg":"hi","key":"k"}`, "\uFEFF{ \"id\" : \"a\",\r\n\"call\":\"x\", \"arg\":{\"x\":[null]} }", `nonsense`, `{}`, `[]`,
+		`{"call":"a","repeat":true,"arg":null}`, `{"call":"a","repeat":1}`,
 		`{"Call":"x","id":-1e999}`, `{"call":"a","call":"b"}`, `{"id":"\ud800","call":"a"}`, `{"id":null,"call":"a","key":"\u001f"}`,
 	} {
 		f.Add([]byte(seed))
@@ -32,11 +33,12 @@ func FuzzDecodeCall(f *testing.F) {
 		var want struct {
 			ID, Arg   json.RawMessage
 			Call, Key string
+			Repeat    bool
 		}
 		err = json.Unmarshal(bytes.TrimPrefix(data, []byte("\uFEFF")), &want)
 		sameID := bytes.Equal(got.id, want.ID) || got.id == nil && string(want.ID) == "null"
-		if err != nil || !sameID || got.call != want.Call || got.key != want.Key || !bytes.Equal(got.arg, want.Arg) {
-			t.Fatalf("%q: got %q, but package json reads %q, %v", data, got, want, err)
+		if err != nil || !sameID || got.repeat != want.Repeat || got.call != want.Call || got.key != want.Key || !bytes.Equal(got.arg, want.Arg) {
+			t.Fatalf("%q: got %+v, but package json reads %+v, %v", data, got, want, err)
 		}
 	})
 }

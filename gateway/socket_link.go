@@ -19,9 +19,9 @@ const (
 	pingBytes = 32 << 10
 )
 
-// The first bytes of control frames (RFC 6455, section 5.5). The link writes these itself, because the library
+// The first bytes of control frames (RFC 6455, section 5.5). The link writes pings and pongs itself, because the library
 // needs a goroutine for each ping until its pong, and gives up after 5 s whatever Timeout is.
-const pingCode, pongCode = 0x89, 0x8A
+const closeCode, pingCode, pongCode = 0x88, 0x89, 0x8A
 
 // A link writes to a WebSocket. It is safe for concurrent use.
 type link struct {

@@ -21,7 +21,7 @@ func (s *socket) read() {
 		kind, r, err := s.link.ws.Reader(context.Background())
 		switch {
 		case err != nil:
-			s.cutOff(err)
+			s.failRead(err)
 		case kind != websocket.MessageText:
 			s.refuseFrame(websocket.StatusUnsupportedData, invalid("send JSON in text frames, not in binary ones"))
 		default:
@@ -47,12 +47,24 @@ func (s *socket) receive(r io.Reader) {
 	case m.over:
 		s.closeWith(overBudget())
 	case err != nil:
-		s.cutOff(err)
+		s.failRead(err)
 	case !utf8.Valid(data):
 		s.refuseFrame(websocket.StatusInvalidFramePayloadData, invalid("the frame is not UTF-8"))
+	case s.isClosing(): // the close code is the answer
 	default:
 		s.run(func() { s.answer(data) })
 	}
+}
+
+func (s *socket) isClosing() bool { return s.draining.Load() || s.conn.Ended() }
+
+// failRead ends the socket. The library sends no close code for some violations of the protocol, such as an unmasked frame.
+func (s *socket) failRead(err error) {
+	if s.link.conn.broken.Load() || websocket.CloseStatus(err) >= 0 {
+		s.cutOff(err)
+		return
+	}
+	s.end(func() closure { return closure{code: websocket.StatusProtocolError, reason: "invalid"} })
 }
 
 // refuseFrame ends the socket with a close code of RFC 6455.
@@ -67,8 +79,15 @@ func (s *socket) refuseFrame(code websocket.StatusCode, p *problem) {
 func (s *socket) answer(data []byte) {
 	var result []byte
 	f, err := decodeCall(data)
+	allowed := s.rate.take(time.Now(), s.route.socket.rate)
+	if !allowed {
+		err = tooMany("this socket makes too many calls; this one had no effect")
+	}
 	if err == nil {
 		result, err = s.invoke(f)
+	}
+	if s.isClosing() && entity.OutcomeOf(err) == entity.NotHandled {
+		return
 	}
 	if err != nil {
 		s.write(answerFrame(f.id, "problem", s.report(s.problemOf(err))))
@@ -84,6 +103,10 @@ func (s *socket) invoke(f callFrame) (_ []byte, err error) {
 	if op == nil {
 		return nil, &problem{Status: http.StatusNotFound, Code: "no-route", Detail: fmt.Sprintf("this socket has no method or view %.80q", f.call)}
 	}
+	deduplicated := f.key != "" && s.route.socket.Durable
+	if f.repeat && op.Watch == nil && !deduplicated {
+		return nil, notRepeatable()
+	}
 	caller, err := s.callerOf(op.Name)
 	if err != nil {
 		return nil, err
@@ -98,7 +121,7 @@ func (s *socket) invoke(f callFrame) (_ []byte, err error) {
 	if f.key != "" && op.Watch == nil {
 		ctx = entity.WithKey(ctx, f.key)
 	}
-	result, err := op.Call(ctx, s.id, arg)
+	result, err := op.Call(ctx, s.conn, s.id, arg)
 	if err != nil || f.id == nil {
 		return nil, err
 	}

@@ -20,7 +20,8 @@ import (
 //	← {"reset":true} as the first frame, and in place of pushes that are missing
 //
 // The socket is on the entity's presence list, and stays open when the entity moves or crashes. If authorization or
-// a watched view fails, or the entity is deleted, it gets a problem and the close code 4000 + its status.
+// a watched view fails, or the entity refuses it, closes it or is deleted, it gets a problem and the close code 4000 + its
+// status; see entity.OnConnect. The API serves a client for browsers and Node.js at /troupe.mjs.
 //
 // The authorization function sees the opening request, with the method "socket" for the pushes and watched views, and
 // with each method that the client calls. Its answers hold for one minute. A socket counts towards MaxStreams.
@@ -42,6 +43,9 @@ type socketRoute struct {
 	pushNames []string
 	watched   []*socketOperation
 	all       []*socketOperation
+	creates   bool // a call can create a missing entity
+	rate      rate
+	callers   callerLimit
 }
 
 type socketOperation struct {
@@ -82,6 +86,7 @@ func (r *route) addToSocket(o *socketOperation) {
 		r.refuse("it lists " + o.Name + " twice")
 	}
 	named[o.Name] = o
+	s.creates = s.creates || o.Creates
 	s.all = append(s.all, o)
 	if o.Watch != nil && o.Argument == r.takes {
 		s.watched = append(s.watched, o)

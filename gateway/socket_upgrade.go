@@ -24,22 +24,33 @@ func (x *exchange) serveSocket() error {
 	if err != nil {
 		return err
 	}
-	s := &socket{exchange: x.detach(), call: x.call()}
-	err = s.identifyCaller()
+	s := &socket{exchange: x.detach()}
+	s.caller, s.id, err = s.authorizeCopy(x.route.call.Method)
+	if err == nil {
+		err = x.route.socket.callers.acquire(s.caller)
+	}
 	if err != nil {
 		return x.refuseSocket(x.problemOf(err))
 	}
-	err = admit(&x.api.streams, x.api.MaxStreams)
-	if err != nil {
-		return err
-	}
-	s.link, err = x.upgrade()
+	s.link, err = x.upgradeAsStream()
 	if s.link == nil {
-		x.api.streams.Add(-1)
+		x.route.socket.callers.release(s.caller)
 		return err
 	}
 	s.start(x.handOver())
 	return nil
+}
+
+// upgradeAsStream is upgrade for a link that counts towards MaxStreams.
+func (x *exchange) upgradeAsStream() (*link, error) {
+	if err := admit(&x.api.streams, x.api.MaxStreams); err != nil {
+		return nil, err
+	}
+	l, err := x.upgrade()
+	if l == nil {
+		x.api.streams.Add(-1)
+	}
+	return l, err
 }
 
 func (x *exchange) checkUpgrade() error {
@@ -69,20 +80,7 @@ func (x *exchange) detach() exchange {
 	ctx := context.WithoutCancel(x.r.Context())
 	r := x.r.Clone(trace.ContextWithSpanContext(ctx, trace.SpanContext{}))
 	r.Body = http.NoBody
-	return exchange{api: x.api, r: r, route: x.route, id: x.id}
-}
-
-// identifyCaller authorizes a new socket, and applies [IDFrom].
-func (s *socket) identifyCaller() (err error) {
-	s.caller, err = s.authorize(s.call.Method)
-	if err != nil {
-		return err
-	}
-	x := s.exchange
-	x.r = x.r.WithContext(s.caller)
-	err = x.identifyBy(new(entity.None))
-	s.id = x.id
-	return err
+	return exchange{api: x.api, r: r, route: x.route, id: x.id, arg: new(entity.None)}
 }
 
 // refuseSocket reports a problem after the upgrade, because a browser hides the status of a refused one.

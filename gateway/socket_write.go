@@ -48,6 +48,9 @@ func (s *socket) writeRound() {
 	s.writePushes()
 	for _, v := range s.views {
 		latest := *v.latest.Load()
+		if s.draining.Load() || !s.conn.Admitted() { // checked after the load, which may have a result from after the closure
+			return
+		}
 		if s.ctx.Err() == nil && !bytes.Equal(latest, v.sent) {
 			s.write(latest)
 		}

@@ -19,6 +19,8 @@ import (
 // keepAlive is the longest silence of a stream. Proxies commonly close a connection after 60 s.
 const keepAlive = 15 * time.Second
 
+const keepAliveComment = ": keep-alive\n\n"
+
 // An update is an entity.Update of any type, or an error.
 type update struct {
 	seq     int64
@@ -71,7 +73,7 @@ func (x *exchange) stream(watch source) error {
 	}
 	go x.follow(ctx, watch, cursor, updates)
 
-	out := &eventWriter{exchange: x}
+	out, renewals := &eventWriter{exchange: x}, x.renewals()
 	silence := time.NewTimer(x.api.Timeout) // the first update decides the status, if it comes in time
 	defer silence.Stop()
 	if after > 0 {
@@ -87,11 +89,13 @@ func (x *exchange) stream(watch source) error {
 			if p != nil && !out.open && p.Status <= http.StatusInternalServerError {
 				return p
 			} else if p != nil {
-				event = fmt.Appendf(event, "event: problem\ndata: %s\n\n", x.report(p))
+				event = x.appendProblem(event, p)
 			}
 			err = out.send(event)
 		case <-silence.C:
-			err = out.send([]byte(": keep-alive\n\n"))
+			err = out.send([]byte(keepAliveComment))
+		case <-renewals:
+			err = out.renew()
 		case <-closing:
 			return out.end()
 		case <-ctx.Done():
@@ -155,6 +159,10 @@ func (x *exchange) event(u update) (event []byte, _ *problem) {
 		event = fmt.Appendf(event, "event: %s\n", u.name)
 	}
 	return fmt.Appendf(event, "data: %s\n\n", data), nil
+}
+
+func (x *exchange) appendProblem(event []byte, p *problem) []byte {
+	return fmt.Appendf(event, "event: problem\ndata: %s\n\n", x.report(p))
 }
 
 // An eventWriter sends the response's header with the first text.

@@ -72,6 +72,8 @@ func (r *record) take() []string {
 
 type setup struct {
 	game         *game
+	first        *game // replaces game on node 0
+	started      int   // the number of the node
 	store        store.Store
 	firstHost    int // earlier nodes host no room
 	authenticate func(*http.Request, gateway.Call) (player, error)
@@ -95,13 +97,16 @@ type server struct {
 
 func newServer(t *testing.T, n *troupe.Node, o setup) *server {
 	g := o.game
+	if o.first != nil && o.started == 0 {
+		g = o.first
+	}
 	s := &server{API: gateway.Authenticated(o.authenticate), listener: listener{make(chan net.Conn), make(chan struct{})}, t: t, game: g}
 	s.Log = slog.New(slog.NewTextHandler(&s.log, nil))
 	s.rooms = must(g.Join(n, entity.Sharding{Role: "host", Shards: 2, FastFailover: true}))
 	s.http = &http.Server{Handler: s.API, ReadTimeout: time.Second, WriteTimeout: time.Minute}
 	common := []entity.Operation[room]{g.say, g.whisper, g.move, g.write, g.said}
-	gateway.Socket(s.API, "/{id}/chat", s.rooms, common)
-	gateway.Socket(s.API, "/{id}/board", s.rooms, append(common, g.board))
+	gateway.Socket(s.API, "/{id}/chat", s.rooms, common, gateway.OnError(errBanned, 403))
+	gateway.Socket(s.API, "/{id}/board", s.rooms, append(common, g.board), gateway.OnError(errBanned, 403))
 	gateway.Socket(s.API, "/{id}/seat", s.rooms, append(common, g.seat))
 	gateway.Socket(s.API, "/{id}/text", s.rooms, append(common, g.text))
 	gateway.Post(s.API, "/{id}/move", s.rooms, g.move)
@@ -128,7 +133,7 @@ func onCluster(t *testing.T, nodes int, o setup, test func(*testing.T, *cluster)
 			o.store = store.NewMemory()
 		}
 		configure := func(i int, c *troupe.Config) {
-			c.Store = o.store
+			c.Store, o.started = o.store, i
 			if i >= o.firstHost {
 				c.Roles = []string{"host"}
 			}

@@ -168,3 +168,39 @@ func TestAnInvalidSocketRoutePanics(t *testing.T) {
 		}
 	})
 }
+
+func TestViolationsOfTheProtocolGetTheirCloseCodes(t *testing.T) {
+	onNode(t, setup{}, func(_ *testing.T, s *server) {
+		const mask = "\x00\x00\x00\x00"
+		for frame, want := range map[string]string{
+			"\x81\x02{}":                           "closed 1002", // unmasked
+			"\x01\x81" + mask + "{\x80\x01}":       "closed 1002", // likewise, in its second fragment
+			"\xc1\x82" + mask + "{}":               "closed 1002",
+			"\x88\x84" + mask + "\x03\xe8\xff\xfe": "closed 1007",
+			"\x88\x84" + mask + "\x03\xe8é":        "closed 1000",
+		} {
+			c := s.join("/a/chat")
+			must(c.pipe.Write([]byte(frame)))
+			c.want(want)
+		}
+	})
+}
+
+func TestNullIsNoArgumentAndARepeatNeedsAStoredKey(t *testing.T) {
+	for g, repeated := range map[*game]string{inMemory: "not-repeatable", stored: `"result":1`} {
+		onNode(t, setup{game: g}, func(_ *testing.T, s *server) {
+			c := s.join("/a/board", boardAt(0))
+			for frame, want := range map[string]string{
+				`{"id":1,"call":"board","arg": null }`:                      `"result":0`,
+				`{"id":1,"call":"say","arg":null}`:                          `"status":400`,
+				`{"id":1,"call":"board","repeat":true}`:                     `"result":0`,
+				`{"id":1,"call":"board","repeat":"yes"}`:                    "true or false",
+				`{"id":1,"call":"write","arg":"x","repeat":true}`:           "not-repeatable",
+				`{"id":1,"call":"write","arg":"x","key":"k","repeat":true}`: repeated,
+			} {
+				c.send(frame)
+				c.want(want)
+			}
+		})
+	}
+}

@@ -58,7 +58,7 @@ func TestColyseus766ABannedPlayerLearnsWhy(t *testing.T) {
 	onNode(t, setup{}, func(t *testing.T, s *server) {
 		bob := s.join("/a/seat?as=bob", "bob")
 		must(inMemory.ban(t.Context(), s.rooms, "a", "bob"))
-		bob.want("refused", "closed 4422")
+		bob.want("notice 0", "notice 1", "notice 2", "refused", "closed 4422")
 		s.connect("/a/seat?as=bob").want("refused", "closed 4422")
 		s.wantLists("bob", "")
 	})

@@ -4,6 +4,7 @@ package sockets
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -65,6 +66,7 @@ type game struct {
 	move                     entity.Op[room, step, int]
 	state                    entity.ViewOp[room, entity.None, room]
 	board, seat, text        entity.Operation[room]
+	admits                   bool // it has OnConnect
 }
 
 var (
@@ -79,6 +81,8 @@ func declare(rooms *entity.Type[room]) *game {
 		switch text {
 		case "fail":
 			return 0, errRefused
+		case "crash":
+			panic("on purpose")
 		case "slow":
 			time.Sleep(8 * time.Second)
 		case "delete":
@@ -89,16 +93,22 @@ func declare(rooms *entity.Type[room]) *game {
 		return r.X, nil
 	})
 	g.whisper = entity.Method(rooms, "whisper", func(_ *room, c entity.Ctx, to string) (int, error) {
-		g.said(c, line{"psst"}, to)
+		g.said.To(c, line{"psst"}, slices.Collect(strings.FieldsSeq(to))...)
 		return 0, nil
 	})
 	g.write = entity.Method(rooms, "write", func(r *room, _ entity.Ctx, text string) (int, error) {
 		r.Text = text
 		return len(text), nil
 	})
-	g.ban = entity.Method(rooms, "ban", func(r *room, _ entity.Ctx, name string) (int, error) {
+	g.ban = entity.Method(rooms, "ban", func(r *room, c entity.Ctx, name string) (int, error) {
+		for i := range 3 {
+			g.said.To(c, line{fmt.Sprint("notice ", i)}, name)
+		}
+		if g.admits {
+			c.DisconnectCaller(name, errBanned)
+		}
 		r.Banned = name
-		return 0, nil
+		return r.X, nil
 	})
 	g.move = entity.Method(rooms, "move", func(r *room, c entity.Ctx, s step) (int, error) {
 		p, known := entity.Caller[player](c)
@@ -126,6 +136,9 @@ func declare(rooms *entity.Type[room]) *game {
 func notePlayers(r *room, _ entity.Ctx, present []player) error {
 	var names []string
 	for _, p := range present {
+		if p.Name == "poison" {
+			return errRefused
+		}
 		names = append(names, strings.Fields(p.Name)...)
 	}
 	if list := strings.Join(names, " "); list != r.Players {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import createClient from "openapi-fetch";
 import type { components, paths } from "./api.js";
+import { connect } from "./troupe.mjs";
 
 type Schemas = components["schemas"];
 
@@ -51,3 +52,17 @@ assert.equal((await api.POST("/reports/{id}", { params: run("forced"), body: slo
 assert.ok(!(await api.POST("/reports/{id}/start", { params: run("cancelled"), body: slow })).error);
 assert.ok(!(await api.POST("/reports/{id}/cancel", { params: run("cancelled") })).error);
 assert.equal((await api.POST("/reports/{id}", { params: run("cancelled"), body: slow })).error?.code, "run-cancelled");
+
+class Authorized extends WebSocket {
+  constructor(url: string | URL) {
+    super(url, { headers: { Authorization: "Bearer token-of-ann" } } as never); // an extension of Node.js
+  }
+}
+const socket = connect<Schemas["ChatSocket"]>(`${baseUrl}/tenants/t/chats/socket/live`, { WebSocket: Authorized });
+const live: Schemas["Chat"] = await socket.call("say", message);
+assert.deepEqual(live, { author: "ann", count: 1, last: message });
+// @ts-expect-error: the route has no such method
+await assert.rejects(socket.call("shout", message), { status: 404 });
+// @ts-expect-error: the argument has required fields
+await assert.rejects(socket.call("say"), { status: 400 });
+socket.close();

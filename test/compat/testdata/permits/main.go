@@ -23,6 +23,7 @@ import (
 var (
 	database = flag.String("store", "", "an SQLite file")
 	effects  = flag.String("effects", "", "the file of attempts")
+	rooms    = flag.Bool("rooms", false, "instead of limits, serve sockets")
 
 	few  = entity.NewLimit("few", entity.Total(3))
 	slow = entity.NewLimit("slow", entity.Rate(10, time.Second))
@@ -76,9 +77,12 @@ func main() {
 	defer cancel()
 	db := must(sqlite.Open(ctx, sqlite.Config{Path: *database}))
 	node := must(troupe.Start(ctx, troupe.Config{Name: "permits", Store: db}))
-	if *owners != "" {
+	switch {
+	case *rooms:
+		serveRooms(node)
+	case *owners != "":
 		serveOwners(ctx, node)
-	} else {
+	default:
 		serveLimits(ctx, node)
 	}
 	check(node.Leave(ctx))

@@ -1,0 +1,35 @@
+package sockets
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/internal/testing/tier"
+)
+
+func TestTheModuleInNode(t *testing.T) {
+	node := tier.Program(t, "node")
+	sandbox := entity.NewSandbox()
+	defer sandbox.Close()
+	api := gateway.Authenticated(func(r *http.Request, _ gateway.Call) (player, error) {
+		return player{Name: strings.TrimLeft(strings.TrimPrefix(r.Header.Get("Sec-WebSocket-Protocol"), "bearer"), ", ")}, nil
+	})
+	for path, g := range map[string]*game{"/stored/{id}": guardedStored, "/memory/{id}": guardedInMemory} {
+		gateway.Socket(api, path, must(g.In(sandbox)), []entity.Operation[room]{g.say, g.ban, g.board, g.said})
+	}
+	server := httptest.NewServer(api)
+	defer server.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, node, "--experimental-websocket", "testdata/module_test.mjs", server.URL).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
