@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"embed"
 	"net/http"
 	"slices"
 	"time"
@@ -34,7 +35,7 @@ func (r *Room) Say(c entity.Ctx, text string) (entity.None, error) {
 		return entity.None{}, entity.Error("the text is too long")
 	}
 	from, _ := entity.Caller[Player](c)
-	line := Line{c.Seq(), from, text}
+	line := Line{c.Seq() + 1, from, text}
 	r.Lines = append(r.Lines[max(len(r.Lines)-99, 0):], line)
 	Said(c, line)
 	return entity.None{}, nil
@@ -44,22 +45,27 @@ func (r *Room) History(after int64) ([]Line, error) {
 	return slices.DeleteFunc(slices.Clone(r.Lines), func(l Line) bool { return l.Seq <= after }), nil
 }
 
-func (r *Room) Seats(me Player, _ entity.None) ([]Player, error) {
-	if len(r.Seated) == 4 && !slices.Contains(r.Seated, me) {
-		return nil, entity.Error("the room is full")
+func (r *Room) Seats(entity.None) ([]Player, error) { return r.Seated, nil }
+
+func (r *Room) Connect(c entity.Ctx, p Player) error {
+	switch {
+	case p == "":
+		return entity.ErrNoCaller
+	case slices.Contains(r.Seated, p):
+		c.DisconnectCaller(string(p), entity.Error("you have joined from another page"))
+	case len(r.Seated) == 4:
+		return entity.Error("the room is full")
+	default:
+		r.Seated = append(r.Seated, p)
 	}
-	return r.Seated, nil
+	r.Present = append(r.Present, p) // so that Presence notices one who leaves at once
+	return nil
 }
 
 func (r *Room) Presence(c entity.Ctx, present []Player) error {
 	for _, p := range r.Present {
 		if !slices.Contains(present, p) {
 			Unseat.After(c, string(p), 10*time.Second, p)
-		}
-	}
-	for _, p := range present {
-		if len(r.Seated) < 4 && !slices.Contains(r.Seated, p) {
-			r.Seated = append(r.Seated, p)
 		}
 	}
 	r.Present = present
@@ -74,29 +80,32 @@ func (r *Room) Unseat(_ entity.Ctx, p Player) (entity.None, error) {
 }
 
 func (r *Room) Activate(c entity.Ctx) (cleanup func(), err error) {
-	for _, p := range r.Seated { // timers do not move
+	for _, p := range r.Seated { // timers are not stored
 		Unseat.After(c, string(p), 10*time.Second, p)
 	}
 	return nil, nil
 }
 
 var (
-	Rooms   = entity.InMemory[Room]("room", entity.KeepOnMove())
+	Rooms   = entity.Stored[Room]("room")
 	Said    = entity.Push[Line](Rooms, "said")
 	Say     = entity.Method(Rooms, "say", (*Room).Say)
 	Unseat  = entity.Method(Rooms, "unseat", (*Room).Unseat)
 	History = entity.View(Rooms, "history", (*Room).History)
-	Seats   = entity.CallerView(Rooms, "seats", (*Room).Seats)
+	Seats   = entity.View(Rooms, "seats", (*Room).Seats)
 )
 
+//go:embed page
+var page embed.FS
+
 func init() {
+	entity.OnConnect(Rooms, (*Room).Connect)
 	entity.OnPresence(Rooms, (*Room).Presence)
 	entity.OnActivate(Rooms, (*Room).Activate)
 }
 
 func main() {
 	app.Main(app.Service{Name: "lobby", Start: func(_ context.Context, n *app.Node) (http.Handler, error) {
-		n.Sharding.FastFailover = true
 		rooms, err := Rooms.Join(n.Node, n.Sharding)
 		if err != nil {
 			return nil, err
@@ -105,6 +114,10 @@ func main() {
 			return Player(r.URL.Query().Get("name")), nil // a real service checks a cookie or a token
 		})
 		gateway.Socket(api, "/rooms/{id}/live", rooms, []entity.Operation[Room]{Say, History, Seats, Said})
-		return api, nil
+		mux := http.NewServeMux()
+		mux.Handle("/", api)
+		mux.Handle("/page/", http.FileServerFS(page))
+		mux.Handle("/{$}", http.RedirectHandler("/page/", http.StatusFound))
+		return mux, nil
 	}})
 }

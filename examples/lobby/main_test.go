@@ -44,7 +44,9 @@ func TestRecipes(t *testing.T) {
 		bobLeaves()
 		carlLeaves()
 		time.Sleep(9 * time.Second)
-		expect(seats(), "[]the room is full")
+		for _, err := range Said.Listen(as("eve"), rooms, "a") {
+			expect(err, "the room is full")
+		}
 		connect("bob")
 		time.Sleep(2 * time.Second)
 		expect(seats(), "[ann bob dan] <nil>")
@@ -58,5 +60,9 @@ func TestRecipes(t *testing.T) {
 		missed, err := History(as("ann"), rooms, "a", heard.Value.Seq)
 		expect(fmt.Sprint(len(missed), err), "1 <nil>")
 		expect(heard.Value.Text+" "+missed[0].Text, "one two")
+
+		_, err = Say(as("bob"), rooms, "new", "its first change")
+		expect(err, "<nil>")
+		expect(fmt.Sprint(History(as("ann"), rooms, "new", 0)), "[{1 bob its first change}] <nil>")
 	})
 }

@@ -78,7 +78,7 @@ func byArea() []step {
 
 var processes = on(rotated, []step{
 	{name: "faults-payments", cost: 110 * sec, groups: "faults", packages: "./examples/account ./examples/shop", run: "UnderFaults$", args: "-parallel 4"},
-	{name: "faults-live", cost: 120 * sec, groups: "faults", packages: "./examples/agent ./examples/dadbot ./examples/fleet", run: "UnderFaults$", args: "-parallel 4"},
+	{name: "faults-live", cost: 150 * sec, groups: "faults", packages: "./examples/agent ./examples/dadbot ./examples/fleet ./examples/lobby", run: "UnderFaults$", args: "-parallel 4"},
 	{name: "faults-import", cost: 120 * sec, groups: "faults,postgres,long", packages: "./cmd/troupe", run: "UnderFaults$"},
 	{name: "faults-operators", cost: 60 * sec, groups: "faults", packages: "./examples/account ./examples/internal/faulttest", run: "^Test(NodeOnARestoredDump|ABadRelease)", args: "-p 1"},
 	{name: "upgrade-account", cost: 70 * sec, runner: installed, tag: acceptance, packages: "./examples/account", run: "^TestAcceptance", args: "-parallel 4"},

@@ -1,14 +1,14 @@
 // Shows the site that ?site= names.
+import { connect } from "/troupe.mjs";
 
 /**
  * @typedef {{version: number, online: boolean, desired: {mode: string}, reported: {mode: string, watts: number}}} Twin
  * @typedef {{devices: number, online: number, watts: number}} Summary
  * @typedef {{title?: string, detail?: string}} Problem
- * @typedef {{reset: true} | {view: string, value: Summary} | {push: string, value: {name: string, twin: Twin}}
- *   | {result: Record<string, Twin> | null} | {problem: Problem}} Frame
+ * @typedef {{calls: {devices: {arg: {}, result: Record<string, Twin> | null}}, views: {totals: Summary},
+ *   pushes: {changed: {name: string, twin: Twin}}}} SiteSocket
  */
 
-const silenceMillis = 30_000; // a healthy node sends a frame at least every 15 s
 const site = new URLSearchParams(location.search).get("site") ?? "site-0";
 const path = `/sites/${encodeURIComponent(site)}`;
 
@@ -52,45 +52,21 @@ function merge(devices) {
   byId("devices", HTMLElement).replaceChildren(...sorted.map(row));
 }
 
-/** @param {WebSocket} socket @param {Frame} frame */
-function handle(socket, frame) {
-  if ("reset" in frame) {
-    twins.clear();
-    socket.send(JSON.stringify({ id: 1, call: "devices" }));
-  } else if ("result" in frame) {
-    merge(Object.entries(frame.result ?? {}));
-    show("status", "live");
-    show("error", "");
-  } else if ("push" in frame && frame.push === "changed") {
-    merge([[frame.value.name, frame.value.twin]]);
-  } else if ("view" in frame && frame.view === "totals") {
-    show("totals", `${frame.value.online} of ${frame.value.devices} online, ${frame.value.watts} W`);
-  } else if ("problem" in frame) {
-    showProblem(frame.problem);
-    if ("id" in frame) socket.close(); // the next socket asks for the list again
-  }
-}
+/** @type {import("/troupe.mjs").Socket<SiteSocket>} */
+const socket = connect(`${path}/live`, { timeout: Infinity });
+socket.onPush("changed", ({ name, twin }) => merge([[name, twin]]));
+socket.onView("totals", (sum) => show("totals", `${sum.online} of ${sum.devices} online, ${sum.watts} W`));
+socket.onReset(() => reload().catch((/** @type {Error} */ error) => show("error", error.message)));
+socket.onStatus((status, cause) => {
+  show("status", status === "closed" ? "refused" : "connecting");
+  if (cause?.status) show("error", cause.message);
+});
 
-/** @param {number} failures how many sockets in a row have not worked */
-function connect(failures) {
-  const socket = new WebSocket(`${path}/live`);
-  let silence = setTimeout(end, silenceMillis);
-  function end(refused = false) {
-    clearTimeout(silence);
-    socket.onclose = null;
-    socket.close();
-    show("status", refused ? "refused" : "connecting");
-    if (!refused) setTimeout(connect, Math.random() * Math.min(5000, 1000 * 2 ** failures), failures + 1);
-  }
-  socket.onclose = ({ code }) => end(code >= 4400 && code <= 4499);
-  socket.onmessage = (/** @type {MessageEvent<string>} */ event) => {
-    clearTimeout(silence);
-    silence = setTimeout(end, silenceMillis);
-    /** @type {Frame} */
-    const frame = JSON.parse(event.data);
-    if ("result" in frame) failures = 0;
-    handle(socket, frame);
-  };
+async function reload() {
+  twins.clear();
+  merge(Object.entries((await socket.call("devices")) ?? {}));
+  show("status", "live");
+  show("error", "");
 }
 
 async function sendCommand() {
@@ -109,4 +85,3 @@ byId("command", HTMLFormElement).onsubmit = (event) => {
   sendCommand().catch(() => show("error", "The command may not have arrived. Send it again."));
 };
 show("site", site);
-connect(0);

@@ -1,0 +1,150 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/troupe-go/troupe/examples/internal/faulttest"
+	"github.com/troupe-go/troupe/internal/testing/pgtest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
+	_ "github.com/troupe-go/troupe/store/postgres"
+)
+
+func TestMain(m *testing.M) {
+	if os.Getenv(faulttest.NodeVariable) == "" {
+		os.Exit(m.Run())
+	}
+	go func() { // ends with the test, however that ends
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		os.Exit(1)
+	}()
+	main()
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func openBrowser(t *testing.T) context.Context {
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(tier.Chromium(t)),
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"), chromedp.Flag("disable-component-update", true),
+		chromedp.Flag("no-proxy-server", true), chromedp.Flag("no-sandbox", os.Geteuid() == 0), chromedp.WSURLReadTimeout(2*time.Minute))
+	allocator, release := chromedp.NewExecAllocator(t.Context(), options...)
+	t.Cleanup(release)
+	browser, closeBrowser := chromedp.NewContext(allocator)
+	t.Cleanup(closeBrowser)
+	must(t, chromedp.Do(browser, chromedp.Navigate("about:blank")))
+	return browser
+}
+
+type tab struct {
+	t       *testing.T
+	ctx     context.Context
+	cluster *faulttest.Cluster
+}
+
+// run runs statements, which may call $(selector), and returns the value of the last one.
+func (b tab) run(script string) (string, error) {
+	return chromedp.Run(b.ctx, chromedp.Evaluate[string]("{ const $ = s => document.querySelector(s);"+script+"}"))
+}
+
+func (b tab) evaluate(script string) string {
+	b.t.Helper()
+	text, err := b.run(script)
+	must(b.t, err)
+	return text
+}
+
+func (b tab) await(script, want string) {
+	b.t.Helper()
+	b.cluster.Eventually(func() error {
+		got, err := b.run(script)
+		if err == nil && got != want {
+			err = fmt.Errorf("%s: got %q, want %q", script, got, want)
+		}
+		return err
+	})
+}
+
+// chatter types a line every 50 ms, with up to four under way. It stays within 40
+// lines of the other page, because a room keeps 100.
+const chatter = `
+	window.typed = []; window.repeats = 0;
+	const me = new URLSearchParams(location.search).get("name"), send = WebSocket.prototype.send;
+	WebSocket.prototype.send = function (frame) { repeats += frame.includes('"repeat"'); send.call(window.socket = this, frame); };
+	window.typing = setInterval(() => {
+		const lines = [...$("#lines").children], mine = lines.filter(l => l.textContent.startsWith(me)).length;
+		if (typed.length - mine > 3 || 2 * mine - lines.length > 40) return;
+		$("#text").value = "<b>" + typed.length;
+		typed.push(me + ": " + $("#text").value);
+		$("#say").requestSubmit();
+	}, 50); ""`
+
+func TestTwoPagesShowEachLineOnceUnderFaults(t *testing.T) {
+	tier.Need(t, tier.Faults)
+	browser := openBrowser(t)
+	cluster := faulttest.Start(t, os.Args[0], faulttest.Setup{Store: pgtest.New(t).URL(), Placement: "coordinator"})
+	cluster.Probes = []string{"/openapi.json"}
+	cluster.Recovered("the start")
+	const status, lines = `$("#status").textContent`, `[...$("#lines").children].map(l => l.textContent)`
+	join := func(node int, name string) tab {
+		ctx, closeTab := chromedp.NewContext(browser)
+		t.Cleanup(closeTab)
+		address, _ := cluster.Addresses(node)
+		must(t, chromedp.Do(ctx, chromedp.Navigate("http://"+address)))
+		b := tab{t, ctx, cluster}
+		b.evaluate(fmt.Sprintf(`$("#login input").value = %q; $("#login button").click(); ""`, name))
+		b.await(status, "You are "+name)
+		return b
+	}
+	ann, bob := join(0, "ann"), join(1, "bob")
+	pages := []tab{ann, bob}
+	for _, b := range pages {
+		b.evaluate(chatter)
+	}
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		for node := range 3 {
+			if signal == syscall.SIGKILL && node < len(pages) { // this page loses the answers of calls that are stored
+				pages[node].await(`if (window.socket) socket.onmessage = null; String(typed.length - `+lines+`.filter(l => typed.includes(l)).length)`, "4")
+			}
+			cluster.Restart(signal, node)
+			for _, b := range pages {
+				b.await("String(typed.length > 10 + "+b.evaluate("String(typed.length)")+")", "true")
+			}
+		}
+	}
+	var typed []string
+	for _, b := range pages {
+		typed = append(typed, strings.Split(b.evaluate(`clearInterval(typing); typed.join()`), ",")...)
+	}
+	slices.Sort(typed)
+	for _, b := range pages {
+		b.await(lines+".sort().join()", strings.Join(typed, ","))
+		b.await(`$("#error").textContent + (repeats >= 4)`, "true")
+	}
+	bob.await(lines+".join()", ann.evaluate(lines+".join()"))
+	t.Logf("%d lines", len(typed))
+
+	again := join(2, "ann")
+	ann.await(status, "Closed: you have joined from another page")
+	time.Sleep(2 * time.Second) // the first page must not return
+	again.await(status, "You are ann")
+	image, err := chromedp.Run(again.ctx, chromedp.FullScreenshot(100))
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(t.ArtifactDir(), "page.png"), image, 0o600))
+}
