@@ -30,7 +30,7 @@ type Message struct {
 	HTTP    bool         `cbor:",omitempty"` // a gateway has stored it, or has sent it with a quoted key
 	Caller  []byte       `cbor:",omitempty"` // encoded; see [Caller]
 	Empties []byte       `cbor:",omitempty"` // the empty lists and maps that omitempty has left out of Arg
-	Socket  string       `cbor:",omitempty"` // the [ConnectionID] that has made the call
+	Socket  ConnectionID `cbor:",omitempty"` // that has made the call
 	timer   *sourceTimer `cbor:"-"`          // set only for a transaction, and with KeepTimers
 	reply   actor.Reply[[]byte]
 }
