@@ -42,7 +42,7 @@ func declareAdmission(t *definition, caller erased.Type, hasFunction bool, f fun
 type ConnectionID string
 
 // Connection returns the socket that has called this method, or the connection that [OnConnect] decides on. Otherwise it is empty.
-func (c Ctx) Connection() ConnectionID { return ConnectionID(c.call.message.Socket) }
+func (c Ctx) Connection() ConnectionID { return c.call.message.Socket }
 
 // Connections returns the entity's admitted connections, oldest first. In the function of [OnPresence], they
 // correspond to its list.
@@ -134,12 +134,12 @@ func callAdmitted(l *liveEntity, c *call) error {
 // isUnlisted reports whether a socket's call must not run. Ask it after deduplication: the sender repeats a refused
 // call as a new one, which would apply a redelivered call twice.
 func isUnlisted(h *host, c *call) bool {
-	return c.message.Socket != "" && !h.live.tables.IsListed(c.actor.Name(), c.message.Socket)
+	return c.message.Socket != "" && !h.live.tables.IsListed(c.actor.Name(), string(c.message.Socket))
 }
 
 // callFrom makes a socket's call, and repeats it until the entity lists the socket.
 func callFrom(ctx context.Context, from *live.Conn, to *client, id string, m Message) ([]byte, error) {
-	m.Socket = from.Key()
+	m.Socket = ConnectionID(from.Key())
 	if to.of.admit != nil {
 		m.Method = admittedPrefix + m.Method
 	}

@@ -88,8 +88,6 @@ func (c Ctx) Sync() error {
 // AfterCommit runs f once the method has succeeded and its changes are durable, before the reply.
 // A crash may skip f, and a duplicate call does not repeat it. Later methods may be running, so f
 // must not use the state or wait for this entity.
-//
-//go:noinline
 func (c Ctx) AfterCommit(f func(context.Context)) {
 	c.call.afterCommit(func(ctx context.Context) {
 		ctx = context.WithValue(ctx, work.ComponentsKey{}, c.call.site.component)
@@ -98,8 +96,6 @@ func (c Ctx) AfterCommit(f func(context.Context)) {
 }
 
 // Cancel stops the named timer if the method succeeds.
-//
-//go:noinline
 func (c Ctx) Cancel(timer string) {
 	c.call.onSuccess = append(c.call.onSuccess, func() {
 		c.call.actor.Cancel(timer)
@@ -110,8 +106,6 @@ func (c Ctx) Cancel(timer string) {
 
 // CancelReminder deletes the named reminder if the method succeeds. It then does not run, even if
 // it is already due.
-//
-//go:noinline
 func (c Ctx) CancelReminder(name string) {
 	c.call.remind(func(tx transaction) error {
 		tx.CancelReminder(name)

@@ -34,7 +34,7 @@ func (l *liveEntity) present(c *call) error {
 		tables.Fail(id, encodeReason(ErrNotFound))
 	case run.Admission:
 		c.deadline = time.Now().Add(admitWithin)
-		c.message.Method, c.message.Caller, c.message.Socket = admitMethod, run.Callers[0], run.Keys()[0]
+		c.message.Method, c.message.Caller, c.message.Socket = admitMethod, run.Callers[0], ConnectionID(run.Keys()[0])
 		return l.perform(c, run, "admission function panicked", t.admit)
 	case t.present == nil || l.durable.isAbsent():
 		run.Commit()

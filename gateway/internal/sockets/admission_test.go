@@ -29,7 +29,8 @@ func guarded(rooms *entity.Type[room]) *game {
 	g.admits = true
 	entity.OnConnect(rooms, func(r *room, c entity.Ctx, p player) error {
 		admissions.Add(1)
-		switch seated := strings.Fields(r.Players); p.Name {
+		seated := strings.Fields(r.Players)
+		switch p.Name {
 		case "":
 		case r.Banned:
 			return errBanned
