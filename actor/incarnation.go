@@ -71,8 +71,8 @@ func (in *incarnation) value(key any) any {
 	if key == (cellKey{}) {
 		return in.core.impl
 	}
-	if key == (extension.NextKey{}) {
-		return in.core.impl.(interface{ peek() any }).peek()
+	if accepts, ok := key.(extension.QueuedKey); ok || key == (extension.NextKey{}) {
+		return in.core.impl.(interface{ peek(extension.QueuedKey) any }).peek(accepts)
 	}
 	s := in.waited()
 	if values := s.values.Load(); values != nil {

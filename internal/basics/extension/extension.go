@@ -33,6 +33,13 @@ type ExactEvent interface{ EqualsDecodedForm() }
 // NextKey is a key of an actor's context. The value, which only the actor may ask for, is a [Next] or nil.
 type NextKey struct{}
 
+// A QueuedKey is [NextKey] for the first queued message that it accepts.
+type QueuedKey func(message any) bool
+
+// A Deleter is an event-sourced state with a method that also ends what the entity has begun elsewhere. An erasure runs
+// that method, if need be on the events that are still readable, and deletes the entity even if it fails.
+type Deleter interface{ DeletedBy() (method string) }
+
 // Next is the message that an actor will handle next, with its receipt.
 type Next struct{ Message, Receipt any }
 
