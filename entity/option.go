@@ -20,6 +20,7 @@ type settings struct {
 	*persist.Options
 	backlog, attempts int
 	expire            *time.Duration // nil without Expire
+	keepDead          *time.Duration // nil without KeepDeadLetters
 	retry             work.Policy    // of a task
 	parallel          int            // of a task
 	keepOnMove        bool

@@ -12,6 +12,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -171,7 +173,7 @@ func (s *Sandbox) DeadLetters() (all []DeadLetter) {
 		}
 		for _, dead := range page {
 			m, _ := protocol.Decode(dead.Data, nil) // without a method, the letter still shows its error
-			all, after = append(all, DeadLetter{dead.Type + "/" + printable.ID(dead.Entity), m.MessageName(), dead.Attempts, dead.Error}), dead.ID
+			all, after = append(all, DeadLetter{dead.Type + "/" + printable.ID(dead.Entity), m.MessageName(), dead.Attempts, inbox.LastError(&dead)}), dead.ID
 		}
 	}
 	s.mu.Lock()
