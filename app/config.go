@@ -202,12 +202,16 @@ func (s *settings) management(o *manage.Options) {
 	}
 	o.RequireToken = s.boolean("manage-require-token", s.RequireToken)
 	o.AllowCalls = s.boolean("manage-allow-calls", s.AllowCalls)
+	o.AllowRepairs = s.boolean("manage-allow-repairs", s.AllowRepairs)
 	const needsToken = "it needs -manage-token-file or TROUPE_MANAGE_TOKEN"
 	if o.RequireToken && s.Token+s.TokenFile == "" {
 		s.reject("manage-require-token", needsToken)
 	}
 	if o.AllowCalls && s.Token+s.TokenFile == "" {
 		s.reject("manage-allow-calls", needsToken)
+	}
+	if o.AllowRepairs && s.Token+s.TokenFile == "" {
+		s.reject("manage-allow-repairs", needsToken)
 	}
 	if s.RequireToken == "" {
 		o.RequireToken = !loopback(s.Manage)

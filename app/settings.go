@@ -45,6 +45,7 @@ type settings struct {
 	Token            string `env:"MANAGE_TOKEN"`
 	TokenFile        string `env:"MANAGE_TOKEN_FILE"`
 	RequireToken     toggle `env:"MANAGE_REQUIRE_TOKEN"`
+	AllowRepairs     toggle `env:"MANAGE_ALLOW_REPAIRS"`
 	AllowCalls       toggle `env:"MANAGE_ALLOW_CALLS"`
 	Log              string `env:"LOG"`
 	LogFormat        string `env:"LOG_FORMAT"`
@@ -138,6 +139,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.TokenFile, "manage-token-file", "", "`file` with the management token, without which the API is read-only (or set TROUPE_MANAGE_TOKEN)")
 	f.Var(&v.RequireToken, "manage-require-token", "require the token for everything except health and metrics (default: if -manage is beyond loopback)")
 	f.Var(&v.AllowCalls, "manage-allow-calls", "let holders of the token call entities' methods with troupe call")
+	f.Var(&v.AllowRepairs, "manage-allow-repairs", "let holders of the token change and erase entities with troupe state")
 	f.StringVar(&v.Log, "log", "info", "`level` of the log: debug, info, warn or error")
 	f.StringVar(&v.LogFormat, "log-format", "text", "text or json")
 	f.VisitAll(func(standard *flag.Flag) {

@@ -76,6 +76,7 @@ type client struct {
 	checkSize   func(bytes int) error // nil in a Sandbox
 	feed        *persist.Feed
 	journal     journal // nil in memory
+	repairs     any     // a *repairer, hidden like the journal; nil in memory
 	indexes     any     // an *index.Host, hidden like the journal; nil in memory
 	locate      func(id string) (troupe.ID, error)
 	watches     *watches

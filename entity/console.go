@@ -43,8 +43,9 @@ func (c *client) registerConsole(to components) {
 	for alias, name := range t.aliases {
 		methods[alias] = methods[name]
 	}
+	repairs, _ := c.repairs.(console.Repairer)
 	console.Register(to, t.name, &console.Type{
-		Durable: t.durable, Codec: codecName(t.settings.Codec), Methods: methods,
+		Durable: t.durable, Codec: codecName(t.settings.Codec), Methods: methods, Repairer: repairs,
 		Call: func(ctx context.Context, id, method string, arg []byte) ([]byte, error) {
 			return c.call(ctx, t, id, Message{Method: method, Arg: arg})
 		},

@@ -148,9 +148,11 @@ func (x *expiry) due(c *call, seq int64) error {
 	return nil
 }
 
-// checkRetention validates the options Changes, Expire and Purge. persist.Open checks the store.
+// checkRetention validates the options Changes, Expire, KeepDeadLetters and Purge. persist.Open checks the store.
 func (s settings) checkRetention(durable bool, db store.Store) error {
 	switch _, hasInbox := db.(store.Inbox); {
+	case s.keepDead != nil && (!durable || !hasInbox || *s.keepDead <= 0):
+		return errors.New("the option KeepDeadLetters needs a positive time, a durable type and a store with an inbox")
 	case !s.Changes && !s.Purge:
 	case !durable:
 		return fmt.Errorf("options Changes, Expire and Purge: %w", ErrNotDurable)

@@ -171,11 +171,13 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 		if h.of.hasTransactions {
 			c.order = inbox.NewSendOrder(n.Store().(store.Inbox), store.Ring{Cluster: n.Name(), Type: h.name}, h.warnings)
 		}
+		inbox.Of(n).KeepDeadLetters(h.name, h.of.settings.keepDead)
 	}
 	c.locate = entities.Locate
 	if h.of.durable {
 		c.journal, c.feed = h.journal, (*persist.Feed)(h.journal.Feed())
 		c.indexes = h.indexes
+		c.repairs = &repairer{h.journal, c, inbox.Of(n)}
 		h.indexes.Start(h.component, c.region, rewriterOf(c))
 	}
 	c.watches, c.connections = newWatches(n, h.of, c.ref, c.region, max(h.waiters.wait, longestWait)), h.live
@@ -198,11 +200,17 @@ func (h *host) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
 	if hint.New {
 		return e.handleFirst, err
 	}
+	if engine.IsDamage(err) && awaitsRepair(e, a) {
+		return (&standIn{of: e, cause: err}).handle, e.entity.StandIn()
+	}
 	if first.Method == indexMethod && !h.remembers && !h.live.tables.Has(a.Name()) {
 		return wokenByBuild(e), err
 	}
 	if err != nil || !h.needsLive(a) {
 		return e.handle, err
+	}
+	if h.of.activate != nil && queuedRepair(a) {
+		return startDespiteActivation(e, a)
 	}
 	return startLive(h, a, e, nil)
 }

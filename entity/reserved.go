@@ -24,6 +24,7 @@ const (
 	presenceMethod = "troupe.presence:"    // no argument
 	lockMethod     = "troupe.lock:"        // no argument; a transaction waits for the entity
 	indexMethod    = "troupe.index:"       // the name of an index that is being built
+	repairMethod   = "troupe.repair:"      // a repairRequest
 	moveMethod     = extension.MoveMessage // a move
 )
 
@@ -56,6 +57,7 @@ func init() { // the handlers refer to the table
 		{name: expirePrefix, isPrefix: true, from: fromInbox | fromTimer, durable: func(c *command) error { return c.handle(c.of.expire) }},
 		{name: lockMethod, from: fromMailbox, durable: func(*command) error { return nil }}, // locks are served before each message
 		{name: indexMethod, from: fromMailbox, durable: rewriteEntries},
+		{name: repairMethod, from: fromMailbox, durable: func(c *command) error { return runRepair(c, false) }},
 		{name: liveMethod, from: fromMailbox, live: (*liveEntity).serve},
 		{name: admitMethod, from: fromMailbox, live: (*liveEntity).serve},
 		{name: admittedPrefix, isPrefix: true, from: fromMailbox, live: callAdmitted},

@@ -19,6 +19,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/strictjson"
@@ -46,6 +47,7 @@ type callRoute struct {
 	node    *troupe.Node
 	allowed bool
 	streams chan struct{}
+	caller  func(context.Context, string) (context.Context, error) // may be nil
 }
 
 func (c callRoute) target() target {
@@ -71,6 +73,9 @@ func (c callRoute) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	call, err := c.parse(r)
+	if err == nil && r.URL.Query().Has("caller") {
+		r, err = c.withCaller(r)
+	}
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
 		refuse(http.StatusRequestEntityTooLarge, "the argument is larger than 1 MiB")
 		return
@@ -79,7 +84,7 @@ func (c callRoute) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.node.Log().Info("management call", slog.String("type", r.URL.Query().Get("type")), slog.String("entity", printable.ID(call.id)),
-		slog.String("method", call.method.Name), slog.String("from", r.RemoteAddr))
+		slog.String("method", call.method.Name), slog.String("from", r.RemoteAddr), slog.String("caller", printable.Text(r.URL.Query().Get("caller"))))
 	// The server's own timeouts would cut off a long call. A test's recorder has none.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	if !call.watch {
@@ -93,6 +98,21 @@ func (c callRoute) serve(w http.ResponseWriter, r *http.Request) {
 	default:
 		refuse(http.StatusServiceUnavailable, "too many streams are open: close one, or raise manage.Options.Streams")
 	}
+}
+
+func (c callRoute) withCaller(r *http.Request) (*http.Request, error) {
+	if c.caller == nil {
+		return nil, errors.New("this node takes no caller: the application looks one up with manage.Options.Caller")
+	}
+	name := r.URL.Query().Get("caller")
+	ctx, err := c.caller(r.Context(), name)
+	if err != nil {
+		return nil, fmt.Errorf("the caller %.80q: %w", name, err)
+	}
+	if ctx == nil || len(extension.CallerOf(ctx)) == 0 {
+		return nil, fmt.Errorf("the application has no caller %.80q", name)
+	}
+	return r.WithContext(ctx), nil
 }
 
 func (c callRoute) parse(r *http.Request) (call call, err error) {

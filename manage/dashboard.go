@@ -26,8 +26,6 @@ func routeDashboard(n node, g guard, route string) target {
 		return target{read: journalRoute{node, g}.serve}
 	case route == "/entities":
 		return target{read: entitiesRoute{node, g}.serve}
-	case route == "/entity":
-		return target{read: storedRoute{node, g}.serve}
 	case route == "/workflows", strings.HasPrefix(route, "/workflows/"):
 		return routeWorkflows(node, g, strings.TrimPrefix(strings.TrimPrefix(route, "/workflows"), "/"))
 	case route == "/ui":

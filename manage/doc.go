@@ -45,7 +45,11 @@
 //	GET    /entities?type=T            a page of stored IDs: &after=NEXT&limit=N
 //	GET    /journal?type=T&id=ID       a page of stored events as JSON: &after=SEQ&limit=N; "missing" counts pruned ones
 //	GET    /entity?type=T&id=ID        its state, recent events, reminders and pending messages
+//	GET    /entity/state?type=T&id=ID  {"seq":N,"state":...}; &seq=N for an earlier one
+//	PUT    /entity/state?type=T&id=ID  with Options.AllowRepairs: replaces the state by that JSON; &key=K
+//	DELETE /entity?type=T&id=ID        with Options.AllowRepairs: erases it; &seq=N&key=K
 //	POST   /call?type=T&id=ID&method=M with Options.AllowCalls; a JSON body, &key=K, &timeout=D or &watch=true
+//	POST   /call/as?caller=NAME        the same, with Options.Caller
 //	PUT    /workflows/{name}/run?id=ID operation=Cancel, Retry, Wake, Delete, Terminate (reason=TEXT) or
 //	                                   Restart (from=STEP or fromBeginning=true, dryRun=true); see [RunRestart]
 //	                                   or RestartWithKeys (also newKeys=["STEP"])
@@ -57,7 +61,7 @@
 //	PUT    /indexes?type=T&name=N      builds an index again
 //	DELETE /indexes?type=T&name=N      deletes a part of an undeclared index
 //	DELETE /reminders?type=T&id=ID&name=N  cancels a reminder
-//	PUT    /projections/{name}         operation=Pause, Resume, Rebuild or Retire
+//	PUT    /projections/{name}         operation=Pause, Resume, Rebuild, Retire, or Skip with entity=ID and seq=N
 //	PUT    /limits?name=N              operation=Set, Reset, Pause or Resume; &key=K for one key
 //	PUT    /loglevel/slog              ?level=L
 //

@@ -22,6 +22,7 @@ func Handler(n *troupe.Node, o Options) (http.Handler, error) {
 		return nil, err
 	}
 	gathererOf(n)
+	undeclaredProjectionsOf(n)
 	undeclaredOf(n) // starts the search, also on a node without workflows
 	return h, nil
 }
@@ -52,6 +53,8 @@ type handler struct {
 	level   *slog.LevelVar
 	metrics http.Handler
 	calls   bool
+	caller  func(context.Context, string) (context.Context, error)
+	repairs bool
 	streams chan struct{} // one place for each stream of events that may be open
 }
 
@@ -63,7 +66,7 @@ func newHandler(n node, ts types, now func() time.Time, o Options) (*handler, er
 	g := newGuard(o.Token, n.Log(), now)
 	return &handler{
 		base: o.BasePath, node: n, types: ts, level: o.Level, metrics: o.Metrics, calls: o.AllowCalls,
-		guard: g, access: newAccess(g, o),
+		repairs: o.AllowRepairs, caller: o.Caller, guard: g, access: newAccess(g, o),
 		health:  newHealthChecks(n, ts, now, o),
 		streams: make(chan struct{}, o.Streams),
 	}, nil
@@ -131,9 +134,13 @@ func (h *handler) route(path string) target {
 		}
 	case "/replicated-data":
 		return routeReplicatedData(h.node)
-	case "/call":
+	case "/entity", "/entity/state":
 		if n, ok := h.node.(*troupe.Node); ok {
-			return callRoute{n, h.calls, h.streams}.target()
+			return repairRoutes{n, h.guard, h.repairs}.target(path)
+		}
+	case "/call", "/call/as": // release 0.5.0 would ignore the caller of the first
+		if n, ok := h.node.(*troupe.Node); ok {
+			return callRoute{n, h.calls, h.streams, h.caller}.target()
 		}
 	case "/indexes", "/indexes/entries":
 		if n, ok := h.node.(*troupe.Node); ok {

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -36,6 +37,12 @@ type Options struct {
 	// AllowCalls lets a client with the token call any declared method or view of this node's entity
 	// types, as "troupe call" does. It needs a Token.
 	AllowCalls bool
+	// Caller lets such a call name its caller. It looks up the name, and returns the result of
+	// entity.WithCaller for ctx. An error refuses the call. Nil: no call can have a caller.
+	Caller func(ctx context.Context, name string) (context.Context, error)
+	// AllowRepairs lets a client with the token replace the state of any entity, or erase it, as
+	// "troupe state" does. It needs a Token.
+	AllowRepairs bool
 	// Hosts are names, without a port, under which clients without the token reach this server's own
 	// port on the loopback interface. IP addresses, localhost and the machine's name need not be
 	// listed, nor does the name of a reverse proxy with another port. Other names get 421, as a
@@ -85,6 +92,9 @@ func (o Options) check() error {
 	}
 	if o.AllowCalls && o.Token == "" {
 		problem("AllowCalls needs a Token")
+	}
+	if o.AllowRepairs && o.Token == "" {
+		problem("AllowRepairs needs a Token")
 	}
 	for _, name := range o.Hosts {
 		if name == "" || strings.ContainsAny(name, ":/* ") {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"github.com/troupe-go/troupe"
@@ -14,7 +15,7 @@ import (
 type Projection struct {
 	Name       string  `json:"name"`
 	Type       string  `json:"type"`
-	Mode       string  `json:"mode"` // running, paused or retired
+	Mode       string  `json:"mode"` // running, paused, retired, or undeclared if no member has joined it
 	Workers    int     `json:"workers"`
 	Generation int64   `json:"generation"` // one more than the number of rebuilds
 	Resetting  bool    `json:"resetting"`
@@ -54,7 +55,7 @@ func routeProjections(n node, name string) target {
 
 func projectionWaits(n node) []troupe.Wait {
 	if node, ok := n.(*troupe.Node); ok {
-		return projection.Waits(node)
+		return undeclaredProjectionsOf(node).explain(projection.Waits(node))
 	}
 	return nil
 }
@@ -66,7 +67,7 @@ func (p projectionRoutes) read(w http.ResponseWriter, r *http.Request) {
 	docs := []Projection{}
 	for _, s := range all {
 		if p.name == "" || p.name == s.Name {
-			docs = append(docs, ProjectionOf(s))
+			docs = append(docs, undeclaredProjectionsOf(p.node).describe(s))
 		}
 	}
 	switch {
@@ -99,8 +100,15 @@ func (p projectionRoutes) change(w http.ResponseWriter, r *http.Request) {
 		err = joined.Resume(ctx)
 	case operation == "rebuild":
 		err = joined.Rebuild(ctx)
+	case operation == "skip":
+		seq, invalid := strconv.ParseInt(strings.TrimSpace(form("seq")), 10, 64)
+		if invalid != nil {
+			writeMessage(w, http.StatusBadRequest, "Skip needs the entity and the seq of the failing event")
+			return
+		}
+		err = joined.Skip(ctx, form("entity"), seq)
 	default:
-		notSupported(w, "Pause, Resume, Rebuild or Retire")
+		notSupported(w, "Pause, Resume, Rebuild, Skip or Retire")
 		return
 	}
 	switch {

@@ -148,8 +148,9 @@ func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) repor
 			r.Waits = append(r.Waits, Wait{What: w.What, Why: "there are more of this kind", On: []Holdup{}, Act: "read /why on the node"})
 		}
 	}
-	for _, p := range projection.Latest(n) {
-		r.Projections = append(r.Projections, ProjectionOf(p))
+	undeclared := undeclaredProjectionsOf(n)
+	for _, p := range union(projection.Latest(n), undeclared.latest(), func(s projection.Status) string { return s.Name }) {
+		r.Projections = append(r.Projections, undeclared.describe(p))
 	}
 	r.At = time.Now()
 	for _, region := range shard.Regions(n) {

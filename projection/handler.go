@@ -11,8 +11,8 @@ import (
 // batches of up to 1,000 events or about 1 MiB.
 //
 // After an error or a panic the events are retried with backoff, in smaller batches. An event that
-// keeps failing blocks its own shard only, unless it precedes a change of the shard count. It is
-// never skipped; return nil to ignore it.
+// keeps failing blocks its own shard only, unless it precedes a change of the shard count. Return
+// nil to ignore it, or use [Projection.Skip].
 type Handler struct {
 	newSink func(p *Projection, worker int) sink
 	resets  bool

@@ -182,7 +182,7 @@ func explain(s Status) (why, act string) {
 	case s.Mode == store.ProjectionPaused:
 		return "is paused", "resume it"
 	case s.Failure != "":
-		return "is failing: " + s.Failure, "fix the handler or its database; the event is retried until it succeeds"
+		return "is failing: " + s.Failure, "fix the handler or its database; the event is retried until it succeeds, or until: troupe projections skip " + s.Name + " ENTITY SEQ"
 	case s.Resetting:
 		return "waits for its reset", "if this lasts, read the error in /why on the node that runs worker 0"
 	case s.Lag > overdue:

@@ -18,6 +18,7 @@ import (
 type signal struct {
 	Shards []string // have new events
 	Reload bool     // the mode or generation has changed; answered once no batch is running
+	Skip   *skip    `cbor:",omitempty"`
 	reply  actor.Reply[bool]
 }
 

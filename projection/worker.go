@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -36,6 +37,7 @@ type worker struct {
 	warnings *drops.Log
 	changed  *shardSet
 	reloads  chan actor.Reply[bool]
+	skip     atomic.Pointer[skip] // the latest request, which its sender repeats
 
 	sink            sink
 	status          Status
@@ -68,6 +70,9 @@ func startWorker(c *actor.Ctx[signal], p *Projection, peers *pool) (actor.Behavi
 }
 
 func (w *worker) receive(c *actor.Ctx[signal], s signal) error {
+	if s.Skip != nil {
+		w.skip.Store(s.Skip)
+	}
 	if !s.Reload {
 		w.changed.add(s.Shards...)
 		return s.reply.Send(c, true)
@@ -292,6 +297,9 @@ func (w *worker) scan(ctx context.Context, positions map[string]int64) error {
 func (w *worker) project(ctx context.Context) error {
 	for _, shard := range w.changed.take() {
 		w.progress.wake(shard)
+	}
+	if err := w.skipRequested(ctx); err != nil {
+		return err
 	}
 	r := w.progress.next(time.Now())
 	if len(r.after) == 0 {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -189,13 +191,19 @@ func (c control) delete(ctx context.Context, id string) error {
 		return order(ctx, c.manager, c.kind.delete, id, none)
 	}
 	err := c.terminate(entity.WithKey(ctx, ""), id, "it was deleted")
+	damaged := engine.IsDamage(err)
+	if damaged { // it cannot handle its pending messages first
+		err = console.Find(c.node.Component, c.mail.typ).Repairer.Replace(ctx, id, console.AnySeq, nil)
+	}
 	if err != nil && !errors.Is(err, ErrFinished) && !errors.Is(err, ErrNotFound) {
 		return err
 	}
 	if err := c.mail.awaitDelivery(ctx, id); err != nil { // so that none reaches a new run
 		return err
 	}
-	_, err = send(ctx, c.manager, c.kind.delete, id, none)
+	if !damaged {
+		_, err = send(ctx, c.manager, c.kind.delete, id, none)
+	}
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return err
 	}

@@ -109,6 +109,9 @@ func newKind(d *definition) *kind {
 	return k
 }
 
+// DeletedBy implements extension.Deleter.
+func (*history) DeletedBy() string { return "delete" }
+
 // CreatedBy implements extension.Creator.
 func (*history) CreatedBy(method string) bool { return method == "start" }
 

@@ -164,7 +164,7 @@ func (m *Manager) Terminate(ctx context.Context, id, reason string) error {
 }
 
 // Delete terminates a run unless it has finished, and erases its input, results and signals. Its ID is then
-// free. Its children are runs of their own, and stay stored. It may return [ErrNotFound].
+// free. Its children are runs of their own, and stay stored. It works on a damaged history too. It may return [ErrNotFound].
 //
 //go:noinline
 func (m *Manager) Delete(ctx context.Context, id string) error {

@@ -53,11 +53,16 @@ func callCommand(a *app) *cobra.Command {
 		if c.key = strings.TrimPrefix(c.key, numberMark); c.key == "" && cmd.Flags().Changed("key") {
 			return fail(exitUsage, "--key is empty")
 		}
+		c.as = strings.TrimPrefix(c.as, numberMark)
+		if c.as == "" && cmd.Flags().Changed("caller") {
+			return fail(exitUsage, "--caller is empty")
+		}
 		return c.call(ctx, args)
 	}, a.typeNames)
 	cmd.Long = callHelp
 	cmd.Flags().StringVar(&c.key, "key", "", "idempotency `key`: a durable entity answers a repeat without running it")
 	cmd.Flags().BoolVar(&c.watch, "watch", false, "print a view's result at each change, until interrupted")
+	cmd.Flags().StringVar(&c.as, "caller", "", "call on behalf of this `name`, which manage.Options.Caller looks up")
 	cmd.MarkFlagsMutuallyExclusive("key", "watch")
 	return cmd
 }
@@ -66,6 +71,7 @@ func callCommand(a *app) *cobra.Command {
 type caller struct {
 	*app
 	key    string
+	as     string // the name of its caller, or empty
 	watch  bool
 	starts bool // a run, which has no result yet and needs no key
 }
@@ -85,13 +91,17 @@ func (c *caller) call(ctx context.Context, args []string) error {
 	query := url.Values{
 		"type": {args[0]}, "id": {args[1]}, "method": {args[2]}, "key": {c.key}, "timeout": {c.timeout.String()}, "watch": {fmt.Sprint(c.watch)},
 	}
+	path := "/call?"
+	if c.as != "" {
+		path, query["caller"] = "/call/as?", []string{c.as}
+	}
 	limited, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(c.timeout+callGrace, func() { cancel(context.DeadlineExceeded) })
 	defer timer.Stop()
 	var connected atomic.Bool
 	limited = httptrace.WithClientTrace(limited, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	req, err := c.request(limited, http.MethodPost, "/call?"+query.Encode(), token, argument)
+	req, err := c.request(limited, http.MethodPost, path+query.Encode(), token, argument)
 	if err != nil {
 		return err
 	}

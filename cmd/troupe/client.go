@@ -15,6 +15,7 @@ import (
 	"unicode"
 
 	"github.com/troupe-go/troupe/internal/basics/textfile"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store/dsn"
 )
@@ -121,13 +122,13 @@ func (c *client) token() (string, error) {
 	return token, nil
 }
 
-// authorized makes a request with the token, if there is one.
-func (c *client) authorized(ctx context.Context, method, path string, form url.Values, into any) error {
+// authorized makes a request with the token, if there is one. payload is nil, a url.Values or a console.State.
+func (c *client) authorized(ctx context.Context, method, path string, payload, into any) error {
 	token, err := c.token()
 	if err != nil {
 		return err
 	}
-	return c.do(ctx, method, path, token, form, into)
+	return c.do(ctx, method, path, token, payload, into)
 }
 
 func (c *client) request(ctx context.Context, method, path, token, body string) (*http.Request, error) {
@@ -145,15 +146,23 @@ func (c *client) request(ctx context.Context, method, path, token, body string) 
 	return req, nil
 }
 
-func (c *client) do(ctx context.Context, method, path, token string, form url.Values, into any) error {
+func (c *client) do(ctx context.Context, method, path, token string, payload, into any) error {
+	kind, content := "application/json", ""
+	switch v := payload.(type) {
+	case url.Values:
+		kind, content = "application/x-www-form-urlencoded", v.Encode()
+	case console.State:
+		text, _ := json.Marshal(v) // its State has been parsed
+		content = string(text)
+	}
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, requestTimeout))
 	defer cancel()
-	req, err := c.request(ctx, method, path, token, form.Encode())
+	req, err := c.request(ctx, method, path, token, content)
 	if err != nil {
 		return err
 	}
-	if form != nil {
-		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if content != "" {
+		req.Header.Set("Content-Type", kind)
 	}
 	// Redirects are not followed: one could turn a change into a successful GET.
 	resp, err := c.transport.RoundTrip(req)
@@ -170,11 +179,15 @@ func (c *client) do(ctx context.Context, method, path, token string, form url.Va
 		return nil
 	case http.StatusUnauthorized:
 		return errUnauthorized
-	case http.StatusForbidden, http.StatusMethodNotAllowed:
-		return fail(exitDenied, "the node is read-only: start it with a management token")
 	}
 	var m errorBody
 	_ = body.Decode(&m) // an unknown route answers in plain text
+	denied := resp.StatusCode == http.StatusForbidden || resp.StatusCode == http.StatusMethodNotAllowed
+	if denied && method != http.MethodGet && m.Message != "" {
+		return fail(exitDenied, "%s", m.Message)
+	} else if denied {
+		return fail(exitDenied, "the node is read-only: start it with a management token")
+	}
 	if stopped := m.stopped(); stopped != nil {
 		return stopped
 	}

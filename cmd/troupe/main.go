@@ -30,11 +30,11 @@ Exit codes:
   1  the request failed or was not confirmed
   2  wrong usage
   3  "why" found a problem
-  4  the token is missing or wrong, the node is read-only, or it does not allow calls
+  4  the token is missing or wrong, the node is read-only, or it does not allow calls or repairs
   5  timeout; an operation that has begun continues
   6  "call" was rejected by the method
   7  "call" was not handled, and can be repeated
-  8  "call" has an unknown outcome: it may have taken effect, or still may`
+  8  "call" or a repair has an unknown outcome: it may have taken effect, or still may`
 
 const (
 	exitFailure = 1 + iota
@@ -82,7 +82,7 @@ func run(ctx context.Context, transport http.RoundTripper, args []string, stdin 
 	root.AddCommand(membersCommand(a), shardsCommand(a), whyCommand(a), watchCommand(a), moveCommand(a),
 		entitiesCommand(a), journalCommand(a), deadLettersCommand(a), remindersCommand(a), projectionsCommand(a), migrateCommand(a),
 		workflowsCommand(a), limitsCommand(a), callCommand(a), versionCommand(a))
-	root.AddCommand(reshardCommand(a), copyCommand(a), indexesCommand(a))
+	root.AddCommand(reshardCommand(a), copyCommand(a), indexesCommand(a), stateCommand(a))
 	for _, op := range memberOperations {
 		root.AddCommand(memberCommand(a, op))
 	}

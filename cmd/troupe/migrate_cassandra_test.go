@@ -24,6 +24,11 @@ func TestCassandra(t *testing.T) {
 		testReshard(t, url+"&features=all")
 	})
 	t.Run("ReshardWithoutAllFeatures", func(t *testing.T) { reshardWithoutAllFeatures(t, url) })
+	t.Run("MendBadRecords", func(t *testing.T) {
+		useToken(t)
+		(&cluster{t: t}).want("migrate "+url+"&features=all", 0, "up to date")
+		mendBadRecords(deskOn(t, url+"&features=all"))
+	})
 }
 
 func indexedOnlyWithAllFeatures(t *testing.T, url string) {

@@ -41,7 +41,7 @@ func reshardCommand(a *app) *cobra.Command {
 		if err := store.CheckRing(store.Ring{Cluster: cluster, Type: args[1]}); err != nil || strings.ContainsAny(args[1], ":=") {
 			return fail(exitUsage, "give the database's URL, then a type's name and the shard count; --cluster must not be empty")
 		}
-		db, err := openToReshard(ctx, args[0], schema, a.timeout)
+		db, err := openExisting(ctx, args[0], schema, a.timeout)
 		if err != nil {
 			return err
 		}
@@ -75,8 +75,8 @@ func (a *app) reshard(ctx context.Context, db store.Store, ring store.Ring, shar
 	return a.done(fmt.Sprintf("%s has %d shards; start the nodes with Shards unset or set to that", ring.Type, shards))
 }
 
-// openToReshard neither creates nor upgrades tables, so that a refusal changes nothing.
-func openToReshard(ctx context.Context, url, schema string, timeout time.Duration) (store.Store, error) {
+// openExisting neither creates nor upgrades tables, so that a refusal changes nothing.
+func openExisting(ctx context.Context, url, schema string, timeout time.Duration) (store.Store, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	switch kind, rest, _ := strings.Cut(url, ":"); {

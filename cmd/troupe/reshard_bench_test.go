@@ -116,7 +116,7 @@ func benchmarkReshard(b *testing.B, small, large watchedDatabase) {
 
 // setLayout gives the type 300 shards without the command, which would first fence 3,000.
 func setLayout(b *testing.B, url string) {
-	db, err := openToReshard(b.Context(), url, "", time.Minute)
+	db, err := openExisting(b.Context(), url, "", time.Minute)
 	noError(b, err)
 	defer db.Close()
 	old, at, err := shardlayout.Read(b.Context(), db, benchmarkRing)
@@ -128,7 +128,7 @@ func setLayout(b *testing.B, url string) {
 // storeEntities stores entities with one event each.
 func storeEntities(b *testing.B, url string, entities int) {
 	setLayout(b, url)
-	db, err := openToReshard(b.Context(), url, "", time.Minute)
+	db, err := openExisting(b.Context(), url, "", time.Minute)
 	noError(b, err)
 	defer db.Close()
 	owner := func(shard int) store.Tenure {

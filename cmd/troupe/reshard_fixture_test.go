@@ -77,7 +77,7 @@ func (r *resharding) eventually(what string, want any, get func() any) {
 }
 
 func (r *resharding) open() store.Store {
-	db, err := openToReshard(r.ctx, r.url, "", time.Minute)
+	db, err := openExisting(r.ctx, r.url, "", time.Minute)
 	r.check(err)
 	r.Cleanup(func() { _ = db.Close() })
 	return db

@@ -57,7 +57,7 @@ func testReshard(t *testing.T, url string) {
 		"DeletedEvents": reshardWithDeletedEvents, "KeepsStates": reshardKeepsStates, "TwoCommands": reshardWithTwoCommands,
 		"RaisesEpochs": reshardRaisesEpochs,
 	}
-	db, err := openToReshard(t.Context(), url, "", time.Minute)
+	db, err := openExisting(t.Context(), url, "", time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -104,6 +104,7 @@ func projectionsCommand(a *app) *cobra.Command {
 			return []any{p.Name, p.Type, p.Mode, p.Events, p.Unread, fmt.Sprintf("%.1fs", p.LagSeconds), oneLine(p.Failure)}
 		})
 	})
+	cmd.AddCommand(skipEventCommand(a))
 	for _, op := range []struct{ name, short, warning string }{
 		{"pause", "Stop reading events", ""},
 		{"resume", "Continue reading events", ""},
@@ -137,4 +138,18 @@ func projectionsCommand(a *app) *cobra.Command {
 		}, a.projectionNames))
 	}
 	return cmd
+}
+
+func skipEventCommand(a *app) *cobra.Command {
+	return command("skip NAME ENTITY SEQ", "Pass over the event that a projection fails on", cobra.ExactArgs(3), func(ctx context.Context, args []string) error {
+		event := fmt.Sprintf("event %s of %q", args[2], args[1])
+		if err := a.confirm(ctx, "skip "+event, "The read model will lack the event until it is rebuilt."); err != nil {
+			return err
+		}
+		form := url.Values{"operation": {"skip"}, "entity": {args[1]}, "seq": {args[2]}}
+		if err := a.authorized(ctx, http.MethodPut, "/projections/"+url.PathEscape(args[0]), form, new(manage.Projection)); err != nil {
+			return err
+		}
+		return a.done(args[0] + " is past " + event)
+	}, a.projectionNames)
 }

@@ -128,9 +128,18 @@ export function manageFailingMessage(type, queryId) {
 
 /** @param {string} name */
 export function manageProjection(name) {
-  open(`Projection ${name}`, `projections/${encodeURIComponent(name)}`, [
+  const path = `projections/${encodeURIComponent(name)}`;
+  /** @type {Run} */
+  const skip = async (headers, say) => {
+    const body = new URLSearchParams({ operation: "Skip", entity: byId("skip-entity", HTMLInputElement).value, seq: byId("skip-seq", HTMLInputElement).value });
+    await request(path, { headers, method: "PUT", body });
+    say("The projection is past the event.");
+  };
+  open(`Projection ${name}`, path, [
     change("Pause", "Stops reading events."),
     change("Resume", "Continues reading events."),
     change("Rebuild", "Resets the read model. It is incomplete until all events are replayed.", true),
+    { label: "Skip", effect: "Passes over the event that its failure names. The read model lacks it until a rebuild.", run: skip, fields: ["skip-event"], danger: true },
+    change("Retire", "Stops it. Deleted events that only this projection retains are erased.", true),
   ]);
 }

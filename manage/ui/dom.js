@@ -92,7 +92,7 @@ export const ago = (time) => duration(Math.max(1, Math.round((Date.now() - Date.
 export const moment = (time) => new Date(time).toLocaleString("sv");
 
 /** Indents JSON, which may be cut short. It does not parse it, because that would round 64-bit integers. @param {string} json */
-function indent(json) {
+export function indent(json) {
   let depth = 0;
   return json.replace(/"(?:[^"\\]|\\.)*"?|\[\]|\{\}|[[\]{},:]/g, (token) => {
     if (token === "{" || token === "[") depth++;

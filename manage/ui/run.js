@@ -126,7 +126,8 @@ async function load() {
     ended = run.ended !== undefined;
   } catch (error) {
     if (turn !== loads) return;
-    render("run-body", title(undefined), h("p", { class: "bad" }, api.reason(error)));
+    render("run-body", title(undefined), h("p", { class: "bad" }, api.reason(error)),
+      api.reason(error).includes("at sequence number") && button("Delete", () => changeRun("Delete", name, queryId, [], load), { class: "" }));
     ended = error instanceof api.Refused && error.status === 404;
     unlock.hidden = api.hasToken(); // with it, the node also finds a workflow that is no longer declared
   }

@@ -67,7 +67,7 @@ export async function showEntity(type, queryId) {
   unlock.hidden = true;
   panel.hidden = false;
   panel.focus();
-  const read = async () => !workflow && hasToken() && storedData(await stored(type, queryId), type, queryId);
+  const read = async () => !workflow && hasToken() && storedData(await stored(type, queryId), type, queryId, () => showEntity(type, queryId));
   const [result, data] = await Promise.all([explain(type, queryId).catch(failure), withToken(unlock, () => showEntity(type, queryId), read).catch(failure)]);
   if (turn !== searches) return;
   render("entity-why", title(), result);
@@ -85,7 +85,7 @@ panel.onkeydown = (event) => {
 };
 
 document.onkeydown = (event) => {
-  if (event.key !== "/" || event.target instanceof HTMLInputElement) return;
+  if (event.key !== "/" || event.target instanceof HTMLInputElement || event.target instanceof HTMLTextAreaElement) return;
   event.preventDefault();
   input.focus();
   input.select();

@@ -50,6 +50,8 @@ func (n *Node) Meter(typ string) *Meter {
 type Meter struct {
 	Handler, Commit                  Histogram
 	Failures, Redeliveries, Handoffs atomic.Uint64
+	Repairs, ErasedLetters           atomic.Uint64
+	SkippedEvents                    atomic.Uint64 // by projections of the type
 	DroppedResults                   atomic.Uint64 // of tasks that were cancelled, or whose entity was deleted
 	Refusals                         atomic.Uint64 // of a gateway's stored calls
 	Watches                          atomic.Int64  // requests that wait on this node for a change

@@ -2,8 +2,10 @@ package engine
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -15,6 +17,9 @@ const defaultKeptChanges = 20
 // recordChange stores the command's state or deletion as an event too; see [Options.Changes].
 func (tx *Tx) recordChange() {
 	if !tx.model.Changes {
+		if tx.deleted && !strings.HasPrefix(tx.model.Name, inbox.TaskPrefix) { // an application's type may once have had it
+			tx.write.Prune = tx.image.seq
+		}
 		return
 	}
 	r := tx.write.Snapshot.Record

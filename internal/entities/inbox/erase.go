@@ -3,7 +3,11 @@ package inbox
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"sync"
+	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -15,28 +19,82 @@ func (s *Service) EraseDeadLetters(ctx context.Context, typ, entity string) erro
 			return err
 		}
 	}
-	return s.eraseByListing(ctx, typ, entity)
+	_, err := s.EraseLogged(ctx, typ, entity)
+	return err
 }
 
-// eraseByListing reads all dead letters of the cluster, if the type has any.
-func (s *Service) eraseByListing(ctx context.Context, typ, entity string) error {
+// EraseLogged is EraseDeadLetters that logs and counts each one. It reads all dead letters of the cluster, if the type has any.
+func (s *Service) EraseLogged(ctx context.Context, typ, entity string) (erased int, _ error) {
 	counts, err := s.db.CountDeadLetters(ctx, s.cluster)
 	if err != nil || counts[typ] == 0 {
-		return err
+		return 0, err
 	}
+	return s.eraseMatching(ctx, "erasure", func(dead *store.Message) bool { return dead.Type == typ && dead.Entity == entity })
+}
+
+// eraseMatching leaves requests, which go as soon as their senders have been answered.
+func (s *Service) eraseMatching(ctx context.Context, reason string, matches func(*store.Message) bool) (erased int, _ error) {
 	for after := int64(0); ; {
 		page, err := s.db.DeadLetters(ctx, s.cluster, after, store.MaxPage)
 		if err != nil || len(page) == 0 {
-			return err
+			return erased, err
 		}
 		for _, dead := range page {
 			after = dead.ID
-			if dead.Type != typ || dead.Entity != entity {
+			if !matches(&dead) {
 				continue
 			}
-			if _, err := s.db.RemoveDeadLetter(ctx, s.cluster, dead.ID, false, now()); err != nil {
-				return err
+			switch err := s.Remove(ctx, dead.ID, false); {
+			case err == nil:
+				erased++
+				s.observed.Meter(dead.Type).ErasedLetters.Add(1)
+				s.node.Log().Info("a dead letter was erased", slog.String("type", dead.Type), slog.String("entity", printable.ID(dead.Entity)),
+					slog.Int64("id", dead.ID), slog.String("method", s.Name(&dead)), slog.String("reason", reason))
+			case !errors.Is(err, ErrNoDeadLetter):
+				return erased, err
 			}
+		}
+	}
+}
+
+const retentionEvery = 10 * time.Minute
+
+// A retention says how long the dead letters of each type are kept.
+type retention struct {
+	start  sync.Once
+	byType sync.Map // name to time.Duration
+}
+
+// of returns 0 if they are kept for good.
+func (r *retention) of(typ string) time.Duration {
+	stored, _ := r.byType.Load(typ)
+	keep, _ := stored.(time.Duration)
+	return keep
+}
+
+// expired counts from a message's due time if it was given up without a retention.
+func (r *retention) expired(dead *store.Message) bool {
+	keep := r.of(dead.Type)
+	return keep > 0 && now()-max(noteOf(dead).buried, dueSince(dead)) >= keep.Microseconds()
+}
+
+// KeepDeadLetters sets a type's retention, or with nil none.
+func (s *Service) KeepDeadLetters(typ string, keep *time.Duration) {
+	if keep == nil {
+		s.retention.byType.Delete(typ)
+		return
+	}
+	s.retention.byType.Store(typ, *keep)
+	s.retention.start.Do(func() { go s.expireDeadLetters() })
+}
+
+func (s *Service) expireDeadLetters() {
+	for pause := time.Minute; s.sleep(pause); pause = retentionEvery { // soon at first, since a node may be short-lived
+		ctx, cancel := context.WithTimeout(s.ctx, retentionEvery)
+		_, err := s.eraseMatching(ctx, "retention", s.retention.expired)
+		cancel()
+		if err != nil && s.ctx.Err() == nil {
+			s.warnings.Warn("inbox request failed; retrying", "expire dead letters", slog.Any("error", err))
 		}
 	}
 }

@@ -156,6 +156,9 @@ func (q *Queue) postpone(m store.Message, n note, delay time.Duration) (due int6
 // bury makes a message a dead letter. A reminder is due again at next, or is [parked] if that is 0.
 func (s *Service) bury(m store.Message, cause string, next int64) (_ outcome, passed bool) {
 	n := note{text: cause}
+	if s.retention.of(m.Type) > 0 && !isRequest(&m) {
+		n.buried = now()
+	}
 	if m.Reminder != "" && s.retrier != nil {
 		n.scheduled, next = Scheduled(&m), cmp.Or(next, parked)
 	}

@@ -16,15 +16,17 @@ type note struct {
 	node      uint64 // the UID of the node that began the last one
 	earlier   span   // see lostTime
 	spared    int    // failed attempts that do not count; see Limits.patience
+	buried    int64  // when it became a dead letter, if its type had a retention
 	text      string // of the last error
 }
 
-// A note has up to three bracketed parts. Released nodes take those that they do not know as text.
+// A note has up to four bracketed parts. Released nodes take those that they do not know as text.
 const (
 	notePrefix    = "[troupe "
 	noteFormat    = notePrefix + "scheduled=%d starts=%d node=%x]"
 	earlierFormat = notePrefix + "lost=%d until=%d]"
 	sparedFormat  = notePrefix + "spared=%d]"
+	buriedFormat  = notePrefix + "buried=%d]"
 )
 
 func noteOf(m *store.Message) (n note) {
@@ -39,6 +41,10 @@ func noteOf(m *store.Message) (n note) {
 	n.text, ok = cutPart(n.text, sparedFormat, &n.spared)
 	if !ok {
 		n.spared = 0
+	}
+	n.text, ok = cutPart(n.text, buriedFormat, &n.buried)
+	if !ok {
+		n.buried = 0
 	}
 	return n
 }
@@ -57,6 +63,9 @@ func cutPart(text, format string, fields ...any) (rest string, ok bool) {
 
 func (n note) String() string {
 	text := n.text
+	if n.buried != 0 || strings.HasPrefix(text, notePrefix) {
+		text = fmt.Sprintf(buriedFormat, n.buried) + text
+	}
 	if n.spared != 0 || strings.HasPrefix(text, notePrefix) {
 		text = fmt.Sprintf(sparedFormat, n.spared) + text
 	}

@@ -64,6 +64,7 @@ type Service struct {
 	peers     peers
 	audit     audit
 	returns   returns
+	retention retention
 	crashes   crashLog
 	isolation isolation
 	delivered delivered

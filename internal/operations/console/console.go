@@ -20,6 +20,8 @@ type Type struct {
 	Watch func(ctx context.Context, id, view string, arg []byte) iter.Seq2[Update, error]
 	// Peek returns a pointer to the stored state of a durable entity; see persist.Journal.Peek.
 	Peek func(ctx context.Context, id string) (state any, seq int64, err error)
+	// Repairer is nil unless the type is durable.
+	Repairer Repairer
 	// Message decodes a stored message. arg is nil unless method is declared.
 	Message func(data []byte) (method string, arg any)
 }

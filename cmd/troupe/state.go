@@ -1,0 +1,159 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/troupe-go/troupe/internal/basics/textfile"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/strictjson"
+	"github.com/troupe-go/troupe/store"
+)
+
+func stateCommand(a *app) *cobra.Command {
+	cmd := command("state", "Read, repair or erase the state of entities", cobra.NoArgs, func(context.Context, []string) error {
+		return fail(exitUsage, "name a command: get, set, restore or erase")
+	})
+	cmd.Long = cmd.Short + ".\n\nAll need the token. The application must allow changes with manage.Options.AllowRepairs."
+	cmd.AddCommand(getStateCommand(a), setStateCommand(a), restoreCommand(a), eraseCommand(a))
+	return cmd
+}
+
+func getStateCommand(a *app) (cmd *cobra.Command) {
+	var seq string
+	cmd = command("get TYPE ID", "Print an entity's sequence number and state as JSON", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+		query := url.Values{"type": {args[0]}, "id": {args[1]}}
+		if cmd.Flags().Changed("seq") {
+			query.Set("seq", seq)
+		}
+		doc, err := readState(ctx, a, query)
+		if err == nil {
+			err = a.printJSON(doc)
+		}
+		if err == nil && doc.State == nil {
+			err = errors.New(cmp.Or(doc.Error, noState))
+		}
+		return err
+	}, a.typeNames)
+	cmd.Flags().StringVar(&seq, "seq", "", "the state at this sequence `number`, for an event-sourced type")
+	return cmd
+}
+
+func setStateCommand(a *app) *cobra.Command {
+	return command("set TYPE ID FILE", `Replace a state by the edited output of "get"; FILE may be -`, cobra.ExactArgs(3), func(ctx context.Context, args []string) error {
+		text, err := readInput(a, args[2])
+		if err != nil {
+			return err
+		}
+		doc, err := console.ParseState([]byte(text))
+		if err != nil || doc.DryRun {
+			return fail(exitUsage, "%s: %w", args[2], cmp.Or(err, errors.New("remove dryRun; to see only the difference, answer no")))
+		}
+		return repairs{a, args[0], func(context.Context, string) (console.State, error) { return doc, nil }}.run(ctx, args[1:2])
+	}, a.typeNames)
+}
+
+func restoreCommand(a *app) *cobra.Command {
+	var from, schema, cluster string
+	cmd := commandForIDs(a, "restore", "Replace states by those in a restored backup", func(ctx context.Context, typ string, ids []string) error {
+		o, err := a.overview(ctx)
+		if err != nil {
+			return err
+		}
+		db, err := openExisting(ctx, from, schema, a.timeout)
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		ring := store.Ring{Cluster: cmp.Or(cluster, o.Cluster), Type: typ}
+		return repairs{a, typ, func(ctx context.Context, id string) (console.State, error) {
+			ctx, cancel := context.WithTimeout(ctx, a.timeout)
+			defer cancel()
+			found, err := db.(store.Journal).Load(ctx, ring, []store.Query{{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}})
+			if err != nil || found[0].Head == found[0].Snapshot.Origin {
+				return console.State{}, cmp.Or(err, fmt.Errorf("the backup has no such entity in cluster %q", ring.Cluster))
+			}
+			return console.State{Record: &found[0].Snapshot.Record}, nil
+		}}.run(ctx, ids)
+	})
+	cmd.Flags().StringVar(&from, "from", "", "the backup's `URL`: "+databaseURLs)
+	cmd.Flags().StringVar(&schema, "schema", "", "its PostgreSQL schema `name` (default troupe)")
+	cmd.Flags().StringVar(&cluster, "cluster", "", "the cluster's `name` in the backup (default: that of the node)")
+	cmd.MarkFlagsOneRequired("from")
+	return cmd
+}
+
+func eraseCommand(a *app) *cobra.Command {
+	return commandForIDs(a, "erase", "Delete entities with their dead letters, even if they are unreadable", func(ctx context.Context, typ string, ids []string) error {
+		return repairs{app: a, typ: typ}.run(ctx, ids)
+	})
+}
+
+// commandForIDs builds a command that takes a type, and IDs as arguments or in a file.
+func commandForIDs(a *app, name, short string, do func(ctx context.Context, typ string, ids []string) error) *cobra.Command {
+	var file string
+	cmd := command(name+" TYPE [ID...]", short, cobra.MinimumNArgs(1), func(ctx context.Context, args []string) error {
+		ids := args[1:]
+		if file != "" {
+			listed, err := readIDs(a, file)
+			if err != nil {
+				return err
+			}
+			ids = append(ids, listed...)
+		}
+		if len(ids) == 0 {
+			return fail(exitUsage, "name at least one ID, as an argument or in the file of --ids")
+		}
+		slices.Sort(ids)
+		return do(ctx, args[0], slices.Compact(ids))
+	}, a.typeNames)
+	cmd.Flags().StringVar(&file, "ids", "", "`file` with one ID a line, plain or as a JSON string; - for standard input")
+	return cmd
+}
+
+func readIDs(a *app, file string) (ids []string, _ error) {
+	text, err := readInput(a, file)
+	for i, id := range strings.Split(text, "\n") {
+		switch trimmed := strings.TrimSpace(id); {
+		case trimmed == "":
+			continue
+		case trimmed[0] == '"':
+			err = strictjson.Decode([]byte(trimmed), &id)
+		case trimmed != id || escape(id) != id || !utf8.ValidString(id):
+			err = errors.New("it has surrounding space, a control character or invalid UTF-8; correct it, or quote the ID as JSON")
+		}
+		if err != nil {
+			return nil, fail(exitUsage, "%s, line %d: %w", file, i+1, err)
+		}
+		ids = append(ids, id)
+	}
+	return ids, err
+}
+
+// readInput returns the text of a file, or for "-" of standard input.
+func readInput(a *app, name string) (string, error) {
+	in := a.stdin
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return "", exitError{err, exitUsage}
+		}
+		defer file.Close()
+		in = file
+	}
+	data, err := io.ReadAll(io.LimitReader(in, console.MaxState+1))
+	if err != nil || len(data) > console.MaxState {
+		return "", exitError{cmp.Or(err, fmt.Errorf("%s is larger than 16 MiB", name)), exitUsage}
+	}
+	return textfile.Decode(data), nil
+}

@@ -1,0 +1,137 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/store"
+)
+
+// Erase deletes a durable entity as [Ctx.Delete] does, even if its stored data is unreadable, and then its dead letters.
+// It runs no method of the type, and a method cannot call it. After an error, repeat it.
+//
+// It first gives the entity 3 s to handle its pending durable messages. If some remain, the entity is erased all the
+// same, and the error wraps deliver.ErrPending, because they may create it again or become dead letters.
+func (c *Client[S]) Erase(ctx context.Context, id string) error { return erase(ctx, (*client)(c), id) }
+
+// StateAt returns the state that an [EventSourced] entity had at a sequence number, without activating it. The error
+// wraps persist.ErrGap if [KeepEvents] or a deletion has removed the events for that.
+func (c *Client[S]) StateAt(ctx context.Context, id string, seq int64) (state S, err error) {
+	err = stateAt(ctx, (*client)(c), id, seq, &state)
+	return state, err
+}
+
+// KeepDeadLetters deletes each dead letter of a durable type after d, and logs that. By default they stay until they are
+// retried or discarded, or until [Client.Erase], because one may be the only record of a payment.
+func KeepDeadLetters(d time.Duration) Option { return func(o *settings) { o.keepDead = &d } }
+
+func erase(ctx context.Context, c *client, id string) error {
+	r, err := repairerOf(c)
+	if err == nil && InMethod(ctx) {
+		err = errors.New("entity: a method cannot call Erase; use a task or a workflow's step")
+	}
+	if err != nil {
+		return withOutcome(err, NotHandled)
+	}
+	if _, has := ctx.Deadline(); !has || c.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, cmp.Or(c.timeout, DefaultTimeout))
+		defer cancel()
+	}
+	_, err = r.Erase(ctx, id, console.AnySeq)
+	return err
+}
+
+func stateAt(ctx context.Context, c *client, id string, seq int64, into any) error {
+	r, err := repairerOf(c)
+	if err != nil {
+		return err
+	}
+	if seq < 1 {
+		return fmt.Errorf("%w: sequence numbers begin at 1", store.ErrBadArgument)
+	}
+	state, _, err := r.PeekAt(ctx, id, seq)
+	if err == nil {
+		reflect.ValueOf(into).Elem().Set(reflect.ValueOf(state).Elem())
+	}
+	return err
+}
+
+// A repairer sends the repairs of one type. It implements [console.Repairer].
+type repairer struct {
+	*engine.Journal
+	client *client
+	inbox  *inbox.Service // nil if the store has none
+}
+
+func repairerOf(c *client) (*repairer, error) {
+	switch {
+	case c == nil:
+		return nil, ErrNotJoined
+	case c.repairs == nil:
+		return nil, fmt.Errorf("%w: %s", ErrNotDurable, c.of.name)
+	}
+	return c.repairs.(*repairer), nil
+}
+
+func (r *repairer) NewState() any {
+	if r.client.of.apply != nil {
+		return nil
+	}
+	return r.client.of.state.New()
+}
+
+func (r *repairer) Replace(ctx context.Context, id string, expect int64, with *store.Record) (err error) {
+	const tries = 10 // a repair that arrives just as a start fails gets that start's error
+	defer r.client.invalidate(id, repairMethod)
+	m, to := Message{Method: repairMethod, Arg: encode(repairRequests, repairRequest{expect, with})}, r.client.ref(id)
+	m.stamp(ctx)
+	m.Key = cmp.Or(m.Key, rand.Text()) // the entity can then repeat a commit whose outcome is unknown
+	for range tries {
+		_, err = actor.AskWithin(ctx, to, m, DefaultTimeout)
+		if err == nil {
+			return nil
+		}
+		err = askFailed(err, to, repairMethod)
+		if !engine.IsDamage(err) {
+			break
+		}
+	}
+	if errors.Is(err, ErrUnknownMethod) || engine.IsDamage(err) {
+		return fmt.Errorf("check that the entity's node runs a release with repairs: %w", err)
+	}
+	return err
+}
+
+// drainWithin is how long an erasure waits for the entity's pending messages.
+const drainWithin = 3 * time.Second
+
+func (r *repairer) Erase(ctx context.Context, id string, expect int64) (letters int, err error) {
+	if r.inbox == nil || id == "" || len(id) > store.MaxKey { // no message can have that recipient
+		return 0, r.Replace(ctx, id, expect, nil)
+	}
+	draining, stop := context.WithTimeout(ctx, drainWithin)
+	defer stop()
+	_, undelivered := r.inbox.AwaitDelivery(draining, r.client.of.name, id)
+	if err := r.Replace(ctx, id, expect, nil); err != nil {
+		return 0, err
+	}
+	letters, err = r.inbox.EraseLogged(ctx, r.client.of.name, id)
+	switch {
+	case err != nil:
+		err = fmt.Errorf("the entity is erased, but not all of its dead letters: %w", err)
+	case undelivered != nil:
+		err = fmt.Errorf("the entity is erased, but it had pending messages; erase it again once they are handled or set aside%.0w", deliver.ErrPending)
+	}
+	return letters, withOutcome(err, Unknown)
+}

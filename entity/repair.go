@@ -1,0 +1,152 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A repairRequest replaces the state of an entity that is at a sequence number, or deletes it.
+type repairRequest struct {
+	Expect int64         `cbor:"1,keyasint"`           // or console.AnySeq
+	With   *store.Record `cbor:"2,keyasint,omitempty"` // nil for a deletion
+}
+
+var repairRequests = mustValue[repairRequest]()
+
+// runRepair handles a repairRequest as an ordinary command. Its key alone identifies it, since an encrypted state
+// differs in each attempt.
+func runRepair(cmd *command, damaged bool) error {
+	return cmd.handleAs(engine.Command{Key: cmd.call.message.Key, Name: repairMethod}, func(state any, c *call) ([]byte, error) {
+		defer c.end()
+		r, _, err := repairRequests.Decode(c.message.Arg)
+		switch seq := c.tx.Seq(); {
+		case err != nil:
+			return nil, err
+		case r.Expect != console.AnySeq && r.Expect != seq:
+			return nil, fmt.Errorf("%w: it is at sequence number %d, not %d", console.ErrMovedOn, seq, r.Expect)
+		case r.With == nil:
+			return cmd.of.erase(state, c)
+		case damaged:
+			clear(cmd.entries.entries) // its index entries are unknown, so all are written
+		}
+		cmd.of.logRepair(c, "an entity's state was replaced")
+		return nil, engine.TxOf(Ctx{c}).Replace(*r.With)
+	})
+}
+
+func (e *incarnation) logRepair(c *call, text string) {
+	id, seq := printable.ID(c.actor.Name()), c.tx.Seq()
+	c.afterCommit(func(context.Context) {
+		e.host.waiters.meter.Repairs.Add(1)
+		e.host.log.Info(text, slog.String("type", e.host.name), slog.String("entity", id), slog.Int64("after", seq))
+	})
+}
+
+func (e *incarnation) erase(state any, c *call) ([]byte, error) {
+	defer c.end()
+	e.logRepair(c, "an entity was erased")
+	c.deleted = true
+	deleter, has := state.(extension.Deleter)
+	if !has {
+		return nil, nil
+	}
+	var ignored error // the method may lack events that it needs
+	defer recoverAsError(e.host, c, "the deletion of a damaged entity has panicked", &ignored)
+	m := e.host.of.method(deleter.DeletedBy())
+	none, err := m.args.Append(nil, m.argument.New())
+	_, ignored = m.run(state, Ctx{c}, none)
+	return none, err
+}
+
+// A standIn is the behavior of an entity that has started only for a repair. No method, view, transaction or OnActivate
+// sees its state before that has committed.
+type standIn struct {
+	of        *incarnation
+	cause     error // why the entity cannot start
+	postponed bool  // messages wait for the next incarnation
+}
+
+var errRestart = errors.New("the entity restarts after its repair")
+
+// giveUpTimer ends a standIn whose repair has timed out in the mailbox.
+const giveUpTimer = "troupe.repair"
+
+func queuedRepair(a *actor.Ctx[Message]) bool {
+	return a.Value(extension.QueuedKey(func(m any) bool { return m.(Message).Method == repairMethod })) != nil
+}
+
+// awaitsRepair reports whether an unreadable entity has a message that needs no state.
+func awaitsRepair(e *incarnation, a *actor.Ctx[Message]) bool {
+	first, stored := firstMessage(a)
+	return stored != nil && e.deletion(first) != nil || queuedRepair(a)
+}
+
+// deletion returns the handler of a stored message that may delete an unreadable entity, or nil.
+func (e *incarnation) deletion(m Message) invoker {
+	deleter, has := e.entity.State().(extension.Deleter)
+	switch {
+	case m.Method == expirePrefix:
+		return e.expire
+	case has && m.Method == deleter.DeletedBy():
+		return e.erase
+	}
+	return nil
+}
+
+func (s *standIn) handle(a *actor.Ctx[Message], m Message) (err error) {
+	e, stored := s.of, inbox.Current(a) != nil
+	c := &command{of: e, call: newCall(e.host.site, a, m)}
+	_, c.call.message.Method = splitMethod(m.Method)
+	before, _ := e.entity.Seq()
+	switch {
+	case m.Method == repairMethod && !stored:
+		err = runRepair(c, engine.IsDamage(s.cause))
+	case stored && !s.postponed && e.deletion(m) != nil:
+		err = c.handleAs(engine.Command{}, e.deletion(m))
+	case m.Timer:
+		return s.cause
+	case !queuedRepair(a):
+		return requeue(a, s.cause)
+	default:
+		s.postponed = true
+		return requeue(a, a.Schedule(giveUpTimer, time.Second, Message{Timer: true}))
+	}
+	err = cmp.Or(err, e.entity.Sync())
+	switch after, _ := e.entity.Seq(); {
+	case err != nil || after == before:
+		return cmp.Or(err, s.cause)
+	case s.postponed:
+		return errRestart
+	}
+	next := actor.Behavior[Message](e.handle)
+	if e.host.needsLive(a) {
+		next, err = startLive(e.host, a, e, nil)
+	}
+	a.Become(next)
+	return err
+}
+
+// startDespiteActivation lets a repair through if the state makes OnActivate fail or panic.
+func startDespiteActivation(e *incarnation, a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
+	behavior, cause := func() (_ actor.Behavior[Message], err error) {
+		defer recoverAsError(e.host, newCall(e.host.site, a, Message{Method: "OnActivate"}), "OnActivate panicked", &err)
+		return startLive(e.host, a, e, nil)
+	}()
+	if cause == nil {
+		return behavior, nil
+	}
+	e, err := e.host.load(a, engine.Hint{}) // it may have changed the state
+	return (&standIn{of: e, cause: cause}).handle, err
+}

@@ -1,0 +1,99 @@
+package manage
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/store"
+)
+
+const undeclaredEvery = 10 * time.Second
+
+// undeclaredProjections finds the projections that retain events although no member has joined them. Only a deployment
+// makes one, so it looks after a change of the members, and then while it has findings.
+type undeclaredProjections struct {
+	node  *troupe.Node
+	start sync.Once
+	found atomic.Value // a []projection.Status
+}
+
+type undeclaredProjectionsKey struct{}
+
+func undeclaredProjectionsOf(n *troupe.Node) *undeclaredProjections {
+	u := n.Component(undeclaredProjectionsKey{}, func() any { return &undeclaredProjections{node: n} }).(*undeclaredProjections)
+	if _, ok := n.Store().(store.Projections); ok {
+		u.start.Do(func() { go u.run() })
+	}
+	return u
+}
+
+func (u *undeclaredProjections) run() {
+	var checked []troupe.Member
+	for pace.Sleep(u.node, undeclaredEvery, u.node.Done()) {
+		members := u.node.View().Members
+		if slices.EqualFunc(members, checked, func(a, b troupe.Member) bool { return a.ID == b.ID }) {
+			continue
+		}
+		found, err := u.find(members)
+		u.found.Store(found)
+		if err == nil && len(found) == 0 {
+			checked = members
+		}
+	}
+}
+
+// find returns none if a member does not answer, because that one may have them.
+func (u *undeclaredProjections) find(members []troupe.Member) ([]projection.Status, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), undeclaredEvery)
+	defer cancel()
+	all, err := projection.List(ctx, u.node)
+	all = slices.DeleteFunc(all, func(s projection.Status) bool {
+		joined, _ := projection.Find(u.node, s.Name)
+		return joined != nil || s.Mode == store.ProjectionRetired
+	})
+	for i := 0; i < len(members) && len(all) > 0; i++ {
+		r := askReport(ctx, u.node, members[i].ID, reportRequest{})
+		if r.err != nil {
+			return nil, r.err
+		}
+		for _, t := range r.Types {
+			all = slices.DeleteFunc(all, func(s projection.Status) bool { return t.Name == "projection."+s.Name })
+		}
+	}
+	return all, err
+}
+
+func (u *undeclaredProjections) latest() []projection.Status {
+	found, _ := u.found.Load().([]projection.Status)
+	return found
+}
+
+func (u *undeclaredProjections) describe(s projection.Status) Projection {
+	doc := ProjectionOf(s)
+	found := slices.ContainsFunc(u.latest(), func(o projection.Status) bool { return o.Name == s.Name })
+	if found && s.Mode != store.ProjectionRetired {
+		doc.Mode = "undeclared"
+	}
+	return doc
+}
+
+// explain adds an entry for each of them to the result of projection.Waits, in place of one about its lag.
+func (u *undeclaredProjections) explain(waits []troupe.Wait) []troupe.Wait {
+	for _, s := range u.latest() {
+		subject := s.Name + ", with "
+		waits = slices.DeleteFunc(waits, func(w troupe.Wait) bool { return strings.HasPrefix(w.Why, subject) })
+		waits = append(waits, troupe.Wait{
+			What: projection.WaitProjection, Why: fmt.Sprintf("%s%d unread events, is declared by no member, and keeps deleted events from being erased", subject, s.Head-s.Position),
+			Act: "join it again, or run: troupe projections retire " + s.Name,
+		})
+	}
+	return waits
+}

@@ -1,0 +1,89 @@
+package projection
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A skip names the event that follows a failing offset.
+type skip struct {
+	Shard, Entity               string
+	Generation, After, Position int64
+	Seq                         int64
+}
+
+// Skip passes over the event that [Status] names in its Failure, and waits until that is saved. The handler never gets
+// the event, unless the projection is rebuilt. If no shard of a running projection is failing at that event, the error
+// is [ErrNotFound].
+func (p *Projection) Skip(ctx context.Context, entity string, seq int64) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*p.config.Timeout+storeTimeout)
+	defer cancel()
+	s, err := p.findFailing(ctx, entity, seq)
+	if err != nil {
+		return err
+	}
+	passed := func(o store.Offset) bool { return o.Shard == s.Shard && o.Position >= s.Position }
+	for {
+		_ = p.workers.refs[workerOf(s.Shard, p.config.Workers)].Tell(ctx, signal{Skip: s}) // it is repeated
+		if !sleep(ctx.Done(), checkpointEvery) {
+			return fmt.Errorf("the event may still be skipped; its worker is busy, or runs an older release: %w", ctx.Err())
+		}
+		offsets, _ := p.db.Offsets(ctx, p.id) // likewise
+		if slices.ContainsFunc(offsets, passed) {
+			return nil
+		}
+	}
+}
+
+func (p *Projection) findFailing(ctx context.Context, entity string, seq int64) (*skip, error) {
+	status, err := p.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := p.db.Offsets(ctx, p.id)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range offsets {
+		if o.Failure == "" || status.Mode != store.ProjectionRunning {
+			continue
+		}
+		pages, err := p.db.ReadEvents(ctx, p.feed.Ring(), []store.Offset{o}, 1)
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range pages[0] {
+			named := e.Entity == store.EntityKey(entity) || fmt.Sprintf("%.80s", e.Entity) == entity // as in the failure
+			if named && e.Seq == seq {
+				return &skip{Shard: o.Shard, Entity: e.Entity, Generation: status.Generation, After: o.Position, Position: e.Position, Seq: seq}, nil
+			}
+		}
+	}
+	return nil, fmt.Errorf("%w: %s is %s, and is not retrying event %d of %.80q", ErrNotFound, p.id.Name, status.Mode, seq, entity)
+}
+
+// skipRequested moves a shard past the requested event, if it is still failing there.
+func (w *worker) skipRequested(ctx context.Context) error {
+	s := w.skip.Swap(nil)
+	if s == nil || s.Generation != w.status.Generation {
+		return nil
+	}
+	c := w.progress.cursors[s.Shard]
+	if c == nil || c.Failure == "" || c.Position != s.After {
+		return nil
+	}
+	next := store.Offset{Shard: c.Shard, Position: s.Position, Head: c.Head}
+	if _, err := w.apply(ctx, nil, []store.Offset{next}); err != nil {
+		return err
+	}
+	*c = cursor{Offset: next, queued: c.queued, newest: c.newest}
+	w.progress.unsaved[c.Shard] = next
+	observe.Of(w.of.node).Meter(w.of.feed.Ring().Type).SkippedEvents.Add(1)
+	w.of.node.Log().Warn("a projection has skipped an event", slog.String("projection", w.of.id.Name), slog.String("entity", s.Entity), slog.Int64("seq", s.Seq))
+	return nil
+}
