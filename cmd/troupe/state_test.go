@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -21,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/projection"
@@ -482,6 +484,45 @@ func TestADamagedRunCanBeDeleted(t *testing.T) {
 		d.want("workflows terminate -y chain r3", 0) // the damaged event was its child's only record of it
 		d.want("workflows start chain r1+ 0", 0)
 		d.await("workflows show chain r1+", "waiting")
+	})
+}
+
+// See github.com/elsa-workflows/elsa-core/issues/6473.
+func TestADamagedRunDoesNotStopTheRetentionOfOthers(t *testing.T) {
+	atDesk(t, func(d *desk) {
+		quick := workflow.New("quick", func(workflow.Ctx, int) (int, error) { return 0, nil }, workflow.Retention(time.Minute))
+		d.deploy(1, quick)
+		for i := range 10 {
+			d.want(fmt.Sprintf("workflows start quick r%d 0", i), 0)
+		}
+		time.Sleep(time.Second)
+		d.memory.damage.Store(recordID{"r0", 1}, func(r *store.Record) { r.Name = "" })
+		d.deploy(1, quick)
+		time.Sleep(2 * time.Minute)
+		d.equal("stored runs", d.want("entities workflow.quick", 0), "r0\n")
+		d.want("why", exitProblem, "r0", "gap in the journal")
+		d.want("workflows restart -y quick r0 --from-beginning", exitFailure, "gap in the journal")
+		d.want("workflows delete -y quick r0", 0)
+		d.equal("stored runs", d.want("entities workflow.quick", 0), "")
+		d.await("why", "No current problems")
+	})
+}
+
+func FuzzStateInput(f *testing.F) {
+	f.Add(`{"seq":1,"state":{"a":{"b":[18446744073709551615]},"c":null}}`)
+	f.Add("ann\r\n\"b\\nb\"\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		ids, _ := readIDs(&app{terminal: terminal{stdin: strings.NewReader(text)}}, "-")
+		if len(ids) > 1+strings.Count(text, "\n")+strings.Count(text, "\r") {
+			t.Errorf("more IDs than lines: %q", ids)
+		}
+		doc, err := console.ParseState([]byte(text))
+		if err != nil {
+			return
+		}
+		if _, err := json.Marshal(doc); err != nil || *doc.Seq < 0 || difference("", doc.State, doc.State) != nil {
+			t.Errorf("accepted %+v: %v", doc, err)
+		}
 	})
 }
 

@@ -53,6 +53,7 @@ func TestRepairsInChromium(t *testing.T) {
 	p.await(`text("#projections").includes("event 1 of")`)
 	p.click("#projections", "Manage")
 	p.fill("#token", pageToken)
+	p.await(`all("#operation").map(e => { e.value = "Skip"; e.onchange() })`)
 	p.fill("#skip-entity", "a&b")
 	p.fill("#skip-seq", "1")
 	choose("Skip", "past the event")
