@@ -23,7 +23,7 @@ func ExampleClient_Erase() {
 	// 1 <nil>
 }
 
-func ExampleClient_StateAt() {
+func ExampleStateAt() {
 	ctx, sandbox := context.Background(), entity.NewSandbox()
 	defer sandbox.Close()
 	typ := entity.EventSourced("account", func(sum *int, e any) { *sum += e.(int) }, entity.Event[int]("deposited"))
@@ -34,7 +34,7 @@ func ExampleClient_StateAt() {
 	accounts := release(sandbox, typ)
 	fmt.Println(deposit(ctx, accounts, "ann", 5))
 	fmt.Println(deposit(ctx, accounts, "ann", 7))
-	fmt.Println(accounts.StateAt(ctx, "ann", 1))
+	fmt.Println(entity.StateAt(ctx, accounts, "ann", 1))
 	// Output:
 	// 5 <nil>
 	// 12 <nil>

@@ -41,22 +41,22 @@ func runRepair(cmd *command, damaged bool) error {
 		case damaged:
 			clear(cmd.entries.entries) // its index entries are unknown, so all are written
 		}
-		cmd.of.logRepair(c, "an entity's state was replaced")
+		cmd.of.logRepair(c, "replaced")
 		return nil, engine.TxOf(Ctx{c}).Replace(*r.With)
 	})
 }
 
-func (e *incarnation) logRepair(c *call, text string) {
+func (e *incarnation) logRepair(c *call, change string) {
 	id, seq := printable.ID(c.actor.Name()), c.tx.Seq()
 	c.afterCommit(func(context.Context) {
 		e.host.waiters.meter.Repairs.Add(1)
-		e.host.log.Info(text, slog.String("type", e.host.name), slog.String("entity", id), slog.Int64("after", seq))
+		e.host.log.Info("an entity was repaired", slog.String("change", change), slog.String("type", e.host.name), slog.String("entity", id), slog.Int64("after", seq))
 	})
 }
 
 func (e *incarnation) erase(state any, c *call) ([]byte, error) {
 	defer c.end()
-	e.logRepair(c, "an entity was erased")
+	e.logRepair(c, "erased")
 	c.deleted = true
 	deleter, has := state.(extension.Deleter)
 	if !has {
@@ -77,8 +77,6 @@ type standIn struct {
 	cause     error // why the entity cannot start
 	postponed bool  // messages wait for the next incarnation
 }
-
-var errRestart = errors.New("the entity restarts after its repair")
 
 // giveUpTimer ends a standIn whose repair has timed out in the mailbox.
 const giveUpTimer = "troupe.repair"
@@ -128,7 +126,7 @@ func (s *standIn) handle(a *actor.Ctx[Message], m Message) (err error) {
 	case err != nil || after == before:
 		return cmp.Or(err, s.cause)
 	case s.postponed:
-		return errRestart
+		return errors.New("the entity restarts after its repair")
 	}
 	next := actor.Behavior[Message](e.handle)
 	if e.host.needsLive(a) {

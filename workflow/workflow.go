@@ -142,7 +142,7 @@ func (w *Workflow[I, R]) Join(n *troupe.Node, sharding ...entity.Sharding) (*Run
 	if err != nil {
 		return nil, err
 	}
-	return w.runsOf(m), nil
+	return &Runs[I, R]{m, streamsOf(m), w.def}, nil
 }
 
 // JoinRetired hosts the runs of a workflow that the program no longer declares, so that they can be read,
@@ -160,18 +160,20 @@ func (w *Workflow[I, R]) In(s *entity.Sandbox) (*Runs[I, R], error) {
 	if err != nil {
 		return nil, err
 	}
-	return w.runsOf(m), nil
+	return &Runs[I, R]{m, streamsOf(m), w.def}, nil
 }
 
 // On returns the runs on the node of a method, so that it can start or signal one with its commit.
 func (w *Workflow[I, R]) On(c entity.Ctx) *Runs[I, R] {
-	return w.runsOf(w.def.runs.on(c))
+	m := w.def.runs.on(c)
+	return &Runs[I, R]{m, streamsOf(m), w.def}
 }
 
 // From returns the runs on the node of a task, a step or entity.Join, as entity.Type.From returns a client.
-func (w *Workflow[I, R]) From(ctx context.Context) *Runs[I, R] { return w.runsOf(w.def.runs.from(ctx)) }
-
-func (w *Workflow[I, R]) runsOf(m *Manager) *Runs[I, R] { return &Runs[I, R]{m, streamsOf(m), w.def} }
+func (w *Workflow[I, R]) From(ctx context.Context) *Runs[I, R] {
+	m := w.def.runs.from(ctx)
+	return &Runs[I, R]{m, streamsOf(m), w.def}
+}
 
 // Declaration describes the stored input and result. It is for Troupe's own packages.
 func (w *Workflow[I, R]) Declaration() (structure.Declaration, error) { return w.def.declaration() }

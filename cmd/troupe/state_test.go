@@ -59,7 +59,7 @@ func TestSetIsAnOrdinaryCommit(t *testing.T) {
 		d.want("journal customer ann", 0, `"kind":"event","seq":3`)
 		time.Sleep(time.Second)
 		d.equal("the watch", watched.Load(), int64(3))
-		d.logged("state was replaced", 1)
+		d.logged("change=replaced", 1)
 		d.logged("c@x", 0)
 
 		time.Sleep(time.Minute)
@@ -142,7 +142,7 @@ func TestEveryKindOfDamageCanBeErased(t *testing.T) {
 		}
 		d.input = "\uFEFFgap\r\n\r\n\"unknown\"\r\npanic\r\ngap"
 		d.want("state erase -y ledger checksum --ids -", 0)
-		d.logged("an entity was erased", 4)
+		d.logged("change=erased", 4)
 		d.want("call ledger gap add 0", 0)
 		d.deploy(1, ledger(45))
 		for _, id := range ids {
@@ -298,7 +298,7 @@ func TestEarlierStates(t *testing.T) {
 		d.want("call ledger a add 2500", 0)
 		d.want("call ledger a add 3", 0)
 		for seq, want := range map[int64]int{1: 1, 1001: 501501, 2500: 3126250, 2502: 3126253} {
-			got, err := typ.From(d.ctx).StateAt(d.ctx, "a", seq)
+			got, err := entity.StateAt(d.ctx, typ.From(d.ctx), "a", seq)
 			d.check(err)
 			d.equal("the state", got, want)
 		}

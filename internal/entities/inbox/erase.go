@@ -32,7 +32,7 @@ func (s *Service) EraseLogged(ctx context.Context, typ, entity string) (erased i
 	return s.eraseMatching(ctx, "erasure", func(dead *store.Message) bool { return dead.Type == typ && dead.Entity == entity })
 }
 
-// eraseMatching leaves requests, which go as soon as their senders have been answered.
+// eraseMatching leaves requests, which Remove refuses: they go as soon as their senders have been answered.
 func (s *Service) eraseMatching(ctx context.Context, reason string, matches func(*store.Message) bool) (erased int, _ error) {
 	for after := int64(0); ; {
 		page, err := s.db.DeadLetters(ctx, s.cluster, after, store.MaxPage)
