@@ -20,13 +20,14 @@ func sqliteURL(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir
 
 func TestAnOperatorMendsBadRecords(t *testing.T) {
 	useToken(t)
-	t.Run("memory", func(t *testing.T) { atDesk(t, mendBadRecords) })
-	t.Run("sqlite", func(t *testing.T) { mendBadRecords(deskOn(t, sqliteURL(t))) })
-	t.Run("postgres", func(t *testing.T) { mendBadRecords(deskOn(t, pgtest.New(t).URL())) })
+	others := tier.Size(20, 10_000)
+	t.Run("memory", func(t *testing.T) { atDesk(t, func(d *desk) { mendBadRecords(d, others) }) })
+	t.Run("sqlite", func(t *testing.T) { mendBadRecords(deskOn(t, sqliteURL(t)), others) })
+	t.Run("postgres", func(t *testing.T) { mendBadRecords(deskOn(t, pgtest.New(t).URL()), others) })
 }
 
 // mendBadRecords has a duplicate, an oversized key and two damaged records, of which the backup has one.
-func mendBadRecords(d *desk) {
+func mendBadRecords(d *desk, others int) {
 	url, old := sqliteURL(d.t), newCustomers(false)
 	backup := deskOn(d.t, url)
 	backup.deploy(1, old.Type)
@@ -48,7 +49,7 @@ func mendBadRecords(d *desk) {
 		d.want(fmt.Sprintf("call customer %s register %q", id, email), 0)
 	}
 	const writers = 20
-	each := tier.Size(1, 10_000/writers)
+	each := others / writers
 	var filling sync.WaitGroup
 	for w := range writers {
 		filling.Go(func() {
