@@ -20,7 +20,7 @@ func ExampleOpen() {
 		added(c, n)
 		return *sum, nil
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	joined, err := counters.In(sandbox)
 	if err != nil {

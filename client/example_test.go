@@ -66,7 +66,7 @@ func ExamplePost() {
 		*sum += n
 		return *sum, nil
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	joined, err := counters.In(sandbox)
 	if err != nil {

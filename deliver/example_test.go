@@ -59,7 +59,7 @@ var (
 
 // An order reserves stock through its outbox, and a reminder releases it.
 func Example() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	must(Stocks.In(sandbox))
 	orders := must(Orders.In(sandbox))

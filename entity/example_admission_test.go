@@ -28,7 +28,7 @@ func ExampleOnConnect() {
 		}
 		return nil
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	client := ok(tables.In(sandbox))
 

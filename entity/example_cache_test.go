@@ -9,7 +9,7 @@ import (
 )
 
 func ExampleClient_WithMaxAge() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	rooms := ok(Rooms.In(sandbox))
 

@@ -25,7 +25,7 @@ func ExampleCaller() {
 		*by = employee.Name
 		return "approved by " + *by, nil
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	client, err := expenses.In(sandbox)
 	if err != nil {

@@ -31,7 +31,7 @@ func show[S any](sandbox *entity.Sandbox, change func(*S), options ...entity.Opt
 }
 
 func Example_addAndRemoveAField() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	type before struct{ OnHand int }
 	type after struct{ OnHand, Reserved int }
@@ -52,7 +52,7 @@ func Example_addAndRemoveAField() {
 }
 
 func Example_renameAField() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	type before struct{ OnHand int }
 	type after struct {
@@ -69,7 +69,7 @@ func Example_renameAField() {
 }
 
 func Example_changeAFieldsType() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	type v1 struct{ Price float64 }
 	type v2 struct{ Cents int64 }
@@ -93,7 +93,7 @@ func Example_changeAFieldsType() {
 }
 
 func Example_changeAnEvent() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	type addedV1 struct{ SKU string }
 	events := []entity.Option{
@@ -126,7 +126,7 @@ func Example_changeAnEvent() {
 }
 
 func ExampleOp_Alias() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	v0, v1, v2 := entity.Stored[Wallet]("wallet"), entity.Stored[Wallet]("wallet"), entity.Stored[Wallet]("wallet")
 	original := entity.Method(v0, "deposit", (*Wallet).Deposit)
@@ -147,7 +147,7 @@ func ExampleOp_Alias() {
 }
 
 func ExampleOutcomeOf() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	ctx, wallets := context.Background(), release(sandbox, Wallets)
 
@@ -166,7 +166,7 @@ func ExampleOutcomeOf() {
 }
 
 func ExampleCtx_Sync() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	charge := func(_ context.Context, cents int64) error {
 		fmt.Println("charging", cents)
@@ -191,7 +191,7 @@ func ExampleCtx_Sync() {
 }
 
 func ExampleOp_EnsureReminder() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	jobs := entity.Stored[entity.None]("job")
 	report := entity.Method(jobs, "report", func(*entity.None, entity.Ctx, entity.None) (int, error) { return 0, nil })

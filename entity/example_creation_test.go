@@ -8,7 +8,7 @@ import (
 )
 
 func ExampleOp_Creates() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	Wishlists := entity.Stored[Wishlist]("wishlist")
 	Put := entity.Method(Wishlists, "put", (*Wishlist).Put).Creates()
@@ -24,7 +24,7 @@ func ExampleOp_Creates() {
 }
 
 func ExampleJoin() {
-	sandbox := entity.NewSandbox() // or a *troupe.Node
+	sandbox := entity.NewStrictSandbox() // or a *troupe.Node
 	defer sandbox.Close()
 	Wishlists := entity.Stored[Wishlist]("wishlist")
 	Put := entity.Method(Wishlists, "put", (*Wishlist).Put)

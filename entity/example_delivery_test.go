@@ -10,7 +10,7 @@ import (
 )
 
 func Example_unknownOutcome() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	keyed := entity.WithKey(context.Background(), "payment-1")
 	impatient, giveUp := context.WithCancel(keyed)

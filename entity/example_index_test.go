@@ -28,7 +28,7 @@ func ExampleNewIndex() {
 		return []entity.IndexKey{{e.Email}}, entity.None{}
 	}).Unique()
 
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	workers := ok(Workers.In(sandbox))
 	ok(Save(ctx, workers, "ann", Worker{"ann@example.com", "Oslo", 10}))

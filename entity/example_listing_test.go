@@ -17,7 +17,7 @@ func (b *Wishlist) Put(_ entity.Ctx, item string) (entity.None, error) {
 }
 
 func ExampleClient_IDs() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	Wishlists := entity.Stored[Wishlist]("wishlist")
 	Put := entity.Method(Wishlists, "put", (*Wishlist).Put)
@@ -34,7 +34,7 @@ func ExampleClient_IDs() {
 }
 
 func ExampleChanges() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	Wishlists := entity.Stored[Wishlist]("wishlist", entity.Changes())
 	Put := entity.Method(Wishlists, "put", (*Wishlist).Put)
@@ -58,7 +58,7 @@ func ExampleChanges() {
 }
 
 func ExampleExpire() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	Wishlists := entity.Stored[Wishlist]("wishlist", entity.Expire(100*time.Millisecond))
 	Put := entity.Method(Wishlists, "put", (*Wishlist).Put)

@@ -30,7 +30,7 @@ func init() {
 }
 
 func ExamplePush() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	lobbies, err := Lobbies.In(sandbox)
 	if err != nil {

@@ -95,7 +95,7 @@ func forwardRecord(ctx context.Context, wallets *entity.Client[Wallet], r Broker
 
 // A record that the broker delivers twice changes its entity once.
 func Example_broker() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	wallets := ok(Wallets.In(sandbox))
 	records := []BrokerRecord{{Offset: 1, Wallet: "ann", Cents: 250}, {Offset: 2, Wallet: "ann", Cents: 50}}

@@ -9,7 +9,7 @@ import (
 )
 
 func ExampleClient_Erase() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	show(sandbox, func(s *string) { *s = "ann@example.org" })
 
@@ -24,7 +24,7 @@ func ExampleClient_Erase() {
 }
 
 func ExampleStateAt() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	typ := entity.EventSourced("account", func(sum *int, e any) { *sum += e.(int) }, entity.Event[int]("deposited"))
 	deposit := entity.Method(typ, "deposit", func(sum *int, c entity.Ctx, n int) (int, error) {
@@ -43,7 +43,7 @@ func ExampleStateAt() {
 
 // A user's points move to a type of their own, and back for a rollback.
 func Example_splitAType() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	type before struct{ Points int }
 	type user struct {

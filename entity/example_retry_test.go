@@ -18,7 +18,7 @@ func ExampleRetryFor() {
 		*ledger += entry
 		return *ledger, nil
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	client, err := ledgers.In(sandbox)
 	if err != nil {

@@ -22,7 +22,7 @@ func ExampleStrictFind() {
 		return true, nil
 	})
 
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	client := ok(stays.In(sandbox))
 	fmt.Println(book(ctx, client, "ann", Stay{Room: 7, From: 1, To: 4}))

@@ -59,7 +59,7 @@ func makeJoke(_ context.Context, heard string) (string, error) {
 }
 
 func ExampleStart() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	if err := MakeJoke.In(sandbox, makeJoke); err != nil { // on a node: MakeJoke.Join(node, makeJoke)
 		panic(err)
@@ -111,7 +111,7 @@ var (
 )
 
 func ExampleRequest() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	ok(Shelves.In(sandbox))
 	baskets, ctx := ok(Baskets.In(sandbox)), context.Background()
@@ -138,7 +138,7 @@ var (
 )
 
 func ExampleProvide() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	entity.Provide(sandbox, Prices{"lamp": 1999}) // on a node: entity.Provide(node, ...)
 	quotes := ok(Quotes.In(sandbox))
@@ -158,7 +158,7 @@ var (
 )
 
 func ExampleViewOp_Watch() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	rooms, ctx := ok(Rooms.In(sandbox)), context.Background()
 	for u, err := range Count.Watch(ctx, rooms, "lobby", entity.None{}, 0) {
@@ -175,7 +175,7 @@ func ExampleViewOp_Watch() {
 }
 
 func Example_follow() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	rooms, ctx := ok(Rooms.In(sandbox)), context.Background()
 	ok(Say(ctx, rooms, "lobby", "seen before"))
@@ -197,7 +197,7 @@ func Example_follow() {
 
 func TestDadOutlastsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		err := MakeJoke.In(sandbox, func(ctx context.Context, heard string) (string, error) {
 			if entity.TaskAttempt(ctx) < 5 {

@@ -67,7 +67,7 @@ func ExampleSandbox() {
 		*sum += n
 		return *sum, nil
 	})
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	client, err := counters.In(sandbox)
 	if err != nil {
@@ -106,7 +106,7 @@ func ExampleEventSourced() {
 		entity.Upcast("added", func(old addedV1) Added { return Added{SKU: old.SKU, Count: 1} }))
 	add := entity.Method(carts, "add", (*Cart).Add)
 
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	client, err := carts.In(sandbox)
 	if err != nil {
 		panic(err)

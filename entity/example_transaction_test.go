@@ -40,7 +40,7 @@ var (
 )
 
 func ExampleTransaction() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	racks := ok(Racks.In(sandbox))
 	ok(Stack(ctx, racks, "a", 5))

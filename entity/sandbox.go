@@ -13,7 +13,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
 

@@ -59,7 +59,7 @@ func serve(api *gateway.API, verb, path, body string, headers ...string) {
 }
 
 func ExampleAuthenticated() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	chats, err := Chats.In(sandbox)
 	check(err)
@@ -92,7 +92,7 @@ func ExampleRun() {
 		answer, err := answered.Wait(w, "answer", entity.Forever)
 		return question + " " + answer, err
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	surveys, err := survey.In(sandbox)
 	check(err)
@@ -126,7 +126,7 @@ func ExampleAllowUnknownFields() {
 		*sum += p.Cents
 		return fmt.Sprint(c.ID(), " has paid ", *sum), nil
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	client, err := ledgers.In(sandbox)
 	check(err)

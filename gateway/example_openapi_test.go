@@ -36,7 +36,7 @@ var (
 )
 
 func Example_validation() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	tickets, err := Tickets.In(sandbox)
 	check(err)
@@ -57,7 +57,7 @@ func Example_validation() {
 }
 
 func ExampleName() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	tickets, err := Tickets.In(sandbox)
 	check(err)

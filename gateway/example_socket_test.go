@@ -25,7 +25,7 @@ var (
 
 func ExampleSocket() {
 	ctx := context.Background()
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	rooms, err := Rooms.In(sandbox)
 	check(err)

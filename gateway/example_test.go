@@ -41,7 +41,7 @@ func authorize(r *http.Request, call gateway.Call) error {
 }
 
 func Example() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	wallets, err := Wallets.In(sandbox) // on a node: Wallets.Join(node)
 	check(err)

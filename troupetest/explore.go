@@ -107,6 +107,9 @@ func (e explorer) explore() string {
 }
 
 func (e explorer) run(seed int, faults []fault) (r *run) {
+	if testing.Verbose() { // in case it never ends
+		e.t.Logf("seed %d, with %d faults", seed, len(faults))
+	}
 	failedBefore := e.t.Failed()
 	defer func() {
 		if p := recover(); p != nil && r == nil {

@@ -32,7 +32,7 @@ func cart(w workflow.Ctx, items []string) ([]string, error) {
 }
 
 func ExampleContinue() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	carts, err := Cart.In(sandbox)
 	check(err)
@@ -46,7 +46,7 @@ func ExampleContinue() {
 }
 
 func ExampleSelect() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	reviews, err := workflow.New("review", func(w workflow.Ctx, _ entity.None) (string, error) {
 		approval := workflow.Go(w, func(w workflow.Ctx) (string, error) { return Approved.Wait(w, "approval", entity.Forever) })
@@ -76,7 +76,7 @@ func ExampleSelect() {
 }
 
 func ExampleEach() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	audit := workflow.New("audit", func(_ workflow.Ctx, pages int) (int, error) { return pages, nil })
 	audits, err := audit.In(sandbox)
@@ -114,7 +114,7 @@ func void(invoice string) error {
 }
 
 func ExampleDeadline() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	collections, err := workflow.New("collect", collect, workflow.Deadline(50*time.Millisecond)).In(sandbox)
 	check(err)
@@ -128,7 +128,7 @@ func ExampleDeadline() {
 }
 
 func ExampleManager_Restart() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	reviews, err := Review.In(sandbox)
 	check(err)
@@ -175,7 +175,7 @@ func upload(w workflow.Ctx, bucket string) ([]string, error) {
 }
 
 func ExampleStartOnSignal() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	ctx := context.Background()
 	uploads, err := workflow.New("upload", upload, workflow.StartOnSignal()).In(sandbox)
@@ -191,7 +191,7 @@ func ExampleStartOnSignal() {
 }
 
 func ExampleCtx_ChildID() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	label := workflow.New("label", func(_ workflow.Ctx, address string) (string, error) { return "to " + address, nil })
 	_, err := label.In(sandbox)

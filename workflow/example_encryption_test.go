@@ -52,7 +52,7 @@ func newKey() cipher.AEAD {
 }
 
 func Example_encryption() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	code := workflow.NewSignal[string]("code")
 	deploy := func(keys *Keyring) *workflow.Runs[string, string] {

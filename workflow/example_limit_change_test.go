@@ -9,7 +9,7 @@ import (
 )
 
 func Example_changeALimit() {
-	ctx, node := context.Background(), entity.NewSandbox() // or a *troupe.Node
+	ctx, node := context.Background(), entity.NewStrictSandbox() // or a *troupe.Node
 	defer node.Close()
 	check(Exporter.In(node))
 	exports, err := Export.In(node)

@@ -29,7 +29,7 @@ func exportFiles(context.Context) (string, error) {
 }
 
 func Example_limit() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	check(Exporter.In(sandbox)) // on a node: Exporter.Join(node)
 	exports, err := Export.In(sandbox)

@@ -41,7 +41,7 @@ func install(w workflow.Ctx, device string) (int, error) {
 }
 
 func ExampleRequest() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	_, err := Install.In(sandbox)
 	check(err)

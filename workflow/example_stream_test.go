@@ -31,7 +31,7 @@ func generate(ctx context.Context) (entity.None, error) {
 }
 
 func Example_stream() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	check(Tokens.In(sandbox)) // on a node: Tokens.Join(node)
 	turns, err := Turn.In(sandbox)
@@ -55,7 +55,7 @@ func Example_stream() {
 
 // A reader that only wants what is left of a long stream begins at its oldest chunk.
 func Example_oldestChunk() {
-	ctx, sandbox := context.Background(), entity.NewSandbox()
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
 	defer sandbox.Close()
 	check(Tokens.In(sandbox))
 	logs, err := workflow.New("log", func(w workflow.Ctx, turn int) (entity.None, error) {

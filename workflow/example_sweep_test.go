@@ -20,7 +20,7 @@ var Samples = workflow.New("samples", func(w workflow.Ctx, shop string) (int, er
 })
 
 func ExampleSweep() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Samples)
 	check(err)
@@ -49,7 +49,7 @@ func ExampleManager_RetryItems() {
 			return nil
 		})
 	})
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	ctx, err := entity.Join(context.Background(), sandbox, entity.Sharding{}, Stocks, Counts)
 	check(err)
@@ -89,7 +89,7 @@ func ExampleSchedule() {
 	when := deliver.Every(100 * time.Millisecond) // or cron.Schedule("@daily", "Europe/Oslo")
 	Reports := workflow.New("report", report, workflow.Schedule(when), workflow.CatchUp(time.Hour), workflow.NoOverlap())
 
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	_, err := Reports.In(sandbox)
 	check(err)

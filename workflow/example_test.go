@@ -60,7 +60,7 @@ func check(err error) {
 }
 
 func Example() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	_, err := Stocks.In(sandbox)
 	check(err)
@@ -91,7 +91,7 @@ var (
 )
 
 func ExampleRace() {
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 	reviews, err := Review.In(sandbox)
 	check(err)
@@ -104,7 +104,7 @@ func ExampleRace() {
 
 func TestUnconfirmedOrderReturnsItsStock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sandbox := entity.NewSandbox()
+		sandbox := entity.NewStrictSandbox()
 		defer sandbox.Close()
 		stocks, err := Stocks.In(sandbox)
 		check(err)

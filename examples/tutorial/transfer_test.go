@@ -11,7 +11,7 @@ import (
 
 func TestAnUnapprovedTransferIsRefunded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, sandbox := t.Context(), entity.NewSandbox()
+		ctx, sandbox := t.Context(), entity.NewStrictSandbox()
 		defer sandbox.Close()
 		wallets, _ := Wallets.In(sandbox)
 		transfers, _ := Transfers.In(sandbox)

@@ -20,7 +20,7 @@ func Example_outbox() {
 	db.SetMaxOpenConns(1)
 	_, err = db.ExecContext(ctx, `CREATE TABLE users (id integer PRIMARY KEY, name text)`)
 	check(err)
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 
 	welcome := workflow.New("welcome", func(_ workflow.Ctx, name string) (string, error) { return "Welcome, " + name, nil })

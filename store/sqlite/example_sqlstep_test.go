@@ -21,7 +21,7 @@ func Example_sqlstep() {
 	db.SetMaxOpenConns(1)
 	_, err = db.ExecContext(ctx, `CREATE TABLE users (id integer PRIMARY KEY, name text)`)
 	check(err)
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 
 	signup := workflow.New("signup", func(w workflow.Ctx, name string) (int, error) {
@@ -49,7 +49,7 @@ func Example_sqlstepIsolation() {
 	db.SetMaxOpenConns(1)
 	_, err = db.ExecContext(ctx, `CREATE TABLE seats (guest text)`)
 	check(err)
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	defer sandbox.Close()
 
 	const ErrSoldOut = entity.Error("sold out")

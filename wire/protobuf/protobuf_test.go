@@ -23,7 +23,7 @@ func Example() {
 		return sum.GetValue(), nil
 	})
 
-	sandbox := entity.NewSandbox()
+	sandbox := entity.NewStrictSandbox()
 	client, err := sums.In(sandbox)
 	if err != nil {
 		panic(err)
