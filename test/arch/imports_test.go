@@ -87,8 +87,8 @@ var rules = []rule{
 	{at: "internal/cluster/node/shutdown", may: "internal/basics/member"},
 	{at: "", may: "internal/storage/storeuse internal/cluster/release internal/storage/outage intercept internal/basics/observe actor discover internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/cluster/node/admission internal/cluster/node/bootstrap internal/cluster/node/evict internal/cluster/node/mux internal/cluster/node/pause internal/cluster/node/probe internal/cluster/node/remote internal/cluster/node/sbrlease internal/cluster/node/shutdown internal/basics/seldom internal/basics/wake placement sbr store transport wire"},
 
-	{at: "troupetest", may: "transport . intercept store internal/basics/extension internal/basics/observe internal/basics/printable internal/storage/faulty"},
 	{at: "internal/storage/faulty", may: "store"},
+	{at: "troupetest", may: "transport . intercept store internal/basics/extension internal/basics/observe internal/basics/printable internal/storage/faulty"},
 
 	{at: "internal/cluster/lattice", pure: true, may: "internal/basics/member"},
 	{at: "crdt", may: "internal/cluster/lattice internal/basics/member wire"},
