@@ -19,7 +19,7 @@ type Entry[V any] struct {
 
 // List yields the entries of a route of gateway.List, and requests each page when it is needed. The path may have
 // a query, such as "?reverse=true&limit=200". An error is the last value. If the gateway has omitted entries whose
-// values have no JSON form, an error follows all the others.
+// values are unreadable or have no JSON form, an error follows all the others.
 func List[V any](ctx context.Context, c *Client, path string) iter.Seq2[Entry[V], error] {
 	return func(yield func(Entry[V], error) bool) {
 		var omission error
@@ -54,7 +54,7 @@ func listPage(ctx context.Context, c *Client, path string, entries any, omission
 	request := &call{client: c, method: http.MethodGet, path: path}
 	err = request.do(ctx, &page)
 	if len(page.Omitted) > 0 && *omission == nil {
-		*omission = request.errorOf(failure{err: fmt.Errorf("entries without a JSON form are omitted; the first is %.80q", page.Omitted[0])})
+		*omission = request.errorOf(failure{err: fmt.Errorf("entries that are unreadable or have no JSON form are omitted; the first is %.80q", page.Omitted[0])})
 	}
 	if err != nil || page.Next == "" {
 		return "", err

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/wire"
@@ -35,4 +36,15 @@ func mayEncrypt(h *host, m *method, arg []byte) bool {
 	form, err := h.sealer.FormFor(m.argument, m.args, arg)
 	h.sealer.WarnIfUnfit(h.log, h.name)
 	return form != seal.Clear || errors.Is(err, wire.ErrUnencodable) || codecwait.Is(err)
+}
+
+// encryptionProbe returns nil for a built-in codec.
+func encryptionProbe(t *definition, d *index.Definition) func() (bool, error) {
+	sealer := seal.New(t.settings.Codec)
+	if sealer == nil {
+		return nil
+	}
+	return func() (bool, error) {
+		return sealer.Encrypts(func() ([]byte, error) { return d.Codec.Append(nil, d.Value.New()) })
+	}
 }

@@ -178,7 +178,7 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 		c.journal, c.feed = h.journal, (*persist.Feed)(h.journal.Feed())
 		c.indexes = h.indexes
 		c.repairs = &repairer{h.journal, c, inbox.Of(n)}
-		h.indexes.Start(h.component, c.region, rewriterOf(c))
+		h.indexes.Start(h.component, c.region, index.Entities{Rewrite: rewriterOf(c), Peek: h.journal.Peek})
 	}
 	c.watches, c.connections = newWatches(n, h.of, c.ref, c.region, max(h.waiters.wait, longestWait)), h.live
 	observe.Of(n).Reporters.Add(c.watches.waits)
@@ -202,6 +202,9 @@ func (h *host) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
 	}
 	if engine.IsDamage(err) && awaitsRepair(e, a) {
 		return (&standIn{of: e, cause: err}).handle, e.entity.StandIn()
+	}
+	if err == nil && first.Method != indexMethod {
+		err = mendEntries(e, a)
 	}
 	if first.Method == indexMethod && !h.remembers && !h.live.tables.Has(a.Name()) {
 		return wokenByBuild(e), err

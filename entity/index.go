@@ -19,8 +19,12 @@ import (
 // ErrDuplicate rejects a call that would give its entity a key of a unique index that another entity has.
 const ErrDuplicate = index.ErrDuplicate
 
-// An IndexKey is a list of strings, integers, booleans and times. Keys sort by their first part, then by their
-// second, and so on. Strings sort by their bytes.
+// ErrIncomplete follows the last entry of [Index.Find] if the value of another could not be decoded. See also
+// [IndexQuery.Strict].
+const ErrIncomplete = index.ErrIncomplete
+
+// An IndexKey is a list of strings, integers, booleans, times, and slices or arrays of bytes, such as UUIDs. Keys sort
+// by their first part, then by their second, and so on. Strings sort by their bytes.
 type IndexKey = []any
 
 // An Index finds the entities of a durable type by keys that are computed from their state. It changes in the
@@ -29,7 +33,8 @@ type Index[S, V any] struct{ of *index.Definition }
 
 // NewIndex declares an index. f returns an entity's keys, and a value that [Index.Find] yields with each. An entity
 // without keys is not in the index. f must depend on the state alone, and not change it; it runs before and after
-// each method. If f changes in a later version, give the index a new name.
+// each method. If f changes in a later version, the index is rebuilt once a loaded entity shows a difference. To
+// switch at a known time, give the index a new name.
 //
 // The limits are 100 keys of 512 bytes, and a value of 4 KiB. A method that exceeds one fails with
 // persist.ErrTooLarge. Existing entities are indexed in the background, once all hosts declare the index.
@@ -46,6 +51,7 @@ var indexName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
 
 func declareIndex(t *definition, name string, hasFunction bool, value erased.Type) *index.Definition {
 	d := &index.Definition{Type: t.name, Name: name, Value: value, Random: !builtIn(codecName(t.settings.Codec))}
+	d.Version, d.Encrypts = stateVersion(t.settings), encryptionProbe(t, d)
 	var err error
 	switch {
 	case !t.durable:
@@ -66,9 +72,24 @@ func declareIndex(t *definition, name string, hasFunction bool, value erased.Typ
 }
 
 // Unique lets only one entity have each key, and returns x. A call that would take another entity's key
-// gets [ErrDuplicate] and changes nothing. Use it in the declaration.
+// gets [ErrDuplicate] and changes nothing. Use it in the declaration. During the first build, calls that take a key wait.
 func (x *Index[S, V]) Unique() *Index[S, V] {
 	x.of.Unique = true
+	return x
+}
+
+// Hashed stores keyed hashes (HMAC-SHA-256) in place of the keys, and returns x. Queries then take a Prefix but no
+// bounds, and their order has no meaning. The secret has at least 16 random bytes. Another secret makes another
+// index. Use it in the declaration.
+func (x *Index[S, V]) Hashed(secret []byte) *Index[S, V] {
+	x.of.Hash(secret)
+	return x
+}
+
+// PlainKeys accepts that the keys are stored in the clear although the type's codec encrypts, and returns x. Without
+// it or [Index.Hashed], Join logs a warning. Use it in the declaration.
+func (x *Index[S, V]) PlainKeys() *Index[S, V] {
+	x.of.Encrypts = nil
 	return x
 }
 
@@ -82,6 +103,8 @@ type IndexQuery struct {
 	Reverse bool
 	// After resumes after the entry with this Cursor. One from another index or prefix gives store.ErrBadArgument.
 	After string
+	// Strict ends the query with [ErrIncomplete] if any entity is left out of the index, such as a damaged one.
+	Strict bool
 }
 
 // An IndexEntry is one key of one entity.
@@ -96,7 +119,7 @@ type IndexEntry[V any] struct {
 // It shows every change that was acknowledged before the loop began. An entry that is unchanged throughout the
 // loop is yielded once. It reads a page at a time, and holds no connection in between. An error is the last value.
 //
-// While the index is being built, Find waits as long as a call would. In a plain method, it does not see that method's changes.
+// During the first build and after a rollback, Find waits as long as a call would. In a plain method, it does not see that method's changes.
 // In a [Transaction] it does, and the transaction runs again if the entries have changed before its commit; see [StrictFind].
 func (x *Index[S, V]) Find(ctx context.Context, in *Client[S], q IndexQuery) iter.Seq2[IndexEntry[V], error] {
 	return func(yield func(IndexEntry[V], error) bool) {
@@ -153,6 +176,8 @@ func find(ctx context.Context, d *index.Definition, in *client, q IndexQuery, yi
 		switch {
 		case errors.Is(err, store.ErrBadArgument):
 			return withOutcome(err, Rejected)
+		case errors.Is(err, ErrIncomplete): // a repair ends it, so a method must not store it as its result
+			return from.observe(persist.Portable(err, true))
 		case persist.Temporary(err):
 			return from.observe(err)
 		case err != nil || !yield(e.ID, e.Cursor, e.Value):

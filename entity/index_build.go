@@ -2,7 +2,6 @@ package entity
 
 import (
 	"context"
-	"errors"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/extension"
@@ -12,13 +11,10 @@ import (
 )
 
 // rewriterOf returns the call with which a build has an entity write its entries.
-func rewriterOf(c *client) index.Rewriter {
-	return func(ctx context.Context, name, id string) error {
-		conflict, err := actor.Ask(ctx, c.ref(id), Message{Method: indexMethod, Arg: []byte(name)})
-		if len(conflict) > 0 {
-			return errors.New(string(conflict))
-		}
-		return err
+func rewriterOf(c *client) func(ctx context.Context, name, id string) (string, error) {
+	return func(ctx context.Context, name, id string) (string, error) {
+		reason, err := actor.Ask(ctx, c.ref(id), Message{Method: indexMethod, Arg: []byte(name)})
+		return string(reason), err
 	}
 }
 
@@ -31,13 +27,13 @@ func rewriteEntries(cmd *command) error {
 		if commands == nil {
 			return nil, unknownMethod(e.host.name, indexMethod)
 		}
-		entries, conflict, err := commands.Rewrite(c.actor, string(c.message.Arg), c.actor.Name(), e.existingState())
+		entries, reason, err := commands.Rewrite(c.actor, string(c.message.Arg), c.actor.Name(), e.existingState())
 		if err != nil {
 			return nil, extension.Unrecorded{Err: err}
 		}
 		engine.TxOf(Ctx{c}).Repeatable()
 		engine.TxOf(Ctx{c}).SetEntries([]store.IndexEntries{entries}, index.Duplicate)
-		return []byte(conflict), nil
+		return []byte(reason), nil
 	})
 }
 

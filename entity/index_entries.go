@@ -1,8 +1,13 @@
 package entity
 
 import (
+	"errors"
+
+	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/index"
+	"github.com/troupe-go/troupe/store"
 )
 
 // An indexBaseline has an entity's index entries before a method.
@@ -31,16 +36,35 @@ func addEntries(c *command, tx *engine.Tx, err error) error {
 	case before.entries == nil || !before.existed && tx.FinalSeq() == c.before:
 		return nil
 	}
-	changes, err := indexes.Commands.Changes(id, before.entries, c.of.entity.State())
+	changes, err := indexes.Commands.Changes(id, before.entries, c.of.entity.State(), func() bool { return tx.FinalSeq() != c.before })
 	switch {
-	case err != nil && tx.FinalSeq() == c.before: // the state was stored before the index, and is not this method's fault
+	case err != nil && tx.FinalSeq() == c.before: // it stores nothing
 		return nil
 	case err != nil || len(changes) == 0:
 		return err
 	}
-	tx.SetEntries(changes, index.Duplicate)
-	if c.call.scope != nil { // another entity of the transaction may give up the key
+	claim := index.Claim{ID: id, Before: before.entries, InTransaction: c.call.scope != nil, Commit: committerAt(c.of, c.before)}
+	if c.call.message.reply != (actor.Reply[[]byte]{}) || inbox.Current(c.call.actor) != nil {
+		claim.Deadline = c.call.deadline
+	}
+	err = indexes.Commands.Admit(c.call.actor, claim, changes)
+	if errors.Is(err, index.ErrDraining) {
+		c.of.entity.Withdraw(err)
+	}
+	tx.SetEntries(changes, func(keys []store.UniqueKey) error { return indexes.Commands.Refused(id, keys) })
+	return err
+}
+
+func committerAt(e *incarnation, seq int64) index.Committer {
+	return func(entries []store.IndexEntries) error { return e.entity.CommitEntries(seq, entries) }
+}
+
+// mendEntries follows a load.
+func mendEntries(e *incarnation, a *actor.Ctx[Message]) error {
+	commands, state := e.host.indexes.Commands, e.existingState()
+	if commands == nil || state == nil {
 		return nil
 	}
-	return indexes.Commands.CheckKeys(c.call.actor, id, changes)
+	seq, _ := e.entity.Seq()
+	return commands.Mend(a, a.Name(), commands.Baseline(a.Name(), state), committerAt(e, seq))
 }

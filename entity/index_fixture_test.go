@@ -39,6 +39,8 @@ type profiles struct {
 	*entity.Client[profile]
 	edit, signUp    entity.Op[profile, profile, int]
 	remove          entity.Op[profile, entity.None, entity.None]
+	editOther       entity.Op[profile, profile, int] // in a transaction; Team is the other's ID
+	hang            entity.Op[profile, time.Duration, int]
 	teammates       entity.Op[profile, string, string]
 	byTeam, byEmail *entity.Index[profile, int]
 }
@@ -46,11 +48,36 @@ type profiles struct {
 // indexStore takes a millisecond for each commit, so that commands race.
 type indexStore struct {
 	*store.Memory
-	commits *storetest.Faulty
-	blind   atomic.Bool  // reads of unique keys fail
-	delay   atomic.Int64 // added to that millisecond
-	entries atomic.Int64
-	lookups atomic.Int64
+	commits  *storetest.Faulty
+	blind    atomic.Bool  // reads of unique keys fail
+	delay    atomic.Int64 // added to that millisecond
+	entries  atomic.Int64
+	lookups  atomic.Int64
+	paused   atomic.Bool  // listings fail, which holds a build
+	down     atomic.Bool  // loads fail
+	lostEnds atomic.Int64 // the number of writes of a ready record that still fail
+}
+
+func (s *indexStore) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (none store.Revision, _ error) {
+	if strings.Contains(string(value), `"Phase":"ready"`) && s.lostEnds.Load() > 0 {
+		s.lostEnds.Add(-1)
+		return none, store.ErrUnknown
+	}
+	return s.Memory.Put(ctx, t, key, at, value)
+}
+
+func (s *indexStore) Entities(ctx context.Context, r store.Ring, after string, limit int) ([]store.Listed, error) {
+	if s.paused.Load() {
+		return nil, store.ErrUnknown
+	}
+	return s.Memory.Entities(ctx, r, after, limit)
+}
+
+func (s *indexStore) Load(ctx context.Context, r store.Ring, q []store.Query) ([]store.History, error) {
+	if s.down.Load() {
+		return nil, store.ErrUnknown
+	}
+	return s.Memory.Load(ctx, r, q)
 }
 
 func (s *indexStore) Commit(ctx context.Context, b store.Batch) error {
@@ -75,8 +102,11 @@ type directory struct {
 	t       *testing.T
 	db      *indexStore
 	options []entity.Option
+	declare func(*entity.Type[profile]) // may be nil
 
 	sourced, unindexed, notUnique bool
+	folds                         bool   // the case of emails
+	secret                        []byte // hashes them
 	activations, effects          atomic.Int64
 }
 
@@ -132,6 +162,10 @@ func (d *directory) join(n *troupe.Node) (p *profiles, err error) {
 	p.teammates = entity.Method(typ, "teammates", func(_ *profile, c entity.Ctx, team string) (string, error) {
 		return idsIn(c, p.byTeam, typ.On(c), prefix(team))
 	})
+	p.editOther = entity.Transaction(typ, "editOther", func(_ *profile, c entity.Ctx, change profile) (int, error) {
+		return p.edit(c, typ.On(c), change.Team, change)
+	})
+	p.hang = entity.Method(typ, "hang", func(_ *profile, _ entity.Ctx, d time.Duration) (int, error) { time.Sleep(d); return 0, nil })
 	entity.OnActivate(typ, func(*profile, entity.Ctx) (func(), error) { d.activations.Add(1); return nil, nil })
 	if !d.unindexed {
 		d.declareIndexes(typ, p)
@@ -147,12 +181,22 @@ func (d *directory) declareIndexes(typ *entity.Type[profile], p *profiles) {
 		}
 		return []entity.IndexKey{{s.Team, s.Joined}}, s.Points / 100
 	})
+	folds := d.folds
 	p.byEmail = entity.NewIndex(typ, "email", func(s *profile) (keys []entity.IndexKey, level int) {
 		for email := range strings.FieldsSeq(s.Email) {
+			if folds {
+				email = strings.ToLower(email)
+			}
 			keys = append(keys, entity.IndexKey{email})
 		}
 		return keys, s.Points / 100
 	})
+	if d.secret != nil {
+		p.byEmail.Hashed(d.secret)
+	}
+	if d.declare != nil {
+		d.declare(typ)
+	}
 	if !d.notUnique {
 		p.byEmail.Unique()
 	}

@@ -41,7 +41,7 @@ func TestIndexQueries(t *testing.T) {
 		equal(t, d.team(prefix("ann", at(10, 0).In(time.FixedZone("", 3600)))), "o1")
 		equal(t, d.team(prefix(strings.Repeat("a", 1<<20))), "")
 		equal(t, d.activations.Load(), 0)
-		for _, q := range []entity.IndexQuery{prefix(1.5), prefix(nil), {From: []byte("a")}, {After: "x"}} {
+		for _, q := range []entity.IndexQuery{prefix(1.5), prefix(nil), {From: []int{1}}, {After: "x"}} {
 			_, err := idsIn(t.Context(), d.App(0).byTeam, d.App(0).Client, q)
 			equal(t, errors.Is(err, store.ErrBadArgument), true)
 		}
@@ -133,7 +133,7 @@ func TestIndexGivesAKeyToOneOfMany(t *testing.T) {
 	}
 }
 
-// The duplicate is found once by the read before the commit, and once by the commit.
+// A repeated duplicate is found once by the read before the commit, and once by the commit.
 func onBothChecks(t *testing.T, f func(*testing.T, *directory)) {
 	for _, blind := range []bool{false, true} {
 		onDirectories(t, func(t *testing.T, d *directory) {
@@ -232,7 +232,7 @@ func (saltedCodec) Append(dst []byte, v any) ([]byte, error) {
 
 func (saltedCodec) Decode(data []byte, into any) error { return wire.JSON.Decode(data[16:], into) }
 
-func TestIndexWithARandomCodecIsWrittenOnlyWhenItChanges(t *testing.T) {
+func TestIndexWithARandomCodecIsWrittenOnlyWithItsEntity(t *testing.T) {
 	onDirectories(t, func(t *testing.T, d *directory) {
 		d.options = []entity.Option{entity.Codec(saltedCodec{})}
 		d.start(1)
@@ -240,7 +240,7 @@ func TestIndexWithARandomCodecIsWrittenOnlyWhenItChanges(t *testing.T) {
 		for _, change := range []profile{{Team: "a"}, {Points: 1}, {}, {Points: 100}} {
 			d.put("u", change)
 		}
-		equal(t, fmt.Sprint(d.team(prefix()), " ", d.db.entries.Load()), "u=1 2")
+		equal(t, fmt.Sprint(d.team(prefix()), " ", d.db.entries.Load()), "u=1 3")
 	})
 }
 
@@ -325,4 +325,12 @@ func TestIndexesUnderRandomOperations(t *testing.T) {
 			indextest.Run(t, &indexStore{Memory: memory, commits: storetest.NewFaulty(memory)}, seed)
 		})
 	}
+}
+
+func TestIndexBesideBadRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets commits end
+		memory := store.NewMemory()
+		indextest.RunWithBadRecords(t, &indexStore{Memory: memory, commits: storetest.NewFaulty(memory)}, tier.Size(100, 10_000))
+	})
 }

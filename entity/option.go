@@ -1,8 +1,12 @@
 package entity
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
@@ -23,6 +27,7 @@ type settings struct {
 	keepDead          *time.Duration // nil without KeepDeadLetters
 	retry             work.Policy    // of a task
 	parallel          int            // of a task
+	upcasts           string         // their names, one on each line
 	keepOnMove        bool
 	strictFind        bool
 	keepTimers        bool
@@ -59,7 +64,21 @@ func Event[E any](name string) Option {
 
 // Upcast converts an old event or state, stored under name, to its current type when it is read.
 func Upcast[Old, New any](name string, convert func(Old) New) Option {
-	return func(o *settings) { o.Formats = append(o.Formats, persist.Upcast(name, convert)) }
+	return upcast(name, persist.Upcast(name, convert))
+}
+
+//go:noinline
+func upcast(name string, f persist.Format) Option {
+	return func(o *settings) { o.Formats, o.upcasts = append(o.Formats, f), o.upcasts+name+"\n" }
+}
+
+// stateVersion changes when the same stored data may give another state. It is empty for the first version.
+func stateVersion(s settings) string {
+	name := cmp.Or(s.StateName, "state")
+	if name == "state" && s.upcasts == "" {
+		return ""
+	}
+	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q %q", name, slices.Sorted(strings.Lines(s.upcasts)))))
 }
 
 // StateName names the current version of the state. The default is "state".

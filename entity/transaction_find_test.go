@@ -165,3 +165,17 @@ func TestTransactionsHaveNoWriteSkewOverRanges(t *testing.T) {
 		}
 	})
 }
+
+func TestTransactionFindsItsChangesInAHashedIndex(t *testing.T) {
+	onBanks(t, func(t *testing.T, b *bank) {
+		h := newHotel(b)
+		h.byRoom.Hashed([]byte(strings.Repeat("secret", 6)))
+		both := b.transaction(func(_ *pouch, c entity.Ctx, room string) (int, error) {
+			ok(h.book(c, b.typ.On(c), "bob", room))
+			return h.book(c, b.typ.On(c), "cy", room)
+		})
+		b.start()
+		_, err := b.run(both, "ann", "101")
+		equal(t, errors.Is(err, errOverfull), true)
+	})
+}

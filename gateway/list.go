@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"reflect"
 
@@ -18,9 +19,10 @@ import (
 // [IDFrom], whose function takes entity.None, or with [FixedID], that ID comes before them.
 //
 // The query may have limit (50, at most 1,000), after (the previous page's next), reverse, from and to. A wildcard
-// or bound stands for an integer, a boolean or an RFC 3339 time where the keys have one. The response is
+// or bound stands for an integer, a boolean, a UUID or an RFC 3339 time where the keys have one. The response is
 // {"entries": [{"id": ID, "value": V}], "next": CURSOR}, without next on the last page. An entry whose value has no
-// JSON form, such as a NaN, is logged, and has only its ID in the list "omitted".
+// JSON form, such as a NaN, or cannot be decoded, is logged, and has only its ID in the list "omitted". The field
+// "incomplete" is true while any entity is left out of the index. The cursor is encrypted.
 //
 // The [Call] has the method "list:" and the index's name. Its ID is made of the wildcards, and names no entity.
 func List[S, V any](api *API, path string, in *entity.Client[S], x *entity.Index[S, V], options ...Option) {
@@ -28,9 +30,10 @@ func List[S, V any](api *API, path string, in *entity.Client[S], x *entity.Index
 }
 
 type page[V any] struct {
-	Entries []entry[V] `json:"entries"`
-	Omitted []string   `json:"omitted,omitempty" jsonschema:"The IDs of further entries of this page, whose values have no JSON form."`
-	Next    string     `json:"next,omitempty" jsonschema:"The parameter after for the next page. The last page has none."`
+	Entries    []entry[V] `json:"entries"`
+	Omitted    []string   `json:"omitted,omitempty" jsonschema:"The IDs of further entries of this page, whose values are unreadable or have no JSON form."`
+	Incomplete bool       `json:"incomplete,omitempty" jsonschema:"Some entities could not be indexed, and may belong in this list."`
+	Next       string     `json:"next,omitempty" jsonschema:"The parameter after for the next page. The last page has none."`
 }
 
 type entry[V any] struct {
@@ -72,18 +75,28 @@ func serveList(x *exchange, reader *index.Reader) error {
 	defer x.api.requests.Add(-1)
 	ctx, cancel := context.WithTimeout(x.traced(), x.api.Timeout)
 	defer cancel()
-	found, next, err := reader.Page(ctx, q, limit, x.api.Timeout)
+	q.After, err = reader.Cursors.Open(ctx, q.After)
 	if err != nil {
 		return listProblem(x, err)
 	}
-	return x.respond(http.StatusOK, encodePage(x, found, next))
+	found, err := reader.Page(ctx, q, limit, x.api.Timeout)
+	if err == nil {
+		found.Next, err = reader.Cursors.Seal(ctx, found.Next)
+	}
+	if err != nil {
+		return listProblem(x, err)
+	}
+	return x.respond(http.StatusOK, encodePage(x, found))
 }
 
 // encodePage encodes each value by itself, so that one entity cannot block the list.
-func encodePage(x *exchange, found []index.Entry, next string) page[json.RawMessage] {
-	p := page[json.RawMessage]{Entries: make([]entry[json.RawMessage], 0, len(found)), Next: next}
-	for _, e := range found {
+func encodePage(x *exchange, found index.Page) page[json.RawMessage] {
+	p := page[json.RawMessage]{Entries: make([]entry[json.RawMessage], 0, len(found.Entries)), Next: found.Next, Incomplete: found.Missing > 0}
+	for _, e := range found.Entries {
 		value, err := x.marshal(e.Value) // which logs its error
+		if e.Err != nil {
+			err = x.hide(fmt.Errorf("the value of %.80q: %w", e.ID, e.Err), http.StatusOK, "omitted", "")
+		}
 		if err != nil {
 			p.Omitted = append(p.Omitted, e.ID)
 		} else {
@@ -119,6 +132,8 @@ func listProblem(x *exchange, err error) *problem {
 	switch {
 	case errors.Is(err, index.ErrBound):
 		return invalid("from or to does not have the type of the keys; a time has the form 2027-01-31T12:00:00Z")
+	case errors.Is(err, index.ErrUnordered):
+		return invalid("this list has no order, and takes neither from nor to")
 	case errors.Is(err, store.ErrBadArgument):
 		return invalid("after is not a cursor of this list")
 	case persist.Temporary(err):

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -54,6 +55,7 @@ type problem struct {
 	Detail string `json:"detail"`
 
 	Causes []string `json:"causes,omitempty" jsonschema:"The texts of the errors that a failed validation wraps."`
+	Index  string   `json:"index,omitempty" jsonschema:"The unique index in which a value is already in use."`
 }
 
 func (p *problem) Error() string { return p.Detail }
@@ -67,6 +69,17 @@ type mapping struct {
 	err          error
 	status       int
 	code, detail string
+}
+
+func (m mapping) problem(err error) *problem {
+	p := &problem{Status: m.status, Code: m.code, Detail: m.detail}
+	if errors.Is(m.err, entity.ErrDuplicate) {
+		p.Index = index.NameIn(err)
+	}
+	if p.Index != "" && p.Code == "duplicate" { // clients compare the detail of any other rejection
+		p.Detail += ": " + p.Index
+	}
+	return p
 }
 
 // clientErrors are Troupe's errors that a request can cause.
@@ -107,7 +120,7 @@ func (x *exchange) problemOf(err error) *problem {
 	}
 	for _, m := range known {
 		if errors.Is(err, m.err) {
-			return &problem{Status: m.status, Code: m.code, Detail: m.detail}
+			return m.problem(err)
 		}
 	}
 	constant, declared := errors.AsType[entity.Error](err)

@@ -83,14 +83,17 @@ func (x indexRoutes) find(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
-	found, next, err := reader.Page(ctx, index.TextQuery(q["prefix"], q.Get("from"), q.Get("to"), reverse, q.Get("after")), limit, changeWithin/2)
+	found, err := reader.Page(ctx, index.TextQuery(q["prefix"], q.Get("from"), q.Get("to"), reverse, q.Get("after")), limit, changeWithin/2)
 	if err != nil {
 		writeIndexError(w, err)
 		return
 	}
-	page := index.Matches{Entries: make([]index.Match, len(found)), Next: next}
-	for i, e := range found {
+	page := index.Matches{Entries: make([]index.Match, len(found.Entries)), Next: found.Next}
+	for i, e := range found.Entries {
 		page.Entries[i] = index.Match{ID: exactText(e.ID), QueryID: url.QueryEscape(e.ID), Key: jsonOrError(e.Key()), Value: jsonOrError(e.Value)}
+		if e.Err != nil {
+			page.Entries[i].Value = e.Err.Error()
+		}
 	}
 	writeJSON(w, http.StatusOK, page)
 }

@@ -33,6 +33,13 @@ type Indexer interface {
 	DropIndex(ctx context.Context, r Ring, index string, limit int) (done bool, err error)
 }
 
+// An EntryReader is an [Indexer] that finds rows by their entity. Without it, nodes do not notice wrong entries, and
+// a build cannot pass an entity while that waits for it.
+type EntryReader interface {
+	// EntriesOf returns the entries of each entity, in the order of the indexes' names. All have keys.
+	EntriesOf(ctx context.Context, r Ring, entities []string) ([][]IndexEntries, error)
+}
+
 // IndexEntries replace all rows that an entity has in one index.
 type IndexEntries struct {
 	Index  string

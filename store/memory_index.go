@@ -128,3 +128,19 @@ func (m *Memory) DropIndex(ctx context.Context, r Ring, index string, limit int)
 	delete(m.journal.indexes, indexID{r, index})
 	return true, nil
 }
+
+// EntriesOf implements [EntryReader].
+func (m *Memory) EntriesOf(ctx context.Context, r Ring, entities []string) ([][]IndexEntries, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := make([][]IndexEntries, len(entities))
+	for i, entity := range entities {
+		for id, x := range m.journal.indexes {
+			if e, has := x.byEntity[entity]; has && id.ring == r {
+				all[i] = append(all[i], IndexEntries{Index: e.Index, Keys: slices.Clone(e.Keys), Value: slices.Clone(e.Value), Unique: e.Unique})
+			}
+		}
+		slices.SortFunc(all[i], func(a, b IndexEntries) int { return cmp.Compare(a.Index, b.Index) })
+	}
+	return all, ended(ctx)
+}

@@ -70,7 +70,7 @@ func findCommand(a *app) *cobra.Command {
 
 func rebuildIndexCommand(a *app) *cobra.Command {
 	return command("rebuild TYPE NAME", "Compute an index again from all entities", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
-		err := a.confirm(ctx, fmt.Sprintf("rebuild index %.100q of %s", args[1], args[0]), "Its readers wait until the build has finished.")
+		err := a.confirm(ctx, fmt.Sprintf("rebuild index %.100q of %s", args[1], args[0]), "That loads every entity of the type.")
 		if err != nil {
 			return err
 		}

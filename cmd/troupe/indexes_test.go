@@ -44,7 +44,7 @@ func TestIndexes(t *testing.T) {
 		c.want("indexes rebuild note tag -y", 0)
 		time.Sleep(5 * time.Second)
 		c.want("indexes", 0, "building "+node1+" hosts the type")
-		c.want("why", exitProblem, `index "tag" of note cannot be read`)
+		c.want("why", exitProblem, `index "tag" of note can be read, but`)
 
 		c.check(c.Leave(0))
 		c.handlers[0], err = manage.Handler(c.Node(1), manage.Options{BasePath: "/ops", Token: token})

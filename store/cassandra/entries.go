@@ -96,9 +96,13 @@ func (p partition) resolvedIndexRow(ctx context.Context, index string) (indexRow
 }
 
 // indexRows reads the rows of all indexes, serially. It passes at most one tombstone for each index.
-func (p partition) indexRows(ctx context.Context) (all []indexRow, err error) {
+func (p partition) indexRows(ctx context.Context) ([]indexRow, error) {
+	return p.indexRowsAt(ctx, p.db.serial)
+}
+
+func (p partition) indexRowsAt(ctx context.Context, level gocql.Consistency) (all []indexRow, err error) {
 	var damaged error
-	err = scan(ctx, p.rows(`part = 'outbox' AND key > ? AND key < ?`, indexPrefix, indexPrefixEnd), func(stored row) bool {
+	err = scan(ctx, p.rows(`part = 'outbox' AND key > ? AND key < ?`, indexPrefix, indexPrefixEnd).Consistency(level), func(stored row) bool {
 		r := indexRow{index: strings.TrimPrefix(stored.key, indexPrefix)}
 		damaged = decode(stored.Data, &r)
 		all = append(all, r)

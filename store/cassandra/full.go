@@ -44,6 +44,7 @@ var _ interface {
 	store.Reminders
 	store.Purger
 	store.Indexer
+	store.EntryReader
 	store.Transactor
 	store.Projections
 } = (*Full)(nil)

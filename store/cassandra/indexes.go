@@ -10,8 +10,7 @@ import (
 
 const (
 	indexReadTimeout = 30 * time.Second // less than a retired lane keeps its hints
-	indexReadTries   = 3
-	dropPage         = 128 // each entity takes a transaction
+	dropPage         = 128              // each entity takes a transaction
 )
 
 // indexes reads and drops the indexes of entity types.
@@ -25,6 +24,16 @@ type indexes struct {
 type foundEntry struct {
 	store.IndexRow
 	unique bool
+	ref    hintRef // changes when the entity gives up the key and takes it again
+}
+
+// entry returns the zero value if an entity's row does not have the key.
+func (r indexRow) entry(entity, key string) foundEntry {
+	k := r.find(key)
+	if k == nil {
+		return foundEntry{}
+	}
+	return foundEntry{store.IndexRow{Key: key, Entity: entity, Value: slices.Clone(r.Value)}, r.Unique, k.Hint}
 }
 
 // IndexRows implements [store.Indexer]. It reads each entity of the page.
@@ -35,23 +44,10 @@ func (x indexes) IndexRows(ctx context.Context, r store.Ring, q store.IndexRange
 	ctx, cancel := context.WithTimeout(ctx, indexReadTimeout)
 	defer cancel()
 	found, err := x.findEntries(ctx, r, q)
-	for try := 1; try < indexReadTries && changedOwner(found); try++ {
-		found, err = x.findEntries(ctx, r, q)
-	}
 	for _, e := range found {
 		page = append(page, e.IndexRow)
 	}
 	return page, err
-}
-
-// changedOwner reports whether a unique key has passed from one entity to another between the reads of the two.
-func changedOwner(page []foundEntry) bool {
-	for i := 1; i < len(page); i++ {
-		if a, b := page[i-1], page[i]; a.unique && b.unique && a.Key == b.Key {
-			return true
-		}
-	}
-	return false
 }
 
 func (x indexes) findEntries(ctx context.Context, r store.Ring, q store.IndexRange) (page []foundEntry, err error) {
@@ -59,12 +55,19 @@ func (x indexes) findEntries(ctx context.Context, r store.Ring, q store.IndexRan
 	if err != nil {
 		return nil, err
 	}
+	keys := uniqueKeys{x.entities, r}
 	selected, order := entryRange(q)
 	err = x.entities.hints.mergeLanes(ctx, lanes, selected, order, q.Limit, func(found []hint) (bool, error) {
 		confirmed, err := x.settler.confirmEntries(ctx, found)
-		page = slices.CompactFunc(append(page, confirmed...), func(a, b foundEntry) bool { return a.Key == b.Key && a.Entity == b.Entity })
+		if err == nil {
+			page = append(page, confirmed...)
+			page, err = keys.followOwners(ctx, q, page, ownerless(found, page))
+		}
 		return len(page) < q.Limit, err
 	})
+	if err == nil && len(page) == 0 && isLookup(q) { // the lanes are not read at one moment, so both owners' hints can be missed
+		page, err = keys.followOwners(ctx, q, nil, []string{q.From})
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -108,9 +111,7 @@ func (s *settler) confirmEntries(ctx context.Context, page []hint) (found []foun
 		var doubtful []hint
 		for _, h := range group {
 			k := r.find(h.indexKey)
-			if k != nil {
-				*slots[h.hintKey] = foundEntry{store.IndexRow{Key: h.indexKey, Entity: h.key, Value: slices.Clone(r.Value)}, r.Unique}
-			}
+			*slots[h.hintKey] = r.entry(h.key, h.indexKey)
 			needless := k == nil || k.Hint.supersedes(h.hintRef)
 			if needless && s.age(h, time.Now()) >= doubtAfter {
 				doubtful = append(doubtful, h)
@@ -138,7 +139,10 @@ func (s *settler) trySettle(ctx context.Context, all []hint) {
 
 // KeyOwners implements [store.Indexer].
 func (x indexes) KeyOwners(ctx context.Context, r store.Ring, keys []store.UniqueKey) ([]string, error) {
-	return mapAll(keys, func(k store.UniqueKey) (string, error) { return uniqueKeys{x.entities, r}.owner(ctx, k) })
+	return mapAll(keys, func(k store.UniqueKey) (string, error) {
+		e, err := uniqueKeys{x.entities, r}.owner(ctx, k)
+		return e.Entity, err
+	})
 }
 
 // DropIndex implements [store.Indexer]. A call continues after the tombstones of the one before. The drop is done
@@ -179,5 +183,20 @@ func (x indexes) dropEntries(ctx context.Context, group []hint) error {
 			}
 		}
 		return err
+	})
+}
+
+// EntriesOf implements [store.EntryReader].
+func (x indexes) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
+	return mapAll(entities, func(id string) (all []store.IndexEntries, err error) {
+		rows, err := x.entities.partition(r, id).indexRowsAt(ctx, x.entities.db.quorum)
+		for _, row := range rows {
+			e := store.IndexEntries{Index: row.index, Unique: row.Unique, Value: row.Value}
+			for _, k := range row.Keys {
+				e.Keys = append(e.Keys, string(k.Key))
+			}
+			all = append(all, e)
+		}
+		return all, err
 	})
 }

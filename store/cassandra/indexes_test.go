@@ -33,7 +33,11 @@ func (k keyspace) indexes(t *testing.T) {
 		"Churn":         k.indexChurn,
 		"Erasure":       k.indexErasure,
 		"Requests":      k.indexRequests,
-		"Random":        k.randomIndexes,
+		"SwappedKeys":   k.swappedKeys,
+		"BadRecords": func(t *testing.T) {
+			indextest.RunWithBadRecords(t, k.openFull(t), size(100, 10_000))
+		},
+		"Random": k.randomIndexes,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

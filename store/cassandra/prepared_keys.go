@@ -4,13 +4,21 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
+	"fmt"
 
 	"github.com/troupe-go/troupe/store"
 )
 
 // noVersion is in the claim of a prepared write, which is pending for as long as its entity is prepared.
 const noVersion = -1
+
+// maxPreparedKeys is how many keys a transaction can claim before waiting requests abort it.
+const maxPreparedKeys = 1000
+
+// A rivalError means that a transaction must drop its claims, and start again after the one that has prepared holder.
+type rivalError struct{ holder entity }
+
+func (*rivalError) Error() string { return "another transaction may take one of the unique keys" }
 
 // A wantedKey is a unique key that a prepared write adds.
 type wantedKey struct {
@@ -20,7 +28,6 @@ type wantedKey struct {
 	from   string // the entity of the same transaction that gives it up, if any
 }
 
-// wantedKeys returns the keys in the order in which all writers claim them.
 func wantedKeys(commits []*commit) (all []wantedKey) {
 	type typedKey struct {
 		ring store.Ring
@@ -39,25 +46,26 @@ func wantedKeys(commits []*commit) (all []wantedKey) {
 			all = append(all, wantedKey{k, c.trial.ring, i, released[typedKey{c.trial.ring, k}]})
 		}
 	}
-	slices.SortFunc(all, func(a, b wantedKey) int {
-		return cmp.Or(cmp.Compare(a.ring.Type, b.ring.Type), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Key, b.Key))
-	})
 	return all
 }
 
-// claimPreparedKeys claims the new unique keys of a transaction whose writes are all prepared.
+// claimPreparedKeys claims the new unique keys of a transaction whose writes are all prepared. It takes them
+// side by side, so it avoids cycles by waiting only for transactions with higher IDs.
 func claimPreparedKeys(ctx context.Context, commits []*commit) error {
-	for _, k := range wantedKeys(commits) {
-		c := commits[k.commit]
-		err := uniqueKeys{c.entities, k.ring}.claimPrepared(ctx, &c.applied.entity, k)
+	keys := wantedKeys(commits)
+	if len(keys) > maxPreparedKeys {
+		return store.Refusals{0: fmt.Errorf("%w: a transaction that takes %d unique keys is too large, limit %d", store.ErrBadArgument, len(keys), maxPreparedKeys)}
+	}
+	errs := each(len(keys), func(i int) error {
+		c := commits[keys[i].commit]
+		return uniqueKeys{c.entities, keys[i].ring}.claimPrepared(ctx, &c.applied.entity, keys[i])
+	})
+	for i, err := range errs {
 		if errors.Is(err, store.ErrKeyTaken) {
-			return store.Refusals{k.commit: err}
-		}
-		if err != nil {
-			return err
+			return store.Refusals{keys[i].commit: err}
 		}
 	}
-	return nil
+	return cmp.Or(errs...)
 }
 
 // claimPrepared names both entities in the claim of a key that changes its owner, so it is right after either outcome.
@@ -71,6 +79,8 @@ func (u uniqueKeys) claimPrepared(ctx context.Context, e *entity, k wantedKey) e
 		var claimed bool
 		switch {
 		case err != nil:
+		case state == claimPending && holder.header.isPrepared() && holder.header.prepared.ID < e.header.prepared.ID:
+			err = &rivalError{holder}
 		case state == claimPending:
 			err = u.waitOrFence(ctx, c, holder, attempt)
 		case state == claimCommitted && holder.id != k.from:

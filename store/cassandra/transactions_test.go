@@ -25,6 +25,8 @@ func (k keyspace) transactions(t *testing.T) {
 		"Largest":        k.largestTransaction,
 		"RepeatedCancel": k.cancelAfterTransaction,
 		"Refused":        k.refusedTransaction,
+		"ManyKeys":       k.manyKeys,
+		"RivalKeys":      k.rivalKeys,
 		"Transfers":      k.transfers,
 	}
 	for _, m := range []mishap{lostRequest, lostAnswer, lateRequest, pausedWriter, crashedWriter} {

@@ -30,7 +30,20 @@ func (x transactor) CommitAll(ctx context.Context, b store.Batch) error {
 	if len(b.Writes) == 1 {
 		return x.commits.Commit(ctx, b)
 	}
-	commits := x.newCommits(b.Writes)
+	for {
+		err := x.attempt(ctx, b.Writes)
+		rival, gaveWay := errors.AsType[*rivalError](err)
+		if !gaveWay {
+			return err
+		}
+		if err := x.resolver.await(ctx, rival.holder.partition, rival.holder.header.prepared); err != nil {
+			return err
+		}
+	}
+}
+
+func (x transactor) attempt(ctx context.Context, writes []store.Write) error {
+	commits := x.newCommits(writes)
 	err := x.prepareAll(ctx, commits)
 	if err == nil {
 		err = claimPreparedKeys(ctx, commits)

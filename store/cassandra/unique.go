@@ -68,24 +68,6 @@ func (u uniqueKeys) read(ctx context.Context, k store.UniqueKey, level gocql.Con
 	return c, err
 }
 
-// owner returns the entity that has committed a key, or "".
-func (u uniqueKeys) owner(ctx context.Context, k store.UniqueKey) (string, error) {
-	c, err := u.read(ctx, k, u.entities.db.quorum)
-	if err != nil || c.nonce == 0 {
-		return "", err
-	}
-	for _, id := range c.candidates() {
-		r, err := u.entities.partition(u.ring, id).resolvedIndexRow(ctx, k.Index)
-		if err != nil {
-			return "", err
-		}
-		if r.owns(k.Key) {
-			return id, nil
-		}
-	}
-	return "", nil
-}
-
 // state also returns the entity that has the key or may get it. own is the caller's transaction, or 0.
 // It reads an entity's version before its row, so that a commit in between cannot make the claim look void.
 func (u uniqueKeys) state(ctx context.Context, c keyClaim, own int64) (_ claimState, holder entity, err error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/internal/indexrows"
 )
 
 var _ store.Indexer = (*Store)(nil)
@@ -62,4 +63,22 @@ func (s *Store) DropIndex(ctx context.Context, r store.Ring, index string, limit
 	q.add(`SELECT (SELECT true`+entriesOfIndex+` ORDER BY key LIMIT 1) IS NULL`, r.Cluster, r.Type, index).into(&done)
 	err = s.query(ctx, "drop an index of", r.String(), q)
 	return err == nil && done, err
+}
+
+// EntriesOf implements [store.EntryReader].
+func (s *Store) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
+	var names column
+	for _, entity := range entities {
+		names.text(entity)
+	}
+	var i int
+	var e store.IndexEntries
+	var key []byte
+	all, q := make([][]store.IndexEntries, len(entities)), indexed()
+	q.add(`
+SELECT k.i, e.* FROM unnest($3::text[]) WITH ORDINALITY k(entity, i), LATERAL (
+	SELECT name, key, is_unique, value FROM journal_index_entries WHERE entity = k.entity AND type = $2 AND cluster = $1 OFFSET 0) e
+ORDER BY 1, 2, 3`, r.Cluster, r.Type, names).
+		into(&i, &e.Index, &key, &e.Unique, &e.Value).each(func() { all[i-1] = indexrows.Add(all[i-1], e, string(key)) })
+	return all, s.query(ctx, "read index entries of", r.String(), q)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/internal/indexrows"
 )
 
 var _ store.Indexer = (*Store)(nil)
@@ -87,4 +88,20 @@ func (s *Store) DropIndex(ctx context.Context, r store.Ring, index string, limit
 		deleted = q.exec(`DELETE FROM journal_index_entries WHERE rowid IN (SELECT rowid`+entriesOfIndex+` LIMIT ?4)`, r.Cluster, r.Type, index, limit)
 	})
 	return err == nil && deleted < int64(limit), err
+}
+
+// EntriesOf implements [store.EntryReader].
+func (s *Store) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
+	all := make([][]store.IndexEntries, len(entities))
+	return all, s.session(ctx, "read index entries of", r, true, func(q *session) {
+		var e store.IndexEntries
+		var key string
+		for i, entity := range entities {
+			q.query(`SELECT name, key, is_unique, value FROM`+entriesByEntity+ofEntity+` ORDER BY name, key`,
+				[]any{r.Cluster, r.Type, entity}, []any{&e.Index, &key, &e.Unique, &e.Value}, func() bool {
+					all[i] = indexrows.Add(all[i], e, key)
+					return true
+				})
+		}
+	})
 }

@@ -32,3 +32,14 @@ func (f *Faulty) KeyOwners(ctx context.Context, r store.Ring, keys []store.Uniqu
 func (f *Faulty) DropIndex(ctx context.Context, r store.Ring, index string, limit int) (done bool, err error) {
 	return indexer(ctx, f, func(ctx context.Context, db store.Indexer) (bool, error) { return db.DropIndex(ctx, r, index, limit) })
 }
+
+// EntriesOf implements [store.EntryReader].
+func (f *Faulty) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
+	db, ok := f.store.(store.EntryReader)
+	if !ok {
+		return nil, fmt.Errorf("%w: %T is not a store.EntryReader", store.ErrBadArgument, f.store)
+	}
+	return indexer(ctx, f, func(ctx context.Context, _ store.Indexer) ([][]store.IndexEntries, error) {
+		return db.EntriesOf(ctx, r, entities)
+	})
+}

@@ -16,6 +16,7 @@ func ofIndexes() []test {
 	return []test{
 		{"IndexRanges", onIndexer(testIndexRanges)},
 		{"IndexEntriesAreReplaced", onIndexer(testEntriesAreReplaced)},
+		{"IndexEntriesOfEntities", onIndexer(testEntriesOf)},
 		{"IndexUniqueKeys", onIndexer(testUniqueKeys)},
 		{"IndexRefusedWrites", onIndexer(testRefusedEntries)},
 		{"IndexOneKeyOfManyAtOnce", onIndexer(testOneKeyOfMany)},
@@ -206,4 +207,15 @@ func testDropIndex(x indexTest) {
 	x.equal([]string{x.all("plain"), x.all("unique"), x.ownerOf("a")}, []string{"p=ann", "", ""})
 	x.equal(x.commit(x.indexed("bob", 1, uniqueEntries("a", "c"))), nil)
 	x.equal(x.all("unique"), "a=bob c=bob")
+}
+
+func testEntriesOf(x indexTest) {
+	db := optional[store.EntryReader](x.journalTest)
+	x.equal(x.commit(x.indexed("e", 0, uniqueEntries("u"), plainEntries("1", "a", "\xfe")), x.indexed("f", 0, plainEntries("2", "a"))), nil)
+	shared := store.IndexEntries{Index: "unique", Keys: []string{"u"}}
+	x.equal(x.commit(x.indexed("f", 1, plainEntries(""), shared)), nil)
+	all, err := db.EntriesOf(wait(x.t), x.ring, []string{"f", "none", "e", "f"})
+	x.equal(err, nil)
+	x.equal(fmt.Sprint(all), fmt.Sprint([][]store.IndexEntries{{shared}, {}, {plainEntries("1", "a", "\xfe"), uniqueEntries("u")}, {shared}}))
+	x.equal(x.all("unique")+" "+x.ownerOf("u"), "u=e u=f e")
 }

@@ -10,7 +10,7 @@ type Simulation struct {
 
 	// Package entity sets these when a type joins.
 	Rejected   func(error) bool
-	InProgress func(typ string, due int64) bool // a reminder marks a running task or workflow
+	InProgress func(typ string, due int64) bool // a reminder marks a task, or a run that is running, retrying or stalled
 }
 
 // A Passivator is an *actor.Cell.

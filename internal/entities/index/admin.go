@@ -23,7 +23,7 @@ type Status struct {
 	Type     string   `json:"type"`
 	Name     string   `json:"name"`
 	Unique   bool     `json:"unique"`
-	State    string   `json:"state"` // ready, building, undeclared or dropping
+	State    string   `json:"state"` // ready, building, rebuilding, undeclared or dropping
 	Progress string   `json:"progress,omitempty"`
 	Failures []string `json:"failures,omitempty"`
 }
@@ -80,11 +80,19 @@ func statusOf(typ string, s *stored, v *troupe.View) Status {
 	status := Status{Type: typ, Name: s.name, Unique: s.Unique, State: string(s.Phase)}
 	switch {
 	case s.Phase == phaseDropping:
+		return status
 	case len(declaring(v, s.Declarers)) == 0:
 		status.State = "undeclared"
-	case s.Phase != phaseReady:
-		status.State, status.Progress, status.Failures = "building", s.describe(), s.problems()
+		return status
+	case !s.built:
+		status.State = "building"
+	case s.Phase != phaseReady || s.Version == mixedVersions:
+		status.State = "rebuilding"
 	}
+	if s.Version == mixedVersions {
+		s.Stalled = "it starts again when all members have the same StateName and Upcast options"
+	}
+	status.Progress, status.Failures = s.describe(), s.problems()
 	return status
 }
 
@@ -98,13 +106,16 @@ func existing(ctx context.Context, n *troupe.Node, typ, name string) (s stored, 
 	return s, err
 }
 
-// Rebuild starts a new build of an index.
+// Rebuild starts a new build of an index. The old entries serve meanwhile.
 func Rebuild(ctx context.Context, n *troupe.Node, typ, name string) error {
+	if r := HostOf(n.Component, typ).Reader(name); r != nil {
+		name = r.storedName()
+	}
 	_, err := existing(ctx, n, typ, name)
 	if err != nil {
 		return err
 	}
-	err = catalogOf(n, typ).reset(ctx, name)
+	err = catalogOf(n, typ).update(ctx, name, func(r *record) { r.restart(time.Now()) })
 	if h := HostOf(n.Component, typ); h != nil {
 		h.wake()
 	}

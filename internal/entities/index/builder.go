@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +21,7 @@ const (
 	firstPoll   = 20 * time.Millisecond // it doubles while an index is not ready
 	longestPoll = 2 * time.Second
 	readyPoll   = 30 * time.Second
+	failurePoll = 5 * time.Second // of a ready index with failures
 	reportAfter = time.Second
 )
 
@@ -31,16 +33,22 @@ type builder struct {
 	pass    pass
 	log     *slog.Logger
 
-	woken  signal // by a reader that has not found the index ready
-	moved  signal // by a change of the members, or by an operator
+	woken  signal // by a reader that has not found the index ready, or by a finding
+	moved  signal // by a change of the members, an operator or a waiting command
 	latest atomic.Pointer[observation]
+
+	findings findings
+	advanced time.Time // when this node last finished a page
 }
 
 // An observation is the result of reading the record.
 type observation struct {
 	progress
-	ready    bool
+	known    bool       // the record has been read
+	ready    bool       // it can be read, also during a rebuild
+	lacking  *troupe.ID // a host without this unique index, or nil
 	err      error
+	at       time.Time
 	outdated chan struct{} // closed when there is a later one
 }
 
@@ -63,8 +71,10 @@ func (b *builder) run(ctx context.Context) {
 			b.publish(failed)
 		}
 		switch seen := b.latest.Load(); {
-		case err == nil && wrote && seen.Phase != phaseFailures:
+		case err == nil && wrote:
 			delay = firstPoll
+		case err == nil && seen.ready && !seen.isSound():
+			b.rest(ctx, failurePoll)
 		case err == nil && seen.ready:
 			rest = b.rest(ctx, rest)
 			delay = firstPoll
@@ -84,7 +94,7 @@ func (b *builder) run(ctx context.Context) {
 // It returns the next limit, which is short after a change of the members, because a new one may lack the index.
 func (b *builder) rest(ctx context.Context, limit time.Duration) time.Duration {
 	var poll <-chan time.Time
-	if b.members.region != nil {
+	if b.members.region != nil || !b.latest.Load().isSound() {
 		poll = time.After(limit)
 	}
 	select {
@@ -98,7 +108,7 @@ func (b *builder) rest(ctx context.Context, limit time.Duration) time.Duration {
 }
 
 func (b *builder) publish(o observation) {
-	o.outdated = make(chan struct{})
+	o.at, o.outdated = time.Now(), make(chan struct{})
 	if old := b.latest.Swap(&o); old != nil {
 		close(old.outdated)
 	}
@@ -106,8 +116,8 @@ func (b *builder) publish(o observation) {
 
 // read returns the record, and whether the index has every change that was acknowledged before the call.
 func (b *builder) read(ctx context.Context) (s stored, ready bool, err error) {
-	s, err = b.catalog.get(ctx, b.of.Name)
-	return s, err == nil && s.readyAs(b.of.Unique), err
+	s, err = b.catalog.get(ctx, b.of.storedName())
+	return s, err == nil && s.built && s.Unique == b.of.Unique, err
 }
 
 // step reads the record, does one piece of work, and writes the record on the revision that it has read.
@@ -116,15 +126,33 @@ func (b *builder) step(ctx context.Context) (wrote bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	b.publish(observation{progress: s.progress, ready: ready})
 	if !s.exists {
-		s.Unique = b.of.Unique
+		s.Unique, s.Version = b.of.Unique, b.of.Version
 	}
-	asUnique, declared := s.Declarers[b.members.self.String()]
+	self := b.members.self.String()
+	declared := s.hasDeclarer(self, b.of)
+	seen := observation{progress: s.progress, known: true, ready: ready}
+	if b.of.Unique && declared && !ready {
+		_, seen.lacking = b.members.blocker(ctx, s.Declarers, true)
+	}
+	b.publish(seen)
+	found, differed := b.findings.beyond(s.progress)
+	finished := ready && s.Phase == phaseReady
+	idle := finished && (s.isSound() || time.Since(b.advanced) < failurePoll)
 	switch {
-	case !declared || asUnique != b.of.Unique:
+	case !declared:
 		s.Declarers = b.members.withDeclarer(s.Declarers, b.of.Unique)
-	case ready || s.Phase == phaseDropping || !b.members.mayBuild(s.Builder):
+		s.declareVersion(self, b.of.Version)
+	case s.Phase == phaseDropping:
+		return false, nil
+	case s.Version != b.of.Version && b.members.allDeclare(&s.record, b.of.Version):
+		s.Version = b.of.Version
+		return true, b.rebuild(ctx, s, "the type's StateName or Upcast options have changed")
+	case finished && len(found) > 0:
+		s.replaceFailures(nil, found)
+	case finished && differed && s.Version == b.of.Version && b.members.changedSince(s.Since):
+		return true, b.rebuild(ctx, s, "stored entries differ from those that its function returns")
+	case idle || !b.members.mayBuild(s.Builder):
 		return false, nil
 	default:
 		return b.build(ctx, s)
@@ -132,11 +160,20 @@ func (b *builder) step(ctx context.Context) (wrote bool, err error) {
 	return true, b.catalog.put(ctx, s)
 }
 
+func (b *builder) rebuild(ctx context.Context, s stored, cause string) error {
+	s.restart(time.Now())
+	err := b.catalog.put(ctx, s)
+	if err == nil {
+		b.log.Info("index is being rebuilt", slog.String("cause", cause))
+	}
+	return err
+}
+
 // build checks the members after the record was read. A host without the index that this check misses has yet
 // to reset the record, which undoes or fails the write.
 func (b *builder) build(ctx context.Context, s stored) (wrote bool, err error) {
 	before, self := s.record, b.members.self.String()
-	switch blocker := b.members.blocker(ctx, s.Declarers, b.of.Unique); {
+	switch blocker, _ := b.members.blocker(ctx, s.Declarers, b.of.Unique); {
 	case blocker != s.Blocked || s.Builder != self:
 		s.Blocked, s.Builder = blocker, self
 	case blocker != "":
@@ -145,24 +182,26 @@ func (b *builder) build(ctx context.Context, s stored) (wrote bool, err error) {
 		s.reset()
 	default:
 		s.progress, err = b.pass.advance(ctx, s.progress)
+		b.advanced = time.Now()
 	}
 	if err != nil || reflect.DeepEqual(before, s.record) {
 		return false, err
 	}
 	err = b.catalog.put(ctx, s)
-	if err == nil && s.readyAs(b.of.Unique) && s.Done > 0 {
-		b.log.Info("index is ready", slog.String("type", b.of.Type), slog.String("index", b.of.Name), slog.Int64("entities", s.Done))
+	finished := s.Phase == phaseReady && before.Phase != phaseReady
+	if err == nil && finished && s.Done > 0 {
+		b.log.Info("index is ready", slog.Int64("entities", s.Done), slog.Int64("failures", s.failed()))
 	}
 	return true, err
 }
 
 // await returns once the index is ready. Waiting callers share the builder's reads.
-func (b *builder) await(ctx context.Context) error {
+func (b *builder) await(ctx context.Context) (progress, error) {
 	for {
 		seen := b.latest.Load()
-		_, ready, _ := b.read(ctx) // the builder meets the same error, and reports it
+		s, ready, _ := b.read(ctx) // the builder meets the same error, and reports it
 		if ready {
-			return nil
+			return s.progress, nil
 		}
 		b.woken.send()
 		for waiting := true; waiting; waiting = !seen.ready || seen.err != nil {
@@ -170,7 +209,7 @@ func (b *builder) await(ctx context.Context) error {
 			case <-seen.outdated:
 				seen = b.latest.Load()
 			case <-ctx.Done():
-				return fmt.Errorf("%s: %w", seen.describe(), ctx.Err())
+				return s.progress, fmt.Errorf("%s: %w", seen.describe(), ctx.Err())
 			}
 		}
 	}
@@ -188,17 +227,23 @@ func (o *observation) describe() string {
 
 func (b *builder) waits() []troupe.Wait {
 	o := b.latest.Load()
-	if o.ready || time.Since(o.Since) < reportAfter {
+	fine := o.ready && o.failed() == 0 && o.Stalled == "" && o.Blocked == ""
+	if fine || time.Since(o.Since) < reportAfter {
 		return nil
 	}
 	w := troupe.Wait{What: waitKind, Since: o.Since, Why: fmt.Sprintf("%v cannot be read: %s", b.of, o.describe())}
+	if o.ready {
+		w.Why = fmt.Sprintf("%v can be read, but: %s", b.of, o.progress.describe())
+	} else if b.of.Unique && o.lacking == nil {
+		w.Why += "; calls that take a new key wait too"
+	}
 	switch {
 	case o.Phase == phaseDropping:
-		w.Act = fmt.Sprintf(`repeat "troupe indexes drop %s %s"; the index is then built again`, b.of.Type, b.of.Name)
+		w.Act = fmt.Sprintf(`repeat "troupe indexes drop %s %s"; the index is then built again`, b.of.Type, b.of.storedName())
 	case o.Blocked != "":
 		w.Act = "finish the deployment"
-	case len(o.Failures) > 0:
-		w.Act = `change or delete these entities, and the build goes on; "troupe indexes" lists more`
+	case slices.ContainsFunc(o.Failures, failure.isConfirmed):
+		w.Act = `change or delete these entities, or one of two with the same key; "troupe indexes" lists more`
 	}
 	return []troupe.Wait{w}
 }

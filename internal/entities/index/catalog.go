@@ -3,7 +3,6 @@ package index
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"time"
 
@@ -32,12 +31,7 @@ type stored struct {
 }
 
 func parse(e store.Entry) stored {
-	s := stored{name: e.Key, revision: e.Revision, exists: e.Exists()}
-	err := json.Unmarshal(e.Value, &s.record)
-	if err != nil {
-		s.record = record{progress: progress{Since: time.Now()}}
-	}
-	return s
+	return stored{decodeRecord(e.Value, time.Now()), e.Key, e.Revision, e.Exists()}
 }
 
 func (c catalog) get(ctx context.Context, name string) (stored, error) {
@@ -62,21 +56,21 @@ func (c catalog) put(ctx context.Context, s stored) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	s.Nonce = rand.Text()
-	data, err := json.Marshal(s.record)
+	data, err := s.encode()
 	if err == nil {
 		_, err = c.db.Put(ctx, c.tenure, s.name, s.revision, data)
 	}
 	return err
 }
 
-// reset makes an index need a build. It also fails the next write of a builder.
-func (c catalog) reset(ctx context.Context, name string) error {
+// update changes a record, if that exists. It also fails the next write of a builder.
+func (c catalog) update(ctx context.Context, name string, change func(*record)) error {
 	for {
 		s, err := c.get(ctx, name)
 		if err != nil || !s.exists {
 			return err
 		}
-		s.reset()
+		change(&s.record)
 		err = c.put(ctx, s)
 		if !errors.Is(err, store.ErrConflict) {
 			return err

@@ -8,13 +8,15 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
 	"github.com/troupe-go/troupe/store"
 )
 
-// A Definition is an entity.Index of any types.
+// A Definition is an entity.Index of any types. An application's packages compile the types in its methods'
+// signatures, so it has few methods.
 type Definition struct {
 	Type, Name string
 	Unique     bool
@@ -22,70 +24,146 @@ type Definition struct {
 	Codec      *erased.Codec
 	// Random means that the codec may encode one value in several ways, as with encryption.
 	Random bool
+	// Encrypts asks the codec whether it does. It is nil if the declaration accepts keys in the clear.
+	Encrypts func() (bool, error)
+	// Version changes with the type's StateName and its Upcast options. It is empty without them.
+	Version string
 	// Of calls the application's function. It takes and returns pointers.
 	Of func(state any) (keys [][]any, value any)
+
+	secret []byte // see Hash
+	suffix string // of the stored name; empty unless the keys are hashed
 }
 
 func (d *Definition) String() string { return fmt.Sprintf("index %q of %s", d.Name, d.Type) }
 
-// entries returns the rows of an entity. A nil state is that of an entity that does not exist.
-func (d *Definition) entries(id string, state any) (e store.IndexEntries, err error) {
-	e = store.IndexEntries{Index: d.Name, Unique: d.Unique}
-	if state == nil {
-		return e, nil
+// computed has the rows that an entity's state gives in one index.
+type computed struct {
+	store.IndexEntries
+	fault    error    // why some or all keys are left out
+	excluded []string // those keys in ascending order, or one of the marks below
+}
+
+// These marks stand for faults that concern no particular key.
+const (
+	badFunction = "function"
+	badValue    = "value"
+)
+
+// entriesOf returns the rows of an entity. A nil state is that of an entity that does not exist.
+func entriesOf(d *Definition, id string, state any) computed {
+	e := computed{IndexEntries: store.IndexEntries{Index: d.storedName(), Unique: d.Unique}}
+	if state != nil {
+		compute(d, &e, id, state)
 	}
+	if len(e.Keys) == 0 {
+		e.Value = nil
+	}
+	return e
+}
+
+func compute(d *Definition, e *computed, id string, state any) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("its function panicked: %v", p)
-		}
-		if err != nil {
-			err = fmt.Errorf("%v: %w", d, err)
+			e.leaveOut(fmt.Errorf("its function panicked: %v", p), badFunction)
 		}
 	}()
-	keys, value := d.Of(state)
-	e.Keys, err = encodeKeys(keys)
-	if err != nil || len(keys) == 0 {
-		return e, err
+	parts, value := d.Of(state)
+	keys, err := encodeKeys(d, parts)
+	if err != nil {
+		e.leaveOut(err, badFunction)
+		return
+	}
+	e.setKeys(keys)
+	if len(e.Keys) == 0 {
+		return
 	}
 	e.Value, err = d.Codec.Append(valueHeader(id), value)
 	if err == nil && len(e.Value) > store.MaxIndexValue {
 		err = fmt.Errorf("%w: a value of %d bytes, limit %d", engine.ErrTooLarge, len(e.Value), store.MaxIndexValue)
 	}
-	return e, err
+	switch {
+	case codecwait.Is(err):
+		e.fault = err
+	case err != nil && d.Unique: // so that it cannot take a key unchecked
+		e.leaveOut(err, keys...)
+	case err != nil:
+		e.leaveOut(err, badValue)
+	}
 }
 
-func encodeKeys(keys [][]any) ([]string, error) {
+func (e *computed) leaveOut(fault error, excluded ...string) {
+	e.Keys, e.fault, e.excluded = nil, fault, excluded
+}
+
+func (e *computed) setKeys(keys []string) {
+	if len(keys) > store.MaxIndexKeys {
+		e.leaveOut(fmt.Errorf("%w: %d keys, limit %d", engine.ErrTooLarge, len(keys), store.MaxIndexKeys), keys...)
+		return
+	}
+	for _, key := range keys {
+		if len(key) <= store.MaxIndexKey {
+			e.Keys = append(e.Keys, key)
+			continue
+		}
+		e.excluded = append(e.excluded, key)
+		e.fault = fmt.Errorf("%w: a key of %d bytes, limit %d", engine.ErrTooLarge, len(key), store.MaxIndexKey)
+	}
+}
+
+// hasAll reports whether a sorted list has each of some keys.
+func hasAll(sorted, keys []string) bool {
+	return !slices.ContainsFunc(keys, func(key string) bool {
+		_, found := slices.BinarySearch(sorted, key)
+		return !found
+	})
+}
+
+func encodeKeys(d *Definition, keys [][]any) ([]string, error) {
 	encoded := make([]string, len(keys))
 	for i, parts := range keys {
-		key, err := encodeKey(parts...)
+		key, err := d.encodeKey(parts...)
 		switch {
 		case err != nil:
 			return nil, err
 		case key == "":
 			return nil, fmt.Errorf("key %d has no parts", i)
-		case len(key) > store.MaxIndexKey:
-			return nil, fmt.Errorf("%w: a key of %d bytes, limit %d", engine.ErrTooLarge, len(key), store.MaxIndexKey)
 		}
 		encoded[i] = key
 	}
 	slices.Sort(encoded)
-	encoded = slices.Compact(encoded)
-	if len(encoded) > store.MaxIndexKeys {
-		return nil, fmt.Errorf("%w: %d keys, limit %d", engine.ErrTooLarge, len(encoded), store.MaxIndexKeys)
-	}
-	return encoded, nil
+	return slices.Compact(encoded), nil
 }
 
-// change returns what must be written to get from one entity's old entries to its new ones.
-func (d *Definition) change(old, now store.IndexEntries) (_ store.IndexEntries, changed bool) {
-	if !slices.Equal(old.Keys, now.Keys) {
+// change returns what must be written to get from one entity's old entries to its new ones. With reencode, that
+// includes a value that is the same.
+func change(d *Definition, old, now store.IndexEntries, reencode bool) (_ store.IndexEntries, changed bool) {
+	if old.Index == "" || !slices.Equal(old.Keys, now.Keys) {
 		return now, true
 	}
 	now.Keys, now.ValueOnly = nil, true
-	return now, !d.sameValue(old.Value, now.Value)
+	return now, len(old.Keys) > 0 && (reencode || !sameValue(d, old.Value, now.Value))
 }
 
-func (d *Definition) sameValue(a, b []byte) bool {
+// matches reports whether an entity's stored entries, of all indexes, include exactly these.
+func matches(d *Definition, stored []store.IndexEntries, e store.IndexEntries) bool {
+	s := entriesIn(stored, e.Index)
+	if len(s.Keys)+len(e.Keys) == 0 {
+		return true
+	}
+	return s.Unique == e.Unique && slices.Equal(s.Keys, e.Keys) && sameValue(d, s.Value, e.Value)
+}
+
+func entriesIn(all []store.IndexEntries, index string) (none store.IndexEntries) {
+	for _, e := range all {
+		if e.Index == index {
+			return e
+		}
+	}
+	return none
+}
+
+func sameValue(d *Definition, a, b []byte) bool {
 	_, a = splitValue(a)
 	_, b = splitValue(b)
 	return bytes.Equal(a, b) || d.Random && statecheck.Equal(d.Value, d.Codec, a, b)

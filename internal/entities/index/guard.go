@@ -63,7 +63,7 @@ func (g *Guard) check(ctx context.Context) error {
 	}
 	var removals []store.IndexEntries
 	for _, d := range g.declared {
-		removals = append(removals, store.IndexEntries{Index: d.Name})
+		removals = append(removals, store.IndexEntries{Index: d.storedName()})
 	}
 	for _, s := range all {
 		d := find(g.declared, s.name)
@@ -72,7 +72,7 @@ func (g *Guard) check(ctx context.Context) error {
 		} else if d.Unique == s.Unique {
 			continue
 		}
-		err = g.catalog.reset(ctx, s.name)
+		err = g.catalog.update(ctx, s.name, (*record).reset)
 		if err != nil {
 			return err
 		}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/shard"
@@ -38,18 +40,24 @@ func NewHost(n engine.Node, typ string, declared []*Definition) (*Host, error) {
 	if !indexes {
 		return nil, fmt.Errorf("%v: the store has no indexes: %w", declared[0], inbox.WithRemedy(errors.ErrUnsupported))
 	}
-	h.Commands = newCommands(db, ring, declared)
+	h.Commands = newCommands(n.Store(), ring, declared)
+	cursors := &Cursors{catalog: newCatalog(n.Store(), store.Ring{Cluster: n.Name(), Type: "troupe.cursors"})}
 	for _, d := range declared {
-		b := &builder{of: d, catalog: records, log: n.Log(), woken: make(signal, 1), moved: make(signal, 1)}
-		b.pass = pass{db: db, store: n.Store(), ring: ring, index: d.Name}
+		if err := checkSecret(d); err != nil {
+			return nil, err
+		}
+		log := n.Log().With(slog.String("type", typ), slog.String("index", d.Name))
+		b := &builder{of: d, catalog: records, log: log, woken: make(signal, 1), moved: make(signal, 1)}
+		b.pass = pass{db: db, store: n.Store(), ring: ring, of: d, commands: h.Commands}
 		b.publish(observation{progress: progress{Since: time.Now()}})
-		h.readers = append(h.readers, &Reader{d, db, ring, b})
+		h.readers = append(h.readers, &Reader{d, db, ring, b, cursors})
 	}
+	h.Commands.readers = h.readers
 	return h, nil
 }
 
 // Start runs the builders until the node ends, or a sandbox declares the type again. region is nil in a sandbox.
-func (h *Host) Start(in components, region shard.Region, rewrite Rewriter) {
+func (h *Host) Start(in components, region shard.Region, entities Entities) {
 	ctx, cancel := context.WithCancel(context.Background())
 	h.stop = cancel
 	nodes := alone()
@@ -57,7 +65,7 @@ func (h *Host) Start(in components, region shard.Region, rewrite Rewriter) {
 		nodes = follow(n, region, h.wake)
 	}
 	for _, r := range h.readers {
-		r.builder.members, r.builder.pass.rewrite = nodes, rewrite
+		r.builder.members, r.Cursors.gate, h.Commands.entities = nodes, release.GateOf(componentHost(in)), entities
 	}
 	earlier, replaced := hostsOf(in).Swap(h.Guard.catalog.tenure.Shard.ID, h)
 	if replaced {
@@ -69,6 +77,9 @@ func (h *Host) Start(in components, region shard.Region, rewrite Rewriter) {
 	for _, r := range h.readers {
 		observe.Of(h.node).Reporters.Add(r.builder.waits)
 		go r.builder.run(ctx)
+		if r.Encrypts != nil {
+			go r.warnOfClearKeys(ctx, h.node.Log())
+		}
 	}
 	go func() {
 		<-h.node.Done()
@@ -88,7 +99,7 @@ func (h *Host) Reader(name string) *Reader {
 		return nil
 	}
 	for _, r := range h.readers {
-		if r.Name == name {
+		if r.Name == name || r.storedName() == name {
 			return r
 		}
 	}
@@ -97,6 +108,10 @@ func (h *Host) Reader(name string) *Reader {
 
 // components has the signature of troupe.Node.Component.
 type components = func(key any, create func() any) any
+
+type componentHost components
+
+func (h componentHost) Component(key any, create func() any) any { return h(key, create) }
 
 type hostsKey struct{}
 

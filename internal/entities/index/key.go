@@ -2,6 +2,7 @@ package index
 
 import (
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -17,6 +18,9 @@ const (
 	tagNatural  // 8 bytes
 	tagTime     // 8 bytes of Unix seconds with the sign bit inverted, and 4 of nanoseconds
 	tagString   // the bytes with each zero escaped, and endOfString
+	tagBytes    // likewise
+
+	tagHashed = 0x10 // is added to the result of typeOf; hashSize bytes
 )
 
 const (
@@ -45,8 +49,11 @@ func appendPart(key []byte, part any) ([]byte, error) {
 	}
 	switch v := reflect.ValueOf(part); {
 	case v.Kind() == reflect.String:
-		key = append(append(key, tagString), strings.ReplaceAll(v.String(), "\x00", escapedZero)...)
-		return append(key, endOfString...), nil
+		return appendEscaped(append(key, tagString), v.String()), nil
+	case isBytes(v):
+		addressable := reflect.New(v.Type()).Elem()
+		addressable.Set(v)
+		return appendEscaped(append(key, tagBytes), string(addressable.Bytes())), nil
 	case v.Kind() == reflect.Bool && v.Bool():
 		return append(key, tagTrue), nil
 	case v.Kind() == reflect.Bool:
@@ -58,7 +65,34 @@ func appendPart(key []byte, part any) ([]byte, error) {
 	case v.CanUint():
 		return binary.BigEndian.AppendUint64(append(key, tagNatural), v.Uint()), nil
 	}
-	return nil, fmt.Errorf("a part of a key must be a string, an integer, a bool or a time.Time, not %T", part)
+	return nil, fmt.Errorf("a part of a key must be a string, bytes, an integer, a bool or a time.Time, not %T", part)
+}
+
+func isBytes(v reflect.Value) bool {
+	return (v.Kind() == reflect.Slice || v.Kind() == reflect.Array) && v.Type().Elem().Kind() == reflect.Uint8
+}
+
+func appendEscaped(key []byte, s string) []byte {
+	return append(append(key, strings.ReplaceAll(s, "\x00", escapedZero)...), endOfString...)
+}
+
+// typeOf returns one tag for all values of a type.
+func typeOf(tag byte) byte {
+	if tag == tagFalse || tag == tagNegative {
+		return tag + 1
+	}
+	return tag &^ tagHashed
+}
+
+// binaryPart is a decoded part with tagBytes.
+type binaryPart []byte
+
+// MarshalText writes 16 bytes as a UUID, and any others in hexadecimal.
+func (b binaryPart) MarshalText() ([]byte, error) {
+	if len(b) == 16 {
+		return fmt.Appendf(nil, "%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:]), nil
+	}
+	return hex.AppendEncode(nil, b), nil
 }
 
 // decodeKey returns the parts of a key, up to the first that is damaged.
@@ -88,28 +122,36 @@ func cutPart(tag byte, data string) (part any, rest string) {
 	case tag == tagString:
 		text, rest, _ := strings.Cut(data, endOfString)
 		return strings.ReplaceAll(text, escapedZero, "\x00"), rest
+	case tag == tagBytes:
+		text, rest := cutPart(tagString, data)
+		return binaryPart(text.(string)), rest
+	case tag > tagHashed && len(data) >= hashSize:
+		return "(hashed)", data[hashSize:]
 	}
 	return nil, ""
 }
 
-// A Text is a part of a query from a URL or a command line. It stands for a string, or for the integer, bool or
+// A Text is a part of a query from a URL or a command line. It stands for a string, or for the bytes, integer, bool or
 // RFC 3339 time that it spells, depending on what the keys have in its place.
 type Text string
 
 // as returns the value of t in the place of a part with that tag, or [ErrBound].
 func (t Text) as(tag byte) (any, error) {
+	tag = typeOf(tag)
 	value, fits := t.spelled(), false
 	switch value.(type) {
 	case bool:
-		fits = tag == tagFalse || tag == tagTrue
+		fits = tag == tagTrue
 	case int64, uint64:
-		fits = tag == tagNegative || tag == tagNatural
+		fits = tag == tagNatural
 	case time.Time:
 		fits = tag == tagTime
 	}
 	switch {
 	case tag == tagString:
 		return string(t), nil
+	case tag == tagBytes && t.bytes() != nil:
+		return t.bytes(), nil
 	case fits:
 		return value, nil
 	}
@@ -132,4 +174,13 @@ func (t Text) spelled() any {
 		return at
 	}
 	return nil
+}
+
+// bytes returns those that t spells, or nil. They have one spelling too.
+func (t Text) bytes() binaryPart {
+	decoded, _ := hex.DecodeString(strings.ReplaceAll(string(t), "-", "")) // after an error, the texts differ
+	if text, _ := binaryPart(decoded).MarshalText(); Text(text) != t {
+		return nil
+	}
+	return decoded
 }

@@ -68,12 +68,23 @@ func FuzzCursorStaysInItsPrefix(f *testing.F) {
 		decodeKey(key)
 		idOf(row)
 		prefix, _ := encodeKey(part)
-		for _, cursor := range []string{key, d.cursor(row)} {
-			r, err := d.rangeOf(Query{Prefix: []any{part}, After: cursor, Reverse: reverse})
+		for _, cursor := range []string{key, cursorOf(d, row)} {
+			r, err := rangeOf(d, Query{Prefix: []any{part}, After: cursor, Reverse: reverse})
 			within := strings.HasPrefix(r.From, clip(prefix)) && strings.HasPrefix(r.To, clip(prefix))
 			if err == nil && !within {
 				t.Errorf("the range %+v leaves %q", r, prefix)
 			}
 		}
 	})
+}
+
+func TestStoredFormOfBytesAndHashes(t *testing.T) {
+	key, _ := encodeKey([2]byte{0, 9}, []byte(nil))
+	d := &Definition{Type: "t", Name: "i"}
+	d.Hash([]byte("secret"))
+	hashed, _ := d.encodeKey(false, "a")
+	const want = "0700ff090001070001 i@42d8c2fc 123b7f0e5e345b465753ab2bf36202d1f616decdc8dd8071c1b26049a85ddfc371a1"
+	if got := fmt.Sprintf("%x %s %x", key, d.storedName(), hashed); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
 }

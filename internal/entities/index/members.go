@@ -1,6 +1,7 @@
 package index
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,11 +21,12 @@ type members struct {
 	mu       sync.Mutex
 	view     *troupe.View
 	removals margin.Watch
+	changed  time.Time // when the list of members last did
 }
 
 // alone returns the members of a sandbox.
 func alone() *members {
-	return &members{view: &troupe.View{Members: []troupe.Member{{Status: troupe.Up}}}}
+	return &members{changed: time.Now(), view: &troupe.View{Members: []troupe.Member{{Status: troupe.Up}}}}
 }
 
 // follow calls changed whenever the list of members or a status has changed.
@@ -48,6 +50,9 @@ func follow(n *troupe.Node, region shard.Region, changed func()) *members {
 func (m *members) see(before, v *troupe.View) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if !slices.EqualFunc(m.view.Members, v.Members, func(a, b troupe.Member) bool { return a.ID == b.ID }) {
+		m.changed = time.Now()
+	}
 	m.view = v
 	m.removals.See(time.Now(), before, v)
 	m.removals.Settle(time.Now())
@@ -57,6 +62,24 @@ func (m *members) current() *troupe.View {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.view
+}
+
+// changedSince reports whether other code may have been deployed since a time.
+func (m *members) changedSince(t time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.changed.After(t)
+}
+
+// has accepts nil.
+func (m *members) has(id *troupe.ID) bool {
+	return id != nil && slices.ContainsFunc(m.current().Members, func(member troupe.Member) bool { return member.ID == *id })
+}
+
+// allDeclare reports whether this node is up, and all members with the index have one version.
+func (m *members) allDeclare(r *record, version string) bool {
+	differs := func(id troupe.ID) bool { return r.Versions[id.String()] != version }
+	return m.mayBuild("") && !slices.ContainsFunc(declaring(m.current(), r.Declarers), differs)
 }
 
 // mayBuild reports whether this node has a build, or can take it over. Two builders only waste work.
@@ -70,10 +93,10 @@ func (m *members) mayBuild(builder string) bool {
 	return available(m.self.String()) && (builder == m.self.String() || !available(builder))
 }
 
-// blocker describes a node that may change entities without their entries, or returns "".
-func (m *members) blocker(ctx context.Context, declarers map[string]bool, unique bool) string {
+// blocker describes a node that may change entities without their entries, or returns "". host is nil unless it is known to.
+func (m *members) blocker(ctx context.Context, declarers map[string]bool, unique bool) (why string, host *troupe.ID) {
 	if m.region == nil {
-		return ""
+		return "", nil
 	}
 	v := m.current()
 	lacks := func(id troupe.ID) bool {
@@ -81,25 +104,23 @@ func (m *members) blocker(ctx context.Context, declarers map[string]bool, unique
 		return !declares || asUnique != unique
 	}
 	if slices.ContainsFunc(v.Members, func(member troupe.Member) bool { return lacks(member.ID) }) {
-		if host := hostThat(lacks, m.region.ClusterStats(ctx)); host != "" {
-			return host
-		}
+		why, host = hostThat(lacks, m.region.ClusterStats(ctx))
 	}
-	return m.removedThat(lacks)
+	return cmp.Or(why, m.removedThat(lacks)), host
 }
 
-func hostThat(lacks func(troupe.ID) bool, stats shard.ClusterStats) string {
+func hostThat(lacks func(troupe.ID) bool, stats shard.ClusterStats) (why string, host *troupe.ID) {
 	for _, r := range stats.Regions {
 		if r.Hosts && lacks(r.Node) {
-			return fmt.Sprintf("%v hosts the type and does not declare this index", r.Node.Address)
+			return fmt.Sprintf("%v hosts the type and does not declare this index", r.Node.Address), &r.Node
 		}
 	}
 	for _, s := range stats.Silent {
 		if lacks(s.Node) {
-			return fmt.Sprintf("%v has not said whether it hosts the type", s.Node.Address)
+			return fmt.Sprintf("%v has not said whether it hosts the type", s.Node.Address), nil
 		}
 	}
-	return ""
+	return "", nil
 }
 
 func (m *members) removedThat(lacks func(troupe.ID) bool) string {

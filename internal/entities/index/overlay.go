@@ -22,6 +22,9 @@ type Overlay struct {
 	reads []engine.Read
 }
 
+// StoredName returns the Index of its store.IndexEntries.
+func StoredName(d *Definition) string { return d.storedName() }
+
 // NewOverlay keeps changes, which may be nil.
 func NewOverlay(d *Definition, changes map[string]store.IndexEntries) *Overlay {
 	if changes == nil {
@@ -30,12 +33,9 @@ func NewOverlay(d *Definition, changes map[string]store.IndexEntries) *Overlay {
 	return &Overlay{of: d, changes: changes}
 }
 
-// SetState adds the entity whose method is running. If that state has no valid entries yet, its earlier ones stay.
+// SetState adds the entity whose method is running.
 func (o *Overlay) SetState(id string, state any) {
-	e, err := o.of.entries(id, state)
-	if err == nil {
-		o.changes[store.EntityKey(id)] = e
-	}
+	o.changes[store.EntityKey(id)] = entriesOf(o.of, id, state).IndexEntries
 }
 
 // Over returns a reader that reads through the overlay.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -18,32 +19,41 @@ const (
 	// A busy entity delays its page only briefly, and gets more time once all others are done.
 	firstRewriteTimeout = 10 * time.Second
 	laterRewriteTimeout = 2 * time.Minute
+	inspectAfter        = 2 * time.Second
 )
 
-// A Rewriter has an entity write all its entries in one index.
-type Rewriter func(ctx context.Context, index, id string) error
+// Entities reaches the entities of a type.
+type Entities struct {
+	// Rewrite has one write all its entries in an index; see [Commands.Rewrite].
+	Rewrite func(ctx context.Context, index, id string) (reason string, err error)
+	// Peek is engine.Journal.Peek.
+	Peek func(ctx context.Context, id string) (state any, seq int64, err error)
+}
 
 // A pass does the work of a build, one page at a time.
 type pass struct {
-	db      store.Indexer
-	store   store.Store // the same
-	ring    store.Ring
-	index   string
-	rewrite Rewriter
+	db       store.Indexer
+	store    store.Store // the same
+	ring     store.Ring
+	of       *Definition
+	commands *Commands
 }
 
-// advance rewrites the next page.
+// advance rewrites the next page. It keeps its place if too many entities do not answer, as in an outage.
 func (p pass) advance(ctx context.Context, from progress) (progress, error) {
 	next, err := p.next(ctx, from)
 	if err != nil {
 		return from, err
 	}
-	timeout := firstRewriteTimeout
-	if from.Phase == phaseFailures {
-		timeout = laterRewriteTimeout
+	to := from.after(next, p.visitAll(ctx, next.ids, from.Phase), time.Now())
+	pending := without(to.Failures, failure.isConfirmed)
+	if fits(pending) {
+		return to, ctx.Err()
 	}
-	failed := p.rewriteAll(ctx, next.ids, timeout)
-	return from.after(next, failed), ctx.Err()
+	earlier := idsOf(without(from.Failures, failure.isConfirmed)) // those that answer now make room
+	from.replaceFailures(earlier, p.visitAll(ctx, earlier, from.Phase))
+	from.Stalled = fmt.Sprintf("it waits for %d entities, such as %v", len(pending), pending[0])
+	return from, ctx.Err()
 }
 
 func (p pass) next(ctx context.Context, from progress) (next page, err error) {
@@ -54,10 +64,8 @@ func (p pass) next(ctx context.Context, from progress) (next page, err error) {
 		return p.orphans(ctx, from)
 	case phaseEntities:
 		next.ids, next.entity, err = store.ListIDs(ctx, p.store, p.ring, from.Entity, store.MaxPage)
-	case phaseFailures:
-		for _, f := range from.Failures {
-			next.ids = append(next.ids, string(f.ID))
-		}
+	case phaseFailures, phaseReady:
+		next.ids = idsOf(from.Failures)
 	default:
 		err = fmt.Errorf("the phase %.40q is unknown", from.Phase)
 	}
@@ -67,7 +75,7 @@ func (p pass) next(ctx context.Context, from progress) (next page, err error) {
 // orphans returns the entities that have one of the next rows and do not exist. Each of the others is listed in
 // the next phase, or removes its rows when it is deleted.
 func (p pass) orphans(ctx context.Context, from progress) (next page, err error) {
-	selected := store.IndexRange{Index: p.index, From: string(from.Key), To: beyondParts, After: from.Entity, Limit: rowsAtOnce}
+	selected := store.IndexRange{Index: p.of.storedName(), From: string(from.Key), To: beyondParts, After: from.Entity, Limit: rowsAtOnce}
 	rows, err := p.db.IndexRows(ctx, p.ring, selected)
 	if err != nil {
 		return next, err
@@ -95,8 +103,12 @@ func (p pass) orphans(ctx context.Context, from progress) (next page, err error)
 	return next, nil
 }
 
-func (p pass) rewriteAll(ctx context.Context, ids []string, timeout time.Duration) (failed []failure) {
-	errs := make([]error, len(ids))
+func (p pass) visitAll(ctx context.Context, ids []string, in phase) []failure {
+	timeout := firstRewriteTimeout
+	if in == phaseFailures {
+		timeout = laterRewriteTimeout
+	}
+	all := make([]failure, len(ids))
 	slots := make(chan struct{}, rewritesAtOnce)
 	var calls sync.WaitGroup
 	for i, id := range ids {
@@ -105,14 +117,43 @@ func (p pass) rewriteAll(ctx context.Context, ids []string, timeout time.Duratio
 			defer func() { <-slots }()
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			errs[i] = p.rewrite(ctx, p.index, id)
+			all[i] = newFailure(id, p.visit(ctx, id, in == phaseReady))
 		})
 	}
 	calls.Wait()
-	for i, err := range errs {
-		if err != nil {
-			failed = append(failed, failure{[]byte(ids[i]), fmt.Sprintf("%.300v", err)})
+	return without(all, func(f failure) bool { return f.Reason == "" })
+}
+
+// visit brings an entity's entries up to date, and returns the reason of a failure or "". Only the stored data can
+// tell whether an error is the entity's fault.
+func (p pass) visit(ctx context.Context, id string, onlyIfOutdated bool) string {
+	if onlyIfOutdated {
+		reason, err := p.commands.inspect(ctx, p.of, id)
+		if err == nil {
+			return reason
 		}
 	}
-	return failed
+	var pending string
+	for patience := inspectAfter; ; patience = min(2*patience, laterRewriteTimeout) {
+		call, cancel := context.WithTimeout(ctx, patience)
+		reason, failed := p.commands.entities.Rewrite(call, p.of.storedName(), id)
+		cancel()
+		if failed == nil {
+			return reason
+		}
+		reason, err := p.commands.inspect(ctx, p.of, id)
+		switch {
+		case err == nil:
+			return reason
+		case codecwait.Is(err) || codecwait.Is(failed):
+			pending = codecReason
+		case pending == "":
+			pending = fmt.Sprintf("%s (%v)", pendingReason, failed)
+		}
+		select {
+		case <-time.After(patience / 32):
+		case <-ctx.Done():
+			return pending
+		}
+	}
 }

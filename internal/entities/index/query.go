@@ -16,6 +16,7 @@ type Query struct {
 	From, To any
 	Reverse  bool
 	After    string
+	Strict   bool
 }
 
 // TextQuery returns a query of [Text] parts. An empty bound is none.
@@ -36,11 +37,14 @@ func TextQuery(prefix []string, from, to string, reverse bool, after string) Que
 // ErrBound refuses a bound that would select all or nothing, whatever its value.
 var ErrBound = fmt.Errorf("%w: a bound does not have the type of its part of the keys", store.ErrBadArgument)
 
+// ErrUnordered refuses any bound on hashed keys.
+var ErrUnordered = fmt.Errorf("%w: hashed keys have no order, so a query cannot have a bound", store.ErrBadArgument)
+
 var errCursor = fmt.Errorf("%w: the cursor is not from this index and prefix", store.ErrBadArgument)
 
 // rangeOf returns the rows that a query selects. The caller sets the limit.
-func (d *Definition) rangeOf(q Query) (r store.IndexRange, err error) {
-	prefix, err := encodeKey(q.Prefix...)
+func rangeOf(d *Definition, q Query) (r store.IndexRange, err error) {
+	prefix, err := d.encodeKey(q.Prefix...)
 	from, to := "", beyondParts
 	if err == nil && q.From != nil {
 		from, err = encodeKey(q.From)
@@ -51,11 +55,11 @@ func (d *Definition) rangeOf(q Query) (r store.IndexRange, err error) {
 	if err != nil {
 		return r, fmt.Errorf("%w: %w", store.ErrBadArgument, err)
 	}
-	r = store.IndexRange{Index: d.Name, From: clip(prefix + from), To: clip(prefix + to), Reverse: q.Reverse}
+	r = store.IndexRange{Index: d.storedName(), From: clip(prefix + from), To: clip(prefix + to), Reverse: q.Reverse}
 	if q.After == "" {
 		return r, nil
 	}
-	last, ok := d.parseCursor(q.After)
+	last, ok := parseCursor(d, q.After)
 	if !ok || !strings.HasPrefix(last.Key, prefix) {
 		return r, errCursor
 	}
@@ -77,14 +81,14 @@ func resume(r store.IndexRange, last store.IndexRow) store.IndexRange {
 	return r
 }
 
-// cursor encodes a row's entity, a zero byte, its key and a checksum. A sweep stores it.
-func (d *Definition) cursor(row store.IndexRow) string {
+// cursorOf encodes a row's entity, a zero byte, its key and a checksum. A sweep stores it.
+func cursorOf(d *Definition, row store.IndexRow) string {
 	position := row.Entity + "\x00" + row.Key
-	sum := crc32.ChecksumIEEE([]byte(d.Type + "\x00" + d.Name + "\x00" + position))
+	sum := crc32.ChecksumIEEE([]byte(d.Type + "\x00" + d.storedName() + "\x00" + position))
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32([]byte(position), sum))
 }
 
-func (d *Definition) parseCursor(cursor string) (row store.IndexRow, ok bool) {
+func parseCursor(d *Definition, cursor string) (row store.IndexRow, ok bool) {
 	const longest = 2 << 10
 	if len(cursor) > longest {
 		return row, false
@@ -94,5 +98,5 @@ func (d *Definition) parseCursor(cursor string) (row store.IndexRow, ok bool) {
 		return row, false
 	}
 	row.Entity, row.Key, _ = strings.Cut(string(data[:len(data)-crc32.Size]), "\x00")
-	return row, d.cursor(row) == cursor
+	return row, cursorOf(d, row) == cursor
 }

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,11 +10,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/store"
 )
 
 // FirstPage is a first page for a reader that may stop early. Later pages are larger.
 const FirstPage = 64
+
+// ErrIncomplete is entity.ErrIncomplete.
+const ErrIncomplete = actor.Error("entity: the index is incomplete")
 
 // A Reader answers the queries of one index on one node.
 type Reader struct {
@@ -21,6 +27,7 @@ type Reader struct {
 	db      store.Indexer
 	ring    store.Ring
 	builder *builder
+	Cursors *Cursors
 }
 
 // A Resolver takes an *entity.Index and an *entity.Client; see extension.Of.
@@ -32,51 +39,81 @@ type Resolver interface {
 // An Entry is an entity.IndexEntry.
 type Entry struct {
 	ID, Cursor string
-	Value      any // a pointer
+	Value      any   // a pointer
+	Err        error // why the value cannot be decoded
 	key        string
 }
 
 // Key returns the parts of the entry's key.
 func (e Entry) Key() []any { return decodeKey(e.key) }
 
-// Find yields the entries of a query. It waits up to patience for a build. An error is the last value.
+// Find yields the entries of a query that can be decoded. It waits up to patience for a build. An error is the last value.
 func (r *Reader) Find(ctx context.Context, q Query, firstPage int, patience time.Duration) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		selected, err := r.prepare(ctx, q, patience)
-		if err == nil {
-			selected.Limit = min(firstPage, store.MaxPage)
-			err = r.scan(ctx, selected, func(e Entry) bool { return yield(e, nil) })
+		var omission error
+		more := true
+		missing, err := r.search(ctx, q, firstPage, patience, func(e Entry) bool {
+			if e.Err != nil {
+				omission = fmt.Errorf("%w: %v: the value of %.80q: %w", ErrIncomplete, r.Definition, e.ID, e.Err)
+			} else {
+				more = yield(e, nil)
+			}
+			return more
+		})
+		if q.Strict && missing > 0 {
+			omission = fmt.Errorf(`%w: %v leaves out %s; see "troupe indexes"`, ErrIncomplete, r.Definition, entityCount(missing))
 		}
-		if err != nil {
-			yield(Entry{}, fmt.Errorf("%v: %w", r.Definition, err))
+		if err := cmp.Or(err, omission); err != nil && more {
+			yield(Entry{}, err)
 		}
 	}
 }
 
-// Page returns up to limit entries, and a cursor if there are more.
-func (r *Reader) Page(ctx context.Context, q Query, limit int, patience time.Duration) (page []Entry, next string, err error) {
-	for e, err := range r.Find(ctx, q, limit+1, patience) {
-		if err != nil {
-			return nil, "", err
-		}
-		if len(page) == limit {
-			return page, page[limit-1].Cursor, nil
-		}
-		page = append(page, e)
-	}
-	return page, "", nil
+// A Page is a part of a query's result, including the entries that cannot be decoded.
+type Page struct {
+	Entries []Entry
+	Next    string // a cursor, if there are more
+	Missing int64  // entities that are left out of the whole index
 }
 
-func (r *Reader) prepare(ctx context.Context, q Query, patience time.Duration) (none store.IndexRange, err error) {
+// Page returns up to limit entries.
+func (r *Reader) Page(ctx context.Context, q Query, limit int, patience time.Duration) (p Page, err error) {
+	p.Missing, err = r.search(ctx, q, limit+1, patience, func(e Entry) bool {
+		if len(p.Entries) == limit {
+			p.Next = p.Entries[limit-1].Cursor
+			return false
+		}
+		p.Entries = append(p.Entries, e)
+		return true
+	})
+	return p, err
+}
+
+func (r *Reader) search(ctx context.Context, q Query, firstPage int, patience time.Duration, yield func(Entry) bool) (missing int64, err error) {
+	selected, missing, err := r.prepare(ctx, q, patience)
+	if err == nil {
+		selected.Limit = min(firstPage, store.MaxPage)
+		err = r.scan(ctx, selected, yield)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("%v: %w", r.Definition, err)
+	}
+	return missing, nil
+}
+
+func (r *Reader) prepare(ctx context.Context, q Query, patience time.Duration) (selected store.IndexRange, missing int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	last, valid := r.parseCursor(q.After)
+	last, valid := parseCursor(r.Definition, q.After)
 	if q.After != "" && !valid {
-		return none, errCursor
+		return selected, 0, errCursor
 	}
-	err = r.builder.await(ctx)
+	if r.isHashed() && (q.From != nil || q.To != nil) {
+		return selected, 0, ErrUnordered
+	}
+	built, err := r.builder.await(ctx)
 	if err != nil {
-		return none, err
+		return selected, 0, err
 	}
 	q.Prefix = slices.Clone(q.Prefix)
 	for i := 0; i < len(q.Prefix) && err == nil; i++ {
@@ -88,15 +125,15 @@ func (r *Reader) prepare(ctx context.Context, q Query, patience time.Duration) (
 	if err == nil {
 		q.To, err = r.resolveBound(ctx, q.Prefix, q.To, last.Key)
 	}
-	if err != nil {
-		return none, err
+	if err == nil {
+		selected, err = rangeOf(r.Definition, q)
 	}
-	return r.rangeOf(q)
+	return selected, built.missing(), err
 }
 
 // resolve gives a [Text] in a prefix its type. sample is a key with that prefix, or empty.
 func (r *Reader) resolve(ctx context.Context, before []any, part any, sample string) (any, error) {
-	if text, _ := part.(Text); text == "" || text.spelled() == nil {
+	if text, _ := part.(Text); text == "" || text.spelled() == nil && text.bytes() == nil {
 		return part, nil
 	}
 	typed, err := r.resolveBound(ctx, before, part, sample)
@@ -112,7 +149,7 @@ func (r *Reader) resolveBound(ctx context.Context, prefix []any, part any, sampl
 	if !untyped {
 		return part, nil
 	}
-	start, err := encodeKey(prefix...)
+	start, err := r.encodeKey(prefix...)
 	samplesPart := len(sample) > len(start)
 	if err == nil && !samplesPart {
 		sample, err = r.lastKey(ctx, start)
@@ -125,7 +162,7 @@ func (r *Reader) resolveBound(ctx context.Context, prefix []any, part any, sampl
 }
 
 func (r *Reader) lastKey(ctx context.Context, prefix string) (string, error) {
-	rows, err := r.rows(ctx, store.IndexRange{Index: r.Name, From: clip(prefix), To: clip(prefix + beyondParts), Reverse: true, Limit: 1})
+	rows, err := r.rows(ctx, store.IndexRange{Index: r.storedName(), From: clip(prefix), To: clip(prefix + beyondParts), Reverse: true, Limit: 1})
 	if len(rows) == 0 {
 		return "", err
 	}
@@ -159,11 +196,14 @@ func (r *Reader) rows(ctx context.Context, selected store.IndexRange) ([]store.I
 }
 
 func (r *Reader) decode(row store.IndexRow) (Entry, error) {
-	e := Entry{ID: idOf(row), Cursor: r.cursor(row), Value: r.Value.New(), key: row.Key}
+	e := Entry{ID: idOf(row), Cursor: cursorOf(r.Definition, row), Value: r.Value.New(), key: row.Key}
 	_, data := splitValue(row.Value)
-	_, err := r.Codec.Decode(data, e.Value)
-	if err != nil {
-		return e, fmt.Errorf("the value of %.80q: %w", e.ID, err)
+	_, e.Err = r.Codec.Decode(data, e.Value)
+	if codecwait.Is(e.Err) {
+		return e, fmt.Errorf("the value of %.80q: %w", e.ID, e.Err)
+	}
+	if e.Err != nil {
+		r.builder.report(e.ID, "its entry cannot be decoded", true)
 	}
 	return e, nil
 }

@@ -104,6 +104,12 @@ func (s *Sealer) Form(encode func() ([]byte, error)) (Form, error) {
 	return Form(s.form.Load()), nil
 }
 
+// Encrypts is like Form, but also counts a random codec that refuses bytes.
+func (s *Sealer) Encrypts(encode func() ([]byte, error)) (bool, error) {
+	form, err := s.Form(encode)
+	return form != Clear || s.unfit.Load(), err
+}
+
 // FormFor is Form with an encoded value of the application.
 func (s *Sealer) FormFor(t erased.Type, c *erased.Codec, data []byte) (Form, error) {
 	return s.Form(func() ([]byte, error) { return Recode(t, c, c, data) })

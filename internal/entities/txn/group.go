@@ -150,7 +150,7 @@ func (g *group) refuse(err error) (rejection error) {
 		g.refused[g.keys[i]] = err
 		switch {
 		case errors.Is(err, store.ErrKeyTaken):
-			rejection = index.Duplicate(g.writes[i].UniqueKeys())
+			rejection = index.Refused(g.of.of.service.db, g.writes, i)
 		case errors.Is(err, store.ErrBadArgument) && !errors.Is(err, store.ErrRewound):
 			rejection = err
 		}

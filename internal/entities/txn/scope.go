@@ -78,7 +78,7 @@ func (s *Scope) Overlay(ctx context.Context, d *index.Definition) (o *index.Over
 		return nil, nil
 	}
 	err = s.inTurn(func() error {
-		r := s.execution.entries(ctx, d.Type, d.Name)
+		r := s.execution.entries(ctx, d.Type, index.StoredName(d))
 		o = index.NewOverlay(d, r.Entries)
 		s.failed, s.overlays = r.Setback, append(s.overlays, o)
 		return nil

@@ -34,6 +34,7 @@ type Node interface {
 type Service struct {
 	Locks *Manager
 
+	db         store.Store
 	link       *link
 	obstacles  obstacles // by the entity that is in the way
 	yielding   obstacles // by initiator
@@ -60,7 +61,7 @@ func Of(n Node) (*Service, error) {
 
 func newService(n Node, observed *observe.Node, members *release.Gate) *Service {
 	l := &link{self: n.ID(), dropped: drops.NewLog(n.Log()), pending: map[uint64]chan<- *reply{}}
-	s := &Service{link: l, Locks: newManager(l), observed: observed, members: members}
+	s := &Service{db: n.Store(), link: l, Locks: newManager(l), observed: observed, members: members}
 	if db, ok := n.Store().(store.Isolator); ok {
 		s.isolates = db.Isolates()
 	}

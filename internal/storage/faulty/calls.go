@@ -269,3 +269,11 @@ func (l calls) List(ctx context.Context, s store.Shard, after string, limit int)
 func (l calls) SampleKeys(ctx context.Context, r store.Ring, after string) ([]store.ShardKey, error) {
 	return get(ctx, l.nextFault(Read), func(ctx context.Context) ([]store.ShardKey, error) { return l.db.SampleKeys(ctx, r, after) })
 }
+
+func (l calls) EntriesOf(ctx context.Context, r store.Ring, entities []string) ([][]store.IndexEntries, error) {
+	return get(ctx, l.nextFault(Read), func(ctx context.Context) ([][]store.IndexEntries, error) { return l.db.EntriesOf(ctx, r, entities) })
+}
+
+func (l calls) RetryReminder(ctx context.Context, cluster string, id int64, reminder store.Message, due int64) (bool, error) {
+	return get(ctx, l.nextFault(Write), func(ctx context.Context) (bool, error) { return l.db.RetryReminder(ctx, cluster, id, reminder, due) })
+}

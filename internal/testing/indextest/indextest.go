@@ -193,7 +193,7 @@ func (r *run) set(random *rand.Rand, which int, id string, version int, to user)
 	ctx := entity.WithKey(r.t.Context(), fmt.Sprint(version))
 	node := random.IntN(nodes)
 	for began := time.Now(); time.Since(began) < patience; node++ {
-		k := r.cluster.App(node % nodes)[which]
+		k := r.cluster.App(node % r.cluster.Size())[which]
 		_, err = k.set(ctx, k.client.WithTimeout(10*time.Second), id, to)
 		if entity.OutcomeOf(err) >= entity.Rejected {
 			break

@@ -20,3 +20,15 @@ func TestIndexesUnderRandomOperations(t *testing.T) {
 		}
 	})
 }
+
+func TestIndexBesideBadRecords(t *testing.T) {
+	onEveryStore(t, func(t *testing.T, db store.Store) {
+		_, inMemory := db.(*store.Memory) // package entity has that case, in virtual time
+		if _, ok := db.(store.Indexer); ok && !inMemory {
+			if _, onSQLite := db.(*sqlite.Store); onSQLite { // it waits in real time
+				tier.Need(t, tier.Long)
+			}
+			indextest.RunWithBadRecords(t, db, tier.Size(100, 10_000))
+		}
+	})
+}
