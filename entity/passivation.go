@@ -64,10 +64,15 @@ func simulate(s *observe.Simulation, t *definition, typ *Sharding) {
 	if s == nil {
 		return
 	}
-	s.Rejected = func(err error) bool { return OutcomeOf(err) == Rejected }
+	s.Rejected = func(err error) bool {
+		_, fromCall := leastKnown(err)
+		applications := !fromCall && OutcomeOf(err) == Unknown && !unresolved(err)
+		return applications || OutcomeOf(err) == Rejected
+	}
 	s.InProgress = func(typ string, due int64) bool {
-		runs := strings.HasPrefix(typ, taskPrefix) || strings.HasPrefix(typ, "workflow.")
-		return runs && due == work.Marker(typ).UnixMicro()
+		const running, stalled, failing = 0, 2, 7 // the stored markers of package workflow
+		status := due - work.Marker(typ).UnixMicro()
+		return strings.HasPrefix(typ, taskPrefix) || strings.HasPrefix(typ, "workflow.") && (status == running || status == stalled || status == failing)
 	}
 	if start, passivates := typ.Start, idleOf(*typ) > 0; !ownType.MatchString(t.name) {
 		typ.Start = func(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {

@@ -31,7 +31,8 @@ const (
 // partitions, passivation, repeated requests, and a slow or failing store. Each run has new nodes, an empty memory store and
 // virtual time, so do not call Explore inside [synctest.Test]. setup runs on every node that starts.
 //
-// At the first failure it fails t with a timeline, reduced to the faults that matter. A seed does not fix the order of
+// A panic of the application fails a run, and so does a rejected send or timer. At the first failure
+// Explore fails t with a timeline, reduced to the faults that matter. A seed does not fix the order of
 // goroutines, so Explore also reports how often it fails again. The environment variable TROUPE_SEED selects one seed.
 //
 // The scenario should report through its [Sim], not through t, and create its fakes again before it first uses the Sim.
@@ -57,7 +58,8 @@ type Sim[A any] struct {
 }
 
 // Do calls f on some node, with an idempotency key in its context. As a client would, it repeats f under that key until the
-// outcome is known, and sometimes after that. It returns nil or a rejection; 5 minutes without either fail the run.
+// outcome is known, and sometimes after that. It returns nil or a final error, such as a rejection.
+// After 5 minutes of temporary errors it fails the run.
 // Different calls to one entity need different keys, so give each its own Do.
 func (s *Sim[A]) Do(f func(ctx context.Context, app A) error) error {
 	return s.run.do(func(ctx context.Context, app any) error {
@@ -70,7 +72,7 @@ func (s *Sim[A]) Do(f func(ctx context.Context, app A) error) error {
 // Call it in a goroutine to have requests during the deployment.
 func (s *Sim[A]) Deploy(setup func(*troupe.Node) (A, error)) { s.run.cluster().deploy(untyped(setup)) }
 
-// Settle ends the faults, and waits until no message is due and no task or workflow is running. It does not wait for
+// Settle ends the faults, and waits until no message is due and no task or workflow is running or retrying. It does not wait for
 // reminders, sleeps or signals; use [time.Sleep]. A dead letter, or work that is left after 5 minutes, fails and ends the run.
 func (s *Sim[A]) Settle() { s.run.settle() }
 
@@ -99,6 +101,9 @@ func (e explorer) explore() string {
 		return e.report(calm)
 	}
 	for seed := first; seed <= last; seed++ {
+		if testing.Verbose() { // in case it never ends
+			e.t.Log("seed", seed)
+		}
 		if failed := e.firstFailure(seed, plan(seed, calm.extent), tries); failed != nil {
 			return e.report(failed)
 		}
@@ -107,15 +112,12 @@ func (e explorer) explore() string {
 }
 
 func (e explorer) run(seed int, faults []fault) (r *run) {
-	if testing.Verbose() { // in case it never ends
-		e.t.Logf("seed %d, with %d faults", seed, len(faults))
-	}
 	failedBefore := e.t.Failed()
 	defer func() {
 		if p := recover(); p != nil && r == nil {
 			panic(p)
 		} else if p != nil {
-			r.verdict.Errorf("a goroutine has not ended with its context: %v", p)
+			r.failAfterwards(fmt.Sprint("a goroutine has not ended with its context: ", p))
 		}
 	}()
 	synctest.Test(e.t, func(t *testing.T) {
@@ -123,7 +125,7 @@ func (e explorer) run(seed int, faults []fault) (r *run) {
 		r.perform()
 	})
 	if e.t.Failed() && !failedBefore {
-		r.verdict.Errorf("the scenario has failed the test itself; report through its Sim to have the faults reduced")
+		r.failAfterwards("the scenario has failed the test itself; report through its Sim to have the faults reduced")
 	}
 	return r
 }
@@ -152,5 +154,5 @@ func (e explorer) report(failed *run) string {
 		text = fmt.Sprintf(" in %d of %d repeats, and needs %d of its %d faults", again, repeats, len(failed.faults), len(all))
 	}
 	name := strings.NewReplacer("/", "$/^", "'", `'\''`).Replace(regexp.QuoteMeta(e.t.Name()))
-	return fmt.Sprintf("seed %d fails%s\nrepeat it with: TROUPE_SEED=%[1]d go test -run '^%[3]s$'\n%s", seed, text, name, failed.timeline.summary())
+	return fmt.Sprintf("seed %d fails%s\nrepeat it with: TROUPE_SEED=%[1]d go test -run '^%[3]s$'\n%s", seed, text, name, failed.timeline.summary()+failed.postscript)
 }

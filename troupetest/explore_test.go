@@ -204,18 +204,68 @@ func TestExploreReportsWhatKeepsARunFromEnding(t *testing.T) {
 			s.Settle()
 		}
 	}
+	crashing := entity.Method(a.tallies, "crash", func(*tally, entity.Ctx, int) (int, error) { panic("in a method") })
+	rejecting := entity.Method(a.tallies, "reject", func(*tally, entity.Ctx, int) (int, error) { return 0, entity.Error("in a timer") })
+	later := entity.Method(a.tallies, "later", func(_ *tally, c entity.Ctx, how int) (int, error) {
+		if how == 0 {
+			rejecting.After(c, "t", 0, 0)
+		} else {
+			c.AfterCommit(func(context.Context) { panic("in a callback") })
+		}
+		return 0, nil
+	})
+	stalling := workflow.New("stalling", func(workflow.Ctx, int) (int, error) { panic("in a workflow") })
 	for want, scenario := range map[string]func(*sim){
+		"FAILURE.*in a timer":    func(s *sim) { a.call(s, later, "ann", 0); s.Settle() },
+		"FAILURE.*in a callback": func(s *sim) { a.call(s, later, "ann", 1); s.Settle() },
+		"FAILURE.*in a workflow": func(s *sim) { start(s, stalling); s.Settle() },
+		"FAILURE.*in a method.*explore_test.go": func(s *sim) {
+			done := make(chan int)
+			go func() { done <- a.call(s, crashing, "ann", 0) }()
+			<-done
+		},
 		"dead letter.*declined":   send("declined", entity.Error("declined")),
 		"work is left.*temporary": send("stuck", entity.ErrTemporary),
 		"panic: planned":          func(*sim) { panic("planned") },
-		"has no outcome: odd":     func(s *sim) { _ = s.Do(func(_, _ context.Context) error { return errors.New("odd") }) },
+		"has no outcome: odd": func(s *sim) {
+			_ = s.Do(func(_, _ context.Context) error { return fmt.Errorf("odd: %w", entity.ErrTemporary) })
+		},
 		"bad release.*stuck at node 0": func(s *sim) {
 			s.Deploy(func(*troupe.Node) (context.Context, error) { return nil, errors.New("bad release") })
 		},
 		"has not ended with its": func(*sim) { go func() { select {} }() },
 	} {
-		expectReport(t, "seed 0 fails in 10 of 10.*"+want, troupetest.Report(t, troupetest.Options{Nodes: 1}, a.with(), scenario))
+		expectReport(t, "seed 0 fails in 10 of 10.*"+want, troupetest.Report(t, troupetest.Options{Nodes: 1}, a.with(stalling), scenario))
 	}
 	t.Setenv("TROUPE_SEED", "x")
 	expectReport(t, "not a number", troupetest.Report(t, troupetest.Options{}, a.with(), nil))
+}
+
+func TestSettleWaitsForRetries(t *testing.T) {
+	a := newShop(true)
+	flaky := func(ctx context.Context, _ int) (int, error) {
+		if entity.TaskAttempt(ctx) == 1 {
+			return 0, errors.New("503")
+		}
+		a.outside.Store(entity.TaskKey(ctx), nil)
+		return 0, nil
+	}
+	orders := workflow.New("order", func(w workflow.Ctx, _ int) (int, error) {
+		return workflow.Step(w, "charge", func(ctx context.Context) (int, error) { return flaky(ctx, 0) }, entity.Backoff(10*time.Second, 10*time.Second))
+	})
+	task := entity.NewTask[int, int]("mail", entity.Backoff(20*time.Second, 20*time.Second))
+	done := entity.Method(a.tallies, "done", func(*tally, entity.Ctx, entity.Result[int]) (int, error) { return 0, nil })
+	mail := entity.Method(a.tallies, "mail", func(_ *tally, c entity.Ctx, _ int) (int, error) { entity.Start(c, task, 0, done); return 0, nil })
+	setup := func(n *troupe.Node) (context.Context, error) {
+		app, err := a.with(orders)(n)
+		return app, errors.Join(err, task.Join(n, flaky))
+	}
+	for _, begin := range []func(*sim){func(s *sim) { start(s, orders) }, func(s *sim) { a.call(s, mail, "ann", 0) }} {
+		troupetest.Explore(t, troupetest.Options{Seeds: max(*seeds, 10)}, setup, func(s *sim) {
+			a.outside.Clear()
+			begin(s)
+			s.Settle()
+			expect(s, "effects", 1, a.effects())
+		})
+	}
 }

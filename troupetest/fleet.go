@@ -19,6 +19,7 @@ const patience = 5 * time.Minute
 type fleet struct {
 	*Cluster[*process]
 	ctx        context.Context
+	cancel     func()
 	db         *faulty.Database
 	timeline   *timeline
 	verdict    *verdict
@@ -75,6 +76,20 @@ func (f *fleet) keep(i int) {
 	}
 }
 
+// stop ends all nodes and waits. What follows is no part of the timeline.
+func (f *fleet) stop() {
+	f.timeline.close()
+	f.cancel()
+}
+
+// abort fails and stops the run, unless it has ended. The scenario's goroutines go on, since they may wait for each other.
+func (f *fleet) abort(format string, args ...any) {
+	if f.ctx.Err() == nil {
+		f.verdict.Errorf(format, args...)
+	}
+	f.stop()
+}
+
 // await reports whether done has become true in time.
 func (f *fleet) await(done func() bool) bool {
 	for began := time.Now(); !done(); time.Sleep(max(100*time.Millisecond, time.Since(began)/20)) {
@@ -106,8 +121,8 @@ func (f *fleet) deploy(setup setupFunc) {
 			}
 			return stable && current
 		})
-		if !replaced && f.ctx.Err() == nil {
-			f.verdict.Fatalf("the deployment is stuck at node %d", i)
+		if !replaced {
+			f.abort("the deployment is stuck at node %d", i)
 		}
 	}
 }

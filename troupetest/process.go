@@ -118,7 +118,7 @@ func (p *process) interceptor() intercept.Interceptor {
 				if err != nil {
 					report("has not committed", m, err)
 				} else {
-					report("has committed", m, nil)
+					report("has committed", m, nil) // also the result of a rejection
 				}
 			}
 		},

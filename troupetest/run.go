@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -19,15 +21,15 @@ import (
 // A run is a scenario under the faults of one seed.
 type run struct {
 	explorer
-	seed     int
-	faults   []fault
-	timeline *timeline
-	verdict  *verdict
-	fleet    *fleet
-	stop     func()
-	start    func()        // the fleet, once and without waiting
-	started  chan struct{} // closed when that has succeeded or failed
-	requests atomic.Int64
+	seed       int
+	faults     []fault
+	timeline   *timeline
+	verdict    *verdict
+	fleet      *fleet
+	start      func()        // the fleet, once and without waiting
+	started    chan struct{} // closed when that has succeeded or failed
+	postscript string        // of the timeline
+	requests   atomic.Int64
 
 	mu        sync.Mutex
 	began     time.Time // zero unless faults may begin
@@ -39,7 +41,7 @@ func newRun(t *testing.T, e explorer, seed int, faults []fault) *run {
 	r := &run{explorer: e, seed: seed, faults: faults, timeline: &timeline{began: time.Now()}, started: make(chan struct{})}
 	r.verdict = &verdict{TB: t, timeline: r.timeline}
 	r.fleet = &fleet{db: faulty.New(uint64(seed)), timeline: r.timeline, verdict: r.verdict, moment: r.moment}
-	r.fleet.ctx, r.stop = context.WithCancel(context.Background())
+	r.fleet.ctx, r.fleet.cancel = context.WithCancel(context.Background())
 	r.fleet.release.Store(&e.setup)
 	r.start = sync.OnceFunc(func() { r.fleet.keepers.Go(r.startFleet) })
 	return r
@@ -57,10 +59,14 @@ func (r *run) perform() {
 	})
 	scenario.Wait()
 	r.endFaults()
-	r.timeline.close()
-	r.stop()
+	r.fleet.stop()
 	r.fleet.keepers.Wait()
 	time.Sleep(patience) // for handlers that ignore their context
+}
+
+func (r *run) failAfterwards(text string) {
+	r.verdict.Fail()
+	r.postscript += "FAILURE: " + text + "\n"
 }
 
 func (r *run) startFleet() {
@@ -131,13 +137,14 @@ func (r *run) endFaults() time.Time {
 func (r *run) do(f func(context.Context, any) error) (err error) {
 	c, number := r.cluster(), int(r.requests.Add(1))
 	node := r.seed + number
+	_, file, line, _ := runtime.Caller(2) // of Sim.Do
 	known := c.await(func() bool {
 		node++
 		p := c.App(node % c.Size())
 		if !p.up() {
 			return false
 		}
-		p.note(routine, "gets request %d", number)
+		p.note(routine, "gets request %d (%s:%d)", number, filepath.Base(file), line)
 		ctx, cancel := context.WithTimeout(context.WithValue(p.ctx, extension.IdempotencyKey{}, fmt.Sprint("request-", number)), 30*time.Second)
 		defer cancel()
 		err = f(ctx, p.app)
@@ -150,7 +157,8 @@ func (r *run) do(f func(context.Context, any) error) (err error) {
 		return final && !lost && !p.conn.Dead.Load()
 	})
 	if !known {
-		r.verdict.Fatalf("request %d has no outcome: %v", number, cmp.Or(c.ctx.Err(), err))
+		c.abort("request %d has no outcome: %v", number, err)
+		return cmp.Or(err, context.Canceled)
 	}
 	return err
 }
@@ -159,6 +167,9 @@ func (r *run) do(f func(context.Context, any) error) (err error) {
 func (r *run) settle() {
 	c := r.cluster()
 	left := r.awaitRest()
+	if c.ctx.Err() != nil {
+		r.verdict.FailNow()
+	}
 	time.Sleep(time.Until(r.endFaults()))
 	c.loseAnswer.Store(false)
 	if left == "" {

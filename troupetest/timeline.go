@@ -50,7 +50,7 @@ func (l *timeline) add(w weight, format string, args ...any) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if w == crucial || len(l.entries) < maxEntries && !l.closed {
+	if !l.closed && (w == crucial || len(l.entries) < maxEntries) {
 		l.entries = append(l.entries, entry{time.Since(l.began), w, text})
 	}
 }
@@ -107,6 +107,9 @@ func (w warningLog) WithAttrs(more []slog.Attr) slog.Handler {
 }
 
 func (w warningLog) Handle(_ context.Context, r slog.Record) error {
+	if failure := w.failure(r); failure != "" && !w.process.conn.Dead.Load() {
+		w.process.of.abort("on node %d, %s", w.process.index, failure)
+	}
 	attrs := slices.DeleteFunc(slices.AppendSeq(slices.Clone(w.attrs), r.Attrs), func(a slog.Attr) bool { return a.Key == "node" || a.Key == "stack" })
 	text := fmt.Sprint(r.Message, " ", attrs)
 	aboutType := slices.ContainsFunc(attrs, func(a slog.Attr) bool {
@@ -116,6 +119,21 @@ func (w warningLog) Handle(_ context.Context, r slog.Record) error {
 		w.process.note(notable, "warns: %.240s", text)
 	}
 	return nil
+}
+
+// failure describes a panic, or the rejection of a send or a timer, which no caller sees. Otherwise it returns "".
+func (w warningLog) failure(r slog.Record) string {
+	text, fails := r.Message, strings.Contains(r.Message, "panic")
+	for a := range r.Attrs {
+		err, _ := a.Value.Any().(error)
+		rejected := err != nil && r.Message == "one-way call failed" && w.process.hooks.Rejected(err)
+		hasStack := a.Key == "stack" && a.Value.String() != ""
+		text, fails = fmt.Sprintf("%s\n%.3000v", text, a), fails || rejected || hasStack
+	}
+	if !fails {
+		return ""
+	}
+	return text
 }
 
 // A verdict is a testing.TB that fails only one run.
