@@ -74,7 +74,8 @@ func simulate(s *observe.Simulation, t *definition, typ *Sharding) {
 		status := due - work.Marker(typ).UnixMicro()
 		return strings.HasPrefix(typ, taskPrefix) || strings.HasPrefix(typ, "workflow.") && (status == running || status == stalled || status == failing)
 	}
-	if start, passivates := typ.Start, idleOf(*typ) > 0; !ownType.MatchString(t.name) {
+	start, passivates := typ.Start, idleOf(*typ) > 0
+	if !ownType.MatchString(t.name) {
 		typ.Start = func(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
 			var cell observe.Passivator
 			if passivates {

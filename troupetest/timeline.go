@@ -124,7 +124,7 @@ func (w warningLog) Handle(_ context.Context, r slog.Record) error {
 // failure describes a panic, or the rejection of a send or a timer, which no caller sees. Otherwise it returns "".
 func (w warningLog) failure(r slog.Record) string {
 	text, fails := r.Message, strings.Contains(r.Message, "panic")
-	for a := range r.Attrs {
+	for _, a := range slices.AppendSeq(slices.Clone(w.attrs), r.Attrs) {
 		err, _ := a.Value.Any().(error)
 		rejected := err != nil && r.Message == "one-way call failed" && w.process.hooks.Rejected(err)
 		hasStack := a.Key == "stack" && a.Value.String() != ""

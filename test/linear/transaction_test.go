@@ -246,7 +246,7 @@ func walletHistory(t *testing.T, seed uint64, bug string) []porcupine.Operation 
 				if op.Kind == "deposit" {
 					op.Sum = 1
 				}
-				if burst := time.Now().Unix()%2 == 0; burst { // at one wallet, which gives shared locks and chains
+				if time.Now().Unix()%2 == 0 { // a burst at one wallet, which gives shared locks and chains
 					time.Sleep(time.Until(time.Now().Truncate(100 * time.Millisecond).Add(100 * time.Millisecond)))
 					op.To = int(time.Now().Unix() / 2 % 4)
 					op.From = (op.To + 1 + i%3) % 4

@@ -101,7 +101,7 @@ func simulate(seed uint64, alwaysWait bool) error {
 		}
 		s := open[at]
 		limit := s.plan.Known() + len(s.plan.exclusive) - 1 // each refusal tells it of an entity, or of a change to one
-		if oldest := s.plan.began == 1; oldest {
+		if s.plan.began == 1 { // the oldest
 			limit = seniorAfter + 1
 		} else if s.plan.began != 0 {
 			limit = 50
