@@ -42,6 +42,9 @@ func runRepair(cmd *command, damaged bool) error {
 			clear(cmd.entries.entries) // its index entries are unknown, so all are written
 		}
 		cmd.of.logRepair(c, "replaced")
+		c.onSuccess = append(c.onSuccess, func() { // the new state has not seen the connections
+			cmd.of.host.live.tables.Restart(c.actor.Name(), store.Epoch{})
+		})
 		return nil, engine.TxOf(Ctx{c}).Replace(*r.With)
 	})
 }

@@ -243,12 +243,12 @@ func TestExploreReportsWhatKeepsARunFromEnding(t *testing.T) {
 
 func TestSettleWaitsForRetries(t *testing.T) {
 	a := newShop(true)
-	flaky := func(ctx context.Context, _ int) (int, error) {
+	flaky := func(ctx context.Context, n int) (int, error) {
 		if entity.TaskAttempt(ctx) == 1 {
 			return 0, errors.New("503")
 		}
 		a.outside.Store(entity.TaskKey(ctx), nil)
-		return 0, nil
+		return n, nil
 	}
 	orders := workflow.New("order", func(w workflow.Ctx, _ int) (int, error) {
 		return workflow.Step(w, "charge", func(ctx context.Context) (int, error) { return flaky(ctx, 0) }, entity.Backoff(10*time.Second, 10*time.Second))

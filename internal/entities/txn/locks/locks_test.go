@@ -101,7 +101,7 @@ func simulate(seed uint64, alwaysWait bool) error {
 		}
 		s := open[at]
 		limit := s.plan.Known() + len(s.plan.exclusive) - 1 // each refusal tells it of an entity, or of a change to one
-		if s.plan.began == 1 { // the oldest
+		if s.plan.began == 1 {                              // the oldest
 			limit = seniorAfter + 1
 		} else if s.plan.began != 0 {
 			limit = 50
@@ -113,8 +113,8 @@ func simulate(seed uint64, alwaysWait bool) error {
 			continue
 		}
 		for _, k := range s.calls {
-			if holder, _ := table.State(k.Key); !s.holds(&table, k) {
-				return fmt.Errorf("%s commits while %q has %v", s.name, holder, k)
+			if !s.holds(&table, k) {
+				return fmt.Errorf("%s commits without %v", s.name, k)
 			}
 		}
 		s.release(&table)
