@@ -179,3 +179,32 @@ func TestTransactionFindsItsChangesInAHashedIndex(t *testing.T) {
 		equal(t, errors.Is(err, errOverfull), true)
 	})
 }
+
+// The store checks all reads before it applies a batch. Here the bookings queue behind a slow commit, on one node.
+func TestTransactionsThatFindEachOtherShareNoBatch(t *testing.T) {
+	onBanks(t, func(t *testing.T, b *bank) {
+		h := newHotel(b)
+		leave := b.transaction(func(p *pouch, c entity.Ctx, _ string) (int, error) {
+			if len(h.list(c, false)) > 1 {
+				b.change(p, c, "")
+			}
+			return 0, nil
+		})
+		count := b.method(func(_ *pouch, c entity.Ctx, _ string) (int, error) { return len(h.list(c, false)), nil })
+		b.start()
+		var guests []string
+		for i, region := 0, b.App(0).Region(); len(guests) < 4; i++ {
+			if id := fmt.Sprint("g", i); region.ShardOf(id) == region.ShardOf("ann") {
+				guests = append(guests, id)
+			}
+		}
+		for _, op := range []script{h.book, leave} {
+			b.db.onNext(func(commit func() error) error { time.Sleep(100 * time.Millisecond); return commit() })
+			go func() { ok(b.pay("", "ann", "bob", 1)) }()
+			time.Sleep(10 * time.Millisecond)
+			allAtOnce(4, func(i int) { _, _ = b.run(op, guests[i], "101") })
+			equal(t, ok(b.run(count, "cy", "")), 1)
+			allAtOnce(4, func(i int) { ok(b.run(h.enter, guests[i], "101")) })
+		}
+	})
+}

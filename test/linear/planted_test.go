@@ -19,10 +19,11 @@ func TestBugsInTheSourceOfTransactionsAreFound(t *testing.T) {
 		swarm        = "./test/swarm -run TestSwarm -seeds 100 -failfast -on txn,hot"
 	)
 	for _, bug := range []struct{ name, file, old, new, check, symptom string }{
-		{"a method runs under a shared lock", "txn/session.go", "view || !l.Shared", "true", serializable, "Illegal"},
-		{"a batch has a read and its change", "engine/claims.go", "return w.Tenure.Shard.Type == r.Type", "return false", serializable, "Illegal"},
+		{"a method runs under a shared lock", "txn/session.go", "view || !l.Shared", "true", serializable, "--- FAIL"},
+		{"a Find is not checked", "txn/group.go", "send(g.writes, g.of.reads)", "send(g.writes, nil)", serializable, "Illegal"},
+		{"a batch has a read and its change", "engine/claims.go", "return w.Tenure.Shard.Type == r.Type", "return false", "./entity -run ShareNoBatch", "--- FAIL"},
 		{"a failed chain is not undone", "engine/branch.go", "e.image.seq != lost[0].before.seq", "len(lost) == 1", serializable, "Illegal"},
-		{"a successor's change is not committed", "engine/chain.go", "MergeWrite(&l.write, p.write)", "l.write = parts[0].write", swarm, "problems"},
+		{"a successor's change is not committed", "engine/chain.go", "MergeWrite(&l.write, p.write)", "_, l.write = p, parts[0].write", swarm, "problems"},
 	} {
 		t.Run(bug.name, func(t *testing.T) {
 			check := func(err error) {

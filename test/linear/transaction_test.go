@@ -246,10 +246,8 @@ func walletHistory(t *testing.T, seed uint64, bug string) []porcupine.Operation 
 				if op.Kind == "deposit" {
 					op.Sum = 1
 				}
-				if time.Now().Unix()%2 == 0 { // a burst at one wallet, which gives shared locks and chains
-					time.Sleep(time.Until(time.Now().Truncate(100 * time.Millisecond).Add(100 * time.Millisecond)))
-					op.To = int(time.Now().Unix() / 2 % 4)
-					op.From = (op.To + 1 + i%3) % 4
+				if time.Now().Unix()%2 == 0 {
+					op = nextBurst(i, op)
 				}
 				record := porcupine.Operation{ClientId: i, Input: op, Call: clock.Add(1), Return: math.MaxInt64}
 				began := time.Now()
@@ -269,6 +267,19 @@ func walletHistory(t *testing.T, seed uint64, bug string) []porcupine.Operation 
 	stop.Store(true)
 	clients.Wait()
 	return slices.Concat(histories...)
+}
+
+// nextBurst has three clients start one kind of transaction at the same moment and wallet, which gives shared locks and
+// chains. The others look at that wallet meanwhile.
+func nextBurst(client int, op walletOp) walletOp {
+	const every, hot = 200 * time.Millisecond, 2 // the last in the order of locks
+	time.Sleep(time.Until(time.Now().Truncate(every).Add(every)))
+	if client >= 3 {
+		time.Sleep(time.Millisecond)
+		return walletOp{Kind: "view", From: hot, To: op.To}
+	}
+	kinds := []string{"transfer", "peek", "transfer", "find", "transfer"}
+	return walletOp{kinds[time.Now().Nanosecond()/int(every)], (hot + 1 + client) % 4, hot, []int{1, 1, 1, -1, -1, -2, 2, 3}[op.Sum&7]}
 }
 
 func disturbWallets(t *testing.T, app *walletApp, c *troupetest.Cluster[context.Context], random *rand.Rand) {
