@@ -10,8 +10,13 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/app"
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/store/storetest"
+	"github.com/troupe-go/troupe/troupetest"
 )
 
 func TestStory(t *testing.T) {
@@ -95,5 +100,27 @@ func TestUnknownVariableIsOnlyAWarning(t *testing.T) {
 	}
 	if _, err := s.Load([]string{"node", "0"}, []string{"TROUPE_TEAM=payments"}); err != nil || !strings.Contains(log.String(), "TROUPE_TEAM is not a setting") {
 		t.Errorf("Load returned %v and logged %q; want a warning", err, &log)
+	}
+}
+
+func TestTheStatusTellsWhetherAPaymentMayHaveBeenMade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := storetest.NewFaulty(store.NewMemory())
+		join := func(n *troupe.Node) (*entity.Client[Account], error) { return accounts.Join(n) }
+		cluster := troupetest.New(t, 1, join, func(_ int, c *troupe.Config) { c.Store = db })
+		wantDeposit := func(want int) {
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/accounts/a/deposit", strings.NewReader(`{"amount":1}`))
+			w := httptest.NewRecorder()
+			routes(cluster.App(0)).ServeHTTP(w, r)
+			if w.Code != want {
+				t.Errorf("got %d %s, want %d", w.Code, w.Body, want)
+			}
+		}
+		wantDeposit(http.StatusOK)
+		db.Set(storetest.LoseRequest)
+		wantDeposit(http.StatusGatewayTimeout)
+	})
+	if got := statusOf(deliver.ErrBacklog); got != http.StatusServiceUnavailable {
+		t.Errorf("a full inbox: got %d, want 503", got)
 	}
 }

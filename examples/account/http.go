@@ -98,6 +98,8 @@ func statusOf(err error) int {
 		return http.StatusNotImplemented
 	case errors.Is(err, persist.ErrUnreadable):
 		return http.StatusInternalServerError
+	case entity.OutcomeOf(err) == entity.NotHandled:
+		return http.StatusServiceUnavailable
 	}
-	return http.StatusServiceUnavailable // the outcome is unknown: retry with the same key
+	return http.StatusGatewayTimeout // the outcome is unknown: retry with the same key
 }
