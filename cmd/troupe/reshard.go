@@ -46,7 +46,7 @@ func reshardCommand(a *app) *cobra.Command {
 			return err
 		}
 		defer db.Close()
-		return a.reshard(ctx, db, store.Ring{Cluster: cluster, Type: args[1]}, shards)
+		return a.reshard(ctx, driverOf(args[0]), db, store.Ring{Cluster: cluster, Type: args[1]}, shards)
 	})
 	cmd.Long = reshardHelp
 	cmd.Flags().StringVar(&cluster, "cluster", "troupe", "the cluster's `name`")
@@ -54,10 +54,18 @@ func reshardCommand(a *app) *cobra.Command {
 	return cmd
 }
 
-func (a *app) reshard(ctx context.Context, db store.Store, ring store.Ring, shards int) error {
+func driverOf(url string) drivers.Store {
+	kind, _, _ := strings.Cut(url, ":")
+	if kind == "postgresql" {
+		kind = "postgres"
+	}
+	return drivers.Stores[kind]
+}
+
+func (a *app) reshard(ctx context.Context, driver drivers.Store, db store.Store, ring store.Ring, shards int) error {
 	shown := time.Now()
 	change := reshard.Change{
-		Store: db, Ring: ring, Shards: shards, Timeout: a.timeout,
+		Store: db, Ring: ring, Shards: shards, Timeout: a.timeout, Clusters: driver.Clusters,
 		Confirm: func(old int) error {
 			return a.confirm(ctx, fmt.Sprintf("change %s from %d to %d shards", ring.Type, old, shards),
 				"Release 0.4.0 cannot join the type afterwards, so there is no rollback to it.")

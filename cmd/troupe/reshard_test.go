@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
@@ -357,6 +358,10 @@ func reshardRefusals(r *resharding) {
 	code := run(r.ctx, nil, []string{"reshard", "--cluster", r.name, r.url, "purse", "7"}, strings.NewReader("n\n"), &out, &out)
 	r.equal("the exit code", code, exitFailure)
 	r.contains(out.String(), "no rollback", "from 4 to 7 shards", "nothing was changed")
+	out.Reset()
+	code = run(r.ctx, nil, []string{"reshard", "--cluster", "typo", r.url, "purse", "7"}, nil, &out, &out)
+	r.equal("the exit code for a wrong cluster", code, exitFailure)
+	r.contains(out.String(), "other clusters in the database", r.name)
 	r.equal("the revisions of the records", revisions(), before)
 
 	old := r.record("purse")
@@ -402,7 +407,7 @@ func (r *resharding) reshardOn(ctx context.Context, shards int, after func(write
 		}{db, cutter}
 	}
 	a := &app{client{timeout: time.Minute}, terminal{stdout: io.Discard, stderr: io.Discard, yes: true}}
-	return a.reshard(ctx, db, r.storeRing("purse"), shards)
+	return a.reshard(ctx, drivers.Store{}, db, r.storeRing("purse"), shards)
 }
 
 func reshardInterrupted(r *resharding) {

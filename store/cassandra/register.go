@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
@@ -15,7 +16,7 @@ import (
 func init() { drivers.Stores["cassandra"] = driverWith(nil) }
 
 func driverWith(login drivers.Login) drivers.Store {
-	return drivers.Store{OpenExisting: openExisting, WithLogin: driverWith, Open: func(ctx context.Context, url string) (store.Store, error) {
+	return drivers.Store{OpenExisting: openExisting, WithLogin: driverWith, Clusters: clusterNames, Open: func(ctx context.Context, url string) (store.Store, error) {
 		cfg := Config{URL: url, login: login}
 		if set, err := cfg.parse(); err == nil && set.allFeatures {
 			return OpenFull(ctx, cfg)
@@ -53,4 +54,24 @@ func openExisting(ctx context.Context, url string) (store.Store, error) {
 		return nil, errors.Join(drivers.ErrNotMigrated, s.Close())
 	}
 	return newFull(s), nil
+}
+
+// clusterNames reads a sample of the partitions, because no table lists the clusters. It can miss a
+// small cluster beside a large one.
+func clusterNames(ctx context.Context, db store.Store, limit int) ([]string, error) {
+	if full, ok := db.(*Full); ok {
+		db = full.Store
+	}
+	d := db.(*Store).db
+	it := d.session.Query(`SELECT DISTINCT kind, cluster, type, id FROM ` + d.records + ` LIMIT 10000`).IterContext(ctx)
+	var names []string
+	var kind, cluster, typ, id string
+	for len(names) < limit && it.Scan(&kind, &cluster, &typ, &id) {
+		ofCluster := kind == "cluster" || kind == "entity"
+		if ofCluster && !slices.Contains(names, cluster) {
+			names = append(names, cluster)
+		}
+	}
+	slices.Sort(names)
+	return names, it.Close()
 }

@@ -24,6 +24,7 @@ func driverWith(login drivers.Login) drivers.Store {
 			return openSQL(url, stdlib.OptionBeforeConnect(beforeConnect(login)))
 		},
 		OpenTarget: openCopyTarget,
+		Clusters:   clusterNames,
 		WithLogin:  driverWith,
 	}
 }
@@ -43,4 +44,12 @@ func applyLogin(login drivers.Login, c *pgx.ConnConfig) {
 	user, password := login.Credentials()
 	c.Database = cmp.Or(c.Database, c.User) // the server's default, which must not follow a new user
 	c.User, c.Password = cmp.Or(user, c.User), cmp.Or(password, c.Password)
+}
+
+func clusterNames(ctx context.Context, db store.Store, limit int) (names []string, err error) {
+	var q script
+	var name string
+	q.add(`SELECT name FROM clusters ORDER BY name LIMIT $1`, int64(limit)).into(&name).each(func() { names = append(names, name) })
+	err = db.(*Store).query(ctx, "list", "clusters", &q)
+	return names, err
 }

@@ -14,7 +14,7 @@ import (
 
 // Importing this package lets package app open sqlite:FILE.
 func init() {
-	drivers.Stores["sqlite"] = drivers.Store{Open: openURL, OpenExisting: openExisting, OpenSQL: openSQL, OpenSource: openCopySource}
+	drivers.Stores["sqlite"] = drivers.Store{Open: openURL, OpenExisting: openExisting, OpenSQL: openSQL, OpenSource: openCopySource, Clusters: clusterNames}
 }
 
 func openURL(ctx context.Context, text string) (store.Store, error) {
@@ -41,4 +41,15 @@ func openSQL(text string) (*sql.DB, error) {
 		db.SetMaxOpenConns(1)
 	}
 	return db, err
+}
+
+func clusterNames(ctx context.Context, db store.Store, limit int) (names []string, err error) {
+	err = db.(*Store).session(ctx, "list the clusters", store.Ring{}, true, func(q *session) {
+		var name string
+		q.query(`SELECT name FROM clusters ORDER BY name LIMIT ?1`, []any{limit}, []any{&name}, func() bool {
+			names = append(names, name)
+			return true
+		})
+	})
+	return names, err
 }

@@ -24,6 +24,8 @@ type Store struct {
 	// OpenSource and OpenTarget are the two ends of "troupe copy". Each is nil unless the store can be that end.
 	OpenSource func(ctx context.Context, url string) (storecopy.Source, error)
 	OpenTarget func(ctx context.Context, url, schema string, timeout time.Duration) (storecopy.Target, error)
+	// Clusters returns the names of up to limit clusters in a database that this driver has opened.
+	Clusters func(ctx context.Context, db store.Store, limit int) ([]string, error)
 	// WithLogin returns a Store whose Open and OpenSQL use a Login. It is nil if the database has no users.
 	WithLogin func(Login) Store
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,8 @@ type Change struct {
 	Store  store.Store
 	Ring   store.Ring
 	Shards int
+	// Clusters lists up to limit clusters of the database, for the error about an unknown type. It is optional.
+	Clusters func(ctx context.Context, db store.Store, limit int) ([]string, error)
 	// Timeout limits each request to the store.
 	Timeout time.Duration
 	// Confirm is called with the current count before the first write. Its error ends the change.
@@ -89,7 +92,8 @@ func (c Change) readRecord(ctx context.Context) (shardlayout.Record, store.Revis
 	return r, at, err
 }
 
-// unknownTypeHint looks for a workflow, task or stream that was named without its prefix.
+// unknownTypeHint looks for a workflow, task or stream that was named without its prefix, and then
+// for other clusters.
 func (c Change) unknownTypeHint(ctx context.Context) string {
 	for _, prefix := range []string{"workflow.", "task.", "stream."} {
 		ring := c.Ring
@@ -99,7 +103,19 @@ func (c Change) unknownTypeHint(ctx context.Context) string {
 			return fmt.Sprintf("did you mean %q?", ring.Type)
 		}
 	}
+	if others := c.otherClusters(ctx); len(others) > 0 {
+		return fmt.Sprintf("check --cluster and the type's name; other clusters in the database: %.130q", others)
+	}
 	return "check --cluster and the type's name; a type that has stored nothing can take any count without this command"
+}
+
+func (c Change) otherClusters(ctx context.Context) []string {
+	if c.Clusters == nil {
+		return nil
+	}
+	const shown = 20
+	names, _ := c.Clusters(ctx, c.Store, shown) // a failure only shortens the hint
+	return slices.DeleteFunc(names, func(name string) bool { return name == c.Ring.Cluster })
 }
 
 func (c Change) writeRecord(ctx context.Context, at store.Revision, r shardlayout.Record) (store.Revision, error) {
