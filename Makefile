@@ -47,9 +47,8 @@ benchmarks: ## all benchmarks in turn, also after a failure (hours; needs root a
 soaks: ## all long tests in turn, also after a failure (hours; needs root and 4 GB of memory)
 	$(MAKE) -j1 -k fuzz sim mixed $(call targets,soak)
 
-screenshots: ## take the manual's screenshots, and draw its benchmark chart (needs Chromium)
+screenshots: ## take the manual's screenshots (needs Chromium)
 	CI=true $(GO) test ./manage/internal/e2e -count 1 -run TestScreenshot -manual $(CURDIR)/docs/operations
-	$(GO) run ./bench -redraw -page docs/benchmarks/performance.md
 
 acceptance: ## install DadBot, run it behind PgBouncer, and upgrade from the releases
 	.ci/run stored-data 'upgrade*'

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +38,35 @@ func ExampleSweep() {
 	// Output:
 	// 2 <nil>
 	// spring-fair <nil>
+}
+
+func ExampleSweep_source() {
+	invoices := func(_ context.Context, after int) iter.Seq2[int, error] {
+		return func(yield func(int, error) bool) {
+			for n := after + 1; n <= 3; n++ { // in SQL: WHERE number > $1 ORDER BY number
+				if !yield(n, nil) {
+					return
+				}
+			}
+		}
+	}
+	Mailing := workflow.New("mailing", func(w workflow.Ctx, _ entity.None) (int, error) {
+		return workflow.Sweep(w, "send", invoices, 1, func(_ context.Context, n int) error {
+			fmt.Println("invoice", n)
+			return nil
+		})
+	})
+	ctx, sandbox := context.Background(), entity.NewStrictSandbox()
+	defer sandbox.Close()
+	runs, err := Mailing.In(sandbox)
+	check(err)
+	check(runs.Start(ctx, "may", entity.None{}))
+	fmt.Println(runs.Result(ctx, "may"))
+	// Output:
+	// invoice 1
+	// invoice 2
+	// invoice 3
+	// 3 <nil>
 }
 
 func ExampleManager_RetryItems() {
