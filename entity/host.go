@@ -114,6 +114,7 @@ func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait 
 		n.Log().Warn(`a field with the tag json:"-" is not sent`,
 			slog.String("type", t.name), slog.String("field", field), slog.String("advice", structure.HiddenAdvice))
 	}
+	observe.Of(n).Hints.Declare(h.name, isStatelessMove)
 	meter := observe.Of(n).Meter(h.name)
 	h.waiters = all(waitersKey(h.name), func() any { return &waiters{wait: watchWait, meter: meter, byID: map[string]*waiting{}} }).(*waiters)
 	h.live = connectionsOf(n, h.site, watchWait)

@@ -29,6 +29,16 @@ type movedState struct {
 
 var moves = mustValue[move]()
 
+// isStatelessMove reports whether a message is a move with nothing that the next incarnation cannot rebuild.
+func isStatelessMove(message any) bool {
+	sent, ok := message.(Message)
+	if !ok || sent.Method != moveMethod {
+		return false
+	}
+	m, _, err := moves.Decode(sent.Arg)
+	return err == nil && m.State == nil
+}
+
 // depart sends the move. If that is too large, it leaves out the table, which the nodes can rebuild, or else the state.
 func depart(l *liveEntity) {
 	h := l.host

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -47,8 +48,10 @@ func startPool(p *Projection) (*pool, error) {
 		ids[i] = strconv.Itoa(i)
 	}
 	defer close(joined)
+	name := "projection." + p.id.Name
+	observe.Of(p.node).Hints.Declare(name, func(any) bool { return true }) // a worker that starts reads the store
 	entities, err := shard.Join(p.node, shard.Type[signal]{
-		Name: "projection." + p.id.Name, Protocol: protocol, Role: p.config.Role,
+		Name: name, Protocol: protocol, Role: p.config.Role,
 		Always: ids, Shards: len(ids), ShardOf: workerOf, FastFailover: true,
 		Start: func(c *actor.Ctx[signal]) (actor.Behavior[signal], error) {
 			<-joined

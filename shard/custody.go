@@ -106,7 +106,11 @@ func (c *custody[M]) drop(why Drop) {
 		if letter.Message, err = r.typ.Protocol.Decode(encoded, nil); err != nil {
 			letter.Message = Unread{From: c.sender, Message: encoded, Err: err}
 		}
-		r.discard(c.sender, why, ErrUnconfirmed)
+		if r.dispensable(letter.Message) {
+			r.drops.Add(why)
+		} else {
+			r.discard(c.sender, why, ErrUnconfirmed)
+		}
 		r.node.Home().System().Drop(letter)
 	}
 	c.held = nil

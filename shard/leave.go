@@ -6,6 +6,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/transfer"
 )
@@ -53,15 +54,34 @@ func (r *router[M]) passOn(ctx context.Context) error {
 	}
 	r.transfer.Store(t)
 	if t.Run(ctx, r.control.View()) == 0 {
-		_, shards := r.unacknowledged()
-		r.log.Warn("no node took over this node's unacknowledged messages; they may be lost",
-			slog.Int("messages", t.Len()), slog.Any("shards", shards))
+		r.warnOfLoss(t)
 		return nil
 	}
 	for _, commit := range commits {
 		commit()
 	}
 	return nil
+}
+
+// warnOfLoss logs the messages of a transfer that no node has taken, unless all are hints.
+func (r *router[M]) warnOfLoss(t *transfer.Transfer) {
+	lost := 0
+	for _, frame := range t.Messages() {
+		p := r.restore(&unacked[M]{frame: frame})
+		if !r.dispensable(p.content()) {
+			lost++
+		}
+	}
+	if lost > 0 {
+		_, shards := r.unacknowledged()
+		r.log.Warn("no node took over this node's unacknowledged messages; they may be lost",
+			slog.Int("messages", lost), slog.Any("shards", shards))
+	}
+}
+
+// dispensable reports whether the node is leaving, and loses no data by dropping the message.
+func (r *router[M]) dispensable(message any) bool {
+	return r.leaving.Load() && observe.Of(r.node).Hints.Match(r.typ.Name, message)
 }
 
 // awaitAcks waits until the messages sent so far are acknowledged, for a share of the time left in

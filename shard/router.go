@@ -472,7 +472,8 @@ func (r *router[M]) drop(p message[M], why Drop, err error) {
 		r.acks.add(p.receipt)
 	}
 	r.drops.Add(why)
-	if why != DropExpired || !p.cancelled(time.Now()) {
+	cancelled := why == DropExpired && p.cancelled(time.Now())
+	if !cancelled && !r.dispensable(p.content()) {
 		r.warnings.Warn("message dropped", string(why), slog.String("to", r.Describe(p.id)), slog.Any("error", err))
 	}
 	if !why.sent() && (p.receipt == nil || !p.receipt.repeat) && !actor.Track(p.m).Started() {

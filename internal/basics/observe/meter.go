@@ -21,6 +21,7 @@ type Node struct {
 	Limits      Limits
 	Placements  Placements
 	Timers      Timers
+	Hints       Hints
 	Simulation  *Simulation // nil outside troupetest.Explore
 	Journal
 	meters sync.Map // type name to *Meter

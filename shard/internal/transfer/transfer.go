@@ -52,6 +52,15 @@ func (t *Transfer) Add(lane transport.Lane, sender troupe.ID, data []byte, n, af
 	t.frames = append(t.frames, frame{lane, append(inner.Append(e.Append(nil)), message...)})
 }
 
+// Messages returns the frames of the messages that were added.
+func (t *Transfer) Messages() (all [][]byte) {
+	for _, f := range t.frames {
+		_, inner, _ := envelope.Parse(f.data)
+		all = append(all, inner)
+	}
+	return all
+}
+
 // Acknowledged records a custodian's acknowledgement.
 func (t *Transfer) Acknowledged(from troupe.ID, index uint64) {
 	t.mu.Lock()
