@@ -39,13 +39,14 @@ func ExampleNewIndex() {
 	_, err := Save(ctx, workers, "dee", Worker{"ann@example.com", "Oslo", 1})
 	fmt.Println(errors.Is(err, entity.ErrDuplicate))
 
-	for e, err := range ByOffice.Find(ctx, workers, entity.IndexQuery{Prefix: entity.IndexKey{"Oslo"}}) {
+	topFloorFirst := entity.IndexQuery{Prefix: entity.IndexKey{"Oslo"}, Reverse: true}
+	for e, err := range ByOffice.Find(ctx, workers, topFloorFirst) {
 		fmt.Println(e.ID, e.Value, err)
 	}
 	// Output:
 	// true
-	// bob bob@example.com <nil>
 	// ann ann@example.com <nil>
+	// bob bob@example.com <nil>
 }
 
 func ExampleIndex_Hashed() {
