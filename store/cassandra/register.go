@@ -63,7 +63,7 @@ func clusterNames(ctx context.Context, db store.Store, limit int) ([]string, err
 		db = full.Store
 	}
 	d := db.(*Store).db
-	it := d.session.Query(`SELECT DISTINCT kind, cluster, type, id FROM ` + d.records + ` LIMIT 10000`).IterContext(ctx)
+	it := d.session.Query(`SELECT DISTINCT kind, cluster, type, id FROM ` + d.records + ` LIMIT 100000`).IterContext(ctx)
 	var names []string
 	var kind, cluster, typ, id string
 	for len(names) < limit && it.Scan(&kind, &cluster, &typ, &id) {

@@ -113,7 +113,7 @@ func (c Change) otherClusters(ctx context.Context) []string {
 	if c.Clusters == nil {
 		return nil
 	}
-	const shown = 20
+	const shown = 100
 	names, _ := c.Clusters(ctx, c.Store, shown) // a failure only shortens the hint
 	return slices.DeleteFunc(names, func(name string) bool { return name == c.Ring.Cluster })
 }
