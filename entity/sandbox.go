@@ -22,12 +22,12 @@ import (
 type Sandbox struct {
 	node   *sandboxNode
 	strict bool
-	warned sync.Map // by the text of a difference from a node
 
 	mu      sync.Mutex
 	system  *actor.System
 	doors   map[string]any               // the *sandboxDoor of each type's latest declaration
 	cells   map[[2]string]*sandboxEntity // by type and ID
+	warned  map[string]bool              // by the text of a difference from a node
 	dropped []DeadLetter                 // the first maxDropped
 }
 
@@ -90,7 +90,7 @@ func NewStrictSandbox() *Sandbox {
 func NewSandbox() *Sandbox {
 	return &Sandbox{
 		node:   &sandboxNode{db: store.NewMemory(), done: make(chan struct{}), components: map[any]any{}},
-		system: actor.NewSystem(actor.Config{}), doors: map[string]any{}, cells: map[[2]string]*sandboxEntity{},
+		system: actor.NewSystem(actor.Config{}), warned: map[string]bool{}, doors: map[string]any{}, cells: map[[2]string]*sandboxEntity{},
 	}
 }
 
@@ -108,8 +108,10 @@ func (s *Sandbox) differs(typ string, onNode error) error {
 	if s.strict {
 		return onNode
 	}
-	_, repeated := s.warned.LoadOrStore(typ+onNode.Error(), true)
-	if !repeated {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if text := typ + onNode.Error(); !s.warned[text] {
+		s.warned[text] = true
 		s.node.Log().Warn("a node would behave differently", slog.String("type", typ), slog.Any("node", onNode), slog.String("advice", "use entity.NewStrictSandbox"))
 	}
 	return nil
