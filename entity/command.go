@@ -25,11 +25,16 @@ var features []feature
 
 func init() { // a transaction's hook runs other commands
 	features = []feature{
-		{beforeMethod: noteEntries, afterMethod: addEntries},                       // indexes
-		{begin: beginExecution, afterMethod: concludeExecution, end: endExecution}, // transactions
-		{afterMethod: renewExpiry, changed: restartExpiry},                         // expiry
-		{changed: wakeWatchers},                                                    // watches
-		{afterMethod: disconnectDeleted},                                           // connections
+		// indexes
+		{beforeMethod: noteEntries, afterMethod: addEntries},
+		// transactions
+		{begin: beginExecution, afterMethod: concludeExecution, end: endExecution},
+		// expiry
+		{afterMethod: renewExpiry, changed: restartExpiry},
+		// watches
+		{changed: wakeWatchers},
+		// connections
+		{afterMethod: disconnectDeleted},
 	}
 }
 

@@ -130,6 +130,7 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 		},
 		"IndexRows": func() error { return errOf(s.IndexRows(ctx, wallets, store.IndexRange{Index: "i", Limit: 9})) },
 		"KeyOwners": func() error { return errOf(s.KeyOwners(ctx, wallets, []store.UniqueKey{{Index: "i", Key: "k"}})) },
+		"EntriesOf": func() error { return errOf(s.EntriesOf(ctx, wallets, []string{"a"})) },
 		"DropIndex": func() error { return errOf(s.DropIndex(ctx, wallets, "i", 9)) },
 
 		"Enqueue": func() error {
@@ -167,7 +168,7 @@ func everyCall(ctx context.Context, s *Store) map[string]func() error {
 }
 
 func TestEveryMethodIsTestedWithoutAStandby(t *testing.T) {
-	hints := []string{"Close", "Problems", "LastBatch", "CountDeadLetters", "OldestTransaction"}
+	hints := []string{"Close", "Isolates", "Problems", "LastBatch", "CountDeadLetters", "OldestTransaction"}
 	calls := everyCall(t.Context(), nil)
 	for m := range reflect.TypeFor[*Store]().Methods() {
 		if calls[m.Name] == nil && !slices.Contains(hints, m.Name) {
