@@ -83,7 +83,11 @@ func TestTransactionThatWasSentAndKeepsFailingStopsNoCall(t *testing.T) {
 		failing := b.transaction(func(*pouch, entity.Ctx, string) (int, error) { return 0, entity.ErrTemporary })
 		b.start()
 		equal(t, failing.Send(t.Context(), b.App(0), "ann", ""), nil)
-		equal(t, allAtOnce(1, func(int) { b.balances("ann") }) < 200*time.Millisecond, true)
+		took := allAtOnce(1, func(int) {
+			equal(t, b.add.Send(t.Context(), b.App(0), "ann", 1), nil)
+			equal(t, b.balances("ann"), "1001")
+		})
+		equal(t, took < 200*time.Millisecond, true)
 	})
 }
 

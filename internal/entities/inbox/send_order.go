@@ -94,20 +94,6 @@ func (o *SendOrder) first(ctx context.Context, id string, sent int64) (store.Mes
 	return pages[0].Messages[at], nil
 }
 
-// Pending reports whether one of the sender's messages may still be in the inbox.
-func (o *SendOrder) Pending(ctx context.Context, sender, id string) bool {
-	sent := o.lastSent(sender, id)
-	if sent == 0 {
-		return false
-	}
-	m, err := o.first(ctx, id, sent)
-	if err != nil || m.ID != 0 {
-		return true
-	}
-	o.forget(sender, id, sent)
-	return false
-}
-
 // Await waits until the sender's messages are handled. It does not wait for an inbox that is failing or stuck, because
 // one such message must not stop the entity's calls.
 func (o *SendOrder) Await(ctx context.Context, sender, id string, timeout time.Duration) error {
@@ -126,7 +112,7 @@ func (o *SendOrder) Await(ctx context.Context, sender, id string, timeout time.D
 		handled := err == nil && m.ID == 0
 		stuck := m.Attempts > 0 || time.Since(since) >= stuckFor && time.Since(time.UnixMicro(cmp.Or(m.Sent, sent))) >= stuckAge
 		if stuck && !handled {
-			o.warnings.Warn("a call has overtaken a sent transaction, whose inbox makes no progress", "overtaken", slog.String("type", o.ring.Type), slog.String("id", id))
+			o.warnings.Warn("a message has overtaken a sent transaction, whose inbox makes no progress", "overtaken", slog.String("type", o.ring.Type), slog.String("id", id))
 		}
 		if stuck || handled {
 			o.forget(sender, id, sent)
