@@ -27,7 +27,7 @@ func TestCassandra(t *testing.T) {
 	t.Run("MendBadRecords", func(t *testing.T) {
 		useToken(t)
 		(&cluster{t: t}).want("migrate "+url+"&features=all", 0, "up to date")
-		mendBadRecords(deskOn(t, url+"&features=all"), 20)
+		mendBadRecords(repairClusterOn(t, url+"&features=all"), 20)
 	})
 }
 

@@ -122,8 +122,8 @@ func (s *damagingStore) Commit(ctx context.Context, b store.Batch) error {
 	return err
 }
 
-// A desk is an operator's view of a cluster that allows repairs.
-type desk struct {
+// A repairCluster allows repairs, and runs the CLI against itself.
+type repairCluster struct {
 	*cluster
 	store  store.Store
 	memory *damagingStore // nil on a real database
@@ -134,13 +134,13 @@ type desk struct {
 	log strings.Builder
 }
 
-func (d *desk) Write(p []byte) (int, error) {
+func (d *repairCluster) Write(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.log.Write(p)
 }
 
-func (d *desk) logged(text string, want int) {
+func (d *repairCluster) logged(text string, want int) {
 	d.t.Helper()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -152,17 +152,17 @@ func useToken(t *testing.T) {
 	t.Setenv("TROUPE_TOKEN", token)
 }
 
-func atDesk(t *testing.T, test func(*desk)) {
+func withRepairCluster(t *testing.T, test func(*repairCluster)) {
 	useToken(t)
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Hour) })
 		db := &damagingStore{Memory: store.NewMemory()}
-		test(&desk{cluster: &cluster{t: t}, store: db, memory: db})
+		test(&repairCluster{cluster: &cluster{t: t}, store: db, memory: db})
 	})
 }
 
-func deskOn(t *testing.T, url string) *desk {
-	d := &desk{cluster: &cluster{t: t}}
+func repairClusterOn(t *testing.T, url string) *repairCluster {
+	d := &repairCluster{cluster: &cluster{t: t}}
 	kind, _, _ := strings.Cut(url, ":")
 	db, err := drivers.Stores[kind].Open(t.Context(), url)
 	d.check(err)
@@ -171,7 +171,7 @@ func deskOn(t *testing.T, url string) *desk {
 	return d
 }
 
-func (d *desk) stop() {
+func (d *repairCluster) stop() {
 	for i := len(d.handlers) - 1; i >= 0; i-- {
 		d.check(d.nodes.Leave(i))
 	}
@@ -179,12 +179,12 @@ func (d *desk) stop() {
 }
 
 // deploy replaces all nodes.
-func (d *desk) deploy(nodes int, declarations ...entity.Joinable) {
+func (d *repairCluster) deploy(nodes int, declarations ...entity.Joinable) {
 	d.stop()
 	d.nodes = troupetest.New(d.t, nodes, func(n *troupe.Node) (context.Context, error) {
 		return entity.Join(d.t.Context(), n, entity.Sharding{Shards: 4}, declarations...)
 	}, func(_ int, c *troupe.Config) {
-		c.Name, c.Store, c.Log = "desk", d.store, slog.New(slog.NewTextHandler(d, nil))
+		c.Name, c.Store, c.Log = "repairs", d.store, slog.New(slog.NewTextHandler(d, nil))
 	})
 	for i := range nodes {
 		h, err := manage.Handler(d.nodes.Node(i), manage.Options{Token: token, AllowCalls: true, AllowRepairs: true, Caller: lookUpClerk})
@@ -194,27 +194,27 @@ func (d *desk) deploy(nodes int, declarations ...entity.Joinable) {
 	d.ctx = d.nodes.App(0)
 }
 
-func (d *desk) equal(what string, got, want any) {
+func (d *repairCluster) equal(what string, got, want any) {
 	d.t.Helper()
 	if !reflect.DeepEqual(got, want) {
 		d.t.Errorf("%s: got %v, want %v", what, got, want)
 	}
 }
 
-func (d *desk) is(err, want error) {
+func (d *repairCluster) is(err, want error) {
 	d.t.Helper()
 	if !errors.Is(err, want) {
 		d.t.Errorf("got the error %v, want %v", err, want)
 	}
 }
 
-func (d *desk) set(typeAndID, file string, code int, texts ...string) {
+func (d *repairCluster) set(typeAndID, file string, code int, texts ...string) {
 	d.t.Helper()
 	d.input = file
 	d.want("state set -y "+typeAndID+" -", code, texts...)
 }
 
-func (d *desk) request(method, path, body string) int {
+func (d *repairCluster) request(method, path, body string) int {
 	r, w := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
 	r.Header.Set("Authorization", "Bearer "+token)
 	d.handlers[0].ServeHTTP(w, r)
@@ -222,7 +222,7 @@ func (d *desk) request(method, path, body string) int {
 }
 
 // await repeats a command until it prints a text.
-func (d *desk) await(line, text string) {
+func (d *repairCluster) await(line, text string) {
 	d.t.Helper()
 	for began := time.Now(); time.Since(began) < 3*time.Minute; time.Sleep(100 * time.Millisecond) {
 		var out strings.Builder
@@ -235,7 +235,7 @@ func (d *desk) await(line, text string) {
 }
 
 // owners lists an index's entries, in the order of their keys.
-func (d *desk) owners(k *customers) (ids []string) {
+func (d *repairCluster) owners(k *customers) (ids []string) {
 	for e, err := range k.byEmail.Find(d.ctx, k.From(d.ctx), entity.IndexQuery{}) {
 		d.check(err)
 		ids = append(ids, e.ID)

@@ -21,19 +21,19 @@ func sqliteURL(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir
 func TestAnOperatorMendsBadRecords(t *testing.T) {
 	useToken(t)
 	others := tier.Size(20, 10_000)
-	t.Run("memory", func(t *testing.T) { atDesk(t, func(d *desk) { mendBadRecords(d, others) }) })
-	t.Run("sqlite", func(t *testing.T) { mendBadRecords(deskOn(t, sqliteURL(t)), others) })
-	t.Run("postgres", func(t *testing.T) { mendBadRecords(deskOn(t, pgtest.New(t).URL()), others) })
+	t.Run("memory", func(t *testing.T) { withRepairCluster(t, func(d *repairCluster) { mendBadRecords(d, others) }) })
+	t.Run("sqlite", func(t *testing.T) { mendBadRecords(repairClusterOn(t, sqliteURL(t)), others) })
+	t.Run("postgres", func(t *testing.T) { mendBadRecords(repairClusterOn(t, pgtest.New(t).URL()), others) })
 }
 
 // mendBadRecords has a duplicate, an oversized key and two damaged records, of which the backup has one.
-func mendBadRecords(d *desk, others int) {
+func mendBadRecords(d *repairCluster, others int) {
 	url, old := sqliteURL(d.t), newCustomers(false)
-	backup := deskOn(d.t, url)
+	backup := repairClusterOn(d.t, url)
 	backup.deploy(1, old.Type)
 	backup.want(`call customer damaged register "d@x"`, 0)
 	backup.stop()
-	ctx, ring := d.t.Context(), store.Ring{Cluster: "desk", Type: "customer"}
+	ctx, ring := d.t.Context(), store.Ring{Cluster: "repairs", Type: "customer"}
 	found, err := backup.store.(store.Journal).Load(ctx, ring, []store.Query{{Entity: "damaged", Limit: 1, Snapshot: true}})
 	d.check(err)
 	addByte(&found[0].Snapshot.Record)
@@ -82,9 +82,9 @@ func mendBadRecords(d *desk, others int) {
 }
 
 func TestRestoreDecryptsAndUpcasts(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		url, codec := sqliteURL(t), entity.Codec(new(vault))
-		backup := deskOn(d.t, url)
+		backup := repairClusterOn(d.t, url)
 		backup.deploy(1, newCustomers(false, codec).Type)
 		for _, id := range []string{"ann", "bob", "cat"} {
 			backup.want("call customer "+id+" deposit 5", 0)
@@ -105,7 +105,7 @@ const erasedAddress = "ann@example.org"
 
 // eraseAPerson puts the address into earlier states, an index, a reply and a dead letter. The query age makes the replies a day older.
 func eraseAPerson(t *testing.T, url, tables, age string) {
-	d := deskOn(t, url)
+	d := repairClusterOn(t, url)
 	kind, _, _ := strings.Cut(url, ":")
 	db, err := drivers.Stores[kind].OpenSQL(url)
 	d.check(err)
@@ -138,7 +138,7 @@ func eraseAPerson(t *testing.T, url, tables, age string) {
 	d.equal("another person stays", slices.Contains(holding("bob@example.org"), "journal_snapshots"), true)
 }
 
-func dumpOf(d *desk, db *sql.DB, query string) string {
+func dumpOf(d *repairCluster, db *sql.DB, query string) string {
 	rows, err := db.QueryContext(d.t.Context(), query)
 	d.check(err)
 	defer rows.Close()

@@ -33,7 +33,7 @@ import (
 const annsState = "/entity/state?type=customer&id=ann"
 
 func TestSetIsAnOrdinaryCommit(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		k := newCustomers(true, entity.Changes())
 		d.deploy(2, k.Type)
 		d.want(`call customer ann register "a@x"`, 0)
@@ -71,7 +71,7 @@ func TestSetIsAnOrdinaryCommit(t *testing.T) {
 }
 
 func TestARepairAndItsRivalsLoseNothing(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		k := newCustomers(true)
 		d.deploy(2, k.Type)
 		d.want("call customer ann deposit 1", 0)
@@ -123,7 +123,7 @@ func ledger(panicAt int, options ...entity.Option) *entity.Type[int] {
 }
 
 func TestEveryKindOfDamageCanBeErased(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		d.deploy(1, ledger(0))
 		for id, damage := range map[string]func(*store.Record){
 			"checksum": addByte, "gap": func(r *store.Record) { r.Name = "" }, "unknown": func(r *store.Record) { r.Name = "other" },
@@ -153,7 +153,7 @@ func TestEveryKindOfDamageCanBeErased(t *testing.T) {
 }
 
 func TestNoMessageSeesTheStandInState(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		k := newCustomers(true)
 		d.deploy(1, k.Type)
 		d.want(`call customer ann register "a@x"`, 0)
@@ -187,7 +187,7 @@ func TestNoMessageSeesTheStandInState(t *testing.T) {
 }
 
 func TestAStateThatBreaksOnActivateCanBeRepaired(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		k := newCustomers(false)
 		entity.OnActivate(k.Type, func(s *customer, _ entity.Ctx) (func(), error) {
 			if s.Balance == -1 {
@@ -210,7 +210,7 @@ func TestAStateThatBreaksOnActivateCanBeRepaired(t *testing.T) {
 }
 
 func TestAnUnavailableKeyServiceIsNoDamage(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		keys := new(vault)
 		k := newCustomers(false, entity.Codec(keys))
 		d.deploy(1, k.Type)
@@ -229,7 +229,7 @@ func TestAnUnavailableKeyServiceIsNoDamage(t *testing.T) {
 }
 
 func TestACrashBeforeTheReplyRepairsOnce(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		k := newCustomers(false)
 		d.deploy(3, k.Type)
 		d.want("call customer ann deposit 5", 0)
@@ -259,7 +259,7 @@ func TestGetAndSetPreserveValuesOrRefuse(t *testing.T) {
 	type secret struct {
 		Hash string `cbor:"hash" json:"-"`
 	}
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		typ := entity.Stored[values]("values")
 		entity.Method(typ, "fill", func(s *values, _ entity.Ctx, _ entity.None) (bool, error) {
 			at := time.Date(2020, 1, 2, 3, 4, 5, 6, time.FixedZone("", 19800))
@@ -269,7 +269,7 @@ func TestGetAndSetPreserveValuesOrRefuse(t *testing.T) {
 		d.deploy(2, typ, entity.Stored[[]secret]("secret"))
 		d.want("call values a fill", 0)
 		stored := func() []byte {
-			found, err := d.memory.Load(d.ctx, store.Ring{Cluster: "desk", Type: "values"}, []store.Query{{Entity: "a", Limit: 1, Snapshot: true}})
+			found, err := d.memory.Load(d.ctx, store.Ring{Cluster: "repairs", Type: "values"}, []store.Query{{Entity: "a", Limit: 1, Snapshot: true}})
 			d.check(err)
 			return found[0].Snapshot.Data
 		}
@@ -292,7 +292,7 @@ type maskedCard string
 func (maskedCard) MarshalJSON() ([]byte, error) { return []byte(`"****"`), nil }
 
 func TestEarlierStates(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		typ := ledger(0)
 		d.deploy(1, typ)
 		d.want("call ledger a add 2500", 0)
@@ -316,7 +316,7 @@ func TestEarlierStates(t *testing.T) {
 }
 
 func TestRepairsThatAreRefused(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		d.deploy(1, newCustomers(false).Type, ledger(0), entity.InMemory[int]("room"))
 		d.want("call customer ann deposit 5", 0)
 		for _, body := range []string{
@@ -348,7 +348,7 @@ func TestRepairsThatAreRefused(t *testing.T) {
 }
 
 func TestALostResponseIsRepeatedUnderItsKey(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		k := newCustomers(false)
 		d.deploy(1, k.Type)
 		d.want("call customer ann deposit 5", 0)
@@ -373,7 +373,7 @@ func TestALostResponseIsRepeatedUnderItsKey(t *testing.T) {
 
 func TestAnOwnerRefusesAFieldThatItLacks(t *testing.T) {
 	type later struct{ Balance, Limit int64 }
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		d.deploy(2)
 		sharding := entity.Sharding{Shards: 1}
 		_, err := newCustomers(false).Join(d.nodes.Node(1), sharding)
@@ -387,7 +387,7 @@ func TestAnOwnerRefusesAFieldThatItLacks(t *testing.T) {
 }
 
 func TestCallWithACaller(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		d.deploy(1, newCustomers(false).Type)
 		d.want("call customer ann whose", exitRejected, "no caller")
 		d.want("call customer ann whose --caller eve", 0, `"Role":"auditor"`)
@@ -397,7 +397,7 @@ func TestCallWithACaller(t *testing.T) {
 }
 
 func TestADamagedEntityExpiresOnTime(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		k := newCustomers(true, entity.Expire(3*time.Minute))
 		d.deploy(1, k.Type)
 		for _, id := range []string{"ann", "bob"} {
@@ -420,7 +420,7 @@ func TestADamagedEntityExpiresOnTime(t *testing.T) {
 }
 
 func TestWhatRemovesDeadLetters(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		k := newCustomers(false, entity.Changes())
 		d.deploy(1, k.Type)
 		for _, id := range []string{"ann", "bob", "cat"} {
@@ -453,7 +453,7 @@ func TestWhatRemovesDeadLetters(t *testing.T) {
 }
 
 func TestADamagedRunCanBeDeleted(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		var chain *workflow.Workflow[int, int]
 		chain = workflow.New("chain", func(w workflow.Ctx, depth int) (int, error) {
 			_, err := workflow.Step(w, "first", func(context.Context) (int, error) { return 0, nil })
@@ -489,7 +489,7 @@ func TestADamagedRunCanBeDeleted(t *testing.T) {
 
 // See github.com/elsa-workflows/elsa-core/issues/6473.
 func TestADamagedRunDoesNotStopTheRetentionOfOthers(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		quick := workflow.New("quick", func(workflow.Ctx, int) (int, error) { return 0, nil }, workflow.Retention(time.Minute))
 		d.deploy(1, quick)
 		for i := range 10 {
@@ -528,7 +528,7 @@ func FuzzStateInput(f *testing.F) {
 
 func TestSkipAFailingEvent(t *testing.T) {
 	for _, kind := range []string{"at least once", "exactly once"} {
-		atDesk(t, func(d *desk) {
+		withRepairCluster(t, func(d *repairCluster) {
 			var sum atomic.Int64
 			handle := func(_ context.Context, events []projection.Event) error {
 				if slices.ContainsFunc(events, func(e projection.Event) bool { return e.Seq == 2 || e.Seq == 3 }) {
@@ -569,13 +569,13 @@ func TestSkipAFailingEvent(t *testing.T) {
 	}
 }
 
-func (d *desk) project(node int, typ *entity.Type[int], h projection.Handler) {
+func (d *repairCluster) project(node int, typ *entity.Type[int], h projection.Handler) {
 	_, err := projection.Join(d.nodes.Node(node), typ.From(d.nodes.App(node)), projection.Config{Name: "sums", Handler: h, Workers: 1})
 	d.check(err)
 }
 
 func TestRecipeForRemovingAProjection(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		var handled atomic.Int64
 		typ := ledger(0)
 		handler := projection.AtLeastOnce(func(_ context.Context, events []projection.Event) error {
@@ -615,7 +615,7 @@ func TestRecipeForRemovingAProjection(t *testing.T) {
 }
 
 func TestRecipeForRemovingAType(t *testing.T) {
-	atDesk(t, func(d *desk) {
+	withRepairCluster(t, func(d *repairCluster) {
 		k := newCustomers(true)
 		d.deploy(1, k.Type, ledger(0))
 		d.want(`call customer ann register "a@x"`, 0)
