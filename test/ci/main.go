@@ -26,7 +26,7 @@ func main() {
 	case *list:
 		err = printPlan(ctx, os.Stdout, steps)
 	case *forRelease:
-		err = checkRelease(ctx, os.Stdout, steps, *keep)
+		err = checkRelease(ctx, os.Stdout, steps, flag.Args(), *keep)
 	case flag.NArg() > 0:
 		err = runNamed(ctx, flag.Args())
 	default:
@@ -39,8 +39,12 @@ func main() {
 	}
 }
 
-// runNamed runs the steps that match patterns such as "race-*", also after a failure.
-func runNamed(ctx context.Context, patterns []string) error {
+// matching returns the steps that match patterns such as "race-*", in the order of the patterns.
+// Without a pattern it returns all.
+func matching(steps []step, patterns []string) ([]step, error) {
+	if len(patterns) == 0 {
+		return steps, nil
+	}
 	var named []step
 	for _, pattern := range patterns {
 		found := slices.DeleteFunc(slices.Clone(steps), func(s step) bool {
@@ -48,9 +52,18 @@ func runNamed(ctx context.Context, patterns []string) error {
 			return !ok
 		})
 		if len(found) == 0 {
-			return fmt.Errorf("no step is named %q: .ci/run -list prints them", pattern)
+			return nil, fmt.Errorf("no step is named %q: .ci/run -list prints them", pattern)
 		}
 		named = append(named, found...)
+	}
+	return named, nil
+}
+
+// runNamed runs the steps that match the patterns, also after a failure.
+func runNamed(ctx context.Context, patterns []string) error {
+	named, err := matching(steps, patterns)
+	if err != nil {
+		return err
 	}
 	var failures []error
 	l := &lane{out: os.Stdout}

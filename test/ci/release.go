@@ -54,16 +54,22 @@ func (p progress) record(file string, run func() error) error {
 	return os.WriteFile(file, []byte(p.tree), 0o600)
 }
 
-// checkRelease runs all that CI may leave out.
-func checkRelease(ctx context.Context, out io.Writer, steps []step, keep bool) error {
+// checkRelease runs all that CI may leave out, or the part of it that matches the patterns.
+func checkRelease(ctx context.Context, out io.Writer, steps []step, patterns []string, keep bool) error {
+	part, err := matching(scheduled(steps, rotated, release), patterns)
+	if err != nil {
+		return err
+	}
 	tree, err := treeID(ctx)
 	if err != nil {
 		return err
 	}
 	p, l := progress{dir: "bin/release-check", tree: tree, keep: keep}, &lane{out: out}
-	if err := p.runRemaining(ctx, out, l.run, scheduled(steps, rotated, release)); err != nil {
+	if err := p.runRemaining(ctx, out, l.run, part); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "\nthe release check has passed")
+	if len(patterns) == 0 {
+		fmt.Fprintln(out, "\nthe release check has passed")
+	}
 	return nil
 }
