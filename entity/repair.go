@@ -125,10 +125,11 @@ func (s *standIn) handle(a *actor.Ctx[Message], m Message) (err error) {
 		return requeue(a, a.Schedule(giveUpTimer, time.Second, Message{Timer: true}))
 	}
 	err = cmp.Or(err, e.entity.Sync())
-	switch after, _ := e.entity.Seq(); {
-	case err != nil || after == before:
+	if after, _ := e.entity.Seq(); err != nil || after == before {
 		return cmp.Or(err, s.cause)
-	case s.postponed:
+	}
+	e.entity.Repaired()
+	if s.postponed {
 		return errors.New("the entity restarts after its repair")
 	}
 	next := actor.Behavior[Message](e.handle)

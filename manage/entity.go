@@ -242,7 +242,7 @@ func handlerWaits(why *shard.Why, host report) (waits []troupe.Wait) {
 	return waits
 }
 
-// entityWaits returns an entity's overdue commit, its transactions and its failing tasks on this node,
+// entityWaits returns an entity's overdue commit, failed recovery, transactions and failing tasks on this node,
 // or the outage that causes them.
 func entityWaits(n *troupe.Node, typ, id string) (waits []troupe.Wait) {
 	observed := observe.Of(n)
@@ -251,6 +251,7 @@ func entityWaits(n *troupe.Node, typ, id string) (waits []troupe.Wait) {
 			waits = append(waits, b.Wait())
 		}
 	}
+	waits = append(waits, observed.Unreadable.WaitsOf(typ, store.EntityKey(id))...)
 	waits = append(waits, observed.Reporters.Transactions(typ, id)...)
 	for _, tasks := range observed.Tasks.Sources() {
 		waits = append(waits, tasks.WaitsOf(typ+"/"+printable.ID(id))...)

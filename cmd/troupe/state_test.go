@@ -25,6 +25,7 @@ import (
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
@@ -149,6 +150,46 @@ func TestEveryKindOfDamageCanBeErased(t *testing.T) {
 			d.equal(id, d.want("call ledger "+id+" add 2", 0), "3\n")
 			d.equal("events", strings.Count(d.want("journal ledger "+id, 0), `"added"`), 2)
 		}
+	})
+}
+
+func TestWhyNamesUnreadableEntitiesUntilTheyAreMended(t *testing.T) {
+	withRepairCluster(t, func(d *repairCluster) {
+		k := newCustomers(false)
+		d.deploy(1, k.Type)
+		for id := range 100 {
+			d.want(fmt.Sprintf("call customer c%d deposit 5", id), 0)
+			d.memory.damage.Store(recordID{fmt.Sprint("c", id), 1}, addByte)
+		}
+		d.deploy(2, k.Type)
+		for id, mend := range map[string]func(){
+			"c1": func() { d.set("customer c1", `{"seq":1,"state":{"Balance":5}}`, 0) },
+			"c2": func() { d.want("state erase -y customer c2", 0) },
+			"c3": func() {
+				d.memory.damage.Delete(recordID{"c3", 1})
+				d.want("call customer c3 deposit 1", 0)
+			},
+		} {
+			for payer := range 6 { // on both nodes
+				_, err := k.pay(d.ctx, k.From(d.ctx), fmt.Sprint("payer", payer), id)
+				d.is(err, persist.ErrUnreadable)
+				d.is(err, entity.ErrTemporary)
+			}
+			time.Sleep(time.Minute)
+			d.want("why", exitProblem, `customer "`+id+`"`, "checksum mismatch", "troupe state")
+			d.want("why customer "+id, exitProblem, "troupe state")
+			d.want("why customer payer0", 0)
+			mend()
+			time.Sleep(5 * time.Second)
+			d.want("why", 0)
+		}
+		for id := 4; id < 100; id++ {
+			d.want(fmt.Sprintf("call customer c%d deposit 1", id), exitNotHandled)
+		}
+		time.Sleep(5 * time.Second)
+		d.want("why", exitProblem, `"c99"`, "there are more of this kind")
+		time.Sleep(5 * time.Minute)
+		d.want("why", 0)
 	})
 }
 

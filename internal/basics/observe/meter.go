@@ -17,6 +17,7 @@ type Node struct {
 	StoreErrors atomic.Uint64
 	Reporters   Reporters
 	Unknown     UnknownFields
+	Unreadable  Unreadable
 	Tasks       Tasks
 	Limits      Limits
 	Placements  Placements

@@ -68,6 +68,12 @@ func load(ctx context.Context, s *stream, read *knownKeys, keep *checkpoint) (im
 		err = r.markSaved(s.model)
 	}
 	s.outage.note(err)
+	switch {
+	case err == nil:
+		s.observed.Unreadable.Forget(s.ring.Type, s.entity)
+	case IsDamage(err):
+		s.observed.Unreadable.Note(s.ring.Type, s.entity, err)
+	}
 	return r.image, err
 }
 

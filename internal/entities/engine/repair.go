@@ -38,6 +38,9 @@ func (e *Entity) StandIn() error {
 	return cmp.Or(err, e.image.markSaved(g.model))
 }
 
+// Repaired follows the commit that replaces or deletes the state of [Entity.StandIn].
+func (e *Entity) Repaired() { e.gate.observed.Unreadable.Forget(e.gate.ring.Type, e.gate.entity) }
+
 // salvage applies those events that it can.
 func (r *recovery) salvage(ctx context.Context, head int64) error {
 	for after := r.origin; after < head; {

@@ -230,6 +230,8 @@ func (x *Execution) retreat(command *engine.Tx) error {
 		return fmt.Errorf("%w: %w", x.yield(), inbox.ErrUndeclared)
 	case rejectAsTooLarge:
 		return fmt.Errorf("%w: %v", engine.ErrTooLarge, x.failure)
+	case failAsUnreadable:
+		return fmt.Errorf("%w%.0w", x.failure.temporary(), engine.ErrUnreadable)
 	case failTemporarily:
 	}
 	return x.failure.temporary()

@@ -120,7 +120,8 @@ const (
 	giveWay
 	rejectAsTooLarge
 	awaitDeployment
-	awaitSenior // only for a request with Holding
+	awaitSenior      // only for a request with Holding
+	failAsUnreadable // release 0.5.0 takes it for failTemporarily
 )
 
 // An address is where a reply goes.

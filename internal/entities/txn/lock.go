@@ -58,8 +58,10 @@ func newLock(m *Manager, h Host, asker address, r *request) *Lock {
 // remedyFor takes the failure of an entity. If its data or its activation is at fault, the transaction fails as
 // a plain call would, so that a durable message does not hold up its inbox for ever.
 func remedyFor(err error) remedy {
-	broken := errors.Is(err, engine.ErrUnreadable) || errors.Is(err, engine.ErrTemporary)
-	if broken && !codecwait.Is(err) {
+	switch {
+	case engine.IsDamage(err):
+		return failAsUnreadable
+	case errors.Is(err, engine.ErrTemporary) && !codecwait.Is(err):
 		return failTemporarily
 	}
 	return giveWay
