@@ -252,10 +252,11 @@ func (l *link) expire() {
 	}
 }
 
-// dropLevel tells how loud to be about a drop. That what was for a removed or a
-// former incarnation goes nowhere is as it should be.
-func dropLevel(why drop) slog.Level {
-	if why == dropQuarantined || why == dropDisconnected || why == dropIncarnation {
+// dropLevel returns the log level of a drop. One is expected if its peer was removed or replaced,
+// or if both sides are closing.
+func (l *link) dropLevel(why drop) slog.Level {
+	peerIsGone := why == dropQuarantined || why == dropDisconnected || why == dropIncarnation
+	if peerIsGone || why == dropClosed && l.parted {
 		return slog.LevelInfo
 	}
 	return slog.LevelWarn
@@ -347,7 +348,7 @@ func (l *link) end() {
 	case errors.Is(cause, ErrDisconnected):
 		why = dropDisconnected
 	}
-	l.sayDropped(dropLevel(why), dropGaveUp, l.gaveUp) // that waited for a removed one, too
+	l.sayDropped(l.dropLevel(why), dropGaveUp, l.gaveUp) // that waited for a removed one, too
 	l.drop(why)
 	l.disconnectLanes()
 	l.kill(ErrClosed)
@@ -368,7 +369,7 @@ func (l *link) drop(why drop) {
 		l.e.count.drop(why, frames)
 		all += frames
 	}
-	l.sayDropped(dropLevel(why), why, all)
+	l.sayDropped(l.dropLevel(why), why, all)
 }
 
 func (l *link) why() error {

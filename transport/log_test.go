@@ -2,10 +2,12 @@ package transport
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 )
 
 // lines are what was logged, of Info and above.
@@ -43,5 +45,25 @@ func (l *lines) want(t *testing.T, part string, n int) {
 	t.Helper()
 	if found := l.having(part); len(found) != n {
 		t.Errorf("%d lines with %q, want %d:\n%s", len(found), part, n, strings.Join(found, ""))
+	}
+}
+
+func TestADropAtCloseWarnsUnlessThePeerHasClosedToo(t *testing.T) {
+	for level, end := range map[string]func(Endpoint){
+		"INFO": func(e Endpoint) { _ = e.Close(context.Background()) },
+		"WARN": func(e Endpoint) { crash(e) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log lines
+			net := NewMemory()
+			a, b := node(t, net, 1, new(tape), func(c *Config) { c.Log = log.logger() }), node(t, net, 2, new(tape))
+			sendNumber(t, a, b.Self(), 1)
+			synctest.Wait()
+			end(b)
+			synctest.Wait()
+			sendNumber(t, a, b.Self(), 2)
+			_ = a.Close(t.Context())
+			log.want(t, level+` msg="frames dropped"`, 1)
+		})
 	}
 }
