@@ -103,6 +103,19 @@ func TestReleaseCheckResumes(t *testing.T) {
 	}
 }
 
+func TestPartsOfTheSteps(t *testing.T) {
+	for patterns, want := range map[string]string{"": "a1a2b", "b a*": "ba1a2", "b c": ""} {
+		part, err := matching([]step{{name: "a1"}, {name: "a2"}, {name: "b"}}, strings.Fields(patterns))
+		got := ""
+		for _, s := range part {
+			got += s.name
+		}
+		if got != want || (err != nil) != (want == "") {
+			t.Errorf("%q selects %q with the error %v, want %q", patterns, got, err, want)
+		}
+	}
+}
+
 func report(r *results, name, output, action string) *results {
 	const event = `{"Action":%q,"Package":"p","Test":%q,"Output":%q}` + "\n"
 	fmt.Fprintf(r, event+event, "output", name, output, action, name, "")
