@@ -3,6 +3,8 @@ package cassandra
 import (
 	"context"
 	"crypto/rand"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -56,6 +58,7 @@ func (r *routing) Pick(statement gocql.ExecutableStatement) gocql.NextHost {
 // run has every server read the same key at a quorum, until ctx ends. If most of them fail, the fault is with
 // the key's replicas or with this node.
 func (r *routing) run(ctx context.Context, db *database, w *watchdog) {
+	disconnected := disconnectedHosts{}
 	for ; ctx.Err() == nil; wake.Sleep(ctx, 2*probePause) {
 		hosts := db.session.GetHosts()
 		if len(hosts) < 3 {
@@ -65,12 +68,12 @@ func (r *routing) run(ctx context.Context, db *database, w *watchdog) {
 		if 2*len(failed) >= len(hosts) {
 			continue
 		}
-		added := r.avoid(hosts, failed)
-		if slowest > probeTimeout/4 { // all are overloaded, and repeated requests would add to that
-			continue
-		}
-		for _, host := range added {
-			w.disconnect(host.ConnectAddressAndPort()) // its requests would wait for the server's timeouts
+		r.avoided.Store(&failed)
+		due := disconnected.update(failed, slowest)
+		for _, host := range hosts {
+			if slices.Contains(due, host.HostID()) {
+				w.disconnect(host.ConnectAddressAndPort()) // its requests would wait for the server's timeouts
+			}
 		}
 	}
 }
@@ -97,13 +100,20 @@ func probeQuorums(ctx context.Context, db *database, hosts []*gocql.HostInfo) (f
 	return failed, slowest
 }
 
-// avoid replaces the avoided servers, and returns those that were in use until now.
-func (r *routing) avoid(hosts []*gocql.HostInfo, failed map[string]bool) (added []*gocql.HostInfo) {
-	before := r.avoided.Swap(&failed)
-	for _, host := range hosts {
-		if id := host.HostID(); failed[id] && (before == nil || !(*before)[id]) {
-			added = append(added, host)
+// disconnectedHosts has the IDs of the avoided servers whose requests have been ended.
+type disconnectedHosts map[string]bool
+
+// update takes the result of a probe, and returns the servers to disconnect now.
+func (d disconnectedHosts) update(failed map[string]bool, slowest time.Duration) (due []string) {
+	maps.DeleteFunc(d, func(id string, _ bool) bool { return !failed[id] })
+	if slowest > probeTimeout/4 { // all are overloaded, and repeated requests would add to that
+		return nil
+	}
+	for id := range failed {
+		if !d[id] {
+			d[id] = true
+			due = append(due, id)
 		}
 	}
-	return added
+	return due
 }
