@@ -51,7 +51,7 @@ func (l *lines) want(t *testing.T, part string, n int) {
 func TestADropAtCloseWarnsUnlessThePeerHasClosedToo(t *testing.T) {
 	for level, end := range map[string]func(Endpoint){
 		"INFO": func(e Endpoint) { _ = e.Close(context.Background()) },
-		"WARN": func(e Endpoint) { crash(e) },
+		"WARN": kill,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log lines
