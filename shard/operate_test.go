@@ -23,6 +23,7 @@ func operated(t *testing.T) ([]*troupe.Node, []*shard.Entities[roomMsg]) {
 	var rooms []*shard.Entities[roomMsg]
 	for _, n := range nodes {
 		rooms = append(rooms, joinRooms(t, n, &notes{by: map[string][]int{}}))
+		time.Sleep(time.Second) // Join returns before the node has registered with the coordinator
 	}
 	for i := range 300 {
 		place(t, rooms[0], fmt.Sprint("#", i))
