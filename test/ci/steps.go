@@ -117,7 +117,7 @@ var releaseOnly = on(release, []step{
 	{name: "cassandra-upgrade", cost: 240 * sec, runner: installed, tag: acceptance, packages: "./test/compat", run: "^TestCassandra", args: "-parallel 4"},
 	{name: "cassandra-agent", cost: 90 * sec, tag: acceptance, packages: "./examples/agent", run: "^TestCassandra"},
 	{name: "cassandra-replicas", cost: 1200 * sec, tag: acceptance, packages: "./store/cassandra ./examples/shop", run: "^TestReplicas", script: "make cassandra-replicas"},
-	{name: "cassandra-large", cost: 600 * sec, tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$/^Full$", script: "make cassandra-large"},
+	{name: "cassandra-large", cost: 1200 * sec, tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$/^Full$", script: "make cassandra-large"},
 	{name: "cassandra-paxos-v1", cost: 360 * sec, tag: acceptance, packages: "./store/cassandra", run: "^TestCassandra$", script: "make cassandra-paxos-v1"},
 	{name: "cassandra-scaling", cost: 300 * sec, tag: acceptance, packages: "./store/cassandra/internal/costs", run: "^TestScaling", script: "make cassandra-scaling"},
 	{name: "chaos-tolerance", cost: 150 * sec, tag: "chaos", packages: "./test/chaos", run: "^TestNobodyIsDowned", script: "make chaos-loss chaos-slow DURATION=1m"},
