@@ -71,7 +71,7 @@ func (x *expiry) beforeCommit(e *engine.Entity, tx *engine.Tx, c *call, before i
 	if followsChange || c.message.Method == "" { // without a method, it is the timer or the reminder
 		return
 	}
-	seq := tx.FinalSeq()
+	seq := tx.CommitSeq()
 	if seq == before {
 		if x.checked || seq == deleted {
 			return

@@ -33,12 +33,12 @@ func addEntries(c *command, tx *engine.Tx, err error) error {
 	case c.call.deleted:
 		tx.SetEntries(indexes.Guard.Removals(), index.Duplicate)
 		return nil
-	case before.entries == nil || !before.existed && tx.FinalSeq() == c.before:
+	case before.entries == nil || !before.existed && tx.CommitSeq() == c.before:
 		return nil
 	}
-	changes, err := indexes.Commands.Changes(id, before.entries, c.of.entity.State(), func() bool { return tx.FinalSeq() != c.before })
+	changes, err := indexes.Commands.Changes(id, before.entries, c.of.entity.State(), func() bool { return tx.CommitSeq() != c.before })
 	switch {
-	case err != nil && tx.FinalSeq() == c.before: // it stores nothing
+	case err != nil && tx.CommitSeq() == c.before: // it stores nothing
 		return nil
 	case err != nil || len(changes) == 0:
 		return err

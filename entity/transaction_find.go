@@ -33,9 +33,9 @@ func overlayFor(ctx context.Context, from *call, d *index.Definition, in *client
 			from.site.log.Warn(uncheckedFind, slog.String("type", d.Type), slog.String("index", d.Name), slog.String("advice", "use a unique index, or entity.StrictFind"))
 		})
 	case from.site.name == d.Type && from.deleted:
-		o.SetState(from.actor.Name(), nil)
+		err = o.SetState(from.actor.Name(), nil)
 	case from.site.name == d.Type:
-		o.SetState(from.actor.Name(), from.tx.(*engine.Tx).Existing())
+		err = o.SetState(from.actor.Name(), from.tx.(*engine.Tx).Existing())
 	}
-	return o, nil
+	return o, err
 }

@@ -20,7 +20,7 @@ type Tx[S any] struct {
 func (tx *Tx[S]) Seq() int64 { return tx.core.Seq() }
 
 // FinalSeq returns the sequence number that the entity has if the handler succeeds now. It encodes a
-// state that is not event-sourced.
+// state that is not event-sourced, and fails the command if the codec returns a temporary error.
 func (tx *Tx[S]) FinalSeq() int64 { return tx.core.FinalSeq() }
 
 // Emit applies an event to the state now, and stores it if the handler succeeds. An event that is

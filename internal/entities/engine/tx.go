@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
@@ -23,6 +24,7 @@ type Tx struct {
 	entity                               *Entity
 	branch                               *Branch           // nil unless the command is a participant's
 	check                                *statecheck.Check // nil unless the node has Roundtrip set
+	final                                *encodedState     // nil before CommitSeq
 	bytes                                int
 	outbox                               outbox
 	effects                              []func(context.Context)
@@ -44,17 +46,44 @@ func TxOf(c extension.Values) *Tx { return c.Value(TxKey{}).(*Tx) }
 // Seq returns the entity's sequence number.
 func (tx *Tx) Seq() int64 { return tx.image.seq }
 
-// FinalSeq returns the sequence number that the entity has if the handler succeeds now.
+// FinalSeq returns the sequence number that the entity has if the handler succeeds now. If the codec is
+// unavailable, that is unknown, and the command fails.
 func (tx *Tx) FinalSeq() int64 {
 	changed := tx.deleted
 	if !changed && tx.model.Apply == nil {
-		full, err := tx.model.encodeState(tx.image.state)
-		changed = err == nil && !tx.model.sameState(full, tx.image.saved)
+		state := tx.encode()
+		changed = state.changed
+		if codecwait.Is(state.err) {
+			tx.err = cmp.Or(tx.err, state.err)
+		}
 	}
 	if changed {
 		return tx.image.next()
 	}
 	return tx.image.seq
+}
+
+// CommitSeq is FinalSeq once the state no longer changes. The commit uses the same encoding, so it agrees
+// with the result even if the codec fails intermittently.
+func (tx *Tx) CommitSeq() int64 {
+	if tx.final == nil && tx.model.Apply == nil {
+		tx.final = new(tx.encode())
+	}
+	return tx.FinalSeq()
+}
+
+type encodedState struct {
+	data    []byte
+	changed bool // it differs from the saved one; false after an error
+	err     error
+}
+
+func (tx *Tx) encode() encodedState {
+	if tx.final != nil {
+		return *tx.final
+	}
+	data, err := tx.model.encodeState(tx.image.state)
+	return encodedState{data, err == nil && !tx.model.sameState(data, tx.image.saved), err}
 }
 
 // advance takes the next sequence number for a change. Events that follow a deletion or a floor need
@@ -266,11 +295,11 @@ func (tx *Tx) finish(s *stream) (err error) {
 }
 
 func (tx *Tx) saveState() error {
-	codec := tx.model.state
-	full, err := tx.model.encodeState(tx.image.state)
-	if err != nil || tx.model.sameState(full, tx.image.saved) {
-		return err
+	state := tx.encode()
+	if !state.changed {
+		return state.err
 	}
+	codec, full := tx.model.state, state.data
 	data := tx.model.disambiguate(full)
 	if len(data) > store.MaxValue {
 		data = codec.Fields().Compact(full)

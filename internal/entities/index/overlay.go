@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
 )
@@ -33,9 +34,14 @@ func NewOverlay(d *Definition, changes map[string]store.IndexEntries) *Overlay {
 	return &Overlay{of: d, changes: changes}
 }
 
-// SetState adds the entity whose method is running.
-func (o *Overlay) SetState(id string, state any) {
-	o.changes[store.EntityKey(id)] = entriesOf(o.of, id, state).IndexEntries
+// SetState adds the entity whose method is running. It fails if the codec is unavailable.
+func (o *Overlay) SetState(id string, state any) error {
+	e := entriesOf(o.of, id, state)
+	if codecwait.Is(e.fault) {
+		return e.fault
+	}
+	o.changes[store.EntityKey(id)] = e.IndexEntries
+	return nil
 }
 
 // Over returns a reader that reads through the overlay.
