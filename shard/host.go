@@ -318,6 +318,9 @@ func (h *host[M]) finish() {
 			s.r.drops.Add(DropBack)
 		}
 	}
+	if !h.graceful {
+		s.markBacklogAsRepeatedLocked()
+	}
 	s.takeBackLocked(h.graceful)
 	h.gone.Store(true)
 	s.host = nil

@@ -96,6 +96,17 @@ func (s *slot[M]) forgetStaleLocked(hostedElsewhere bool) {
 		s.r.refund(p)
 		s.r.drops.Add(DropBack)
 	}
+	s.markBacklogAsRepeatedLocked()
+}
+
+// markBacklogAsRepeatedLocked follows the loss of a shard without a handoff. The senders may redeliver
+// to another owner, of which this node need not learn.
+func (s *slot[M]) markBacklogAsRepeatedLocked() {
+	for _, p := range s.backlog.all() {
+		if p.receipt != nil {
+			p.receipt.Requeued()
+		}
+	}
 }
 
 // hostOfLocked returns the host if it has epoch e. Otherwise it reports the stale route to from.
