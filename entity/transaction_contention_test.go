@@ -124,6 +124,40 @@ func TestTransactionOverManyBusyEntitiesNeedsFewExecutions(t *testing.T) {
 	})
 }
 
+// Each initiator is also a participant of the others. A cycle of waits would stop them all until a timeout.
+func TestTransactionsThatWaitForAnOlderOneFormNoCycle(t *testing.T) {
+	onBanks(t, func(t *testing.T, b *bank) {
+		const n = 8
+		var executions atomic.Int64
+		share := b.transaction(func(_ *pouch, c entity.Ctx, ids string) (int, error) {
+			executions.Add(1)
+			for id := range strings.FieldsSeq(ids) {
+				time.Sleep(time.Millisecond)
+				_, _ = b.add(c, b.typ.On(c), id, 1) // a failed lock fails the execution
+			}
+			return 0, nil
+		})
+		b.start()
+		allAtOnce(n, func(i int) { b.balances(fmt.Sprint(i)) })
+		stop := keepCalling(n, func(i, round int) {
+			var ids string
+			for _, k := range rand.New(rand.NewPCG(uint64(i), uint64(round))).Perm(n - 1)[:1+round%(n-1)] {
+				ids += fmt.Sprint(" ", (i+1+k)%n)
+			}
+			_, err := b.run(share, fmt.Sprint(i), ids)
+			equal(t, err, nil)
+		})
+		defer stop()
+		for range 15 {
+			time.Sleep(400 * time.Millisecond)
+			ran := executions.Swap(0)
+			if ran == 0 {
+				t.Fatal("no transaction has run for 400 ms")
+			}
+		}
+	})
+}
+
 func TestTransactionsShareTheLockOfAView(t *testing.T) {
 	onBanks(t, func(t *testing.T, b *bank) {
 		read := b.transaction(func(p *pouch, c entity.Ctx, pause string) (int, error) {

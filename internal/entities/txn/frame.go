@@ -70,7 +70,8 @@ type lockRequest struct {
 	Shared   bool       `cbor:"6,keyasint,omitempty"`
 	Holding  bool       `cbor:"7,keyasint,omitempty"`
 	Rank     locks.Rank `cbor:"8,keyasint,omitempty"`
-	Chains   bool       `cbor:"9,keyasint,omitempty"` // the execution may see changes that are not durable yet
+	Chains   bool       `cbor:"9,keyasint,omitempty"`  // the execution may see changes that are not durable yet
+	Instant  bool       `cbor:"10,keyasint,omitempty"` // the lock ends as soon as it is granted
 }
 
 // A nested is a participant's call. The initiator makes it, because it has all locks and writes.

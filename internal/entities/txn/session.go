@@ -72,6 +72,9 @@ func (s *Session) Run(ctx context.Context, branch *engine.Branch, run Runner) {
 		switch {
 		case l == nil:
 			s.wait(ctx, check.C)
+		case next != nil && l.Instant:
+			l.answer(next.asker, new(reply))
+			s.release(l)
 		case next != nil && len(next.HandOver) > 0:
 			chain := s.seal(l)
 			chain <- handOverOf(s.manager.link, next.asker, next.request)

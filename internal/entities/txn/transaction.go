@@ -65,7 +65,8 @@ func (t *Transaction) newExecution(deadline time.Time) *Execution {
 	return x
 }
 
-// awaitSenior waits, without any other lock, for the entity at which the last execution was outranked.
+// awaitSenior waits, without any other lock, for the entity at which the last execution was outranked. Its lock is
+// instant: the initiator may be serving a transaction that needs it, and could then not release it.
 func (t *Transaction) awaitSenior(deadline time.Time) *setback {
 	if t.behind == nil {
 		return nil
@@ -74,7 +75,10 @@ func (t *Transaction) awaitSenior(deadline time.Time) *setback {
 	defer x.Release()
 	t.behind = nil
 	t.plan.Release()
-	t.lockOther(x, k)
+	q := t.lockQuestion(x, k)
+	lock := q.frame.Request.Lock
+	lock.Instant, lock.Rank = true, 0 // it holds nothing, so it neither gives way nor makes others do so
+	t.await(x, q, t.entity)
 	return x.failure
 }
 
@@ -110,7 +114,7 @@ func (t *Transaction) lockAll(x *Execution, keys []Key) {
 		if keys[i] == t.own {
 			t.lockOwn(x)
 		} else {
-			t.lockOther(x, keys[i])
+			t.await(x, t.lockQuestion(x, keys[i]), initiator{t.entity, x})
 		}
 	}
 	locked = true
@@ -134,20 +138,25 @@ func (t *Transaction) lockOwn(x *Execution) {
 	}
 }
 
-func (t *Transaction) lockOther(x *Execution, k Key) {
+func (t *Transaction) lockQuestion(x *Execution, k Key) question {
 	x.startClock()
 	q, _ := x.prepare(k, t.owners[k], nil)
 	q.done = x.ctx.Done()
+	return q
+}
+
+// await asks for another entity's lock. Meanwhile, own serves other transactions unless x has locked it.
+func (t *Transaction) await(x *Execution, q question, own Entity) {
 	if x.own == nil {
 		var stop func()
 		q.interrupt, stop = t.service.Locks.watch(t.own)
-		q.meanwhile = func() { t.service.Locks.serveUntil(t.own, nil, initiator{t.entity, x}) }
+		q.meanwhile = func() { t.service.Locks.serveUntil(t.own, nil, own) }
 		defer stop()
 	}
 	began := time.Now()
 	r := t.service.link.ask(q)
 	if r == nil {
-		r = refusal(giveWay, k, context.Cause(x.ctx).Error())
+		r = refusal(giveWay, q.about, context.Cause(x.ctx).Error())
 	}
 	x.waited += time.Since(began)
 	x.fail(r.Setback)
