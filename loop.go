@@ -161,7 +161,18 @@ func (h linkHandler) LinkUp(peer member.ID) {
 func (h linkHandler) LinkDown(peer member.ID, err error) {
 	<-h.n.ready
 	h.n.remote.LinkChanged(peer)
+	if hasShutDown(h.n.View(), peer, err) {
+		h.n.remote.Ended(peer)
+	}
 	h.n.linkDown(peer, err)
+}
+
+// hasShutDown reports whether a link was closed by a member in the last step of its leave.
+func hasShutDown(view *View, peer ID, cause error) bool {
+	refused, ok := errors.AsType[*transport.RefusedError](cause)
+	m, _ := view.Member(peer)
+	leaves := m.Status == member.Leaving || m.Status == member.Exiting // the link may close before gossip reports Exiting
+	return ok && refused.Reason == transport.RefusedClosing && leaves
 }
 
 // ConnectionBroke implements transport.BreakHandler.

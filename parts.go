@@ -24,6 +24,7 @@ type remoteService interface {
 	ReportBusy(name string, since time.Time)
 	Blocked() []Wait
 	LinkChanged(peer ID)
+	Ended(peer ID)
 	Removed(peer ID)
 	Flush(ctx context.Context)
 	RejectAll()

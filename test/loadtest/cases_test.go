@@ -382,6 +382,26 @@ func TestAllNodesLeaveQuicklyUnderTraffic(t *testing.T) {
 	}
 }
 
+func TestLeaveDoesNotWaitToReplyToANodeThatHasEnded(t *testing.T) {
+	both(t, func(t *testing.T, a *app) {
+		last, asker := a.Node(1), a.Node(2)
+		var replied time.Time
+		last.OnLeave("late reply", func(context.Context) error {
+			<-asker.Done()
+			replied = time.Now()
+			return last.Reply(asker.ID(), 1, []byte("late"))
+		})
+		var all sync.WaitGroup
+		for i := range a.Size() {
+			all.Go(func() { a.leave(i) })
+		}
+		all.Wait()
+		if took := time.Since(replied); took > time.Second {
+			t.Errorf("the node ended %v after its last reply", took)
+		}
+	})
+}
+
 // keepSending sends to all shards until the node has stopped. Failures are expected near the end.
 func (a *app) keepSending(from int, traffic string, asks *sync.WaitGroup) {
 	for n := 0; a.Running(from); n++ {

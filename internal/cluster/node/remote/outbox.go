@@ -38,7 +38,8 @@ type outbox struct {
 	next   uint64        // the seq of the next reply
 	oldest uint64        // all replies before this seq are delivered
 	misses int           // rounds in a row without an answer; only run writes it
-	round  chan struct{} // closed at the end of each round of run
+	ended  bool          // the peer has shut down, so nobody waits for its answers
+	round  chan struct{} // closed to wake those that wait
 }
 
 type keptReply struct {
@@ -141,7 +142,7 @@ func (o *outbox) clone(frame replyFrame) replyFrame {
 
 // await waits, with mu held, until done returns true, the peer is silent or ctx ends.
 func (o *outbox) await(ctx context.Context, done func() bool) {
-	for !done() && o.misses < silentAfter && !o.closed.Load() && ctx.Err() == nil {
+	for !done() && o.expectsAnswerLocked() && ctx.Err() == nil {
 		round := o.round
 		o.mu.Unlock()
 		wake.Offer(o.hurry, struct{}{})
@@ -151,6 +152,24 @@ func (o *outbox) await(ctx context.Context, done func() bool) {
 		}
 		o.mu.Lock()
 	}
+}
+
+func (o *outbox) expectsAnswerLocked() bool {
+	return o.misses < silentAfter && !o.ended && !o.closed.Load()
+}
+
+func (o *outbox) peerEnded() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.ended = true
+	if !o.closed.Load() {
+		o.wakeWaitersLocked()
+	}
+}
+
+func (o *outbox) wakeWaitersLocked() {
+	close(o.round)
+	o.round = make(chan struct{})
 }
 
 func (o *outbox) flush(ctx context.Context) {
@@ -202,8 +221,7 @@ func (o *outbox) endRound(freed int, oldest uint64, answered bool) {
 	if answered {
 		o.misses = 0
 	}
-	close(o.round)
-	o.round = make(chan struct{})
+	o.wakeWaitersLocked()
 }
 
 // acknowledge clears the frames of the replies that the peer no longer waits for. It reports

@@ -18,8 +18,12 @@ import (
 // ErrPeerRemoved is documented in package troupe.
 const ErrPeerRemoved = actor.Error("troupe: the node asked was removed from the cluster")
 
-// errEnded ends the asks that wait when their own node ends.
-const errEnded = actor.Error("troupe: this node has ended")
+// ErrShardsEnded is shard.ErrEnded.
+const ErrShardsEnded = actor.Error("shard: this node has ended")
+
+// errEnded ends the asks that wait when their own node ends. It matches ErrShardsEnded, because a call to
+// an entity fails with whichever comes first.
+var errEnded = fmt.Errorf("%w%.0w", actor.Error("troupe: this node has ended"), ErrShardsEnded)
 
 // ErrReplyLost is documented in package troupe.
 const ErrReplyLost = actor.Error("troupe: the answer could not be sent")

@@ -51,6 +51,14 @@ func (n *Service) Removed(peer member.ID) {
 // LinkChanged records that replies sent to peer so far may be lost.
 func (n *Service) LinkChanged(peer member.ID) { n.outboxes.linkChanged(peer) }
 
+// Ended records that a peer has shut down. Flush does not wait for it, also not with later replies.
+func (n *Service) Ended(peer member.ID) {
+	o := n.outboxes.start(peer)
+	if o != nil {
+		o.peerEnded()
+	}
+}
+
 // Flush waits until the replies sent so far are acknowledged.
 func (n *Service) Flush(ctx context.Context) { n.outboxes.flush(ctx) }
 
