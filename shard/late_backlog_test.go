@@ -53,3 +53,46 @@ func TestLateBacklogWithAGapIsRedelivered(t *testing.T) {
 		}
 	})
 }
+
+// Nobody knows whether the sender had redelivered the message before it crashed.
+func TestLateBacklogIsMarkedAsRepeated(t *testing.T) {
+	both(t, func(t *testing.T, w *world) {
+		w.loses = func(frame []byte) bool {
+			e, _, err := envelope.Parse(frame)
+			if err == nil && frame[0] == envelope.Message && e.Flags&envelope.FlagCarried != 0 {
+				time.Sleep(12 * time.Second)
+			}
+			return false
+		}
+		l := newEars()
+		old, edge := w.start("dad"), w.start("edge")
+		typ := l.declare(old)
+		typ.Start = func(*actor.Ctx[msg]) (actor.Behavior[msg], error) {
+			return func(c *actor.Ctx[msg], _ msg) error { return c.Stash() }, nil
+		}
+		joinOn(t, old, typ)
+		tell(t, joinOn(t, edge, l.declare(edge)), "#1", say{From: "x", N: 1})
+		time.Sleep(5 * time.Second)
+		next := w.start("dad")
+		edge.crash(time.Second)
+		time.Sleep(time.Minute)
+
+		var repeats atomic.Int64
+		typ = l.declare(next)
+		typ.Start = func(*actor.Ctx[msg]) (actor.Behavior[msg], error) {
+			return func(c *actor.Ctx[msg], _ msg) error {
+				if _, repeat, _ := InHand(c); repeat {
+					repeats.Add(1)
+				}
+				return nil
+			}, nil
+		}
+		joinOn(t, next, typ)
+		time.Sleep(5 * time.Second)
+		old.leave()
+		time.Sleep(time.Minute)
+		if n := repeats.Load(); n != 1 {
+			t.Errorf("%d messages were marked as repeated, want 1", n)
+		}
+	})
+}

@@ -60,6 +60,7 @@ func (s *slot[M]) arriveKept(from troupe.ID, e envelope.Header, p message[M]) {
 	a := arrival{from, e.Number, e.After, e.Flags&envelope.FlagRepeat != 0, e.Flags&envelope.FlagCarried != 0}
 	if a.carried {
 		a.sender = e.Sender
+		a.repeat = a.repeat || from != h.await // outside a handoff, some host may have handled its redelivery
 	}
 	switch {
 	case h.waited && a.carried && s.r.member(a.sender):
