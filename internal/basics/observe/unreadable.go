@@ -24,6 +24,8 @@ type Unreadable struct {
 	size atomic.Int64 // of all; it spares sound entities the lock
 	mu   sync.Mutex
 	all  []unreadableEntity // in the order of their last failures
+	// omitted counts the reports that newer ones have pushed out, since all was last empty.
+	omitted int
 }
 
 type unreadableEntity struct {
@@ -41,7 +43,9 @@ func (u *Unreadable) Note(typ, entity string, cause error) {
 			all = slices.Delete(all, i, i+1)
 		}
 		all = append(all, e)
-		return all[max(0, len(all)-maxUnreadable):]
+		excess := max(0, len(all)-maxUnreadable)
+		u.omitted += excess
+		return all[excess:]
 	})
 }
 
@@ -57,13 +61,23 @@ func (u *Unreadable) Forget(typ, entity string) {
 func (u *Unreadable) update(change func([]unreadableEntity) []unreadableEntity) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.all = change(slices.DeleteFunc(u.all, unreadableEntity.isOld))
+	u.all = slices.DeleteFunc(u.all, unreadableEntity.isOld)
+	if len(u.all) == 0 {
+		u.omitted = 0
+	}
+	u.all = change(u.all)
 	u.size.Store(int64(len(u.all)))
 }
 
 // Waits describes the entities for /why, the latest first.
 func (u *Unreadable) Waits() []member.Wait {
-	return u.waits(func(unreadableEntity) bool { return true })
+	waits := u.waits(func(unreadableEntity) bool { return true })
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if len(waits) > 0 && u.omitted > 0 {
+		waits[len(waits)-1].Why += fmt.Sprintf("; earlier reports left out: %d", u.omitted)
+	}
+	return waits
 }
 
 // WaitsOf is Waits for one entity.
