@@ -33,15 +33,24 @@ func addEntries(c *command, tx *engine.Tx, err error) error {
 	case c.call.deleted:
 		tx.SetEntries(indexes.Guard.Removals(), index.Duplicate)
 		return nil
-	case before.entries == nil || !before.existed && tx.CommitSeq() == c.before:
+	case before.entries == nil:
 		return nil
+	case !before.existed:
+		seq := tx.CommitSeq()
+		if seq == c.before {
+			return nil
+		}
 	}
 	changes, err := indexes.Commands.Changes(id, before.entries, c.of.entity.State(), func() bool { return tx.CommitSeq() != c.before })
-	switch {
-	case err != nil && tx.CommitSeq() == c.before: // it stores nothing
-		return nil
-	case err != nil || len(changes) == 0:
+	if err != nil {
+		seq := tx.CommitSeq()
+		if seq == c.before { // it stores nothing
+			return nil
+		}
 		return err
+	}
+	if len(changes) == 0 {
+		return nil
 	}
 	claim := index.Claim{ID: id, Before: before.entries, InTransaction: c.call.scope != nil, Commit: committerAt(c.of, c.before)}
 	if c.call.message.reply != (actor.Reply[[]byte]{}) || inbox.Current(c.call.actor) != nil {
