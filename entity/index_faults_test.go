@@ -259,6 +259,7 @@ func TestIndexKeyThatWaitsOutlastsAMove(t *testing.T) {
 
 func TestIndexKeyThatWasGivenUpDuringARollbackIsFree(t *testing.T) {
 	onDirectories(t, func(t *testing.T, d *directory) {
+		d.rebalanceEvery = -1 // on the node with the index, ann would free the key before the build does
 		d.start(2)
 		d.put("ann", profile{Email: "a"})
 		d.put("bob", profile{Email: "b"})

@@ -107,6 +107,7 @@ type directory struct {
 	sourced, unindexed, notUnique bool
 	folds                         bool   // the case of emails
 	secret                        []byte // hashes them
+	rebalanceEvery                time.Duration
 	activations, effects          atomic.Int64
 }
 
@@ -170,7 +171,7 @@ func (d *directory) join(n *troupe.Node) (p *profiles, err error) {
 	if !d.unindexed {
 		d.declareIndexes(typ, p)
 	}
-	p.Client, err = typ.Join(n, entity.Sharding{Shards: 6})
+	p.Client, err = typ.Join(n, entity.Sharding{Shards: 6, RebalanceEvery: d.rebalanceEvery})
 	return p, err
 }
 

@@ -164,8 +164,10 @@ func TestACancellationAfterACrashFinishesTheStepsThatHadBegun(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 			}
 			time.Sleep(55*time.Second - time.Duration(wakes)*100*time.Millisecond)
+			s.extra.Store(nil) // the crash frees the permit, which the run must not get before it is cancelled
 			s.crashEach()
 			check(s.App(0).Cancel(t.Context(), "a"))
+			check(limit.Join(s.Node(0)))
 			contains(t, s.result("a"), workflow.ErrCancelled.Error())
 			equal(t, fmt.Sprint(finished[0].Load(), finished[1].Load(), finished[2].Load(), finished[3].Load()), "true true false false")
 		})
