@@ -386,11 +386,14 @@ func TestLeaveDoesNotWaitToReplyToANodeThatHasEnded(t *testing.T) {
 	both(t, func(t *testing.T, a *app) {
 		last, asker := a.Node(1), a.Node(2)
 		var replied time.Time
-		last.OnLeave("late reply", func(context.Context) error {
+		err := last.OnLeave("late reply", func(context.Context) error {
 			<-asker.Done()
 			replied = time.Now()
 			return last.Reply(asker.ID(), 1, []byte("late"))
 		})
+		if err != nil {
+			t.Fatal(err)
+		}
 		var all sync.WaitGroup
 		for i := range a.Size() {
 			all.Go(func() { a.leave(i) })

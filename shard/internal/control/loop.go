@@ -10,10 +10,10 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/wake"
-	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
@@ -84,7 +84,7 @@ const (
 
 // ErrEnded and the drop reasons are documented in package shard.
 const (
-	ErrEnded      = remote.ErrShardsEnded
+	ErrEnded      = actor.Error("shard: this node has ended")
 	DropControl   = "control message not understood"
 	DropLane      = "control message not sent"
 	DropBusy      = "control message not taken, since too many wait"

@@ -57,9 +57,3 @@ func FuzzAckAndStatusFrames(f *testing.F) {
 		}
 	})
 }
-
-func TestAnAskThatEndsWithItsNodeMatchesTheErrorOfEntities(t *testing.T) {
-	if !errors.Is(errEnded, ErrShardsEnded) || errEnded.Error() != "troupe: this node has ended" {
-		t.Errorf("got %q, which should keep its text and match %q", errEnded, ErrShardsEnded)
-	}
-}

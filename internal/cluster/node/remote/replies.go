@@ -18,12 +18,12 @@ import (
 // ErrPeerRemoved is documented in package troupe.
 const ErrPeerRemoved = actor.Error("troupe: the node asked was removed from the cluster")
 
-// ErrShardsEnded is shard.ErrEnded.
-const ErrShardsEnded = actor.Error("shard: this node has ended")
+// errShardsEnded equals shard.ErrEnded, whose text is frozen.
+const errShardsEnded = actor.Error("shard: this node has ended")
 
-// errEnded ends the asks that wait when their own node ends. It matches ErrShardsEnded, because a call to
+// errEnded ends the asks that wait when their own node ends. It matches errShardsEnded, because a call to
 // an entity fails with whichever comes first.
-var errEnded = fmt.Errorf("%w%.0w", actor.Error("troupe: this node has ended"), ErrShardsEnded)
+var errEnded = fmt.Errorf("%w%.0w", actor.Error("troupe: this node has ended"), errShardsEnded)
 
 // ErrReplyLost is documented in package troupe.
 const ErrReplyLost = actor.Error("troupe: the answer could not be sent")

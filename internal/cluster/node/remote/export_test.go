@@ -1,0 +1,3 @@
+package remote
+
+func EndedError() error { return errEnded }
