@@ -265,6 +265,11 @@ func (c *Cluster) FaultsWithUpgrade(program string) {
 	for i := range c.nodes {
 		c.Replace(i, program, syscall.SIGTERM)
 	}
+	for i := range c.nodes {
+		if c.nodes[i].pinned { // it may have taken all shards, so that no work has reached the new program
+			c.Restart(syscall.SIGTERM, i)
+		}
+	}
 	if c.setup.Restart != nil {
 		if err := c.setup.Restart(); err != nil {
 			c.t.Error(err)
