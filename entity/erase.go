@@ -103,7 +103,8 @@ func (r *repairer) Replace(ctx context.Context, id string, expect int64, with *s
 			return nil
 		}
 		err = askFailed(err, to, repairMethod)
-		if !engine.IsDamage(err) {
+		startMayHaveFailed := engine.IsDamage(err) || OutcomeOf(err) == NotHandled && !timedOut(err)
+		if !startMayHaveFailed {
 			break
 		}
 	}

@@ -250,6 +250,27 @@ func TestAStateThatBreaksOnActivateCanBeRepaired(t *testing.T) {
 	})
 }
 
+func TestARepairThatArrivesDuringAFailingActivationIsApplied(t *testing.T) {
+	withRepairCluster(t, func(d *repairCluster) {
+		k := newCustomers(false)
+		entity.OnActivate(k.Type, func(s *customer, _ entity.Ctx) (func(), error) {
+			if s.Balance < 0 {
+				time.Sleep(time.Second)
+				return nil, errors.New("overdrawn")
+			}
+			return func() {}, nil
+		})
+		d.deploy(1, k.Type)
+		d.want("call customer ann deposit -1", 0)
+		d.deploy(1, k.Type)
+		d.want("call customer bob deposit 1", 0)
+		d.check(k.deposit.Send(d.ctx, k.From(d.ctx), "ann", 1))
+		time.Sleep(500 * time.Millisecond)
+		d.set("customer ann", `{"seq":1,"state":{"Balance":10}}`, 0)
+		d.equal("the balance", d.want("call customer ann deposit 1", 0), "12\n")
+	})
+}
+
 func TestAnUnavailableKeyServiceIsNoDamage(t *testing.T) {
 	withRepairCluster(t, func(d *repairCluster) {
 		keys := new(vault)
