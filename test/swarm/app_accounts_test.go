@@ -86,14 +86,18 @@ type accountType struct {
 type variant struct{ txn, v2 bool }
 
 func (a *app) declareAccounts(i int) {
-	k, codec := &a.kinds[i], entity.Codec(a.codec())
+	k, options := &a.kinds[i], []entity.Option{entity.Codec(a.codec())}
+	if a.longRollback() {
+		options = append(options, entity.RetryFor(entity.Forever))
+	}
 	switch {
 	case i == 1:
-		k.typ = entity.EventSourced("sourced", func(s *Account, e any) { s.apply(e.(Change)) }, entity.Event[Change]("change"), entity.SnapshotEvery(7), codec)
+		options = append(options, entity.Event[Change]("change"), entity.SnapshotEvery(7))
+		k.typ = entity.EventSourced("sourced", func(s *Account, e any) { s.apply(e.(Change)) }, options...)
 	case a.on["projection"]:
-		k.typ = entity.Stored[Account]("stored", entity.Changes(), codec)
+		k.typ = entity.Stored[Account]("stored", append(options, entity.Changes())...)
 	default:
-		k.typ = entity.Stored[Account]("stored", codec)
+		k.typ = entity.Stored[Account]("stored", options...)
 	}
 	do := func(s *Account, c entity.Ctx, arg Arg) (Reply, error) { return a.perform(s, c, i, arg) }
 	done := func(s *Account, c entity.Ctx, r entity.Result[Reply]) (Reply, error) { return a.result(s, c, i, r) }

@@ -45,7 +45,7 @@ func (sim *simulation) configure(i int, c *troupe.Config) {
 	if sim.on["freeze"] {
 		c.Transport = freezingTransport{c.Transport, &app{simulation: sim, process: p}}
 	}
-	c.Log = slog.New(nodeLog{sim, i})
+	c.Log = slog.New(nodeLog{simulation: sim, node: i})
 }
 
 func (sim *simulation) setup(n *troupe.Node) (*app, error) {

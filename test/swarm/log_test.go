@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 )
@@ -17,12 +18,16 @@ func (sim *simulation) logf(format string, args ...any) {
 // A nodeLog is a node's log. It is enabled whether or not it prints, so that printing does not change a run.
 type nodeLog struct {
 	*simulation
-	node int
+	node  int
+	attrs []slog.Attr
 }
 
 func (nodeLog) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
 
-func (j nodeLog) WithAttrs([]slog.Attr) slog.Handler { return j }
+func (j nodeLog) WithAttrs(more []slog.Attr) slog.Handler {
+	j.attrs = slices.Concat(j.attrs, more)
+	return j
+}
 
 func (j nodeLog) WithGroup(string) slog.Handler { return j }
 
@@ -31,7 +36,7 @@ func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
 		return nil
 	}
 	text := r.Message
-	for a := range r.Attrs {
+	for _, a := range slices.AppendSeq(slices.Clone(j.attrs), r.Attrs) {
 		text += fmt.Sprintf(" %.300v", a)
 	}
 	j.logf("n%d %v %s", j.node, r.Level, strings.ReplaceAll(text, "\n", " "))
