@@ -79,6 +79,7 @@ type client struct {
 	repairs     any     // a *repairer, hidden like the journal; nil in memory
 	indexes     any     // an *index.Host, hidden like the journal; nil in memory
 	locate      func(id string) (troupe.ID, error)
+	locateLock  func(id string) (troupe.ID, error) // also finds the host of a stalled handoff; nil in memory
 	watches     *watches
 	connections connector
 	inbox       durableInbox // nil in memory, or if the store has none

@@ -155,10 +155,19 @@ func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait 
 	return h, err
 }
 
+// A lockLocator is a shard.Region.
+type lockLocator interface {
+	LocateLock(id string) (troupe.ID, error)
+}
+
 func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message], rollOut time.Duration) (_ *client, err error) {
 	if h.of.durable {
+		c.locateLock = entities.Locate
+		if region, sharded := c.region.(lockLocator); sharded {
+			c.locateLock = region.LocateLock
+		}
 		wake := func(id string, r shard.LocalReceipt) bool { return entities.Offer(id, Message{Method: lockMethod}, r) }
-		h.lockRequests = h.transactions.Locks.Add(h.name, txn.Host{Locate: entities.Locate, Wake: wake, Meter: h.waiters.meter, IsView: h.of.isView})
+		h.lockRequests = h.transactions.Locks.Add(h.name, txn.Host{Locate: c.locateLock, Wake: wake, Meter: h.waiters.meter, IsView: h.of.isView})
 	}
 	if _, ok := n.Store().(store.Inbox); ok && h.of.durable {
 		methods := h.component(methodsKey(h.name), func() any { return &methodHost{Host: entities, typ: h.name} }).(*methodHost)

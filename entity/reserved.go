@@ -22,7 +22,7 @@ const (
 const (
 	liveMethod     = "troupe.live:"        // a live.Request
 	presenceMethod = "troupe.presence:"    // no argument
-	lockMethod     = "troupe.lock:"        // no argument; a transaction waits for the entity
+	lockMethod     = extension.LockMessage // no argument; a transaction waits for the entity
 	indexMethod    = "troupe.index:"       // the name of an index that is being built
 	repairMethod   = "troupe.repair:"      // a repairRequest
 	moveMethod     = extension.MoveMessage // a move

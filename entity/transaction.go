@@ -182,7 +182,7 @@ func callInTransaction(ctx context.Context, from *call, to *client, id string, m
 	if err != nil {
 		return nil, withOutcome(err, NotHandled)
 	}
-	data, err := from.scope.Call(ctx, txn.Key{Type: to.of.name, ID: id}, to.locate, nested)
+	data, err := from.scope.Call(ctx, txn.Key{Type: to.of.name, ID: id}, to.locateLock, nested)
 	if err != nil {
 		err = from.observe(askFailed(err, to.ref(id), m.Method))
 	}

@@ -54,12 +54,16 @@ const (
 // A triage implements [actor.Triage] for one drain.
 type triage[M any] struct {
 	level atomic.Int32
+	locks atomic.Bool  // the requests of transactions are served
 	stop  reflect.Type // of Type.Stop, or nil
 }
 
 func (t *triage[M]) Final(m M) bool { return t.stop != nil && reflect.TypeOf(m) == t.stop }
 
 func (t *triage[M]) Needed(m M) bool {
+	if t.locks.Load() && isLock(m) {
+		return true
+	}
 	level := t.level.Load()
 	return level != serveNone && served(actor.Track(m), level)
 }
@@ -123,12 +127,15 @@ func (d *drain[M]) advance(now time.Time) {
 	if h.s.host != h || !h.graceful {
 		return
 	}
+	h.triage = d.triage
 	level := d.levelLocked(now)
 	d.triage.level.Store(level)
 	if level != serveNone {
 		d.serveLocked()
 	}
 	if now.Sub(d.began) >= drainGrace {
+		stalled := func(e *entity[M]) bool { return mayAwaitTransaction(e.cell.Load(), now) }
+		d.triage.locks.Store(slices.ContainsFunc(h.entities, stalled))
 		for _, e := range h.entities {
 			e.cell.Load().Curtail(d.triage)
 		}
@@ -183,7 +190,10 @@ func (d *drain[M]) serveLocked() {
 			}
 			if e := h.find(p.id); e != nil {
 				cells[p.id] = e.cell.Load()
-			} else if cells[p.id] = d.reviveLocked(p.id); cells[p.id] != nil {
+				continue
+			}
+			cells[p.id] = revive(h, p.id)
+			if cells[p.id] != nil {
 				revived = append(revived, cells[p.id])
 			}
 		}
@@ -205,9 +215,8 @@ func (d *drain[M]) serveLocked() {
 	}
 }
 
-// reviveLocked starts an entity in the draining shard. It returns nil if it cannot yet.
-func (d *drain[M]) reviveLocked(id string) *actor.Cell[M] {
-	h := d.host
+// revive starts an entity in a draining shard. It returns nil if it cannot yet. The slot's lock is held.
+func revive[M any](h *host[M], id string) *actor.Cell[M] {
 	if h.s.r.backoffs.hold(id) {
 		return nil
 	}
@@ -226,6 +235,6 @@ func (d *drain[M]) reviveLocked(id string) *actor.Cell[M] {
 		return nil
 	}
 	cell := e.cell.Load()
-	cell.Curtail(d.triage)
+	cell.Curtail(h.triage)
 	return cell
 }

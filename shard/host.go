@@ -40,6 +40,7 @@ type host[M any] struct {
 	// to the next home.
 	ending   bool
 	graceful bool        // ending by a drain, which still takes messages that their senders keep
+	triage   *triage[M]  // of that drain, from its first check
 	gone     atomic.Bool // all entities have ended
 
 	failures  startFailures

@@ -43,9 +43,12 @@ func (l Local[M]) Offer(id string, m M, receipt LocalReceipt) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	rt := s.direct.Load()
-	if rt == nil || rt.host == nil || l.r.ended.Load() {
+	if l.r.ended.Load() {
 		return false
+	}
+	rt := s.direct.Load()
+	if rt == nil || rt.host == nil {
+		return offerLock(s.host, id, m, receipt)
 	}
 	e, err := rt.host.entity(id)
 	return err == nil && e.pending.Load() == nil && e.cell.Load().DeliverWith(m, receipt) == nil

@@ -312,3 +312,21 @@ func (w *stuckWatch) waits() []protocol.Waiting {
 	}
 	return nil
 }
+
+// LocateLock is [Local.Locate] for the locks of package entity, which a draining host may still serve.
+func (r regionOf[M]) LocateLock(id string) (troupe.ID, error) {
+	owner, err := Local[M]{r.router}.Locate(id)
+	if err != nil || !owner.IsZero() {
+		return owner, err
+	}
+	s, err := r.slotOf(id)
+	if err != nil {
+		return owner, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if servesLocks(s.host) {
+		return r.self, nil
+	}
+	return s.slowHost.get(r.control, s.shard), nil
+}

@@ -58,6 +58,7 @@ type slot[M any] struct {
 
 	observed troupe.ID // the home that the observer was told last; the loop's
 	meter    meter
+	slowHost slowHost
 }
 
 // A route is a home of a shard; it does not change.

@@ -46,3 +46,7 @@ type Next struct{ Message, Receipt any }
 // MoveMessage is the MessageName of what an entity tells itself, while it stops, for its next incarnation. Package shard
 // delivers it before all of that entity's other messages, and at most once.
 const MoveMessage = "troupe.move:"
+
+// LockMessage is the MessageName of what has an entity serve the transactions that wait for it. Package shard also
+// delivers it during a handoff that may depend on one of them.
+const LockMessage = "troupe.lock:"
