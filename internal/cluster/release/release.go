@@ -12,7 +12,7 @@ import (
 )
 
 // Current is the release of this source tree.
-const Current = "0.6.0"
+const Current = "0.7.0"
 
 // A Number is a release without its patch level, which never changes a format.
 type Number struct{ major, minor int }
@@ -20,6 +20,9 @@ type Number struct{ major, minor int }
 var (
 	// V06 is release 0.6.0.
 	V06 = Number{0, 6}
+
+	// V07 is release 0.7.0.
+	V07 = Number{0, 7}
 
 	// unpublished is the newest release that a member without a published one can have.
 	unpublished = Number{0, 4}
