@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -224,16 +223,14 @@ func (b *bank) holder() script {
 }
 
 func TestTransactionsOfAHotEntityShareACommit(t *testing.T) {
-	for _, oldNodes := range []int{0, 1} {
-		onBanks(t, func(t *testing.T, b *bank) {
-			hold := b.holder()
-			b.start(releasetest.OldNodes(make([]int, oldNodes)...))
-			took := payTogether(b, hold, 32, func(_ int, from string) { ok(b.pay(from, from, "bob", 1)) })
-			equal(t, took <= 8*time.Millisecond, oldNodes == 0)
-			b.expect("1000 1032")
-			equal(t, b.effects.Load(), 64)
-		})
-	}
+	onBanks(t, func(t *testing.T, b *bank) {
+		hold := b.holder()
+		b.start()
+		took := payTogether(b, hold, 32, func(_ int, from string) { ok(b.pay(from, from, "bob", 1)) })
+		equal(t, took <= 8*time.Millisecond, true)
+		b.expect("1000 1032")
+		equal(t, b.effects.Load(), 64)
+	})
 }
 
 func TestTransactionChainSurvivesItsFailedCommit(t *testing.T) {

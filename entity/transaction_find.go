@@ -11,11 +11,11 @@ import (
 )
 
 // StrictFind makes [Index.Find] on the type's indexes fail in a transaction whose commit cannot check what it has read.
-// That is so on a store that is no store.Isolator, such as Cassandra, and while release 0.5.0 is a member. The error
+// That is so on a store that is no store.Isolator, such as Cassandra. The error
 // matches [ErrTemporary]. Without the option, Find then shows committed entries and warns once.
 func StrictFind() Option { return func(o *settings) { o.strictFind = true } }
 
-const uncheckedFind = "the commit cannot check what Find has read, because the store is no store.Isolator or a member has release 0.5.0"
+const uncheckedFind = "the commit cannot check what Find has read, because the store is no store.Isolator"
 
 // overlayFor returns what a Find must read through, or nil. from is the running method, or nil.
 func overlayFor(ctx context.Context, from *call, d *index.Definition, in *client) (*index.Overlay, error) {

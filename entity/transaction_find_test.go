@@ -13,7 +13,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 )
 
 // A hotel books rooms. A pouch's Email is its room.
@@ -115,7 +114,12 @@ func TestTransactionFindsItsOwnChanges(t *testing.T) {
 	})
 }
 
-func TestTransactionFindBesideAnOldNode(t *testing.T) {
+// unisolatedStore cannot check a transaction's reads at its commit, like Cassandra.
+type unisolatedStore struct{ *bankStore }
+
+func (unisolatedStore) Isolates() bool { return false }
+
+func TestTransactionFindWithoutAnIsolator(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		bubble(t, strict, func(t *testing.T) {
 			var options []entity.Option
@@ -125,19 +129,25 @@ func TestTransactionFindBesideAnOldNode(t *testing.T) {
 			h := newHotel(newBank(t, false, options...))
 			var log strings.Builder
 			logger := slog.New(slog.NewTextHandler(&log, nil))
-			h.start(releasetest.OldNodes(2), func(_ int, c *troupe.Config) { c.Log = logger })
+			h.start(func(_ int, c *troupe.Config) { c.Log, c.Store = logger, unisolatedStore{h.db} })
 			for _, room := range []string{"1", "2"} {
 				_, err := h.run(h.book, "cy", room)
 				equal(t, [2]bool{err == nil, strings.Contains(fmt.Sprint(err), "StrictFind") && errors.Is(err, entity.ErrTemporary)}, [2]bool{!strict, strict})
 			}
-			equal(t, h.Leave(2), nil)
-			time.Sleep(10 * time.Second)
-			ok(h.run(h.book, "cy", "3"))
 			h.Close()
 			time.Sleep(time.Minute)
 			equal(t, strings.Count(log.String(), "entity.StrictFind") == 1, !strict)
 		})
 	}
+}
+
+func TestTransactionStrictFindWithAnIsolator(t *testing.T) {
+	bubble(t, "memory", func(t *testing.T) {
+		h := newHotel(newBank(t, false, entity.StrictFind()))
+		h.start()
+		_, err := h.run(h.book, "cy", "1")
+		equal(t, err, nil)
+	})
 }
 
 // Each counts one range and enters the other. An entity that returns after its deletion counts as a new entry.

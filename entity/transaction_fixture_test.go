@@ -167,7 +167,7 @@ func (b *bank) start(options ...troupetest.Option) {
 	b.Cluster = troupetest.New(b.t, 3, func(n *troupe.Node) (*entity.Client[pouch], error) {
 		ctx, err := entity.Join(b.t.Context(), n, entity.Sharding{Shards: 11, Idle: 10 * time.Second}, append(b.others, b.typ)...)
 		return b.typ.From(ctx), err
-	}, append(options, func(_ int, c *troupe.Config) { c.Store = b.db })...)
+	}, append([]troupetest.Option{func(_ int, c *troupe.Config) { c.Store = b.db }}, options...)...)
 	time.Sleep(3 * time.Second)
 	region := b.App(0).Region()
 	for i, id := range []string{"cy", "ann", "bob"} {

@@ -36,7 +36,7 @@ type frame struct {
 	Nested  *nested  `cbor:"3,keyasint,omitempty"` // from a participant to the initiator
 	Reply   *reply   `cbor:"4,keyasint,omitempty"`
 	End     *end     `cbor:"5,keyasint,omitempty"`
-	Probe   *probe   `cbor:"6,keyasint,omitempty"` // release 0.5.0 ignores it
+	Probe   *probe   `cbor:"6,keyasint,omitempty"`
 }
 
 // A probe asks whether a reply with the frame's number is still to come or, without a number, an end. If it is not, a
@@ -65,7 +65,6 @@ type lockRequest struct {
 	InOrder bool          `cbor:"3,keyasint,omitempty"`
 	Patient bool          `cbor:"4,keyasint,omitempty"`
 
-	// Release 0.5.0 neither sets nor reads these.
 	Isolated bool       `cbor:"5,keyasint,omitempty"` // see Transaction.isolated
 	Shared   bool       `cbor:"6,keyasint,omitempty"`
 	Holding  bool       `cbor:"7,keyasint,omitempty"`
@@ -121,8 +120,8 @@ const (
 	giveWay
 	rejectAsTooLarge
 	awaitDeployment
-	awaitSenior      // only for a request with Holding
-	failAsUnreadable // release 0.5.0 takes it for failTemporarily
+	awaitSenior // only for a request with Holding
+	failAsUnreadable
 )
 
 // An address is where a reply goes.

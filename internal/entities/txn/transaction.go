@@ -8,7 +8,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/txn/locks"
 )
@@ -20,8 +19,8 @@ type Transaction struct {
 	name    string
 	meter   *observe.Meter
 	entity  Entity
-	// isolated means that the store is an Isolator, and that no member has release 0.5.0. Only then are reads of indexes
-	// checked, locks shared and commits handed over.
+	// isolated means that the store is an Isolator. Only then are reads of indexes checked, locks shared and commits
+	// handed over.
 	isolated bool
 	chains   bool
 	forecast *forecast
@@ -38,10 +37,8 @@ func (s *Service) Begin(own Key, method string, e Entity) *Transaction {
 	t := &Transaction{service: s, own: own, name: method + " of " + describe(own), meter: s.observed.Meter(own.Type), entity: e, owners: map[Key]troupe.ID{}}
 	f, _ := s.forecasts.LoadOrStore([2]string{own.Type, method}, new(forecast))
 	t.forecast = f.(*forecast)
-	var began locks.Rank
-	if s.members.AllHave(release.V06) {
-		began, t.isolated = locks.Rank(time.Now().UnixNano()), s.isolates
-	}
+	began := locks.Rank(time.Now().UnixNano())
+	t.isolated = s.isolates
 	t.plan, t.chains = locks.NewPlan(own, began), t.isolated && !s.suspects.has(own)
 	return t
 }
