@@ -63,6 +63,9 @@ type site struct {
 	timerSet      func(id, name string, d time.Duration) // see observe.Timers.Set
 	unknownFields func(in string, fields []string)
 	dropped       func(to string, m Message, err error) // nil outside a Sandbox
+
+	// currentEntries is index.Commands.Current, or nil if the type has no index.
+	currentEntries func(index, id string, state any) (map[string]store.IndexEntries, error)
 }
 
 func newSite(name string, n persist.Node, id troupe.ID, all components) *site {
@@ -131,6 +134,9 @@ func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait 
 	h.indexes, err = index.NewHost(n, t.name, t.indexes)
 	if err != nil {
 		return nil, err
+	}
+	if h.indexes.Commands != nil {
+		h.currentEntries = h.indexes.Commands.Current
 	}
 	if len(t.indexes) == 0 && !t.hasTransactions {
 		h.creator, _ = t.state.New().(extension.Creator)

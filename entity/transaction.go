@@ -113,7 +113,7 @@ func endExecution(c *command) {
 
 // A scope is a *txn.Scope, hidden from the compiler of an application's packages.
 type scope interface {
-	Call(ctx context.Context, k txn.Key, find txn.Locator, c txn.Call) ([]byte, error)
+	Call(ctx context.Context, k txn.Key, find txn.Locator, c txn.Call, from txn.Caller) ([]byte, error)
 }
 
 // concludeExecution returns the error of a transaction's method. A timer that has given way is set again.
@@ -182,11 +182,25 @@ func callInTransaction(ctx context.Context, from *call, to *client, id string, m
 	if err != nil {
 		return nil, withOutcome(err, NotHandled)
 	}
-	data, err := from.scope.Call(ctx, txn.Key{Type: to.of.name, ID: id}, to.locateLock, nested)
+	data, err := from.scope.Call(ctx, txn.Key{Type: to.of.name, ID: id}, to.locateLock, nested, progressOf(from))
 	if err != nil {
 		err = from.observe(askFailed(err, to.ref(id), m.Method))
 	}
 	return data, err
+}
+
+// progressOf describes a method that is about to call a participant.
+func progressOf(from *call) (caller txn.Caller) {
+	_, _ = from.post(func(tx transaction) error { // the scope refuses the call of a method that has returned
+		caller.Sent = tx.(*engine.Tx).Sent()
+		return nil
+	})
+	if current := from.site.currentEntries; current != nil {
+		caller.Entries = func(index string) (map[string]store.IndexEntries, error) {
+			return current(index, from.actor.Name(), stateSoFar(from))
+		}
+	}
+	return caller
 }
 
 // askUntilRun repeats a call while its transaction gives way.

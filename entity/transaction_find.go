@@ -12,7 +12,7 @@ import (
 
 // StrictFind makes [Index.Find] on the type's indexes fail in a transaction whose commit cannot check what it has read.
 // That is so on a store that is no store.Isolator, such as Cassandra. The error
-// matches [ErrTemporary]. Without the option, Find then shows committed entries and warns once.
+// matches [ErrTemporary]. Without the option, Find then reads unchecked and warns once.
 func StrictFind() Option { return func(o *settings) { o.strictFind = true } }
 
 const uncheckedFind = "the commit cannot check what Find has read, because the store is no store.Isolator"
@@ -22,20 +22,27 @@ func overlayFor(ctx context.Context, from *call, d *index.Definition, in *client
 	if from == nil || from.scope == nil || !from.running() {
 		return nil, nil
 	}
-	o, err := from.scope.(*txn.Scope).Overlay(ctx, d)
+	scope := from.scope.(*txn.Scope)
 	switch {
-	case err != nil:
-		return nil, err
-	case o == nil && in.of.settings.strictFind:
+	case scope.ChecksReads():
+	case in.of.settings.strictFind:
 		return nil, fmt.Errorf("%w: %v has StrictFind, and %s", ErrTemporary, d, uncheckedFind)
-	case o == nil:
+	default:
 		from.site.uncheckedFind.Do(func() {
 			from.site.log.Warn(uncheckedFind, slog.String("type", d.Type), slog.String("index", d.Name), slog.String("advice", "use a unique index, or entity.StrictFind"))
 		})
-	case from.site.name == d.Type && from.deleted:
-		err = o.SetState(from.actor.Name(), nil)
-	case from.site.name == d.Type:
-		err = o.SetState(from.actor.Name(), from.tx.(*engine.Tx).Existing())
+	}
+	o, err := scope.Overlay(ctx, d)
+	if err == nil && from.site.name == d.Type {
+		err = o.SetState(from.actor.Name(), stateSoFar(from))
 	}
 	return o, err
+}
+
+// stateSoFar returns the state that a running method would commit now, or nil if the entity would not exist.
+func stateSoFar(method *call) any {
+	if method.deleted {
+		return nil
+	}
+	return method.tx.(*engine.Tx).Existing()
 }

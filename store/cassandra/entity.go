@@ -37,7 +37,7 @@ type mailHeader struct {
 	Purged bool    `json:"purged,omitzero"` // all columns expire
 	Origin int64   `json:"origin,omitzero"` // of the header when the reminders were last brought up to date
 
-	Awaits []outboxID `json:"awaits,omitempty"` // of the participants, if the last commit initiated a transaction
+	Awaits []outboxID `json:"awaits,omitempty"` // of other entities, if the last commit was part of a transaction
 
 	Feed      string `json:"feed,omitzero"`      // the shard whose feed gets the events
 	Published int64  `json:"published,omitzero"` // the last event that was put in an outbox

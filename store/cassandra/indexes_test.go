@@ -37,7 +37,8 @@ func (k keyspace) indexes(t *testing.T) {
 		"BadRecords": func(t *testing.T) {
 			indextest.RunWithBadRecords(t, k.openFull(t), size(100, 10_000))
 		},
-		"Random": k.randomIndexes,
+		"NestedCalls": func(t *testing.T) { indextest.RunNestedCalls(t, k.openFull(t)) },
+		"Random":      k.randomIndexes,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -126,23 +126,39 @@ func (r *resolver) complete(ctx context.Context, initiator entity) error {
 }
 
 // applyAll applies the participants' writes, and then that of the first member, which holds the decision.
-func (r *resolver) applyAll(ctx context.Context, members []member) ([]commit, error) {
-	id, commits := members[0].header.prepared.ID, make([]commit, len(members))
-	err := cmp.Or(each(len(members)-1, func(i int) (err error) {
-		commits[i+1], err = r.apply(ctx, &members[i+1], id, nil)
+//
+// The second write carries the messages of all the transaction's entities. It is applied first, so that the others
+// can record its outbox, and their later messages cannot overtake it after a crash.
+func (r *resolver) applyAll(ctx context.Context, members []member) (commits []commit, err error) {
+	id, rest := members[0].header.prepared.ID, 1
+	commits = make([]commit, len(members))
+	if mayCarryMessages := members[1].write == nil || len(members[1].write.Mail.Outbox) > 0; mayCarryMessages {
+		rest++
+		commits[1], err = r.apply(ctx, &members[1], id, nil)
+		if err != nil {
+			return commits, err
+		}
+	}
+	carried := r.unrelayed(members[1:rest])
+	err = cmp.Or(each(len(members)-rest, func(i int) (err error) {
+		commits[rest+i], err = r.apply(ctx, &members[rest+i], id, carried)
 		return err
 	})...)
 	if err != nil {
 		return commits, err
 	}
-	var outboxes []outboxID
-	for _, m := range members[1:] {
+	commits[0], err = r.apply(ctx, &members[0], id, r.unrelayed(members[1:]))
+	return commits, err
+}
+
+// unrelayed returns the outboxes of applied members that may not have been relayed.
+func (r *resolver) unrelayed(members []member) (outboxes []outboxID) {
+	for _, m := range members {
 		if r.commits.relay.done.get(m.partition) < m.mail.Outbox.Last {
 			outboxes = append(outboxes, outboxID{m.ring.Type, m.id, m.mail.Outbox})
 		}
 	}
-	commits[0], err = r.apply(ctx, &members[0], id, outboxes)
-	return commits, err
+	return outboxes
 }
 
 // apply applies a member's write unless another request does, and updates m.

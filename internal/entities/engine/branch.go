@@ -95,7 +95,7 @@ func (b *Branch) Flush() error { return b.chain.flush() }
 // Confirm takes the outcome of an execution that has only read the entity.
 func (b *Branch) Confirm(outcome Outcome) {
 	g := &b.entity.gate
-	err := g.settle(b.current.write, outcome)
+	err := g.settle(b.current.write.After, outcome)
 	if !errors.Is(err, store.ErrAborted) {
 		g.abort(err)
 	}
@@ -107,16 +107,20 @@ func (b *Branch) End(outcome Outcome) {
 	e, g := b.entity, &b.entity.gate
 	var committed, lost []*part
 	var err error
-	for _, l := range append(b.chain.close(), link{[]*part{b.current}, b.current.write, outcome}) {
+	links := append(b.chain.close(), link{[]*part{b.current}, b.current.write, outcome})
+	stored := store.Write{After: links[0].write.After}
+	for _, l := range links {
 		if err == nil {
-			err = g.settle(l.write, l.outcome)
+			err = g.settle(l.write.After, l.outcome)
 		}
 		if err == nil {
 			committed = append(committed, l.parts...)
+			MergeWrite(&stored, l.write)
 		} else {
 			lost = append(lost, l.parts...)
 		}
 	}
+	unerased := g.concludeTransactions(stored)
 	g.phase = loaded
 	for _, p := range committed {
 		e.apply(&p.change)
@@ -130,6 +134,7 @@ func (b *Branch) End(outcome Outcome) {
 	} else if e.image.seq != lost[0].before.seq {
 		e.undo(&lost[0].change, nil, true)
 	}
+	g.abort(unerased)
 	for _, p := range lost {
 		p.report(err)
 	}

@@ -35,6 +35,8 @@ type chain struct {
 // A HandOver completes a sealed execution. The zero value aborts it, and all that follow it.
 type HandOver struct {
 	Others []store.Write // of its other entities
+	// HasMessages means that Others include the messages of this entity. Release 0.6.0 leaves them out.
+	HasMessages bool
 	// Done gets the outcome, and the writes whose entities may have a wrong state in memory.
 	Done func(_ Outcome, refused []int)
 }
@@ -112,8 +114,14 @@ func (c *chain) commit(parts []*part, all []HandOver) link {
 	for i, p := range parts {
 		MergeWrite(&l.write, p.write)
 		writes = append(writes, all[i].Others...)
+		if !all[i].HasMessages {
+			mail := &writes[len(writes)-len(all[i].Others)].Mail
+			own, _ := SplitOutbox(p.write.Mail.Outbox)
+			mail.Outbox = append(own, mail.Outbox...)
+		}
 	}
 	writes[0] = Marked(c.stream.forTransaction(l.write), writes[1].Transaction, true)
+	_, writes[0].Mail.Outbox = SplitOutbox(l.write.Mail.Outbox) // each execution's messages stay together, in the chain's order
 	var err error
 	l.outcome, err = c.stream.sendAll(writes, nil)
 	refusals, _ := errors.AsType[store.Refusals](err)

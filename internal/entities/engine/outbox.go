@@ -18,6 +18,7 @@ type outbox struct {
 	typ, id   string                  // of the entity; id is empty if it cannot receive messages
 	mail      store.Mail              // a cancelled reminder leaves a zero Message in its Outbox
 	reminders map[string]int          // each name in mail.Cancels, with its index in mail.Outbox or -1
+	sent      int                     // messages, without reminders
 	bytes     int
 	large     bool  // see Tx.AllowLarge
 	err       error // fails the command
@@ -47,6 +48,8 @@ func (o *outbox) post(name string, m store.Message) error {
 func (o *outbox) add(m store.Message) error {
 	if m.Reminder != "" {
 		o.reminders[m.Reminder] = len(o.mail.Outbox)
+	} else {
+		o.sent++
 	}
 	o.bytes += inbox.Size(&m)
 	o.mail.Outbox = append(o.mail.Outbox, m)

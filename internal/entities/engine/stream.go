@@ -3,7 +3,9 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -17,6 +19,7 @@ type stream struct {
 	pruned     int64  // events up to here are known to be deleted
 	generation uint32 // in which the entity was loaded; see rewinds
 	purgeable  bool   // the last stored change is a deletion, and the store can purge
+	hasOrphan  bool   // a cleanup is still in flight, so this incarnation must send no other write
 
 	// These belong to the Entity, which would be larger with them.
 	phase  phase
@@ -44,6 +47,10 @@ func (s *stream) outdated() error {
 
 // send starts a commit. Its waiter must pass the outcome to conclude.
 func (s *stream) send(c *commit) {
+	if s.hasOrphan {
+		go c.waiter.ended(errWithdrawn)
+		return
+	}
 	c.write.Tenure, c.write.Entity, c.generation = s.owner.Owned(), s.entity, s.generation
 	c.followsDeletion = s.purgeable
 	c.bytes += rowCost * int(max(0, c.write.Prune-s.pruned))
@@ -68,10 +75,25 @@ func (s *stream) conclude(ctx context.Context, c *commit, err error) error {
 	if s.inbox != nil && !w.Mail.Empty() {
 		s.inbox.Committed(s.ring.Type, s.actor.Name(), w.Mail)
 	}
-	if err := s.prune(ctx, w.Head(), w.Snapshot, c.pruneTo); err != nil {
+	return s.cleanUp(ctx, w, c.pruneTo)
+}
+
+// cleanUp deletes the old events that a committed write has left. It fails only if the entity stops or has lost its
+// shard. The commit still succeeds then, because the next pruning includes these events.
+//
+// The events of a deleted entity are different: erasing them is the purpose of the command. Its caller must not hear
+// of success until the next incarnation has finished that.
+func (s *stream) cleanUp(ctx context.Context, w *store.Write, target int64) error {
+	err := s.prune(ctx, w.Head(), w.Snapshot, target)
+	if err == nil {
+		return nil
+	}
+	if erasing := s.pruned < w.Snapshot.Origin-1; erasing {
 		// Not wrapped: it must not pass for a refusal of the write, which was applied.
 		return fmt.Errorf("%w: delete old events: %s", store.ErrUnknown, err.Error())
 	}
+	s.hasOrphan = errors.Is(err, errOrphaned)
+	s.log.Warn("old events were not deleted; a later commit deletes them", slog.String("entity", s.entity), slog.Any("error", err))
 	return nil
 }
 
@@ -81,10 +103,7 @@ func (s *stream) needsSteps(w *store.Write) bool { return w.Prune > s.pruned+bli
 // commit sends a write and concludes it. It leaves the deletions that do not fit one commit for afterwards.
 func (s *stream) commit(ctx context.Context, c *commit) error {
 	if w := &c.write; s.needsSteps(w) {
-		piece, err := s.nextPiece(ctx, w.After, w.Prune)
-		if err != nil { // unlike the read, the write waits for the database
-			piece = prunePiece{end: s.pruned + blindPrune}
-		}
+		piece := s.nextPieceOrFew(ctx, w.After, w.Prune)
 		c.pruneTo, c.large, c.bytes = w.Prune, piece.end < w.Prune, c.bytes+piece.bytes
 		w.Prune = piece.end
 	}
@@ -102,8 +121,11 @@ func (s *stream) resumePrune(ctx context.Context, head int64, snapshot *store.Sn
 // prune deletes the events up to target in steps. snapshot is the stored one.
 func (s *stream) prune(ctx context.Context, head int64, snapshot *store.Snapshot, target int64) error {
 	for s.pruned < target {
-		piece, err := s.nextPiece(ctx, head, target)
-		if err != nil || s.pruned >= target {
+		piece := s.nextPieceOrFew(ctx, head, target)
+		if s.pruned >= target {
+			return nil
+		}
+		if err := ctx.Err(); err != nil {
 			return err
 		}
 		w := store.Write{After: head, Snapshot: snapshot, Prune: piece.end}
@@ -113,6 +135,15 @@ func (s *stream) prune(ctx context.Context, head int64, snapshot *store.Snapshot
 		}
 	}
 	return nil
+}
+
+// nextPieceOrFew falls back to a few events if the read fails. Unlike the read, a write waits for the database.
+func (s *stream) nextPieceOrFew(ctx context.Context, head, target int64) prunePiece {
+	piece, err := s.nextPiece(ctx, head, target)
+	if err != nil {
+		return prunePiece{end: min(s.pruned+blindPrune, target)}
+	}
+	return piece
 }
 
 // nextPiece reads the oldest events, because only the store knows their sizes. It advances s.pruned

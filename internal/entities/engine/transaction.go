@@ -71,7 +71,10 @@ func (s *stream) commitWithOthers(t Transaction, w store.Write, keep bool) (reje
 	if rejection != nil {
 		return rejection, nil
 	}
-	return nil, s.settle(w, outcome)
+	if err := s.settle(w.After, outcome); err != nil {
+		return nil, err
+	}
+	return nil, s.concludeTransactions(w)
 }
 
 // sendAll is a [Sender].
@@ -97,20 +100,24 @@ func (s *stream) forTransaction(w store.Write) store.Write {
 
 // settle takes the outcome of the entity's write in a transaction. It returns store.ErrAborted if that will never be
 // applied. After any other error the entity must restart.
-func (s *stream) settle(w store.Write, o Outcome) error {
+func (s *stream) settle(after int64, o Outcome) error {
 	switch o.Verdict {
 	case Aborted:
 		return store.ErrAborted
 	case Committed:
 		s.foreign.add(o.Writer, o.Batch, s.generation)
+		return nil
 	case Refused:
-		_ = resolve(s.actor, s, o.Execution, w.After) // the entity's own write shows a lost shard or a restored database
+		_ = resolve(s.actor, s, o.Execution, after) // the entity's own write shows a lost shard or a restored database
 		return errRefusedInTransaction
 	default:
-		if err := resolve(s.actor, s, o.Execution, w.After); err != nil {
-			return err
-		}
+		return resolve(s.actor, s, o.Execution, after)
 	}
+}
+
+// concludeTransactions takes the entity's committed writes as one. They must include its latest, because the store
+// accepts a cleanup only at the entity's current sequence number.
+func (s *stream) concludeTransactions(w store.Write) error {
 	return s.conclude(s.actor, &commit{write: s.forTransaction(w), pruneTo: w.Prune}, nil)
 }
 

@@ -161,6 +161,9 @@ func (tx *Tx) Post(name string, m store.Message, err error) error {
 	return err
 }
 
+// Sent returns the number of messages that the handler has posted, without reminders.
+func (tx *Tx) Sent() int { return tx.outbox.sent }
+
 // Reminder returns a reminder as it will be once the current message is acknowledged, or the zero Message.
 func (tx *Tx) Reminder(name string) (store.Message, error) {
 	g := &tx.entity.gate

@@ -18,6 +18,19 @@ func MergeWrite(earlier *store.Write, later store.Write) {
 	earlier.Snapshot = cmp.Or(later.Snapshot, earlier.Snapshot)
 }
 
+// SplitOutbox separates the messages of an outbox from its reminders. Any write of a commit can store a message,
+// but only an entity's own write can store its reminder.
+func SplitOutbox(outbox []store.Message) (messages, reminders []store.Message) {
+	for _, m := range outbox {
+		if m.Reminder == "" {
+			messages = append(messages, m)
+		} else {
+			reminders = append(reminders, m)
+		}
+	}
+	return messages, reminders
+}
+
 // WriteSize returns what a command's write counts for in a batch, without its reply.
 func WriteSize(w *store.Write) int {
 	bytes := rowCost

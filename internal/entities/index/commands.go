@@ -59,6 +59,18 @@ func (c *Commands) Changes(id string, before Baseline, state any, stores func() 
 	return changes, nil
 }
 
+// Current returns an entity's entries in one index, by the entity's key. The result is empty if this node does not
+// declare the index.
+func (c *Commands) Current(index, id string, state any) (map[string]store.IndexEntries, error) {
+	d := find(c.declared, index)
+	if d == nil {
+		return nil, nil
+	}
+	o := NewOverlay(d, nil)
+	err := o.SetState(id, state)
+	return o.changes, err
+}
+
 func find(declared []*Definition, name string) *Definition {
 	for _, d := range declared {
 		if d.storedName() == name {

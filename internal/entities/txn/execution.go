@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -34,7 +35,7 @@ type Execution struct {
 	repliedAt time.Time     // of the last call
 	changes   int           // calls that have had an effect
 	waited    time.Duration // for locks, since the clock has started
-	awaited   Key           // of the innermost call in progress, for reports
+	calls     callStack
 	failure   *setback
 	rejection error // fails the transaction even if its method handles it
 	closed    bool  // the method has returned, so only the initiator uses these fields
@@ -49,6 +50,8 @@ type member struct {
 	contenders int
 	sealed     bool
 	released   bool // by a hand-over
+
+	cedesMessages bool // see reply.CedesMessages
 }
 
 // startClock begins the execution's time, unless that has happened. Until then it keeps no other entity waiting.
@@ -109,7 +112,7 @@ func (x *Execution) misguessed() *setback {
 }
 
 // call makes a call of the initiator or of a participant.
-func (x *Execution) call(ctx context.Context, k Key, owner troupe.ID, c *Call) *reply {
+func (x *Execution) call(ctx context.Context, k Key, owner troupe.ID, c *Call, caller progress) *reply {
 	q, refused := x.prepare(k, owner, c)
 	if refused != nil {
 		return refused
@@ -118,13 +121,10 @@ func (x *Execution) call(ctx context.Context, k Key, owner troupe.ID, c *Call) *
 	defer cancel()
 	q.done = ctx.Done()
 	x.mu.Lock()
-	before, outer := x.changes, x.awaited
-	x.awaited = k
+	before := x.changes
+	x.calls.push(k, caller)
 	x.mu.Unlock()
 	r := x.of.service.link.ask(q)
-	x.mu.Lock()
-	x.awaited = outer
-	x.mu.Unlock()
 	if r == nil || r.Setback == nil && r.Write == nil {
 		r = refusal(failTemporarily, k, "its call has not returned in time")
 	}
@@ -139,6 +139,7 @@ func (x *Execution) record(k Key, r *reply, changes int) {
 	if x.closed {
 		return
 	}
+	x.calls.pop(r.messages())
 	x.waited += r.Waited
 	x.failure = cmp.Or(x.failure, r.Setback)
 	if !r.View {
@@ -149,6 +150,7 @@ func (x *Execution) record(k Key, r *reply, changes int) {
 	}
 	m := x.members[k]
 	m.changed, m.chained, m.contenders = m.changed || !r.View, r.Chained, r.Contenders
+	m.cedesMessages = r.CedesMessages
 	if x.course.sealed && r.Sealed { // a nested call was sealed too
 		x.failure = cmp.Or(x.failure, x.misguessed())
 	}
@@ -173,11 +175,39 @@ func (x *Execution) record(k Key, r *reply, changes int) {
 	}
 }
 
-// entries returns what the participants have changed in an index.
+// entries returns what the execution has changed in an index, apart from the changes of the method that asks.
 func (x *Execution) entries(_ context.Context, typ, index string) *reply {
+	all, callers := x.returnedEntries(typ, index)
+	for _, q := range callers {
+		var r *reply
+		if q.about == x.of.own {
+			r = x.Scope.ownEntries(index)
+		} else {
+			r = x.of.service.link.ask(q)
+		}
+		if r == nil {
+			return refusal(failTemporarily, q.about, "it has not reported its index entries in time")
+		}
+		if r.Setback != nil {
+			return r
+		}
+		maps.Copy(all.Entries, r.Entries)
+	}
+	return all
+}
+
+// returnedEntries returns the entries of the calls that have returned, and a question for each method that is still running.
+func (x *Execution) returnedEntries(typ, index string) (r *reply, callers []question) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r := &reply{Entries: map[string]store.IndexEntries{}}
+	if x.closed {
+		return refusal(failTemporarily, x.of.own, "the execution has ended"), nil
+	}
+	for _, k := range x.calls.indexedCallers(typ) {
+		f := frame{Request: &request{Execution: x.id, Key: k, Index: index}}
+		callers = append(callers, question{to: x.of.owners[k], execution: x.id, about: k, frame: f, done: x.ctx.Done()})
+	}
+	r = &reply{Entries: map[string]store.IndexEntries{}}
 	for k, m := range x.members {
 		for _, e := range m.write.Entries {
 			if k.Type == typ && e.Index == index {
@@ -185,7 +215,7 @@ func (x *Execution) entries(_ context.Context, typ, index string) *reply {
 			}
 		}
 	}
-	return r
+	return r, callers
 }
 
 // Conclude follows the method, and tells its command how to go on. It returns the command's error.

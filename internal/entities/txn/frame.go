@@ -57,6 +57,11 @@ type request struct {
 	// These replace Call, and are sent only after a reply with Contenders.
 	Flush    bool          `cbor:"5,keyasint,omitempty"` // wait until the entity's chain is durable
 	HandOver []store.Write `cbor:"6,keyasint,omitempty"` // commit with these writes of the other entities, and end the lock
+
+	// HasMessages means that HandOver includes the entity's messages. It is set only after a reply with CedesMessages.
+	HasMessages bool `cbor:"8,keyasint,omitempty"`
+	// Index replaces Call. It asks a method that waits for its own call for its entity's entries in this index.
+	Index string `cbor:"9,keyasint,omitempty"`
 }
 
 type lockRequest struct {
@@ -80,6 +85,8 @@ type nested struct {
 	Owner     int64  `cbor:"3,keyasint"` // the UID of the entity's node
 	Call      Call   `cbor:"4,keyasint"`
 	Index     string `cbor:"5,keyasint,omitempty"` // replaces Call, and asks for the execution's entries in this index of Key.Type
+
+	Caller progress `cbor:"6,keyasint,omitempty"`
 }
 
 type reply struct {
@@ -98,6 +105,17 @@ type reply struct {
 	Outcome    *engine.Outcome               `cbor:"12,keyasint,omitempty"` // of a hand-over
 	Refused    []int                         `cbor:"13,keyasint,omitempty"` // its writes that are to blame
 	Sealed     bool                          `cbor:"14,keyasint,omitempty"` // the lock has ended, and only a hand-over can commit the execution
+
+	// CedesMessages means that the entity's node understands request.HasMessages, which release 0.6.0 does not.
+	CedesMessages bool `cbor:"15,keyasint,omitempty"`
+}
+
+// messages returns the durable messages that the called method has sent.
+func (r *reply) messages() (sent []store.Message) {
+	if r.Write != nil {
+		sent, _ = engine.SplitOutbox(r.Write.Mail.Outbox)
+	}
+	return sent
 }
 
 type end struct {

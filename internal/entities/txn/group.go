@@ -60,10 +60,44 @@ func (g *group) commit(keep bool, send engine.Sender) (engine.Outcome, error) {
 			return engine.Outcome{Verdict: engine.Aborted}, nil
 		}
 	}
+	if keep {
+		g.orderMessages(committer)
+	}
 	if committer == 0 {
 		return send(g.writes, g.of.reads)
 	}
 	return g.handOver(committer)
+}
+
+// orderMessages moves all messages of the execution into one write, in the order in which they were sent.
+//
+// In a hand-over that is the initiator's write. Otherwise it is the second write: a store that applies the writes one
+// by one begins there, and keeps each entity's later messages behind those of that write.
+func (g *group) orderMessages(committer int) {
+	initiator := &g.of.calls[0]
+	if len(initiator.nested) == 0 {
+		return
+	}
+	own, _ := engine.SplitOutbox(g.writes[0].Mail.Outbox)
+	ordered, carrier := initiator.messages(own), 0
+	switch k := g.keys[committer]; {
+	case committer == 0:
+		carrier = 1
+		g.swap(carrier, slices.Index(g.keys, initiator.nested[0].messages[0].sender))
+	case !g.of.members[k].cedesMessages:
+		ordered = slices.DeleteFunc(ordered, func(m sentMessage) bool { return m.sender == k })
+	}
+	for i := range g.writes {
+		_, g.writes[i].Mail.Outbox = engine.SplitOutbox(g.writes[i].Mail.Outbox)
+	}
+	for _, m := range ordered {
+		g.writes[carrier].Mail.Outbox = append(g.writes[carrier].Mail.Outbox, m.Message)
+	}
+}
+
+func (g *group) swap(i, j int) {
+	g.keys[i], g.keys[j] = g.keys[j], g.keys[i]
+	g.writes[i], g.writes[j] = g.writes[j], g.writes[i]
 }
 
 // fitsChain is false for a large commit, and for one that the store may well refuse, which would undo its successors.
@@ -93,9 +127,8 @@ func (g *group) committer() (place int) {
 // handOver has a participant commit the group. That entity has its own write already.
 func (g *group) handOver(to int) (engine.Outcome, error) {
 	last := len(g.keys) - 1
-	g.keys[to], g.keys[last] = g.keys[last], g.keys[to]
-	g.writes[to], g.writes[last] = g.writes[last], g.writes[to]
-	r := g.ask(&request{Key: g.keys[last], HandOver: g.writes[:last]})
+	g.swap(to, last)
+	r := g.ask(&request{Key: g.keys[last], HandOver: g.writes[:last], HasMessages: g.of.members[g.keys[last]].cedesMessages})
 	if r.Outcome == nil {
 		g.of.course.fit = false
 		return engine.Outcome{Execution: g.of.id, Verdict: engine.InDoubt}, fmt.Errorf("%w: %v", store.ErrUnknown, r.Setback)

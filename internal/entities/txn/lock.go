@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -25,7 +26,8 @@ type Lock struct {
 	asker               address // zero for the initiator's own lock
 	bytes               int
 	requested, deadline time.Time
-	called              bool // its session has run a call
+	called              bool                  // its session has run a call
+	scope               atomic.Pointer[Scope] // of its latest call
 
 	// The manager's mutex guards these.
 	granted time.Time
@@ -84,6 +86,7 @@ func (l *Lock) check(stopping bool) {
 
 func (l *Lock) perform(c *Call, run Runner) *reply {
 	scope := newScope(l.id.key, l.deadline, l.Isolated, l)
+	l.scope.Store(scope)
 	done, err := run(*c, scope)
 	if failed := scope.close(); failed != nil {
 		return &reply{Setback: failed}
@@ -94,15 +97,15 @@ func (l *Lock) perform(c *Call, run Runner) *reply {
 	if err != nil {
 		return refusal(giveWay, l.id.key, err.Error())
 	}
-	r := &reply{Data: done.Data, Write: &done.Write, Changed: done.Changed, Reads: scope.reads()}
+	r := &reply{Data: done.Data, Write: &done.Write, Changed: done.Changed, Reads: scope.reads(), CedesMessages: true}
 	if done.Err != nil {
 		r.Error = wire.AppendError(nil, done.Err)
 	}
 	return r
 }
 
-func (l *Lock) call(ctx context.Context, k Key, owner troupe.ID, c *Call) *reply {
-	return l.askInitiator(ctx, &nested{Key: k, Owner: owner.UID, Call: *c})
+func (l *Lock) call(ctx context.Context, k Key, owner troupe.ID, c *Call, caller progress) *reply {
+	return l.askInitiator(ctx, &nested{Key: k, Owner: owner.UID, Call: *c, Caller: caller})
 }
 
 func (l *Lock) entries(ctx context.Context, typ, index string) *reply {

@@ -96,6 +96,18 @@ func (m *Manager) receive(asker address, r *request) {
 	}
 }
 
+// reportEntries answers a request with an Index. The entity's own goroutine cannot, because its method is waiting.
+func (m *Manager) reportEntries(asker address, r *request) {
+	m.mu.Lock()
+	l := m.locks[lockID{r.Key, r.Execution}]
+	m.mu.Unlock()
+	answer := refusal(giveWay, r.Key, "its lock was lost")
+	if l != nil && l.scope.Load() != nil {
+		answer = l.scope.Load().ownEntries(r.Index)
+	}
+	m.link.answer(asker, r.Execution, r.Key, answer)
+}
+
 // admit gives a request to its lock, which it queues if it is new.
 func (m *Manager) admit(asker address, r *request) (l *Lock, refused *reply) {
 	m.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -21,6 +22,9 @@ type Scope struct {
 	execution coordinator
 	turn      chan struct{} // a semaphore
 	closed    chan struct{}
+	// waiting holds the method's Caller.Entries while it waits for a call. The call does not return until it has taken
+	// the function back, so the method cannot change its state while the function reads it.
+	waiting chan EntriesFunc
 
 	// The turn guards these.
 	failed   *setback
@@ -29,12 +33,15 @@ type Scope struct {
 
 // A coordinator is an execution, or a participant's way to it.
 type coordinator interface {
-	call(ctx context.Context, k Key, owner troupe.ID, c *Call) *reply
+	call(ctx context.Context, k Key, owner troupe.ID, c *Call, caller progress) *reply
 	entries(ctx context.Context, typ, index string) *reply
 }
 
 func newScope(own Key, deadline time.Time, isolated bool, execution coordinator) *Scope {
-	return &Scope{Deadline: deadline, own: own, isolated: isolated, execution: execution, turn: make(chan struct{}, 1), closed: make(chan struct{})}
+	return &Scope{
+		Deadline: deadline, own: own, isolated: isolated, execution: execution,
+		turn: make(chan struct{}, 1), closed: make(chan struct{}), waiting: make(chan EntriesFunc, 1),
+	}
 }
 
 // inTurn runs f, unless the method has returned or the execution has failed. f may set s.failed.
@@ -54,14 +61,25 @@ func (s *Scope) inTurn(f func() error) (err error) {
 	return err
 }
 
+// A Caller is a method at the moment at which it calls a participant.
+type Caller struct {
+	Sent    int         // see engine.Tx.Sent
+	Entries EntriesFunc // nil if its type has no index
+}
+
+// An EntriesFunc returns the entries that an entity's current state has in an index, by the entity's key.
+type EntriesFunc func(index string) (map[string]store.IndexEntries, error)
+
 // Call runs a method or a view of a participant.
-func (s *Scope) Call(ctx context.Context, k Key, find Locator, c Call) (data []byte, err error) {
+func (s *Scope) Call(ctx context.Context, k Key, find Locator, c Call, from Caller) (data []byte, err error) {
 	err = s.inTurn(func() error {
 		owner, err := locate(ctx, find, k.ID)
 		if err != nil {
 			return err
 		}
-		r := s.execution.call(ctx, k, owner, &c)
+		s.waiting <- from.Entries
+		r := s.execution.call(ctx, k, owner, &c, progress{from.Sent, from.Entries != nil})
+		<-s.waiting
 		s.failed = r.Setback
 		if r.Error != nil {
 			return wire.DecodeError(r.Error)
@@ -72,15 +90,36 @@ func (s *Scope) Call(ctx context.Context, k Key, find Locator, c Call) (data []b
 	return data, err
 }
 
-// Overlay returns what one Find must read through, or nil if the commit cannot check that.
-func (s *Scope) Overlay(ctx context.Context, d *index.Definition) (o *index.Overlay, err error) {
-	if !s.isolated {
-		return nil, nil
+// ownEntries reports the uncommitted entries of the method's entity to one of its callees. Any goroutine may call it.
+func (s *Scope) ownEntries(index string) *reply {
+	select {
+	case read := <-s.waiting:
+		defer func() { s.waiting <- read }()
+		if read == nil {
+			return new(reply)
+		}
+		entries, err := read(index)
+		if err != nil {
+			return refusal(remedyFor(err), s.own, err.Error())
+		}
+		return &reply{Entries: entries}
+	default:
+		return refusal(failTemporarily, s.own, "its method no longer waits for its call")
 	}
+}
+
+// ChecksReads reports whether the commit checks what Find has read.
+func (s *Scope) ChecksReads() bool { return s.isolated }
+
+// Overlay returns what one Find must read through.
+func (s *Scope) Overlay(ctx context.Context, d *index.Definition) (o *index.Overlay, err error) {
 	err = s.inTurn(func() error {
 		r := s.execution.entries(ctx, d.Type, index.StoredName(d))
 		o = index.NewOverlay(d, r.Entries)
-		s.failed, s.overlays = r.Setback, append(s.overlays, o)
+		s.failed = r.Setback
+		if s.isolated {
+			s.overlays = append(s.overlays, o)
+		}
 		return nil
 	})
 	return o, err

@@ -76,6 +76,8 @@ func newService(n Node, observed *observe.Node) *Service {
 func (s *Service) handle(from troupe.ID, f frame) {
 	asker := address{from, f.Number}
 	switch {
+	case f.Request != nil && f.Request.Index != "": // an execution asks one such question at a time
+		go s.Locks.reportEntries(asker, f.Request)
 	case f.Request != nil:
 		s.Locks.receive(asker, f.Request)
 	case f.Probe != nil:
@@ -104,7 +106,7 @@ func (s *Service) callFor(asker address, n *nested) {
 	if x, running := found.(*Execution); running && n.Index != "" {
 		r = x.entries(x.ctx, n.Key.Type, n.Index)
 	} else if running {
-		r = x.call(x.ctx, n.Key, s.link.member(n.Owner), &n.Call)
+		r = x.call(x.ctx, n.Key, s.link.member(n.Owner), &n.Call, n.Caller)
 	}
 	s.link.answer(asker, n.Execution, n.Key, r)
 }

@@ -58,6 +58,7 @@ func (t *Transaction) requestFor(k Key, limit time.Time) *lockRequest {
 
 func (t *Transaction) newExecution(deadline time.Time) *Execution {
 	x := &Execution{of: t, id: rand.Text(), members: map[Key]*member{}, limit: deadline, lastCall: t.forecast.lastCall()}
+	x.calls = append(make(callStack, 0, 2), runningMethod{entity: t.own})
 	t.service.executions.Store(x.id, x)
 	return x
 }

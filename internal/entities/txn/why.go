@@ -42,8 +42,8 @@ func (x *Execution) describeWait() string {
 	switch {
 	case x.closed:
 		return ", which waits for its commit"
-	case x.awaited != Key{}:
-		return ", which waits for " + describe(x.awaited)
+	case len(x.calls) > 1:
+		return ", which waits for " + describe(x.calls[len(x.calls)-1].entity)
 	case len(x.members) > 0:
 		return ", whose method is slow, or has called one of its locked entities without its Ctx"
 	}

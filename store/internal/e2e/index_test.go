@@ -32,3 +32,12 @@ func TestIndexBesideBadRecords(t *testing.T) {
 		}
 	})
 }
+
+func TestTransactionActsAsOneSequenceOnEveryStore(t *testing.T) {
+	onEveryStore(t, func(t *testing.T, db store.Store) {
+		_, inMemory := db.(*store.Memory) // package entity has that case, in virtual time
+		if _, ok := db.(store.Indexer); ok && !inMemory {
+			indextest.RunNestedCalls(t, db)
+		}
+	})
+}
