@@ -21,13 +21,14 @@ import (
 
 func (k keyspace) transactions(t *testing.T) {
 	tests := map[string]func(*testing.T){
-		"Readers":        k.readersResolve,
-		"Largest":        k.largestTransaction,
-		"RepeatedCancel": k.cancelAfterTransaction,
-		"Refused":        k.refusedTransaction,
-		"ManyKeys":       k.manyKeys,
-		"RivalKeys":      k.rivalKeys,
-		"Transfers":      k.transfers,
+		"Readers":           k.readersResolve,
+		"LaterMessagesWait": k.laterMessagesWait,
+		"Largest":           k.largestTransaction,
+		"RepeatedCancel":    k.cancelAfterTransaction,
+		"Refused":           k.refusedTransaction,
+		"ManyKeys":          k.manyKeys,
+		"RivalKeys":         k.rivalKeys,
+		"Transfers":         k.transfers,
 	}
 	for _, m := range []mishap{lostRequest, lostAnswer, lateRequest, pausedWriter, crashedWriter} {
 		tests[string(m)] = func(t *testing.T) { k.interruptEachStep(t, m) }
@@ -184,6 +185,26 @@ func (k keyspace) interruptEachStep(t *testing.T, m mishap) {
 		more = in.steps.Load() >= step
 	}
 	t.Log("committed:", outcomes)
+}
+
+// laterMessagesWait crashes a transaction's writer at each step. The second write carries the messages of all three
+// entities, so what the third sends afterwards must not arrive first.
+func (k keyspace) laterMessagesWait(t *testing.T) {
+	db, x := k.openFull(t), k.newInterrupter(t)
+	const firstApply = 5 // after three prepared writes and the decision
+	for step := int32(firstApply); step < firstApply+4; step++ {
+		t.Run(fmt.Sprint(step), func(t *testing.T) {
+			f := newFixture(t, db)
+			f.activate("ann", "bob", "cy")
+			bob, later := write(f.owner, "bob", 0, 1), write(f.owner, "cy", 1, 1)
+			bob.Mail, later.Mail = outbox(text("reader", "reserved")), outbox(text("reader", "shipped"))
+			batch := together("x", write(f.owner, "ann", 0, 1), bob, write(f.owner, "cy", 0, 1))
+			finish := x.start(t.Context(), &interruption{mishap: crashedWriter, step: step}, batch)
+			f.equal("crashed", errors.Is(finish(), store.ErrUnknown), true)
+			f.commit(later)
+			f.equal("inbox", f.inbox("reader"), "reserved shipped")
+		})
+	}
 }
 
 // readersResolve crashes a writer after its decision. Each kind of request must then complete the transaction alone.

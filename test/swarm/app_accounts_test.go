@@ -92,10 +92,13 @@ func (a *app) declareAccounts(i int) {
 	}
 	switch {
 	case i == 1:
-		options = append(options, entity.Event[Change]("change"), entity.SnapshotEvery(7))
+		options = append(options, entity.Event[Change]("change"), entity.SnapshotEvery(a.options.snapshotEvery))
+		if !a.on["watch"] { // a watch of events needs all of them
+			options = append(options, entity.KeepEvents(a.options.keepEvents))
+		}
 		k.typ = entity.EventSourced("sourced", func(s *Account, e any) { s.apply(e.(Change)) }, options...)
-	case a.on["projection"]:
-		k.typ = entity.Stored[Account]("stored", append(options, entity.Changes())...)
+	case a.on["projection"] || a.options.changes:
+		k.typ = entity.Stored[Account]("stored", append(options, entity.Changes(), entity.KeepEvents(a.options.keepEvents))...)
 	default:
 		k.typ = entity.Stored[Account]("stored", options...)
 	}

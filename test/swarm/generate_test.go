@@ -29,6 +29,7 @@ func newPlan(seed uint64, force map[string]bool) *plan {
 	p.addFaults()
 	p.addOps()
 	p.addFinalChecks()
+	p.options = typeOptions{changes: p.oneIn(2), snapshotEvery: pick(p.random, 1, 7, 20), keepEvents: pick(p.random, 0, 1, 3, 17)}
 	return p
 }
 

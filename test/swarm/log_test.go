@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/entities/index"
 )
 
 func (sim *simulation) logf(format string, args ...any) {
@@ -32,12 +34,17 @@ func (j nodeLog) WithAttrs(more []slog.Attr) slog.Handler {
 func (j nodeLog) WithGroup(string) slog.Handler { return j }
 
 func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
-	if !*verbose {
+	restarts := r.Message == "actor failed"
+	if !*verbose && !restarts {
 		return nil
 	}
 	text := r.Message
 	for _, a := range slices.AppendSeq(slices.Clone(j.attrs), r.Attrs) {
 		text += fmt.Sprintf(" %.300v", a)
+	}
+	// An entity ends itself on purpose if its shard moves while it waits for the build of an index.
+	if restarts && j.faultless() && j.ctx.Err() == nil && !strings.Contains(text, index.ErrDraining.Error()) {
+		j.failf("restart: without a failure: %s", text)
 	}
 	j.logf("n%d %v %s", j.node, r.Level, strings.ReplaceAll(text, "\n", " "))
 	return nil

@@ -37,12 +37,19 @@ type plan struct {
 	seed          uint64
 	on            map[string]bool // features and faults
 	nodes, shards int
+	options       typeOptions
 	ops           []*op
 	faults        []fault
 	effects       map[string]*effect
 	jobs          map[string]*job
 	flows         map[string]*flow
 	random        *rand.Rand
+}
+
+// typeOptions are the options of the accounts' types that vary with the seed.
+type typeOptions struct {
+	changes                   bool
+	snapshotEvery, keepEvents int
 }
 
 // An op is a client's request.
