@@ -61,8 +61,8 @@ func stepKey(cluster, typ, id string, h *history, name string) string {
 }
 
 // start begins an attempt of a branch's step, unless that has just lost its permit.
-func (a *attempts) start(h *history, b *branch) {
-	o, m := b.waiting, a.m
+func (a *attempts) start(f *function, b *branch) {
+	h, o, m := f.h, b.waiting, a.m
 	var release func()
 	if o.policy.Need.Limit != "" && !o.settling.requested() {
 		release = a.admission.take(o)
@@ -99,6 +99,9 @@ func (a *attempts) start(h *history, b *branch) {
 		subject := work.Subject{Name: o.name, Caller: m.caller(a.run.ID)}
 		defer m.monitor.Begin(subject, attempt.Number, attempt.Timeout)()
 		attempt.Run(ctx, do, func(value []byte, err error) {
+			if misuse := f.misuse.Load(); misuse != nil { // the step may have lost one of its goroutines
+				value, err = nil, misuse
+			}
 			e.Result = value
 			result := a.judge(o, subject, e, err, context.Cause(ctx))
 			select {

@@ -20,6 +20,7 @@ import (
 )
 
 // Ctx is one branch of a run's function. Only that branch may use it, and not inside a [Step].
+// A use on any other goroutine ends that goroutine and stalls the run, so start branches with [Go].
 type Ctx struct {
 	f      *function
 	b      *branch
@@ -48,7 +49,7 @@ func childID(workflow, id string, h *history, step string) string {
 
 // Version returns the workflow's [Version] at the time that the run was started, or last continued.
 func (w Ctx) Version() int {
-	w.f.enter(w.b)
+	w.f.checkRunning(w.b)
 	return w.f.h.start.Version
 }
 
@@ -60,7 +61,7 @@ func (w Ctx) Value(key any) any {
 	if key != (extension.CallerKey{}) {
 		return nil
 	}
-	w.f.enter(w.b)
+	w.f.checkRunning(w.b)
 	return new(w.f.h.start.Caller)
 }
 
@@ -128,11 +129,11 @@ func (w Ctx) next(input any) error {
 
 // awaitCodec repeats a call while a codec is unavailable. The other branches wait too, so nothing changes its order.
 func (w Ctx) awaitCodec(call func() error) error {
-	w.f.enter(w.b)
+	w.f.checkRunning(w.b)
 	w.f.outage.Store("its call has not returned")
 	err := codecwait.Retry(w.f.alive, w.f.noteOutage, call)
 	w.f.outage.Store("")
-	w.f.enter(w.b)
+	w.f.checkRunning(w.b)
 	return err
 }
 

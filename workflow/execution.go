@@ -314,7 +314,7 @@ func (x *execution) forgetFailures(events []event) {
 func (x *execution) start(branches []*branch) {
 	for _, b := range branches {
 		if !x.f.h.mustAnnounce(b) {
-			x.attempts.start(x.f.h, b)
+			x.attempts.start(x.f, b)
 		}
 	}
 }

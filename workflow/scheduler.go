@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -28,8 +29,9 @@ type scheduler struct {
 	ending   atomic.Pointer[branch] // whose deferred functions run
 	alive    context.Context        // until it is ended
 	kill     context.CancelFunc
-	outage   atomic.Value // a string; see codecError
-	problem  error        // stalls the run
+	outage   atomic.Value               // a string; see codecError
+	misuse   atomic.Pointer[work.Panic] // the first use of a Ctx on a wrong goroutine
+	problem  error                      // stalls the run
 }
 
 // A branch is a goroutine of the workflow's function.
@@ -73,7 +75,7 @@ type branch struct {
 // storedRefusals is how many cancelled steps in a row a branch stores. More mean that it ignores their errors.
 const storedRefusals = 100
 
-var errWrongGoroutine = errors.New("a workflow.Ctx was used inside a step, or on a goroutine other than its branch's")
+var errWrongGoroutine = errors.New("a workflow.Ctx was used inside a step, or on a goroutine other than its branch's; start branches with workflow.Go")
 
 // spawn makes f runnable. A panic stalls the run.
 func (s *scheduler) spawn(parent *branch, f func(*branch)) *branch {
@@ -131,7 +133,11 @@ func (s *scheduler) wake(b *branch) {
 	s.runnable = append(s.runnable, b)
 }
 
+// fail stalls the run, unless err is nil. A misuse takes precedence, because it may have caused the error.
 func (s *scheduler) fail(err error) {
+	if misuse := s.misuse.Load(); misuse != nil {
+		err = misuse
+	}
 	if s.problem == nil {
 		s.problem = err
 	}
@@ -149,14 +155,29 @@ func (s *scheduler) codecError() string {
 	return text
 }
 
-// enter checks that b may use the function. After the end it does not return.
+// enter returns only if the caller is the goroutine of b, and b is running. It may then use the function's data.
 func (s *scheduler) enter(b *branch) {
+	s.checkRunning(b)
+	if !hasStackMark() {
+		s.refuse()
+	}
+}
+
+// checkRunning is enter for a caller that changes nothing, and so may be on any goroutine.
+func (s *scheduler) checkRunning(b *branch) {
 	if s.ended.Load() {
 		runtime.Goexit()
 	}
-	if s.current.Load() != b {
-		panic(errWrongGoroutine)
+	if s.current.Load() != b || s.misuse.Load() != nil {
+		s.refuse()
 	}
+}
+
+// refuse stalls the run, and ends the calling goroutine. A panic would end the process if the application has
+// started that goroutine. Whatever waits for it goes on without its result, so nothing is stored from now on.
+func (s *scheduler) refuse() {
+	s.misuse.CompareAndSwap(nil, &work.Panic{Value: errWrongGoroutine, Stack: debug.Stack()})
+	runtime.Goexit()
 }
 
 // block hands control back until o is complete. If the function is ended first, so is the goroutine:
@@ -193,10 +214,14 @@ func (s *scheduler) run(ctx context.Context, slow watchdog) error {
 		select {
 		case <-s.yielded:
 			s.current.Store(nil)
+			s.fail(nil)
 			running = s.resumeNext()
 		case <-ctx.Done():
 			return work.ErrStopping
 		case <-tick:
+			if misuse := s.misuse.Load(); misuse != nil { // the branch may wait for the goroutine that was ended
+				return blockedError(misuse.Error())
+			}
 			tick = s.tick.after(time.Second)
 			blamed := 0
 			if s.codecError() == "" {

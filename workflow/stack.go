@@ -6,6 +6,7 @@ import (
 	"path"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -28,6 +29,25 @@ func (m stackMark) frame() string { return fmt.Sprintf(".withStackMark({%#x, %#x
 
 // onStack reports whether the calling goroutine has the mark.
 func (m stackMark) onStack() bool { return strings.Contains(string(debug.Stack()), m.frame()) }
+
+// markedCall is the return address that every stack with a mark has.
+var markedCall = func() uintptr {
+	var pc [1]uintptr
+	withStackMark(stackMark{}, func() { runtime.Callers(2, pc[:]) })
+	return pc[0]
+}()
+
+// hasStackMark reports whether the calling goroutine has any mark. It is much cheaper than onStack.
+func hasStackMark() bool {
+	var calls [32]uintptr
+	for skip := 0; ; skip += len(calls) {
+		n := runtime.Callers(skip, calls[:])
+		found := slices.Contains(calls[:n], markedCall)
+		if found || n < len(calls) {
+			return found
+		}
+	}
+}
 
 // stacks finds the stacks of branches that do not hand control back. A dump stops the process, so those
 // that ask at about the same time share one.
