@@ -103,7 +103,7 @@ func (c command) markFailing(was bool) {
 	}
 }
 
-// A startResult is empty, as that of release 0.5.0, unless a Detach has found its run.
+// A startResult is empty, unless a Detach has found its run.
 type startResult struct {
 	Existed bool `cbor:"existed,omitempty"`
 }

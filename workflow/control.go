@@ -223,9 +223,7 @@ func (c control) restart(ctx context.Context, id string, o restartOptions) (repe
 	} else {
 		err = order(ctx, c.manager, c.kind.restartWithKeys, id, keyedRestart{o.restartRequest, o.keys})
 	}
-	if o.keys != nil && errors.Is(err, entity.ErrUnknownMethod) {
-		return nil, fmt.Errorf("%w: keys cannot be chosen until its node is upgraded", ErrCannotRestart)
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	return repeated, nil

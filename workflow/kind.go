@@ -89,7 +89,7 @@ func newKind(d *definition) *kind {
 	}
 	k.resume = method(k, "resume", recorder.resume)
 	k.record = method(k, "record", recorder.record)
-	method(k, "record-extended", recorder.record) // release 0.5.0 calls it
+	method(k, "record-extended", recorder.record) // older releases have stored messages for it
 	k.answered = method(k, "answered", relatives.answered)
 	k.childEnded = method(k, "child-ended", relatives.childEnded)
 	k.stop = method(k, "cancel-child", relatives.stop)

@@ -18,7 +18,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
@@ -33,7 +32,6 @@ type manager struct {
 	declared atomic.Pointer[definition] // its function and settings; a Sandbox can replace them
 	node     work.Node
 	chain    observe.Chain
-	gate     *release.Gate
 	warnings *drops.Log
 	runner   *work.Runner
 	monitor  *work.Monitor
@@ -83,7 +81,6 @@ func newManager(k *kind, n work.Node) *manager {
 	m.overlapping.lasting, m.overlapping.valid = checkScheduleEvery, 3*checkScheduleEvery
 	m.crowded.problem, m.crowded.valid = "whose sweep takes no new items", 2*checkpointEvery
 	m.crowded.act = "remove the cause of the failures, or skip them; see: troupe workflows items " + k.name + " ID"
-	m.gate = release.GateOf(n)
 	m.declared.Store(k.definition)
 	m.runner = work.New(work.Config{
 		Node: n, Type: TypePrefix + k.name, Parallel: k.parallel, Do: m.execute,

@@ -13,7 +13,7 @@ type keyChoice struct {
 	New []string `cbor:"1,keyasint,omitempty"`
 }
 
-// A keyedRestart has a method of its own, because release 0.5.0 would ignore the choice.
+// A keyedRestart is a restartRequest with a choice of keys.
 type keyedRestart struct {
 	Restart restartRequest `cbor:"1,keyasint"`
 	Keys    *keyChoice     `cbor:"2,keyasint"`

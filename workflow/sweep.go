@@ -84,6 +84,9 @@ type sweep struct {
 	codec     *erased.Codec
 	policy    work.Policy // of an item
 	keyRead   func()      // nil outside a Sandbox
+	// silence is the error of a source that hung after its page had made progress. That page succeeds, so the next
+	// one fails with this error at once, instead of waiting as long again.
+	silence error
 }
 
 // call calls the function for an encoded item.

@@ -3,13 +3,11 @@ package workflow
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -73,11 +71,7 @@ func changeItems(ctx context.Context, m *Manager, id string, r itemRequest) (int
 }
 
 func (c control) changeItems(ctx context.Context, id string, r itemRequest) (int, error) {
-	count, err := send(ctx, c.manager, c.kind.changeItems, id, r)
-	if errors.Is(err, entity.ErrUnknownMethod) {
-		err = fmt.Errorf("items cannot be retried or skipped until all nodes are upgraded: %w", err)
-	}
-	return count, err
+	return send(ctx, c.manager, c.kind.changeItems, id, r)
 }
 
 func (m *manager) sweeps(ctx context.Context, id string) (all []SweepInfo, _ error) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"iter"
 	"log" //nolint:depguard // a Sandbox uses slog's default logger, whose output only this package can set and restore
-	"log/slog"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,10 +17,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
-	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -406,39 +404,41 @@ func TestTerminatedSweepGoesOnAfterARestart(t *testing.T) {
 	})
 }
 
-func TestSweepKeepsTheOldFormBesideThePreviousRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+// The exported run has three pages in the form of release 0.5.0. Item 3 is being retried, and item 4 has failed.
+func TestSweepGoesOnFromPagesWithoutCheckpoints(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
 		var good visits
-		flow, db := declare(sweeping(numbersTo(600), 2, func(ctx context.Context, n int) error {
-			switch n {
-			case 3:
-				return errProvider
-			case 4, 599:
+		l.deploy(sweeping(numbersTo(600), 2, func(ctx context.Context, n int) error {
+			if n == 599 {
 				return errDeclined
 			}
 			return good.visit(ctx, n, time.Second)
-		})), store.NewMemory()
-		c := troupetest.New(t, 2, func(n *troupe.Node) (*workflow.Runs[entity.None, string], error) {
-			return flow.Join(n, entity.Sharding{Shards: 2, Role: "0"})
-		}, releasetest.OldNodes(1), func(i int, c *troupe.Config) {
-			c.Store, c.Log, c.Roles = db, slog.New(slog.DiscardHandler), []string{fmt.Sprint(i)}
-		})
-		ctx, runs := t.Context(), c.App(0)
-		check(runs.Start(ctx, "a", none))
-		time.Sleep(100 * time.Second)
-		equal(t, strings.Contains(string(ok(runs.Export(ctx, "a"))), "swept"), false)
-		equal(t, len(ok(runs.Steps(ctx, "a"))), 4)
-		check(c.Leave(1))
-		time.Sleep(5 * time.Minute)
-		wantItems(t, runs.Manager, 597, 1, 2, 0)
-		ok(runs.SkipItems(ctx, "a", "all", 3))
-		equal(t, ok(runs.Result(ctx, "a")), "597 all item 4: declined\nall item 599: declined ")
-		contains(t, &good, "597 items, 597 calls")
+		}))
+		ok(l.Replay(t.Context(), "a", ok(os.ReadFile("testdata/short_pages.json"))))
+		equal(t, l.result(), "598 all item 4: declined\nall item 599: declined <nil>")
+		contains(t, &good, "418 items, 418 calls")
+	})
+}
 
-		sandbox := entity.NewSandbox()
-		defer sandbox.Close()
-		ok(ok(flow.In(sandbox)).Replay(ctx, "copy", ok(runs.Export(ctx, "a"))))
-		equal(t, good.calls(), 597)
+func TestASourceThatHangsAfterSomeItemsIsFailingAfterTenMinutes(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		var v visits
+		mended := time.Now().Add(15 * time.Minute)
+		l.start(sweeping(func(ctx context.Context, after int) iter.Seq2[int, error] {
+			if time.Now().After(mended) {
+				return numbersTo(9)(ctx, after)
+			}
+			return func(yield func(int, error) bool) {
+				numbersTo(5)(ctx, after)(yield)
+				<-ctx.Done()
+			}
+		}, 2, v.taking(0)))
+		time.Sleep(9*time.Minute + time.Second)
+		run := ok(l.Status(t.Context(), "a"))
+		equal(t, run.Failing, true)
+		contains(t, run.Pending, "it has yielded nothing for 10m")
+		equal(t, l.result(), "9 <nil> <nil>")
+		contains(t, &v, "9 items, 9 calls")
 	})
 }
 

@@ -47,8 +47,6 @@ type sweepPage struct {
 	sweepState
 	limit  int
 	policy work.Policy
-	// legacy means that a member has release 0.5.0. The page is then short, and its only checkpoint is its result.
-	legacy bool
 	others int // the bytes of the run's other sweeps
 
 	waiting   []int         // by Due
@@ -73,15 +71,15 @@ type unsaved struct {
 }
 
 // newPage begins with the sweep's stored state or, if that is nil, with the results of the earlier pages.
-func newPage(s *sweep, stored, results *sweepState, legacy bool, now int64) *sweepPage {
-	p := &sweepPage{sweepState: *cmp.Or(stored, results), limit: s.limit, policy: s.policy, legacy: legacy, began: now}
+func newPage(s *sweep, stored, results *sweepState, now int64) *sweepPage {
+	p := &sweepPage{sweepState: *cmp.Or(stored, results), limit: s.limit, policy: s.policy, began: now}
 	p.items, p.requests = maps.Clone(p.items), map[int]itemAction{}
 	p.running, p.unsaved.before = map[int]int64{}, map[int]storedItem{}
 	for number, item := range p.items {
 		if !item.GaveUp {
 			p.waiting = append(p.waiting, number)
 		}
-		if stored == nil && !legacy {
+		if stored == nil {
 			p.addNew(item)
 		}
 	}
@@ -93,7 +91,7 @@ func (p *sweepPage) hasSlot() bool { return !p.closed && len(p.running) < p.limi
 
 // full reports whether the sweep must finish items before it takes more.
 func (p *sweepPage) full() bool {
-	overLimit := p.legacy || p.bytes+p.others >= maxKeptBytes || len(p.items) >= maxKeptItems
+	overLimit := p.bytes+p.others >= maxKeptBytes || len(p.items) >= maxKeptItems
 	return overLimit && p.bytes-p.gaveUpBytes >= maxUnstoredBytes
 }
 
@@ -149,7 +147,6 @@ func (p *sweepPage) take(data []byte, resumed bool, now int64) storedItem {
 	p.Taken++
 	p.unsaved.taken++
 	p.After, p.progressed = data, cmp.Or(p.progressed, now)
-	p.closed = p.legacy && p.unsaved.taken >= pageItems
 	item := storedItem{Number: p.Taken, Data: data}
 	p.put(item)
 	p.addNew(item)
@@ -204,7 +201,7 @@ func (p *sweepPage) requeue(item storedItem) {
 // fail retries or gives up an item whose attempt has failed. jitter is from 0 to 1.
 func (p *sweepPage) fail(item storedItem, err error, now int64, jitter float64) (delay time.Duration, retry bool) {
 	item.Failures++
-	item.Error = p.encodeError(err)
+	item.Error = encodeItemError(err)
 	delay, retry = retryDelay(p.policy, item.Failures, time.Duration(now-item.Began)*time.Microsecond, jitter, err)
 	if retry {
 		item.Due = now + delay.Microseconds()
@@ -221,11 +218,8 @@ func (p *sweepPage) giveUp(item storedItem, err error, now int64) {
 	if first {
 		item.Error = wire.AppendError(nil, err)
 	}
-	if first && p.legacy {
-		p.Errors = append(p.Errors, item.Error)
-	}
 	hasRoom := first || p.gaveUpBytes+p.others < maxKeptBytes/2 && p.gaveUp < maxKeptItems/2
-	if p.legacy || !hasRoom {
+	if !hasRoom {
 		p.finish(item, &p.Failed, now)
 		return
 	}
@@ -237,17 +231,14 @@ func (p *sweepPage) giveUp(item storedItem, err error, now int64) {
 
 // setAside keeps an item that has panicked for the next page, which may have other code.
 func (p *sweepPage) setAside(item storedItem, err error) {
-	item.Error, item.Due = p.encodeError(err), 0
+	item.Error, item.Due = encodeItemError(err), 0
 	p.update(item)
 	if p.panic == nil {
 		p.panic = err
 	}
 }
 
-func (p *sweepPage) encodeError(err error) []byte {
-	if p.legacy {
-		return nil
-	}
+func encodeItemError(err error) []byte {
 	return wire.AppendError(nil, fmt.Errorf("%.*w", maxErrorChars, err))
 }
 
@@ -338,11 +329,8 @@ func (p *sweepPage) result(earlier *sweepState) (*checkpoint, error) {
 	if !p.closed && !p.complete() {
 		p.stop(p.panic) // only such items are left
 	}
-	switch {
-	case p.problem != nil && p.progressed == 0:
+	if p.problem != nil && p.progressed == 0 {
 		return nil, p.problem
-	case p.legacy:
-		return p.takeChanges().Checkpoint, nil
 	}
 	c := &checkpoint{Taken: p.Taken, Succeeded: p.Succeeded, Failed: p.Failed, Paused: p.paused, Finished: slices.Sorted(maps.Keys(earlier.items))}
 	if p.complete() {

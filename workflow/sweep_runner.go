@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
@@ -46,17 +45,24 @@ func pageAttempt(f *function, s *sweep, earlier *sweepState) func(any, stepInfo,
 		r := &pageRunner{
 			sweep: s, m: a.m, run: a.run, caller: a.m.caller(f.id), age: ageOf(f.h), secret: f.def.sealer != nil,
 			report:  sweepReport{Claim: a.run.Claim, Turn: f.h.start.Turn, Page: encodeEvent(&began{stepInfo: step}), Sweep: s.name},
-			page:    newPage(s, stored, earlier, stored == nil && !a.m.gate.AllHave(release.V06), now()),
+			page:    newPage(s, stored, earlier, now()),
 			results: make(chan itemResult, min(s.limit, pageItems)), idle: make(chan func()), interrupts: map[int]context.CancelFunc{},
 		}
 		r.page.FirstPage, r.page.Page, r.page.others = cmp.Or(r.page.FirstPage, step.Step), step.Step, f.h.sweeps.bytesWithout(s.name)
 		return func(ctx context.Context) ([]byte, error) {
+			if err := s.silence; err != nil {
+				s.silence = nil
+				return nil, err
+			}
 			if err := r.do(ctx, wanted); err != nil {
 				return nil, err
 			}
 			result, err := r.page.result(earlier)
 			if err != nil {
 				return nil, err
+			}
+			if errors.Is(r.page.problem, errSilence) {
+				s.silence = r.page.problem
 			}
 			return encodeResult(checkpoints, result)
 		}
@@ -81,9 +87,7 @@ func (r *pageRunner) do(ctx, wanted context.Context) (err error) {
 	unfinished := err == nil && !p.complete()
 	if unfinished && r.m.runner.Stopping() {
 		<-ctx.Done() // or this execution would begin the next page
-		if !p.legacy {
-			return ctx.Err()
-		}
+		return ctx.Err()
 	}
 	return err
 }
@@ -93,9 +97,6 @@ func (r *pageRunner) close(interrupt func()) {
 	close(r.idle)
 	for range r.page.running {
 		<-r.results
-	}
-	if r.page.problem == nil && r.page.legacy {
-		return // the next page follows at once
 	}
 	for _, number := range r.page.waiting {
 		r.m.monitor.Forget(r.subject(r.page.items[number]))
@@ -152,14 +153,16 @@ func (r *pageRunner) loop(ctx, wanted context.Context) (err error) {
 
 // read returns the source's channels if the page wants an item.
 func (r *pageRunner) read(ctx context.Context) (items <-chan []byte, ended <-chan struct{}) {
-	if r.source != nil && r.source.spent(now()) {
+	asked := now()
+	if r.source != nil && r.source.spent(asked) {
+		asked = cmp.Or(r.source.asked.Load(), asked)
 		r.closeSource()
 	}
 	if !r.page.wantsItem() {
 		return nil, nil
 	}
 	if r.source == nil {
-		r.source = readSource(ctx, r.sweep, r.page.checkpoint)
+		r.source = readSource(ctx, r.sweep, r.page.checkpoint, asked)
 	}
 	return r.source.items, r.source.ended
 }
@@ -181,10 +184,9 @@ func (r *pageRunner) closeSource() {
 
 func (r *pageRunner) tick() error {
 	p := r.page
-	short := p.legacy || r.m.runner.Queued() > 0 // other runs get their turn between pages
-	upgraded := p.legacy && r.m.gate.AllHave(release.V06)
-	p.paused = p.paused || short && !p.legacy && r.m.runner.Permits.Paused(p.policy.Need)
-	if short && p.overtime(now()) || upgraded || p.paused {
+	short := r.m.runner.Queued() > 0 // other runs get their turn between pages
+	p.paused = p.paused || short && r.m.runner.Permits.Paused(p.policy.Need)
+	if short && p.overtime(now()) || p.paused {
 		p.stop(nil)
 	}
 	if p.full() && !p.Exhausted && len(p.waiting) > 0 {
@@ -196,7 +198,7 @@ func (r *pageRunner) tick() error {
 // save stores a checkpoint if something has changed, and carries out the requests that the run has for the sweep.
 func (r *pageRunner) save(changed bool) error {
 	p, report := r.page, r.report
-	for more := !p.legacy; more; more, changed = p.changed(), true {
+	for more := true; more; more, changed = p.changed(), true {
 		if changed {
 			r.identifyNew()
 			report.Change = p.takeChanges().event(report.Sweep).Change

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -18,6 +19,8 @@ import (
 // sourceSilence is how long a sweep's source may take for one item.
 const sourceSilence = 10 * time.Minute
 
+var errSilence = fmt.Errorf("it has yielded nothing for %v: %w", sourceSilence, context.DeadlineExceeded)
+
 // A sourceReader is one call of a sweep's source.
 type sourceReader struct {
 	items chan []byte
@@ -26,7 +29,8 @@ type sourceReader struct {
 
 	cancel context.CancelCauseFunc
 	taken  int
-	since  int64 // when its first item was taken
+	since  int64        // when its first item was taken
+	asked  atomic.Int64 // since when the source has been looking for its next item, or 0 once it has one
 }
 
 func (r *sourceReader) count(now int64) { r.taken, r.since = r.taken+1, cmp.Or(r.since, now) }
@@ -36,16 +40,17 @@ func (r *sourceReader) spent(now int64) bool {
 	return r.taken >= pageItems || r.taken > 0 && now >= r.since+pageTime.Microseconds()
 }
 
-func readSource(ctx context.Context, s *sweep, from checkpoint) *sourceReader {
+// readSource calls a source. asked is when the page has begun to wait for its next item, perhaps in an earlier call.
+func readSource(ctx context.Context, s *sweep, from checkpoint, asked int64) *sourceReader {
 	ctx, cancel := context.WithCancelCause(ctx)
 	r := &sourceReader{items: make(chan []byte), ended: make(chan struct{}), cancel: cancel}
-	silence := time.AfterFunc(sourceSilence, func() {
-		cancel(fmt.Errorf("it has yielded nothing for %v: %w", sourceSilence, context.DeadlineExceeded))
-	})
+	silence := time.AfterFunc(time.Until(timeOf(asked).Add(sourceSilence)), func() { cancel(errSilence) })
 	send := func(item []byte) {
 		silence.Stop()
+		r.asked.Store(0)
 		select {
 		case r.items <- item:
+			r.asked.Store(now())
 			silence.Reset(sourceSilence)
 		case <-ctx.Done():
 		}

@@ -9,13 +9,13 @@ import (
 // This file has what a run stores of a sweep. Times are Unix microseconds.
 
 // A checkpoint is a sweep's position, and what has changed among its items since the previous one. Items are
-// encoded with the workflow's codec. Release 0.5.0 reads and writes it as the result of a page.
+// encoded with the workflow's codec. It is also the result of a page, which is all that release 0.5.0 has stored.
 type checkpoint struct {
 	Taken     int          `cbor:"taken"` // the counts are those of the whole sweep
 	Succeeded int          `cbor:"succeeded"`
 	Failed    int          `cbor:"failed"`
 	Exhausted bool         `cbor:"exhausted,omitempty"` // the source has ended
-	Panicked  bool         `cbor:"panicked,omitempty"`  // only release 0.5.0 uses it
+	Panicked  bool         `cbor:"panicked,omitempty"`  // only release 0.5.0 has set it
 	Paused    bool         `cbor:"paused,omitempty"`    // in the result of a page that has given up its slot for a pause
 	First     []byte       `cbor:"first,omitempty"`     // a digest of the item at which the source last resumed
 	After     []byte       `cbor:"after,omitempty"`     // the last item taken

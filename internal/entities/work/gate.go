@@ -149,9 +149,6 @@ func (g *gate) run() {
 		}
 		report := g.report(idle)
 		answer, err := g.endpoint.send(report)
-		if report.Reset && answer.Accepted && answer.Policy == nil { // from release 0.5.0
-			answer.Policy = &limit.Policy{Declared: g.endpoint.Limit().Declared()}
-		}
 		pause, err := g.conclude(answer, err)
 		switch {
 		case err != nil:
