@@ -53,7 +53,7 @@ type Type[M any] struct {
 	Backlog int
 	// Attempts is how often a message may fail before it becomes a dead letter. The delay between
 	// attempts doubles from 100 ms up to 30 s. Default 10, which takes about 50 s. Only with the default, a message
-	// whose handler wraps persist.ErrTemporary is retried until it has been due for 24 h.
+	// that meets an outage, such as persist.ErrTemporary or a timeout, is retried until it has been due for 24 h.
 	Attempts int
 	// RollOut is how long a message of a type that its entity's node lacks may wait without using
 	// attempts, while another member declares that type. Default 15 min.

@@ -174,6 +174,7 @@ type call struct {
 
 	missing    atomic.Bool // Get has panicked
 	unanswered atomic.Bool // a nested call failed in a way that a retry may not
+	metDefect  atomic.Bool // and that was no outage
 	notFound   atomic.Bool // a nested call gave ErrNotFound
 
 	mu      sync.Mutex
@@ -301,6 +302,7 @@ func (c *call) syncIfRunning() error {
 func (c *call) observe(err error) error {
 	if c != nil && OutcomeOf(err) != Rejected {
 		c.unanswered.Store(true)
+		c.metDefect.Store(engine.IsDefect(err))
 	}
 	if c != nil && errors.Is(err, ErrNotFound) {
 		c.notFound.Store(true)
@@ -313,6 +315,9 @@ func (c *call) observe(err error) error {
 func (c *call) conclude(err error) error {
 	if err = persist.Portable(cmp.Or(c.err, err), false); err == nil {
 		return nil
+	}
+	if c.metDefect.Load() { // the method may not have wrapped the cause
+		err = engine.MarkDefect(err)
 	}
 	if c.notFound.Load() {
 		err = hideNotFound(err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
 	"github.com/troupe-go/troupe/persist"
@@ -205,7 +206,7 @@ func (l *liveEntity) activate(callers []string) error {
 	}
 	if err != nil {
 		l.deactivate()
-		return unhandledError{persist.Portable(fmt.Errorf("OnActivate of %s: %w", c.describe(), err), true)}
+		return unhandledError{persist.Portable(fmt.Errorf("OnActivate of %s: %w", c.describe(), engine.MarkDefect(err)), true)}
 	}
 	l.active = true
 	l.filled = l.durable != nil && !reflect.DeepEqual(before, erased.Elem(state))

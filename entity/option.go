@@ -100,8 +100,8 @@ func KeyTTL(d time.Duration) Option { return func(o *settings) { o.KeyTTL = d } 
 func Backlog(n int) Option { return func(o *settings) { o.backlog = n } }
 
 // Attempts sets how often a durable message may fail before it becomes a dead letter. The delay
-// between attempts doubles from 100 ms up to 30 s. Without the option it is 10, and a message whose
-// method wraps [ErrTemporary] is retried until it has been due for 24 h. See also [RetryFor].
+// between attempts doubles from 100 ms up to 30 s. Without the option it is 10, and a message that meets
+// an outage, such as [ErrTemporary] or a timeout, is retried until it has been due for 24 h. See also [RetryFor].
 //
 // For a task, it sets how many attempts may fail. By default only [RetryFor] limits them.
 func Attempts(n int) Option { return func(o *settings) { o.attempts = n } }

@@ -3,7 +3,6 @@ package entity
 import (
 	"cmp"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -230,10 +229,7 @@ func answerDeadLetter(dead store.Message) (_ store.Message, ok bool) {
 	if !ok {
 		return store.Message{}, false
 	}
-	cause := errors.New(inbox.LastError(&dead))
-	if dead.Error == inbox.ErrWithdrawn.Error() {
-		cause = inbox.ErrWithdrawn
-	}
+	cause := inbox.CauseOf(&dead)
 	answer := r.answer("", nil, fmt.Errorf("%.0wthe callee has given the request up after %d attempts: %w", deliver.ErrDeadLetter, dead.Attempts, cause))
 	return answer, answer.Check() == nil
 }

@@ -20,8 +20,8 @@ type tipRelease struct {
 	pay    entity.Op[int, string, int]
 }
 
-func joinTipRelease(n *troupe.Node, isNew bool) (r tipRelease, err error) {
-	typ := entity.Stored[int]("jar")
+func joinTipRelease(n *troupe.Node, isNew bool, options ...entity.Option) (r tipRelease, err error) {
+	typ := entity.Stored[int]("jar", options...)
 	add := func(coins *int, _ entity.Ctx, by int) (int, error) { *coins += by; return *coins, nil }
 	r.add = entity.Method(typ, "add", add)
 	if isNew {
@@ -36,11 +36,11 @@ func joinTipRelease(n *troupe.Node, isNew bool) (r tipRelease, err error) {
 }
 
 // startHalfDeployed puts ann on a new node, and bob on an old one.
-func startHalfDeployed(t *testing.T) (cluster *troupetest.Cluster[tipRelease], r tipRelease, coins func(id string) int) {
+func startHalfDeployed(t *testing.T, options ...entity.Option) (cluster *troupetest.Cluster[tipRelease], r tipRelease, coins func(id string) int) {
 	db, starts := store.NewMemory(), 0
 	cluster = troupetest.New(t, 2, func(n *troupe.Node) (tipRelease, error) {
 		starts++
-		return joinTipRelease(n, starts != 2)
+		return joinTipRelease(n, starts != 2, options...)
 	}, func(_ int, c *troupe.Config) { c.Store = db })
 	time.Sleep(3 * time.Second)
 	r = cluster.App(0)
@@ -63,15 +63,16 @@ func TestTransactionWaitsForAParticipantsNewMethod(t *testing.T) {
 		time.Sleep(4 * time.Minute) // longer than all its attempts would take
 		equal(t, strings.Contains(fmt.Sprint(cluster.Node(0).Why()), `unknown method: "tip"`), true)
 		equal(t, strings.Contains(fmt.Sprintf("%#v", cluster.Node(0).Why()), "finish the deployment"), true)
+		time.Sleep(4 * time.Minute) // beyond RollOut, it waits as in an outage
 		equal(t, cluster.Restart(1), nil)
-		time.Sleep(5 * time.Second)
+		time.Sleep(35 * time.Second)
 		equal(t, [2]int{coins("ann"), coins("bob")}, [2]int{-1, 1})
 	})
 }
 
-func TestTransactionDoesNotHoldItsInboxBeyondRollOut(t *testing.T) {
+func TestTransactionUsesItsAttemptsBeyondRollOut(t *testing.T) {
 	bubble(t, "stuck", func(t *testing.T) {
-		cluster, r, coins := startHalfDeployed(t)
+		cluster, r, coins := startHalfDeployed(t, entity.Attempts(10))
 		equal(t, r.pay.Send(t.Context(), r.client, "ann", "bob"), nil)
 		equal(t, r.pay.Send(t.Context(), r.client, "ann", "bob"), nil)
 		time.Sleep(12 * time.Minute)

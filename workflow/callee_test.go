@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -20,12 +22,12 @@ type brokenCallee struct {
 	charges, refunds atomic.Int64
 }
 
-func newBrokenCallee(t *testing.T, via string, fail func() error, options ...entity.Option) *brokenCallee {
+func newBrokenCallee(t *testing.T, via string, fail func(entity.Ctx) error, options ...entity.Option) *brokenCallee {
 	b, depots := new(brokenCallee), entity.Stored[int]("depot", options...)
-	ship := entity.Method(depots, "ship", func(n *int, _ entity.Ctx, _ int) (int, error) {
+	ship := entity.Method(depots, "ship", func(n *int, c entity.Ctx, _ int) (int, error) {
 		*n++
 		if !b.mended.Load() {
-			return 0, fail()
+			return 0, fail(c)
 		}
 		return *n, nil
 	})
@@ -55,24 +57,77 @@ func (b *brokenCallee) wantShipped() {
 }
 
 func TestACallWaitsForTheEndOfAnOutage(t *testing.T) {
-	for _, via := range []string{"method", "nested call", "transaction"} {
-		bubble(t, via, func(t *testing.T) {
-			b := newBrokenCallee(t, via, func() error { return entity.ErrTemporary })
-			time.Sleep(2 * time.Minute)
-			b.redeploy()
-			b.mended.Store(true)
-			b.wantShipped()
-		})
+	for name, fail := range map[string]func(entity.Ctx) error{
+		"ErrTemporary":    func(entity.Ctx) error { return entity.ErrTemporary },
+		"hanging service": func(c entity.Ctx) error { <-c.Done(); return c.Err() },
+		"missing Provide": func(c entity.Ctx) error { return entity.Get[error](c) },
+	} {
+		for _, via := range []string{"method", "nested call", "transaction"} {
+			bubble(t, name+"/"+via, func(t *testing.T) {
+				b := newBrokenCallee(t, via, fail)
+				time.Sleep(8 * time.Minute)
+				b.redeploy()
+				b.mended.Store(true)
+				b.wantShipped()
+			})
+		}
 	}
+}
+
+func TestOnlyADecisionFailsACall(t *testing.T) {
+	outage := func(entity.Ctx) error { return fmt.Errorf("the carrier reports a panic: %w", entity.ErrTemporary) }
 	bubble(t, "Attempts", func(t *testing.T) {
-		b := newBrokenCallee(t, "method", func() error { return entity.ErrTemporary }, entity.Attempts(3))
-		equal(t, b.result("a"), "the callee has given the request up after 3 attempts: temporary failure")
+		b := newBrokenCallee(t, "method", outage, entity.Attempts(3))
+		equal(t, b.result("a"), "the callee has given the request up after 3 attempts: the carrier reports a panic: temporary failure")
 		equal(t, b.refunds.Load(), int64(1))
+	})
+	bubble(t, "operator", func(t *testing.T) {
+		b := newBrokenCallee(t, "method", func(entity.Ctx) error { panic("bug") })
+		time.Sleep(10 * time.Second)
+		check(inbox.Of(b.Node(0)).SetAside(t.Context(), "depot", "depot"))
+		contains(t, b.result("a"), "set aside by an operator")
+		equal(t, b.refunds.Load(), int64(1))
+	})
+	bubble(t, "an outage beyond RetryFor", func(t *testing.T) {
+		b := newBrokenCallee(t, "method", func(entity.Ctx) error { return entity.ErrTemporary }, entity.RetryFor(time.Minute))
+		time.Sleep(3 * time.Minute)
+		b.mended.Store(true)
+		check(b.App(0).Retry(t.Context(), "a"))
+		b.wantShipped()
+	})
+	bubble(t, "a rollback removes the method", func(t *testing.T) {
+		b := newBrokenCallee(t, "method", outage)
+		newer := b.extra.Swap(new(func(n *troupe.Node) error { _, err := entity.Stored[int]("depot").Join(n, few); return err }))
+		b.redeploy()
+		time.Sleep(20 * time.Minute)
+		b.mended.Store(true)
+		b.extra.Store(newer)
+		b.redeploy()
+		b.wantShipped()
+	})
+}
+
+func TestAChildThatCannotStartStallsItsParent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		child := workflow.New("child", func(workflow.Ctx, int) (string, error) { return "done", nil })
+		s := newSite(t, 1, func(w workflow.Ctx) (string, error) {
+			_, _ = workflow.Sweep(w, "all", numbersTo(1), 1, func(context.Context, int) error { return errDeclined })
+			return workflow.Child(w, "child", child, "c", 0)
+		})
+		ok(workflow.JoinRetired(s.Node(0), "child", few))
+		s.start("a")
+		time.Sleep(2 * time.Minute)
+		equal(t, s.status("a").Status, workflow.Stalled)
+		wantItems(t, s.App(0).Manager, 0, 0, 1, 0) // the stall keeps the sweep's failures
+		s.extra.Store(new(func(n *troupe.Node) error { _, err := child.Join(n, few); return err }))
+		s.redeploy()
+		check(s.App(0).Retry(t.Context(), "a"))
+		equal(t, s.result("a"), "done<nil>")
 	})
 }
 
 func TestACalleesPanicStallsTheRun(t *testing.T) {
-	bug := func() error { panic("bug") }
+	bug := func(entity.Ctx) error { panic("bug") }
 	for _, via := range []string{"method", "nested call", "transaction"} {
 		bubble(t, via, func(t *testing.T) {
 			b := newBrokenCallee(t, via, bug)

@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/entities/engine"
@@ -209,7 +207,7 @@ func (r relatives) answered(result entity.Result[entity.Raw]) (entity.None, erro
 	case s == nil:
 	case errors.Is(result.Err, inbox.ErrWithdrawn):
 		r.end(s, ended{Error: wire.AppendError(nil, unhosted(s))})
-	case s.Kind == KindCall && calleePanicked(result.Err):
+	case givenUpByAccident(s.Kind, result.Err):
 		r.stallAt(s, result.Err)
 	case result.Err != nil:
 		r.end(s, ended{Error: wire.AppendError(nil, result.Err)})
@@ -223,20 +221,21 @@ func (r relatives) answered(result entity.Result[entity.Raw]) (entity.None, erro
 	return none, nil
 }
 
-// calleePanicked reports whether a request was given up because of a panic or a crash. It reads the text, which is all
-// that a dead letter of any release keeps of its error.
-func calleePanicked(err error) bool {
-	has := func(text string) bool { return strings.Contains(err.Error(), text) }
-	return errors.Is(err, deliver.ErrDeadLetter) && slices.ContainsFunc([]string{" panic: ", " panicked: ", " the process crashed "}, has)
+// givenUpByAccident reports whether a request was given up although neither the application nor an operator has
+// decided that. The Attempts of a child's entity type are Troupe's own choice.
+func givenUpByAccident(kind StepKind, err error) bool {
+	verdict := inbox.VerdictOf(err)
+	return verdict == inbox.Unresolved || verdict == inbox.Exhausted && kind != KindCall
 }
 
 // stallAt stalls the run, and forgets a call that was not applied, so that the next execution on any release sends it
 // again. An execution that is in progress ends as it would with its node.
 func (r relatives) stallAt(s *step, cause error) {
 	c, h := command(r), r.h
-	problem := fmt.Errorf("call %q to %s %.80q: %.1000s", s.Step, s.call().Type, s.call().ID, cause.Error())
+	problem := fmt.Errorf("%s %q to %s %.80q: %.1000s", s.Kind, s.Step, s.call().Type, s.call().ID, cause.Error())
 	unannounced := h.executions.claim != nil && !h.executions.writeAhead
 	log := without(h, *h.start, map[event]bool{}, unannounced, func(o *step) bool { return o == s }, func(*step, *reset) bool { return false })
+	log = append(log, h.sweeps.events()...)
 	if h.status.Finished() { // it may be restarted
 		c.rewrite(append(log, h.outcome))
 		return

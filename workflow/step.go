@@ -90,8 +90,10 @@ func (w Ctx) checkDecoded(s *step, err error) {
 }
 
 // Call calls a method of a durable entity, as an entity.Request does: it is applied once, however long
-// the run is interrupted. Its result or error is stored under name. It waits while the callee retries it, as
-// after entity.ErrTemporary. If the callee gives up because of a panic, the run stalls.
+// the run is interrupted. Its result or error is stored under name. It waits while the callee retries it.
+//
+// It fails only if the callee rejects it, if an outage uses up the callee's entity.Attempts, or if an operator
+// sets it aside. If the callee gives up for another reason, such as a panic, the run stalls.
 func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string, arg A) (r R, err error) {
 	var decode func(entity.Raw) (R, error)
 	err = w.call(name, id, func(result *entity.Raw) (call entity.Encoded, err error) {

@@ -133,7 +133,7 @@ var rules = []rule{
 	{at: "internal/entities/work", may: "internal/entities/inbox internal/basics/codecwait internal/entities/limit . internal/basics/extension intercept internal/basics/observe internal/basics/pace internal/basics/printable shard store"},
 	{at: "internal/entities/seal", may: "internal/basics/codecwait internal/basics/structure internal/basics/erased wire"},
 	{at: "internal/entities/stream", may: "internal/basics/codecwait actor internal/basics/erased internal/entities/statecheck internal/entities/work wire"},
-	{at: "internal/entities/engine", may: "internal/storage/storeuse internal/basics/errtree internal/basics/member internal/basics/printable internal/basics/codecwait internal/entities/seal internal/basics/extension internal/basics/erased internal/basics/pace internal/entities/statecheck internal/basics/structure internal/basics/observe actor internal/entities/inbox internal/basics/batch internal/basics/drops shard store wire"},
+	{at: "internal/entities/engine", may: "transport internal/storage/storeuse internal/basics/errtree internal/basics/member internal/basics/printable internal/basics/codecwait internal/entities/seal internal/basics/extension internal/basics/erased internal/basics/pace internal/entities/statecheck internal/basics/structure internal/basics/observe actor internal/entities/inbox internal/basics/batch internal/basics/drops shard store wire"},
 	{at: "persist", may: "actor internal/entities/engine internal/basics/erased internal/basics/observe internal/basics/structure shard store wire"},
 	{at: "internal/entities/viewcache", may: "internal/basics/observe"},
 	{at: "internal/entities/live", may: "actor internal/basics/member internal/basics/observe internal/basics/printable shard store"},

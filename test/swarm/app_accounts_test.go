@@ -87,9 +87,6 @@ type variant struct{ txn, v2 bool }
 
 func (a *app) declareAccounts(i int) {
 	k, options := &a.kinds[i], []entity.Option{entity.Codec(a.codec())}
-	if a.longRollback() {
-		options = append(options, entity.RetryFor(entity.Forever))
-	}
 	switch {
 	case i == 1:
 		options = append(options, entity.Event[Change]("change"), entity.SnapshotEvery(a.options.snapshotEvery))

@@ -147,12 +147,6 @@ func (p *plan) graceful() bool { return len(p.enabled(allFaults)) == len(p.enabl
 // faultless reports whether, in addition, no method fails by chance and no queue is full.
 func (p *plan) faultless() bool { return p.graceful() && !p.on["flaky"] && !p.on["tight"] }
 
-// longRollback reports whether all nodes may lack the new methods for longer than a message's attempts take.
-// Without entity.RetryFor, that message rightly becomes a dead letter.
-func (p *plan) longRollback() bool {
-	return p.on["deploy"] && slices.ContainsFunc(p.faults, func(s fault) bool { return s.lasts > loadDuration })
-}
-
 // undoable returns the effects that a step's compensation takes back.
 func (s *step) undoable() (all []*effect) {
 	if s.kind == "call" {

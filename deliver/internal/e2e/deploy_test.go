@@ -70,10 +70,10 @@ func TestNewMethodWaitsForTheRollOut(t *testing.T) {
 			a.is(a.add.SendDurable(a.t.Context(), a.App(0), id, "later"), nil)
 			time.Sleep(upgradeAfter)
 			if upgradeAfter > 15*time.Minute {
-				a.equal([]any{len(a.deadLetters()), a.lines(id)}, "[1 [later]]")
-				return
+				a.equal([]any{a.db.failures.Load() > 0, a.lines(id)}, "[true []]") // it now waits as in an outage
+			} else {
+				a.equal([]any{a.db.failures.Load(), a.lines(id), a.storedWork(0)}, "[0 [] ]")
 			}
-			a.equal([]any{a.db.failures.Load(), a.lines(id), a.storedWork(0)}, "[0 [] ]")
 			a.is(a.Leave(0), nil)
 			a.is(a.Restart(0), nil)
 			time.Sleep(10 * time.Second)

@@ -159,7 +159,8 @@ func TestWhenAMessageIsGivenUp(t *testing.T) {
 		"outage":               {errOutage, nil, 24 * time.Hour},
 		"outage with Attempts": {errOutage, []entity.Option{entity.Attempts(10)}, 51 * time.Second},
 		"outage with RetryFor": {errOutage, []entity.Option{entity.RetryFor(5 * time.Minute)}, 5 * time.Minute},
-		"timeout":              {context.DeadlineExceeded, nil, 51 * time.Second},
+		"timeout":              {context.DeadlineExceeded, nil, 24 * time.Hour},
+		"bug":                  {errors.New("bug"), nil, 51 * time.Second},
 		"bug with RetryFor":    {errors.New("bug"), []entity.Option{entity.RetryFor(5 * time.Minute)}, 5 * time.Minute},
 		"refusal":              {entity.Error("no"), []entity.Option{entity.RetryFor(entity.Forever)}, 0},
 	} {
@@ -262,6 +263,51 @@ func TestWaitingEntitiesDoNotStarveOthers(t *testing.T) {
 }
 
 // A release that cannot decode a message must not let later ones pass it: github.com/rebus-org/Rebus/issues/1067.
+func TestTroupesOwnTemporaryErrorsAreOutages(t *testing.T) {
+	for name, fail := range map[string]func(entity.Ctx) error{
+		"missing Provide": func(c entity.Ctx) error { return entity.Get[error](c) },
+		"hanging service": func(c entity.Ctx) error { <-c.Done(); return errors.New("no answer") },
+		"missing Join":    func(entity.Ctx) error { return entity.ErrNotJoined },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(a *app) {
+				end := time.Now().Add(8 * time.Minute)
+				a.on = func(c entity.Ctx, _ string) error {
+					if time.Now().Before(end) {
+						return fail(c)
+					}
+					return nil
+				}
+				a.start(1)
+				a.send("a", "1", "2", "3")
+				time.Sleep(10 * time.Minute)
+				a.equal([]any{a.lines("a"), a.deadLetters()}, "[[1 2 3] []]")
+			})
+		})
+	}
+}
+
+func TestADefectInANestedCallIsNoOutage(t *testing.T) {
+	for _, callee := range []string{"panics", "", strings.Repeat("long", 5000), "a"} {
+		inBubble(t, func(a *app) {
+			a.on = func(c entity.Ctx, text string) error {
+				switch text {
+				case "nested":
+					panic("bug")
+				case "forward":
+					_, err := a.add(c, a.typ.On(c), callee, "nested")
+					return errors.New(err.Error())
+				}
+				return nil
+			}
+			a.start(1)
+			a.send("a", "forward", "next")
+			time.Sleep(3 * time.Minute)
+			a.equal([]any{a.lines("a"), len(a.deadLetters())}, "[[next] 1]")
+		})
+	}
+}
+
 func TestRetryForHoldsAMessageThatAReleaseCannotRead(t *testing.T) {
 	for _, name := range []string{"add", "renamed"} {
 		inBubble(t, func(a *app) {

@@ -58,6 +58,6 @@ func (d delivery) conclude(w *store.Write, data []byte, err error, duplicate boo
 		return
 	}
 	w.Results = nil
-	d.Outage = reportsOutage(err)
+	d.Outage = isOutage(err)
 	d.Fail(err, final)
 }

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -24,7 +27,7 @@ const (
 	ErrUnreadable  = actor.Error("persist: unreadable stored data")
 )
 
-// ErrAborted accompanies the ErrTemporary of a timeout or a panic, so that a stored message does not take it for an outage.
+// ErrAborted accompanies the ErrTemporary of a panic or another defect, so that a stored message does not take it for an outage.
 const ErrAborted = actor.Error("entity: the method was aborted")
 
 // A BadRecord is one that has stopped a recovery.
@@ -40,6 +43,30 @@ func Temporary(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
 		errors.Is(err, store.ErrUnknown) || errors.Is(err, ErrTemporary) || errors.Is(err, store.ErrBacklog) ||
 		errors.Is(err, actor.ErrNoReply) || errors.As(err, &ask)
+}
+
+// isOutage reports whether a stored message should wait for an error to pass, instead of using up its attempts.
+func isOutage(err error) bool { return reportsOutage(err) || Temporary(err) && !IsDefect(err) }
+
+// MarkDefect keeps an error that is no outage from counting as one once it has been made temporary.
+func MarkDefect(err error) error {
+	if isOutage(err) {
+		return err
+	}
+	return fmt.Errorf("%w%.0w", err, ErrAborted)
+}
+
+// defects are the errors of bad code or bad data. They may be temporary too, since a deployment can fix them.
+var defects = []error{
+	ErrAborted, ErrUnreadable, ErrTooLarge, transport.ErrTooLarge, wire.ErrUndecodable, wire.ErrUnencodable,
+	store.ErrBadArgument, shard.ErrNoID, shard.ErrLongID, shard.ErrPoison,
+}
+
+// IsDefect reports whether an error comes from a panic, a bad argument or damaged data, so that waiting does not help.
+func IsDefect(err error) bool {
+	ask, asked := errors.AsType[*actor.AskError](err)
+	calleeFailed := asked && ask.Fate == actor.Handled && !Temporary(ask.Err)
+	return calleeFailed || slices.ContainsFunc(defects, func(defect error) bool { return errors.Is(err, defect) })
 }
 
 // reportsOutage reports whether the application has wrapped [ErrTemporary] in an error, and not only Troupe.

@@ -22,7 +22,7 @@ type Delivery struct {
 	// IsRefusal, if the entity sets it, selects the errors that are counted and make no dead letter. final
 	// means that the error would not be retried anyway.
 	IsRefusal func(err error, final bool) bool
-	// Outage, if the entity sets it before Fail, means that the handler itself has called its error temporary.
+	// Outage, if the entity sets it before Fail, means that the error is temporary, and not that of a bug.
 	Outage bool
 	// OnlyIfRepeat means that it is not the message's turn. The entity runs no handler, but acknowledges a duplicate.
 	OnlyIfRepeat bool

@@ -67,6 +67,9 @@ func (q *Queue) fail(d *Delivery) (_ outcome, passed bool) {
 	if q.excused(d) {
 		return q.excuse(d, n, age)
 	}
+	if _, undeclared := errors.AsType[*UndeclaredError](d.err); undeclared {
+		d.Outage = d.Repeat == "" // a rollback lasts until the next deployment, but a repeating reminder comes again anyway
+	}
 	unstored := d.round.blockage.takeUnstored(&m)
 	m.Attempts += unstored + 1
 	n.spared += unstored
@@ -77,7 +80,7 @@ func (q *Queue) fail(d *Delivery) (_ outcome, passed bool) {
 	if d.final || q.limits.exhausted(d.Outage, m.Attempts, n.spared, age) {
 		d.lose(0)
 		q.reminder.forget(&m)
-		return s.bury(m, n.text, d.ack().Next)
+		return s.bury(m, q.verdictOn(d), n.text, d.ack().Next)
 	}
 	delay := backoff(m.Attempts, firstRetry, longestRetry)
 	steady := spared && delay == longestRetry
@@ -154,9 +157,11 @@ func (q *Queue) postpone(m store.Message, n note, delay time.Duration) (due int6
 }
 
 // bury makes a message a dead letter. A reminder is due again at next, or is [parked] if that is 0.
-func (s *Service) bury(m store.Message, cause string, next int64) (_ outcome, passed bool) {
+func (s *Service) bury(m store.Message, verdict Verdict, cause string, next int64) (_ outcome, passed bool) {
 	n := note{text: cause}
-	if s.retention.of(m.Type) > 0 && !isRequest(&m) {
+	if isRequest(&m) {
+		n.verdict = verdict
+	} else if s.retention.of(m.Type) > 0 {
 		n.buried = now()
 	}
 	if m.Reminder != "" && s.retrier != nil {

@@ -11,22 +11,24 @@ import (
 // A note is the delivery state of a pending message. It is stored in Message.Error, which released
 // nodes only overwrite.
 type note struct {
-	scheduled int64  // when a postponed reminder was first due
-	starts    int    // deliveries that began and did not end; see trial
-	node      uint64 // the UID of the node that began the last one
-	earlier   span   // see lostTime
-	spared    int    // failed attempts that do not count; see Limits.patience
-	buried    int64  // when it became a dead letter, if its type had a retention
-	text      string // of the last error
+	scheduled int64   // when a postponed reminder was first due
+	starts    int     // deliveries that began and did not end; see trial
+	node      uint64  // the UID of the node that began the last one
+	earlier   span    // see lostTime
+	spared    int     // failed attempts that do not count; see Limits.patience
+	buried    int64   // when it became a dead letter, if its type had a retention
+	verdict   Verdict // why it became one, if it is a request
+	text      string  // of the last error
 }
 
-// A note has up to four bracketed parts. Released nodes take those that they do not know as text.
+// A note has up to five bracketed parts. Released nodes take those that they do not know as text.
 const (
 	notePrefix    = "[troupe "
 	noteFormat    = notePrefix + "scheduled=%d starts=%d node=%x]"
 	earlierFormat = notePrefix + "lost=%d until=%d]"
 	sparedFormat  = notePrefix + "spared=%d]"
 	buriedFormat  = notePrefix + "buried=%d]"
+	verdictFormat = notePrefix + "verdict=%d]"
 )
 
 func noteOf(m *store.Message) (n note) {
@@ -46,6 +48,10 @@ func noteOf(m *store.Message) (n note) {
 	if !ok {
 		n.buried = 0
 	}
+	n.text, ok = cutPart(n.text, verdictFormat, &n.verdict)
+	if !ok {
+		n.verdict = 0
+	}
 	return n
 }
 
@@ -63,6 +69,9 @@ func cutPart(text, format string, fields ...any) (rest string, ok bool) {
 
 func (n note) String() string {
 	text := n.text
+	if n.verdict != 0 || strings.HasPrefix(text, notePrefix) {
+		text = fmt.Sprintf(verdictFormat, n.verdict) + text
+	}
 	if n.buried != 0 || strings.HasPrefix(text, notePrefix) {
 		text = fmt.Sprintf(buriedFormat, n.buried) + text
 	}

@@ -54,7 +54,7 @@ func (r *round) runLate(page store.MessagePage) outcome {
 	}
 	if n.starts > min(max(r.queue.limits.Attempts-1, 1), maxIsolatedCrashes) {
 		m.Attempts += n.starts
-		o, _ := s.bury(m, fmt.Sprintf("the process crashed during each of the last %d deliveries of this message", n.starts), 0)
+		o, _ := s.bury(m, Unresolved, fmt.Sprintf("the process crashed during each of the last %d deliveries of this message", n.starts), 0)
 		return o
 	}
 	defer s.isolation.enter(n.starts > 0)()

@@ -223,7 +223,7 @@ func (x *Execution) Conclude(command *engine.Tx, err error) error {
 	x.fail(x.Scope.close())
 	x.close()
 	late := !time.Now().Before(x.limit)
-	switch unexplained := x.failure == nil || x.failure.Remedy == failTemporarily; {
+	switch unexplained := x.failure == nil || x.failure.Remedy == failTemporarily || x.failure.Remedy == failAsDefect; {
 	case late && unexplained && x.waited > maxLockWait:
 		x.failure = &setback{giveWay, x.of.own, "it has spent its time waiting for locks"}
 	case late && x.failure == nil:
@@ -261,7 +261,9 @@ func (x *Execution) retreat(command *engine.Tx) error {
 	case rejectAsTooLarge:
 		return fmt.Errorf("%w: %v", engine.ErrTooLarge, x.failure)
 	case failAsUnreadable:
-		return fmt.Errorf("%w%.0w", x.failure.temporary(), engine.ErrUnreadable)
+		return fmt.Errorf("%w%.0w%.0w", x.failure.temporary(), engine.ErrUnreadable, engine.ErrAborted)
+	case failAsDefect:
+		return fmt.Errorf("%w%.0w", x.failure.temporary(), engine.ErrAborted)
 	case failTemporarily:
 	}
 	return x.failure.temporary()

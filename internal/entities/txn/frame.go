@@ -140,6 +140,7 @@ const (
 	awaitDeployment
 	awaitSenior // only for a request with Holding
 	failAsUnreadable
+	failAsDefect // temporarily, but not as an outage; release 0.6.0 takes it for failTemporarily
 )
 
 // An address is where a reply goes.

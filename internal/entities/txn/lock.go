@@ -63,6 +63,8 @@ func remedyFor(err error) remedy {
 	switch {
 	case engine.IsDamage(err):
 		return failAsUnreadable
+	case errors.Is(err, engine.ErrAborted):
+		return failAsDefect
 	case errors.Is(err, engine.ErrTemporary) && !codecwait.Is(err):
 		return failTemporarily
 	}

@@ -140,12 +140,12 @@ func (s *Scope) close() *setback {
 	case s.turn <- struct{}{}:
 		return s.failed
 	default:
-		return &setback{failTemporarily, s.own, "its method has returned before one of its calls"}
+		return &setback{failAsDefect, s.own, "its method has returned before one of its calls"}
 	}
 }
 
 func (s *setback) String() string { return describe(s.About) + ": " + s.Reason }
 
 func (s *setback) temporary() error {
-	return fmt.Errorf("%w of the transaction, at %v%.0w", engine.ErrTemporary, s, engine.ErrAborted)
+	return fmt.Errorf("%w of the transaction, at %v", engine.ErrTemporary, s)
 }
