@@ -60,16 +60,18 @@ func TestChangedPackagesComeFirstAndThenTheirImporters(t *testing.T) {
 	}
 }
 
-func TestTheTimeLimitLeavesOutASlowStepButFailsAHungOne(t *testing.T) {
-	hang := func(ctx context.Context, _ step) error {
-		<-ctx.Done()
-		return context.Cause(ctx)
-	}
-	for cost, fails := range map[time.Duration]bool{10 * sec: true, 50 * sec: false, 70 * sec: false} {
+func TestAHungStepFailsOrIsNeverStarted(t *testing.T) {
+	for cost, fits := range map[time.Duration]bool{10 * sec: true, 30 * sec: true, 31 * sec: false, 50 * sec: false, 70 * sec: false} {
 		synctest.Test(t, func(t *testing.T) {
+			started := false
+			hang := func(ctx context.Context, _ step) error {
+				started = true
+				<-ctx.Done()
+				return context.Cause(ctx)
+			}
 			late, err := runUntil(t.Context(), hang, []candidate{{step: step{cost: cost}}}, time.Now().Add(time.Minute))
-			if (err != nil) != fails || (len(late) == 1) == fails {
-				t.Errorf("cost %v: left out %d, error %v", cost, len(late), err)
+			if started != fits || errors.Is(err, errHung) != fits || (len(late) == 0) != fits {
+				t.Errorf("cost %v: started %v, left out %d, error %v; want it to start and fail: %v", cost, started, len(late), err, fits)
 			}
 		})
 	}

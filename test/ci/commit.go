@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -15,6 +14,9 @@ const (
 	budget = 6 * time.Minute
 	// limit ends the rotated steps on a slow machine. CI has 30 minutes.
 	limit = 29 * time.Minute
+	// allowance is the multiple of its cost that must be left for a rotated step to start. A machine
+	// that is slower by this factor uses up the limit with the required steps, and starts none.
+	allowance = 2
 )
 
 // checkCommit is CI. It stops at the first failure.
@@ -32,7 +34,7 @@ func checkCommit(ctx context.Context, out io.Writer, steps []step, began time.Ti
 	if err != nil {
 		return err
 	}
-	printCandidates(out, "Chosen, but left out because the time was over", late)
+	printCandidates(out, "Chosen, but left out because too little time was left", late)
 	printLeftOut(out, steps, left)
 	fmt.Fprintf(out, "\nCI passed in %.0f s, with %.0f s of CPU\n", time.Since(began).Seconds(), (main.cpu + backgroundCPU).Seconds())
 	return nil
@@ -64,24 +66,17 @@ func runRequired(ctx context.Context, main *lane, steps []step) (time.Duration, 
 	return side.cpu, context.Cause(ctx)
 }
 
-var errTimeOver = errors.New("CI's time is over")
-
-// runUntil runs the steps that can end before the deadline, and returns the others. A step that the
-// deadline stops has failed if it had three times its cost.
+// runUntil runs the steps for which there is time before the deadline, and returns the others. A step
+// that has started must pass, so one that the deadline stops has failed.
 func runUntil(ctx context.Context, run func(context.Context, step) error, chosen []candidate, deadline time.Time) (late []candidate, _ error) {
-	ctx, cancel := context.WithDeadlineCause(ctx, deadline, errTimeOver)
+	ctx, cancel := context.WithDeadlineCause(ctx, deadline, errHung)
 	defer cancel()
 	for _, c := range chosen {
-		available := time.Until(deadline)
-		if available < c.cost {
+		if time.Until(deadline) < allowance*c.cost {
 			late = append(late, c)
 			continue
 		}
-		err := run(ctx, c.step)
-		switch {
-		case errors.Is(err, errTimeOver) && available < 3*c.cost:
-			late = append(late, c)
-		case err != nil:
+		if err := run(ctx, c.step); err != nil {
 			return nil, err
 		}
 	}

@@ -28,7 +28,7 @@ var required = []step{
 	{name: "typecheck", cost: 10 * sec, script: "make typecheck"},
 	{name: "mypy", cost: 10 * sec, script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
 	{name: "stored-data", cost: 60 * sec, runner: installed, tag: acceptance, packages: "./test/compat ./internal/testing/tier", run: "^TestAcceptance", args: "-parallel 10"},
-	{name: "upgrade", cost: 50 * sec, runner: installed, tag: acceptance, packages: "./examples/shop ./examples/quickstart", run: "^TestAcceptance", args: "-parallel 4"},
+	{name: "upgrade", cost: 130 * sec, runner: installed, tag: acceptance, packages: "./examples/shop ./examples/quickstart", run: "^TestAcceptance", args: "-parallel 4"},
 	{name: "race", cost: 200 * sec, runner: ".ci/race", packages: commitPath, skip: besideCommits},
 
 	{name: "install", when: background, cost: 130 * sec, script: `.ci/programs "$ACCEPTANCE_PROGRAMS"`},
