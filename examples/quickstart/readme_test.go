@@ -6,33 +6,82 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// A reader follows the shell blocks of a page. The comment after a curl line is what it must print.
+// A reader runs the shell blocks of a page as they are written. The comment after a curl line is what it must print.
 type reader struct {
-	t            *testing.T
-	dir, program string // program stands for "go run ."
-	nodes        []*exec.Cmd
-	streams      []func() // check what the streams have printed
-	curls        int
+	t       *testing.T
+	home    string // has the clone, and the reader's own directories beside it
+	dir     string // the current directory
+	nodes   []terminal
+	streams []func() // check what the streams have printed
+	curls   int
 }
 
-// background starts a command, and returns a function that waits for it to print a text.
-func (r *reader) background(name string, args ...string) (*exec.Cmd, func(want string)) {
-	log, err := os.CreateTemp(r.dir, "log")
+// A terminal runs one line. Its signals reach all processes of that line, as Ctrl-C does.
+type terminal struct {
+	*exec.Cmd
+	log string
+}
+
+func (t terminal) signal(s syscall.Signal) error { return syscall.Kill(-t.Process.Pid, s) }
+
+func (t terminal) output() ([]byte, error) { return os.ReadFile(t.log) }
+
+// start runs a line in the background, with the machine's own settings for modules.
+func (r *reader) start(line string) terminal {
+	log, err := os.CreateTemp(r.home, "log")
 	r.check(err)
 	defer log.Close()
-	cmd := exec.CommandContext(r.t.Context(), name, args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.Env = r.dir, log, log, []string{"PATH=" + os.Getenv("PATH")}
-	r.check(cmd.Start())
-	r.t.Cleanup(func() { _ = cmd.Wait() })
-	return cmd, func(want string) {
-		r.expect(cmd.String(), want, time.Minute, func() ([]byte, error) { return os.ReadFile(log.Name()) })
+	t := terminal{exec.CommandContext(r.t.Context(), "sh", "-c", "exec "+line), log.Name()}
+	t.Dir, t.Stdout, t.Stderr = r.dir, log, log
+	t.Env = slices.DeleteFunc(t.Environ(), func(v string) bool { return strings.HasPrefix(v, "TROUPE_") })
+	t.Env = append(t.Env, "GOBIN="+filepath.Join(r.home, "bin"), "no_proxy=localhost,"+os.Getenv("no_proxy"))
+	t.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	t.Cancel = func() error { return t.signal(syscall.SIGKILL) }
+	r.check(t.Start())
+	r.t.Cleanup(func() { _ = t.Wait() })
+	return t
+}
+
+// run runs a line to its successful end.
+func (r *reader) run(line string) {
+	t := r.start(line)
+	if err := t.Wait(); err != nil {
+		out, _ := t.output()
+		r.t.Fatalf("%s: %v\n%s", line, err, out)
 	}
+}
+
+// serve starts a node, and waits until it has been compiled and has opened its ports.
+func (r *reader) serve(line string) {
+	node := r.start(line)
+	r.expect(line, "Dashboard: http", 5*time.Minute, node.output)
+	r.nodes = append(r.nodes, node)
+}
+
+func (r *reader) read(file string) string {
+	text, err := os.ReadFile(filepath.Join(r.home, "troupe", file))
+	r.check(err)
+	return string(text)
+}
+
+func (r *reader) save(file, text string) {
+	r.check(os.WriteFile(filepath.Join(r.dir, file), []byte(text), 0o600))
+}
+
+// newProgram saves the first program of a page in an empty directory beside the clone, and goes there.
+func (r *reader) newProgram(dir, page string) {
+	r.dir = filepath.Join(r.home, dir)
+	r.check(os.Mkdir(r.dir, 0o750))
+	_, program, _ := strings.Cut(r.read(page), "```go\n")
+	program, _, _ = strings.Cut(program, "```")
+	r.save("main.go", program)
 }
 
 func (r *reader) check(err error) {
@@ -59,9 +108,9 @@ func (r *reader) curl(command, want string) {
 	within := time.Minute // a reader would repeat a GET, but a write must work the first time
 	switch {
 	case strings.HasPrefix(command, "curl -N"):
-		_, await := r.background("sh", "-c", "exec "+command)
-		await("data: ")
-		r.streams = append(r.streams, func() { await(want) })
+		stream := r.start(command)
+		r.expect(command, "data: ", within, stream.output)
+		r.streams = append(r.streams, func() { r.expect(command, want, within, stream.output) })
 		return
 	case strings.Contains(command, " -d "), strings.Contains(command, " -X "):
 		within = 0
@@ -75,39 +124,46 @@ func (r *reader) curl(command, want string) {
 
 func (r *reader) stop() {
 	for _, node := range r.nodes {
-		r.check(node.Process.Signal(syscall.SIGINT))
+		r.check(node.signal(syscall.SIGINT))
 	}
 	for _, node := range r.nodes {
-		r.check(node.Wait())
+		_ = node.Wait() // an interrupted "go run" fails even if its program does not
+		out, err := node.output()
+		r.check(err)
+		if text := string(out); strings.Contains(text, "\nexit status ") || strings.Contains(text, "\nsignal: ") {
+			r.t.Fatalf("%v has not stopped cleanly:\n%s", node.Args, text)
+		}
 	}
 	r.nodes = nil
 }
 
 func (r *reader) follow(page string) {
-	text, err := os.ReadFile(page)
-	r.check(err)
 	shell := false
-	for line := range strings.SplitSeq(string(text), "\n") {
+	for line := range strings.SplitSeq(r.read(page), "\n") {
 		command, want, _ := strings.Cut(line, "  # ")
-		switch args, starts := strings.CutPrefix(line, "go run ."); {
+		switch {
 		case strings.HasPrefix(line, "```"):
 			shell = line == "```sh"
-		case line == "<!-- examples/tutorial/main.go -->":
-			r.program = filepath.Join(r.dir, "tutorial")
-			if out, err := exec.CommandContext(r.t.Context(), "go", "build", "-o", r.program, "../tutorial").CombinedOutput(); err != nil {
-				r.t.Fatalf("%v\n%s", err, out)
-			}
-		case !shell, strings.HasPrefix(line, "go mod init "): // .ci/install has run that
-		case starts:
-			node, await := r.background(r.program, strings.Fields(args)...)
-			await("Dashboard: http") // so the ports are its own
-			r.nodes = append(r.nodes, node)
+		case line == "<!-- examples/quickstart/main.go -->":
+			r.newProgram("wallet", page)
+		case strings.HasPrefix(line, "<!-- examples/tutorial/"): // test/arch compares the page's excerpt with that file
+			file := strings.Fields(line)[1]
+			r.save(filepath.Base(file), r.read(file))
+		case !shell:
+		case strings.HasPrefix(line, "go run ./examples/lobby "):
+			r.serve(line)
+			r.curl("curl -f http://localhost:8080", "<title>")
+			r.stop()
+		case line == "go run .", strings.HasPrefix(line, "go run . node "):
+			r.serve(line)
+		case strings.HasPrefix(line, "go "):
+			r.run(line)
 		case strings.HasPrefix(line, "curl "):
 			r.curl(command, want)
 		case strings.HasPrefix(line, "# Stop "):
 			r.stop()
 		case strings.HasPrefix(line, "# Crash node 0 "):
-			r.check(r.nodes[0].Process.Signal(syscall.SIGQUIT))
+			r.check(r.nodes[0].signal(syscall.SIGQUIT))
 			_ = r.nodes[0].Wait() // a crash
 			r.nodes = r.nodes[1:]
 		case !strings.HasPrefix(line, "# "):
@@ -124,10 +180,25 @@ func (r *reader) follow(page string) {
 }
 
 func TestAcceptanceTheReadmeAndTheTutorialWorkAsWritten(t *testing.T) {
-	r := &reader{t: t, dir: t.TempDir(), program: os.Getenv("TROUPE_TEST_WALLET")}
-	if r.program == "" {
-		t.Fatal("TROUPE_TEST_WALLET is not set: run `make acceptance`")
+	home := t.TempDir()
+	r := &reader{t: t, home: home, dir: home}
+	repository := os.Getenv("TROUPE_TEST_REPOSITORY")
+	if repository == "" {
+		t.Fatal("TROUPE_TEST_REPOSITORY is not set: run `make acceptance`")
 	}
-	r.follow("../../README.md")
-	r.follow("../../docs/tutorial.md")
+	r.run("git clone '" + repository + "' troupe")
+	r.dir = filepath.Join(home, "troupe")
+	r.follow("README.md")
+	r.follow("docs/tutorial.md")
+	r.run("go test")
+
+	r.newProgram("demo", "docs/guides/entities.md")
+	_, commands, _ := strings.Cut(r.read("docs/README.md"), "```sh\n")
+	commands, _, _ = strings.Cut(commands, "```")
+	if !strings.HasSuffix(commands, "go run .\n") {
+		t.Fatalf("the commands of docs/README.md do not run the program: %q", commands)
+	}
+	for line := range strings.Lines(commands) {
+		r.run(line)
+	}
 }
