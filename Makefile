@@ -157,7 +157,7 @@ release-check: ## all that CI may leave out (over two hours); resumes, and with 
 	.ci/run -release $(if $(KEEP),-keep)
 
 .PHONY: bench-speed bench-steady
-bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.5.0 (Linux, 10 minutes)
+bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.6.0 (Linux, 10 minutes)
 	$(GO) run ./bench/speed
 
 bench-steady: DURATION = 20m

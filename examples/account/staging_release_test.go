@@ -17,10 +17,10 @@ func TestAcceptanceRestoredDumpBesideThePreviousRelease(t *testing.T) {
 		t.Fatal("TROUPE_TEST_PREVIOUS is not set: run `make acceptance`")
 	}
 	released := filepath.Join(dir, "account")
-	for name, c := range map[string]struct{ production, copy, placement, cause string }{
-		"old production":       {released, os.Args[0], "coordinator", "uses another database"},
-		"old copy/coordinator": {os.Args[0], released, "coordinator", "do not know this node"},
-		"old copy/ring":        {os.Args[0], released, "ring", "do not know this node"},
+	for name, c := range map[string]struct{ production, copy, placement string }{
+		"old production":       {released, os.Args[0], "coordinator"},
+		"old copy/coordinator": {os.Args[0], released, "coordinator"},
+		"old copy/ring":        {os.Args[0], released, "ring"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -28,7 +28,7 @@ func TestAcceptanceRestoredDumpBesideThePreviousRelease(t *testing.T) {
 			b := newBankOf(t, c.production, faulttest.Setup{Store: url, Placement: c.placement})
 			b.run(func() {
 				b.awaitPayments()
-				b.wantRefused(b.StartOutsider(c.copy, b.copyDatabase(url, "mistake")), c.cause)
+				b.wantRefused(b.StartOutsider(c.copy, b.copyDatabase(url, "mistake")), "uses another database")
 			}, "deposit", "withdraw", "transfer")
 		})
 	}

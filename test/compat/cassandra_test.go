@@ -35,8 +35,10 @@ func resolveTransactions(t *testing.T, b backend) {
 			t.Errorf("%s %s: got %q, want %q", version, flags, got, want)
 		}
 	}
-	wantHeads(b.restore(t, "0.5.0/interrupted"), current, "-heads")
-	wantHeads(b.restore(t, "0.5.0/interrupted"), current, "-index -heads")
+	for _, name := range []string{"0.5.0/interrupted", "0.6.0/interrupted"} {
+		wantHeads(b.restore(t, name), current, "-heads")
+		wantHeads(b.restore(t, name), current, "-index -heads")
+	}
 	s := b.newSite(t, "interrupt")
 	s.run(current, "")
 	wantHeads(s, previous, "-heads")

@@ -8,21 +8,25 @@ import (
 	"testing"
 )
 
-// Release 0.5.0 handles messages that have waited, retries a run whose callee has panicked, and cancels a reminder that is a
-// dead letter. This version then retries the dead letters of both.
+// Release 0.5.0 has left the dead letter of a reminder, and this version adds failing messages. The previous release
+// handles those that have waited, retries a run whose callee has panicked, and cancels a reminder that is a dead
+// letter. This version then retries all dead letters.
 func TestAcceptanceFailingMessagesAcrossReleases(t *testing.T) {
 	t.Parallel()
 	onSQL(t, resolveFailingMessages)
 }
 
 func resolveFailingMessages(t *testing.T, b backend) {
-	s := b.newSite(t, "rollback")
-	for i, version := range []string{previous, current, previous, current} {
-		s.run(version, fmt.Sprint("-letters -generation ", i+1))
+	s := b.restore(t, "0.5.0/letters")
+	for i, version := range []string{current, previous, current} {
+		s.run(version, fmt.Sprint("-letters -generation ", i+2))
 	}
+	s = b.restore(t, "0.6.0/letters") // there, release 0.6.0 has added the failing messages
+	s.run(current, "-letters -generation 3")
+	s.run(current, "-letters -generation 4")
 }
 
-func TestAcceptanceKeysAreNotChosenOnThePrevious(t *testing.T) {
+func TestAcceptanceKeysAreChosenOnThePrevious(t *testing.T) {
 	t.Parallel()
 	s := onSQLite.newSite(t, "rollback")
 	old := s.command(t.Context(), previous, "-letters -generation 5")

@@ -82,7 +82,7 @@ func TestAcceptanceLimitsAcrossReleases(t *testing.T) {
 	checkAttempts(t, filepath.Join(dir, "effects"))
 }
 
-func TestAcceptanceAPauseReturnsAfterARollback(t *testing.T) {
+func TestAcceptanceAPauseOutlastsARollback(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	lines := func() int {
@@ -103,14 +103,18 @@ func TestAcceptanceAPauseReturnsAfterARollback(t *testing.T) {
 	older := startPermitsNode(t, previous, dir)
 	wantPaused(older, 1) // the first node still hosts the limit
 	first.stop(false)
-	older.do("await", 0)
-	older.do("await", 1)
+	wantPaused(older, 2)
+	older.do("resume", 0)
+	for id := range 3 {
+		older.do("await", id)
+	}
+	older.do("pause", 0)
 	last := startPermitsNode(t, current, dir)
 	last.do("await", 0)
 	older.stop(false)
-	wantPaused(last, 2)
+	wantPaused(last, 3)
 	last.do("resume", 0)
-	last.do("await", 2)
+	last.do("await", 3)
 	last.stop(false)
 }
 

@@ -48,11 +48,21 @@ var recordings = map[string]recording{
 	"0.4.0/lanes":       {"rollback", "cassandra", func(s site) { wearLanes(s, "0.4.0").leave() }},
 	"0.5.0/first":       {"rollback", allStores, runs("0.5.0")},
 	"0.5.0/interrupted": {"interrupt", "cassandra", runs("0.5.0")},
-	"0.5.0/lanes": {"rollback", "cassandra", func(s site) {
-		n := wearLanes(s, "0.5.0")
+	"0.5.0/lanes":       {"rollback", "cassandra", erasedLanes("0.5.0")},
+	"0.5.0/letters":     {"rollback", allStores, runs("0.5.0 -letters")},
+	"0.6.0/first":       {"rollback", allStores, runs("0.6.0")},
+	"0.6.0/interrupted": {"interrupt", "cassandra", runs("0.6.0")},
+	"0.6.0/lanes":       {"rollback", "cassandra", erasedLanes("0.6.0")},
+	"0.6.0/letters":     {"rollback", allStores, runs("0.5.0 -letters", "0.6.0 -letters -generation 2")},
+}
+
+// erasedLanes handles messages until the release has replaced and erased lanes.
+func erasedLanes(release string) func(site) {
+	return func(s site) {
+		n := wearLanes(s, release)
 		awaitErasedLanes(s, `class = 'ready'`)
 		n.leave()
-	}},
+	}
 }
 
 // runs runs the program once for each release, which its flags may follow.

@@ -22,7 +22,7 @@ import (
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
-// An owner of the previous release refuses a repair, and reads what this version has repaired.
+// An owner of the previous release makes a repair for this version, and reads what this version has repaired.
 func TestAcceptanceRepairsBesideThePreviousRelease(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 80*time.Second)
@@ -64,11 +64,11 @@ func TestAcceptanceRepairsBesideThePreviousRelease(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	set("0", `503 {"message":"check that the entity's node runs a release with repairs`)
+	set("2", "200")
 	stop()
 	set("0", "200")
 	set("1", "200")
 	check(t, tallies.Erase(ctx, "1"))
 	check(t, node.Leave(ctx))
-	startPrevious("40 and 0\n")()
+	startPrevious("80 and 0\n")()
 }

@@ -17,7 +17,8 @@ import (
 )
 
 // Releases have crashed with open work: runs of many kinds, limits, streams, encrypted payloads, SQL steps, messages in
-// the outbox, and from 0.5.0 on indexes, transactions, sweeps, schedules and connections. This version finishes it. It then
+// the outbox, and from 0.5.0 on indexes, transactions, sweeps, schedules and connections. From 0.6.0 on, they also
+// leave changed limits, checkpoints of sweeps and hashed indexes. This version finishes the work. It then
 // takes turns with the previous release, and each crashes with the same.
 func TestAcceptanceOpenWorkAcrossReleases(t *testing.T) {
 	t.Parallel()
@@ -26,7 +27,7 @@ func TestAcceptanceOpenWorkAcrossReleases(t *testing.T) {
 
 // finishOpenWork runs the generations of testdata/rollback.
 func finishOpenWork(t *testing.T, b backend) {
-	for name, flags := range map[string]string{"0.4.0/first": "-generation 2 -last", "0.4.0/rolled-back": "-generation 4 -last"} {
+	for name, flags := range map[string]string{"0.4.0/first": "-generation 2 -last", "0.4.0/rolled-back": "-generation 4 -last", "0.5.0/first": "-generation 2 -last"} {
 		inParallel(t, name, func(t *testing.T) { b.restore(t, name).run(current, flags) })
 	}
 	inParallel(t, "previous", func(t *testing.T) {

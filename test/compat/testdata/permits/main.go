@@ -95,35 +95,20 @@ func serveLimits(ctx context.Context, node *troupe.Node) {
 	client, runs := must(callers.Join(node, sharding)), must(mailing.Join(node, sharding))
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); fmt.Println("done") {
 		command, id, _ := strings.Cut(lines.Text(), " ")
-		if command == "pause" || command == "resume" {
-			changeFew(ctx, node, command)
-			continue
-		}
-		if command == "start" {
+		switch command {
+		case "pause":
+			check(few.PauseAll(ctx, node))
+		case "resume":
+			check(few.ResumeAll(ctx, node))
+		case "start":
 			check(runs.Start(ctx, id, 0))
 			must(startPing(ctx, client, id, entity.None{}))
-			continue
+		default:
+			must(runs.Result(ctx, id))
+			for must(pings(ctx, client, id, entity.None{})) < tasks {
+				time.Sleep(50 * time.Millisecond)
+			}
 		}
-		must(runs.Result(ctx, id))
-		for must(pings(ctx, client, id, entity.None{})) < tasks {
-			time.Sleep(50 * time.Millisecond)
-		}
-	}
-}
-
-// changeFew compiles with a release that lacks these methods.
-func changeFew(ctx context.Context, node *troupe.Node, command string) {
-	limit := any(few).(interface {
-		PauseAll(context.Context, entity.Host) error
-		ResumeAll(context.Context, entity.Host) error
-	})
-	change := limit.ResumeAll
-	if command == "pause" {
-		change = limit.PauseAll
-	}
-	for change(ctx, node) != nil { // until the older node is removed
-		check(ctx.Err())
-		time.Sleep(100 * time.Millisecond)
 	}
 }
 

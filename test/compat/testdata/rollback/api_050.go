@@ -19,7 +19,11 @@ import (
 
 var startOnSignal = []workflow.Option{workflow.StartOnSignal()}
 
-var oneAtATime []workflow.Option // see api_060.go
+// api_060.go sets these.
+var (
+	oneAtATime   []workflow.Option
+	joinSince060 = func(*troupe.Node) []subject { return nil }
+)
 
 // sweepOnce stores pages, which release 0.4.0 must pass over.
 func sweepOnce(w workflow.Ctx) error {
@@ -32,7 +36,7 @@ const lastItem = 10_050
 
 // Release 0.4.0 does not declare these workflows, and leaves their runs alone.
 var sweepCases = []runCase{{
-	name: "sweeping", since: 5, refusableBefore: 6, body: sweepNumbers,
+	name: "sweeping", since: 5, body: sweepNumbers,
 	leave: func(r run) { r.awaitAttempts("last", 1) },
 	want:  fmt.Sprint(lastItem), attempts: map[string]int{"first": 1}, repeated: []string{"last"},
 }}
@@ -70,19 +74,22 @@ func numbers(_ context.Context, after int) iter.Seq2[int, error] {
 func joinSince050(node *troupe.Node) []subject {
 	entity.OnPresence(roomType, storePresence)
 	must(report.Join(node, sharding))
-	return []subject{
-		since050{accounts{must(accountType.Join(node, sharding))}},
-		since050{rooms{must(roomType.Join(node, sharding))}},
-		since050{reports{node}},
+	return append(joinSince060(node),
+		since{5, accounts{must(accountType.Join(node, sharding))}},
+		since{5, rooms{must(roomType.Join(node, sharding))}},
+		since{5, reports{node}},
 		ticks{node},
-	}
+	)
 }
 
-// since050 is a subject of which release 0.4.0 has left nothing.
-type since050 struct{ subject }
+// since is a subject of which the releases before a minor version have left nothing.
+type since struct {
+	minor int
+	subject
+}
 
-func (s since050) resume(ctx context.Context, from int) {
-	if minorOf(from) >= 5 {
+func (s since) resume(ctx context.Context, from int) {
+	if minorOf(from) >= s.minor {
 		s.subject.resume(ctx, from)
 	}
 }

@@ -102,7 +102,7 @@ func playLetters(ctx context.Context, node *troupe.Node) {
 	check(node.Leave(ctx))
 }
 
-// sideBySide has generation 5, of release 0.5.0, host a workflow that generation 6 uses.
+// sideBySide has generation 5, of the previous release, host a workflow that generation 6 uses.
 func (d *badDay) sideBySide() {
 	hosted := workflow.New("hosted", func(w workflow.Ctx, _ int) (int, error) {
 		w.OnFailure("void", func(workflow.Ctx) error { return nil })
@@ -118,7 +118,7 @@ func (d *badDay) sideBySide() {
 		return
 	}
 	d.put("/workflows/hosted/run?id=a", "operation=Restart&dryRun=true", `"key":"new"`)
-	d.put("/workflows/hosted/run?id=a", "operation=RestartWithKeys&newKeys=[]", "until its node is upgraded")
+	d.put("/workflows/hosted/run?id=a", "operation=RestartWithKeys&newKeys=[]", `"key":"same"`)
 	record("used", "")
 }
 

@@ -34,8 +34,6 @@ type runCase struct {
 	// refusable lets an older release refuse the run. It must then not
 	// execute the run, and the next generation must finish it.
 	refusable bool
-	// refusableBefore is the same for the releases before this minor version, once a later one has executed the run.
-	refusableBefore int
 }
 
 // newWorkflow declares a workflow whose finished runs outlast a recording.
@@ -90,7 +88,7 @@ func (c joinedCase) resume(ctx context.Context, from int) {
 	if neverStarted {
 		return
 	}
-	refusable := c.refusable && minorOf(*generation) < c.since || minorOf(*generation) < c.refusableBefore
+	refusable := c.refusable && minorOf(*generation) < c.since
 	if refusable && r.isRefused() {
 		return
 	}
