@@ -205,8 +205,8 @@ func (n *Node) assemble(links transport.Config) {
 	n.failover = evict.New(n.env, n.mux, failover)
 	_, inMemory := s.Store.(*store.Memory)
 	gate := admission.New(n.env, n.mux, admission.Config{
-		Cluster: s.Name, Release: s.release, Store: s.Store, Private: s.PrivateStore || inMemory, Use: storeuse.Of(n),
-		Agreed: s.agreement(), Deliver: n.deliverMembership,
+		Cluster: s.Name, Store: s.Store, Private: s.PrivateStore || inMemory, Use: storeuse.Of(n),
+		Deliver: n.deliverMembership,
 	})
 	n.admission = gate
 	n.discovery = bootstrap.Start(n.env, bootstrap.Config{

@@ -108,9 +108,6 @@ func (r *repairer) Replace(ctx context.Context, id string, expect int64, with *s
 			break
 		}
 	}
-	if errors.Is(err, ErrUnknownMethod) || engine.IsDamage(err) {
-		return fmt.Errorf("check that the entity's node runs a release with repairs: %w", err)
-	}
 	return err
 }
 

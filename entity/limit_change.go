@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
@@ -16,7 +15,7 @@ import (
 //
 // Like all changes of a limit, it is stored and outlasts deployments. Once it has returned, no grant in the cluster
 // breaks it; running attempts go on. After a timeout it may still apply, and can be repeated. It fails inside an
-// entity's method, and while a member runs a release before 0.6.0.
+// entity's method.
 func (l *Limit) Set(ctx context.Context, on Host, key string, options ...LimitOption) error {
 	return l.change(ctx, on, limit.Change{Key: []byte(key), Reset: true, Numbers: limitNumbers(options)})
 }
@@ -60,9 +59,6 @@ func (l *Limit) change(ctx context.Context, on Host, c limit.Change) error {
 func (h *limitHost) Change(ctx context.Context, c limit.Change) error {
 	if InMethod(ctx) {
 		return withOutcome(errors.New("a method cannot change a limit, because its failure would not undo that; use a task"), Rejected)
-	}
-	if !h.releases.AllHave(release.V06) {
-		return withOutcome(errors.New("a limit can be changed once this node is a member and all members run Troupe 0.6.0 or later"), NotHandled)
 	}
 	ctx = WithKey(ctx, "") // one request may make several changes
 	client := h.client.WithTimeout(0)
@@ -126,11 +122,5 @@ func (h *limitHost) refresh(s *limitState, c Ctx, version uint64) error {
 
 // Status implements work.Limit.
 func (h *limitHost) Status(ctx context.Context, withKeys bool) (limit.Status, error) {
-	owner, _ := h.client.Locate(limitID) // if it is not known, the call finds it
-	for _, m := range h.cluster.View().Members {
-		if m.ID == owner && !release.Has(m, release.V06) {
-			return limit.Status{}, errors.New("the limit's node runs a release before 0.6.0, which applies only the declared numbers")
-		}
-	}
 	return h.status(ctx, h.client, limitID, withKeys)
 }

@@ -292,11 +292,8 @@ func TestBadChangesOfALimitAreRefused(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	bubble(t, "an older member", func(t *testing.T) {
+	bubble(t, "accepted beside the previous release", func(t *testing.T) {
 		s := newWorkshop(t, 2, 1, api, releasetest.OldNodes(1))
-		equal(t, strings.Contains(fmt.Sprint(api.PauseAll(t.Context(), s.Node(0))), "all members run Troupe 0.6.0"), true)
-		equal(t, s.Leave(1), nil)
-		time.Sleep(5 * time.Second)
 		equal(t, api.PauseAll(t.Context(), s.Node(0)), nil)
 	})
 }

@@ -8,7 +8,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 	"github.com/troupe-go/troupe/internal/entities/work"
@@ -49,7 +48,6 @@ type limitHost struct {
 	cluster  *troupe.Node // nil in a Sandbox
 	port     *troupe.Port // carries requests for a report, each the name of a type
 	endpoint *work.Endpoint
-	releases *release.Gate
 	// committed has the last overrides that were stored on this node. Through it they reach the arbiter
 	// even if the caller of the change has gone.
 	committed atomic.Pointer[limit.Overrides]
@@ -66,9 +64,7 @@ type limitHost struct {
 func newLimitHost(l *Limit, n work.Node) *limitHost {
 	h := &limitHost{self: n.ID(), endpoint: work.EndpointOf(n.Component, l.name), typ: Stored[limitState](limitPrefix + l.name)}
 	h.declared.Store(l)
-	h.releases = release.GateOf(n)
 	report := func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) { return h.step(s, c, &r, 0) }
-	Method(h.typ, "report", report) // release 0.5.0 calls it until it knows the releases of all members
 	h.report = Method(h.typ, "report-extended", report)
 	h.apply = Method(h.typ, "apply", func(s *limitState, c Ctx, version uint64) (None, error) {
 		_, err := h.step(s, c, nil, version)
@@ -140,9 +136,6 @@ func (h *limitHost) connect(c *Client[limitState], err error) error {
 func (h *limitHost) Report(r limit.Report) (limit.Answer, error) {
 	return h.report(context.Background(), h.client, limitID, r)
 }
-
-// Declared implements work.Limit.
-func (h *limitHost) Declared() limit.Numbers { return h.declared.Load().numbers }
 
 func (h *limitHost) stats() observe.LimitStats {
 	l := h.declared.Load()

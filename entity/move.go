@@ -15,7 +15,7 @@ type move struct {
 	Table *live.Snapshot `cbor:"1,keyasint,omitempty"`
 	State *movedState    `cbor:"2,keyasint,omitempty"`
 	Lost  bool           `cbor:"3,keyasint,omitempty"` // there should be a state
-	// Guarded replaces a Table that release 0.5.0 must not take.
+	// Guarded is only read. Release 0.6.0 sends some tables in this field instead of Table.
 	Guarded *live.Snapshot `cbor:"4,keyasint,omitempty"`
 }
 
@@ -44,9 +44,6 @@ func depart(l *liveEntity) {
 	h := l.host
 	table := h.live.tables.Take(l.actor.Name())
 	tell := func(m move) error {
-		if m.Table.NeedsNotices() {
-			m.Table, m.Guarded = nil, m.Table
-		}
 		return l.actor.Self().Tell(l.actor, Message{Method: moveMethod, Arg: encode(moves, m)})
 	}
 	if h.movedStates != nil {

@@ -138,7 +138,7 @@ func (h *handler) route(path string) target {
 		if n, ok := h.node.(*troupe.Node); ok {
 			return repairRoutes{n, h.guard, h.repairs}.target(path)
 		}
-	case "/call", "/call/as": // release 0.5.0 would ignore the caller of the first
+	case "/call", "/call/as":
 		if n, ok := h.node.(*troupe.Node); ok {
 			return callRoute{n, h.calls, h.streams, h.caller}.target()
 		}

@@ -42,7 +42,7 @@ var (
 
 func parseRunChange(form func(string) string) (runChange, error) {
 	c := runChange{operation: strings.ToLower(form("operation")), reason: form("reason"), from: form("from"), expect: workflow.Status(form("expect"))}
-	if c.operation == "restartwithkeys" { // its own name, because release 0.5.0 would ignore the field
+	if c.operation == "restartwithkeys" {
 		c.operation = "restart"
 		if err := json.Unmarshal([]byte(form("newKeys")), &c.newKeys); err != nil || c.newKeys == nil {
 			return c, errors.New("newKeys must be a JSON array of the names of steps, which may be empty")

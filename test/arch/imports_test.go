@@ -81,7 +81,7 @@ var rules = []rule{
 	{at: "internal/cluster/node/mux", may: "actor internal/basics/member internal/cluster/node internal/cluster/node/pause internal/basics/wake transport"},
 	{at: "internal/cluster/node/remote", may: "actor internal/basics/member internal/cluster/node internal/cluster/node/mux internal/basics/wake transport wire"},
 	{at: "internal/cluster/node/bootstrap", may: "discover internal/basics/wake internal/cluster/gossip internal/basics/member internal/cluster/node store transport"},
-	{at: "internal/cluster/node/admission", may: "internal/storage/storeuse internal/basics/drops internal/cluster/gossip internal/basics/member internal/cluster/node internal/cluster/node/bootstrap internal/cluster/node/mux internal/cluster/release internal/basics/wake store transport"},
+	{at: "internal/cluster/node/admission", may: "internal/storage/storeuse internal/basics/drops internal/cluster/gossip internal/basics/member internal/cluster/node internal/cluster/node/bootstrap internal/cluster/node/mux internal/basics/wake store transport"},
 	{at: "internal/cluster/node/probe", may: "internal/cluster/gossip internal/basics/member internal/cluster/node internal/basics/wake transport"},
 	{at: "internal/cluster/node/sbrlease", may: "internal/cluster/gossip internal/basics/member internal/cluster/membership internal/cluster/node internal/basics/wake sbr store"},
 	{at: "internal/cluster/node/evict", may: "internal/cluster/failover internal/cluster/gossip internal/basics/member internal/cluster/node internal/cluster/node/mux internal/basics/wake store transport"},

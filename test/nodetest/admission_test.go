@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
-	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -50,13 +48,6 @@ func withLog(log *safeBuffer) option {
 	return func(cfg *troupe.Config) { cfg.Log = slog.New(slog.NewTextHandler(log, nil)) }
 }
 
-func withRelease(old bool) option {
-	if old {
-		return releasetest.Old
-	}
-	return withAll()
-}
-
 func (w *world) startPair(options ...option) []*troupe.Node {
 	nodes := []*troupe.Node{w.startWith("n1", withAll(options...)), w.startWith("n2", withAll(options...))}
 	w.sees(30*time.Second, nodes, nodes)
@@ -91,15 +82,6 @@ func (w *world) wantRefused(n *troupe.Node) {
 	}
 }
 
-// eachPairing runs f with members and a joiner of this release, and with each of the previous one.
-func eachPairing(t *testing.T, name string, f func(w *world, oldMembers, oldJoiner bool)) {
-	for i, pairing := range []string{"current", "old members", "old joiner"} {
-		t.Run(name+"/"+pairing, func(t *testing.T) {
-			inWorld(t, func(_ *testing.T, w *world) { f(w, i == 1, i == 2) })
-		})
-	}
-}
-
 func TestNodeWithAnotherDatabaseIsRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		rowsLast time.Duration // 0 for an empty database
@@ -111,41 +93,36 @@ func TestNodeWithAnotherDatabaseIsRefused(t *testing.T) {
 		"copy, with seeds":  {rowsLast: time.Second, seeds: []string{"n1:2552"}},
 		"empty, with seeds": {seeds: []string{"n1:2552", "n2:2552", "n3:2552"}},
 	} {
-		eachPairing(t, name, func(w *world, oldMembers, oldJoiner bool) {
-			var log safeBuffer
-			db, other := newDatabase(), store.Store(newDatabase())
-			nodes := w.startPair(withStore(db), withSeeds(c.seeds...), withRelease(oldMembers), withLog(&log))
-			if c.rowsLast > 0 {
-				other = w.copyRegistrations(db, c.rowsLast)
-			}
-			time.Sleep(2 * time.Second)
-			var stranger *troupe.Node
-			w.wantUndisturbed(nodes, func() {
-				anyway := func(cfg *troupe.Config) { cfg.JoinAnyway = true }
-				stranger = w.startWith("n3", withAll(withStore(other), withSeeds(c.seeds...), withRelease(oldJoiner), anyway))
-				if oldMembers && c.rowsLast == 0 { // they cannot tell the node whether they share a store
-					w.needStore(stranger)
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				var log safeBuffer
+				db, other := newDatabase(), store.Store(newDatabase())
+				nodes := w.startPair(withStore(db), withSeeds(c.seeds...), withLog(&log))
+				if c.rowsLast > 0 {
+					other = w.copyRegistrations(db, c.rowsLast)
 				}
-				time.Sleep(20 * time.Second)
-			})
-			if !oldJoiner {
+				time.Sleep(2 * time.Second)
+				var stranger *troupe.Node
+				w.wantUndisturbed(nodes, func() {
+					anyway := func(cfg *troupe.Config) { cfg.JoinAnyway = true }
+					stranger = w.startWith("n3", withAll(withStore(other), withSeeds(c.seeds...), anyway))
+					time.Sleep(20 * time.Second)
+				})
 				w.wantRefused(stranger)
-			} else if stranger.Err() == nil {
-				w.t.Errorf("the node still runs: %v", stranger.Why())
-			}
-			if !oldMembers && !strings.Contains(log.String(), "it uses another database") {
-				w.t.Errorf("the members' log does not name the cause:\n%s", log.String())
-			}
+				if !strings.Contains(log.String(), "it uses another database") {
+					w.t.Errorf("the members' log does not name the cause:\n%s", log.String())
+				}
+			})
 		})
 	}
 }
 
 func TestNodeWithTheSameDatabaseJoinsAndRestarts(t *testing.T) {
-	eachPairing(t, "crash", func(w *world, oldMembers, oldJoiner bool) {
+	inWorld(t, func(_ *testing.T, w *world) {
 		db := newDatabase()
-		nodes := append(w.startPair(withStore(db), withRelease(oldMembers)), nil)
+		nodes := append(w.startPair(withStore(db)), nil)
 		for range 2 {
-			nodes[2] = w.startWith("n3", withAll(withStore(db), withRelease(oldJoiner)))
+			nodes[2] = w.startWith("n3", withStore(db))
 			w.sees(5*time.Second, nodes, nodes)
 			nodes[2].Kill()
 		}
@@ -295,12 +272,12 @@ func TestClustersThatSwapAnAddressStayApart(t *testing.T) {
 }
 
 func TestCopyWithAMembersAddressDoesNotReplaceIt(t *testing.T) {
-	eachPairing(t, "advertise", func(w *world, oldMembers, oldJoiner bool) {
+	inWorld(t, func(_ *testing.T, w *world) {
 		db := newDatabase()
-		nodes := w.startPair(withStore(db), withRelease(oldMembers))
+		nodes := w.startPair(withStore(db))
 		w.wantUndisturbed(nodes, func() {
 			advertise := func(cfg *troupe.Config) { cfg.Advertise = "n2:2552" }
-			w.startWith("staging", withAll(withStore(w.copyRegistrations(db, 12*time.Second)), withRelease(oldJoiner), advertise))
+			w.startWith("staging", withAll(withStore(w.copyRegistrations(db, 12*time.Second)), advertise))
 			time.Sleep(30 * time.Second)
 		})
 	})
@@ -312,25 +289,21 @@ func TestNodesWithoutASharedStoreJoin(t *testing.T) {
 		"memory":  func(cfg *troupe.Config) { cfg.Store = store.NewMemory() },
 		"private": func(cfg *troupe.Config) { cfg.Store, cfg.PrivateStore = newDatabase(), true },
 	} {
-		eachPairing(t, name, func(w *world, oldMembers, oldJoiner bool) {
-			nodes := []*troupe.Node{w.startWith("n1", withAll(own, withRelease(oldMembers)))}
-			nodes = append(nodes, w.startWith("n2", withAll(own, withRelease(oldJoiner), withSeeds("n1:2552"))))
-			w.sees(5*time.Second, nodes, nodes)
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				nodes := []*troupe.Node{w.startWith("n1", own)}
+				nodes = append(nodes, w.startWith("n2", withAll(own, withSeeds("n1:2552"))))
+				w.sees(5*time.Second, nodes, nodes)
+			})
 		})
-	}
-}
-
-func (w *world) needStore(n *troupe.Node) {
-	if err := storeuse.Of(n).Need(); err != nil {
-		w.t.Fatal(err)
 	}
 }
 
 // Package app gives each machine its own file by default.
 func TestNodesWithoutStoredWorkMayHaveADatabaseEach(t *testing.T) {
-	eachPairing(t, "restart", func(w *world, oldMembers, oldJoiner bool) {
-		nodes := []*troupe.Node{w.startWith("n1", withAll(withStore(newDatabase()), withRelease(oldMembers))), nil}
-		own := withAll(withStore(newDatabase()), withRelease(oldJoiner), withSeeds("n1:2552"))
+	inWorld(t, func(_ *testing.T, w *world) {
+		nodes := []*troupe.Node{w.startWith("n1", withStore(newDatabase())), nil}
+		own := withAll(withStore(newDatabase()), withSeeds("n1:2552"))
 		for range 2 {
 			nodes[1] = w.startWith("n2", own)
 			w.sees(40*time.Second, nodes, nodes)
@@ -350,11 +323,11 @@ func TestPrivateStoreDoesNotOpenASharedOne(t *testing.T) {
 }
 
 func TestMemberWithoutAStoreDoesNotAdmitACopy(t *testing.T) {
-	eachPairing(t, "frontend", func(w *world, oldMembers, oldFrontend bool) {
+	inWorld(t, func(_ *testing.T, w *world) {
 		db := newDatabase()
 		majority := func(cfg *troupe.Config) { cfg.Downing.Strategy = sbr.KeepMajority{} }
-		nodes := w.startPair(withStore(db), withRelease(oldMembers), majority)
-		nodes = append(nodes, w.startWith("n3", withAll(withSeeds("n1:2552"), withRelease(oldFrontend), majority)))
+		nodes := w.startPair(withStore(db), majority)
+		nodes = append(nodes, w.startWith("n3", withAll(withSeeds("n1:2552"), majority)))
 		w.sees(5*time.Second, nodes, nodes)
 		time.Sleep(5 * time.Second)
 		w.wantUndisturbed(nodes, func() {
@@ -368,10 +341,10 @@ func TestMemberWithoutAStoreDoesNotAdmitACopy(t *testing.T) {
 }
 
 func TestNodeWithoutAStoreJoinsAnyway(t *testing.T) {
-	eachPairing(t, "frontend", func(w *world, oldMembers, oldJoiner bool) {
-		nodes := w.startPair(withStore(newDatabase()), withRelease(oldMembers))
+	inWorld(t, func(_ *testing.T, w *world) {
+		nodes := w.startPair(withStore(newDatabase()))
 		anyway := func(cfg *troupe.Config) { cfg.JoinAnyway = true }
-		nodes = append(nodes, w.startWith("n3", withAll(withSeeds(w.seeds...), withRelease(oldJoiner), anyway)))
+		nodes = append(nodes, w.startWith("n3", withAll(withSeeds(w.seeds...), anyway)))
 		w.sees(5*time.Second, nodes, nodes)
 	})
 }

@@ -26,8 +26,6 @@ type (
 
 		// OtherStore, on an [InitJoinAck], says why its sender is known to use another database.
 		OtherStore string
-		// Provisional, on a [Join], makes this node welcome the sender without adding it.
-		Provisional bool
 	}
 
 	// JoinSeeds starts joining the cluster that the seeds know. The first seed

@@ -55,7 +55,7 @@ func (m *Machine) ack(settings []Setting) InitJoinAck {
 // removal stick in states that did not know of it. A later incarnation shows
 // that it is the join that is late: it was overtaken by the restart of its
 // sender.
-func (m *Machine) letIn(from member.ID, msg Join, provisional bool) {
+func (m *Machine) letIn(from member.ID, msg Join) {
 	switch err := m.checkJoin(from, msg); {
 	case m.wrongCluster(from, msg.Cluster):
 		return
@@ -94,10 +94,6 @@ func (m *Machine) letIn(from member.ID, msg Join, provisional bool) {
 			next = next.Remove(there.ID, m.now.UnixMilli())
 		}
 		next = next.Update(newMember(msg))
-		if provisional { // it counts as the joiner's own change, so no member makes the same version
-			m.send(from, Welcome{Cluster: m.cfg.Cluster, To: from, Gossip: pack(next.changedBy(from))})
-			return
-		}
 		m.change(next)
 	}
 	m.send(from, Welcome{Cluster: m.cfg.Cluster, To: from, Gossip: m.pack()})

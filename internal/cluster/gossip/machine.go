@@ -191,7 +191,7 @@ func (m *Machine) receive(in Received) {
 	case InitJoinNack:
 		m.initJoinNack(in.From, msg)
 	case Join:
-		m.letIn(in.From, msg, in.Provisional)
+		m.letIn(in.From, msg)
 	case Welcome:
 		m.welcome(in.From, msg)
 	case ExitingConfirmed:

@@ -68,8 +68,7 @@ type (
 		Version []Count          `cbor:"1,keyasint,omitempty"` // in the order of member.ID.Compare
 		Seen    uint64           `cbor:"2,keyasint"`           // digest of the set that has seen it
 		ID      member.ClusterID `cbor:"3,keyasint"`
-
-		Releases uint64 `cbor:"4,keyasint,omitempty"` // unused; release 0.5.0 sends it
+		// Key 4 is retired.
 	}
 
 	// GossipEnvelope carries the whole state to exactly one incarnation: mail

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -20,13 +19,12 @@ const sealedMark = "."
 // Cursors encrypts cursors for clients that must not learn keys. The nodes share a random secret in the store.
 type Cursors struct {
 	catalog catalog
-	gate    *release.Gate
 	secret  atomic.Pointer[[]byte]
 }
 
-// Seal always gives the same result for one cursor. It returns a plain one while a member could not open that.
+// Seal always gives the same result for one cursor.
 func (c *Cursors) Seal(ctx context.Context, cursor string) (string, error) {
-	if cursor == "" || !c.gate.AllHave(release.V06) {
+	if cursor == "" {
 		return cursor, nil
 	}
 	secret, err := c.load(ctx)

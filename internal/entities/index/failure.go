@@ -14,7 +14,7 @@ const (
 	maxFailureBytes = 64 << 10 // of the IDs before the last, so that any one fits
 )
 
-// A reason begins with its kind, because release 0.5.0 would drop another field.
+// A reason begins with its kind, which has no stored field of its own.
 const (
 	conflictReason = "it has the same key as "
 	pendingReason  = "it has not answered"

@@ -10,7 +10,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/shard"
@@ -65,7 +64,7 @@ func (h *Host) Start(in components, region shard.Region, entities Entities) {
 		nodes = follow(n, region, h.wake)
 	}
 	for _, r := range h.readers {
-		r.builder.members, r.Cursors.gate, h.Commands.entities = nodes, release.GateOf(componentHost(in)), entities
+		r.builder.members, h.Commands.entities = nodes, entities
 	}
 	earlier, replaced := hostsOf(in).Swap(h.Guard.catalog.tenure.Shard.ID, h)
 	if replaced {
@@ -108,10 +107,6 @@ func (h *Host) Reader(name string) *Reader {
 
 // components has the signature of troupe.Node.Component.
 type components = func(key any, create func() any) any
-
-type componentHost components
-
-func (h componentHost) Component(key any, create func() any) any { return h(key, create) }
 
 type hostsKey struct{}
 

@@ -29,7 +29,7 @@ const mixedVersions = "mixed"
 // maxRounds is how often phaseFailures waits for an entity before it leaves that out.
 const maxRounds = 2
 
-// A record is the stored state of an index, as JSON. When release 0.5.0 writes it, that drops the fields that it lacks.
+// A record is the stored state of an index, as JSON. One that release 0.5.0 has written lacks some fields.
 type record struct {
 	Unique    bool            // how its rows are written
 	Declarers map[string]bool // by node: whether it declares the index as unique
@@ -76,7 +76,7 @@ func (p *progress) restart(now time.Time) {
 	}
 }
 
-// encode stores a rebuild as a ready index, so that release 0.5.0 serves it too.
+// encode stores a rebuild as a ready index, with its phase in the field Rebuild.
 func (r record) encode() ([]byte, error) {
 	if r.built && r.Phase != phaseReady {
 		r.Rebuild, r.Phase = new(r.Phase), phaseReady

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -71,7 +70,7 @@ func FuzzSealedCursor(f *testing.F) {
 	f.Add("YW5u")
 	f.Add(strings.Repeat("A", 60))
 	shared := newCatalog(store.NewMemory(), store.Ring{Cluster: "c", Type: "t"})
-	one, other := &Cursors{catalog: shared, gate: new(release.Gate)}, &Cursors{catalog: shared}
+	one, other := &Cursors{catalog: shared}, &Cursors{catalog: shared}
 	f.Fuzz(func(t *testing.T, text string) {
 		sealed, _ := one.Seal(t.Context(), text)
 		opened, err := other.Open(t.Context(), sealed)

@@ -65,7 +65,7 @@ type Answer struct {
 	Granted  []uint64 `cbor:"3,keyasint,omitempty"`
 	Missing  int      `cbor:"4,keyasint,omitempty"` // clients whose permits are not known yet
 	Usage    *Usage   `cbor:"5,keyasint,omitempty"`
-	Policy   *Policy  `cbor:"6,keyasint,omitempty"` // after a reset or a change; release 0.5.0 sends none
+	Policy   *Policy  `cbor:"6,keyasint,omitempty"` // after a reset or a change
 }
 
 // A Usage describes a limit to operators.

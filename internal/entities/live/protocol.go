@@ -42,7 +42,7 @@ type Request struct {
 	Added   []Connection `cbor:"6,keyasint,omitempty"` // by rising ID
 	Removed []uint64     `cbor:"7,keyasint,omitempty"`
 	Last    bool         `cbor:"8,keyasint,omitempty"` // the node has no connection left
-	Notices bool         `cbor:"9,keyasint,omitempty"` // the node understands them; release 0.5.0 would take one for a reset
+	Notices bool         `cbor:"9,keyasint,omitempty"` // always true; release 0.6.0 reads it before it refuses a connection
 }
 
 func (r *Request) hasChanges() bool { return len(r.Added)+len(r.Removed) > 0 }

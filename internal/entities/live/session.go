@@ -37,9 +37,6 @@ func newSession(state sessionState, now time.Time) *session {
 	s := &session{sessionState: state, prefix: prefixOf(state.Node), names: map[string]int{}, asked: now}
 	s.Connections = map[uint64]Connection{}
 	for c := range maps.Values(state.Connections) {
-		if c.Stage == listed && c.ID > state.Progress.Listed { // release 0.5.0 has no stages
-			c.Stage = unlisted
-		}
 		s.add(c)
 	}
 	for _, m := range s.Pushes {

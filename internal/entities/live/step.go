@@ -122,7 +122,7 @@ func (t *table) fail(s *step, reason []byte) (progress bool) {
 	}
 	h := s.subjects[0]
 	suspected := slices.Contains(search.suspects, h)
-	if suspected && confirmed && h.session.Notices {
+	if suspected && confirmed {
 		t.close(s.subjects, refuseOne, reason)
 		return true
 	}

@@ -31,12 +31,6 @@ type Snapshot struct {
 	Admits   bool           `cbor:"3,keyasint,omitempty"`
 }
 
-// NeedsNotices reports whether release 0.5.0 would misread the snapshot, which may be nil.
-func (s *Snapshot) NeedsNotices() bool {
-	hasNotice := func(state sessionState) bool { return slices.ContainsFunc(state.Pushes, isNotice) }
-	return s != nil && (s.Admits || slices.ContainsFunc(s.Sessions, hasNotice))
-}
-
 // A Policy is what an entity asks of new connections.
 type Policy struct {
 	Admits  bool   // the type has an admission function

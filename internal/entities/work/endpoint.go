@@ -20,8 +20,6 @@ type Endpoint struct {
 type Limit interface {
 	// Report calls the limit's entity.
 	Report(limit.Report) (limit.Answer, error)
-	// Declared returns the numbers of this node's declaration.
-	Declared() limit.Numbers
 	// Change stores a change, and waits until it applies.
 	Change(context.Context, limit.Change) error
 	// Status asks the limit's entity what applies. It is not for a Sandbox.

@@ -18,7 +18,6 @@ import (
 
 const (
 	requestTimeout = 3 * time.Second
-	pollEvery      = 100 * time.Millisecond
 	maxPeers       = 1024 // with a task in progress
 	maxChecks      = 3    // of members at a time: one proof is enough
 )
@@ -26,11 +25,9 @@ const (
 // Config configures a Gate.
 type Config struct {
 	Cluster string
-	Release string
 	Store   store.Store // or nil
 	Private bool        // the store is not meant to be shared
 	Use     *storeuse.Use
-	Agreed  []gossip.Setting
 	Deliver func(gossip.Received) // to the membership; must not block
 }
 
@@ -45,11 +42,10 @@ type Gate struct {
 	cancel   context.CancelFunc
 	work     sync.WaitGroup
 
-	mu        sync.Mutex
-	tasks     map[task]chan message // each gets the answers to its questions
-	contact   contact
-	unproven  member.Wait // of the last check without a result
-	storeless []member.ID // the latest joiners whose settings need no store
+	mu       sync.Mutex
+	tasks    map[task]chan message // each gets the answers to its questions
+	contact  contact
+	unproven member.Wait // of the last check without a result
 }
 
 // A task is the work for one peer. Messages that the peer repeats meanwhile start no other.
@@ -63,7 +59,6 @@ type taskKind int
 const (
 	checkingMember taskKind = iota
 	answeringJoiner
-	awaitingRegistration
 )
 
 // New opens the gate's port.
@@ -82,21 +77,12 @@ func (g *Gate) Close() {
 
 // Filter delivers a message of the membership, at once or after a check. It does not block.
 func (g *Gate) Filter(in gossip.Received) {
-	switch msg := in.Msg.(type) {
-	case gossip.InitJoinAck:
-		if msg.Refusal == "" && g.enabled() && !g.joined() {
-			g.noteContact(msg)
-			g.start(task{in.From, checkingMember}, func(answers <-chan message) { g.checkMember(in, msg, answers) })
-			return
-		}
-	case gossip.InitJoin:
-		g.noteSettings(in.From, msg.Settings)
-	case gossip.Join:
-		if g.mustRegisterFirst(in.From, msg) {
-			g.start(task{in.From, awaitingRegistration}, func(<-chan message) { g.awaitRegistration(msg) })
-			in.Provisional = true
-		}
-	default:
+	ack, isAck := in.Msg.(gossip.InitJoinAck)
+	isOffer := isAck && ack.Refusal == ""
+	if isOffer && g.cfg.Store != nil && !g.joined() {
+		g.noteContact(ack)
+		g.start(task{in.From, checkingMember}, func(answers <-chan message) { g.checkMember(in, ack, answers) })
+		return
 	}
 	g.cfg.Deliver(in)
 }
@@ -125,8 +111,6 @@ func (g *Gate) locked(f func()) {
 	defer g.mu.Unlock()
 	f()
 }
-
-func (g *Gate) enabled() bool { return g.cfg.Store != nil && usesMarkers(g.cfg.Release) }
 
 func (g *Gate) joined() bool { return g.isMember(g.env.Self) }
 

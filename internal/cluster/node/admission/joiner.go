@@ -55,7 +55,7 @@ func (g *Gate) checkMember(in gossip.Received, ack gossip.InitJoinAck, answers <
 	g.checks <- struct{}{}
 	defer func() { <-g.checks }()
 	for attempt := 1; g.ctx.Err() == nil && !g.joined(); attempt++ {
-		err := g.check(in.From, ack, answers)
+		err := g.check(in.From, answers)
 		requested := !ack.Invitation || g.Answering() == ack.ID // its answers are dropped meanwhile
 		if attempt == attempts && requested {
 			err = g.waiveStore(in.From, err)
@@ -83,7 +83,7 @@ func (g *Gate) waiveStore(peer member.ID, err error) error {
 	if !errors.Is(err, errUnshared) || !g.sharesNothing(peer) {
 		return err
 	}
-	ownCluster := g.checkByTable(peer, false)
+	ownCluster := g.checkByTable()
 	if ownCluster != nil { // a node that shares this database runs
 		return err
 	}
@@ -96,10 +96,7 @@ func (g *Gate) waiveStore(peer member.ID, err error) error {
 }
 
 // check returns nil if this node may join through a member, and errOtherDatabase if it must not.
-func (g *Gate) check(peer member.ID, ack gossip.InitJoinAck, answers <-chan message) error {
-	if !usesMarkers(ack.Release) {
-		return g.checkByTable(peer, needsStore(ack.Settings))
-	}
+func (g *Gate) check(peer member.ID, answers <-chan message) error {
 	answer, err := g.ask(peer, answers)
 	switch {
 	case err != nil:
@@ -107,7 +104,7 @@ func (g *Gate) check(peer member.ID, ack gossip.InitJoinAck, answers <-chan mess
 	case answer == accepted:
 		return nil
 	case answer == noStore:
-		return g.checkByTable(peer, false)
+		return g.checkByTable()
 	case answer == unshared:
 		return fmt.Errorf("%w: member %v does not find what this node has just written", errUnshared, peer.Address)
 	case answer == missing:

@@ -12,7 +12,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -38,8 +37,6 @@ const (
 	noStore
 	unshared // missing, but the member has no use for a shared store
 )
-
-func usesMarkers(of string) bool { return release.Has(member.Member{Release: of}, release.V06) }
 
 func (g *Gate) markerLease(joiner member.ID) string {
 	return "troupe.joining/" + g.cfg.Cluster + "/" + joiner.String()

@@ -46,14 +46,6 @@ func Crashed(ctx context.Context, leases store.Leases, cluster, incarnation stri
 	return h.Owner != "", err
 }
 
-// RequestRefresh makes the members refresh their rows before these are due.
-func RequestRefresh(ctx context.Context, leases store.Leases, cluster string) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	_, err := leases.Acquire(ctx, challengeLease(cluster), sharedOwner, challengeFor)
-	return err
-}
-
 // Registered returns the nodes that have a row, whether or not it has expired.
 func Registered(ctx context.Context, db store.Runners, cluster string) (ids []member.ID, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
