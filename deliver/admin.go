@@ -64,7 +64,7 @@ const (
 // that will fail when they are due, such as those for a method that no node declares.
 const WaitStoredWork = inbox.WaitStoredWork
 
-// Waits reports a store outage, and the types that have dead letters or a message that has been
+// Waits reports a store outage, and the types that refuse sends, have dead letters or have a message that has been
 // due for over 30 s. That includes a reminder that keeps failing on this node.
 func Waits(n *troupe.Node) (waits []troupe.Wait) {
 	const overdue = 30 * time.Second
@@ -88,7 +88,7 @@ func Waits(n *troupe.Node) (waits []troupe.Wait) {
 			})
 		}
 	}
-	return append(waits, inbox.Of(n).ReminderWaits()...)
+	return slices.Concat(waits, inbox.Of(n).ReminderWaits(), inbox.Of(n).RefusalWaits())
 }
 
 // A DeadLetter is a stored message that was given up. It stays until it is retried or discarded.

@@ -18,7 +18,8 @@ import (
 )
 
 // Erase deletes a durable entity as [Ctx.Delete] does, even if its stored data is unreadable, and then its dead letters.
-// It runs no method of the type, and a method cannot call it. After an error, repeat it.
+// It runs no method of the type, and a method cannot call it. After an error, repeat it. It ignores the context's
+// idempotency key, so each call erases what the entity has at that time.
 //
 // It first gives the entity 3 s to handle its pending durable messages. If some remain, the entity is erased all the
 // same, and the error wraps deliver.ErrPending, because they may create it again or become dead letters.
@@ -116,20 +117,37 @@ const drainWithin = 3 * time.Second
 
 func (r *repairer) Erase(ctx context.Context, id string, expect int64) (letters int, err error) {
 	if r.inbox == nil || id == "" || len(id) > store.MaxKey { // no message can have that recipient
-		return 0, r.Replace(ctx, id, expect, nil)
+		return 0, r.deleteState(ctx, id, expect)
 	}
 	draining, stop := context.WithTimeout(ctx, drainWithin)
 	defer stop()
-	_, undelivered := r.inbox.AwaitDelivery(draining, r.client.of.name, id)
-	if err := r.Replace(ctx, id, expect, nil); err != nil {
+	drained := r.inbox.AwaitEmpty(draining, r.client.of.name, id)
+	if err := r.deleteState(ctx, id, expect); err != nil {
 		return 0, err
 	}
 	letters, err = r.inbox.EraseLogged(ctx, r.client.of.name, id)
 	switch {
 	case err != nil:
 		err = fmt.Errorf("the entity is erased, but not all of its dead letters: %w", err)
-	case undelivered != nil:
+	case !drained:
 		err = fmt.Errorf("the entity is erased, but it had pending messages; erase it again once they are handled or set aside%.0w", deliver.ErrPending)
 	}
 	return letters, withOutcome(err, Unknown)
+}
+
+// deleteState never succeeds merely because an earlier call with the same key has, since a message may have
+// created the entity again.
+func (r *repairer) deleteState(ctx context.Context, id string, expect int64) error {
+	if expect == console.AnySeq {
+		return r.Replace(WithKey(ctx, ""), id, expect, nil)
+	}
+	// A conditional erasure keeps its key, because its own deletion would fail the condition of a repeat.
+	if err := r.Replace(ctx, id, expect, nil); err != nil {
+		return err
+	}
+	state, seq, err := r.Peek(ctx, id)
+	if state != nil {
+		return fmt.Errorf("%w: it was erased, and exists again at sequence number %d", console.ErrMovedOn, seq)
+	}
+	return err
 }

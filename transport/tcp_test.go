@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"errors"
+	"net"
 	"net/netip"
 	"runtime"
 	"strings"
@@ -83,12 +84,11 @@ func TestListenOnAnAddressInUse(t *testing.T) {
 // handshake.
 func TestREM08IPv6(t *testing.T) {
 	loopback := func(c *Config) { c.Listen = member.Address{Host: "0:0:0:0:0:0:0:1"} }
-	probe, err := TCP{}.Listen(t.Context(), Config{Cluster: "x", Listen: member.Address{Host: "::1"}}, &tape{})
+	probe, err := new(net.ListenConfig).Listen(t.Context(), "tcp6", "[::1]:0") // not through the code under test
 	if err != nil {
-		t.Logf("no IPv6 here: %v", err)
-		return
+		t.Skipf("this machine has no IPv6 loopback address: %v", err)
 	}
-	kill(probe)
+	_ = probe.Close()
 	a, b := node(t, TCP{}, 1, &tape{}, loopback), node(t, TCP{}, 2, &tape{}, loopback)
 	if s := b.Self().Address.String(); !strings.HasPrefix(s, "[::1]:") {
 		t.Errorf("address %s, want [::1]:port", s)

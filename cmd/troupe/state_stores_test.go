@@ -103,7 +103,7 @@ func TestRestoreDecryptsAndUpcasts(t *testing.T) {
 
 const erasedAddress = "ann@example.org"
 
-// eraseAPerson puts the address into earlier states, an index, a reply and a dead letter. The query age makes the replies a day older.
+// eraseAPerson puts the address into earlier states, an index, a reply and a dead letter. The query age makes the replies older by a day and a key's grace period.
 func eraseAPerson(t *testing.T, url, tables, age string) {
 	d := repairClusterOn(t, url)
 	kind, _, _ := strings.Cut(url, ":")
@@ -162,10 +162,10 @@ func dumpOf(d *repairCluster, db *sql.DB, query string) string {
 func TestADumpLacksAnErasedPerson(t *testing.T) {
 	useToken(t)
 	t.Run("sqlite", func(t *testing.T) {
-		eraseAPerson(t, sqliteURL(t), `SELECT name FROM sqlite_master WHERE type = 'table'`, `UPDATE journal_results SET expires = expires - 86400000000`)
+		eraseAPerson(t, sqliteURL(t), `SELECT name FROM sqlite_master WHERE type = 'table'`, `UPDATE journal_results SET expires = expires - 86430000000`)
 	})
 	t.Run("postgres", func(t *testing.T) {
 		eraseAPerson(t, pgtest.New(t).URL(), `SELECT 'troupe.' || tablename FROM pg_tables WHERE schemaname = 'troupe'`,
-			`UPDATE troupe.journal_results SET expires = expires - interval '24 hours'`)
+			`UPDATE troupe.journal_results SET expires = expires - interval '24 hours 30 seconds'`)
 	})
 }

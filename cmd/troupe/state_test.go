@@ -17,6 +17,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/troupe-go/troupe/deliver"
@@ -511,6 +512,48 @@ func TestWhatRemovesDeadLetters(t *testing.T) {
 		d.logged("reason=erasure", 2)
 		d.logged("reason=retention", 2)
 		d.equal("counted since the deployment", observe.Of(d.nodes.Node(0)).Meter("customer").ErasedLetters.Load(), uint64(3))
+	})
+}
+
+func TestAStepsErasureIsCompleteWhenItsRunSucceeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sandbox, mended := entity.NewSandbox(), time.Now().Add(10*time.Second)
+		defer sandbox.Close()
+		people := entity.Stored[string]("person")
+		move := entity.Method(people, "move", func(address *string, _ entity.Ctx, to string) (from string, err error) {
+			if time.Now().Before(mended) {
+				return "", entity.ErrTemporary
+			}
+			from, *address = *address, to
+			return from, nil
+		})
+		client, joinErr := people.In(sandbox)
+		runs, err := workflow.New("forget", func(w workflow.Ctx, id string) (bool, error) {
+			return workflow.Step(w, "erase", func(ctx context.Context) (bool, error) {
+				return true, client.Erase(entity.WithKey(ctx, entity.TaskKey(ctx)), id)
+			})
+		}).In(sandbox)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		err = errors.Join(joinErr, err, move.SendDurable(ctx, client, "ann", "High Street"), runs.Start(ctx, "run", "ann"))
+		_, runErr := runs.Result(ctx, "run")
+		left, readErr := move(ctx, client, "ann", "")
+		if err := errors.Join(err, runErr, readErr); err != nil || left != "" {
+			t.Errorf("after the erasure the address is %q, with error %v; want neither", left, err)
+		}
+	})
+}
+
+func TestARepeatedConditionalErasureNoticesANewState(t *testing.T) {
+	withRepairCluster(t, func(d *repairCluster) {
+		const erasure = "/entity?type=customer&id=ann&seq=1&key=k"
+		d.deploy(1, newCustomers(false).Type)
+		d.want("call customer ann deposit 5", 0)
+		for range 2 {
+			d.equal("the erasure and its repeat", d.request("DELETE", erasure, ""), 200)
+		}
+		d.want("call customer ann deposit 5", 0)
+		d.equal("a repeat after a deposit", d.request("DELETE", erasure, ""), 409)
 	})
 }
 

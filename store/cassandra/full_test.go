@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/testing/inboxtest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 )
@@ -25,6 +26,7 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("PasswordAndTLS", s.passwordAndTLS)
 	t.Run("LoginForEachConnection", s.loginForEachConnection)
 	t.Run("NodeOnAnotherKeyspace", s.nodeOnAnotherKeyspace)
+	t.Run("Outage", func(t *testing.T) { inboxtest.RunOutage(t, s.openFull(t)) })
 	t.Run("Overlap", s.overlap)
 	t.Run("Crashes", s.crashes)
 	t.Run("Reaction", s.reaction)

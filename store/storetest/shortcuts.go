@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"errors"
+	"reflect"
 	"testing"
 	"time"
 
@@ -19,6 +20,16 @@ func ofShortcuts() []test {
 	}
 }
 
+// lacksShortcut skips the test. It fails it for the memory store and PostgreSQL, which promise all shortcuts.
+func (j *journalTest) lacksShortcut(reason string) {
+	j.t.Helper()
+	driver, stores := reflect.Indirect(reflect.ValueOf(j.Journal)).Type(), reflect.TypeFor[store.Memory]().PkgPath()
+	if driver.PkgPath() == stores || driver.PkgPath() == stores+"/postgres" {
+		j.t.Fatalf("%v has lost a shortcut: %s", driver, reason)
+	}
+	j.t.Skip(reason)
+}
+
 func testLoadWithAKey(t *testing.T, j *journalTest) {
 	w := j.write("a", 0, 1)
 	w.Results = []store.Result{{Key: "k", Data: []byte("\x00reply"), TTL: time.Hour}}
@@ -30,7 +41,7 @@ func testLoadWithAKey(t *testing.T, j *journalTest) {
 	found, err := j.Load(wait(t), j.ring, queries)
 	j.equal(err, nil)
 	if found[0].Result == nil {
-		t.Skip("the store reads no key with a history")
+		j.lacksShortcut("the store reads no key with a history")
 	}
 	j.equal([]any{found[0].Head, found[0].Events}, []any{int64(1), w.Events})
 	j.equal([]*store.Result{found[0].Result, found[1].Result, found[2].Result, found[3].Result},
@@ -41,7 +52,7 @@ func testWriteWithoutALoad(t *testing.T, j *journalTest) {
 	found, err := j.Load(wait(t), j.ring, []store.Query{{Entity: "a", Snapshot: true, Limit: 1}})
 	j.equal(err, nil)
 	if !found[0].ChecksNew {
-		t.Skip("the store needs a load before a write")
+		j.lacksShortcut("the store needs a load before a write")
 	}
 	create := func(entity string, at int64) store.Write {
 		w := j.write(entity, at-1, 1)
@@ -76,7 +87,7 @@ func (j *inboxTest) post(after int64, mail store.Mail) (ids []int64, firsts []bo
 	for _, m := range mail.Outbox {
 		id, first := m.Receipt.Stored()
 		if id == 0 {
-			j.t.Skip("the store fills in no receipts")
+			j.lacksShortcut("the store fills in no receipts")
 		}
 		ids, firsts = append(ids, id), append(firsts, first)
 	}

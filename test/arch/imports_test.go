@@ -172,6 +172,7 @@ var rules = []rule{
 	{at: "internal/testing/seeded"},
 	{at: "internal/testing/tier"},
 	{at: "internal/testing/pgtest", may: "internal/testing/tier store/postgres/postgrestest"},
+	{at: "internal/testing/inboxtest", may: ". deliver entity store"},
 	{at: "internal/testing/indextest", may: ". entity internal/entities/index store troupetest"},
 	{at: "internal/testing/requestlog", may: "store"},
 	{at: "internal/testing/servertest", may: "transport/certtest", libs: "github.com/apache/cassandra-gocql-driver/v2"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
 	"github.com/troupe-go/troupe/store"
 )
@@ -154,7 +155,16 @@ func (c *command) findEarlier() (earlier store.Result, err error) {
 	return earlier, err
 }
 
+// lookup also finds a result that has expired while a stored message waited.
 func (c *command) lookup(key string, filtered bool) (store.Result, error) {
+	r, err := c.lookupCurrent(key, filtered)
+	if err == nil && r.Key == "" && c.isStored() {
+		r = c.delivery.SavedResult(key)
+	}
+	return r, err
+}
+
+func (c *command) lookupCurrent(key string, filtered bool) (store.Result, error) {
 	g, keys := &c.entity.gate, &c.entity.keys
 	if r, ok := keys.takeRead(key); ok {
 		return r, nil
@@ -274,6 +284,7 @@ func (c *command) results() []store.Result {
 		return nil
 	case c.Key != "":
 		ttl = max(ttl, c.entity.gate.model.KeyTTL)
+		ttl = max(ttl, ttl+inbox.KeyGrace) // the sum may overflow
 	default:
 		o.readOnly = c.write.Empty() && len(o.effects) == 0
 	}

@@ -4,12 +4,31 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/store"
 )
+
+// AwaitEmpty waits until an entity has no due message, not counting its reminders. It returns false if ctx ends first.
+func (s *Service) AwaitEmpty(ctx context.Context, typ, entity string) bool {
+	isMessage := func(m store.Message) bool { return m.Reminder == "" }
+	for tries := 1; ; tries++ {
+		at := now()
+		pages, err := s.db.Receive(ctx, store.Ring{Cluster: s.cluster, Type: typ}, []string{entity}, at)
+		sawAll := err == nil && (pages[0].Next == 0 || pages[0].Next > at)
+		if sawAll && !slices.ContainsFunc(pages[0].Messages, isMessage) {
+			return true
+		}
+		select {
+		case <-time.After(backoff(tries, time.Millisecond, 100*time.Millisecond)):
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
 
 // EraseDeadLetters deletes the dead letters of one entity.
 func (s *Service) EraseDeadLetters(ctx context.Context, typ, entity string) error {

@@ -23,10 +23,6 @@ const (
 	// These keep the failures of many entities from taking the database away from the others.
 	maxUnstored      = 9 // spared failures in a row, at the longest delay
 	maxFailureWrites = 4 // at once
-
-	// maxBackpressure is how long a message may wait for room in another entity's inbox before its
-	// failures count. It ends the deadlock of full inboxes that wait for each other.
-	maxBackpressure = time.Hour
 )
 
 // An UndeclaredError means that this node has no method or message type of that name.
@@ -55,7 +51,7 @@ func (q *Queue) excused(d *Delivery) bool {
 	if codecwait.Is(d.err) || errors.Is(d.err, ErrGaveWay) {
 		return true
 	}
-	return !d.final && errors.Is(d.err, store.ErrBacklog) && age < maxBackpressure
+	return !d.final && errors.Is(d.err, store.ErrBacklog) && q.mayAwaitRoom(d, age)
 }
 
 // fail stores the consequence of a failed delivery. Unless it reports that the message is out of
@@ -63,6 +59,7 @@ func (q *Queue) excused(d *Delivery) bool {
 func (q *Queue) fail(d *Delivery) (_ outcome, passed bool) {
 	s, m, n := q.service, *d.Message, noteOf(d.Message)
 	n.starts, n.node, n.text = 0, 0, errorText(d.err)
+	n.awaits, n.results = fullInbox(d.err), d.savedResults()
 	age := time.Since(time.UnixMicro(dueSince(&m)))
 	if q.excused(d) {
 		return q.excuse(d, n, age)
@@ -73,6 +70,7 @@ func (q *Queue) fail(d *Delivery) (_ outcome, passed bool) {
 	unstored := d.round.blockage.takeUnstored(&m)
 	m.Attempts += unstored + 1
 	n.spared += unstored
+	d.Outage = d.Outage && !errors.Is(d.err, store.ErrBacklog) // its wait for room has ended
 	spared := q.limits.patience(d.Outage) > 0
 	if spared {
 		n.spared++
@@ -111,12 +109,14 @@ func (q *Queue) excuse(d *Delivery, n note, age time.Duration) (_ outcome, passe
 		q.service.warnings.Warn("durable message cannot be handled yet; waiting", m.Type, attributes(m, n.text)...)
 	}
 	due, moved := q.postpone(m, n, delay)
+	mustNoteWait := age >= noteWaitAfter && n.awaits != noteOf(&m).awaits
+	searchedForDeadlock := age >= maxBackpressure && n.awaits != recipient{} // too costly to repeat every second
 	switch {
 	case moved:
 		return outcome{due: due, local: true}, true
-	case d.marked:
+	case d.marked, mustNoteWait:
 		return q.retry(m, n, delay, d.err), false
-	case gaveWay:
+	case gaveWay, searchedForDeadlock:
 		return outcome{due: 1, local: true, backoff: delay, problem: d.err}, false
 	}
 	return outcome{due: 1, local: true, stalled: true, problem: d.err}, false

@@ -11,23 +11,27 @@ import (
 // A note is the delivery state of a pending message. It is stored in Message.Error, which released
 // nodes only overwrite.
 type note struct {
-	scheduled int64   // when a postponed reminder was first due
-	starts    int     // deliveries that began and did not end; see trial
-	node      uint64  // the UID of the node that began the last one
-	earlier   span    // see lostTime
-	spared    int     // failed attempts that do not count; see Limits.patience
-	buried    int64   // when it became a dead letter, if its type had a retention
-	verdict   Verdict // why it became one, if it is a request
-	text      string  // of the last error
+	scheduled int64     // when a postponed reminder was first due
+	starts    int       // deliveries that began and did not end; see trial
+	node      uint64    // the UID of the node that began the last one
+	earlier   span      // see lostTime
+	spared    int       // failed attempts that do not count; see Limits.patience
+	buried    int64     // when it became a dead letter, if its type had a retention
+	verdict   Verdict   // why it became one, if it is a request
+	awaits    recipient // the full inbox that its last attempt has sent to
+	results   string    // in JSON; see resultSaver
+	text      string    // of the last error
 }
 
-// A note has up to five bracketed parts. Released nodes take those that they do not know as text.
+// A note has up to seven bracketed parts. Released nodes take those that they do not know as text.
 const (
 	notePrefix    = "[troupe "
 	noteFormat    = notePrefix + "scheduled=%d starts=%d node=%x]"
 	earlierFormat = notePrefix + "lost=%d until=%d]"
 	sparedFormat  = notePrefix + "spared=%d]"
 	buriedFormat  = notePrefix + "buried=%d]"
+	awaitsFormat  = notePrefix + "awaits=%x %x]"
+	resultsFormat = notePrefix + "results=%x]"
 	verdictFormat = notePrefix + "verdict=%d]"
 )
 
@@ -47,6 +51,14 @@ func noteOf(m *store.Message) (n note) {
 	n.text, ok = cutPart(n.text, buriedFormat, &n.buried)
 	if !ok {
 		n.buried = 0
+	}
+	n.text, ok = cutPart(n.text, awaitsFormat, &n.awaits.typ, &n.awaits.entity)
+	if !ok {
+		n.awaits = recipient{}
+	}
+	n.text, ok = cutPart(n.text, resultsFormat, &n.results)
+	if !ok {
+		n.results = ""
 	}
 	n.text, ok = cutPart(n.text, verdictFormat, &n.verdict)
 	if !ok {
@@ -71,6 +83,12 @@ func (n note) String() string {
 	text := n.text
 	if n.verdict != 0 || strings.HasPrefix(text, notePrefix) {
 		text = fmt.Sprintf(verdictFormat, n.verdict) + text
+	}
+	if n.results != "" {
+		text = fmt.Sprintf(resultsFormat, n.results) + text
+	}
+	if n.awaits != (recipient{}) {
+		text = fmt.Sprintf(awaitsFormat, n.awaits.typ, n.awaits.entity) + text
 	}
 	if n.buried != 0 || strings.HasPrefix(text, notePrefix) {
 		text = fmt.Sprintf(buriedFormat, n.buried) + text

@@ -59,7 +59,7 @@ func (r *round) runLate(page store.MessagePage) outcome {
 	}
 	defer s.isolation.enter(n.starts > 0)()
 	unmarked := m
-	unmarked.Error = note{scheduled: n.scheduled, earlier: n.earlier, spared: n.spared, text: n.text}.String()
+	unmarked.Error = note{scheduled: n.scheduled, earlier: n.earlier, spared: n.spared, awaits: n.awaits, results: n.results, text: n.text}.String()
 	n.starts, n.node = n.starts+1, self
 	m.Error = n.String()
 	if err := s.recordFailure(m, false, 0); err != nil {

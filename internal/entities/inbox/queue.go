@@ -162,7 +162,7 @@ func (q *Queue) store(sends []*send) {
 			case len(refused) == 0:
 				one.err = err
 			case refused[i] != nil:
-				one.err = refused[i]
+				one.err = refusalOf(&one.message, refused[i])
 			default:
 				rest = append(rest, one)
 			}

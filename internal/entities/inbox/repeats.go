@@ -21,8 +21,8 @@ func waitingWithKeys(page []store.Message, after, now int64) []store.Message {
 	return slices.DeleteFunc(slices.Clone(page), func(m store.Message) bool { return m.Key == "" || m.ID <= after || m.Attempts > 0 })
 }
 
-// removeRepeats acknowledges waiting messages whose key has a result, because that could expire before their
-// turn. It checks each message once, and reports whether the page has changed.
+// removeRepeats acknowledges waiting messages whose key has a result, which answers their callers and makes room.
+// It checks each message of the first page once, and reports whether the page has changed. A resultSaver protects the rest.
 func removeRepeats(of *round, page store.MessagePage) (changed bool) {
 	waiting := waitingWithKeys(page.Messages, of.blockage.checked, now())
 	if len(waiting) == 0 {

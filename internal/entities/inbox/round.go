@@ -25,6 +25,7 @@ type round struct {
 	cancelled map[string]bool          // reminders, since before the page was read
 	size      int                      // of the page
 	listed    map[string]store.Message // see StoredReminder
+	saved     map[int64]string         // by message ID: results that were saved since the round began
 }
 
 // An outcome tells the dispatcher how to continue after a round.
@@ -141,4 +142,13 @@ func (r *round) deliver(all []*Delivery) []*Delivery {
 		}
 	}
 	return all
+}
+
+func (r *round) noteResults(id int64, results string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.saved == nil {
+		r.saved = map[int64]string{}
+	}
+	r.saved[id] = results
 }

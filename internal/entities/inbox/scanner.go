@@ -26,7 +26,8 @@ type Status struct {
 	Problem     error     // why that one waits, if this node knows
 	DeadLetters int
 
-	full map[string]int // the backlog of each entity that is at its limit
+	immediate int            // the pending messages without a due time, which count towards maxTypeBacklog
+	full      map[string]int // the backlog of each entity that is at its limit
 }
 
 // An Outage is a run of failed scans.
@@ -108,7 +109,11 @@ func (st *Status) add(m store.Message) {
 		st.Oldest, st.Entity = since, m.Entity
 	}
 	st.Pending++
-	if m.Due == 0 && (len(st.full) < maxCounted || st.full[m.Entity] > 0) {
+	if m.Due != 0 {
+		return
+	}
+	st.immediate++
+	if len(st.full) < maxCounted || st.full[m.Entity] > 0 {
 		st.full[m.Entity]++
 	}
 }

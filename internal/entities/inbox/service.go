@@ -69,6 +69,7 @@ type Service struct {
 	isolation isolation
 	delivered delivered
 	announced atomic.Uint64 // see Cancellations
+	saving    sync.Once     // see SaveResults
 	start     func() error
 }
 
@@ -167,10 +168,10 @@ func (s *Service) Admit(m *store.Message, outbox bool) error {
 	}
 	switch st := s.scanner.last()[m.Type]; {
 	case st == nil || m.Reminder != "":
-	case st.Pending+st.DeadLetters >= maxTypeBacklog:
-		return fmt.Errorf("%w: type %s has %d pending messages and %d dead letters", store.ErrBacklog, m.Type, st.Pending, st.DeadLetters)
+	case st.immediate >= maxTypeBacklog:
+		return fmt.Errorf("%w: type %s has %d immediate messages", store.ErrBacklog, m.Type, st.immediate)
 	case outbox && m.Due == 0 && st.full[m.Entity] > 0:
-		return fmt.Errorf("%w: %s %.80q has %d messages", store.ErrBacklog, m.Type, m.Entity, st.full[m.Entity])
+		return refusalOf(m, fmt.Errorf("%w: %s %.80q has %d messages", store.ErrBacklog, m.Type, m.Entity, st.full[m.Entity]))
 	}
 	return nil
 }
