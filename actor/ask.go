@@ -67,6 +67,9 @@ func request[M, R any, Q Request[M, R]](ctx context.Context, to Ref[M], q Q, tim
 		p.recycle()
 		return v, nil
 	}
+	if p.requeued.Load() == ask {
+		err = afterRequeue(err)
+	}
 	if fate := FateOf(err); !answered || fate != Unknown { // from another node what was given up comes like an answer
 		failed := &AskError{To: to.String(), Request: fmt.Sprintf("%T", q), Fate: fate, Err: err}
 		if named, ok := any(q).(interface{ MessageName() string }); ok {
@@ -109,6 +112,7 @@ type promise[R any] struct {
 	// state is the number of the last ask, a multiple of nextAsk, and whether it waits. Whoever takes the bit away ends the ask:
 	// only he may write the result, which is the asker's once done has its token.
 	state    atomic.Uint64
+	requeued atomic.Uint64 // the number of the last ask that was requeued
 	value    R
 	err      error
 	answered bool      // by an actor; else the ask was dropped, or given up
@@ -116,7 +120,8 @@ type promise[R any] struct {
 	linger   lingering // the asker's
 
 	mu       sync.Mutex
-	deadline time.Time // zero for none
+	deadline time.Time     // zero for none
+	limit    time.Duration // from the start of the ask to its deadline
 	expiry   expiry
 	hook     hookList // run at the end of the ask
 }
@@ -175,6 +180,8 @@ func (p *promise[R]) begin(ctx context.Context, timeout time.Duration) (ask uint
 		defer p.mu.Unlock()
 		if p.deadline, p.timed = deadline, ok; timeout > 0 {
 			p.limitLocked(ask, timeout)
+		} else if ok {
+			p.limit = time.Until(deadline)
 		}
 	}
 	p.state.Store(ask | waits)
@@ -185,9 +192,10 @@ func (p *promise[R]) begin(ctx context.Context, timeout time.Duration) (ask uint
 func (p *promise[R]) limitLocked(ask uint64, timeout time.Duration) {
 	deadline := p.expiry.after(timeout)
 	if p.timed && p.deadline.Before(deadline) {
+		p.limit = timeout - deadline.Sub(p.deadline)
 		return
 	}
-	p.deadline, p.timed, p.expiry.ask = deadline, true, ask
+	p.deadline, p.limit, p.timed, p.expiry.ask = deadline, timeout, true, ask
 	if !p.expiry.covers(deadline) {
 		p.expiry.set(deadline, p.expire)
 	}
@@ -312,12 +320,17 @@ func (p *promise[R]) fail(c context.Context, ask uint64, err error) error {
 func (p *promise[R]) open(ask uint64) bool { return p.state.Load()&^hooked == ask|waits }
 
 func (p *promise[R]) deadlineOf(ask uint64) (time.Time, bool) {
+	deadline, _ := p.timeLimit(ask)
+	return deadline, !deadline.IsZero()
+}
+
+func (p *promise[R]) timeLimit(ask uint64) (time.Time, time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.state.Load()&^(waits|hooked) != ask {
-		return time.Time{}, false
+		return time.Time{}, 0
 	}
-	return p.deadline, !p.deadline.IsZero()
+	return p.deadline, p.limit
 }
 
 func (*promise[R]) responder() Responder[R] { return nil }

@@ -242,9 +242,11 @@ func (c *Cell[M]) Stop() { c.end(Requested) }
 
 // Passivate closes and stops the actor (reason Passivated) if it is idle: its mailbox and stash are empty, nothing runs and no Go function is
 // pending; timers do not count. Otherwise nothing has changed and it returns false. A Loop is idle while it waits for a message.
-func (c *Cell[M]) Passivate() bool {
+func (c *Cell[M]) Passivate() bool { return c.passivateIf(func() bool { return true }) }
+
+func (c *Cell[M]) passivateIf(allow func() bool) bool {
 	c.mu.Lock()
-	idle := c.idleLocked()
+	idle := c.idleLocked() && allow()
 	var scope *scope
 	ready := false
 	if idle {

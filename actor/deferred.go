@@ -56,6 +56,9 @@ func (c *core) requeue(m any, receipt Receipt) {
 	if r, ok := receipt.(interface{ Requeued() }); ok {
 		r.Requeued()
 	}
+	if t := track(m); !t.IsZero() {
+		t.to.requeue(t.ask)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	stored, _ := c.sys.requeued.Load(c)

@@ -101,6 +101,7 @@ func (c *Cell[M]) skips(s *slot[M], ask *Tracker) bool {
 		c.done()
 		return true
 	default:
+		c.owner.noteBegun(t.Started())
 		t.Advance(StageRunning)
 		*ask = t
 	}

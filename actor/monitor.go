@@ -18,9 +18,10 @@ type monitor struct {
 }
 
 const (
-	flagDraining = 1 << iota
-	flagWatched  // Busy was called: the next message records its own start time
-	flagAskable  // a message may contain a Reply; kept here because senders write near Cell.kind
+	flagDraining    = 1 << iota
+	flagWatched     // Busy was called: the next message records its own start time
+	flagAskable     // a message may contain a Reply; kept here because senders write near Cell.kind
+	flagBegunBefore // a handler has had the current ask before
 )
 
 const askEnded = 1 << 22
@@ -87,5 +88,14 @@ func onRunner() bool {
 		if !more {
 			return false
 		}
+	}
+}
+
+// noteBegun sets or clears flagBegunBefore. It writes nothing for a series of new asks.
+func (m *monitor) noteBegun(before bool) {
+	if before {
+		m.flags.Or(flagBegunBefore)
+	} else if m.has(flagBegunBefore) {
+		m.flags.And(^uint32(flagBegunBefore))
 	}
 }

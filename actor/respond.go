@@ -15,7 +15,19 @@ type Responder[R any] interface {
 }
 
 // ReplyTo makes a Reply that answers through r: routing packages attach it when they decode a request.
-func ReplyTo[R any](r Responder[R]) Reply[R] { return Reply[R]{to: &distant[R]{to: r}} }
+func ReplyTo[R any](r Responder[R]) Reply[R] {
+	d := &distant[R]{to: r}
+	return Reply[R]{d, numberOfRemoteAsk(d.deadlineOf(0))}
+}
+
+// numberOfRemoteAsk returns the time until the deadline, or 0. A distant serves only one ask, so any number will do, and
+// this one saves it a field.
+func numberOfRemoteAsk(deadline time.Time, timed bool) uint64 {
+	if !timed {
+		return 0
+	}
+	return uint64(max(time.Until(deadline), 0))
+}
 
 // distant is the end of an asker elsewhere. It sees to it that its Responder is called once.
 //

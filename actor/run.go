@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"runtime/debug"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
 // quantum is how many messages an actor handles before others have their turn.
@@ -83,6 +85,11 @@ func (c *Cell[M]) begin() {
 	}
 	if !c.failed() {
 		c.makeBehavior()
+	}
+	if withdrawn := c.failed() && c.stopReason() != Running && errors.Is(c.own.failure, extension.ErrUnwanted); withdrawn {
+		c.own.failure = nil
+		c.leave(c.stopReason())
+		return
 	}
 	if c.failed() {
 		c.fail()

@@ -47,6 +47,10 @@ type tracked interface {
 	expired() bool
 	// drop fails the ask if it is still open.
 	drop(ask uint64, err error)
+	// timeLimit returns the ask's deadline, or zero, and the time that was left of it when the ask arrived on this node.
+	timeLimit(ask uint64) (deadline time.Time, limit time.Duration)
+	// requeue records that an entity has begun the ask, and has left it to its next incarnation.
+	requeue(ask uint64)
 }
 
 // A Tracker follows the ask in one message. It is extension API for packages that route messages.
@@ -138,6 +142,15 @@ func (d *distant[R]) expired() bool {
 	deadline, ok := d.deadlineOf(0)
 	return ok && time.Until(deadline) <= 0
 }
+
+func (d *distant[R]) timeLimit(ask uint64) (time.Time, time.Duration) {
+	deadline, _ := d.deadlineOf(ask)
+	return deadline, time.Duration(ask)
+}
+
+func (p *promise[R]) requeue(ask uint64) { p.requeued.Store(ask) }
+
+func (*distant[R]) requeue(uint64) {} // the receipt of a remote ask records that
 
 func (d *distant[R]) drop(ask uint64, err error) { Reply[R]{d, ask}.drop(err) }
 

@@ -34,6 +34,7 @@ type openAsk[M any] struct {
 	receipt  *receipt[M]
 	tracker  actor.Tracker
 	reported actor.Stage
+	overtime int // the scans since its handler has returned; see age
 }
 
 type askKey struct {
@@ -44,6 +45,25 @@ type askKey struct {
 
 func (a openAsk[M]) ended() bool {
 	return a.receipt.ask.answered.Load() || a.tracker.Stage() == actor.StageNoReply || a.host.gone.Load() || a.tracker.Abandoned()
+}
+
+// A slow ask is followed beyond its handler, because admission control must learn whether the caller has stayed for the
+// reply. That reply may wait for a commit, and a cancellation may cross it. These limits are numbers of scans.
+const (
+	scansUntilReply = 200
+	scansAfterReply = 2
+)
+
+// age counts a scan, and reports whether the ask must still be followed.
+func (a *openAsk[M]) age() (followed bool) {
+	if !a.ended() {
+		return true
+	}
+	if a.receipt.ask.answered.Load() {
+		a.overtime = max(a.overtime, scansUntilReply-scansAfterReply)
+	}
+	a.overtime++
+	return a.reported != actor.StageUnknown && a.overtime <= scansUntilReply && !a.tracker.Abandoned()
 }
 
 // add follows p if it is an ask whose sender understands reports.
@@ -96,9 +116,12 @@ func (o *openAsks[M]) scan() {
 		kind byte
 	}
 	reports := map[report][]uint64{}
-	o.known = slices.DeleteFunc(o.known, openAsk[M].ended)
-	for i := range o.known {
-		a := &o.known[i]
+	kept := o.known[:0]
+	for _, a := range o.known {
+		followed := a.age()
+		if !followed {
+			continue
+		}
 		from := a.receipt.from
 		if cancelled[askKey{from.sender, from.s.number, a.receipt.number}] {
 			a.tracker.Abandon()
@@ -107,15 +130,17 @@ func (o *openAsks[M]) scan() {
 		if a.tracker.Started() {
 			stage, kind = actor.StageRunning, envelope.Running
 		}
-		if stage != a.reported {
+		if stage != a.reported && a.overtime == 0 {
 			a.reported = stage
 			reports[report{from, kind}] = append(reports[report{from, kind}], a.receipt.number)
 		}
+		kept = append(kept, a)
 	}
+	clear(o.known[len(kept):])
 	for r, numbers := range reports { // any order: each goes to its own sender and shard
 		r.to.s.sendNumbers(r.to.sender, r.kind, numbers)
 	}
-	o.known = append(o.known, slices.DeleteFunc(added, openAsk[M].ended)...)
+	o.known = append(kept, slices.DeleteFunc(added, openAsk[M].ended)...)
 	clear(added)
 	o.spare = added[:0]
 	if len(o.known) > 0 {

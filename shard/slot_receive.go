@@ -225,10 +225,11 @@ func (s *slot[M]) receiveStatus(from troupe.ID, kind byte, body []byte) {
 		case k == nil || k.Item.ask == nil:
 		case kind == envelope.Running:
 			s.claimedLocked(&k.Item, from)
+			k.Item.ask.reported = true
 			k.Item.tracker().Advance(actor.StageRunning)
 		default:
 			s.claimedLocked(&k.Item, from)
-			k.Item.ask.queued = true
+			k.Item.ask.reported = true
 			k.Item.tracker().Advance(actor.StageQueued)
 		}
 	}

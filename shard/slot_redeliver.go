@@ -203,10 +203,8 @@ func (s *slot[M]) worthwhileLocked(k *window.Kept[unacked[M]], now time.Time) bo
 func (s *slot[M]) releaseLocked(k *window.Kept[unacked[M]], why Drop, err error) {
 	l := &k.Item
 	s.r.budget.GiveTo(l.account, l.size)
-	if l.ask != nil && l.ask.queued && s.target != nil {
-		if ask := l.tracker(); ask.Stage() == actor.StageQueued && ask.Abandoned() {
-			s.sendNumbers(s.target.home, envelope.Cancel, []uint64{k.Number})
-		}
+	if l.ask != nil && l.ask.reported && s.target != nil && l.tracker().Abandoned() { // the owner skips it, or counts it as wasted
+		s.sendNumbers(s.target.home, envelope.Cancel, []uint64{k.Number})
 	}
 	if why == "" || k.Handled {
 		return

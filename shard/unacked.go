@@ -28,7 +28,7 @@ type unackedAsk[M any] struct {
 	correlation uint64       // as the asking node knows it
 	own         bool         // this node asked, so it is kept until the reply arrives
 	owner       *ownerLog    // of an own ask: the first owner that may hold its reply
-	queued      bool         // its owner has reported it as queued
+	reported    bool         // its owner has reported it as queued or running
 	resent      bool         // it has not been acknowledged since it was redelivered
 	suspected   bool         // its reply looked lost at the last beat
 }

@@ -1,0 +1,119 @@
+package actor
+
+import (
+	"errors"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/extension"
+)
+
+func init() {
+	extension.CellOf = func(cell any) extension.Cell { return cell.(interface{ view() extension.Cell }).view() }
+}
+
+// A cellView implements [extension.Cell], which documents its methods.
+type cellView[M any] struct{ cell *Cell[M] }
+
+func (c *Cell[M]) view() extension.Cell { return cellView[M]{c} }
+
+func (v cellView[M]) Waited() (_ time.Duration, ok bool) {
+	if v.cell.at == nil {
+		return 0, false
+	}
+	return Track(v.cell.at.m).waited()
+}
+
+func (v cellView[M]) Current() extension.Message {
+	c := v.cell
+	if c.at == nil {
+		return extension.Message{}
+	}
+	m := describeMessage(c.at.m, c.at.with)
+	recorded := c.owner != nil && c.at.note() == nil // otherwise the cell has not looked at the ask
+	m.Begun = !recorded || c.owner.has(flagBegunBefore)
+	return m
+}
+
+func (v cellView[M]) Queued(yield func(extension.Message) bool) {
+	c := v.cell
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, k := range [...]*chunk[M]{c.hand, c.box.first} {
+		for ; k != nil; k = k.next {
+			for i := k.r; i < k.w; i++ {
+				if Track(k.slots[i].m).Skippable() {
+					continue
+				}
+				more := yield(describeMessage(k.slots[i].m, k.slots[i].with))
+				if !more {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (v cellView[M]) Withdraw() {
+	c := v.cell
+	for {
+		first, queued := c.peek(nil).(extension.Next)
+		if !queued || !track(first.Message).Skippable() {
+			c.end(Passivated)
+			return
+		}
+		s := c.next()
+		if s == nil {
+			c.fetch()
+			s = c.next()
+		}
+		c.skips(s, new(Tracker))
+	}
+}
+
+func (v cellView[M]) PassivateIf(allow func() bool) bool {
+	c := v.cell
+	return c.passivateIf(func() bool { return (c.own == nil || c.own.notes.last == nil) && allow() })
+}
+
+func (v cellView[M]) Region() extension.Region {
+	region, _ := v.cell.self().door.(extension.Region)
+	return region
+}
+
+func describeMessage(value any, receipt Receipt) extension.Message {
+	m, t := extension.Message{Value: value, Receipt: receipt}, track(value)
+	if !t.IsZero() {
+		m.Ask, m.Begun = refusableAsk{t}, t.Started()
+		m.Deadline, m.Limit = t.to.timeLimit(t.ask)
+		m.Nested, _ = t.Asker()
+	}
+	return m
+}
+
+func (t Tracker) waited() (_ time.Duration, ok bool) {
+	if t.IsZero() {
+		return 0, false
+	}
+	deadline, limit := t.to.timeLimit(t.ask)
+	if deadline.IsZero() {
+		return 0, false
+	}
+	return limit - time.Until(deadline), true
+}
+
+// A refusableAsk implements [extension.Ask].
+type refusableAsk struct{ Tracker }
+
+func (r refusableAsk) Refuse(err error) {
+	r.Abandon()
+	r.to.drop(r.ask, Fated(err, NotHandled))
+}
+
+// afterRequeue corrects the error of an ask that an entity has begun and requeued. If its shard has moved since, the new
+// owner cannot know that, so its refusal does not prove that the ask had no effect.
+func afterRequeue(err error) error {
+	if errors.Is(err, Error(extension.Overloaded)) {
+		return ErrNoReply
+	}
+	return err
+}

@@ -1,0 +1,68 @@
+package extension
+
+import (
+	"errors"
+	"time"
+)
+
+// CellOf takes an *actor.Cell of any message type. Package actor sets this variable when it is initialized, so that
+// admission control adds nothing to that package's API.
+var CellOf func(cell any) Cell
+
+// ErrUnwanted is what an actor's Start returns after [Cell.Withdraw]. It does not count as a failure.
+var ErrUnwanted = errors.New("the entity was not loaded, because no caller waits for it any more")
+
+// A Cell is an actor's mailbox, as admission control sees it. Only the actor may call its methods, apart from PassivateIf.
+type Cell interface {
+	// Waited returns how long ago the current message has arrived. ok is false unless that message is an ask with a deadline.
+	Waited() (_ time.Duration, ok bool)
+	// Current returns the message that the actor is handling.
+	Current() Message
+	// Queued yields the messages that the actor will handle, in order. The mailbox is locked meanwhile.
+	Queued(yield func(Message) bool)
+	// Withdraw passivates a starting actor, and drops the abandoned asks at the front of its mailbox.
+	Withdraw()
+	// PassivateIf passivates the actor if it is idle, has no timer, and allow returns true. The actor cannot run during allow.
+	PassivateIf(allow func() bool) bool
+	// Region returns nil unless the actor is a sharded entity.
+	Region() Region
+}
+
+// A Message is one in a [Cell].
+type Message struct {
+	Value, Receipt any
+	// Ask is nil unless a caller expects a reply. The remaining fields are then zero too.
+	Ask Ask
+	// Deadline is the caller's, or zero. Limit is the time that was left of it when the ask arrived on this node.
+	Deadline time.Time
+	Limit    time.Duration
+	// Begun means that a handler has had this ask before, and has stashed, forwarded or requeued it.
+	Begun bool
+	// Nested means that the caller is an entity or a singleton.
+	Nested bool
+}
+
+// An Ask is the caller's end of a [Message]. It is safe for concurrent use.
+type Ask interface {
+	// Abandoned reports whether the caller has cancelled the ask, or its deadline has passed.
+	Abandoned() bool
+	// Refuse fails the ask as not handled. A mailbox that still holds the ask skips it.
+	Refuse(error)
+}
+
+// A Region has the entities of one sharded type on this node.
+type Region interface {
+	// AwaitActivation returns once the message that has started an entity is in its mailbox.
+	AwaitActivation(id string)
+	// IsRedelivery reports whether an earlier owner may have handled the message with this receipt.
+	IsRedelivery(receipt any) bool
+	// MayPassivate reports whether the type's settings let an entity stop early, without a last message.
+	MayPassivate(id string) bool
+	// Active returns the number of entities in memory.
+	Active() int64
+	// LeastRecentlyUsed yields the entities that may be passivated, in that order.
+	LeastRecentlyUsed(yield func(id string, cell Cell) bool)
+}
+
+// Overloaded is the text of the error with which admission control refuses an ask.
+const Overloaded = "entity: overloaded"
