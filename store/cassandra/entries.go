@@ -161,7 +161,9 @@ func (t *txn) replaceEntries(old indexRow, e store.IndexEntries) {
 	}
 	for _, k := range old.Keys {
 		if next.find(string(k.Key)) == nil || old.Unique != e.Unique {
-			t.unindexed = append(t.unindexed, t.entryHint(old, k))
+			h := t.entryHint(old, k)
+			h.Forward = spanOf(e.Keys)
+			t.unindexed = append(t.unindexed, h)
 		}
 	}
 	t.indexed = append(t.indexed, next)

@@ -117,6 +117,8 @@ type hintValue struct {
 
 	Index  string `json:"index,omitzero"`
 	Unique bool   `json:"unique,omitzero"` // the key may have a claim
+	// Forward, if set, has the entity's keys after it gave up this one. Such a hint expires by itself; see pageReader.
+	Forward *keySpan `json:"forward,omitzero"`
 }
 
 func (k hintKey) lane() lane { return lane{class{k.cluster, k.Class}, k.Lane} }

@@ -51,7 +51,9 @@ func (x *hints) mergeLanes(ctx context.Context, all []laneSource, selected hintR
 	cursors, err := mapAll(all, func(l laneSource) (*laneCursor, error) {
 		s := selected(l)
 		q := x.db.session.Query(`SELECT due, id, entity, nonce, value FROM `+l.table(x.db)+inLane+` AND `+s.cql, l.args(s.args...)...)
-		c := &laneCursor{lane: l.lane, order: order, rows: q.PageSize(size/len(all) + 32).Prefetch(0).IterContext(ctx)}
+		c := &laneCursor{lane: l.lane, order: order, size: size/len(all) + 32}
+		c.fetch = func(state []byte) *gocql.Iter { return q.PageSize(c.size).PageState(state).IterContext(ctx) }
+		c.rows = c.fetch(nil)
 		return c, c.advance()
 	})
 	if err != nil {
@@ -74,10 +76,14 @@ func (x *hints) mergeLanes(ctx context.Context, all []laneSource, selected hintR
 	return nil
 }
 
+const maxLanePage = 4096
+
 // A laneCursor reads one lane.
 type laneCursor struct {
 	lane    lane
 	order   hintOrder
+	size    int // of the next response
+	fetch   func(pageState []byte) *gocql.Iter
 	rows    *gocql.Iter
 	current hint
 	ended   bool
@@ -86,15 +92,24 @@ type laneCursor struct {
 func (c *laneCursor) advance() (err error) {
 	k := hintKey{hintRef: hintRef{Class: c.lane.name, Lane: c.lane.number}, cluster: c.lane.cluster}
 	var value []byte
-	c.ended = !c.rows.Scan(&k.Due, &k.ID, &k.key, &k.Nonce, &value)
-	if c.ended {
-		return unknown(c.rows.Close())
+	for !c.rows.Scan(&k.Due, &k.ID, &k.key, &k.Nonce, &value) {
+		state := c.rows.PageState()
+		err = c.rows.Close()
+		c.ended = err != nil || len(state) == 0
+		if c.ended {
+			return unknown(err)
+		}
+		c.rows = c.fetch(state)
 	}
 	if isIndexClass(k.Class) {
 		k.indexKey, k.key, err = splitEntry(k.key)
 	}
 	c.current = hint{hintKey: k}
-	return cmp.Or(err, decode(value, &c.current.hintValue))
+	err = cmp.Or(err, decode(value, &c.current.hintValue))
+	if c.current.Forward != nil && c.size < maxLanePage { // a long run of these takes few requests
+		c.size++
+	}
+	return err
 }
 
 // A laneMerge holds the cursors that have not ended, with the next hint last.

@@ -167,6 +167,25 @@ func (x *hints) remove(ctx context.Context, keys ...hintKey) {
 	x.removeFixed(ctx, fixed)
 }
 
+// forwardOrRemove is remove, except that a hint with Forward is written again with a TTL. Its timestamp is above
+// that of the insertion, and below that of any deletion.
+func (x *hints) forwardOrRemove(ctx context.Context, all []hint) {
+	var writes []plainWrite
+	var removed []hintKey
+	for _, h := range all {
+		if h.Forward == nil {
+			removed = append(removed, h.hintKey)
+			continue
+		}
+		x.lanes.usage.note(h.lane(), laneUsage{deleted: 1})
+		w := x.insertion(h, 2)
+		w.cql, w.args = w.cql+` AND TTL ?`, append(w.args, seconds(forwardFor))
+		writes = append(writes, w)
+	}
+	_ = x.write(ctx, writes) // after an error, a reader settles them
+	x.remove(ctx, removed...)
+}
+
 // removeFixed deletes hints of release 0.4.0, which have the timestamp of their writer's clock. A fixed high
 // timestamp would need no read, but compaction could not drop such tombstones while the lane is in use.
 func (x *hints) removeFixed(ctx context.Context, keys []hintKey) {

@@ -33,7 +33,14 @@ func (r indexRow) entry(entity, key string) foundEntry {
 	if k == nil {
 		return foundEntry{}
 	}
-	return foundEntry{store.IndexRow{Key: key, Entity: entity, Value: slices.Clone(r.Value)}, r.Unique, k.Hint}
+	return foundEntry{store.IndexRow{Key: key, Entity: entity, Value: r.Value}, r.Unique, k.Hint}
+}
+
+func (r indexRow) entries(entity string) (all []foundEntry) {
+	for _, k := range r.Keys {
+		all = append(all, foundEntry{store.IndexRow{Key: string(k.Key), Entity: entity, Value: r.Value}, r.Unique, k.Hint})
+	}
+	return all
 }
 
 // IndexRows implements [store.Indexer]. It reads each entity of the page.
@@ -43,35 +50,13 @@ func (x indexes) IndexRows(ctx context.Context, r store.Ring, q store.IndexRange
 	}
 	ctx, cancel := context.WithTimeout(ctx, indexReadTimeout)
 	defer cancel()
-	found, err := x.findEntries(ctx, r, q)
+	reader := pageReader{indexes: x, ring: r, query: q, read: map[string]bool{}}
+	found, err := reader.page(ctx)
 	for _, e := range found {
+		e.Value = slices.Clone(e.Value) // the entries of an entity share it
 		page = append(page, e.IndexRow)
 	}
 	return page, err
-}
-
-func (x indexes) findEntries(ctx context.Context, r store.Ring, q store.IndexRange) (page []foundEntry, err error) {
-	lanes, err := x.indexLanes(ctx, r, q.Index)
-	if err != nil {
-		return nil, err
-	}
-	keys := uniqueKeys{x.entities, r}
-	selected, order := entryRange(q)
-	err = x.entities.hints.mergeLanes(ctx, lanes, selected, order, q.Limit, func(found []hint) (bool, error) {
-		confirmed, err := x.settler.confirmEntries(ctx, found)
-		if err == nil {
-			page = append(page, confirmed...)
-			page, err = keys.followOwners(ctx, q, page, ownerless(found, page))
-		}
-		return len(page) < q.Limit, err
-	})
-	if err == nil && len(page) == 0 && isLookup(q) { // the lanes are not read at one moment, so both owners' hints can be missed
-		page, err = keys.followOwners(ctx, q, nil, []string{q.From})
-	}
-	if err != nil {
-		return nil, err
-	}
-	return page[:min(q.Limit, len(page))], nil
 }
 
 // indexLanes lists the classes in the order in which hints move, so that it misses none.
@@ -96,36 +81,26 @@ func entryRange(q store.IndexRange) (hintRange, hintOrder) {
 	return where(between+` ORDER BY due DESC, id DESC, entity DESC`, bound(q.From, ""), bound(q.To, q.After)), descending
 }
 
-// confirmEntries returns the entries that some hints of one index point to, in their order, and settles the others.
-func (s *settler) confirmEntries(ctx context.Context, page []hint) (found []foundEntry, err error) {
-	slots := make(map[hintKey]*foundEntry, len(page))
-	for _, h := range page {
-		slots[h.hintKey] = new(foundEntry)
-	}
-	err = forAll(byTarget(page), func(group []hint) error {
+// confirmEntries returns all entries of the entities that some hints of one index point to, and settles the false hints.
+func (s *settler) confirmEntries(ctx context.Context, page []hint) ([]foundEntry, error) {
+	found, err := mapAll(byTarget(page), func(group []hint) ([]foundEntry, error) {
 		p := s.entities.partition(group[0].ring(), group[0].key)
 		r, err := p.resolvedIndexRow(ctx, group[0].Index)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		var doubtful []hint
 		for _, h := range group {
 			k := r.find(h.indexKey)
-			*slots[h.hintKey] = r.entry(h.key, h.indexKey)
 			needless := k == nil || k.Hint.supersedes(h.hintRef)
-			if needless && s.age(h, time.Now()) >= doubtAfter {
+			if needless && h.Forward == nil && s.age(h, time.Now()) >= doubtAfter {
 				doubtful = append(doubtful, h)
 			}
 		}
 		s.trySettle(ctx, doubtful)
-		return nil
+		return r.entries(p.id), nil
 	})
-	for _, h := range page {
-		if e := slots[h.hintKey]; e.Entity != "" {
-			found = append(found, *e)
-		}
-	}
-	return found, err
+	return slices.Concat(found...), err
 }
 
 // trySettle leaves a hint to the next reader after an error.
@@ -179,6 +154,7 @@ func (x indexes) dropEntries(ctx context.Context, group []hint) error {
 		t.replaceEntries(r, store.IndexEntries{})
 		for _, h := range group {
 			if k := r.find(h.indexKey); k == nil || k.Hint != h.hintRef {
+				h.Forward = nil
 				t.unindexed = append(t.unindexed, h)
 			}
 		}

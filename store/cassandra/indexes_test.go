@@ -34,6 +34,9 @@ func (k keyspace) indexes(t *testing.T) {
 		"Erasure":       k.indexErasure,
 		"Requests":      k.indexRequests,
 		"SwappedKeys":   k.swappedKeys,
+		"Leaderboard":   k.leaderboard,
+		"SlowPage":      k.slowPage,
+		"MovedAway":     k.movedAway,
 		"BadRecords": func(t *testing.T) {
 			indextest.RunWithBadRecords(t, k.openFull(t), size(100, 10_000))
 		},

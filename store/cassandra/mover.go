@@ -27,6 +27,7 @@ func (m mover) moveAll(ctx context.Context, page []hint) (err error) {
 	if strings.HasPrefix(page[0].Class, prunedClass) { // no entity refers to these
 		return m.entities.hints.addAnywhere(ctx, page)
 	}
+	page = slices.DeleteFunc(page, func(h hint) bool { return h.Forward != nil })
 	for some := range slices.Chunk(byTarget(page), movesAtOnce) {
 		err = cmp.Or(forAll(some, func(group []hint) error { return m.settleAndMove(ctx, group) }), err)
 	}

@@ -1,7 +1,6 @@
 package cassandra
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -42,52 +41,33 @@ func ownerless(hints []hint, page []foundEntry) (keys []string) {
 		owned[e.Key] = owned[e.Key] || e.unique
 	}
 	for _, h := range hints {
-		if h.Unique && !owned[h.indexKey] {
+		if h.Unique && h.Forward == nil && !owned[h.indexKey] {
 			keys = append(keys, h.indexKey)
 		}
 	}
 	return slices.Compact(keys)
 }
 
-// followOwners corrects a page for the unique keys that have changed their owners while it was read. It adds the
-// owners of the missing keys, and returns the page in order.
-func (u uniqueKeys) followOwners(ctx context.Context, q store.IndexRange, page []foundEntry, missing []string) ([]foundEntry, error) {
-	start, direction := store.IndexRow{Key: q.From, Entity: q.After}, 1
-	if q.Reverse {
-		start.Key, direction = q.To, -1
-	}
-	order := func(a, b foundEntry) int {
-		return direction * cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Entity, b.Entity))
-	}
-	owners, err := mapAll(missing, func(key string) (foundEntry, error) { return u.owner(ctx, store.UniqueKey{Index: q.Index, Key: key}) })
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range owners {
-		if e.unique && order(foundEntry{IndexRow: start}, e) < 0 {
-			page = append(page, e)
-		}
-	}
-	slices.SortFunc(page, order)
-	return u.dropFormerOwners(ctx, q.Index, slices.CompactFunc(page, func(a, b foundEntry) bool { return order(a, b) == 0 }))
-}
-
-// dropFormerOwners keeps two owners of a key only if both still have it, as after an inconsistent backup.
-func (u uniqueKeys) dropFormerOwners(ctx context.Context, index string, page []foundEntry) ([]foundEntry, error) {
+// dropFormerOwners keeps two owners of a key only if both still have it, as after an inconsistent backup. It also
+// returns the current row of each entity that it has dropped.
+func (u uniqueKeys) dropFormerOwners(ctx context.Context, index string, page []foundEntry) ([]foundEntry, map[string]indexRow, error) {
+	former := map[string]indexRow{}
 	for i := len(page) - 2; i >= 0; i-- {
 		if a, b := page[i], page[i+1]; !a.unique || !b.unique || a.Key != b.Key {
 			continue
 		}
-		lost, err := mapAll(page[i:i+2], func(e foundEntry) (bool, error) {
-			now, err := u.entry(ctx, store.UniqueKey{Index: index, Key: e.Key}, e.Entity)
-			return now.ref != e.ref, err
+		rows, err := mapAll(page[i:i+2], func(e foundEntry) (indexRow, error) {
+			return u.entities.partition(u.ring, e.Entity).resolvedIndexRow(ctx, index)
 		})
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if at := slices.Index(lost, true); at >= 0 {
-			page = slices.Delete(page, i+at, i+at+1)
+		for at, row := range rows {
+			if e := page[i+at]; row.entry(e.Entity, e.Key).ref != e.ref {
+				former[e.Entity], page = row, slices.Delete(page, i+at, i+at+1)
+				break
+			}
 		}
 	}
-	return page, nil
+	return page, former, nil
 }

@@ -146,8 +146,10 @@ func (s *settler) settle(ctx context.Context, group []hint) (v verdict, err erro
 			return s.relay.finish(ctx, &t.entity)
 		}
 		stored, err := s.entities.referents(ctx, ended)
+		remaining := spanOf(indexKeysOf(stored))
 		for _, h := range ended {
 			if e, ok := stored[h.place()]; !ok || e.Hint.supersedes(h.hintRef) {
+				h.Forward = remaining
 				v.deleted = append(v.deleted, h)
 			} else if e.Hint == h.hintRef {
 				v.current = append(v.current, h)
@@ -160,6 +162,15 @@ func (s *settler) settle(ctx context.Context, group []hint) (v verdict, err erro
 	}
 	s.entities.retract(ctx, v.deleted)
 	return v, nil
+}
+
+func indexKeysOf(stored map[place]entry) (keys []string) {
+	for at := range stored {
+		if at.indexKey != "" {
+			keys = append(keys, at.indexKey)
+		}
+	}
+	return keys
 }
 
 // discard settles a hint that a reader has found to be false.

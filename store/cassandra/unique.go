@@ -180,13 +180,12 @@ func (h hint) uniqueKey() store.UniqueKey { return store.UniqueKey{Index: h.Inde
 
 // retract deletes false hints and their claims. A hint stays if its claim does, so that a reader finds both.
 func (s *entities) retract(ctx context.Context, all []hint) {
-	var keys []hintKey
-	var unique []hint
+	var unclaimed, unique []hint
 	for _, h := range all {
 		if h.Unique {
 			unique = append(unique, h)
 		} else {
-			keys = append(keys, h.hintKey)
+			unclaimed = append(unclaimed, h)
 		}
 	}
 	errs := each(len(unique), func(i int) error {
@@ -195,8 +194,8 @@ func (s *entities) retract(ctx context.Context, all []hint) {
 	})
 	for i, err := range errs {
 		if err == nil {
-			keys = append(keys, unique[i].hintKey)
+			unclaimed = append(unclaimed, unique[i])
 		}
 	}
-	s.hints.remove(ctx, keys...)
+	s.hints.forwardOrRemove(ctx, unclaimed)
 }

@@ -54,7 +54,10 @@ func (x *tombstones) ObserveBatch(_ context.Context, b gocql.ObservedBatch) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for i, statement := range b.Statements {
-		if v := b.Values[i]; strings.HasPrefix(statement, "DELETE") && strings.Contains(statement, "nonce = ?") && len(v) == 7 {
+		v := b.Values[i]
+		deletes := strings.HasPrefix(statement, "DELETE") && strings.Contains(statement, "nonce = ?") && len(v) == 7
+		expires := strings.Contains(statement, "nonce, value") && strings.HasSuffix(statement, "TTL ?")
+		if deletes || expires {
 			x.deleted[fmt.Sprint(v[1:3])] = append(x.deleted[fmt.Sprint(v[1:3])], v[3].(int64))
 		}
 	}
