@@ -203,6 +203,9 @@ func (c *committer) take(w *writer, room []*commit) []*commit {
 	default:
 	}
 	limit := batch.MaxItems
+	if c.solo.always {
+		limit = maxPerEntityBatch
+	}
 	if w == c.retrying || !w.isShared() && w != c.joint && len(w.waiting) <= maxAlone/len(c.slow) {
 		limit = 1
 	}

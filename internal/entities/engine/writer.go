@@ -30,6 +30,7 @@ type writer struct {
 	warnings  *drops.Log
 	role      string // the start of its name
 	solo      bool   // see soloWriters
+	impatient bool   // see maxImpatient
 
 	name       string
 	generation uint32 // a new one gets a new name, since the store may have forgotten the old
@@ -74,7 +75,11 @@ func (w *writer) commit(group []*commit) {
 		return
 	}
 	if w == w.committer.joint {
-		w.send(group, jointTimeout)
+		timeout := jointTimeout
+		if w.committer.solo.always {
+			timeout = storeTimeout
+		}
+		w.send(group, timeout)
 		return
 	}
 	if !w.isShared() {
@@ -239,7 +244,7 @@ func (w *writer) commitOrAbandon(db store.Splitter, b store.Batch) error {
 		applied, err = db.Abandon(ctx, b)
 		return err
 	}, w.failing)
-	if err == nil && !w.solo { // Abandon changes no entity, so it shows whether every commit is slow
+	if err == nil && !w.solo && !w.committer.solo.always { // Abandon changes no entity, so it shows whether every commit is slow
 		w.committer.patience.Store(int64(min(max(2*partOfPatience*time.Since(began), minPatience), storeTimeout)))
 	}
 	switch {
@@ -251,7 +256,13 @@ func (w *writer) commitOrAbandon(db store.Splitter, b store.Batch) error {
 	return abandoned{cause, took >= b.Timeout}
 }
 
-func (w *writer) patience() time.Duration { return time.Duration(w.committer.patience.Load()) }
+// patience returns the timeout of a first attempt.
+func (w *writer) patience() time.Duration {
+	if w.committer.solo.always && !w.impatient {
+		return storeTimeout
+	}
+	return time.Duration(w.committer.patience.Load())
+}
 
 // failing publishes the error of the batch in flight.
 func (w *writer) failing(err error) (again bool) {
