@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	_ "github.com/troupe-go/troupe/internal/storage/pgxconfirm" // checks that commits reach the standby
 	"github.com/troupe-go/troupe/outbox"
 )
 

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/troupe-go/troupe/entity"
+	_ "github.com/troupe-go/troupe/internal/storage/pgxconfirm" // checks that commits reach the standby
 	"github.com/troupe-go/troupe/sqlstep/internal/steps"
 	"github.com/troupe-go/troupe/workflow"
 )

@@ -37,7 +37,7 @@ const (
 
 var errReadOnly = errors.New("the server is read only")
 
-// showWarnings keeps a session's settings from hiding the warning of errUnreplicated.
+// showWarnings keeps a session's settings from hiding the warning that pgxconfirm.CheckNotice looks for.
 const showWarnings = `SET LOCAL client_min_messages = warning`
 
 // preamble returns the three statements that start every transaction. The first column of the

@@ -1,18 +1,15 @@
 package postgres
 
 import (
-	"errors"
 	"io"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
-)
 
-// errUnreplicated is the outcome of a commit whose wait for a synchronous standby was cancelled. The
-// server reports that as a success with a warning.
-var errUnreplicated = errors.New("the commit has not reached the synchronous standby: the wait for it was cancelled")
+	"github.com/troupe-go/troupe/internal/storage/pgxconfirm"
+)
 
 // A reply distributes the server's messages to the results of a script. It replaces pgx's reader,
 // which shows warnings only to a hook, and the application's own pool does not have ours.
@@ -43,9 +40,7 @@ func (r *reply) take(message pgproto3.BackendMessage) error {
 	case *pgproto3.ErrorResponse:
 		return pgconn.ErrorResponseToPgError(m)
 	case *pgproto3.NoticeResponse:
-		if m.Routine == "SyncRepWaitForLSN" { // the code is that of any warning, and the text is translated
-			return errUnreplicated
-		}
+		return pgxconfirm.CheckNotice(m)
 	}
 	return nil
 }

@@ -13,3 +13,11 @@ func TestSQLStepsAndTheOutboxLinkNoDriver(t *testing.T) {
 		}
 	}
 }
+
+func TestEachPackageWithPgxLinksItsDurabilityCheck(t *testing.T) {
+	for _, at := range []string{"/sqlstep/pgxstep", "/outbox/pgxoutbox", "/store/postgres"} {
+		if !slices.Contains(goList(t, `{{.ImportPath}}`, module+at), module+"/internal/storage/pgxconfirm") {
+			t.Errorf("%s does not link pgxconfirm", at)
+		}
+	}
+}

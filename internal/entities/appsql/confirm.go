@@ -3,10 +3,11 @@ package appsql
 import (
 	"context"
 	"database/sql/driver"
-	"errors"
 	"fmt"
-	"io"
+	"log/slog"
 	"reflect"
+
+	"github.com/troupe-go/troupe/internal/storage/drivers"
 )
 
 // Durable is an expression that makes a transaction of PostgreSQL wait for the disk and for the synchronous
@@ -27,8 +28,6 @@ const confirmation = `DO $$ BEGIN
 	IF NOT (%s) THEN RAISE 'the rows have changed, as after a failover'; END IF;
 	PERFORM ` + Durable + `, set_config('client_min_messages', 'warning', true), pg_logical_emit_message(true, 'troupe', ''::text);
 END $$`
-
-var errUnreplicated = errors.New("the wait for the synchronous standby was cancelled")
 
 // Confirm returns nil only if a failover cannot undo what the caller has read or written (ADR 36). condition
 // says that in SQL. It is checked again, because this transaction may run on another server.
@@ -53,17 +52,27 @@ func Text(value string) string {
 	return `convert_from(` + Bytes([]byte(value)) + `, pg_client_encoding())`
 }
 
-// execReplicated executes a statement. With pgx, it fails if the commit's wait for a standby is cancelled.
-// The server reports that as a success with a warning, which database/sql does not pass on.
-func (db DB) execReplicated(ctx context.Context, statement string) error {
-	conn, err := db.Conn(ctx)
-	if err != nil {
-		return err
+// WarnIfUnchecked logs a warning if Confirm cannot see a cancelled wait for a standby with the pool's driver.
+func (db DB) WarnIfUnchecked(ctx context.Context, log *slog.Logger) error {
+	if !db.Postgres {
+		return nil
 	}
-	defer func() { _ = conn.Close() }() // fails only if it is closed
-	err = conn.Raw(func(driverConn any) error { return execOnPgx(ctx, driverConn, statement) })
-	if errors.Is(err, errors.ErrUnsupported) {
-		_, err = conn.ExecContext(ctx, statement)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	available, err := db.withAdapter(ctx, func(drivers.ReplicatedExec) error { return nil })
+	if err == nil && !available {
+		log.Warn("a cancelled wait for a synchronous standby cannot be detected, so a failover could undo a confirmed commit",
+			slog.String("driver", fmt.Sprintf("%T", db.Driver())),
+			slog.String("remedy", "if the database has such a standby, use the driver of pgx v5, and import sqlstep/pgxstep, outbox/pgxoutbox or store/postgres"))
+	}
+	return err
+}
+
+// execReplicated executes a statement. With an adapter, it fails if the commit's wait for a standby is cancelled.
+func (db DB) execReplicated(ctx context.Context, statement string) error {
+	available, err := db.withAdapter(ctx, func(exec drivers.ReplicatedExec) error { return exec(ctx, statement) })
+	if err == nil && !available {
+		_, err = db.ExecContext(ctx, statement)
 	}
 	if err != nil {
 		return err
@@ -71,28 +80,28 @@ func (db DB) execReplicated(ctx context.Context, statement string) error {
 	return ctx.Err() // a driver may have cancelled the wait itself
 }
 
-// execOnPgx reads the server's messages itself, as package store/postgres does. It uses reflection, because
-// an application with another driver must not link pgx.
-func execOnPgx(ctx context.Context, driverConn any, statement string) error {
-	conn := get(unwrap(reflect.ValueOf(driverConn)).MethodByName("Conn"))
-	server := get(conn.MethodByName("PgConn"))
-	frontend := get(server.MethodByName("Frontend"))
-	receive := frontend.MethodByName("Receive")
-	if !receive.IsValid() {
-		return errors.ErrUnsupported
+// withAdapter calls f on a connection of the pool, if the program links an adapter for its driver.
+func (db DB) withAdapter(ctx context.Context, f func(drivers.ReplicatedExec) error) (available bool, _ error) {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return false, err
 	}
-	arguments := []reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(statement)}
-	rest := server.MethodByName("Exec").Call(arguments)[0].Interface().(io.Closer)
-	var err error
-	if sent := get(server.MethodByName("IsBusy")).Bool(); sent {
-		err = readCompletion(receive)
-	}
-	return errors.Join(err, rest.Close())
+	defer func() { _ = conn.Close() }() // fails only if it is closed
+	err = conn.Raw(func(driverConn any) error {
+		exec := drivers.ReplicatedExecOf(unwrap(driverConn))
+		available = exec != nil
+		if !available {
+			return nil
+		}
+		return f(exec)
+	})
+	return available, err
 }
 
-// unwrap returns the connection inside wrappers that embed a driver.Conn, as those for tracing do.
-func unwrap(conn reflect.Value) reflect.Value {
-	wrapper := reflect.Indirect(conn)
+// unwrap returns the connection inside wrappers that embed a driver.Conn, as those for tracing do. They share no
+// method for that, so it takes reflection.
+func unwrap(conn any) any {
+	wrapper := reflect.Indirect(reflect.ValueOf(conn))
 	if wrapper.Kind() != reflect.Struct {
 		return conn
 	}
@@ -100,33 +109,5 @@ func unwrap(conn reflect.Value) reflect.Value {
 	if !inner.IsValid() || inner.Type() != reflect.TypeFor[driver.Conn]() || inner.IsNil() {
 		return conn
 	}
-	return unwrap(inner.Elem())
-}
-
-// get calls a method that has only a result. Without one it returns a value that has no methods.
-func get(method reflect.Value) reflect.Value {
-	if !method.IsValid() || method.Type().NumIn() != 0 || method.Type().NumOut() != 1 {
-		return reflect.ValueOf(struct{}{})
-	}
-	return method.Call(nil)[0]
-}
-
-// readCompletion calls pgproto3.Frontend.Receive until the statement has ended. The server commits before that.
-func readCompletion(receive reflect.Value) error {
-	for {
-		results := receive.Call(nil)
-		if err, failed := results[1].Interface().(error); failed {
-			return err
-		}
-		switch message := results[0].Elem().Elem(); message.Type().Name() {
-		case "CommandComplete":
-			return nil
-		case "ErrorResponse":
-			return fmt.Errorf("%s (SQLSTATE %s)", message.FieldByName("Message"), message.FieldByName("Code"))
-		case "NoticeResponse":
-			if message.FieldByName("Routine").String() == "SyncRepWaitForLSN" { // its text is translated
-				return errUnreplicated
-			}
-		}
-	}
+	return unwrap(inner.Interface())
 }

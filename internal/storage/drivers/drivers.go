@@ -44,3 +44,9 @@ var Stores = map[string]Store{}
 // Kubernetes returns the discovery of pods and the leases of their namespace. It is nil unless
 // package k8s is linked.
 var Kubernetes func(accountDir, selector string, port int) (discover.Seeds, store.Leases, error)
+
+// A ReplicatedExec executes a statement on PostgreSQL, and fails if its commit's wait for a standby is cancelled.
+type ReplicatedExec func(ctx context.Context, statement string) error
+
+// ReplicatedExecOf returns that of a driver's connection, or nil. Package pgxconfirm replaces it.
+var ReplicatedExecOf = func(any) ReplicatedExec { return nil }

@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"strings"
@@ -19,11 +20,14 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
 	"github.com/troupe-go/troupe/outbox"
 	"github.com/troupe-go/troupe/sqlstep"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/postgres/postgrestest"
+	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -207,4 +211,36 @@ func TestStepEndsOnlyWithWhatAFailoverKeeps(t *testing.T) {
 		equal(t, "effect of the last attempt", p.admin.count(`effects WHERE name = '2'`) == 1, succeeded)
 		equal(t, "other effects", p.admin.count(`effects WHERE name <> '2'`), 2)
 	})
+}
+
+// uncheckedWarnings counts the log lines about the missing check.
+type uncheckedWarnings struct{ atomic.Int32 }
+
+func (w *uncheckedWarnings) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), "standby cannot be detected") {
+		w.Add(1)
+	}
+	return len(line), nil
+}
+
+func TestJoinWarnsIfItCannotSeeACancelledWait(t *testing.T) {
+	native := stdlib.GetConnector(*must(pgx.ParseConfig(pgtest.New(t).URL())))
+	for name, tt := range map[string]struct {
+		connector driver.Connector
+		want      int32
+	}{
+		"pgx":            {native, 0},
+		"wrapped pgx":    {faultyConnector{native, new(database)}, 0},
+		"another driver": {opaqueConnector{native}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db, warnings := sql.OpenDB(tt.connector), new(uncheckedWarnings)
+			t.Cleanup(func() { check(db.Close()) })
+			troupetest.New(t, 1, func(n *troupe.Node) (*outbox.Relay, error) {
+				check(sqlstep.Join(t.Context(), n, db))
+				return outbox.Join(t.Context(), n, db)
+			}, withStore(store.NewMemory()), func(_ int, c *troupe.Config) { c.Log = slog.New(slog.NewTextHandler(warnings, nil)) })
+			equal(t, "warnings of sqlstep and outbox", warnings.Load(), tt.want)
+		})
+	}
 }

@@ -60,6 +60,9 @@ func Join(ctx context.Context, host entity.Host, given *sql.DB) error {
 	if err != nil {
 		return err
 	}
+	if err := db.WarnIfUnchecked(ctx, n.Log()); err != nil {
+		return err
+	}
 	p := newPool(db)
 	first := poolOf(n).CompareAndSwap(nil, p)
 	if !first {
