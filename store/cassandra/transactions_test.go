@@ -82,7 +82,7 @@ func (in *interruption) fault(request []byte) servertest.Fault {
 	if in.mishap == crashedWriter && in.steps.Load() >= in.step {
 		return servertest.LoseRequest
 	}
-	isStep := in.everyWrite || isTransaction(request, "ann", "bob", "reader") || bytes.Contains(request, []byte("\x06unique"))
+	isStep := in.everyWrite || isTransaction(request, "ann", "bob", "cy", "reader") || bytes.Contains(request, []byte("\x06unique"))
 	if !isStep {
 		return servertest.Deliver
 	}
