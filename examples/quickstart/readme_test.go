@@ -152,7 +152,7 @@ func (r *reader) follow(page string) {
 		case !shell:
 		case strings.HasPrefix(line, "go run ./examples/lobby "):
 			r.serve(line)
-			r.curl("curl -f http://localhost:8080", "<title>")
+			r.curl("curl -fL http://localhost:8080", "<title>")
 			r.stop()
 		case line == "go run .", strings.HasPrefix(line, "go run . node "):
 			r.serve(line)
