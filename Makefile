@@ -168,7 +168,7 @@ bench-tasks: #bench# tasks, views, watches, listing, indexes, transactions, limi
 	$(GO) run ./bench/speed -with ./bench/tasks
 
 .PHONY: bench-compile
-bench-compile: #bench# archive size and compiler CPU of an application's package, beside release 0.3.0
+bench-compile: #bench# archive size and compiler CPU of an application's package, beside release 0.6.0
 	$(GO) run ./test/compilecost
 
 .PHONY: bench-workflows

@@ -23,12 +23,12 @@ func absent(err error) bool {
 }
 
 // Move implements [Region].
-func (r *router[M]) Move(ctx context.Context, shard string, to troupe.Address) error {
+func (r *router) Move(ctx context.Context, shard string, to troupe.Address) error {
 	return r.operate(ctx, authority.Relocation{Shard: shard, To: to, Now: true})
 }
 
 // Release implements [Region].
-func (r *router[M]) Release(ctx context.Context, shard string) error {
+func (r *router) Release(ctx context.Context, shard string) error {
 	return r.operate(ctx, authority.Relocation{Shard: shard, Release: true})
 }
 
@@ -42,7 +42,7 @@ func (e *Entities[M]) SetHome(ctx context.Context, shard string, at troupe.Addre
 }
 
 // operate sends an operator's request to the node that places the shard.
-func (r *router[M]) operate(ctx context.Context, want authority.Relocation) error {
+func (r *router) operate(ctx context.Context, want authority.Relocation) error {
 	if _, ok := r.slotNamed(want.Shard); !ok {
 		return fmt.Errorf("%w: %q of %s", ErrNoShard, want.Shard, r.typ.Name)
 	}
@@ -54,18 +54,11 @@ func (r *router[M]) operate(ctx context.Context, want authority.Relocation) erro
 	case len(deciders) == 0:
 		return fmt.Errorf("%w: no eligible member is Up", ErrUndecided)
 	case deciders[0] == r.self:
-		return r.relocate(want)
+		return r.control.Relocate(want)
 	}
-	o := r.node.admin()
-	if o == nil {
-		return errNoAdmin
-	}
-	_, err := askAdmin(ctx, o, deciders[0], relocate{Type: r.typ.Name, Relocation: want})
+	_, err := askAdmin(ctx, r.node.admin(), deciders[0], relocate{Type: r.typ.Name, Relocation: want})
 	return err
 }
-
-// relocate carries it out here.
-func (r *router[M]) relocate(want authority.Relocation) error { return r.control.Relocate(want) }
 
 // Drain makes a node hand off the shards of all types, as far as other nodes can take them, and
 // accept no more until [Resume]. The node keeps routing. Drain returns once the node has received
@@ -93,7 +86,7 @@ func setDrained(ctx context.Context, n *troupe.Node, at troupe.ID, on bool) erro
 // Drained reports whether [Drain] is in effect on n.
 func Drained(n *troupe.Node) bool { return joinedOn(n).isDrained() }
 
-func (r *router[M]) setDrained(on bool) {
+func (r *router) setDrained(on bool) {
 	r.drained.Store(on)
 	r.control.Post(region.Spare{On: on})
 }
@@ -206,7 +199,7 @@ func (o *admin) handle(c *actor.Ctx[adminRequest], m adminRequest) error {
 	case relocate:
 		r, err := types.named(m.Type)
 		if err == nil {
-			err = r.relocate(m.Relocation)
+			err = r.control.Relocate(m.Relocation)
 		}
 		if err != nil {
 			return m.Reply.Fail(c, err)
@@ -221,7 +214,10 @@ func (o *admin) handle(c *actor.Ctx[adminRequest], m adminRequest) error {
 }
 
 // askAdmin asks the admin actor of a node, which may be this one.
-func askAdmin[R any, Q actor.Request[adminRequest, R]](ctx context.Context, o *admin, at troupe.ID, q Q) (R, error) {
+func askAdmin[R any, Q actor.Request[adminRequest, R]](ctx context.Context, o *admin, at troupe.ID, q Q) (none R, _ error) {
+	if o == nil {
+		return none, errNoAdmin
+	}
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
 	answer, err := actor.Ask(ctx, troupe.Remote(o.node, at, adminName, o.protocol), q)

@@ -17,22 +17,21 @@ const statusEvery = 25 * time.Millisecond
 
 // openAsks follows the asks that other nodes have sent here. It reports to their senders whether
 // they are queued or running, and applies the senders' cancellations. Its lock is a leaf.
-type openAsks[M any] struct {
+type openAsks struct {
 	any atomic.Bool // a scan is needed
 
 	mu        sync.Mutex
-	added     []openAsk[M]
+	added     []openAsk
 	cancelled map[askKey]bool
 
 	// Owned by the control loop.
-	known, spare []openAsk[M]
+	known, spare []openAsk
 	scanAt       time.Time
 }
 
-type openAsk[M any] struct {
-	host     *host[M]
-	receipt  *receipt[M]
-	tracker  actor.Tracker
+type openAsk struct {
+	host     *host
+	receipt  *receipt
 	reported actor.Stage
 	overtime int // the scans since its handler has returned; see age
 }
@@ -43,8 +42,8 @@ type askKey struct {
 	number uint64
 }
 
-func (a openAsk[M]) ended() bool {
-	return a.receipt.ask.answered.Load() || a.tracker.Stage() == actor.StageNoReply || a.host.gone.Load() || a.tracker.Abandoned()
+func (a openAsk) ended() bool {
+	return a.receipt.ask.answered.Load() || a.receipt.ask.tracker.Stage() == actor.StageNoReply || a.host.gone.Load() || a.receipt.ask.tracker.Abandoned()
 }
 
 // A slow ask is followed beyond its handler, because admission control must learn whether the caller has stayed for the
@@ -55,7 +54,7 @@ const (
 )
 
 // age counts a scan, and reports whether the ask must still be followed.
-func (a *openAsk[M]) age() (followed bool) {
+func (a *openAsk) age() (followed bool) {
 	if !a.ended() {
 		return true
 	}
@@ -63,47 +62,38 @@ func (a *openAsk[M]) age() (followed bool) {
 		a.overtime = max(a.overtime, scansUntilReply-scansAfterReply)
 	}
 	a.overtime++
-	return a.reported != actor.StageUnknown && a.overtime <= scansUntilReply && !a.tracker.Abandoned()
+	return a.reported != actor.StageUnknown && a.overtime <= scansUntilReply && !a.receipt.ask.tracker.Abandoned()
 }
 
-// add follows p if it is an ask whose sender understands reports.
-func (o *openAsks[M]) add(h *host[M], p *message[M]) {
-	if p.receipt.ask == nil || !p.receipt.ask.status {
-		return
-	}
-	a := openAsk[M]{host: h, receipt: p.receipt, tracker: actor.Track(p.m)}
+// add follows an ask whose sender understands reports.
+func (o *openAsks) add(a openAsk) {
 	o.mu.Lock()
 	if len(o.added) == cap(o.added) { // most are answered by now, and still in the CPU's cache
-		o.added = slices.DeleteFunc(o.added, func(a openAsk[M]) bool { return a.receipt.ask.answered.Load() })
+		o.added = slices.DeleteFunc(o.added, func(a openAsk) bool { return a.receipt.ask.answered.Load() })
 		o.added = slices.Grow(o.added, len(o.added)+1)
 	}
 	o.added = append(o.added, a)
 	o.mu.Unlock()
-	if !o.any.Load() && o.any.CompareAndSwap(false, true) {
-		h.s.r.control.Wake()
-	}
+	a.host.s.r.schedule(&o.any)
 }
 
 // cancel records a cancellation for the next scan, and reports false if limit are pending.
-func (o *openAsks[M]) cancel(key askKey, limit int) bool {
+func (o *openAsks) cancel(key askKey, limit int) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.cancelled) >= limit {
 		return false
 	}
-	if o.cancelled == nil {
-		o.cancelled = map[askKey]bool{}
-	}
-	o.cancelled[key] = true
+	setIn(&o.cancelled, key, true)
 	return true
 }
 
 // wake returns the time of the next scan, or zero. A long list is scanned less often.
-func (o *openAsks[M]) wake() time.Time {
+func (o *openAsks) wake() time.Time {
 	return soon(&o.scanAt, o.any.Load(), statusEvery+time.Duration(len(o.known))*5*time.Microsecond)
 }
 
-func (o *openAsks[M]) scan() {
+func (o *openAsks) scan() {
 	o.scanAt = time.Time{}
 	o.any.Store(false)
 	o.mu.Lock()
@@ -112,7 +102,7 @@ func (o *openAsks[M]) scan() {
 	o.mu.Unlock()
 
 	type report struct {
-		to   *inbound[M]
+		to   *inbound
 		kind byte
 	}
 	reports := map[report][]uint64{}
@@ -124,10 +114,10 @@ func (o *openAsks[M]) scan() {
 		}
 		from := a.receipt.from
 		if cancelled[askKey{from.sender, from.s.number, a.receipt.number}] {
-			a.tracker.Abandon()
+			a.receipt.ask.tracker.Abandon()
 		}
 		stage, kind := actor.StageQueued, envelope.Queued
-		if a.tracker.Started() {
+		if a.receipt.ask.tracker.Started() {
 			stage, kind = actor.StageRunning, envelope.Running
 		}
 		if stage != a.reported && a.overtime == 0 {
@@ -138,9 +128,9 @@ func (o *openAsks[M]) scan() {
 	}
 	clear(o.known[len(kept):])
 	for r, numbers := range reports { // any order: each goes to its own sender and shard
-		r.to.s.sendNumbers(r.to.sender, r.kind, numbers)
+		r.to.s.sendStatus(r.to.sender, r.kind, numbers...)
 	}
-	o.known = append(kept, slices.DeleteFunc(added, openAsk[M].ended)...)
+	o.known = append(kept, slices.DeleteFunc(added, openAsk.ended)...)
 	clear(added)
 	o.spare = added[:0]
 	if len(o.known) > 0 {

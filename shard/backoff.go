@@ -100,32 +100,33 @@ func (r *backoffs) over(now time.Time) []string {
 }
 
 // succeed starts the next incarnation of e with what waits for it.
-func (h *host[M]) succeed(e *entity[M], q queue[M]) {
+func (h *host) succeed(e *entity, q queue) {
 	if err := e.incarnate(); err != nil {
 		h.remove(e)
-		h.s.r.dropAll(&q, DropStart, err)
+		h.s.r.dropCharged(DropStart, err, q.take()...)
 		return
 	}
 	e.become(life.Active)
-	e.pending.Store(new(pending[M]))
+	e.pending.Store(new(pending))
 	h.catchUp(e, q)
 }
 
 // catchUp delivers what waited for e, in order, and opens the direct route behind
 // it. What the cell does not take goes on waiting.
-func (h *host[M]) catchUp(e *entity[M], q queue[M]) {
-	for q.len() > 0 {
-		if err := e.put(*q.first()); err != nil {
-			h.delay(e, err).wait = q
+func (h *host) catchUp(e *entity, q queue) {
+	for i, p := range q.all() {
+		if err := e.put(&p); err != nil {
+			clear(q.items[:i])
+			h.delay(e, err).wait = queue{q.items[i:]}
 			return
 		}
-		h.s.r.refund(q.pop())
+		h.s.r.refund(&p)
 	}
 	e.pending.Store(nil)
 }
 
 // delay has e's messages wait, because its cell refused one with err.
-func (h *host[M]) delay(e *entity[M], err error) *pending[M] {
+func (h *host) delay(e *entity, err error) *pending {
 	l := e.shut(errors.Is(err, actor.ErrStopped))
 	if !l.ending {
 		h.full = append(h.full, e)
@@ -136,30 +137,24 @@ func (h *host[M]) delay(e *entity[M], err error) *pending[M] {
 
 // startFailed removes from q what does not wait for the next attempt to start e: asks, whose
 // callers learn the cause at once, and tells that have waited for Type.DeliverWithin.
-func (h *host[M]) startFailed(e *entity[M], q *queue[M], cause error) {
+func (h *host) startFailed(e *entity, q *queue, cause error) {
 	r, now := h.s.r, time.Now()
-	asks := q.takeOut(func(p *message[M]) bool {
-		ask := actor.Track(p.m)
-		return !ask.IsZero() && !ask.Started()
-	})
+	asks := q.takeOut(func(p *message) bool { return p.isAsk() && !p.body.tracker().Started() })
 	h.failures.record(e.id, cause)
-	r.dropAll(&queue[M]{items: asks}, DropStart, cause)
+	r.dropCharged(DropStart, cause, asks...)
 	since := h.unstarted[e.id] // no message was consumed since the last attempt
 	for len(since) < q.len() {
 		since = append(since, now)
 	}
 	for ; q.len() > 0 && now.Sub(since[0]) >= r.typ.DeliverWithin; since = since[1:] {
-		r.refund(*q.first())
-		r.drop(q.pop(), DropStart, cause)
+		r.dropCharged(DropStart, cause, q.items[0])
+		q.items = q.items[1:]
 	}
-	if h.unstarted == nil {
-		h.unstarted = map[string][]time.Time{}
-	}
-	h.unstarted[e.id] = since
+	setIn(&h.unstarted, e.id, since)
 }
 
 // backOff schedules the restart of a failed entity, or removes it if nothing needs it.
-func (h *host[M]) backOff(e *entity[M], q queue[M]) {
+func (h *host) backOff(e *entity, q queue) {
 	r := h.s.r
 	spins := !e.started && q.len() > 0 // a failed Start consumes no message
 	resting := r.typ.Backoff.Min >= 0 || spins

@@ -171,16 +171,10 @@ func BenchmarkTellRemoteEntity(b *testing.B) {
 }
 
 // benchShell is a type on a node without a cluster.
-func benchShell(b *testing.B, start actor.Start[msg]) (r *router[msg], stop func()) {
+func benchShell(b *testing.B, start actor.Start[msg]) (r *shell[msg], stop func()) {
 	w := &world{log: slog.New(slog.DiscardHandler), nodes: map[member.ID]*fakeNode{}}
 	n := &fakeNode{w: w, id: member.ID{UID: 1}, system: actor.NewSystem(actor.Config{Log: w.log})}
-	typ, err := config[msg]{Name: "bench", Start: start, Protocol: newProtocol()}.withDefaults()
-	if err != nil {
-		b.Fatal(err)
-	}
-	if r, err = newRouter(n, typ); err != nil {
-		b.Fatal(err)
-	}
+	r = unconnected(b, n, Type[msg]{Name: "bench", Start: start, Protocol: newProtocol()})
 	r.port = new(sink)
 	close(r.ready)
 	go r.control.Run(r.port, nil)
@@ -200,4 +194,17 @@ func (*sink) Retire()                    {}
 func (s *sink) Send(member.ID, transport.Lane, []byte) error {
 	s.frames.Add(1)
 	return nil
+}
+
+// unconnected prepares a type whose port the caller sets.
+func unconnected[M any](t testing.TB, n node, declared Type[M]) *shell[M] {
+	s := newShell(declared)
+	typ, err := s.typ.withDefaults()
+	if err == nil {
+		err = s.init(n, typ)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
 }

@@ -1,90 +1,140 @@
 package shard
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/cluster/window"
+	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
+	"github.com/troupe-go/troupe/shard/internal/transfer"
 )
 
-// A custody holds the unacknowledged messages that a node which has left had sent to one shard.
-// This node polls the shard's owner about them and redelivers them under the original sender's
-// identity and numbers, so the owner deduplicates them as usual. The slot's lock guards it.
-type custody[M any] struct {
-	s      *slot[M]
-	sender troupe.ID
-	held   []entrusted // in order
-	last   uint64      // the highest number ever held
-	heard  time.Time   // when an owner last responded
-	epoch  protocol.Epoch
-	owners int  // that needed a redelivery since the last acknowledgement
-	passed bool // other nodes have copies, because this one is leaving too
+// A custody holds the unacknowledged messages that nodes which have left had sent to one shard. It
+// polls the shard's owner about them, and redelivers those that the owner lacks. It only sends on the
+// link and uses the budget, and never decodes a message. The slot's lock guards it.
+//
+// Invariants:
+//
+//   - A message keeps its original sender and number. The owner therefore deduplicates it as usual,
+//     although several nodes have custody of it.
+//   - The messages of a sender are held in order, and none is accepted before its predecessor.
+//   - A held message is charged to the budget until it is acknowledged or dropped.
+type custody struct {
+	link    *link
+	budget  *budget.Budget
+	env     custodyEnv
+	senders map[troupe.ID]*departed // independent of each other, so their order does not matter
 }
 
-type entrusted struct {
+// A custodyEnv is what a custody needs of its router.
+type custodyEnv interface {
+	// overdraw charges a message to the budget, and reports whether there was capacity.
+	overdraw(id string, size int) bool
+	// dropHeld makes a dead letter of a message.
+	dropHeld(sender troupe.ID, frame []byte, why Drop)
+}
+
+// A departed is what a custody has of one sender.
+type departed struct {
+	held      []heldMessage
+	last      uint64         // the highest number ever held
+	heard     time.Time      // when the sender or an owner was last heard from
+	epoch     protocol.Epoch // of the last redelivery
+	owners    int            // that have needed a redelivery since the last acknowledgement
+	entrusted bool           // other nodes have copies, because this one is leaving too
+}
+
+type heldMessage struct {
 	number uint64
 	id     string
 	frame  []byte
 }
 
-func (c *custody[M]) header(kind byte, epoch protocol.Epoch) []byte {
-	return envelope.Header{Kind: kind, Shard: int32(c.s.number), Epoch: epoch, Node: c.sender}.Append(nil)
-}
+func (c *custody) empty() bool { return len(c.senders) == 0 }
 
-// poll asks the owner about the held messages, and reports whether the custody is still needed.
-func (c *custody[M]) poll(now time.Time) bool {
-	s := c.s
-	if s.silentLocked(now) && now.Sub(c.heard) > s.r.typ.DeliverWithin {
-		c.drop(DropUnconfirmed)
+// hold takes a copy of a frame whose header is e. It reports false if an earlier message is missing
+// or there is no capacity. A repeat is accepted, and has no effect.
+func (c *custody) hold(sender troupe.ID, e envelope.Header, frame []byte, now time.Time) bool {
+	d := cmp.Or(c.senders[sender], new(departed))
+	if gap, repeat := e.After > d.last, e.Number <= d.last; gap || repeat {
+		return !gap
 	}
-	if len(c.held) == 0 {
-		return now.Sub(c.heard) < s.r.typ.Retry // the transfer may still be going on
+	if charged := c.env.overdraw(e.ID, len(frame)); !charged {
+		return false
 	}
-	if rt := s.target; rt != nil {
-		q := window.Question{First: c.held[0].number, Last: c.held[len(c.held)-1].number}
-		if err := s.r.port.Send(rt.home, s.lane, window.AppendQuestion(c.header(envelope.ProxyQuestion, rt.epoch), q)); err != nil {
-			s.r.drops.Add(DropQuestion)
-		}
-	}
+	d.held = append(d.held, heldMessage{e.Number, e.ID, slices.Clone(frame)})
+	d.last, d.heard = e.Number, now
+	setIn(&c.senders, sender, d)
 	return true
 }
 
-func (c *custody[M]) answered(a window.Confirmation) {
-	c.heard = time.Now()
-	c.held = slices.DeleteFunc(c.held, func(m entrusted) bool {
+// expire gives up the messages about which nothing was heard since a time.
+func (c *custody) expire(before time.Time) {
+	for sender, d := range c.senders {
+		if d.heard.Before(before) {
+			c.drop(sender, DropUnconfirmed)
+		}
+	}
+}
+
+// poll asks the owner, unless that is nil, about the held messages. It forgets a sender that has none
+// and has been quiet since a time; until then, its transfer may still be going on.
+func (c *custody) poll(owner *destination, quietSince time.Time) {
+	for sender, d := range c.senders {
+		switch {
+		case len(d.held) == 0 && !d.heard.After(quietSince):
+			delete(c.senders, sender)
+		case len(d.held) > 0 && owner != nil:
+			q := window.Question{First: d.held[0].number, Last: d.held[len(d.held)-1].number}
+			c.link.sendOrCount(owner.home, window.AppendQuestion(c.link.header(envelope.ProxyQuestion, owner.epoch, sender), q), DropQuestion)
+		}
+	}
+}
+
+// receive applies the answer to a poll. Only the current owner, which may be nil, gets a redelivery.
+func (c *custody) receive(sender troupe.ID, a window.Confirmation, owner *destination, now time.Time) {
+	d := c.senders[sender]
+	if d == nil {
+		return
+	}
+	var open []heldMessage
+	for _, m := range d.held {
 		for len(a.Done) > 0 && a.Done[0].Hi < m.number {
 			a.Done = a.Done[1:]
 		}
 		if len(a.Done) == 0 || m.number < a.Done[0].Lo {
-			return false
+			open = append(open, m)
+			continue
 		}
-		c.owners = 0
-		c.s.r.budget.Give(m.id, len(m.frame))
-		return true
-	})
-	if rt := c.s.target; a.Again > 0 && rt != nil && rt.epoch == a.Epoch {
-		c.redeliver(rt, a.Again)
+		d.owners = 0
+		c.budget.Give(m.id, len(m.frame))
+	}
+	d.held, d.heard = open, now
+	if a.Again > 0 && owner != nil && owner.epoch == a.Epoch {
+		c.redeliver(sender, owner, a.Again)
 	}
 }
 
-func (c *custody[M]) redeliver(rt *route[M], from uint64) {
-	if c.epoch != rt.epoch {
-		c.epoch = rt.epoch
-		if c.owners++; c.owners >= maxOwners {
-			c.drop(DropPoison)
+// redeliver sends a sender's messages from the number first on.
+func (c *custody) redeliver(sender troupe.ID, to *destination, first uint64) {
+	d := c.senders[sender]
+	if d.epoch != to.epoch {
+		d.epoch, d.owners = to.epoch, d.owners+1
+		if d.owners >= maxOwners {
+			c.drop(sender, DropPoison)
 		}
 	}
 	var after uint64
-	for _, m := range c.held {
-		if m.number >= from {
-			e, message, _ := envelope.Parse(m.frame)
-			e.Epoch, e.After, e.Flags = rt.epoch, after, e.Flags|envelope.FlagRepeat
-			frame := append(e.Append(c.header(envelope.ProxyMessage, rt.epoch)), message...)
-			if c.s.r.port.Send(rt.home, c.s.lane, frame) != nil {
+	for _, m := range d.held {
+		if m.number >= first {
+			e, payload, _ := envelope.Parse(m.frame)
+			e.Epoch, e.After, e.Flags = to.epoch, after, e.Flags|envelope.FlagRepeat
+			frame := append(e.Append(c.link.header(envelope.ProxyMessage, to.epoch, sender)), payload...)
+			if err := c.link.send(to.home, frame, nil); err != nil {
 				return // the next poll continues
 			}
 		}
@@ -92,26 +142,38 @@ func (c *custody[M]) redeliver(rt *route[M], from uint64) {
 	}
 }
 
-// drop turns the held messages into dead letters, unless other nodes have copies.
-func (c *custody[M]) drop(why Drop) {
-	r := c.s.r
-	for _, m := range c.held {
-		r.budget.Give(m.id, len(m.frame))
-		if c.passed {
-			continue
+// entrust adds all held messages to t, because this node is leaving too. commit records that other
+// nodes have taken them.
+func (c *custody) entrust(t *transfer.Transfer) (commit func()) {
+	for sender, d := range c.senders {
+		var after uint64
+		for _, m := range d.held {
+			t.Add(c.link.lane, sender, m.frame, m.number, after)
+			after = m.number
 		}
-		_, encoded, _ := envelope.Parse(m.frame)
-		letter := actor.DeadLetter{To: r.Describe(m.id), Reason: actor.Reason(why)}
-		var err error
-		if letter.Message, err = r.typ.Protocol.Decode(encoded, nil); err != nil {
-			letter.Message = Unread{From: c.sender, Message: encoded, Err: err}
-		}
-		if r.dispensable(letter.Message) {
-			r.drops.Add(why)
-		} else {
-			r.discard(c.sender, why, ErrUnconfirmed)
-		}
-		r.node.Home().System().Drop(letter)
 	}
-	c.held = nil
+	return func() {
+		for _, d := range c.senders {
+			d.entrusted = true
+		}
+	}
+}
+
+// abandon gives up all messages when the node ends.
+func (c *custody) abandon() {
+	for sender := range c.senders {
+		c.drop(sender, DropUnconfirmed)
+	}
+}
+
+// drop refunds a sender's messages. They become dead letters, unless other nodes have copies.
+func (c *custody) drop(sender troupe.ID, why Drop) {
+	d := c.senders[sender]
+	for _, m := range d.held {
+		c.budget.Give(m.id, len(m.frame))
+		if !d.entrusted {
+			c.env.dropHeld(sender, m.frame, why)
+		}
+	}
+	d.held = nil
 }

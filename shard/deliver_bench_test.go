@@ -59,19 +59,12 @@ func BenchmarkTellThrough(b *testing.B) {
 }
 
 // pairOf makes two nodes' parts in a type, each the other's only peer.
-func pairOf(b *testing.B, d Delivery, start actor.Start[msg]) (near, far *router[msg]) {
+func pairOf(b *testing.B, d Delivery, start actor.Start[msg]) (near, far *shell[msg]) {
 	w := &world{log: slog.New(slog.DiscardHandler), nodes: map[member.ID]*fakeNode{}}
-	var both []*router[msg]
+	var both []*shell[msg]
 	for uid := range int64(2) {
 		n := &fakeNode{w: w, id: member.ID{UID: uid + 1}, system: actor.NewSystem(actor.Config{Log: w.log})}
-		typ, err := config[msg]{Name: "bench", Start: start, Protocol: newProtocol(), Delivery: d, Mailbox: 1 << 20}.withDefaults()
-		if err != nil {
-			b.Fatal(err)
-		}
-		r, err := newRouter(n, typ)
-		if err != nil {
-			b.Fatal(err)
-		}
+		r := unconnected(b, n, Type[msg]{Name: "bench", Start: start, Protocol: newProtocol(), Delivery: d, Mailbox: 1 << 20})
 		both = append(both, r)
 		b.Cleanup(func() {
 			r.end()

@@ -49,17 +49,11 @@ func InHand(c context.Context) (id MessageID, repeat, ok bool) {
 	if !ok {
 		return MessageID{}, false, false
 	}
-	t, ok := cell.Receipt().(numbered)
+	t, ok := cell.Receipt().(*receipt)
 	if !ok {
 		return MessageID{}, false, false
 	}
-	id, repeat = t.message()
-	return id, repeat, true
-}
-
-// numbered is a receipt of whatever type.
-type numbered interface {
-	message() (id MessageID, repeat bool)
+	return MessageID{Sender: t.from.sender, Shard: t.from.s.shard, Number: t.number}, t.repeat, true
 }
 
 // Unread is the dead letter for an undecodable message, such as one that only a newer version

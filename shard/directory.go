@@ -6,8 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"unsafe"
-
-	"github.com/troupe-go/troupe/actor"
 )
 
 // A directory finds a type's active entities by ID. Lookups take no lock and rarely write, so
@@ -17,21 +15,21 @@ import (
 // It is a hash table with linear probing and one pointer per bucket. Removal leaves a tombstone, so
 // entries never move within a table. The table is partitioned so that growing copies little at a
 // time. A small cache keyed by the address of the ID string lets a reused ref skip hashing.
-type directory[M any] struct {
+type directory struct {
 	seed  maphash.Seed
-	short [shortcuts]place[M]
-	grave *entity[M] // has no id
-	parts [directoryParts]part[M]
+	short [shortcuts]place
+	grave *entity // has no id
+	parts [directoryParts]part
 }
 
-type part[M any] struct {
-	table atomic.Pointer[[]place[M]] // nil while empty; the length is a power of two
-	mu    sync.Mutex                 // of writers
+type part struct {
+	table atomic.Pointer[[]place] // nil while empty; the length is a power of two
+	mu    sync.Mutex              // of writers
 	live  int
 	used  int // live ones and graves: never all places, so that every search ends
 }
 
-type place[M any] struct{ atomic.Pointer[entity[M]] }
+type place struct{ atomic.Pointer[entity] }
 
 const (
 	directoryBits  = 8
@@ -42,13 +40,13 @@ const (
 	shortcutOdds = 8 // one in so many searches makes a shortcut
 )
 
-func (d *directory[M]) init() {
+func (d *directory) init() {
 	d.seed = maphash.MakeSeed()
-	d.grave = &entity[M]{host: new(host[M])} // never open
+	d.grave = &entity{host: new(host)} // never open
 }
 
 // mailbox returns an active entity and, if it accepts messages directly, its cell.
-func (d *directory[M]) mailbox(id string) (*entity[M], *actor.Cell[M]) {
+func (d *directory) mailbox(id string) (*entity, *opaqueCell) {
 	short := d.shortcut(id)
 	if e := short.Load(); e != nil && same(e.id, id) {
 		if cell := e.mailbox(); cell != nil {
@@ -69,12 +67,12 @@ func (d *directory[M]) mailbox(id string) (*entity[M], *actor.Cell[M]) {
 // same reports whether two strings are one in memory.
 func same(a, b string) bool { return unsafe.StringData(a) == unsafe.StringData(b) && len(a) == len(b) }
 
-func (d *directory[M]) shortcut(id string) *place[M] {
+func (d *directory) shortcut(id string) *place {
 	at := uintptr(unsafe.Pointer(unsafe.StringData(id)))
 	return &d.short[(at>>4^at>>14)%shortcuts]
 }
 
-func (d *directory[M]) find(id string) *entity[M] {
+func (d *directory) find(id string) *entity {
 	h := maphash.String(d.seed, id)
 	t := d.parts[h>>(64-directoryBits)].table.Load()
 	if t == nil {
@@ -90,7 +88,7 @@ func (d *directory[M]) find(id string) *entity[M] {
 }
 
 // add puts e in; there must be none with its id.
-func (d *directory[M]) add(e *entity[M]) {
+func (d *directory) add(e *entity) {
 	h := maphash.String(d.seed, e.id)
 	e.hash = uint32(h)
 	p := &d.parts[h>>(64-directoryBits)]
@@ -101,7 +99,7 @@ func (d *directory[M]) add(e *entity[M]) {
 	p.used++
 }
 
-func insert[M any](places []place[M], e *entity[M]) {
+func insert(places []place, e *entity) {
 	for i := e.hash; ; i++ {
 		if at := &places[i&uint32(len(places)-1)]; at.Load() == nil {
 			at.Store(e)
@@ -113,8 +111,8 @@ func insert[M any](places []place[M], e *entity[M]) {
 // roomy returns a table in which at least a quarter of the places stays free when
 // one more is taken. Readers of the old one find what was in it, and miss what
 // comes later.
-func (p *part[M]) roomy(grave *entity[M]) []place[M] {
-	var old []place[M]
+func (p *part) roomy(grave *entity) []place {
+	var old []place
 	if t := p.table.Load(); t != nil {
 		old = *t
 	}
@@ -125,7 +123,7 @@ func (p *part[M]) roomy(grave *entity[M]) []place[M] {
 	for size < 2*(p.live+1) {
 		size *= 2
 	}
-	next := make([]place[M], size)
+	next := make([]place, size)
 	for i := range old {
 		if e := old[i].Load(); e != nil && e != grave {
 			insert(next, e)
@@ -137,7 +135,7 @@ func (p *part[M]) roomy(grave *entity[M]) []place[M] {
 }
 
 // remove takes e out, if it is in.
-func (d *directory[M]) remove(e *entity[M]) {
+func (d *directory) remove(e *entity) {
 	h := maphash.String(d.seed, e.id)
 	p := &d.parts[h>>(64-directoryBits)]
 	p.mu.Lock()

@@ -10,9 +10,9 @@ import (
 // The directory agrees with a map over random additions and removals.
 func TestDirectoryIsAMap(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
-	var tab directory[msg]
+	var tab directory
 	tab.init()
-	want := map[string]*entity[msg]{}
+	want := map[string]*entity{}
 	for step := range 50_000 {
 		id := fmt.Sprint(rnd.IntN(3000))
 		switch e, ok := want[id]; {
@@ -21,7 +21,7 @@ func TestDirectoryIsAMap(t *testing.T) {
 			delete(want, id)
 			tab.remove(e) // once more does nothing
 		case !ok:
-			e := &entity[msg]{id: id}
+			e := &entity{id: id}
 			tab.add(e)
 			want[id] = e
 		}
@@ -42,7 +42,7 @@ func TestDirectoryIsAMap(t *testing.T) {
 	}
 }
 
-func (d *directory[M]) size() (n int) {
+func (d *directory) size() (n int) {
 	for i := range d.parts {
 		n += d.parts[i].live
 	}
@@ -51,11 +51,11 @@ func (d *directory[M]) size() (n int) {
 
 // Readers without the lock always find what stays in, whatever a writer does.
 func TestDirectoryReadersFindWhatStays(t *testing.T) {
-	var tab directory[msg]
+	var tab directory
 	tab.init()
-	stays := make([]*entity[msg], 50)
+	stays := make([]*entity, 50)
 	for i := range stays {
-		stays[i] = &entity[msg]{id: fmt.Sprint("stays-", i)}
+		stays[i] = &entity{id: fmt.Sprint("stays-", i)}
 		tab.add(stays[i])
 	}
 	var wg sync.WaitGroup
@@ -78,9 +78,9 @@ func TestDirectoryReadersFindWhatStays(t *testing.T) {
 		})
 	}
 	for range 30 {
-		var come []*entity[msg]
+		var come []*entity
 		for i := range 500 {
-			e := &entity[msg]{id: fmt.Sprint("comes-", i)}
+			e := &entity{id: fmt.Sprint("comes-", i)}
 			tab.add(e)
 			come = append(come, e)
 		}

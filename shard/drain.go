@@ -2,7 +2,6 @@ package shard
 
 import (
 	"log/slog"
-	"reflect"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -26,14 +25,14 @@ const (
 // Entities work on their backlog for drainGrace; the rest moves with the shard. An entity that is
 // waiting in an ask cannot stop, and that ask may depend on this same shard, directly or through
 // other entities. While one waits, the shard therefore still serves asks made by entities.
-type drain[M any] struct {
-	host     *host[M]
-	triage   *triage[M] // nil once the entities' contexts are cancelled
+type drain struct {
+	host     *host
+	triage   *triage // nil once the entities' contexts are cancelled
 	began    time.Time
 	deadline time.Time // for that cancellation
 	next     time.Time // of the next check
 	warned   bool
-	asking   map[*actor.Cell[M]]askSample
+	asking   map[cell]askSample
 }
 
 // An askSample records since when an entity's pending asks have not changed.
@@ -51,21 +50,18 @@ const (
 	serveAll            // also those made with an unrelated context
 )
 
-// A triage implements [actor.Triage] for one drain.
-type triage[M any] struct {
+// A triage decides which messages the entities of one drain still handle.
+type triage struct {
 	level atomic.Int32
-	locks atomic.Bool  // the requests of transactions are served
-	stop  reflect.Type // of Type.Stop, or nil
+	locks atomic.Bool // the requests of transactions are served
 }
 
-func (t *triage[M]) Final(m M) bool { return t.stop != nil && reflect.TypeOf(m) == t.stop }
-
-func (t *triage[M]) Needed(m M) bool {
+func (t *triage) needs(m body) bool {
 	if t.locks.Load() && isLock(m) {
 		return true
 	}
 	level := t.level.Load()
-	return level != serveNone && served(actor.Track(m), level)
+	return level != serveNone && served(m.tracker(), level)
 }
 
 func served(ask actor.Tracker, level int32) bool {
@@ -77,19 +73,16 @@ func served(ask actor.Tracker, level int32) bool {
 }
 
 // newDrain begins to watch h. A zero deadline means that its entities were stopped at once.
-func newDrain[M any](h *host[M], now, deadline time.Time) *drain[M] {
-	d := &drain[M]{host: h, began: now, deadline: deadline, next: now.Add(drainPoll)}
+func newDrain(h *host, now, deadline time.Time) *drain {
+	d := &drain{host: h, began: now, deadline: deadline, next: now.Add(drainPoll)}
 	if !deadline.IsZero() {
-		d.triage = new(triage[M])
-		if typ := &h.s.r.typ; typ.stops() {
-			d.triage.stop = reflect.TypeOf(typ.Stop)
-		}
+		d.triage = new(triage)
 	}
 	return d
 }
 
 // check advances the drain and reports whether it needs another check.
-func (d *drain[M]) check(now time.Time) bool {
+func (d *drain) check(now time.Time) bool {
 	if now.Before(d.next) {
 		return true
 	}
@@ -120,7 +113,7 @@ func (d *drain[M]) check(now time.Time) bool {
 	return true
 }
 
-func (d *drain[M]) advance(now time.Time) {
+func (d *drain) advance(now time.Time) {
 	h := d.host
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
@@ -134,19 +127,19 @@ func (d *drain[M]) advance(now time.Time) {
 		d.serveLocked()
 	}
 	if now.Sub(d.began) >= drainGrace {
-		stalled := func(e *entity[M]) bool { return mayAwaitTransaction(e.cell.Load(), now) }
+		stalled := func(e *entity) bool { return mayAwaitTransaction(e.cell(), now) }
 		d.triage.locks.Store(slices.ContainsFunc(h.entities, stalled))
 		for _, e := range h.entities {
-			e.cell.Load().Curtail(d.triage)
+			h.s.r.shell.curtail(e.cell(), d.triage)
 		}
 	}
 }
 
-func (d *drain[M]) levelLocked(now time.Time) int32 {
+func (d *drain) levelLocked(now time.Time) int32 {
 	level, before := serveNone, d.asking
-	d.asking = map[*actor.Cell[M]]askSample{}
+	d.asking = map[cell]askSample{}
 	for _, e := range d.host.entities {
-		cell := e.cell.Load()
+		cell := e.cell()
 		waiting, token := cell.Asking()
 		if !waiting {
 			continue
@@ -168,10 +161,10 @@ func (d *drain[M]) levelLocked(now time.Time) int32 {
 }
 
 // serveLocked gives every entity that has a needed ask all the messages that wait for it.
-func (d *drain[M]) serveLocked() {
+func (d *drain) serveLocked() {
 	h := d.host
 	s := h.s
-	queues := []*queue[M]{&s.backlog} // oldest first
+	queues := []*queue{&s.route.backlog} // oldest first
 	for _, e := range h.entities {
 		if l := e.pending.Load(); l != nil {
 			queues = append(queues, &l.wait)
@@ -179,44 +172,60 @@ func (d *drain[M]) serveLocked() {
 	}
 	queues = append(queues, &h.held)
 	if !s.out.Resending() {
-		queues = append(queues, &s.buffer)
+		queues = append(queues, &s.route.buffer)
 	}
-	cells := map[string]*actor.Cell[M]{}
-	var revived []*actor.Cell[M]
+	cells, revived := d.recipientsLocked(queues)
+	for _, q := range queues {
+		h.inject(q, cells, func(p *message) bool { return p.arrival == nil })
+	}
+	// A cell whose Start has just failed took only the first of its messages. It appends them to the
+	// backlog when it ends, so the rest must leave the backlog and follow them.
+	for _, p := range s.route.backlog.takeOut(func(p *message) bool { return cells[p.id] != nil }) {
+		h.find(p.id).shut(true).wait.push(p)
+	}
+	for _, cell := range revived {
+		s.r.shell.drain(cell)
+	}
+}
+
+// recipientsLocked returns the cells for which the queues have a needed message, by ID. It starts those
+// that are not running, and also returns them as revived. The cell of one that cannot start is nil.
+func (d *drain) recipientsLocked(queues []*queue) (cells map[string]cell, revived []cell) {
+	cells = map[string]cell{}
 	for _, q := range queues {
 		for _, p := range q.all() {
-			if _, seen := cells[p.id]; seen || p.arrival != nil || !d.triage.Needed(p.m) {
+			if _, seen := cells[p.id]; seen || p.arrival != nil || !d.triage.needs(p.body) {
 				continue
 			}
-			if e := h.find(p.id); e != nil {
-				cells[p.id] = e.cell.Load()
+			if e := d.host.find(p.id); e != nil {
+				cells[p.id] = e.cell()
 				continue
 			}
-			cells[p.id] = revive(h, p.id)
+			cells[p.id] = revive(d.host, p.id)
 			if cells[p.id] != nil {
 				revived = append(revived, cells[p.id])
 			}
 		}
 	}
-	for _, q := range queues {
-		for _, p := range q.takeOut(func(p *message[M]) bool {
-			return p.arrival == nil && cells[p.id] != nil && cells[p.id].Inject(p.m, p.cellReceipt())
-		}) {
-			s.r.refund(p)
+	return cells, revived
+}
+
+// inject moves the messages that match from q into the mailboxes of draining cells, and refunds them. A
+// message stays in q if its entity is not among the cells, or has ended.
+func (h *host) inject(q *queue, cells map[string]cell, match func(*message) bool) {
+	injected := q.offer(func(p *message) (taken bool) {
+		if cells[p.id] == nil || !match(p) {
+			return false
 		}
-	}
-	// A cell whose Start has just failed took only the first of its messages. It appends them to the
-	// backlog when it ends, so the rest must leave the backlog and follow them.
-	for _, p := range s.backlog.takeOut(func(p *message[M]) bool { return cells[p.id] != nil }) {
-		h.find(p.id).shut(true).wait.push(p)
-	}
-	for _, cell := range revived {
-		s.r.drain(cell)
+		return p.body.inject(cells[p.id], p.cellReceipt())
+	})
+	for _, p := range injected {
+		h.s.r.refund(&p)
 	}
 }
 
 // revive starts an entity in a draining shard. It returns nil if it cannot yet. The slot's lock is held.
-func revive[M any](h *host[M], id string) *actor.Cell[M] {
+func revive(h *host, id string) cell {
 	if h.s.r.backoffs.hold(id) {
 		return nil
 	}
@@ -227,14 +236,12 @@ func revive[M any](h *host[M], id string) *actor.Cell[M] {
 		m.unwritten++ // delays the move for the write
 		h.keep()
 	}
-	e := &entity[M]{id: id, host: h, state: life.Active}
-	h.add(e)
-	e.limits = h.s.r.limit.entriesOf(e)
+	e := h.add(id)
+	e.state = life.Active
 	if err := e.incarnate(); err != nil {
 		h.remove(e)
 		return nil
 	}
-	cell := e.cell.Load()
-	cell.Curtail(h.triage)
-	return cell
+	h.s.r.shell.curtail(e.cell(), h.triage)
+	return e.cell()
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/shard/internal/control"
 )
@@ -15,7 +14,7 @@ import (
 
 // mayAwaitTransaction reports whether a cell's handler is stalled. It need not be in an ask right
 // now, because it pauses between the tries of a transaction.
-func mayAwaitTransaction[M any](cell *actor.Cell[M], now time.Time) bool {
+func mayAwaitTransaction(cell cell, now time.Time) bool {
 	_, since, working := cell.Working()
 	patience := slowAfter // an ask with an unrelated context is not counted
 	if _, asks := cell.Asking(); asks != 0 {
@@ -24,32 +23,26 @@ func mayAwaitTransaction[M any](cell *actor.Cell[M], now time.Time) bool {
 	return working && now.Sub(since) >= patience
 }
 
-func isLock[M any](m M) bool {
-	named, ok := any(m).(interface{ MessageName() string })
-	return ok && named.MessageName() == extension.LockMessage
-}
+func isLock(m body) bool { return m.name() == extension.LockMessage }
 
 // servesLocks reports whether h, which may be nil, is a stalled drain. The slot's lock is held.
-func servesLocks[M any](h *host[M]) bool {
+func servesLocks(h *host) bool {
 	return h != nil && h.graceful && h.triage != nil && h.triage.locks.Load()
 }
 
 // offerLock starts an entity of a draining shard for one round of locks. Its backlog stays for the next
 // host, because those messages could prolong the drain. The slot's lock is held.
-func offerLock[M any](h *host[M], id string, m M, receipt LocalReceipt) bool {
+func offerLock(h *host, id string, m body, receipt LocalReceipt) bool {
 	if !servesLocks(h) || !isLock(m) || h.find(id) != nil {
 		return false
 	}
-	cell := revive(h, id)
-	if cell == nil {
+	revived := revive(h, id)
+	if revived == nil {
 		return false
 	}
-	defer h.s.r.drain(cell)
-	injectMove := func(p *message[M]) bool { return p.id == id && p.isMove() && cell.Inject(p.m, p.cellReceipt()) }
-	for _, p := range h.s.backlog.takeOut(injectMove) {
-		h.s.r.refund(p)
-	}
-	return cell.Inject(m, receipt)
+	defer h.s.r.shell.drain(revived)
+	h.inject(&h.s.route.backlog, map[string]cell{id: revived}, (*message).isMove) // a move must come first
+	return m.inject(revived, receipt)
 }
 
 // A slowHost caches which other node is slow to hand a shard off. Only the control loop knows that,

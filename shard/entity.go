@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"context"
 	"fmt"
 	"sync/atomic"
 
@@ -13,12 +12,12 @@ import (
 
 // An entity is one id that is active here, over its incarnations, or waits to be.
 // There may be millions, so it is small: what few entities need hangs on a pointer.
-type entity[M any] struct {
+type entity struct {
 	id      string
-	host    *host[M]
-	cell    atomic.Pointer[actor.Cell[M]] // of the incarnation, or the last one; nil before the first
-	pending atomic.Pointer[pending[M]]    // nil when nothing waits for the cell
-	limits  *limitEntry                   // its entries with the limiters; nil without a limit
+	host    *host
+	latest  atomic.Pointer[opaqueCell] // the cell of the incarnation, or the last one; nil before the first
+	pending atomic.Pointer[pending]    // nil when nothing waits for the cell
+	limits  *limitEntry                // its entries with the limiters; nil without a limit
 
 	hash    uint32      // the directory's
 	at      int32       // place in the list of its shard
@@ -29,41 +28,55 @@ type entity[M any] struct {
 }
 
 // pending queues an entity's messages while its cell cannot take them.
-type pending[M any] struct {
-	ending bool     // the cell is closed; its successor, if any, gets what waits. Otherwise its mailbox is full.
-	own    queue[M] // what the entity told itself while it stopped
-	wait   queue[M] // what others told it
+type pending struct {
+	ending bool  // the cell is closed; its successor, if any, gets what waits. Otherwise its mailbox is full.
+	own    queue // what the entity told itself while it stopped
+	wait   queue // what others told it
 }
 
 // mailbox returns the cell if it can take a message without the slot's lock: the shard is open and
 // nothing is pending. The cell is read first, so a successor is never overtaken.
-func (e *entity[M]) mailbox() *actor.Cell[M] {
+func (e *entity) mailbox() *opaqueCell {
 	if !e.host.open.Load() {
 		return nil
 	}
-	if cell := e.cell.Load(); e.pending.Load() == nil {
+	if cell := e.latest.Load(); e.pending.Load() == nil {
 		return cell
 	}
 	return nil
 }
 
 // incarnate creates a new cell for e.
-func (e *entity[M]) incarnate() error {
+func (e *entity) incarnate() error {
 	r := e.host.s.r
 	e.started = false
-	cell, err := actor.NewCell(r.node, actor.CellConfig[M]{
-		Name: e.id, Start: r.starter, Self: r.ref(e.id), Options: r.options, Ended: e.ended,
-	})
-	if err != nil {
-		return err
+	err := r.shell.spawn(e)
+	if err == nil {
+		r.limit.enter(e)
 	}
-	e.cell.Store(cell)
-	r.limit.enter(e)
-	return nil
+	return err
+}
+
+// cell returns the actor of e's current or last incarnation, or nil before the first.
+func (e *entity) cell() cell { return e.host.s.r.shell.cellOf(e) }
+
+// observe prepares the events of a starting incarnation. Its stop is reported only if started was called.
+// The first cleanup runs last, so that report follows everything else.
+func (e *entity) observe(cleanup func(func())) (started func()) {
+	s, live := e.host.s, false
+	cleanup(func() {
+		if live {
+			s.r.emit(Event{Kind: EntityStopped, Shard: s.shard, ID: e.id})
+		}
+	})
+	return func() {
+		live = true
+		s.r.emit(Event{Kind: EntityStarted, Shard: s.shard, ID: e.id})
+	}
 }
 
 // become takes e a step on in its life.
-func (e *entity[M]) become(next life.State) {
+func (e *entity) become(next life.State) {
 	if remembered := e.host.remembered != nil; !e.state.MayBecome(next, remembered) {
 		panic(fmt.Sprintf("shard: entity %s cannot go from %v to %v; remembered: %t", printable.Quote(e.id), e.state, next, remembered))
 	}
@@ -71,14 +84,14 @@ func (e *entity[M]) become(next life.State) {
 }
 
 // incarnated reports whether e has an incarnation, which says itself when it has ended.
-func (e *entity[M]) incarnated() bool { return e.state == life.Active || e.state == life.Passivating }
+func (e *entity) incarnated() bool { return e.state == life.Active || e.state == life.Passivating }
 
 // shut ends the direct route into e's cell. The slot's lock is held, as for all
 // that follows.
-func (e *entity[M]) shut(ending bool) *pending[M] {
+func (e *entity) shut(ending bool) *pending {
 	l := e.pending.Load()
 	if l == nil {
-		l = new(pending[M])
+		l = new(pending)
 		e.pending.Store(l)
 	}
 	l.ending = l.ending || ending
@@ -87,8 +100,8 @@ func (e *entity[M]) shut(ending bool) *pending[M] {
 
 // ended receives the unhandled messages of a stopped incarnation. They go to the next one, here or
 // on the next host, after those that the entity sent itself while stopping and before newer ones.
-// The message that caused a failure is not among them.
-func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err error) {
+// The message that caused a failure is not among them, and neither is Type.Stop: leftStop reports that.
+func (e *entity) ended(left []actor.Leftover[body], leftStop bool, reason actor.StopReason, err error) {
 	h := e.host
 	s := h.s
 	s.mu.Lock()
@@ -96,20 +109,18 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 	s.r.limit.leave(e)
 	s.r.recovery.done(e)
 	l := e.shut(true)
-	var q queue[M]
-	q.push(l.own.take()...)
-	had := len(left)
-	left = s.r.typ.withoutStop(left)
+	q := queue{l.own.take()}
 	for _, m := range left {
 		if offered, ok := m.Receipt.(LocalReceipt); ok {
 			offered.Returned(err)
 			continue
 		}
-		p := message[M]{id: e.id, m: m.Message, receipt: receiptOf[M](m.Receipt), tag: tagOf(m.Receipt)}
+		p := message{id: e.id, body: m.Message, tag: tagOf(m.Receipt)}
+		p.receipt, _ = m.Receipt.(*receipt)
 		if d, ok := m.Receipt.(*deposit); ok {
 			p.size = d.size
 		} else {
-			p.size = s.r.sizeOf(p.m)
+			p.size = p.body.size()
 			s.r.budget.Force(p.id, p.size)
 		}
 		q.push(p)
@@ -123,13 +134,13 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 	switch {
 	case s.r.ended.Load():
 		h.remove(e)
-		s.r.dropAll(&q, DropEnded, ErrEnded)
+		s.r.dropCharged(DropEnded, ErrEnded, q.take()...)
 	case h.ending:
-		if h.remembered != nil && q.len() == 0 && s.r.typ.unprompted(reason, len(left) < had) {
+		if h.remembered != nil && q.len() == 0 && s.r.typ.unprompted(reason, leftStop) {
 			h.erase(e.id)
 		}
 		h.remove(e)
-		s.backlog.push(q.take()...)
+		s.route.backlog.push(q.take()...)
 		h.finish()
 	case reason == actor.Failed, e.always:
 		h.backOff(e, q)
@@ -145,20 +156,17 @@ func (e *entity[M]) ended(left []actor.Leftover[M], reason actor.StopReason, err
 	}
 }
 
-// put puts a message into the mailbox, with its receipt if it has one.
-func (e *entity[M]) put(p message[M]) error {
-	if p.receipt != nil || p.tag != nil && p.size < largeMessage {
-		return e.cell.Load().DeliverWith(p.m, p.cellReceipt())
-	}
-	if p.size < largeMessage {
-		return e.cell.Load().Deliver(context.Background(), e.id, p.m)
+// put puts a message into the mailbox, with its receipt if it has one. Unless it fails, it consumes the body.
+func (e *entity) put(p *message) error {
+	if p.receipt != nil || p.size < largeMessage {
+		return p.body.deliver(e.cell(), p.cellReceipt())
 	}
 	e.host.s.r.budget.Force(p.id, p.size)
 	return e.deposit(p)
 }
 
 // offer is put for a message that can still be refused.
-func (e *entity[M]) offer(p message[M]) error {
+func (e *entity) offer(p *message) error {
 	if p.size < largeMessage {
 		return e.put(p)
 	}
@@ -169,9 +177,9 @@ func (e *entity[M]) offer(p message[M]) error {
 }
 
 // deposit puts a charged message into the mailbox, or refunds it.
-func (e *entity[M]) deposit(p message[M]) error {
+func (e *entity) deposit(p *message) error {
 	r := e.host.s.r
-	err := e.cell.Load().DeliverWith(p.m, &deposit{p.tag, r.budget, p.id, p.size})
+	err := p.body.deliver(e.cell(), &deposit{p.tag, r.budget, p.id, p.size})
 	if err != nil {
 		r.refund(p)
 	}
@@ -180,20 +188,20 @@ func (e *entity[M]) deposit(p message[M]) error {
 
 // expected reports whether an entity waits for its turn to start, whether or not a
 // message waits for it.
-func (e *entity[M]) expected() bool {
+func (e *entity) expected() bool {
 	return e.state == life.RememberedNotCreated || e.state == life.Expected
 }
 
 // returns reports whether an entity that has failed starts again without a message.
-func (e *entity[M]) returns() bool { return e.always || e.host.remembered != nil }
+func (e *entity) returns() bool { return e.always || e.host.remembered != nil }
 
 // backingOff reports whether e only waits for its restart delay.
-func (e *entity[M]) backingOff() bool {
+func (e *entity) backingOff() bool {
 	return e.state == life.WaitingForRestart || e.state == life.None && e.host.remembered == nil
 }
 
 // resize records the size that an entity reports. It runs on the entity.
-func (e *entity[M]) resize(bytes int64) {
+func (e *entity) resize(bytes int64) {
 	t := e.limits
 	for _, l := range e.host.s.r.limit {
 		l.Resize(&t.Entry, max(bytes, 0))
@@ -203,23 +211,23 @@ func (e *entity[M]) resize(bytes int64) {
 
 // Retire implements [limit.Resident]. By the time that the limiters hear of it the
 // incarnation may have ended, and the next one have entered, which stays.
-func (e *entity[M]) Retire() bool {
+func (e *entity) Retire() bool {
 	r := e.host.s.r
-	cell := e.cell.Load()
-	if !r.retire(cell) {
+	cell := e.cell()
+	if !r.shell.retire(cell) {
 		return false
 	}
 	t := e.limits
 	for _, l := range r.limit {
-		l.Retiring(&t.Entry, func() bool { return e.cell.Load() == cell })
+		l.Retiring(&t.Entry, func() bool { return e.cell() == cell })
 		t = t.next
 	}
 	return true
 }
 
-func (e *entity[M]) LastUse() int64 { return e.cell.Load().IdleSince().UnixNano() }
+func (e *entity) LastUse() int64 { return e.cell().IdleSince().UnixNano() }
 
-func (e *entity[M]) UsesFor(s limit.Share) uint32 { return e.uses.Take(s) }
+func (e *entity) UsesFor(s limit.Share) uint32 { return e.uses.Take(s) }
 
 // A limitEntry is an entity's entry with one limiter, linked to that with the next.
 type limitEntry struct {
@@ -228,9 +236,9 @@ type limitEntry struct {
 }
 
 // limits are a type's limiters. Its own precedes its pool's, so that one eviction serves both.
-type limits[M any] []*limit.Limiter
+type limits []*limit.Limiter
 
-func newLimits[M any](t config[M]) (ls limits[M]) {
+func newLimits(t config) (ls limits) {
 	if t.limited() {
 		ls = append(ls, limit.New(t.Limit, t.LimitBytes, limit.Policy(t.Evict), limit.OwnShare))
 	}
@@ -241,7 +249,7 @@ func newLimits[M any](t config[M]) (ls limits[M]) {
 }
 
 // entriesOf makes the turns of a new entity; nil if it is under no limit.
-func (ls limits[M]) entriesOf(e *entity[M]) (first *limitEntry) {
+func (ls limits) entriesOf(e *entity) (first *limitEntry) {
 	e.uses.Start(ls)
 	for i := len(ls) - 1; i >= 0; i-- {
 		first = &limitEntry{Entry: limit.Entry{Value: e, Hash: e.hash}, next: first}
@@ -250,7 +258,7 @@ func (ls limits[M]) entriesOf(e *entity[M]) (first *limitEntry) {
 }
 
 // enter takes in an entity with its new incarnation.
-func (ls limits[M]) enter(e *entity[M]) {
+func (ls limits) enter(e *entity) {
 	t := e.limits
 	for _, l := range ls {
 		l.Enter(&t.Entry)
@@ -259,7 +267,7 @@ func (ls limits[M]) enter(e *entity[M]) {
 }
 
 // leave releases an entity whose incarnation has ended.
-func (ls limits[M]) leave(e *entity[M]) {
+func (ls limits) leave(e *entity) {
 	t := e.limits
 	for _, l := range ls {
 		l.Leave(&t.Entry)

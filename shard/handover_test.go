@@ -83,22 +83,22 @@ func TestSelfTellWhileEntitiesAreBeingToldToEnd(t *testing.T) {
 
 		s.mu.Lock()
 		h := s.host
-		h.accept(message[msg]{id: "#1", m: say{From: "x", N: 4}})
+		h.accept(&message{id: "#1", body: e.r.box(say{From: "x", N: 4})})
 		h.ending = true
-		if err := h.tellSelf(h.find("#1"), message[msg]{id: "#1", m: say{From: "self", N: 1}}); err != nil {
+		if err := h.tellEntity(h.find("#1"), &message{id: "#1", body: e.r.box(say{From: "self", N: 1})}, true); err != nil {
 			t.Fatal(err)
 		}
 		s.mu.Unlock()
 
 		time.Sleep(2 * time.Second) // the mailbox has room again
-		s.retry(time.Now())
+		e.r.Retry(time.Now())
 		e.r.control.Post(region.Leave{}) // there is nobody to take it: it ends its shards
 		time.Sleep(time.Second)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		var left []say
-		for s.backlog.len() > 0 {
-			left = append(left, s.backlog.pop().m.(say))
+		for _, p := range s.route.backlog.take() {
+			left = append(left, p.body.value().(say))
 		}
 		want := []say{{From: "self", N: 1}, {From: "x", N: 4}}
 		if !slices.Equal(left, want) {

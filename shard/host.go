@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
@@ -20,27 +21,27 @@ import (
 
 // A host holds the entities of a shard that runs on this node. Its slot's lock guards all but the
 // atomic fields, and must be held for every method except remaining, Request and Complete.
-type host[M any] struct {
-	s     *slot[M]
+type host struct {
+	s     *slot
 	epoch protocol.Epoch
 	fence *fence.Fence // the same for the store; nil without one
 	open  atomic.Bool  // the shard's direct route leads here
 
-	entities []*entity[M] // all of them; the order means nothing
+	entities []*entity // all of them; the order means nothing
 
 	// Messages are held until the previous host has sent its backlog, so that they do not overtake
 	// it.
 	await  troupe.ID
-	held   queue[M]
+	held   queue
 	waited bool // that wait has ended; more of the backlog is late
 
-	orders orders[M] // what waits to be put in order
+	orders orders // what waits to be put in order
 
 	// ending: all entities stop, none is started, and what they leave is carried
 	// to the next home.
 	ending   bool
 	graceful bool        // ending by a drain, which still takes messages that their senders keep
-	triage   *triage[M]  // of that drain, from its first check
+	triage   *triage     // of that drain, from its first check
 	gone     atomic.Bool // all entities have ended
 
 	failures  startFailures
@@ -48,11 +49,11 @@ type host[M any] struct {
 
 	remembered *remembered // what is remembered of them; nil unless the type does
 
-	full []*entity[M] // whose mailbox could not take all that was accepted for them
+	full []*entity // whose mailbox could not take all that was accepted for them
 }
 
-func newHost[M any](s *slot[M], epoch protocol.Epoch) *host[M] {
-	h := &host[M]{s: s}
+func newHost(s *slot, epoch protocol.Epoch) *host {
+	h := &host{s: s}
 	if l := s.r.layout; l != nil {
 		h.fence = fence.New(l, s.shard, store.Epoch(epoch), func(highest store.Epoch) { s.disown(epoch, protocol.Epoch(highest)) })
 	}
@@ -66,21 +67,25 @@ func newHost[M any](s *slot[M], epoch protocol.Epoch) *host[M] {
 }
 
 // find returns the entity with this id, if it is active here.
-func (h *host[M]) find(id string) *entity[M] {
+func (h *host) find(id string) *entity {
 	if e := h.s.r.active.find(id); e != nil && e.host == h {
 		return e
 	}
 	return nil
 }
 
-func (h *host[M]) add(e *entity[M]) {
+// add registers a new entity, which has no cell yet.
+func (h *host) add(id string) *entity {
+	e := &entity{id: id, host: h}
 	e.at = int32(len(h.entities))
 	h.entities = append(h.entities, e)
 	h.s.r.active.add(e)
 	h.s.r.count.Add(1)
+	e.limits = h.s.r.limit.entriesOf(e)
+	return e
 }
 
-func (h *host[M]) remove(e *entity[M]) {
+func (h *host) remove(e *entity) {
 	last := len(h.entities) - 1
 	moved := h.entities[last]
 	h.entities[e.at], moved.at = moved, e.at
@@ -94,7 +99,7 @@ func (h *host[M]) remove(e *entity[M]) {
 }
 
 // tell takes a sender's message while the shard is open here.
-func (h *host[M]) tell(p message[M]) error {
+func (h *host) tell(p *message) error {
 	if h.inOrder(p) {
 		return nil
 	}
@@ -102,6 +107,12 @@ func (h *host[M]) tell(p message[M]) error {
 	if err != nil {
 		return h.s.r.refuse(p.id, err)
 	}
+	return h.tellEntity(e, p, false)
+}
+
+// tellEntity puts a sender's message into e's mailbox or, if e is stopping, queues it for the next
+// incarnation. fromSelf means that e has sent it.
+func (h *host) tellEntity(e *entity, p *message, fromSelf bool) error {
 	l := e.pending.Load()
 	if l == nil {
 		err := e.offer(p)
@@ -110,15 +121,26 @@ func (h *host[M]) tell(p message[M]) error {
 		}
 		l = e.shut(true)
 	}
-	if !l.ending {
-		return h.s.r.refuse(p.id, fmt.Errorf("older messages wait for it: %w", actor.ErrFull))
+	if fromSelf && h.ending {
+		l.ending = true // e may not have been told to stop yet, but its successor gets the message
 	}
-	return h.s.r.enqueue(&l.wait, p)
+	switch {
+	case !l.ending:
+		return h.s.r.refuse(p.id, fmt.Errorf("older messages wait for it: %w", actor.ErrFull))
+	case !fromSelf, p.isAsk(): // a drain looks there for the asks that it must serve
+		return h.s.r.enqueue(&l.wait, p)
+	case !p.isMove():
+		return h.s.r.enqueue(&l.own, p)
+	}
+	earlier := l.own.take() // a move goes first
+	err := h.s.r.enqueue(&l.own, p)
+	l.own.push(earlier...)
+	return err
 }
 
 // accept takes a message that was accepted elsewhere: it waits where a sender
 // would have been refused.
-func (h *host[M]) accept(p message[M]) {
+func (h *host) accept(p *message) {
 	if p.size >= largeMessage { // charged in the mailbox too
 		if err := h.s.r.charge(p); err != nil {
 			h.s.r.drop(p, DropFull, err)
@@ -131,16 +153,16 @@ func (h *host[M]) accept(p message[M]) {
 }
 
 // resume takes a message that waited on this node, in whose place it may go on waiting.
-func (h *host[M]) resume(p message[M]) {
+func (h *host) resume(p *message) {
 	if l := h.deliver(p); l != nil {
-		l.wait.push(p)
+		l.wait.push(*p)
 	} else {
 		h.s.r.refund(p)
 	}
 }
 
 // deliver hands an accepted message to its entity, or returns the queue in which it must wait.
-func (h *host[M]) deliver(p message[M]) *pending[M] {
+func (h *host) deliver(p *message) *pending {
 	if p.unread != nil {
 		h.s.r.dropUnread(p)
 		return nil
@@ -164,11 +186,9 @@ func (h *host[M]) deliver(p message[M]) *pending[M] {
 
 // entity finds the entity or starts it. It is in the directory before its cell
 // runs, which finds it there.
-func (h *host[M]) entity(id string) (*entity[M], error) {
-	if h.s.r.loads != nil {
-		h.s.meter.messages.Add(1)
-	}
+func (h *host) entity(id string) (*entity, error) {
 	r := h.s.r
+	r.countMessage(h)
 	if e := h.find(id); e != nil {
 		e.uses.Count()
 		if e.state != life.Active {
@@ -179,15 +199,13 @@ func (h *host[M]) entity(id string) (*entity[M], error) {
 	if err := r.typ.memorable(id); err != nil { // told by a node that does not declare Remember
 		return nil, err
 	}
-	e := &entity[M]{id: id, host: h}
-	h.add(e)
-	e.limits = r.limit.entriesOf(e)
+	e := h.add(id)
 	return e, h.enter(e)
 }
 
 // enter brings a new entity to life, or has it wait until it may live. It is gone
 // after an error.
-func (h *host[M]) enter(e *entity[M]) error {
+func (h *host) enter(e *entity) error {
 	r := h.s.r
 	switch {
 	case h.remembered != nil:
@@ -205,99 +223,63 @@ func (h *host[M]) enter(e *entity[M]) error {
 }
 
 // release delivers what was held for the previous host's sake.
-func (h *host[M]) release(now time.Time) {
-	for h.held.len() > 0 {
-		p := h.held.pop()
-		if a := p.arrival; a != nil {
+func (h *host) release(now time.Time) {
+	for _, p := range h.held.take() {
+		switch a := p.arrival; {
+		case a != nil:
 			p.arrival = nil
-			h.s.r.refund(p)
-			h.take(p, *a)
-			continue
+			h.s.r.refund(&p)
+			h.take(&p, *a)
+		case p.expired(now):
+			h.s.r.dropCharged(DropExpired, context.DeadlineExceeded, p)
+		default:
+			h.resume(&p)
 		}
-		if p.expired(now) {
-			h.s.r.refund(p)
-			h.s.r.drop(p, DropExpired, context.DeadlineExceeded)
-			continue
-		}
-		h.resume(p)
 	}
 }
 
 // retry retries the entities whose mailbox was full. While the shard ends, what
 // waits is for its next home.
-func (h *host[M]) retry() {
+func (h *host) retry() {
 	full := h.full
 	h.full = nil
 	if h.ending {
 		return
 	}
 	for _, e := range full {
-		l := e.pending.Load()
-		if l == nil || l.ending {
-			continue // its successor gets them
+		if l := e.pending.Load(); l != nil && !l.ending { // otherwise its successor gets them
+			h.catchUp(e, queue{l.wait.take()})
 		}
-		q := l.wait
-		l.wait = queue[M]{}
-		h.catchUp(e, q)
 	}
 }
 
-// caller returns the entity with this id if ctx is its own.
-func (h *host[M]) caller(ctx context.Context, id string) *entity[M] {
-	cell, ok := actor.Current(ctx).(*actor.Cell[M])
-	if !ok {
+// caller returns the entity with this id if ctx is its own. h may be nil.
+func (h *host) caller(ctx context.Context, id string) *entity {
+	if h == nil {
 		return nil
 	}
-	if e := h.find(id); e != nil && e.cell.Load() == cell {
+	if e := h.find(id); e != nil && e.cell() != nil && actor.Current(ctx) == e.cell() {
 		return e
 	}
 	return nil
 }
 
-// tellSelf takes what an entity tells itself.
-func (h *host[M]) tellSelf(e *entity[M], p message[M]) error {
-	l := e.pending.Load()
-	if l == nil {
-		err := e.offer(p)
-		if !errors.Is(err, actor.ErrStopped) {
-			return h.s.r.refuse(e.id, err)
-		}
-		l = e.shut(true)
-	}
-	if h.ending {
-		l.ending = true // its successor hears it, perhaps before it was itself told to end
-	}
-	if !l.ending {
-		return h.s.r.refuse(e.id, fmt.Errorf("older messages wait for it: %w", actor.ErrFull))
-	}
-	if !actor.Track(p.m).IsZero() { // a drain may have to serve it
-		return h.s.r.enqueue(&l.wait, p)
-	}
-	if !p.isMove() {
-		return h.s.r.enqueue(&l.own, p)
-	}
-	earlier := l.own.take()
-	err := h.s.r.enqueue(&l.own, p)
-	l.own.push(earlier...)
-	return err
-}
-
 // close prevents further starts and returns the cells to stop after unlocking.
-func (h *host[M]) close() []*actor.Cell[M] {
+func (h *host) close() []cell {
 	s := h.s
-	if s.target != nil && s.target.host == h {
+	if s.route.target != nil && s.route.target.host == h {
 		s.clearRouteLocked()
 		s.requestHomeLocked()
 	}
 	h.ending = true
-	h.held = queue[M]{items: append(h.unordered(), h.held.take()...)}
-	cells := make([]*actor.Cell[M], 0, len(h.entities))
+	h.held = queue{items: append(h.unordered(), h.held.take()...)}
+	cells := make([]cell, 0, len(h.entities))
 	for _, e := range slices.Backward(h.entities) { // the gap of one that is removed is filled from the end
 		if e.incarnated() {
-			cells = append(cells, e.cell.Load())
+			cells = append(cells, e.cell())
 			continue
 		}
-		s.backlog.push(e.pending.Load().wait.take()...)
+		s.route.backlog.push(e.pending.Load().wait.take()...)
 		s.r.recovery.done(e)
 		h.remove(e)
 	}
@@ -306,23 +288,25 @@ func (h *host[M]) close() []*actor.Cell[M] {
 }
 
 // finish releases the shard when its last entity has ended.
-func (h *host[M]) finish() {
+func (h *host) finish() {
 	s := h.s
 	if !h.ending || len(h.entities) > 0 || s.host != h || h.lingers() {
 		return
 	}
 	for _, p := range h.held.take() {
 		if p.arrival == nil {
-			s.backlog.push(p)
+			s.route.backlog.push(p)
 		} else { // its sender finds the next home by itself
-			s.r.refund(p)
+			s.r.refund(&p)
 			s.r.drops.Add(DropBack)
 		}
 	}
 	if !h.graceful {
 		s.markBacklogAsRepeatedLocked()
 	}
-	s.takeBackLocked(h.graceful)
+	if own := s.ins[s.r.self]; own != nil {
+		s.out.takeBack(own, h.graceful)
+	}
 	h.gone.Store(true)
 	s.host = nil
 	s.requestHomeLocked()
@@ -330,7 +314,7 @@ func (h *host[M]) finish() {
 }
 
 // remaining names some of the entities that have not ended yet.
-func (h *host[M]) remaining() (n int, some []string) {
+func (h *host) remaining() (n int, some []string) {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
 	const few = 10
@@ -340,7 +324,7 @@ func (h *host[M]) remaining() (n int, some []string) {
 	return len(h.entities), some
 }
 
-func (h *host[M]) describe() string {
+func (h *host) describe() string {
 	text := fmt.Sprintf("; %d entities", len(h.entities))
 	if !h.await.IsZero() {
 		text += fmt.Sprintf("; %d messages held until %s has sent its handoff backlog", h.held.len(), h.await)
@@ -352,7 +336,7 @@ func (h *host[M]) describe() string {
 }
 
 // those says how many entities do something, and names one; nothing if none does.
-func (h *host[M]) those(what string, does func(*entity[M]) bool) string {
+func (h *host) those(what string, does func(*entity) bool) string {
 	n, one := 0, ""
 	for _, e := range h.entities {
 		if does(e) {
@@ -368,9 +352,9 @@ func (h *host[M]) those(what string, does func(*entity[M]) bool) string {
 // takeBacklog delivers the backlog that the previous host has sent. A sender's part is used only if
 // heirs confirms that it is complete, since a link reset may have left a gap in it; otherwise the
 // sender redelivers it. Without heirs, the part of a sender that is gone is used as it is.
-func (h *host[M]) takeBacklog(heirs []window.Heir) {
+func (h *host) takeBacklog(heirs []window.Heir) {
 	r := h.s.r
-	backlog := h.held.takeOut(func(p *message[M]) bool {
+	backlog := h.held.takeOut(func(p *message) bool {
 		return p.arrival != nil && (p.arrival.carried || p.arrival.sender == h.await)
 	})
 	missing := map[troupe.ID]int64{}
@@ -385,12 +369,12 @@ func (h *host[M]) takeBacklog(heirs []window.Heir) {
 	for _, p := range backlog {
 		a := *p.arrival
 		p.arrival = nil
-		r.refund(p)
+		r.refund(&p)
 		switch {
 		case !a.carried:
-			h.take(p, a)
+			h.take(&p, a)
 		case missing[a.sender] == 0, heirs == nil && !r.member(a.sender):
-			h.inherit(p, a)
+			h.inherit(&p, a)
 		default:
 			r.drops.Add(DropBack)
 		}
@@ -399,7 +383,7 @@ func (h *host[M]) takeBacklog(heirs []window.Heir) {
 
 // take deduplicates and delivers a sender's next message. It returns false if there is no capacity,
 // or if this node is the sender and must redeliver an earlier message first.
-func (h *host[M]) take(p message[M], a arrival) (ok bool) {
+func (h *host) take(p *message, a arrival) (ok bool) {
 	from := h.s.inboundLocked(a.sender)
 	verdict := from.in.Arrive(a.number, a.after)
 	from.forgetAnswers(a.after+1, a.number) // the sender keeps nothing between the two
@@ -423,22 +407,22 @@ func (h *host[M]) take(p message[M], a arrival) (ok bool) {
 	case window.New:
 		p.receipt = from.newReceipt(a, p.ask)
 		from.reserveAnswer(p.receipt)
-		if !h.admit(p) {
-			from.forgetAnswers(a.number, a.number+1)
-			from.in.Refuse(a.number)
-			h.s.r.drops.Add(DropBack)
-			return false
+		if q := h.queueFor(p); q != nil {
+			if charged := h.s.r.overdraw(p.id, p.size); !charged {
+				from.forgetAnswers(a.number, a.number+1)
+				from.in.Refuse(a.number)
+				h.s.r.drops.Add(DropBack)
+				return false
+			}
+			q.push(*p)
 		}
-		if a.repeat || a.sender == h.s.r.self {
-			h.s.claimLocked(p.receipt)
-		}
-		h.s.r.asks.add(h, &p)
+		h.follow(p.receipt, a.repeat)
 	}
 	return true
 }
 
 // inherit takes a message from the previous owner's backlog.
-func (h *host[M]) inherit(p message[M], a arrival) {
+func (h *host) inherit(p *message, a arrival) {
 	from := h.s.inboundLocked(a.sender)
 	if !from.in.Carried(a.number) {
 		h.s.r.drops.Add(DropRepeat)
@@ -447,27 +431,27 @@ func (h *host[M]) inherit(p message[M], a arrival) {
 	p.receipt = from.newReceipt(a, p.ask)
 	if q := h.queueFor(p); q != nil {
 		h.s.r.budget.Force(p.id, p.size) // it was taken before
-		q.push(p)
+		q.push(*p)
 	}
-	h.s.claimLocked(p.receipt)
-	h.s.r.asks.add(h, &p)
+	h.follow(p.receipt, true)
 }
 
-// admit has an entity take the message, or wait for it if there is capacity.
-func (h *host[M]) admit(p message[M]) bool {
-	q := h.queueFor(p)
-	if q == nil {
-		return true
+// follow begins the status reports for an ask that this host has taken. If a former owner had it, the
+// sender hears at once that this one now owes the reply.
+func (h *host) follow(t *receipt, hadOwner bool) {
+	sender, reports := t.from.sender, t.ask != nil && t.ask.status
+	if sender == h.s.r.self {
+		h.s.out.claim(t.number, sender)
+	} else if reports && hadOwner {
+		h.s.sendStatus(sender, envelope.Queued, t.number)
 	}
-	if !h.s.r.overdraw(p.id, p.size) {
-		return false
+	if reports {
+		h.s.r.asks.add(openAsk{host: h, receipt: t})
 	}
-	q.push(p)
-	return true
 }
 
 // queueFor delivers a message with a receipt, or returns the queue in which it must wait.
-func (h *host[M]) queueFor(p message[M]) *queue[M] {
+func (h *host) queueFor(p *message) *queue {
 	if h.ending && p.unread == nil {
 		return &h.held
 	}
@@ -482,9 +466,4 @@ func (h *host[M]) queueFor(p message[M]) *queue[M] {
 const maxHeld = 1000
 
 // start starts an entity with what waits for it.
-func (h *host[M]) start(e *entity[M]) {
-	l := e.pending.Load()
-	q := l.wait
-	l.wait = queue[M]{}
-	h.succeed(e, q)
-}
+func (h *host) start(e *entity) { h.succeed(e, queue{e.pending.Load().wait.take()}) }

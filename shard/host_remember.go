@@ -27,7 +27,7 @@ type remembered struct {
 }
 
 // remember has an entity wait until it is stored that it starts.
-func (h *host[M]) remember(e *entity[M]) error {
+func (h *host) remember(e *entity) error {
 	e.shut(true)
 	if h.fence == nil {
 		h.remove(e)
@@ -40,7 +40,7 @@ func (h *host[M]) remember(e *entity[M]) error {
 }
 
 // enlist has it stored that an entity starts.
-func (h *host[M]) enlist(e *entity[M]) error {
+func (h *host) enlist(e *entity) error {
 	if _, limit := h.s.r.replicas.rememberIn(h.s.r.node); !h.remembered.ids.Start(e.id, limit) {
 		h.remove(e)
 		return ErrRememberFull
@@ -52,7 +52,7 @@ func (h *host[M]) enlist(e *entity[M]) error {
 
 // forget has it stored that an entity has ended of its own accord. What came for
 // it meanwhile has it start again.
-func (h *host[M]) forget(e *entity[M], q queue[M]) {
+func (h *host) forget(e *entity, q queue) {
 	e.become(life.Passivating)
 	e.become(life.RememberingStop)
 	e.pending.Load().wait = q
@@ -60,7 +60,7 @@ func (h *host[M]) forget(e *entity[M], q queue[M]) {
 }
 
 // erase has an id taken out of the store.
-func (h *host[M]) erase(id string) {
+func (h *host) erase(id string) {
 	h.remembered.unwritten++
 	h.remembered.ids.Stop(id)
 	h.keep()
@@ -71,7 +71,7 @@ const lingerFor = time.Second
 
 // lingers reports whether a shard whose entities have all ended is kept a moment longer:
 // its next home would start those again that the store has not forgotten yet.
-func (h *host[M]) lingers() bool {
+func (h *host) lingers() bool {
 	m := h.remembered
 	if m == nil || m.unwritten <= 0 || m.tries > 0 || h.s.r.ended.Load() {
 		return false
@@ -88,7 +88,7 @@ func (h *host[M]) lingers() bool {
 }
 
 // keep queues the shard with the store workers.
-func (h *host[M]) keep() {
+func (h *host) keep() {
 	if m := h.remembered; !m.kept {
 		m.kept, m.since = true, time.Now()
 		h.s.r.rememberer.Add(h)
@@ -97,7 +97,7 @@ func (h *host[M]) keep() {
 
 // recall schedules the start of the loaded IDs, and stores those of new entities with waiting
 // messages.
-func (h *host[M]) recall() {
+func (h *host) recall() {
 	h.remembered.read = true
 	r := h.s.r
 	var strangers []string
@@ -108,9 +108,7 @@ func (h *host[M]) recall() {
 		}
 		e := h.find(id)
 		if e == nil {
-			e = &entity[M]{id: id, host: h}
-			h.add(e)
-			e.limits = r.limit.entriesOf(e)
+			e = h.add(id)
 			e.shut(true)
 		}
 		e.become(life.RememberedNotCreated)
@@ -128,21 +126,19 @@ func (h *host[M]) recall() {
 }
 
 // renew starts an entity for which something waits, by way of the store.
-func (h *host[M]) renew(e *entity[M]) {
+func (h *host) renew(e *entity) {
 	l := e.pending.Load()
 	if l.wait.len() == 0 {
 		h.remove(e)
 		return
 	}
 	if err := h.enlist(e); err != nil {
-		q := l.wait
-		l.wait = queue[M]{}
-		h.s.r.dropAll(&q, DropStart, fmt.Errorf("start entity %s: %w", h.s.r.Describe(e.id), err))
+		h.s.r.dropCharged(DropStart, fmt.Errorf("start entity %s: %w", h.s.r.Describe(e.id), err), l.wait.take()...)
 	}
 }
 
 // stored goes on with the entities whose start or end is stored by now.
-func (h *host[M]) stored(w life.Write) {
+func (h *host) stored(w life.Write) {
 	for _, id := range w.Started {
 		if e := h.find(id); e != nil && e.state == life.RememberingStart {
 			h.start(e)
@@ -158,7 +154,7 @@ func (h *host[M]) stored(w life.Write) {
 }
 
 // called prioritizes an unstarted entity because a message has arrived for it.
-func (h *host[M]) called(e *entity[M]) {
+func (h *host) called(e *entity) {
 	r := h.s.r
 	switch {
 	case e.expected():
@@ -171,10 +167,10 @@ func (h *host[M]) called(e *entity[M]) {
 
 // A recovery limits the rate at which remembered and Always entities start on this node. Its lock
 // is a leaf. It may be nil.
-type recovery[M any] struct {
-	r  *router[M]
+type recovery struct {
+	r  *router
 	mu sync.Mutex
-	of *life.Starter[*entity[M]]
+	of *life.Starter[*entity]
 }
 
 const (
@@ -183,15 +179,15 @@ const (
 	recoverBatches     = 20 // in a second, if there are so many to recover in one
 )
 
-func newRecovery[M any](r *router[M]) *recovery[M] {
+func newRecovery(r *router) *recovery {
 	batch := max(1, r.typ.RecoverRate/recoverBatches)
-	return &recovery[M]{r: r, of: life.NewStarter[*entity[M]](life.Pace{
+	return &recovery{r: r, of: life.NewStarter[*entity](life.Pace{
 		Batch: batch, Every: time.Duration(batch) * time.Second / time.Duration(r.typ.RecoverRate), Open: r.typ.RecoverOpen,
 	})}
 }
 
 // add has an entity started in its turn, or, if it is wanted, before those that are not.
-func (r *recovery[M]) add(e *entity[M], wanted bool) {
+func (r *recovery) add(e *entity, wanted bool) {
 	r.mu.Lock()
 	r.of.Add(e)
 	if wanted {
@@ -202,14 +198,14 @@ func (r *recovery[M]) add(e *entity[M], wanted bool) {
 }
 
 // first has an entity started before those that are not wanted.
-func (r *recovery[M]) first(e *entity[M]) {
+func (r *recovery) first(e *entity) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.of.First(e)
 }
 
 // done releases an entity that has started, or will not: another one may.
-func (r *recovery[M]) done(e *entity[M]) {
+func (r *recovery) done(e *entity) {
 	if r == nil {
 		return
 	}
@@ -223,7 +219,7 @@ func (r *recovery[M]) done(e *entity[M]) {
 }
 
 // wake returns when the next start is due, or zero.
-func (r *recovery[M]) wake() time.Time {
+func (r *recovery) wake() time.Time {
 	if r == nil {
 		return time.Time{}
 	}
@@ -233,7 +229,7 @@ func (r *recovery[M]) wake() time.Time {
 }
 
 // step returns those whose turn it is.
-func (r *recovery[M]) step(now time.Time) []*entity[M] {
+func (r *recovery) step(now time.Time) []*entity {
 	if r == nil {
 		return nil
 	}
@@ -245,10 +241,7 @@ func (r *recovery[M]) step(now time.Time) []*entity[M] {
 // always holds the IDs of [Type.Always] by shard. It is immutable, and the same on every node.
 type always map[int][]string
 
-func newAlways[M any](t config[M]) always {
-	if len(t.Always) == 0 {
-		return nil
-	}
+func newAlways(t config) always {
 	in := always{}
 	for _, id := range t.Always {
 		n := t.ShardOf(id, t.Shards)
@@ -269,12 +262,11 @@ func (in always) shards() []string {
 // populate has the entities of a newly hosted shard that always live started at the
 // pace of the node. They are there before any message can be, and so is what their
 // messages wait in.
-func (h *host[M]) populate() {
+func (h *host) populate() {
 	r := h.s.r
 	for _, id := range r.always[h.s.number] {
-		e := &entity[M]{id: id, host: h, always: true}
-		h.add(e)
-		e.limits = r.limit.entriesOf(e)
+		e := h.add(id)
+		e.always = true
 		e.shut(true)
 		e.become(life.Expected)
 		r.recovery.add(e, false)
@@ -282,7 +274,7 @@ func (h *host[M]) populate() {
 }
 
 // Request implements [remember.Shard].
-func (h *host[M]) Request() (*remember.Request, bool) {
+func (h *host) Request() (*remember.Request, bool) {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
 	switch m := h.remembered; {
@@ -296,7 +288,7 @@ func (h *host[M]) Request() (*remember.Request, bool) {
 }
 
 // Complete implements [remember.Shard].
-func (h *host[M]) Complete(r *remember.Request, err error) (failures int) {
+func (h *host) Complete(r *remember.Request, err error) (failures int) {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
 	defer h.finish() // the handoff may have waited for this request

@@ -16,7 +16,7 @@ import (
 )
 
 // hostAll has all shards live on r's node.
-func hostAll(r *router[msg]) {
+func hostAll(r *shell[msg]) {
 	for i := range r.typ.Shards {
 		for _, number := range [...]int{i, -i} {
 			if s, ok := r.slotNumbered(number); ok && s.host == nil {
@@ -27,7 +27,7 @@ func hostAll(r *router[msg]) {
 }
 
 // populate starts n entities with ids of ten digits.
-func populate(r *router[msg], n int) {
+func populate(r *shell[msg], n int) {
 	hostAll(r)
 	for i := range n {
 		patient(r.ref(idleID(i)), 1)
@@ -105,7 +105,7 @@ func BenchmarkAskWhileSweeping(b *testing.B) {
 
 // askPaced has 20 askers ask once per millisecond each, for two seconds, and gives
 // how long after it was due each answer came.
-func askPaced(b *testing.B, r *router[msg], n int) []time.Duration {
+func askPaced(b *testing.B, r *shell[msg], n int) []time.Duration {
 	const askers, asks = 20, 2000
 	var all sync.WaitGroup
 	took := make([]time.Duration, askers*asks)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 )
 
@@ -21,8 +20,8 @@ type arrival struct {
 
 // An inbound is the deduplication state for one sender and shard. It is kept until it has been sent
 // to the next owner. The slot's lock guards it.
-type inbound[M any] struct {
-	s         *slot[M]
+type inbound struct {
+	s         *slot
 	sender    troupe.ID
 	member    bool      // it was one when last looked at
 	keepUntil time.Time // even after it has left, because its custodians may ask
@@ -35,16 +34,16 @@ type inbound[M any] struct {
 }
 
 // A receipt goes with a message to its entity, and comes back when that has handled it.
-type receipt[M any] struct {
+type receipt struct {
 	*tag
-	from   *inbound[M]
+	from   *inbound
 	ask    *asked // of the sender; nil if it is none
 	number uint64
 	repeat bool
 }
 
 // Handled is called by the entity's cell.
-func (t *receipt[M]) Handled() {
+func (t *receipt) Handled() {
 	if t.ask != nil && t.ask.repeatable() && t.ask.reserved.Swap(false) {
 		return // its answer confirms it, and is kept already
 	}
@@ -54,30 +53,20 @@ func (t *receipt[M]) Handled() {
 }
 
 // Requeued marks the message as possibly applied; see [actor.Deferred.Requeue].
-func (t *receipt[M]) Requeued() { t.repeat = true }
+func (t *receipt) Requeued() { t.repeat = true }
 
-func (t *receipt[M]) message() (id MessageID, repeat bool) {
-	return MessageID{Sender: t.from.sender, Shard: t.from.s.shard, Number: t.number}, t.repeat
-}
-
-// receiptOf is the receipt that a message comes back with out of a cell; nil if it had none.
-func receiptOf[M any](r actor.Receipt) *receipt[M] {
-	t, _ := r.(*receipt[M])
-	return t
-}
-
-func (from *inbound[M]) keepFor(d time.Duration) {
+func (from *inbound) keepFor(d time.Duration) {
 	if until := time.Now().Add(d); until.After(from.keepUntil) {
 		from.keepUntil = until
 	}
 }
 
 // newReceipt makes the receipt of a message. Only an ask of its sender is acknowledged by its reply.
-func (from *inbound[M]) newReceipt(a arrival, ask *asked) *receipt[M] {
+func (from *inbound) newReceipt(a arrival, ask *asked) *receipt {
 	if ask != nil && ask.asker != a.sender {
 		ask = nil
 	}
-	return &receipt[M]{from: from, ask: ask, number: a.number, repeat: a.repeat}
+	return &receipt{from: from, ask: ask, number: a.number, repeat: a.repeat}
 }
 
 // How much is kept of the answers that one sender's asks of one shard have had.
@@ -95,7 +84,7 @@ type answer struct {
 
 // reserveAnswer reserves a cache entry before the reply exists, which saves most asks a second
 // visit to the slot. This and the following methods need the slot's lock.
-func (from *inbound[M]) reserveAnswer(t *receipt[M]) {
+func (from *inbound) reserveAnswer(t *receipt) {
 	if t.ask != nil && len(from.answers) < maxAnswers {
 		t.ask.reserved.Store(true)
 		from.answers = append(from.answers, answer{t.number, t.ask})
@@ -103,7 +92,7 @@ func (from *inbound[M]) reserveAnswer(t *receipt[M]) {
 }
 
 // keepAnswer keeps an answer that was given, in place of the oldest if there are many.
-func (from *inbound[M]) keepAnswer(a answer) {
+func (from *inbound) keepAnswer(a answer) {
 	if !a.ask.repeatable() {
 		from.in.Handled(a.number)
 		return
@@ -123,7 +112,7 @@ func (from *inbound[M]) keepAnswer(a answer) {
 
 // forgetAnswers forgets those to requests that the sender does not keep any more:
 // from one number up to before another.
-func (from *inbound[M]) forgetAnswers(lo, hi uint64) {
+func (from *inbound) forgetAnswers(lo, hi uint64) {
 	if lo >= hi {
 		return
 	}
@@ -140,7 +129,7 @@ func (from *inbound[M]) forgetAnswers(lo, hi uint64) {
 }
 
 // answerAgain resends the cached replies from first to last.
-func (from *inbound[M]) answerAgain(first, last uint64) {
+func (from *inbound) answerAgain(first, last uint64) {
 	for _, a := range from.answers {
 		if first <= a.number && a.number <= last && a.ask.repeatable() {
 			a.ask.repeat()
@@ -159,11 +148,11 @@ const (
 func ackBatchSize(buffer int) int { return min(max(buffer/24, 256), 4096) }
 
 // An ackBatch collects the receipts of handled messages. Its lock is a leaf.
-type ackBatch[M any] struct {
+type ackBatch struct {
 	size     int // see ackBatchSize
 	mu       sync.Mutex
-	receipts []*receipt[M]
-	other    []*receipt[M] // the memory of the batch before
+	receipts []*receipt
+	other    []*receipt // the memory of the batch before
 
 	settling sync.Mutex
 	ranges   []window.Range // the memory of those of one batch
@@ -172,7 +161,7 @@ type ackBatch[M any] struct {
 }
 
 // add records a handled message and reports whether the batch is full.
-func (c *ackBatch[M]) add(t *receipt[M]) (enough bool) {
+func (c *ackBatch) add(t *receipt) (enough bool) {
 	c.mu.Lock()
 	c.receipts = append(c.receipts, t)
 	n := len(c.receipts)
@@ -183,7 +172,7 @@ func (c *ackBatch[M]) add(t *receipt[M]) (enough bool) {
 	return n >= c.size
 }
 
-func (c *ackBatch[M]) take() []*receipt[M] {
+func (c *ackBatch) take() []*receipt {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	list := c.receipts
@@ -193,7 +182,7 @@ func (c *ackBatch[M]) take() []*receipt[M] {
 }
 
 // confirmation notes what of a sender was handled, and says it; the ranges are appended.
-func (from *inbound[M]) confirmation(ranges []window.Range) (window.Confirmation, []window.Range) {
+func (from *inbound) confirmation(ranges []window.Range) (window.Confirmation, []window.Range) {
 	s := from.s
 	s.mu.Lock()
 	from.keepFor(s.r.typ.Retry)

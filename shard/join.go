@@ -56,7 +56,7 @@ func Join[M any](n *troupe.Node, t Type[M]) (*Entities[M], error) {
 }
 
 // Entities is a node's handle on an entity type.
-type Entities[M any] struct{ r *router[M] }
+type Entities[M any] struct{ r *shell[M] }
 
 // Ref returns the address of an entity, wherever it runs. Its first message starts it. On one node,
 // refs to the same ID are equal.
@@ -67,7 +67,7 @@ type Entities[M any] struct{ r *router[M] }
 func (e *Entities[M]) Ref(id string) actor.Ref[M] { return e.r.ref(id) }
 
 // Region returns the type's monitoring and operations interface.
-func (e *Entities[M]) Region() Region { return regionOf[M]{e.r} }
+func (e *Entities[M]) Region() Region { return e.r.router }
 
 // A node is what a type needs of the node that it is joined on.
 type node interface {
@@ -115,41 +115,41 @@ func (n clusterNode) Open(name string, h troupe.PortHandler) (port, error) {
 	return n.Node.Open(name, h)
 }
 
-func join[M any](n node, declared Type[M]) (*Entities[M], error) {
-	explicit := declared.Shards != 0
-	declared.Shards = cmp.Or(declared.Shards, shardlayout.Default(n.Component, declared.Name))
-	t, err := config[M](declared).withDefaults()
+// join validates the router's declaration, and starts the type on a node.
+func (r *router) join(n node) error {
+	explicit := r.typ.Shards != 0
+	r.typ.Shards = cmp.Or(r.typ.Shards, shardlayout.Default(n.Component, r.typ.Name))
+	t, err := r.typ.withDefaults()
 	if err = errors.Join(err, t.Ring.needs(n.Store()), t.needs(n.Store())); err != nil {
-		return nil, fmt.Errorf("join type %q: invalid declaration: %w", t.Name, err)
+		return fmt.Errorf("invalid declaration: %w", err)
 	}
 	all := joinedOn(n)
 	if err := all.reserve(t.Name); err != nil {
-		return nil, fmt.Errorf("join type %q: %w", t.Name, err)
+		return err
 	}
-	var r *router[M]
 	stored, err := openLayout(n, &t, explicit)
 	if err == nil {
-		r, err = connect(n, t, stored)
+		err = r.connect(n, t, stored)
 	}
 	if err != nil {
 		all.free(t.Name)
-		return nil, fmt.Errorf("join type %q: %w", t.Name, err)
+		return err
 	}
-	all.add(regionOf[M]{r})
+	all.add(r)
 	observe.Of(n).Placements.Add(observe.Placement{
 		Type: t.Name, Ring: t.Ring != nil, FastFailover: t.FastFailover, Peers: r.control.Peers, Waiting: r.budget.Len,
 	})
 	n.Subscribe(r.control.SetView) // for as long as the node lives
 	r.warnOfSlowStrategy()
-	return &Entities[M]{r}, nil
+	return nil
 }
 
 // connect makes a type that sends and receives, but has not seen the membership yet.
 // After an error nothing of it is left.
-func connect[M any](n node, t config[M], stored *fence.Layout) (*router[M], error) {
-	r, err := newRouter(n, t)
+func (r *router) connect(n node, t config, stored *fence.Layout) error {
+	err := r.init(n, t)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var p port
 	if r.tags, err = openTagPort(n, t.Name); err == nil {
@@ -158,7 +158,7 @@ func connect[M any](n node, t config[M], stored *fence.Layout) (*router[M], erro
 	if err != nil {
 		r.tags.close()
 		r.authority.End(false)
-		return nil, err
+		return err
 	}
 	r.port, r.layout = p, stored
 	if stored != nil {
@@ -174,14 +174,14 @@ func connect[M any](n node, t config[M], stored *fence.Layout) (*router[M], erro
 		p.Close()
 		r.tags.close()
 		r.end()
-		return nil, err
+		return err
 	}
-	return r, nil
+	return nil
 }
 
 // warnOfSlowStrategy warns of a strategy by which shards will move for minutes when a node
 // joins, or without end.
-func (r *router[M]) warnOfSlowStrategy() {
+func (r *router) warnOfSlowStrategy() {
 	if r.typ.Ring != nil || r.typ.RebalanceEvery < 0 {
 		return
 	}
@@ -192,7 +192,7 @@ func (r *router[M]) warnOfSlowStrategy() {
 
 // registerShutdown registers what is to be done when the node leaves or ends. The end comes
 // last: once it is registered it is the node's to run.
-func (r *router[M]) registerShutdown() error {
+func (r *router) registerShutdown() error {
 	name := "shards of " + r.typ.Name
 	if err := r.node.OnLeave(name, r.leave); err != nil {
 		return err
@@ -203,12 +203,13 @@ func (r *router[M]) registerShutdown() error {
 	return r.node.OnEnd(name, r.end)
 }
 
-// newRouter prepares a type that is not connected to the cluster yet.
-func newRouter[M any](n node, t config[M]) (*router[M], error) {
-	r := &router[M]{
-		node: n, self: n.ID(), typ: t, observer: newObserver[M](n, t.Name),
+// init prepares a router that is not connected to the cluster yet. t has its defaults.
+func (r *router) init(n node, t config) (err error) {
+	*r = router{
+		shell: r.shell, node: n, self: n.ID(), typ: t, chain: observe.Of(n).Chain, metrics: observe.Of(n).Meter(t.Name),
+		roundtrip: n.Roundtrip(), reliable: t.Delivery == AtLeastOnce, began: time.Now(),
 		log:      n.Log().With(slog.String("type", t.Name)),
-		slots:    make([]atomic.Pointer[slot[M]], 2*t.Shards),
+		slots:    make([]atomic.Pointer[slot], 2*t.Shards),
 		storeUse: storeuse.Of(n),
 		ready:    make(chan struct{}),
 		budget:   budget.New(int64(t.Buffer), t.BufferBytes),
@@ -217,8 +218,8 @@ func newRouter[M any](n node, t config[M]) (*router[M], error) {
 	}
 	ours := agreed(t)
 	r.warnings = drops.NewLog(r.log)
+	r.frames.New = func() any { return new([]byte) }
 	r.active.init()
-	r.starter = r.start
 	r.limit, r.backoffs = newLimits(t), newBackoffs(t.Backoff)
 	if t.Remember {
 		r.rememberer, r.allocateAt = remember.New(t.Retry, r.warnings), time.Now()
@@ -226,24 +227,19 @@ func newRouter[M any](n node, t config[M]) (*router[M], error) {
 	if t.recovers() {
 		r.recovery, r.always = newRecovery(r), newAlways(t)
 	}
-	r.roundtrip = n.Roundtrip()
 	if t.Ring == nil {
 		r.loads = newLoads(t.Strategy)
 	}
-	r.reliable = t.Delivery == AtLeastOnce
-	r.began = time.Now()
-	now := time.Now()
-	r.expireAt = now.Add(expireEvery)
+	r.expireAt = r.began.Add(expireEvery)
 	if t.Idle > 0 {
-		r.sweep.next = now.Add(r.sweepEvery())
+		r.sweep.next = r.began.Add(r.sweepEvery())
 	}
 	r.options = append(r.options, t.Options...)
 	if t.Mailbox > 0 {
 		r.options = append(r.options, actor.Mailbox(t.Mailbox))
 	}
-	var err error
 	if r.replicas, err = openReplication(n, t); err != nil {
-		return nil, err
+		return err
 	}
 	r.authority, err = r.newAuthority(ours)
 	r.control = control.New(control.Config{
@@ -252,7 +248,7 @@ func newRouter[M any](n node, t config[M]) (*router[M], error) {
 		Drop:   func(reason string) { r.drops.Add(Drop(reason)) }, Observe: r.overdue,
 	}, r)
 	r.acks.wake, r.acks.size = r.control.Wake, ackBatchSize(t.Buffer)
-	return r, err
+	return err
 }
 
 // An agreement is what all nodes must declare alike of a type. Two that divide ids
@@ -262,7 +258,7 @@ type agreement struct {
 	exists func(shard string) bool
 }
 
-func agreed[M any](t config[M]) agreement {
+func agreed(t config) agreement {
 	text := t.division() + t.census()
 	if t.Ring != nil {
 		text += fmt.Sprintf(", ring by %s of group %s", t.Ring.Assign.Name(), t.Ring.Group)
@@ -274,7 +270,7 @@ func agreed[M any](t config[M]) agreement {
 }
 
 // coordinator makes the core that is this node's readiness to coordinate the type.
-func (r *router[M]) coordinator(ours agreement) *coordinator.Core {
+func (r *router) coordinator(ours agreement) *coordinator.Core {
 	t := r.typ
 	return coordinator.New(r.self, coordinator.Settings{
 		Role: t.Role, Agree: ours.text, Exists: ours.exists, Always: r.always.shards(), Strategy: t.Strategy, Retry: t.Retry,
@@ -284,7 +280,7 @@ func (r *router[M]) coordinator(ours agreement) *coordinator.Core {
 }
 
 // ring makes the core that is this node's part in the ring of the type.
-func (r *router[M]) ring(ours agreement) *ring.Core {
+func (r *router) ring(ours agreement) *ring.Core {
 	t := r.typ
 	return ring.New(r.self, ring.Settings{
 		Role: t.Role, Agree: ours.text, Shards: t.Shards, Exists: ours.exists, Always: r.always.shards(),
@@ -305,7 +301,7 @@ func ringGroup(n node) *authority.RingGroup {
 type joined struct {
 	mu      sync.Mutex
 	names   map[string]bool // of those that have joined, or are about to
-	parts   []participant   // of those that have, by name
+	parts   []*router       // of those that have, by name
 	drained bool
 }
 
@@ -338,7 +334,7 @@ func (j *joined) free(name string) {
 
 // add shows a type to others, now that it can answer. On a drained node it hosts
 // nothing.
-func (j *joined) add(p participant) {
+func (j *joined) add(p *router) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	i, _ := j.find(p.TypeName())
@@ -349,7 +345,7 @@ func (j *joined) add(p participant) {
 }
 
 func (j *joined) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(j.parts, name, func(p participant, name string) int {
+	return slices.BinarySearchFunc(j.parts, name, func(p *router, name string) int {
 		return cmp.Compare(p.TypeName(), name)
 	})
 }
@@ -364,7 +360,7 @@ func (j *joined) list() []Region {
 	return regions
 }
 
-func (j *joined) named(name string) (participant, error) {
+func (j *joined) named(name string) (*router, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	i, ok := j.find(name)
@@ -392,7 +388,7 @@ func (j *joined) isDrained() bool {
 
 // newAuthority returns the placement authority. A ring also pauses entities while its lease is
 // not valid.
-func (r *router[M]) newAuthority(ours agreement) (authority.Authority, error) {
+func (r *router) newAuthority(ours agreement) (authority.Authority, error) {
 	cfg := authority.Config{Self: r.self, Store: r.node.Store(), Ring: r.storeRing(), Log: r.log, Warnings: r.warnings}
 	if r.typ.Ring == nil {
 		cfg.Allocations = r.replicas.allocations
@@ -404,13 +400,13 @@ func (r *router[M]) newAuthority(ours agreement) (authority.Authority, error) {
 	return a, err
 }
 
-func (r *router[M]) storeRing() store.Ring {
+func (r *router) storeRing() store.Ring {
 	return store.Ring{Cluster: r.node.Name(), Type: r.typ.Name}
 }
 
 // openLayout checks t against the store and adopts the stored shard count unless t's is explicit.
 // If the store is unavailable, the check is left to the first access to state.
-func openLayout[M any](n node, t *config[M], explicit bool) (l *fence.Layout, err error) {
+func openLayout(n node, t *config, explicit bool) (l *fence.Layout, err error) {
 	if n.Store() == nil {
 		return nil, nil
 	}

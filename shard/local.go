@@ -7,7 +7,7 @@ import (
 
 // A Local hands messages to the entities that run on this node, without routing or buffering. It
 // is extension API for packages that keep the messages elsewhere until they are handled.
-type Local[M any] struct{ r *router[M] }
+type Local[M any] struct{ r *shell[M] }
 
 // LocalOf returns the Local of a type.
 func LocalOf[M any](e *Entities[M]) Local[M] { return Local[M]{e.r} }
@@ -22,34 +22,43 @@ type LocalReceipt interface {
 
 // Locate returns the node that owns an entity. If none is known, it returns the zero ID and has the
 // shard allocated. An error means that the ID is invalid.
-func (l Local[M]) Locate(id string) (owner troupe.ID, err error) {
-	s, err := l.r.slotOf(id)
+func (l Local[M]) Locate(id string) (owner troupe.ID, err error) { return l.r.locate(id) }
+
+func (r *router) locate(id string) (owner troupe.ID, err error) {
+	s, err := r.slotOf(id)
 	if err != nil {
 		return owner, err
 	}
-	if rt := s.direct.Load(); rt != nil {
+	if rt := s.route.direct.Load(); rt != nil {
 		return rt.home, nil
 	}
-	l.r.wantNumbered(s.number)
+	r.wantNumbered(s.number)
 	return owner, nil
 }
 
 // Offer puts m in an entity's mailbox, starting the entity if necessary. It reports false if the
 // shard is not open on this node or the entity cannot take a message now.
 func (l Local[M]) Offer(id string, m M, receipt LocalReceipt) bool {
-	s, err := l.r.slotOf(id)
+	return l.r.offer(id, l.r.box(m), receipt)
+}
+
+func (r *router) offer(id string, m body, receipt LocalReceipt) bool {
+	s, err := r.slotOf(id)
 	if err != nil {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l.r.ended.Load() {
+	if r.ended.Load() {
 		return false
 	}
-	rt := s.direct.Load()
-	if rt == nil || rt.host == nil {
+	rt := s.route.direct.Load()
+	if !rt.local() {
 		return offerLock(s.host, id, m, receipt)
 	}
 	e, err := rt.host.entity(id)
-	return err == nil && e.pending.Load() == nil && e.cell.Load().DeliverWith(m, receipt) == nil
+	if err != nil || e.pending.Load() != nil {
+		return false
+	}
+	return m.deliver(e.cell(), receipt) == nil
 }

@@ -1,8 +1,10 @@
 package shard
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,13 +13,14 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/shard/internal/budget"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/wire"
 )
 
 // A message is a user's message with its routing state.
-type message[M any] struct {
+type message struct {
 	id   string
-	m    M
+	body body
 	hops uint8 // how often a node passed it on because it was not the home
 	size int   // bytes charged to the budget; constant while it is charged
 	tag  *tag  // nil without metadata
@@ -30,12 +33,12 @@ type message[M any] struct {
 	// deadline is when the asker gives up; zero for a tell and for an ask without limit.
 	deadline time.Time
 
-	since   time.Time   // about when it began to wait for a home; zero for not long
-	receipt *receipt[M] // its sender keeps it, and this node has taken it
-	arrival *arrival    // its sender keeps it, and this node has not taken it yet
-	ask     *asked      // of another node, if it came from there just now
-	unread  *Unread     // in place of m, which could not be read
-	inOrder bool        // it has been put in order: see Type.Order
+	since   time.Time // about when it began to wait for a home; zero for not long
+	receipt *receipt  // its sender keeps it, and this node has taken it
+	arrival *arrival  // its sender keeps it, and this node has not taken it yet
+	ask     *asked    // of another node, if it came from there just now
+	unread  *Unread   // in place of the body, which could not be read
+	inOrder bool      // it has been put in order: see Type.Order
 }
 
 // An encoding is the encoded form of a message.
@@ -59,10 +62,11 @@ type origin struct {
 // go on with the request when that is passed on.
 type asked struct {
 	origin
-	node   node
-	until  time.Time // zero if the asker waits without limit
-	kept   bool      // the sender keeps the request, and may ask for the answer again
-	status bool      // the sender understands status reports
+	node    node
+	tracker actor.Tracker // of the decoded request
+	until   time.Time     // zero if the asker waits without limit
+	kept    bool          // the sender keeps the request, and may ask for the answer again
+	status  bool          // the sender understands status reports
 
 	// The reply, readable once answered is set.
 	payload  []byte // nil if it is not to be had again
@@ -111,28 +115,29 @@ func (a *asked) Deadline() (time.Time, bool) { return a.until, !a.until.IsZero()
 func (a *asked) Origin() (asker troupe.ID, correlation uint64) { return a.asker, a.correlation }
 
 // encode encodes the message, once. It fails for a message that cannot travel.
-func (p *message[M]) encode(protocol *wire.Protocol[M]) error {
+func (p *message) encode() error {
 	if p.encoding != nil {
 		return nil
 	}
-	message, pending, err := protocol.Append(nil, p.m)
+	message, pending, err := p.body.append(nil)
 	if err != nil {
-		return fmt.Errorf("encode %T: %w", p.m, err)
+		return fmt.Errorf("encode %T: %w", p.body.value(), err)
 	}
 	p.bind(&encoding{payload: message, pending: pending})
 	return nil
 }
 
 // isMove reports whether p is an [extension.MoveMessage].
-func (p *message[M]) isMove() bool {
-	if _, canBe := any((*M)(nil)).(interface{ MessageName() string }); !canBe || p.receipt != nil {
-		return false
-	}
-	named, ok := any(p.m).(interface{ MessageName() string })
-	return ok && named.MessageName() == extension.MoveMessage
+func (p *message) isMove() bool { return p.receipt == nil && p.body.name() == extension.MoveMessage }
+
+func (p *message) isAsk() bool { return !p.body.tracker().IsZero() }
+
+// clone returns a copy that does not share the memory of a pooled frame.
+func (s *encoding) clone() *encoding {
+	return &encoding{slices.Clone(s.payload), s.pending, s.home, s.correlation}
 }
 
-func (p *message[M]) bind(s *encoding) {
+func (p *message) bind(s *encoding) {
 	p.encoding = s
 	if s.pending != nil && p.origin == nil {
 		if from, ok := s.pending.Replier().(remote.Forwarded); ok {
@@ -146,31 +151,31 @@ func (p *message[M]) bind(s *encoding) {
 }
 
 // content returns the user's message, or an [Unread] if it could not be decoded.
-func (p *message[M]) content() any {
+func (p *message) content() any {
 	if p.unread != nil {
 		return *p.unread
 	}
-	return p.m
+	return p.body.value()
 }
 
 // overdue reports whether the message is this node's and has waited for a home since a time.
-func (p *message[M]) overdue(since time.Time) bool {
+func (p *message) overdue(since time.Time) bool {
 	return p.receipt == nil && !p.since.IsZero() && p.since.Before(since)
 }
 
 // expired reports whether p is an ask that expired or was cancelled before a handler received it.
-func (p *message[M]) expired(now time.Time) bool {
-	ask := actor.Track(p.m)
+func (p *message) expired(now time.Time) bool {
+	ask := p.body.tracker()
 	return (due(p.deadline, now) || ask.Abandoned()) && !ask.Started()
 }
 
 // cancelled reports whether p is an ask that its asker has given up before its deadline.
-func (p *message[M]) cancelled(now time.Time) bool {
-	return actor.Track(p.m).Abandoned() && !due(p.deadline, now)
+func (p *message) cancelled(now time.Time) bool {
+	return p.body.tracker().Abandoned() && !due(p.deadline, now)
 }
 
 // cellReceipt returns p's receipt as an interface that is nil if there is none.
-func (p *message[M]) cellReceipt() actor.Receipt {
+func (p *message) cellReceipt() actor.Receipt {
 	switch {
 	case p.receipt != nil:
 		p.receipt.tag = p.tag
@@ -189,6 +194,11 @@ func remaining(deadline, now time.Time) time.Duration {
 	return max(deadline.Sub(now), time.Microsecond)
 }
 
+// setRemaining writes that time into an encoded header.
+func setRemaining(frame []byte, deadline, now time.Time) {
+	binary.BigEndian.PutUint64(frame[envelope.AtRemaining:], uint64(remaining(deadline, now).Microseconds()))
+}
+
 // expect returns the correlation id under which home will answer this node's ask;
 // zero for a tell.
 func (s *encoding) expect(n node, home troupe.ID) uint64 {
@@ -205,65 +215,63 @@ func (s *encoding) expect(n node, home troupe.ID) uint64 {
 }
 
 // A queue is messages in order. The zero value is empty and holds no memory.
-type queue[M any] struct {
-	items []message[M]
-	head  int
-}
+type queue struct{ items []message }
 
-func (q *queue[M]) len() int { return len(q.items) - q.head }
+func (q *queue) len() int { return len(q.items) }
 
-func (q *queue[M]) push(p ...message[M]) { q.items = append(q.items, p...) }
+func (q *queue) push(p ...message) { q.items = append(q.items, p...) }
 
 // all returns the messages without removing them.
-func (q *queue[M]) all() []message[M] { return q.items[q.head:] }
-
-// pop takes the first; there must be one.
-func (q *queue[M]) pop() message[M] {
-	p := q.items[q.head]
-	q.items[q.head] = message[M]{}
-	if q.head++; q.head == len(q.items) {
-		q.items, q.head = nil, 0
-	}
-	return p
-}
-
-// first is the message that pop would take; it is valid until then.
-func (q *queue[M]) first() *message[M] { return &q.items[q.head] }
-
-// stamp notes when messages began to wait, a while later.
-func (q *queue[M]) stamp(now time.Time) {
-	for i := len(q.items) - 1; i >= q.head && q.items[i].since.IsZero(); i-- {
-		q.items[i].since = now
-	}
-}
+func (q *queue) all() []message { return q.items }
 
 // take empties the queue and returns what was in it.
-func (q *queue[M]) take() []message[M] {
-	items := q.items[q.head:]
-	q.items, q.head = nil, 0
-	return items
+func (q *queue) take() (all []message) {
+	all, q.items = q.items, nil
+	return all
 }
 
-// takeOut takes out all that match.
-func (q *queue[M]) takeOut(match func(*message[M]) bool) (out []message[M]) {
-	kept := q.items[:q.head]
-	for _, p := range q.items[q.head:] {
-		if match(&p) {
-			out = append(out, p)
+// popWhile gives the first message to consume and removes it, until consume refuses one.
+func (q *queue) popWhile(consume func(*message) (taken bool)) {
+	for q.len() > 0 {
+		if taken := consume(&q.items[0]); !taken {
+			return
+		}
+		q.items[0] = message{}
+		q.items = q.items[1:]
+	}
+	q.items = nil
+}
+
+// offer gives every message to consume, once and in order. It removes and returns those that were taken.
+func (q *queue) offer(consume func(*message) (taken bool)) (out []message) {
+	kept := q.items[:0]
+	for i := range q.items {
+		if taken := consume(&q.items[i]); taken {
+			out = append(out, q.items[i])
 		} else {
-			kept = append(kept, p)
+			kept = append(kept, q.items[i])
 		}
 	}
 	clear(q.items[len(kept):])
 	if q.items = kept; q.len() == 0 {
-		q.items, q.head = nil, 0
+		q.items = nil
 	}
 	return out
 }
 
+// takeOut removes and returns the messages that match. Use offer for a function with side effects.
+func (q *queue) takeOut(match func(*message) bool) []message { return q.offer(match) }
+
+// stamp records now as the start of the wait of the messages that have none yet.
+func (q *queue) stamp(now time.Time) {
+	for i := len(q.items) - 1; i >= 0 && q.items[i].since.IsZero(); i-- {
+		q.items[i].since = now
+	}
+}
+
 // abandoned reports whether a dropped message is only given back: its sender
 // keeps it, and will find another owner.
-func (p *message[M]) abandoned(why Drop, err error) bool {
+func (p *message) abandoned(why Drop, err error) bool {
 	return (p.receipt != nil || p.arrival != nil) && (why == DropEnded || errors.Is(err, actor.ErrStopped))
 }
 

@@ -443,7 +443,7 @@ func TestFD03DeadlineTravelsAsRemainingTime(t *testing.T) {
 			t.Fatal(err)
 		}
 		head := envelope.Header{Kind: envelope.Message, Shard: int32(s.number), Correlation: 9, Remaining: 3 * time.Second, ID: "#1"}
-		frame, _, err := e.r.typ.Protocol.Append(head.Append(nil), list{})
+		frame, _, err := e.r.declared.Protocol.Append(head.Append(nil), list{})
 		if err != nil {
 			t.Fatal(err)
 		}

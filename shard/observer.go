@@ -14,30 +14,12 @@ import (
 	"github.com/troupe-go/troupe/transport"
 )
 
-// An observer runs a type's interceptors and measures its handlers. It implements actor.Observer.
-type observer[M any] struct {
-	typeName string
-	chain    observe.Chain // nil without interceptors
-	metrics  *observe.Meter
-}
-
-func newObserver[M any](n node, typeName string) observer[M] {
-	o := observe.Of(n)
-	return observer[M]{typeName, o.Chain, o.Meter(typeName)}
-}
-
-func (o *observer[M]) Handling(id string, m M, r actor.Receipt) (context.Context, func(error)) {
-	if o.chain == nil {
-		return nil, nil
-	}
-	return o.chain.Handle(intercept.Message{Type: o.typeName, ID: id, Name: observe.NameOf(m)}, r)
-}
-
-func (o *observer[M]) Handled(id string, took time.Duration, err error) {
-	o.metrics.Handler.Add(took)
-	o.metrics.Hot.Add(id)
+// Handled implements actor.Observer, with shell.Handling. It measures a handler.
+func (r *router) Handled(id string, took time.Duration, err error) {
+	r.metrics.Handler.Add(took)
+	r.metrics.Hot.Add(id)
 	if err != nil {
-		o.metrics.Failures.Add(1)
+		r.metrics.Failures.Add(1)
 	}
 }
 
@@ -45,13 +27,6 @@ func (o *observer[M]) Handled(id string, took time.Duration, err error) {
 type intercepted struct {
 	context.Context
 	metadata observe.Metadata
-}
-
-// intercept runs the interceptors around send.
-func (o *observer[M]) intercept(ctx context.Context, id string, m M, send func(context.Context, string, M) error) error {
-	return o.chain.Send(ctx, intercept.Message{Type: o.typeName, ID: id, Name: observe.NameOf(m)}, func(md observe.Metadata) error {
-		return send(intercepted{ctx, md}, id, m)
-	})
 }
 
 // A tag is a message's metadata, and its receipt if it has no other. A nil tag is none.

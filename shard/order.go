@@ -12,13 +12,13 @@ import (
 
 // orders are what waits on a shard's owner to be put in order, by entity. The
 // slot's lock guards it.
-type orders[M any] map[string]*window.Order[message[M]]
+type orders = map[string]*window.Order[message]
 
 // inOrder holds a message that has to wait for its place. One that needs none, that is
 // late or for which there is no room is handled at once.
-func (h *host[M]) inOrder(p message[M]) (held bool) {
+func (h *host) inOrder(p *message) (held bool) {
 	r := h.s.r
-	if r.typ.Order == nil || p.inOrder {
+	if !r.typ.hasOrder || p.inOrder {
 		return false
 	}
 	key, ok := r.keyOf(p)
@@ -29,17 +29,15 @@ func (h *host[M]) inOrder(p message[M]) (held bool) {
 		r.drops.Add(DropLate)
 		return false
 	}
-	p.inOrder = true
+	ordered := *p
+	ordered.inOrder = true
 	o, known := h.orders[p.id]
 	if !known {
-		if h.orders == nil {
-			h.orders = orders[M]{}
-		}
-		o = new(window.Order[message[M]])
-		h.orders[p.id] = o
+		o = new(window.Order[message])
+		setIn(&h.orders, p.id, o)
 	}
 	until := time.Now().Add(r.typ.OrderWithin)
-	if !o.Add(key, until, p) {
+	if !o.Add(key, until, ordered) {
 		r.refund(p)
 		r.drops.Add(DropLate)
 		return false
@@ -53,32 +51,28 @@ func (h *host[M]) inOrder(p message[M]) (held bool) {
 
 // makeRoom takes a place for one more message of an entity. If there is none, those
 // that are held go before their time, or it would overtake them.
-func (h *host[M]) makeRoom(next message[M]) bool {
+func (h *host) makeRoom(next *message) bool {
 	for h.s.r.charge(next) != nil {
 		o := h.orders[next.id]
 		if o == nil || o.Len() == 0 {
 			return false
 		}
 		p, _ := o.Next(time.Now(), 0)
-		h.resume(p)
+		h.resume(&p)
 	}
 	return true
 }
 
 // releaseInOrder delivers what has waited long enough.
-func (h *host[M]) releaseInOrder(o *window.Order[message[M]], now time.Time) {
-	for {
-		p, ok := o.Next(now, maxHeld)
-		if !ok {
-			return
-		}
-		h.resume(p)
+func (h *host) releaseInOrder(o *window.Order[message], now time.Time) {
+	for p, ok := o.Next(now, maxHeld); ok; p, ok = o.Next(now, maxHeld) {
+		h.resume(&p)
 	}
 }
 
 // unordered empties what waits when the shard ends here: the next home puts it in
 // order again.
-func (h *host[M]) unordered() (all []message[M]) {
+func (h *host) unordered() (all []message) {
 	for _, id := range slices.Sorted(maps.Keys(h.orders)) {
 		for _, p := range h.orders[id].Take() {
 			p.inOrder = false
@@ -91,7 +85,7 @@ func (h *host[M]) unordered() (all []message[M]) {
 
 // keyOf asks for a message's key. One for which Order panics has none: it may come
 // from anywhere, and must not end this process and then those of the next owners.
-func (r *router[M]) keyOf(p message[M]) (key int64, ok bool) {
+func (r *router) keyOf(p *message) (key int64, ok bool) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			r.drops.Add(DropLate)
@@ -99,21 +93,21 @@ func (r *router[M]) keyOf(p message[M]) (key int64, ok bool) {
 				slog.String("to", r.Describe(p.id)), slog.Any("panic", cause))
 		}
 	}()
-	return r.typ.Order(p.m)
+	return p.body.orderKey()
 }
 
 // releaseInOrder goes through all shards.
-func (r *router[M]) releaseInOrder(now time.Time) {
+func (r *router) releaseInOrder(now time.Time) {
 	r.orderDue.at.Store(0)
-	for s := range r.allSlots() {
-		if next := s.releaseInOrder(now); !next.IsZero() {
+	for s := range r.lockedSlots {
+		if next := s.releaseInOrderLocked(now); !next.IsZero() {
 			r.orderDue.by(r.since(next), func() {})
 		}
 	}
 }
 
 // since is a time as it is counted from the start of the type here: steadily.
-func (r *router[M]) since(t time.Time) int64 { return int64(max(t.Sub(r.began), 1)) }
+func (r *router) since(t time.Time) int64 { return int64(max(t.Sub(r.began), 1)) }
 
 // An alarm is the earliest of several times; 0 for none.
 type alarm struct{ at atomic.Int64 }

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 
 	"github.com/troupe-go/troupe/shard/internal/limit"
@@ -69,12 +68,8 @@ func (p *Pool) problems(sized bool) error {
 	if p == nil {
 		return nil
 	}
-	var problems []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			problems = append(problems, fmt.Errorf(format, args...))
-		}
-	}
+	var problems problemList
+	check := problems.check
 	check(p.Limit != 0 || p.LimitBytes != 0, "Pool is empty: set its Limit or LimitBytes")
 	check(p.Limit >= 0, "Pool.Limit is %d: it cannot be negative", p.Limit)
 	check(p.LimitBytes >= 0, "Pool.LimitBytes is %d: it cannot be negative", p.LimitBytes)

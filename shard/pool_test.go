@@ -434,14 +434,14 @@ func TestPoolProblems(t *testing.T) {
 
 // What an entity costs is what millions of them cost.
 func TestEntitiesAreSmall(t *testing.T) {
-	if got := unsafe.Sizeof(entity[msg]{}); got > 64 {
+	if got := unsafe.Sizeof(entity{}); got > 64 {
 		t.Errorf("an entity has %d bytes, want at most 64", got)
 	}
 	if got := unsafe.Sizeof(limitEntry{}); got > 80 {
 		t.Errorf("a turn has %d bytes, want at most 80", got)
 	}
-	none := limits[msg]{}
-	if turn := none.entriesOf(&entity[msg]{}); turn != nil {
+	none := limits{}
+	if turn := none.entriesOf(&entity{}); turn != nil {
 		t.Errorf("an entity under no limit has a turn: %v", turn)
 	}
 }

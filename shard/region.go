@@ -11,7 +11,6 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/placement"
-	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/shardid"
 )
@@ -57,20 +56,12 @@ type Region interface {
 	Release(ctx context.Context, shard string) error
 }
 
-// participant is what the admin actor of a node wants of a region besides.
-type participant interface {
-	Region
-	account(shard, id string) account
-	relocate(r authority.Relocation) error
-	setDrained(on bool)
-}
-
 // Regions lists the types that were joined on a node, by name.
 func Regions(n *troupe.Node) []Region { return joinedOn(n).list() }
 
-func (r *router[M]) TypeName() string { return r.typ.Name }
+func (r *router) TypeName() string { return r.typ.Name }
 
-func (r *router[M]) ShardOf(id string) string {
+func (r *router) ShardOf(id string) string {
 	number, err := shardid.Of(r.typ.ShardOf, id, r.typ.Shards)
 	if err != nil {
 		return ""
@@ -78,38 +69,33 @@ func (r *router[M]) ShardOf(id string) string {
 	return placement.ShardText(number)
 }
 
-// regionOf adapts a router to [Region], whose Home method differs from the router's.
-type regionOf[M any] struct{ *router[M] }
-
 // Home implements Region.
-func (r regionOf[M]) Home(shard string) (troupe.ID, bool) {
+func (r *router) Home(shard string) (troupe.ID, bool) {
 	s, ok := r.slotNamed(shard)
 	if !ok {
 		return troupe.ID{}, false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.target == nil {
+	if s.route.target == nil {
 		return troupe.ID{}, false
 	}
-	return s.target.home, true
+	return s.route.target.home, true
 }
 
-func (r *router[M]) Hosted() []ShardStat {
+func (r *router) Hosted() []ShardStat {
 	var out []ShardStat
-	for s := range r.allSlots() {
-		s.mu.Lock()
+	for s := range r.lockedSlots {
 		if s.host != nil {
 			out = append(out, ShardStat{Shard: s.shard, Entities: len(s.host.entities)})
 		}
-		s.mu.Unlock()
 	}
 	return out
 }
 
-func (r *router[M]) Hosts() bool { return r.control.Hosts() }
+func (r *router) Hosts() bool { return r.control.Hosts() }
 
-func (r *router[M]) Registered() bool {
+func (r *router) Registered() bool {
 	if !r.control.Registered() {
 		return false
 	}
@@ -117,12 +103,12 @@ func (r *router[M]) Registered() bool {
 	return !needsLease || r.leased.Load()
 }
 
-func (r *router[M]) Waiting() int { return r.budget.Len() }
+func (r *router) Waiting() int { return r.budget.Len() }
 
-func (r *router[M]) Drops() map[Drop]uint64 { return r.drops.Read() }
+func (r *router) Drops() map[Drop]uint64 { return r.drops.Read() }
 
 // Troubles implements [Region].
-func (r *router[M]) Troubles() (all []Trouble) {
+func (r *router) Troubles() (all []Trouble) {
 	for _, t := range r.control.Troubles() {
 		all = append(all, Trouble(t))
 	}
@@ -172,7 +158,7 @@ type Silence struct {
 }
 
 // Stats implements [Region].
-func (r *router[M]) Stats() RegionStats {
+func (r *router) Stats() RegionStats {
 	return RegionStats{
 		Hosts: r.Hosts(), Registered: r.Registered(), Shards: r.Hosted(), Waiting: r.Waiting(),
 		Overdue: r.control.Overdue(), Drained: r.drained.Load(),
@@ -181,7 +167,7 @@ func (r *router[M]) Stats() RegionStats {
 
 // ClusterStats implements [Region]. All members are asked at once; those that have
 // not joined the type are left out.
-func (r *router[M]) ClusterStats(ctx context.Context) ClusterStats {
+func (r *router) ClusterStats(ctx context.Context) ClusterStats {
 	var members []troupe.ID
 	if v := r.control.View(); v != nil {
 		for _, m := range v.Members {
@@ -194,7 +180,7 @@ func (r *router[M]) ClusterStats(ctx context.Context) ClusterStats {
 	errs := make([]error, len(members))
 	var all sync.WaitGroup
 	for i, id := range members {
-		all.Go(func() { answers[i], errs[i] = r.inquireStats(ctx, id) })
+		all.Go(func() { answers[i], errs[i] = askAdmin(ctx, r.node.admin(), id, askStats{Type: r.typ.Name}) })
 	}
 	all.Wait()
 	stats := ClusterStats{Regions: []NodeStats{{r.self, r.Stats()}}}
@@ -209,14 +195,6 @@ func (r *router[M]) ClusterStats(ctx context.Context) ClusterStats {
 	slices.SortFunc(stats.Regions, func(a, b NodeStats) int { return a.Node.Compare(b.Node) })
 	slices.SortFunc(stats.Silent, func(a, b Silence) int { return a.Node.Compare(b.Node) })
 	return stats
-}
-
-func (r *router[M]) inquireStats(ctx context.Context, at troupe.ID) (RegionStats, error) {
-	o := r.node.admin()
-	if o == nil {
-		return RegionStats{}, errNoAdmin
-	}
-	return askAdmin(ctx, o, at, askStats{Type: r.typ.Name})
 }
 
 // Slow describes an entity that has been in one handler or Start for a long time.
@@ -236,7 +214,7 @@ const (
 )
 
 // Slow implements [Region].
-func (r *router[M]) Slow(over time.Duration) (slowest []Slow, count int) {
+func (r *router) Slow(over time.Duration) (slowest []Slow, count int) {
 	before := time.Now().Add(-over)
 	for s := range r.allSlots() {
 		found := s.slow(before)
@@ -247,12 +225,12 @@ func (r *router[M]) Slow(over time.Duration) (slowest []Slow, count int) {
 }
 
 // survey is the background scan. It returns the slow entities and measures the mailboxes.
-func (r *router[M]) survey(over time.Duration) (slowest []Slow) {
+func (r *router) survey(over time.Duration) (slowest []Slow) {
 	total, most := 0, 0
 	for s := range r.allSlots() {
 		slowest = longest(append(slowest, s.slow(time.Now().Add(-over))...), maxSlow)
 		for _, e := range s.entities() {
-			if cell := e.cell.Load(); cell != nil {
+			if cell := e.cell(); cell != nil {
 				n := cell.Queued()
 				total, most = total+n, max(most, n)
 			}
@@ -314,8 +292,8 @@ func (w *stuckWatch) waits() []protocol.Waiting {
 }
 
 // LocateLock is [Local.Locate] for the locks of package entity, which a draining host may still serve.
-func (r regionOf[M]) LocateLock(id string) (troupe.ID, error) {
-	owner, err := Local[M]{r.router}.Locate(id)
+func (r *router) LocateLock(id string) (troupe.ID, error) {
+	owner, err := r.locate(id)
 	if err != nil || !owner.IsZero() {
 		return owner, err
 	}

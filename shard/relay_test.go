@@ -30,7 +30,7 @@ func passedOn(t *testing.T, w *world, busy time.Duration) (a, b *fakeNode, answe
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.setRoute(region.Route{Shard: s.shard, Home: a.id, Epoch: s.target.epoch}, time.Now())
+	s.setRoute(region.Route{Shard: s.shard, Home: a.id, Epoch: s.route.target.epoch}, time.Now())
 	answered := make(chan error, 1)
 	go func() {
 		got, err := ask(onEdge, "#1", time.Hour)
@@ -70,20 +70,20 @@ func TestPassedOnAskEndsWithItsHome(t *testing.T) {
 // A request that comes back out of a mailbox still knows who asked, so that its next
 // home answers there, and until when, so that it is not kept and sent for longer.
 func TestRequestOutOfAMailboxKnowsItsAsker(t *testing.T) {
-	protocol := newProtocol()
+	messages := newProtocol()
 	ask := actor.ReplyTo[[]int](nil)
-	payload, _, err := protocol.Append(nil, list{Reply: ask})
+	payload, _, err := messages.Append(nil, list{Reply: ask})
 	if err != nil {
 		t.Fatal(err)
 	}
 	until := time.Now().Add(time.Minute)
 	from := origin{troupe.ID{UID: 7}, 320}
-	m, err := protocol.Decode(payload, &asked{origin: from, until: until})
+	m, err := messages.Decode(payload, &asked{origin: from, until: until})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := message[msg]{id: "#1", m: m}
-	if err := p.encode(protocol); err != nil || !p.deadline.Equal(until) {
+	p := message{id: "#1", body: newShell(Type[msg]{Protocol: messages}).box(m)}
+	if err := p.encode(); err != nil || !p.deadline.Equal(until) {
 		t.Errorf("sealed again: %v, deadline %v, want %v", err, p.deadline, until)
 	}
 	if p.origin == nil || *p.origin != from {

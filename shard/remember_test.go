@@ -144,10 +144,10 @@ func TestSHD06ChangedShardFunctionWithRememberedEntities(t *testing.T) {
 		more.Shards = 9
 		other := l.remembering(n)
 		other.ShardOf = func(id string, shards int) int { return len(id) % shards }
-		for declared, typ := range map[string]Type[msg]{"declared with 9 shards": more, config[msg](other).division(): other} {
+		for declared, typ := range map[string]Type[msg]{"declared with 9 shards": more, newShell(other).typ.division(): other} {
 			_, err := join(n, typ)
 			if !errors.Is(err, ErrRemembered) || !strings.Contains(err.Error(), "8 shards") || !strings.Contains(err.Error(), declared) {
-				t.Errorf("join with %s: %v, want ErrRemembered with both values", config[msg](typ).division(), err)
+				t.Errorf("join with %s: %v, want ErrRemembered with both values", newShell(typ).typ.division(), err)
 			}
 		}
 		same := l.remembering(n)

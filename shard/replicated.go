@@ -17,7 +17,7 @@ type replication struct {
 	remembered  *replicated.State // nil if the node has a store
 }
 
-func openReplication[M any](n node, t config[M]) (r replication, err error) {
+func openReplication(n node, t config) (r replication, err error) {
 	if !t.Replicated {
 		return r, nil
 	}

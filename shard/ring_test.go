@@ -40,7 +40,7 @@ func TestRingIsRefusedWithWhatDoesNotFitIt(t *testing.T) {
 }
 
 func TestRingDefaults(t *testing.T) {
-	typ, err := config[msg]{Name: "room", Start: newLedger(t).start(member.ID{UID: 1}), Protocol: newProtocol(), Ring: &Ring{Lease: 600 * time.Millisecond}}.withDefaults()
+	typ, err := newShell(Type[msg]{Name: "room", Start: newLedger(t).start(member.ID{UID: 1}), Protocol: newProtocol(), Ring: &Ring{Lease: 600 * time.Millisecond}}).typ.withDefaults()
 	if err != nil {
 		t.Fatal(err)
 	}

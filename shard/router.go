@@ -1,10 +1,10 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"iter"
 	"log/slog"
 	"reflect"
@@ -21,7 +21,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
-	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/shard/internal/control"
@@ -32,20 +31,21 @@ import (
 	"github.com/troupe-go/troupe/transport"
 )
 
-// A router is one type on one node. It is the sink behind entity refs and executes the control
-// loop's decisions.
+// A router is one type on one node. It has the type's slots, executes the control loop's decisions,
+// and accounts for queued and dropped messages. It does not know the message type; see [shell].
 //
 // Lock order: ackBatch.settling, then one slot's lock, then leaves (budget, limiters, cells).
-type router[M any] struct {
-	observer[M]
+type router struct {
+	shell     typed
+	chain     observe.Chain // nil without interceptors
+	metrics   *observe.Meter
 	node      node
 	tags      *tagPort // nil without interceptors
 	port      port
 	self      troupe.ID
 	log       *slog.Logger
-	typ       config[M]
+	typ       config
 	options   []actor.Option
-	starter   actor.Start[M] // the method value of start, which would cost each entity 24 bytes
 	control   *control.Loop
 	authority authority.Authority // owned by the loop while it runs
 	layout    *fence.Layout       // nil if nothing can be stored
@@ -56,17 +56,17 @@ type router[M any] struct {
 
 	// slots are made on first use: one for each number from 0 on, then one for
 	// each negative number, since a ShardFunc may give some; see placement.JavaHash.
-	slots []atomic.Pointer[slot[M]]
+	slots []atomic.Pointer[slot]
 
 	known, small known // named types; those of them whose values are never large
-	active       directory[M]
+	active       directory
 	count        atomic.Int64 // of the entities
 	drained      atomic.Bool
 	leased       atomic.Bool // this node has had a ring lease
-	limit        limits[M]   // empty if there are none
+	limit        limits      // empty if there are none
 	backoffs     *backoffs
 	rememberer   *remember.Workers // nil if nothing is remembered
-	recovery     *recovery[M]      // of what is remembered, or always lives; nil if nothing is
+	recovery     *recovery         // of what is remembered, or always lives; nil if nothing is
 	always       always
 	roundtrip    bool // local messages are encoded and decoded too
 
@@ -80,12 +80,12 @@ type router[M any] struct {
 
 	// For what is delivered at least once.
 	reliable bool // the type is
-	acks     ackBatch[M]
+	acks     ackBatch
 	beating  atomic.Bool // this node keeps messages, or did a moment ago
 
 	heartbeats atomic.Bool // another round of them is needed
 
-	asks openAsks[M]
+	asks openAsks
 
 	// For a leave.
 	stopBy   atomic.Pointer[time.Time] // when draining entities have their contexts cancelled
@@ -97,7 +97,7 @@ type router[M any] struct {
 	orderDue alarm // when the next message that waits to be put in order is due, since began
 
 	// The loop's.
-	drains     []*drain[M]
+	drains     []*drain
 	allocateAt time.Time // when unallocated shards are requested again, with Remember
 	expireAt   time.Time
 	strandAt   time.Time
@@ -107,13 +107,11 @@ type router[M any] struct {
 	ackAt, ackedAt, beatAt, heartbeatAt time.Time
 }
 
-func (r *router[M]) ref(id string) actor.Ref[M] { return actor.NewRef[M](r, id) }
-
 // Describe names an entity, as type/id. A long or unprintable ID is shortened and quoted.
-func (r *router[M]) Describe(id string) string { return r.typ.Name + "/" + printable.ID(id) }
+func (r *router) Describe(id string) string { return r.typ.Name + "/" + printable.ID(id) }
 
 // Explain says how an entity's shard stands here, to an ask that has waited in vain.
-func (r *router[M]) Explain(id string) string {
+func (r *router) Explain(id string) string {
 	s, err := r.slotOf(id)
 	if err != nil {
 		return ""
@@ -121,85 +119,45 @@ func (r *router[M]) Explain(id string) string {
 	return s.describe()
 }
 
-// Deliver implements Tell. For an active local entity it checks the message's type, looks up the ID
-// and appends to the mailbox, without the slot's lock.
-func (r *router[M]) Deliver(ctx context.Context, id string, m M) error {
-	var metadata *tag
-	if r.chain != nil {
-		sending, ok := ctx.(intercepted)
-		if !ok {
-			return r.intercept(ctx, id, m, r.Deliver)
-		}
-		metadata = newTag(sending.metadata)
-	}
-	t := typeOf(m)
-	small := r.small.has(t)
-	if !small && !r.known.has(t) {
-		if err := r.check(t, m); err != nil {
-			return r.refuse(id, err)
-		}
-	}
-	if r.roundtrip {
-		var err error
-		if m, err = r.typ.Protocol.RoundtripChecked(m, r.node.CheckSize); err != nil {
-			return r.refuse(id, err)
-		}
-	}
-	if e, cell := r.mailbox(id); cell != nil && metadata == nil && (small || r.sizeOf(m) < largeMessage) {
-		e.uses.Count()
-		err := cell.Deliver(ctx, id, m)
-		if err == nil {
-			if r.loads != nil {
-				e.host.s.meter.messages.Add(1)
-			}
-			return nil
-		}
-		// It may just have closed: a passivation, a move, a crash.
-		if !errors.Is(err, actor.ErrStopped) {
-			return r.refuse(id, err)
-		}
-	}
-	s, err := r.slotOf(id)
-	if err != nil {
-		return r.refuse(id, err)
-	}
-	p, rt := message[M]{id: id, m: m, tag: metadata}, s.direct.Load()
-	if rt != nil && rt.host == nil {
-		return s.tellRemote(ctx, rt, p) // which learns the size by encoding
-	}
-	if !small {
-		p.size = r.sizeOf(m)
-	}
-	return s.tell(ctx, rt, p)
-}
-
-// check verifies that the protocol names t, the type of m, and remembers it.
-func (r *router[M]) check(t *byte, m M) error {
-	if err := r.typ.Protocol.Check(m); err != nil {
-		return err
-	}
-	sizer := layout.SizerOf(reflect.TypeOf(m))
-	if size, ok := sizer.Constant(); ok && size < largeMessage {
-		r.small.add(t)
+// learn remembers a message type that the protocol names.
+func (r *router) learn(t reflect.Type) {
+	if size, ok := layout.SizerOf(t).Constant(); ok && size < largeMessage {
+		r.small.add(addressOf(t))
 	} else {
-		r.known.add(t)
+		r.known.add(addressOf(t))
 	}
-	return nil
 }
 
-// sizeOf estimates the size of a message without encoding it.
-func (r *router[M]) sizeOf(m M) int {
-	return layout.Size(layout.SizerOf(reflect.TypeOf(m)), m, r.maxMessage)
+// countMessage adds a message to the load of h's shard, if the strategy uses loads.
+func (r *router) countMessage(h *host) {
+	if r.loads != nil {
+		h.s.meter.messages.Add(1)
+	}
+}
+
+// emit reports an event to Type.Observe. Its node is this one by default.
+func (r *router) emit(e Event) {
+	if r.typ.Observe != nil {
+		e.Type, e.Node = r.typ.Name, cmp.Or(e.Node, r.self)
+		r.typ.Observe(e)
+	}
+}
+
+// schedule sets the flag of some periodic work, and wakes the control loop if it was not set.
+func (r *router) schedule(needed *atomic.Bool) {
+	if !needed.Load() && needed.CompareAndSwap(false, true) {
+		r.control.Wake()
+	}
 }
 
 // Expired counts an ask that an entity has skipped.
-func (r *router[M]) Expired(string) { r.drops.Add(DropExpired) }
+func (r *router) Expired(string) { r.drops.Add(DropExpired) }
 
 // TimerLost reports a timer of a passivated entity.
-func (r *router[M]) TimerLost(name string) { observe.Of(r.node).Timers.Lost(r.typ.Name, name) }
+func (r *router) TimerLost(name string) { observe.Of(r.node).Timers.Lost(r.typ.Name, name) }
 
 // Stage refines what was recorded about an ask that has timed out.
-func (r *router[M]) Stage(id string, recorded actor.Stage) actor.Stage {
+func (r *router) Stage(id string, recorded actor.Stage) actor.Stage {
 	s, err := r.slotOf(id)
 	if err != nil {
 		return recorded
@@ -208,8 +166,8 @@ func (r *router[M]) Stage(id string, recorded actor.Stage) actor.Stage {
 }
 
 // mailbox is the direct route to an entity. There is none where messages are put in order.
-func (r *router[M]) mailbox(id string) (*entity[M], *actor.Cell[M]) {
-	if r.typ.Order != nil {
+func (r *router) mailbox(id string) (*entity, *opaqueCell) {
+	if r.typ.hasOrder {
 		return nil, nil
 	}
 	return r.active.mailbox(id)
@@ -239,14 +197,11 @@ func (k *known) add(t *byte) {
 	}
 }
 
-// typeOf returns the address of the description of m's type.
-func typeOf[M any](m M) *byte {
-	t := reflect.TypeOf(m) // an interface, whose second word is the address
-	return (*[2]*byte)(unsafe.Pointer(&t))[1]
-}
+// addressOf returns the address of a type's description, which is the second word of the interface value.
+func addressOf(t reflect.Type) *byte { return (*[2]*byte)(unsafe.Pointer(&t))[1] }
 
 // slotOf finds the slot of an entity's shard.
-func (r *router[M]) slotOf(id string) (*slot[M], error) {
+func (r *router) slotOf(id string) (*slot, error) {
 	if err := CheckID(id); err != nil {
 		return nil, err
 	}
@@ -263,7 +218,7 @@ func (r *router[M]) slotOf(id string) (*slot[M], error) {
 	return nil, fmt.Errorf("ShardOf gives %d for %s, with %d shards: %w", number, printable.Quote(id), r.typ.Shards, ErrShardNumber)
 }
 
-func (r *router[M]) slotNumbered(number int) (*slot[M], bool) {
+func (r *router) slotNumbered(number int) (*slot, bool) {
 	i := number
 	if number < 0 {
 		i = len(r.slots)/2 - 1 - number
@@ -274,17 +229,12 @@ func (r *router[M]) slotNumbered(number int) (*slot[M], bool) {
 	if s := r.slots[i].Load(); s != nil {
 		return s, true
 	}
-	name := placement.ShardText(number)
-	h := fnv.New32a()
-	h.Write([]byte(name))
-	s := &slot[M]{r: r, shard: name, number: number, lane: r.port.Lane(h.Sum32())}
-	s.keeps = s.staysLocked
-	r.slots[i].CompareAndSwap(nil, s)
+	r.slots[i].CompareAndSwap(nil, newSlot(r, number))
 	return r.slots[i].Load(), true
 }
 
 // slotNamed finds a slot by the text that travels.
-func (r *router[M]) slotNamed(shard string) (*slot[M], bool) {
+func (r *router) slotNamed(shard string) (*slot, bool) {
 	number, ok := shardid.Parse(shard, r.typ.Shards)
 	if !ok {
 		return nil, false
@@ -293,8 +243,8 @@ func (r *router[M]) slotNamed(shard string) (*slot[M], bool) {
 }
 
 // allSlots yields the slots that are in use, by number, negative ones last.
-func (r *router[M]) allSlots() iter.Seq[*slot[M]] {
-	return func(yield func(*slot[M]) bool) {
+func (r *router) allSlots() iter.Seq[*slot] {
+	return func(yield func(*slot) bool) {
 		for i := range r.slots {
 			if s := r.slots[i].Load(); s != nil && !yield(s) {
 				return
@@ -303,15 +253,22 @@ func (r *router[M]) allSlots() iter.Seq[*slot[M]] {
 	}
 }
 
-func (r *router[M]) frame() *[]byte {
-	if b, ok := r.frames.Get().(*[]byte); ok {
-		return b
+// lockedSlots is allSlots, with each slot's lock held while the loop's body runs.
+func (r *router) lockedSlots(yield func(*slot) bool) {
+	for s := range r.allSlots() {
+		s.mu.Lock()
+		more := yield(s)
+		s.mu.Unlock()
+		if !more {
+			return
+		}
 	}
-	return new([]byte)
 }
 
+func (r *router) frame() *[]byte { return r.frames.Get().(*[]byte) }
+
 // putFrame keeps a buffer for the next frame, unless one big message made it big.
-func (r *router[M]) putFrame(b *[]byte) {
+func (r *router) putFrame(b *[]byte) {
 	const big = 64 << 10
 	if cap(*b) <= big {
 		r.frames.Put(b)
@@ -322,7 +279,7 @@ func (r *router[M]) putFrame(b *[]byte) {
 // accepted any more, entities stop after the current message, and what waits is
 // dropped. It returns when the control loop has ended. The port stays open: a
 // coordinator that hears that it is not takes it that nothing runs here.
-func (r *router[M]) end() {
+func (r *router) end() {
 	r.ended.Store(true)
 	r.control.Stop()
 	busy := false
@@ -338,41 +295,14 @@ func (r *router[M]) end() {
 	r.warnings.Flush()
 }
 
-// Home lets asks reuse the promise pool of the node's actor system.
-func (r *router[M]) Home() actor.Home { return r.node.Home() }
-
-// DeliverWait implements TellWait. It waits on the mailbox, the budget or the retry timer,
-// whichever refused, and then routes the message again, since the entity may have moved.
-func (r *router[M]) DeliverWait(ctx context.Context, id string, m M) error {
-	sending, ok := ctx.(intercepted)
-	if !ok && r.chain != nil {
-		return r.intercept(ctx, id, m, r.DeliverWait)
-	}
-	err := r.Deliver(ctx, id, m)
-	for errors.Is(err, actor.ErrFull) {
-		if ctx.Err() != nil {
-			return fmt.Errorf("%w: %w", err, ctx.Err())
-		}
-		if _, cell := r.mailbox(id); cell != nil && r.sizeOf(m) < largeMessage && sending.metadata == "" {
-			if err = r.deliverWait(ctx, cell, id, m); !errors.Is(err, actor.ErrStopped) {
-				return r.refuse(id, err)
-			}
-			err = r.Deliver(ctx, id, m)
-		} else {
-			err = r.deliverInLine(ctx, id, m, err)
-		}
-	}
-	return err
-}
-
 // deliverInLine waits once for what the last attempt failed by, and tries again.
-func (r *router[M]) deliverInLine(ctx context.Context, id string, m M, failed error) error {
+func (r *router) deliverInLine(ctx context.Context, id string, failed error, deliver func() error) error {
 	line := &r.blocked
 	if full := (*FullError)(nil); errors.As(failed, &full) {
 		line = &r.budget.Waiters
 	}
 	p := line.Join(r.budget.KeyOf(id))
-	err := r.Deliver(ctx, id, m) // what it waits for may have come before it was in line
+	err := deliver() // what it waits for may have come before it was in line
 	if errors.Is(err, actor.ErrFull) {
 		if line == &r.blocked {
 			r.control.Retry()
@@ -382,7 +312,7 @@ func (r *router[M]) deliverInLine(ctx context.Context, id string, m M, failed er
 		case <-r.control.Stopped():
 		case <-ctx.Done():
 		}
-		err = r.Deliver(ctx, id, m)
+		err = deliver()
 	}
 	if line.Leave(p) && !errors.Is(err, actor.ErrFull) {
 		line.Wake(1) // perhaps there was more, or nothing was taken
@@ -390,22 +320,11 @@ func (r *router[M]) deliverInLine(ctx context.Context, id string, m M, failed er
 	return err
 }
 
-// deliverWait waits for room in a mailbox.
-func (r *router[M]) deliverWait(ctx context.Context, cell *actor.Cell[M], id string, m M) error {
-	if r.roundtrip {
-		var err error
-		if m, err = r.typ.Protocol.RoundtripChecked(m, r.node.CheckSize); err != nil {
-			return err
-		}
-	}
-	return cell.DeliverWait(ctx, id, m)
-}
-
 // largeMessage is the size from which a message is charged to the budget even in a local mailbox.
 const largeMessage = 4 << 10
 
 // charge reserves buffer capacity for p, or returns a [FullError].
-func (r *router[M]) charge(p message[M]) error {
+func (r *router) charge(p *message) error {
 	switch r.budget.Take(p.id, p.size) {
 	case budget.Granted:
 		return nil
@@ -416,19 +335,19 @@ func (r *router[M]) charge(p message[M]) error {
 	}
 }
 
-func (r *router[M]) refund(p message[M]) { r.budget.Give(p.id, p.size) }
+func (r *router) refund(p *message) { r.budget.Give(p.id, p.size) }
 
 // enqueue adds p to q if there is capacity.
-func (r *router[M]) enqueue(q *queue[M], p message[M]) error {
+func (r *router) enqueue(q *queue, p *message) error {
 	err := r.charge(p)
 	if err == nil {
-		q.push(p)
+		q.push(*p)
 	}
 	return err
 }
 
 // enqueueOrDrop is enqueue for a message that can no longer be refused.
-func (r *router[M]) enqueueOrDrop(q *queue[M], p message[M]) {
+func (r *router) enqueueOrDrop(q *queue, p *message) {
 	if err := r.enqueue(q, p); err != nil {
 		r.drop(p, DropFull, err)
 	}
@@ -436,7 +355,7 @@ func (r *router[M]) enqueueOrDrop(q *queue[M], p message[M]) {
 
 // overdraw charges a message that counts against its sender's budget too. Refusing it would block
 // that sender's messages to the whole shard, so the limit is what all members can have sent.
-func (r *router[M]) overdraw(id string, size int) bool {
+func (r *router) overdraw(id string, size int) bool {
 	if r.budget.Len()/r.typ.Buffer >= 2*max(r.members(), 1) {
 		return r.budget.Take(id, size) == budget.Granted
 	}
@@ -445,7 +364,7 @@ func (r *router[M]) overdraw(id string, size int) bool {
 }
 
 // checkSize refuses a message of size encoded bytes that could never be sent or buffered.
-func (r *router[M]) checkSize(id string, size int) error {
+func (r *router) checkSize(id string, size int) error {
 	if limit := r.maxMessage - len(id); size > limit {
 		return &transport.TooLargeError{Size: size, Limit: limit, Setting: "troupe.Config.MaxFrame, Type.BufferBytes"}
 	}
@@ -453,8 +372,8 @@ func (r *router[M]) checkSize(id string, size int) error {
 }
 
 // encode encodes p, checks its size and records it. p must not be charged yet.
-func (r *router[M]) encode(p *message[M]) error {
-	if err := p.encode(r.typ.Protocol); err != nil {
+func (r *router) encode(p *message) error {
+	if err := p.encode(); err != nil {
 		return err
 	}
 	p.size = len(p.payload) + len(p.id)
@@ -464,7 +383,7 @@ func (r *router[M]) encode(p *message[M]) error {
 // drop releases an accepted message: it is counted and logged here, its asker
 // is told why, and the node's actor system makes it a dead letter. An ask that its
 // asker has cancelled is not logged: watches and connections do that in each move.
-func (r *router[M]) drop(p message[M], why Drop, err error) {
+func (r *router) drop(p *message, why Drop, err error) {
 	if p.abandoned(why, err) {
 		return
 	}
@@ -476,33 +395,45 @@ func (r *router[M]) drop(p message[M], why Drop, err error) {
 	if !cancelled && !r.dispensable(p.content()) {
 		r.warnings.Warn("message dropped", string(why), slog.String("to", r.Describe(p.id)), slog.Any("error", err))
 	}
-	if !why.sent() && (p.receipt == nil || !p.receipt.repeat) && !actor.Track(p.m).Started() {
+	if !why.sent() && (p.receipt == nil || !p.receipt.repeat) && !p.body.tracker().Started() {
 		err = actor.Fated(err, actor.NotHandled)
 	}
-	_ = p.encode(r.typ.Protocol) // only to find the asker; one whose request cannot travel gets no more than ErrNoReply
+	_ = p.encode() // only to find the asker; one whose request cannot travel gets no more than ErrNoReply
 	if p.encoding != nil && p.pending != nil {
 		p.pending.Reject(r.refuse(p.id, err))
 	}
+	r.deadLetter(p, why)
+}
+
+func (r *router) deadLetter(p *message, why Drop) {
 	r.node.Home().System().Drop(actor.DeadLetter{To: r.Describe(p.id), Message: p.content(), Reason: actor.Reason(why)})
 }
 
 // dropUnsent drops what a link will never take; nil means that it was sent.
-func (r *router[M]) dropUnsent(p message[M], err error) {
+func (r *router) dropUnsent(p *message, err error) {
 	if err != nil {
 		r.drop(p, DropUnsent, err)
 	}
 }
 
-// dropAll empties a queue.
-func (r *router[M]) dropAll(q *queue[M], why Drop, err error) {
-	for q.len() > 0 {
-		r.refund(*q.first())
-		r.drop(q.pop(), why, err)
+// dropCharged refunds and drops messages that were taken out of a queue.
+func (r *router) dropCharged(why Drop, err error, all ...message) {
+	for i := range all {
+		r.refund(&all[i])
+		r.drop(&all[i], why, err)
 	}
 }
 
+// setIn sets a key of a map that is made on first use, because most shards never need it.
+func setIn[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	(*m)[key] = value
+}
+
 // refuse wraps a non-nil error for the sender. A full lane counts as actor.ErrFull.
-func (r *router[M]) refuse(id string, err error) error {
+func (r *router) refuse(id string, err error) error {
 	if err == nil {
 		return nil
 	}

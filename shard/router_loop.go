@@ -6,31 +6,24 @@ import (
 	"slices"
 	"time"
 
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard/internal/control"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 )
 
 // Do applies one action of the region's core.
-func (r *router[M]) Do(now time.Time, a region.Action) {
+func (r *router) Do(now time.Time, a region.Action) {
 	switch a := a.(type) {
 	case region.Route:
-		r.on(a.Shard, func(s *slot[M]) {
-			s.setRoute(a, now)
-			s.observe(a.Home)
-		})
+		r.on(a.Shard, func(s *slot) { s.setRoute(a, now) })
 	case region.Host:
-		r.on(a.Shard, func(s *slot[M]) {
-			s.setHost(a, now)
-			s.observe(r.self)
-		})
+		r.on(a.Shard, func(s *slot) { s.setHost(a, now) })
 	case region.Open:
-		r.on(a.Shard, func(s *slot[M]) { s.setOpen(now) })
+		r.on(a.Shard, func(s *slot) { s.setOpen(now) })
 	case region.Buffer:
-		r.on(a.Shard, func(s *slot[M]) { s.setBuffer(a) })
+		r.on(a.Shard, func(s *slot) { s.setBuffer(a) })
 	case region.Drain:
-		r.on(a.Shard, func(s *slot[M]) {
+		r.on(a.Shard, func(s *slot) {
 			if h := s.end(true); h != nil {
 				r.metrics.Handoffs.Add(1)
 				r.heartbeats.Store(true)
@@ -38,7 +31,7 @@ func (r *router[M]) Do(now time.Time, a region.Action) {
 			}
 		})
 	case region.Kill:
-		r.on(a.Shard, func(s *slot[M]) {
+		r.on(a.Shard, func(s *slot) {
 			if h := s.end(false); h != nil {
 				r.drains = append(r.drains, newDrain(h, now, time.Time{}))
 			}
@@ -48,7 +41,7 @@ func (r *router[M]) Do(now time.Time, a region.Action) {
 
 // on finds the slot of a shard. One that cannot exist here was named by a node
 // that divides ids differently; it has no messages, so nothing needs doing.
-func (r *router[M]) on(shard string, f func(*slot[M])) {
+func (r *router) on(shard string, f func(*slot)) {
 	if s, ok := r.slotNamed(shard); ok {
 		f(s)
 		return
@@ -58,17 +51,17 @@ func (r *router[M]) on(shard string, f func(*slot[M])) {
 }
 
 // Retry resumes the work and the senders that a full lane or mailbox blocked.
-func (r *router[M]) Retry(now time.Time) {
-	for s := range r.allSlots() {
-		s.retry(now)
+func (r *router) Retry(now time.Time) {
+	for s := range r.lockedSlots {
+		s.retryLocked(now)
 	}
 	r.blocked.Wake(math.MaxInt)
 }
 
 // DropBuffered drops the messages that wait for a home. See requestHomeLocked.
-func (r *router[M]) DropBuffered() {
-	for s := range r.allSlots() {
-		s.giveUp()
+func (r *router) DropBuffered() {
+	for s := range r.lockedSlots {
+		s.requestHomeLocked()
 	}
 }
 
@@ -80,7 +73,7 @@ const (
 )
 
 // Due is when housekeeping has something to do.
-func (r *router[M]) Due() time.Time {
+func (r *router) Due() time.Time {
 	next := r.sweep.next
 	earlier := func(t time.Time) {
 		if !t.IsZero() && (next.IsZero() || t.Before(next)) {
@@ -116,7 +109,7 @@ func soon(at *time.Time, need bool, within time.Duration) time.Time {
 	return *at
 }
 
-func (r *router[M]) Housekeep(now time.Time) {
+func (r *router) Housekeep(now time.Time) {
 	if due(r.ackAt, now) {
 		r.ackAt, r.ackedAt = time.Time{}, now
 		r.FlushAcks()
@@ -149,8 +142,8 @@ func (r *router[M]) Housekeep(now time.Time) {
 	r.drains = kept
 	if !now.Before(r.expireAt) {
 		r.expireAt = now.Add(expireEvery)
-		for s := range r.allSlots() {
-			s.expire(now)
+		for s := range r.lockedSlots {
+			s.expireLocked(now)
 		}
 	}
 	r.restartDue(now)
@@ -170,27 +163,20 @@ func (r *router[M]) Housekeep(now time.Time) {
 func due(t, now time.Time) bool { return !t.IsZero() && !now.Before(t) }
 
 // measure reads the loads of all shards that are hosted here and tells them.
-func (r *router[M]) measure(now time.Time) {
+func (r *router) measure(now time.Time) {
 	l := r.loads
 	l.due = now.Add(measureEvery)
 	var told []protocol.Load
 	old := l.readings
 	l.readings = make(map[string]*reading, len(old))
-	for s := range r.allSlots() {
-		s.mu.Lock()
-		here := s.host
-		var epoch protocol.Epoch
-		if here != nil {
-			epoch = here.epoch
-		}
-		s.mu.Unlock()
-		if here == nil {
+	for s := range r.lockedSlots {
+		if s.host == nil {
 			continue
 		}
 		messages, bytes := s.meter.messages.Load(), s.meter.bytes.Load()
 		x := old[s.shard]
-		if x == nil || x.epoch != epoch {
-			x = &reading{epoch: epoch, began: now, at: now, messages: messages, bytes: bytes}
+		if x == nil || x.epoch != s.host.epoch {
+			x = &reading{epoch: s.host.epoch, began: now, at: now, messages: messages, bytes: bytes}
 		} else {
 			x.read(now, messages, bytes)
 			told = append(told, x.load(s.shard))
@@ -200,57 +186,13 @@ func (r *router[M]) measure(now time.Time) {
 	r.control.Post(region.Measured{Loads: told})
 }
 
-// start is the Start of all entities: the user's, which also marks that the
-// entity came to life and tells the observer.
-func (r *router[M]) start(c *actor.Ctx[M]) (actor.Behavior[M], error) {
-	e := r.active.find(c.Name()) // here before its cell, and until that has ended
-	if r.typ.Observe == nil {
-		return r.begin(c, e)
-	}
-	event := Event{Type: r.typ.Name, Shard: e.host.s.shard, ID: c.Name(), Node: r.self}
-	tell := func(k EventKind) {
-		event.Kind = k
-		r.typ.Observe(event)
-	}
-	live := false
-	// The first cleanup runs last: the end is told after all else.
-	c.Cleanup(func() {
-		if live {
-			tell(EntityStopped)
-		}
-	})
-	b, err := r.begin(c, e)
-	if err != nil {
-		return nil, err
-	}
-	live = true
-	tell(EntityStarted)
-	return b, nil
-}
-
 // overdue tells the observer of a wait that lasts for longer than it may.
-func (r *router[M]) overdue(t control.Trouble) {
-	if f := r.typ.Observe; f != nil {
-		f(Event{Kind: Overdue, Type: r.typ.Name, Shard: t.Shard, Node: r.self, Wait: &t.Wait})
-	}
-}
-
-// begin runs the user's Start.
-func (r *router[M]) begin(c *actor.Ctx[M], e *entity[M]) (b actor.Behavior[M], err error) {
-	if r.typ.StartSized != nil {
-		b, err = r.typ.StartSized(c, e.resize)
-	} else {
-		b, err = r.typ.Start(c)
-	}
-	if err == nil && b != nil { // without a behavior it is the actor that fails to start
-		e.started = true
-		r.recovery.done(e)
-	}
-	return b, err
+func (r *router) overdue(t control.Trouble) {
+	r.emit(Event{Kind: Overdue, Shard: t.Shard, Wait: &t.Wait})
 }
 
 // recovered starts the expected entities whose turn it is.
-func (r *router[M]) recovered(now time.Time) {
+func (r *router) recovered(now time.Time) {
 	for _, e := range r.recovery.step(now) {
 		h := e.host
 		h.s.mu.Lock()
@@ -262,7 +204,7 @@ func (r *router[M]) recovered(now time.Time) {
 }
 
 // Waits returns the blocked handlers and the pending store requests.
-func (r *router[M]) Waits() (all []protocol.Waiting) {
+func (r *router) Waits() (all []protocol.Waiting) {
 	all = slices.Clone(r.stuck.waits())
 	if r.rememberer == nil {
 		return all
@@ -276,7 +218,7 @@ func (r *router[M]) Waits() (all []protocol.Waiting) {
 }
 
 // wantAll has all shards have a home, for their entities may be remembered.
-func (r *router[M]) wantAll() {
+func (r *router) wantAll() {
 	if !r.control.Hosts() {
 		return
 	}
@@ -288,18 +230,17 @@ func (r *router[M]) wantAll() {
 }
 
 // wantNumbered asks for a shard to be allocated, unless its owner is known.
-func (r *router[M]) wantNumbered(n int) {
+func (r *router) wantNumbered(n int) {
 	s, _ := r.slotNumbered(n)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.target == nil && s.host == nil && !s.wanted && !r.control.Disagrees() {
-		s.wanted = true
-		r.control.Post(region.Wanted{Shard: s.shard})
+	if s.host == nil && !r.control.Disagrees() {
+		s.route.requestHome(s.postWanted)
 	}
 }
 
 // restartDue restarts the entities whose backoff has ended.
-func (r *router[M]) restartDue(now time.Time) {
+func (r *router) restartDue(now time.Time) {
 	for _, id := range r.backoffs.over(now) {
 		if s, err := r.slotOf(id); err == nil {
 			s.restart(id)
@@ -307,39 +248,18 @@ func (r *router[M]) restartDue(now time.Time) {
 	}
 }
 
-// drain has an entity end when it has worked off what it has.
-func (r *router[M]) drain(c *actor.Cell[M]) {
-	if r.typ.stops() {
-		c.DrainWith(r.typ.Stop)
-	} else {
-		c.Drain()
-	}
-}
-
-// retire passivates an entity if it is idle and reports whether it was.
-func (r *router[M]) retire(c *actor.Cell[M]) bool {
-	if !r.typ.stops() {
-		return c.Passivate()
-	}
-	idle := c.PassivateWith(r.typ.Stop)
-	if idle {
-		time.AfterFunc(r.typ.HandOffTimeout, c.Stop) // one that has ended does not mind
-	}
-	return idle
-}
-
 // sweepEvery is the time from the start of one round to the start of the next.
-func (r *router[M]) sweepEvery() time.Duration { return max(r.typ.Idle/4, minSweep) }
+func (r *router) sweepEvery() time.Duration { return max(r.typ.Idle/4, minSweep) }
 
 // passivate does one slice of the round.
-func (r *router[M]) passivate(now time.Time) {
+func (r *router) passivate(now time.Time) {
 	w := &r.sweep
 	if w.began.IsZero() {
 		w.began = now
 	}
 	w.total = max(w.total, r.count.Load(), sweepSlice)
 	before := now.Add(-r.typ.Idle)
-	var idle []*actor.Cell[M]
+	var idle []cell
 	for left, stopped := sweepSlice, 0; left > 0 && stopped < sweepHold; stopped += len(idle) {
 		if w.slot == len(r.slots) {
 			*w = sweep{next: w.began.Add(r.sweepEvery())}
@@ -351,7 +271,7 @@ func (r *router[M]) passivate(now time.Time) {
 			idle, seen, w.at = s.idle(idle, w.at, before)
 		}
 		for _, c := range idle {
-			r.retire(c) // false if a message came meanwhile
+			r.shell.retire(c) // false if a message came meanwhile
 		}
 		if w.at == 0 {
 			w.slot++

@@ -23,23 +23,32 @@ const maxHops = 3
 // goroutine: messages go straight to their shard, the rest to the control loop.
 // When the loop is busy a marker waits, which slows that lane of that peer; the
 // control lane never waits.
-func (r *router[M]) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
+func (r *router) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 	<-r.ready
 	if len(frame) > 0 && frame[0] == envelope.Control {
 		r.control.Receive(from, frame[1:])
 		return
 	}
 	if len(frame) > 0 && frame[0] == envelope.Confirm {
-		r.receiveConfirmations(from, frame[1:])
+		if all, err := window.DecodeConfirmations(frame[1:]); err != nil {
+			r.discard(from, DropControl, err)
+		} else {
+			r.receiveAcks(from, all)
+		}
 		return
 	}
 	e, payload, err := envelope.Parse(frame)
+	if err == nil {
+		err = r.dispatch(from, e, payload, frame)
+	}
 	if err != nil {
 		r.discard(from, DropEnvelope, err)
-		return
 	}
-	s, ok := r.slotNumbered(int(e.Shard))
-	switch {
+}
+
+// dispatch gives a frame to its shard. An error means that the frame is malformed.
+func (r *router) dispatch(from troupe.ID, e envelope.Header, payload, frame []byte) error {
+	switch s, ok := r.slotNumbered(int(e.Shard)); {
 	case !ok:
 		r.reject(from, e, DropDisagree, fmt.Errorf("shard %d of %d: %w", e.Shard, r.typ.Shards, ErrDisagree))
 	case e.Kind == envelope.Message, e.Kind == envelope.Relayed:
@@ -48,31 +57,32 @@ func (r *router[M]) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 		r.node.Redirect(e.Correlation, e.Node)
 	case e.Kind == envelope.Marker:
 		r.control.Mark(region.Marked{From: from, Shard: s.shard, Epoch: e.Epoch})
-	case e.Kind == envelope.Question:
-		r.receiveQuestion(from, s, e, payload)
+	case e.Kind == envelope.Question, e.Kind == envelope.ProxyQuestion:
+		return s.answerQuestion(from, e, payload)
 	case e.Kind == envelope.Queued, e.Kind == envelope.Running, e.Kind == envelope.Cancel:
-		s.receiveStatus(from, e.Kind, payload)
+		return s.receiveStatus(from, e.Kind, payload)
 	case e.Kind == envelope.EntrustAck:
 		if t := r.transfer.Load(); t != nil {
 			t.Acknowledged(from, e.Correlation)
 		}
 	case e.Custodial():
-		if err := s.receiveCustody(from, e, payload); err != nil {
-			r.discard(from, DropEnvelope, err)
-		}
+		return s.receiveCustody(from, e, payload)
 	case e.Kind == envelope.CarryDone:
-		r.receiveHeirs(from, s, e, payload)
+		heirs, err := window.DecodeHeirs(payload) // without them, the senders redeliver
+		s.inherit(e.Epoch, heirs)
 		r.control.Mark(region.CarryDone{From: from, Shard: s.shard, Epoch: e.Epoch})
+		return err
 	default:
-		r.discard(from, DropEnvelope, fmt.Errorf("frame of kind %d: %w", e.Kind, ErrEnvelope))
+		return fmt.Errorf("frame of kind %d: %w", e.Kind, ErrEnvelope)
 	}
+	return nil
 }
 
 // NoPort hears that a node has not joined the type.
-func (r *router[M]) NoPort(from troupe.ID) { r.control.NoPort(from) }
+func (r *router) NoPort(from troupe.ID) { r.control.NoPort(from) }
 
-func (r *router[M]) receiveMessage(from troupe.ID, s *slot[M], e envelope.Header, payload []byte, t *tag) {
-	p := message[M]{tag: t, id: e.ID, hops: e.Hops, size: len(payload)}
+func (r *router) receiveMessage(from troupe.ID, s *slot, e envelope.Header, payload []byte, t *tag) {
+	p := &message{tag: t, id: e.ID, hops: e.Hops, size: len(payload)}
 	if e.Remaining > 0 {
 		p.deadline = time.Now().Add(e.Remaining)
 	}
@@ -87,16 +97,19 @@ func (r *router[M]) receiveMessage(from troupe.ID, s *slot[M], e envelope.Header
 	}
 	err := s.belongs(e.ID)
 	if err == nil {
-		p.m, err = r.typ.Protocol.Decode(payload, reply)
+		p.body, err = r.shell.decode(payload, reply)
 	}
 	if err != nil {
-		p.unread = &Unread{From: from, Message: slices.Clone(payload), Err: err}
+		p.body, p.unread = r.shell.zero(), &Unread{From: from, Message: slices.Clone(payload), Err: err}
+	}
+	if p.ask != nil {
+		p.ask.tracker = p.body.tracker()
 	}
 	if e.Flags&envelope.FlagEntity != 0 {
-		actor.Track(p.m).SetManagedAsker()
+		p.body.tracker().SetManagedAsker()
 	}
 	if e.Flags&envelope.FlagStarted != 0 {
-		actor.Track(p.m).Advance(actor.StageRunning)
+		p.body.tracker().Advance(actor.StageRunning)
 	}
 	switch {
 	case e.Flags&envelope.FlagCarried != 0 && e.Sender.IsZero():
@@ -110,47 +123,21 @@ func (r *router[M]) receiveMessage(from troupe.ID, s *slot[M], e envelope.Header
 	}
 }
 
-func (r *router[M]) receiveConfirmations(from troupe.ID, body []byte) {
-	all, err := window.DecodeConfirmations(body)
-	if err != nil {
-		r.discard(from, DropControl, err)
-		return
-	}
-	r.receiveAcks(from, all)
-}
-
-func (r *router[M]) receiveQuestion(from troupe.ID, s *slot[M], e envelope.Header, body []byte) {
-	q, err := window.DecodeQuestion(body)
-	if err != nil {
-		r.discard(from, DropEnvelope, err)
-		return
-	}
-	s.asked(from, e.Epoch, q)
-}
-
-func (r *router[M]) receiveHeirs(from troupe.ID, s *slot[M], e envelope.Header, body []byte) {
-	heirs, err := window.DecodeHeirs(body)
-	if err != nil { // the senders send again what they keep
-		r.discard(from, DropEnvelope, err)
-	}
-	s.inherit(e.Epoch, heirs)
-}
-
 // reject discards a message, and tells its asker if it has one.
-func (r *router[M]) reject(from troupe.ID, e envelope.Header, why Drop, err error) {
+func (r *router) reject(from troupe.ID, e envelope.Header, why Drop, err error) {
 	r.discard(from, why, err)
 	if (e.Kind == envelope.Message || e.Kind == envelope.Relayed) && e.Correlation != 0 {
 		_ = r.node.Replier(e.Asker(from), e.Correlation).Fail(actor.Fated(err, actor.NotHandled)) // the asker's own deadline covers a reply that cannot be sent
 	}
 }
 
-func (r *router[M]) discard(from troupe.ID, why Drop, err error) {
+func (r *router) discard(from troupe.ID, why Drop, err error) {
 	r.drops.Add(why)
 	r.warnings.Warn("received message dropped", string(why), slog.Any("from", from), slog.Any("error", err))
 }
 
 // dropUnread drops an undecodable message and acknowledges it, so that later ones can proceed.
-func (r *router[M]) dropUnread(p message[M]) {
+func (r *router) dropUnread(p *message) {
 	why, err := DropMessage, p.unread.Err
 	if errors.Is(err, ErrDisagree) {
 		why = DropDisagree
@@ -165,15 +152,15 @@ func (r *router[M]) dropUnread(p message[M]) {
 	if p.receipt != nil {
 		r.acks.add(p.receipt)
 	}
-	r.node.Home().System().Drop(actor.DeadLetter{To: r.Describe(p.id), Message: *p.unread, Reason: actor.Reason(why)})
+	r.deadLetter(p, why)
 }
 
 // FlushAcks sends the pending acknowledgements. The caller must hold no slot's lock.
-func (r *router[M]) FlushAcks() {
+func (r *router) FlushAcks() {
 	r.acks.settling.Lock()
 	defer r.acks.settling.Unlock()
 	r.acks.called.Store(false)
-	var dirty []*inbound[M]
+	var dirty []*inbound
 	list := r.acks.take()
 	for _, t := range list {
 		if len(t.from.done)+len(t.from.answered) == 0 {
@@ -206,7 +193,7 @@ func (r *router[M]) FlushAcks() {
 }
 
 // sendAcks sends acknowledgements. The sender recovers lost ones by asking.
-func (r *router[M]) sendAcks(to troupe.ID, all []window.Confirmation) {
+func (r *router) sendAcks(to troupe.ID, all []window.Confirmation) {
 	if to == r.self {
 		r.receiveAcks(to, all)
 		return
@@ -220,7 +207,7 @@ func (r *router[M]) sendAcks(to troupe.ID, all []window.Confirmation) {
 }
 
 // members is how many there are, as far as this node knows.
-func (r *router[M]) members() int {
+func (r *router) members() int {
 	v := r.control.View()
 	if v == nil {
 		return 0
@@ -229,7 +216,7 @@ func (r *router[M]) members() int {
 }
 
 // member reports whether a node is a member, as far as this one knows.
-func (r *router[M]) member(id troupe.ID) bool {
+func (r *router) member(id troupe.ID) bool {
 	v := r.control.View()
 	if v == nil {
 		return false
@@ -239,7 +226,7 @@ func (r *router[M]) member(id troupe.ID) bool {
 }
 
 // receiveAcks applies an owner's acknowledgements. The caller must hold no slot's lock.
-func (r *router[M]) receiveAcks(from troupe.ID, all []window.Confirmation) {
+func (r *router) receiveAcks(from troupe.ID, all []window.Confirmation) {
 	now := time.Now()
 	for _, c := range all {
 		if s, ok := r.slotNumbered(int(c.Shard)); ok {
@@ -248,19 +235,12 @@ func (r *router[M]) receiveAcks(from troupe.ID, all []window.Confirmation) {
 	}
 }
 
-// keepBeating sees to it that what is kept is looked after.
-func (r *router[M]) keepBeating() {
-	if !r.beating.Load() && r.beating.CompareAndSwap(false, true) {
-		r.control.Wake()
-	}
-}
-
 // beat looks after all that is kept here. What is added meanwhile is looked after
 // the next time.
-func (r *router[M]) beat(now time.Time) {
+func (r *router) beat(now time.Time) {
 	r.beating.Store(false)
-	for s := range r.allSlots() {
-		if s.beat(now) {
+	for s := range r.lockedSlots {
+		if again := s.beatLocked(now); again {
 			r.beating.Store(true)
 		}
 	}

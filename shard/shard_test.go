@@ -116,7 +116,7 @@ func TestSlotNumbers(t *testing.T) {
 		l := newLedger(t)
 		n := w.start()
 		e := joinOn(t, n, l.declare(n)) // 8 shards
-		seen := map[*slot[msg]]int{}
+		seen := map[*slot]int{}
 		for number := -20; number <= 20; number++ {
 			s, ok := e.r.slotNumbered(number)
 			if want := number > -9 && number < 8; ok != want {
@@ -350,7 +350,7 @@ func TestHopsAreLimited(t *testing.T) {
 		typ.Role = "dad"
 		e := joinOn(t, n, typ)
 		s, _ := e.r.slotOf("#1")
-		message, _, err := e.r.typ.Protocol.Append(nil, say{})
+		message, _, err := e.r.declared.Protocol.Append(nil, say{})
 		if err != nil {
 			t.Fatal(err)
 		}

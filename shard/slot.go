@@ -4,312 +4,84 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/cluster/window"
+	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
-	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
 	"github.com/troupe-go/troupe/transport"
 )
 
-// A slot is one shard as this node sees it: its route, its queued messages and, if it runs here,
-// its entities.
+// A slot is one shard as this node sees it. It puts the shard's parts under one lock, and connects
+// them to each other and to the router. This file applies the control loop's decisions and timers;
+// slot_send.go has the path of outgoing messages, and slot_receive.go that of incoming frames.
 //
-// Its lock makes a route change and the accompanying flush atomic for all senders. It is never held
-// while an entity runs. Methods whose names end in Locked require it.
-type slot[M any] struct {
-	r      *router[M]
-	shard  string
-	number int
-	lane   transport.Lane // all messages of a shard share one lane, so their order holds
-
-	// direct is the route for new messages, or nil while the home is unknown or older messages
-	// wait. Only setDirectLocked changes it.
-	direct atomic.Pointer[route[M]]
+// The lock makes a change of route and the flush that follows it atomic for all senders. It is never
+// held while an entity runs. Methods whose names end in Locked require it.
+type slot struct {
+	link
+	r     *router
+	shard string
 
 	mu      sync.Mutex
-	target  *route[M] // the home, as the core said last; nil while it is unknown or moving
-	host    *host[M]  // the entities, while the shard is hosted here
-	backlog queue[M]  // what entities left when they had to stop here: goes before the buffer
-	buffer  queue[M]  // what waits for a home, in order
-	notice  *notice   // a frame that has to follow the last message to a home
-	wanted  bool      // the core knows that messages wait
-	marked  bool      // the last home was left gracefully: its successor knows what came to it
+	route   route                  // where messages go, and those that wait
+	out     redelivery             // what this node has sent, until it is acknowledged
+	custody custody                // the same for nodes that have left
+	host    *host                  // the entities; nil unless the shard runs here
+	ins     map[troupe.ID]*inbound // the deduplication state for each sender
+	lastIn  *inbound               // caches the last lookup in ins
+	life    liveness
 
-	// For what is delivered at least once.
-	out    window.Out[unacked[M]]              // what this node has sent
-	keeps  func(*window.Kept[unacked[M]]) bool // stays, made once
-	ins    map[troupe.ID]*inbound[M]           // what others have, to an owner here
-	lastIn *inbound[M]                         // the one of them that sent last; nil for none
-
-	aged       uint64    // the highest number in out at the last beat
-	questioned time.Time // of the oldest question that the owner has not answered
-	entrusted  uint64    // custodians have copies of out up to this number
-	stranding  stranding
-	life       liveness
-	custodies  map[troupe.ID]*custody[M]
-	owners     *ownerLog // its last entry
-
-	observed troupe.ID // the home that the observer was told last; the loop's
+	observed troupe.ID // the home that was last reported to Type.Observe; owned by the control loop
 	meter    meter
 	slowHost slowHost
 }
 
-// A route is a home of a shard; it does not change.
-type route[M any] struct {
-	home  troupe.ID
-	epoch protocol.Epoch
-	host  *host[M] // if home is this node
+func newSlot(r *router, number int) *slot {
+	s := &slot{r: r, shard: placement.ShardText(number)}
+	h := fnv.New32a()
+	h.Write([]byte(s.shard))
+	s.link = link{port: r.port, tags: r.tags, drops: &r.drops, number: number, lane: r.port.Lane(h.Sum32())}
+	s.out = redelivery{link: &s.link, route: &s.route, budget: r.budget, env: r}
+	s.custody = custody{link: &s.link, budget: r.budget, env: r}
+	return s
 }
 
-// A notice is a frame without a message that keeps its place in the lane.
-type notice struct {
-	kind  byte
-	to    troupe.ID
-	epoch protocol.Epoch
-}
-
-// tell takes a sender's message whose route rt is local or nil. A nil error means accepted.
-func (s *slot[M]) tell(ctx context.Context, rt *route[M], p message[M]) error {
-	if rt == nil || p.size+len(p.id) > s.r.maxMessage/16 {
-		// It will be buffered or is very large, so encode and check it now, outside the lock.
-		if err := s.r.encode(&p); err != nil {
-			return s.r.refuse(p.id, err)
-		}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.placeLocked(ctx, p)
-}
-
-// placeLocked decides under the lock where a sender's message goes.
-func (s *slot[M]) placeLocked(ctx context.Context, p message[M]) error {
-	if s.r.ended.Load() || s.r.sealed.Load() && actor.Track(p.m).IsZero() {
-		return s.r.refuse(p.id, ErrEnded)
-	}
-	if s.host != nil {
-		// What an entity tells itself stays with it while it lives: it must
-		// not be overtaken by what it tells itself while it stops.
-		if e := s.host.caller(ctx, p.id); e != nil {
-			return s.host.tellSelf(e, p)
-		}
-	}
-	switch rt := s.direct.Load(); {
-	case rt == nil:
-		return s.bufferLocked(p)
-	case rt.host != nil:
-		return rt.host.tell(p)
-	case s.r.reliable:
-		if err := s.r.charge(p); err != nil {
-			return err
-		}
-		return s.postedLocked(p, s.postWaitingLocked(rt, &p))
-	default:
-		return s.sentLocked(p, s.sendLocked(rt, &p))
-	}
-}
-
-// transmitLocked gives a message's frame to the link, behind its metadata.
-func (s *slot[M]) transmitLocked(rt *route[M], frame []byte, t *tag) error {
-	if t != nil {
-		if err := s.r.tags.announce(rt.home, s.lane, s.number, frame, t); err != nil {
-			return err
-		}
-	}
-	return s.r.port.Send(rt.home, s.lane, frame)
-}
-
-// sentLocked ends a tell with what came of its send. A full lane refuses the sender; a
-// home that is gone does not, for another will be named.
-func (s *slot[M]) sentLocked(p message[M], err error) error {
-	if !remote.PeerGone(err) {
-		return s.r.refuse(p.id, err)
-	}
-	s.setDirectLocked(nil)
-	s.r.control.Retry()
-	return s.bufferLocked(p)
-}
-
-// bufferLocked buffers a message until the home is known and all before it has gone.
-func (s *slot[M]) bufferLocked(p message[M]) error {
-	if s.r.control.Disagrees() {
-		return s.r.refuse(p.id, ErrDisagree)
-	}
-	if err := s.r.encode(&p); err != nil {
-		return s.r.refuse(p.id, err)
-	}
-	if err := s.r.enqueue(&s.buffer, p); err != nil {
-		return err
-	}
-	if s.r.reliable && served(actor.Track(p.m), serveEntities) {
-		s.r.keepBeating() // for bypass
-	}
-	s.requestHomeLocked()
-	return nil
-}
-
-// forwardLocked takes a message that another node had accepted and that came to the
-// wrong home. It is not refused any more, only dropped with a reason.
-func (s *slot[M]) forwardLocked(p message[M]) {
-	switch rt := s.direct.Load(); {
-	case s.r.ended.Load():
-		s.r.drop(p, DropEnded, ErrEnded)
-		return
-	case rt != nil && rt.host != nil:
-		rt.host.accept(p)
-		return
-	case rt != nil:
-		err := s.sendLocked(rt, &p)
-		if !retryable(err) {
-			s.r.dropUnsent(p, err)
-			return
-		}
-		s.setDirectLocked(nil)
-		s.r.control.Retry()
-	}
-	s.r.enqueueOrDrop(&s.buffer, p)
-	s.requestHomeLocked()
-}
-
-// requestHomeLocked asks the core for a home, once, if messages need one. They are dropped if this
-// node disagrees with the authority.
-func (s *slot[M]) requestHomeLocked() {
-	switch {
-	case s.target != nil || s.backlog.len()+s.buffer.len()+s.out.Len()+len(s.custodies) == 0:
+// requestHomeLocked asks the control loop for a home if messages need one. Queued messages are dropped
+// instead if this node disagrees with the authority about the type.
+func (s *slot) requestHomeLocked() {
+	switch idle := s.route.len()+s.out.Len() == 0 && s.custody.empty(); {
+	case idle || s.route.target != nil:
 	case s.r.control.Disagrees():
-		s.wanted = false
-		s.dropWaitingLocked(DropDisagree, ErrDisagree)
-	case !s.wanted:
-		s.wanted = true
-		s.r.control.Post(region.Wanted{Shard: s.shard})
-	}
-}
-
-// setDirectLocked opens a direct route, or closes it: nil. If it leads to entities here they
-// know it, so that their senders need not look here.
-func (s *slot[M]) setDirectLocked(rt *route[M]) {
-	if old := s.direct.Load(); old != nil && old.host != nil {
-		old.host.open.Store(false)
-	}
-	s.direct.Store(rt)
-	if rt != nil && rt.host != nil {
-		rt.host.open.Store(true)
-	}
-}
-
-func (s *slot[M]) dropWaitingLocked(why Drop, err error) {
-	for _, q := range []*queue[M]{&s.backlog, &s.buffer} {
-		s.r.dropAll(q, why, err)
-	}
-}
-
-func (s *slot[M]) giveUp() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.requestHomeLocked()
-}
-
-// expire drops the asks that nobody waits for any more, and what has waited too long for a silent shard.
-func (s *slot[M]) expire(now time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.backlog.len()+s.buffer.len() == 0 {
-		return
-	}
-	long, silent := now.Add(-s.r.typ.DeliverWithin), s.silentLocked(now)
-	for _, q := range []*queue[M]{&s.backlog, &s.buffer} {
-		for _, p := range q.takeOut(func(p *message[M]) bool { return p.expired(now) }) {
-			s.r.refund(p)
-			s.r.drop(p, DropExpired, context.DeadlineExceeded)
-		}
-		for _, p := range q.takeOut(func(p *message[M]) bool { return silent && p.overdue(long) }) {
-			s.r.refund(p)
-			s.r.drop(p, DropHomeless, ErrHomeless)
-		}
-		q.stamp(now)
-	}
-}
-
-// abandon drops all that waits when the node ends. It reports whether the shard is
-// not hosted here any more.
-func (s *slot[M]) abandon() (gone bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.clearRouteLocked()
-	s.dropWaitingLocked(DropEnded, ErrEnded)
-	s.out.Release(func(k *window.Kept[unacked[M]]) bool {
-		if k.Number <= s.entrusted && !k.Item.ownAsk() {
-			s.releaseLocked(k, "", nil)
-		} else {
-			s.releaseLocked(k, DropUnconfirmed, ErrEnded)
-		}
-		return true
-	})
-	for _, c := range s.custodies { // any order: each has its own sender
-		c.drop(DropUnconfirmed)
-	}
-	if s.host != nil {
-		s.r.dropAll(&s.host.held, DropEnded, ErrEnded)
-	}
-	return s.host == nil
-}
-
-// describe says in words how the shard stands here.
-func (s *slot[M]) describe() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	text := "shard " + s.shard + ": "
-	switch rt := s.target; {
-	case rt == nil:
-		text += "home unknown or moving"
-	case rt.host != nil:
-		text += "hosted here"
+		s.r.dropCharged(DropDisagree, ErrDisagree, s.route.takeAll()...)
 	default:
-		text += "lives on " + rt.home.String()
-	}
-	if n := s.backlog.len() + s.buffer.len(); n > 0 {
-		text += fmt.Sprintf("; %d messages wait for it here", n)
-	}
-	if n := s.out.Waits(); n > 0 {
-		text += fmt.Sprintf("; %d messages are unacknowledged", n)
-	}
-	if h := s.host; h != nil {
-		text += h.describe()
-	}
-	return text
-}
-
-// stage combines the recorded stage of an ask with the state of the route.
-func (s *slot[M]) stage(recorded actor.Stage) actor.Stage {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	rt, view := s.target, s.r.control.View()
-	switch {
-	case rt == nil || rt.host != nil:
-		return max(recorded, actor.StageQueued)
-	case view != nil && !view.Reachable(rt.home), !s.questioned.IsZero() && time.Since(s.questioned) >= s.r.typ.Retry/beats:
-		return actor.StageUnreachable
-	default:
-		return recorded
+		s.route.requestHome(s.postWanted)
 	}
 }
 
-// clearRouteLocked closes the direct route; what is told from now on waits.
-func (s *slot[M]) clearRouteLocked() {
-	s.setDirectLocked(nil)
-	s.target, s.notice, s.wanted = nil, nil, false
-	s.questioned = time.Time{}
+func (s *slot) postWanted() { s.r.control.Post(region.Wanted{Shard: s.shard}) }
+
+// clearRouteLocked forgets the home. New messages are buffered from now on.
+func (s *slot) clearRouteLocked() {
+	s.route.clear()
+	s.out.forgetQuestion()
 }
 
-// setBuffer applies region.Buffer. No message can follow the marker, since
-// whoever sends holds the lock and looks at direct.
-func (s *slot[M]) setBuffer(a region.Buffer) {
+// pauseLocked follows a failed send. New messages are buffered until the control loop has flushed.
+func (s *slot) pauseLocked() {
+	s.route.pause()
+	s.r.control.Retry()
+}
+
+// setBuffer applies region.Buffer. No message can follow the marker, because every sender checks the
+// route under the lock.
+func (s *slot) setBuffer(a region.Buffer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clearRouteLocked()
@@ -317,68 +89,57 @@ func (s *slot[M]) setBuffer(a region.Buffer) {
 	case a.MarkTo == s.r.self:
 		s.r.control.Post(region.Marked{From: s.r.self, Shard: s.shard, Epoch: a.Epoch})
 	case !a.MarkTo.IsZero():
-		s.marked = true
-		s.notice = &notice{envelope.Marker, a.MarkTo, a.Epoch}
-		s.notifyLocked()
+		s.route.beginHandoff(a.MarkTo, a.Epoch)
+		s.route.sendNotice(s.notifyLocked)
 	}
 	s.requestHomeLocked()
 }
 
 // setRoute applies region.Route.
-func (s *slot[M]) setRoute(a region.Route, now time.Time) {
+func (s *slot) setRoute(a region.Route, now time.Time) {
+	defer s.observeHome(a.Home)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.clearRouteLocked()
-	s.target = &route[M]{home: a.Home, epoch: a.Epoch}
-	s.followLocked(a.Epoch)
+	to := &destination{home: a.Home, epoch: a.Epoch}
 	if a.Home == s.r.self {
-		if s.host == nil || s.host.ending {
-			s.r.log.Error("route to a shard that is not hosted here", "shard", s.shard)
-			s.target = nil
-			s.requestHomeLocked()
-			return
-		}
-		s.target.host = s.host
+		to.host = s.host
 	}
-	if a.Mark {
-		s.notice = &notice{envelope.CarryDone, a.Home, a.Epoch}
+	s.retargetLocked(to, a.Mark)
+	if a.Home == s.r.self && (s.host == nil || s.host.ending) {
+		s.r.log.Error("route to a shard that is not hosted here", "shard", s.shard)
+		s.clearRouteLocked()
+		s.requestHomeLocked()
 	}
 	s.flushLocked(now)
 }
 
-// followLocked schedules redelivery to a new home, unless the handoff was graceful.
-func (s *slot[M]) followLocked(e protocol.Epoch) {
-	s.logOwnerLocked(s.target.home)
-	if s.marked {
-		s.out.Recheck()
-	} else {
-		s.out.Moved(e)
-	}
-	s.marked = false
+// retargetLocked gives the route and the unacknowledged messages a new home. A flush must follow.
+func (s *slot) retargetLocked(to *destination, awaitsBacklog bool) {
+	s.clearRouteLocked()
+	handedOff := s.route.setTarget(to, awaitsBacklog)
+	s.out.follow(to, handedOff)
 }
 
 // setHost applies region.Host.
-func (s *slot[M]) setHost(a region.Host, now time.Time) {
+func (s *slot) setHost(a region.Host, now time.Time) {
+	defer s.observeHome(s.r.self)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.host != nil && s.host.ending {
-		s.r.log.Error("shard given back before its entities have ended", "shard", s.shard)
-		return
-	}
-	s.clearRouteLocked()
 	if s.host == nil {
 		s.forgetStaleLocked(!a.Await.IsZero())
 		s.host = newHost(s, a.Epoch)
 		s.host.populate()
+	} else if s.host.ending {
+		s.r.log.Error("shard given back before its entities have ended", "shard", s.shard)
+		return
 	}
+	s.retargetLocked(&destination{home: s.r.self, epoch: a.Epoch, host: s.host}, false)
 	s.host.epoch, s.host.await, s.host.waited = a.Epoch, a.Await, false
-	s.target = &route[M]{home: s.r.self, epoch: a.Epoch, host: s.host}
-	s.followLocked(a.Epoch)
 	s.flushLocked(now)
 }
 
-// setOpen applies region.Open.
-func (s *slot[M]) setOpen(now time.Time) {
+// setOpen applies region.Open, which ends the wait for the previous host's backlog.
+func (s *slot) setOpen(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.host != nil && !s.host.ending {
@@ -388,115 +149,54 @@ func (s *slot[M]) setOpen(now time.Time) {
 	}
 }
 
-// flushLocked sends on what waits, in order, and opens the direct route behind it. When
-// the lane is full it stops there, and the loop comes back soon.
-func (s *slot[M]) flushLocked(now time.Time) {
-	rt := s.target
-	if rt == nil || s.direct.Load() != nil || rt.host != nil && !rt.host.await.IsZero() {
+// flushLocked sends everything that waits for the home, and then opens the route. If the lane is full,
+// it stops, and the control loop calls retry soon.
+func (s *slot) flushLocked(now time.Time) {
+	to := s.route.target
+	awaitsBacklog := to.local() && !to.host.await.IsZero()
+	if to == nil || s.route.direct.Load() != nil || awaitsBacklog {
 		return
 	}
-	if rt.host != nil {
-		s.reconcileLocked()
+	if to.local() && s.out.Waits() > 0 {
+		s.out.reconcile(&s.inboundLocked(s.r.self).in)
 	}
-	movesPassed := s.passMovesLocked(rt, now)
-	if !movesPassed {
+	pass := func(p *message) bool { return s.passLocked(to, p, now) }
+	done := s.route.flush(pass, func() bool { return s.redeliverLocked(to, now) })
+	if done {
+		done = s.route.sendNotice(s.notifyLocked)
+	}
+	if !done {
 		s.r.control.Retry()
 		return
 	}
-	if !s.redeliverLocked(rt, now) || !s.passLocked(rt, &s.backlog, now) || !s.passLocked(rt, &s.buffer, now) || !s.notifyLocked() {
-		s.r.control.Retry()
-		return
+	if to.local() {
+		to.host.release(now)
 	}
-	if rt.host != nil {
-		rt.host.release(now)
-	}
-	s.setDirectLocked(rt)
-	s.r.control.Post(region.Emptied{Shard: s.shard, Epoch: rt.epoch})
+	s.route.open()
+	s.r.control.Post(region.Emptied{Shard: s.shard, Epoch: to.epoch})
 }
 
-// passMovesLocked is passLocked for the moves in the backlog. They have no number, which would put them behind the
-// messages that this node must send again.
-func (s *slot[M]) passMovesLocked(rt *route[M], now time.Time) bool {
-	moves := queue[M]{items: s.backlog.takeOut((*message[M]).isMove)}
-	passed := s.passLocked(rt, &moves, now)
-	if !passed {
-		moves.push(s.backlog.take()...)
-		s.backlog = moves
-	}
-	return passed
-}
-
-// passLocked empties q into the route, unless the lane is full before.
-func (s *slot[M]) passLocked(rt *route[M], q *queue[M], now time.Time) bool {
-	for q.len() > 0 {
-		if q.first().expired(now) {
-			s.r.refund(*q.first())
-			s.r.drop(q.pop(), DropExpired, context.DeadlineExceeded)
-			continue
-		}
-		if rt.host != nil {
-			rt.host.resume(q.pop())
-			continue
-		}
-		keeps, err := s.sendWaitingLocked(rt, q.first())
-		if retryable(err) {
-			return false
-		}
-		if p := q.pop(); err != nil || !keeps {
-			s.r.refund(p)
-			s.r.dropUnsent(p, err)
-		}
-	}
-	return true
-}
-
-// sendWaitingLocked sends a buffered message and reports whether it stays charged until
-// acknowledged.
-func (s *slot[M]) sendWaitingLocked(rt *route[M], p *message[M]) (keeps bool, err error) {
-	switch {
-	case p.receipt != nil && p.receipt.from.sender == s.r.self:
-		return false, nil // it is kept here, and was sent again
-	case p.receipt != nil:
-		return false, s.handOffLocked(rt, p)
-	case s.r.reliable && !p.isMove():
-		return true, s.postWaitingLocked(rt, p)
-	default:
-		return false, s.sendLocked(rt, p)
-	}
-}
-
-// retryable reports whether a message should stay in line after a send: the lane
-// is full, or the home is gone and another will be named.
-func retryable(err error) bool { return errors.Is(err, transport.ErrFull) || remote.PeerGone(err) }
-
-// notifyLocked sends the notice that is due, if any; false when the lane is full. A
-// peer that is gone needs none.
-func (s *slot[M]) notifyLocked() bool {
-	if s.notice == nil {
-		return true
-	}
-	frame := envelope.Header{Kind: s.notice.kind, Shard: int32(s.number), Epoch: s.notice.epoch}.Append(nil)
-	if s.notice.kind == envelope.CarryDone {
+// notifyLocked sends a notice, and reports false if the lane is full. A peer that is gone needs none.
+// The end of a backlog takes the deduplication state to the next owner.
+func (s *slot) notifyLocked(n notice) bool {
+	frame := s.header(n.kind, n.epoch, troupe.ID{})
+	if n.kind == envelope.CarryDone {
 		frame = window.AppendHeirs(frame, s.dedupStateLocked())
 	}
-	err := s.r.port.Send(s.notice.to, s.lane, frame)
-	if errors.Is(err, transport.ErrFull) {
+	if err := s.send(n.to, frame, nil); errors.Is(err, transport.ErrFull) {
 		s.r.control.Retry()
 		return false
 	}
-	if s.notice.kind == envelope.CarryDone {
+	if n.kind == envelope.CarryDone {
 		s.ins, s.lastIn = nil, nil
 	}
-	s.notice = nil
 	return true
 }
 
-// retry goes on with what a full lane or mailbox had stopped.
-func (s *slot[M]) retry(now time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.target == nil {
-		s.notifyLocked()
+// retryLocked continues the work that a full lane or mailbox has stopped.
+func (s *slot) retryLocked(now time.Time) {
+	if s.route.target == nil {
+		s.route.sendNotice(s.notifyLocked)
 	}
 	s.flushLocked(now)
 	if s.host != nil {
@@ -504,10 +204,103 @@ func (s *slot[M]) retry(now time.Time) {
 	}
 }
 
-// observe tells the observer of a new home.
-func (s *slot[M]) observe(home troupe.ID) {
-	if f := s.r.typ.Observe; f != nil && s.observed != home {
+// beats is how often the control loop calls beatLocked within router.signEvery.
+const beats = 8
+
+// beatLocked drives the timeouts of redelivery and custody: it questions a quiet owner, and drops
+// overdue messages. It reports whether another beat is needed.
+func (s *slot) beatLocked(now time.Time) bool {
+	buffering := s.r.reliable && s.route.buffer.len() > 0
+	if buffering {
+		s.bypassLocked(now)
+	}
+	if s.out.Len() == 0 && s.custody.empty() {
+		return buffering
+	}
+	unreported := s.out.sweep(now, s.r.control.View(), s.r.typ.DeliverWithin)
+	if s.host != nil {
+		s.out.Heard(false) // this node is the owner, however slow
+	}
+	if silent := s.silentLocked(now); silent {
+		s.out.expire(now.Add(-s.r.typ.DeliverWithin))
+		s.custody.expire(now.Add(-s.r.typ.DeliverWithin))
+	}
+	s.custody.poll(s.route.target, now.Add(-s.r.typ.Retry))
+	quiet := s.out.Tick(now, s.r.signEvery()/beats, s.r.signEvery())
+	if to := s.route.direct.Load(); (quiet || unreported) && to != nil && !to.local() {
+		err := s.out.question(to, now)
+		if err != nil {
+			s.drops.Add(DropQuestion) // a later beat repeats it
+		}
+		if remote.PeerGone(err) {
+			s.pauseLocked()
+		}
+	}
+	return buffering || s.out.Len() > 0 || !s.custody.empty()
+}
+
+// expireLocked drops the queued messages that have waited too long.
+func (s *slot) expireLocked(now time.Time) {
+	if s.route.len() > 0 {
+		expired, overdue := s.route.expire(now, s.silentLocked(now), s.r.typ.DeliverWithin)
+		s.r.dropCharged(DropExpired, context.DeadlineExceeded, expired...)
+		s.r.dropCharged(DropHomeless, ErrHomeless, overdue...)
+	}
+}
+
+// abandon drops all waiting messages when the node ends. It reports whether the entities have stopped.
+func (s *slot) abandon() (stopped bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clearRouteLocked()
+	s.r.dropCharged(DropEnded, ErrEnded, s.route.takeAll()...)
+	s.out.abandon()
+	s.custody.abandon()
+	if s.host != nil {
+		s.r.dropCharged(DropEnded, ErrEnded, s.host.held.take()...)
+	}
+	return s.host == nil
+}
+
+// describe returns the shard's state on this node, for errors and /why.
+func (s *slot) describe() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	text := "home unknown or moving"
+	if to := s.route.target; to.local() {
+		text = "hosted here"
+	} else if to != nil {
+		text = "lives on " + to.home.String()
+	}
+	if n := s.route.len(); n > 0 {
+		text += fmt.Sprintf("; %d messages wait for it here", n)
+	}
+	if n := s.out.Waits(); n > 0 {
+		text += fmt.Sprintf("; %d messages are unacknowledged", n)
+	}
+	if h := s.host; h != nil {
+		text += h.describe()
+	}
+	return "shard " + s.shard + ": " + text
+}
+
+// stage combines the recorded stage of an ask with the state of the route.
+func (s *slot) stage(recorded actor.Stage) actor.Stage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch to, view := s.route.target, s.r.control.View(); {
+	case to == nil || to.local():
+		return max(recorded, actor.StageQueued)
+	case view != nil && !view.Reachable(to.home), s.out.unanswered(s.r.typ.Retry / beats):
+		return actor.StageUnreachable
+	}
+	return recorded
+}
+
+// observeHome reports a new home to Type.Observe. The caller must not hold the lock.
+func (s *slot) observeHome(home troupe.ID) {
+	if s.observed != home {
 		s.observed = home
-		f(Event{Kind: HomeLearned, Type: s.r.typ.Name, Shard: s.shard, Node: home})
+		s.r.emit(Event{Kind: HomeLearned, Shard: s.shard, Node: home})
 	}
 }

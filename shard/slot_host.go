@@ -7,7 +7,6 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/shard/internal/region"
@@ -15,7 +14,7 @@ import (
 
 // end applies region.Drain and region.Kill: entities work off what they
 // have and stop, or stop at once. The core hears Drained when the last has ended.
-func (s *slot[M]) end(graceful bool) *host[M] {
+func (s *slot) end(graceful bool) *host {
 	s.mu.Lock()
 	h := s.host
 	if h == nil {
@@ -28,7 +27,7 @@ func (s *slot[M]) end(graceful bool) *host[M] {
 	s.mu.Unlock()
 	for _, c := range cells {
 		if graceful {
-			s.r.drain(c)
+			s.r.shell.drain(c)
 		} else {
 			c.Stop()
 		}
@@ -38,20 +37,18 @@ func (s *slot[M]) end(graceful bool) *host[M] {
 
 // describeEntities tells of those that hold up messages. It looks at each, and so is
 // not for every ask that runs out of time.
-func (s *slot[M]) describeEntities() (text string) {
+func (s *slot) describeEntities() (text string) {
 	s.mu.Lock()
 	if h := s.host; h != nil {
-		text = h.those("in restart backoff", (*entity[M]).backingOff) + h.those("wait for their turn to start", (*entity[M]).expected)
+		text = h.those("in restart backoff", (*entity).backingOff) + h.those("wait for their turn to start", (*entity).expected)
 		text += h.failures.describe()
 	}
 	s.mu.Unlock()
 	return text + s.describeSlow(time.Now())
 }
 
-// releaseInOrder goes through the shard, and returns when the next is due.
-func (s *slot[M]) releaseInOrder(now time.Time) (next time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// releaseInOrderLocked goes through the shard, and returns when the next is due.
+func (s *slot) releaseInOrderLocked(now time.Time) (next time.Time) {
 	h := s.host
 	if h == nil || h.ending {
 		return next
@@ -69,7 +66,7 @@ func (s *slot[M]) releaseInOrder(now time.Time) (next time.Time) {
 }
 
 // waits tells what the store has not done yet for what is remembered here.
-func (s *slot[M]) waits() []troupe.Wait {
+func (s *slot) waits() []troupe.Wait {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.host == nil || s.host.ending || s.host.remembered == nil || !s.host.remembered.kept {
@@ -83,7 +80,7 @@ func (s *slot[M]) waits() []troupe.Wait {
 	return []troupe.Wait{w}
 }
 
-func (s *slot[M]) restart(id string) {
+func (s *slot) restart(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if h := s.host; h != nil && !h.ending {
@@ -94,7 +91,7 @@ func (s *slot[M]) restart(id string) {
 }
 
 // entities returns a copy of the list, so that messages do not wait for a search.
-func (s *slot[M]) entities() []*entity[M] {
+func (s *slot) entities() []*entity {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.host == nil {
@@ -104,9 +101,9 @@ func (s *slot[M]) entities() []*entity[M] {
 }
 
 // slow finds the entities of a shard that have been at one thing since before a time.
-func (s *slot[M]) slow(before time.Time) (found []Slow) {
+func (s *slot) slow(before time.Time) (found []Slow) {
 	for _, e := range s.entities() {
-		cell := e.cell.Load()
+		cell := e.cell()
 		if cell == nil {
 			continue
 		}
@@ -122,7 +119,7 @@ func (s *slot[M]) slow(before time.Time) (found []Slow) {
 }
 
 // describeSlow names the slowest entities of a shard; nothing if none is slow.
-func (s *slot[M]) describeSlow(now time.Time) (text string) {
+func (s *slot) describeSlow(now time.Time) (text string) {
 	const named = 3
 	found := s.slow(now.Add(-SlowAfter))
 	for _, e := range longest(found, named) {
@@ -137,7 +134,7 @@ func (s *slot[M]) describeSlow(now time.Time) (text string) {
 // idle looks at some of the entities in front of at, or from the end on if at is
 // zero, and returns those that were idle since before, how many it looked at, and
 // where to go on: zero when it is through.
-func (s *slot[M]) idle(into []*actor.Cell[M], at int, before time.Time) (idle []*actor.Cell[M], seen, next int) {
+func (s *slot) idle(into []cell, at int, before time.Time) (idle []cell, seen, next int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := s.host
@@ -149,7 +146,7 @@ func (s *slot[M]) idle(into []*actor.Cell[M], at int, before time.Time) (idle []
 	}
 	next = max(0, at-sweepHold)
 	for _, e := range h.entities[next:at] {
-		cell := e.cell.Load()
+		cell := e.cell()
 		if !e.always && e.pending.Load() == nil && !cell.IdleSince().After(before) {
 			into = append(into, cell)
 		}
@@ -158,8 +155,8 @@ func (s *slot[M]) idle(into []*actor.Cell[M], at int, before time.Time) (idle []
 }
 
 // disown stops the shard here at once, and has its authority told.
-func (s *slot[M]) disown(epoch, highest protocol.Epoch) {
-	var cells []*actor.Cell[M]
+func (s *slot) disown(epoch, highest protocol.Epoch) {
+	var cells []cell
 	s.mu.Lock()
 	s.r.control.Post(region.Disowned{Shard: s.shard, Epoch: epoch, Highest: highest})
 	if h := s.host; h != nil && h.epoch == epoch {
@@ -170,7 +167,5 @@ func (s *slot[M]) disown(epoch, highest protocol.Epoch) {
 	for _, c := range cells {
 		c.Stop()
 	}
-	if f := s.r.typ.Observe; f != nil {
-		f(Event{Kind: TenureDenied, Type: s.r.typ.Name, Shard: s.shard, Node: s.r.self})
-	}
+	s.r.emit(Event{Kind: TenureDenied, Shard: s.shard})
 }

@@ -23,7 +23,7 @@ func (f *startFailures) record(id string, err error) {
 }
 
 // failedToStart reports whether an entity is backing off, or is among the shard's latest failures.
-func (s *slot[M]) failedToStart(id string) bool {
+func (s *slot) failedToStart(id string) bool {
 	s.mu.Lock()
 	failed := s.host != nil && slices.ContainsFunc(s.host.failures, func(f startFailure) bool { return f.id == id })
 	s.mu.Unlock()

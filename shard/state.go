@@ -50,7 +50,7 @@ func OwnerOf[M any](c *actor.Ctx[M]) (store.Owner, error) {
 }
 
 func fenceOf[M any](c *actor.Ctx[M]) (*fence.Fence, error) {
-	// Naming router[M] here would make every calling package compile its own instance of it.
+	// Naming shell[M] here would make every calling package compile its own instance of it.
 	r, ok := c.Self().Door().(interface {
 		fenceOf(id string) (*fence.Fence, error)
 	})
@@ -60,7 +60,7 @@ func fenceOf[M any](c *actor.Ctx[M]) (*fence.Fence, error) {
 	return r.fenceOf(c.Name())
 }
 
-func (r *router[M]) fenceOf(id string) (*fence.Fence, error) {
+func (r *router) fenceOf(id string) (*fence.Fence, error) {
 	e := r.active.find(id)
 	if e == nil {
 		return nil, fmt.Errorf("state of %s: %w", r.Describe(id), ErrNotEntity)
@@ -76,7 +76,7 @@ func (r *router[M]) fenceOf(id string) (*fence.Fence, error) {
 
 // AwaitActivation returns once the message that has started an entity is in its mailbox. Both happen
 // under the lock of its shard.
-func (r *router[M]) AwaitActivation(id string) {
+func (r *router) AwaitActivation(id string) {
 	if e := r.active.find(id); e != nil {
 		e.host.s.mu.Lock()
 		defer e.host.s.mu.Unlock()

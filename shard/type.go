@@ -163,12 +163,43 @@ const (
 
 var typeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 
-// A config is a Type with its defaults. The methods are its own, because a package that names a Type
-// compiles all methods of that.
-type config[M any] Type[M]
+// A config is a [Type] without its message type. newShell copies the exported fields, and derives the
+// others from those that mention M.
+type config struct {
+	Name, Role                         string
+	Ring                               *Ring
+	FastFailover, Replicated, Remember bool
+	ShardOf                            placement.ShardFunc
+	Strategy                           placement.Strategy
+	Always                             []string
+	LimitBytes, BufferBytes            int64
+	Evict                              Eviction
+	Pool                               *Pool
+	Delivery                           Delivery
+	Options                            []actor.Option
+	Backoff                            Backoff
+	Observe                            func(Event)
+
+	Shards, RecoverRate, RecoverOpen, Limit, Buffer, Mailbox   int
+	Idle, DeliverWithin, OrderWithin, HandOffTimeout           time.Duration
+	RebalanceEvery, ShardStartTimeout, Retry, Overdue, RollOut time.Duration
+
+	hasStart, hasStartSized, hasProtocol, hasOrder, stopInProtocol bool
+
+	stop reflect.Type // of Type.Stop; nil if entities get no last message
+}
+
+// A problemList collects what is wrong with a declaration.
+type problemList []error
+
+func (p *problemList) check(ok bool, format string, args ...any) {
+	if !ok {
+		*p = append(*p, fmt.Errorf(format, args...))
+	}
+}
 
 // withDefaults fills in the defaults and reports all problems together.
-func (t config[M]) withDefaults() (config[M], error) {
+func (t config) withDefaults() (config, error) {
 	if t.Ring != nil {
 		t.Ring = t.Ring.withDefaults()
 		t.Shards = cmp.Or(t.Shards, shardid.DefaultRingShards)
@@ -191,7 +222,7 @@ func (t config[M]) withDefaults() (config[M], error) {
 	t.ShardStartTimeout = cmp.Or(t.ShardStartTimeout, defaultShardStart)
 	t.Retry = cmp.Or(t.Retry, defaultRetry)
 	t.DeliverWithin = cmp.Or(t.DeliverWithin, defaultDeliverWithin)
-	if t.Order != nil {
+	if t.hasOrder {
 		t.OrderWithin = cmp.Or(t.OrderWithin, defaultOrderWithin)
 	}
 	t.Overdue = cmp.Or(t.Overdue, defaultOverdue)
@@ -205,26 +236,20 @@ func (t config[M]) withDefaults() (config[M], error) {
 	return t, t.validate()
 }
 
-func (t config[M]) limited() bool { return t.Limit > 0 || t.LimitBytes > 0 }
+func (t config) limited() bool { return t.Limit > 0 || t.LimitBytes > 0 }
 
 // recovers reports whether entities are started without a message.
-func (t config[M]) recovers() bool { return t.Remember || len(t.Always) > 0 }
+func (t config) recovers() bool { return t.Remember || len(t.Always) > 0 }
 
-func (t config[M]) validate() error {
-	var problems []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			problems = append(problems, fmt.Errorf(format, args...))
-		}
-	}
+func (t config) validate() error {
+	var problems problemList
+	check := problems.check
 	check(typeName.MatchString(t.Name), "Name %q: use 1 to 128 letters, digits, - _ and dots, a letter or digit first", t.Name)
-	check(t.Start != nil || t.StartSized != nil, "Start is nil: it makes an entity's behavior")
-	check(t.Start == nil || t.StartSized == nil, "Start and StartSized are both set: use one")
-	check(t.Protocol != nil, "Protocol is nil: it names the messages that travel; see wire.NewProtocol")
+	check(t.hasStart || t.hasStartSized, "Start is nil: it makes an entity's behavior")
+	check(!t.hasStart || !t.hasStartSized, "Start and StartSized are both set: use one")
+	check(t.hasProtocol, "Protocol is nil: it names the messages that travel; see wire.NewProtocol")
 	check(t.Shards >= 1 && t.Shards <= shardid.MaxShards, "Shards is %d: use 1 to %d", t.Shards, shardid.MaxShards)
-	if err := t.probe(); err != nil {
-		problems = append(problems, err)
-	}
+	problems = append(problems, t.probe())
 	check(t.Ring == nil || t.Strategy == nil, "Strategy and Ring are both set: a coordinator has a strategy, and a ring has Ring.Assign; use one of them")
 	if t.Ring != nil {
 		problems = append(problems, t.Ring.problems())
@@ -233,13 +258,11 @@ func (t config[M]) validate() error {
 	check(t.BufferBytes >= 1, "BufferBytes is %d: use 1 or more", t.BufferBytes)
 	check(t.Limit >= 0, "Limit is %d: it cannot be negative", t.Limit)
 	check(t.LimitBytes >= 0, "LimitBytes is %d: it cannot be negative", t.LimitBytes)
-	check(t.LimitBytes == 0 || t.StartSized != nil, "LimitBytes is %d, but without StartSized no entity reports its size", t.LimitBytes)
+	check(t.LimitBytes == 0 || t.hasStartSized, "LimitBytes is %d, but without StartSized no entity reports its size", t.LimitBytes)
 	check(t.Evict <= S3FIFO, "Evict is %d: use LRU, LFU or S3FIFO", t.Evict)
 	check(t.Evict == LRU || t.limited(), "Evict is set without Limit or LimitBytes; to set the eviction policy of a pool, use Pool.Evict")
-	check(!t.stops() || t.Protocol == nil || t.Protocol.Check(t.Stop) != nil, "Stop is %T, which is in Protocol, so that others could send it: use a message of its own", t.Stop)
-	if err := t.Pool.problems(t.StartSized != nil); err != nil {
-		problems = append(problems, err)
-	}
+	check(!t.stopInProtocol, "Stop is %v, which is in Protocol, so that others could send it: use a message of its own", t.stop)
+	problems = append(problems, t.Pool.problems(t.hasStartSized))
 	check(!t.Remember || !t.limited(), "Remember and Limit or LimitBytes are both set: evicted entities would be forgotten; use one of them")
 	check(!t.Remember || t.Pool == nil, "Remember and Pool are both set: evicted entities would be forgotten; use one of them")
 	check(!t.Remember || t.Backoff.Min >= 0, "Backoff.Min is %s: with Remember a failing entity would restart in a busy loop; use 0 or more", t.Backoff.Min)
@@ -250,21 +273,15 @@ func (t config[M]) validate() error {
 	check(t.Backoff.Max >= t.Backoff.Min, "Backoff.Max is %s: it cannot be less than Min, %s", t.Backoff.Max, t.Backoff.Min)
 	check(t.Delivery <= AtMostOnce, "Delivery is %d: use AtLeastOnce or AtMostOnce", t.Delivery)
 	check(t.OrderWithin >= 0, "OrderWithin is %s: it cannot be negative", t.OrderWithin)
-	check(t.OrderWithin == 0 || t.Order != nil, "OrderWithin is %s, but without Order no message has a key", t.OrderWithin)
+	check(t.OrderWithin == 0 || t.hasOrder, "OrderWithin is %s, but without Order no message has a key", t.OrderWithin)
 	check(t.Mailbox >= 0, "Mailbox is %d: it cannot be negative", t.Mailbox)
-	for _, d := range []struct {
-		name  string
-		value time.Duration
-	}{
-		{"HandOffTimeout", t.HandOffTimeout},
-		{"ShardStartTimeout", t.ShardStartTimeout},
-		{"Retry", t.Retry},
-		{"DeliverWithin", t.DeliverWithin},
-		{"Overdue", t.Overdue},
-		{"RollOut", t.RollOut},
-	} {
-		check(d.value > 0, "%s is %s: it must be positive", d.name, d.value)
-	}
+	positive := func(name string, d time.Duration) { check(d > 0, "%s is %s: it must be positive", name, d) }
+	positive("HandOffTimeout", t.HandOffTimeout)
+	positive("ShardStartTimeout", t.ShardStartTimeout)
+	positive("Retry", t.Retry)
+	positive("DeliverWithin", t.DeliverWithin)
+	positive("Overdue", t.Overdue)
+	positive("RollOut", t.RollOut)
 	return errors.Join(problems...)
 }
 
@@ -315,12 +332,8 @@ func (r Ring) withDefaults() *Ring {
 
 // problems of a ring with its defaults.
 func (r *Ring) problems() error {
-	var problems []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			problems = append(problems, fmt.Errorf("Ring."+format, args...))
-		}
-	}
+	var problems problemList
+	check := func(ok bool, format string, args ...any) { problems.check(ok, "Ring."+format, args...) }
 	if err := (placement.Runner{Address: troupe.Address{Host: "any"}, Weight: r.Weight}).Check(); err != nil {
 		check(false, "Weight: %w", err)
 	}
@@ -344,7 +357,7 @@ func (r *Ring) needs(s store.Store) error {
 }
 
 // census names the ids that always live, whatever their order; empty without any.
-func (t config[M]) census() string {
+func (t config) census() string {
 	if len(t.Always) == 0 {
 		return ""
 	}
@@ -357,7 +370,7 @@ func (t config[M]) census() string {
 
 // misnamed tells of the first id in Always that cannot be one, as its index and what
 // is wrong with it; nil if all can.
-func (t config[M]) misnamed() error {
+func (t config) misnamed() error {
 	first := make(map[string]int, len(t.Always))
 	for i, id := range t.Always {
 		if id == "" {
@@ -384,19 +397,15 @@ func (t config[M]) misnamed() error {
 }
 
 // alwaysProblems are those of Always and of what does not go with it.
-func (t config[M]) alwaysProblems() error {
+func (t config) alwaysProblems() error {
 	if len(t.Always) == 0 {
 		return nil
 	}
-	var problems []error
+	var problems problemList
 	if err := t.misnamed(); err != nil {
 		problems = append(problems, fmt.Errorf("Always%w", err))
 	}
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			problems = append(problems, fmt.Errorf(format, args...))
-		}
-	}
+	check := problems.check
 	check(!t.Remember, "Always and Remember are both set: Always entities restart without a store; use two types")
 	check(!t.limited(), "Always and Limit or LimitBytes are both set: Always entities cannot be evicted; use two types")
 	check(t.Pool == nil, "Always and Pool are both set: Always entities cannot be evicted; use two types")
@@ -405,12 +414,12 @@ func (t config[M]) alwaysProblems() error {
 }
 
 // division names the way in which the ids are divided.
-func (t config[M]) division() string {
+func (t config) division() string {
 	return shardlayout.Record{Shards: t.Shards, Fingerprint: shardid.Fingerprint(t.ShardOf, t.Shards)}.String()
 }
 
 // probe tries the ShardFunc on the ids that it is compared by.
-func (t config[M]) probe() error {
+func (t config) probe() error {
 	if t.Shards < 1 || t.Shards > shardid.MaxShards {
 		return nil // which is a problem of its own
 	}
@@ -425,7 +434,7 @@ func (t config[M]) probe() error {
 // memorable checks that an id can be remembered if it has to be. The bound is that of
 // a store's keys, far below that of a page of ids: an id beyond it could never be
 // stored, however often that is tried.
-func (t config[M]) memorable(id string) error {
+func (t *config) memorable(id string) error {
 	if t.Remember && len(id) > store.MaxKey {
 		return fmt.Errorf("the id has %d bytes, and at most %d can be remembered: %w", len(id), store.MaxKey, ErrRememberLong)
 	}
@@ -433,7 +442,7 @@ func (t config[M]) memorable(id string) error {
 }
 
 // needs tells what a node lacks that remembers entities.
-func (t config[M]) needs(s store.Store) error {
+func (t config) needs(s store.Store) error {
 	if t.FastFailover && t.Role == "" && s == nil {
 		return errors.New("FastFailover needs a database that all nodes share: set troupe.Config.Store")
 	}
@@ -443,23 +452,11 @@ func (t config[M]) needs(s store.Store) error {
 	return nil
 }
 
-// stops reports whether the entities of the type are told that they have to end.
-func (t config[M]) stops() bool {
-	return any(t.Stop) != nil && reflect.TypeFor[M]().Kind() == reflect.Interface
-}
-
-// withoutStop takes the stop message out of what an incarnation has not handled: it
-// was for this one. No other message is of its type, which is not in the protocol.
-func (t config[M]) withoutStop(left []actor.Leftover[M]) []actor.Leftover[M] {
-	if !t.stops() {
-		return left
-	}
-	last := reflect.TypeOf(t.Stop)
-	return slices.DeleteFunc(left, func(l actor.Leftover[M]) bool { return reflect.TypeOf(l.Message) == last })
-}
+// isStop reports whether a message of this type is Type.Stop. No other has its type, which is not in the protocol.
+func (t *config) isStop(message reflect.Type) bool { return t.stop != nil && message == t.stop }
 
 // unprompted reports whether an entity of a shard that ends would certainly have ended
 // anyway. One that stops itself may do so for its stop message, unless it has left that.
-func (t config[M]) unprompted(reason actor.StopReason, leftStop bool) bool {
-	return reason == actor.Passivated || reason == actor.Finished && (leftStop || !t.stops())
+func (t config) unprompted(reason actor.StopReason, leftStop bool) bool {
+	return reason == actor.Passivated || reason == actor.Finished && (leftStop || t.stop == nil)
 }

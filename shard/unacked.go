@@ -4,26 +4,30 @@ import (
 	"slices"
 	"time"
 
+	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/shard/internal/protocol"
 	"github.com/troupe-go/troupe/wire"
 )
 
 // An unacked is a sent message that is kept, and charged to the budget, until it is acknowledged.
 // A node may keep a full buffer of tells, so a tell is kept only in its encoded form: the collector
 // need not scan it, and it holds no memory beyond what is charged.
-type unacked[M any] struct {
+type unacked struct {
 	frame   []byte // the envelope and payload; each send fills in the epoch and numbers
 	tag     *tag
 	account budget.Key
-	size    int            // as charged to the account
-	ask     *unackedAsk[M] // nil for a tell
+	size    int         // as charged to the account
+	ask     *unackedAsk // nil for a tell
 }
 
 // An unackedAsk is what an ask needs besides its frame.
-type unackedAsk[M any] struct {
-	m           M            // has the Reply, which the frame lacks
+type unackedAsk struct {
+	body        body // has the Reply, which the frame lacks
+	tracker     actor.Tracker
 	pending     wire.Pending // nil if the Reply does not travel
 	correlation uint64       // as the asking node knows it
 	own         bool         // this node asked, so it is kept until the reply arrives
@@ -34,60 +38,124 @@ type unackedAsk[M any] struct {
 }
 
 // newUnacked keeps p as frame. pending is the ask in p, or nil.
-func (r *router[M]) newUnacked(p *message[M], frame []byte, pending wire.Pending) unacked[M] {
-	l := unacked[M]{frame: frame, tag: p.tag, account: r.budget.KeyOf(p.id), size: p.size}
-	if pending != nil || p.origin != nil || !actor.Track(p.m).IsZero() {
-		l.ask = &unackedAsk[M]{m: p.m, pending: pending}
+func (r *router) newUnacked(p *message, frame []byte, pending wire.Pending) unacked {
+	l := unacked{frame: frame, tag: p.tag, account: r.budget.KeyOf(p.id), size: p.size}
+	if tracker := p.body.tracker(); pending != nil || p.origin != nil || !tracker.IsZero() {
+		l.ask = &unackedAsk{body: p.body, tracker: tracker, pending: pending}
 	}
 	return l
 }
 
-// restore returns the message that l was made of; for a tell that is a decoded copy.
-func (r *router[M]) restore(l *unacked[M]) message[M] {
+// restore returns a copy of the message that l was made of.
+func (r *router) restore(sender troupe.ID, l *unacked) *message {
 	e, payload, _ := envelope.Parse(l.frame)
-	p := message[M]{id: e.ID, tag: l.tag}
 	if l.ask != nil {
-		p.m = l.ask.m
-		return p
+		return &message{id: e.ID, tag: l.tag, body: l.ask.body.clone()}
 	}
-	var err error
-	if p.m, err = r.typ.Protocol.Decode(payload, nil); err != nil {
-		p.unread = &Unread{From: r.self, Message: slices.Clone(payload), Err: err}
+	decoded, err := r.shell.decode(payload, nil)
+	p := &message{id: e.ID, tag: l.tag, body: decoded}
+	if err != nil {
+		p.unread = &Unread{From: sender, Message: slices.Clone(payload), Err: err}
 	}
 	return p
 }
 
+// awaits implements redeliveryEnv.
+func (r *router) awaits(correlation uint64) bool { return r.node.Awaits(correlation) }
+
+// dropUnacked implements redeliveryEnv.
+func (r *router) dropUnacked(l *unacked, why Drop, err error) {
+	p := r.restore(r.self, l)
+	p.encoding = &encoding{pending: l.pending()}
+	r.drop(p, why, err)
+}
+
+// dropHeld implements custodyEnv.
+func (r *router) dropHeld(sender troupe.ID, frame []byte, why Drop) {
+	p := r.restore(sender, &unacked{frame: frame})
+	if r.dispensable(p.content()) {
+		r.drops.Add(why)
+	} else {
+		r.discard(sender, why, ErrUnconfirmed)
+	}
+	r.deadLetter(p, why)
+}
+
 // ownAsk reports whether l is an ask of this node, also one that others have passed back to it.
-func (l *unacked[M]) ownAsk() bool { return l.ask != nil && l.ask.own }
+func (l *unacked) ownAsk() bool { return l.ask != nil && l.ask.own }
 
 // pending returns the ask that waits for a reply, or nil.
-func (l *unacked[M]) pending() wire.Pending {
+func (l *unacked) pending() wire.Pending {
 	if l.ask == nil {
 		return nil
 	}
 	return l.ask.pending
 }
 
-// correlation is zero for a tell.
-func (l *unacked[M]) correlation() uint64 {
-	if l.ask == nil {
-		return 0
+// addressed fills in the frame's epoch and numbers for one send, and returns the frame.
+func (l *unacked) addressed(e protocol.Epoch, number, after uint64) []byte {
+	var correlation uint64
+	if l.ask != nil {
+		correlation = l.ask.correlation
 	}
-	return l.ask.correlation
+	envelope.SetAddress(l.frame, e, correlation)
+	envelope.SetNumber(l.frame, number, after)
+	return l.frame
 }
 
-// tracker is zero for a tell.
-func (l *unacked[M]) tracker() actor.Tracker {
-	if l.ask == nil {
-		return actor.Tracker{}
-	}
-	return actor.Track(l.ask.m)
+// cancellable reports whether l is an ask that its caller has abandoned after the owner reported on it.
+// The owner then skips it, or counts it as wasted.
+func (l *unacked) cancellable() bool {
+	return l.ask != nil && l.ask.reported && l.ask.tracker.Abandoned()
 }
 
-// deadline returns the deadline of an ask, if it has one.
-func (l *unacked[M]) deadline() (time.Time, bool) {
+// deadline is zero for a tell, and for an ask without one.
+func (l *unacked) deadline() (at time.Time) {
 	if pending := l.pending(); pending != nil {
-		return pending.Deadline()
+		at, _ = pending.Deadline()
 	}
-	return time.Time{}, false
+	return at
+}
+
+// An ownerLog is an entry in the list of a shard's successive owners, as one sender has seen them.
+// A [redelivery] points to the last entry, and each open ask to the first owner that may hold its reply.
+//
+// A handoff passes on which requests were handled, but not their replies. If the former owner is
+// removed before its reply arrives, the new owner acknowledges the request and nothing answers it.
+// The sender must then fail the ask. The slot's lock guards the list.
+type ownerLog struct {
+	node    troupe.ID
+	next    *ownerLog
+	removed time.Time // when the node was first missing from the membership
+}
+
+// extend makes node the last entry of the list that ends with o, and returns that entry. o may be nil.
+func (o *ownerLog) extend(node troupe.ID) *ownerLog {
+	switch {
+	case o == nil:
+		return &ownerLog{node: node}
+	case o.node == node:
+		return o
+	}
+	o.next = &ownerLog{node: node}
+	return o.next
+}
+
+// lost returns an owner from o on, other than current, from which no reply will come, or zero.
+// One that exited has delivered its replies unless its link was down, and may have forwarded the
+// request, so it counts only after grace.
+func (o *ownerLog) lost(v *troupe.View, current troupe.ID, now time.Time, grace time.Duration) troupe.ID {
+	for ; o != nil && v != nil; o = o.next {
+		if _, in := v.Member(o.node); in || o.node == current {
+			o.removed = time.Time{}
+			continue
+		}
+		if o.removed.IsZero() {
+			o.removed = now
+		}
+		if end, known := v.End(o.node); known && end != member.Exited || now.Sub(o.removed) >= grace {
+			return o.node
+		}
+	}
+	return troupe.ID{}
 }

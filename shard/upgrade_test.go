@@ -119,7 +119,7 @@ func TestUPG01StateOfANewerVersion(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		old := w.start()
-		typ := Type[msg](onNewer.r.typ)
+		typ := onNewer.r.declared
 		typ.Start = func(c *actor.Ctx[msg]) (actor.Behavior[msg], error) {
 			s, err := StateOf(c)
 			if err != nil {

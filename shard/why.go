@@ -72,13 +72,13 @@ func (a agedWait) at(now time.Time) troupe.Wait {
 }
 
 // account is what this node knows of a shard and one of its entities.
-func (r *router[M]) account(shard, id string) account {
+func (r *router) account(shard, id string) account {
 	s, ok := r.slotNamed(shard)
 	if !ok {
 		return account{State: fmt.Sprintf("there is no shard %q of %d here", shard, r.typ.Shards)}
 	}
 	a := account{State: s.describe() + s.describeEntities()}
-	a.Home, _ = regionOf[M]{r}.Home(shard)
+	a.Home, _ = r.Home(shard)
 	if detail := r.metrics.Detail.Load(); detail != nil && a.Home == r.self {
 		a.State += (*detail)(id)
 	}
@@ -98,7 +98,7 @@ func (r *router[M]) account(shard, id string) account {
 }
 
 // Why implements [Region].
-func (r *router[M]) Why(ctx context.Context, id string) Why {
+func (r *router) Why(ctx context.Context, id string) Why {
 	w := Why{Type: r.typ.Name, ID: id, At: time.Now()}
 	s, err := r.slotOf(id)
 	if err != nil {
@@ -110,7 +110,7 @@ func (r *router[M]) Why(ctx context.Context, id string) Why {
 	w.add(r.self, "asked", own, nil)
 	home, idle := own.Home, own.Idle
 	inquire := func(node troupe.ID, part string) account {
-		told, err := r.inquireAccount(ctx, node, s.shard, id)
+		told, err := askAdmin(ctx, r.node.admin(), node, askAccount{Type: r.typ.Name, Shard: s.shard, ID: id})
 		w.add(node, part, told, err)
 		idle = idle || told.Idle
 		return told
@@ -145,14 +145,6 @@ func findHost(stats ClusterStats, shard string) (host troupe.ID, placeable bool)
 		placeable = placeable || r.Hosts && r.Registered && !r.Drained
 	}
 	return troupe.ID{}, placeable && len(stats.Silent) == 0
-}
-
-func (r *router[M]) inquireAccount(ctx context.Context, at troupe.ID, shard, id string) (account, error) {
-	o := r.node.admin()
-	if o == nil {
-		return account{}, errNoAdmin
-	}
-	return askAdmin(ctx, o, at, askAccount{Type: r.typ.Name, Shard: shard, ID: id})
 }
 
 func (w *Why) add(node troupe.ID, part string, a account, err error) {

@@ -200,7 +200,7 @@ func (n *fakeNode) Component(key any, create func() any) any {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if _, ok := n.components[key]; !ok {
-		n.components[key] = create()
+		setIn(&n.components, key, create())
 	}
 	return n.components[key]
 }

@@ -15,6 +15,8 @@ func TestAnApplicationsPackageCompilesLittleOfTroupe(t *testing.T) {
 		"testdata/compile/small": 2_500_000,
 		"testdata/compile/large": 10_000_000,
 		"examples/quickstart":    3_300_000,
+
+		"testdata/compile/onemessage": 9_000_000,
 	} {
 		cost, err := compiletest.Measure(t.Context(), root(t), filepath.Join(root(t), dir))
 		if err != nil {

@@ -17,11 +17,11 @@ import (
 )
 
 var (
-	release = flag.String("release", "0.3.0", "the version or commit to compare with")
+	release = flag.String("release", "0.6.0", "the version or commit to compare with")
 	rounds  = flag.Int("rounds", 5, "compilations of each package with each version")
 )
 
-var samples = []string{"testdata/compile/small", "testdata/compile/large", "examples/quickstart"}
+var samples = []string{"testdata/compile/small", "testdata/compile/large", "examples/quickstart", "testdata/compile/onemessage", "testdata/compile/twomessages"}
 
 func main() {
 	flag.Parse()

@@ -18,9 +18,6 @@ const Current = "0.7.0"
 type Number struct{ major, minor int }
 
 var (
-	// V06 is release 0.6.0.
-	V06 = Number{0, 6}
-
 	// V07 is release 0.7.0.
 	V07 = Number{0, 7}
 
