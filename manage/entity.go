@@ -19,6 +19,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/storage/outage"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
@@ -108,7 +109,7 @@ func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id
 // undeclaredWaits returns the wait of a run whose workflow no member declares, or nil. n may be nil.
 func undeclaredWaits(n *troupe.Node, typeName string) []troupe.Wait {
 	name, isWorkflow := strings.CutPrefix(typeName, workflow.TypePrefix)
-	if n == nil || !isWorkflow || undeclaredOf(n)[name] == nil {
+	if n == nil || !isWorkflow || !listing.Undeclared(n)[name] {
 		return nil
 	}
 	return []troupe.Wait{{

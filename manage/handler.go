@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
 )
 
 // Handler serves n. It also makes n report to the dashboards of other nodes. It may outlive
@@ -23,7 +24,7 @@ func Handler(n *troupe.Node, o Options) (http.Handler, error) {
 	}
 	gathererOf(n)
 	undeclaredProjectionsOf(n)
-	undeclaredOf(n) // starts the search, also on a node without workflows
+	listing.Undeclared(n) // starts the search, also on a node without workflows
 	return h, nil
 }
 

@@ -2,7 +2,6 @@ package manage
 
 import (
 	"context"
-	"iter"
 	"maps"
 	"net/http"
 	"net/url"
@@ -10,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/entities/runhook"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -19,31 +18,16 @@ import (
 // maxScan is how many runs one request looks at. A page may therefore be short or empty before the end.
 const maxScan = 20 * store.MaxPage
 
-// A runLister is a *workflow.Manager, or the part of one that needs only the store.
-type runLister interface {
-	List(ctx context.Context, status workflow.Status, after int64) iter.Seq2[workflow.Entry, error]
-	Find(ctx context.Context, f workflow.Filter) iter.Seq2[workflow.Entry, error]
-}
-
-// undeclaredOf returns the workflows that have unfinished runs although no member declares them.
-func undeclaredOf(n *troupe.Node) map[string]runLister {
-	listers := map[string]runLister{}
-	for name, l := range runhook.Of(workflow.Ctx{}).Undeclared(n) {
-		listers[name] = l.(runLister)
-	}
-	return listers
-}
-
-// A runScan reads the lists of one workflow. It uses Manager.List, because Manager.Find gives no
+// A runScan reads the lists of one workflow. It uses List, because Find gives no
 // cursor while it passes over runs that do not match.
 type runScan struct {
-	lister  runLister
+	lister  listing.Listing
 	prefix  string
 	failing map[string]bool // read at the first need
 }
 
 // page returns up to limit runs, and the cursor of the next page or 0. It looks at no more than scan runs.
-func (s *runScan) page(ctx context.Context, status workflow.Status, after int64, limit, scan int) (entries []workflow.Entry, next int64, _ error) {
+func (s *runScan) page(ctx context.Context, status workflow.Status, after int64, limit, scan int) (entries []listing.Entry, next int64, _ error) {
 	active := status == workflow.Running || status == workflow.Waiting
 	if active && s.failing == nil {
 		if err := s.readFailing(ctx); err != nil {
@@ -51,7 +35,7 @@ func (s *runScan) page(ctx context.Context, status workflow.Status, after int64,
 		}
 	}
 	size := 0
-	for e, err := range s.lister.List(ctx, status, after) {
+	for e, err := range s.lister.List(ctx, runlog.Status(status), after) {
 		if err != nil {
 			return nil, 0, err
 		}
@@ -69,7 +53,7 @@ func (s *runScan) page(ctx context.Context, status workflow.Status, after int64,
 
 func (s *runScan) readFailing(ctx context.Context) error {
 	s.failing = map[string]bool{}
-	for e, err := range s.lister.List(ctx, workflow.Failing, 0) {
+	for e, err := range s.lister.List(ctx, runlog.StatusFailing, 0) {
 		if err != nil {
 			return err
 		}
@@ -106,14 +90,14 @@ func (s *runScan) countAll(ctx context.Context) (map[workflow.Status]int, error)
 
 // starts returns when the runs of a page were started. It lacks those that have left the list since,
 // and those that it cannot read in time.
-func (s *runScan) starts(ctx context.Context, status workflow.Status, page []workflow.Entry) map[string]time.Time {
+func (s *runScan) starts(ctx context.Context, status workflow.Status, page []listing.Entry) map[string]time.Time {
 	started := make(map[string]time.Time, len(page))
 	if len(page) == 0 {
 		return started
 	}
 	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
-	for e, err := range s.lister.Find(ctx, workflow.Filter{Status: status, Prefix: s.prefix, After: page[0].Cursor - 1}) {
+	for e, err := range s.lister.Find(ctx, listing.Filter{Status: runlog.Status(status), Prefix: s.prefix, After: page[0].Cursor - 1}) {
 		if err != nil {
 			break
 		}
@@ -129,20 +113,20 @@ func (wr workflowRoutes) count(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
 	doc := Workflows{[]Workflow{}}
-	undeclared, retired := undeclaredOf(wr.node), retiredOf(wr.node).list()
+	undeclared, retired := listing.Undeclared(wr.node), retiredOf(wr.node).list()
 	all, joined := maps.Clone(undeclared), map[string]bool{}
 	for _, m := range workflow.Managers(wr.node) {
-		all[m.Name()], joined[m.Name()] = m, !slices.Contains(retired, m.Name())
+		all[m.Name()], joined[m.Name()] = true, !slices.Contains(retired, m.Name())
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		scan := runScan{lister: all[name]}
+		scan := runScan{lister: listing.Of(wr.node, name)}
 		counts, err := scan.countAll(ctx)
 		if err != nil {
 			writeWorkflowError(w, err)
 			return
 		}
 		if unfinished := hasUnfinished(counts); unfinished || joined[name] {
-			doc.Workflows = append(doc.Workflows, Workflow{name, counts, unfinished && undeclared[name] != nil})
+			doc.Workflows = append(doc.Workflows, Workflow{name, counts, unfinished && undeclared[name]})
 		}
 	}
 	writeJSON(w, http.StatusOK, doc)
@@ -158,14 +142,14 @@ func hasUnfinished(counts map[workflow.Status]int) bool {
 }
 
 // lister is find for a list of runs. It does not join a workflow that is known to be undeclared.
-func (wr workflowRoutes) lister(w http.ResponseWriter, r *http.Request) runLister {
-	if l := undeclaredOf(wr.node)[wr.name]; l != nil {
-		return l
+func (wr workflowRoutes) lister(w http.ResponseWriter, r *http.Request) (_ listing.Listing, found bool) {
+	if listing.Undeclared(wr.node)[wr.name] {
+		return listing.Of(wr.node, wr.name), true
 	}
 	if m := wr.find(w, r, true); m != nil {
-		return m
+		return listing.Of(wr.node, m.Name()), true
 	}
-	return nil
+	return listing.Listing{}, false
 }
 
 func (wr workflowRoutes) list(w http.ResponseWriter, r *http.Request) {
@@ -174,8 +158,8 @@ func (wr workflowRoutes) list(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	lister := wr.lister(w, r)
-	if lister == nil {
+	lister, found := wr.lister(w, r)
+	if !found {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)

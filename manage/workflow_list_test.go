@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -20,9 +21,9 @@ func TestPagesOfARarePrefixAreBoundedAndComplete(t *testing.T) {
 			err = runs.Start(t.Context(), fmt.Sprint(i%9, "/", i), 0)
 			time.Sleep(time.Second)
 		}
-		scan, pages := runScan{lister: runs.Manager, prefix: "8/"}, []string{}
+		scan, pages := runScan{lister: listing.Of(sandbox.Node(), "import"), prefix: "8/"}, []string{}
 		for after := int64(0); err == nil && (after > 0 || len(pages) == 0); {
-			var entries []workflow.Entry
+			var entries []listing.Entry
 			entries, after, err = scan.page(t.Context(), workflow.Succeeded, after, 100, 5)
 			pages = append(pages, "")
 			for _, e := range entries {

@@ -22,7 +22,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/extension"
-	"github.com/troupe-go/troupe/internal/entities/runhook"
+	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -42,7 +42,7 @@ func Send[S, A, R any](ctx context.Context, tx Tx, method entity.Op[S, A, R], id
 // Start is workflow.Runs.Start as part of tx. The run has the caller of ctx. It is not found until the
 // start is relayed; see [Relay.Flush]. If the ID has a run with another input, the start is a dead letter.
 func Start[I, R any](ctx context.Context, tx Tx, w *workflow.Workflow[I, R], id string, input I) error {
-	call, err := runhook.Of(workflow.Ctx{}).EncodeStart(w, &input)
+	call, err := definition.Of(w).EncodeStart(&input)
 	return write(ctx, tx, call, id, err)
 }
 

@@ -2,14 +2,63 @@ package workflow
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/workflows/runentity"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/wire"
+)
+
+// A Status is the stage of a run. Its values are stored.
+type Status string
+
+// The statuses. The last four are final.
+const (
+	Running    Status = "running"    // it executes, or waits for a slot or a permit
+	Waiting    Status = "waiting"    // it is suspended until a timer, a signal or a result
+	Stalled    Status = "stalled"    // it cannot go on until it is retried
+	Succeeded  Status = "succeeded"  // its function returned no error
+	Failed     Status = "failed"     // its function returned an error, and its compensations have run
+	Cancelled  Status = "cancelled"  // as Failed, with ErrCancelled after a cancellation
+	Terminated Status = "terminated" // it was ended from outside, without compensations
+)
+
+// Failing selects the unfinished runs with a step that is being retried, in [Manager.List] and
+// [Manager.Find]. The Status of such a [Run] is Running or Waiting.
+const Failing Status = "failing"
+
+// Statuses returns all statuses that a [Run] can have, with the final ones last.
+func Statuses() []Status {
+	return []Status{Running, Waiting, Stalled, Succeeded, Failed, Cancelled, Terminated}
+}
+
+// Finished reports whether the status is final.
+func (s Status) Finished() bool { return runlog.Status(s).Finished() }
+
+// A StepKind names the function that made a step. Its values are stored.
+type StepKind string
+
+// The kinds of step.
+const (
+	KindStep         StepKind = "step"
+	KindCall         StepKind = "call"
+	KindSleep        StepKind = "sleep"
+	KindSignal       StepKind = "signal"
+	KindChild        StepKind = "child"
+	KindRace         StepKind = "race"
+	KindCompensation StepKind = "compensation"
+	KindSelect       StepKind = "select"
+	KindDetach       StepKind = "detach"
+	KindNow          StepKind = "now"
 )
 
 // A Run describes one run. It has no input or result.
@@ -68,85 +117,251 @@ func (s StepInfo) String() string {
 
 const maxPending = 100
 
-func summarize(h *history) (Run, error) {
-	if h.status == "" {
+func summarize(h *runlog.History, _ entity.None) (Run, error) {
+	if h.Status == "" {
 		return Run{}, ErrNotFound
 	}
-	start := h.start
+	start := h.Start
 	r := Run{
-		Status: h.status, Version: start.Version, Started: timeOf(start.firstStart()), Deadline: timeOf(start.Deadline),
-		Continued: start.Turn, Untaken: h.signals.count,
+		Status: Status(h.Status), Version: start.Version, Started: runlog.TimeOf(start.Origin()), Deadline: runlog.TimeOf(start.Deadline),
+		Continued: start.Turn, Untaken: h.Signals.Count,
 	}
-	if h.stall != nil {
-		r.Error = errorText(h.stall.Error)
-	} else if h.outcome != nil {
-		r.Error = errorText(h.outcome.Error)
+	if h.Stall != nil {
+		r.Error = runlog.ErrorText(h.Stall.Error)
+	} else if h.Outcome != nil {
+		r.Error = runlog.ErrorText(h.Outcome.Error)
 	}
-	if h.progress != nil {
-		r.Progress = h.progress.Value
+	if h.Progress != nil {
+		r.Progress = h.Progress.Value
 	}
-	if h.failure != nil {
-		r.Error = cmp.Or(r.Error, errorText(h.failure.Error))
+	if h.Failure != nil {
+		r.Error = cmp.Or(r.Error, runlog.ErrorText(h.Failure.Error))
 	}
-	if h.status.Finished() {
-		r.Ended = timeOf(h.outcome.At)
+	if h.Status.Finished() {
+		r.Ended = runlog.TimeOf(h.Outcome.At)
 		return r, nil
 	}
-	r.Cancelling = h.cancel != nil
-	r.Pending = stepsOf(h.open, func(*step) bool { return true })
-	if e := h.executions.parked; e != nil {
+	r.Cancelling = h.Cancel != nil
+	r.Pending = stepsOf(h.Open)
+	if e := h.Executions.Parked; e != nil {
 		r.Pending = withLimited(r.Pending, e.Step, e.Limit, e.Since)
 	}
-	r.Failing = h.status != Stalled && slices.ContainsFunc(r.Pending, func(s StepInfo) bool { return s.Failures > 0 })
-	r.Failing = r.Failing || h.isFailing()
+	r.Failing = r.Status != Stalled && slices.ContainsFunc(r.Pending, func(s StepInfo) bool { return s.Failures > 0 })
+	r.Failing = r.Failing || h.IsFailing()
 	r.Pending = r.Pending[:min(len(r.Pending), maxPending)]
 	return r, nil
 }
 
-func stepsOf(steps map[string]*step, wanted func(*step) bool) (all []StepInfo) {
-	for name, s := range steps {
-		if !wanted(s) {
-			continue
-		}
-		info := StepInfo{
-			Name: name, Kind: s.Kind, Target: s.awaited(), Began: timeOf(s.began()), Failures: s.failures(), Error: errorText(s.failure()),
-		}
-		if s.signal != nil {
-			info.Target = s.signal.Name
-		} else if to := s.call(); to.Type != "" {
-			info.Target = to.Type + "/" + printable.ID(to.ID)
-		}
-		if s.done() {
-			info.Ended = timeOf(max(s.end.At, s.began()))
-		} else {
-			info.Due = timeOf(s.due())
-		}
-		if s.sweep != nil && s.sweep.failing > 0 && !s.done() {
-			info.Error = cmp.Or(info.Error, fmt.Sprintf("%d of %d items are failing", s.sweep.failing, s.sweep.Taken))
-		}
-		all = append(all, info)
+// stepsOf describes steps in the order in which they began.
+func stepsOf(steps map[string]*runlog.Step) (all []StepInfo) {
+	for _, s := range steps {
+		all = append(all, infoOf(s))
 	}
 	slices.SortFunc(all, StepInfo.compare)
 	return all
 }
 
-func timeOf(micros int64) time.Time {
-	if micros == 0 {
-		return time.Time{}
+func infoOf(s *runlog.Step) StepInfo {
+	info := StepInfo{
+		Name: s.Step, Kind: StepKind(s.Kind), Target: s.Awaited(), Began: runlog.TimeOf(s.Began()), Failures: s.Failures(), Error: runlog.ErrorText(s.Failure()),
 	}
-	return time.UnixMicro(micros).UTC()
+	if s.Signal != nil {
+		info.Target = s.Signal.Name
+	} else if to := s.Call(); to.Type != "" {
+		info.Target = to.Type + "/" + printable.ID(to.ID)
+	}
+	if s.Done() {
+		info.Ended = runlog.TimeOf(max(s.End.At, s.Began()))
+	} else {
+		info.Due = runlog.TimeOf(s.Due())
+	}
+	if s.Sweep != nil && s.Sweep.Failing > 0 && !s.Done() {
+		info.Error = cmp.Or(info.Error, fmt.Sprintf("%d of %d items are failing", s.Sweep.Failing, s.Sweep.Taken))
+	}
+	return info
 }
 
-func errorOf(data []byte) error {
-	if data == nil {
+// summarizeOn adds why this node would not execute a run.
+func summarizeOn(host *runentity.Host, h *runlog.History) (Run, error) {
+	r, err := summarize(h, entity.None{})
+	if r.Status == Running && !host.Runner.Alive(h.Executions.Holder()) {
+		problem := host.Blocker(h)
+		r.Held, r.Error = problem != "", cmp.Or(problem, r.Error)
+	}
+	return r, err
+}
+
+// describe adds what only this node knows: the steps that it is running, and the latest progress.
+func describe(host *runentity.Host, id string, h *runlog.History) (Run, error) {
+	r, err := summarizeOn(host, h)
+	if err != nil || r.Status.Finished() {
+		return r, err
+	}
+	for _, a := range host.Monitor.Running(host.Caller(id)) {
+		if s := h.Steps[a.Task]; s == nil {
+			r.Pending = append(r.Pending, StepInfo{Name: a.Task, Kind: KindStep, Began: a.Since.UTC()})
+		}
+	}
+	for _, w := range host.Runner.Permits.Waiting(id) {
+		if len(r.Pending) < maxPending {
+			r.Pending = withLimited(r.Pending, w.Name, w.Limit, w.Since)
+		}
+	}
+	slices.SortFunc(r.Pending, StepInfo.compare)
+	if latest, ok := host.Progress.Load(h.Executions.Holder()); ok {
+		r.Progress = latest.([]byte)
+	}
+	return r, nil
+}
+
+// withLimited records in a run's pending steps that one waits for a limit.
+func withLimited(pending []StepInfo, step, limit string, since int64) []StepInfo {
+	i := slices.IndexFunc(pending, func(s StepInfo) bool { return s.Name == step })
+	if i < 0 {
+		i, pending = len(pending), append(pending, StepInfo{Name: step, Kind: KindStep, Began: runlog.TimeOf(since)})
+	}
+	pending[i].Target = "limit " + limit
+	return pending
+}
+
+// A Detail is everything that is stored of a run, for operators' tools.
+type Detail struct {
+	Run
+	Since         time.Time // when it last became stalled, if it is
+	Input, Result Payload
+	Steps         []StepDetail   // in the order in which they began
+	Signals       []QueuedSignal // that the run has not taken
+}
+
+// A Payload is an encoded value.
+type Payload struct {
+	Data  []byte // nil if there is no value
+	Codec string // the name of its wire.Codec; empty if that is not known on this node
+}
+
+// A StepDetail is a step with its result.
+type StepDetail struct {
+	StepInfo
+	TargetID string // the exact ID of a callee or a child, which Target may shorten
+	Result   Payload
+	Retried  []Attempt // the first and the last four of the failed attempts that were retried
+}
+
+// An Attempt is a failed attempt of a step.
+type Attempt struct {
+	Number int       `json:"number"`
+	Began  time.Time `json:"began"` // after the first attempt, when it was due; Ended if that is not kept
+	Ended  time.Time `json:"ended"`
+	Retry  time.Time `json:"retry"` // when the next one was due
+	Error  string    `json:"error"`
+}
+
+// A QueuedSignal is a signal that was sent to a run.
+type QueuedSignal struct {
+	Name  string
+	Sent  time.Time
+	Value Payload
+}
+
+// codecOf returns the codec of a step's result.
+func codecOf(host *runentity.Host, s *runlog.Step) string {
+	switch s.Kind {
+	case runlog.KindSignal:
+		return signalCodec(s.Signal)
+	case runlog.KindCall:
+		if callee := console.Find(host.Node.Component, s.Call().Type); callee != nil {
+			return callee.Codec
+		}
+		return ""
+	case runlog.KindChild:
+		return ""
+	default:
+		return host.Type.CodecName()
+	}
+}
+
+func attemptsOf(s *runlog.Step) (all []Attempt) {
+	for i, e := range s.Attempts {
+		a := Attempt{e.Attempt, runlog.TimeOf(e.Began), runlog.TimeOf(e.At), runlog.TimeOf(e.Due), runlog.ErrorText(e.Error)}
+		if i > 0 && all[i-1].Number == e.Attempt-1 && !all[i-1].Retry.IsZero() {
+			a.Began = all[i-1].Retry
+		} else if i > 0 {
+			a.Began = a.Ended
+		}
+		all = append(all, a)
+	}
+	return all
+}
+
+// Inspect reads a run from the store, or returns [ErrNotFound]. It does not activate the run, and
+// works while the run's node is down. A [Step] is stored only once an attempt has ended; see
+// [Manager.Executing].
+//
+//go:noinline
+func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
+	if m == nil {
+		return Detail{}, runlog.ErrNotJoined
+	}
+	j := joinedOf(m)
+	h, err := j.Peek(ctx, id)
+	if errors.Is(err, ErrNotFound) { // not for long, because it must work while the run's node is down
+		brief, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_ = j.Inbox.AwaitDelivery(brief, id) // a method may have committed its start
+		h, err = j.Peek(ctx, id)
+	}
+	if err != nil {
+		return Detail{}, err
+	}
+	codec := j.Type.CodecName()
+	d := Detail{Input: Payload{h.Start.Input, codec}, Result: Payload{Codec: codec}}
+	if h.Outcome != nil {
+		d.Result.Data = h.Outcome.Result
+	}
+	d.Run, err = summarizeOn(j.Host, h)
+	if d.Status == Stalled {
+		d.Since = runlog.TimeOf(h.Stall.At)
+	}
+	unhosted := map[string]bool{} // the pending requests that no member can answer
+	for _, s := range h.Tasks {
+		unhosted[s.Step] = !h.Status.Finished() && !j.Inbox.Hosted(ctx, s)
+	}
+	for i := range d.Pending {
+		d.Pending[i].Unhosted = unhosted[d.Pending[i].Name]
+	}
+	for _, info := range stepsOf(h.Steps) {
+		s := h.Steps[info.Name]
+		info.Unhosted = unhosted[info.Name]
+		detail := StepDetail{StepInfo: info, TargetID: s.Call().ID, Retried: attemptsOf(s)}
+		if s.Succeeded() {
+			detail.Result = Payload{s.Result(), codecOf(j.Host, s)}
+		}
+		d.Steps = append(d.Steps, detail)
+	}
+	slices.SortStableFunc(d.Steps, func(a, b StepDetail) int {
+		return cmp.Or(a.Began.Compare(b.Began), h.Steps[a.Name].Last().Order-h.Steps[b.Name].Last().Order)
+	})
+	if e := h.Executions.Parked; e != nil && h.Steps[e.Step] == nil {
+		d.Steps = append(d.Steps, StepDetail{StepInfo: withLimited(nil, e.Step, e.Limit, e.Since)[0]})
+	}
+	for _, e := range h.Signals.All() {
+		d.Signals = append(d.Signals, QueuedSignal{e.Name, runlog.TimeOf(e.At), Payload{e.Value, signalCodec(e)}})
+	}
+	return d, err
+}
+
+// Executing returns the steps of a run whose functions are running on this node.
+//
+//go:noinline
+func (m *Manager) Executing(id string) (steps []StepInfo) {
+	if m == nil {
 		return nil
 	}
-	return wire.DecodeError(data)
+	for _, a := range joinedOf(m).Monitor.Running(joinedOf(m).Caller(id)) {
+		steps = append(steps, StepInfo{Name: a.Task, Kind: KindStep, Began: a.Since.UTC(), Failures: a.Number - 1})
+	}
+	slices.SortFunc(steps, StepInfo.compare)
+	return steps
 }
 
-func errorText(data []byte) string {
-	if data == nil {
-		return ""
-	}
-	return strings.ToValidUTF8(errorOf(data).Error(), "\uFFFD")
-}
+func signalCodec(e *runlog.Signalled) string { return cmp.Or(e.Codec, wire.CBOR.Name()) }

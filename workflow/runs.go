@@ -2,31 +2,33 @@ package workflow
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
+	"time"
 
+	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/entities/stream"
+	"github.com/troupe-go/troupe/internal/workflows/control"
+	"github.com/troupe-go/troupe/internal/workflows/definition"
+	"github.com/troupe-go/troupe/internal/workflows/function"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
+	"github.com/troupe-go/troupe/internal/workflows/restart"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
 )
 
 // Runs reaches the runs of one workflow from one node. It is safe for concurrent use.
 type Runs[I, R any] struct {
 	*Manager
 	streamSource
-	of *definition
+	of *definition.Definition
 }
 
 // streamSource makes Runs an entity.StreamSource.
 type streamSource = stream.Handle
-
-// streamsOf accepts nil.
-func streamsOf(m *Manager) streamSource {
-	if m == nil {
-		return streamSource{}
-	}
-	return m.streams
-}
 
 // Start returns once the run is stored. Starting an ID again with the same input does nothing, so a
 // retry is safe. Another input gives [ErrOtherInput]. An ID is free again after [Retention].
@@ -36,14 +38,14 @@ func (r *Runs[I, R]) Start(ctx context.Context, id string, input I) error {
 	return startRun(ctx, r.Manager, r.of, id, &input)
 }
 
-func startRun(ctx context.Context, m *Manager, of *definition, id string, input any) error {
-	data, err := of.encodeInput(input)
+func startRun(ctx context.Context, m *Manager, of *definition.Definition, id string, input any) error {
+	r, err := of.StartRequest(input)
 	if err != nil {
 		return err
 	} else if m == nil {
-		return errNotJoined
+		return runlog.ErrNotJoined
 	}
-	return m.core.start(ctx, id, startRequest{Input: data, Empties: of.inputs.Empties(input)})
+	return joinedOf(m).Start(ctx, id, r)
 }
 
 // Result waits until a run has finished, and returns what its function returned. It goes on waiting
@@ -53,16 +55,16 @@ func (r *Runs[I, R]) Result(ctx context.Context, id string) (result R, err error
 	return result, err
 }
 
-func awaitResult(ctx context.Context, m *Manager, of *definition, id string, into any) error {
+func awaitResult(ctx context.Context, m *Manager, of *definition.Definition, id string, into any) error {
 	if m == nil {
-		return errNotJoined
+		return runlog.ErrNotJoined
 	}
-	data, err := m.core.result(ctx, id)
+	data, err := joinedOf(m).Result(ctx, id)
 	if err != nil {
 		return err
 	}
 	return codecwait.Retry(ctx, nil, func() error {
-		_, err := of.results.Decode(data, into)
+		_, err := of.Results.Decode(data, into)
 		return err
 	})
 }
@@ -70,43 +72,14 @@ func awaitResult(ctx context.Context, m *Manager, of *definition, id string, int
 // A Manager reaches the runs of one workflow from one node, without knowing their input and result
 // types. It is safe for concurrent use.
 type Manager struct {
-	core    managerCore
+	core    any // a *joined, whose generic fields an application's packages would otherwise compile
 	streams streamSource
-}
-
-// managerCore hides a *manager, whose generic fields an application's packages would otherwise compile.
-type managerCore interface {
-	start(ctx context.Context, id string, r startRequest) error
-	signal(ctx context.Context, id string, e signalMessage) error
-	signalOrStart(ctx context.Context, id string, e signalMessage, input any) error
-	result(ctx context.Context, id string) ([]byte, error)
-	name() string
-	cancel(ctx context.Context, id string) error
-	retry(ctx context.Context, id string) error
-	wake(ctx context.Context, id string) error
-	terminate(ctx context.Context, id, reason string) error
-	delete(ctx context.Context, id string) error
-	restart(ctx context.Context, id string, o restartOptions) ([]StepInfo, error)
-	find(ctx context.Context, f Filter) iter.Seq2[Entry, error]
-	status(ctx context.Context, id string) (Run, error)
-	watch(ctx context.Context, id string, after int64) iter.Seq2[entity.Update[Run], error]
-	steps(ctx context.Context, id string) ([]StepInfo, error)
-	list(ctx context.Context, status Status, after int64) iter.Seq2[Entry, error]
-	inspect(ctx context.Context, id string) (Detail, error)
-	executing(id string) []StepInfo
-	sweeps(ctx context.Context, id string) ([]SweepInfo, error)
-	changeItems(ctx context.Context, id string, r itemRequest) (int, error)
-	stats() Stats
-	export(ctx context.Context, id string) ([]byte, error)
-	replay(ctx context.Context, id string, exported []byte) (Run, error)
 }
 
 // Each Runs of an application has a copy of the methods that are inlined, so the others forbid that.
 func (m *Manager) manager() *Manager { return m }
 
-var errNotJoined = fmt.Errorf("%w: join the workflow on every node that uses it", entity.ErrNotJoined)
-
-func notJoined[T any](yield func(T, error) bool) { yield(*new(T), errNotJoined) }
+func notJoined[T any](yield func(T, error) bool) { yield(*new(T), runlog.ErrNotJoined) }
 
 // Name returns the workflow's name.
 //
@@ -115,7 +88,7 @@ func (m *Manager) Name() string {
 	if m == nil {
 		return ""
 	}
-	return m.core.name()
+	return joinedOf(m).Type.Name
 }
 
 // Cancel asks a run to stop. Its waits and later steps return [ErrCancelled], while a step or a call
@@ -125,9 +98,9 @@ func (m *Manager) Name() string {
 //go:noinline
 func (m *Manager) Cancel(ctx context.Context, id string) error {
 	if m == nil {
-		return errNotJoined
+		return runlog.ErrNotJoined
 	}
-	return m.core.cancel(ctx, id)
+	return control.SendToStarted(ctx, joinedOf(m).Host, joinedOf(m).Type.Cancel, id, entity.None{})
 }
 
 // Retry executes a stalled run again. It may return [ErrNotFound] or [ErrNotStalled].
@@ -135,9 +108,9 @@ func (m *Manager) Cancel(ctx context.Context, id string) error {
 //go:noinline
 func (m *Manager) Retry(ctx context.Context, id string) error {
 	if m == nil {
-		return errNotJoined
+		return runlog.ErrNotJoined
 	}
-	return m.core.retry(ctx, id)
+	return control.SendToStarted(ctx, joinedOf(m).Host, joinedOf(m).Type.Retry, id, entity.None{})
 }
 
 // Wake executes a waiting run once, for example after a deployment has removed what it waits for. It does
@@ -146,9 +119,9 @@ func (m *Manager) Retry(ctx context.Context, id string) error {
 //go:noinline
 func (m *Manager) Wake(ctx context.Context, id string) error {
 	if m == nil {
-		return errNotJoined
+		return runlog.ErrNotJoined
 	}
-	return m.core.wake(ctx, id)
+	return control.SendToStarted(ctx, joinedOf(m).Host, joinedOf(m).Type.Wake, id, entity.None{})
 }
 
 // Terminate ends a run at once, whatever its code does. No compensation runs, the contexts of its steps
@@ -158,9 +131,9 @@ func (m *Manager) Wake(ctx context.Context, id string) error {
 //go:noinline
 func (m *Manager) Terminate(ctx context.Context, id, reason string) error {
 	if m == nil {
-		return errNotJoined
+		return runlog.ErrNotJoined
 	}
-	return m.core.terminate(ctx, id, reason)
+	return joinedOf(m).Terminate(ctx, id, reason)
 }
 
 // Delete terminates a run unless it has finished, and erases its input, results and signals. Its ID is then
@@ -169,36 +142,39 @@ func (m *Manager) Terminate(ctx context.Context, id, reason string) error {
 //go:noinline
 func (m *Manager) Delete(ctx context.Context, id string) error {
 	if m == nil {
-		return errNotJoined
+		return runlog.ErrNotJoined
 	}
-	return m.core.delete(ctx, id)
+	return joinedOf(m).Delete(ctx, id)
 }
 
 // A RestartOption changes [Manager.Restart].
 type RestartOption func(*restartOptions)
 
+// restartRequest is embedded, because released programs can reach its fields through a RestartOption.
+type restartRequest = restart.Request
+
 type restartOptions struct {
 	restartRequest
+	keys   *restart.KeyChoice
 	dryRun bool
-	keys   *keyChoice
 }
 
 // From makes a restart repeat the named step, and those that followed it. The name of a [Sweep] followed by
 // "/failures" repeats only its failed items, and the later steps.
 func From(step string) RestartOption {
-	return func(o *restartOptions) { o.restartRequest = restartRequest{From: step} }
+	return func(o *restartOptions) { o.restartRequest = restart.Request{From: step} }
 }
 
 // FromBeginning makes a restart keep no step. The run gets the current [Version].
 func FromBeginning() RestartOption {
-	return func(o *restartOptions) { o.restartRequest = restartRequest{Beginning: true} }
+	return func(o *restartOptions) { o.restartRequest = restart.Request{Beginning: true} }
 }
 
 // NewKeys chooses the idempotency keys of the steps in doubt: their outcome is unknown, and a compensation has run
 // since. Name those that it has undone, so that they take effect again. The others keep their keys, so that they do
 // not take effect twice. A dry run returns the steps in doubt, with [StepInfo.Key] set.
 func NewKeys(steps ...string) RestartOption {
-	return func(o *restartOptions) { o.keys = &keyChoice{steps} }
+	return func(o *restartOptions) { o.keys = &restart.KeyChoice{New: steps} }
 }
 
 // DryRun makes a restart change nothing.
@@ -214,23 +190,34 @@ func DryRun() RestartOption { return func(o *restartOptions) { o.dryRun = true }
 // repeat others by mistake. It may return [ErrNotFound].
 func (m *Manager) Restart(ctx context.Context, id string, options ...RestartOption) (repeated []StepInfo, err error) {
 	if m == nil {
-		return nil, errNotJoined
+		return nil, runlog.ErrNotJoined
 	}
 	var o restartOptions
 	for _, set := range options {
 		set(&o)
 	}
-	return m.core.restart(ctx, id, o)
+	steps, err := joinedOf(m).Restart(ctx, id, restart.KeyedRequest{Restart: o.restartRequest, Keys: o.keys}, o.dryRun)
+	for _, s := range steps {
+		info := infoOf(s.Step)
+		info.Name, info.Key = s.Name, s.Key
+		repeated = append(repeated, info)
+	}
+	return repeated, err
 }
 
 // Status describes a run, or returns [ErrNotFound].
 //
 //go:noinline
-func (m *Manager) Status(ctx context.Context, id string) (Run, error) {
+func (m *Manager) Status(ctx context.Context, id string) (r Run, err error) {
 	if m == nil {
-		return Run{}, errNotJoined
+		return Run{}, runlog.ErrNotJoined
 	}
-	return m.core.status(ctx, id)
+	j := joinedOf(m)
+	err = j.OnceStarted(ctx, id, func() (err error) {
+		r, err = j.first.describe(entity.WithKey(ctx, ""), j.Entities, id, entity.None{})
+		return err
+	})
+	return r, err
 }
 
 // Watch is entity.ViewOp.Watch for [Manager.Status]. It lists a [Step] only once an attempt has failed.
@@ -240,7 +227,13 @@ func (m *Manager) Watch(ctx context.Context, id string, after int64) iter.Seq2[e
 	if m == nil {
 		return notJoined[entity.Update[Run]]
 	}
-	return m.core.watch(ctx, id, after)
+	j := joinedOf(m)
+	return func(yield func(entity.Update[Run], error) bool) {
+		if after == 0 {
+			_ = j.Exists(ctx, id) // waits for a start in the inbox; the watch has its own errors
+		}
+		j.first.summary.Watch(ctx, j.Entities, id, entity.None{}, after)(yield)
+	}
 }
 
 // Steps returns the stored steps of a run, in the order in which they began.
@@ -248,9 +241,37 @@ func (m *Manager) Watch(ctx context.Context, id string, after int64) iter.Seq2[e
 //go:noinline
 func (m *Manager) Steps(ctx context.Context, id string) ([]StepInfo, error) {
 	if m == nil {
-		return nil, errNotJoined
+		return nil, runlog.ErrNotJoined
 	}
-	return m.core.steps(ctx, id)
+	h, err := joinedOf(m).History(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return stepsOf(h.Steps), nil
+}
+
+// An Entry is a run in a list.
+type Entry struct {
+	ID      string    `json:"id"`
+	Since   time.Time `json:"since"` // when it got its status
+	Cursor  int64     `json:"cursor,string"`
+	Status  Status    `json:"status,omitempty"`
+	Started time.Time `json:"started,omitzero"` // only set by Find
+}
+
+// A Filter selects runs.
+type Filter struct {
+	Status Status // empty for all
+	Prefix string // of the ID
+	After  int64  // 0, or the Cursor of an entry; it needs a Status
+}
+
+func entriesOf(listed iter.Seq2[listing.Entry, error]) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		listed(func(e listing.Entry, err error) bool {
+			return yield(Entry{e.ID, e.Since, e.Cursor, Status(e.Status), e.Started}, err)
+		})
+	}
 }
 
 // List yields the runs with a status, in the order in which they got it. after is 0 or the Cursor of
@@ -261,7 +282,7 @@ func (m *Manager) List(ctx context.Context, status Status, after int64) iter.Seq
 	if m == nil {
 		return notJoined[Entry]
 	}
-	return m.core.list(ctx, status, after)
+	return entriesOf(joinedOf(m).List(ctx, runlog.Status(status), after))
 }
 
 // Find is [Manager.List] with a filter, and also reads when each run was started. A run with a step that is
@@ -272,29 +293,7 @@ func (m *Manager) Find(ctx context.Context, f Filter) iter.Seq2[Entry, error] {
 	if m == nil {
 		return notJoined[Entry]
 	}
-	return m.core.find(ctx, f)
-}
-
-// Inspect reads a run from the store, or returns [ErrNotFound]. It does not activate the run, and
-// works while the run's node is down. A [Step] is stored only once an attempt has ended; see
-// [Manager.Executing].
-//
-//go:noinline
-func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
-	if m == nil {
-		return Detail{}, errNotJoined
-	}
-	return m.core.inspect(ctx, id)
-}
-
-// Executing returns the steps of a run whose functions are running on this node.
-//
-//go:noinline
-func (m *Manager) Executing(id string) (steps []StepInfo) {
-	if m == nil {
-		return nil
-	}
-	return m.core.executing(id)
+	return entriesOf(joinedOf(m).Find(ctx, listing.Filter{Status: runlog.Status(f.Status), Prefix: f.Prefix, After: f.After}))
 }
 
 // Stats returns the current values. It makes no query.
@@ -304,7 +303,12 @@ func (m *Manager) Stats() Stats {
 	if m == nil || m.core == nil {
 		return Stats{Stalled: -1}
 	}
-	return m.core.stats()
+	c := &joinedOf(m).Counters
+	s := Stats{c.Started.Load(), c.Succeeded.Load(), c.Failed.Load(), c.Cancelled.Load(), -1, c.Terminated.Load(), c.Missed.Load()}
+	if found := c.Stalled.Load(); found != nil {
+		s.Stalled = found.Count
+	}
+	return s
 }
 
 // Export returns a run's history as JSON, for [Manager.Replay]. It includes the input and all results.
@@ -312,9 +316,13 @@ func (m *Manager) Stats() Stats {
 //go:noinline
 func (m *Manager) Export(ctx context.Context, id string) ([]byte, error) {
 	if m == nil {
-		return nil, errNotJoined
+		return nil, runlog.ErrNotJoined
 	}
-	return m.core.export(ctx, id)
+	h, err := joinedOf(m).History(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return json.MarshalIndent(runlog.Exported{Workflow: joinedOf(m).Type.Name, Events: runlog.EncodeAll(h.Log)}, "", "\t")
 }
 
 // Replay tests the current code with an exported run, in a Sandbox. The run goes on under the given ID
@@ -323,7 +331,63 @@ func (m *Manager) Export(ctx context.Context, id string) ([]byte, error) {
 // the run had passed.
 func (m *Manager) Replay(ctx context.Context, id string, exported []byte) (Run, error) {
 	if m == nil {
-		return Run{}, errNotJoined
+		return Run{}, runlog.ErrNotJoined
 	}
-	return m.core.replay(ctx, id, exported)
+	j := joinedOf(m)
+	if _, onNode := j.Node.(*troupe.Node); onNode {
+		return Run{}, errors.New("workflow: Replay works only in a Sandbox")
+	}
+	h, outcome, err := runlog.ParseExport(j.Type.Name, exported)
+	if err != nil {
+		return Run{}, err
+	}
+	if problem := j.Blocker(h); problem != "" {
+		return Run{}, errors.New("workflow: the exported run cannot be replayed: " + problem)
+	}
+	if _, err := m.Status(ctx, id); !errors.Is(err, ErrNotFound) {
+		return Run{}, errors.Join(fmt.Errorf("workflow: Replay needs an unused ID, not %.80q", id), err)
+	}
+	a := function.NewAudit(h, outcome != nil)
+	j.engine.Audits.Store(id, a)
+	defer j.engine.Audits.Delete(id)
+	run, err := restore(ctx, m, id, runlog.EncodeAll(h.Log), outcome)
+	return run, errors.Join(err, a.Err(runlog.Status(run.Status)))
+}
+
+// Stats are a workflow's metrics on one node.
+type Stats struct {
+	// The runs whose start or end this node has committed.
+	Started, Succeeded, Failed, Cancelled uint64
+	// Stalled counts the stalled runs of the whole cluster, up to 1,000. It is read from the store every
+	// 5 s, and is -1 until that has first succeeded.
+	Stalled int
+	// Terminated counts the runs whose termination this node has committed.
+	Terminated uint64
+	// Missed counts the due times of the [Schedule] for which this node has decided to start no run.
+	Missed uint64
+}
+
+// restore stores a run's events under another ID, and waits until it no longer runs.
+func restore(ctx context.Context, m *Manager, id string, events []runlog.StoredEvent, outcome *runlog.Finished) (Run, error) {
+	j := joinedOf(m)
+	for more := true; more; events = events[len(runlog.Page(events)):] {
+		if _, err := j.Type.Restore(ctx, j.Entities, id, runlog.Page(events)); err != nil {
+			return Run{}, err
+		}
+		more = len(events) > 0
+	}
+	for u, err := range m.Watch(ctx, id, 0) {
+		switch status := u.Value.Status; {
+		case err != nil:
+			return Run{}, err
+		case status == Stalled:
+			return u.Value, fmt.Errorf("workflow: the replay has stalled: %s", u.Value.Error)
+		case status == Running:
+		case outcome != nil:
+			return u.Value, j.Compare(ctx, id, runlog.Status(status), outcome)
+		default:
+			return u.Value, nil
+		}
+	}
+	return Run{}, ctx.Err()
 }

@@ -1,19 +1,76 @@
 package workflow
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/erased"
-	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/workflows/definition"
+	"github.com/troupe-go/troupe/internal/workflows/function"
+	"github.com/troupe-go/troupe/internal/workflows/runentity"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/internal/workflows/scheduler"
 	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
 )
+
+// Ctx is one branch of a run's function. Only that branch may use it, and not inside a [Step].
+// A use on any other goroutine ends that goroutine and stalls the run, so start branches with [Go].
+type Ctx function.Ctx
+
+// ID returns the run's ID.
+func (w Ctx) ID() string { return function.Ctx(w).ID() }
+
+// ChildID returns an ID for a child that no other run, turn or item of [Each] gets, even one with the same ID
+// as this run. It begins with that ID, and is the same in a replay. Pass the name of the child's step: a restart
+// then keeps the ID of a [Child], and gives a repeated [Detach] a new one.
+func (w Ctx) ChildID(name string) string { return function.Ctx(w).ChildID(name) }
+
+// Version returns the workflow's [Version] at the time that the run was started, or last continued.
+func (w Ctx) Version() int { return function.Ctx(w).Version() }
+
+// Value lets entity.Caller read the caller that started the run. A Ctx has no other values.
+func (w Ctx) Value(key any) any { return function.Ctx(w).Value(key) }
+
+// Log returns a logger with the run's workflow and ID. It is silent while the function replays what it has
+// passed before; a crash may repeat or lose a line. Unlike the rest of a Ctx, it may be used inside a step.
+func (w Ctx) Log() *slog.Logger { return function.Ctx(w).Log() }
+
+// SetProgress sets [Run.Progress] to v as JSON, of at most 16 KiB. It is stored with the run's next
+// commit, and causes none. A value that cannot be stored stalls the run.
+func (w Ctx) SetProgress(v any) { function.Ctx(w).SetProgress(v) }
+
+// OnFailure registers a compensation. If the function returns an error, its compensations run in
+// reverse order, each to its end once. Their steps ignore a cancellation. If one returns an error the
+// run stalls, and a retry repeats the steps whose errors it has returned.
+func (w Ctx) OnFailure(name string, undo func(Ctx) error) {
+	function.Ctx(w).Register(name, false, func(w function.Ctx) error { return undo(Ctx(w)) })
+}
+
+// Finally is [Ctx.OnFailure] for a function that also runs after a success, and before the run
+// continues. It does not run if the run is terminated.
+func (w Ctx) Finally(name string, f func(Ctx) error) {
+	function.Ctx(w).Register(name, true, func(w function.Ctx) error { return f(Ctx(w)) })
+}
+
+// Get is entity.Get for a workflow's function. If the value is missing, the run stalls. The value is not
+// stored, so a replay may get another one: use it inside steps, or for settings that may change.
+func Get[T any](w Ctx) T { return entity.Get[T](function.Ctx(w).Dependencies()) }
+
+// Continue returns an error that, when the function returns it, starts the run again with the given
+// input and no steps. That is how a loop goes on without end.
+//
+// The run keeps its ID, its deadline, the signals that it has not taken, and those who wait for it. It
+// gets the current [Version]. Its compensations are dropped, and those of [Ctx.Finally] run. A run that
+// was cancelled ends instead. I must be the type of the workflow's input.
+//
+// A turn in which no [Step] or request succeeds, and no signal is taken, lasts at least 100 ms.
+func Continue[I any](w Ctx, input I) error { return function.Ctx(w).Continue(&input) }
 
 // Step runs f, stores its result under name and returns that. f may have any effect. It runs at least
 // once, so pass entity.TaskKey(ctx) to an outside service as the idempotency key.
@@ -24,69 +81,11 @@ import (
 // A panic stalls the run. A cancellation waits for a step that has begun, unless that has
 // the option entity.Interruptible.
 func Step[R any](w Ctx, name string, f func(context.Context) (R, error), options ...entity.Option) (r R, err error) {
-	err = w.step(name, erased.TypeFor[R](), &r, options, func(ctx context.Context) (any, error) {
+	err = function.Ctx(w).Step(name, erased.TypeFor[R](), &r, options, func(ctx context.Context) (any, error) {
 		r, err := f(ctx)
 		return &r, err
 	})
 	return r, err
-}
-
-// step is [Step] with pointers to the result.
-func (w Ctx) step(name string, result erased.Type, into any, options []entity.Option, f func(context.Context) (any, error)) error {
-	codec, err := w.f.def.stepCodec(result)
-	policy, invalid := w.f.def.stepPolicy(options)
-	if err != nil || invalid != nil {
-		w.stall(fmt.Errorf("step %q: %w", name, cmp.Or(err, invalid)))
-	}
-	custom := w.f.def.sealer != nil
-	s, err := w.perform(&op{name: name, kind: KindStep, policy: policy, settling: newSettling(policy), do: func(ctx context.Context) ([]byte, error) {
-		r, err := f(ctx)
-		if err != nil {
-			return nil, persist.Portable(err, false)
-		}
-		if !custom {
-			return encodeResult(codec, r)
-		}
-		return nil, &codecwait.Unencoded{Encode: func() ([]byte, error) { return encodeResult(codec, r) }}
-	}})
-	if err == nil {
-		w.decode(s, codec, into)
-	}
-	return err
-}
-
-func encodeResult(c *erased.Codec, from any) ([]byte, error) {
-	data, err := encode(c, "result", from)
-	if err != nil && !codecwait.Is(err) {
-		return nil, unstorable{err}
-	}
-	return data, err
-}
-
-// An unstorable is the error of a step that has succeeded, but whose result cannot be stored.
-type unstorable struct{ error }
-
-func (w Ctx) decode(s *step, c *erased.Codec, into any) {
-	w.checkDecoded(s, w.read("a step's result", c, s.result(), into))
-}
-
-// read decodes a stored value, and reports the fields that this version of the code ignores.
-func (w Ctx) read(in string, c *erased.Codec, data []byte, into any) error {
-	unknown := false
-	err := w.awaitCodec(func() (err error) {
-		unknown, err = c.Decode(data, into)
-		return err
-	})
-	if unknown {
-		observe.Of(w.f.node).Unknown.Add(w.f.node.Log(), TypePrefix+w.f.def.name, in, c.Dropped(data))
-	}
-	return err
-}
-
-func (w Ctx) checkDecoded(s *step, err error) {
-	if err != nil {
-		w.stall(fmt.Errorf("decode the stored result of %q: %w", s.Step, err))
-	}
 }
 
 // Call calls a method of a durable entity, as an entity.Request does: it is applied once, however long
@@ -96,7 +95,7 @@ func (w Ctx) checkDecoded(s *step, err error) {
 // sets it aside. If the callee gives up for another reason, such as a panic, the run stalls.
 func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string, arg A) (r R, err error) {
 	var decode func(entity.Raw) (R, error)
-	err = w.call(name, id, func(result *entity.Raw) (call entity.Encoded, err error) {
+	err = function.Ctx(w).Call(name, id, func(result *entity.Raw) (call entity.Encoded, err error) {
 		if result == nil {
 			call, decode, err = method.Encode(arg)
 		} else {
@@ -107,49 +106,6 @@ func Call[S, A, R any](w Ctx, name string, method entity.Op[S, A, R], id string,
 	return r, err
 }
 
-// A callCodec encodes a call if result is nil, and afterwards decodes its result. It is one function because
-// applications compile it for each of their calls.
-type callCodec func(result *entity.Raw) (entity.Encoded, error)
-
-// call is [Call] for any types.
-func (w Ctx) call(name, id string, codec callCodec) error {
-	o := &op{name: name, kind: KindCall, id: id}
-	invalid := w.awaitCodec(func() (err error) {
-		o.call, err = codec(nil)
-		return err
-	})
-	s, err := w.send(o, invalid)
-	if err != nil {
-		return err
-	}
-	w.checkDecoded(s, invalid)
-	w.checkDecoded(s, w.awaitCodec(func() error {
-		_, err := codec(new(entity.Raw(s.end.Result)))
-		return err
-	}))
-	return nil
-}
-
-// send performs a call or a child. One that cannot be sent is an error of the step, because its ID
-// and its argument may come from the input.
-func (w Ctx) send(o *op, invalid error) (*step, error) {
-	w.f.enter(w.b)
-	switch {
-	case w.f.h.steps[w.prefix+o.name] != nil:
-	case invalid != nil:
-		return nil, invalid
-	case o.id == "" || len(o.id) > store.MaxKey:
-		return nil, fmt.Errorf("%w: the ID of %q has %d bytes, not 1 to %d", store.ErrBadArgument, o.name, len(o.id), store.MaxKey)
-	case len(o.call.Arg) > entity.MaxTaskData:
-		return nil, fmt.Errorf("%w: the argument of %q has %d bytes, limit %d", persist.ErrTooLarge, o.name, len(o.call.Arg), entity.MaxTaskData)
-	}
-	s, err := w.perform(o)
-	if c := w.f.h.cancel; c != nil && c.Error != nil && c.order < s.end.order && !w.b.undo && errors.Is(err, ErrCancelled) {
-		err = fmt.Errorf("%w; %w", err, ErrDeadline) // a child knows only that it was cancelled
-	}
-	return s, err
-}
-
 // Child starts a run of another workflow and waits for its result. If that run exists with the same
 // input, Child waits for it, or returns the result that it has. See [Ctx.ChildID] for an ID that no other run uses.
 // A run that was stopped because its last parent no longer wanted it is replaced by a new one.
@@ -157,62 +113,209 @@ func (w Ctx) send(o *op, invalid error) (*step, error) {
 // A cancellation is passed on, and Child then returns the child's outcome. If another parent still waits
 // for the child, or it was also started by other means, it goes on and Child returns [ErrCancelled].
 func Child[I, R any](w Ctx, name string, child *Workflow[I, R], id string, input I) (r R, err error) {
-	err = w.child(name, child.def, id, &input, &r)
+	err = function.Ctx(w).Child(name, definition.Of(child.source), id, &input, &r)
 	return r, err
 }
 
 // Detach starts a run of another workflow, once, and returns when that is stored. The run is independent:
 // it outlives this one, and is not cancelled or terminated with it.
 func Detach[I, R any](w Ctx, name string, workflow *Workflow[I, R], id string, input I) error {
-	return w.child(name, workflow.def, id, &input, nil)
-}
-
-// child is [Child] with pointers to the input and the result, or [Detach] without a result.
-func (w Ctx) child(name string, child *definition, id string, input, result any) error {
-	f := w.f
-	f.enter(w.b)
-	o := &op{name: name, kind: KindDetach, id: id}
-	data, err := w.convert(func() ([]byte, error) { return child.encodeInput(input) })
-	request := startRequest{Input: data}
-	if result != nil {
-		start := w.childStart(name, data)
-		o.kind, o.repeats, request = KindChild, start.Repeats, start.request()
-	}
-	if err == nil {
-		request.Empties = child.inputs.Empties(input)
-		o.call, err = child.runs.encodeStart(request)
-	}
-	if child.name == f.def.name && id == f.id {
-		err = fmt.Errorf("%w: a run cannot be its own child", entity.ErrCycle)
-	}
-	s, err := w.send(o, err)
-	if err == nil && result != nil {
-		w.decode(s, child.results, result)
-	}
-	return err
-}
-
-func (w Ctx) childStart(name string, input []byte) childStart {
-	h := w.f.h
-	start := childStart{parent: parentOf(w.f.def.name, w.f.id, h, w.prefix+name), payload: payload{Input: input}}
-	if dropped := h.resets[start.Step]; dropped != nil {
-		start.Again, start.Whole, start.Repeats = true, dropped.Whole, dropped.Repeats
-	}
-	if h.start.Repeats {
-		start.Supersedes = h.start.firstStart()
-	}
-	return start
+	return function.Ctx(w).Child(name, definition.Of(workflow.source), id, &input, nil)
 }
 
 // Sleep waits for d from the time that the run first reaches it. Its only error is [ErrCancelled].
 func Sleep(w Ctx, name string, d time.Duration) error {
-	_, err := w.perform(&op{name: name, kind: KindSleep, duration: d})
+	_, err := function.Ctx(w).Perform(&scheduler.Op{Name: name, Kind: runlog.KindSleep, Duration: d})
 	return err
 }
 
 // Now returns the time, in UTC, at which the run first reached it. That is stored under name, so a replay
 // gets the same. It also works after a cancellation.
 func Now(w Ctx, name string) time.Time {
-	s, _ := w.perform(&op{name: name, kind: KindNow}) // it has no error
-	return timeOf(s.end.Began)
+	s, _ := function.Ctx(w).Perform(&scheduler.Op{Name: name, Kind: runlog.KindNow}) // it has no error
+	return runlog.TimeOf(s.End.Began)
+}
+
+// A Future is the result of a branch.
+type Future[R any] struct {
+	b     *scheduler.Branch
+	value R
+	err   error
+}
+
+// Go starts a branch, which must use the Ctx that it is given. The branches' steps run in parallel,
+// but their own code runs one branch at a time, in an order that may differ in a replay. When the
+// function returns, the remaining branches are cancelled and awaited. A cancelled branch that keeps
+// ignoring [ErrCancelled] is ended as by runtime.Goexit, and its result is that error.
+func Go[R any](w Ctx, f func(Ctx) (R, error)) *Future[R] {
+	future := &Future[R]{err: ErrCancelled} // in case the branch is ended
+	future.b = function.Ctx(w).Future(func(w function.Ctx) { future.value, future.err = f(Ctx(w)) })
+	return future
+}
+
+// Get waits for the branch and returns its result.
+func (f *Future[R]) Get(w Ctx) (R, error) {
+	function.Ctx(w).Join(f.b)
+	function.Ctx(w).Get(f.b, f.err != nil)
+	return f.value, f.err
+}
+
+// A Branch is a *[Future] of any type.
+type Branch interface{ branch() *scheduler.Branch }
+
+func (f *Future[R]) branch() *scheduler.Branch { return f.b }
+
+// Race waits until one of the branches has returned, stores its index under name, and cancels the
+// others. A wait that is pending in one of those takes no signal. Keep their order while runs are in
+// progress.
+//
+// The branch whose signals, results and timers came first wins, however late the run executes. After a
+// cancellation that is any of them, so check the winner's error.
+func Race(w Ctx, name string, branches ...Branch) (winner int) {
+	return function.Ctx(w).First(name, runlog.KindRace, branchesOf(branches))
+}
+
+// Select is [Race] without the cancellation: the other branches go on, and can be selected again. Leave
+// out or replace the one that has won, or it wins again.
+//
+// Branches count from their signals, results and timers, not from their start, so a loop gets signals of
+// several kinds in their order. If the function returns or continues without selecting a branch that has
+// ended with a wait, or getting its result, that signal counts as not taken. That holds for the branches
+// given to Select, and for their replacements, which wait for the same kinds of signal.
+func Select(w Ctx, name string, branches ...Branch) (first int) {
+	return function.Ctx(w).First(name, runlog.KindSelect, branchesOf(branches))
+}
+
+func branchesOf(futures []Branch) (all []*scheduler.Branch) {
+	for _, f := range futures {
+		all = append(all, f.branch())
+	}
+	return all
+}
+
+// Each calls f for all items, in at most limit branches at once, and returns the results in the items'
+// order. An error does not stop the other items; Each returns the first ten.
+//
+// The names of f's steps and compensations get the prefix "name/INDEX/", so they need no index of their
+// own. Keep the order of the items while runs are in progress.
+func Each[T, R any](w Ctx, name string, items []T, limit int, f func(Ctx, T) (R, error)) ([]R, error) {
+	results := make([]R, len(items))
+	err := function.Ctx(w).Each(name, len(items), limit, func(w function.Ctx, i int) (err error) {
+		results[i], err = f(Ctx(w), items[i])
+		return err
+	})
+	return results, err
+}
+
+// A Signal is a kind of message to runs, with a value of type V.
+type Signal[V any] struct{ core signalKind }
+
+// A signalKind is a [Signal] of any type. Its values are pointers.
+type signalKind struct {
+	name   string
+	values *erased.Codec
+	err    error
+}
+
+// NewSignal declares a signal. Its name has letters, digits, - _ and dots. Its value is encoded as
+// CBOR, and then encrypted if the workflow's [Codec] encrypts.
+func NewSignal[V any](name string) *Signal[V] {
+	values, err := erased.NewCodec[V](name, nil)
+	return &Signal[V]{signalKind{name, values, err}}
+}
+
+// Name returns the signal's name.
+func (s *Signal[V]) Name() string { return s.core.name }
+
+// Wait takes the oldest signal of this kind, even one that was sent before. After timeout, which may
+// be entity.Forever, it returns [ErrTimeout].
+func (s *Signal[V]) Wait(w Ctx, name string, timeout time.Duration) (v V, err error) {
+	err = s.core.wait(w, name, timeout, &v)
+	return v, err
+}
+
+func (s *signalKind) wait(w Ctx, name string, timeout time.Duration, into any) error {
+	if s.err != nil {
+		function.Ctx(w).Stall(s.err)
+	}
+	return function.Ctx(w).AwaitSignal(name, s.name, timeout, s.values, into)
+}
+
+// A Recipient is the [Runs] of any workflow.
+type Recipient interface{ manager() *Manager }
+
+// Send returns once the signal is stored with the run, behind all that were committed before. It returns
+// [ErrNotFound] before the run's start, [ErrFinished] after its end without [StartOnSignal], and [ErrFull] if the run has 1,000
+// signals of this kind that it has not taken. To retry safely, use entity.WithKey.
+//
+// With the Ctx of a durable entity it does not wait: the signal is part of that method's commit. It
+// waits for room, and becomes a dead letter if it is refused.
+func (s *Signal[V]) Send(ctx context.Context, to Recipient, id string, v V) error {
+	return s.core.send(ctx, to, id, &v, nil)
+}
+
+// SendOrStart is [Signal.Send], but starts the run first if it does not exist, in the same commit. input
+// must have the type of the workflow's input. It is ignored if the run exists. A finished run refuses the signal,
+// unless the workflow has the option [StartOnSignal].
+func (s *Signal[V]) SendOrStart(ctx context.Context, to Recipient, id string, input any, v V) error {
+	return s.core.send(ctx, to, id, &v, &input)
+}
+
+// send starts the run too, unless input is nil.
+func (s *signalKind) send(ctx context.Context, to Recipient, id string, v any, input *any) error {
+	if s.err != nil {
+		return s.err
+	}
+	data, err := definition.Encode(s.values, "signal", v)
+	if err != nil {
+		return err
+	}
+	m := to.manager()
+	if m == nil {
+		return runlog.ErrNotJoined
+	}
+	e := runlog.SignalMessage{Name: s.name, Value: data, Empties: s.values.Empties(v)}
+	if input != nil {
+		return joinedOf(m).SignalOrStart(ctx, id, e, *input)
+	}
+	return joinedOf(m).Signal(ctx, id, e)
+}
+
+// Request starts a run with the commit of a durable entity's method, and later calls done on that entity with
+// the run's result or error, once. If the run exists with the same input, Request waits for it. With another
+// input, the result is [ErrOtherInput].
+//
+// Passing the TaskID to entity.Ctx.CancelTask drops the result, but does not cancel the run. After an error,
+// nothing is started. If the workflow has a codec other than CBOR or JSON, the entity must have the same.
+func Request[S, I, R, X any](c entity.Ctx, workflow *Workflow[I, R], id string, input I, done entity.Op[S, entity.Result[R], X]) (entity.TaskID, error) {
+	var receiver string
+	if done != nil {
+		receiver, _, _ = done.Describe()
+	}
+	call, err := encodeRequest(c, definition.Of(workflow.source), workflow.runs.on(c), id, &input, receiver)
+	if err != nil {
+		return "", err
+	}
+	// SendEncoded calls this function only to learn the method's name.
+	return entity.SendEncoded(c, call, id, func(ctx context.Context, to *entity.Client[S], id string, r entity.Result[entity.Raw]) (entity.None, error) {
+		_, err := done(ctx, to, id, entity.Result[R]{Err: r.Err})
+		return entity.None{}, err
+	}), nil
+}
+
+func encodeRequest(c entity.Ctx, def *definition.Definition, m *Manager, id string, input any, receiver string) (call entity.Encoded, _ error) {
+	to, codec := console.Find(c.Value(work.ComponentsKey{}).(work.Components), receiver), def.CodecName()
+	switch {
+	case m == nil:
+		return call, runlog.ErrNotJoined
+	case id == "" || len(id) > store.MaxKey:
+		return call, fmt.Errorf("%w: a run's ID has 1 to %d bytes", store.ErrBadArgument, store.MaxKey)
+	case to == nil:
+		return call, fmt.Errorf("%w: the method for the result is nil, or of another type", entity.ErrUnknownMethod)
+	case codec != to.Codec && codec != wire.CBOR.Name() && codec != wire.JSON.Name():
+		return call, fmt.Errorf("workflow: a result in the codec %q can only go to a type with the same codec", codec)
+	}
+	call, err := def.EncodeStart(input)
+	call.Method = runentity.RequestMethod
+	return call, err
 }

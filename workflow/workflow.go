@@ -10,16 +10,33 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"iter"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/shardlayout"
+	"github.com/troupe-go/troupe/internal/workflows/control"
+	"github.com/troupe-go/troupe/internal/workflows/definition"
+	"github.com/troupe-go/troupe/internal/workflows/execution"
+	"github.com/troupe-go/troupe/internal/workflows/function"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
+	"github.com/troupe-go/troupe/internal/workflows/runentity"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -27,38 +44,40 @@ import (
 const (
 	// ErrCancelled is the error of each step that begins or waits after its run was cancelled, or
 	// after its branch has lost a [Race] or outlived the function.
-	ErrCancelled = entity.Error("workflow: cancelled")
+	ErrCancelled = runlog.ErrCancelled
 	// ErrInterrupted is wrapped together with ErrCancelled if an attempt of the step may have begun, and
 	// so may have had its effect. See entity.Interruptible.
-	ErrInterrupted = entity.Error("workflow: the step was interrupted, and may have had its effect")
+	ErrInterrupted = runlog.ErrInterrupted
 	// ErrDeadline is wrapped together with ErrCancelled once the run's [Deadline] has passed.
-	ErrDeadline = entity.Error("workflow: the run's deadline has passed")
+	ErrDeadline = runlog.ErrDeadline
 	// ErrTerminated is the result of a run that was terminated, or deleted before its end.
-	ErrTerminated = entity.Error("workflow: terminated")
+	ErrTerminated = runlog.ErrTerminated
 	// ErrTimeout means that no signal arrived in time.
-	ErrTimeout = entity.Error("workflow: timed out waiting for a signal")
+	ErrTimeout = runlog.ErrTimeout
 	// ErrNotFound means that no run with that ID was started, or that it has expired.
-	ErrNotFound = entity.Error("workflow: no such run")
+	ErrNotFound = runlog.ErrNotFound
 	// ErrOtherInput means that a run with that ID was started with a different input.
-	ErrOtherInput = entity.Error("workflow: the run was started with another input")
+	ErrOtherInput = runlog.ErrOtherInput
 	// ErrFinished refuses a signal or a cancellation, because the run has finished.
-	ErrFinished = entity.Error("workflow: the run has finished")
+	ErrFinished = runlog.ErrFinished
 	// ErrNotStalled refuses a retry.
-	ErrNotStalled = entity.Error("workflow: the run is not stalled")
+	ErrNotStalled = runlog.ErrNotStalled
 	// ErrCannotRestart refuses a restart. The error that wraps it says why.
-	ErrCannotRestart = entity.Error("workflow: the run cannot be restarted there")
+	ErrCannotRestart = runlog.ErrCannotRestart
 	// ErrFull refuses a signal, or another parent, because the run holds too many.
-	ErrFull = entity.Error("workflow: the run is full")
+	ErrFull = runlog.ErrFull
 )
-
-var errDeadline = fmt.Errorf("%w; %w", ErrCancelled, ErrDeadline)
 
 // The kinds of the entries in troupe.Node.Why, and in /why for one run.
 const (
-	WaitWorkflow troupe.WaitKind = "workflow"    // failing steps, and runs that this node does not execute
-	WaitStalled  troupe.WaitKind = "stalled run" // runs that need a retry
-	WaitPending  troupe.WaitKind = "pending"     // one run's timer, signal, call or child; not a problem
+	WaitWorkflow troupe.WaitKind = listing.WaitWorkflow // failing steps, and runs that this node does not execute
+	WaitStalled  troupe.WaitKind = listing.WaitStalled  // runs that need a retry
+	WaitPending  troupe.WaitKind = "pending"            // one run's timer, signal, call or child; not a problem
 )
+
+// WaitUndeclared is the kind of the entry in troupe.Node.Why for a workflow that has unfinished runs
+// although no member declares it, for example after it was renamed.
+const WaitUndeclared troupe.WaitKind = listing.WaitUndeclared
 
 // TypePrefix and a workflow's name are the name of the entity type of its runs.
 const TypePrefix = "workflow."
@@ -66,114 +85,265 @@ const TypePrefix = "workflow."
 // An Option changes a workflow.
 type Option func(*settings)
 
-type settings struct {
-	version, parallel   int
-	retention, deadline time.Duration
-	codec               wire.Codec
-	stepDefaults        *[]entity.Option // a pointer keeps the type comparable
-	when                *deliver.Schedule
-	catchUp             time.Duration
-	noOverlap           bool
-	startOnSignal       bool
-	retired             bool
-}
+type settings struct{ of definition.Settings }
 
 // Version sets the number that new runs store, and [Ctx.Version] returns. The default is 0. A node
 // does not execute a run whose number is higher than its own.
-func Version(n int) Option { return func(s *settings) { s.version = n } }
+func Version(n int) Option { return func(s *settings) { s.of.Version = n } }
 
 // Retention sets how long a finished run is kept. The default is 7 days.
-func Retention(d time.Duration) Option { return func(s *settings) { s.retention = d } }
+func Retention(d time.Duration) Option { return func(s *settings) { s.of.Retention = d } }
 
 // Deadline cancels each new run that has not finished d after its start. Its steps' errors then also match
 // [ErrDeadline], and it ends as [Failed]. By default there is none.
-func Deadline(d time.Duration) Option { return func(s *settings) { s.deadline = d } }
+func Deadline(d time.Duration) Option { return func(s *settings) { s.of.Deadline = d } }
 
 // StartOnSignal makes a signal for a finished run start the next run with that ID, in the place of the finished one.
 // So do the signals that a run leaves untaken when it succeeds or fails. The next run gets those signals, and
 // the input of [Signal.SendOrStart] or else the input with which the finished run was started.
-func StartOnSignal() Option { return func(s *settings) { s.startOnSignal = true } }
+func StartOnSignal() Option { return func(s *settings) { s.of.StartOnSignal = true } }
 
 // StepDefaults sets options for every [Step], which its own options override.
 func StepDefaults(options ...entity.Option) Option {
-	return func(s *settings) { s.stepDefaults = new(s.stepOptions(options)) }
-}
-
-// stepOptions returns the defaults followed by a step's own options.
-func (s *settings) stepOptions(own []entity.Option) []entity.Option {
-	if s.stepDefaults == nil {
-		return slices.Clone(own)
-	}
-	return slices.Concat(*s.stepDefaults, own)
+	return func(s *settings) { s.of.StepDefaults = new(s.of.StepOptions(options)) }
 }
 
 // Parallel sets how many runs may execute at once on each node. Suspended runs do not count. A run that
 // is cancelled or waits for a limit needs a slot only for its steps. The default is 1,000.
-func Parallel(n int) Option { return func(s *settings) { s.parallel = n } }
+func Parallel(n int) Option { return func(s *settings) { s.of.Parallel = n } }
 
 // Codec sets the encoding of the input, the result and the results of [Step]. The default is
 // wire.CBOR.
-func Codec(c wire.Codec) Option { return func(s *settings) { s.codec = c } }
+func Codec(c wire.Codec) Option { return func(s *settings) { s.of.Codec = c } }
 
 // A Workflow is a kind of process with input I and result R.
 type Workflow[I, R any] struct {
-	def *definition
+	source
+	runs runType
 	joiner
 }
 
 // New declares a workflow. Its name has letters, digits, - _ and dots. [Workflow.Join] reports any
 // error in the declaration.
 func New[I, R any](name string, f func(Ctx, I) (R, error), options ...Option) *Workflow[I, R] {
-	var run func(Ctx, any) (any, error)
+	var run func(function.Ctx, any) (any, error)
 	if f != nil {
-		run = func(c Ctx, input any) (any, error) {
-			r, err := f(c, *input.(*I))
+		run = func(c function.Ctx, input any) (any, error) {
+			r, err := f(Ctx(c), *input.(*I))
 			return &r, err
 		}
 	}
-	def := define(name, erased.TypeFor[I](), erased.TypeFor[R](), run, options)
-	return &Workflow[I, R]{def, joinerOf(def)}
+	def, runs, join := declare(name, erased.TypeFor[I](), erased.TypeFor[R](), run, options)
+	return &Workflow[I, R]{def, runs, join}
 }
 
 // Join registers the workflow on a node, whose store must have an inbox. At most one Sharding may be
 // given; its Role limits the nodes that execute runs.
 func (w *Workflow[I, R]) Join(n *troupe.Node, sharding ...entity.Sharding) (*Runs[I, R], error) {
-	m, err := w.def.runs.join(n, sharding)
+	return w.joined(w.runs.join(n, sharding))
+}
+
+func (w *Workflow[I, R]) joined(m *Manager, err error) (*Runs[I, R], error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Runs[I, R]{m, streamsOf(m), w.def}, nil
+	return w.typed(m), nil
+}
+
+// typed accepts nil, for a node that has not joined the workflow.
+func (w *Workflow[I, R]) typed(m *Manager) *Runs[I, R] {
+	return &Runs[I, R]{m, cmp.Or(m, new(Manager)).streams, definition.Of(w.source)}
 }
 
 // JoinRetired hosts the runs of a workflow that the program no longer declares, so that they can be read,
 // terminated and deleted. It starts and executes none. Call it on every node, as [Workflow.Join], with the
 // Sharding that the workflow had.
 func JoinRetired(n *troupe.Node, name string, sharding ...entity.Sharding) (*Manager, error) {
-	unknown, retire := erased.TypeFor[entity.None](), func(s *settings) { s.retired = true }
-	return define(name, unknown, unknown, nil, []Option{retire}).runs.join(n, sharding)
+	unknown, retire := erased.TypeFor[entity.None](), func(s *settings) { s.of.Retired = true }
+	_, runs, _ := declare(name, unknown, unknown, nil, []Option{retire})
+	return runs.join(n, sharding)
 }
 
 // In is [Workflow.Join] for a Sandbox. Another workflow of the same name replaces the function and
 // the version for later executions, as a deployment would.
 func (w *Workflow[I, R]) In(s *entity.Sandbox) (*Runs[I, R], error) {
-	m, err := w.def.runs.in(s)
-	if err != nil {
-		return nil, err
-	}
-	return &Runs[I, R]{m, streamsOf(m), w.def}, nil
+	return w.joined(w.runs.in(s))
 }
 
 // On returns the runs on the node of a method, so that it can start or signal one with its commit.
-func (w *Workflow[I, R]) On(c entity.Ctx) *Runs[I, R] {
-	m := w.def.runs.on(c)
-	return &Runs[I, R]{m, streamsOf(m), w.def}
-}
+func (w *Workflow[I, R]) On(c entity.Ctx) *Runs[I, R] { return w.typed(w.runs.on(c)) }
 
 // From returns the runs on the node of a task, a step or entity.Join, as entity.Type.From returns a client.
-func (w *Workflow[I, R]) From(ctx context.Context) *Runs[I, R] {
-	m := w.def.runs.from(ctx)
-	return &Runs[I, R]{m, streamsOf(m), w.def}
-}
+func (w *Workflow[I, R]) From(ctx context.Context) *Runs[I, R] { return w.typed(w.runs.from(ctx)) }
 
 // Declaration describes the stored input and result. It is for Troupe's own packages.
-func (w *Workflow[I, R]) Declaration() (structure.Declaration, error) { return w.def.declaration() }
+func (w *Workflow[I, R]) Declaration() (structure.Declaration, error) {
+	return definition.Of(w.source).DescribeFields()
+}
+
+// Schedule starts a run at each due time of a cron.Schedule or a deliver.Every. The workflow's input
+// must be a time.Time. It is the due time in UTC, and the run's ID is that time in RFC 3339.
+//
+// Runs may overlap, unless there is [NoOverlap]. After an outage one run starts, for the first due time that
+// was missed. The others are logged and counted, unless there is [CatchUp]. The schedule ends when no member declares it any more.
+func Schedule(when deliver.Schedule) Option { return func(s *settings) { s.of.When = &when } }
+
+// CatchUp makes a [Schedule] start a run for each missed time that is at most d ago, oldest first.
+func CatchUp(d time.Duration) Option { return func(s *settings) { s.of.CatchUp = d } }
+
+// NoOverlap makes a [Schedule] start no run while the workflow has an unfinished one. A due time waits for that
+// as long as [CatchUp] allows, by default not at all, and then counts as missed.
+func NoOverlap() Option { return func(s *settings) { s.of.NoOverlap = true } }
+
+// IDs returns a source for [Sweep]: the IDs with a prefix of the stored runs, whatever their status.
+// It works as entity.Type.IDs does.
+func (w *Workflow[I, R]) IDs(prefix string) func(ctx context.Context, after string) iter.Seq2[string, error] {
+	return w.runs.ids(prefix)
+}
+
+// runType hides a *declaration, whose operations an application's packages would otherwise compile.
+type runType interface {
+	join(n *troupe.Node, sharding []entity.Sharding) (*Manager, error)
+	in(s *entity.Sandbox) (*Manager, error)
+	on(c entity.Ctx) *Manager
+	from(ctx context.Context) *Manager
+	ids(prefix string) func(ctx context.Context, after string) iter.Seq2[string, error]
+}
+
+// joiner makes a Workflow an entity.Joinable.
+type joiner = extension.Joiner
+
+// A declaration joins a workflow of any types to nodes. It connects the parts of the engine, which are in
+// internal/workflows, and adds the two operations whose reply is the public type [Run].
+type declaration struct {
+	code     *function.Code
+	kind     *runentity.Type
+	describe entity.Op[runentity.State, entity.None, Run]
+	summary  entity.ViewOp[runentity.State, entity.None, Run]
+}
+
+func declare(name string, input, result erased.Type, f func(function.Ctx, any) (any, error), options []Option) (source, runType, joiner) {
+	var s settings
+	for _, set := range options {
+		set(&s)
+	}
+	def := definition.New(name, input, result, f != nil, s.of)
+	k := runentity.NewType(def)
+	d := &declaration{&function.Code{Definition: def, Func: f}, k, runentity.Query(k, "describe", describe), runentity.View(k, "summary", summarize)}
+	return def, d, extension.NewClientJoiner(d.join, d.in)
+}
+
+// source lets Troupe's other packages find a Workflow's definition.
+type source = definition.Source
+
+// joined is a workflow on one node, and the core of its [Manager].
+type joined struct {
+	control.Client
+	first  *declaration // with which it has joined; a Sandbox can replace the code
+	engine *execution.Executor
+}
+
+func joinedOf(m *Manager) *joined { return m.core.(*joined) }
+
+type managerKey string
+
+// managerSlot holds a workflow's manager on a node from the moment that it begins to join.
+func managerSlot(all work.Components, name string) *atomic.Pointer[Manager] {
+	return all(managerKey(name), func() any { return new(atomic.Pointer[Manager]) }).(*atomic.Pointer[Manager])
+}
+
+func (d *declaration) join(n *troupe.Node, sharding []entity.Sharding) (*Manager, error) {
+	sharding = slices.Clone(sharding)
+	if len(sharding) == 0 {
+		sharding = []entity.Sharding{{}}
+	}
+	s := &sharding[0]
+	s.Idle = cmp.Or(s.Idle, 15*time.Second)
+	return d.open(n, s.Idle, func(runner *work.Runner) (*entity.Client[runentity.State], error) {
+		shardlayout.SetDefault(n.Component, d.code.TypeName, 128)
+		s.Observe = runner.Observer(s.Observe)
+		return d.kind.Entity.Join(n, sharding...)
+	})
+}
+
+func (d *declaration) in(s *entity.Sandbox) (*Manager, error) {
+	if m := managerSlot(s.Component, d.code.Name).Load(); m != nil && d.code.Err == nil {
+		j := joinedOf(m)
+		j.engine.Code.Store(d.code)
+		j.Declared.Store(d.code.Definition)
+		j.Runner.Rescan()
+		go j.KeepSchedule(d.code.Definition)
+		return m, nil
+	}
+	return d.open(s.Node(), 0, func(*work.Runner) (*entity.Client[runentity.State], error) { return d.kind.Entity.In(s) })
+}
+
+func (d *declaration) on(c entity.Ctx) *Manager {
+	return managerSlot(c.Value(work.ComponentsKey{}).(work.Components), d.code.Name).Load()
+}
+
+func (d *declaration) from(ctx context.Context) *Manager {
+	m := work.AwaitJoin(ctx, func(all work.Components) *atomic.Pointer[Manager] { return managerSlot(all, d.code.Name) })
+	if m != nil {
+		<-joinedOf(m).Ready
+	}
+	return m
+}
+
+func (d *declaration) ids(prefix string) func(context.Context, string) iter.Seq2[string, error] {
+	return func(ctx context.Context, after string) iter.Seq2[string, error] {
+		m := d.from(ctx)
+		if m == nil {
+			return notJoined[string]
+		}
+		return joinedOf(m).Type.Entity.IDs(prefix)(ctx, after) // in a Sandbox, that may be an earlier declaration
+	}
+}
+
+// open starts the workflow on a node. join joins the entity type, whose entities are passivated after idle.
+func (d *declaration) open(n work.Node, idle time.Duration, join func(*work.Runner) (*entity.Client[runentity.State], error)) (_ *Manager, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("workflow %q: %w", d.code.Name, err)
+		}
+	}()
+	_, hasInbox := n.Store().(store.Inbox)
+	switch _, hasReminders := n.Store().(store.Reminders); {
+	case d.code.Err != nil:
+		return nil, d.code.Err
+	case !hasInbox:
+		return nil, inbox.WithRemedy(deliver.ErrNoInbox)
+	case !hasReminders:
+		return nil, deliver.ErrNoReminders
+	}
+	host, slot := runentity.NewHost(d.kind, n), managerSlot(n.Component, d.code.Name)
+	m := &Manager{&joined{control.Client{Host: host}, d, execution.NewExecutor(host, d.code, idle)}, host.Streams.Handle()}
+	if !slot.CompareAndSwap(nil, m) {
+		return nil, errors.New("it is already joined on this node")
+	}
+	err = host.Join(join)
+	if host.Entities == nil { // the type has not joined, so it may try again
+		slot.Store(nil)
+		return nil, err
+	}
+	joinedOf(m).RegisterStart()
+	managersOf(n.Component).Store(d.code.Name, m)
+	return m, err
+}
+
+type managersKey struct{}
+
+// managersOf returns the *Manager of each workflow that has joined a node, by name.
+func managersOf(all work.Components) *sync.Map {
+	return all(managersKey{}, func() any { return new(sync.Map) }).(*sync.Map)
+}
+
+// Managers returns the workflows that have joined a node, by name.
+func Managers(n *troupe.Node) []*Manager {
+	var all []*Manager
+	for _, m := range managersOf(n.Component).Range {
+		all = append(all, m.(*Manager))
+	}
+	slices.SortFunc(all, func(a, b *Manager) int { return cmp.Compare(a.Name(), b.Name()) })
+	return all
+}

@@ -34,7 +34,7 @@ func TestInitSetsNoVariableOfAnotherPackage(t *testing.T) {
 
 func TestInternalPackagesImportNoHigherLayer(t *testing.T) {
 	layerOf := func(at string) int {
-		layers := []string{"basics", "storage", "cluster", "entities", "operations", "testing"}
+		layers := []string{"basics", "storage", "cluster", "entities", "operations", "workflows", "testing"}
 		return slices.IndexFunc(layers, func(layer string) bool { return strings.HasPrefix(at, "internal/"+layer+"/") })
 	}
 	for _, s := range load(t, root(t), "internal") {

@@ -1,6 +1,6 @@
 package extension
 
-// InternalsKey is the key under which each entity.Ctx and workflow.Ctx, also a zero one, has what its package offers to
+// InternalsKey is the key under which each entity.Ctx, also a zero one, has what its package offers to
 // Troupe's other packages. That adds nothing to their API, and needs no variable.
 type InternalsKey struct{}
 

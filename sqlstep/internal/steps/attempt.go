@@ -11,8 +11,9 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/erased"
-	"github.com/troupe-go/troupe/internal/entities/runhook"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	runfunction "github.com/troupe-go/troupe/internal/workflows/function"
+	"github.com/troupe-go/troupe/internal/workflows/runhook"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -28,7 +29,7 @@ type step struct {
 }
 
 func newStep(w workflow.Ctx, name string, result erased.Type, options []entity.Option, transact Transactor, f function) *step {
-	return &step{Step: runhook.Of(w).Step(w, name, result, options), transact: transact, f: f}
+	return &step{Step: runhook.Describe(runfunction.Ctx(w), name, result, options), transact: transact, f: f}
 }
 
 func (s *step) attempt(ctx context.Context, into any) error {

@@ -9,9 +9,8 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
-	"github.com/troupe-go/troupe/internal/entities/runhook"
 	"github.com/troupe-go/troupe/internal/entities/work"
-	"github.com/troupe-go/troupe/workflow"
+	"github.com/troupe-go/troupe/internal/workflows/runhook"
 )
 
 const (
@@ -86,7 +85,7 @@ func (p pruner) unneeded(ctx context.Context, rows []row) (unneeded []row, faile
 		byRun[run] = append(byRun[run], r)
 	}
 	for run, rows := range byRun {
-		states, err := runhook.Of(workflow.Ctx{}).Read(ctx, p.node, run[0], run[1])
+		states, err := runhook.Read(ctx, p.node, run[0], run[1])
 		if !errors.Is(err, entity.ErrNotJoined) {
 			failed = cmp.Or(failed, err)
 		}

@@ -13,9 +13,9 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
-	"github.com/troupe-go/troupe/internal/entities/runhook"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -119,7 +119,7 @@ type stallError struct{ error }
 func (e stallError) Unwrap() error { return e.error }
 
 // Stall marks an error that only a deployment can fix. It stalls the run.
-func Stall(err error) error { return stallError{runhook.Of(workflow.Ctx{}).Stall(err)} }
+func Stall(err error) error { return stallError{definition.Stall(err)} }
 
 // stalls reports whether an attempt's error stalls its run.
 func stalls(err error) bool {

@@ -9,9 +9,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/appsql"
-	"github.com/troupe-go/troupe/internal/entities/runhook"
+	"github.com/troupe-go/troupe/internal/workflows/runhook"
 	"github.com/troupe-go/troupe/persist"
-	"github.com/troupe-go/troupe/workflow"
 )
 
 // A transaction is one attempt's use of its step's row.
@@ -56,7 +55,7 @@ func (t *transaction) commit(ctx context.Context) ([]byte, error) {
 	asked := time.Now()
 	reading, cancel := context.WithTimeout(ctx, appsql.Timeout)
 	defer cancel()
-	states, err := runhook.Of(workflow.Ctx{}).Read(reading, t.step.Node, t.step.Workflow, t.step.Run)
+	states, err := runhook.Read(reading, t.step.Node, t.step.Workflow, t.step.Run)
 	if err != nil {
 		return nil, fmt.Errorf("sqlstep: read the run: %s", err.Error()) // never permanent
 	}

@@ -1,0 +1,187 @@
+package function
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+	"unsafe"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/internal/workflows/scheduler"
+)
+
+// This file handles a function's failure. It runs the compensations, whose ends are stored so that
+// a replay does not repeat them. It also traces the returned error back to the steps that caused
+// it, which a restart repeats.
+
+type compensation struct {
+	name, prefix string
+	always       bool // also after a success
+	run          func(Ctx) error
+	branch       *scheduler.Branch // that has registered it
+}
+
+// Register adds a compensation. With always, it also runs after a success.
+func (w Ctx) Register(name string, always bool, run func(Ctx) error) {
+	f := w.f
+	name = w.claimName(name)
+	switch {
+	case w.b.Compensating:
+		w.Stall(fmt.Errorf("compensation %q is registered inside a compensation", name))
+	case len(f.compensations) >= 2*runlog.MaxSteps:
+		w.Stall(fmt.Errorf("compensation %q exceeds a run's limit of %d", name, 2*runlog.MaxSteps))
+	case f.History.Compensations[name] != nil:
+		f.unreached.compensations--
+	default: // it waits for a commit that is needed anyway
+		f.Unstored = append(f.Unstored, &runlog.Registered{Compensation: name, Always: always})
+	}
+	f.Audit.register(name)
+	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run, w.b})
+}
+
+// compensate runs the compensations or, unless the function has failed, those of workflow.Ctx.Finally.
+func (w Ctx) compensate(failed bool) {
+	f := w.f
+	declared := map[string]bool{}
+	for _, c := range f.compensations {
+		declared[c.name] = true
+	}
+	for _, e := range slices.SortedFunc(maps.Values(f.History.Compensations), runlog.ByOrder) {
+		if (failed || e.Always) && !declared[e.Compensation] && !f.History.Steps[e.Compensation].Done() {
+			w.Stall(fmt.Errorf("the stored compensation %q is no longer registered", e.Compensation))
+		}
+	}
+	w.b.Compensating = true
+	for _, c := range slices.Backward(f.orderedCompensations()) {
+		if !failed && !c.always || f.History.Steps[c.name].Done() {
+			continue
+		}
+		f.errors, w.prefix = errorLog{}, c.prefix
+		last, err := w.scope(true, c.run)
+		if err != nil {
+			w.failCompensation(c.name, err, f.errors.causesOf(err, last).steps)
+		}
+		f.Block(w.b, &scheduler.Op{Name: c.name, Kind: runlog.KindCompensation})
+	}
+}
+
+// orderedCompensations returns the compensations in the order of their first registration, because a replay
+// runs the branches in another order. One that a deployment has added keeps its place in its branch.
+func (f *Function) orderedCompensations() []compensation {
+	type sequence struct {
+		branch *scheduler.Branch
+		prefix string // a replay gives the items of Each to other branches
+	}
+	orders, following := map[string]int{}, map[sequence]int{}
+	for _, c := range slices.Backward(f.compensations) {
+		in := sequence{c.branch, c.prefix}
+		order := cmp.Or(following[in], math.MaxInt)
+		if e := f.History.Compensations[c.name]; e != nil {
+			order = min(order, e.Order)
+		}
+		orders[c.name], following[in] = order, order
+	}
+	byFirst := func(a, b compensation) int { return cmp.Compare(orders[a.name], orders[b.name]) }
+	return slices.SortedStableFunc(slices.Values(f.compensations), byFirst)
+}
+
+// failCompensation stalls the run or, if it was retried after the steps had failed, has them repeated. The
+// compensation has handled its other failures, so repeating those could do its work twice. It does not return.
+func (w Ctx) failCompensation(name string, err error, causes []string) {
+	f := w.f
+	if f.History.MayRepeat && len(causes) > 0 {
+		f.Repeat = causes
+		f.Block(w.b, &scheduler.Op{})
+	}
+	w.Stall(fmt.Errorf("compensation %q failed: %w", name, err))
+}
+
+// causes are failed steps.
+type causes struct {
+	steps     []string
+	certainty runlog.Certainty
+}
+
+func (c *causes) add(other causes) {
+	c.steps, c.certainty = append(c.steps, other.steps...), max(c.certainty, other.certainty)
+}
+
+// dependents has, by the name of a step, the failed steps that its branch had passed when it got there.
+type dependents map[string]*scheduler.Trail
+
+// of returns the steps that may depend on the failure of some others.
+func (d dependents) of(failed []string) (names []string) {
+	isFailed, found := map[string]bool{}, map[*scheduler.Trail]bool{nil: false}
+	for _, name := range failed {
+		isFailed[name] = true
+	}
+	var has func(*scheduler.Trail) bool
+	has = func(t *scheduler.Trail) bool {
+		if _, known := found[t]; !known {
+			found[t] = isFailed[t.Name] || has(t.Earlier[0]) || has(t.Earlier[1])
+		}
+		return found[t]
+	}
+	for name, t := range d {
+		if has(t) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// identityOf returns a key that is equal only for copies of one error value, or nil. An entity.Error equals every
+// other with its text, but each that was decoded has its text at another address.
+func identityOf(err error) any {
+	if constant, is := err.(entity.Error); is { //nolint:errorlint // one node of the tree
+		return unsafe.StringData(string(constant)) //nolint:gosec // the address is only compared
+	}
+	if reflect.ValueOf(err).Comparable() {
+		return err
+	}
+	return nil
+}
+
+// An errorLog has the errors that the application's code has got from steps and from Each, by their identity.
+type errorLog map[any]causes
+
+// addStep records the error that a step returns.
+func (l errorLog) addStep(s *runlog.Step, err error) {
+	key, found := identityOf(err), runlog.ByIdentity
+	if key == identityOf(s.Err()) { // every decoding gives this value
+		found = runlog.BySentinel
+	}
+	if key != nil {
+		l[key] = causes{append(l[key].steps, s.Step), found}
+	}
+}
+
+// causesOf returns the causes of an error. last has the failed steps that its branch has just waited for.
+func (l errorLog) causesOf(err error, last []string) (all causes) {
+	errtree.Walk(err, func(e error) (descend bool) {
+		c, known := l[identityOf(e)]
+		if c.certainty == runlog.BySentinel {
+			c = c.narrowed(last)
+		}
+		all.add(c)
+		return !known
+	})
+	if all.certainty == runlog.Unrecorded {
+		return causes{last, runlog.ByProximity}
+	}
+	return all
+}
+
+// narrowed chooses among the steps that have returned one sentinel.
+func (c causes) narrowed(last []string) causes {
+	recent := slices.DeleteFunc(slices.Clone(last), func(name string) bool { return !slices.Contains(c.steps, name) })
+	if len(recent) == 0 {
+		recent = c.steps[len(c.steps)-1:]
+	}
+	return causes{recent, runlog.BySentinel}
+}

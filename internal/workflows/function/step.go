@@ -1,0 +1,267 @@
+package function
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/workflows/definition"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/internal/workflows/scheduler"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store"
+)
+
+// This file implements the kinds of step and the branches for the generic functions of package
+// workflow. Values cross as pointers. A step's result is always decoded from its stored form, so
+// the first execution sees exactly what a replay will.
+
+// Step is workflow.Step with pointers to the result.
+func (w Ctx) Step(name string, result erased.Type, into any, options []entity.Option, f func(context.Context) (any, error)) error {
+	codec, err := w.f.Def.StepCodec(result)
+	policy, invalid := w.f.Def.StepPolicy(options)
+	if err != nil || invalid != nil {
+		w.Stall(fmt.Errorf("step %q: %w", name, cmp.Or(err, invalid)))
+	}
+	custom := w.f.Def.Sealer != nil
+	s, err := w.Perform(&scheduler.Op{Name: name, Kind: runlog.KindStep, Policy: policy, Settling: scheduler.NewSettling(policy), Do: func(ctx context.Context) ([]byte, error) {
+		r, err := f(ctx)
+		if err != nil {
+			return nil, persist.Portable(err, false)
+		}
+		if !custom {
+			return definition.EncodeResult(codec, r)
+		}
+		return nil, &codecwait.Unencoded{Encode: func() ([]byte, error) { return definition.EncodeResult(codec, r) }}
+	}})
+	if err == nil {
+		w.Decode(s, codec, into)
+	}
+	return err
+}
+
+// Decode decodes a step's stored result, or stalls the run.
+func (w Ctx) Decode(s *runlog.Step, c *erased.Codec, into any) {
+	w.checkDecoded(s, w.read("a step's result", c, s.Result(), into))
+}
+
+// read decodes a stored value, and reports the fields that this version of the code ignores.
+func (w Ctx) read(in string, c *erased.Codec, data []byte, into any) error {
+	unknown := false
+	err := w.f.AwaitCodec(w.b, func() (err error) {
+		unknown, err = c.Decode(data, into)
+		return err
+	})
+	if unknown {
+		observe.Of(w.f.Node).Unknown.Add(w.f.Node.Log(), w.f.Def.TypeName, in, c.Dropped(data))
+	}
+	return err
+}
+
+func (w Ctx) checkDecoded(s *runlog.Step, err error) {
+	if err != nil {
+		w.Stall(fmt.Errorf("decode the stored result of %q: %w", s.Step, err))
+	}
+}
+
+// Call is workflow.Call for any types.
+func (w Ctx) Call(name, id string, codec CallCodec) error {
+	o := &scheduler.Op{Name: name, Kind: runlog.KindCall, ID: id}
+	invalid := w.f.AwaitCodec(w.b, func() (err error) {
+		o.Call, err = codec(nil)
+		return err
+	})
+	s, err := w.send(o, invalid)
+	if err != nil {
+		return err
+	}
+	w.checkDecoded(s, invalid)
+	w.checkDecoded(s, w.f.AwaitCodec(w.b, func() error {
+		_, err := codec(new(entity.Raw(s.End.Result)))
+		return err
+	}))
+	return nil
+}
+
+// send performs a call or a child. One that cannot be sent is an error of the step, because its ID
+// and its argument may come from the input.
+func (w Ctx) send(o *scheduler.Op, invalid error) (*runlog.Step, error) {
+	w.f.Enter(w.b)
+	switch {
+	case w.f.History.Steps[w.prefix+o.Name] != nil:
+	case invalid != nil:
+		return nil, invalid
+	case o.ID == "" || len(o.ID) > store.MaxKey:
+		return nil, fmt.Errorf("%w: the ID of %q has %d bytes, not 1 to %d", store.ErrBadArgument, o.Name, len(o.ID), store.MaxKey)
+	case len(o.Call.Arg) > entity.MaxTaskData:
+		return nil, fmt.Errorf("%w: the argument of %q has %d bytes, limit %d", persist.ErrTooLarge, o.Name, len(o.Call.Arg), entity.MaxTaskData)
+	}
+	s, err := w.Perform(o)
+	if c := w.f.History.Cancel; c != nil && c.Error != nil && c.Order < s.End.Order && !w.b.Compensating && errors.Is(err, runlog.ErrCancelled) {
+		err = fmt.Errorf("%w; %w", err, runlog.ErrDeadline) // a child knows only that it was cancelled
+	}
+	return s, err
+}
+
+// Child is workflow.Child with pointers to the input and the result, or workflow.Detach without a result.
+func (w Ctx) Child(name string, child *definition.Definition, id string, input, result any) error {
+	f := w.f
+	f.Enter(w.b)
+	o := &scheduler.Op{Name: name, Kind: runlog.KindDetach, ID: id}
+	data, err := w.convert(func() ([]byte, error) { return child.EncodeInput(input) })
+	request := runlog.StartRequest{Input: data}
+	if result != nil {
+		start := w.childStart(name, data)
+		o.Kind, o.Repeats, request = runlog.KindChild, start.Repeats, start.Request()
+	}
+	if err == nil {
+		request.Empties = child.Inputs.Empties(input)
+		o.Call, err = child.StartCall(request)
+	}
+	if child.Name == f.Def.Name && id == f.ID {
+		err = fmt.Errorf("%w: a run cannot be its own child", entity.ErrCycle)
+	}
+	s, err := w.send(o, err)
+	if err == nil && result != nil {
+		w.Decode(s, child.Results, result)
+	}
+	return err
+}
+
+func (w Ctx) childStart(name string, input []byte) runlog.ChildStart {
+	h := w.f.History
+	start := runlog.ChildStart{Parent: runlog.ParentOf(w.f.Def.Name, w.f.ID, h, w.prefix+name), Payload: runlog.Payload{Input: input}}
+	if dropped := h.Resets[start.Step]; dropped != nil {
+		start.Again, start.Whole, start.Repeats = true, dropped.Whole, dropped.Repeats
+	}
+	if h.Start.Repeats {
+		start.Supersedes = h.Start.Origin()
+	}
+	return start
+}
+
+// A CallCodec encodes a call if result is nil, and afterwards decodes its result. It is one function because
+// applications compile it for each of their calls.
+type CallCodec func(result *entity.Raw) (entity.Encoded, error)
+
+// AwaitSignal takes the oldest signal of a kind, and decodes its value.
+func (w Ctx) AwaitSignal(name, signal string, timeout time.Duration, values *erased.Codec, into any) error {
+	stored, err := w.Perform(&scheduler.Op{Name: name, Kind: runlog.KindSignal, Signal: signal, Duration: timeout})
+	if err != nil {
+		return err
+	}
+	data, err := w.convert(func() ([]byte, error) { return w.f.Def.OpenSignal(stored.Signal.Codec, stored.Signal.Value) })
+	w.checkDecoded(stored, err)
+	w.checkDecoded(stored, w.read("a step's result", values, data, into))
+	return nil
+}
+
+// Future starts a branch for workflow.Go.
+func (w Ctx) Future(f func(Ctx)) *scheduler.Branch {
+	return w.fork(func(w Ctx) {
+		f(w)
+		if w.b.Signal() != nil {
+			w.f.takers = append(w.f.takers, w.b)
+		}
+	})
+}
+
+// Get records that the result of a branch was read.
+func (w Ctx) Get(b *scheduler.Branch, failed bool) {
+	if failed && !b.Got {
+		w.b.LastFailed = append(slices.Clip(w.b.LastFailed), b.LastFailed...)
+		w.b.FollowRefusals(b)
+	}
+	b.Read, b.Got = true, true
+	if b.Exiting {
+		w.exitIfEndless()
+	}
+}
+
+// First performs a race or a select, and returns the index of the winner. A race cancels the other branches.
+func (w Ctx) First(name string, kind runlog.StepKind, branches []*scheduler.Branch) int {
+	if len(branches) == 0 {
+		w.Stall(fmt.Errorf("%s %q has no branches", kind, name))
+	}
+	s, _ := w.Perform(&scheduler.Op{Name: name, Kind: kind, Branches: branches}) // a cancellation reaches the branches instead
+	if s.End.Winner >= len(branches) {
+		w.Stall(fmt.Errorf("%s %q was won by branch %d, but now has %d branches", kind, name, s.End.Winner, len(branches)))
+	}
+	for i, b := range branches {
+		won := i == s.End.Winner
+		if kind == runlog.KindSelect {
+			b.Selected, b.Read = true, b.Read || won
+		} else if !won {
+			w.f.cancel(b, s.End.Order)
+			b.LostAt = cmp.Or(b.LostAt, w.b.Rank.Clock.At)
+		}
+	}
+	return s.End.Winner
+}
+
+// Each is workflow.Each by index. It does not stop at an error, because a replay would not know which of the
+// other items had begun by then.
+func (w Ctx) Each(name string, count, limit int, f func(Ctx, int) error) error {
+	name = w.claimName(name)
+	if limit < 1 {
+		w.Stall(fmt.Errorf("the limit of %q is %d, not at least 1", name, limit))
+	}
+	failures := slices.Repeat([]error{runlog.ErrCancelled}, count) // in case a worker is ended
+	next, stored, refusals, found := 0, w.b.Stored, w.b.Refusals, causes{certainty: runlog.ByIdentity}
+	workers := make([]*scheduler.Branch, min(limit, count))
+	for i := range workers {
+		workers[i] = w.fork(func(w Ctx) {
+			for next < count {
+				item := next
+				next++
+				w.b.Stored = stored // a replay gives the items to other workers
+				w.prefix = fmt.Sprintf("%s/%d/", name, item)
+				w.b.LastFailed, w.b.Refusals = nil, refusals
+				failures[item] = f(w, item)
+				if failures[item] != nil {
+					found.steps = append(found.steps, w.itemCauses(failures[item])...)
+				}
+			}
+		})
+	}
+	for _, b := range workers {
+		w.Join(b)
+	}
+	err := firstErrors(name, failures)
+	w.b.LastFailed, w.b.Refusals = found.steps, 0
+	if err != nil {
+		w.f.errors[identityOf(err)] = found
+	}
+	if errors.Is(err, runlog.ErrCancelled) {
+		w.b.Refusals = refusals + 1
+	}
+	if slices.ContainsFunc(workers, func(b *scheduler.Branch) bool { return b.Exiting }) {
+		w.exitIfEndless()
+	}
+	return err
+}
+
+// itemCauses returns the steps that have made an item of Each fail. Other items may have returned the same sentinel.
+func (w Ctx) itemCauses(err error) []string {
+	steps := w.f.errors.causesOf(err, w.b.LastFailed).steps
+	return slices.DeleteFunc(slices.Clone(steps), func(name string) bool { return !strings.HasPrefix(name, w.prefix) })
+}
+
+func firstErrors(name string, failures []error) error {
+	const atMost = 10
+	var first []error
+	for i, err := range failures {
+		if err != nil && len(first) < atMost {
+			first = append(first, fmt.Errorf("%s/%d: %w", name, i, err))
+		}
+	}
+	return errors.Join(first...)
+}

@@ -1,0 +1,323 @@
+// Package listing finds a workflow's runs by their status, and the workflows that have runs
+// although no member declares them.
+//
+// Each run keeps a marker: a reminder that is never delivered, and whose due time encodes its
+// workflow and status. The marker commits with the run's change, so the inbox's index by time is
+// also an index of runs. This package only reads the store. It activates no run, and works on a
+// node that has not joined the workflow.
+package listing
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/store"
+)
+
+// An Entry is a run in a list.
+type Entry struct {
+	ID      string
+	Since   time.Time // when it got its status
+	Cursor  int64
+	Status  runlog.Status
+	Started time.Time // only set by Find
+}
+
+// A Filter selects runs.
+type Filter struct {
+	Status runlog.Status // empty for all
+	Prefix string        // of the ID
+	After  int64         // 0, or the Cursor of an entry; it needs a Status
+}
+
+// A Listing reads the markers of one workflow's runs.
+type Listing struct {
+	node work.Node
+	typ  string
+}
+
+// Of returns the listing of a workflow, which the node need not have joined.
+func Of(n work.Node, workflow string) Listing { return Listing{n, runlog.TypePrefix + workflow} }
+
+// Marker returns the due time of the reminders that list the runs with a status.
+func Marker(typ string, s runlog.Status) time.Time {
+	return work.Marker(typ).Add(time.Duration(slices.Index(runlog.Markers, s)) * time.Microsecond)
+}
+
+// Page returns the cursor of the next page, or -1.
+func (l Listing) Page(ctx context.Context, status runlog.Status, after int64) (entries []Entry, next int64, err error) {
+	if !slices.Contains(runlog.Markers, status) {
+		return nil, -1, fmt.Errorf("%w: %.80q is not one of the statuses %v", store.ErrBadArgument, status, runlog.Markers)
+	}
+	due := Marker(l.typ, status).UnixMicro()
+	found, err := l.node.Store().(store.Inbox).Pending(ctx, l.node.Name(), store.Position{Due: due, ID: after}, due, store.MaxPage)
+	next = -1
+	if len(found) == store.MaxPage {
+		next = found[len(found)-1].ID
+	}
+	if db, ok := l.node.Store().(store.Confirmer); ok && err == nil {
+		found, err = db.Confirm(ctx, l.node.Name(), found)
+	}
+	for _, m := range found {
+		if m.Type == l.typ {
+			entries = append(entries, Entry{ID: m.Entity, Since: runlog.TimeOf(m.Sent), Cursor: m.ID, Status: status})
+		}
+	}
+	return entries, next, err
+}
+
+// CountUnfinished counts the running, waiting and stalled runs, whose markers are adjacent, up to
+// store.MaxPage. It also returns the ID of one.
+func (l Listing) CountUnfinished(ctx context.Context) (count int, first string, _ error) {
+	after, until := store.Position{Due: Marker(l.typ, runlog.StatusRunning).UnixMicro()}, Marker(l.typ, runlog.StatusStalled).UnixMicro()
+	for {
+		page, err := l.node.Store().(store.Inbox).Pending(ctx, l.node.Name(), after, until, store.MaxPage)
+		for _, m := range page {
+			after = m.Position
+			if m.Type == l.typ {
+				count, first = count+1, cmp.Or(first, m.Entity)
+			}
+		}
+		if err != nil || len(page) < store.MaxPage || count >= store.MaxPage {
+			return min(count, store.MaxPage), first, err
+		}
+	}
+}
+
+// List yields the runs with a status, in the order in which they got it. after is 0 or an entry's
+// Cursor.
+func (l Listing) List(ctx context.Context, status runlog.Status, after int64) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		l.pages(ctx, status, after, yield, func(entries []Entry) ([]Entry, error) { return entries, nil })
+	}
+}
+
+// pages yields what prepare makes of each page, and reports whether it has reached the end.
+func (l Listing) pages(ctx context.Context, status runlog.Status, after int64, yield func(Entry, error) bool, prepare func([]Entry) ([]Entry, error)) bool {
+	for after >= 0 {
+		entries, next, err := l.Page(ctx, status, after)
+		for part := range slices.Chunk(entries, 100) {
+			if err == nil {
+				part, err = prepare(part)
+			}
+			if err != nil {
+				break
+			}
+			for _, e := range part {
+				if !yield(e, nil) {
+					return false
+				}
+			}
+		}
+		if err != nil {
+			yield(Entry{}, err)
+			return false
+		}
+		after = next
+	}
+	return true
+}
+
+// Find yields the runs that match a filter, with their start times. A failing run is not also found
+// as running or waiting.
+func (l Listing) Find(ctx context.Context, f Filter) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		statuses := []runlog.Status{f.Status}
+		if f.Status == "" {
+			statuses = slices.Insert(slices.Clone(runlog.Markers[:len(runlog.Markers)-1]), 2, runlog.StatusFailing) // behind running and waiting
+		}
+		failing, err := l.failing(ctx, f)
+		if err != nil {
+			yield(Entry{}, err)
+			return
+		}
+		for _, status := range statuses {
+			unwanted := func(e Entry) bool {
+				return !strings.HasPrefix(e.ID, f.Prefix) || failing[e.ID] && (status == runlog.StatusRunning || status == runlog.StatusWaiting)
+			}
+			prepare := func(entries []Entry) ([]Entry, error) { return l.withStarts(ctx, slices.DeleteFunc(entries, unwanted)) }
+			if !l.pages(ctx, status, f.After, yield, prepare) {
+				return
+			}
+		}
+	}
+}
+
+// failing returns the runs that a filter must not find as running or waiting.
+func (l Listing) failing(ctx context.Context, f Filter) (map[string]bool, error) {
+	if f.Status == "" && f.After != 0 {
+		return nil, fmt.Errorf("%w: a filter with a cursor needs a status", store.ErrBadArgument)
+	}
+	if f.Status != "" && f.Status != runlog.StatusRunning && f.Status != runlog.StatusWaiting {
+		return nil, nil
+	}
+	ids := map[string]bool{}
+	for e, err := range l.List(ctx, runlog.StatusFailing, 0) {
+		if err != nil {
+			return nil, err
+		}
+		if strings.HasPrefix(e.ID, f.Prefix) {
+			ids[e.ID] = true
+		}
+	}
+	return ids, nil
+}
+
+var storedEvents = runlog.OwnCodec[runlog.StoredEvent]()
+
+// withStarts sets Started, from the first event of each run.
+func (l Listing) withStarts(ctx context.Context, entries []Entry) ([]Entry, error) {
+	if len(entries) == 0 {
+		return nil, nil
+	}
+	queries := make([]store.Query, len(entries))
+	for i, e := range entries {
+		queries[i] = store.Query{Entity: store.EntityKey(e.ID), Limit: 1, Snapshot: true}
+	}
+	found, err := l.node.Store().(store.Journal).Load(ctx, store.Ring{Cluster: l.node.Name(), Type: l.typ}, queries)
+	for i := 0; err == nil && i < len(entries); i++ {
+		if events := found[i].Events; len(events) > 0 { // otherwise it was deleted meanwhile
+			var first runlog.StoredEvent
+			_, _ = storedEvents.Decode(events[0].Data, &first) // a damaged run is still listed
+			if start, ok := runlog.Decode(first).(*runlog.Started); ok {
+				entries[i].Started = runlog.TimeOf(start.Origin())
+			}
+		}
+	}
+	return entries, err
+}
+
+// CountRuns returns a text such as "2 stalled runs". limit is the highest count that is known.
+func CountRuns(count, limit int, adjective string) string {
+	switch {
+	case count == 1:
+		return "1 " + adjective + "run"
+	case count >= limit:
+		return fmt.Sprint("at least ", count, " ", adjective, "runs")
+	}
+	return fmt.Sprint(count, " ", adjective, "runs")
+}
+
+// WaitUndeclared is the kind of the entry in troupe.Node.Why for a workflow that has unfinished runs
+// although no member declares it, for example after it was renamed.
+const WaitUndeclared troupe.WaitKind = "undeclared workflow"
+
+const (
+	undeclaredEvery   = 5 * time.Second
+	undeclaredTimeout = 10 * time.Second
+)
+
+// An undeclaredWatch finds undeclared workflows. It takes the names from the inbox's audit, which reads
+// the runs' markers after each deployment anyway, so it queries the store only for those that it reports.
+type undeclaredWatch struct {
+	start sync.Once
+	node  *troupe.Node
+	inbox *inbox.Service
+	found sync.Map // the troupe.Wait of each, by entity type; only run changes it
+}
+
+type undeclaredKey struct{}
+
+// Undeclared returns the workflows that have unfinished runs although no member declares them, by name, as last
+// seen by n. The first call on a node starts the search. It finds nothing in a Sandbox, or without an inbox.
+func Undeclared(n work.Node) map[string]bool {
+	w := n.Component(undeclaredKey{}, func() any { return new(undeclaredWatch) }).(*undeclaredWatch)
+	w.start.Do(func() {
+		w.node, _ = n.(*troupe.Node)
+		w.inbox = inbox.Of(n)
+		if w.node != nil && w.inbox != nil {
+			observe.Of(n).Reporters.Add(w.waits)
+			w.inbox.StartAudit()
+			go w.run()
+		}
+	})
+	names := map[string]bool{}
+	for typ := range w.found.Range {
+		names[strings.TrimPrefix(typ.(string), runlog.TypePrefix)] = true
+	}
+	return names
+}
+
+func (w *undeclaredWatch) run() {
+	var types []string // includes those of the workflows that may have unfinished runs
+	var audited, checked time.Time
+	for pace.Sleep(w.node, time.Second, w.node.Done()) {
+		if stored, at := w.inbox.StoredTypes(); !at.Equal(audited) {
+			types, audited, checked = slices.Clone(stored), at, time.Time{}
+		}
+		if time.Since(checked) >= undeclaredEvery {
+			types = slices.DeleteFunc(types, w.check)
+			checked = time.Now()
+		}
+	}
+}
+
+// check updates the report on an entity type, and reports whether that needs no further checks. If the store
+// fails, the old report stays.
+func (w *undeclaredWatch) check(typ string) (done bool) {
+	name, isWorkflow := strings.CutPrefix(typ, runlog.TypePrefix)
+	if !isWorkflow || w.mayBeDeclared(typ) {
+		w.found.Delete(typ)
+		return !isWorkflow
+	}
+	select {
+	case <-observe.Of(w.node).Chores.Turn(w.node):
+	case <-w.node.Done():
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), undeclaredTimeout)
+	defer cancel()
+	runs, first, err := Of(w.node, name).CountUnfinished(ctx)
+	if err != nil {
+		return false
+	} else if runs == 0 {
+		w.found.Delete(typ)
+		return true
+	}
+	wait := troupe.Wait{
+		What: WaitUndeclared, Since: time.Now(),
+		Why: fmt.Sprintf("no member declares workflow %q, which has %s; the first is %s", name, CountRuns(runs, store.MaxPage, "unfinished "), printable.Quote(first)),
+		Act: "declare it again under that name, or terminate its runs; to see them, run: troupe workflows list " + printable.Text(name),
+	}
+	if old, reported := w.found.Load(typ); reported {
+		wait.Since = old.(troupe.Wait).Since
+	}
+	w.found.Store(typ, wait)
+	return false
+}
+
+// mayBeDeclared reports whether a member can execute a workflow, or this node cannot ask them all. A member
+// that has only retired the workflow cannot execute it.
+func (w *undeclaredWatch) mayBeDeclared(typ string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), undeclaredTimeout)
+	defer cancel()
+	view := w.node.View()
+	self, _ := view.SelfMember()
+	return self.Status != troupe.Up || len(view.Unreachable) > 0 || w.inbox.Declared(ctx, typ, runlog.ClaimMethod)
+}
+
+func (w *undeclaredWatch) waits() (waits []troupe.Wait) {
+	for _, wait := range w.found.Range {
+		waits = append(waits, wait.(troupe.Wait))
+	}
+	slices.SortFunc(waits, func(a, b troupe.Wait) int { return strings.Compare(a.Why, b.Why) })
+	return waits
+}
+
+// The kinds of the entries in troupe.Node.Why, and in /why for one run.
+const (
+	WaitWorkflow troupe.WaitKind = "workflow"    // failing steps, and runs that this node does not execute
+	WaitStalled  troupe.WaitKind = "stalled run" // runs that need a retry
+)

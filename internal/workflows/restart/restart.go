@@ -1,0 +1,344 @@
+// Package restart decides which steps a run keeps when it is executed again, and returns its new
+// log.
+//
+// A [Plan] only reads a history. The client makes one for a dry run, and the run's entity makes its
+// own and stores the result, so a restart never acts on outdated steps.
+//
+// Two rules make a restart safe. It keeps no step that a compensation may have undone. And a
+// repeated step whose outcome is unknown keeps its idempotency key, unless a compensation has
+// undone it or the caller chooses a new one.
+package restart
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+)
+
+// A Request says where a run is restarted. The zero value means at the step that has failed.
+type Request struct {
+	From      string `cbor:"1,keyasint,omitempty"`
+	Beginning bool   `cbor:"2,keyasint,omitempty"`
+}
+
+// A Plan divides the steps of a run.
+type Plan struct {
+	History *runlog.History
+	from    *runlog.Step // nil if all steps are kept, or none
+	All     bool         // none is kept
+	Undoing bool         // from is part of a compensation, so the run goes on failing
+	Chosen  bool         // its caller has said where
+	Rewound bool         // it is that of a child, and goes back before compensated steps
+	reopens string       // the sweep whose failures are repeated, from its last page
+	Keys    *KeyChoice   // nil unless its caller has chosen
+	// alsoFailed has the other steps whose errors the function has returned. They are repeated too.
+	alsoFailed map[*runlog.Step]bool
+	// isDependent reports whether a step may depend on those failures. If it is nil, all later ones may.
+	isDependent func(step string) bool
+}
+
+// New plans the restart that a caller has asked for. It returns ErrCannotRestart if that is not
+// safe.
+func New(h *runlog.History, r Request) (p Plan, err error) {
+	p = Plan{History: h, All: r.Beginning, Chosen: r != Request{}}
+	switch {
+	case h.Status == "":
+		return p, runlog.ErrNotFound
+	case r.Beginning:
+		return p, nil
+	case r.From != "":
+		p.from = h.Steps[r.From]
+		if name := strings.TrimSuffix(r.From, FailuresSuffix); p.from == nil && h.Sweeps[name] != nil {
+			p.from, p.reopens = h.Steps[h.Sweeps[name].Page], name
+		}
+		if p.from == nil {
+			return p, fmt.Errorf("%w: it has stored no step %.300q", runlog.ErrCannotRestart, r.From)
+		}
+		p.Undoing = p.from.Compensating
+	case h.Status == runlog.StatusSucceeded:
+		return p, fmt.Errorf("%w: it has succeeded, so name the step to restart from", runlog.ErrCannotRestart)
+	default:
+		p, err = fromFailure(h)
+		if err != nil {
+			return p, fmt.Errorf("%w: it %w", runlog.ErrCannotRestart, err)
+		}
+	}
+	undone := p.undone()
+	if undone == "" {
+		return p, nil
+	}
+	advice := "its beginning"
+	if earlier := p.earlier(); !earlier.All {
+		advice = fmt.Sprintf("%q or an earlier step", earlier.from.Step)
+	}
+	return p, fmt.Errorf("%w: compensation %q has run, and may have undone a step that would be kept; restart from %s", runlog.ErrCannotRestart, undone, advice)
+}
+
+// Resumption plans the restart of a child that has failed or was stopped: where that happened, or else before
+// the steps that it has compensated.
+func Resumption(h *runlog.History) (Plan, error) {
+	p, err := fromFailure(h)
+	if err == nil && p.undone() != "" {
+		p = p.earlier()
+		p.Rewound = true
+	}
+	return p, err
+}
+
+// fromFailure plans a restart from the steps that have made the function fail, or from the first that a
+// cancellation has stopped. A cause that is not certain never has a successful step repeated.
+func fromFailure(h *runlog.History) (Plan, error) {
+	failed, found := causesOfFailure(h)
+	p := fromCauses(h, failed)
+	if found == runlog.ByIdentity || !failed[p.from] || len(p.Repeated()) == 0 {
+		return p, nil
+	}
+	if found == runlog.ByProximity {
+		return fromCauses(h, nil), nil
+	}
+	return p, fmt.Errorf("may have failed because of step %q or for another reason, and a restart from there repeats step %q, which has succeeded; name the step to restart from",
+		p.from.Step, p.Repeated()[0].Name)
+}
+
+func fromCauses(h *runlog.History, failed map[*runlog.Step]bool) Plan {
+	p := Plan{History: h, alsoFailed: failed}
+	for _, s := range h.SortedSteps() {
+		if !s.Compensating && p.stopped(s) {
+			p.from = cmp.Or(p.from, s)
+			break
+		} else if failed[s] {
+			p.from = s
+		}
+	}
+	if failed[p.from] && h.Failure.Certainty != runlog.Unrecorded {
+		p.isDependent = h.Failure.Dependents.Matcher()
+	}
+	return p
+}
+
+// causesOfFailure returns the steps whose errors the function has returned, apart from those that the run itself
+// has cancelled.
+func causesOfFailure(h *runlog.History) (map[*runlog.Step]bool, runlog.Certainty) {
+	if h.Failure == nil {
+		return nil, runlog.ByIdentity
+	} else if h.Failure.Certainty == runlog.Unrecorded {
+		return guessCauses(h)
+	}
+	recorded, failed := h.Failure.Causes.Matcher(), map[*runlog.Step]bool{}
+	for name, s := range h.Steps {
+		if s.Failed() && !s.StoppedByRun() && recorded(name) {
+			failed[s] = true
+		}
+	}
+	return failed, h.Failure.Certainty
+}
+
+// guessCauses is causesOfFailure for a run that release 0.4.0 has stored, of which only the errors' texts are known.
+func guessCauses(h *runlog.History) (map[*runlog.Step]bool, runlog.Certainty) {
+	var last *runlog.Step
+	failed, text := map[*runlog.Step]bool{}, runlog.ErrorText(h.Failure.Error)
+	for _, s := range h.SortedSteps() {
+		if s.Compensating || !s.Done() || s.Kind == runlog.KindNow || s.WasCancelled() {
+			continue
+		}
+		last = s
+		if s.Failed() && strings.Contains(text, runlog.ErrorText(s.Failure())) {
+			failed[s] = true
+		}
+	}
+	if len(failed) == 0 && last.Failed() {
+		return map[*runlog.Step]bool{last: true}, runlog.ByProximity
+	}
+	latest := fromCauses(h, failed).from
+	maps.DeleteFunc(failed, func(s *runlog.Step, _ bool) bool { // the function has handled it, and gone on
+		return s != latest && s.End.At <= latest.Began() && !otherItems(s, latest)
+	})
+	return failed, runlog.Unrecorded
+}
+
+// earlier returns the latest restart before p that keeps no compensated step.
+func (p Plan) earlier() Plan {
+	const tries = 100 // each reads all steps
+	candidates := slices.DeleteFunc(p.History.SortedSteps(), func(s *runlog.Step) bool { return !s.Kind.HasEffect() || !s.Done() || p.Drops(s) })
+	for _, s := range slices.Backward(candidates[:min(len(candidates), tries)]) {
+		if other := (Plan{History: p.History, from: s}); other.undone() == "" {
+			return other
+		}
+	}
+	return Plan{History: p.History, All: true}
+}
+
+// otherItems reports whether two steps belong to different items of one Each, so that neither follows
+// from the other.
+func otherItems(a, b *runlog.Step) bool {
+	x, y := strings.Split(a.Item(), "/"), strings.Split(b.Item(), "/")
+	isIndex := func(part string) bool { return part != "" && strings.Trim(part, "0123456789") == "" }
+	for i := range min(len(x), len(y)) {
+		if x[i] != y[i] {
+			return i > 0 && isIndex(x[i]) && isIndex(y[i])
+		}
+	}
+	return false
+}
+
+// Drops reports whether a step is forgotten, so that it is executed again. A call that is on its way stays, so
+// that it is applied once. So does a step that ran beside the first dropped one, or for another item of its Each.
+func (p Plan) Drops(s *runlog.Step) bool {
+	switch {
+	case !s.Done() && s.Kind == runlog.KindChild:
+		told := p.History.Status == runlog.StatusTerminated || s.Cancelling != nil && !p.Undoing // to stop, so its result is not its own
+		return told || s == p.from || p.follows(s)
+	case !s.Done() && s.Kind.IsRequest():
+		return false
+	case p.All || s == p.from || p.alsoFailed[s] || s.Compensating && !p.Undoing:
+		return true
+	case !s.Done() && s.Kind == runlog.KindStep:
+		return true // for a full set of attempts
+	case p.from == nil:
+		return p.stopped(s) || p.outlived(s)
+	case s.Last().Order < p.from.First().Order:
+		return p.stopped(s)
+	}
+	return s.WasCancelled() || p.follows(s)
+}
+
+// follows reports whether a step may depend on the result of one that is repeated.
+func (p Plan) follows(s *runlog.Step) bool {
+	if p.All || !p.from.Done() {
+		return p.All
+	}
+	later := s.First().Order > p.from.End.Order && s.Began() >= p.from.End.At
+	independent := otherItems(s, p.from) || p.isDependent != nil && !p.isDependent(s.Step)
+	return later && !independent
+}
+
+// stopped reports whether a step has ended because of the cancellation that the restart takes back.
+func (p Plan) stopped(s *runlog.Step) bool {
+	cancel := p.History.Cancel
+	return !p.Undoing && cancel != nil && s.WasCancelled() && s.End.Order > cancel.Order
+}
+
+// outlived reports whether a step may have been cancelled because the function had failed. If its branch had lost
+// a race instead, it is cancelled again.
+func (p Plan) outlived(s *runlog.Step) bool {
+	return p.History.Failure != nil && s.StoppedByRun() && s.End.Decided == 0
+}
+
+// Cancels reports whether the restart cancels the child of a step.
+func (p Plan) Cancels(s *runlog.Step) bool {
+	running := s.Kind == runlog.KindChild && !s.Done() && s.Cancelling == nil && p.History.Status != runlog.StatusTerminated
+	return running && p.Drops(s)
+}
+
+// Children returns the steps whose children the restart repeats.
+func (p Plan) Children() []*runlog.Step {
+	return slices.DeleteFunc(firstChildSteps(p.History), func(s *runlog.Step) bool {
+		refused := errors.Is(s.Err(), runlog.ErrOtherInput) || errors.Is(s.Err(), runlog.ErrFull) // so it had nothing to do with that run
+		return refused || s.Compensating != p.Undoing || !p.Drops(s)
+	})
+}
+
+// firstChildSteps returns the first step that has asked for each child. A later one has only read its result.
+func firstChildSteps(h *runlog.History) []*runlog.Step {
+	asked := map[[2]string]bool{}
+	return slices.DeleteFunc(h.SortedSteps(), func(s *runlog.Step) bool {
+		child := [2]string{s.Call().Type, s.Call().ID}
+		later := asked[child] && s.Succeeded()
+		asked[child] = asked[child] || s.Kind == runlog.KindChild
+		return s.Kind != runlog.KindChild || s.Begin == nil || later
+	})
+}
+
+// undone returns the name of a compensation that has run and may belong to a step that is kept. That is
+// ruled out only if it was registered after a dropped step which follows all that are kept.
+func (p Plan) undone() string {
+	var lastKept, firstDropped *runlog.Step
+	// The first step of a compensation may be running, and is stored only when it ends.
+	compensated := p.History.Failure != nil && (p.History.Executions.Claim != nil || p.History.Executions.Unclean)
+	for _, s := range p.History.SortedSteps() {
+		compensated = compensated || s.Compensating
+		switch {
+		case s.Compensating || !s.Kind.HasEffect() || !s.Done():
+		case !p.Drops(s):
+			if lastKept == nil || s.Last().Order > lastKept.Last().Order {
+				lastKept = s
+			}
+		case firstDropped == nil:
+			firstDropped = s
+		}
+	}
+	if p.Undoing || !compensated || lastKept == nil {
+		return ""
+	}
+	follows := firstDropped != nil && firstDropped.First().Order > lastKept.Last().Order && firstDropped.Began() >= lastKept.Last().At
+	registered := slices.SortedFunc(maps.Values(p.History.Compensations), runlog.ByOrder)
+	for i, e := range registered {
+		// They run in reverse order, so one has begun once all later ones have ended.
+		begun := i == len(registered)-1 || p.History.Steps[registered[i+1].Compensation].Done() || p.History.Steps[e.Compensation].Done()
+		if begun && (!follows || e.Order < firstDropped.Last().Order) {
+			return e.Compensation
+		}
+	}
+	return ""
+}
+
+// Repeats reports whether a step, a call or a child has succeeded, and is executed again.
+func (p Plan) Repeats(s *runlog.Step) bool {
+	return s.Succeeded() && s.Kind.HasEffect() && s.Kind != runlog.KindDetach && s.Compensating == p.Undoing && p.Drops(s)
+}
+
+// Repeated returns the steps, calls and children that have succeeded and are executed again.
+func (p Plan) Repeated() []RepeatedStep { return p.List(p.Repeats) }
+
+// Uncompensated returns a step that is repeated although no compensation was registered next to it, or nil.
+func (p Plan) Uncompensated() *runlog.Step {
+	inAdvance := undoneInAdvance(p.History)
+	effects := slices.DeleteFunc(p.History.SortedSteps(), func(s *runlog.Step) bool { return s.Compensating || !s.Kind.HasEffect() || !s.Done() })
+	slices.SortFunc(effects, func(a, b *runlog.Step) int { return runlog.ByOrder(a.End, b.End) })
+	registered := slices.SortedFunc(maps.Values(p.History.Compensations), runlog.ByOrder)
+	for i, s := range effects {
+		for len(registered) > 0 && registered[0].Order < s.End.Order {
+			registered = registered[1:]
+		}
+		followed := len(registered) > 0 && (i == len(effects)-1 || registered[0].Order < effects[i+1].End.Order)
+		if p.Repeats(s) && !followed && !inAdvance[s] {
+			return s
+		}
+	}
+	return nil
+}
+
+// WholeChildren returns the steps whose children must do all their work again, instead of going on where they
+// have failed: an earlier step is repeated, they had succeeded, or the run has undone their work.
+func (p Plan) WholeChildren() map[*runlog.Step]bool {
+	undone, whole := undoneInAdvance(p.History), map[*runlog.Step]bool{}
+	for _, s := range firstChildSteps(p.History) {
+		whole[s] = s.Succeeded() || p.follows(s) || undone[s]
+	}
+	return whole
+}
+
+// FailuresSuffix follows a sweep's name in workflow.From, to repeat only its failures.
+const FailuresSuffix = "/failures"
+
+// CheckReopening returns an error unless a restart at a sweep's failures would repeat nothing else.
+func CheckReopening(h *runlog.History, sweep string) error {
+	if !h.Sweeps[sweep].Complete() || h.Cancel != nil || h.Status == runlog.StatusTerminated {
+		return fmt.Errorf("%w: the sweep or its run was stopped; restart the run first", runlog.ErrCannotRestart)
+	}
+	from := sweep + FailuresSuffix
+	p, err := New(h, Request{From: from})
+	if err != nil {
+		return err
+	}
+	other := func(s *runlog.Step) bool { return s != p.from && s.Kind.HasEffect() && p.Drops(s) }
+	if !h.Status.Finished() || slices.ContainsFunc(h.SortedSteps(), other) {
+		return fmt.Errorf("%w: it has gone on after the sweep; to retry the failures and repeat the later steps, restart it from %q", runlog.ErrCannotRestart, from)
+	}
+	return nil
+}

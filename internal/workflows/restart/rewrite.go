@@ -1,0 +1,244 @@
+package restart
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+)
+
+// This file turns a plan into a log. A dropped step leaves a Reset event behind if it needs a new
+// idempotency key, or if its child must be repeated. The events are copies, so the history stays as
+// it is until the entity stores them.
+
+// Log returns the events of the restarted run, which has the given start.
+func (p Plan) Log(start runlog.Started) []runlog.Event {
+	h := p.History
+	forgotten := map[runlog.Event]bool{h.Cancel: !p.Undoing, h.Failure: !p.Undoing, h.Progress: true}
+	for _, e := range h.Compensations {
+		forgotten[e] = !p.Undoing && (p.All || p.from != nil && e.Order > p.from.First().Order)
+	}
+	for _, s := range h.Steps {
+		forgotten[s.Returned] = true // the function may still read that signal
+		if p.keepsBeginning(s) {
+			forgotten[s.Begin] = false
+		}
+	}
+	for _, parent := range h.Family.Parents {
+		forgotten[parent] = h.Status.Finished() // it has had its answer
+	}
+	undone, children := undoneInAdvance(h), p.WholeChildren()
+	maps.Copy(undone, p.inDoubt())
+	unannounced := h.Executions.Claim != nil && !h.Executions.WriteAhead // a step may be running
+	return without(h, start, forgotten, unannounced, p.Drops, func(s *runlog.Step, e *runlog.Reset) (changed bool) {
+		whole, isChild := children[s]
+		switch {
+		case s.Kind == runlog.KindStep && (outcomeKnown(s) || undone[s]):
+			e.KeyChanges++
+		case s.Kind == runlog.KindDetach && s.Succeeded():
+			e.Repeats, e.Detached = e.Repeats+1, true
+		case isChild:
+			e.Repeats, e.Whole, e.Strict = e.Repeats+1, whole, whole || s.Cancelling != nil && !s.Done() || p.Cancels(s)
+		default:
+			return false
+		}
+		return true
+	})
+}
+
+// SweepEvents returns the state of the sweeps that go on after a restart, and do not begin again.
+func (p Plan) SweepEvents() []runlog.Event {
+	kept := maps.Clone(p.History.Sweeps)
+	maps.DeleteFunc(kept, func(name string, s *runlog.SweepState) bool {
+		key, page := p.History.Steps[name], p.History.Steps[s.FirstPage]
+		if key == nil || p.Drops(key) {
+			return true
+		}
+		dropped := name != p.reopens && page != nil && p.Drops(page)
+		named := p.Chosen && page == p.from
+		return dropped && (page.Succeeded() || named || p.follows(page))
+	})
+	log := kept.Events()
+	if s := kept[p.reopens]; s != nil && len(s.Requests) == 0 {
+		all, _ := runlog.ItemRequest{Sweep: p.reopens, Action: runlog.RetryItem}.Selection(p.History) // the sweep exists
+		log = append(log, runlog.SweepChange{Requests: all}.Event(p.reopens))
+	}
+	return log
+}
+
+// keepsBeginning reports whether a step has begun and must still end, even if the restarted run is cancelled.
+func (p Plan) keepsBeginning(s *runlog.Step) bool {
+	begun := s.Kind == runlog.KindStep && s.Begin != nil && !s.Done()
+	return begun && !p.follows(s) && s.Compensating == p.Undoing
+}
+
+// RetryLog returns the log of a run that repeats some steps of a compensation, with their keys.
+func RetryLog(h *runlog.History, names []string) []runlog.Event {
+	named := func(s *runlog.Step) bool { return s.Compensating && slices.Contains(names, s.Step) }
+	return without(h, *h.Start, map[runlog.Event]bool{}, false, named, func(s *runlog.Step, e *runlog.Reset) (changed bool) {
+		e.Repeats++
+		return s.Kind == runlog.KindChild
+	})
+}
+
+// WithoutRequest returns the log of a run that forgets a request which was not applied, and so sends it again.
+func WithoutRequest(h *runlog.History, request *runlog.Step) []runlog.Event {
+	unannounced := h.Executions.Claim != nil && !h.Executions.WriteAhead
+	drops := func(s *runlog.Step) bool { return s == request }
+	log := without(h, *h.Start, map[runlog.Event]bool{}, unannounced, drops, func(*runlog.Step, *runlog.Reset) bool { return false })
+	return append(log, h.Sweeps.Events()...)
+}
+
+// without returns a log that lacks the forgotten events and some steps. The signals that those have taken wait
+// again. mark may change what is kept of a dropped step. interrupts means that an execution may be in a step.
+func without(h *runlog.History, start runlog.Started, forgotten map[runlog.Event]bool, interrupts bool, drops func(*runlog.Step) bool, mark func(*runlog.Step, *runlog.Reset) bool) []runlog.Event {
+	var resets []runlog.Event
+	for _, s := range h.SortedSteps() {
+		if !drops(s) {
+			continue
+		}
+		for _, e := range s.Events() {
+			if _, decided := forgotten[e]; !decided {
+				forgotten[e] = e != runlog.Event(s.Signal)
+			}
+		}
+		e, earlier := &runlog.Reset{Header: runlog.Header{At: s.Last().At}, Step: s.Step}, h.Resets[s.Step]
+		if earlier != nil {
+			e.KeyChanges, e.Repeats = earlier.KeyChanges, earlier.Repeats
+		}
+		changed := mark(s, e)
+		if changed {
+			resets, forgotten[earlier] = append(resets, e), true
+		}
+	}
+	log := h.Rewritten(start, slices.DeleteFunc(h.Needed(), func(e runlog.Event) bool { return forgotten[e] }))
+	returned := h.Status.Finished() && h.Status != runlog.StatusTerminated // so all its steps have ended
+	if h.Executions.Unclean && !returned || interrupts {
+		log = append(log, &runlog.Released{Header: runlog.Header{At: start.At}})
+	}
+	return runlog.Relinked(append(log, resets...))
+}
+
+// undoneInAdvance returns the steps whose compensation was registered before them, and has run. Whatever
+// their outcome was, it has been undone. A compensation between two steps belongs to the second only if
+// that is interruptible.
+func undoneInAdvance(h *runlog.History) map[*runlog.Step]bool {
+	undone, first := map[*runlog.Step]bool{}, true
+	ran := slices.DeleteFunc(slices.SortedFunc(maps.Values(h.Compensations), runlog.ByOrder), func(e *runlog.Registered) bool {
+		return e.Always || !h.Steps[e.Compensation].Done()
+	})
+	for _, s := range h.SortedSteps() {
+		if s.Compensating || !s.Kind.HasEffect() {
+			continue
+		}
+		between := false
+		for ; len(ran) > 0 && ran[0].Order < s.First().Order; ran = ran[1:] {
+			between = true
+		}
+		undone[s] = between && (first || s.Interruptible)
+		first = false
+	}
+	return undone
+}
+
+// outcomeKnown reports whether a step has succeeded, or was refused for good.
+func outcomeKnown(s *runlog.Step) bool {
+	err := s.Err()
+	return s.Done() && (err == nil || s.End.Permanent || entity.IsPermanent(err) && !errors.Is(err, runlog.ErrCancelled))
+}
+
+// A RepeatedStep is a step that a restart reports to its caller.
+type RepeatedStep struct {
+	Step *runlog.Step
+	Name string // for a child's step, it begins with the steps that lead to the child
+	Key  string // "new" or "same" if its key is in doubt
+}
+
+// List returns some of the run's steps, in the order in which they began.
+func (p Plan) List(wanted func(*runlog.Step) bool) (steps []RepeatedStep) {
+	for name, s := range p.History.Steps {
+		if wanted(s) {
+			steps = append(steps, RepeatedStep{Step: s, Name: name})
+		}
+	}
+	slices.SortFunc(steps, func(a, b RepeatedStep) int {
+		return cmp.Or(cmp.Compare(a.Step.Began(), b.Step.Began()), cmp.Compare(a.Name, b.Name))
+	})
+	return steps
+}
+
+// A KeyChoice has the arguments of workflow.NewKeys.
+type KeyChoice struct {
+	New []string `cbor:"1,keyasint,omitempty"`
+}
+
+// A KeyedRequest is a Request with a choice of keys.
+type KeyedRequest struct {
+	Restart Request    `cbor:"1,keyasint"`
+	Keys    *KeyChoice `cbor:"2,keyasint"`
+}
+
+// inDoubt returns the repeated steps that may have had their effect, and that a compensation may then have undone.
+// Only the application knows what a compensation does. The value says whether the step gets a new key.
+func (p Plan) inDoubt() map[*runlog.Step]bool {
+	h, doubts := p.History, map[*runlog.Step]bool{}
+	mayBeCompensating := h.Failure != nil && len(h.Compensations) > 0 && (h.Executions.Claim != nil || h.Executions.Unclean)
+	compensated := slices.ContainsFunc(h.SortedSteps(), func(s *runlog.Step) bool { return s.Compensating })
+	if p.Undoing || !compensated && !mayBeCompensating {
+		return nil
+	}
+	undone := undoneInAdvance(h)
+	for name, s := range h.Steps {
+		neverBegun := s.Done() && s.End.Attempt == 0 && s.Failures() == 0 && !errors.Is(s.Err(), runlog.ErrInterrupted)
+		switch {
+		case s.Kind != runlog.KindStep, s.Compensating, neverBegun, outcomeKnown(s), !p.Drops(s):
+		case p.Keys != nil:
+			doubts[s] = slices.Contains(p.Keys.New, name)
+		default:
+			doubts[s] = undone[s]
+		}
+	}
+	return doubts
+}
+
+// Doubts describes the steps in doubt, with a prefix before their names.
+func (p Plan) Doubts(prefix string) []RepeatedStep {
+	renewed := p.inDoubt()
+	steps := p.List(func(s *runlog.Step) bool { _, is := renewed[s]; return is })
+	for i, s := range steps {
+		steps[i].Name, steps[i].Key = prefix+s.Name, keyName(renewed[s.Step])
+	}
+	return steps
+}
+
+func keyName(isNew bool) string {
+	if isNew {
+		return "new"
+	}
+	return "same"
+}
+
+// Check returns an error unless the steps in doubt get the keys that were meant. k may be nil.
+func (k *KeyChoice) Check(doubts []RepeatedStep) error {
+	if k == nil {
+		return nil
+	}
+	unmatched, keeps := slices.Clone(k.New), ""
+	for _, s := range doubts {
+		isNew := slices.Contains(k.New, s.Name)
+		if s.Key != keyName(isNew) {
+			return fmt.Errorf("%w: step %q belongs to a child, whose keys its parent cannot choose; restart that child first or, if it must repeat all its work, delete it", runlog.ErrCannotRestart, s.Name)
+		} else if !isNew {
+			keeps = s.Name
+		}
+		unmatched = slices.DeleteFunc(unmatched, func(name string) bool { return name == s.Name })
+	}
+	if len(unmatched) > 0 && keeps != "" { // perhaps a misspelling
+		return fmt.Errorf("%w: the key of step %.300q is not in doubt, but that of %q is", runlog.ErrCannotRestart, unmatched[0], keeps)
+	}
+	return nil
+}

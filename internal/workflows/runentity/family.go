@@ -1,0 +1,284 @@
+package runentity
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/workflows/childstate"
+	"github.com/troupe-go/troupe/internal/workflows/restart"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// This file has the messages between a run and its parents, children and callees. Package
+// childstate decides what a parent's request does. Each answer is a durable message in the same
+// commit as the change that it reports, so none is lost.
+
+const maxParents = 100
+
+// A stopRequest tells a child that a parent no longer wants it. Release 0.3.0 has stored empty ones.
+type stopRequest struct {
+	Parent    *runlog.StoredEvent `cbor:"1,keyasint,omitempty"`
+	Terminate bool                `cbor:"2,keyasint,omitempty"`
+	Reason    string              `cbor:"3,keyasint,omitempty"`
+}
+
+// startForParent starts the run for a parent, or decides what that gets of the one that exists.
+func startForParent(c command, request runlog.ChildStart) error {
+	h := c.h
+	var mismatch, err error
+	if h.Start != nil {
+		mismatch = c.host.Declared.Load().CheckInput(h.Start, request.Input)
+	}
+	if mismatch != nil && !errors.Is(mismatch, runlog.ErrOtherInput) {
+		return mismatch
+	}
+	switch childstate.OnStart(h, &request, mismatch == nil) {
+	case childstate.Create:
+		err = c.create(request.Payload, c.open)
+	case childstate.Refuse:
+		return mismatch
+	case childstate.Reply:
+		return sendResult(c, &request.Parent, runlog.ChildResult{Result: h.Outcome.Result, Error: h.Outcome.Error, Reused: true})
+	case childstate.Queue:
+		request.Caller = extension.CallerOf(c.ctx)
+		return addParent(c, &request.Parent, &runlog.Queued{ChildStart: request})
+	case childstate.Attach:
+		if !h.Family.HadParent {
+			c.emit(new(runlog.Kept))
+		}
+	case childstate.Resume:
+		p, refusal := restart.Resumption(h)
+		if refusal != nil {
+			return answerParent(c, &request.Parent, h.Outcome.Result, h.Outcome.Error)
+		}
+		err = restartRun(c, p, *h.Start)
+	case childstate.Repeat:
+		err = repeatRun(c, request.Payload)
+	case childstate.Replace:
+		err = replaceRun(c, request.Payload)
+	default: // the other actions answer a stopRequest
+	}
+	if err != nil {
+		return err
+	}
+	return addParent(c, &request.Parent, &runlog.Attached{Parent: request.Parent})
+}
+
+// addParent stores the event with which a parent waits, in the place of an earlier request of its step. It returns
+// [runlog.ErrFull] if there are too many others.
+func addParent(c command, p *runlog.Parent, waits runlog.Event) error {
+	f := &c.h.Family
+	if f.Waits(p) || f.Queues(p) {
+		c.emit(&runlog.Detached{Parent: *p})
+	}
+	if len(f.Parents)+len(f.Queue) >= maxParents {
+		return fmt.Errorf("%w: %d parents wait for it", runlog.ErrFull, maxParents)
+	}
+	c.emit(waits)
+	return nil
+}
+
+// endAndReceive ends the run through a function, and then receives the requests that have waited for that.
+func endAndReceive(c command, end func() error) error {
+	queue := slices.Clone(c.h.Family.Queue)
+	for _, e := range queue {
+		c.emit(&runlog.Detached{Parent: e.Parent})
+	}
+	if err := end(); err != nil {
+		return err
+	}
+	defer extension.ActAs(c.ctx, extension.CallerOf(c.ctx))
+	for _, e := range queue {
+		extension.ActAs(c.ctx, e.Caller)
+		err := startForParent(c, e.ChildStart)
+		if err != nil && !persist.Temporary(err) { // a refusal must not keep the run from ending
+			err = answerParent(c, &e.Parent, nil, wire.AppendError(nil, err))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// answerParents gives the run's outcome to its parents.
+func answerParents(c command, e *runlog.Finished) (err error) {
+	for _, p := range c.h.Family.Parents {
+		err = errors.Join(err, answerParent(c, &p.Parent, e.Result, e.Error))
+	}
+	for _, p := range slices.Clone(c.h.Family.Queue) { // only if an operator has terminated it
+		c.emit(&runlog.Detached{Parent: p.Parent})
+		err = errors.Join(err, answerParent(c, &p.Parent, e.Result, e.Error))
+	}
+	return err
+}
+
+// answerParent ends a parent's step.
+func answerParent(c command, parent *runlog.Parent, data, failure []byte) error {
+	return sendResult(c, parent, runlog.ChildResult{Result: data, Error: failure})
+}
+
+func sendResult(c command, parent *runlog.Parent, result runlog.ChildResult) error {
+	if parent.Task != "" {
+		return answerEntity(c, parent, result.Result, result.Error)
+	}
+	result.Step, result.Started, result.Repeats = parent.Step, parent.Started, parent.Repeats
+	return sendToRun(c, c.host.Type.childEnded, parent.Type, parent.ID, result.Encode())
+}
+
+// sendToRun adds a message for a run of any workflow to the commit. All workflows have the same methods.
+func sendToRun[A any](c command, op entity.Op[State, A, entity.None], typ, id string, arg A) error {
+	call, _, err := op.Encode(arg)
+	if err == nil {
+		call.Type = typ
+		entity.SendEncoded[State](c.ctx, call, id, nil)
+	}
+	return err
+}
+
+// stopChild tells the child of a step that this run no longer wants it.
+func stopChild(c command, s *runlog.Step, request stopRequest) error {
+	self := runlog.ParentOf(c.host.Type.Name, c.ctx.ID(), c.h, s.Step)
+	self.Repeats = s.Call().Repeats
+	request.Parent = new(runlog.Encode(&runlog.Attached{Parent: self}))
+	return sendToRun(c, c.host.Type.stop, s.Call().Type, s.Call().ID, request)
+}
+
+// onStop handles a stopRequest. The run goes on if anybody else wants it.
+func onStop(c command, request stopRequest) (entity.None, error) {
+	var leaving *runlog.Parent
+	if request.Parent != nil {
+		leaving = new(request.Parent.Parent())
+	}
+	switch childstate.OnStop(c.h, leaving, request.Terminate) {
+	case childstate.Detach:
+		c.emit(&runlog.Detached{Parent: *leaving})
+		if !request.Terminate { // the parent's step still waits for an answer
+			return none, answerParent(c, leaving, nil, wire.AppendError(nil, runlog.ErrCancelled))
+		}
+	case childstate.Terminate:
+		if leaving != nil {
+			c.emit(&runlog.Detached{Parent: *leaving})
+		}
+		return none, endAndReceive(c, func() error { return terminateRun(c, request.Reason) })
+	case childstate.Cancel:
+		c.cancelWith(&runlog.Cancelled{Header: runlog.Header{At: c.arrival()}, ByParent: c.h.Failure == nil})
+	default: // it is ignored
+	}
+	return none, nil
+}
+
+// onAnswer takes the result of a call, or the answer to the start of a child.
+func onAnswer(c command, result entity.Result[entity.Raw]) (entity.None, error) {
+	s := c.h.Tasks[string(result.Task)]
+	switch {
+	case s == nil:
+	case errors.Is(result.Err, inbox.ErrWithdrawn):
+		endRequest(c, s, runlog.Ended{Error: wire.AppendError(nil, runlog.Unhosted(s))})
+	case givenUpByAccident(s.Kind, result.Err):
+		stallAt(c, s, result.Err)
+	case result.Err != nil:
+		endRequest(c, s, runlog.Ended{Error: wire.AppendError(nil, result.Err)})
+	case s.Kind == runlog.KindDetach:
+		var started startResult
+		_ = wire.CBOR.Decode(result.Value, &started) // it only paces the run
+		endRequest(c, s, runlog.Ended{Result: result.Value, Reused: started.Existed})
+	case s.Kind != runlog.KindChild:
+		endRequest(c, s, runlog.Ended{Result: result.Value})
+	}
+	return none, nil
+}
+
+// givenUpByAccident reports whether a request was given up although neither the application nor an operator has
+// decided that. The Attempts of a child's entity type are Troupe's own choice.
+func givenUpByAccident(kind runlog.StepKind, err error) bool {
+	verdict := inbox.VerdictOf(err)
+	return verdict == inbox.Unresolved || verdict == inbox.Exhausted && kind != runlog.KindCall
+}
+
+// stallAt stalls the run, and forgets a call that was not applied, so that the next execution on any release sends it
+// again. An execution that is in progress ends as it would with its node.
+func stallAt(c command, s *runlog.Step, cause error) {
+	h := c.h
+	problem := fmt.Errorf("%s %q to %s %.80q: %.1000s", s.Kind, s.Step, s.Call().Type, s.Call().ID, cause.Error())
+	log := restart.WithoutRequest(h, s)
+	if h.Status.Finished() { // it may be restarted
+		c.rewrite(append(log, h.Outcome))
+		return
+	}
+	c.rewrite(log)
+	c.emit(runlog.NewStalled(problem, true))
+	c.mark()
+	c.evict()
+	c.host.LogStall(c.ctx.ID(), problem)
+}
+
+func onChildEnded(c command, stored runlog.StoredEvent) (entity.None, error) {
+	e := stored.ChildResult()
+	s := c.h.Open[e.Step]
+	awaited := s != nil && s.Kind == runlog.KindChild && e.Started == c.h.Start.At
+	// A result for an earlier request of the step may have been on its way during a restart.
+	if awaited && (e.Repeats < 0 || e.Repeats >= s.Call().Repeats) {
+		endRequest(c, s, runlog.Ended{Result: e.Result, Error: e.Error, Reused: e.Reused})
+	}
+	return none, nil
+}
+
+// endRequest also stores the result for a run that has finished, because it may be restarted.
+func endRequest(c command, s *runlog.Step, result runlog.Ended) {
+	result.At, result.Step = c.arrival(), s.Step
+	c.emit(&result)
+	c.wake()
+	if s.Kind != runlog.KindCall {
+		return
+	}
+	// One commit then stores the result and what the function does next.
+	e := *s.End
+	e.Task = s.Call().Task
+	if c.host.Listeners.of(c.h.Executions.Holder()).offer(Answer{&e, c.h.Generation, s.End.Index}) {
+		engine.TxOf(c.ctx).Linger()
+	}
+}
+
+// An entityRequest has a runlog.StartRequest as its argument.
+type entityRequest work.Request[entity.TaskID]
+
+// onEntityRequest starts a run, and makes an entity wait for it like a parent that does not own it.
+func onEntityRequest(c command, r entityRequest) (entity.None, error) {
+	var start runlog.StartRequest
+	err := wire.CBOR.Decode(r.Arg, &start)
+	if err != nil && !errors.Is(err, wire.ErrUnknownFields) {
+		return none, err
+	}
+	extension.ActAs(c.ctx, r.Caller)
+	requester := runlog.Parent{Type: r.Type, ID: string(r.Entity), Step: string(r.ID), Task: r.ID, Method: r.Method, Caller: r.Caller}
+	start.Parent = new(runlog.Encode(&runlog.Attached{Parent: requester}))
+	_, err = onStart(c, start)
+	switch {
+	case errors.Is(err, runlog.ErrOtherInput) || errors.Is(err, runlog.ErrFull):
+		return none, answerEntity(c, &requester, nil, wire.AppendError(nil, err))
+	case err == nil && childstate.Adoptable(c.h):
+		c.emit(new(runlog.Kept))
+	}
+	return none, err
+}
+
+func answerEntity(c command, parent *runlog.Parent, data, failure []byte) error {
+	result := work.Result[entity.TaskID]{ID: parent.Task, Codec: c.host.Type.CodecName(), Value: data, Error: failure}
+	arg, err := wire.CBOR.Append(nil, result)
+	if err != nil {
+		return err
+	}
+	defer extension.ActAs(c.ctx, extension.CallerOf(c.ctx))
+	extension.ActAs(c.ctx, parent.Caller)
+	entity.SendEncoded[State](c.ctx, entity.Encoded{Type: parent.Type, Method: work.ResultPrefix + parent.Method, Arg: arg}, parent.ID, nil)
+	return nil
+}

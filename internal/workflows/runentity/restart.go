@@ -1,0 +1,220 @@
+package runentity
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/stream"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/workflows/childstate"
+	"github.com/troupe-go/troupe/internal/workflows/definition"
+	"github.com/troupe-go/troupe/internal/workflows/restart"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+)
+
+// This file executes a run again, or puts a new run in its place. Package restart decides what is
+// kept. Either replaces the log by one of the next generation, which has no claim, so an execution
+// of the old log can store nothing more.
+
+// restartRun carries out a plan. start is the run's start, or one with another input.
+func restartRun(c command, p restart.Plan, start runlog.Started) error {
+	def := c.host.Declared.Load()
+	if p.All {
+		start.Version = def.Version
+	}
+	if !p.Undoing && !def.Retired {
+		c.ctx.CancelReminder(deadlineReminder)
+		start.Deadline = c.setDeadline()
+	}
+	if err := stopChildren(c, p); err != nil {
+		return err
+	}
+	c.rewrite(append(p.Log(start), p.SweepEvents()...))
+	reopenStreams(c)
+	executeAgain(c)
+	return nil
+}
+
+// stopChildren cancels the children that are running for dropped steps. Each compensates, whether or not the
+// function gets to it again.
+func stopChildren(c command, p restart.Plan) error {
+	for _, s := range c.h.SortedSteps() {
+		if !p.Cancels(s) {
+			continue
+		}
+		if err := stopChild(c, s, stopRequest{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// repeatRun has the run do all its work again with an input.
+func repeatRun(c command, input runlog.Payload) error {
+	p, start := restart.Plan{History: c.h, All: true}, *c.h.Start
+	start.Payload = input
+	if start.Turn == 0 {
+		return restartRun(c, p, start)
+	}
+	// Nothing is left of the earlier turns, so their steps get new keys from a new time, and their children
+	// are found by that.
+	if err := stopChildren(c, p); err != nil {
+		return err
+	}
+	c.ctx.CancelReminder(deadlineReminder)
+	start.Version, start.Deadline = c.host.Declared.Load().Version, c.setDeadline()
+	start.Turn, start.FirstStart, start.Digest, start.First, start.TookSignals = 0, 0, nil, nil, false
+	start.Repeats = true
+	signals := runlog.AppendSet(nil, c.h.Signals.All()...)
+	for _, s := range c.h.Steps {
+		signals = runlog.AppendSet(signals, s.Signal)
+	}
+	replaceLog(c, &start, runlog.InOrder(signals))
+	return nil
+}
+
+// replaceRun starts a new run in the place of a finished one. It inherits nothing, except under workflow.StartOnSignal. It
+// then gets the signals that are left, and the idempotency keys, because a sender's retry does not know which run has
+// had its signal.
+func replaceRun(c command, input runlog.Payload) error {
+	c.ctx.CancelReminder(deadlineReminder)
+	start, err := c.newStart(input)
+	if err != nil {
+		return err
+	}
+	var signals []runlog.Event
+	if c.host.Declared.Load().StartOnSignal {
+		if c.h.Status == runlog.StatusFailed {
+			c.host.Warnings.Warn("a failed run is replaced by the next", "replaced", slog.String("run", c.host.Caller(c.ctx.ID())), slog.Any("error", runlog.ErrorOf(c.h.Outcome.Error)))
+		}
+		start.KeyScope = c.h.Start.KeyScope
+		for _, e := range c.h.Signals.All() {
+			left := *e
+			left.Inherited = len(c.h.Signals.Kinds[e.Name].Entries)
+			signals = append(signals, &left)
+		}
+	}
+	replaceLog(c, start, signals)
+	c.host.count(c.ctx, start)
+	return nil
+}
+
+// startNextAsBefore is replaceRun with the input and the caller of the finished run. It returns [runlog.ErrFinished] if that input
+// is not known, because the run has continued without the option.
+func startNextAsBefore(c command) error {
+	input := c.h.Start.FirstInput()
+	if input == nil {
+		return runlog.ErrFinished
+	}
+	defer extension.ActAs(c.ctx, extension.CallerOf(c.ctx))
+	extension.ActAs(c.ctx, c.h.Start.Caller)
+	return replaceRun(c, *input)
+}
+
+// replaceLog replaces the log by a start and some signals, and deletes the streams.
+func replaceLog(c command, start *runlog.Started, signals []runlog.Event) {
+	start.At = max(c.at, c.h.Start.At+1) // it is part of the steps' keys
+	start.Generation = c.h.Generation + 1
+	controlStreams(c, stream.Control{Delete: true})
+	c.rewrite(append([]runlog.Event{start}, signals...))
+	executeAgain(c)
+}
+
+func executeAgain(c command) {
+	c.ctx.CancelReminder(timerReminder)
+	c.evict()
+	c.schedule()
+}
+
+// CheckChildren returns the steps whose children repeat work that had succeeded, and the steps in doubt of the run
+// and of its children. It returns [runlog.ErrCannotRestart] if a child cannot do its work again, or a step get its chosen key.
+func (host *Host) CheckChildren(ctx context.Context, id string, p restart.Plan) (repeating map[*runlog.Step]bool, doubts []restart.RepeatedStep, err error) {
+	repeating, err = childCheck{host, p.Chosen, map[[2]string]bool{}, "", &doubts}.check(ctx, runlog.Parent{Type: host.Type.TypeName, ID: id}, p)
+	return repeating, doubts, cmp.Or(err, p.Keys.Check(doubts))
+}
+
+// A childCheck reads the children that a restart repeats, and theirs.
+type childCheck struct {
+	host   *Host
+	chosen bool
+	seen   map[[2]string]bool      // by type and ID
+	prefix string                  // the steps that lead to the run that is being checked
+	doubts *[]restart.RepeatedStep // of all runs
+}
+
+func (c childCheck) check(ctx context.Context, of runlog.Parent, p restart.Plan) (map[*runlog.Step]bool, error) {
+	const atOnce = 32
+	c.seen[[2]string{of.Type, of.ID}] = true
+	*c.doubts = append(*c.doubts, p.Doubts(c.prefix)...)
+	whole, repeating := p.WholeChildren(), map[*runlog.Step]bool{}
+	for steps := range slices.Chunk(p.Children(), atOnce) {
+		children, err := c.read(ctx, steps)
+		if err != nil {
+			return nil, err
+		}
+		for i, s := range steps {
+			r := childstate.Repetition{Of: of, Whole: whole[s], Chosen: c.chosen}
+			repeats, err := c.checkOne(ctx, s, r, children[i])
+			if err != nil {
+				return nil, err
+			} else if repeats {
+				repeating[s] = true
+			}
+		}
+	}
+	return repeating, nil
+}
+
+// checkOne reports whether the child of a step repeats work that had succeeded, or may do so.
+func (c childCheck) checkOne(ctx context.Context, s *runlog.Step, r childstate.Repetition, h *runlog.History) (repeats bool, _ error) {
+	child := runlog.Parent{Type: s.Call().Type, ID: s.Call().ID}
+	if h == nil || c.seen[[2]string{child.Type, child.ID}] {
+		return h == nil && s.Done(), nil // it has expired, or was deleted
+	}
+	own, err := r.Check(h)
+	if err != nil {
+		return false, fmt.Errorf("%w: the child %s/%s of step %q %w", runlog.ErrCannotRestart, child.Type, printable.ID(child.ID), s.Step, err)
+	} else if own.History == nil {
+		return false, nil
+	}
+	repeats = own.All && h.Start.Turn > 0 || len(own.Repeated()) > 0
+	if !h.Family.OnlyFor(r.Of.Type, r.Of.ID) { // a new run takes its place
+		return repeats, nil
+	}
+	c.prefix += s.Step + "/"
+	below, err := c.check(ctx, child, own)
+	return repeats || len(below) > 0, err
+}
+
+// read returns the children of some steps. One is nil if it does not exist, or if no member could execute it.
+func (c childCheck) read(ctx context.Context, steps []*runlog.Step) ([]*runlog.History, error) {
+	children, errs := make([]*runlog.History, len(steps)), make([]error, len(steps))
+	var reads sync.WaitGroup
+	for i, s := range steps {
+		reads.Go(func() { children[i], errs[i] = c.readOne(ctx, s) })
+	}
+	reads.Wait()
+	return children, errors.Join(errs...)
+}
+
+func (c childCheck) readOne(ctx context.Context, s *runlog.Step) (*runlog.History, error) {
+	to := s.Call()
+	typ := console.Find(c.host.Node.Component, to.Type)
+	if typ == nil && c.host.Inbox.Hosted(ctx, s) {
+		return nil, fmt.Errorf("%w: its node has not joined %s, and cannot read that child", runlog.ErrCannotRestart, to.Type)
+	} else if typ == nil {
+		return nil, nil
+	}
+	h, err := peek(ctx, typ, to.ID)
+	if errors.Is(err, runlog.ErrNotFound) {
+		return nil, nil
+	}
+	return h, definition.Temporary("read a child", err)
+}
