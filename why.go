@@ -51,10 +51,10 @@ func (n *Node) Why() Why {
 		w.Waits = append(w.Waits, n.lease.Waits()...)
 	}
 	w.Waits = append(w.Waits, n.Blocked()...)
+	w.Waits = append(w.Waits, observe.Of(n).Journal.Waits()...) // a failing commit precedes the queues that it causes
 	w.Waits = append(w.Waits, observe.Of(n).Reporters.Waits()...)
 	w.Waits = append(w.Waits, observe.Of(n).Unknown.Waits()...)
 	w.Waits = append(w.Waits, observe.Of(n).Unreadable.Waits()...)
-	w.Waits = append(w.Waits, observe.Of(n).Journal.Waits()...)
 	outages, others := outage.Diagnosis(n.Store())
 	w.Waits = outage.First(slices.Concat(outages, w.Waits, others))
 	return w

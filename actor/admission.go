@@ -7,9 +7,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 )
 
-func init() {
-	extension.CellOf = func(cell any) extension.Cell { return cell.(interface{ view() extension.Cell }).view() }
-}
+// viewOf is the [extension.Viewer].
+func viewOf(cell any) extension.Cell { return cell.(interface{ view() extension.Cell }).view() }
 
 // A cellView implements [extension.Cell], which documents its methods.
 type cellView[M any] struct{ cell *Cell[M] }
@@ -103,6 +102,8 @@ func (t Tracker) waited() (_ time.Duration, ok bool) {
 
 // A refusableAsk implements [extension.Ask].
 type refusableAsk struct{ Tracker }
+
+func (r refusableAsk) Cancelled() bool { return r.to.tracking().abandoned.Load() == r.ask+1 }
 
 func (r refusableAsk) Refuse(err error) {
 	r.Abandon()

@@ -68,8 +68,13 @@ func (in *incarnation) err() error {
 }
 
 func (in *incarnation) value(key any) any {
-	if key == (cellKey{}) {
+	switch key.(type) {
+	case cellKey:
 		return in.core.impl
+	case extension.CellKey:
+		return viewOf(in.core.impl)
+	case extension.ViewerKey:
+		return extension.Viewer(viewOf)
 	}
 	if accepts, ok := key.(extension.QueuedKey); ok || key == (extension.NextKey{}) {
 		return in.core.impl.(interface{ peek(extension.QueuedKey) any }).peek(accepts)

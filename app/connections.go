@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
 
 const (
@@ -31,6 +32,7 @@ type limiter struct {
 	limit    int
 	warnings *drops.Log
 	requests atomic.Int64
+	port     upgraded.Port
 
 	mu      sync.Mutex
 	changed sync.Cond // a connection or the listener was closed
@@ -42,6 +44,7 @@ type limiter struct {
 
 func newLimiter(l net.Listener, limit int, warnings *drops.Log) *limiter {
 	m := &limiter{Listener: l, limit: limit, warnings: warnings}
+	m.port.Limit = int64(limit)
 	m.changed.L = &m.mu
 	return m
 }
@@ -206,6 +209,8 @@ func (m *limiter) guard(h http.Handler, healthPaths []string) http.Handler {
 
 func (m *limiter) refuse(w http.ResponseWriter, reason string) {
 	m.warnings.Warn("an HTTP request was refused at the limit", reason, m.attributes()...)
+	m.port.LastFull.Store(time.Now().UnixNano())
+	m.port.Statuses.Add(http.StatusServiceUnavailable)
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.Header().Set("Retry-After", "1")
 	w.WriteHeader(http.StatusServiceUnavailable)

@@ -18,8 +18,9 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/headroom"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/operations/exporters"
-	"github.com/troupe-go/troupe/internal/operations/headroom"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
@@ -239,6 +240,7 @@ func (p *process) serve(ctx context.Context, start StartFunc, failed func(error)
 		return err
 	}
 	log := p.node.Log()
+	p.api.statuses = &observe.Of(p.node.Node).Statuses
 	p.api.serve(endStreams(ctx, h), log, failed)
 	p.management.serve(ops, log, failed)
 	dashboard := p.node.ManageURL + strings.TrimSuffix("/"+strings.Trim(p.Management.BasePath, "/"), "/") + "/ui/"

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/operations/accept"
 	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
@@ -66,7 +67,8 @@ type server struct {
 	unused   sync.Map // connections without a request yet, as keys
 	sockets  upgraded.Set
 
-	healthPaths []string // exempt from the limits
+	healthPaths []string          // exempt from the limits
+	statuses    *observe.Statuses // nil for the management port
 }
 
 // listen binds the address of a flag.
@@ -120,6 +122,7 @@ func (s *server) url() string {
 func (s *server) serve(h http.Handler, log *slog.Logger, failed func(error)) {
 	o, warnings := s.options, drops.NewLog(log)
 	limiter := newLimiter(s.listener, cmp.Or(o.MaxConnections, maxConnections), warnings)
+	limiter.port.Statuses = s.statuses
 	s.http = http.Server{
 		Handler: timeStreams(limiter.guard(h, s.healthPaths)), ConnContext: s.connContext, ConnState: s.track,
 		ReadTimeout: readWithin, IdleTimeout: cmp.Or(o.IdleTimeout, idleFor), MaxHeaderBytes: maxHeader,
@@ -145,7 +148,7 @@ func (s *server) serve(h http.Handler, log *slog.Logger, failed func(error)) {
 }
 
 func (s *server) connContext(ctx context.Context, c net.Conn) context.Context {
-	host := upgraded.Host{Sockets: &s.sockets, Release: limited(c).release}
+	host := upgraded.Host{Sockets: &s.sockets, Release: limited(c).release, Port: &limited(c).limiter.port}
 	return context.WithValue(markSurplus(ctx, c), upgraded.HostKey{}, host)
 }
 

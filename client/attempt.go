@@ -48,6 +48,8 @@ type failure struct {
 	retryAfter   time.Duration
 }
 
+func (f failure) overloaded() bool { return f.code == "overloaded" }
+
 // endedBy adds the error of the call's context to its last failure.
 func (f failure) endedBy(ctx context.Context) failure {
 	ended := ctx.Err()

@@ -128,6 +128,7 @@ func (w *call) do(ctx context.Context, result any) error {
 		sent := time.Now()
 		f := w.attempt(ctx, result)
 		if f == nil {
+			w.client.retries.succeeded(last.overloaded())
 			return nil
 		}
 		if f.effect == possible && w.body != nil && w.unsettled.IsZero() {
@@ -145,7 +146,11 @@ func (w *call) do(ctx context.Context, result any) error {
 		} else if time.Since(sent) > maxDelay/10 {
 			delay = backoff{} // the gateway has done the waiting
 		}
-		sleep(ctx, delay.next(f.retryAfter))
+		if f.overloaded() {
+			w.client.retries.await(ctx, &delay, f.retryAfter)
+		} else {
+			sleep(ctx, delay.next(f.retryAfter))
+		}
 	}
 	return w.errorOf(last.endedBy(ctx))
 }

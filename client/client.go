@@ -26,6 +26,7 @@ type Client struct {
 	prepare        []func(*http.Request) error
 	onRetry        func(error)
 	attemptTimeout time.Duration
+	retries        *retryBudget
 }
 
 // transport closes an idle connection before package app does, and finds dead HTTP/2 connections,
@@ -43,7 +44,7 @@ var transport = &http.Transport{
 // New returns a client of the API at baseURL, which includes any prefix of the routes. It does not
 // connect. If the URL is invalid, each call returns that error.
 func New(baseURL string, options ...Option) *Client {
-	c := &Client{base: strings.TrimRight(baseURL, "/"), http: http.Client{Transport: transport}, attemptTimeout: 30 * time.Second}
+	c := &Client{base: strings.TrimRight(baseURL, "/"), http: http.Client{Transport: transport}, attemptTimeout: 30 * time.Second, retries: new(retryBudget)}
 	u, err := url.Parse(baseURL)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || strings.ContainsAny(baseURL, "?#") {
 		c.invalid = errors.New("the base URL must have the form http://HOST:PORT/PREFIX or https://HOST/PREFIX")

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
@@ -80,6 +81,7 @@ type client struct {
 	indexes     any     // an *index.Host, hidden like the journal; nil in memory
 	locate      func(id string) (troupe.ID, error)
 	locateLock  func(id string) (troupe.ID, error) // also finds the host of a stalled handoff; nil in memory
+	statuses    *observe.Statuses                  // of its node
 	watches     *watches
 	connections connector
 	inbox       durableInbox // nil in memory, or if the store has none

@@ -3,6 +3,7 @@ package entity
 import (
 	"cmp"
 	"errors"
+	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/extension"
@@ -64,6 +65,7 @@ func (c *command) handle(invoke invoker) error {
 
 func (c *command) handleAs(cmd engine.Command, invoke invoker) error {
 	c.invoke = invoke
+	c.before, _ = c.of.entity.Seq() // a refused call makes no attempt
 	err := c.of.entity.Handle(cmd, c)
 	if errors.Is(err, errTimerEnded) {
 		return nil
@@ -108,6 +110,13 @@ func (c *command) identify(stored *inbox.Delivery) engine.Command {
 		}
 	}
 	return cmd
+}
+
+// Delayed gives a message without a caller its full time again.
+func (c *command) Delayed() {
+	if c.call.message.reply == (actor.Reply[[]byte]{}) {
+		c.call.deadline = time.Now().Add(DefaultTimeout)
+	}
 }
 
 func (c *command) Begin() (err error) {

@@ -319,6 +319,7 @@ func (c *call) conclude(err error) error {
 	if c.metDefect.Load() { // the method may not have wrapped the cause
 		err = engine.MarkDefect(err)
 	}
+	err = hideRefusal(err)
 	if c.notFound.Load() {
 		err = hideNotFound(err)
 	}

@@ -92,9 +92,12 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 		return nil, err
 	}
 	h.remembers = typ.Remember
-	typ.Name, typ.Start, typ.Protocol = t.name, h.start, protocol
+	typ.Name, typ.Protocol = t.name, protocol
+	if err := setStart(&typ, h); err != nil {
+		return nil, err
+	}
 	warnOfTimers(h, observe.Of(n), idleOf(typ))
-	simulate(observe.Of(n).Simulation, t, &typ)
+	simulate(observe.Of(n).Simulation, h, idleOf(typ) > 0)
 	typ.Backoff = cmp.Or(typ.Backoff, shard.Backoff{Max: 5 * time.Second, Wakes: true})
 	typ.FastFailover = typ.FastFailover || t.durable
 	if t.hasMarkers() {

@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/index"
@@ -93,7 +94,8 @@ type host struct {
 	*site
 	of           *definition
 	journal      *engine.Journal // nil in memory
-	versions     *versions       // nil in memory
+	admission    *admission.Controller
+	versions     *versions // nil in memory
 	waiters      *waiters
 	live         *connections
 	indexes      *index.Host   // nil in memory
@@ -103,9 +105,10 @@ type host struct {
 	remembers    bool              // its shards restart the entities that have not stopped themselves
 	creator      extension.Creator // may be nil
 	sealer       *seal.Sealer
-	movedStates  *engine.StateCodec // nil without KeepOnMove
-	stateCheck   *erased.Codec      // for OnActivate of a durable type; nil if the state cannot be encoded
-	joined       chan struct{}      // closed once Type.On works
+	movedStates  *engine.StateCodec        // nil without KeepOnMove
+	stateCheck   *erased.Codec             // for OnActivate of a durable type; nil if the state cannot be encoded
+	simulated    func(*actor.Ctx[Message]) // tells a simulation of each start; nil outside one
+	joined       chan struct{}             // closed once Type.On works
 }
 
 func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait time.Duration) (h *host, err error) {
@@ -128,7 +131,10 @@ func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait 
 	if err != nil {
 		return nil, fmt.Errorf("entity type %q: KeepOnMove: %w", t.name, err)
 	}
+	policy := admissionPolicy{h, ownType.MatchString(h.name)}
 	if !t.durable {
+		h.admission = admission.New(n, h.name)
+		h.admission.Policy = policy
 		return h, nil
 	}
 	h.indexes, err = index.NewHost(n, t.name, t.indexes)
@@ -155,6 +161,8 @@ func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait 
 		model.Purge = false // tasks and streams also run on a store that keeps their rows
 	}
 	if h.journal, err = engine.Open(n, model); err == nil {
+		h.admission = h.journal.Admission
+		h.admission.Policy = policy
 		h.versions = newVersions(n, t.name, t.version())
 		h.versions.publish()
 	}
@@ -189,7 +197,7 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 		}
 		inbox.Of(n).KeepDeadLetters(h.name, h.of.settings.keepDead)
 	}
-	c.locate = entities.Locate
+	c.locate, c.statuses = entities.Locate, &observe.Of(n).Statuses
 	if h.of.durable {
 		c.journal, c.feed = h.journal, (*persist.Feed)(h.journal.Feed())
 		c.indexes = h.indexes
@@ -206,12 +214,21 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 }
 
 func (h *host) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
+	return h.startSized(a, nil)
+}
+
+// startSized is shard.Type.StartSized. size may be nil.
+func (h *host) startSized(a *actor.Ctx[Message], size func(int64)) (actor.Behavior[Message], error) {
+	if h.simulated != nil {
+		h.simulated(a)
+	}
 	<-h.joined
 	if h.journal == nil {
 		return h.startInMemory(a)
 	}
 	first, stored := firstMessage(a)
 	hint := h.hint(first, stored)
+	hint.ReportSize = size
 	e, err := h.load(a, hint)
 	if hint.New {
 		return e.handleFirst, err
@@ -224,6 +241,9 @@ func (h *host) start(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
 	}
 	if first.Method == indexMethod && !h.remembers && !h.live.tables.Has(a.Name()) {
 		return wokenByBuild(e), err
+	}
+	if err == nil {
+		passivateIfMissing(e, a)
 	}
 	if err != nil || !h.needsLive(a) {
 		return e.handle, err
@@ -248,7 +268,7 @@ func (h *host) startInMemory(a *actor.Ctx[Message]) (actor.Behavior[Message], er
 		if isForLive(a, m) || strings.HasPrefix(m.Method, watchPrefix) {
 			return becomeLive(h, a, nil, state, m)
 		}
-		h.handleInMemory(state, newCall(h.site, a, m), h.invoke)
+		admitInMemory(h, a, func() { h.handleInMemory(state, newCall(h.site, a, m), h.invoke) })
 		return nil
 	}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/index"
 	"github.com/troupe-go/troupe/internal/entities/live"
 )
@@ -15,6 +16,7 @@ var _ interface {
 	extension.Mail
 	index.Resolver
 	live.Binder
+	observe.StatusFinder
 } = internals{}
 
 func (in internals) Post(typ, id string, m any) error {
@@ -41,6 +43,13 @@ func (internals) ReaderOf(x, in any) (*index.Reader, error) {
 func (internals) HasUnique(in any) bool {
 	c := untyped(in)
 	return c != nil && slices.ContainsFunc(c.of.indexes, func(d *index.Definition) bool { return d.Unique })
+}
+
+func (internals) StatusesOf(in any) *observe.Statuses {
+	if c := untyped(in); c != nil {
+		return c.statuses
+	}
+	return nil
 }
 
 func (internals) Bind(typed any, operations []any) (*live.Binding, error) {

@@ -148,7 +148,7 @@ func (l *liveEntity) call(m Message) error {
 	case err != nil:
 		newCall(l.host.site, l.actor, m).reply(nil, err)
 	default:
-		l.memory.handle(newCall(l.host.site, l.actor, m))
+		admitInMemory(l.host, l.actor, func() { l.memory.handle(newCall(l.host.site, l.actor, m)) })
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func unstoredFields(t reflect.Type) (fields []string) {
 }
 
 // simulate lets a simulation, which may be nil, passivate the entities of a type.
-func simulate(s *observe.Simulation, t *definition, typ *Sharding) {
+func simulate(s *observe.Simulation, h *host, passivates bool) {
 	if s == nil {
 		return
 	}
@@ -74,15 +74,13 @@ func simulate(s *observe.Simulation, t *definition, typ *Sharding) {
 		status := due - work.Marker(typ).UnixMicro()
 		return strings.HasPrefix(typ, taskPrefix) || strings.HasPrefix(typ, "workflow.") && (status == running || status == stalled || status == failing)
 	}
-	start, passivates := typ.Start, idleOf(*typ) > 0
-	if !ownType.MatchString(t.name) {
-		typ.Start = func(a *actor.Ctx[Message]) (actor.Behavior[Message], error) {
+	if t := h.of; !ownType.MatchString(t.name) {
+		h.simulated = func(a *actor.Ctx[Message]) {
 			var cell observe.Passivator
 			if passivates {
 				cell = actor.Current(a).(observe.Passivator)
 			}
 			s.Started(t.name+"/"+a.Name(), volatileOf(t), cell)
-			return start(a)
 		}
 	}
 }

@@ -64,6 +64,7 @@ func bind[S, A, R any](to *entity.Client[S], op entity.Op[S, A, R]) operation {
 
 func (a *API) addOperation(verb, path string, op operation, options []Option) {
 	r := &route{call: op.call, result: schemaOf(op.result), accepts: op.durable, keyed: op.durable, async: op.durable, repeatable: op.durable}
+	reportTo(a, op.client)
 	r.unique = extension.Of[index.Resolver](entity.Ctx{}).HasUnique(op.client)
 	r.serveWrite(op.argument, func(ctx context.Context, x *exchange, arg any) error {
 		if x.prefersAsync() {
@@ -123,6 +124,7 @@ type watcher func(ctx context.Context, id string, arg any, after int64, yield fu
 // addView adds a GET route that can stream.
 func (a *API) addView(path string, view operation, options []Option, watch watcher) *route {
 	r := &route{call: view.call, streams: true}
+	reportTo(a, view.client)
 	r.serveRead(view, watch)
 	a.add(http.MethodGet, path, r, options)
 	if !fitsQuery(r.argument) {
@@ -135,7 +137,7 @@ func (a *API) addView(path string, view operation, options []Option, watch watch
 func (r *route) serveWrite(argument reflect.Type, call func(context.Context, *exchange, any) error) {
 	r.takes, r.argument = argument, argumentSchema(argument)
 	r.serve = func(x *exchange) error {
-		if err := admit(&x.api.requests, x.api.MaxRequests); err != nil {
+		if err := admitRequest(x.api); err != nil {
 			return err
 		}
 		defer x.api.requests.Add(-1)
@@ -156,7 +158,7 @@ func (r *route) serveWrite(argument reflect.Type, call func(context.Context, *ex
 		if err := x.identifyBy(arg); err != nil {
 			return err
 		}
-		return call(ctx, x, arg)
+		return x.api.shares.run(x, func() error { return call(ctx, x, arg) })
 	}
 }
 
@@ -184,17 +186,19 @@ func (r *route) serveRead(view operation, watch watcher) {
 				watch(ctx, x.id, arg, after, yield)
 			})
 		}
-		if err := admit(&x.api.requests, x.api.MaxRequests); err != nil {
+		if err := admitRequest(x.api); err != nil {
 			return err
 		}
 		defer x.api.requests.Add(-1)
 		ctx, cancel := context.WithTimeout(x.traced(), x.api.Timeout)
 		defer cancel()
-		result, err := view.invoke(ctx, x.id, arg)
-		if err != nil {
-			return err
-		}
-		return x.respond(http.StatusOK, result)
+		return x.api.shares.run(x, func() error {
+			result, err := view.invoke(ctx, x.id, arg)
+			if err != nil {
+				return err
+			}
+			return x.respond(http.StatusOK, result)
+		})
 	}
 }
 

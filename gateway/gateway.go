@@ -30,6 +30,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
 
@@ -72,6 +73,8 @@ type API struct {
 	bodyBytes         atomic.Int64 // see meter
 	refused           drops.Counter[string]
 	feeds             feeds
+	shares            shares
+	statusCounts      *observe.Statuses // nil until a route has an entity.Client
 
 	mu        sync.Mutex
 	shutdowns map[*http.Server]chan struct{} // each is closed when its server begins to shut down
@@ -208,15 +211,6 @@ func (a *API) checkOrigin(r *http.Request) error {
 	return nil
 }
 
-// admit counts a request or a stream. Unless it fails, the caller must subtract 1 again.
-func admit(active *atomic.Int64, limit int64) error {
-	if active.Add(1) > limit {
-		active.Add(-1)
-		return &problem{Status: http.StatusServiceUnavailable, Code: "overloaded", Detail: "too many requests are in progress"}
-	}
-	return nil
-}
-
 // traced returns the request's context. Unless a middleware has started a span, it continues the
 // client's trace.
 func (x *exchange) traced() context.Context {
@@ -270,5 +264,6 @@ func (x *exchange) writeHeader(status int, contentType string) {
 	case x.r.Method == http.MethodGet:
 		h["Cache-Control"] = []string{"no-store"}
 	}
+	countStatus(x, status)
 	x.w.WriteHeader(status)
 }

@@ -26,6 +26,7 @@ import (
 //
 // The [Call] has the method "list:" and the index's name. Its ID is made of the wildcards, and names no entity.
 func List[S, V any](api *API, path string, in *entity.Client[S], x *entity.Index[S, V], options ...Option) {
+	reportTo(api, in)
 	api.addList(path, x, in, reflect.TypeFor[page[V]](), options)
 }
 
@@ -69,7 +70,7 @@ func serveList(x *exchange, reader *index.Reader) error {
 	if err != nil {
 		return err
 	}
-	if err := admit(&x.api.requests, x.api.MaxRequests); err != nil {
+	if err := admitRequest(x.api); err != nil {
 		return err
 	}
 	defer x.api.requests.Add(-1)
@@ -79,7 +80,14 @@ func serveList(x *exchange, reader *index.Reader) error {
 	if err != nil {
 		return listProblem(x, err)
 	}
-	found, err := reader.Page(ctx, q, limit, x.api.Timeout)
+	var found index.Page
+	err = x.api.shares.run(x, func() (err error) {
+		found, err = reader.Page(ctx, q, limit, x.api.Timeout)
+		return err
+	})
+	if refusal, refused := errors.AsType[*problem](err); refused {
+		return refusal
+	}
 	if err == nil {
 		found.Next, err = reader.Cursors.Seal(ctx, found.Next)
 	}

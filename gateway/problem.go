@@ -127,6 +127,8 @@ func (x *exchange) problemOf(err error) *problem {
 	switch {
 	case slices.ContainsFunc(faults, func(fault error) bool { return errors.Is(err, fault) }):
 		return x.hide(err, http.StatusInternalServerError, "internal", "the server has logged the cause")
+	case outcome == entity.NotHandled && errors.Is(err, entity.ErrOverloaded):
+		return overloaded("the request had no effect; repeat it later")
 	case outcome == entity.NotHandled:
 		return x.hide(err, http.StatusServiceUnavailable, "not-handled", "the request had no effect; repeat it")
 	case outcome != entity.Rejected:

@@ -27,6 +27,7 @@ import (
 // with each method that the client calls. Its answers hold for one minute. A socket counts towards MaxStreams.
 // [IDFrom] takes entity.None here.
 func Socket[S any](api *API, path string, to *entity.Client[S], operations []entity.Operation[S], options ...Option) {
+	reportTo(api, to)
 	untyped := make([]any, len(operations))
 	for i, o := range operations {
 		untyped[i] = o

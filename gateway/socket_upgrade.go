@@ -43,7 +43,7 @@ func (x *exchange) serveSocket() error {
 
 // upgradeAsStream is upgrade for a link that counts towards MaxStreams.
 func (x *exchange) upgradeAsStream() (*link, error) {
-	if err := admit(&x.api.streams, x.api.MaxStreams); err != nil {
+	if err := admitStream(x); err != nil {
 		return nil, err
 	}
 	l, err := x.upgrade()

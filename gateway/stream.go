@@ -60,7 +60,7 @@ func (x *exchange) stream(watch source) error {
 	after, err := strconv.ParseUint(cmp.Or(x.r.Header.Get("Last-Event-ID"), "0"), 10, 63)
 	if err != nil {
 		return invalid("Last-Event-ID must be the id of an event")
-	} else if err := admit(&x.api.streams, x.api.MaxStreams); err != nil {
+	} else if err := admitStream(x); err != nil {
 		return err
 	}
 	defer x.api.streams.Add(-1)

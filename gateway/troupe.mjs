@@ -42,6 +42,7 @@
 const maxSilence = 30_000; // the gateway sends a frame at least every 15 s
 const stableAfter = 5_000; // a connection that has lasted so long resets the backoff
 const maxTimeout = 50 * 60_000; // a service may forget a key after an hour
+const retrySpacing = 100; // between the retries of refused calls
 const maxCalls = 1024;
 const maxCharacters = 4 << 20;
 
@@ -189,6 +190,7 @@ class Calls {
   /** @type {Map<number, Call>} by rising ID */
   #waiting = new Map();
   #lastID = 0;
+  #lastRetryAt = 0;
   #characters = 0;
   /** @type {Problem | undefined} */
   #ended;
@@ -250,11 +252,16 @@ class Calls {
   answer(id, { result, problem }) {
     const call = this.#waiting.get(id);
     if (!call) return;
-    if (!problem) return call.finish(undefined, result);
+    if (!problem) {
+      this.#lastRetryAt -= 2 * retrySpacing; // the service has room again
+      return call.finish(undefined, result);
+    }
     call.sent = false;
     if (problem.status >= 500 && problem.status !== 503) call.unsettled = true;
     if (problem.code === "rejected" || problem.code === "key-reused") call.unsettled = false; // each attempt gets these
-    if (problem.status === 503 || problem.status === 504) {
+    if (problem.code === "overloaded") {
+      call.retry = setTimeout(() => this.#send(call), this.#pauseAfterRefusal(call));
+    } else if (problem.status === 503 || problem.status === 504) {
       call.retry = setTimeout(() => this.#send(call), backoff(call.failures++));
     } else if (problem.code === "unauthenticated" && !call.renewed) {
       call.renewed = true;
@@ -262,6 +269,14 @@ class Calls {
     } else {
       fail(call, problem, problem.code === "too-many" ? "not-handled" : "rejected");
     }
+  }
+
+  /** Returns at least a second, and spaces the retries of all refused calls, so that they do not multiply the load. @param {Call} call */
+  #pauseAfterRefusal(call) {
+    const now = Date.now();
+    const at = Math.max(now + backoff(3 + call.failures++), this.#lastRetryAt + retrySpacing);
+    if (at < call.deadline) this.#lastRetryAt = Math.max(now + 1000, this.#lastRetryAt + retrySpacing);
+    return at - now;
   }
 
   /** Follows the end of a connection. @param {Problem} cause */

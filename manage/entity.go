@@ -253,7 +253,7 @@ func entityWaits(n *troupe.Node, typ, id string) (waits []troupe.Wait) {
 		}
 	}
 	waits = append(waits, observed.Unreadable.WaitsOf(typ, store.EntityKey(id))...)
-	waits = append(waits, observed.Reporters.Transactions(typ, id)...)
+	waits = append(waits, observed.Reporters.OfEntity(typ, id)...)
 	for _, tasks := range observed.Tasks.Sources() {
 		waits = append(waits, tasks.WaitsOf(typ+"/"+printable.ID(id))...)
 	}

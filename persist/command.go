@@ -56,6 +56,7 @@ type request[M, S any] struct {
 }
 
 func (*request[M, S]) Begin() error { return nil }
+func (*request[M, S]) Delayed()     {}
 func (*request[M, S]) End()         {}
 
 func (r *request[M, S]) Run(tx *engine.Tx) ([]byte, error) {

@@ -56,6 +56,10 @@ func (e *RecoveryError) Unwrap() []error { return []error{ErrUnreadable, e.Err} 
 // In the error of a codec, it makes stored work wait until the codec is back.
 const ErrTemporary = engine.ErrTemporary
 
+// ErrOverloaded fails an ask that was refused before the entity's behavior saw it, so a retry is safe. That happens only
+// after most of the asks that had waited as long have lost their callers before the reply.
+const ErrOverloaded = engine.ErrOverloaded
+
 // Temporary reports whether a handler failed on a timeout, an unanswered ask, a full backlog or an
 // [ErrTemporary]. Such an error is not stored, so that a retry with the same key runs the handler
 // again.

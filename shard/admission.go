@@ -25,17 +25,17 @@ func (r *router) MayPassivate(id string) bool {
 
 func (r *router) Active() int64 { return r.count.Load() }
 
-func (r *router) LeastRecentlyUsed(yield func(id string, cell extension.Cell) bool) {
+func (r *router) LeastRecentlyUsed(yield func(id string, cell any) bool) {
 	type usedEntity struct {
 		id      string
-		cell    extension.Cell
+		cell    any
 		lastUse int64
 	}
 	var all []usedEntity
 	for s := range r.lockedSlots {
 		for i := 0; s.host != nil && i < len(s.host.entities); i++ {
 			if e := s.host.entities[i]; e.state == life.Active {
-				all = append(all, usedEntity{e.id, extension.CellOf(e.cell()), e.LastUse()})
+				all = append(all, usedEntity{e.id, e.cell(), e.LastUse()})
 			}
 		}
 	}

@@ -62,8 +62,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Projection {{ $labels.projection }} is over a minute behind. See `troupe projections`.
+      - alert: TroupeOverloaded
+        expr: >-
+          sum by (job, instance) (rate(troupe_calls_refused_total[1m])) > 0
+          or sum by (job, instance) (rate(troupe_gateway_responses_total{status="503"}[1m])) > 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has been refusing calls for two minutes. `troupe why` names the queue and the busiest entity.'
       - alert: TroupeNodeWaiting
-        expr: troupe_waits{kind!~"handler|store|commit|database rewound|old transaction|inbox|dead letters|projection|replication|running|limit|task|workflow|stalled run"} > 0
+        expr: troupe_waits{kind!~"handler|store|commit|database rewound|old transaction|inbox|dead letters|projection|replication|running|limit|task|workflow|stalled run|overload"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -77,6 +77,7 @@ func (c collector) Collect(out chan<- prom.Metric) {
 	s.tasks()
 	s.workflows()
 	s.drops()
+	s.gateway()
 }
 
 // descriptions is keyed by the name without its prefix. A name that ends in _total is a counter.
@@ -110,6 +111,13 @@ var descriptions = describe([]struct{ name, labels, help string }{
 	{"transaction_refusals_total", "type", "Those that were refused a lock, and ran again at once."},
 	{"transaction_yields_total", "type", "Transactions that gave way, and were repeated by their sender."},
 	{"transaction_lock_wait_seconds", "type", "Time that transactions have waited for the lock of an entity of this type."},
+	{"call_wait_seconds", "type", "Time that calls have waited on their entity's node before they began."},
+	{"store_queue_entities", "type work", "Entities that wait for the database before they begin a call or a stored message."},
+	{"calls_refused_total", "type queue", "Calls refused because a mailbox or the queue for the store was overloaded."},
+	{"calls_abandoned_total", "type", "Calls dropped from the queue for the store, because their callers had gone."},
+	{"calls_wasted_total", "type", "Calls that waited, began, and lost their callers before the reply."},
+	{"memory_passivations_total", "type", "Entities passivated early because memory was short."},
+	{"gateway_responses_total", "status", "HTTP responses of the gateway, with the 503s of package app."},
 	{"moved_states_dropped_total", "type", "States of KeepOnMove that could not follow a move."},
 	{"view_cache_hits_total", "type", "Reads of cached views that the cache has answered at once."},
 	{"view_cache_misses_total", "type", "Reads of cached views that have waited for their entity."},

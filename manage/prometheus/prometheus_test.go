@@ -282,6 +282,13 @@ func TestDrillsFireTheirAlerts(t *testing.T) {
 			_, _ = run(t.Context(), c.App(0).jobs, "a", 0)
 			c.db.restored.Store(true)
 		},
+		"TroupeOverloaded": func(t *testing.T, c cluster) {
+			for i := range 1700 { // ten calls a second, where five fit
+				time.AfterFunc(time.Duration(i)*100*time.Millisecond, func() {
+					_, _ = run(t.Context(), c.App(0).jobs.WithTimeout(2*time.Second), "a", 200*time.Millisecond)
+				})
+			}
+		},
 		"TroupeOldTransaction": func(_ *testing.T, c cluster) {
 			c.db.oldest.Store(&store.OldTransaction{Name: "pg_dump", Began: time.Now().Add(-time.Hour)})
 		},

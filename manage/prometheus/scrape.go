@@ -1,6 +1,8 @@
 package prometheus
 
 import (
+	"net/http"
+	"strconv"
 	"time"
 
 	prom "github.com/prometheus/client_golang/prometheus"
@@ -89,6 +91,29 @@ func (s scrape) types() {
 		emitHistogram(s, "handler_duration_seconds", m.Handler.Read(), typ)
 		emitHistogram(s, "commit_duration_seconds", m.Commit.Read(), typ)
 		emitDrops(s, "shard", typ, region.Drops())
+		s.admission(&m.Admission, typ)
+	}
+}
+
+func (s scrape) admission(m *observe.Admission, typ string) {
+	emitHistogram(s, "call_wait_seconds", m.Wait.Read(), typ)
+	emit(s, "store_queue_entities", m.WaitingCalls.Load(), typ, "call")
+	emit(s, "store_queue_entities", m.WaitingStored.Load(), typ, "message")
+	emit(s, "calls_refused_total", m.RefusedInMailbox.Load(), typ, "mailbox")
+	emit(s, "calls_refused_total", m.RefusedForStore.Load(), typ, "store")
+	emit(s, "calls_abandoned_total", m.Abandoned.Load(), typ)
+	emit(s, "calls_wasted_total", m.Wasted.Load(), typ)
+	emit(s, "memory_passivations_total", m.Passivated.Load(), typ)
+}
+
+func (s scrape) gateway() {
+	counts := &observe.Of(s.node).Statuses
+	for status := range counts {
+		// A rate misses the first increase of a new series, so those that alerts use exist from the start.
+		always := status == http.StatusOK || status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout
+		if n := counts[status].Load(); n > 0 || always {
+			emit(s, "gateway_responses_total", n, strconv.Itoa(status))
+		}
 	}
 }
 

@@ -78,6 +78,7 @@ type accountType struct {
 	summary           entity.ViewOp[Account, entity.None, Summary]
 	all               entity.ViewOp[Account, entity.None, Account]
 	audit             entity.Op[Account, entity.None, Audit]
+	idle              entity.Op[Account, string, entity.None]
 	push              entity.PushOp[Account, Pushed]
 	byName, byBalance *entity.Index[Account, Summary]
 }
@@ -103,6 +104,7 @@ func (a *app) declareAccounts(i int) {
 	done := func(s *Account, c entity.Ctx, r entity.Result[Reply]) (Reply, error) { return a.result(s, c, i, r) }
 	k.do = map[variant]entity.Op[Account, Arg, Reply]{{}: entity.Method(k.typ, "do", do)}
 	k.done = map[bool]entity.Op[Account, entity.Result[Reply], Reply]{false: entity.Method(k.typ, "done", done)}
+	k.idle = entity.Method(k.typ, "idle", a.idle)
 	k.summary = entity.View(k.typ, "summary", (*Account).summary)
 	k.all = entity.View(k.typ, "all", func(s *Account, _ entity.None) (Account, error) { return *s, nil })
 	if a.on["txn"] {

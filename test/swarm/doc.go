@@ -25,6 +25,7 @@
 //   - Without new traffic, all work ends within two minutes of the cluster's recovery, and presence
 //     equals the open connections. Keep such bounds tight: periodic repairs hide lost wake-ups.
 //   - No entity restarts in a run without failures, whatever the options of its type.
+//   - A call that is refused under overload never runs.
 //   - No lock, permit, message, reminder, task, stream, wait, uncalled cleanup or goroutine is left.
 //   - Nothing waits for a mutex that is held across a call of the store, since every call takes time.
 //

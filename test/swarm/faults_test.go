@@ -65,6 +65,8 @@ func (sim *simulation) inject(s fault, end time.Time) {
 				sim.locked(func() { p.keyless = end })
 			}
 		}
+	case "overload":
+		sim.overload(s, end)
 	case "failover":
 		sim.db.Failover(time.Now().Add(s.lasts / 2))
 	case "codecBlips":

@@ -51,6 +51,9 @@ func (p *plan) addFaults() {
 		if i == 0 && p.oneIn(8) && !p.graceful() {
 			s.lasts = 25*time.Second + p.upTo(time.Minute)
 		}
+		if s.kind == "overload" { // long enough for refusals, and short enough to stay cheap
+			s.lasts = min(6*time.Second+s.lasts, 12*time.Second)
+		}
 		p.faults = append(p.faults, s)
 		for j := 0; s.kind == "move" && j < 4; j++ {
 			p.faults = append(p.faults, fault{p.upTo(loadDuration), 0, "move", p.random.IntN(p.nodes), p.random.IntN(1000)})

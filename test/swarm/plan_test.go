@@ -28,7 +28,7 @@ var (
 	allFeatures = strings.Fields(`txn unique messages reminders timers tasks requests nested limits streams flows control signals
 		sweeps schedule projection watch cache live room tickets flaky passivate ring tight hot cipher`)
 	allFaults = strings.Fields(`crash crashAtWrite crashAll leave deploy move partition oneWay freeze reset slowNet
-		outage nodeOutage failover lostReply lostRequest lateWrite slowStore codecOutage codecBlips`)
+		outage nodeOutage failover lostReply lostRequest lateWrite slowStore codecOutage codecBlips overload`)
 	gracefulFaults = []string{"leave", "deploy", "move"}
 )
 

@@ -92,7 +92,9 @@ func (v *verifier) checkStream(f *flow, run workflow.Run) {
 func (v *verifier) checkLimit() {
 	for _, e := range v.excesses {
 		excused := slices.ContainsFunc(e.holders, func(p permit) bool {
-			return p.of.conn.Dead.Load() && p.of.node.Err() != nil && p.of.ended.Sub(e.at) < time.Minute
+			// A frozen node learns of its removal only when it runs again.
+			endedSoon := min(p.of.ended.Sub(e.at), p.of.ended.Sub(p.of.frozen)) < time.Minute
+			return p.of.conn.Dead.Load() && p.of.node.Err() != nil && endedSoon
 		})
 		if !excused {
 			v.failf("limit: %d attempts ran at %v", len(e.holders), e.at.Sub(v.began))

@@ -5,9 +5,19 @@ import (
 	"time"
 )
 
-// CellOf takes an *actor.Cell of any message type. Package actor sets this variable when it is initialized, so that
-// admission control adds nothing to that package's API.
-var CellOf func(cell any) Cell
+// These are keys of an actor's context. With them, admission control adds nothing to the API of package actor.
+type (
+	// CellKey has the actor's own [Cell].
+	CellKey struct{}
+	// ViewerKey has the [Viewer].
+	ViewerKey struct{}
+)
+
+// A Viewer takes an *actor.Cell of any message type.
+type Viewer func(cell any) Cell
+
+// CellOf takes an *actor.Ctx of any message type.
+func CellOf(actor Values) Cell { return actor.Value(CellKey{}).(Cell) }
 
 // ErrUnwanted is what an actor's Start returns after [Cell.Withdraw]. It does not count as a failure.
 var ErrUnwanted = errors.New("the entity was not loaded, because no caller waits for it any more")
@@ -46,6 +56,8 @@ type Message struct {
 type Ask interface {
 	// Abandoned reports whether the caller has cancelled the ask, or its deadline has passed.
 	Abandoned() bool
+	// Cancelled is Abandoned for an ask that has been answered. A deadline that has passed since does not count.
+	Cancelled() bool
 	// Refuse fails the ask as not handled. A mailbox that still holds the ask skips it.
 	Refuse(error)
 }
@@ -60,8 +72,8 @@ type Region interface {
 	MayPassivate(id string) bool
 	// Active returns the number of entities in memory.
 	Active() int64
-	// LeastRecentlyUsed yields the entities that may be passivated, in that order.
-	LeastRecentlyUsed(yield func(id string, cell Cell) bool)
+	// LeastRecentlyUsed yields the entities that may be passivated, in that order. The cells are for a [Viewer].
+	LeastRecentlyUsed(yield func(id string, cell any) bool)
 }
 
 // Overloaded is the text of the error with which admission control refuses an ask.

@@ -23,6 +23,7 @@ type Node struct {
 	Placements  Placements
 	Timers      Timers
 	Hints       Hints
+	Statuses    Statuses
 	Simulation  *Simulation // nil outside troupetest.Explore
 	Journal
 	meters sync.Map // type name to *Meter
@@ -71,6 +72,21 @@ type Meter struct {
 	// Detail, if set, returns a phrase for the report on one entity, or "".
 	Detail atomic.Pointer[func(id string) string]
 	Hot    Sampler
+
+	Admission Admission
+}
+
+// WaitForDatabase is part of the entry in /why about the queue for the store. An outage explains that entry, and replaces it.
+const WaitForDatabase = "wait for the database"
+
+// Admission measures what a type does about overload.
+type Admission struct {
+	Wait                              Histogram     // of calls, from their arrival on this node until they begin
+	WaitingCalls, WaitingStored       atomic.Int64  // entities in the queue for the store, by their message
+	RefusedInMailbox, RefusedForStore atomic.Uint64 // calls
+	Abandoned                         atomic.Uint64 // calls that were dropped from that queue, because their callers had gone
+	Wasted                            atomic.Uint64 // calls that waited, began, and lost their callers before the reply
+	Passivated                        atomic.Uint64 // entities, because memory was short
 }
 
 // Bounds are the upper limits of a Histogram's buckets.

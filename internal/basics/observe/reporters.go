@@ -11,7 +11,7 @@ type Reporters struct {
 	mu  sync.Mutex
 	all []func() []member.Wait
 
-	ofEntity func(typ, id string) []member.Wait
+	ofEntity []func(typ, id string) []member.Wait
 }
 
 // LockLabel is what an entity is handling between the calls of another entity's transaction.
@@ -21,22 +21,22 @@ type label string
 
 func (l label) String() string { return string(l) }
 
-// SetTransactions registers the function for [Reporters.Transactions]. It must not block.
-func (r *Reporters) SetTransactions(report func(typ, id string) []member.Wait) {
+// AddOfEntity registers a function for [Reporters.OfEntity]. It must not block.
+func (r *Reporters) AddOfEntity(report func(typ, id string) []member.Wait) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ofEntity = report
+	r.ofEntity = append(r.ofEntity, report)
 }
 
-// Transactions returns the lock that holds up an entity, and what its own transactions wait for.
-func (r *Reporters) Transactions(typ, id string) []member.Wait {
+// OfEntity returns the lock or the overload that holds up an entity, and what its own transactions wait for.
+func (r *Reporters) OfEntity(typ, id string) (waits []member.Wait) {
 	r.mu.Lock()
-	report := r.ofEntity
+	all := r.ofEntity
 	r.mu.Unlock()
-	if report == nil {
-		return nil
+	for _, report := range all {
+		waits = append(waits, report(typ, id)...)
 	}
-	return report(typ, id)
+	return waits
 }
 
 // Add registers a function for the rest of the node's life. It must not block.
@@ -56,3 +56,6 @@ func (r *Reporters) Waits() (waits []member.Wait) {
 	}
 	return waits
 }
+
+// WaitOverload is the kind of the entries about a queue that has more work than fits.
+const WaitOverload member.WaitKind = "overload"

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/statecheck"
 	"github.com/troupe-go/troupe/store"
@@ -16,6 +17,8 @@ import (
 
 // A Handler is a shell's side of one command.
 type Handler interface {
+	// Delayed precedes Begin if the command may have waited for the store.
+	Delayed()
 	// Begin precedes each attempt, and may run branches of other transactions. After its error, Handle returns that and leaves the message alone.
 	Begin() error
 	// Run is not called for a duplicate.
@@ -44,11 +47,12 @@ type command struct {
 	Command
 	entity   *Entity
 	handler  Handler
-	sender   context.Context // of the messages that it posts
-	delivery delivery        // zero unless it comes from the inbox
-	branch   *Branch         // nil unless it is a participant's
-	newKeyAt uint32          // keyFilter.admitted when its key was last known to be new, or 0
-	pause    time.Duration   // the last one for the codec
+	sender   context.Context   // of the messages that it posts
+	delivery delivery          // zero unless it comes from the inbox
+	branch   *Branch           // nil unless it is a participant's
+	permit   *admission.Permit // nil unless the type is busy
+	newKeyAt uint32            // keyFilter.admitted when its key was last known to be new, or 0
+	pause    time.Duration     // the last one for the codec
 
 	// These belong to the current attempt.
 	resultKey string // empty if a repeat would not be recognized
@@ -99,7 +103,7 @@ func (c *command) attempt() (again bool, err error) {
 }
 
 func (c *command) reset() {
-	c.tx, c.write, c.out = nil, store.Write{After: c.entity.image.seq}, output{transient: c.Transient, replier: c.handler}
+	c.tx, c.write, c.out = nil, store.Write{After: c.entity.image.seq}, output{transient: c.Transient, replier: c.handler, permit: c.permit}
 	if c.isStored() {
 		c.out.identified, c.out.replier, c.out.delivery = true, c.delivery, c.delivery.Delivery
 	}
@@ -113,6 +117,16 @@ func (c *command) hasTurn() bool {
 	cancelling := c.entity.gate.cancelling(c.delivery.Reminder) // first: the delivery learns of it before the gate forgets it
 	begun := c.delivery.Begin()
 	return begun && !cancelling
+}
+
+// awaitAdmission is the part of the step admit that precedes all attempts, because a command must hold no lock while it
+// waits for the store. It returns false for a call that was refused, or whose caller has gone.
+func (c *command) awaitAdmission() (admitted bool) {
+	c.permit, admitted = c.entity.admit(c.entity.gate.idle())
+	if c.permit != nil {
+		c.handler.Delayed()
+	}
+	return admitted
 }
 
 // admit reports whether the handler must run. A duplicate gets its stored result instead.
@@ -187,6 +201,8 @@ func (c *command) lookupCurrent(key string, filtered bool) (store.Result, error)
 	if isNew || held.Key != "" {
 		return held, nil
 	}
+	g.Admission.Store.Add(1)
+	defer g.Admission.Store.Add(-1)
 	return g.results.start(store.CommandID{Entity: g.entity, Key: key})(g.actor)
 }
 

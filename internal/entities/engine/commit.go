@@ -33,6 +33,7 @@ type commit struct {
 	since    time.Time
 	cause    error // the last failure of this entity's writes, while they are isolated
 	sent     bool
+	counted  bool // as work in the store, until its first attempt has ended
 	orphaned bool // the entity has stopped waiting
 }
 
@@ -47,6 +48,15 @@ type waiter interface {
 
 // isTransaction reports whether the commit gets only one attempt, because its entities settle an unknown outcome.
 func (c *commit) isTransaction() bool { return c.write.Transaction != "" }
+
+// uncount returns 1 if the commit has been counted as work until now, and otherwise 0.
+func (c *commit) uncount() int {
+	if !c.counted {
+		return 0
+	}
+	c.counted = false
+	return 1
+}
 
 func (c *commit) writes(yield func(*store.Write) bool) {
 	more := yield(&c.write)

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
+	"github.com/troupe-go/troupe/internal/basics/overload"
+	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -47,6 +49,7 @@ type committer struct {
 	solo     soloWriters
 	patience atomic.Int64 // the timeout of a shared batch
 	intake   intake
+	queue    *admission.StoreQueue
 
 	mu       sync.Mutex
 	suspects map[entityName]suspect
@@ -64,7 +67,7 @@ type suspect struct {
 }
 
 func newCommitter(j *Journal) *committer {
-	c, group := &committer{suspects: map[entityName]suspect{}, orphans: map[string]int{}}, rand.Text()
+	c, group := &committer{queue: &j.Admission.Store, suspects: map[entityName]suspect{}, orphans: map[string]int{}}, rand.Text()
 	c.patience.Store(int64(minPatience))
 	_, splits := j.db.(store.Splitter)
 	_, numbers := j.db.(store.Witness)
@@ -111,6 +114,10 @@ func (c *committer) submit(one *commit) {
 	for one := range c.intake.drain {
 		for w := range one.writes {
 			one.cause = cmp.Or(one.cause, c.suspects[nameOf(w)].cause)
+		}
+		one.counted = one.cause == nil // a locked row must not use up the type's limit
+		if one.counted {
+			c.queue.Add(1)
 		}
 		c.enqueue(c.writerFor(one), one)
 	}
@@ -162,15 +169,32 @@ func (c *committer) unlock() {
 // work is a writer's loop. It has a goroutine only while there are commits.
 func (c *committer) work(w *writer) {
 	for group := c.take(w, nil); len(group) > 0; group = c.take(w, group[:0]) {
-		began := time.Now()
+		began, work := time.Now(), c.queue.Work()
 		w.commit(group)
 		took := time.Since(began)
+		if typical := group[0].counted && !group[0].large; typical {
+			c.queue.Committed(overload.Batch{Work: work, Writes: len(group), Took: took, Uncut: took < minPatience, Oldest: c.oldestBeside(w)}, w.solo)
+		}
 		if !c.release(w, c.route(w, took)) {
 			return
 		}
 		clear(group)
 		c.gather(w, took)
 	}
+}
+
+// oldestBeside returns the age of the oldest write in the batches of the other main writers.
+func (c *committer) oldestBeside(w *writer) (age time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, writers := range [...][]*writer{c.shared, {c.joint}} {
+		for _, other := range writers {
+			if other != w && len(other.flying) > 0 {
+				age = max(age, time.Since(other.flying[0].since))
+			}
+		}
+	}
+	return age
 }
 
 // gather waits until the callers just answered have sent their next commands, for a fraction of the
@@ -245,7 +269,9 @@ func (c *committer) route(w *writer, took time.Duration) (ended []*commit) {
 	ended = make([]*commit, 0, len(w.flying)) // only this goroutine changes flying
 	c.mu.Lock()
 	defer c.unlock()
+	finished := 0
 	for _, one := range w.flying {
+		finished += one.uncount()
 		entity := one.write.Entity
 		c.judge(one, took)
 		if one.failed && !one.isTransaction() {
@@ -259,6 +285,7 @@ func (c *committer) route(w *writer, took time.Duration) (ended []*commit) {
 			delete(c.orphans, entity)
 		}
 	}
+	c.queue.Add(-finished)
 	w.flying, w.failure, w.expected = nil, nil, 0
 	if w.isShared() && len(ended) >= gatherFrom {
 		w.expected = min(len(w.waiting)+len(ended), gatherUpTo)
@@ -335,6 +362,7 @@ func (c *committer) watch() {
 			return false
 		}
 		if !one.sent {
+			c.queue.Add(-one.uncount())
 			go one.waiter.ended(errWithdrawn)
 			return true
 		}

@@ -8,8 +8,10 @@ import (
 
 // A Hint describes the message for which an entity is started.
 type Hint struct {
-	Key string // its idempotency key, whose result is read with the state
-	New bool   // see extension.Creator
+	// ReportSize, if set, gets the estimated bytes of the entity whenever they change.
+	ReportSize func(int64)
+	Key        string // its idempotency key, whose result is read with the state
+	New        bool   // see extension.Creator
 }
 
 // loadsAfterMiss is how many entities are loaded after one that was wrongly taken for new. A refused

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
 )
@@ -23,9 +24,10 @@ import (
 //  4. If an applied change is not committed, or an outcome stays unknown, the gate fails for good. No handler runs after
 //     that, and the next incarnation loads the state.
 type Entity struct {
-	gate  gate
-	keys  keyFilter
-	image image
+	gate   gate
+	keys   keyFilter
+	image  image
+	weight *weight // may be nil
 }
 
 // A phase says what an entity's image stands for, unless its gate has failed.
@@ -39,9 +41,7 @@ const (
 
 // An Actor is an *actor.Ctx of any message type.
 type Actor interface {
-	context.Context
-	Name() string
-	Draining() bool
+	admission.Actor
 	Values() context.Context
 	MessageContext() context.Context
 	BeginBackground()
@@ -62,6 +62,10 @@ func (e *Entity) Start(a Actor, j *Journal, owner store.Owner, id string, hint H
 	}
 	g, presumed := &e.gate, false
 	g.stream = stream{Journal: j, actor: a, owner: owner, entity: store.EntityKey(id)}
+	j.Admission.Memory.Started(a)
+	if hint.ReportSize != nil {
+		weightOf(e).footprint.Report = hint.ReportSize
+	}
 	if hint.New {
 		e.image.snapshot, presumed = j.creations.presume()
 	}
@@ -72,8 +76,28 @@ func (e *Entity) Start(a Actor, j *Journal, owner store.Owner, id string, hint H
 	if hint.Key != "" {
 		e.keys.known = &knownKeys{key: resultKey(hint.Key)}
 	}
-	e.image, err = load(a, &g.stream, e.keys.known, nil)
+	permit, err := j.Admission.AdmitLoad(a)
+	if err != nil {
+		return err
+	}
+	if permit != nil {
+		defer func() { weightOf(e).loadPermit = permit.Loaded() }()
+	}
+	return e.load(e.keys.known)
+}
+
+func (e *Entity) load(read *knownKeys) error {
+	g := &e.gate
+	r, err := load(g.actor, &g.stream, read, nil)
+	e.image = r.image
+	resize(e, r.bytes)
 	return err
+}
+
+// admit asks admission control about the actor's current message.
+func (e *Entity) admit(writes bool) (_ *admission.Permit, admitted bool) {
+	request := admission.Request{Writes: writes, FromLoad: takeLoadPermit(e)}
+	return e.gate.Admission.Admit(e.gate.actor, request)
 }
 
 // Load reads an entity that was presumed to be new. If it cannot, the entity fails.
@@ -84,9 +108,7 @@ func (e *Entity) Load() {
 	}
 	g.phase, g.pruned = loaded, 0
 	g.creations.missed()
-	var err error
-	e.image, err = load(g.actor, &g.stream, nil, nil)
-	g.abort(err)
+	g.abort(e.load(nil))
 }
 
 // State returns a pointer to the state, which may have uncommitted changes.
@@ -112,7 +134,12 @@ func (e *Entity) ExpectUndo() { e.gate.undoes.CompareAndSwap(false, true) }
 
 // Read is [Entity.Handle] for a function that changes nothing.
 func (e *Entity) Read(read func() ([]byte, error), h Handler) error {
-	o := output{identified: true, lingers: true, replier: h}
+	permit, admitted := e.admit(false)
+	if !admitted {
+		return nil
+	}
+	permit.Release()
+	o := output{identified: true, lingers: true, replier: h, permit: permit}
 	err := e.gate.usable()
 	if err == nil {
 		o.data, o.err = read()
@@ -124,6 +151,11 @@ func (e *Entity) Read(read func() ([]byte, error), h Handler) error {
 // Handle takes the actor's current message through its [command]. Nothing else repeats a handler.
 func (e *Entity) Handle(cmd Command, h Handler) error {
 	c := command{Command: cmd, entity: e, handler: h, sender: e.gate.actor, delivery: delivery{inbox.Current(e.gate.actor)}}
+	admitted := c.awaitAdmission()
+	if !admitted {
+		return nil
+	}
+	defer c.permit.Release()
 	if c.isStored() {
 		c.Command = c.delivery.command(cmd)
 		defer c.delivery.countPanic()
@@ -154,6 +186,7 @@ func (e *Entity) open() change {
 // apply ends a change that will not be undone.
 func (e *Entity) apply(c *change) {
 	e.image.checkpoint.add(c.write.Snapshot, c.write.Events)
+	resizeAfter(e, c)
 	for _, f := range c.onSuccess {
 		f()
 	}
@@ -205,7 +238,7 @@ func (e *Entity) restore() (r recovery, err error) {
 	e.ExpectUndo()
 	err = cmp.Or(g.sync(), g.outdated())
 	if err == nil {
-		r.image, err = load(g.actor, &g.stream, nil, &checkpoint{complete: true})
+		r, err = load(g.actor, &g.stream, nil, &checkpoint{complete: true})
 	}
 	if err == nil {
 		im.checkpoint = r.checkpoint

@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
@@ -24,6 +25,7 @@ const (
 	ErrTooLarge    = actor.Error("persist: too large")
 	ErrGap         = actor.Error("persist: events after the cursor are no longer stored")
 	ErrUnjournaled = actor.Error("persist: event-sourced state was changed without Emit")
+	ErrOverloaded  = admission.ErrOverloaded
 	ErrUnreadable  = actor.Error("persist: unreadable stored data")
 )
 
@@ -42,7 +44,7 @@ func Temporary(err error) bool {
 	var ask *actor.AskError
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
 		errors.Is(err, store.ErrUnknown) || errors.Is(err, ErrTemporary) || errors.Is(err, store.ErrBacklog) ||
-		errors.Is(err, actor.ErrNoReply) || errors.As(err, &ask)
+		errors.Is(err, actor.ErrNoReply) || errors.Is(err, ErrOverloaded) || errors.As(err, &ask)
 }
 
 // isOutage reports whether a stored message should wait for an error to pass, instead of using up its attempts.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
 )
@@ -29,13 +30,13 @@ type gate struct {
 
 	mu      sync.Mutex
 	flying  *round // nil when idle
-	next    *round // nil unless one is in flight
 	failure *error // final: the state in memory may differ from the stored one; a pointer keeps an Entity small
 }
 
 // A round is one write and the output that waits for it.
 type round struct {
 	commit
+	next    *round // collects the commands that arrive while this one is in flight; the gate's mutex guards it
 	outputs []output
 	ended   sync.WaitGroup
 	linger  *time.Timer // set while the round is in flight but not started; the gate's mutex guards it
@@ -49,10 +50,11 @@ type output struct {
 	readOnly   bool // nothing changed, and there is no idempotency key
 	lingers    bool // its write waits for the next command, and it is not that command
 	effects    []func(context.Context)
-	ctx        context.Context // for the effects
-	committed  func(error)     // of the interceptors; may be nil
-	delivery   *inbox.Delivery // may be nil
-	replier    replier         // nil without a message
+	ctx        context.Context   // for the effects
+	committed  func(error)       // of the interceptors; may be nil
+	delivery   *inbox.Delivery   // may be nil
+	permit     *admission.Permit // may be nil
+	replier    replier           // nil without a message
 	data       []byte
 	err        error
 }
@@ -118,16 +120,19 @@ func (g *gate) submit(w store.Write, o output) {
 			g.endLinger(r)
 		}
 		return
-	case g.next == nil:
-		g.next = new(round)
-		g.next.write.After = w.After
-		g.next.ended.Add(1)
 	}
-	r, ahead := g.next, g.flying
+	r, ahead := g.next(), g.flying
+	if r == nil {
+		r = new(round)
+		r.write.After = w.After
+		r.ended.Add(1)
+	}
 	r.merge(w, o)
 	full := len(r.outputs) >= maxHeldCommands || r.bytes >= maxHeldBytes
 	if ahead == nil {
-		g.flying, g.next = r, nil
+		g.flying = r
+	} else {
+		ahead.next = r
 	}
 	g.mu.Unlock()
 	if ahead == nil {
@@ -136,6 +141,14 @@ func (g *gate) submit(w store.Write, o output) {
 	} else if full {
 		ahead.ended.Wait()
 	}
+}
+
+// next returns the round behind the one in flight, or nil. The caller holds the mutex.
+func (g *gate) next() *round {
+	if g.flying == nil {
+		return nil
+	}
+	return g.flying.next
 }
 
 func (g *gate) startOrLinger(r *round, lingers bool) {
@@ -200,7 +213,8 @@ func (g *gate) finish(err error) {
 	gather(len(r.outputs))
 	g.mu.Lock()
 	r.ended.Done()
-	r, g.flying, g.next = g.next, g.next, nil
+	g.flying, r.next = r.next, nil // a finished round must not keep its successors alive
+	r = g.flying
 	g.mu.Unlock()
 	if r != nil {
 		g.start(r)
@@ -225,6 +239,7 @@ func (g *gate) release(o output) {
 	}
 	if o.message != nil {
 		g.guard(func() { o.replier.Reply(o.data, o.err) })
+		o.permit.Replied()
 		o.message.Handled()
 	}
 }
@@ -260,13 +275,13 @@ func (g *gate) discard(err error) {
 		g.drop(o, err, i == 0)
 	}
 	g.flying.ended.Done()
-	if g.next != nil {
-		for _, o := range g.next.outputs {
+	if next := g.next(); next != nil {
+		for _, o := range next.outputs {
 			g.drop(o, errWithdrawn, false)
 		}
-		g.next.ended.Done()
+		next.ended.Done()
 	}
-	g.flying, g.next, g.failure = nil, nil, &err
+	g.flying, g.failure = nil, &err
 }
 
 // drop gives a command whose commit has failed to the next incarnation, unless it might then be applied twice or fail forever.
@@ -309,6 +324,13 @@ func (g *gate) sync() error {
 	}
 }
 
+// idle reports whether no write is in flight.
+func (g *gate) idle() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.flying == nil
+}
+
 // usable returns an error if the state in memory must not be used.
 func (g *gate) usable() error {
 	g.mu.Lock()
@@ -334,7 +356,7 @@ func (g *gate) abort(err error) {
 func (g *gate) heldResult(key string) (held store.Result) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, r := range [...]*round{g.flying, g.next} {
+	for _, r := range [...]*round{g.flying, g.next()} {
 		if r != nil && held.Key == "" {
 			held = resultIn(&r.write, key)
 		}
@@ -347,5 +369,5 @@ func (g *gate) cancelling(reminder string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.flying != nil && g.flying.write.Mail.Cancelled(reminder) ||
-		g.next != nil && g.next.write.Mail.Cancelled(reminder)
+		g.next() != nil && g.next().write.Mail.Cancelled(reminder)
 }

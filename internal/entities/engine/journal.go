@@ -12,7 +12,9 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/overload"
 	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/store"
@@ -79,15 +81,16 @@ func (o *leaseOwner) Claim(ctx context.Context) error { return o.state.Claim(ctx
 func (o *leaseOwner) Check(err error) error           { return err }
 
 const (
-	maxRecoveries = 64
-	storeTimeout  = 10 * time.Second       // of one request
-	readRetryFor  = 5 * time.Second        // before a failing read fails its entity
-	stopPoll      = 250 * time.Millisecond // polling spares each entity the memory of a Done channel
-	expireEvery   = time.Minute
+	storeTimeout = 10 * time.Second       // of one request
+	readRetryFor = 5 * time.Second        // before a failing read fails its entity
+	stopPoll     = 250 * time.Millisecond // polling spares each entity the memory of a Done channel
+	expireEvery  = time.Minute
 )
 
 // A Journal batches the store requests of one type on one node. It ends with the node.
 type Journal struct {
+	Admission *admission.Controller
+
 	model      *model
 	node       Node
 	ctx        context.Context // ends with the node
@@ -104,7 +107,7 @@ type Journal struct {
 	histories  *reader[store.Query, store.History]
 	pages      *reader[store.Query, store.History] // of the Feed
 	results    *reader[store.CommandID, store.Result]
-	recoveries chan struct{} // a semaphore
+	recoveries chan struct{} // a semaphore, which also bounds the loads that are exempt from admission
 	watchers   watchers
 	creations  newEntities
 	outage     codecOutage
@@ -115,13 +118,14 @@ func newJournal(n Node, db store.Journal, ring store.Ring, m *model) *Journal {
 	ctx, cancel := context.WithCancel(context.Background())
 	j := &Journal{
 		model: m, node: n, ctx: ctx, db: db, ring: ring, log: n.Log().With(slog.String("type", ring.Type)),
-		observed: observe.Of(n), seed: maphash.MakeSeed(), recoveries: make(chan struct{}, maxRecoveries),
+		observed: observe.Of(n), seed: maphash.MakeSeed(), recoveries: make(chan struct{}, overload.MaxLoads),
 	}
 	if full, ok := n.(inbox.Node); ok {
 		j.inbox = inbox.Of(full)
 		j.inbox.SaveResults(findResults)
 	}
 	j.canceller, _ = db.(store.ReminderCanceller)
+	j.Admission = admission.New(n, ring.Type)
 	j.commits = newCommitter(j)
 	j.observed.AddCommits(func() []observe.BlockedCommit { return j.commits.blocked(ring.Type) })
 	j.observed.Reporters.Add(func() []member.Wait { return j.outage.waits(ring.Type) })

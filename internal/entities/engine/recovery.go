@@ -51,16 +51,17 @@ type recovery struct {
 	model *model
 	from  *stream
 	read  *knownKeys // may be nil
+	bytes int        // see stateSize
 }
 
 func newRecovery(m *model) recovery { return recovery{image: image{state: m.State.New()}, model: m} }
 
 // load reads an entity, and adds its records to keep. read and keep may be nil.
-func load(ctx context.Context, s *stream, read *knownKeys, keep *checkpoint) (image, error) {
+func load(ctx context.Context, s *stream, read *knownKeys, keep *checkpoint) (recovery, error) {
 	r := newRecovery(s.model)
 	r.from, r.read, r.checkpoint = s, read, keep
 	if err := r.acquire(ctx); err != nil {
-		return r.image, err
+		return r, err
 	}
 	defer func() { <-s.recoveries }()
 	err := r.run(ctx)
@@ -74,7 +75,7 @@ func load(ctx context.Context, s *stream, read *knownKeys, keep *checkpoint) (im
 	case IsDamage(err):
 		s.observed.Unreadable.Note(s.ring.Type, s.entity, err)
 	}
-	return r.image, err
+	return r, err
 }
 
 // markSaved records that the state is the stored one.
@@ -126,6 +127,7 @@ func (r *recovery) run(ctx context.Context) error {
 			return r.withoutSnapshot(ctx, page.Snapshot.Seq, err)
 		}
 		r.state, r.seq, r.snapshot = state, page.Snapshot.Seq, page.Snapshot.Seq
+		r.bytes = len(page.Snapshot.Data)
 		r.checkpoint.add(new(page.Snapshot), nil)
 	}
 	if r.model.Apply == nil {
@@ -183,6 +185,7 @@ func (r *recovery) replay(ctx context.Context, page store.History) (err error) {
 			return r.unreadable(r.seq+1, err)
 		}
 		r.checkpoint.add(nil, page.Events)
+		r.bytes = stateSize(r.bytes, nil, page.Events)
 		if err = ctx.Err(); err == nil && next != nil {
 			page, err = next(ctx)
 		}

@@ -10,15 +10,16 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
+	"github.com/troupe-go/troupe/internal/basics/headroom"
+	"github.com/troupe-go/troupe/internal/basics/overload"
 	"github.com/troupe-go/troupe/store"
 )
 
 // Limits of one type on one node. Work beyond them stays in the store.
 const (
-	maxReaders   = 1 << 16 // besides the failing ones, of which there can be maxTypeBacklog
-	maxWorkers   = 1 << 13
-	maxRetries   = maxWorkers / 2 // rounds of failing readers, whose handlers may hang
-	maxHeldBytes = 256 << 20
+	maxReaders = 1 << 16 // besides the failing ones, of which there can be maxTypeBacklog
+	maxWorkers = overload.MaxWorkers
+	maxRetries = maxWorkers / 2 // rounds of failing readers, whose handlers may hang
 )
 
 // Under a stream of sends, reads keep a distance, so that each read and each commit that follows
@@ -32,14 +33,15 @@ var errMemory = errors.New("too many bytes of messages are in mailboxes")
 
 // A dispatcher schedules the reading of inboxes, one round at a time for each entity.
 type dispatcher struct {
-	queue *Queue
-	reads batch.Queue[*read]
-	held  atomic.Int64 // bytes of the pages in use
+	queue      *Queue
+	reads      batch.Queue[*read]
+	held       atomic.Int64 // bytes of the pages in use
+	maxHeld    int64
+	readWeight atomic.Int64 // see weightOf
 
 	mu      sync.Mutex
 	readers map[string]*reader
-	ready   []*reader // waiting for a worker
-	workers int
+	workers workerPool
 	failing int       // readers
 	retries int       // those of them that have a round
 	pause   time.Time // the next read waits until then
@@ -73,6 +75,9 @@ type read struct {
 
 func (d *dispatcher) init(q *Queue) {
 	d.queue, d.readers, d.reads.Run = q, map[string]*reader{}, d.receive
+	d.workers = workerPool{dispatcher: d, meter: &q.service.observed.Meter(q.ring.Type).Admission}
+	heap, _ := headroom.Heap()
+	d.maxHeld = heap.ForMessages()
 	d.reads.Overlap = batch.OverlapFor(q.service.db)
 }
 
@@ -197,20 +202,11 @@ func (d *dispatcher) startLocked(r *reader, next *round) {
 	if r.failing {
 		d.retries++
 	}
-	if d.workers >= maxWorkers {
-		d.ready = append(d.ready, r)
-		return
-	}
-	d.workers++
-	go func() {
-		for next := r; next != nil; {
-			next = d.finish(next, next.round.run())
-		}
-	}()
+	d.workers.add(r)
 }
 
 // finish records the outcome of a round and returns the worker's next reader, if any.
-func (d *dispatcher) finish(r *reader, o outcome) (next *reader) {
+func (d *dispatcher) finish(r *reader, o outcome, took time.Duration) (next *reader) {
 	d.mu.Lock()
 	forward := r.forward && o.moved
 	r.round, r.due, r.forward = nil, earliest(r.due, o.due), r.forward || o.local
@@ -229,11 +225,7 @@ func (d *dispatcher) finish(r *reader, o outcome) (next *reader) {
 	}
 	r.backoff = now() + o.backoff.Microseconds()
 	d.scheduleLocked(r)
-	if len(d.ready) == 0 {
-		d.workers--
-	} else {
-		next, d.ready = d.ready[0], d.ready[1:]
-	}
+	next = d.workers.next(took)
 	d.mu.Unlock()
 	if forward {
 		d.queue.wake(r.entity, 0, true)
@@ -279,7 +271,7 @@ func (d *dispatcher) receive(reads []*read) {
 	}
 	var pages []store.MessagePage
 	s, err := d.queue.service, errMemory
-	if d.held.Load() < maxHeldBytes {
+	if d.held.Load() < d.maxHeld {
 		err = s.request("receive", func(ctx context.Context) (err error) {
 			pages, err = s.db.Receive(ctx, d.queue.ring, entities, now())
 			return err
@@ -296,11 +288,25 @@ func (d *dispatcher) receive(reads []*read) {
 		}
 		d.held.Add(r.bytes)
 	}
+	if weight := weightOf(reads); weight > 0 {
+		d.readWeight.Store(weight)
+	}
 	if err == nil && streaming(pages) && !slices.ContainsFunc(reads, func(r *read) bool { return r.asked }) {
 		d.mu.Lock()
 		d.pause = time.Now().Add(linger)
 		d.mu.Unlock()
 	}
+}
+
+// weightOf returns what the next reads should count for in their batch, or 0 if these have found nothing. One call returns
+// at most store.PageBytes. A larger batch would make the store pass over most of its inboxes again and again.
+func weightOf(reads []*read) int64 {
+	var bytes, found int64
+	for _, r := range reads {
+		bytes += r.bytes
+		found += min(r.bytes, 1)
+	}
+	return bytes / max(found, 1) * (batch.MaxBytes / store.PageBytes)
 }
 
 // streaming reports whether a read found senders that do not wait for their messages to be handled,

@@ -89,7 +89,7 @@ func (d *dispatcher) hand(m *store.Message, forward bool) {
 }
 
 func (d *dispatcher) handLocked(r *reader, m *store.Message) {
-	if r.handed == nil && d.held.Load() < maxHeldBytes {
+	if r.handed == nil && d.held.Load() < d.maxHeld {
 		r.handed = m
 		d.held.Add(int64(Size(m)))
 	} else {

@@ -58,7 +58,7 @@ func (r *round) run() outcome {
 		return r.runInOrder(store.MessagePage{Messages: []store.Message{*r.handed}})
 	}
 	one := &read{entity: r.entity, asked: len(r.asks) > 0}
-	<-q.dispatcher.reads.Add(one, 0).Done()
+	<-q.dispatcher.reads.Add(one, int(q.dispatcher.readWeight.Load())).Done()
 	if one.err != nil {
 		return outcome{due: 1, stalled: true, problem: one.err}
 	}

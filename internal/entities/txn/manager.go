@@ -160,6 +160,14 @@ func (m *Manager) enqueue(asker address, r *request) (*Lock, *reply) {
 	return l, nil
 }
 
+// Awaited reports whether a transaction waits for an entity's lock.
+func (m *Manager) Awaited(k Key) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, waiting := m.table.State(k)
+	return waiting > 0
+}
+
 func (m *Manager) holderOf(k Key) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

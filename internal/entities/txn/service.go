@@ -68,7 +68,7 @@ func newService(n Node, observed *observe.Node) *Service {
 	l.port = sync.OnceValues(func() (*troupe.Port, error) { return l.node.Open("troupe.transactions", l) })
 	observed.Reporters.Add(s.obstacles.waits)
 	observed.Reporters.Add(s.lockWaits)
-	observed.Reporters.SetTransactions(s.entityWaits)
+	observed.Reporters.AddOfEntity(s.entityWaits)
 	return s
 }
 

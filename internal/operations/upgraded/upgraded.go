@@ -7,7 +7,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/observe"
 )
 
 // A shutdown closes one socket at a time, so that their clients do not all connect again at once.
@@ -23,6 +26,14 @@ type HostKey struct{}
 type Host struct {
 	Sockets *Set
 	Release func() // stops counting the connection towards the server's limit
+	Port    *Port
+}
+
+// A Port tells a gateway about its server's own limit, at which requests are refused before they reach the gateway.
+type Port struct {
+	Limit    int64
+	LastFull atomic.Int64      // when the limit last refused a request, in Unix nanoseconds
+	Statuses *observe.Statuses // may be nil
 }
 
 // A Socket is an open WebSocket.

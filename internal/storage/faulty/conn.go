@@ -172,7 +172,13 @@ func (l calls) send(ctx context.Context, a Access, b store.Batch, call func(cont
 			}
 		}
 	}
-	err := do(ctx, l.nextFault(a), func(ctx context.Context) error { return call(ctx, b) })
+	fault := l.nextFault(a)
+	l.db.locked(func() {
+		if time.Now().Before(l.db.until[Full]) {
+			fault.before += time.Duration(len(b.Writes)) * PerWrite
+		}
+	})
+	err := do(ctx, fault, func(ctx context.Context) error { return call(ctx, b) })
 	for theirs, ours := range receipts {
 		if id, first := ours.Stored(); err == nil && id != 0 {
 			theirs.Fill(id, first)

@@ -25,9 +25,13 @@ const (
 // A Fault strikes one call in five while it lasts. An Outage strikes all.
 type Fault string
 
+// PerWrite is the cost of a write while the database is [Full].
+const PerWrite = 60 * time.Millisecond
+
 // The faults.
 const (
 	Slow        Fault = "slowStore"
+	Full        Fault = "full" // each write of a commit takes PerWrite
 	Outage      Fault = "outage"
 	LostRequest Fault = "lostRequest"
 	LostReply   Fault = "lostReply"

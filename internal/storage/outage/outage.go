@@ -65,6 +65,8 @@ func follows(w member.Wait) bool {
 	switch w.What {
 	case observe.WaitCommit, WaitInbox:
 		return true
+	case observe.WaitOverload:
+		return strings.Contains(w.Why, observe.WaitForDatabase)
 	case member.WaitStore:
 		return w.Why != member.PausedForLease // unreachable members are a second cause
 	default:

@@ -163,3 +163,17 @@ test("a failing listener stops no other", async t => {
   last().opens().gets({ push: "p", value: 1 }).gets({ later: "kind" });
   assert.deepEqual(seen, ["reported", 1]);
 });
+
+test("refused calls wait a second, and share ten retries a second", async t => {
+  const { room, pass, last } = await scripted(t);
+  const socket = last().opens();
+  const calls = Array.from({ length: 100 }, () => room.call("say", "hi"));
+  for (const { id } of socket.sent.splice(0)) socket.gets({ id, problem: { status: 503, code: "overloaded", detail: "" } });
+  await pass(900);
+  assert.equal(socket.sent.length, 0);
+  await pass(3000);
+  assert.ok(socket.sent.length >= 25 && socket.sent.length <= 35, `${socket.sent.length} retries`);
+  await pass(8000);
+  for (const { id } of socket.sent) socket.gets({ id, result: 1 });
+  assert.deepEqual(await Promise.all(calls), Array(100).fill(1));
+});

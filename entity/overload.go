@@ -1,0 +1,93 @@
+package entity
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/entities/admission"
+	"github.com/troupe-go/troupe/internal/entities/txn"
+	"github.com/troupe-go/troupe/persist"
+)
+
+// ErrOverloaded means that a call was refused, and has had no effect: its outcome is [NotHandled]. Repeat it after a pause.
+//
+// A long wait alone never causes it. An entity, or a type that waits for the database, refuses calls only after most of
+// those that it began have lost their callers before the reply. Sends, stored messages and the calls within a
+// transaction are never refused.
+const ErrOverloaded = persist.ErrOverloaded
+
+// missingIdle is how long a missing entity stays in memory. Callers can name any number of those.
+const missingIdle = 5 * time.Second
+
+// An admissionPolicy implements [admission.Policy].
+type admissionPolicy struct {
+	host *host
+	// builtIn is set for the types behind tasks, workflows, streams and limits. Their calls carry on work that has begun.
+	builtIn bool
+}
+
+func (p admissionPolicy) KindOf(message any) admission.Kind {
+	name := strings.TrimPrefix(message.(Message).Method, admittedPrefix)
+	switch m := p.host.of.method(name); {
+	case m == nil || p.builtIn:
+		return admission.Exempt
+	case m.view:
+		return admission.View
+	}
+	return admission.Method
+}
+
+func (p admissionPolicy) Awaited(id string) bool {
+	return p.host.transactions.Locks.Awaited(txn.Key{Type: p.host.name, ID: id})
+}
+
+func (p admissionPolicy) Connected(id string) bool { return p.host.live.tables.Has(id) }
+
+// admitInMemory calls handle, unless the actor's current message is refused. The engine does that for durable entities.
+func admitInMemory(h *host, a *actor.Ctx[Message], handle func()) {
+	permit, admitted := h.admission.Admit(a, admission.Request{})
+	if admitted {
+		handle()
+		permit.Replied()
+	}
+}
+
+// hideRefusal replaces a method's error that comes from a refused nested call. The method itself has run, so its caller
+// must not take that error for a refusal. A stored message waits, as in an outage.
+func hideRefusal(err error) error {
+	if !errors.Is(err, ErrOverloaded) {
+		return err
+	}
+	return fmt.Errorf("%w: in a nested call: %s", ErrTemporary, err.Error())
+}
+
+// passivateIfMissing stops a starting entity soon, unless a method creates it or it has a connection.
+func passivateIfMissing(e *incarnation, a *actor.Ctx[Message]) {
+	cell, id := extension.CellOf(a), a.Name()
+	if !e.isAbsent() || cell.Region() == nil {
+		return
+	}
+	time.AfterFunc(missingIdle, func() {
+		if a.Err() == nil && cell.Region().MayPassivate(id) && !e.host.live.tables.Has(id) {
+			cell.PassivateIf(e.isAbsent)
+		}
+	})
+}
+
+// setStart lets the entities report their sizes if a limit needs them.
+func setStart(typ *Sharding, h *host) error {
+	sized := typ.LimitBytes > 0 || typ.Pool != nil && typ.Pool.LimitBytes > 0
+	switch {
+	case !sized:
+		typ.Start = h.start
+	case !h.of.durable:
+		return fmt.Errorf("join %q: LimitBytes needs the size of a stored state; use Limit instead: %w", h.name, ErrNotDurable)
+	default:
+		typ.Start, typ.StartSized = nil, h.startSized
+	}
+	return nil
+}

@@ -1,0 +1,96 @@
+package overload
+
+import "time"
+
+const (
+	// MinLimit is the lowest limit. A batch beside so little work shows the latency that no limit can save.
+	MinLimit = 8
+	maxLimit = 1 << 14 // a limit that grows beyond it is lifted
+	// queueTime is how much longer than that latency a batch may take.
+	queueTime = 200 * time.Millisecond
+)
+
+// A Batch is one request in which a type has committed writes.
+type Batch struct {
+	Work   int // the type's loads and writes that were in progress when it began
+	Writes int // in the batch itself
+	Took   time.Duration
+	// Uncut means that the batch has ended within its timeout, so Took is its whole duration.
+	Uncut bool
+	// Oldest is the age of the oldest write that the type's other writers still hold. A quick batch beside a slow one
+	// must not raise the limit.
+	Oldest time.Duration
+}
+
+// showsDistance reports whether much less work than at the peak was hardly quicker. The store is then distant, and not full.
+func (b Batch) showsDistance(peak Batch) bool {
+	farLess := b.Work < peak.Work/4 && b.Took > peak.Took/2
+	// Other nodes share the store, so a smaller difference counts only between two exact and similar durations.
+	alike := b.Uncut && peak.Uncut && b.Took > peak.Took*4/5 && b.Took <= peak.Took
+	return farLess || alike && b.Work < peak.Work*3/5 && b.Writes < peak.Writes/2
+}
+
+// A Limit is the number of loads and writes that a type may have in progress. A commit cannot be withdrawn, so work
+// beyond the store's capacity must wait before it begins. The zero Limit limits nothing.
+type Limit struct {
+	limit   int
+	latency time.Duration // of a small batch
+	changed time.Time
+	slowest time.Duration // of the batches since then
+	peak    Batch         // with the most work in an unbroken series of slow batches; otherwise zero
+}
+
+// Current returns the limit, or 0 if there is none.
+func (l *Limit) Current() int { return l.limit }
+
+// Observe takes a batch that has just ended.
+func (l *Limit) Observe(now time.Time, b Batch) {
+	if b.Work <= MinLimit || b.Took < l.latency {
+		l.latency = b.Took
+	}
+	target := queueTime + l.latency*3/2
+	slow := b.Took > target
+	if !slow {
+		l.peak = Batch{}
+	} else if b.Work > l.peak.Work {
+		l.peak = b
+	}
+	l.slowest = max(l.slowest, b.Took, b.Oldest)
+	showsLastChange := now.Sub(l.changed) >= max(queueTime, b.Took)
+	switch {
+	case b.showsDistance(l.peak): // a limit would only cost throughput
+		l.set(now, 2*l.peak.Work)
+		l.latency, l.peak = b.Took, Batch{}
+	case slow:
+		fits := max(MinLimit, scale(b.Work, target, b.Took, 0.25, 1))
+		l.set(now, min(fits, l.orHighest()))
+	case l.limit > 0 && showsLastChange:
+		l.set(now, scale(l.limit, target, l.slowest, 1, 1.5))
+	}
+}
+
+// Expire lifts a limit that no batch has confirmed lately. Call it only while the store has none of the type's work.
+func (l *Limit) Expire(now time.Time) {
+	if now.Sub(l.changed) > forgetAfter {
+		l.limit, l.peak = 0, Batch{}
+	}
+}
+
+func (l *Limit) orHighest() int {
+	if l.limit == 0 {
+		return maxLimit
+	}
+	return l.limit
+}
+
+func (l *Limit) set(now time.Time, limit int) {
+	l.limit, l.changed, l.slowest = limit, now, 0
+	if limit > maxLimit {
+		l.limit = 0
+	}
+}
+
+// scale multiplies n by the ratio of the target to the measured time, within bounds.
+func scale(n int, target, took time.Duration, least, most float64) int {
+	return int(float64(n) * min(most, max(least, float64(target)/float64(took+1))))
+}
