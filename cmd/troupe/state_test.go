@@ -427,7 +427,7 @@ func TestALostResponseIsRepeatedUnderItsKey(t *testing.T) {
 			d.is(err, nil)
 			w.WriteHeader(http.StatusBadGateway)
 		})
-		d.want("state erase -y customer ann", 0)
+		d.want("state erase -y customer ann", 1, "it was erased, and exists again") // the repeat neither erases the deposit nor claims success
 		d.want("state get customer ann", 0, `"Balance":7}`)
 		losses = 100
 		d.want("state erase -y customer ann --timeout 5s", exitUnknown, "outcome unknown")

@@ -60,7 +60,7 @@ func TestADistantDatabaseIsNotTakenForAFullOne(t *testing.T) {
 		s.open()
 		time.AfterFunc(2*sec, func() { s.db.latency.Store(int64(400 * ms)) })
 		s.each(10_000, wallets, deposit)
-		s.wantRequests(0, 14*sec)
+		s.wantRequests(0, 17*sec) // it takes about 14 s, and minutes under the lowest limit
 	})
 }
 

@@ -129,7 +129,7 @@ func (w *Waste) Empty() bool { return len(w.queues) == 0 }
 
 // Overloaded returns the queues that refuse calls, beginning with the one that has refused most.
 func (w *Waste) Overloaded() (all []Overload) {
-	for _, e := range w.queues {
+	for _, e := range w.queues { // any order: they are sorted below
 		if e.MaxWait > 0 {
 			all = append(all, e.Overload)
 		}

@@ -23,7 +23,7 @@ func TestMergedCommandsKeepAllEventsAndTheLastSnapshot(t *testing.T) {
 	if want := 4*rowCost + 2*len("12") + len("last") + len("reply"); r.bytes != want {
 		t.Errorf("the round counts %d bytes, want %d, without the replaced snapshot", r.bytes, want)
 	}
-	g := gate{next: &r}
+	g := gate{flying: &round{next: &r}}
 	if g.heldResult("a long state").Key == "" {
 		t.Error("the result of an uncommitted command is not found")
 	}

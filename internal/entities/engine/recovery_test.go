@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/overload"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -80,7 +81,7 @@ func TestPER05RecoverySlotsAreReturned(t *testing.T) {
 		var applying, recovered atomic.Int64
 		j := (&generated{length: 2}).open(t, func(n *int64, event any) {
 			defer applying.Add(-1)
-			if applying.Add(1) > maxRecoveries {
+			if applying.Add(1) > overload.MaxLoads {
 				t.Error("too many concurrent recoveries")
 			}
 			time.Sleep(100 * time.Millisecond)
