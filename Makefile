@@ -160,6 +160,10 @@ release-check: ## all that CI may leave out (over two hours); resumes, and with 
 bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.6.0 (Linux, 10 minutes)
 	$(GO) run ./bench/speed
 
+.PHONY: bench-overload
+bench-overload: #bench# successful calls and their p99 at up to five times the database's capacity, beside net/http and pgx (4 minutes)
+	$(GO) run ./bench/overload -chart docs/benchmarks/overload.svg
+
 bench-steady: DURATION = 20m
 bench-steady: #bench# rates and table sizes each minute under keyed load with expiring results, for DURATION (20m)
 	$(GO) run ./bench/speed -steady $(DURATION)

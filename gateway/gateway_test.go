@@ -185,6 +185,11 @@ func TestRequestsAreBoundedAndRefusalsCounted(t *testing.T) {
 		}
 		s.stream("/notes/a") // and never reads again
 		s.want(503, "overloaded", "GET /notes/a", "", acceptStream)
+		refused := s.open("GET /notes/a", "", acceptStream)
+		check(refused.Body.Close())
+		if !refused.Close {
+			t.Error("a refused stream keeps its connection, so its client cannot reach another node")
+		}
 		for range 400 {
 			s.want(200, "{}", "DELETE /notes/a", "")
 			s.want(200, "1", "POST /notes/a/write", hello)

@@ -69,7 +69,7 @@ func TestARefusedCallNeverRunsThroughMovesAndCrashes(t *testing.T) {
 				k := s.crowd(300, 2*sec, w.request(t, func(ctx context.Context, n int64) error {
 					return errOf(mark(ctx, s.App(0).wallets, anyOf(wallets), n))
 				}))
-				k.wantRate(14, 24, 70) // half of what fits
+				k.wantRate(14, 26, 85)
 				for i := range 6 {
 					if err := s.App(0).wallets.Region().Move(t.Context(), fmt.Sprint(i), s.Address(1+i%2)); err != nil {
 						t.Error(err)

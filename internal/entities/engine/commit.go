@@ -33,7 +33,7 @@ type commit struct {
 	since    time.Time
 	cause    error // the last failure of this entity's writes, while they are isolated
 	sent     bool
-	counted  bool // as work in the store, until its first attempt has ended
+	counted  bool // as work in the store, until it has ended or has failed outside a shared batch
 	orphaned bool // the entity has stopped waiting
 }
 

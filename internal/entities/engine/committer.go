@@ -115,7 +115,7 @@ func (c *committer) submit(one *commit) {
 		for w := range one.writes {
 			one.cause = cmp.Or(one.cause, c.suspects[nameOf(w)].cause)
 		}
-		one.counted = one.cause == nil // a locked row must not use up the type's limit
+		one.counted = one.cause == nil || !one.isTransaction() // many transactions may wait for one locked row
 		if one.counted {
 			c.queue.Add(1)
 		}
@@ -172,7 +172,7 @@ func (c *committer) work(w *writer) {
 		began, work := time.Now(), c.queue.Work()
 		w.commit(group)
 		took := time.Since(began)
-		if typical := group[0].counted && !group[0].large; typical {
+		if typical := group[0].counted && !group[0].large && (group[0].cause == nil || len(group) > 1); typical {
 			c.queue.Committed(overload.Batch{Work: work, Writes: len(group), Took: took, Uncut: took < minPatience, Oldest: c.oldestBeside(w)}, w.solo)
 		}
 		if !c.release(w, c.route(w, took)) {
@@ -183,13 +183,13 @@ func (c *committer) work(w *writer) {
 	}
 }
 
-// oldestBeside returns the age of the oldest write in the batches of the other main writers.
+// oldestBeside returns the age of the oldest write in the batches of the other writers, apart from isolated writes.
 func (c *committer) oldestBeside(w *writer) (age time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, writers := range [...][]*writer{c.shared, {c.joint}} {
+	for _, writers := range [...][]*writer{c.shared, {c.joint}, c.slow} {
 		for _, other := range writers {
-			if other != w && len(other.flying) > 0 {
+			if n := len(other.flying); other != w && (n > 1 || n == 1 && other.flying[0].cause == nil) {
 				age = max(age, time.Since(other.flying[0].since))
 			}
 		}
@@ -271,7 +271,9 @@ func (c *committer) route(w *writer, took time.Duration) (ended []*commit) {
 	defer c.unlock()
 	finished := 0
 	for _, one := range w.flying {
-		finished += one.uncount()
+		if !one.failed || !w.isShared() {
+			finished += one.uncount()
+		}
 		entity := one.write.Entity
 		c.judge(one, took)
 		if one.failed && !one.isTransaction() {
