@@ -40,7 +40,8 @@ func (e *entity) mailbox() *opaqueCell {
 	if !e.host.open.Load() {
 		return nil
 	}
-	if cell := e.latest.Load(); e.pending.Load() == nil {
+	cell := e.latest.Load()
+	if e.pending.Load() == nil {
 		return cell
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -51,7 +52,7 @@ func (sim *simulation) inject(s fault, end time.Time) {
 			sim.count("moves")
 		}
 	case "freeze":
-		sim.locked(func() { a.frozen = end })
+		sim.locked(func() { a.frozen = slices.MaxFunc([]time.Time{a.frozen, end}, time.Time.Compare) }) // freezes may overlap
 		a.conn.Freeze(end)
 		sim.disturbNetwork(s)
 	case "partition", "oneWay", "reset", "slowNet":
