@@ -74,9 +74,9 @@ func New(n Node, typ string) *Controller {
 
 // A Request describes an actor's current message.
 type Request struct {
-	// Writes means that it may begin a new write. That is false for a view, in memory, and while the entity has a write
-	// in flight, because its further commands then share the next one.
-	Writes bool
+	// NeedsPlace means that the store is limited, and that the message may begin a new write. A view does not. Nor does a
+	// command whose entity has a write in flight, because its further commands share the next one.
+	NeedsPlace bool
 	// FromLoad is the result of [Controller.AdmitLoad], until the entity's first message.
 	FromLoad *Permit
 }
@@ -86,8 +86,7 @@ type Request struct {
 func (c *Controller) Admit(a Actor, r Request) (_ *Permit, ok bool) {
 	cell := extension.CellOf(a)
 	waited, timed := cell.Waited()
-	mustQueue := r.Writes && c.Store.limited()
-	if waited < overload.MinWait && !mustQueue && r.FromLoad == nil {
+	if waited < overload.MinWait && !r.NeedsPlace && r.FromLoad == nil {
 		if timed {
 			c.meter.Wait.Add(waited)
 		}
@@ -107,7 +106,7 @@ func (c *Controller) Admit(a Actor, r Request) (_ *Permit, ok bool) {
 	}
 	p := &Permit{message: m, queue: m.mailbox()}
 	dropped := m.dropIfLate(p.queue)
-	if !dropped && mustQueue && !m.Nested {
+	if !dropped && r.NeedsPlace && !m.Nested {
 		dropped = p.await(m.line(false))
 	}
 	if dropped {

@@ -16,7 +16,7 @@ const holdFor = 100 * time.Millisecond
 // A StoreQueue makes new work wait while a type has enough in the store. An entity has at most one place in it, and its
 // message stays in its mailbox, so the mailboxes' limits bound this queue too.
 //
-// Work is counted twice over: by a place from its admission until its method returns, and by the engine while its
+// Work is counted in two ways: by a place from its admission until its method returns, and by the engine while its
 // request is in the store. The engine also counts the work that is exempt from waiting.
 type StoreQueue struct {
 	meter   *observe.Admission
@@ -31,7 +31,8 @@ type StoreQueue struct {
 	admitted bool // a waiter has got its place since the last batch
 }
 
-func (q *StoreQueue) limited() bool { return q.current.Load() > 0 }
+// Limited reports whether methods need a place.
+func (q *StoreQueue) Limited() bool { return q.current.Load() > 0 }
 
 // Work returns the number of places and requests.
 func (q *StoreQueue) Work() int { return int(q.work.Load()) }
@@ -39,7 +40,7 @@ func (q *StoreQueue) Work() int { return int(q.work.Load()) }
 // Add counts requests that are sent to the store or, if n is negative, that have ended.
 func (q *StoreQueue) Add(n int) {
 	q.work.Add(int64(n))
-	if n < 0 && q.limited() {
+	if n < 0 && q.Limited() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.admitLocked(0)
@@ -48,7 +49,7 @@ func (q *StoreQueue) Add(n int) {
 
 // Committed takes a batch that has ended. A single write says too little to impose a limit, but can adjust one.
 func (q *StoreQueue) Committed(b overload.Batch, single bool) {
-	if single && !q.limited() {
+	if single && !q.Limited() {
 		return
 	}
 	q.mu.Lock()
@@ -69,7 +70,7 @@ func (q *StoreQueue) enter(line overload.Line, entity string, arrived time.Time)
 	p.Line, p.Arrived, p.Value = line, arrived, p
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.limited() && q.Work() == 0 {
+	if q.Limited() && q.Work() == 0 {
 		q.limit.Expire(time.Now())
 		q.current.Store(int64(q.limit.Current()))
 	}
@@ -147,7 +148,7 @@ func (p *place) stopWaiting() {
 
 // loaded lets the next entity load. Under a limit, this one keeps its place for its method.
 func (p *place) loaded() {
-	keep := p.queue.limited()
+	keep := p.queue.Limited()
 	p.giveBack(keep)
 	if keep {
 		p.expireSoon()

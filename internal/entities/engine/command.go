@@ -122,7 +122,8 @@ func (c *command) hasTurn() bool {
 // awaitAdmission is the part of the step admit that precedes all attempts, because a command must hold no lock while it
 // waits for the store. It returns false for a call that was refused, or whose caller has gone.
 func (c *command) awaitAdmission() (admitted bool) {
-	c.permit, admitted = c.entity.admit(c.entity.gate.idle())
+	g := &c.entity.gate
+	c.permit, admitted = c.entity.admit(g.Admission.Store.Limited() && g.idle())
 	if c.permit != nil {
 		c.handler.Delayed()
 	}

@@ -185,6 +185,9 @@ func (c *committer) work(w *writer) {
 
 // oldestBeside returns the age of the oldest write in the batches of the other writers, apart from isolated writes.
 func (c *committer) oldestBeside(w *writer) (age time.Duration) {
+	if !c.queue.Limited() { // it only keeps a limit from growing
+		return 0
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, writers := range [...][]*writer{c.shared, {c.joint}, c.slow} {

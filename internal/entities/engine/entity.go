@@ -95,8 +95,8 @@ func (e *Entity) load(read *knownKeys) error {
 }
 
 // admit asks admission control about the actor's current message.
-func (e *Entity) admit(writes bool) (_ *admission.Permit, admitted bool) {
-	request := admission.Request{Writes: writes, FromLoad: takeLoadPermit(e)}
+func (e *Entity) admit(needsPlace bool) (_ *admission.Permit, admitted bool) {
+	request := admission.Request{NeedsPlace: needsPlace, FromLoad: takeLoadPermit(e)}
 	return e.gate.Admission.Admit(e.gate.actor, request)
 }
 
