@@ -38,7 +38,7 @@ func main() {
 		return
 	}
 	names := flag.String("services", "troupe,pgx", "the services to measure")
-	length := flag.Duration("for", 20*time.Second, "length of each load, whose second half is measured")
+	length := flag.Duration("for", 16*time.Second, "length of each load, whose second half is measured")
 	chart := flag.String("chart", "", "file for the chart")
 	flag.Parse()
 	var curves []curve
