@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"math/rand/v2"
 	"time"
 
@@ -22,7 +21,7 @@ func ExampleErrOverloaded() {
 	sandbox := entity.NewStrictSandbox()
 	client, err := counters.In(sandbox)
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	defer sandbox.Close()
 

@@ -25,7 +25,7 @@ func TestACtxOnAnotherGoroutineStallsOnlyItsRun(t *testing.T) {
 		"inside a step": func(w workflow.Ctx) (string, error) {
 			return workflow.Step(w, "all", func(context.Context) (string, error) { return inGroup(w, 3) })
 		},
-		"a channel": func(w workflow.Ctx) (string, error) {
+		"a channel": func(w workflow.Ctx) (string, error) { //nolint:unparam // the cases share one signature
 			result := make(chan error)
 			go func() { result <- workflow.Sleep(w, "wait", time.Second) }()
 			select {

@@ -6,7 +6,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"log"
 	"os"
 	"strings"
 	"time"
@@ -46,18 +45,23 @@ func main() {
 	for name := range strings.SplitSeq(*names, ",") {
 		c, err := measure(context.Background(), name, *length)
 		if err != nil {
-			log.Fatalf("%s: %v", name, err)
+			exit(fmt.Errorf("%s: %w", name, err))
 		}
 		curves = append(curves, c)
 	}
 	if err := drawChart(*chart, curves); err != nil {
-		log.Fatal(err)
+		exit(err)
 	}
 	for _, c := range curves {
 		if err := c.checkTargets(); c.name == "troupe" && err != nil {
-			log.Fatal(err)
+			exit(err)
 		}
 	}
+}
+
+func exit(err error) {
+	fmt.Fprintln(os.Stderr, err)
+	os.Exit(1)
 }
 
 func measure(ctx context.Context, name string, length time.Duration) (curve, error) {

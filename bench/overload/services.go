@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log"
 	"net"
 	"net/http"
 	"os"
@@ -27,7 +26,7 @@ var services = map[string]struct {
 	keyTable string
 }{
 	"troupe": {serveTroupe, "troupe.journal_results"},
-	"pgx":    {func() { log.Fatal(servePgx(context.Background())) }, "deposits"},
+	"pgx":    {func() { exit(servePgx(context.Background())) }, "deposits"},
 }
 
 func serveTroupe() {

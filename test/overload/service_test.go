@@ -138,8 +138,8 @@ func (s *service) midnight(n int) {
 	s.open()
 }
 
-// awaitDone returns the time since open at which n slow calls or bills had been committed.
-func (s *service) awaitDone(n int64, within time.Duration) time.Duration {
+// awaitDone checks that n slow calls or bills are committed within a time since open.
+func (s *service) awaitDone(n int64, within time.Duration) {
 	s.t.Helper()
 	for s.done.Load() < n {
 		if time.Since(s.began) > within {
@@ -148,7 +148,6 @@ func (s *service) awaitDone(n int64, within time.Duration) time.Duration {
 		time.Sleep(20 * ms)
 	}
 	s.t.Logf("%d are done after %v", n, time.Since(s.began))
-	return time.Since(s.began)
 }
 
 // RoundTrip is the load balancer. As over TCP, a node learns that a client has gone, but not its deadline.

@@ -5,6 +5,7 @@ import (
 	"time"
 )
 
+// The limits of [Workers].
 const (
 	// MinWorkers and MaxWorkers bound the number of a type's inboxes that a node handles at a time.
 	MinWorkers = 256
