@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -186,6 +188,7 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 	if _, ok := n.Store().(store.Inbox); ok && h.of.durable {
 		methods := h.component(methodsKey(h.name), func() any { return &methodHost{Host: entities, typ: h.name} }).(*methodHost)
 		methods.declares.Store(new(h.of.declares))
+		inbox.Of(n).DeclareMethods(h.name, append(slices.Sorted(maps.Keys(h.of.methods)), slices.Sorted(maps.Keys(h.of.aliases))...))
 		delivery := deliveryOf(h.of)
 		delivery.RollOut = rollOut
 		if c.inbox, err = delivery.OpenHost(n, methods); err != nil {

@@ -73,6 +73,7 @@ func declareIndex(t *definition, name string, hasFunction bool, value erased.Typ
 
 // Unique lets only one entity have each key, and returns x. A call that would take another entity's key
 // gets [ErrDuplicate] and changes nothing. Use it in the declaration. During the first build, calls that take a key wait.
+// To avoid that, deploy the index without Unique, and add it once the index is ready.
 func (x *Index[S, V]) Unique() *Index[S, V] {
 	x.of.Unique = true
 	return x

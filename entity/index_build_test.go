@@ -166,18 +166,30 @@ func TestIndexIsBuiltAgainOnRequest(t *testing.T) {
 	})
 }
 
-func TestIndexThatBecomesUniqueIsBuiltAgain(t *testing.T) {
+func TestIndexBecomesUniqueWithoutAWait(t *testing.T) {
 	onDirectories(t, func(t *testing.T, d *directory) {
 		d.notUnique = true
 		d.start(2)
 		d.put("u1", profile{Email: "a"})
 		equal(t, d.email(), "u1")
-		d.notUnique = false
-		d.restart(1)
-		d.expectBuilding(1)
+		d.db.paused.Store(true)
+		for _, rollback := range []bool{false, true, false} {
+			d.notUnique = rollback
+			d.restart(1)
+			equal(t, d.email(), "u1")
+		}
 		d.restart(0)
-		equal(t, d.email(), "u1")
+		for _, id := range []string{"v1", "v2"} { // before the rebuild and during it
+			d.put(id, profile{Email: id})
+			equal(t, errors.Is(d.edit("u2", profile{Email: "a"}), entity.ErrDuplicate), true)
+			equal(t, errors.Is(d.edit("u2", profile{Email: id}), entity.ErrDuplicate), true)
+			time.Sleep(time.Minute)
+		}
+		d.db.paused.Store(false)
+		time.Sleep(time.Minute)
+		d.db.blind.Store(true) // so that only the commit can refuse the key
 		equal(t, errors.Is(d.edit("u2", profile{Email: "a"}), entity.ErrDuplicate), true)
+		equal(t, d.email(), "u1 v1 v2")
 	})
 }
 

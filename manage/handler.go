@@ -25,6 +25,7 @@ func Handler(n *troupe.Node, o Options) (http.Handler, error) {
 	gathererOf(n)
 	undeclaredProjectionsOf(n)
 	listing.Undeclared(n) // starts the search, also on a node without workflows
+	listing.ExpireRemoved(n, func(name, role string) error { return retiredOf(n).joinHere(retirement{Name: name, role: role}) })
 	return h, nil
 }
 

@@ -8,15 +8,21 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
 
 const (
 	pollEvery = time.Second
 	overdue   = 30 * time.Second
+
+	// A poll reads every shard that has events. Idle projections are polled less often, since commits signal their workers.
+	idleAfter   = 3 * time.Second
+	maxIdlePoll = time.Minute
 )
 
 // WaitProjection is the kind of the waits that [Waits] returns.
@@ -25,6 +31,7 @@ const WaitProjection troupe.WaitKind = "projection"
 // A monitor polls the status of all projections with one query, for a node's workers and for Waits.
 type monitor struct {
 	context func() context.Context // ends with the node
+	active  atomic.Bool            // since the last poll there was a commit, a signal or an operator's command
 
 	mu       sync.Mutex
 	joined   map[string]*Projection
@@ -59,24 +66,55 @@ func monitorOf(n *troupe.Node) *monitor {
 func (m *monitor) add(p *Projection) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.active.Store(true)
 	if m.joined[p.id.Name] = p; len(m.joined) == 1 {
 		go m.run(p.node)
 	}
 }
 
 func (m *monitor) run(n *troupe.Node) {
-	for sleep(n.Done(), pollEvery) {
-		ctx, cancel := context.WithTimeout(m.context(), storeTimeout)
-		at := time.Now()
-		all, err := List(ctx, n)
-		cancel()
+	var all []Status
+	var members []troupe.Member
+	var polled, lastActive time.Time
+	jobs.Job{Name: "projections", Every: pollEvery}.Run(n, func(p *jobs.Pass) {
+		active, now := m.active.Swap(false), n.View().Members
+		if active || !slices.EqualFunc(members, now, func(a, b troupe.Member) bool { return a.ID == b.ID }) {
+			members, lastActive = now, time.Now()
+		}
+		if time.Since(lastActive) > idleAfter && time.Since(polled) < idlePoll(all) {
+			return
+		}
+		polled = time.Now()
+		before := all
+		err := p.Query(func(ctx context.Context) (_ int, err error) {
+			all, err = List(ctx, n)
+			return len(all), err
+		})
 		m.setFailure(workerID{}, err)
+		if err != nil || !slices.EqualFunc(before, all, isIdle) {
+			lastActive = time.Now()
+		}
 		if err == nil {
 			m.mu.Lock()
-			m.statuses, m.at = all, at
+			m.statuses, m.at = all, polled
 			m.mu.Unlock()
 		}
+	})
+}
+
+// isIdle reports whether a projection has nothing to do, and has not changed between two polls.
+func isIdle(before, now Status) bool {
+	before.Lag = now.Lag
+	return before == now && (now.Mode != store.ProjectionRunning || now.Position == now.Head && !now.Resetting)
+}
+
+// idlePoll returns the time between two polls of idle projections. Their events bound the number of shards to read.
+func idlePoll(all []Status) time.Duration {
+	shards := 0
+	for _, s := range all {
+		shards += int(min(s.Head, store.MaxPage))
 	}
+	return jobs.Interval(shards, 0, maxIdlePoll)
 }
 
 // Latest returns the result of this node's last poll of [List], without a query. It is empty on a

@@ -66,7 +66,9 @@ func startPool(p *Projection) (*pool, error) {
 		workers.refs, changed[i] = append(workers.refs, entities.Ref(id)), newShardSet()
 		go forward(monitorOf(p.node).context(), changed[i], workers.refs[i])
 	}
+	status := monitorOf(p.node)
 	p.feed.Watch(func(shards []string) {
+		status.active.Store(true)
 		for _, s := range shards {
 			changed[workerOf(s, len(ids))].add(s)
 		}
@@ -82,7 +84,11 @@ func forward(ctx context.Context, changed *shardSet, to actor.Ref[signal]) {
 			return
 		case <-changed.ready:
 			ctx, cancel := context.WithTimeout(ctx, pollEvery)
-			_, _ = actor.Ask(ctx, to, signal{Shards: changed.take()})
+			shards := changed.take()
+			if _, err := actor.Ask(ctx, to, signal{Shards: shards}); err != nil { // an idle worker's next poll may be far off
+				<-ctx.Done()
+				changed.add(shards...)
+			}
 			cancel()
 		}
 	}

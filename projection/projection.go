@@ -146,6 +146,7 @@ func (p *Projection) Status(ctx context.Context) (Status, error) {
 // Pause stops the projection until Resume, even across restarts, and waits for running handlers.
 // If ctx ends during that wait, the pause still takes effect.
 func (p *Projection) Pause(ctx context.Context) error {
+	defer monitorOf(p.node).active.Store(true)
 	if err := p.db.SetProjectionMode(ctx, p.id, store.ProjectionPaused); err != nil {
 		return err
 	}
@@ -157,6 +158,7 @@ func (p *Projection) Pause(ctx context.Context) error {
 
 // Resume continues a paused or retired projection from its offsets.
 func (p *Projection) Resume(ctx context.Context) error {
+	defer monitorOf(p.node).active.Store(true)
 	defer p.workers.notify()
 	return p.db.SetProjectionMode(ctx, p.id, store.ProjectionRunning)
 }
@@ -165,6 +167,7 @@ func (p *Projection) Resume(ctx context.Context) error {
 // the stored events are handled again. A paused projection does so when it is resumed. Rebuild
 // returns [ErrNoRebuild] if there is no reset function or the source deletes its old events.
 func (p *Projection) Rebuild(ctx context.Context) error {
+	defer monitorOf(p.node).active.Store(true)
 	switch {
 	case !p.config.Handler.resets:
 		return fmt.Errorf("%w: its handler has no reset function", ErrNoRebuild)
@@ -195,6 +198,7 @@ func (p *Projection) CatchUp(ctx context.Context) error {
 // Retire stops a projection and stops retaining events for it. It need not be joined on any node.
 // [Join] and [Projection.Resume] continue it, without the events deleted in between.
 func Retire(ctx context.Context, n *troupe.Node, name string) error {
+	defer monitorOf(n).active.Store(true)
 	db, err := storeOf(n)
 	if err == nil {
 		err = db.SetProjectionMode(ctx, store.ProjectionID{Cluster: n.Name(), Name: name}, store.ProjectionRetired)

@@ -70,6 +70,7 @@ func startWorker(c *actor.Ctx[signal], p *Projection, peers *pool) (actor.Behavi
 }
 
 func (w *worker) receive(c *actor.Ctx[signal], s signal) error {
+	w.monitor.active.Store(true)
 	if s.Skip != nil {
 		w.skip.Store(s.Skip)
 	}

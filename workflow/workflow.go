@@ -91,7 +91,8 @@ type settings struct{ of definition.Settings }
 // does not execute a run whose number is higher than its own.
 func Version(n int) Option { return func(s *settings) { s.of.Version = n } }
 
-// Retention sets how long a finished run is kept. The default is 7 days.
+// Retention sets how long a finished run is kept. The default is 7 days. A longer time also applies to
+// the runs that have finished already. A shorter one does not: they are deleted at the time that they had.
 func Retention(d time.Duration) Option { return func(s *settings) { s.of.Retention = d } }
 
 // Deadline cancels each new run that has not finished d after its start. Its steps' errors then also match
@@ -262,7 +263,23 @@ func (d *declaration) join(n *troupe.Node, sharding []entity.Sharding) (*Manager
 	return d.open(n, s.Idle, func(runner *work.Runner) (*entity.Client[runentity.State], error) {
 		shardlayout.SetDefault(n.Component, d.code.TypeName, 128)
 		s.Observe = runner.Observer(s.Observe)
-		return d.kind.Entity.Join(n, sharding...)
+		runs, err := d.kind.Entity.Join(n, sharding...)
+		if err == nil && !d.code.Retired {
+			prepareRemoval(n, d.code.Name, *s, runs.Region().Hosts())
+		}
+		return runs, err
+	})
+}
+
+// prepareRemoval lets the runs of a workflow expire after a later version of this service has dropped it, and does
+// the same for the workflows of earlier versions. Only the default placement can be repeated without the declaration.
+func prepareRemoval(n *troupe.Node, name string, s entity.Sharding, hosts bool) {
+	if hosts && s.Ring == nil && s.ShardOf == nil {
+		go listing.RecordHost(n, name, s.Role)
+	}
+	listing.ExpireRemoved(n, func(name, role string) error {
+		_, err := JoinRetired(n, name, entity.Sharding{Role: role})
+		return err
 	})
 }
 

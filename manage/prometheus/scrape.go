@@ -143,6 +143,12 @@ func (s scrape) durable() {
 func (s scrape) journal(j *observe.Journal) {
 	emit(s, "database_rewinds_total", j.Rewinds())
 	emit(s, "database_oldest_transaction_seconds", j.OldestTransaction().Seconds())
+	for name, job := range j.Jobs.All {
+		emit(s, "job_queries_total", job.Queries.Load(), name)
+		emit(s, "job_failures_total", job.Failures.Load(), name)
+		emit(s, "job_rows_total", job.Rows.Load(), name)
+		emit(s, "job_seconds_total", time.Duration(job.Nanoseconds.Load()).Seconds(), name)
+	}
 	blocked, _ := j.Blocked()
 	seen := map[[2]string]bool{} // a registry refuses a repeated series
 	for _, b := range blocked {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -162,7 +164,11 @@ func (p partition) swap(ctx context.Context, version int64, header any, changes 
 		expected = &version
 	}
 	b := p.db.session.Batch(gocql.UnloggedBatch)
-	b.Query(`UPDATE `+p.db.records+` SET version = ?, header = ?`+inPartition+` IF version = ?`, append([]any{version + 1, text}, p.args(expected)...)...)
+	table := p.db.records
+	if p.kind == "lease" && strings.HasPrefix(p.id, lease.JoinPrefix) {
+		table += fmt.Sprint(" USING TTL ", int(lease.KeepJoins.Seconds()))
+	}
+	b.Query(`UPDATE `+table+` SET version = ?, header = ?`+inPartition+` IF version = ?`, append([]any{version + 1, text}, p.args(expected)...)...)
 	if len(changes) > 0 {
 		anchor := p.insert(anchorPart, row{})
 		b.Query(anchor.cql, anchor.args...)

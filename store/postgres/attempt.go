@@ -107,7 +107,12 @@ func (a *attempt) useShards() (positions []int64) {
 func (a *attempt) addWrite(i int, position int64) {
 	w, use, in := &a.batch.Writes[i], a.shards[i], &a.in
 	known := a.writer.entities.get(w.Entity)
-	if known.shard != use.binding || known.head != w.After {
+	isKnown := known.shard == use.binding && known.head == w.After
+	if in.locking && !in.mayExist { // only a repeated attempt has mayExist
+		known = in.addresses.find(w)
+		isKnown = known.address != rowAddress{}
+	}
+	if !isKnown {
 		in.heads.row().index(i).text(w.Entity).int(w.After).int(snapshotSeq(w)).index(use.unbound)
 		known = entityState{}
 	}
@@ -205,6 +210,7 @@ func (a *attempt) committed(o *outcome) {
 	w := a.writer
 	w.last, w.fence = a.batch.Number, o.fence
 	if a.in.locking {
+		a.in.addresses.remember(a.batch, slices.Concat(a.added, a.replaced), o.addresses)
 		return
 	}
 	for i, use := range a.unbound {

@@ -50,7 +50,7 @@ func (s *Store) Commit(ctx context.Context, b store.Batch) error {
 			delete(w.shards, b.Writes[i].Tenure.Shard.ID) // binding it again locks it
 		}
 	}
-	err, m := errOutdated, mode{}
+	err, m := errOutdated, mode{addresses: s.addresses}
 	for n := 0; n < maxAttempts && errors.Is(err, errOutdated); n++ {
 		lastAttempt := n == maxAttempts-1 // no other writer can outdate one that locks
 		m.locking = lastAttempt || w.sharing.locks(time.Now()) || abortsTransaction(b.Writes)

@@ -31,6 +31,8 @@ type mode struct {
 	locking  bool // it locks its shards first, and binds none; the writer must have forgotten all
 	mayExist bool // of its results
 	mustUndo bool // it is a part of transactions, so a refusal rolls back the other parts
+
+	addresses *stateAddresses // used if it is locking
 }
 
 // addInputs appends the statements for inputs of different types, in the order of locks. Running the script fills in the outcomes.

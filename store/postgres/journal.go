@@ -122,18 +122,6 @@ func (s *Store) ResultKeys(ctx context.Context, r store.Ring, entity, after stri
 	return keys, err
 }
 
-// ExpireResults implements [store.Journal].
-func (s *Store) ExpireResults(ctx context.Context, limit int) (int, error) {
-	q := indexed()
-	q.add(`DELETE FROM journal_writers WHERE written < now() - $1`, store.WriterTTL)
-	q.add(`WITH idle AS (DELETE FROM journal_batches WHERE written < now() - $1 RETURNING writer)
-DELETE FROM journal_fences WHERE writer = ANY (ARRAY(SELECT writer FROM idle))`, store.WriterTTL)
-	deleted := q.add(`DELETE FROM journal_results WHERE ctid = ANY (ARRAY(
-	SELECT ctid FROM journal_results WHERE expires < (SELECT clock()) LIMIT $1 FOR UPDATE SKIP LOCKED))`, max(limit, 0))
-	err := s.query(ctx, "expire results in", s.schema, q)
-	return int(deleted.rows), err
-}
-
 // ShardEvents implements [store.Journal].
 func (s *Store) ShardEvents(ctx context.Context, shard store.Shard, after int64, limit int) (page []store.ShardEvent, err error) {
 	if err := store.CheckList(shard, "", limit); err != nil {

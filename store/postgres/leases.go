@@ -3,8 +3,10 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -16,6 +18,12 @@ const limit = 255
 func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
 	if err := store.CheckLease(name, owner, ttl); err != nil {
 		return store.Holding{}, err
+	}
+	if strings.HasPrefix(name, lease.JoinPrefix) {
+		q := script{replication: unconfirmed}
+		q.add(`DELETE FROM leases WHERE name IN (
+	SELECT name FROM leases WHERE starts_with(name, $1) AND until < clock() - $2 FOR UPDATE SKIP LOCKED)`, lease.JoinPrefix, lease.KeepJoins)
+		_ = s.control.run(ctx, &q) // the next join tries again
 	}
 	// One statement decides; who waits for the row decides by what it is then.
 	const acquire = `

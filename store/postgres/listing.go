@@ -49,9 +49,13 @@ func (s *Store) Purge(ctx context.Context, r store.Ring, after string, limit int
 	q := indexed()
 	q.add(`SET LOCAL enable_sort = off`)
 	q.add(`SET LOCAL lock_timeout = '100ms'`)
+	candidates := pageOfType
+	if s.indexes.has("journal_snapshots_deleted") { // without it, one page could read the whole type
+		candidates = ` origin > 0 AND` + pageOfType
+	}
 	q.add(`
 WITH page AS MATERIALIZED (
-	SELECT entity, seq, CASE WHEN seq = origin THEN data <= $5 END AS due FROM journal_snapshots WHERE`+pageOfType+`
+	SELECT entity, seq, CASE WHEN seq = origin THEN data <= $5 END AS due FROM journal_snapshots WHERE`+candidates+`
 ), gone AS (
 	DELETE FROM journal_snapshots WHERE ctid = ANY (ARRAY(
 		SELECT l.ctid FROM (

@@ -87,6 +87,9 @@ type Store struct {
 	indexes  *indexWatch
 	grower   *grower         // nil if the data pool has a fixed size
 	work     *backgroundWork // nil before Open has succeeded
+
+	cleanups  *cleanupCursors
+	addresses *stateAddresses
 }
 
 type backgroundWork struct {
@@ -143,6 +146,7 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	}
 	s := &Store{schema: cmp.Or(c.Schema, "troupe"), borrowed: c.Pool != nil, timeout: cmp.Or(c.Timeout, defaultTimeout)}
 	s.hints, s.credits, s.writers = new(inboxHints), new(credits), new(writerStates)
+	s.cleanups, s.addresses = new(cleanupCursors), new(stateAddresses)
 	s.puts = puts.New(2*cmp.Or(c.Timeout, defaultTimeout), s.putMany)
 	s.commits = newSharedCommits(s.timeout, func(ctx context.Context, q *script) error { return s.data.run(ctx, q) })
 	s.batches = &batch.Queue[*lastBatchRead]{Run: s.readLastBatches, Gather: gatherLastBatches}

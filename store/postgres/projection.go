@@ -164,18 +164,3 @@ LATERAL (SELECT coalesce((SELECT written FROM journal_events`+there+`), (SELECT 
 	}
 	return times, s.query(ctx, "read event times of", r.String(), q)
 }
-
-// ReleaseEvents implements [store.Projections].
-func (s *Store) ReleaseEvents(ctx context.Context, r store.Ring, limit int) (int, error) {
-	q := indexed()
-	deleted := q.add(`
-DELETE FROM journal_retained WHERE ctid = ANY (ARRAY(
-	SELECT e.ctid FROM shards s, LATERAL (
-		SELECT ctid FROM journal_retained WHERE shard = s.id AND position <= coalesce((
-			SELECT min(coalesce(o.position, 0)) FROM projections p LEFT JOIN projection_offsets o ON o.projection = p.id AND o.shard = s.id
-			WHERE p.cluster = $1 AND p.type = $2 AND p.mode <> 'retired'), s.position)
-		FOR UPDATE SKIP LOCKED) e
-	WHERE s.cluster = $1 AND s.type = $2 AND EXISTS (SELECT FROM journal_retained) LIMIT $3))`, r.Cluster, r.Type, max(limit, 0))
-	err := s.query(ctx, "release events of", r.String(), q)
-	return int(deleted.rows), err
-}

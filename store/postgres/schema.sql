@@ -173,6 +173,7 @@ CREATE TABLE journal_snapshots (
 	data bytea NOT NULL,
 	PRIMARY KEY (entity, type, cluster)
 ) WITH (fillfactor=70);
+CREATE INDEX journal_snapshots_deleted ON journal_snapshots USING btree (cluster, type, entity) WHERE (origin > 0);
 CREATE INDEX journal_snapshots_type ON journal_snapshots USING btree (cluster, type, entity);
 
 CREATE TABLE journal_writers (

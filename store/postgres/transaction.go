@@ -73,7 +73,7 @@ func (s *Store) sendParts(ctx context.Context, b store.Batch, parts []*typePart,
 	defer q.release()
 	attempts, inputs := make([]*attempt, len(parts)), make([]*input, len(parts))
 	for i, p := range parts {
-		m := mode{locking: true, mayExist: resultsMayExist, mustUndo: true}
+		m := mode{locking: true, mayExist: resultsMayExist, mustUndo: true, addresses: s.addresses}
 		attempts[i] = newAttempt(&writerState{last: p.batch.Previous}, &p.batch, newBatchMail(&p.batch, s.hints), m)
 		inputs[i] = &attempts[i].in
 	}

@@ -5,8 +5,10 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -31,6 +33,12 @@ func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Durati
 	}
 	var h store.Holding
 	err := s.transact(ctx, func(tx *sql.Tx) (err error) {
+		if strings.HasPrefix(name, lease.JoinPrefix) {
+			const forget = `DELETE FROM leases WHERE name GLOB ?1 AND (boot <> boot() OR until < clock() - ?2)`
+			if _, err := tx.ExecContext(ctx, forget, lease.JoinPrefix+"*", lease.KeepJoins.Microseconds()); err != nil {
+				return err
+			}
+		}
 		h, err = scan(owner, tx.QueryRowContext(ctx, acquire, store.Key(name, limit), owner, ttl.Microseconds()))
 		if errors.Is(err, sql.ErrNoRows) {
 			h, err = look(ctx, tx, name)

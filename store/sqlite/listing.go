@@ -47,7 +47,8 @@ func (s *Store) Purge(ctx context.Context, r store.Ring, after string, limit int
 		examined := 0
 		q.query(`SELECT entity, CASE WHEN `+deletedS+` AND s.data <= ?5
 			AND NOT EXISTS (SELECT 1 FROM journal_results`+ofEntityS+` AND key <> ?6)
-			AND (SELECT 1 FROM journal_events`+ofEntityS+` LIMIT 1 OFFSET ?7) IS NULL THEN s.seq ELSE 0 END`+snapshotsS,
+			AND (SELECT 1 FROM journal_events`+ofEntityS+` LIMIT 1 OFFSET ?7) IS NULL THEN s.seq ELSE 0 END
+			FROM journal_snapshots s INDEXED BY journal_snapshots_deleted WHERE seq = origin AND data < x'ff' AND`+pageOfType,
 			[]any{r.Cluster, r.Type, after, limit, store.PurgeTime(now), store.IDResult, store.MaxPurgedEvents}, []any{&key, &seq}, func() bool {
 				if examined++; seq > 0 {
 					gone, floor = append(gone, key), max(floor, seq)

@@ -51,7 +51,7 @@ type area struct {
 var areas = []area{
 	{"cluster", "", 220 * sec, 90 * sec, 30 * sec, ". ./actor/... ./discover/... ./internal/... ./k8s/... ./sbr/... ./transport/... ./wire/... ./test/nodetest ./test/stormtest"},
 	{"sharding", "[A-Q]", 160 * sec, 90 * sec, 25 * sec, "./placement/... ./shard/... ./singleton/... ./test/loadtest"},
-	{"entities", "[A-P]", 190 * sec, 80 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/overload ./test/swarm"},
+	{"entities", "[A-P]", 190 * sec, 80 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/growth ./test/overload ./test/swarm"},
 	{"workflows", "[A-B]", 240 * sec, 70 * sec, 20 * sec, "./outbox/... ./sqlstep/... ./workflow/..."},
 	{"storage", "", 150 * sec, 60 * sec, 35 * sec, "./crdt/... ./projection/... ./replica/... ./store/... ./topic/... ./test/compat"},
 	{"operations", "", 170 * sec, 70 * sec, 35 * sec, "./app/... ./client/... ./cmd/... ./gateway/... ./intercept/... ./manage/... ./troupetest/... ./test/arch ./test/ci"},
@@ -86,6 +86,7 @@ var processes = on(rotated, []step{
 	{name: "kubernetes", cost: 70 * sec, tag: acceptance, packages: "./k8s ./examples/dadbot", run: "^Test(Kubernetes|Failover)", args: "-parallel 6"},
 	{name: "chaos", cost: 100 * sec, tag: "chaos", packages: "./test/chaos/...", run: "^Test(OneSideSurvives|Outcomes)", script: "make chaos-quick"},
 	{name: "modules", cost: 110 * sec, groups: servers, packages: "./bench/... ./test/chaos/... ./test/linear/... ./test/replay/..."},
+	{name: "growth", cost: 60 * sec, groups: "postgres,long", packages: "./test/growth", run: "^Test(TenTimes|ARunTakes)"},
 	{name: "sim", cost: 90 * sec, packages: "./internal/testing/sim ./shard/internal/shardsim", script: "make sim"},
 	{name: "quic", cost: 15 * sec, packages: "./transport/quic", run: "^TestSuite", args: "-each-security"},
 	{name: "openapi", cost: 60 * sec, packages: "./gateway ./examples/shop", run: "^$", script: ".ci/openapi"},

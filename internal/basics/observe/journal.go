@@ -35,6 +35,8 @@ type Journal struct {
 	ExpireResults sync.Once
 	// Chores spaces out the periodic queries that each type makes.
 	Chores pace.Chores
+	// Jobs measures the background queries.
+	Jobs Jobs
 
 	mu          sync.Mutex
 	sources     []func() []BlockedCommit

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 )
 
 // A row has from a few bytes to a megabyte, so the number that one transaction deletes adapts to the
@@ -17,21 +19,23 @@ const (
 // A remover deletes up to limit rows, and returns their number.
 type remover func(ctx context.Context, limit int) (int, error)
 
-// expire periodically deletes rows that are no longer needed.
-func (j *Journal) expire(what string, remove remover) {
-	for j.awaitChore(expireEvery) {
-		if err := j.removeAll(remove); err != nil {
-			j.log.Warn("journal cleanup failed", slog.String("rows", what), slog.Any("error", err))
+// expire periodically deletes rows that are no longer needed. It may work half of the time, to keep up with the commands.
+func (j *Journal) expire(job string, remove remover) {
+	jobs.Job{Name: job, Every: expireEvery, Rest: 1, PerType: true}.Run(j.node, func(p *jobs.Pass) {
+		if err := j.removeAll(p, remove); err != nil && j.ctx.Err() == nil {
+			j.log.Warn("journal cleanup failed", slog.String("rows", job), slog.Any("error", err))
 		}
-	}
+	})
 }
 
-func (j *Journal) removeAll(remove remover) error {
+func (j *Journal) removeAll(p *jobs.Pass, remove remover) error {
 	for limit := minCleanup; ; {
-		began, deleted := time.Now(), 0
-		err := j.request(func(ctx context.Context) (err error) {
+		var began time.Time
+		var deleted int
+		err := j.query(p, func(ctx context.Context) (_ int, err error) {
+			began = time.Now()
 			deleted, err = remove(ctx, limit)
-			return err
+			return deleted, err
 		})
 		if err != nil || deleted < limit {
 			return err

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/store"
 )
@@ -139,9 +140,9 @@ func newJournal(n Node, db store.Journal, ring store.Ring, m *model) *Journal {
 			j.commits.forgetSuspects()
 		}
 	}()
-	j.observed.ExpireResults.Do(func() { go j.expire("expired command results", db.ExpireResults) })
+	j.observed.ExpireResults.Do(func() { go j.expire("expired_keys", db.ExpireResults) })
 	if p, ok := db.(store.Projections); ok {
-		go j.expire("retained events", func(ctx context.Context, limit int) (int, error) { return p.ReleaseEvents(ctx, ring, limit) })
+		go j.expire("retained_events", func(ctx context.Context, limit int) (int, error) { return p.ReleaseEvents(ctx, ring, limit) })
 	}
 	if w, ok := db.(store.Witness); ok {
 		go j.verify(w)
@@ -181,17 +182,13 @@ func (j *Journal) retryBriefly(ctx context.Context, f func(context.Context) erro
 
 func (j *Journal) sleep(d time.Duration) (running bool) { return pace.Sleep(j.node, d, j.ctx.Done()) }
 
-// awaitChore is sleep before periodic work, of which a node does only so much whatever its number of types.
-func (j *Journal) awaitChore(d time.Duration) (running bool) {
-	if !j.sleep(d) {
-		return false
+// query is request for a background job.
+func (j *Journal) query(p *jobs.Pass, f func(context.Context) (rows int, err error)) error {
+	err := p.Query(f)
+	if err != nil && !store.Refused(err) {
+		j.observed.StoreErrors.Add(1)
 	}
-	select {
-	case <-j.observed.Chores.Turn(j.node):
-		return true
-	case <-j.ctx.Done():
-		return false
-	}
+	return err
 }
 
 // await waits for done. It gives up within stopPoll of the end of ctx.

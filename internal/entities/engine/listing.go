@@ -21,7 +21,10 @@ const idTTL = 200 * 365 * 24 * time.Hour
 // IDs is persist.Journal.IDs for the IDs with a prefix.
 func (j *Journal) IDs(ctx context.Context, prefix, after string) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		err := j.scanIDs(ctx, prefix, after, yield)
+		cursor, err := j.cursor(ctx, after)
+		if err == nil {
+			err = ScanIDs(ctx, j.node.Store(), j.ring, prefix, cursor, yield)
+		}
 		if errors.Is(err, store.ErrNoListing) {
 			err = inbox.WithRemedy(err)
 		}
@@ -31,16 +34,13 @@ func (j *Journal) IDs(ctx context.Context, prefix, after string) iter.Seq2[strin
 	}
 }
 
-func (j *Journal) scanIDs(ctx context.Context, prefix, after string, yield func(string, error) bool) error {
-	cursor, err := j.cursor(ctx, after)
-	if err != nil {
-		return err
-	}
+// ScanIDs yields the IDs with a prefix whose keys follow cursor. The type need not be open.
+func ScanIDs(ctx context.Context, db store.Store, r store.Ring, prefix, cursor string, yield func(string, error) bool) (err error) {
 	for _, keys := range keyRanges(prefix) {
 		key, limit := max(cursor, keys.before()), keys.firstPage()
 		for more := keys.continuesAfter(key); more; more = key != "" && keys.continuesAfter(key) {
 			var ids []string
-			ids, key, err = j.listIDs(ctx, key, limit)
+			ids, key, err = listIDs(ctx, db, r, key, limit)
 			if err != nil {
 				return err
 			}
@@ -52,7 +52,7 @@ func (j *Journal) scanIDs(ctx context.Context, prefix, after string, yield func(
 					return nil
 				}
 			}
-			limit = store.MaxPage
+			limit = min(8*limit, store.MaxPage)
 		}
 	}
 	return nil
@@ -96,7 +96,7 @@ func (r keyRange) firstPage() int {
 	if r == "" {
 		return store.MaxPage
 	}
-	return store.MaxPage / 8
+	return 16
 }
 
 func (r keyRange) continuesAfter(key string) bool {
@@ -107,10 +107,10 @@ func (r keyRange) has(id string) bool {
 	return r == "" || strings.HasPrefix(store.EntityKey(id), string(r))
 }
 
-func (j *Journal) listIDs(ctx context.Context, after string, limit int) (ids []string, next string, err error) {
+func listIDs(ctx context.Context, db store.Store, r store.Ring, after string, limit int) (ids []string, next string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	return store.ListIDs(ctx, j.node.Store(), j.ring, after, limit)
+	return store.ListIDs(ctx, db, r, after, limit)
 }
 
 // cursor returns the key of a listed ID. That is the ID itself where the listing knew only the key.

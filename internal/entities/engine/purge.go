@@ -2,18 +2,18 @@ package engine
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"log/slog"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
 
 const (
-	purgeAfter = time.Hour        // at least, from the deletion
-	purgeTurn  = 10 * time.Minute // in which one node makes at most one pass over a type
-	purgePause = 3                // after each batch, as a multiple of its duration
+	purgeAfter    = time.Hour        // at least, from the deletion
+	purgeTurn     = 10 * time.Minute // in which one node makes at most one pass over a type
+	maxPurgePause = 24 * time.Hour   // after a pass that has examined many entities in vain
 )
 
 // neverPurge is the data of a deletion's snapshot that events follow. It sorts after every
@@ -23,38 +23,49 @@ var neverPurge = []byte{0xff}
 // purge removes the rows of deleted entities until the node ends. The lease only avoids repeated
 // work: concurrent purges are safe.
 func (j *Journal) purge(db store.Purger) {
-	for after := ""; j.awaitChore(expireEvery); {
-		ctx, cancel := context.WithTimeout(j.ctx, storeTimeout)
-		_, err := j.node.Store().Acquire(ctx, "troupe.purge/"+j.ring.String(), rand.Text(), purgeTurn)
-		if cancel(); err == nil {
-			after, err = j.purgeFrom(db, after)
-		}
-		if _, held := errors.AsType[*store.HeldError](err); err != nil && !held && j.ctx.Err() == nil {
-			j.log.Warn("journal cleanup failed", slog.String("rows", "deleted entities"), slog.Any("error", err))
-		}
-	}
+	var at purgeCursor
+	jobs.Job{Name: "purge", Every: expireEvery, Rest: 3, PerType: true}.Run(j.node, func(p *jobs.Pass) {
+		p.Exclusively("troupe.purge/"+j.ring.String(), purgeTurn, func() (pause time.Duration) {
+			if err := j.purgeFrom(p, db, &at); err != nil && j.ctx.Err() == nil {
+				j.log.Warn("journal cleanup failed", slog.String("rows", "deleted entities"), slog.Any("error", err))
+			}
+			if at.after == "" {
+				pause, at.kept = jobs.Interval(at.kept, 0, maxPurgePause), 0
+			}
+			return pause
+		})
+	})
 }
 
-// purgeFrom works until the end of the type or of the turn. It returns where to continue, and the
-// last error.
-func (j *Journal) purgeFrom(db store.Purger, after string) (_ string, failure error) {
-	for end := time.Now().Add(purgeTurn); time.Now().Before(end); {
-		began, next := time.Now(), ""
-		err := j.request(func(ctx context.Context) (err error) {
-			next, _, err = db.Purge(ctx, j.ring, after, store.MaxPage, began)
-			return err
+// A purgeCursor is the progress of one pass over a type, which may take several turns.
+type purgeCursor struct {
+	after string
+	kept  int // an estimate of the entities that were examined and not purged
+}
+
+// purgeFrom works until the end of the type or of the turn. It returns the last error.
+func (j *Journal) purgeFrom(p *jobs.Pass, db store.Purger, at *purgeCursor) (failure error) {
+	for end := time.Now().Add(purgeTurn); time.Now().Before(end) && j.ctx.Err() == nil; {
+		var next string
+		var purged int
+		err := j.query(p, func(ctx context.Context) (_ int, err error) {
+			next, purged, err = db.Purge(ctx, j.ring, at.after, store.MaxPage, time.Now())
+			return purged, err
 		})
-		pause := purgePause * time.Since(began)
-		if err != nil {
-			failure, pause = err, max(pause, time.Second)
-		} else {
-			after = next
-		}
-		if err == nil && next == "" || store.Refused(err) || !j.sleep(pause) {
-			break
+		switch {
+		case store.Refused(err):
+			return err
+		case err != nil:
+			failure = err
+			j.sleep(time.Second)
+		case next == "":
+			at.after = ""
+			return failure
+		default:
+			*at = purgeCursor{next, at.kept + store.MaxPage - purged}
 		}
 	}
-	return after, failure
+	return failure
 }
 
 // refusal returns the outcome of a commit that the store answered with err, or nil if it must be

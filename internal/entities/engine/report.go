@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -41,10 +42,12 @@ func (c *committer) blocked(typ string) (all []observe.BlockedCommit) {
 // watchVacuum follows the database's oldest transaction. One journal of a node runs it.
 func (j *Journal) watchVacuum(db store.Vacuumed) {
 	var last store.OldTransaction
-	for j.sleep(vacuumEvery) {
-		ctx, cancel := context.WithTimeout(j.ctx, storeTimeout)
-		oldest, _ := db.OldestTransaction(ctx) // an outage is reported by those whom it delays
-		cancel()
+	jobs.Job{Name: "old_transactions", Every: vacuumEvery}.Run(j.node, func(p *jobs.Pass) {
+		var oldest store.OldTransaction
+		_ = p.Query(func(ctx context.Context) (_ int, err error) { // an outage is reported by those whom it delays
+			oldest, err = db.OldestTransaction(ctx)
+			return 0, err
+		})
 		if oldest.Name != "" && oldest.Began.IsZero() {
 			if oldest.Began = time.Now(); oldest.Name == last.Name {
 				oldest.Began = last.Began
@@ -52,5 +55,5 @@ func (j *Journal) watchVacuum(db store.Vacuumed) {
 		}
 		last = oldest
 		j.observed.SetOldestTransaction(oldest.Name, oldest.Began)
-	}
+	})
 }

@@ -176,6 +176,7 @@ type knownKeys struct {
 
 const (
 	filterAfter   = 8
+	keysPerLookup = 16 // reading so many keys costs about as much as one lookup
 	maxFilterKeys = 1 << 18
 )
 
@@ -193,16 +194,25 @@ func (f *keyFilter) takeRead(key string) (_ store.Result, ok bool) {
 	return *read.result, true
 }
 
-func (f *keyFilter) due() bool { return f.known == nil && f.lookups%maxFilterKeys == filterAfter }
+// budget returns how many keys the lookups so far justify reading.
+func (f *keyFilter) budget() int { return int(uint32(f.lookups)%maxFilterKeys) * keysPerLookup }
+
+// due reports whether to load the keys, which is tried each time that the budget has doubled.
+func (f *keyFilter) due() bool {
+	n := f.budget()
+	hasDoubled := n&(n-1) == 0
+	return f.known == nil && hasDoubled && n >= filterAfter*keysPerLookup && n <= maxFilterKeys
+}
 
 // load reads the stored keys. If that fails or they are too many, lookups continue.
 func (f *keyFilter) load(s *stream) {
 	var keys []string
+	limit := f.budget()
 	err := s.request(func(ctx context.Context) (err error) {
-		keys, err = s.db.ResultKeys(ctx, s.ring, s.entity, keyPrefix, maxFilterKeys)
+		keys, err = s.db.ResultKeys(ctx, s.ring, s.entity, keyPrefix, limit)
 		return err
 	})
-	if f.lookups++; err == nil && len(keys) < maxFilterKeys {
+	if f.lookups++; err == nil && len(keys) < limit {
 		f.known = &knownKeys{hashes: make(map[uint32]struct{}, len(keys))}
 		for _, key := range keys {
 			f.add(s.seed, key)

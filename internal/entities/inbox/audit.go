@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -20,22 +22,25 @@ import (
 const WaitStoredWork troupe.WaitKind = "stored work"
 
 const (
-	auditPause     = 19               // times the duration of a page's query
-	reauditEvery   = 10 * time.Second // while there are findings
+	reauditEvery   = 10 * time.Second // at the earliest, while there are findings
 	maxFindings    = 64
 	maxStoredTypes = 4096
 )
 
 // An audit reads all stored messages and reports those that this version of the program cannot
 // handle, before they are due. Only a deployment changes that, so it runs when a type is opened and
-// when a member is removed.
+// when a member is removed. If the [auditRecord] shows no deployment, it reads only the first messages.
 type audit struct {
 	service   *Service
 	start     sync.Once
 	requested atomic.Bool
 	types     atomic.Pointer[storedTypes]
 	waits     atomic.Pointer[[]troupe.Wait]
+	methods   sync.Map // by type; see DeclareMethods
 }
+
+// DeclareMethods tells the audit the names of a type's methods, which may differ between two starts of one executable.
+func (s *Service) DeclareMethods(typ string, names []string) { s.audit.methods.Store(typ, names) }
 
 // storedTypes are the types whose messages one complete audit has seen.
 type storedTypes struct {
@@ -84,54 +89,95 @@ func (a *audit) report() []troupe.Wait {
 func (a *audit) run() {
 	var findings []finding
 	var scanned time.Time
-	var members []troupe.Member
-	for s := a.service; s.sleep(scanEvery); {
-		view := s.link.node.View()
-		if slices.ContainsFunc(members, func(m troupe.Member) bool { _, still := view.Member(m.ID); return !still }) {
-			a.request()
+	var members, removed []int64
+	var rows int
+	jobs.Job{Name: "stored_work", Every: scanEvery, Rest: 19}.Run(a.service.node, func(p *jobs.Pass) {
+		before := members
+		members = nil
+		for _, m := range a.service.link.node.View().Members {
+			members = append(members, m.UID)
 		}
-		members = view.Members
-		if (len(findings) > 0 || a.requested.Load()) && time.Since(scanned) >= reauditEvery {
+		removed = append(removed, slices.DeleteFunc(before, func(uid int64) bool { return slices.Contains(members, uid) })...)
+		isRequested := (a.requested.Load() || len(removed) > 0) && time.Since(scanned) >= reauditEvery
+		isOutdated := len(findings) > 0 && time.Since(scanned) >= jobs.Interval(rows, reauditEvery, time.Hour)
+		if isRequested || isOutdated {
 			a.requested.Store(false)
-			if found, err := a.scan(); err == nil {
-				findings = found
-			} else if !store.Refused(err) {
+			result, err := a.check(p, members, removed)
+			if result.complete {
+				findings = result.findings
+				a.types.Store(&storedTypes{result.types, time.Now()})
+			}
+			if err == nil || store.Refused(err) && !errors.Is(err, store.ErrConflict) {
+				removed = nil
+			} else {
 				a.request()
 			}
-			scanned = time.Now()
+			scanned, rows = time.Now(), p.Rows
 		}
 		a.publish(findings)
-	}
+	})
 }
 
-func (a *audit) scan() (findings []finding, err error) {
-	s, types, tasks := a.service, map[string]bool{}, orphanedTasks{}
-	for after := (store.Position{}); ; {
-		var page []store.Message
-		began := time.Now()
-		if err = s.request("audit", func(ctx context.Context) (err error) {
-			page, err = s.reminders.Messages(ctx, s.cluster, after, store.MaxPage)
-			return err
-		}); err != nil {
-			return nil, err
+// check audits the first messages, and the others unless this program has passed. The result can be complete
+// although the record could not be stored.
+func (a *audit) check(p *jobs.Pass, members, removed []int64) (auditResult, error) {
+	self := auditedMember{a.service.node.ID().UID, programOf(a.service)}
+	result, err := a.scan(p, jobs.FewRows)
+	if err != nil {
+		return result, err
+	}
+	record, err := updateAuditRecord(p, func(r auditRecord) auditRecord { return r.enter(self, members, removed) })
+	hasPassed := len(result.findings) == 0 && slices.Contains(record.Passed, self.Program)
+	switch {
+	case err != nil || result.complete:
+	case hasPassed:
+		return auditResult{types: record.Types, complete: true}, nil
+	default:
+		result, err = a.scan(p, math.MaxInt)
+	}
+	if err != nil || hasPassed || len(result.findings) > 0 {
+		return result, err
+	}
+	_, _ = updateAuditRecord(p, func(r auditRecord) auditRecord { // without it, the next node audits again
+		if slices.Equal(r.Programs, record.Programs) && !slices.Contains(r.Passed, self.Program) {
+			r.Passed, r.Types = append(r.Passed, self.Program), result.types
 		}
-		if len(page) == 0 {
-			a.types.Store(&storedTypes{slices.Sorted(maps.Keys(types)), time.Now()})
-			return append(findings, tasks.findings()...), nil
+		return r
+	})
+	return result, nil
+}
+
+type auditResult struct {
+	findings []finding
+	types    []string
+	complete bool // it covers all messages
+}
+
+// scan checks up to limit messages, in the order of their due times.
+func (a *audit) scan(p *jobs.Pass, limit int) (r auditResult, _ error) {
+	s, types, tasks := a.service, map[string]bool{}, orphanedTasks{}
+	for after := (store.Position{}); limit > 0 && !r.complete; {
+		page, err := s.page(p, "audit", func(ctx context.Context) ([]store.Message, error) {
+			return s.reminders.Messages(ctx, s.cluster, after, min(limit, store.MaxPage))
+		})
+		if err != nil {
+			return r, err
 		}
 		for _, m := range page {
 			if len(types) < maxStoredTypes {
 				types[m.Type] = true
 			}
 			if q := s.queue(m.Type); q != nil && m.Due != parked {
-				findings = addFinding(findings, m, q.host.Check(&m))
+				r.findings = addFinding(r.findings, m, q.host.Check(&m))
 			} else if q == nil {
 				tasks.add(s, m)
 			}
 			after = m.Position
 		}
-		s.sleep(auditPause * time.Since(began))
+		limit, r.complete = limit-len(page), len(page) == 0
 	}
+	r.findings, r.types = append(r.findings, tasks.findings()...), slices.Sorted(maps.Keys(types))
+	return r, nil
 }
 
 func addFinding(findings []finding, m store.Message, err error) []finding {

@@ -106,6 +106,7 @@ func (s *Service) remove(ctx context.Context, l letter, retry bool) error {
 	if isRequest(&l.Message) {
 		return fmt.Errorf("%w: %d is a request, whose sender gets its failure", ErrNoDeadLetter, l.ID)
 	}
+	defer s.scanner.letters.Invalidate()
 	changesReminder := l.tracked() && !l.cancelled() && (retry || l.reminder.Due == parked)
 	if changesReminder && s.retrier != nil {
 		if err := s.removeWithReminder(ctx, l, retry); !errors.Is(err, errors.ErrUnsupported) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -48,40 +49,37 @@ func (s *Service) EraseLogged(ctx context.Context, typ, entity string) (erased i
 	if err != nil || counts[typ] == 0 {
 		return 0, err
 	}
-	return s.eraseMatching(ctx, "erasure", func(dead *store.Message) bool { return dead.Type == typ && dead.Entity == entity })
+	_, err = visitLetters(s, jobs.Job{Name: "erasure"}.Begin(ctx, s.node), letterMark{}, store.MaxPage, func(dead store.Message) (letterAction, error) {
+		if dead.Type != typ || dead.Entity != entity {
+			return letterPassed, nil
+		}
+		n, err := s.eraseLetter(ctx, "erasure", &dead)
+		erased += n
+		return letterRemoved, err
+	})
+	return erased, err
 }
 
-// eraseMatching leaves requests, which Remove refuses: they go as soon as their senders have been answered.
-func (s *Service) eraseMatching(ctx context.Context, reason string, matches func(*store.Message) bool) (erased int, _ error) {
-	for after := int64(0); ; {
-		page, err := s.db.DeadLetters(ctx, s.cluster, after, store.MaxPage)
-		if err != nil || len(page) == 0 {
-			return erased, err
-		}
-		for _, dead := range page {
-			after = dead.ID
-			if !matches(&dead) {
-				continue
-			}
-			switch err := s.Remove(ctx, dead.ID, false); {
-			case err == nil:
-				erased++
-				s.observed.Meter(dead.Type).ErasedLetters.Add(1)
-				s.node.Log().Info("a dead letter was erased", slog.String("type", dead.Type), slog.String("entity", printable.ID(dead.Entity)),
-					slog.Int64("id", dead.ID), slog.String("method", s.Name(&dead)), slog.String("reason", reason))
-			case !errors.Is(err, ErrNoDeadLetter):
-				return erased, err
-			}
-		}
+// eraseLetter leaves a request, which Remove refuses: that goes as soon as its sender has been answered.
+func (s *Service) eraseLetter(ctx context.Context, reason string, dead *store.Message) (erased int, _ error) {
+	err := s.Remove(ctx, dead.ID, false)
+	if errors.Is(err, ErrNoDeadLetter) {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
 	}
+	s.observed.Meter(dead.Type).ErasedLetters.Add(1)
+	s.node.Log().Info("a dead letter was erased", slog.String("type", dead.Type), slog.String("entity", printable.ID(dead.Entity)),
+		slog.Int64("id", dead.ID), slog.String("method", s.Name(dead)), slog.String("reason", reason))
+	return 1, nil
 }
 
 const retentionEvery = 10 * time.Minute
 
 // A retention says how long the dead letters of each type are kept.
 type retention struct {
-	start  sync.Once
-	byType sync.Map // name to time.Duration
+	started sync.Map // the types that have a job
+	byType  sync.Map // name to time.Duration
 }
 
 // of returns 0 if they are kept for good.
@@ -104,16 +102,26 @@ func (s *Service) KeepDeadLetters(typ string, keep *time.Duration) {
 		return
 	}
 	s.retention.byType.Store(typ, *keep)
-	s.retention.start.Do(func() { go s.expireDeadLetters() })
+	_, started := s.retention.started.LoadOrStore(typ, true)
+	if !started {
+		go s.expireDeadLetters(typ)
+	}
 }
 
-func (s *Service) expireDeadLetters() {
-	for pause := time.Minute; s.sleep(pause); pause = retentionEvery { // soon at first, since a node may be short-lived
-		ctx, cancel := context.WithTimeout(s.ctx, retentionEvery)
-		_, err := s.eraseMatching(ctx, "retention", s.retention.expired)
-		cancel()
-		if err != nil && s.ctx.Err() == nil {
-			s.warnings.Warn("inbox request failed; retrying", "expire dead letters", slog.Any("error", err))
-		}
-	}
+// expireDeadLetters erases a type's dead letters in the order in which they were given up, so a pass ends at the first
+// that must stay. The first pass is early, since a node may be short-lived.
+func (s *Service) expireDeadLetters(typ string) {
+	cursor := letterCursor{checkpoint: jobs.Checkpoint{Key: "dead-letter-retention/" + typ}}
+	jobs.Job{Name: "dead_letter_retention", First: time.Minute, Every: retentionEvery, Rest: 3, PerType: true}.Run(s.node, func(p *jobs.Pass) {
+		_ = cursor.walk(s, p, jobs.FewRows, func(dead store.Message) (letterAction, error) { // logged; the next pass tries again
+			switch {
+			case dead.Type != typ:
+				return letterPassed, nil
+			case !s.retention.expired(&dead):
+				return letterAwaited, nil
+			}
+			err := p.Query(func(ctx context.Context) (int, error) { return s.eraseLetter(ctx, "retention", &dead) })
+			return letterRemoved, s.reported("expire dead letters", err)
+		})
+	})
 }

@@ -6,10 +6,15 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // A method is a method or message type of an entity type.
 type method struct{ Type, Name string }
+
+// anyMethod asks whether a member has the type at all. A node of release 0.6.0 does not answer that.
+const anyMethod = "troupe.any"
 
 // peers finds out whether another member declares a method that this node lacks. It asks only when
 // it meets one.
@@ -72,7 +77,7 @@ func (p *peers) inquire(view *troupe.View, m method, now time.Time) (may, ask bo
 // receive handles a question or an answer.
 func (p *peers) receive(from troupe.ID, f frame) {
 	if f.Question != nil {
-		if q := p.link.service.queue(f.Question.Type); q != nil && q.host.Declares(f.Question.Name) {
+		if q := p.link.service.queue(f.Question.Type); q != nil && (f.Question.Name == anyMethod || q.host.Declares(f.Question.Name)) {
 			p.link.send(from, frame{Declared: f.Question})
 		}
 		return
@@ -90,7 +95,8 @@ func (p *peers) await(ctx context.Context, m method) bool {
 	if node == nil || len(node.View().Members) < 2 || p.link.start() != nil {
 		return false
 	}
-	for began := time.Now(); ctx.Err() == nil; time.Sleep(answerWithin / 100) {
+	running := p.link.service.ctx
+	for began := time.Now(); ctx.Err() == nil && running.Err() == nil; wake.Sleep(running, answerWithin/100) {
 		p.mayDeclare(m.Type, m.Name)
 		declared, asking := p.answered(m, began)
 		if declared || !asking {

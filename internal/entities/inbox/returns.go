@@ -6,16 +6,13 @@ import (
 	"math"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
-
-// lateCommit is how long after a dead letter with a higher ID another one may still appear.
-const lateCommit = 3 * storeTimeout
 
 // returns answers the requests among the cluster's dead letters, whichever node has given them up.
 // It stores the answer and then deletes the dead letter. The sender drops a second answer.
@@ -23,9 +20,7 @@ type returns struct {
 	service *Service
 	answer  atomic.Pointer[func(store.Message) (_ store.Message, ok bool)]
 	busy    atomic.Bool
-
-	after, next int64 // IDs: where sweeps begin, and where they will once lateCommit has passed
-	since       time.Time
+	cursor  letterCursor
 }
 
 // AnswerDeadLetters sets the function that returns the answer to a dead letter, if it needs one.
@@ -67,32 +62,20 @@ func (r *returns) request() {
 	if answer := r.answer.Load(); answer != nil && r.busy.CompareAndSwap(false, true) {
 		go func() {
 			defer r.busy.Store(false)
-			if last, err := r.sweep(*answer); err == nil && time.Since(r.since) > lateCommit { // an error is logged
-				r.after, r.next, r.since = r.next, last, time.Now()
-			}
+			r.sweep(*answer)
 		}()
 	}
 }
 
-func (r *returns) sweep(answer func(store.Message) (store.Message, bool)) (last int64, err error) {
+func (r *returns) sweep(answer func(store.Message) (store.Message, bool)) {
 	s := r.service
-	for last = r.after; ; {
-		var page []store.Message
-		if err := s.request("read dead letters", func(ctx context.Context) (err error) {
-			page, err = s.db.DeadLetters(ctx, s.cluster, last, store.MaxPage)
-			return err
-		}); err != nil || len(page) == 0 {
-			return last, err
+	p := jobs.Job{Name: "dead_requests", Rest: 1}.Begin(s.ctx, s.node)
+	_ = r.cursor.walk(s, p, store.MaxPage, func(dead store.Message) (letterAction, error) { // logged; the next sweep tries again
+		if m, ok := answer(dead); ok {
+			return letterRemoved, r.replace(dead, m)
 		}
-		for _, dead := range page {
-			if m, ok := answer(dead); ok {
-				if err := r.replace(dead, m); err != nil {
-					return last, err
-				}
-			}
-			last = dead.ID
-		}
-	}
+		return letterPassed, nil
+	})
 }
 
 func (r *returns) replace(dead, answer store.Message) error {
@@ -105,7 +88,7 @@ func (r *returns) replace(dead, answer store.Message) error {
 		if err == nil {
 			s.Committed("", "", store.Mail{Outbox: []store.Message{answer}})
 			_, err = s.db.RemoveDeadLetter(ctx, s.cluster, dead.ID, false, now())
-			s.scanner.recount.Store(true)
+			s.scanner.letters.Invalidate()
 		}
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -43,16 +44,16 @@ func (s *Service) SaveResults(find ResultFinder) {
 func (r resultSaver) run() {
 	var immediate, timed store.Position
 	var fullPass time.Time
-	for r.service.sleep(saveAfter) {
+	jobs.Job{Name: "waiting_repeats", Every: saveAfter}.Run(r.service.node, func(p *jobs.Pass) {
 		if !r.hasWork() {
-			continue
+			return
 		}
 		if time.Since(fullPass) >= fullPassEach {
 			immediate, timed, fullPass = store.Position{}, store.Position{Due: 1}, time.Now()
 		}
-		immediate = r.pass(immediate)
-		timed = r.pass(timed)
-	}
+		immediate = r.pass(p, immediate)
+		timed = r.pass(p, timed)
+	})
 }
 
 func (r resultSaver) hasWork() bool {
@@ -66,15 +67,13 @@ func (r resultSaver) hasWork() bool {
 
 // pass handles the immediate or the timed messages that follow a position and have waited long enough. It returns
 // where to continue, which is before the first page that has failed.
-func (r resultSaver) pass(after store.Position) (resume store.Position) {
+func (r resultSaver) pass(p *jobs.Pass, after store.Position) (resume store.Position) {
 	s, cutoff, complete := r.service, now()-saveAfter.Microseconds(), true
 	isBeyond := func(m store.Message) bool { return (m.Due == 0) != (after.Due == 0) || max(m.Due, m.Sent) > cutoff }
 	resume = after
 	for limit := 16; ; limit = min(2*limit, store.ReceiveMessages) {
-		var page []store.Message
-		err := s.request("list waiting messages", func(ctx context.Context) (err error) {
-			page, err = s.reminders.Messages(ctx, s.cluster, after, limit)
-			return err
+		page, err := s.page(p, "list waiting messages", func(ctx context.Context) ([]store.Message, error) {
+			return s.reminders.Messages(ctx, s.cluster, after, limit)
 		})
 		if end := slices.IndexFunc(page, isBeyond); end >= 0 {
 			page = page[:end]

@@ -7,15 +7,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
 
 const (
 	scanEvery    = time.Second
-	lookahead    = 3 * scanEvery // later messages are not kept in memory
-	scanPage     = 5000
-	recountEvery = 5 * time.Second // of dead letters
-	maxCounted   = 1 << 17         // entities of a type whose backlog one scan counts
+	lookahead    = 3 * scanEvery    // later messages are not kept in memory
+	rescanEvery  = 10 * time.Minute // of the messages whose type no member has
+	recountEvery = 5 * time.Second  // of dead letters
+	maxCounted   = 1 << 17          // entities of a type whose backlog one scan counts
 )
 
 // A Status describes the stored messages of one type in the whole cluster.
@@ -30,6 +31,9 @@ type Status struct {
 	full      map[string]int // the backlog of each entity that is at its limit
 }
 
+// HasImmediate reports whether a pending message has no due time. st may be nil.
+func (st *Status) HasImmediate() bool { return st != nil && st.immediate > 0 }
+
 // An Outage is a run of failed scans.
 type Outage struct {
 	Since time.Time
@@ -41,11 +45,12 @@ type Outage struct {
 type scanner struct {
 	service *Service
 	status  atomic.Pointer[map[string]*Status]
-	recount atomic.Bool
+	letters jobs.Count
 	outage  atomic.Pointer[Outage] // nil after a successful scan
 
-	dead    map[string]int
-	counted time.Time
+	messages jobs.Scan
+	dead     map[string]int
+	counted  time.Time
 }
 
 func (sc *scanner) last() map[string]*Status {
@@ -56,10 +61,9 @@ func (sc *scanner) last() map[string]*Status {
 }
 
 func (sc *scanner) run() {
-	for pause := scanEvery / 10; sc.service.sleep(pause); {
+	jobs.Job{Name: "due_messages", First: scanEvery / 10, Every: scanEvery}.Run(sc.service.node, func(p *jobs.Pass) {
 		began := time.Now()
-		pause = scanEvery
-		if all, err := sc.scan(); err != nil {
+		if all, err := sc.scan(p); err != nil {
 			if old := sc.outage.Load(); old != nil {
 				began = old.Since
 			}
@@ -68,33 +72,34 @@ func (sc *scanner) run() {
 			sc.outage.Store(nil)
 			sc.complete(all)
 			sc.status.Store(&all)
-			pause = min(max(pause, 3*time.Since(began)), 10*scanEvery) // spares a database with a large backlog
+			p.Next = min(max(scanEvery, 3*time.Since(began)), 10*scanEvery) // spares a database with a large backlog
 		}
-	}
+	})
 }
 
-func (sc *scanner) scan() (map[string]*Status, error) {
+func (sc *scanner) scan(p *jobs.Pass) (map[string]*Status, error) {
 	s, all, at := sc.service, map[string]*Status{}, now()
-	for after := (store.Position{}); ; {
-		var page []store.Message
-		if err := s.request("scan", func(ctx context.Context) (err error) {
-			page, err = s.db.Pending(ctx, s.cluster, after, at+lookahead.Microseconds(), scanPage)
-			return err
-		}); err != nil {
-			return nil, err
-		}
-		for _, m := range page {
+	unhosted := map[string]bool{}
+	for typ, st := range sc.last() {
+		unhosted[typ] = st.Pending > jobs.FewRows && !s.Delivers(typ) && !s.peers.mayDeclare(typ, anyMethod)
+	}
+	err := sc.messages.List(p, jobs.Listing{
+		MaxAge: rescanEvery,
+		Page: func(ctx context.Context, after store.Position, limit int) ([]store.Message, error) {
+			return s.db.Pending(ctx, s.cluster, after, at+lookahead.Microseconds(), limit)
+		},
+		IsDormant: func(m store.Message) bool { return unhosted[m.Type] && m.Due < at-storeTimeout.Microseconds() }, // new ones are rarely due earlier
+		Visit: func(m store.Message) bool {
 			if q := s.queue(m.Type); q != nil {
 				q.wake(m.Entity, m.Due, false)
 			}
-			if after = m.Position; m.Due <= at {
+			if m.Due <= at {
 				statusOf(all, m.Type).add(m)
 			}
-		}
-		if len(page) < scanPage {
-			return all, nil
-		}
-	}
+			return true
+		},
+	})
+	return all, s.reported("scan", err)
 }
 
 func statusOf(all map[string]*Status, typ string) *Status {
@@ -121,14 +126,13 @@ func (st *Status) add(m store.Message) {
 // complete adds dead letters and this node's own knowledge to a scan.
 func (sc *scanner) complete(all map[string]*Status) {
 	s := sc.service
-	if sc.recount.Swap(false) || time.Since(sc.counted) >= recountEvery {
-		_ = s.request("count dead letters", func(ctx context.Context) error { // logged; the old counts stay
-			dead, err := s.db.CountDeadLetters(ctx, s.cluster)
-			if err == nil {
-				sc.dead, sc.counted = dead, time.Now()
-			}
-			return err
-		})
+	if sc.letters.IsInvalid() || time.Since(sc.counted) >= recountEvery {
+		p := jobs.Job{Name: "dead_letter_count"}.Begin(s.ctx, s.node)
+		dead, err := sc.letters.Read(p, "dead-letters", func(ctx context.Context) (map[string]int, error) { return s.db.CountDeadLetters(ctx, s.cluster) })
+		err = s.reported("count dead letters", err)
+		if err == nil {
+			sc.dead, sc.counted = dead, time.Now()
+		}
 		if len(sc.dead) > 0 {
 			s.returns.request()
 		}

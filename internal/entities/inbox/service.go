@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/store"
@@ -87,7 +88,7 @@ func Of(n Node) *Service {
 		ctx, cancel := context.WithCancel(context.Background())
 		s := &Service{db: db, cluster: n.Name(), node: n, observed: observed, ctx: ctx, warnings: drops.NewLog(n.Log())}
 		s.link.service, s.scanner.service, s.audit.service, s.peers.link = s, s, s, &s.link
-		s.returns.service = s
+		s.returns.service, s.returns.cursor.checkpoint.Key = s, "dead-requests"
 		s.link.node, _ = n.(*troupe.Node)
 		s.reminders, _ = db.(store.Reminders)
 		s.retrier, _ = db.(store.ReminderRetrier)
@@ -216,7 +217,20 @@ func (s *Service) Drops() map[string]uint64 { return s.drops.Read() }
 func (s *Service) request(what string, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, storeTimeout)
 	defer cancel()
-	err := f(ctx)
+	return s.reported(what, f(ctx))
+}
+
+// page is request for a background job that reads messages.
+func (s *Service) page(p *jobs.Pass, what string, read func(context.Context) ([]store.Message, error)) (page []store.Message, _ error) {
+	err := p.Query(func(ctx context.Context) (_ int, err error) {
+		page, err = read(ctx)
+		return len(page), err
+	})
+	return page, s.reported(what, err)
+}
+
+// reported counts and logs a request's error, if any, and returns it.
+func (s *Service) reported(what string, err error) error {
 	if err != nil && !store.Refused(err) && s.ctx.Err() == nil {
 		s.observed.StoreErrors.Add(1)
 		s.warnings.Warn("inbox request failed; retrying", what, slog.Any("error", err))

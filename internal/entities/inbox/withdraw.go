@@ -42,7 +42,7 @@ func (s *Service) Withdraw(ctx context.Context, typ, entity string, match func(*
 			return nil
 		}
 		m.Error = ErrWithdrawn.Error()
-		defer s.scanner.recount.Store(true)
+		defer s.scanner.letters.Invalidate()
 		return s.recordFailure(m, true, 0)
 	})
 }

@@ -46,11 +46,15 @@ type observation struct {
 	progress
 	known    bool       // the record has been read
 	ready    bool       // it can be read, also during a rebuild
+	plain    bool       // it is declared as unique, and its rows are not yet
 	lacking  *troupe.ID // a host without this unique index, or nil
 	err      error
 	at       time.Time
 	outdated chan struct{} // closed when there is a later one
 }
+
+// isSound reports whether the commit alone can decide about a unique key.
+func (o *observation) isSound() bool { return o.progress.isSound() && !o.plain }
 
 // A signal has the capacity 1.
 type signal chan struct{}
@@ -117,7 +121,7 @@ func (b *builder) publish(o observation) {
 // read returns the record, and whether the index has every change that was acknowledged before the call.
 func (b *builder) read(ctx context.Context) (s stored, ready bool, err error) {
 	s, err = b.catalog.get(ctx, b.of.storedName())
-	return s, err == nil && s.built && s.Unique == b.of.Unique, err
+	return s, err == nil && s.built && (s.Unique == b.of.Unique || s.becomesUnique(b.of)), err
 }
 
 // step reads the record, does one piece of work, and writes the record on the revision that it has read.
@@ -131,7 +135,7 @@ func (b *builder) step(ctx context.Context) (wrote bool, err error) {
 	}
 	self := b.members.self.String()
 	declared := s.hasDeclarer(self, b.of)
-	seen := observation{progress: s.progress, known: true, ready: ready}
+	seen := observation{progress: s.progress, known: true, ready: ready, plain: s.becomesUnique(b.of)}
 	if b.of.Unique && declared && !ready {
 		_, seen.lacking = b.members.blocker(ctx, s.Declarers, true)
 	}
@@ -145,6 +149,8 @@ func (b *builder) step(ctx context.Context) (wrote bool, err error) {
 		s.declareVersion(self, b.of.Version)
 	case s.Phase == phaseDropping:
 		return false, nil
+	case seen.plain:
+		return b.makeUnique(ctx, s)
 	case s.Version != b.of.Version && b.members.allDeclare(&s.record, b.of.Version):
 		s.Version = b.of.Version
 		return true, b.rebuild(ctx, s, "the type's StateName or Upcast options have changed")
@@ -158,6 +164,16 @@ func (b *builder) step(ctx context.Context) (wrote bool, err error) {
 		return b.build(ctx, s)
 	}
 	return true, b.catalog.put(ctx, s)
+}
+
+// makeUnique starts the rebuild once all hosts declare the index as unique. Until then, the others keep using it.
+func (b *builder) makeUnique(ctx context.Context, s stored) (wrote bool, err error) {
+	blocker, _ := b.members.blocker(ctx, s.Declarers, true)
+	if blocker != "" || !b.members.mayBuild("") {
+		return false, nil
+	}
+	s.Unique = true
+	return true, b.rebuild(ctx, s, "it has become unique")
 }
 
 func (b *builder) rebuild(ctx context.Context, s stored, cause string) error {

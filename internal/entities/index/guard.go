@@ -69,7 +69,7 @@ func (g *Guard) check(ctx context.Context) error {
 		d := find(g.declared, s.name)
 		if d == nil {
 			removals = append(removals, store.IndexEntries{Index: s.name})
-		} else if d.Unique == s.Unique {
+		} else if d.Unique == s.Unique || s.becomesUnique(d) {
 			continue
 		}
 		err = g.catalog.update(ctx, s.name, (*record).reset)

@@ -76,6 +76,10 @@ func (p *progress) restart(now time.Time) {
 	}
 }
 
+// becomesUnique reports whether d makes a built index unique. Its rows have all keys, so new ones can be checked against them
+// while a rebuild makes each row unique.
+func (r *record) becomesUnique(d *Definition) bool { return r.built && d.Unique && !r.Unique }
+
 // encode stores a rebuild as a ready index, with its phase in the field Rebuild.
 func (r record) encode() ([]byte, error) {
 	if r.built && r.Phase != phaseReady {

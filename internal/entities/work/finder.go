@@ -9,6 +9,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -24,8 +25,9 @@ func Marker(typ string) time.Time {
 const (
 	scanEvery   = 10 * time.Second       // without a request
 	scanPause   = 100 * time.Millisecond // at least, after a scan
-	scanPage    = 5000
-	scanTimeout = 10 * time.Second
+	scanRest    = 100                    // times its duration, which grows while a database keeps deleted markers for a backup
+	maxScanRest = 40 * time.Second
+	rescanEvery = time.Hour // of the markers whose work waits here, or belongs to another node
 )
 
 // A finder reads a type's markers and reports those of the entities on this node.
@@ -33,10 +35,14 @@ type finder struct {
 	Config
 	db        store.Inbox
 	found     func(id string) (more bool)
-	members   func() []int64 // the UIDs of the live ones
-	scanning  func()         // is called before each scan
-	every     time.Duration  // without a request
-	requested chan struct{}  // of capacity 1
+	members   func() []int64       // the UIDs of the live ones
+	scanning  func()               // is called before each scan
+	every     time.Duration        // without a request
+	requested chan struct{}        // of capacity 1
+	isWaiting func(id string) bool // reports whether found would do nothing; it may be nil
+
+	markers jobs.Scan
+	rewinds uint64 // of the database, at the last scan
 }
 
 // FindMarkers passes the marked entities of this node to found, until the node ends: after each value of requested,
@@ -86,10 +92,14 @@ func (f *finder) run(ctx context.Context) {
 		} else {
 			next, incomplete = scanPause<<min(incomplete, 4), incomplete+1
 		}
-		if !pace.Sleep(f.Node, min(max(scanPause, 4*time.Since(began)), scanEvery), ctx.Done()) {
+		took, wait := time.Since(began), next
+		if incomplete == 0 {
+			wait = max(next, min(scanRest*took, maxScanRest))
+		}
+		if !pace.Sleep(f.Node, min(max(scanPause, 4*took), scanEvery), ctx.Done()) {
 			return
 		}
-		if !f.await(ctx, time.After(next)) && next == f.every {
+		if !f.await(ctx, time.After(wait)) && next == f.every {
 			f.await(ctx, observe.Of(f.Node).Chores.Turn(f.Node))
 		}
 		if ctx.Err() != nil {
@@ -104,6 +114,7 @@ func (f *finder) await(ctx context.Context, due <-chan time.Time) (early bool) {
 	case <-due:
 		return false
 	case <-f.requested:
+		f.markers.Forget()
 	case <-ctx.Done():
 	}
 	return true
@@ -112,29 +123,45 @@ func (f *finder) await(ctx context.Context, due <-chan time.Time) (early bool) {
 // scan reports false if the store failed or an entity had no live owner. The inbox's own scan reports a
 // store outage.
 func (f *finder) scan(ctx context.Context) (complete bool) {
-	due := Marker(f.Type).UnixMicro()
+	if rewinds := observe.Of(f.Node).Rewinds(); rewinds != f.rewinds {
+		f.rewinds = rewinds
+		f.markers.Forget()
+	}
+	due, members := Marker(f.Type).UnixMicro(), f.members()
 	complete = true
-	members := f.members()
-	for after := (store.Position{Due: due}); ; {
-		limited, cancel := context.WithTimeout(ctx, scanTimeout)
-		page, err := f.db.Pending(limited, f.Node.Name(), after, due, scanPage)
-		if cancel(); err != nil {
-			return false
-		}
-		for _, m := range page {
-			if after = m.Position; m.Type != f.Type {
-				continue
-			}
-			switch owner, err := f.Locate(m.Entity); {
-			case err != nil:
-			case owner != f.Node.ID() && !slices.Contains(members, owner.UID): // the region may not have heard of a removal yet, and has then not asked for a new home
-				complete = false
-			case owner == f.Node.ID() && !f.found(m.Entity):
+	err := f.markers.List(jobs.Job{Name: "unfinished_work"}.Begin(ctx, f.Node), jobs.Listing{
+		After: store.Position{Due: due}, MaxAge: rescanEvery,
+		Page: func(ctx context.Context, after store.Position, limit int) ([]store.Message, error) {
+			return f.db.Pending(ctx, f.Node.Name(), after, due, limit)
+		},
+		IsDormant: func(m store.Message) bool { return m.Type != f.Type || f.isDormant(m.Entity, members) },
+		Visit: func(m store.Message) (more bool) {
+			if m.Type != f.Type {
 				return true
 			}
-		}
-		if len(page) < scanPage {
-			return complete
-		}
+			more = true
+			switch owner, err := f.Locate(m.Entity); {
+			case err != nil:
+			case owner == f.Node.ID():
+				more = f.found(m.Entity)
+				complete = complete || !more // the runner requests a scan once it has room
+			case !slices.Contains(members, owner.UID): // the region may not have heard of a removal yet, and has then not asked for a new home
+				complete = false
+			}
+			return more
+		},
+	})
+	return complete && err == nil
+}
+
+// isDormant reports whether an entity's marker gives this node nothing to do.
+func (f *finder) isDormant(id string, members []int64) bool {
+	if f.isWaiting == nil {
+		return false
 	}
+	owner, _ := f.Locate(id)
+	if owner == f.Node.ID() {
+		return f.isWaiting(id)
+	}
+	return slices.Contains(members, owner.UID)
 }

@@ -147,6 +147,7 @@ func New(c Config) *Runner {
 	r.working, r.interrupt = context.WithCancelCause(context.Background())
 	r.Permits = newPermits(r)
 	r.finder = finder{Config: c, db: c.Node.Store().(store.Inbox), every: scanEvery, requested: make(chan struct{}, 1), found: r.found, members: r.members}
+	r.finder.isWaiting = r.isWaiting
 	r.finder.scanning = func() { r.Permits.dropIf(r.moved) }
 	return r
 }
@@ -157,6 +158,16 @@ func (r *Runner) found(id string) (more bool) {
 	}
 	_, accepted := r.add(id, ordinary)
 	return accepted
+}
+
+// isWaiting reports whether an entity waits for a permit or a slot.
+func (r *Runner) isWaiting(id string) bool {
+	if r.Permits.Has(id) {
+		return true
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.known[id].queued != nil
 }
 
 // moved reports whether another node owns an entity. That node finds its marker.

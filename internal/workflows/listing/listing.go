@@ -19,10 +19,10 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
 )
@@ -47,10 +47,13 @@ type Filter struct {
 type Listing struct {
 	node work.Node
 	typ  string
+	only map[runlog.Status][]Entry // if not nil, these are listed in place of the stored markers
 }
 
 // Of returns the listing of a workflow, which the node need not have joined.
-func Of(n work.Node, workflow string) Listing { return Listing{n, runlog.TypePrefix + workflow} }
+func Of(n work.Node, workflow string) Listing {
+	return Listing{node: n, typ: runlog.TypePrefix + workflow}
+}
 
 // Marker returns the due time of the reminders that list the runs with a status.
 func Marker(typ string, s runlog.Status) time.Time {
@@ -59,13 +62,25 @@ func Marker(typ string, s runlog.Status) time.Time {
 
 // Page returns the cursor of the next page, or -1.
 func (l Listing) Page(ctx context.Context, status runlog.Status, after int64) (entries []Entry, next int64, err error) {
+	return l.PageOf(ctx, status, after, store.MaxPage)
+}
+
+func entryOf(marker store.Message, status runlog.Status) Entry {
+	return Entry{ID: marker.Entity, Since: runlog.TimeOf(marker.Sent), Cursor: marker.ID, Status: status}
+}
+
+// PageOf is Page with a limit.
+func (l Listing) PageOf(ctx context.Context, status runlog.Status, after int64, limit int) (entries []Entry, next int64, err error) {
 	if !slices.Contains(runlog.Markers, status) {
 		return nil, -1, fmt.Errorf("%w: %.80q is not one of the statuses %v", store.ErrBadArgument, status, runlog.Markers)
 	}
+	if l.only != nil {
+		return slices.DeleteFunc(slices.Clone(l.only[status]), func(e Entry) bool { return e.Cursor <= after }), -1, nil
+	}
 	due := Marker(l.typ, status).UnixMicro()
-	found, err := l.node.Store().(store.Inbox).Pending(ctx, l.node.Name(), store.Position{Due: due, ID: after}, due, store.MaxPage)
+	found, err := l.node.Store().(store.Inbox).Pending(ctx, l.node.Name(), store.Position{Due: due, ID: after}, due, limit)
 	next = -1
-	if len(found) == store.MaxPage {
+	if len(found) == limit {
 		next = found[len(found)-1].ID
 	}
 	if db, ok := l.node.Store().(store.Confirmer); ok && err == nil {
@@ -73,7 +88,7 @@ func (l Listing) Page(ctx context.Context, status runlog.Status, after int64) (e
 	}
 	for _, m := range found {
 		if m.Type == l.typ {
-			entries = append(entries, Entry{ID: m.Entity, Since: runlog.TimeOf(m.Sent), Cursor: m.ID, Status: status})
+			entries = append(entries, entryOf(m, status))
 		}
 	}
 	return entries, next, err
@@ -139,6 +154,12 @@ func (l Listing) Find(ctx context.Context, f Filter) iter.Seq2[Entry, error] {
 		if f.Status == "" {
 			statuses = slices.Insert(slices.Clone(runlog.Markers[:len(runlog.Markers)-1]), 2, runlog.StatusFailing) // behind running and waiting
 		}
+		only, err := lookUp(ctx, l, f.Prefix)
+		if err != nil {
+			yield(Entry{}, err)
+			return
+		}
+		l := Listing{l.node, l.typ, only}
 		failing, err := l.failing(ctx, f)
 		if err != nil {
 			yield(Entry{}, err)
@@ -254,22 +275,23 @@ func Undeclared(n work.Node) map[string]bool {
 func (w *undeclaredWatch) run() {
 	var types []string // includes those of the workflows that may have unfinished runs
 	var audited, checked time.Time
-	for pace.Sleep(w.node, time.Second, w.node.Done()) {
+	var rows int // of the last check
+	jobs.Job{Name: "undeclared_workflows", Every: time.Second}.Run(w.node, func(p *jobs.Pass) {
 		if stored, at := w.inbox.StoredTypes(); !at.Equal(audited) {
 			types, audited, checked = slices.Clone(stored), at, time.Time{}
 		}
-		if time.Since(checked) >= undeclaredEvery {
-			types = slices.DeleteFunc(types, w.check)
-			checked = time.Now()
+		if time.Since(checked) >= jobs.Interval(rows, undeclaredEvery, time.Hour) {
+			types = slices.DeleteFunc(types, func(typ string) bool { return w.check(p, typ) })
+			checked, rows = time.Now(), p.Rows
 		}
-	}
+	})
 }
 
 // check updates the report on an entity type, and reports whether that needs no further checks. If the store
 // fails, the old report stays.
-func (w *undeclaredWatch) check(typ string) (done bool) {
+func (w *undeclaredWatch) check(p *jobs.Pass, typ string) (done bool) {
 	name, isWorkflow := strings.CutPrefix(typ, runlog.TypePrefix)
-	if !isWorkflow || w.mayBeDeclared(typ) {
+	if !isWorkflow || mayBeDeclared(w.node, typ) {
 		w.found.Delete(typ)
 		return !isWorkflow
 	}
@@ -277,9 +299,12 @@ func (w *undeclaredWatch) check(typ string) (done bool) {
 	case <-observe.Of(w.node).Chores.Turn(w.node):
 	case <-w.node.Done():
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), undeclaredTimeout)
-	defer cancel()
-	runs, first, err := Of(w.node, name).CountUnfinished(ctx)
+	var runs int
+	var first string
+	err := p.Query(func(ctx context.Context) (_ int, err error) {
+		runs, first, err = Of(w.node, name).CountUnfinished(ctx)
+		return runs, err
+	})
 	if err != nil {
 		return false
 	} else if runs == 0 {
@@ -300,12 +325,12 @@ func (w *undeclaredWatch) check(typ string) (done bool) {
 
 // mayBeDeclared reports whether a member can execute a workflow, or this node cannot ask them all. A member
 // that has only retired the workflow cannot execute it.
-func (w *undeclaredWatch) mayBeDeclared(typ string) bool {
+func mayBeDeclared(n *troupe.Node, typ string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), undeclaredTimeout)
 	defer cancel()
-	view := w.node.View()
+	view := n.View()
 	self, _ := view.SelfMember()
-	return self.Status != troupe.Up || len(view.Unreachable) > 0 || w.inbox.Declared(ctx, typ, runlog.ClaimMethod)
+	return self.Status != troupe.Up || len(view.Unreachable) > 0 || inbox.Of(n).Declared(ctx, typ, runlog.ClaimMethod)
 }
 
 func (w *undeclaredWatch) waits() (waits []troupe.Wait) {

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -22,9 +23,9 @@ import (
 
 // These names are stored.
 const (
-	statusReminder   = "status"  // a marker; see package listing
-	failingReminder  = "failing" // another
-	timerReminder    = "timer"   // wakes a suspended run, or deletes a finished one
+	statusReminder   = listing.StatusMarker
+	failingReminder  = listing.FailingMarker
+	timerReminder    = "timer" // wakes a suspended run, or deletes a finished one
 	deadlineReminder = "deadline"
 	signalReminder   = "signal:" // and a random text; holds a signal that waits for room
 )

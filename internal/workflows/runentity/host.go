@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -56,6 +57,7 @@ type Host struct {
 
 	Outdated, Blocked, suspects, Slowed, Outages, postponed, overlapping, Crowded Problems
 
+	stalled         jobs.Count
 	scheduleProblem atomic.Pointer[troupe.Wait]
 }
 

@@ -76,10 +76,22 @@ func onRetry(c command, _ entity.None) (entity.None, error) {
 
 func onTimer(c command, _ entity.None) (entity.None, error) {
 	if c.h.Status.Finished() {
-		eraseRun(c)
+		expireRun(c)
 	}
 	c.wake()
 	return none, nil
+}
+
+// expireRun deletes a finished run, unless the retention has been raised since its end. A retired workflow does not
+// know its retention.
+func expireRun(c command) {
+	def := c.host.Declared.Load()
+	due := time.UnixMicro(c.h.Outcome.At).Add(def.Retention)
+	if def.Retired || due.UnixMicro() <= c.at {
+		eraseRun(c)
+	} else {
+		c.host.Type.timer.Remind(c.ctx, timerReminder, deliver.At(due), none)
+	}
 }
 
 func eraseRun(c command) {

@@ -10,6 +10,7 @@
 package runentity
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -164,11 +165,15 @@ func method[A, R any](k *Type, name string, f func(command, A) (R, error)) entit
 		<-host.Ready
 		c, failing := command{h, ctx, host, runlog.Now()}, h.IsFailing()
 		holder, before := h.Executions.Holder(), ctx.Seq()
+		wasStalled := h.Status == runlog.StatusStalled
 		r, err := f(c, arg)
 		if err != nil {
 			return r, extension.Unrecorded{Err: err}
 		}
 		c.markFailing(failing)
+		if wasStalled != (h.Status == runlog.StatusStalled) {
+			ctx.AfterCommit(func(context.Context) { host.stalled.Invalidate() })
+		}
 		if !fromExecution && ctx.Seq() != before {
 			host.Listeners.of(holder).notify(ctx.Seq())
 		}

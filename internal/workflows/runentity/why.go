@@ -13,8 +13,8 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
-	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
@@ -55,28 +55,31 @@ func (host *Host) publish() {
 		return slices.Concat(host.stalledWaits(), host.scheduleWaits(), host.Outdated.waits(name), host.Blocked.waits(name),
 			host.suspects.waits(name), host.Slowed.waits(name), host.Outages.waits(name), host.Crowded.waits(name))
 	})
-	go func() {
-		for pace.Sleep(host.Node, 5*time.Second, host.Node.Done()) {
-			select {
-			case <-observe.Of(host.Node).Chores.Turn(host.Node):
-				host.findStalled()
-			case <-host.Node.Done():
-			}
-		}
-	}()
+	go jobs.Job{Name: "stalled_runs", Every: 5 * time.Second, PerType: true}.Run(host.Node, host.findStalled)
 }
 
 // findStalled reads the stalled runs, without activating any. If the store fails, the old result stays.
-func (host *Host) findStalled() {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	all, _, err := host.Page(ctx, runlog.StatusStalled, 0)
+func (host *Host) findStalled(p *jobs.Pass) {
+	var all []listing.Entry
+	name := host.Type.Name
+	counts, err := host.stalled.Read(p, "stalled/"+name, func(ctx context.Context) (_ map[string]int, err error) {
+		all, _, err = host.Page(ctx, runlog.StatusStalled, 0)
+		return map[string]int{name: len(all)}, err
+	})
+	for after := int64(0); err == nil && counts[name] > 0 && len(all) == 0 && after >= 0; { // a shared count names no run
+		err = p.Query(func(ctx context.Context) (_ int, err error) {
+			all, after, err = host.PageOf(ctx, runlog.StatusStalled, after, 4)
+			return len(all), err
+		})
+	}
 	if err != nil {
 		return
 	}
-	found := &stalledRuns{Count: len(all)}
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	found := new(stalledRuns)
 	if len(all) > 0 {
-		found.first = all[0]
+		found.Count, found.first = counts[name], all[0]
 		if old := host.Counters.Stalled.Load(); old != nil && old.first == found.first && old.cause != "" {
 			found.cause = old.cause
 		} else if h, err := host.Peek(ctx, found.first.ID); err == nil && h.Stall != nil {

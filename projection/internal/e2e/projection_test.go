@@ -171,7 +171,7 @@ func TestWorkersSpreadWakeAndIdle(t *testing.T) {
 		db.queries.Store(0)
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		equal(t, db.queries.Load(), 2*10)
+		equal(t, db.queries.Load(), 2) // 200 events allow each node a poll every 10 s
 		equal(t, m.repeats.Load(), 0)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node"
+	"github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -39,7 +40,7 @@ const (
 )
 
 func (g *Gate) markerLease(joiner member.ID) string {
-	return "troupe.joining/" + g.cfg.Cluster + "/" + joiner.String()
+	return lease.JoinPrefix + g.cfg.Cluster + "/" + joiner.String()
 }
 
 // ask writes a marker, and returns whether a member finds it.

@@ -1,0 +1,100 @@
+package inbox
+
+import (
+	"context"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/storage/jobs"
+	"github.com/troupe-go/troupe/store"
+)
+
+// lateCommit is how long after a dead letter with a higher ID another one may still appear.
+const lateCommit = 3 * storeTimeout
+
+// A letterCursor is a job's place among the dead letters. It is stored, so that a new node need not read them all.
+type letterCursor struct {
+	checkpoint jobs.Checkpoint
+	loaded     bool
+	saved      int64 // the ID in the checkpoint
+
+	after, next letterMark // where passes begin, and where they will once lateCommit has passed
+	since       time.Time  // when next was set
+}
+
+// A letterMark identifies a dead letter, even in a copy of the database that has used its ID again.
+type letterMark struct{ ID, Sent int64 }
+
+// A letterAction is what a job has done with a dead letter.
+type letterAction int
+
+const (
+	letterPassed  letterAction = iota // it stays, and the job need not see it again
+	letterRemoved                     // it is gone
+	letterAwaited                     // the pass ends, and the next one begins with it
+)
+
+// walk passes the dead letters after the cursor to visit, until that fails.
+func (c *letterCursor) walk(s *Service, p *jobs.Pass, pageSize int, visit func(store.Message) (letterAction, error)) error {
+	if err := c.load(s, p); err != nil {
+		return err
+	}
+	began := time.Now()
+	passed, err := visitLetters(s, p, c.after, pageSize, visit)
+	if err != nil || began.Sub(c.since) <= lateCommit {
+		return err
+	}
+	c.after, c.next, c.since = c.next, passed, time.Now()
+	if passed.ID < c.after.ID {
+		c.after = passed
+	}
+	if c.after.ID-c.saved > jobs.FewRows {
+		c.saved = c.after.ID
+		_ = c.checkpoint.Load(p, new(letterMark)) // for its revision
+		_ = c.checkpoint.Save(p, c.after)         // without it, a new node reads more
+	}
+	return nil
+}
+
+// load takes the stored place, if its dead letter still exists.
+func (c *letterCursor) load(s *Service, p *jobs.Pass) error {
+	if c.loaded {
+		return nil
+	}
+	var mark letterMark
+	var page []store.Message
+	err := c.checkpoint.Load(p, &mark)
+	if err == nil && mark.ID > 0 {
+		page, err = readLetters(s, p, mark.ID-1, 1)
+	}
+	if len(page) > 0 && mark == (letterMark{page[0].ID, page[0].Sent}) {
+		c.after, c.next, c.saved = mark, mark, mark.ID
+	}
+	c.loaded = err == nil
+	return err
+}
+
+// visitLetters returns the last dead letter that visit has passed.
+func visitLetters(s *Service, p *jobs.Pass, passed letterMark, pageSize int, visit func(store.Message) (letterAction, error)) (letterMark, error) {
+	for after := passed.ID; ; {
+		page, err := readLetters(s, p, after, pageSize)
+		if err != nil || len(page) == 0 {
+			return passed, err
+		}
+		for _, dead := range page {
+			action, err := visit(dead)
+			if err != nil || action == letterAwaited {
+				return passed, err
+			}
+			if action == letterPassed {
+				passed = letterMark{dead.ID, dead.Sent}
+			}
+			after = dead.ID
+		}
+	}
+}
+
+func readLetters(s *Service, p *jobs.Pass, after int64, limit int) ([]store.Message, error) {
+	return s.page(p, "read dead letters", func(ctx context.Context) ([]store.Message, error) {
+		return s.db.DeadLetters(ctx, s.cluster, after, limit)
+	})
+}

@@ -1,0 +1,134 @@
+// Package jobs runs a node's background queries, so that their cost does not grow with the database.
+//
+// A [Job] limits its share of the database's time, and is counted in the metrics. To avoid reading
+// the same rows again, it keeps its place in a [Checkpoint], shares a [Count] with the other nodes,
+// or lists messages through a [Scan].
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/store"
+)
+
+const (
+	// FewRows is how many rows are cheaper to read again than to keep track of.
+	FewRows = 100
+
+	pausePerRow  = 100 * time.Millisecond
+	queryTimeout = 10 * time.Second
+	maxRest      = 10 * time.Second
+)
+
+// Interval returns the time between two passes that read the same rows. It is at least every, and
+// limits them to ten rows a second, unless that would exceed longest.
+func Interval(rows int, every, longest time.Duration) time.Duration {
+	return max(every, min(time.Duration(rows-FewRows)*pausePerRow, longest))
+}
+
+// A Node is what a job needs of its node.
+type Node interface {
+	Name() string
+	Store() store.Store
+	Done() <-chan struct{}
+}
+
+// A Job is work that a node repeats in the background.
+type Job struct {
+	Name  string        // its label in the metrics
+	Every time.Duration // the pause after a pass
+	First time.Duration // the pause before the first pass; Every if 0
+	// Rest is the pause after a query, as a multiple of its duration. With 19, the job keeps a
+	// connection busy for at most 5 % of the time.
+	Rest time.Duration
+	// PerType makes the job take turns with others, so that the load does not grow with the number of types.
+	PerType bool
+}
+
+// Run repeats pass until the node ends.
+func (j Job) Run(n Node, pass func(*Pass)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		<-n.Done()
+		cancel()
+	}()
+	for pause := cmp.Or(j.First, j.Every); pace.Sleep(n, pause, n.Done()); {
+		if j.PerType {
+			select {
+			case <-observe.Of(n).Chores.Turn(n):
+			case <-n.Done():
+				return
+			}
+		}
+		p := j.Begin(ctx, n)
+		pass(p)
+		pause = max(p.Next, p.rest)
+	}
+}
+
+// Begin returns one pass, for a job that events start.
+func (j Job) Begin(ctx context.Context, n Node) *Pass {
+	return &Pass{Next: j.Every, job: j, node: n, ctx: ctx, meter: observe.Of(n).Jobs.Meter(j.Name)}
+}
+
+// A Pass is one execution of a job. One goroutine uses it.
+type Pass struct {
+	Next time.Duration // the pause after this pass, which may change it
+	Rows int           // that its queries have returned or changed
+
+	job   Job
+	node  Node
+	ctx   context.Context
+	meter *observe.JobMeter
+	rest  time.Duration // owed for the last query
+}
+
+// Query makes one request to the store, after the rest that the previous one has earned.
+func (p *Pass) Query(request func(context.Context) (rows int, err error)) error {
+	if p.rest > 0 {
+		wake.Sleep(p.ctx, p.rest)
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, queryTimeout)
+	defer cancel()
+	began := time.Now()
+	rows, err := request(ctx)
+	took := time.Since(began)
+	p.meter.Add(rows, took, err)
+	p.Rows += rows
+	p.rest = 0
+	if err == nil { // a timeout during an outage must not delay the recovery
+		p.rest = min(p.job.Rest*took, maxRest)
+	}
+	return err
+}
+
+// Exclusively calls work if this node gets a lease, which keeps all nodes from doing so again for the
+// time turn. work may return a longer pause. The lease only saves effort: work must be safe to overlap.
+func (p *Pass) Exclusively(lease string, turn time.Duration, work func() (pause time.Duration)) {
+	db, owner := p.node.Store(), rand.Text()
+	var held store.Holding
+	err := p.Query(func(ctx context.Context) (_ int, err error) {
+		held, err = db.Acquire(ctx, lease, owner, turn)
+		if store.Refused(err) {
+			return 0, nil
+		}
+		return 0, err
+	})
+	if err != nil || held.Owner != owner {
+		return
+	}
+	pause := work()
+	if pause > turn {
+		_ = p.Query(func(ctx context.Context) (int, error) { // a failure only brings the next pass forward
+			_, err := db.Renew(ctx, lease, owner, held.Token, pause)
+			return 0, err
+		})
+	}
+}
