@@ -104,7 +104,7 @@ type complaint struct {
 func (n *Node) logEvent(e gossip.Event) {
 	switch e := e.(type) {
 	case gossip.MemberChanged:
-		n.log.Info("member changed", slog.Any("member", e.Member.ID), slog.String("status", e.Member.Status.String()))
+		n.log.Log(context.Background(), n.changeLevel(e.Member), "member changed", slog.Any("member", e.Member.ID), slog.String("status", e.Member.Status.String()))
 	case gossip.MemberRemoved:
 		n.log.Info("member removed", slog.Any("member", e.Member.ID), slog.String("was", e.Previous.String()))
 	case gossip.UnreachableMember:
@@ -142,6 +142,15 @@ func (n *Node) logEvent(e gossip.Event) {
 				slog.String("text", e.Text), slog.Int("alike", skipped))
 		}
 	}
+}
+
+// changeLevel keeps the usual steps of this node's own join and leave out of the log.
+func (n *Node) changeLevel(m Member) slog.Level {
+	routine := m.Status == member.Joining || m.Status == member.Leaving || m.Status == member.Exiting
+	if routine && m.ID == n.id {
+		return slog.LevelDebug
+	}
+	return slog.LevelInfo
 }
 
 // A Suspicion is the evidence that a member has crashed: broken links, refused connections and

@@ -30,6 +30,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/node/sbrlease"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
 	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
@@ -151,6 +152,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	s, err := cfg.resolve()
 	if err != nil {
 		return nil, fmt.Errorf("start node: invalid configuration: %w", err)
+	}
+	if err := startup.Check(ctx, s.Store, s.Name, s.Log); err != nil {
+		return nil, fmt.Errorf("start node: %w", err)
 	}
 	n := &Node{
 		components: components{by: new(sync.Map)},

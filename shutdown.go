@@ -37,7 +37,7 @@ func (h *leaving) extend(limit time.Duration) time.Duration {
 // enter begins the next phase of the end, and says so.
 func (n *Node) enter(phase string, within time.Duration, tasks ...string) {
 	n.progress.Begin(phase, within, tasks...)
-	n.log.Info("this node ends", slog.String("phase", phase), slog.Duration("limit", within.Round(time.Millisecond)), slog.String("waits_for", strings.Join(tasks, ", ")))
+	n.log.Debug("this node ends", slog.String("phase", phase), slog.Duration("limit", within.Round(time.Millisecond)), slog.String("waits_for", strings.Join(tasks, ", ")))
 }
 
 // watchEnd names in the log what goes on while the node ends.
@@ -161,7 +161,7 @@ func (n *Node) runLeaveTask(ctx context.Context, t shutdown.Hook) (err error) {
 	}
 	log := n.log.With(slog.String("component", t.Name), slog.Duration("took", time.Since(began)))
 	if err == nil {
-		log.Info("handed over")
+		log.Debug("handed over")
 		return nil
 	}
 	log.Warn("the handoff is incomplete", slog.Any("error", err))

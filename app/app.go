@@ -12,7 +12,8 @@
 //	_ "github.com/troupe-go/troupe/manage/prometheus" // /metrics
 //	_ "github.com/troupe-go/troupe/app/otlp"          // traces
 //
-// A program with its own way to read settings fills in a [Config] and calls [Run].
+// A program with its own way to read settings fills in a [Config] and calls [Run]. One that has its own
+// main function and HTTP server calls [Embed].
 package app
 
 import (
@@ -37,7 +38,8 @@ type Service struct {
 	Usage string
 	// Flags declares the application's own flags. The standard ones are already in the set; calling
 	// Set on one changes its default. A flag named like a standard one that begins with "http-", or like
-	// -manage-path, -grace-period or -store-password-file, replaces that and its variable.
+	// -manage-path, -grace-period, -call-only, -store-password-file, -store-schema or -store-no-migrate,
+	// replaces that and its variable.
 	// Flags may be called more than once, each time with a new set.
 	Flags func(*flag.FlagSet)
 	// Configure checks the application's flags and changes what no setting covers. Its error is
@@ -46,7 +48,7 @@ type Service struct {
 	// AllowUnknownVariables makes a TROUPE_* name that is not a setting a warning instead of an error.
 	// It suits a program that was deployed before it read these variables.
 	AllowUnknownVariables bool
-	// Start is required.
+	// Start is required, except by [Embed].
 	Start StartFunc
 }
 

@@ -141,6 +141,18 @@ func (s *settings) database(c *Config, service string) {
 	}
 }
 
+// storeOptions follows the application's Configure function, which may have chosen the database.
+func (s *settings) storeOptions(c *Config) {
+	c.Database.noMigrate = s.boolean("store-no-migrate", s.NoMigrate)
+	switch {
+	case s.Schema == "":
+	case c.Database.driver != "postgres" || c.Node.Store != nil:
+		s.reject("store-schema", "it needs a -store on PostgreSQL")
+	default:
+		s.check("store-schema", c.Database.setSchema(s.Schema))
+	}
+}
+
 func (s *settings) discovery(c *Config) {
 	n := &c.Node
 	var err error

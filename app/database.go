@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/storage/drivers"
@@ -16,6 +17,8 @@ type Database struct {
 	driver string
 	url    *string       // a pointer, so that no format verb prints it
 	login  drivers.Login // nil unless a file has the credentials
+
+	noMigrate bool
 }
 
 // ParseDatabase reads sqlite:FILE, postgres://USER@HOST/DATABASE or cassandra://HOST/KEYSPACE. It
@@ -56,11 +59,27 @@ func (d Database) Open(ctx context.Context) (store.Store, error) {
 	if err := d.linked(); err != nil {
 		return nil, err
 	}
-	s, err := d.opener().Open(ctx, *d.url)
+	open := d.opener().Open
+	if d.noMigrate {
+		open = d.opener().OpenExisting
+	}
+	s, err := open(ctx, *d.url)
 	if err != nil {
 		return nil, err // s may hold a nil pointer
 	}
 	return s, nil
+}
+
+// setSchema adds the schema to a PostgreSQL URL.
+func (d *Database) setSchema(schema string) error {
+	location, query, _ := strings.Cut(*d.url, "?")
+	params, _ := url.ParseQuery(query) // the driver reports a malformed one
+	if params.Has(drivers.SchemaParameter) && params.Get(drivers.SchemaParameter) != schema {
+		return fmt.Errorf("the URL has another %s: set it once", drivers.SchemaParameter)
+	}
+	param := drivers.SchemaParameter + "=" + strings.ReplaceAll(url.QueryEscape(schema), "+", "%20")
+	d.url = new(location + "?" + strings.TrimSuffix(param+"&"+query, "&"))
+	return nil
 }
 
 func (d Database) opener() drivers.Store {

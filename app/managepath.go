@@ -27,9 +27,8 @@ func (p *process) mountManagement(application http.Handler, o manage.Options) (h
 		return application, nil
 	}
 	base := strings.TrimSuffix(p.ManagePath, "/")
-	o.BasePath, o.RequireToken, o.Metrics = base, true, refuseAnonymous(o.Metrics)
-	o.Token = cmp.Or(o.Token, rand.Text()) // known to no client
-	management, err := manage.Handler(p.node.Node, o)
+	o.BasePath = base
+	management, err := manage.Handler(p.node.Node, forPublicPort(o))
 	if err != nil {
 		return nil, err
 	}
@@ -41,6 +40,13 @@ func (p *process) mountManagement(application http.Handler, o manage.Options) (h
 			application.ServeHTTP(w, r)
 		}
 	}), nil
+}
+
+// forPublicPort requires the token for all but the health checks.
+func forPublicPort(o manage.Options) manage.Options {
+	o.RequireToken, o.Metrics = true, refuseAnonymous(o.Metrics)
+	o.Token = cmp.Or(o.Token, rand.Text()) // known to no client
+	return o
 }
 
 // refuseAnonymous requires the token for a route that package manage serves without it.

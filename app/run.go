@@ -35,7 +35,7 @@ type Node struct {
 	*troupe.Node
 	// Sharding has the chosen placement. Pass it when you join a type.
 	Sharding entity.Sharding
-	// URL and ManageURL are the base URLs of the two HTTP ports, without a trailing slash.
+	// URL and ManageURL are the base URLs of the two HTTP ports, without a trailing slash. They are empty after [Embed].
 	URL, ManageURL string
 
 	// Drain, if the start function sets it, is called at shutdown instead of closing the application's
@@ -84,9 +84,6 @@ func Run(ctx context.Context, c Config, start StartFunc) (err error) {
 	if start == nil {
 		return errors.New("app: there is no start function")
 	}
-	if c.Node.Log = cmp.Or(c.Node.Log, slog.Default()); c.Name != "" {
-		c.Node.Log = c.Node.Log.With("name", c.Name)
-	}
 	headroom.Reserve()
 	p, err := newProcess(c)
 	if err != nil {
@@ -107,11 +104,16 @@ func Run(ctx context.Context, c Config, start StartFunc) (err error) {
 	}
 	stop()
 	p.drain()
+	return errors.Join(err, p.leave(ctx))
+}
+
+// leave stops the node gracefully, or returns why it has stopped.
+func (p *process) leave(ctx context.Context) error {
 	select {
 	case <-p.node.Done():
-		return errors.Join(err, p.node.Err())
+		return p.node.Err()
 	default:
-		return errors.Join(err, p.node.Leave(context.WithoutCancel(ctx)))
+		return p.node.Leave(context.WithoutCancel(ctx))
 	}
 }
 
@@ -169,12 +171,33 @@ func newProcess(c Config) (*process, error) {
 		return nil, UsageError{fmt.Errorf("-grace-period: %w", err)}
 	}
 	c.Node.LeaveWithin = plan.leave
+	c.Node.Log = cmp.Or(c.Node.Log, slog.Default())
+	if c.Name != "" {
+		c.Node.Log = c.Node.Log.With("name", c.Name)
+	}
 	return &process{Config: c, plan: plan}, nil
 }
 
 func (p *process) open(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, openWithin)
 	defer cancel()
+	if err := p.openStore(ctx); err != nil {
+		return err
+	}
+	var apiErr error
+	p.api, apiErr = listen("-http", p.HTTP, p.HTTPOptions)
+	p.management, err = listen("-manage", p.Manage, HTTPOptions{MaxConnections: managementConnections})
+	if err := errors.Join(apiErr, err); err != nil {
+		return err
+	}
+	if err := p.startNode(ctx); err != nil {
+		return err
+	}
+	p.node.URL, p.node.ManageURL = p.api.url(), p.management.url()
+	return nil
+}
+
+func (p *process) openStore(ctx context.Context) (err error) {
 	if p.Node.Store != nil {
 		p.Database = Database{}
 	} else if p.Database.driver != "" {
@@ -185,23 +208,23 @@ func (p *process) open(ctx context.Context) (err error) {
 		}
 		p.Node.Store = p.store
 	}
-	var apiErr error
-	p.api, apiErr = listen("-http", p.HTTP, p.HTTPOptions)
-	p.management, err = listen("-manage", p.Manage, HTTPOptions{MaxConnections: managementConnections})
-	if err := errors.Join(apiErr, err); err != nil {
-		return err
-	}
+	return nil
+}
+
+func (p *process) startNode(ctx context.Context) error {
 	p.startTracing(ctx)
 	node, err := troupe.Start(ctx, p.Node)
 	switch op, _ := errors.AsType[*net.OpError](err); {
 	case errors.Is(err, transport.ErrInsecure):
 		return UsageError{fmt.Errorf("-listen %s %w", p.Node.Listen, errPlainLinks)}
+	case errors.Is(err, store.ErrBadArgument):
+		return UsageError{fmt.Errorf("-store: %w", err)}
 	case op != nil && op.Op == "listen":
 		return bindError("-listen", p.Node.Listen, err)
 	case err != nil:
 		return err
 	}
-	p.node = &Node{Node: node, Sharding: p.Sharding, URL: p.api.url(), ManageURL: p.management.url(), database: p.Database}
+	p.node = &Node{Node: node, Sharding: p.Sharding, database: p.Database}
 	return nil
 }
 
@@ -231,6 +254,10 @@ func (p *process) serve(ctx context.Context, start StartFunc, failed func(error)
 		h = p.tracer.Wrap(h)
 	}
 	options := p.managementOptions(ctx)
+	if options.RequireToken && options.Token == "" {
+		options.Token = rand.Text() // known to no client
+		p.node.Log().Warn("the management port serves only health checks and metrics; set -manage-token-file, or -manage-require-token=false")
+	}
 	ops, err := manage.Handler(p.node.Node, options)
 	if err != nil {
 		return err
@@ -259,10 +286,6 @@ func (p *process) managementOptions(running context.Context) manage.Options {
 		}
 		return nil
 	}})
-	if o.RequireToken && o.Token == "" {
-		o.Token = rand.Text() // known to no client
-		p.node.Log().Warn("the management port serves only health checks and metrics; set -manage-token-file, or -manage-require-token=false")
-	}
 	switch {
 	case o.Metrics != nil:
 	case exporters.Metrics != nil:

@@ -29,6 +29,8 @@ type settings struct {
 	Store            string `env:"STORE"`
 	StoreFile        string `env:"STORE_FILE"`
 	PasswordFile     string `env:"STORE_PASSWORD_FILE"`
+	Schema           string `env:"STORE_SCHEMA"`
+	NoMigrate        toggle `env:"STORE_NO_MIGRATE"`
 	Placement        string `env:"PLACEMENT"`
 	Cluster          string `env:"CLUSTER"`
 	Name             string `env:"NAME"`
@@ -69,7 +71,7 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 // new flag here.
 var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
-	"manage-path", "grace-period", "store-password-file",
+	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
@@ -124,6 +126,8 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.Store, "store", "", "`database` that all nodes share: sqlite:FILE, postgres://USER@HOST/DATABASE, cassandra://HOST/KEYSPACE or none (default sqlite:"+s.name()+".db)")
 	f.StringVar(&v.StoreFile, "store-file", "", "`file` with that URL, to keep its password off the command line; its USER:PASSWORD is reloaded")
 	f.StringVar(&v.PasswordFile, "store-password-file", "", "`file` with the database's password; it is read for each new connection")
+	f.StringVar(&v.Schema, "store-schema", "", "`name` of the PostgreSQL schema for Troupe's tables (default: troupe.schema in the URL, or troupe)")
+	f.Var(&v.NoMigrate, "store-no-migrate", "fail if the store's tables are missing or outdated, instead of migrating them")
 	f.StringVar(&v.Placement, "placement", "coordinator", "coordinator or ring, the same on all nodes")
 	f.StringVar(&v.Cluster, "cluster", s.name(), "`name` of the cluster")
 	f.StringVar(&v.Name, "name", "", "`name` of this node in logs and traces")
@@ -163,6 +167,10 @@ func (s Service) printHelp(w io.Writer) {
 // of [os.Environ]. It returns [flag.ErrHelp] if they ask for help, or a [UsageError] that lists
 // every problem.
 func (s Service) Load(args, environ []string) (Config, error) {
+	return s.load(args, environ, (*settings).config)
+}
+
+func (s Service) load(args, environ []string, parse func(v *settings, service string) Config) (Config, error) {
 	number, args, numberErr := cutNumber(args)
 	v := s.newSettings(number)
 	v.problems = append(v.problems, numberErr)
@@ -173,10 +181,11 @@ func (s Service) Load(args, environ []string) (Config, error) {
 	if help := v.readFlags(args); help {
 		return Config{}, flag.ErrHelp
 	}
-	c := v.config(s.name())
+	c := parse(v, s.name())
 	if s.Configure != nil {
 		v.problems = append(v.problems, s.Configure(&c))
 	}
+	v.storeOptions(&c)
 	v.checkCombination(c)
 	if err := errors.Join(v.problems...); err != nil {
 		return Config{}, UsageError{err}
@@ -256,6 +265,13 @@ func (s *settings) label(name string) string {
 		return variableOf(name)
 	}
 	return "-" + name
+}
+
+// given reports whether a flag or a variable has set a setting.
+func (s *settings) given(name string) bool {
+	given := s.fromEnvironment[variableOf(name)]
+	s.flags.Visit(func(f *flag.Flag) { given = given || f.Name == name })
+	return given
 }
 
 // check records err, if any, as a problem of the named setting.

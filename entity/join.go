@@ -11,8 +11,7 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
-// A Joinable is a *[Type], a *[Stream], a *[Limit] or a *workflow.Workflow. A [Task] is not one,
-// because [Task.Join] needs its function.
+// A Joinable is a *[Type], a *[Stream], a *[Limit], a *workflow.Workflow, or the result of [Task.Using].
 type Joinable interface{ extension.Joiner }
 
 type joiner = extension.Joiner
@@ -47,3 +46,9 @@ func isDeclared(d Joinable) bool {
 
 //go:noinline
 func streamJoiner(kind streamCore) joiner { return extension.NewJoiner(kind.join, kind.in) }
+
+//go:noinline
+func taskJoiner(kind taskCore, f taskFunc) joiner {
+	onNode := func(n *troupe.Node, sharding []Sharding) error { return kind.join(n, f, sharding) }
+	return extension.NewJoiner(onNode, func(s *Sandbox) error { return kind.in(s, f) })
+}

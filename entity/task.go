@@ -54,6 +54,11 @@ func (t *Task[A, R]) In(s *Sandbox, f func(context.Context, A) (R, error)) error
 	return t.kind.in(s, eraseTask(f))
 }
 
+// Using returns the task with the function that does its work, as a declaration for [Join].
+func (t *Task[A, R]) Using(f func(context.Context, A) (R, error)) Joinable {
+	return taskJoiner(t.kind, eraseTask(f))
+}
+
 // With returns the same task for [Start], with the options [Limit.For] and [Priority]. Any other option
 // fails the method that starts it.
 func (t *Task[A, R]) With(options ...Option) *Task[A, R] { return &Task[A, R]{t.kind.with(options)} }

@@ -61,7 +61,7 @@ func write(ctx context.Context, tx Tx, call entity.Encoded, id string, invalid e
 	_, err := tx.ExecContext(ctx, `INSERT INTO troupe_outbox (token, type, entity, method, argument, caller) VALUES ($1, $2, $3, $4, $5, $6)`,
 		rand.Text(), call.Type, []byte(id), call.Method, call.Arg, m.caller)
 	if err != nil {
-		return fmt.Errorf("outbox: write to the table that Join creates: %w", err)
+		return fmt.Errorf("outbox: write to the table that Join creates, which must be on the search path: %w", err)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func Join(ctx context.Context, host entity.Host, db *sql.DB, sharding ...entity.
 		return nil, inbox.WithRemedy(deliver.ErrNoInbox)
 	}
 	r := new(Relay)
-	r.table, err = openTable(ctx, db, n.Name())
+	r.table, err = openTable(ctx, n, db)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -60,23 +62,37 @@ func (m *message) retryDelay() time.Duration { return time.Second << min(max(m.r
 
 type table struct{ db appsql.DB }
 
-// openTable also binds the table to a cluster, because another one would take its messages.
-func openTable(ctx context.Context, pool *sql.DB, cluster string) (table, error) {
+// The rows of troupe_outbox_cluster.
+const clusterRow, schemaRow = 1, 2
+
+// openTable also binds the table to a cluster, because another one would take its messages. Clusters
+// of one name differ by the schema of their store.
+func openTable(ctx context.Context, n work.Node, pool *sql.DB) (table, error) {
 	ctx, cancel := context.WithTimeout(ctx, appsql.Timeout)
 	defer cancel()
-	db, err := appsql.Open(ctx, pool, Schema, `SELECT 1 FROM troupe_outbox, troupe_outbox_cluster LIMIT 0`)
+	db, err := appsql.Open(ctx, n, pool, Schema, `SELECT 1 FROM troupe_outbox, troupe_outbox_cluster LIMIT 0`)
 	if err != nil {
 		return table{}, err
 	}
-	if _, err := db.Write(ctx, `INSERT INTO troupe_outbox_cluster VALUES (1, $1) ON CONFLICT DO NOTHING`, cluster); err != nil {
-		return table{}, err
+	t := table{db}
+	err = t.bind(ctx, clusterRow, "cluster", n.Name())
+	if schema := startup.Of(n.Store()).Schema; err == nil && schema != "" {
+		err = t.bind(ctx, schemaRow, "the store in schema", schema)
+	}
+	return t, err
+}
+
+// bind records a name in a row of troupe_outbox_cluster, and fails if that has another.
+func (t table) bind(ctx context.Context, row int, kind, name string) error {
+	if _, err := t.db.Write(ctx, `INSERT INTO troupe_outbox_cluster VALUES ($1, $2) ON CONFLICT DO NOTHING`, row, name); err != nil {
+		return err
 	}
 	var owner string
-	err = db.Read(ctx, []any{&owner}, `SELECT cluster FROM troupe_outbox_cluster WHERE id = 1`)
-	if err == nil && owner != cluster {
-		err = fmt.Errorf("the table belongs to cluster %q, not %q: use another schema or database, or update troupe_outbox_cluster", owner, cluster)
+	err := t.db.Read(ctx, []any{&owner}, `SELECT cluster FROM troupe_outbox_cluster WHERE id = $1`, row)
+	if err == nil && owner != name {
+		err = fmt.Errorf("the table belongs to %s %q, not %q: use another schema or database, or update troupe_outbox_cluster where id = %d", kind, owner, name, row)
 	}
-	return table{db}, err
+	return err
 }
 
 // ready selects the rows whose entities have no message that is held at the time $1.

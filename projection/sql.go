@@ -12,6 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -33,7 +36,7 @@ func ExactlyOnce(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) erro
 	}
 	return Handler{func(p *Projection, worker int) sink {
 		return &sqlSink{
-			db: db, handle: handle, onReset: reset, timeout: p.config.Timeout, status: p.Status,
+			node: p.node, db: db, handle: handle, onReset: reset, timeout: p.config.Timeout, status: p.Status,
 			name: p.id.Cluster + "/" + p.id.Name, worker: worker, workers: p.config.Workers,
 		}
 	}, reset != nil}
@@ -44,6 +47,7 @@ func ExactlyOnce(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) erro
 //
 // SQLite numbers parameters by first use, so statements must use them in ascending order.
 type sqlSink struct {
+	node            *troupe.Node
 	db              *sql.DB
 	handle          func(context.Context, *sql.Tx, []Event) error
 	onReset         func(context.Context, *sql.Tx) error
@@ -70,7 +74,17 @@ func (s *sqlSink) connect(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, err := s.db.ExecContext(ctx, OffsetTable); err != nil { // a concurrent creation, or no privilege
+	if !strings.HasPrefix(s.version, "PostgreSQL") {
+		return s.createTable(ctx, OffsetTable)
+	}
+	if err := s.createTable(ctx, pgtables.Do(pgtables.Create(OffsetTable, startup.Of(s.node.Store()).Schema))); err != nil {
+		return err
+	}
+	return pgtables.Watch(ctx, s.node, s.db, OffsetTable)
+}
+
+func (s *sqlSink) createTable(ctx context.Context, statement string) error {
+	if _, err := s.db.ExecContext(ctx, statement); err != nil { // a concurrent creation, or no privilege
 		if _, missing := s.db.ExecContext(ctx, `SELECT 1 FROM troupe_offsets LIMIT 0`); missing != nil {
 			return err
 		}

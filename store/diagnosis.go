@@ -10,7 +10,7 @@ type Diagnoser interface {
 
 // A Problem is a state of the database that an operator should know.
 type Problem struct {
-	// Outage means that no write succeeds. Otherwise the problem is an unfinished migration.
+	// Outage means that no write succeeds. Otherwise the problem is an unfinished migration, or a wrong privilege.
 	Outage bool
 	Why    string // what is wrong
 	Act    string // what to do; empty if it ends by itself

@@ -44,7 +44,7 @@ func copyCommand(a *app) *cobra.Command {
 			return err
 		}
 		if schema != "" && schema != "troupe" {
-			a.note("the nodes need postgres.Config.Schema %q: without it they start on an empty store", schema)
+			a.note("the nodes need -store-schema or postgres.Config.Schema %q: without it they start on an empty store", schema)
 		}
 		return a.printCopy(report)
 	})

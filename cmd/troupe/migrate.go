@@ -9,6 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/outbox"
+	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/sqlstep"
 	"github.com/troupe-go/troupe/store/cassandra"
 	"github.com/troupe-go/troupe/store/postgres"
 	"github.com/troupe-go/troupe/store/sqlite"
@@ -18,7 +22,17 @@ const databaseURLs = "postgres://USER@HOST/DATABASE, sqlite:FILE or cassandra://
 
 func migrateCommand(a *app) *cobra.Command {
 	var schema string
-	cmd := command("migrate URL", "Create or upgrade the tables of a database", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+	var printOnly bool
+	arguments := func(cmd *cobra.Command, args []string) error {
+		if printOnly && len(args) == 0 {
+			return nil
+		}
+		return cobra.ExactArgs(1)(cmd, args)
+	}
+	cmd := command("migrate URL", "Create or upgrade the tables of a database", arguments, func(ctx context.Context, args []string) error {
+		if printOnly {
+			return printMigration(a, strings.Join(args, ""), schema)
+		}
 		if hasAllFeatures(args[0]) && schema == "" {
 			return indexKeyspace(ctx, a, args[0])
 		}
@@ -32,7 +46,20 @@ func migrateCommand(a *app) *cobra.Command {
 	cmd.Long = cmd.Short + ". It needs no running node and is safe to repeat.\n\nURL is " + databaseURLs + ".\nPGPASSWORD keeps a PostgreSQL password off the command line.\n\n" +
 		"With features=all in a Cassandra URL, it also indexes what nodes without that\nparameter have written. That runs beside traffic, and --timeout does not limit it."
 	cmd.Flags().StringVar(&schema, "schema", "", "PostgreSQL schema `name` (default troupe)")
+	cmd.Flags().BoolVar(&printOnly, "print", false, "print the SQL of all Troupe's tables on PostgreSQL instead; URL is then optional")
 	return cmd
+}
+
+func printMigration(a *app, url, schema string) error {
+	if url != "" && !strings.HasPrefix(url, "postgres://") && !strings.HasPrefix(url, "postgresql://") {
+		return fail(exitUsage, "--print needs a postgres:// URL, or none")
+	}
+	sql, err := drivers.Stores["postgres"].MigrationSQL(url, schema, outbox.Schema, sqlstep.Schema, projection.OffsetTable)
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(a.stdout, sql)
+	return err
 }
 
 func hasAllFeatures(database string) bool {

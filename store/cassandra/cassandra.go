@@ -18,6 +18,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/dsn"
 )
@@ -30,6 +31,7 @@ type Store struct {
 	leases
 	runners
 	noLocks
+	describer
 	*state
 	basicJournal
 	db           *database
@@ -78,6 +80,7 @@ func open(ctx context.Context, url string, set settings) (*Store, error) {
 		stopProbes()
 	}
 	s := &Store{leases: leases{db}, runners: runners{db}, state: newState(db), db: db, stopWatchdog: &stop}
+	s.describer = &startup.Database{Clusters: s.clustersUnless}
 	s.basicJournal = basicJournal{newJournal(db), newRollback(s)}
 	return s, nil
 }

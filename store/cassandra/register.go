@@ -9,6 +9,7 @@ import (
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -16,7 +17,8 @@ import (
 func init() { drivers.Stores["cassandra"] = driverWith(nil) }
 
 func driverWith(login drivers.Login) drivers.Store {
-	return drivers.Store{OpenExisting: openExisting, WithLogin: driverWith, Clusters: clusterNames, Open: func(ctx context.Context, url string) (store.Store, error) {
+	existing := func(ctx context.Context, url string) (store.Store, error) { return openExisting(ctx, url, login) }
+	return drivers.Store{OpenExisting: existing, WithLogin: driverWith, Clusters: clusterNames, Open: func(ctx context.Context, url string) (store.Store, error) {
 		cfg := Config{URL: url, login: login}
 		if set, err := cfg.parse(); err == nil && set.allFeatures {
 			return OpenFull(ctx, cfg)
@@ -38,8 +40,8 @@ func (a loginAuthenticator) Challenge(request []byte) ([]byte, gocql.Authenticat
 	return a.PasswordAuthenticator.Challenge(request)
 }
 
-func openExisting(ctx context.Context, url string) (store.Store, error) {
-	set, err := Config{URL: url}.parse()
+func openExisting(ctx context.Context, url string, login drivers.Login) (store.Store, error) {
+	set, err := Config{URL: url, login: login}.parse()
 	if err != nil {
 		return nil, badConfig(err)
 	}
@@ -74,4 +76,16 @@ func clusterNames(ctx context.Context, db store.Store, limit int) ([]string, err
 	}
 	slices.Sort(names)
 	return names, it.Close()
+}
+
+type describer = startup.Describer
+
+// clustersUnless implements startup.Database.Clusters. Only a new cluster pays for the scan.
+func (s *Store) clustersUnless(ctx context.Context, cluster string) ([]string, error) {
+	const exists = ` WHERE kind = 'cluster' AND cluster = ? AND type = '' AND id = '' LIMIT 1`
+	err := s.db.session.Query(`SELECT kind FROM `+s.db.records+exists, cluster).ScanContext(ctx, new(string))
+	if !errors.Is(err, gocql.ErrNotFound) {
+		return nil, err
+	}
+	return clusterNames(ctx, s, startup.MaxClusters)
 }

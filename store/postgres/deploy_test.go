@@ -285,11 +285,11 @@ func TestApplicationsPool(t *testing.T) {
 	if page, err := s.List(ctx, owner.Shard, "", 5); err != nil || len(page) != 1 || page[0].Key != text || string(page[0].Value) != text+"\x00\xff" {
 		t.Errorf("List = %+v, %v; want what was put", page, err)
 	}
-	if app.Stat().AcquireCount() == used {
-		t.Error("the application's pool was not used")
+	if app.Stat().AcquireCount() != used {
+		t.Error("the store has taken a connection of the application's pool")
 	}
 	must(t, app.AcquireFunc(ctx, func(*pgxpool.Conn) error { // the pool is exhausted
-		return errOf(s.Acquire(ctx, "l", "a", time.Hour))
+		return errors.Join(errOf(s.Acquire(ctx, "l", "a", time.Hour)), s.Claim(ctx, owner))
 	}))
 	must(t, s.Close())
 	if settings() != before {

@@ -25,7 +25,7 @@ func ExampleMigrate() {
 	fmt.Println("ready") // pass db as troupe.Config.Store
 }
 
-// The store can share the application's pool.
+// The store can connect as the application's pool does. It uses connections of its own.
 func ExampleOpen_pool() {
 	ctx := context.Background()
 	pool, err := pgxpool.New(ctx, os.Getenv("DATABASE_URL"))

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
 )
 
 // ErrNotMigrated is returned by [Open] with [Config.NoMigrate] if tables are missing or outdated.
@@ -54,6 +57,12 @@ func steps() (up []string) {
 	return up
 }
 
+// objects returns what the migrations create.
+var objects = sync.OnceValue(func() pgtables.Objects { return pgtables.ObjectsOf(strings.Join(steps(), "\n")) })
+
+// storeTables returns an SQL array of the store's tables, with the version table.
+func storeTables() string { return `array_append(` + objects().Tables + `, ` + versionTable + `)` }
+
 // A migrator applies migrations. The files, the version table and the lock are those of earlier
 // releases, which run goose. Goose itself is not used because it holds locks across round trips.
 type migrator struct {
@@ -61,7 +70,10 @@ type migrator struct {
 	schema string
 }
 
-const codeLockTimeout = "55P03"
+const (
+	codeLockTimeout = "55P03"
+	codeNoPrivilege = "42501"
+)
 
 // lock is the advisory lock that serializes migrations.
 const lock int64 = 7_310_579_624_011
@@ -126,19 +138,29 @@ func (m migrator) apply(ctx context.Context) error {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeLockTimeout {
 		return fmt.Errorf("%s holds a table that the migration must alter; try again when it has ended: %w", m.oldestHolder(ctx), err)
 	}
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == codeNoPrivilege {
+		return fmt.Errorf(`%w: name a schema that this role owns with %s=NAME in the URL, or run "troupe migrate" as the owner`, err, drivers.SchemaParameter)
+	}
 	return err
 }
 
 func (m migrator) addMigrations(s *script) {
-	var block script
-	block.add(`
-DECLARE
-	steps text[] := $3;
+	s.add(`SELECT set_config(name, '0', true)` + fromTimeouts)
+	s.add(`SELECT pg_advisory_xact_lock($1)`, lock)
+	s.add(`DO $1`, migrationBlock(m.schema))
+}
+
+// migrationBlock returns the PL/pgSQL block that applies the missing migrations. The schema must be the search path.
+func migrationBlock(schema string) string {
+	return pgtables.Closing(storeTables(), `DECLARE
+	target name := `+pgtables.Literal(schema)+`;
+	steps text[] := ARRAY[$migration$
+`+strings.Join(steps(), "$migration$, $migration$\n")+`$migration$];
 	versions text;
 	applied integer;
 BEGIN
-	IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1::name) THEN
-		EXECUTE 'CREATE SCHEMA ' || $2; -- IF NOT EXISTS would need the privilege even if it exists
+	IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = target) THEN
+		EXECUTE 'CREATE SCHEMA ' || quote_ident(target); -- IF NOT EXISTS would need the privilege even if it exists
 	END IF;
 	versions := `+versionTable+`;
 	IF versions IS NULL THEN
@@ -153,10 +175,7 @@ BEGIN
 		EXECUTE steps[v];
 		EXECUTE format('INSERT INTO %I (version_id, is_applied) VALUES (%s, true)', versions, v);
 	END LOOP;
-END`, m.schema, pgx.Identifier{m.schema}.Sanitize(), steps())
-	s.add(`SELECT set_config(name, '0', true)` + fromTimeouts)
-	s.add(`SELECT pg_advisory_xact_lock($1)`, lock)
-	s.add(`DO $1`, string(block.sql))
+END`)
 }
 
 // oldestHolder describes the oldest other transaction with a lock in the schema.

@@ -14,7 +14,7 @@ import (
 )
 
 // A pool runs scripts. It keeps no state in a session, so its connections may go through a
-// transaction pooler or be shared with the application.
+// transaction pooler.
 type pool struct {
 	conns    *pgxpool.Pool
 	extra    *extraConns // nil unless the pool can grow

@@ -18,8 +18,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,6 +31,8 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/dsn"
 	"github.com/troupe-go/troupe/store/internal/puts"
@@ -39,16 +43,15 @@ type Config struct {
 	// URL, or a list of key=value pairs, as pgxpool takes it. Required unless Pool is set. The
 	// variables PGHOST, PGPASSWORD and so on fill in what it leaves out.
 	URL string
-	// Pool is the application's own pool, used for entity state in place of URL and MaxConns. The
-	// store neither changes its sessions nor closes it. The two reserved connections are opened
-	// beside it, from a copy of its configuration.
+	// Pool is the application's own pool, whose configuration is used in place of URL, with its dialer
+	// and hooks. The store opens its own connections, so it never waits for one that the application holds.
 	Pool *pgxpool.Pool
-	// Schema holds the tables; it is made if it does not exist. "troupe" by
-	// default. Clusters of different names may share one.
+	// Schema holds the tables; it is made if it does not exist. The default is the URL's parameter
+	// troupe.schema, or else "troupe"; search_path has no effect. Clusters of different names may share one.
 	Schema string
 	// MaxConns bounds the connections for entity state. The default is the URL's pool_max_conns.
 	// Without either there are 4, and under load up to GOMAXPROCS + 2 or 18, while the server has half
-	// of its connections free. Two more are reserved for leases, membership and shard locks.
+	// of its connections free. With Pool the default is 4. Two more are reserved for leases, membership and shard locks.
 	MaxConns int
 	// Timeout bounds each statement on the server and each attempt to connect; 5 s by default.
 	// Contexts bound the calls themselves.
@@ -70,27 +73,32 @@ const (
 
 // Store is a pool of connections. It implements [store.Store].
 type Store struct {
-	data     pool // entity state
-	control  pool // leases, membership and shard locks, which must not queue behind writes
-	spare    pool // has no connection while all is well
-	borrowed bool // data belongs to the application
-	schema   string
-	timeout  time.Duration
-	puts     *puts.Group
-	hints    *inboxHints
-	credits  *credits
-	writers  *writerStates
-	commits  *sharedCommits
-	batches  *batch.Queue[*lastBatchRead]
-	rings    *ringBatches
-	health   *health
-	indexes  *indexWatch
-	grower   *grower         // nil if the data pool has a fixed size
-	work     *backgroundWork // nil before Open has succeeded
+	describer
+
+	data    pool // entity state
+	control pool // leases, membership and shard locks, which must not queue behind writes
+	spare   pool // has no connection while all is well
+	choice  schemaChoice
+	schema  string
+	timeout time.Duration
+	puts    *puts.Group
+	hints   *inboxHints
+	credits *credits
+	writers *writerStates
+	commits *sharedCommits
+	batches *batch.Queue[*lastBatchRead]
+	rings   *ringBatches
+	health  *health
+	indexes *indexWatch
+	grants  *privilegeWatch
+	grower  *grower         // nil if the data pool has a fixed size
+	work    *backgroundWork // nil before Open has succeeded
 
 	cleanups  *cleanupCursors
 	addresses *stateAddresses
 }
+
+type describer = startup.Describer
 
 type backgroundWork struct {
 	sync.WaitGroup
@@ -110,11 +118,11 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		return nil, err
 	}
 	s.indexes = &indexWatch{builder: s.indexBuilder(), mayBuild: !c.NoMigrate}
-	err = migrator{s.control, s.schema}.prepare(ctx, !c.NoMigrate)
-	if err == nil {
-		err = s.indexes.inspect(ctx)
-	}
-	if err != nil {
+	s.grants = &privilegeWatch{catalog: s.control, schema: s.schema}
+	s.describer = &startup.Database{Schema: s.schema, Admit: s.admitNode, Clusters: func(ctx context.Context, _ string) ([]string, error) {
+		return clusterNames(ctx, s, startup.MaxClusters)
+	}}
+	if err := s.prepareSchema(ctx, !c.NoMigrate); err != nil {
 		_ = s.Close() // never fails
 		return nil, fmt.Errorf("prepare schema %q in PostgreSQL: %w", s.schema, err)
 	}
@@ -122,10 +130,32 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	s.work = &backgroundWork{stop: stop}
 	s.work.Go(func() { s.health.watch(ctx, s.diagnose) })
 	s.work.Go(func() { s.indexes.complete(ctx) })
+	s.work.Go(func() { s.grants.follow(ctx) })
 	if s.grower != nil {
 		s.work.Go(func() { s.grower.run(ctx) })
 	}
 	return s, nil
+}
+
+// prepareSchema migrates if it may, and reads the state of the privileges and indexes.
+func (s *Store) prepareSchema(ctx context.Context, migrate bool) error {
+	err := migrator{s.control, s.schema}.prepare(ctx, migrate)
+	grants, unread := s.grants.inspect(ctx)
+	switch {
+	case err != nil && grants != "":
+		return fmt.Errorf("%w; the role lacks privileges, so %s%s", err, pgtables.AsOwner, grants)
+	case err != nil || unread != nil:
+		return cmp.Or(err, unread)
+	}
+	return s.indexes.inspect(ctx)
+}
+
+// admitNode implements startup.Database.Admit.
+func (s *Store) admitNode(ctx context.Context, cluster string, log *slog.Logger) error {
+	for _, p := range s.grants.problems() {
+		log.Warn(p.Why, slog.String("act", p.Act))
+	}
+	return s.choice.admit(ctx, s.control, cluster, log)
 }
 
 func (s *Store) indexBuilder() indexBuilder {
@@ -133,9 +163,9 @@ func (s *Store) indexBuilder() indexBuilder {
 }
 
 // Problems implements [store.Diagnoser]. It reports a server that cannot be reached, a missing
-// synchronous standby, and an index that is not built yet.
+// synchronous standby, an index that is not built yet, and privileges that are missing or too wide.
 func (s *Store) Problems() []store.Problem {
-	return append(s.health.problems(), s.indexes.problems()...)
+	return slices.Concat(s.health.problems(), s.indexes.problems(), s.grants.problems())
 }
 
 // newStore connects to a database that can hold the store.
@@ -144,7 +174,11 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{schema: cmp.Or(c.Schema, "troupe"), borrowed: c.Pool != nil, timeout: cmp.Or(c.Timeout, defaultTimeout)}
+	choice, err := chooseSchema(c.Schema, settings.ConnConfig.RuntimeParams)
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{schema: choice.schema(), choice: choice, timeout: cmp.Or(c.Timeout, defaultTimeout)}
 	s.hints, s.credits, s.writers = new(inboxHints), new(credits), new(writerStates)
 	s.cleanups, s.addresses = new(cleanupCursors), new(stateAddresses)
 	s.puts = puts.New(2*cmp.Or(c.Timeout, defaultTimeout), s.putMany)
@@ -153,7 +187,7 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	s.health = newHealth()
 	blank := pool{preamble: preamble(s.schema, s.timeout), short: shortPreamble(s.schema), health: s.health}
 	s.data, s.control, s.spare = blank, blank, blank
-	if err := s.connect(ctx, settings, c.Pool); err != nil {
+	if err := s.connect(ctx, settings); err != nil {
 		_ = s.Close() // never fails
 		return nil, fmt.Errorf("connect to PostgreSQL: %w", err)
 	}
@@ -169,18 +203,17 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	return s, nil
 }
 
-// connect opens the pools. data is the application's, or nil.
-func (s *Store) connect(ctx context.Context, settings *pgxpool.Config, data *pgxpool.Pool) (err error) {
+// connect opens the pools.
+func (s *Store) connect(ctx context.Context, settings *pgxpool.Config) (err error) {
 	reserved, spare := settings.Copy(), settings.Copy()
 	reserved.MaxConns, reserved.MinConns, reserved.MinIdleConns = reservedConns, reservedConns, 0
 	spare.MaxConns, spare.MinConns, spare.MinIdleConns = spareConns, 0, 0
 	spare.MaxConnIdleTime, spare.HealthCheckPeriod = spareIdle, spareIdle
-	s.data.conns = data
 	s.control.conns, err = pgxpool.NewWithConfig(ctx, reserved)
 	if err == nil {
 		s.spare.conns, err = pgxpool.NewWithConfig(ctx, spare)
 	}
-	if err == nil && data == nil {
+	if err == nil {
 		s.data.conns, err = pgxpool.NewWithConfig(ctx, settings)
 	}
 	return err
@@ -209,8 +242,8 @@ func (c Config) settings() (*pgxpool.Config, error) {
 	switch {
 	case c.URL == "" && c.Pool == nil:
 		return nil, fmt.Errorf("%w: no URL: name a database as in postgres://user@host/database", store.ErrBadArgument)
-	case c.Pool != nil && (c.URL != "" || c.MaxConns != 0):
-		return nil, fmt.Errorf("%w: Pool is set: leave URL and MaxConns unset", store.ErrBadArgument)
+	case c.Pool != nil && c.URL != "":
+		return nil, fmt.Errorf("%w: Pool is set: leave URL unset", store.ErrBadArgument)
 	case timeout < time.Millisecond || timeout > time.Hour:
 		return nil, fmt.Errorf("%w: Timeout %v: choose one from 1ms to 1h", store.ErrBadArgument, timeout)
 	case c.MaxConns < 0 || c.MaxConns > math.MaxInt32:
@@ -246,7 +279,9 @@ func (c Config) sized() bool {
 
 func (c Config) parse() (*pgxpool.Config, error) {
 	if c.Pool != nil {
-		return c.Pool.Config(), nil
+		p := c.Pool.Config()
+		p.MaxConns, p.MinConns, p.MinIdleConns = int32(cmp.Or(c.MaxConns, defaultConns)), 0, 0
+		return p, nil
 	}
 	p, err := pgxpool.ParseConfig(c.URL)
 	if err != nil {
@@ -261,7 +296,7 @@ func (c Config) parse() (*pgxpool.Config, error) {
 	return p, nil
 }
 
-// Close waits for the calls at work and closes the connections, except those of [Config.Pool].
+// Close waits for the calls at work and closes the store's connections. [Config.Pool] stays open.
 func (s *Store) Close() error {
 	if s.work != nil {
 		s.work.stop()
@@ -269,9 +304,7 @@ func (s *Store) Close() error {
 	}
 	s.control.close()
 	s.spare.close()
-	if !s.borrowed {
-		s.data.close()
-	}
+	s.data.close()
 	return nil
 }
 

@@ -20,12 +20,16 @@ func driverWith(login drivers.Login) drivers.Store {
 		Open: func(ctx context.Context, url string) (store.Store, error) {
 			return Open(ctx, Config{URL: url, login: login})
 		},
+		OpenExisting: func(ctx context.Context, url string) (store.Store, error) {
+			return Open(ctx, Config{URL: url, NoMigrate: true, login: login})
+		},
 		OpenSQL: func(url string) (*sql.DB, error) {
 			return openSQL(url, stdlib.OptionBeforeConnect(beforeConnect(login)))
 		},
-		OpenTarget: openCopyTarget,
-		Clusters:   clusterNames,
-		WithLogin:  driverWith,
+		OpenTarget:   openCopyTarget,
+		MigrationSQL: migrationSQL,
+		Clusters:     clusterNames,
+		WithLogin:    driverWith,
 	}
 }
 
@@ -47,7 +51,7 @@ func applyLogin(login drivers.Login, c *pgx.ConnConfig) {
 }
 
 func clusterNames(ctx context.Context, db store.Store, limit int) (names []string, err error) {
-	var q script
+	q := script{replication: unconfirmed}
 	var name string
 	q.add(`SELECT name FROM clusters ORDER BY name LIMIT $1`, int64(limit)).into(&name).each(func() { names = append(names, name) })
 	err = db.(*Store).query(ctx, "list", "clusters", &q)

@@ -26,6 +26,10 @@ func openSQL(url string, options ...stdlib.OptionOpenDB) (*sql.DB, error) {
 		return nil, dsn.Error(url, err)
 	}
 	conn := config.ConnConfig
+	choice, err := chooseSchema("", conn.RuntimeParams)
+	if err != nil {
+		return nil, err
+	}
 	findPrimary(conn, defaultTimeout)
 	if conn.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {
 		// The server still tells the types of parameters, but keeps no statement, which a transaction pooler would lose.
@@ -38,7 +42,7 @@ func openSQL(url string, options ...stdlib.OptionOpenDB) (*sql.DB, error) {
 		}
 		return keepsConnection(c, e)
 	}
-	db := stdlib.OpenDB(*conn, append(options, stdlib.OptionResetSession(dropIfReadOnly))...)
+	db := stdlib.OpenDB(*conn, append(options, stdlib.OptionAfterConnect(choice.extendPath), stdlib.OptionResetSession(dropIfReadOnly))...)
 	db.SetMaxOpenConns(sqlConns)
 	db.SetMaxIdleConns(sqlConns)
 	return db, nil

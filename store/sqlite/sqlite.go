@@ -24,6 +24,7 @@ import (
 	"github.com/ncruces/go-sqlite3/driver"
 
 	"github.com/troupe-go/troupe/internal/basics/batch"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/internal/puts"
 	"github.com/troupe-go/troupe/store/internal/ringcalls"
@@ -50,6 +51,7 @@ type clock struct {
 type Store struct {
 	//lint:ignore U1000 batch.IsSerial finds its method
 	serial
+	describer
 
 	db    *sql.DB       // one connection, for which callers wait in no order
 	state chan struct{} // holds a token while a call of store.State has, or waits for, the connection
@@ -96,6 +98,9 @@ func open(ctx context.Context, c Config, clock clock) (*Store, error) {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), db.Close())
 	}
 	s := &Store{db: db, state: make(chan struct{}, 1), path: path, file: file}
+	s.describer = &startup.Database{Clusters: func(ctx context.Context, _ string) ([]string, error) {
+		return clusterNames(ctx, s, startup.MaxClusters)
+	}}
 	s.puts = puts.New(c.Busy+time.Minute, s.putMany)
 	s.ringChanges = &ringcalls.Queue[*ringChange]{Run: s.changeRings, Max: maxRingChanges}
 	s.ringTables = ringcalls.NewTables(s.readRings)
@@ -155,3 +160,5 @@ func (s *Store) Close() error { return s.db.Close() }
 func unknown(what, name string, err error) error {
 	return fmt.Errorf("%w: sqlite: %s %.40q: %w", store.ErrUnknown, what, name, err)
 }
+
+type describer = startup.Describer

@@ -10,6 +10,10 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 )
 
 // Timeout limits each piece of Troupe's own work in the database.
@@ -22,20 +26,24 @@ type DB struct {
 }
 
 // Open executes schema, which is written for PostgreSQL, unless the query probe finds its tables.
-func Open(ctx context.Context, pool *sql.DB, schema, probe string) (db DB, err error) {
+// n reports them if they are open to a data API.
+func Open(ctx context.Context, n work.Node, pool *sql.DB, schema, probe string) (db DB, err error) {
 	if pool == nil {
 		return DB{}, errors.New("the database is nil")
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	err = Repeat(ctx, func() error {
-		db, err = open(ctx, pool, schema, probe)
-		return err
+		db, err = open(ctx, pool, schema, probe, startup.Of(n.Store()).Schema)
+		if err != nil || !db.Postgres {
+			return err
+		}
+		return pgtables.Watch(ctx, n, pool, schema)
 	})
 	return db, err
 }
 
-func open(ctx context.Context, pool *sql.DB, schema, probe string) (DB, error) {
+func open(ctx context.Context, pool *sql.DB, schema, probe, storeSchema string) (DB, error) {
 	db, err := identify(ctx, pool)
 	if err != nil {
 		return db, err
@@ -44,7 +52,7 @@ func open(ctx context.Context, pool *sql.DB, schema, probe string) (DB, error) {
 	if _, missing := db.ExecContext(ctx, probe); missing == nil {
 		return db, nil
 	}
-	err = db.create(ctx, schema)
+	err = db.create(ctx, schema, storeSchema)
 	if _, missing := db.ExecContext(ctx, probe); missing != nil { // otherwise another node was first
 		return db, fmt.Errorf("create the tables (a migration can execute Schema instead): %w", errors.Join(err, missing))
 	}
@@ -63,9 +71,9 @@ func identify(ctx context.Context, pool *sql.DB) (DB, error) {
 	return DB{DB: pool}, nil
 }
 
-func (db DB) create(ctx context.Context, schema string) error {
-	if db.Postgres { // one statement, so that a node that freezes keeps no lock
-		_, err := db.ExecContext(ctx, "DO $$ BEGIN "+schema+"; END $$")
+func (db DB) create(ctx context.Context, schema, storeSchema string) error {
+	if db.Postgres {
+		_, err := db.ExecContext(ctx, pgtables.Do(pgtables.Create(schema, storeSchema)))
 		return err
 	}
 	schema = strings.NewReplacer("bigint GENERATED ALWAYS AS IDENTITY", "integer", "bytea", "blob").Replace(schema)

@@ -17,7 +17,7 @@ import (
 type Store struct {
 	Open func(ctx context.Context, url string) (store.Store, error)
 	// OpenExisting is Open for a database whose tables are up to date. It refuses any other, and leaves it
-	// unchanged. It is nil if the store's Config has a setting for that.
+	// unchanged.
 	OpenExisting func(ctx context.Context, url string) (store.Store, error)
 	// OpenSQL connects for the application's own tables. It is nil if the database has no SQL.
 	OpenSQL func(url string) (*sql.DB, error)
@@ -26,9 +26,16 @@ type Store struct {
 	OpenTarget func(ctx context.Context, url, schema string, timeout time.Duration) (storecopy.Target, error)
 	// Clusters returns the names of up to limit clusters in a database that this driver has opened.
 	Clusters func(ctx context.Context, db store.Store, limit int) ([]string, error)
-	// WithLogin returns a Store whose Open and OpenSQL use a Login. It is nil if the database has no users.
+	// MigrationSQL returns the SQL that migrates the store, and creates the tables of the other statements. It does
+	// not connect, and url may be empty. It is nil except for PostgreSQL.
+	MigrationSQL func(url, schema string, others ...string) (string, error)
+	// WithLogin returns a Store whose Open, OpenExisting and OpenSQL use a Login. It is nil if the database has no users.
 	WithLogin func(Login) Store
 }
+
+// SchemaParameter names the store's schema in a PostgreSQL URL. The server accepts any name with a dot, so the
+// application's own pool can use the same URL.
+const SchemaParameter = "troupe.schema"
 
 // A Login is asked for each new connection. An empty result keeps that part of the URL.
 type Login interface {

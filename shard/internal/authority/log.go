@@ -12,15 +12,15 @@ import (
 func (c logger) logCoordinator(e coordinator.Event) {
 	switch e := e.(type) {
 	case coordinator.Reigning:
-		c.log.Info("this node coordinates the type", slog.Uint64("term", e.Term))
+		c.log.Debug("this node coordinates the type", slog.Uint64("term", e.Term))
 	case coordinator.Surveyed:
-		c.log.Info("all hosts have reported", slog.Uint64("term", e.Term), slog.Int("shards", e.Shards))
+		c.log.Debug("all hosts have reported", slog.Uint64("term", e.Term), slog.Int("shards", e.Shards))
 	case coordinator.Unraised:
 		c.log.Warn("coordinating with a term that the store has not confirmed; retrying", slog.Uint64("term", e.Term))
 	case coordinator.Superseded:
 		c.log.Info("a region obeys a higher term", slog.Uint64("term", e.Term), slog.Uint64("higher", e.By))
 	case coordinator.Resigned:
-		c.log.Info("another node coordinates the type", slog.Uint64("term", e.Term))
+		c.log.Debug("this node no longer coordinates the type", slog.Uint64("term", e.Term))
 	case coordinator.Moving:
 		c.log.Debug("shard moves", slog.String("shard", e.Home.Shard), slog.Any("from", e.Home.Node))
 	case coordinator.Placed:
@@ -47,10 +47,10 @@ func (c logger) logCoordinator(e coordinator.Event) {
 func (c logger) logRing(e ring.Event) {
 	switch e := e.(type) {
 	case ring.Sat:
-		c.log.Info("ring lease acquired", slog.Uint64("token", e.Token))
+		c.log.Debug("ring lease acquired", slog.Uint64("token", e.Token))
 	case ring.Unseated:
 		if e.Shards == 0 { // at the end of a leave, for one
-			c.log.Info("ring lease ended", slog.Uint64("token", e.Token), slog.String("cause", e.Cause))
+			c.log.Debug("ring lease ended", slog.Uint64("token", e.Token), slog.String("cause", e.Cause))
 			break
 		}
 		c.log.Warn("ring lease lost; stopping this node's entities", slog.Uint64("token", e.Token),

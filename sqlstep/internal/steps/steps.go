@@ -52,7 +52,7 @@ func Join(ctx context.Context, host entity.Host, given *sql.DB) error {
 	if err != nil {
 		return err
 	}
-	db, err := appsql.Open(ctx, given, Schema, `SELECT 1 FROM troupe_steps, troupe_steps_pruned LIMIT 0`)
+	db, err := appsql.Open(ctx, n, given, Schema, `SELECT 1 FROM troupe_steps, troupe_steps_pruned LIMIT 0`)
 	if err != nil {
 		return err
 	}
