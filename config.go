@@ -71,6 +71,11 @@ type Config struct {
 	// a [discover.Static] list and to 1 for a [discover.Registry], is required for other contacts,
 	// and is unused with a Store.
 	RequiredContacts int
+	// CallOnly makes a node that calls the cluster's entities and workflows without becoming a member. It hosts
+	// nothing, whatever it joins, and counts towards no majority. It needs a Store, Seeds or Contacts, and the
+	// members must be able to connect back to it. Its View stays empty, and it cannot use singletons, topics,
+	// replicated data or package flow.
+	CallOnly bool
 	// Roles this node has: entity types and rules may ask for one. A role does
 	// not start with "dc-" and has no space or comma. At most 64, of 255 bytes each.
 	Roles []string
@@ -346,6 +351,9 @@ func (c Config) resolveContacts(s *settings, problem func(format string, args ..
 		problem("RequiredContacts must say how many nodes are needed to bootstrap: use more than half of those that are started")
 	case isStatic:
 		s.RequiredContacts = max(c.RequiredContacts, 1) // the membership asks for more than half of the list
+	}
+	if findsNobody := c.Store == nil && c.Contacts == nil && len(c.Seeds) == 0; c.CallOnly && findsNobody {
+		problem("CallOnly needs a way to find the members: set Store, Seeds or Contacts")
 	}
 	if c.Contacts != nil && len(c.Seeds) > 0 {
 		problem("Seeds and Contacts are both set: use one of them")

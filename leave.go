@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 )
 
 // Leave hands off the node's work, leaves the cluster and shuts down, within Config.LeaveWithin. If
@@ -15,6 +16,10 @@ import (
 //
 // Called with an actor's own Ctx, it returns once the leave has begun. Wait for [Node.Done].
 func (n *Node) Leave(ctx context.Context) error {
+	var unsent error
+	if n.cfg.CallOnly {
+		unsent = finishSending(ctx, n)
+	}
 	err := n.submit(ctx, gossip.Leave{Address: n.id.Address}) // fails only when ctx has ended
 	if actor.Current(ctx) != nil {
 		if err != nil {
@@ -27,7 +32,7 @@ func (n *Node) Leave(ctx context.Context) error {
 		if n.err != nil {
 			return fmt.Errorf("leave: %w", n.err)
 		}
-		return nil
+		return unsent
 	case <-ctx.Done():
 		n.Kill()
 		return fmt.Errorf("leave: %w", ctx.Err())
@@ -70,6 +75,9 @@ func (n *Node) PrepareClusterShutdown(ctx context.Context) error {
 func (n *Node) order(ctx context.Context, in gossip.Input) error {
 	if n.env.IsEnding() {
 		return ErrEnding
+	}
+	if n.cfg.CallOnly {
+		return callonly.ErrNeedsMember
 	}
 	return n.submit(ctx, in)
 }

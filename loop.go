@@ -26,6 +26,9 @@ func (n *Node) run() {
 		case <-n.kill:
 			n.stop(ErrKilled)
 			return
+		case why := <-n.contacts.Refusal():
+			n.stop(&EndError{Cause: ErrRefused, Text: why})
+			return
 		case f := <-n.commands:
 			f()
 			continue
@@ -161,6 +164,9 @@ func (h linkHandler) LinkUp(peer member.ID) {
 func (h linkHandler) LinkDown(peer member.ID, err error) {
 	<-h.n.ready
 	h.n.remote.LinkChanged(peer)
+	if err != nil {
+		h.n.contacts.LinkBroke(peer)
+	}
 	if hasShutDown(h.n.View(), peer, err) {
 		h.n.remote.Ended(peer)
 	}
@@ -178,6 +184,7 @@ func hasShutDown(view *View, peer ID, cause error) bool {
 // ConnectionBroke implements transport.BreakHandler.
 func (h linkHandler) ConnectionBroke(peer member.ID) {
 	<-h.n.ready
+	h.n.contacts.LinkBroke(peer)
 	_ = h.n.submit(context.Background(), gossip.LinkBroke{Peer: peer, NoVote: true}) // ends with the node
 }
 

@@ -70,7 +70,13 @@ func (h membersReceiver) Receive(from member.ID, _ transport.Lane, payload []byt
 		h.n.env.Drops.Add(node.DropBadMembership)
 		return
 	}
-	h.n.admission.Filter(gossip.Received{From: from, Msg: m, Arrived: time.Now()})
+	in := gossip.Received{From: from, Msg: m, Arrived: time.Now()}
+	if h.n.cfg.CallOnly {
+		if unproven := h.n.contacts.Receive(in); !unproven {
+			return
+		}
+	}
+	h.n.admission.Filter(in)
 }
 
 // deliverMembership takes a message that has passed the admission gate.

@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/admission"
 	"github.com/troupe-go/troupe/internal/cluster/node/bootstrap"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/cluster/node/evict"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/node/pause"
@@ -114,6 +115,7 @@ type Node struct {
 	remote             remoteService
 	discovery          discoverer
 	admission          admissionGate
+	contacts           *callonly.Contacts // nil unless the node only calls
 	failover           *evict.Monitor
 	prober             *probe.Prober
 	lease              *sbrlease.Client
@@ -183,7 +185,13 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 // assemble creates the node's parts and begins to join.
 func (n *Node) assemble(links transport.Config) {
 	s, times := n.cfg, n.cfg.Times.WithDefaults()
-	release.Install(n, n.View)
+	n.contacts = newContacts(n)
+	callonly.Install(n, n.contacts)
+	releases, admitted := n.View, n.deliverMembership
+	if s.CallOnly {
+		releases, admitted = n.contacts.Releases, n.contacts.Admit
+	}
+	release.Install(n, releases)
 	n.env = &node.Env{Self: n.id, Log: n.log, Endpoint: n.endpoint, View: n.View, Submit: n.submit, Ending: n.ending}
 	n.pause = pause.New(n.env, times.AcceptablePause)
 	n.system = actor.NewSystem(actor.Config{
@@ -200,7 +208,7 @@ func (n *Node) assemble(links transport.Config) {
 	n.core = newCore(s, n.id)
 	n.lease = sbrlease.New(n.env, s.Name, s.Leases)
 	failover := evict.Config{Cluster: s.Name, Timeout: max(times.AcceptablePause, minFailoverTimeout), Margin: s.Downing.Margin, PauseAt: n.pause.ExpireAt, Offer: n.offer}
-	if _, used := s.Downing.Strategy.(sbr.LeaseMajority); used {
+	if _, used := s.Downing.Strategy.(sbr.LeaseMajority); used && !s.CallOnly {
 		n.lease.Watch(s.Downing, n.Paused)
 		if !s.Downing.DryRun {
 			failover.Leases = s.Store
@@ -210,13 +218,13 @@ func (n *Node) assemble(links transport.Config) {
 	_, inMemory := s.Store.(*store.Memory)
 	gate := admission.New(n.env, n.mux, admission.Config{
 		Cluster: s.Name, Store: s.Store, Private: s.PrivateStore || inMemory, Use: storeuse.Of(n),
-		Deliver: n.deliverMembership,
+		Deliver: admitted,
 	})
 	n.admission = gate
 	n.discovery = bootstrap.Start(n.env, bootstrap.Config{
 		Name: s.Name, Seeds: s.seeds, Contacts: s.Contacts, RequiredContacts: s.RequiredContacts, Store: s.Store,
 		NoCrashDetection: s.NoCrashDetection, JoinRetry: times.JoinRetry, Agreed: s.agreement(), Send: n.sendMembership,
-		Answering: gate.Answering,
+		Answering: gate.Answering, CallOnly: n.contacts,
 	})
 	n.prober = probe.Start(n.env, times.Isolation, !s.NoCrashDetection)
 }
@@ -312,8 +320,13 @@ func (n *Node) Err() error {
 	}
 }
 
-// WhenUp waits until this node is Up.
+// WhenUp waits until this node is Up. With Config.CallOnly, it waits until a member answers.
 func (n *Node) WhenUp(ctx context.Context) error {
+	if n.cfg.CallOnly {
+		if connected := n.contacts.Await(ctx); connected {
+			return nil
+		}
+	}
 	up := make(chan struct{})
 	var once sync.Once
 	stop := n.Subscribe(func(v *View) {

@@ -98,6 +98,7 @@ func (n *Node) runLeaveTasks(ctx context.Context) error {
 		err = errors.Join(err, n.runSideBySide(ctx, after, n.plan.Forward))
 	}
 	n.remote.Flush(flush)
+	disconnectCallers(n)
 	n.flushLinks(flush)
 	return err
 }

@@ -35,6 +35,10 @@ type Why struct {
 func (n *Node) Why() Why {
 	w := Why{Self: n.id, At: time.Now()}
 	n.onLoop(func() {
+		if n.cfg.CallOnly {
+			w.Waits = n.contacts.Waits()
+			return
+		}
 		hosts := observe.Of(n).Placements.Waits(w.At, n.View(), n.core.Late(w.At))
 		w.Waits = slices.Concat(n.core.ListenerWaits(), n.core.Why(w.At), hosts)
 	})

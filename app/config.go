@@ -55,6 +55,10 @@ type Config struct {
 func (s *settings) config(service string) Config {
 	c := Config{Name: s.Name, HTTP: s.HTTP, Manage: s.Manage, ManagePath: s.ManagePath, jsonLog: s.LogFormat == "json"}
 	c.Node = troupe.Config{Name: s.Cluster, Listen: s.Listen, Advertise: s.Advertise, AppVersion: s.Version}
+	c.Node.CallOnly = s.boolean("call-only", s.CallOnly)
+	if c.Node.CallOnly && !s.given("listen") {
+		c.Node.Listen = "127.0.0.1:0"
+	}
 	s.check("http", checkAddress(s.HTTP))
 	s.check("manage", checkAddress(s.Manage))
 	s.check("cluster", troupe.Config{Name: s.Cluster}.Validate())

@@ -31,6 +31,7 @@ type settings struct {
 	PasswordFile     string `env:"STORE_PASSWORD_FILE"`
 	Schema           string `env:"STORE_SCHEMA"`
 	NoMigrate        toggle `env:"STORE_NO_MIGRATE"`
+	CallOnly         toggle `env:"CALL_ONLY"`
 	Placement        string `env:"PLACEMENT"`
 	Cluster          string `env:"CLUSTER"`
 	Name             string `env:"NAME"`
@@ -71,7 +72,7 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 // new flag here.
 var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
-	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate",
+	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
@@ -128,6 +129,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.PasswordFile, "store-password-file", "", "`file` with the database's password; it is read for each new connection")
 	f.StringVar(&v.Schema, "store-schema", "", "`name` of the PostgreSQL schema for Troupe's tables (default: troupe.schema in the URL, or troupe)")
 	f.Var(&v.NoMigrate, "store-no-migrate", "fail if the store's tables are missing or outdated, instead of migrating them")
+	f.Var(&v.CallOnly, "call-only", "call the cluster without joining it or hosting anything; -listen then defaults to a free port")
 	f.StringVar(&v.Placement, "placement", "coordinator", "coordinator or ring, the same on all nodes")
 	f.StringVar(&v.Cluster, "cluster", s.name(), "`name` of the cluster")
 	f.StringVar(&v.Name, "name", "", "`name` of this node in logs and traces")

@@ -84,11 +84,12 @@ type client struct {
 	statuses    *observe.Statuses                  // of its node
 	watches     *watches
 	connections connector
-	inbox       durableInbox // nil in memory, or if the store has none
-	order       sendOrder    // nil unless the type has transactions and an inbox
-	stores      bool         // calls go through the inbox; see Op.CallDurable
-	capture     *boundCall   // set in a probe; see bind
-	within      *call        // the method of a transaction that has obtained the client, or nil
+	inbox       durableInbox    // nil in memory, or if the store has none
+	order       sendOrder       // nil unless the type has transactions and an inbox
+	outside     <-chan struct{} // the Done of a node that only calls; nil on any other
+	stores      bool            // calls go through the inbox; see Op.CallDurable
+	capture     *boundCall      // set in a probe; see bind
+	within      *call           // the method of a transaction that has obtained the client, or nil
 
 	cache  viewCache
 	maxAge time.Duration // see WithMaxAge
@@ -179,7 +180,9 @@ func (c *client) call(ctx context.Context, t *definition, id string, m Message) 
 		return nil, from.observe(sendFailed(err, NotHandled, t.name, id, m.Method))
 	}
 	var data []byte
-	if isTransaction(t, m.Method) {
+	if c.outside != nil {
+		data, err = askFromOutside(ctx, c, id, m)
+	} else if isTransaction(t, m.Method) {
 		data, err = askUntilRun(ctx, c, id, m)
 	} else if _, ok := ctx.Deadline(); ok && c.timeout == 0 {
 		data, err = actor.Ask(ctx, c.ref(id), m)
@@ -194,6 +197,9 @@ func (c *client) call(ctx context.Context, t *definition, id string, m Message) 
 }
 
 func (c *client) send(ctx context.Context, t *definition, id string, m Message) error {
+	if c != nil && c.outside != nil && c.of == t && t.durable {
+		return sendFromOutside(ctx, c, id, m)
+	}
 	from, err := c.prepare(ctx, t, id, &m)
 	if err != nil {
 		return err

@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
@@ -199,6 +200,9 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 			c.order = inbox.NewSendOrder(n.Store().(store.Inbox), store.Ring{Cluster: n.Name(), Type: h.name}, h.warnings)
 		}
 		inbox.Of(n).KeepDeadLetters(h.name, h.of.settings.keepDead)
+	}
+	if callonly.Is(n) {
+		c.outside = n.Done()
 	}
 	c.locate, c.statuses = entities.Locate, &observe.Of(n).Statuses
 	if h.of.durable {

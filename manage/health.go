@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -92,8 +93,19 @@ func (h *healthChecks) ask(ctx context.Context, path string) health {
 	default:
 		own, program = h.life(), h.alive
 	}
+	if n, ok := h.node.(callonly.Host); ok && callonly.Is(n) && path != "/alive" {
+		own = callOnlyHealth(callonly.Of(n))
+	}
 	own.failed = append(own.failed, program.ask(ctx)...)
 	return own
+}
+
+// callOnlyHealth is the readiness of a node that only calls.
+func callOnlyHealth(contacts *callonly.Contacts) health {
+	if !contacts.Connected() {
+		return notOK(checkMembership)
+	}
+	return health{}
 }
 
 // traffic tells whether it may come. A node that was not running was perhaps

@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
@@ -83,6 +84,9 @@ func (r *Relay) joinEntity(host entity.Host, n work.Node, sharding []entity.Shar
 		return err
 	}
 	r.polls = func() bool {
+		if callonly.Is(n) {
+			return false
+		}
 		owner, _ := client.Locate(relayID)             // fails only for an invalid ID
 		return owner == n.ID() || owner == troupe.ID{} // without an owner, the call's error explains the wait
 	}

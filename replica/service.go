@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -70,6 +71,9 @@ func serviceOf(n *troupe.Node) (*service, error) {
 }
 
 func (s *service) start() (err error) {
+	if callonly.Is(s.node) {
+		return callonly.ErrNeedsMember
+	}
 	const name = "replicated data"
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
@@ -123,6 +124,9 @@ func (r *router) join(n node) error {
 	if err = errors.Join(err, t.Ring.needs(n.Store()), t.needs(n.Store())); err != nil {
 		return fmt.Errorf("invalid declaration: %w", err)
 	}
+	if callonly.Is(n) {
+		t = t.withoutHosting()
+	}
 	all := joinedOn(n)
 	if err := all.reserve(t.Name); err != nil {
 		return err
@@ -136,6 +140,10 @@ func (r *router) join(n node) error {
 		return err
 	}
 	all.add(r)
+	if r.forwarder != nil {
+		r.forwarder.start()
+		return nil
+	}
 	observe.Of(n).Placements.Add(observe.Placement{
 		Type: t.Name, Ring: t.Ring != nil, FastFailover: t.FastFailover, Peers: r.control.Peers, Waiting: r.budget.Len,
 	})
@@ -217,6 +225,7 @@ func (r *router) init(n node, t config) (err error) {
 		maxMessage: int(min(int64(n.MaxPayload()-envelope.MaxOverhead), t.BufferBytes)),
 	}
 	ours := agreed(t)
+	r.forwarder = newForwarder(r)
 	r.warnings = drops.NewLog(r.log)
 	r.frames.New = func() any { return new([]byte) }
 	r.active.init()

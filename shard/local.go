@@ -26,7 +26,7 @@ func (l Local[M]) Locate(id string) (owner troupe.ID, err error) { return l.r.lo
 
 func (r *router) locate(id string) (owner troupe.ID, err error) {
 	s, err := r.slotOf(id)
-	if err != nil {
+	if err != nil || r.forwarder != nil {
 		return owner, err
 	}
 	if rt := s.route.direct.Load(); rt != nil {

@@ -36,6 +36,8 @@ import (
 //
 // Lock order: ackBatch.settling, then one slot's lock, then leaves (budget, limiters, cells).
 type router struct {
+	forwarder *forwarder // nil unless the node only calls
+
 	shell     typed
 	chain     observe.Chain // nil without interceptors
 	metrics   *observe.Meter

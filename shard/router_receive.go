@@ -26,7 +26,9 @@ const maxHops = 3
 func (r *router) Receive(from troupe.ID, _ transport.Lane, frame []byte) {
 	<-r.ready
 	if len(frame) > 0 && frame[0] == envelope.Control {
-		r.control.Receive(from, frame[1:])
+		if r.forwarder == nil { // a forwarder's routes are stale on purpose
+			r.control.Receive(from, frame[1:])
+		}
 		return
 	}
 	if len(frame) > 0 && frame[0] == envelope.Confirm {

@@ -58,6 +58,9 @@ func newSlot(r *router, number int) *slot {
 func (s *slot) requestHomeLocked() {
 	switch idle := s.route.len()+s.out.Len() == 0 && s.custody.empty(); {
 	case idle || s.route.target != nil:
+	case s.r.forwarder != nil:
+		s.r.forwarder.want()
+		s.r.control.Wake() // which expires the buffer
 	case s.r.control.Disagrees():
 		s.r.dropCharged(DropDisagree, ErrDisagree, s.route.takeAll()...)
 	default:

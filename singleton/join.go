@@ -7,6 +7,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -17,11 +18,15 @@ import (
 //
 // All problems of the declaration are reported together. A singleton can be joined once
 // per node: errors.Is(err, ErrJoined); and not on a node that is leaving or has ended:
-// errors.Is(err, troupe.ErrEnding). Nothing else makes it fail, whatever the membership does.
+// errors.Is(err, troupe.ErrEnding). It also fails with troupe.Config.CallOnly.
+// Nothing else makes it fail, whatever the membership does.
 func Join[M any](n *troupe.Node, t Type[M]) (*Singleton[M], error) {
 	full, err := t.withDefaults()
 	if err != nil {
 		return nil, fmt.Errorf("join singleton %q: invalid declaration: %w", t.Name, err)
+	}
+	if callonly.Is(n) {
+		return nil, fmt.Errorf("join singleton %q: %w", t.Name, callonly.ErrNeedsMember)
 	}
 	s := newShell(n, full)
 	if err := s.open(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/topic/internal/interest"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
@@ -105,6 +106,9 @@ func hubOf(n *troupe.Node) (*hub, error) {
 }
 
 func (h *hub) start() (err error) {
+	if callonly.Is(h.node) {
+		return callonly.ErrNeedsMember
+	}
 	if h.codec, err = wire.NewValue[frame](portName, nil); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
@@ -76,6 +77,10 @@ type portKey struct{}
 func portOf(n *troupe.Node) *port {
 	return n.Component(portKey{}, func() any {
 		p := &port{node: n, warnings: drops.NewLog(n.Log()), ends: map[string][]*endpoint{}}
+		if callonly.Is(n) {
+			p.err = callonly.ErrNeedsMember
+			return p
+		}
 		if p.codec, p.err = wire.NewValue[frame]("frame", nil); p.err == nil {
 			p.link, p.err = n.Open(portName, p)
 		}

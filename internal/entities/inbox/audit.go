@@ -50,7 +50,7 @@ type storedTypes struct {
 
 // StartAudit starts the audit, also on a node that opens no type. It can be repeated.
 func (s *Service) StartAudit() {
-	if s.link.node == nil || s.reminders == nil {
+	if s.link.node == nil || s.reminders == nil || s.contacts != nil {
 		return
 	}
 	s.audit.start.Do(func() {

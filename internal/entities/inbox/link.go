@@ -52,6 +52,14 @@ func (l *link) send(to troupe.ID, f frame) {
 	}
 }
 
+// sendToContacts is send on a node that only calls, which does not know the owner.
+func (l *link) sendToContacts(f frame) {
+	members, _ := l.service.contacts.Members()
+	for _, m := range members {
+		l.send(m.ID, f)
+	}
+}
+
 // Receive implements troupe.PortHandler.
 func (l *link) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
 	_ = l.start() // a frame can arrive before open has stored the port, which an answer needs

@@ -199,6 +199,12 @@ func (q *Queue) wake(entity string, due int64, forward bool) {
 	if due != 0 && !q.service.soon(due) {
 		return
 	}
+	if q.service.contacts != nil {
+		if forward {
+			q.service.link.sendToContacts(frame{Type: q.ring.Type, Entity: []byte(entity), Due: due})
+		}
+		return
+	}
 	if owner, _ := q.host.Locate(entity); owner.IsZero() || owner == q.service.node.ID() {
 		q.dispatcher.wake(entity, max(due, 1), forward)
 	} else if forward {
@@ -220,13 +226,19 @@ func (q *Queue) Ask(ctx context.Context, name string, m store.Message) ([]byte, 
 	if len(replies) > 0 {
 		return decodeReply(<-replies)
 	}
-	tick := time.NewTicker(replyPoll)
+	interval := replyPoll
+	if q.service.contacts != nil { // owners send these replies only to members
+		interval /= 64
+	}
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		select {
 		case data := <-replies:
 			return decodeReply(data)
 		case <-tick.C:
+			interval = min(2*interval, replyPoll)
+			tick.Reset(interval)
 			p := &poll{id: store.CommandID{Entity: store.EntityKey(m.Entity), Key: replyPrefix + address}}
 			if q.polls.Do(ctx, p, 0) == nil && p.found.Key != "" {
 				return decodeReply(p.found.Data)

@@ -133,7 +133,7 @@ func (sc *scanner) complete(all map[string]*Status) {
 		if err == nil {
 			sc.dead, sc.counted = dead, time.Now()
 		}
-		if len(sc.dead) > 0 {
+		if len(sc.dead) > 0 && s.contacts == nil {
 			s.returns.request()
 		}
 	}

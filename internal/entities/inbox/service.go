@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/storage/ringleases"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
@@ -53,6 +54,7 @@ type Service struct {
 	reminders store.Reminders       // nil if the store is not one
 	retrier   store.ReminderRetrier // likewise
 	failures  chan struct{}         // a semaphore; see maxFailureWrites
+	contacts  *callonly.Contacts    // nil unless the node only calls
 	cluster   string
 	node      Node
 	observed  *observe.Node
@@ -84,11 +86,13 @@ func Of(n Node) *Service {
 	}
 	observed := observe.Of(n)
 	leases := ringleases.Of(n)
+	contacts := callonly.Of(n)
 	return n.Component(serviceKey{}, func() any {
 		ctx, cancel := context.WithCancel(context.Background())
 		s := &Service{db: db, cluster: n.Name(), node: n, observed: observed, ctx: ctx, warnings: drops.NewLog(n.Log())}
 		s.link.service, s.scanner.service, s.audit.service, s.peers.link = s, s, s, &s.link
 		s.returns.service, s.returns.cursor.checkpoint.Key = s, "dead-requests"
+		s.contacts = contacts
 		s.link.node, _ = n.(*troupe.Node)
 		s.reminders, _ = db.(store.Reminders)
 		s.retrier, _ = db.(store.ReminderRetrier)
@@ -111,7 +115,7 @@ func (s *Service) begin() error {
 	if s.link.node == nil {
 		return nil
 	}
-	if err := s.link.start(); err != nil {
+	if err := s.link.start(); err != nil || s.contacts != nil {
 		return err
 	}
 	s.StartAudit()

@@ -144,6 +144,8 @@ func (b *builder) step(ctx context.Context) (wrote bool, err error) {
 	finished := ready && s.Phase == phaseReady
 	idle := finished && (s.isSound() || time.Since(b.advanced) < failurePoll)
 	switch {
+	case b.members.callOnly:
+		return false, nil
 	case !declared:
 		s.Declarers = b.members.withDeclarer(s.Declarers, b.of.Unique)
 		s.declareVersion(self, b.of.Version)

@@ -10,13 +10,15 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/cluster/margin"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/shard"
 )
 
 // members tells a builder which nodes may change the entities of its type.
 type members struct {
-	self   troupe.ID
-	region shard.Region // nil in a sandbox
+	callOnly bool // this node only reads the index
+	self     troupe.ID
+	region   shard.Region // nil in a sandbox
 
 	mu       sync.Mutex
 	view     *troupe.View
@@ -31,7 +33,7 @@ func alone() *members {
 
 // follow calls changed whenever the list of members or a status has changed.
 func follow(n *troupe.Node, region shard.Region, changed func()) *members {
-	m := &members{self: n.ID(), region: region, view: new(troupe.View), removals: margin.NewWatch(n.DowningMargin)}
+	m := &members{callOnly: callonly.Is(n), self: n.ID(), region: region, view: new(troupe.View), removals: margin.NewWatch(n.DowningMargin)}
 	m.removals.FastFailover = true
 	var before *troupe.View
 	n.Subscribe(func(v *troupe.View) {

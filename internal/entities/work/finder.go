@@ -9,6 +9,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
@@ -84,6 +85,9 @@ func (f *finder) request() {
 }
 
 func (f *finder) run(ctx context.Context) {
+	if callonly.Is(f.Node) {
+		return
+	}
 	for incomplete := 0; ; {
 		began, next := time.Now(), f.every
 		f.scanning()

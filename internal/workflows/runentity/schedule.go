@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -145,7 +146,7 @@ func awaitOtherHost(c command, o definition.Occurrence) {
 // schedule may differ. It does so after each due time too, because an occurrence that becomes a dead
 // letter sets no next one. It ends with the node.
 func (host *Host) KeepSchedule(def *definition.Definition) {
-	if def.Recurrence == nil {
+	if def.Recurrence == nil || callonly.Is(host.Node) {
 		return
 	}
 	var ensuredOn troupe.ID

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/node"
+	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -98,6 +99,34 @@ func (n *Discovery) seekContacts(ctx context.Context) time.Duration {
 		return recheckEvery
 	}
 	return searchEvery
+}
+
+// listMembers gives a node that only calls the addresses of the members, until ctx ends. The store's list is
+// complete, so seeds and contacts matter only while that is empty.
+func (n *Discovery) listMembers(ctx context.Context) {
+	for ctx.Err() == nil {
+		found, err := n.registered(ctx)
+		if err == nil && len(found) == 0 {
+			found = n.listed(ctx)
+		}
+		if err == nil { // otherwise the last list stays, and the store reports its outage
+			n.cfg.CallOnly.SetListed(found)
+		}
+		wake.Sleep(ctx, searchEvery)
+	}
+}
+
+func (n *Discovery) registered(ctx context.Context) (found []member.Address, err error) {
+	if n.cfg.Store == nil {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	live, err := n.cfg.Store.Live(ctx, n.cfg.Name)
+	for _, r := range live {
+		found = append(found, idOf(r.Runner).Address)
+	}
+	return found, err
 }
 
 // listed are the nodes that the configuration leads to. When they cannot be
@@ -193,12 +222,18 @@ type Config struct {
 	Agreed           []gossip.Setting
 	Send             func(gossip.Packet)
 	Answering        func() member.ClusterID // the cluster whose members answer this joining node, or zero
+	CallOnly         *callonly.Contacts      // if set, it gets the addresses, and the node does not join
 }
 
 // Start begins to join. The membership loop's inbox must have room for one input.
 func Start(env *node.Env, cfg Config) *Discovery {
 	n := &Discovery{Env: env, cfg: cfg}
 	switch {
+	case cfg.CallOnly != nil:
+		var ctx context.Context
+		ctx, n.cancel = context.WithCancel(context.Background())
+		n.running.Go(func() { cfg.CallOnly.Run(ctx) })
+		n.running.Go(func() { n.listMembers(ctx) })
 	case cfg.Store != nil:
 		e := newRegistration(n)
 		n.leave = e.leave

@@ -65,5 +65,10 @@ func (n *Service) Flush(ctx context.Context) { n.outboxes.flush(ctx) }
 // RejectAll fails all pending asks, at shutdown.
 func (n *Service) RejectAll() { n.replies.reject(func(waiting) bool { return true }, errEnded) }
 
+// RejectAt fails the pending asks whose request is at a lost node. Unlike Removed, it allows later ones.
+func (n *Service) RejectAt(lost func(member.ID) bool) {
+	n.replies.reject(func(w waiting) bool { return lost(w.to) }, ErrPeerRemoved)
+}
+
 // Close drops the unacknowledged replies.
 func (n *Service) Close() { n.outboxes.close() }

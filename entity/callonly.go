@@ -1,0 +1,67 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"time"
+
+	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/shard"
+)
+
+// repeatAfter gives the members time to find a new owner.
+const repeatAfter = 100 * time.Millisecond
+
+// askFromOutside is the ask of a node that only calls, to which shards deliver at most once. It repeats a call
+// that was lost with a member, if a key makes that safe or the call has had no effect.
+func askFromOutside(ctx context.Context, to *client, id string, m Message) ([]byte, error) {
+	if _, limited := ctx.Deadline(); !limited || to.timeout != 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, cmp.Or(to.timeout, DefaultTimeout))
+		defer cancel()
+	}
+	isView := to.of.isView(m.Method)
+	if m.Key == "" && to.of.durable && !isView {
+		m.Key = rand.Text()
+	}
+	var lost error // of an attempt that may have taken effect
+	for {
+		data, err := askUntilRun(ctx, to, id, m)
+		if err == nil {
+			return data, nil
+		}
+		notHandled := OutcomeOf(err) == NotHandled
+		repeatable := isLostWithMember(err) && (notHandled || isView || to.of.durable)
+		switch {
+		case !repeatable && notHandled && lost != nil:
+			return nil, &actor.AskError{To: to.ref(id).String(), Request: m.Method, Err: errors.Join(ctx.Err(), lost), Waited: "a repeat failed too: " + err.Error()}
+		case !repeatable:
+			return nil, err
+		case !notHandled:
+			lost = err
+		}
+		select {
+		case <-time.After(repeatAfter):
+		case <-to.outside:
+			return nil, cmp.Or(lost, err)
+		case <-ctx.Done():
+			return nil, &actor.AskError{To: to.ref(id).String(), Request: m.Method, Err: ctx.Err(), Waited: err.Error()}
+		}
+	}
+}
+
+func isLostWithMember(err error) bool {
+	return errors.Is(err, troupe.ErrPeerRemoved) || errors.Is(err, shard.ErrEnded) || errors.Is(err, shard.ErrHops) || errors.Is(err, shard.ErrHomeless)
+}
+
+// sendFromOutside waits until a durable entity has handled a message, because nothing would redeliver it.
+func sendFromOutside(ctx context.Context, to *client, id string, m Message) error {
+	_, err := to.call(ctx, to.of, id, m)
+	if OutcomeOf(err) == Rejected {
+		return nil // the sender of a message does not learn its result
+	}
+	return err
+}

@@ -1,0 +1,70 @@
+package callonly
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+)
+
+const (
+	// drainFor is the time that replies get to arrive after a link has broken.
+	drainFor    = 200 * time.Millisecond
+	forgetAfter = 10 * time.Second // of a peer that is lost, unless discovery still lists it
+)
+
+// A roster decides which peers take calls, and which are lost. It has no clock and no lock.
+type roster struct {
+	patience time.Duration // with a silent peer
+	peers    map[member.ID]*peer
+}
+
+type peer struct {
+	release string
+	stays   bool      // its last answer was that of a member that is not leaving
+	lostAt  time.Time // unless it answers before
+	broken  bool      // frames may be missing, so no answer counts before its asks have failed
+}
+
+// watch returns a peer, which has its patience from the first call.
+func (r *roster) watch(now time.Time, id member.ID) *peer {
+	if r.peers[id] == nil {
+		r.peers[id] = &peer{lostAt: now.Add(r.patience)}
+	}
+	return r.peers[id]
+}
+
+func (r *roster) answered(now time.Time, id member.ID, release string, stays bool) {
+	if p := r.watch(now, id); !p.broken {
+		*p = peer{release: release, stays: stays, lostAt: now.Add(r.patience)}
+	}
+}
+
+func (r *roster) linkBroke(now time.Time, id member.ID) {
+	if p := r.peers[id]; p != nil && !p.broken && !p.isLost(now) {
+		*p = peer{broken: true, lostAt: now.Add(drainFor)}
+	}
+}
+
+func (p *peer) isLost(now time.Time) bool { return !now.Before(p.lostAt) }
+
+// settle follows the failure of the asks to the peers that were lost at now. It returns the addresses of all peers.
+func (r *roster) settle(now time.Time) (addresses []member.Address) {
+	maps.DeleteFunc(r.peers, func(_ member.ID, p *peer) bool { return p.isLost(now.Add(-forgetAfter)) })
+	for id, p := range r.peers {
+		p.broken = p.broken && !p.isLost(now)
+		addresses = append(addresses, id.Address)
+	}
+	return addresses
+}
+
+// members returns the sorted peers that take calls.
+func (r *roster) members(now time.Time) (all []member.Member) {
+	for _, id := range slices.SortedFunc(maps.Keys(r.peers), member.ID.Compare) {
+		if p := r.peers[id]; p.stays && !p.isLost(now) {
+			all = append(all, member.Member{ID: id, Status: member.Up, Release: p.release})
+		}
+	}
+	return all
+}
