@@ -25,17 +25,22 @@ type schemaChoice struct {
 	searchPath string // of the connection string, without spaces
 }
 
-var searchPathOption = regexp.MustCompile(`search[_-]path=((?:\\.|\S)*)`)
+// parameter returns a setting of a connection, which may also be given as options=-c NAME=VALUE.
+func parameter(params map[string]string, name string) (value string, given bool) {
+	value, given = params[name]
+	option := regexp.MustCompile(regexp.QuoteMeta(name) + `=((?:\\.|\S)*)`).FindStringSubmatch(params["options"])
+	if given || option == nil {
+		return value, given
+	}
+	return strings.ReplaceAll(option[1], `\ `, " "), true
+}
 
 // chooseSchema combines a configured schema with the parameters of a connection. It removes Troupe's own
 // parameter, which a pooler would refuse.
 func chooseSchema(configured string, params map[string]string) (schemaChoice, error) {
-	inURL, given := params[drivers.SchemaParameter]
+	inURL, given := parameter(params, drivers.SchemaParameter)
 	delete(params, drivers.SchemaParameter)
-	path := params["search_path"]
-	if option := searchPathOption.FindStringSubmatch(params["options"]); option != nil {
-		path = cmp.Or(path, option[1])
-	}
+	path, _ := parameter(params, "search_path")
 	for name := range params {
 		// The server accepts any name with a dot, so a misspelling would select the default schema.
 		if strings.HasPrefix(strings.ToLower(name), "troupe.") {
@@ -48,7 +53,7 @@ func chooseSchema(configured string, params map[string]string) (schemaChoice, er
 	case given && configured != "" && configured != inURL:
 		return schemaChoice{}, fmt.Errorf("%w: the schema is set to %q, and to %q in the URL: set it once", store.ErrBadArgument, configured, inURL)
 	}
-	return schemaChoice{cmp.Or(configured, inURL), strings.NewReplacer(" ", "", `\`, "").Replace(path)}, nil
+	return schemaChoice{cmp.Or(configured, inURL), strings.ReplaceAll(path, " ", "")}, nil
 }
 
 func (c schemaChoice) schema() string { return cmp.Or(c.named, defaultSchema) }

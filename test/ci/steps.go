@@ -115,6 +115,8 @@ var releaseOnly = on(release, []step{
 		name: "race-servers", cost: 600 * sec, runner: ".ci/race", groups: servers,
 		packages: "./app/... ./cmd/... ./examples/... ./gateway/... ./manage/... ./outbox/... ./projection/... ./sqlstep/... ./store/... ./test/linear ./workflow/internal/e2e",
 	},
+	onPostgreSQL("13"), // the oldest that is supported
+	onPostgreSQL("18"),
 	{name: "cassandra-upgrade", cost: 240 * sec, runner: installed, tag: acceptance, packages: "./test/compat", run: "^TestCassandra", args: "-parallel 4"},
 	{name: "cassandra-agent", cost: 90 * sec, tag: acceptance, packages: "./examples/agent", run: "^TestCassandra"},
 	{name: "cassandra-replicas", cost: 1200 * sec, tag: acceptance, packages: "./store/cassandra ./examples/shop", run: "^TestReplicas", script: "make cassandra-replicas"},
@@ -125,6 +127,14 @@ var releaseOnly = on(release, []step{
 	{name: "screenshots", cost: 30 * sec, groups: servers, packages: "./manage/internal/e2e", run: "^TestScreenshot", args: `-manual "$PWD/bin"`},
 	{name: "clients", cost: 90 * sec, script: "make clients"},
 })
+
+// onPostgreSQL runs the store's tests on another major version than the installed one.
+func onPostgreSQL(version string) step {
+	return step{
+		name: "postgres-" + version, cost: 180 * sec, runner: ".ci/with-postgres " + version + " go test -json", groups: "postgres",
+		packages: "./store/postgres/... ./store/internal/e2e ./app/internal/e2e",
+	}
+}
 
 // on gives steps a schedule.
 func on(when schedule, steps []step) []step {

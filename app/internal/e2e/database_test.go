@@ -248,7 +248,15 @@ func twoSearchPaths(t *testing.T, d ownDatabase) {
 	succeed(t, err)
 	_, err = outbox.Join(t.Context(), staging.node.Node, db)
 	mentions(t, err, `belongs to the store in schema "troupe"`)
-	embed(t, "-store", url+"&search_path=reports", "-store-schema", "troupe").pay(0, 100)
+
+	report := embed(t, "-store", url+"&search_path=public", "-store-schema", "troupe", "-call-only")
+	report.pay(0, 100)
+	db, err = report.node.SQL()
+	succeed(t, err)
+	relay, err := outbox.Join(t.Context(), report.node.Node, db)
+	succeed(t, errors.Join(err, sqlstep.Join(t.Context(), report.node.Node, db), outbox.Send(t.Context(), db, payIn, "ann", 1)))
+	succeed(t, relay.Flush(t.Context()))
+	mentions(t, fmt.Sprint(payIn.CallDurable(t.Context(), report.purses, "ann", 0)), "101 <nil>")
 }
 
 func newTablesAreClosed(t *testing.T, d ownDatabase) {

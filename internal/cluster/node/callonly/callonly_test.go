@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -40,6 +41,10 @@ var (
 	payBank = entity.Transaction(accounts, "pay", func(sum *int, c entity.Ctx, n int) (int, error) {
 		*sum -= n
 		return add(c, accounts.On(c), "bank", n)
+	})
+	report = entity.Method(accounts, "report", func(_ *int, _ entity.Ctx, size int) ([]byte, error) {
+		time.Sleep(10 * time.Second)
+		return make([]byte, size), nil
 	})
 	topUp = workflow.New("top-up", func(w workflow.Ctx, n int) (int, error) { return workflow.Call(w, "add", add, "ann", n) })
 
@@ -274,5 +279,46 @@ func TestACallOnlyNodeOnAnotherDatabaseIsRefused(t *testing.T) {
 		n := ok(troupe.Start(t.Context(), c))
 		defer n.Kill()
 		equal(t, "a refusal", errors.Is(n.WhenUp(t.Context()), troupe.ErrRefused), true)
+	})
+}
+
+func TestACallOnlyNodeWithOneSeedReconnectsAfterACrashOfAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := troupetest.New(t, 3, func(n *troupe.Node) (*entity.Client[int], error) { return counters.Join(n) })
+		for range 2 { // the second caller has the address of the first
+			n := ok(troupe.Start(t.Context(), troupe.Config{
+				CallOnly: true, Listen: "127.0.0.1:9", Seeds: []string{c.Address(0).String()}, Transport: c.Network(), Log: slog.New(slog.DiscardHandler),
+			}))
+			defer n.Kill()
+			client := ok(counters.Join(n))
+			ok(count(t.Context(), client, "0", 1))
+			c.Close()
+			time.Sleep(time.Minute)
+			for m := range 3 {
+				ok(0, c.Restart(m))
+			}
+			for id := range 20 {
+				equal(t, "a new count", ok(count(t.Context(), client, fmt.Sprint(id), 1)), 1)
+			}
+			n.Kill()
+		}
+	})
+}
+
+func TestASlowEntityDelaysNoOtherCallOfACallOnlyNode(t *testing.T) {
+	onEachPlacement(t, func(t *testing.T, s *site) {
+		_, ctx := s.caller()
+		var slow sync.WaitGroup
+		defer slow.Wait()
+		slow.Go(func() {
+			equal(t, "the size of a slow report", len(ok(report(ctx, accounts.From(ctx), "slow", 1<<19))), 1<<19)
+		})
+		began := time.Now()
+		for id := range 20 {
+			ok(add(ctx, accounts.From(ctx), fmt.Sprint(id), 1))
+		}
+		equal(t, "the others within a second", time.Since(began) < time.Second, true)
+		_, err := report(ctx, accounts.From(ctx), "large", 2<<20)
+		equal(t, "the refusal of a result that a key cannot store", errors.Is(err, persist.ErrTooLarge), true)
 	})
 }
