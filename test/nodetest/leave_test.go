@@ -299,7 +299,7 @@ func TestThePlanIsToldAtTheStartAndWhenItRuns(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var log safeBuffer
 		w.change = func(c *troupe.Config) {
-			c.Log, c.LeaveWithin = slog.New(slog.NewTextHandler(&log, nil)), 14*time.Second
+			c.Log, c.LeaveWithin = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})), 14*time.Second
 			c.Downing = sbr.Settings{}
 		}
 		n := w.startAll(1)[0]

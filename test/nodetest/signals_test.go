@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 
 // program is a main function as a user writes it; a component of it may hang.
 func program(hang bool) (status int) {
-	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
+	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	ctx, stop := troupe.UntilSignal(context.Background(), log)
 	defer stop()
 	n, err := troupe.Start(ctx, troupe.Config{Log: log})
