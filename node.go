@@ -187,6 +187,7 @@ func (n *Node) assemble(links transport.Config) {
 	s, times := n.cfg, n.cfg.Times.WithDefaults()
 	n.contacts = newContacts(n)
 	callonly.Install(n, n.contacts)
+	observe.Of(n).Jobs.CallOnly = s.CallOnly
 	releases, admitted := n.View, n.deliverMembership
 	if s.CallOnly {
 		releases, admitted = n.contacts.Releases, n.contacts.Admit

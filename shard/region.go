@@ -93,7 +93,7 @@ func (r *router) Hosted() []ShardStat {
 	return out
 }
 
-func (r *router) Hosts() bool { return r.control.Hosts() }
+func (r *router) Hosts() bool { return r.forwarder == nil && r.control.Hosts() }
 
 func (r *router) Registered() bool {
 	if !r.control.Registered() {

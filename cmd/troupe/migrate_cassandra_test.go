@@ -4,9 +4,12 @@ package main
 
 import (
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/internal/testing/servertest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/cassandra"
@@ -29,6 +32,7 @@ func TestCassandra(t *testing.T) {
 		(&cluster{t: t}).want("migrate "+url+"&features=all", 0, "up to date")
 		mendBadRecords(repairClusterOn(t, url+"&features=all"), 20)
 	})
+	t.Run("NewClusterIsWarned", func(t *testing.T) { newClusterIsWarned(t, url) })
 }
 
 func indexedOnlyWithAllFeatures(t *testing.T, url string) {
@@ -51,6 +55,24 @@ func indexedOnlyWithAllFeatures(t *testing.T, url string) {
 		var out strings.Builder
 		if code := run(ctx, &cluster{}, []string{"migrate", url + step.parameter}, nil, &out, &out); code != 0 || out.String() != step.want {
 			t.Errorf("migrate with %q: exit %d, %q; want %q", step.parameter, code, &out, step.want)
+		}
+	}
+}
+
+func newClusterIsWarned(t *testing.T, url string) {
+	db, err := cassandra.Open(t.Context(), cassandra.Config{URL: url})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := db.Found(t.Context(), "former", "1", time.Second); err != nil {
+		t.Fatal(err)
+	}
+	for name, warned := range map[string]bool{"former": false, "renamed": true} {
+		var log strings.Builder
+		err := startup.Check(t.Context(), db, name, slog.New(slog.NewTextHandler(&log, nil)))
+		if err != nil || strings.Contains(log.String(), "former") != warned {
+			t.Errorf("cluster %s: %v, with the log %q; want a warning: %v", name, err, &log, warned)
 		}
 	}
 }

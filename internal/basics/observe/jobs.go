@@ -7,7 +7,10 @@ import (
 )
 
 // Jobs measures the background jobs of a node.
-type Jobs struct{ meters sync.Map }
+type Jobs struct {
+	CallOnly bool // the node only calls; it is set before any job runs
+	meters   sync.Map
+}
 
 // A JobMeter counts the queries of one job, for all types.
 type JobMeter struct{ Queries, Failures, Rows, Nanoseconds atomic.Int64 }

@@ -97,7 +97,7 @@ func (r *retention) expired(dead *store.Message) bool {
 
 // KeepDeadLetters sets a type's retention, or with nil none.
 func (s *Service) KeepDeadLetters(typ string, keep *time.Duration) {
-	if keep == nil || s.contacts != nil {
+	if keep == nil {
 		s.retention.byType.Delete(typ)
 		return
 	}

@@ -49,10 +49,15 @@ type Job struct {
 	Rest time.Duration
 	// PerType makes the job take turns with others, so that the load does not grow with the number of types.
 	PerType bool
+	// ForCalls makes the job run on a node that only calls too. That node leaves all others to the members.
+	ForCalls bool
 }
 
 // Run repeats pass until the node ends.
 func (j Job) Run(n Node, pass func(*Pass)) {
+	if observe.Of(n).Jobs.CallOnly && !j.ForCalls {
+		return
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {

@@ -1,5 +1,5 @@
 // Package callonly finds the members for a node that only calls. That node never joins: it repeats a joiner's
-// first question, which a member answers without recording anything. See ADR 65.
+// first question, which a member answers without recording anything. See ADR 66.
 package callonly
 
 import (

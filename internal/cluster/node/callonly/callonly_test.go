@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/manage"
@@ -149,6 +150,10 @@ func TestACallOnlyNodeUsesEachKindOfCall(t *testing.T) {
 			}
 		}
 		equal(t, "/why", fmt.Sprint(n.Why().Waits, shard.Health([]shard.Region{c.Region()})), "[] []")
+		equal(t, "hosting", c.Region().Hosts(), false)
+		for job := range observe.Of(n).Jobs.All {
+			equal(t, "job "+job+" only reads the backlog", job == "due_messages" || job == "dead_letter_count", true)
+		}
 		equal(t, "the release gate", release.GateOf(n).AllHave(release.V07), true)
 		equal(t, "joining", n.JoinThrough(ctx, s.Address(0)), callonly.ErrNeedsMember)
 	})
