@@ -68,6 +68,7 @@ func TestCassandra(t *testing.T) {
 	t.Run("Fencing", k.fencing)
 	t.Run("Entities", k.entities)
 	t.Run("MissingFeatures", k.missingFeatures)
+	t.Run("JoinLeases", k.joinLeases)
 	t.Run("Watches", k.watches)
 	t.Run("DeletedEntries", k.deletedEntries)
 	t.Run("LargestWrite", k.largestWrite)
@@ -91,6 +92,20 @@ func TestCassandraPaxosV1(t *testing.T) {
 	t.Run("LateCommits", k.lateCommits)
 	t.Run("ContendedKeys", k.contendedKeys)
 	t.Run("UnderFaults", k.underFaults)
+}
+
+// joinLeases checks that only the lease of a join expires from the table.
+func (k keyspace) joinLeases(t *testing.T) {
+	db := k.open(t)
+	for name, expires := range map[string]bool{"troupe.joining/c/node": true, "own": false} {
+		held := must(db.Acquire(t.Context(), name, "a", time.Second))
+		var ttl int
+		const query = `SELECT TTL(header) FROM test.troupe_records WHERE kind = 'lease' AND cluster = '' AND type = '' AND id = ?`
+		must(0, db.Session().Query(query, name).Scan(&ttl))
+		if found := must(db.Holder(t.Context(), name)); found.Token != held.Token || (ttl > 0) != expires {
+			t.Errorf("lease %q has token %d and TTL %d; want %d, and a TTL: %v", name, found.Token, ttl, held.Token, expires)
+		}
+	}
 }
 
 var ring = store.Ring{Cluster: "own", Type: "t"}

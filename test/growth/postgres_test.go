@@ -45,8 +45,8 @@ func (d database) exec(t *testing.T, sql string) *pgx.Conn {
 	return conn
 }
 
-func (d database) beginBackup(t *testing.T) *pgx.Conn {
-	return d.exec(t, `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`)
+func (d database) beginBackup(t *testing.T) {
+	d.exec(t, `BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1`)
 }
 
 func (d database) open(t *testing.T) *postgres.Store {

@@ -94,8 +94,9 @@ func (s *service) join(n *troupe.Node) (_ *app, err error) {
 			panic("bug")
 		case workflow.Running:
 			return workflow.Step(w, "export", func(context.Context) (int, error) { return int(s.exported.Add(1)), nil }, a.exports.For("all"))
+		default:
+			return 0, workflow.Sleep(w, "wait", 365*day)
 		}
-		return 0, workflow.Sleep(w, "wait", 365*day)
 	}, workflow.Retention(s.retention)).Join(n, few)
 	return a, err
 }
@@ -139,8 +140,9 @@ func (s *service) addRuns(goal workflow.Status, n int) {
 			return errors.Join(err, a.runs.Cancel(ctx, id))
 		case workflow.Terminated:
 			return errors.Join(err, a.runs.Terminate(ctx, id, ""))
+		default:
+			return err
 		}
-		return err
 	})
 }
 

@@ -212,7 +212,8 @@ func (f *keyFilter) load(s *stream) {
 		keys, err = s.db.ResultKeys(ctx, s.ring, s.entity, keyPrefix, limit)
 		return err
 	})
-	if f.lookups++; err == nil && len(keys) < limit {
+	f.lookups++
+	if err == nil && len(keys) < limit {
 		f.known = &knownKeys{hashes: make(map[uint32]struct{}, len(keys))}
 		for _, key := range keys {
 			f.add(s.seed, key)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
-
 	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
