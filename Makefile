@@ -171,6 +171,12 @@ bench-steady: #bench# rates and table sizes each minute under keyed load with ex
 bench-tasks: #bench# tasks, views, watches, listing, indexes, transactions, limits and streams on PostgreSQL (Linux, 12 minutes)
 	$(GO) run ./bench/speed -with ./bench/tasks
 
+.PHONY: bench-orders
+bench-orders: #bench# an order-entry workload as transactions and as hand-written SQL; DELAY=1ms adds latency (Linux, 3 minutes)
+	$(GO) run ./bench/speed -with ./bench/orders \
+		-settings 'shared_preload_libraries=pg_stat_statements shared_buffers=512MB max_wal_size=4GB checkpoint_timeout=1h max_connections=200' \
+		-- -delay $(or $(DELAY),0)
+
 .PHONY: bench-compile
 bench-compile: #bench# archive size and compiler CPU of an application's package, beside release 0.6.0
 	$(GO) run ./test/compilecost

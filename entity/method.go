@@ -18,6 +18,7 @@ type method struct {
 	view             bool
 	creates          bool // it may run on a missing entity
 	transaction      bool
+	optimistic       bool // see ViewOp.Optimistic
 	personal         bool // a view that reads the caller
 	argument, result erased.Type
 	args, results    *erased.Codec

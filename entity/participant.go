@@ -75,7 +75,11 @@ func (p participant) run(values context.Context, branch *engine.Branch, n txn.Ca
 	m := Message{Method: n.Method, Key: n.Key, Arg: n.Arg, Empties: n.Empties, Caller: n.Caller, Callers: n.Callers}
 	c := &call{site: e.host.site, actor: p.actor, message: m, parent: callContext{p.actor, values}, deadline: scope.Deadline, scope: scope, waiting: p.timer}
 	cmd := &command{of: e, call: c, invoke: p.invoke, bare: method.view}
-	return branch.Run(c.parent, cmd.identify(nil), cmd)
+	step, err := branch.Run(c.parent, cmd.identify(nil), cmd)
+	if method.optimistic && err == nil && step.Err == nil {
+		step.Reading = readingOf(method, c, step.Data)
+	}
+	return step, err
 }
 
 // invoke turns a panic into an error, which undoes the method. A restart would blame the actor's current message.

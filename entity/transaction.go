@@ -20,7 +20,7 @@ import (
 // calls with its Ctx, on entities of any durable type and at any depth, take effect together with f or not at all.
 // No other call sees a part of it.
 //
-// Each entity is locked from its first call until the commit, so keep f short. f may run several times, and one
+// Each entity is locked from its first call until the commit, so keep f short; see also [ViewOp.Optimistic]. f may run several times, and one
 // execution counts: do other work in [Ctx.AfterCommit], a message or a task. An execution has at most 100 entities,
 // 4 MiB of writes and 5 s.
 //
@@ -91,11 +91,16 @@ func beginExecution(c *command) error {
 }
 
 // invokeInitiator runs a transaction's method if it has its locks. A panic that follows a refused lock counts as little as
-// the method's result would. In both cases concludeExecution has the cause.
+// the method's result would. In both cases concludeExecution has the cause. After a panic that follows an optimistic
+// view, it has the method run again with locks.
 func invokeInitiator(c *command) (data []byte, err error) {
 	defer func() {
 		if !c.execution.Locked() {
 			_, err = recover(), ErrTemporary
+		} else if c.execution.Promised() {
+			if p := recover(); p != nil {
+				err = ErrTemporary
+			}
 		}
 	}()
 	if !c.execution.Locked() {
@@ -175,6 +180,7 @@ func callInTransaction(ctx context.Context, from *call, to *client, id string, m
 		defer cancel()
 	}
 	nested := txn.Call{Method: m.Method, Key: m.Key, Arg: m.Arg, Empties: m.Empties, Caller: m.Caller, Callers: m.Callers}
+	nested.Optimistic = isOptimistic(to.of, m.Method)
 	err := from.site.chain.Send(ctx, intercept.Message{Type: to.of.name, ID: id, Name: m.Method}, func(md observe.Metadata) error {
 		nested.Metadata = md
 		return nil

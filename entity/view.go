@@ -40,6 +40,21 @@ func (v ViewOp[S, A, R]) Alias(names ...string) ViewOp[S, A, R] {
 	return v
 }
 
+// Optimistic lets a [Transaction] read the view without locking its entity, so that its readers and
+// the entity's writers do not wait for each other. Use it for a result that rarely changes, such as
+// the tax rate of a busy shop. Call it where the view is declared.
+//
+// The commit checks that the result is still the same, and otherwise the transaction runs again with
+// locks. Transactions therefore stay serializable, but an execution that will not commit may see an
+// outdated result beside newer data. The entity repeats the view after each of its methods, and a
+// method that changes the result waits for one more commit.
+//
+// The option has no effect outside transactions, or on a store that is no store.Arbiter, such as Cassandra.
+func (v ViewOp[S, A, R]) Optimistic() ViewOp[S, A, R] {
+	markOptimistic(bind(context.Background(), v, *new(A))) // the argument is not used
+	return v
+}
+
 // An Update is a view's result at one committed sequence number of its entity.
 type Update[R any] struct {
 	Seq     int64

@@ -75,6 +75,9 @@ type Write struct {
 	Entries []IndexEntries
 	// Transaction is a unique name. It is set only for [Transactor.CommitAll].
 	Transaction string
+	// Promises must all be valid, or the write is refused with [ErrAborted]. It is empty unless the
+	// store is an [Arbiter], and is set only for CommitAll.
+	Promises []Promise `cbor:",omitempty"`
 }
 
 // Empty reports whether w stores nothing.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/storage/marker"
 )
 
 var _ Journal = (*Memory)(nil)
@@ -79,13 +81,28 @@ func (j memoryJournal) apply(r Ring, w Write, now time.Time) {
 		s.events = slices.DeleteFunc(s.events, func(e Record) bool { return e.Seq <= w.Prune })
 		log = j.prune(log, w.Tenure.Shard, func(e ShardEvent) bool { return e.Entity == w.Entity && e.Seq <= w.Prune })
 	}
-	for _, r := range w.Results {
-		if _, ok := s.results[r.Key]; !ok {
-			s.results[r.Key] = storedResult{slices.Clone(r.Data), now.Add(r.TTL)}
-		}
+	if s.head > 0 {
+		j.streams[streamID{r, w.Entity}] = s
+	}
+	for _, result := range w.Results {
+		j.addResult(r, w.Entity, result, now)
 	}
 	j.indexes.apply(r, w)
-	j.streams[streamID{r, w.Entity}], j.logs[w.Tenure.Shard] = s, log
+	j.logs[w.Tenure.Shard] = log
+}
+
+func (j memoryJournal) addResult(r Ring, entity string, result Result, now time.Time) {
+	r.Type, entity = marker.Locate(r.Type, entity, result.Key)
+	s := j.stream(r, entity)
+	if _, exists := s.results[result.Key]; !exists {
+		s.results[result.Key] = storedResult{slices.Clone(result.Data), now.Add(result.TTL)}
+	}
+	j.streams[streamID{r, entity}] = s
+}
+
+func (j memoryJournal) result(r Ring, entity, key string) Result {
+	r.Type, entity = marker.Locate(r.Type, entity, key)
+	return j.stream(r, entity).result(key)
 }
 
 func (r Record) clone() Record {
@@ -112,6 +129,19 @@ func (m *Memory) CommitAll(ctx context.Context, b Batch) error {
 // Isolates implements [Isolator].
 func (*Memory) Isolates() bool { return true }
 
+// Arbitrates implements [Arbiter].
+func (*Memory) Arbitrates() bool { return true }
+
+// aborted reports whether a write's transaction has ended, or depends on an invalid promise.
+func (m *Memory) aborted(w *Write) bool {
+	marked := func(name string) bool { return m.journal.result(w.Ring(), w.Entity, CommitKey(name)).Key != "" }
+	invalid := func(p Promise) bool {
+		lost := m.journal.stream(ringOf(p.Tenure.Shard), p.Entity).head < p.Seq
+		return lost || marked(p.Name) || m.shard(p.Tenure.Shard).fence.Epoch != p.Tenure.Epoch
+	}
+	return w.Transaction != "" && (marked(w.Transaction) || slices.ContainsFunc(w.Promises, invalid))
+}
+
 func (m *Memory) commit(b Batch) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -126,7 +156,7 @@ func (m *Memory) commit(b Batch) error {
 		}
 	}
 	for i, w := range b.Writes {
-		if w.Transaction != "" && m.journal.stream(w.Ring(), w.Entity).result(CommitKey(w.Transaction)).Key != "" {
+		if m.aborted(&w) {
 			refused[i] = ErrAborted
 		} else if err := w.Admit(m.shard(w.Tenure.Shard).fence.Epoch, m.journal.stream(w.Ring(), w.Entity).head); err != nil {
 			refused[i] = err
@@ -209,7 +239,7 @@ func (m *Memory) Results(ctx context.Context, r Ring, commands []CommandID) ([]R
 	defer m.mu.Unlock()
 	found := make([]Result, len(commands))
 	for i, c := range commands {
-		found[i] = m.journal.stream(r, c.Entity).result(c.Key)
+		found[i] = m.journal.result(r, c.Entity, c.Key)
 	}
 	return found, ended(ctx)
 }

@@ -1,14 +1,16 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/storage/marker"
 )
 
-// ErrAborted refuses a write whose entity already has the result [CommitKey] of its transaction, or whose [IndexRead] is outdated.
+// ErrAborted refuses a write whose entity already has the result [CommitKey] of its transaction, or whose [IndexRead] or [Promise] is outdated.
 const ErrAborted = actor.Error("store: the transaction was aborted")
 
 // A Transactor is a [Journal] that can commit the writes of several entities atomically.
@@ -44,12 +46,31 @@ func (b Batch) CheckAll() error {
 			return Refusals{r.Write: err}
 		}
 	}
+	sharedMarkers := map[string]bool{} // by transaction
+	for i := range b.Writes {
+		if w := &b.Writes[i]; marker.IsShared(w.Transaction) && w.hasMarker() {
+			sharedMarkers[w.Transaction] = true
+		}
+	}
 	return b.check(func(w *Write) error {
-		key := CommitKey(w.Transaction)
-		marked := slices.ContainsFunc(w.Results, func(r Result) bool { return r.Key == key })
+		marked := sharedMarkers[w.Transaction] || w.hasMarker()
 		if !marked || w.Tenure.Shard.Cluster != b.Ring().Cluster || w.NewAt != 0 {
 			return fmt.Errorf("%w: entity %.80q lacks its commit key, has NewAt or is of another cluster", ErrBadArgument, w.Entity)
 		}
-		return nil
+		return w.checkPromises()
 	})
+}
+
+func (w *Write) hasMarker() bool {
+	return slices.ContainsFunc(w.Results, func(r Result) bool { return r.Key == CommitKey(w.Transaction) })
+}
+
+func (w *Write) checkPromises() (err error) {
+	for _, p := range w.Promises {
+		if !marker.IsShared(p.Name) || p.Tenure.Shard.Cluster != w.Tenure.Shard.Cluster {
+			return fmt.Errorf("%w: promise %.80q does not begin with %q, or is of another cluster", ErrBadArgument, p.Name, marker.Prefix)
+		}
+		err = cmp.Or(err, CheckClaim(p.Tenure), checkName("promise", p.Name, maxJournalKey), checkName("entity", p.Entity, maxJournalKey))
+	}
+	return err
 }

@@ -21,6 +21,7 @@ var (
 	release  = flag.String("release", "0.6.0", "version or commit to compare with, from 0.3.0 on; empty for none")
 	usePekko = flag.Bool("pekko", true, "compare with Pekko")
 	with     = flag.String("with", "", "in place of the table, run this package with the server's -url; further arguments go to it")
+	settings = flag.String("settings", "", "of the server, as NAME=VALUE with spaces between them")
 	steady   = flag.Duration("steady", 0, "in place of the table, run durable -steady for this long; further arguments go to it")
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A server is a PostgreSQL server with default settings, on a loopback port.
+// A server is a PostgreSQL server with default settings unless the flag has others, on a loopback port.
 type server struct {
 	dir, port, url string
 	cmd            *exec.Cmd
@@ -70,6 +70,9 @@ func (s *server) start(ctx context.Context, programs string) (err error) {
 		return fmt.Errorf("%w\n%s", err, out)
 	}
 	cmd := command("postgres", "-h", "127.0.0.1", "-p", s.port, "-k", s.dir)
+	for setting := range strings.FieldsSeq(*settings) {
+		cmd.Args = append(cmd.Args, "-c", setting)
+	}
 	if err := cmd.Start(); err != nil {
 		return err
 	}

@@ -55,6 +55,17 @@ func TestEveryAuditHasTheSameSumUnderFaults(t *testing.T) {
 	t.Parallel()
 	url, failOver := withStandby(t)
 	b := newBank(t, faulttest.Setup{Store: url, Placement: "coordinator"})
+	b.auditDuring(
+		func() { b.Restart(syscall.SIGKILL, 0) },
+		func() { b.Freeze(1, func() {}) },
+		func() { failOver(); b.Recovered("failover") },
+		func() { b.Freeze(2, func() {}) },
+	)
+}
+
+// auditDuring makes payments and audits as transactions, while one fault follows another.
+func (b *bank) auditDuring(faults ...func()) {
+	t := b.t
 	b.Recovered("start")
 	path := b.Probes[5] + "/audit?"
 	for id, account := range b.Probes {
@@ -81,12 +92,7 @@ func TestEveryAuditHasTheSameSumUnderFaults(t *testing.T) {
 	defer auditor.Wait()
 	defer stop.Store(true)
 	b.run(func() {
-		for _, fault := range []func(){
-			func() { b.Restart(syscall.SIGKILL, 0) },
-			func() { b.Freeze(1, func() {}) },
-			func() { failOver(); b.Recovered("failover") },
-			func() { b.Freeze(2, func() {}) },
-		} {
+		for _, fault := range faults {
 			fault()
 			before := audits.Load()
 			b.Eventually(func() error {

@@ -44,6 +44,23 @@ func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
 	}
 }
 
+func TestAcceptanceEveryAuditHasTheSameSumInAnUpgradeAndARollback(t *testing.T) {
+	dir := os.Getenv("TROUPE_TEST_PREVIOUS")
+	if dir == "" {
+		t.Fatal("TROUPE_TEST_PREVIOUS is not set: run `make acceptance`")
+	}
+	t.Parallel()
+	released := filepath.Join(dir, "account")
+	b := newBankOf(t, released, faulttest.Setup{Store: postgrestest.New(t).URL(), Placement: "coordinator"})
+	var steps []func()
+	for _, program := range []string{os.Args[0], released} {
+		for i, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGTERM} {
+			steps = append(steps, func() { b.Replace(i, program, signal) })
+		}
+	}
+	b.auditDuring(steps...)
+}
+
 // payInTransactions changes every shard that has an account, for the released nodes to go on from there.
 func (b *bank) payInTransactions() {
 	b.Request("/accounts/sponsor/deposit", "funds", `{"amount":100}`, new(summary))

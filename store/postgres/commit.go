@@ -86,6 +86,7 @@ func (s *Store) send(ctx context.Context, a *attempt) (*outcome, error) {
 	q := s.limited(a.batch.Timeout)
 	defer q.release()
 	outcomes := addInputs(q, &a.in)
+	addAborts(q, a)
 	alone := func() (*outcome, error) { return &outcomes[0], s.data.run(ctx, q) }
 	if !shareable(a, len(q.sql)) {
 		return alone()

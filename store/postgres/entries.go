@@ -17,15 +17,12 @@ func (s *Store) IndexRows(ctx context.Context, r store.Ring, in store.IndexRange
 	if err := in.Check(r); err != nil {
 		return nil, err
 	}
-	selected := ` AND (key, entity) > ($4, $6) AND key < $5 ORDER BY key, entity`
-	if in.Reverse {
-		selected = ` AND (key, entity) < ($5, $6) AND key >= $4 ORDER BY key DESC, entity DESC`
-	}
 	var key, value []byte
 	var entity string
-	q := indexed()
-	q.add(`SET LOCAL enable_sort = off`)
-	q.add(`SELECT key, entity, value`+entriesOfIndex+selected+` LIMIT $7`, r.Cluster, r.Type, in.Index, []byte(in.From), []byte(in.To), in.After, in.Limit).
+	q := shortScript(s.timeout)
+	defer q.release()
+	args := argumentList{r.Cluster, r.Type, in.Index, []byte(in.From), []byte(in.To), in.After, boolean(in.Reverse), number(in.Limit)}
+	q.add(`SELECT * FROM journal_read_index($1)`, args).
 		into(&key, &entity, &value).each(func() { page = append(page, store.IndexRow{Key: string(key), Entity: entity, Value: value}) })
 	err = s.query(ctx, "read an index of", r.String(), q)
 	return page, err

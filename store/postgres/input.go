@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -114,6 +115,9 @@ func (in *input) record(list *rows, entity string, r *store.Record) *rows {
 func (in *input) addResults(w *store.Write) {
 	for _, i := range sortedBy(w.Results, func(r *store.Result) string { return r.Key }) {
 		r := &w.Results[i]
+		if marker.IsSharedKey(r.Key) {
+			continue
+		}
 		isMarker := in.mustUndo && r.Key == store.CommitKey(w.Transaction)
 		in.results.row().text(w.Entity).text(r.Key).int(r.TTL.Milliseconds()).bytes(&in.payload, r.Data).bool(isMarker)
 	}

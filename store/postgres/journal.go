@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -97,18 +98,19 @@ func (s *Store) query(ctx context.Context, what, name string, q *script) error {
 
 // Results implements [store.Journal].
 func (s *Store) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
-	var entity, key column
+	var types, entities, keys column
 	for _, c := range commands {
-		entity.text(c.Entity)
-		key.text(c.Key)
+		typ, entity := marker.Locate(r.Type, c.Entity, c.Key)
+		types.text(typ)
+		entities.text(entity)
+		keys.text(c.Key)
 	}
 	var i int
 	var result store.Result
-	found, q := make([]store.Result, len(commands)), indexed()
-	q.add(`
-SELECT q.i, q.key, r.data FROM unnest($3::text[], $4::text[]) WITH ORDINALITY q(entity, key, i),
-LATERAL (SELECT data FROM journal_results WHERE cluster = $1 AND type = $2 AND entity = q.entity AND key = q.key LIMIT 1) r`,
-		r.Cluster, r.Type, entity, key).into(&i, &result.Key, &result.Data).each(func() { found[i-1] = result })
+	found, q := make([]store.Result, len(commands)), shortScript(s.timeout)
+	defer q.release()
+	q.add(`SELECT * FROM journal_read_results($1, $2, $3, $4)`, r.Cluster, types, entities, keys).
+		into(&i, &result.Key, &result.Data).each(func() { found[i-1] = result })
 	return found, s.query(ctx, "read results of", r.String(), q)
 }
 

@@ -42,24 +42,7 @@ func lockIndexes(q *script, inputs []*input, reads []store.IndexRead) {
 }
 
 // checkReadsSQL returns the reads whose digests differ, counted from 1. If there are any, it then fails.
-const checkReadsSQL = `
-SELECT i FROM unnest((
-	SELECT array_agg(r.i) || 0::bigint FROM (
-		SELECT type, name, after, reverse, size, i, decode(low, 'hex') AS low, decode(high, 'hex') AS high, decode(digest, 'hex') AS digest
-		FROM unnest($2::text[], $3::text[], $4::text[], $5::text[], $6::text[], $7::boolean[], $8::int[], $9::text[])
-			WITH ORDINALITY r(type, name, low, high, after, reverse, size, digest, i) OFFSET 0
-	) r WHERE r.digest <> (
-		SELECT sha256(coalesce(string_agg(
-			int4send(length(key)) || key || int4send(length(textsend(entity))) || textsend(entity) || int4send(length(value)) || value, ''), ''))
-		FROM (
-			(` + rowsOfRead + ` AND NOT r.reverse AND (key, entity) > (r.low, r.after) AND key < r.high ORDER BY key, entity LIMIT r.size)
-			UNION ALL
-			(` + rowsOfRead + ` AND r.reverse AND (key, entity) < (r.high, r.after) AND key >= r.low ORDER BY key DESC, entity DESC LIMIT r.size)
-		) page
-	) HAVING count(*) > 0
-)) i WHERE i > 0 OR journal_undo()`
-
-const rowsOfRead = `SELECT key, entity, value FROM journal_index_entries e WHERE cluster = $1 AND e.type = r.type AND e.name = r.name AND length(key) > 0`
+const checkReadsSQL = `SELECT i FROM unnest(journal_check_reads($1, $2, $3, $4, $5, $6, $7, $8, $9)) i WHERE i > 0 OR journal_undo()`
 
 // checkReads follows lockIndexes. Running the script fills in the refusals.
 func checkReads(q *script, cluster string, reads []store.IndexRead) store.Refusals {
@@ -79,10 +62,8 @@ func checkReads(q *script, cluster string, reads []store.IndexRead) store.Refusa
 	}
 	var i int
 	refused := store.Refusals{}
-	q.add(`SELECT journal_plan(), set_config('enable_sort', 'off', true)`)
 	q.add(checkReadsSQL, cluster, types, names, from, to, after, reverse, limits, digests).into(&i).each(func() {
 		refused[reads[i-1].Write] = fmt.Errorf("%w: index %q has changed", store.ErrAborted, reads[i-1].Range.Index)
 	})
-	q.add(`SET LOCAL enable_sort = on`)
 	return refused
 }

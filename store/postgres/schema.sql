@@ -23,11 +23,15 @@ CREATE TYPE journal_index_value AS (entity text, name text, at integer, len inte
 
 CREATE TYPE journal_mail AS (acks journal_ack[], cancels journal_cancel[], outbox journal_message[], recalls journal_message_id[], inboxes journal_message_id[]);
 
+CREATE TYPE journal_marker AS (key text, ttl_ms bigint, at integer, len integer);
+
 CREATE TYPE journal_message AS (type text, entity text, due bigint, sent bigint, reply_to text, reminder text, repeat text, metadata text, at integer, recipient_len integer, key_len integer, data_len integer);
 
 CREATE TYPE journal_message_id AS (type text, entity text, id bigint);
 
 CREATE TYPE journal_message_row AS (id bigint, address tid);
+
+CREATE TYPE journal_promise AS (write integer, key text, type text, entity text, seq bigint);
 
 CREATE TYPE journal_pruning AS (entity text, after bigint, up_to bigint);
 
@@ -35,7 +39,19 @@ CREATE TYPE journal_result AS (entity text, key text, ttl_ms bigint, at integer,
 
 CREATE TYPE journal_snapshot AS (entity text, seq bigint, name text, checksum bigint, at integer, len integer, origin bigint, after bigint, address tid);
 
+CREATE TYPE journal_step AS (kind journal_step_kind, low integer, high integer);
+
+CREATE TYPE journal_step_kind AS ENUM ('shards', 'results', 'added', 'replaced');
+
 CREATE TYPE journal_tenure AS (shard text, term bigint, n bigint, exclusive boolean);
+
+CREATE TYPE journal_typed_head AS (type text, entity text, after bigint);
+
+CREATE TYPE journal_typed_result AS (type text, entity text, key text, ttl_ms bigint, at integer, len integer);
+
+CREATE TYPE journal_typed_state AS (type text, entity text, after bigint, seq bigint, origin bigint, checksum bigint, name text, at integer, len integer, hint tid);
+
+CREATE TYPE journal_typed_tenure AS (type text, shard text, term bigint, n bigint);
 
 CREATE TABLE clusters (
 	name text NOT NULL,
@@ -1125,6 +1141,64 @@ EXCEPTION WHEN SQLSTATE 'TR008' THEN
 END
 $function$;
 
+CREATE OR REPLACE FUNCTION journal_apply_states(_cluster text, _writer text, _previous bigint, _number bigint, payload bytea, steps journal_step[], tenures journal_typed_tenure[], results journal_typed_result[], added journal_typed_state[], replaced journal_typed_state[], heads journal_typed_head[], promises journal_promise[], markers journal_marker[])
+ RETURNS SETOF tid
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	setting text := journal_plan();
+	_now timestamptz := clock();
+	step journal_step;
+	done bigint;
+	ok boolean;
+BEGIN
+	-- A batch of transactions is never repeated or abandoned, so no other commit wants its writer's row.
+	IF _previous = 0 THEN
+		done := journal_last_batch(_writer);
+	END IF;
+	UPDATE journal_batches SET batch = _number, written = now() WHERE writer = _writer AND batch = _previous;
+	ok := FOUND;
+	FOREACH step IN ARRAY steps LOOP
+		EXIT WHEN NOT ok;
+		IF step.kind = 'shards' THEN
+			PERFORM FROM unnest(tenures[step.low:step.high]) t, LATERAL (
+				SELECT FROM shards WHERE cluster = _cluster AND type = t.type AND shard = t.shard AND term = t.term AND n = t.n FOR SHARE) s;
+		ELSIF step.kind = 'replaced' THEN
+			RETURN QUERY UPDATE journal_snapshots stored
+			SET seq = s.seq, origin = s.origin, checksum = s.checksum, name = s.name, data = substr(payload, s.at, s.len)
+			FROM (
+				SELECT *, coalesce(nullif(hint, '(0,0)'), (SELECT ctid FROM journal_snapshots WHERE entity = r.entity AND type = r.type AND cluster = _cluster)) AS address
+				FROM unnest(replaced[step.low:step.high]) r
+				WHERE (SELECT true FROM journal_events WHERE entity = r.entity AND type = r.type AND cluster = _cluster AND seq > r.after LIMIT 1) IS NULL OFFSET 0
+			) s WHERE stored.ctid = s.address AND (stored.entity = s.entity AND stored.type = s.type AND stored.cluster = _cluster AND stored.seq = s.after) IS TRUE
+			RETURNING stored.ctid;
+		ELSIF step.kind = 'results' THEN
+			INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+			SELECT _cluster, type, entity, key, _now + ttl_ms * interval '1 millisecond', substr(payload, at, len) FROM unnest(results[step.low:step.high]);
+		ELSE
+			INSERT INTO journal_snapshots (cluster, type, entity, seq, origin, checksum, name, data)
+			SELECT _cluster, type, entity, seq, origin, checksum, name, substr(payload, at, len) FROM unnest(added[step.low:step.high]) a
+			WHERE (SELECT true FROM journal_events WHERE entity = a.entity AND type = a.type AND cluster = _cluster LIMIT 1) IS NULL;
+		END IF;
+		GET DIAGNOSTICS done = ROW_COUNT;
+		ok := done = step.high - step.low + 1;
+	END LOOP;
+	IF ok AND heads IS NOT NULL THEN
+		PERFORM FROM unnest(heads) h WHERE h.after <> greatest(0,
+			(SELECT seq FROM journal_events WHERE entity = h.entity AND type = h.type AND cluster = _cluster AND seq >= h.after ORDER BY seq DESC LIMIT 1),
+			(SELECT seq FROM journal_snapshots WHERE entity = h.entity AND type = h.type AND cluster = _cluster));
+		ok := NOT FOUND;
+	END IF;
+	IF ok AND promises IS NOT NULL THEN
+		ok := journal_check_promises(_cluster, promises) IS NULL;
+	END IF;
+	IF NOT ok THEN
+		RAISE 'a shard, an entity or a promise is not as expected' USING ERRCODE = 'TR005';
+	END IF;
+	ok := journal_mark(_cluster, payload, markers);
+END
+$function$;
+
 CREATE OR REPLACE FUNCTION journal_begin(_writer text, _previous bigint, _batch bigint, _fence bigint, bound bigint[], missing_mail text)
  RETURNS text
  LANGUAGE plpgsql
@@ -1260,6 +1334,37 @@ BEGIN
 	END IF;
 	last := journal_last(_writer); -- a repeated batch conflicts with itself
 	RETURN CASE WHEN last = _previous THEN concat('epochs ', epochs, ';heads ', heads) ELSE 'last ' || last END;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_check_promises(_cluster text, promises journal_promise[])
+ RETURNS integer[]
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+	RETURN (SELECT array_agg(p.write) || -1 FROM unnest(promises) p
+		WHERE (SELECT true FROM journal_results WHERE entity = '-' AND type = '-' AND cluster = _cluster AND key = p.key) OR coalesce(
+			(SELECT true FROM journal_snapshots WHERE entity = p.entity AND type = p.type AND cluster = _cluster AND seq >= p.seq),
+			(SELECT true FROM journal_events WHERE entity = p.entity AND type = p.type AND cluster = _cluster AND seq >= p.seq LIMIT 1),
+			p.seq <= 0) IS FALSE
+		HAVING count(*) > 0);
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_check_reads(_cluster text, types text[], names text[], lows text[], highs text[], afters text[], backwards boolean[], sizes integer[], digests text[])
+ RETURNS bigint[]
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	setting text := journal_plan();
+BEGIN
+	RETURN (SELECT array_agg(r.i) || 0::bigint
+		FROM unnest(types, names, lows, highs, afters, backwards, sizes, digests) WITH ORDINALITY r(type, name, low, high, after, backward, size, digest, i)
+		WHERE decode(r.digest, 'hex') <> (
+			SELECT sha256(coalesce(string_agg(
+				int4send(length(r_key)) || r_key || int4send(length(textsend(r_entity))) || textsend(r_entity) || int4send(length(r_value)) || r_value, ''), ''))
+			FROM journal_read_index(_cluster, r.type, r.name, decode(r.low, 'hex'), decode(r.high, 'hex'), r.after, r.backward, r.size))
+		HAVING count(*) > 0);
 END
 $function$;
 
@@ -1663,6 +1768,30 @@ BEGIN
 END
 $function$;
 
+CREATE OR REPLACE FUNCTION journal_mark(_cluster text, payload bytea, markers journal_marker[])
+ RETURNS boolean
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	_now timestamptz := clock();
+BEGIN
+	INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+	SELECT _cluster, '-', '-', key, _now + ttl_ms * interval '1 millisecond', substr(payload, at, len) FROM unnest(markers);
+	RETURN true;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_mark_after(b journal_batch, payload bytea, markers journal_marker[])
+ RETURNS void
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+	INSERT INTO journal_results (cluster, type, entity, key, expires, data)
+	SELECT b.cluster, '-', '-', key, clock() + ttl_ms * interval '1 millisecond', substr(payload, at, len) FROM unnest(markers)
+	WHERE EXISTS (SELECT FROM journal_batches WHERE writer = b.writer AND batch = b.number) ON CONFLICT DO NOTHING;
+END
+$function$;
+
 CREATE OR REPLACE FUNCTION journal_plan()
  RETURNS text
  LANGUAGE plpgsql
@@ -1679,6 +1808,18 @@ BEGIN
 	RETURN set_config('plan_cache_mode', 'force_generic_plan', true) || set_config('jit', 'off', true)
 		|| set_config('enable_seqscan', 'off', true) || set_config('enable_bitmapscan', 'off', true)
 		|| set_config('enable_hashjoin', 'off', true) || set_config('enable_mergejoin', 'off', true);
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_plan_read()
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+BEGIN
+	IF current_setting('bytea_output') <> 'hex' OR pg_client_encoding() <> getdatabaseencoding() THEN
+		PERFORM set_config('bytea_output', 'hex', true), set_config('client_encoding', getdatabaseencoding(), true);
+	END IF;
+	RETURN journal_plan();
 END
 $function$;
 
@@ -1703,6 +1844,49 @@ BEGIN
 		WHERE entity = p_entity[i] AND type = _type AND cluster = _cluster AND seq <= p_seq[i] AND shard <> 0;
 	END LOOP;
 	RETURN NULL;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_read_index(_cluster text, _type text, _name text, low bytea, high bytea, _after text, backward boolean, size bigint)
+ RETURNS TABLE(r_key bytea, r_entity text, r_value bytea)
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	setting text := journal_plan_read() || set_config('enable_sort', 'off', true);
+BEGIN
+	IF backward THEN
+		RETURN QUERY SELECT key, entity, value FROM journal_index_entries WHERE cluster = _cluster AND type = _type AND name = _name AND length(key) > 0
+			AND (key, entity) < (high, _after) AND key >= low ORDER BY key DESC, entity DESC LIMIT size;
+	ELSE
+		RETURN QUERY SELECT key, entity, value FROM journal_index_entries WHERE cluster = _cluster AND type = _type AND name = _name AND length(key) > 0
+			AND (key, entity) > (low, _after) AND key < high ORDER BY key, entity LIMIT size;
+	END IF;
+	setting := set_config('enable_sort', 'on', true);
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_read_key(_cluster text, _type text, _shard text, _key text)
+ RETURNS TABLE(r_revision bigint, r_term bigint, r_n bigint, r_value bytea)
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	setting text := journal_plan_read();
+BEGIN
+	RETURN QUERY SELECT coalesce(v.revision, s.deleted), coalesce(v.term, 0), coalesce(v.n, 0), v.value
+	FROM shards s LEFT JOIN LATERAL (SELECT * FROM state WHERE shard = s.id AND key = _key LIMIT 1) v ON true
+	WHERE s.cluster = _cluster AND s.type = _type AND s.shard = _shard;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION journal_read_results(_cluster text, types text[], entities text[], keys text[])
+ RETURNS TABLE(r_command bigint, r_key text, r_data bytea)
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+	setting text := journal_plan_read();
+BEGIN
+	RETURN QUERY SELECT q.i, q.key, r.data FROM unnest(types, entities, keys) WITH ORDINALITY q(type, entity, key, i),
+	LATERAL (SELECT data FROM journal_results WHERE cluster = _cluster AND type = q.type AND entity = q.entity AND key = q.key LIMIT 1) r;
 END
 $function$;
 

@@ -159,14 +159,10 @@ func (s *Store) Get(ctx context.Context, shard store.Shard, key string) (store.E
 	if err := store.CheckRead(shard, key); err != nil {
 		return store.Entry{}, err
 	}
-	const get = `
-SELECT coalesce(v.revision, s.deleted), coalesce(v.term, 0), coalesce(v.n, 0), v.value
-FROM shards s LEFT JOIN state v ON v.shard = s.id AND v.key = $4
-WHERE s.cluster = $1 AND s.type = $2 AND s.shard = $3`
-	e := store.Entry{Key: key}
-	var q script
-	q.add(get, shard.Cluster, shard.Type, shard.ID, key).into(&e.Revision, &e.Epoch.Term, &e.Epoch.N, &e.Value)
-	if err := s.data.run(ctx, &q); err != nil {
+	e, q := store.Entry{Key: key}, shortScript(s.timeout)
+	defer q.release()
+	q.add(`SELECT * FROM journal_read_key($1, $2, $3, $4)`, shard.Cluster, shard.Type, shard.ID, key).into(&e.Revision, &e.Epoch.Term, &e.Epoch.N, &e.Value)
+	if err := s.data.run(ctx, q); err != nil {
 		return store.Entry{}, unknown("get from", shard.String(), err)
 	}
 	return e, nil

@@ -15,20 +15,32 @@ var _ store.Transactor = (*Store)(nil)
 // A typePart has the writes of one type in a batch of transactions. It is one statement.
 type typePart struct {
 	batch  store.Batch
-	places []int // of the writes in the whole batch
+	places []place // of its writes
+}
+
+// A place is that of a write in the whole batch.
+type place struct {
+	write int
+	// ofPromise marks an empty write that only locks and checks the shard of one of that write's promises.
+	ofPromise bool
 }
 
 // splitByType returns the parts in the order in which all transactions lock them.
 func splitByType(b store.Batch) (parts []*typePart) {
 	byType := map[string]*typePart{}
-	for i := range b.Writes {
-		w := b.Writes[i]
+	add := func(w store.Write, at place) {
 		p := byType[w.Ring().Type]
 		if p == nil {
 			p = &typePart{batch: store.Batch{Writer: b.Writer, Number: b.Number, Previous: b.Number}}
 			byType[w.Ring().Type] = p
 		}
-		p.batch.Writes, p.places = append(p.batch.Writes, w), append(p.places, i)
+		p.batch.Writes, p.places = append(p.batch.Writes, w), append(p.places, at)
+	}
+	for i, w := range b.Writes {
+		add(w, place{write: i})
+		for _, p := range w.Promises {
+			add(store.Write{Tenure: p.Tenure, Entity: p.Name, Transaction: w.Transaction}, place{write: i, ofPromise: true})
+		}
 	}
 	for _, typ := range slices.Sorted(maps.Keys(byType)) {
 		parts = append(parts, byType[typ])
@@ -45,7 +57,11 @@ func (p *typePart) inBatch(err error) error {
 	}
 	renumbered := store.Refusals{}
 	for i, err := range refused {
-		renumbered[p.places[i]] = err
+		at := p.places[i]
+		if at.ofPromise {
+			err = cmp.Or[error](renumbered[at.write], store.ErrAborted)
+		}
+		renumbered[at.write] = err
 	}
 	return renumbered
 }
@@ -58,14 +74,36 @@ func (s *Store) CommitAll(ctx context.Context, b store.Batch) error {
 	if refused := (&batchMail{batch: &b}).acknowledgedTwice(); len(refused) > 0 {
 		return refused
 	}
-	parts, err := splitByType(b), errOutdated
+	err := errOutdated
+	if onlyStates(b.Writes) {
+		err = s.sendStates(ctx, b)
+	}
 	for n := 0; n < maxAttempts && errors.Is(err, errOutdated); n++ {
-		err = s.sendParts(ctx, b, parts, n > 0)
+		err = s.sendParts(ctx, b, splitByType(b), n > 0)
 	}
 	if err == nil || store.Refused(err) {
 		return err
 	}
 	return unknown("commit transactions to", b.Ring().String(), err)
+}
+
+// sendStates commits all types in one statement. After errOutdated, sendParts must find the cause.
+func (s *Store) sendStates(ctx context.Context, b store.Batch) error {
+	q, in := s.limited(b.Timeout), newStatesInput(&b, s.addresses)
+	defer q.release()
+	lockIndexes(q, in.indexed, b.Reads)
+	changed := checkReads(q, b.Ring().Cluster, b.Reads)
+	in.addTo(q)
+	err := s.data.run(ctx, q)
+	switch {
+	case err == nil:
+		s.addresses.remember(&b, in.replacing, in.addresses)
+	case len(changed) > 0 && hasCode(err, codeRefused):
+		return changed
+	case overtaken(err):
+		return errOutdated
+	}
+	return err
 }
 
 func (s *Store) sendParts(ctx context.Context, b store.Batch, parts []*typePart, resultsMayExist bool) error {
@@ -80,12 +118,20 @@ func (s *Store) sendParts(ctx context.Context, b store.Batch, parts []*typePart,
 	lockIndexes(q, inputs, b.Reads)
 	changed := checkReads(q, b.Ring().Cluster, b.Reads)
 	outcomes := addLocked(q, inputs)
+	revoked := checkPromises(q, &b)
+	addMarkers(q, &b)
 	err := s.data.run(ctx, q)
+	if len(revoked) > 0 && hasCode(err, codeRefused) {
+		return revoked
+	}
 	if len(changed) > 0 && hasCode(err, codeRefused) {
 		return changed
 	}
 	if failed := slices.IndexFunc(outcomes, func(o outcome) bool { return o.verdict != applied }); failed >= 0 && err != nil {
 		return parts[failed].inBatch(s.explain(ctx, attempts[failed], &outcomes[failed], err))
+	}
+	if hasCode(err, codeUnique) { // all parts were applied, so a shared marker exists
+		return s.findMarkers(ctx, &b)
 	}
 	for i := 0; i < len(parts) && err == nil; i++ {
 		err = attempts[i].conclude(&outcomes[i])

@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
 
 var (
-	_ store.Isolator = (*Store)(nil)
+	_ store.Arbiter  = (*Store)(nil)
 	_ store.Splitter = (*Store)(nil)
 	_ store.Witness  = (*Store)(nil)
 )
@@ -63,13 +64,38 @@ func changedReads(q *session, b store.Batch) store.Refusals {
 	return refused
 }
 
-// aborted reports whether w belongs to a transaction that has ended in its entity.
-func aborted(q *session, w *store.Write) (found bool) {
-	if w.Transaction != "" {
-		args := []any{w.Ring().Cluster, w.Ring().Type, w.Entity, store.CommitKey(w.Transaction)}
-		q.query(`SELECT true FROM journal_results`+ofEntity+` AND key = ?4`, args, []any{&found}, nil)
+// Arbitrates implements [store.Arbiter].
+func (*Store) Arbitrates() bool { return true }
+
+// refuseAborted refuses the writes whose transaction has ended, or depends on an invalid promise.
+// It must precede all writes, because one of them may store a marker that the others share.
+func refuseAborted(q *session, writes []store.Write, refused store.Refusals) {
+	for i := range writes {
+		w := &writes[i]
+		aborted := w.Transaction != "" && hasMarker(q, w.Ring(), w.Entity, w.Transaction)
+		for _, p := range w.Promises {
+			aborted = aborted || !isValid(q, p)
+		}
+		if aborted {
+			refused[i] = store.ErrAborted
+		}
 	}
+}
+
+func hasMarker(q *session, r store.Ring, entity, name string) (found bool) {
+	key := store.CommitKey(name)
+	typ, entity := marker.Locate(r.Type, entity, key)
+	q.query(`SELECT true FROM journal_results`+ofEntity+` AND key = ?4`, []any{r.Cluster, typ, entity, key}, []any{&found}, nil)
 	return found
+}
+
+func isValid(q *session, p store.Promise) bool {
+	var claimed store.Epoch
+	shard := p.Tenure.Shard
+	q.query(`SELECT term, n FROM shards WHERE cluster = ?1 AND type = ?2 AND shard = ?3`,
+		[]any{shard.Cluster, shard.Type, shard.ID}, []any{&claimed.Term, &claimed.N}, nil)
+	r := store.Ring{Cluster: shard.Cluster, Type: shard.Type}
+	return claimed == p.Tenure.Epoch && head(q, r, p.Entity) >= p.Seq && !hasMarker(q, r, p.Entity, p.Name)
 }
 
 func (s *Store) commit(ctx context.Context, b store.Batch) error {
@@ -80,6 +106,7 @@ func (s *Store) commit(ctx context.Context, b store.Batch) error {
 			return
 		}
 		shards, refused := map[store.Shard]*shardRow{}, changedReads(q, b)
+		refuseAborted(q, b.Writes, refused)
 		for i, w := range b.Writes {
 			r, id := w.Ring(), w.Tenure.Shard
 			row := shards[id]
@@ -89,9 +116,10 @@ func (s *Store) commit(ctx context.Context, b store.Batch) error {
 				q.query(`SELECT id, position, term, n FROM shards WHERE cluster = ?1 AND type = ?2 AND shard = ?3`,
 					[]any{r.Cluster, r.Type, id.ID}, []any{&row.id, &row.position, &row.epoch.Term, &row.epoch.N}, nil)
 			}
-			if aborted(q, &w) {
-				refused[i] = store.ErrAborted
-			} else if err := w.Admit(row.epoch, head(q, r, w.Entity)); err != nil {
+			if refused[i] != nil {
+				continue
+			}
+			if err := w.Admit(row.epoch, head(q, r, w.Entity)); err != nil {
 				refused[i] = err
 			} else if err := applyMail(q, r, w); err != nil {
 				refused[i] = err
@@ -161,9 +189,10 @@ func apply(q *session, r store.Ring, shard *shardRow, w store.Write, now int64) 
 		q.exec(`DELETE FROM journal_events`+ofEntity+` AND seq <= ?4`, r.Cluster, r.Type, w.Entity, w.Prune)
 	}
 	for _, c := range w.Results {
+		typ, entity := marker.Locate(r.Type, w.Entity, c.Key)
 		q.exec(`INSERT INTO journal_results (cluster, type, entity, key, expires, data)
 			VALUES (?, ?, ?, ?, ?, coalesce(?, x'')) ON CONFLICT DO NOTHING`,
-			r.Cluster, r.Type, w.Entity, c.Key, now+c.TTL.Microseconds(), c.Data)
+			r.Cluster, typ, entity, c.Key, now+c.TTL.Microseconds(), c.Data)
 	}
 }
 
@@ -209,8 +238,9 @@ func (s *Store) Results(ctx context.Context, r store.Ring, commands []store.Comm
 	found := make([]store.Result, len(commands))
 	return found, s.session(ctx, "read results of", r, true, func(q *session) {
 		for i, c := range commands {
+			typ, entity := marker.Locate(r.Type, c.Entity, c.Key)
 			q.query(`SELECT key, data FROM journal_results`+ofEntity+` AND key = ?4`,
-				[]any{r.Cluster, r.Type, c.Entity, c.Key}, []any{&found[i].Key, &found[i].Data}, nil)
+				[]any{r.Cluster, typ, entity, c.Key}, []any{&found[i].Key, &found[i].Data}, nil)
 		}
 	})
 }

@@ -85,3 +85,9 @@ func (f *Faulty) Isolates() bool {
 	db, ok := f.store.(store.Isolator)
 	return ok && db.Isolates()
 }
+
+// Arbitrates implements [store.Arbiter].
+func (f *Faulty) Arbitrates() bool {
+	db, ok := f.store.(store.Arbiter)
+	return ok && db.Arbitrates()
+}

@@ -21,6 +21,8 @@ func ofTransactions() []test {
 		{"TransactionSwapsUniqueKeys", onTransactor(testSwappedKeys)},
 		{"TransactionReadsAreChecked", onIsolator(testCheckedReads)},
 		{"TransactionReadsExcludeEachOther", onIsolator(testRacingReads)},
+		{"TransactionSharesItsMarker", onArbiter(testSharedMarker)},
+		{"TransactionPromisesAreChecked", onArbiter(testPromises)},
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -25,7 +26,8 @@ import (
 type wallets [4]int
 
 // A walletOp is a transfer, a deposit, a view of one wallet or a transaction that reads all. A "peek" reads one wallet under a
-// shared lock, and a "find" reads all through their indexes; both then add 1 to their own.
+// shared lock, and a "find" reads all through their indexes; both then add 1 to their own. A "glance" is a peek
+// through an optimistic view, whose result only some changes affect.
 type walletOp struct {
 	Kind          string
 	From, To, Sum int
@@ -35,6 +37,8 @@ type walletResult struct {
 	Seen     wallets
 	rejected bool
 }
+
+func roughly(n int) int { return n / 8 }
 
 const errOverdrawn = entity.Error("overdrawn")
 
@@ -49,6 +53,9 @@ var walletModel = porcupine.Model{
 			want.Seen = w
 		case op.Kind == "peek":
 			want.Seen[op.To] = w[op.To]
+			w[op.From]++
+		case op.Kind == "glance":
+			want.Seen[op.To] = roughly(w[op.To])
 			w[op.From]++
 		case op.Kind == "find":
 			w[op.From]++
@@ -77,16 +84,28 @@ const (
 	unlockedRead  = "read without a lock"
 )
 
+// A database is the memory store or PostgreSQL.
+type database interface {
+	store.Store
+	store.Arbiter
+	store.Inbox
+	store.Indexer
+	store.Lister
+	store.Splitter
+	store.Witness
+}
+
 // A lossyStore refuses or loses some commits of transactions, or their answers, or applies them late.
 type lossyStore struct {
-	*store.Memory
-	bug     string
-	commits atomic.Int64
+	database
+	promises atomic.Int64 // on which commits have depended
+	bug      string
+	commits  atomic.Int64
 }
 
 func (s *lossyStore) Commit(ctx context.Context, b store.Batch) error {
 	time.Sleep(2 * time.Millisecond)
-	return s.Memory.Commit(ctx, b)
+	return s.database.Commit(ctx, b)
 }
 
 func (s *lossyStore) CommitAll(ctx context.Context, b store.Batch) error {
@@ -94,10 +113,13 @@ func (s *lossyStore) CommitAll(ctx context.Context, b store.Batch) error {
 		b.Writes[i].Transaction += "!"
 		b.Writes[i].Results = append(slices.Clip(b.Writes[i].Results), store.Result{Key: store.CommitKey(b.Writes[i].Transaction)})
 	}
+	for _, w := range b.Writes {
+		s.promises.Add(int64(len(w.Promises)))
+	}
 	if s.bug == uncheckedFind {
 		b.Reads = nil
 	}
-	commit := func() error { return s.Memory.CommitAll(context.WithoutCancel(ctx), b) }
+	commit := func() error { return s.database.CommitAll(context.WithoutCancel(ctx), b) }
 	time.Sleep(2 * time.Millisecond)
 	switch s.commits.Add(1) % 20 {
 	case 0:
@@ -131,7 +153,9 @@ func newWalletApp(bug string) *walletApp {
 	}}
 	for i, typ := range a.types {
 		view := entity.View(typ, "view", func(n *int, op walletOp) (seen wallets, _ error) { seen[op.From] = *n; return seen, nil })
+		rough := entity.View(typ, "rough", func(n *int, op walletOp) (seen wallets, _ error) { seen[op.From] = roughly(*n); return seen, nil }).Optimistic()
 		a.ops[i] = map[string]entity.Op[int, walletOp, wallets]{
+			"rough": entity.Op[int, walletOp, wallets](rough), "glance": entity.Transaction(typ, "glance", a.peek),
 			"view": entity.Op[int, walletOp, wallets](view), "deposit": entity.Method(typ, "deposit", a.deposit),
 			"transfer": entity.Transaction(typ, "transfer", a.transfer), "audit": entity.Transaction(typ, "audit", a.audit),
 			"peek": entity.Transaction(typ, "peek", a.peek), "find": entity.Transaction(typ, "find", a.find),
@@ -174,6 +198,9 @@ func (a *walletApp) transfer(n *int, c entity.Ctx, op walletOp) (wallets, error)
 func (a *walletApp) peek(n *int, c entity.Ctx, op walletOp) (wallets, error) {
 	_, _ = a.deposit(n, c, walletOp{From: op.From, Sum: 1})
 	defer time.Sleep(time.Millisecond)
+	if op.Kind == "glance" {
+		return a.call(c, c, walletOp{Kind: "rough", From: op.To})
+	}
 	return a.call(c, c, walletOp{Kind: "view", From: op.To})
 }
 
@@ -226,13 +253,18 @@ func (a *walletApp) settle(ctx context.Context, c *troupetest.Cluster[context.Co
 	return nil
 }
 
-func walletHistory(t *testing.T, seed uint64, bug string) []porcupine.Operation {
-	app, db := newWalletApp(bug), &lossyStore{Memory: store.NewMemory(), bug: bug}
-	c := troupetest.New(t, 3, func(n *troupe.Node) (context.Context, error) {
+type walletCluster = troupetest.Cluster[context.Context]
+
+func startWallets(t *testing.T, app *walletApp, db store.Store, options ...troupetest.Option) *walletCluster {
+	return troupetest.New(t, 3, func(n *troupe.Node) (context.Context, error) {
 		joined, err := entity.Join(t.Context(), n, entity.Sharding{Shards: 4}, app.types[0], app.types[1])
 		app.nodes.Store(n.ID(), joined)
 		return joined, err
-	}, func(_ int, c *troupe.Config) { c.Store = db })
+	}, append(options, func(_ int, c *troupe.Config) { c.Store = db })...)
+}
+
+// walletHistory runs random operations until disturb returns. Each client pauses for up to 150 units between them.
+func walletHistory(t *testing.T, seed uint64, app *walletApp, c *walletCluster, unit time.Duration, disturb func()) []porcupine.Operation {
 	var clock atomic.Int64
 	var stop atomic.Bool
 	var clients sync.WaitGroup
@@ -241,7 +273,7 @@ func walletHistory(t *testing.T, seed uint64, bug string) []porcupine.Operation 
 		clients.Go(func() {
 			random := rand.New(rand.NewPCG(seed, uint64(i)))
 			for n := 0; !stop.Load(); n++ {
-				kinds, pair := []string{"transfer", "transfer", "transfer", "transfer", "peek", "peek", "find", "audit", "view", "view", "deposit"}, random.Perm(4)
+				kinds, pair := []string{"transfer", "transfer", "transfer", "transfer", "peek", "peek", "glance", "glance", "glance", "find", "audit", "view", "view", "deposit"}, random.Perm(4)
 				op := walletOp{kinds[random.IntN(len(kinds))], pair[0], pair[1], random.IntN(61) - 30}
 				if op.Kind == "deposit" {
 					op.Sum = 1
@@ -255,15 +287,15 @@ func walletHistory(t *testing.T, seed uint64, bug string) []porcupine.Operation 
 				record.Metadata = fmt.Sprintf("at %s for %v", began.Format("04:05.000"), time.Since(began))
 				if record.Output != nil {
 					record.Return = clock.Add(1)
-				} else if bug == "" {
+				} else if app.bug == "" {
 					t.Errorf("seed %d: %v has no outcome", seed, op)
 				}
 				histories[i] = append(histories[i], record)
-				time.Sleep(time.Duration(random.IntN(150)) * time.Millisecond)
+				time.Sleep(time.Duration(random.IntN(150)) * unit)
 			}
 		})
 	}
-	disturbWallets(t, app, c, rand.New(rand.NewPCG(seed, 100)))
+	disturb()
 	stop.Store(true)
 	clients.Wait()
 	return slices.Concat(histories...)
@@ -274,6 +306,9 @@ func walletHistory(t *testing.T, seed uint64, bug string) []porcupine.Operation 
 func nextBurst(client int, op walletOp) walletOp {
 	const every, hot = 200 * time.Millisecond, 2 // the last in the order of locks
 	time.Sleep(time.Until(time.Now().Truncate(every).Add(every)))
+	if client == 2 && op.Sum > 10 { // it reads beside the others' locks
+		return walletOp{Kind: "glance", From: 1, To: hot}
+	}
 	if client >= 3 {
 		time.Sleep(time.Millisecond)
 		return walletOp{Kind: "view", From: hot, To: op.To}
@@ -304,11 +339,16 @@ func disturbWallets(t *testing.T, app *walletApp, c *troupetest.Cluster[context.
 	}
 }
 
-func checkWallets(t *testing.T, seed uint64, bug string) porcupine.CheckResult {
+func checkWallets(t *testing.T, seed uint64, bug string, options ...troupetest.Option) porcupine.CheckResult {
 	var history []porcupine.Operation
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets commits end
-		history = walletHistory(t, seed, bug)
+		app, db := newWalletApp(bug), &lossyStore{database: store.NewMemory(), bug: bug}
+		c := startWallets(t, app, db, options...)
+		history = walletHistory(t, seed, app, c, time.Millisecond, func() { disturbWallets(t, app, c, rand.New(rand.NewPCG(seed, 100))) })
+		if bug == "" && db.promises.Load() == 0 {
+			t.Errorf("seed %d has used no promise", seed)
+		}
 	})
 	if bug == "" && len(history) < 500 {
 		t.Errorf("seed %d has only %d operations", seed, len(history))
@@ -349,6 +389,20 @@ func TestTransactionsAreStrictlySerializable(t *testing.T) {
 		if testing.Short() {
 			break
 		}
+	}
+}
+
+// The cluster begins with the current release, and the nodes that restart later publish the previous one.
+func TestTransactionsAreStrictlySerializableDuringARollback(t *testing.T) {
+	var starts atomic.Int64
+	result := checkWallets(t, 3, "", func(_ int, c *troupe.Config) {
+		start := starts.Add(1)
+		if start > 4 {
+			releasetest.Old(c)
+		}
+	})
+	if result != porcupine.Ok {
+		t.Error(result)
 	}
 }
 

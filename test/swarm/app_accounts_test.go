@@ -105,7 +105,7 @@ func (a *app) declareAccounts(i int) {
 	k.do = map[variant]entity.Op[Account, Arg, Reply]{{}: entity.Method(k.typ, "do", do)}
 	k.done = map[bool]entity.Op[Account, entity.Result[Reply], Reply]{false: entity.Method(k.typ, "done", done)}
 	k.idle = entity.Method(k.typ, "idle", a.idle)
-	k.summary = entity.View(k.typ, "summary", (*Account).summary)
+	k.summary = entity.View(k.typ, "summary", (*Account).summary).Optimistic()
 	k.all = entity.View(k.typ, "all", func(s *Account, _ entity.None) (Account, error) { return *s, nil })
 	if a.on["txn"] {
 		k.do[variant{txn: true}] = entity.Transaction(k.typ, "txn", do)

@@ -32,6 +32,7 @@ type Step struct {
 	Changed bool        // it has had an effect, which may be outside Write
 	Data    []byte
 	Err     error
+	Reading *Reading // nil unless the call is an optimistic view that has succeeded
 }
 
 // Branch opens one, once the entity's earlier commands are durable.
@@ -92,14 +93,38 @@ func (b *Branch) Chained() int { return b.chain.length }
 // Flush waits until they are durable. Any goroutine may call it.
 func (b *Branch) Flush() error { return b.chain.flush() }
 
-// Confirm takes the outcome of an execution that has only read the entity.
-func (b *Branch) Confirm(outcome Outcome) {
+// Confirm takes the outcome of an execution that has only read the entity. Its commit shows that the state in memory
+// is the stored one, so the results of its optimistic views are promised from then on.
+func (b *Branch) Confirm(outcome Outcome, readings []*Reading) {
 	g := &b.entity.gate
 	err := g.settle(b.current.write.After, outcome)
 	if !errors.Is(err, store.ErrAborted) {
 		g.abort(err)
 	}
+	exists := b.entity.image.seq != b.entity.image.origin
+	if outcome.Verdict == Committed && exists && g.usable() == nil {
+		for _, r := range readings {
+			g.promises.add(g.promiser(), b.entity.image.seq, r)
+		}
+	}
 }
+
+// Promise returns one that covers a reading, or nil. The branch may have uncommitted changes, since
+// a change that affects the reading has revoked its promise.
+func (b *Branch) Promise(r *Reading) *store.Promise {
+	g := &b.entity.gate
+	if g.usable() != nil {
+		return nil
+	}
+	p, contradicted := g.promises.covering(g.promiser(), r)
+	if contradicted { // the view depends on more than the state, such as the clock
+		g.abort(g.revokePromise())
+	}
+	return p
+}
+
+// Abandon takes the place of End after a panic. A write of the branch may still be committed.
+func (b *Branch) Abandon() { b.entity.gate.promises.distrust(b.entity.gate.owner.Owned()) }
 
 // End takes the outcome of the current execution. It applies the parts up to the first that was not committed, and undoes
 // the rest. If an outcome is in doubt, it first rules out a late commit.

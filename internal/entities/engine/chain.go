@@ -35,6 +35,7 @@ type chain struct {
 // A HandOver completes a sealed execution. The zero value aborts it, and all that follow it.
 type HandOver struct {
 	Others []store.Write // of its other entities
+	Reads  []Read
 	// HasMessages means that Others include the messages of this entity. Release 0.6.0 leaves them out.
 	HasMessages bool
 	// Done gets the outcome, and the writes whose entities may have a wrong state in memory.
@@ -86,12 +87,21 @@ func (c *chain) close() []link {
 }
 
 // complete waits for the hand-overs of some parts, and commits those before the first that was aborted.
+// The store checks reads against the state before a commit, so a part whose read may depend on an earlier part is aborted too.
 func (c *chain) complete(parts []*part) {
 	all, sound := make([]HandOver, len(parts)), 0
+	outdated := make([]bool, len(parts))
+	var earlier indexChanges
 	for i, p := range parts {
 		all[i] = <-p.handOver
-		if sound == i && all[i].Done != nil && !c.broken.Load() {
+		outdated[i] = earlier.mayOutdate(all[i].Reads)
+		proceeds := all[i].Done != nil && !outdated[i]
+		if sound == i && proceeds && !c.broken.Load() {
 			sound++
+		}
+		earlier.add(new(c.stream.forTransaction(p.write)))
+		for j := range all[i].Others {
+			earlier.add(&all[i].Others[j])
 		}
 	}
 	if sound > 0 {
@@ -101,9 +111,9 @@ func (c *chain) complete(parts []*part) {
 		c.links = append(c.links, link{parts: parts[sound:], outcome: Outcome{Verdict: Aborted}})
 	}
 	c.broken.Store(c.links[len(c.links)-1].outcome.Verdict != Committed)
-	for _, h := range all[sound:] {
+	for i, h := range all[sound:] {
 		if h.Done != nil {
-			h.Done(Outcome{Verdict: Aborted}, nil)
+			h.Done(Outcome{Verdict: Aborted, Outdated: outdated[sound+i]}, nil)
 		}
 	}
 }
@@ -111,19 +121,21 @@ func (c *chain) complete(parts []*part) {
 func (c *chain) commit(parts []*part, all []HandOver) link {
 	l := link{parts: parts, write: store.Write{After: parts[0].write.After}}
 	writes := make([]store.Write, 1, 1+len(parts))
+	var reads []Read
 	for i, p := range parts {
 		MergeWrite(&l.write, p.write)
 		writes = append(writes, all[i].Others...)
+		reads = append(reads, all[i].Reads...)
 		if !all[i].HasMessages {
 			mail := &writes[len(writes)-len(all[i].Others)].Mail
 			own, _ := SplitOutbox(p.write.Mail.Outbox)
 			mail.Outbox = append(own, mail.Outbox...)
 		}
 	}
-	writes[0] = Marked(c.stream.forTransaction(l.write), writes[1].Transaction, true)
+	writes[0] = AsInitiator(c.stream.forTransaction(l.write), writes[1].Transaction, true)
 	_, writes[0].Mail.Outbox = SplitOutbox(l.write.Mail.Outbox) // each execution's messages stay together, in the chain's order
 	var err error
-	l.outcome, err = c.stream.sendAll(writes, nil)
+	l.outcome, err = c.stream.sendAll(writes, reads)
 	refusals, _ := errors.AsType[store.Refusals](err)
 	first := 1
 	for _, h := range all {

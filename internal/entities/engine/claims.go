@@ -21,25 +21,36 @@ func (r *Read) mayChangeWith(w *store.Write) bool {
 	})
 }
 
+// indexChanges are the writes with index entries that precede a transaction within one batch.
+type indexChanges []*store.Write
+
+func (all *indexChanges) add(w *store.Write) {
+	if len(w.Entries) > 0 {
+		*all = append(*all, w)
+	}
+}
+
+func (all *indexChanges) mayOutdate(reads []Read) bool {
+	return slices.ContainsFunc(reads, func(r Read) bool { return slices.ContainsFunc(*all, r.mayChangeWith) })
+}
+
 // claims has what the commits of a batch use. The store checks them all against the state before the batch, so none may depend
 // on an earlier one. Of two writes that want one key, the second would be refused even if the first then failed.
 type claims struct {
 	entities map[entityName]*store.Write // nil if no commit is a transaction
 	keys     map[[3]string]bool
-	indexed  []*store.Write // of transactions, with entries
+	indexed  indexChanges // of transactions
 }
 
 // add reports false if a commit cannot join the batch.
 func (all *claims) add(c *commit) (fits bool) {
-	fits = !slices.ContainsFunc(c.reads, func(r Read) bool { return slices.ContainsFunc(all.indexed, r.mayChangeWith) })
+	fits = !all.indexed.mayOutdate(c.reads)
 	for w := range c.writes {
 		if all.entities != nil {
 			earlier := all.entities[nameOf(w)]
 			fits = fits && (earlier == nil || confirmSame(earlier, w))
 			all.entities[nameOf(w)] = w
-		}
-		if all.entities != nil && len(w.Entries) > 0 {
-			all.indexed = append(all.indexed, w)
+			all.indexed.add(w)
 		}
 		for _, key := range w.UniqueKeys() {
 			name := [3]string{w.Tenure.Shard.Type, key.Index, key.Key}
@@ -72,6 +83,11 @@ func compatible(commits []*commit) int {
 
 // fill adds the writes and reads of compatible commits to a batch. The holders of a shared lock confirm their entity once.
 func fill(b *store.Batch, commits []*commit) {
+	size := len(commits)
+	for _, c := range commits {
+		size += len(c.others)
+	}
+	b.Writes = make([]store.Write, 0, size)
 	confirmed := map[entityName]*store.Write{}
 	for _, c := range commits {
 		for _, r := range c.reads {

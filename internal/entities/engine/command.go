@@ -240,6 +240,9 @@ func (c *command) run() {
 		g.abort(g.actor.Err()) // interrupted by a stop: the next incarnation runs it again
 		return
 	}
+	if !tx.readOnly {
+		g.abort(g.keepPromise(&e.image))
+	}
 	if tx.creates && !tx.deleted {
 		tx.write.Results = g.exactID(g.actor.Name())
 	}

@@ -14,8 +14,9 @@ type commit struct {
 	reads      []Read
 	pruneTo    int64 // deletions that follow the commit
 	bytes      int
-	large      bool   // expected to be slow
-	generation uint32 // see rewinds
+	large      bool     // expected to be slow
+	of         *Journal // of the entity that has sent it
+	generation uint32   // see rewinds
 	waiter     waiter
 
 	followsDeletion bool    // see refusal

@@ -45,7 +45,8 @@ type committer struct {
 	shared   []*writer
 	slow     []*writer // several if the store commits each write on its own
 	retrying *writer
-	joint    *writer // of transactions
+	joint    *writer    // of transactions
+	pool     *jointPool // runs joint; nil if the store's batches are not atomic
 	solo     soloWriters
 	patience atomic.Int64 // the timeout of a shared batch
 	intake   intake
@@ -88,6 +89,7 @@ func newCommitter(j *Journal) *committer {
 		c.slow = append(c.slow, newWriter(j, c, fmt.Sprint(group, "/slow", len(c.slow))))
 	}
 	c.joint, c.solo = newWriter(j, c, group+"/transactions"), soloWriters{always: batch.IsPerEntity(j.db), group: group}
+	c.pool = jointPoolOf(j)
 	return c
 }
 
@@ -156,7 +158,11 @@ func (c *committer) unlock() {
 	c.toStart, c.toWake = nil, nil
 	c.mu.Unlock()
 	for _, w := range toStart {
-		go c.work(w)
+		if w == c.joint && c.pool != nil {
+			c.pool.add(w)
+		} else {
+			go c.work(w)
+		}
 	}
 	for _, w := range toWake {
 		select {
@@ -172,14 +178,19 @@ func (c *committer) work(w *writer) {
 		began, work := time.Now(), c.queue.Work()
 		w.commit(group)
 		took := time.Since(began)
-		if typical := group[0].counted && !group[0].large && (group[0].cause == nil || len(group) > 1); typical {
-			c.queue.Committed(overload.Batch{Work: work, Writes: len(group), Took: took, Uncut: took < minPatience, Oldest: c.oldestBeside(w)}, w.solo)
-		}
+		c.measure(w, group, work, took)
 		if !c.release(w, c.route(w, took)) {
 			return
 		}
 		clear(group)
 		c.gather(w, took)
+	}
+}
+
+// measure tells admission control about a batch. work is that of the type when the batch began.
+func (c *committer) measure(w *writer, group []*commit, work int, took time.Duration) {
+	if typical := group[0].counted && !group[0].large && (group[0].cause == nil || len(group) > 1); typical {
+		c.queue.Committed(overload.Batch{Work: work, Writes: len(group), Took: took, Uncut: took < minPatience, Oldest: c.oldestBeside(w)}, w.solo)
 	}
 }
 
@@ -251,6 +262,14 @@ func (c *committer) take(w *writer, room []*commit) []*commit {
 		w.flying = nil
 	}
 	return w.flying
+}
+
+// rest marks a writer as idle, unless commits wait for it.
+func (c *committer) rest(w *writer) (idle bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	w.running = len(w.waiting) > 0
+	return !w.running
 }
 
 // demand estimates the bytes from those of one writer's batch. The caller holds the mutex.

@@ -104,6 +104,7 @@ type Journal struct {
 	seed       maphash.Seed
 	commits    *committer
 	rewinds    rewinds
+	promises   promiseTable
 	foreign    foreignBatches
 	histories  *reader[store.Query, store.History]
 	pages      *reader[store.Query, store.History] // of the Feed
@@ -128,6 +129,7 @@ func newJournal(n Node, db store.Journal, ring store.Ring, m *model) *Journal {
 	j.canceller, _ = db.(store.ReminderCanceller)
 	j.Admission = admission.New(n, ring.Type)
 	j.commits = newCommitter(j)
+	j.promises.onFirst = func() { go evictPromises(j) }
 	j.observed.AddCommits(func() []observe.BlockedCommit { return j.commits.blocked(ring.Type) })
 	j.observed.Reporters.Add(func() []member.Wait { return j.outage.waits(ring.Type) })
 	j.histories, j.pages, j.results = newReader(j, db.Load), newReader(j, j.loadDistinct), newReader(j, db.Results)

@@ -52,7 +52,7 @@ func (s *stream) send(c *commit) {
 		return
 	}
 	c.write.Tenure, c.write.Entity, c.generation = s.owner.Owned(), s.entity, s.generation
-	c.followsDeletion = s.purgeable
+	c.of, c.followsDeletion = s.Journal, s.purgeable
 	c.bytes += rowCost * int(max(0, c.write.Prune-s.pruned))
 	s.commits.submit(c)
 }

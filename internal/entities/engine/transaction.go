@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -29,6 +31,8 @@ type Outcome struct {
 	Verdict   Verdict
 	Writer    string // of the batch, if it was committed
 	Batch     int64
+	// Outdated means that the commit was aborted because of a promise, a read of an index or a marker.
+	Outdated bool `cbor:",omitempty"`
 }
 
 // A Verdict is the main part of an [Outcome]. Its values are sent between nodes.
@@ -45,25 +49,58 @@ const (
 // markerTTL is how long an entity that has missed the outcome can read it. After that it restarts.
 const markerTTL = time.Hour
 
-// Marked makes a write a part of an execution. Without applied, it must be empty, and its entity needs no outcome.
-func Marked(w store.Write, execution string, applied bool) store.Write {
-	w.Transaction, w.Results = execution, append(slices.Clip(w.Results), newMarker(execution, applied, markerTTL))
+// A decision is the content of a marker. Its values are stored.
+type decision byte
+
+const (
+	nothingApplied decision = iota
+	allApplied
+	rejectionApplied // only the initiator's write; only a shared marker has this value
+)
+
+// errOnlyRejection is an abort for a participant, and a commit for the initiator.
+var errOnlyRejection = fmt.Errorf("%w: only its rejection is stored", store.ErrAborted)
+
+// AsInitiator makes a write the first of an execution. Without keep, the others change nothing.
+func AsInitiator(w store.Write, execution string, keep bool) store.Write {
+	if marker.IsShared(execution) && !keep {
+		return marked(w, execution, rejectionApplied)
+	}
+	return marked(w, execution, allApplied)
+}
+
+// AsParticipant makes a write a further part of an execution. Without keep, it only confirms the entity's state.
+func AsParticipant(w store.Write, execution string, keep bool) store.Write {
+	d := allApplied
+	if !keep {
+		w, d = store.Write{Tenure: w.Tenure, Entity: w.Entity, After: w.After}, nothingApplied
+	}
+	if marker.IsShared(execution) {
+		w.Transaction = execution
+		return w
+	}
+	return marked(w, execution, d)
+}
+
+func marked(w store.Write, execution string, d decision) store.Write {
+	w.Transaction, w.Results = execution, append(slices.Clip(w.Results), newMarker(execution, d, markerTTL))
 	return w
 }
 
-// onlyConfirms reports whether a write was [Marked] as not applied.
+// onlyConfirms reports whether a write is that of a participant that changes nothing.
 func onlyConfirms(w *store.Write) bool {
-	return w.Transaction != "" && w.Results[len(w.Results)-1].Data[0] == 0
+	if marker.IsShared(w.Transaction) {
+		return w.Empty()
+	}
+	return w.Transaction != "" && says(w.Results[len(w.Results)-1], nothingApplied)
 }
 
-// newMarker returns the result that says whether an execution has applied an entity's changes.
-func newMarker(execution string, applied bool, ttl time.Duration) store.Result {
-	r := store.Result{Key: store.CommitKey(execution), Data: []byte{0}, TTL: ttl}
-	if applied {
-		r.Data[0] = 1
-	}
-	return r
+// newMarker returns the result that records the end of an execution or of a promise.
+func newMarker(name string, d decision, ttl time.Duration) store.Result {
+	return store.Result{Key: store.CommitKey(name), Data: []byte{byte(d)}, TTL: ttl}
 }
+
+func says(r store.Result, d decision) bool { return bytes.Equal(r.Data, []byte{byte(d)}) }
 
 // commitWithOthers commits the write of a transaction's initiator.
 func (s *stream) commitWithOthers(t Transaction, w store.Write, keep bool) (rejection, err error) {
@@ -71,7 +108,8 @@ func (s *stream) commitWithOthers(t Transaction, w store.Write, keep bool) (reje
 	if rejection != nil {
 		return rejection, nil
 	}
-	if err := s.settle(w.After, outcome); err != nil {
+	err = s.settle(w.After, outcome)
+	if err != nil && !errors.Is(err, errOnlyRejection) {
 		return nil, err
 	}
 	return nil, s.concludeTransactions(w)
@@ -87,7 +125,7 @@ func (s *stream) sendAll(writes []store.Write, reads []Read) (Outcome, error) {
 	if err == nil {
 		o.Verdict, o.Writer, o.Batch = Committed, c.batch.writer, c.batch.number
 	} else if notApplied(err) {
-		o.Verdict = Aborted
+		o.Verdict, o.Outdated = Aborted, errors.Is(err, store.ErrAborted)
 	}
 	return o, err
 }
@@ -108,10 +146,10 @@ func (s *stream) settle(after int64, o Outcome) error {
 		s.foreign.add(o.Writer, o.Batch, s.generation)
 		return nil
 	case Refused:
-		_ = resolve(s.actor, s, o.Execution, after) // the entity's own write shows a lost shard or a restored database
+		_ = resolve(s.actor, s, o, after) // the entity's own write shows a lost shard or a restored database
 		return errRefusedInTransaction
 	default:
-		return resolve(s.actor, s, o.Execution, after)
+		return resolve(s.actor, s, o, after)
 	}
 }
 
@@ -123,11 +161,14 @@ func (s *stream) concludeTransactions(w store.Write) error {
 
 // resolve stores an execution's marker unless its commit has, and returns nil if that has applied the entity's write.
 // No later incarnation loads the entity until the marker is stored.
-func resolve(ctx context.Context, s *stream, execution string, after int64) error {
-	marker := newMarker(execution, false, store.WriterTTL)
+func resolve(ctx context.Context, s *stream, o Outcome, after int64) error {
+	abort := newMarker(o.Execution, nothingApplied, store.WriterTTL)
 	stored, detached, unpin := make(chan error, 1), *s, s.commits.pin(s.entity)
 	go func() {
-		err := detached.commit(detached.ctx, &commit{write: store.Write{After: after, Results: []store.Result{marker}}, bytes: rowCost})
+		err := detached.commit(detached.ctx, &commit{write: store.Write{After: after, Results: []store.Result{abort}}, bytes: rowCost})
+		if o.Verdict == InDoubt && !excludesLateCommit(err) {
+			detached.promises.distrust(detached.owner.Owned())
+		}
 		unpin()
 		stored <- err
 	}()
@@ -140,13 +181,20 @@ func resolve(ctx context.Context, s *stream, execution string, after int64) erro
 	var found store.Result
 	var unread error
 	if err == nil || store.Refused(err) {
-		found, unread = s.results.start(store.CommandID{Entity: s.entity, Key: marker.Key})(ctx)
+		found, unread = s.results.start(store.CommandID{Entity: s.entity, Key: abort.Key})(ctx)
 	}
 	switch {
-	case bytes.Equal(found.Data, newMarker(execution, true, 0).Data):
+	case says(found, allApplied):
 		return nil
-	case bytes.Equal(found.Data, marker.Data) && err == nil:
+	case says(found, rejectionApplied) && err == nil:
+		return errOnlyRejection
+	case says(found, nothingApplied) && err == nil:
 		return store.ErrAborted
 	}
 	return fmt.Errorf("%w: of a transaction: %s", store.ErrUnknown, fmt.Sprint(cmp.Or(err, unread))) // not wrapped: it is no refusal
+}
+
+// excludesLateCommit takes the error of the write with which an entity has tried to abort a transaction.
+func excludesLateCommit(err error) bool {
+	return err == nil || store.Refused(err) && !errors.Is(err, store.ErrRewound)
 }

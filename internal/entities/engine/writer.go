@@ -134,7 +134,7 @@ func (w *writer) send(group []*commit, timeout time.Duration) (failed []*commit,
 			if c.err == nil && refused != nil {
 				rest = append(rest, c)
 			} else if ownFault && errors.Is(c.err, store.ErrRewound) {
-				w.journal.rewound(c.generation, c.err)
+				c.of.rewound(c.generation, c.err)
 			}
 		}
 		if again {
@@ -218,7 +218,7 @@ func (w *writer) nextBatch(group []*commit) store.Batch {
 		w.generation, w.name = g, fmt.Sprint(w.role, ".", g)
 	}
 	w.number++
-	b := store.Batch{Writer: w.name, Number: w.number, Writes: make([]store.Write, 0, len(group))}
+	b := store.Batch{Writer: w.name, Number: w.number}
 	if last := w.applied.Load(); last.remembered(w.generation) && last.writer == w.name {
 		b.Previous = last.number
 	}

@@ -66,7 +66,7 @@ func (c *Commands) Current(index, id string, state any) (map[string]store.IndexE
 	if d == nil {
 		return nil, nil
 	}
-	o := NewOverlay(d, nil)
+	o := NewOverlay(d, nil, nil)
 	err := o.SetState(id, state)
 	return o.changes, err
 }

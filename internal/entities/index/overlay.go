@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/entities/engine"
@@ -17,6 +18,7 @@ type Overlay struct {
 	store.Indexer
 	of      *Definition
 	changes map[string]store.IndexEntries // by entity
+	built   *atomic.Pointer[progress]     // the index's record, once a Find of the same method has found it ready
 	page    []store.IndexRow              // of the last read
 
 	mu    sync.Mutex // the loop may outlive its method
@@ -26,12 +28,31 @@ type Overlay struct {
 // StoredName returns the Index of its store.IndexEntries.
 func StoredName(d *Definition) string { return d.storedName() }
 
-// NewOverlay keeps changes, which may be nil.
-func NewOverlay(d *Definition, changes map[string]store.IndexEntries) *Overlay {
+// NewOverlay keeps changes, which may be nil. earlier has the overlays of the method's other calls of Find.
+func NewOverlay(d *Definition, changes map[string]store.IndexEntries, earlier []*Overlay) *Overlay {
 	if changes == nil {
 		changes = map[string]store.IndexEntries{}
 	}
-	return &Overlay{of: d, changes: changes}
+	o := &Overlay{of: d, changes: changes, built: new(atomic.Pointer[progress])}
+	if at := slices.IndexFunc(earlier, func(other *Overlay) bool { return other.of == d }); at >= 0 {
+		o.built = earlier[at].built
+	}
+	return o
+}
+
+// awaitBuild reads the index's record once for each method, as a Find does once for all its pages. o may be nil.
+func (o *Overlay) awaitBuild(ctx context.Context, b *builder) (progress, error) {
+	if o == nil {
+		return b.await(ctx)
+	}
+	if known := o.built.Load(); known != nil {
+		return *known, nil
+	}
+	built, err := b.await(ctx)
+	if err == nil {
+		o.built.Store(&built)
+	}
+	return built, err
 }
 
 // SetState adds the entity whose method is running. It fails if the codec is unavailable.

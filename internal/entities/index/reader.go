@@ -111,7 +111,11 @@ func (r *Reader) prepare(ctx context.Context, q Query, patience time.Duration) (
 	if r.isHashed() && (q.From != nil || q.To != nil) {
 		return selected, 0, ErrUnordered
 	}
-	built, err := r.builder.await(ctx)
+	overlay, _ := r.db.(*Overlay)
+	if q.Strict { // it needs the latest count of missing entities
+		overlay = nil
+	}
+	built, err := overlay.awaitBuild(ctx, r.builder)
 	if err != nil {
 		return selected, 0, err
 	}

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -30,7 +32,8 @@ type Execution struct {
 	mu        sync.Mutex
 	members   map[Key]*member
 	reads     []engine.Read
-	lastCall  int // see forecast
+	promised  bool // a member has a promise
+	lastCall  int  // see forecast
 	course    course
 	repliedAt time.Time     // of the last call
 	changes   int           // calls that have had an effect
@@ -44,8 +47,9 @@ type Execution struct {
 
 // A member is a participant, as its replies describe it.
 type member struct {
-	write      store.Write
-	changed    bool // a call was no view
+	write      store.Write    // zero unless a call has run under a lock
+	promise    *store.Promise // covers its calls without a lock; may be nil
+	changed    bool           // a call was no view
 	chained    bool
 	contenders int
 	sealed     bool
@@ -103,6 +107,8 @@ func (x *Execution) prepare(k Key, owner troupe.ID, c *Call) (q question, refuse
 	r.Last = c != nil && x.course.calls+1 == x.lastCall
 	if r.Lock != nil {
 		t.owners[k] = owner
+		optimisticView := c != nil && c.Optimistic
+		r.Lock.Promise = optimisticView && t.optimistic && t.plan.OnlyReads(k)
 	}
 	return question{to: t.owners[k], execution: x.id, about: k, frame: frame{Request: r}}, nil
 }
@@ -117,17 +123,21 @@ func (x *Execution) call(ctx context.Context, k Key, owner troupe.ID, c *Call, c
 	if refused != nil {
 		return refused
 	}
-	ctx, cancel := context.WithDeadline(ctx, x.limit)
-	defer cancel()
+	if deadline, limited := ctx.Deadline(); !limited || deadline.After(x.limit) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, x.limit)
+		defer cancel()
+	}
 	q.done = ctx.Done()
 	x.mu.Lock()
 	before := x.changes
 	x.calls.push(k, caller)
 	x.mu.Unlock()
 	r := x.of.service.link.ask(q)
-	if r == nil || r.Setback == nil && r.Write == nil {
+	if !r.endsCall() {
 		r = refusal(failTemporarily, k, "its call has not returned in time")
 	}
+	x.of.noteOrder(r)
 	x.record(k, r, before)
 	return &reply{Setback: r.Setback, Data: r.Data, Error: r.Error}
 }
@@ -147,6 +157,14 @@ func (x *Execution) record(k Key, r *reply, changes int) {
 	}
 	if r.Setback != nil {
 		return
+	}
+	if r.Promise != nil {
+		x.recordPromise(k, r.Promise)
+		return
+	}
+	if marker.IsShared(x.id) && !r.Arbitrates { // its node has joined since the transaction began
+		x.of.arbitrated, x.of.optimistic = false, false
+		x.failure = cmp.Or(x.failure, &setback{runAgain, k, "its node needs a marker of its own"})
 	}
 	m := x.members[k]
 	m.changed, m.chained, m.contenders = m.changed || !r.View, r.Chained, r.Contenders
@@ -173,6 +191,40 @@ func (x *Execution) record(k Key, r *reply, changes int) {
 	if r.Changed {
 		x.changes++
 	}
+}
+
+// recordPromise takes one that has replaced a lock. The caller holds the mutex.
+func (x *Execution) recordPromise(k Key, p *store.Promise) {
+	m := x.members[k]
+	if m.promise != nil && m.promise.Name != p.Name {
+		x.failure = cmp.Or(x.failure, x.againWithLocks())
+	}
+	m.promise, x.promised, x.repliedAt = p, true, time.Now()
+	x.course.calls++
+	x.of.plan.Forget(k)
+}
+
+// againWithLocks returns a setback after which the transaction takes no promises.
+func (x *Execution) againWithLocks() *setback {
+	x.of.optimistic = false
+	return &setback{runAgain, x.of.own, "an optimistic view may have changed"}
+}
+
+// Promised reports whether the method may have seen an outdated result.
+func (x *Execution) Promised() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.promised
+}
+
+// failsUnchecked reports whether the execution would end with an error, but without a commit that
+// checks its promises. err is that of its method.
+func (x *Execution) failsUnchecked(err error) bool {
+	if x.failure == nil {
+		return err != nil && engine.Temporary(engine.Portable(err, false))
+	}
+	repeated := []remedy{runAgain, awaitSenior, giveWay, awaitDeployment}
+	return !slices.Contains(repeated, x.failure.Remedy)
 }
 
 // entries returns what the execution has changed in an index, apart from the changes of the method that asks.
@@ -229,6 +281,9 @@ func (x *Execution) Conclude(command *engine.Tx, err error) error {
 	case late && x.failure == nil:
 		x.failure = &setback{failTemporarily, x.of.own, fmt.Sprintf("it has run for over %v, or beyond its caller's deadline", maxDuration)}
 	}
+	if x.promised && x.failsUnchecked(cmp.Or(err, x.rejection)) {
+		x.failure = x.againWithLocks()
+	}
 	if x.failure != nil {
 		return x.retreat(command)
 	}
@@ -242,6 +297,9 @@ func (x *Execution) Conclude(command *engine.Tx, err error) error {
 func (x *Execution) close() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if !x.closed {
+		x.course.stalled = x.course.sealed && time.Since(x.repliedAt) >= maxChain
+	}
 	x.closed = true
 }
 
@@ -290,7 +348,13 @@ func (x *Execution) Commit(own store.Write, keep bool, send engine.Sender) (outc
 		return outcome, rejection
 	}
 	x.of.aborted = cmp.Or(rejection, err)
+	x.course.outdated = outcome.Outdated && len(x.reads) > 0
+	if outcome.Outdated && x.promised { // it runs again at once, with locks
+		x.of.optimistic, x.of.aborted = false, nil
+		x.of.meter.LockRefusals.Add(1)
+	}
 	if outcome.Verdict == engine.Committed {
+		x.of.service.Locks.ordering.learn(g.keys, x.members)
 		x.of.service.obstacles.clear(g.keys)
 		x.of.service.yielding.clear(g.keys[:1])
 		x.of.service.suspects.clear(g.keys)
@@ -333,7 +397,10 @@ func (x *Execution) releaseOthers(o engine.Outcome, refused map[Key]error) {
 func (x *Execution) Release() {
 	x.close()
 	x.releaseOthers(engine.Outcome{Verdict: engine.Aborted}, nil)
-	x.of.forecast.learn(x.course)
+	if !x.of.misguessed || x.course.fit { // one miss counts once
+		x.of.forecast.learn(x.course)
+	}
+	x.of.misguessed = x.of.misguessed || x.course.misguessed()
 	x.of.service.executions.Delete(x.id)
 	if x.own != nil {
 		x.of.service.Locks.release(x.own)

@@ -1,45 +1,76 @@
 package txn
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
 
-const maxStreak = 4096
+// Each irregular execution adds missPenalty to a forecast's penalty, and each regular one takes 1
+// off. Guesses therefore go on while fewer than about one in missPenalty would be wrong.
+const (
+	missPenalty  = 24
+	guessBelow   = 4 * missPenalty
+	maxPenalty   = 16 * missPenalty
+	stallPenalty = 1024 // see course.stalled
+)
+
+// unchainFindFor is how long a method's Find stays out of chains after it has aborted one.
+const unchainFindFor = time.Second
 
 // A forecast guesses which call of a transaction's method is its last, from its earlier executions on this node. That
-// call's entity then need not wait a round trip for the hand-over. A wrong guess repeats the execution and those behind
-// it, so each one quadruples the evidence that the next needs.
+// call's entity then need not wait a round trip for the hand-over. A wrong guess repeats the execution and those behind it.
 type forecast struct {
-	mu     sync.Mutex
-	calls  int
-	streak int // executions in a row that could have been handed over just after that many calls
-	needed int
+	mu         sync.Mutex
+	calls      int  // of the last execution that could have been handed over
+	repeated   bool // the one before it had as many
+	penalty    int
+	outdatedAt time.Time // see course.outdated
 }
 
 // lastCall counts from 1, and returns 0 for no guess.
 func (f *forecast) lastCall() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.streak <= f.needed {
+	if !f.repeated || f.penalty >= guessBelow {
 		return 0
 	}
 	return f.calls
 }
 
+// findHolds reports whether what the method reads with Find is expected to pass the check of its commit.
+func (f *forecast) findHolds() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return time.Since(f.outdatedAt) > unchainFindFor
+}
+
 // A course is what a forecast learns from one execution.
 type course struct {
-	calls  int  // that have succeeded
-	fit    bool // for a hand-over, soon after the last of them
-	sealed bool
+	calls    int  // that have succeeded
+	fit      bool // for a hand-over, soon after the last of them
+	sealed   bool
+	stalled  bool // it was sealed, and has then kept its chain waiting
+	outdated bool // it has used Find, and its commit was aborted as outdated
 }
+
+func (c course) misguessed() bool { return c.sealed && !c.fit }
 
 func (f *forecast) learn(c course) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	reachedGuess := f.calls > 0 && c.calls >= f.calls // an execution that ends earlier does no harm
 	switch {
-	case c.sealed && !c.fit:
-		f.streak, f.needed = 0, min(4*max(f.needed, 1), maxStreak)
+	case c.stalled:
+		f.penalty = stallPenalty
 	case c.fit && c.calls == f.calls:
-		f.streak++
-	case c.fit || c.calls >= f.calls: // a failure before the last call does no harm
-		f.calls, f.streak = c.calls, 0
+		f.penalty = max(f.penalty-1, 0)
+	case (c.misguessed() || reachedGuess) && f.penalty < maxPenalty:
+		f.penalty += missPenalty
+	}
+	if c.fit {
+		f.calls, f.repeated = c.calls, c.calls == f.calls
+	}
+	if c.outdated {
+		f.outdatedAt = time.Now()
 	}
 }

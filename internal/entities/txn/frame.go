@@ -24,6 +24,7 @@ type Call struct {
 	Arg, Empties, Caller []byte
 	Callers              []string
 	Metadata             observe.Metadata `cbor:",omitempty"`
+	Optimistic           bool             `cbor:",omitempty"` // the caller's node declares it as an optimistic view
 }
 
 // Carried implements observe.Carrier.
@@ -62,6 +63,8 @@ type request struct {
 	HasMessages bool `cbor:"8,keyasint,omitempty"`
 	// Index replaces Call. It asks a method that waits for its own call for its entity's entries in this index.
 	Index string `cbor:"9,keyasint,omitempty"`
+	// Reads belong to HandOver. They are sent only after a reply with Arbitrates.
+	Reads []engine.Read `cbor:"10,keyasint,omitempty"`
 }
 
 type lockRequest struct {
@@ -76,6 +79,9 @@ type lockRequest struct {
 	Rank     locks.Rank `cbor:"8,keyasint,omitempty"`
 	Chains   bool       `cbor:"9,keyasint,omitempty"`  // the execution may see changes that are not durable yet
 	Instant  bool       `cbor:"10,keyasint,omitempty"` // the lock ends as soon as it is granted
+
+	Promise bool           `cbor:"11,keyasint,omitempty"` // a promise may replace the lock
+	Order   versionedOrder `cbor:"12,keyasint,omitzero"`
 }
 
 // A nested is a participant's call. The initiator makes it, because it has all locks and writes.
@@ -108,6 +114,18 @@ type reply struct {
 
 	// CedesMessages means that the entity's node understands request.HasMessages, which release 0.6.0 does not.
 	CedesMessages bool `cbor:"15,keyasint,omitempty"`
+	// Arbitrates means that the entity's node understands shared markers, promises and request.Reads. Release 0.6.0 does not.
+	Arbitrates bool            `cbor:"16,keyasint,omitempty"`
+	Promise    *store.Promise  `cbor:"17,keyasint,omitempty"` // replaces the lock and Write
+	Order      *versionedOrder `cbor:"18,keyasint,omitempty"` // of the entity's node, if it has refused the lock
+}
+
+// endsCall reports whether r, which may be nil, is a complete reply to a call.
+func (r *reply) endsCall() bool {
+	if r == nil {
+		return false
+	}
+	return r.Setback != nil || r.Write != nil || r.Promise != nil
 }
 
 // messages returns the durable messages that the called method has sent.

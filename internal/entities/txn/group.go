@@ -9,11 +9,15 @@ import (
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/index"
+	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/store"
 )
 
-// maxHandOver is the size of the largest group that another entity commits.
-const maxHandOver = 32 << 10
+// The limits of a group that another entity commits.
+const (
+	maxHandOver      = 32 << 10 // bytes of writes
+	maxHandOverReads = 4
+)
 
 // A group is the writes of one execution. The first is the initiator's.
 type group struct {
@@ -25,20 +29,22 @@ type group struct {
 }
 
 func newGroup(x *Execution, own store.Write, keep bool) *group {
-	g := &group{of: x}
-	g.add(x.of.own, own, true)
+	size := 1 + len(x.members)
+	g := &group{of: x, keys: make([]Key, 0, size), writes: make([]store.Write, 0, size)}
+	g.add(x.of.own, engine.AsInitiator(own, x.id, keep))
 	for k, m := range x.members {
-		g.add(k, m.write, keep && m.changed)
+		if m.promise != nil {
+			g.writes[0].Promises = append(g.writes[0].Promises, *m.promise)
+		}
+		if m.write.Entity != "" {
+			g.add(k, engine.AsParticipant(m.write, x.id, keep && m.changed))
+		}
 	}
 	return g
 }
 
-// add takes an entity's write. Without keep, it only confirms the entity's state.
-func (g *group) add(k Key, w store.Write, keep bool) {
-	if !keep {
-		w = store.Write{Tenure: w.Tenure, Entity: w.Entity, After: w.After}
-	}
-	g.keys, g.writes = append(g.keys, k), append(g.writes, engine.Marked(w, g.of.id, keep))
+func (g *group) add(k Key, w store.Write) {
+	g.keys, g.writes = append(g.keys, k), append(g.writes, w)
 	g.bytes += engine.WriteSize(&w)
 }
 
@@ -103,7 +109,15 @@ func (g *group) swap(i, j int) {
 // fitsChain is false for a large commit, and for one that the store may well refuse, which would undo its successors.
 func (g *group) fitsChain() bool {
 	takesKey := slices.ContainsFunc(g.writes, func(w store.Write) bool { return len(w.UniqueKeys()) > 0 })
-	return !takesKey && len(g.of.reads) == 0 && g.bytes <= maxHandOver
+	return !takesKey && g.readsFitChain() && g.bytes <= maxHandOver
+}
+
+func (g *group) readsFitChain() bool {
+	x := g.of
+	if len(x.reads) == 0 {
+		return true
+	}
+	return marker.IsShared(x.id) && len(x.reads) <= maxHandOverReads && x.of.forecast.findHolds()
 }
 
 // committer returns the place of the sealed participant, or else of the most contended one, or 0 for the initiator.
@@ -128,7 +142,7 @@ func (g *group) committer() (place int) {
 func (g *group) handOver(to int) (engine.Outcome, error) {
 	last := len(g.keys) - 1
 	g.swap(to, last)
-	r := g.ask(&request{Key: g.keys[last], HandOver: g.writes[:last], HasMessages: g.of.members[g.keys[last]].cedesMessages})
+	r := g.ask(&request{Key: g.keys[last], HandOver: g.writes[:last], Reads: g.of.reads, HasMessages: g.of.members[g.keys[last]].cedesMessages})
 	if r.Outcome == nil {
 		g.of.course.fit = false
 		return engine.Outcome{Execution: g.of.id, Verdict: engine.InDoubt}, fmt.Errorf("%w: %v", store.ErrUnknown, r.Setback)

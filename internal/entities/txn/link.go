@@ -135,9 +135,7 @@ func (l *link) ask(q question) *reply {
 }
 
 func (l *link) probe(to troupe.ID, number uint64, p probe) {
-	if to != l.self {
-		_ = l.send(to, p.Execution, frame{Number: number, Probe: &p}) // it is repeated
-	}
+	_ = l.send(to, p.Execution, frame{Number: number, Probe: &p}) // it is repeated
 }
 
 func (l *link) nextCheck(of troupe.ID) <-chan time.Time {

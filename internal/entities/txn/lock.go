@@ -11,6 +11,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/txn/locks"
+	"github.com/troupe-go/troupe/internal/storage/marker"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -27,6 +29,7 @@ type Lock struct {
 	bytes               int
 	requested, deadline time.Time
 	called              bool                  // its session has run a call
+	readings            []*engine.Reading     // of its calls of optimistic views
 	scope               atomic.Pointer[Scope] // of its latest call
 
 	// The manager's mutex guards these.
@@ -86,6 +89,14 @@ func (l *Lock) check(stopping bool) {
 	}
 }
 
+// request returns what the table needs to know of the lock.
+func (l *Lock) request() locks.Request {
+	return locks.Request{
+		Execution: l.id.execution, InOrder: l.InOrder, Patient: l.Patient, Shared: l.Shared, Holding: l.Holding,
+		Rank: l.Rank, Order: l.Order.Last,
+	}
+}
+
 func (l *Lock) perform(c *Call, run Runner) *reply {
 	scope := newScope(l.id.key, l.deadline, l.Isolated, l)
 	l.scope.Store(scope)
@@ -99,7 +110,10 @@ func (l *Lock) perform(c *Call, run Runner) *reply {
 	if err != nil {
 		return refusal(giveWay, l.id.key, err.Error())
 	}
-	r := &reply{Data: done.Data, Write: &done.Write, Changed: done.Changed, Reads: scope.reads(), CedesMessages: true}
+	r := &reply{Data: done.Data, Write: &done.Write, Changed: done.Changed, Reads: scope.reads(), CedesMessages: true, Arbitrates: l.manager.arbitrates}
+	if done.Reading != nil && marker.IsShared(l.id.execution) && len(l.readings) < engine.MaxReadings {
+		l.readings = append(l.readings, done.Reading)
+	}
 	if done.Err != nil {
 		r.Error = wire.AppendError(nil, done.Err)
 	}
@@ -107,6 +121,8 @@ func (l *Lock) perform(c *Call, run Runner) *reply {
 }
 
 func (l *Lock) call(ctx context.Context, k Key, owner troupe.ID, c *Call, caller progress) *reply {
+	l.manager.occupy(l)
+	defer l.manager.vacate(l)
 	return l.askInitiator(ctx, &nested{Key: k, Owner: owner.UID, Call: *c, Caller: caller})
 }
 

@@ -17,7 +17,7 @@ const (
 	blockedAfter    = 20 * time.Millisecond
 	maxWaitingBytes = 64 << 20 // of the calls in all requests of a node
 	blockedReason   = "its method waits for a call to another entity"
-	seniorReason    = "an older transaction needs it"
+	seniorReason    = "an older transaction, or one with another order of locks, needs it"
 	busyReason      = "it is starting, or busy with a method or a commit"
 )
 
@@ -28,6 +28,8 @@ type Host struct {
 	Wake   func(id string, receipt shard.LocalReceipt) bool
 	Meter  *observe.Meter
 	IsView func(method string) bool
+	// Promises is engine.Journal.Promises.
+	Promises func(id, view string) bool
 }
 
 // onlyReads reports whether a call, which may be nil, stores nothing. A key would be stored.
@@ -48,8 +50,11 @@ type Entity interface {
 
 // A Manager has the locks of a node's entities. Each entity grants its own, between messages.
 type Manager struct {
-	link   *link
-	sealed sealedLocks
+	link       *link
+	sealed     sealedLocks
+	arbitrates bool // see store.Arbiter
+	ordering   *ordering
+	readers    blockingReaders
 
 	mu      sync.Mutex
 	table   locks.Table
@@ -67,7 +72,7 @@ type lockID struct {
 }
 
 func newManager(l *link) *Manager {
-	return &Manager{link: l, turns: map[Key]turn{}, hosts: map[string]Host{}, pending: map[string]*atomic.Int64{}, locks: map[lockID]*Lock{}, signals: map[Key]chan struct{}{}}
+	return &Manager{link: l, ordering: newOrdering(), turns: map[Key]turn{}, hosts: map[string]Host{}, pending: map[string]*atomic.Int64{}, locks: map[lockID]*Lock{}, signals: map[Key]chan struct{}{}}
 }
 
 // Add returns a number that is 0 while no entity of the type has a request.
@@ -87,6 +92,9 @@ func (m *Manager) receive(asker address, r *request) {
 		if wasSealed {
 			return
 		}
+	}
+	if r.Lock != nil {
+		m.ordering.adopt(r.Lock.Order)
 	}
 	_, refused := m.admit(asker, r)
 	if refused != nil {
@@ -136,9 +144,13 @@ func (m *Manager) enqueue(asker address, r *request) (*Lock, *reply) {
 	if !hosted || m.bytes+l.bytes > maxWaitingBytes {
 		return nil, refusal(giveWay, r.Key, "its node cannot take the request now")
 	}
-	switch m.table.Request(r.Key, locks.Request{Execution: r.Execution, InOrder: l.InOrder, Patient: l.Patient, Shared: l.Shared, Holding: l.Holding, Rank: l.Rank}) {
+	wanted := l.request()
+	wanted.Guest = l.Promise && host.onlyReads(r.Call) && host.Promises(r.Key.ID, r.Call.Method)
+	switch m.table.Request(r.Key, wanted) {
 	case locks.Outranked:
-		return nil, refusal(awaitSenior, r.Key, seniorReason)
+		refused := refusal(awaitSenior, r.Key, seniorReason)
+		refused.Order = new(m.ordering.current())
+		return nil, refused
 	case locks.Busy:
 		return nil, refusal(runAgain, r.Key, "it is locked")
 	case locks.Blocked:
@@ -154,7 +166,7 @@ func (m *Manager) enqueue(asker address, r *request) (*Lock, *reply) {
 		l.overdue = time.AfterFunc(maxLockWait, func() { m.refuse(l, giveWay, m.holderOf(l.id.key)) })
 	}
 	notify(m.signals[r.Key])
-	if holder, _ := m.table.State(r.Key); holder != "" && l.Shared {
+	if holder, _ := m.table.State(r.Key); holder != "" && (l.Shared || wanted.Guest) {
 		notify(m.locks[lockID{r.Key, holder}].signal)
 	}
 	return l, nil
@@ -200,7 +212,7 @@ func (m *Manager) wake(k Key) {
 func (m *Manager) refuseAll(k Key, r remedy, reason string) {
 	var requests []*Lock
 	m.mu.Lock()
-	for _, waiting := range m.table.Waiting(k) {
+	for _, waiting := range slices.Concat(m.table.Waiting(k), m.table.Guests(k)) {
 		requests = append(requests, m.locks[lockID{k, waiting.Execution}])
 	}
 	m.mu.Unlock()
@@ -278,14 +290,55 @@ func (m *Manager) grant(k Key) *Session {
 	return s
 }
 
-// beginRound returns the number of requests to serve.
-func (m *Manager) beginRound(k Key) (waiting int) {
+// takeGuests removes an entity's guests. The caller must answer each, or pass it to demote.
+func (m *Manager) takeGuests(k Key) []*Lock {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.removeAll(k, m.table.TakeGuests(k))
+}
+
+// removeAll returns the locks that it has removed. The caller holds the mutex.
+func (m *Manager) removeAll(k Key, requests []locks.Request) (removed []*Lock) {
+	for _, r := range requests {
+		l := m.locks[lockID{k, r.Execution}]
+		m.remove(l)
+		removed = append(removed, l)
+	}
+	return removed
+}
+
+// demote has a guest ask for the lock. If its execution has ended meanwhile, the lock ends as after a lost frame.
+func (m *Manager) demote(guest *Lock) {
+	r, lock := *guest.step.request, guest.lockRequest
+	lock.Promise, lock.Within = false, time.Until(guest.deadline)
+	r.Lock = &lock
+	m.receive(guest.asker, &r)
+}
+
+// occupy precedes a holder's calls to other entities, for which no guest may wait.
+func (m *Manager) occupy(holder *Lock) {
+	m.mu.Lock()
+	guests := m.removeAll(holder.id.key, m.table.Occupy(holder.id.key, holder.id.execution))
+	m.mu.Unlock()
+	for _, guest := range guests {
+		m.demote(guest)
+	}
+}
+
+func (m *Manager) vacate(holder *Lock) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.table.Vacate(holder.id.key, holder.id.execution)
+}
+
+// beginRound returns the number of requests to serve, and whether there are guests.
+func (m *Manager) beginRound(k Key) (waiting int, guests bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t := m.turns[k]
 	t.rounds++
 	m.turns[k] = t
-	return len(m.table.Waiting(k))
+	return len(m.table.Waiting(k)), len(m.table.Guests(k)) > 0
 }
 
 func (m *Manager) endRound(k Key, began time.Time) {
@@ -303,7 +356,8 @@ func (m *Manager) Serve(k Key, e Entity, woken bool) {
 	if woken {
 		m.turns[k] = turn{rounds: t.rounds}
 	}
-	due := woken || len(m.table.Waiting(k)) > 0 && !time.Now().Before(t.resumeAt)
+	_, waiting := m.table.State(k)
+	due := woken || waiting > 0 && !time.Now().Before(t.resumeAt)
 	m.mu.Unlock()
 	if due {
 		m.serveUntil(k, nil, e)
@@ -312,8 +366,12 @@ func (m *Manager) Serve(k Key, e Entity, woken bool) {
 
 // serveUntil makes a round. It stops at the entity's own request, and reports whether it has granted that.
 func (m *Manager) serveUntil(k Key, own *Lock, e Entity) (granted bool) {
-	waiting := m.beginRound(k)
+	waiting, guests := m.beginRound(k)
 	defer m.endRound(k, time.Now())
+	if guests {
+		e.Sync()
+		e.Serve(&Session{manager: m, key: k})
+	}
 	for waiting > 0 || own != nil {
 		e.Sync()
 		s := m.grant(k)

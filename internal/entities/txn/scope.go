@@ -115,7 +115,7 @@ func (s *Scope) ChecksReads() bool { return s.isolated }
 func (s *Scope) Overlay(ctx context.Context, d *index.Definition) (o *index.Overlay, err error) {
 	err = s.inTurn(func() error {
 		r := s.execution.entries(ctx, d.Type, index.StoredName(d))
-		o = index.NewOverlay(d, r.Entries)
+		o = index.NewOverlay(d, r.Entries, s.overlays)
 		s.failed = r.Setback
 		if s.isolated {
 			s.overlays = append(s.overlays, o)

@@ -10,6 +10,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
 )
@@ -39,6 +40,7 @@ type Service struct {
 	yielding   obstacles // by initiator
 	suspects   obstacles // by the entities of a failed commit, which stay out of chains
 	isolates   bool      // see store.Isolator
+	members    *release.Gate
 	observed   *observe.Node
 	forecasts  sync.Map // by type and method: a *forecast
 	executions sync.Map // by name: the *Execution that is running
@@ -48,8 +50,8 @@ type serviceKey struct{}
 
 // Of returns a node's service.
 func Of(n Node) (*Service, error) {
-	observed := observe.Of(n)
-	s := n.Component(serviceKey{}, func() any { return newService(n, observed) }).(*Service)
+	observed, members := observe.Of(n), release.GateOf(n)
+	s := n.Component(serviceKey{}, func() any { return newService(n, observed, members) }).(*Service)
 	if s.link.node == nil {
 		return s, nil
 	}
@@ -57,17 +59,21 @@ func Of(n Node) (*Service, error) {
 	return s, err
 }
 
-func newService(n Node, observed *observe.Node) *Service {
+func newService(n Node, observed *observe.Node, members *release.Gate) *Service {
 	l := &link{self: n.ID(), dropped: drops.NewLog(n.Log()), pending: map[uint64]chan<- *reply{}}
-	s := &Service{db: n.Store(), link: l, Locks: newManager(l), observed: observed}
+	s := &Service{db: n.Store(), link: l, Locks: newManager(l), observed: observed, members: members}
 	if db, ok := n.Store().(store.Isolator); ok {
 		s.isolates = db.Isolates()
+	}
+	if db, ok := n.Store().(store.Arbiter); ok {
+		s.Locks.arbitrates = s.isolates && db.Arbitrates()
 	}
 	l.node, _ = n.(*troupe.Node)
 	l.handle = s.handle
 	l.port = sync.OnceValues(func() (*troupe.Port, error) { return l.node.Open("troupe.transactions", l) })
 	observed.Reporters.Add(s.obstacles.waits)
 	observed.Reporters.Add(s.lockWaits)
+	observed.Reporters.Add(s.Locks.readers.waits)
 	observed.Reporters.AddOfEntity(s.entityWaits)
 	return s
 }

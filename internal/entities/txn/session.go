@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/store"
 )
 
 // maxChain is how long a session takes successors. The timers and callbacks of its executions wait for its end.
@@ -13,6 +14,7 @@ const maxChain = 50 * time.Millisecond
 
 // A Session serves the locks that use one engine.Branch, on their entity's goroutine. It has several holders while they
 // share the lock. An exclusive holder has a successor once it is sealed: at its hand-over, or at a call that is expected to be its last.
+// Between their calls it answers guests. A session without a holder does only that.
 type Session struct {
 	manager *Manager
 	key     Key
@@ -23,6 +25,8 @@ type Session struct {
 	entity  Entity
 	branch  *engine.Branch
 	run     Runner
+	check   *time.Ticker // nil until it first waits
+	view    string       // the last that was called under a shared lock, unless that is optimistic
 }
 
 // take adds a lock that the table has granted. The caller holds the manager's mutex.
@@ -58,20 +62,35 @@ func (s *Session) serve(e Entity, round int) (left int) {
 
 // Decline answers for an entity that is about to restart.
 func (s *Session) Decline(err error) {
-	l := s.holders[0]
-	l.answer(l.asker, refusal(remedyFor(err), s.key, err.Error()))
+	for _, l := range append(s.manager.takeGuests(s.key), s.holders...) {
+		l.answer(l.asker, refusal(remedyFor(err), s.key, err.Error()))
+	}
 }
 
 // Run runs the executions' calls, and ends the branch.
 func (s *Session) Run(ctx context.Context, branch *engine.Branch, run Runner) {
 	s.branch, s.run = branch, run
-	check := time.NewTicker(checkEvery)
-	defer check.Stop()
-	for len(s.holders) > 0 {
+	ended := false
+	defer func() {
+		if s.check != nil {
+			s.check.Stop()
+		}
+		if !ended {
+			branch.Abandon()
+		}
+	}()
+	outcome := s.serveHolders(ctx)
+	branch.End(outcome)
+	ended = true
+}
+
+// serveHolders returns the outcome of the branch's current execution.
+func (s *Session) serveHolders(ctx context.Context) engine.Outcome {
+	for s.serveGuests(); len(s.holders) > 0; s.serveGuests() {
 		l, next, outcome := s.poll()
 		switch {
 		case l == nil:
-			s.wait(ctx, check.C)
+			s.wait(ctx)
 		case next != nil && l.Instant:
 			l.answer(next.asker, new(reply))
 			s.release(l)
@@ -87,14 +106,58 @@ func (s *Session) Run(ctx context.Context, branch *engine.Branch, run Runner) {
 		case !l.called: // so the initiator has no write
 			s.release(l)
 		case l.Shared:
-			branch.Confirm(*outcome)
+			s.branch.Confirm(*outcome, l.readings)
 			s.release(l)
 		default:
-			branch.End(*outcome)
-			return
+			return *outcome
 		}
 	}
-	branch.End(engine.Outcome{Verdict: engine.Aborted})
+	s.noteBlockedWriters()
+	return engine.Outcome{Verdict: engine.Aborted}
+}
+
+// serveGuests runs their views. A result that no promise covers may show uncommitted changes, so
+// its guest must wait for the lock instead.
+func (s *Session) serveGuests() {
+	guests := s.manager.takeGuests(s.key)
+	defer func() {
+		for _, l := range guests { // after a panic
+			s.manager.demote(l)
+		}
+	}()
+	for ; len(guests) > 0; guests = guests[1:] {
+		l := guests[0]
+		r := l.perform(l.step.Call, s.run)
+		var promise *store.Promise
+		if len(l.readings) > 0 {
+			promise = s.branch.Promise(l.readings[0])
+		}
+		if promise == nil {
+			s.manager.demote(l)
+			continue
+		}
+		waited := time.Since(l.requested)
+		l.host.Meter.LockWait.Add(waited)
+		l.answer(l.asker, &reply{Data: r.Data, View: true, Promise: promise, Waited: waited})
+	}
+}
+
+// noteBlockedWriters follows the last holder, and records how long readers have kept others waiting.
+func (s *Session) noteBlockedWriters() {
+	if s.view == "" || s.branch.Chained() > 0 {
+		return
+	}
+	var waited time.Duration
+	m := s.manager
+	m.mu.Lock()
+	if queue := m.table.Waiting(s.key); len(queue) > 0 && !queue[0].Shared {
+		waited = time.Since(m.locks[lockID{s.key, queue[0].Execution}].requested)
+	}
+	m.mu.Unlock()
+	if !s.entity.Idle() { // a message waits
+		waited = time.Since(s.began)
+	}
+	m.readers.note(s.key, s.view, min(waited, time.Since(s.began)))
 }
 
 // poll lets readers join, and returns a holder with its step or its outcome, if one has either.
@@ -119,10 +182,13 @@ func (s *Session) poll() (*Lock, *step, *engine.Outcome) {
 	return nil, nil, nil
 }
 
-func (s *Session) wait(ctx context.Context, check <-chan time.Time) {
+func (s *Session) wait(ctx context.Context) {
+	if s.check == nil {
+		s.check = time.NewTicker(checkEvery)
+	}
 	select {
 	case <-s.signal:
-	case <-check:
+	case <-s.check.C:
 		for _, l := range s.holders {
 			l.check(ctx.Err() != nil)
 		}
@@ -144,6 +210,9 @@ func (s *Session) perform(l *Lock, next *step) *reply {
 		return refusal(runAgain, s.key, "other transactions read it")
 	}
 	l.called = true
+	if l.Shared && !next.Call.Optimistic && s.manager.arbitrates {
+		s.view = next.Call.Method
+	}
 	r := l.perform(next.Call, s.run)
 	r.View, r.Chained = next.view, s.branch.Chained() > 0
 	if next.Lock != nil {
@@ -184,7 +253,7 @@ func (s *Session) seal(l *Lock) chan<- engine.HandOver {
 	m.discard(l)
 	s.holders = s.holders[:0]
 	if queue := m.table.Waiting(s.key); goesOn && len(queue) > 0 {
-		if first := m.locks[lockID{s.key, queue[0].Execution}]; first.Chains && !first.Shared {
+		if first := m.locks[lockID{s.key, queue[0].Execution}]; first.Chains && !first.Shared && first.Order.Last.Equal(l.Order.Last) {
 			s.take(m.table.Grant(s.key))
 		}
 	}

@@ -8,8 +8,10 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/txn/locks"
+	"github.com/troupe-go/troupe/internal/storage/marker"
 )
 
 // A Transaction is one message to its initiator, which may take several executions. Only one runs at a time.
@@ -21,15 +23,21 @@ type Transaction struct {
 	entity  Entity
 	// isolated means that the store is an Isolator. Only then are reads of indexes checked, locks shared and commits
 	// handed over.
-	isolated bool
-	chains   bool
-	forecast *forecast
+	isolated   bool
+	chains     bool
+	forecast   *forecast
+	misguessed bool // the forecast was wrong for one of its executions
 
 	// The mutex of the current execution guards these.
-	plan    locks.Plan
-	owners  map[Key]troupe.ID
-	aborted error // why the last commit was not applied
-	behind  *Key  // where the last execution has met a senior
+	plan  locks.Plan
+	order versionedOrder
+	// arbitrated means that the store is an Arbiter, and that no node is known to run release 0.6.0. Only then
+	// does an execution have a shared marker, take promises, hand over its reads or follow a changed order.
+	arbitrated bool
+	optimistic bool // its executions take promises
+	owners     map[Key]troupe.ID
+	aborted    error // why the last commit was not applied
+	behind     *Key  // where the last execution has met a senior
 }
 
 // Begin starts a transaction of an entity. Until it has its own lock, the entity lets others have that.
@@ -40,7 +48,18 @@ func (s *Service) Begin(own Key, method string, e Entity) *Transaction {
 	began := locks.Rank(time.Now().UnixNano())
 	t.isolated = s.isolates
 	t.plan, t.chains = locks.NewPlan(own, began), t.isolated && !s.suspects.has(own)
+	t.arbitrated = s.Locks.arbitrates && s.members.AllHave(release.V07)
+	t.optimistic = t.arbitrated && t.chains
 	return t
+}
+
+// followOrder gives the next execution the node's latest order of locks.
+func (t *Transaction) followOrder() {
+	t.order = versionedOrder{}
+	if t.arbitrated {
+		t.order = t.service.Locks.ordering.current()
+	}
+	t.plan.Follow(t.order.Last)
 }
 
 // requestFor returns nil if the execution has the lock.
@@ -51,13 +70,19 @@ func (t *Transaction) requestFor(k Key, limit time.Time) *lockRequest {
 	}
 	return &lockRequest{
 		Name: t.name, Within: time.Until(limit), InOrder: r.InOrder, Patient: t.service.obstacles.lasting(k),
-		Isolated: t.isolated, Shared: r.Shared && t.isolated, Holding: r.Holding, Rank: r.Rank,
+		Isolated: t.isolated, Shared: r.Shared && t.isolated, Holding: r.Holding, Rank: r.Rank, Order: t.order,
 		Chains: t.chains && r.Rank == 0, // so a senior is the first of its session; see initiator.Serve
 	}
 }
 
 func (t *Transaction) newExecution(deadline time.Time) *Execution {
-	x := &Execution{of: t, id: rand.Text(), members: map[Key]*member{}, limit: deadline, lastCall: t.forecast.lastCall()}
+	x := &Execution{of: t, id: rand.Text(), members: map[Key]*member{}, limit: deadline}
+	if t.arbitrated {
+		x.id = marker.Prefix + x.id
+	}
+	if !t.misguessed {
+		x.lastCall = t.forecast.lastCall()
+	}
 	x.calls = append(make(callStack, 0, 2), runningMethod{entity: t.own})
 	t.service.executions.Store(x.id, x)
 	return x
@@ -72,7 +97,7 @@ func (t *Transaction) awaitSenior(deadline time.Time) *setback {
 	k, x := *t.behind, t.newExecution(deadline)
 	defer x.Release()
 	t.behind = nil
-	t.plan.Release()
+	t.followOrder()
 	q := t.lockQuestion(x, k)
 	lock := q.frame.Request.Lock
 	lock.Instant, lock.Rank = true, 0 // it holds nothing, so it neither gives way nor makes others do so
@@ -84,6 +109,7 @@ func (t *Transaction) awaitSenior(deadline time.Time) *setback {
 func (t *Transaction) Execute(deadline time.Time) *Execution {
 	stillBehind := t.awaitSenior(deadline)
 	x := t.newExecution(deadline)
+	t.followOrder()
 	keys := t.plan.Begin()
 	switch {
 	case stillBehind != nil:
@@ -121,7 +147,7 @@ func (t *Transaction) lockAll(x *Execution, keys []Key) {
 func (t *Transaction) lockOwn(x *Execution) {
 	manager, began := t.service.Locks, time.Now()
 	t.plan.Take(t.own)
-	l, refused := manager.admit(address{}, &request{Execution: x.id, Key: t.own, Lock: &lockRequest{Name: t.name, InOrder: true, Patient: true, Rank: t.plan.Rank()}})
+	l, refused := manager.admit(address{}, &request{Execution: x.id, Key: t.own, Lock: &lockRequest{Name: t.name, InOrder: true, Patient: true, Rank: t.plan.Rank(), Order: t.order}})
 	if refused != nil {
 		x.fail(refused.Setback)
 		return
@@ -131,6 +157,7 @@ func (t *Transaction) lockOwn(x *Execution) {
 	if !granted {
 		x.fail(&setback{giveWay, t.own, manager.holderOf(t.own)})
 	}
+	manager.occupy(l)
 	if x.ctx != nil {
 		x.waited += time.Since(began)
 	}
@@ -157,7 +184,14 @@ func (t *Transaction) await(x *Execution, q question, own Entity) {
 		r = refusal(giveWay, q.about, context.Cause(x.ctx).Error())
 	}
 	x.waited += time.Since(began)
+	t.noteOrder(r)
 	x.fail(r.Setback)
+}
+
+func (t *Transaction) noteOrder(r *reply) {
+	if r.Order != nil {
+		t.service.Locks.ordering.adopt(*r.Order)
+	}
 }
 
 // An initiator is an entity that serves other transactions while its own execution takes the lower locks.
@@ -175,10 +209,11 @@ func (i initiator) Sync() {
 	i.Entity.Sync()
 }
 
-// Serve gives up those locks before it serves a senior, which may wait for them.
+// Serve gives up those locks before it serves a senior or an execution with another order, which may wait for them.
 func (i initiator) Serve(s *Session) {
 	x := i.execution
-	if x.ctx != nil && s.holders[0].Rank.Outranks(x.of.plan.Rank()) {
+	own := locks.Request{Rank: x.of.plan.Rank(), Order: x.of.order.Last}
+	if x.ctx != nil && len(s.holders) > 0 && own.YieldsTo(s.holders[0].request()) {
 		x.giveUp(&setback{runAgain, x.of.own, seniorReason})
 	}
 	i.Entity.Serve(s)

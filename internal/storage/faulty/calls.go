@@ -21,6 +21,8 @@ func (l calls) CommitAll(ctx context.Context, b store.Batch) error {
 
 func (calls) Isolates() bool { return true }
 
+func (calls) Arbitrates() bool { return true }
+
 func (l calls) Abandon(ctx context.Context, b store.Batch) (bool, error) {
 	b.Writes = slices.Clone(b.Writes)
 	return get(ctx, l.nextFault(Write), func(ctx context.Context) (bool, error) { return l.db.Abandon(ctx, b) })

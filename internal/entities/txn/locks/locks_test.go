@@ -16,6 +16,7 @@ type simulated struct {
 	waiting    bool // for the first of todo
 	executions int
 	behind     bool // it only waits for a senior
+	order      Order
 }
 
 type access struct {
@@ -26,6 +27,7 @@ type access struct {
 func (s *simulated) restart(t *Table) {
 	s.release(t)
 	s.todo, s.waiting, s.behind = nil, false, false
+	s.plan.Follow(s.order)
 	for _, k := range s.plan.Begin() {
 		s.todo = append(s.todo, access{Key: k})
 	}
@@ -80,13 +82,16 @@ func (s *simulated) holds(t *Table, a access) bool {
 }
 
 // simulate runs transactions in a random order of steps, without any timeout.
-func simulate(seed uint64, alwaysWait bool) error {
+func simulate(seed uint64, alwaysWait bool, orders ...Order) error {
 	random := rand.New(rand.NewPCG(seed, 0))
 	anyKey := func() Key { return Key{fmt.Sprint(random.IntN(2)), fmt.Sprint(random.IntN(3))} }
 	var table Table
 	var open []*simulated
 	for i := range 8 {
 		s := &simulated{name: fmt.Sprint(i), plan: NewPlan(anyKey(), Rank(seed%2)*Rank(1+i))}
+		if orders != nil {
+			s.plan.began, s.order = Rank(1+i), orders[random.IntN(len(orders))]
+		}
 		for range 1 + random.IntN(5) {
 			s.calls = append(s.calls, access{anyKey(), random.IntN(2) == 0})
 		}
@@ -155,6 +160,14 @@ func TestABlockedEntityKeepsOnlyPatientRequests(t *testing.T) {
 	for i := range MaxWaiting + 1 {
 		if answer := table.Request(k, Request{Execution: fmt.Sprint(i), InOrder: true, Patient: false}); (answer == Full) != (i == MaxWaiting) {
 			t.Fatalf("request %d: %v", i, answer)
+		}
+	}
+}
+
+func TestTransactionsThatDisagreeAboutTheOrderAllCommit(t *testing.T) {
+	for seed := range uint64(2000) {
+		if err := simulate(seed, false, nil, Order{"0"}, Order{"0", "1"}); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }

@@ -10,6 +10,7 @@ type Plan struct {
 	known      []Key // in order
 	held       []Key // by the current execution, in order
 	exclusive  []Key
+	order      Order
 	began      Rank
 	executions int
 }
@@ -23,8 +24,28 @@ func NewPlan(own Key, began Rank) Plan {
 func (p *Plan) Begin() []Key {
 	p.Release()
 	p.executions++
-	return slices.Clone(p.known)
+	first := slices.Clone(p.known)
+	if own, last := p.exclusive[0], first[len(first)-1]; last != own && slices.Contains(p.order, last.Type) {
+		return first[:len(first)-1] // a contended entity is not kept waiting for its call, which will be in order
+	}
+	return first
 }
+
+// Follow sets the order of the next execution.
+func (p *Plan) Follow(o Order) {
+	p.Release()
+	p.order = o
+	slices.SortFunc(p.known, o.Compare)
+}
+
+// Forget undoes Take, for an entity that has answered without a lock.
+func (p *Plan) Forget(k Key) {
+	same := func(other Key) bool { return other == k }
+	p.held, p.known = slices.DeleteFunc(p.held, same), slices.DeleteFunc(p.known, same)
+}
+
+// OnlyReads reports whether the transaction has called no method of an entity so far.
+func (p *Plan) OnlyReads(k Key) bool { return !slices.Contains(p.exclusive, k) }
 
 // Release notes that no lock is held.
 func (p *Plan) Release() { p.held = nil }
@@ -32,14 +53,14 @@ func (p *Plan) Release() { p.held = nil }
 // Take notes that the execution needs a lock, and returns its request unless it has that lock. Shared means that the
 // entity may share it if the call is a view. After a refusal the execution must end.
 func (p *Plan) Take(k Key) (r Request, needed bool) {
-	at, held := slices.BinarySearchFunc(p.held, k, Key.Compare)
+	at, held := slices.BinarySearchFunc(p.held, k, p.order.Compare)
 	if held {
 		return r, false
 	}
-	r = Request{InOrder: at == len(p.held), Holding: len(p.held) > 0, Rank: p.Rank()}
-	r.Shared = r.Rank == 0 && !slices.Contains(p.exclusive, k)
+	r = Request{InOrder: at == len(p.held), Holding: len(p.held) > 0, Rank: p.Rank(), Order: p.order}
+	r.Shared = r.Rank == 0 && p.OnlyReads(k)
 	p.held = slices.Insert(p.held, at, k)
-	if at, known := slices.BinarySearchFunc(p.known, k, Key.Compare); !known {
+	if at, known := slices.BinarySearchFunc(p.known, k, p.order.Compare); !known {
 		p.known = slices.Insert(p.known, at, k)
 	}
 	return r, true

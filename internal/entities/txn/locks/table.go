@@ -1,26 +1,25 @@
 // Package locks decides which transaction may use an entity. It is pure.
 //
-// Locks are ordered by [Key]. An execution waits only for a lock above all that it holds, so no two wait for
+// Locks have an [Order]. An execution waits only for a lock above all that it holds, so no two wait for
 // each other. Any other request is refused unless the entity is free. The next execution then takes all the locks
 // that it knows of first, in order.
 //
 // A transaction that keeps being refused becomes a senior, which waits in any order. No cycle can include one, because
 // an execution that holds a lock waits for a senior only if it is an older senior itself.
+//
+// Executions may disagree about the order. One that holds a lock never waits behind another order, unless it is a senior.
+//
+// A guest asks for a view that needs no lock. It waits only for the entity's goroutine, and only while that is waiting for
+// no other entity, so no cycle can include a guest.
 package locks
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
 // MaxWaiting bounds the queue of one entity.
 const MaxWaiting = 1024
 
 // A Key names an entity.
 type Key struct{ Type, ID string }
-
-// Compare is the order of locks.
-func (k Key) Compare(o Key) int { return cmp.Or(cmp.Compare(k.Type, o.Type), cmp.Compare(k.ID, o.ID)) }
 
 // A Request asks for a lock on behalf of an execution.
 type Request struct {
@@ -30,6 +29,13 @@ type Request struct {
 	Shared    bool
 	Holding   bool // the execution has other locks
 	Rank      Rank
+	Order     Order
+	Guest     bool // it needs the lock only if the entity cannot serve guests
+}
+
+// YieldsTo reports whether the execution of r must not wait for another while it holds a lock.
+func (r Request) YieldsTo(other Request) bool {
+	return other.Rank.Outranks(r.Rank) || r.Rank == 0 && !r.Order.Equal(other.Order)
 }
 
 // A Rank is the time at which a senior's transaction began. It is 0 for all others.
@@ -46,7 +52,7 @@ const (
 	Queued    Answer = iota
 	Busy             // waiting could close a cycle of transactions
 	Blocked          // the entity waits for a plain call, which may be waiting for the transaction
-	Outranked        // a senior has the lock, or waits for it
+	Outranked        // a senior or an execution with another order has the lock, or waits for it
 	Full
 )
 
@@ -63,7 +69,7 @@ func (t *Table) edit(k Key, change func(*queue)) {
 	if t.queues == nil {
 		t.queues = map[Key]*queue{}
 	}
-	if len(q.holders)+len(q.waiting) == 0 && q.blocked == 0 {
+	if len(q.holders)+len(q.waiting)+len(q.guests) == 0 && q.blocked == 0 {
 		delete(t.queues, k)
 	} else {
 		t.queues[k] = q
@@ -72,12 +78,7 @@ func (t *Table) edit(k Key, change func(*queue)) {
 
 // Request queues a request, or refuses it.
 func (t *Table) Request(k Key, r Request) (answer Answer) {
-	t.edit(k, func(q *queue) {
-		answer = q.answer(r)
-		if answer == Queued {
-			q.waiting = append(q.waiting, r)
-		}
-	})
+	t.edit(k, func(q *queue) { answer = q.add(r) })
 	return answer
 }
 
@@ -96,7 +97,7 @@ func (t *Table) Grant(k Key) (execution string) {
 // later ones wait until the lock is free.
 func (t *Table) Join(k Key, last bool) (executions []string) {
 	t.edit(k, func(q *queue) {
-		for q.joinable() && len(q.waiting) > 0 && q.waiting[0].Shared {
+		for q.firstCanJoin() {
 			executions = append(executions, q.grantFirst())
 		}
 		q.closed = q.closed || last
@@ -107,8 +108,7 @@ func (t *Table) Join(k Key, last bool) (executions []string) {
 // Upgrade makes a shared lock exclusive, unless another execution has it or is about to.
 func (t *Table) Upgrade(k Key) (upgraded bool) {
 	t.edit(k, func(q *queue) {
-		aboutToJoin := q.joinable() && len(q.waiting) > 0 && q.waiting[0].Shared
-		upgraded = len(q.holders) == 1 && !aboutToJoin
+		upgraded = len(q.holders) == 1 && !q.firstCanJoin()
 		if upgraded {
 			q.holders[0].Shared = false
 		}
@@ -121,19 +121,49 @@ func (t *Table) Release(k Key, execution string) {
 	its := func(r Request) bool { return r.Execution == execution }
 	t.edit(k, func(q *queue) {
 		q.holders, q.waiting = slices.DeleteFunc(q.holders, its), slices.DeleteFunc(q.waiting, its)
+		q.guests = slices.DeleteFunc(q.guests, its)
+		if q.occupant == execution {
+			q.occupant = ""
+		}
 	})
+}
+
+// TakeGuests removes an entity's guests, and returns them.
+func (t *Table) TakeGuests(k Key) (guests []Request) {
+	if len(t.Guests(k)) > 0 {
+		t.edit(k, func(q *queue) { guests, q.guests = q.guests, nil })
+	}
+	return guests
+}
+
+// Occupy notes that a holder's method may wait for other entities, until [Table.Vacate] or the end of
+// its lock. It removes and returns the guests, which must ask for the lock instead.
+func (t *Table) Occupy(k Key, execution string) (guests []Request) {
+	if holder, _ := t.State(k); holder != execution {
+		return nil
+	}
+	t.queues[k].occupant = execution
+	return t.TakeGuests(k)
+}
+
+// Vacate undoes [Table.Occupy].
+func (t *Table) Vacate(k Key, execution string) {
+	if q := t.queues[k]; q != nil && q.occupant == execution {
+		q.occupant = ""
+	}
 }
 
 // Block refuses an entity's impatient requests until [Table.Unblock], and returns those that were waiting.
 func (t *Table) Block(k Key) (refused []string) {
 	t.edit(k, func(q *queue) {
 		q.blocked++
-		for _, r := range q.waiting {
+		for _, r := range slices.Concat(q.waiting, q.guests) {
 			if !r.Patient {
 				refused = append(refused, r.Execution)
 			}
 		}
 		q.waiting = slices.DeleteFunc(q.waiting, func(r Request) bool { return !r.Patient })
+		q.guests = slices.DeleteFunc(q.guests, func(r Request) bool { return !r.Patient })
 	})
 	return refused
 }
@@ -141,12 +171,24 @@ func (t *Table) Block(k Key) (refused []string) {
 // Unblock undoes one [Table.Block].
 func (t *Table) Unblock(k Key) { t.edit(k, func(q *queue) { q.blocked-- }) }
 
-// State returns the first holder of a lock, or "", and the length of its queue.
+// State returns the first holder of a lock, or "", and the number of requests and guests that wait.
 func (t *Table) State(k Key) (holder string, waiting int) {
-	if q := t.queues[k]; q != nil && len(q.holders) > 0 {
+	q := t.queues[k]
+	if q == nil {
+		return "", 0
+	}
+	if len(q.holders) > 0 {
 		holder = q.holders[0].Execution
 	}
-	return holder, len(t.Waiting(k))
+	return holder, len(q.waiting) + len(q.guests)
+}
+
+// Guests returns those of an entity. The result is valid until the next change.
+func (t *Table) Guests(k Key) []Request {
+	if q := t.queues[k]; q != nil {
+		return q.guests
+	}
+	return nil
 }
 
 // Waiting returns the queue of an entity, which is valid until the next change.

@@ -1,0 +1,129 @@
+package txn_test
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
+	"github.com/troupe-go/troupe/troupetest"
+)
+
+// paymentRate has 64 customers pay one shop in virtual time, over links of 0.25 ms. A payment is declined after the shop's call.
+func paymentRate(t *testing.T, shopType string, declinedPercent int64) (rate float64) {
+	onMarket(t, shopType, func(m *market) {
+		m.start()
+		for i := range 9 {
+			m.Network().Delay(m.Address(i/3), m.Address(i%3), 250*time.Microsecond)
+		}
+		var begun, paid atomic.Int64
+		pay := func(customer int) {
+			declined := begun.Add(1)%100 < declinedPercent
+			_, err := m.run(customer, func(a *account, c entity.Ctx) (int, error) {
+				a.Cents--
+				n, err := m.add(c, m.shops.On(c), "main", 1)
+				if declined {
+					err = errDeclined
+				}
+				return n, err
+			})
+			if !errors.Is(err, errDeclined) {
+				paid.Add(int64(m.ok(1, err)))
+			}
+		}
+		repeat(64, 150*time.Millisecond, pay)
+		rate = repeat(64, tier.Size(250*time.Millisecond, 2*time.Second), pay)
+		m.equal("takings", m.call(m.add, "main", 0), paid.Load())
+	})
+	t.Logf("%s with %d%% declined: %.0f a second", shopType, declinedPercent, rate)
+	return rate
+}
+
+func TestAHotEntityKeepsItsRate(t *testing.T) {
+	full, renamed, declined := paymentRate(t, "merchant", 0), paymentRate(t, "business", 0), paymentRate(t, "merchant", 1)
+	if full < 8000 || renamed < 0.85*full || declined < full/2 {
+		t.Error("want 8,000 a second, about the same with any name, and half of it with declined payments")
+	}
+}
+
+// Each type is contended in turn, so the order of locks keeps changing. A deadlock would last a second.
+func TestChangesOfTheOrderCauseNoDeadlock(t *testing.T) {
+	onMarket(t, "shop", func(m *market) {
+		m.start()
+		types := []*entity.Type[account]{m.customers, m.shops}
+		count := m.register(func(a *account, _ entity.Ctx) (int, error) { a.Cents++; return 0, nil })
+		repeat(12, 7*time.Second, func(i int) {
+			hot := int(time.Now().UnixMilli()/2200) % 2
+			if i >= 10 {
+				hot = 1 - hot
+			}
+			from, to := types[1-hot], types[hot]
+			pay := m.register(func(_ *account, c entity.Ctx) (int, error) {
+				defer time.Sleep(10 * time.Millisecond)
+				return m.transact[to](c, to.On(c), "0", count)
+			})
+			took := together(1, func(int) { m.ok(m.transact[from](m.t.Context(), from.From(m.App(i%3)), fmt.Sprint(i%10), pay)) })
+			m.equal(fmt.Sprint("a wait of ", took, " is short"), took < time.Second, true)
+		})
+	})
+}
+
+type noArbiter struct{ *countingStore }
+
+func (noArbiter) Arbitrates() bool { return false }
+
+func TestATransactionStoresOneMarkerIfAllNodesCan(t *testing.T) {
+	for name, want := range map[string]int64{"current": 1, "an old member": 51, "participants that cannot": 51} {
+		onMarket(t, "shop", func(m *market) {
+			m.start(map[string][]troupetest.Option{
+				"an old member": {releasetest.OldNodes(2)},
+				"participants that cannot": {func(i int, c *troupe.Config) {
+					if i == 2 {
+						c.Store = noArbiter{m.db}
+					}
+				}},
+			}[name]...)
+			for customer := range 6 {
+				m.ok(m.run(customer, func(_ *account, c entity.Ctx) (n int, err error) {
+					for i := 0; i < 50 && err == nil; i++ {
+						n, err = m.cents(c, m.shops.On(c), fmt.Sprint(i), 0)
+					}
+					return n, err
+				}))
+				rows := m.db.results.Swap(0)
+				if rows != want && rows != want+1 { // a remote call stores its reply too
+					m.t.Errorf("%s: %d rows, want %d", name, rows, want)
+				}
+			}
+		})
+	}
+}
+
+// Twelve customers pay one shop for a seat. Two want each seat, and only Find tells them whether it is free.
+func TestAChainChecksFind(t *testing.T) {
+	onMarket(t, "shop", func(m *market) {
+		seats := entity.NewIndex(m.customers, "seat", func(a *account) ([]entity.IndexKey, int) { return []entity.IndexKey{{a.Cents}}, 0 })
+		m.start()
+		book := func(customer, seat int) {
+			m.ok(m.run(customer, func(a *account, c entity.Ctx) (int, error) {
+				for _, err := range seats.Find(c, m.customers.On(c), entity.IndexQuery{Prefix: entity.IndexKey{seat}}) {
+					return 0, err
+				}
+				a.Cents = seat
+				defer time.Sleep(100 * time.Microsecond)
+				return m.add(c, m.shops.On(c), "main", 1)
+			}))
+		}
+		together(12, func(i int) { book(i, 100+2*i) })
+		m.db.batches.Store(0)
+		together(12, func(i int) { book(i, 200+2*i) })
+		m.equal("different seats share commits", m.db.batches.Load() <= 4, true)
+		together(12, func(i int) { book(i, 300+i/2) })
+		m.equal("seats sold", m.call(m.add, "main", 0), 30)
+	})
+}
