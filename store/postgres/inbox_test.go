@@ -87,6 +87,7 @@ func (m *mailTest) growth(query string, f func()) int {
 		m.data.conns.Reset()
 		m.control.conns.Reset()
 		for last := -1; n != last; time.Sleep(20 * time.Millisecond) {
+			awaitStatistics(m.t, m.sql)
 			last, n = n, scalar[int](m.t, m.sql, query)
 		}
 		return n
@@ -369,4 +370,9 @@ func TestRangesKeepEveryPendingID(t *testing.T) {
 			t.Fatalf("%d ranges, which lack the ID at index %d", len(s), lost)
 		}
 	}
+}
+
+// awaitStatistics waits for the statistics collector of PostgreSQL 14 and older, whose results may be 500 ms old.
+func awaitStatistics(t testing.TB, conn *pgx.Conn) {
+	execute(t, conn, `SELECT pg_sleep(0.6) WHERE current_setting('server_version_num')::int < 150000`)
 }
