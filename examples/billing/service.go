@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"log/slog"
+	"log"
 	"net/http"
 	"strings"
 	"time"
@@ -48,7 +48,7 @@ func fail(w http.ResponseWriter, err error) {
 		http.Error(w, "unknown token", http.StatusUnauthorized)
 		return
 	}
-	slog.Error("request failed", "error", err)
+	log.Print("request failed: ", err)
 	http.Error(w, "try again", http.StatusServiceUnavailable)
 }
 

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"log/slog"
+	"log"
 
 	"github.com/troupe-go/troupe/deliver/cron"
 	"github.com/troupe-go/troupe/entity"
@@ -43,6 +43,6 @@ var (
 
 // chargeCard stands for a call to a payment service.
 func chargeCard(ctx context.Context, customer string) (entity.None, error) {
-	slog.Info("charging", "customer", customer, "idempotency_key", entity.TaskKey(ctx))
+	log.Printf("charging %q with the idempotency key %s", customer, entity.TaskKey(ctx))
 	return entity.None{}, nil
 }

@@ -153,7 +153,7 @@ func (s *Store) prepareSchema(ctx context.Context, migrate bool) error {
 // admitNode implements startup.Database.Admit.
 func (s *Store) admitNode(ctx context.Context, cluster string, log *slog.Logger) error {
 	for _, p := range s.grants.problems() {
-		log.Warn(p.Why, slog.String("act", p.Act))
+		log.Warn("wrong privileges in the database", slog.String("why", p.Why), slog.String("act", p.Act))
 	}
 	return s.choice.admit(ctx, s.control, cluster, log)
 }
