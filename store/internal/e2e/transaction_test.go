@@ -38,7 +38,7 @@ func TestAFailingTransactionStopsNoOther(t *testing.T) {
 	c.expectAll([]string{"0", "1", "2", "3", "4", "5", "6", "7"}, 0, 20)
 	var events, gaps int
 	must(t, c.sql.QueryRowContext(t.Context(), `SELECT sum(n), count(*) FILTER (WHERE last <> n OR places <> n) FROM (
-		SELECT count(*) n, max(position) last, count(DISTINCT position) places FROM journal_events GROUP BY shard) s`).Scan(&events, &gaps))
+		SELECT count(*) n, max(position) AS last, count(DISTINCT position) places FROM journal_events GROUP BY shard) s`).Scan(&events, &gaps))
 	if events != 2+160+240 || gaps != 0 {
 		t.Errorf("%d events, and %d shards with gaps or repeats", events, gaps)
 	}

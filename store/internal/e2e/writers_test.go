@@ -76,7 +76,7 @@ func TestWritersGrowWithoutLosingOrRepeatingAWrite(t *testing.T) {
 	defer conn.Close(ctx)
 	var events, positions int64
 	must(t, conn.QueryRow(ctx, `SELECT sum(n), sum(last) FROM
-		(SELECT count(DISTINCT position) n, max(position) last FROM troupe.journal_events GROUP BY shard) s`).Scan(&events, &positions))
+		(SELECT count(DISTINCT position) n, max(position) AS last FROM troupe.journal_events GROUP BY shard) s`).Scan(&events, &positions))
 	if events != calls.Load() || positions != events {
 		t.Errorf("%d calls have stored %d events at %d positions", calls.Load(), events, positions)
 	}
