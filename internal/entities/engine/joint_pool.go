@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -67,6 +68,7 @@ func (p *jointPool) work() {
 			p.commit(shares[:n])
 			shares = shares[n:]
 		}
+		runtime.Gosched() // lets the entities just released join the next batch
 	}
 }
 
