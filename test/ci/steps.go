@@ -51,7 +51,8 @@ type area struct {
 var areas = []area{
 	{"cluster", "", 220 * sec, 90 * sec, 30 * sec, ". ./actor/... ./discover/... ./internal/... ./k8s/... ./sbr/... ./transport/... ./wire/... ./test/nodetest ./test/stormtest"},
 	{"sharding", "[A-Q]", 160 * sec, 90 * sec, 25 * sec, "./placement/... ./shard/... ./singleton/... ./test/loadtest"},
-	{"entities", "[A-P]", 190 * sec, 80 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/growth ./test/overload ./test/swarm"},
+	{"entities", "[A-P]", 190 * sec, 80 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/growth ./test/swarm"},
+	{"overload", "", 0, 90 * sec, 0, "./test/overload"}, // only its smaller tests fit the race detector
 	{"workflows", "[A-B]", 240 * sec, 70 * sec, 20 * sec, "./outbox/... ./sqlstep/... ./workflow/..."},
 	{"storage", "", 150 * sec, 60 * sec, 35 * sec, "./crdt/... ./projection/... ./replica/... ./store/... ./topic/... ./test/compat"},
 	{"operations", "", 170 * sec, 70 * sec, 35 * sec, "./app/... ./client/... ./cmd/... ./gateway/... ./intercept/... ./manage/... ./troupetest/... ./test/arch ./test/ci"},
@@ -89,6 +90,7 @@ var processes = on(rotated, []step{
 	{name: "growth", cost: 60 * sec, groups: "postgres,long", packages: "./test/growth", run: "^Test(TenTimes|ARunTakes)"},
 	{name: "orders", cost: 40 * sec, groups: "long", packages: "./bench/orders"},
 	{name: "sim", cost: 90 * sec, packages: "./internal/testing/sim ./shard/internal/shardsim", script: "make sim"},
+	{name: "race-overload", cost: 120 * sec, runner: ".ci/race", packages: "./test/overload", run: "Refused|InMemory|Persistent|Hang|Outage|Missing|LimitBytes|SideBySide"},
 	{name: "quic", cost: 15 * sec, packages: "./transport/quic", run: "^TestSuite", args: "-each-security"},
 	{name: "openapi", cost: 60 * sec, packages: "./gateway ./examples/shop", run: "^$", script: ".ci/openapi"},
 	{name: "vet-cross", cost: 50 * sec, packages: "./...", run: "^$", script: "make vet-cross"},

@@ -46,7 +46,7 @@ func TestTwiceTheDatabasesCapacity(t *testing.T) {
 		k := s.crowd(2*capacity, 2*sec, s.postApart(everybody, "deposit", 1))
 		k.wantRate(10, 20, 700)
 		s.wantWhy("of type wallet wait for the database")
-		s.wantMetrics(`calls_refused_total{queue="store",type="wallet"}`, `store_queue_entities{type="wallet",work="call"}`)
+		s.wantMetrics(`gateway_responses_total{status="503"}`, `store_queue_entities{type="wallet",work="call"}`)
 		k.rate.Store(capacity / 4)
 		k.wantServed(25, 30, 100, 200*ms)
 		s.wantWhy("")
@@ -60,11 +60,15 @@ func TestADatabaseThatBecomesSixTimesSlower(t *testing.T) {
 		s.at(2)
 		s.db.slowdown.Store(6)
 		k.wantRate(12, 22, 140)
+		s.wantMetrics(`calls_refused_total{queue="store",type="wallet"}`) // these calls are too few to fill the gateway
 	})
 }
 
 func TestTwiceTheTransactionsThatFit(t *testing.T) {
-	onOneAndThreeNodes(t, func(_ *testing.T, s *service, nodes int) {
+	onOneAndThreeNodes(t, func(t *testing.T, s *service, nodes int) {
+		if nodes > 1 {
+			tier.Need(t, tier.Long)
+		}
 		pay := entity.Transaction(s.wallets, "pay", func(w *Wallet, c entity.Ctx, cents int) (int, error) {
 			w.Cents -= cents
 			return s.deposit(c, s.wallets.On(c), "friend of "+c.ID(), cents)
