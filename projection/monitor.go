@@ -20,7 +20,7 @@ const (
 	pollEvery = time.Second
 	overdue   = 30 * time.Second
 
-	// A poll reads every shard that has events. Idle projections are polled less often, since commits signal their workers.
+	// A poll reads every shard that has events. Idle projections are polled less often, as long as all commits signal their workers.
 	idleAfter   = 3 * time.Second
 	maxIdlePoll = time.Minute
 )
@@ -77,9 +77,11 @@ func (m *monitor) run(n *troupe.Node) {
 	var members []troupe.Member
 	var polled, lastActive time.Time
 	jobs.Job{Name: "projections", Every: pollEvery}.Run(n, func(p *jobs.Pass) {
-		active, now := m.active.Swap(false), n.View().Members
-		if active || !slices.EqualFunc(members, now, func(a, b troupe.Member) bool { return a.ID == b.ID }) {
-			members, lastActive = now, time.Now()
+		active, view := m.active.Swap(false), n.View()
+		signalled := m.updateRosters(view)
+		sameMembers := slices.EqualFunc(members, view.Members, func(a, b troupe.Member) bool { return a.ID == b.ID })
+		if active || !signalled || !sameMembers {
+			members, lastActive = view.Members, time.Now()
 		}
 		if time.Since(lastActive) > idleAfter && time.Since(polled) < idlePoll(all) {
 			return
@@ -100,6 +102,18 @@ func (m *monitor) run(n *troupe.Node) {
 			m.mu.Unlock()
 		}
 	})
+}
+
+// updateRosters reports whether every member can signal its commits to the workers of all joined projections.
+func (m *monitor) updateRosters(view *troupe.View) (signalled bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	signalled = len(view.Unreachable) == 0
+	for _, p := range m.joined {
+		complete := p.roster.update(view)
+		signalled = signalled && complete
+	}
+	return signalled
 }
 
 // isIdle reports whether a projection has nothing to do, and has not changed between two polls.

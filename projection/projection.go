@@ -76,6 +76,7 @@ type Projection struct {
 	db      store.Projections
 	feed    *persist.Feed
 	workers *pool
+	roster  roster
 }
 
 // Join registers a projection in the node's store and lets the node run some of its workers. From
@@ -108,10 +109,14 @@ func (p *Projection) join(source Source) (err error) {
 	} else if err != nil {
 		return err
 	}
-	if p.workers, err = startPool(p); err == nil {
-		monitorOf(p.node).add(p)
+	if p.workers, err = startPool(p); err != nil {
+		return err
 	}
-	return err
+	if err := p.roster.open(p.node, p.id.Name); err != nil {
+		return err
+	}
+	monitorOf(p.node).add(p)
+	return nil
 }
 
 func storeOf(n *troupe.Node) (store.Projections, error) {

@@ -43,6 +43,7 @@ type service struct {
 	version
 	t                   *testing.T
 	projected, exported atomic.Int64
+	bugFixed            atomic.Bool
 }
 
 func check(t *testing.T, err error) {
@@ -91,6 +92,9 @@ func (s *service) join(n *troupe.Node) (_ *app, err error) {
 		case workflow.Failed:
 			return 0, errors.New("no")
 		case workflow.Stalled:
+			if s.bugFixed.Load() {
+				return 1, nil
+			}
 			panic("bug")
 		case workflow.Running:
 			return workflow.Step(w, "export", func(context.Context) (int, error) { return int(s.exported.Add(1)), nil }, a.exports.For("all"))
@@ -104,17 +108,22 @@ func (s *service) join(n *troupe.Node) (_ *app, err error) {
 // each calls f for n IDs with a prefix, many at a time.
 func (s *service) each(prefix string, n int, f func(ctx context.Context, a *app, id string) error) {
 	s.t.Helper()
+	concurrently(s.t, n, func(i int) error { return f(s.t.Context(), s.App(0), fmt.Sprintf("%s-%05d", prefix, i)) })
+}
+
+func concurrently(t *testing.T, n int, f func(i int) error) {
+	t.Helper()
 	var callers sync.WaitGroup
 	errs := make([]error, 100)
 	for caller := range errs {
 		callers.Go(func() {
 			for i := caller; i < n && errs[caller] == nil; i += len(errs) {
-				errs[caller] = f(s.t.Context(), s.App(0), fmt.Sprintf("%s-%05d", prefix, i))
+				errs[caller] = f(i)
 			}
 		})
 	}
 	callers.Wait()
-	check(s.t, errors.Join(errs...))
+	check(t, errors.Join(errs...))
 }
 
 func (s *service) addAccounts(prefix string, n int) {

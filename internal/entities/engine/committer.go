@@ -303,6 +303,9 @@ func (c *committer) route(w *writer, took time.Duration) (ended []*commit) {
 			c.enqueue(c.after(w), one)
 			continue
 		}
+		if one.orphaned && len(one.write.Events) > 0 { // its entity is gone, and cannot wake the projections
+			go w.journal.watchers.committed(w.journal.db, &store.Write{Tenure: one.write.Tenure, Entity: entity})
+		}
 		if !one.orphaned {
 			ended = append(ended, one)
 		} else if c.orphans[entity]--; c.orphans[entity] == 0 {

@@ -1,0 +1,75 @@
+package projection
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/transport"
+)
+
+// The frames of a roster. Either one shows that its sender has joined the projection.
+const (
+	greeting = "?"
+	answer   = "!"
+)
+
+// greetEvery repeats a greeting that may have been lost. A member that joins the projection later sends its own.
+const greetEvery = time.Minute
+
+// A roster knows which members signal their commits to a projection's workers, and repeat a lost signal. The commits
+// of the other members are only certain to be found by polling.
+type roster struct {
+	mu      sync.Mutex
+	port    *troupe.Port
+	members map[troupe.ID]rosterEntry
+}
+
+type rosterEntry struct {
+	signals bool
+	greeted time.Time
+}
+
+// open is called once this node signals its own commits.
+func (r *roster) open(n *troupe.Node, projection string) (err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.members = map[troupe.ID]rosterEntry{}
+	r.port, err = n.Open("troupe.projection/"+projection, r)
+	return err
+}
+
+// Receive implements troupe.PortHandler.
+func (r *roster) Receive(from troupe.ID, lane transport.Lane, payload []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.members[from] = rosterEntry{signals: true}
+	if string(payload) == greeting {
+		_ = r.port.Send(from, lane, []byte(answer)) // the greeting is repeated
+	}
+}
+
+// update greets the members that are not known to signal, and reports whether there are none.
+func (r *roster) update(view *troupe.View) (complete bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.members, func(id troupe.ID, _ rosterEntry) bool {
+		_, isMember := view.Member(id)
+		return !isMember
+	})
+	complete = true
+	for _, m := range view.Members {
+		e := r.members[m.ID]
+		if e.signals || m.ID == view.Self {
+			continue
+		}
+		complete = false
+		if release.Has(m, release.V07) && time.Since(e.greeted) >= greetEvery {
+			r.members[m.ID] = rosterEntry{greeted: time.Now()}
+			_ = r.port.Send(m.ID, r.port.Lane(0), []byte(greeting)) // it is repeated
+		}
+	}
+	return complete
+}
