@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 
 // indexDirective starts a line of a migration, and is followed by NAME ON TABLE (COLUMNS) and
 // optional clauses. The index is built after the migration's transaction, without blocking writes.
+// A later migration can drop it, and declare it again with another definition.
 const indexDirective = "-- +troupe Index "
 
 const indexPoll = 500 * time.Millisecond
@@ -26,6 +28,7 @@ func indexesOf(steps []string) (all []index) {
 		if rest, ok := strings.CutPrefix(strings.TrimSpace(line), indexDirective); ok {
 			name, rest, _ := strings.Cut(rest, " ON ")
 			table, definition, _ := strings.Cut(rest, " ")
+			all = slices.DeleteFunc(all, func(x index) bool { return x.name == name })
 			all = append(all, index{name, table, definition})
 		}
 	}

@@ -14,6 +14,10 @@ const (
 	// type the planner could choose the primary key, and read the rows of all types.
 	pageOfType = ` cluster = $1 AND type >= $2 AND type <= $2 AND entity > $3 ORDER BY type, entity LIMIT $4`
 	ofEntityS  = ` WHERE entity = s.entity AND type = $2 AND cluster = $1`
+	// unexamined is the condition of the index journal_snapshots_deleted; see migration 20.
+	unexamined = ` origin > coalesce(live_origin, 0)`
+	// isLive holds for a state, and for the snapshot from which the events of a new life start.
+	isLive = ` (seq > origin OR data = decode('ff', 'hex'))`
 )
 
 // maxPurgedBytes keeps the rest of an interrupted deletion from making every purge time out.
@@ -49,13 +53,15 @@ func (s *Store) Purge(ctx context.Context, r store.Ring, after string, limit int
 	q := indexed()
 	q.add(`SET LOCAL enable_sort = off`)
 	q.add(`SET LOCAL lock_timeout = '100ms'`)
+	var live int
 	candidates := pageOfType
 	if s.indexes.has("journal_snapshots_deleted") { // without it, one page could read the whole type
-		candidates = ` origin > 0 AND` + pageOfType
+		candidates = unexamined + ` AND` + pageOfType
 	}
 	q.add(`
 WITH page AS MATERIALIZED (
-	SELECT entity, seq, CASE WHEN seq = origin THEN data <= $5 END AS due FROM journal_snapshots WHERE`+candidates+`
+	SELECT entity, seq, CASE WHEN seq = origin THEN data <= $5 END AS due,`+unexamined+` AND`+isLive+` AS live
+	FROM journal_snapshots WHERE`+candidates+`
 ), gone AS (
 	DELETE FROM journal_snapshots WHERE ctid = ANY (ARRAY(
 		SELECT l.ctid FROM (
@@ -72,10 +78,26 @@ WITH page AS MATERIALIZED (
 ), raised AS (
 	INSERT INTO journal_floors AS f SELECT $1, $2, max(seq) FROM gone HAVING count(*) > 0
 	ON CONFLICT (cluster, type) DO UPDATE SET seq = excluded.seq WHERE f.seq < excluded.seq
-) SELECT CASE WHEN count(*) = $4 THEN max(entity) ELSE '' END, (SELECT count(*) FROM gone),
+) SELECT CASE WHEN count(*) = $4 THEN max(entity) ELSE '' END, (SELECT count(*) FROM gone), count(*) FILTER (WHERE live),
 	journal_delete_events(ARRAY(SELECT e.ctid FROM gone s, LATERAL (SELECT ctid FROM journal_events`+ofEntityS+` OFFSET 0) e))
 FROM page`,
-		r.Cluster, r.Type, after, limit, store.PurgeTime(now), store.IDResult, store.MaxPurgedEvents, maxPurgedBytes).into(&next, &purged)
+		r.Cluster, r.Type, after, limit, store.PurgeTime(now), store.IDResult, store.MaxPurgedEvents, maxPurgedBytes).into(&next, &purged, &live)
 	err = s.query(ctx, "purge entities of", r.String(), q)
+	if err == nil && live > 0 {
+		err = s.markLive(ctx, r, candidates, after, limit)
+	}
 	return next, purged, err
+}
+
+// markLive keeps later purges from reading the live entities of a page. It has a transaction of its own and waits for
+// no row, so it cannot deadlock with a commit.
+func (s *Store) markLive(ctx context.Context, r store.Ring, candidates, after string, limit int) error {
+	q := indexed()
+	q.add(`SET LOCAL enable_sort = off`)
+	q.add(`
+UPDATE journal_snapshots SET live_origin = origin WHERE ctid = ANY (ARRAY(
+	SELECT l.ctid FROM (SELECT entity FROM journal_snapshots WHERE`+candidates+`) s, LATERAL (
+		SELECT ctid FROM journal_snapshots`+ofEntityS+` AND (`+unexamined+` AND`+isLive+`) IS TRUE FOR NO KEY UPDATE SKIP LOCKED) l))`,
+		r.Cluster, r.Type, after, limit)
+	return s.query(ctx, "mark live entities of", r.String(), q)
 }

@@ -187,9 +187,10 @@ CREATE TABLE journal_snapshots (
 	checksum bigint NOT NULL,
 	name text NOT NULL,
 	data bytea NOT NULL,
+	live_origin bigint,
 	PRIMARY KEY (entity, type, cluster)
 ) WITH (fillfactor=70);
-CREATE INDEX journal_snapshots_deleted ON journal_snapshots USING btree (cluster, type, entity) WHERE (origin > 0);
+CREATE INDEX journal_snapshots_deleted ON journal_snapshots USING btree (cluster, type, entity) WHERE (origin > COALESCE(live_origin, (0)::bigint));
 CREATE INDEX journal_snapshots_type ON journal_snapshots USING btree (cluster, type, entity);
 
 CREATE TABLE journal_writers (

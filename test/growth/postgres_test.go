@@ -155,6 +155,38 @@ func TestPurgeSkipsEntitiesThatWereNeverDeleted(t *testing.T) {
 	}
 }
 
+func TestPurgeReadsALiveEntityOnce(t *testing.T) {
+	d := newDatabase(t)
+	db := d.open(t)
+	pass := func(want int) {
+		t.Helper()
+		total := 0
+		for after, more := "", true; more; more = after != "" {
+			next, purged, err := db.Purge(t.Context(), store.Ring{Cluster: "c", Type: "t"}, after, store.MaxPage, time.Now())
+			check(t, err)
+			after, total = next, total+purged
+		}
+		if total != want {
+			t.Errorf("a pass purges %d entities, want %d", total, want)
+		}
+	}
+	// All were created after a purge: the odd ones have a state, and the even ones are event-sourced.
+	d.exec(t, `INSERT INTO troupe.journal_snapshots SELECT 'c', 't', i, 5 + i % 2, 5, 0, 'n', (ARRAY['\xff', ''])[1 + i % 2]::bytea FROM generate_series(1, 20000) i; ANALYZE`)
+	const deletion = `UPDATE troupe.journal_snapshots SET seq = 9, origin = 9, data = '' WHERE entity IN `
+	commit := d.exec(t, `BEGIN; `+deletion+`('7')`)
+	d.measure(t, func() { pass(0) }) // it does not wait for that commit
+	_, err := commit.Exec(t.Context(), `COMMIT; `+deletion+`('8', '9')`)
+	check(t, err)
+	pass(3)
+	if c := d.measure(t, func() { pass(0) }); c.buffers > 200 {
+		t.Errorf("a pass reads %d buffers before a vacuum, want at most 200", c.buffers)
+	}
+	d.exec(t, `VACUUM`)
+	if c := d.measure(t, func() { pass(0) }); c.buffers > 50 {
+		t.Errorf("a pass reads %d buffers, want at most 50", c.buffers)
+	}
+}
+
 func TestJoinsLeaveNoLeasesBehind(t *testing.T) {
 	d := newDatabase(t)
 	synctest.Test(t, func(t *testing.T) {
