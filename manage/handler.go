@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
+	"github.com/troupe-go/troupe/internal/workflows/runentity"
 )
 
 // Handler serves n. It also makes n report to the dashboards of other nodes. It may outlive
@@ -25,7 +26,7 @@ func Handler(n *troupe.Node, o Options) (http.Handler, error) {
 	gathererOf(n)
 	undeclaredProjectionsOf(n)
 	listing.Undeclared(n) // starts the search, also on a node without workflows
-	listing.ExpireRemoved(n, func(name, role string) error { return retiredOf(n).joinHere(retirement{Name: name, role: role}) })
+	runentity.ExpireRemoved(n)
 	return h, nil
 }
 

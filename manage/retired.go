@@ -45,7 +45,6 @@ func (r *retiredWorkflows) list() []string {
 type retirement struct {
 	Name   string
 	Shards int
-	role   string `cbor:"-"` // only a node that decides by itself knows it
 }
 
 // joinHere does nothing if this node has the workflow.
@@ -55,7 +54,7 @@ func (r *retiredWorkflows) joinHere(w retirement) error {
 	if managerOf(r.node, workflow.TypePrefix+w.Name) != nil {
 		return nil
 	}
-	if _, err := workflow.JoinRetired(r.node, w.Name, entity.Sharding{Shards: w.Shards, Role: w.role}); err != nil {
+	if _, err := workflow.JoinRetired(r.node, w.Name, entity.Sharding{Shards: w.Shards}); err != nil {
 		return err
 	}
 	r.names = append(r.names, w.Name)
@@ -83,7 +82,7 @@ func (r *retiredWorkflows) join(ctx context.Context, name string) (*workflow.Man
 		if m.Status != troupe.Up || m.CompareAge(self) > 0 {
 			continue
 		}
-		answer := askReport(ctx, r.node, m.ID, reportRequest{Retire: &retirement{Name: name, Shards: shards}})
+		answer := askReport(ctx, r.node, m.ID, reportRequest{Retire: &retirement{name, shards}})
 		if answer.err != nil {
 			return nil, fmt.Errorf("member %s does not answer: %w", m.Address, answer.err)
 		} else if answer.RetireError != "" {

@@ -274,13 +274,10 @@ func (d *declaration) join(n *troupe.Node, sharding []entity.Sharding) (*Manager
 // prepareRemoval lets the runs of a workflow expire after a later version of this service has dropped it, and does
 // the same for the workflows of earlier versions. Only the default placement can be repeated without the declaration.
 func prepareRemoval(n *troupe.Node, name string, s entity.Sharding, hosts bool) {
-	if hosts && s.Ring == nil && s.ShardOf == nil {
-		go listing.RecordHost(n, name, s.Role)
+	if hosts {
+		go listing.RecordHost(n, name, s.Ring != nil || s.ShardOf != nil)
 	}
-	listing.ExpireRemoved(n, func(name, role string) error {
-		_, err := JoinRetired(n, name, entity.Sharding{Role: role})
-		return err
-	})
+	runentity.ExpireRemoved(n)
 }
 
 func (d *declaration) in(s *entity.Sandbox) (*Manager, error) {

@@ -214,3 +214,23 @@ func TestRunsOfARemovedWorkflowExpire(t *testing.T) {
 		})
 	}
 }
+
+func TestRetentionBeginsWhenARunEnds(t *testing.T) {
+	inMemory(t, func(t *testing.T, s *service, _ *meteredStore) {
+		s.retention = 30 * time.Second
+		s.deploy()
+		for _, status := range []workflow.Status{workflow.Waiting, workflow.Stalled, workflow.Succeeded, workflow.Failed, workflow.Cancelled} {
+			s.addRuns(status, 1)
+		}
+		idleMinute()
+		if got := s.find(workflow.Filter{}); len(got) != 2 {
+			t.Errorf("%v are left, want the two unfinished runs", got)
+		}
+		s.bugFixed.Store(true)
+		check(t, s.App(0).runs.Retry(t.Context(), "stalled-00000"))
+		idleMinute()
+		if got := s.find(workflow.Filter{}); !slices.Equal(got, []string{"waiting-00000"}) {
+			t.Errorf("%v are left after the retry, want the waiting run", got)
+		}
+	})
+}

@@ -20,6 +20,17 @@ const (
 // store.PurgeTime.
 var neverPurge = []byte{0xff}
 
+// Deletion returns the write that deletes an entity which is not in memory, and whose highest sequence number is head.
+// Its type must be event-sourced and have Purge, but no index and no Changes.
+func Deletion(t store.Tenure, id string, head int64) store.Write {
+	record := newRecord(head+1, tombstone, store.PurgeTime(time.Now().Add(purgeAfter)))
+	return store.Write{
+		Tenure: t, Entity: store.EntityKey(id), After: head, Prune: record.Seq,
+		Snapshot: &store.Snapshot{Record: record, Origin: record.Seq},
+		Mail:     store.Mail{Cancels: []string{store.AllReminders}},
+	}
+}
+
 // purge removes the rows of deleted entities until the node ends. The lease only avoids repeated
 // work: concurrent purges are safe.
 func (j *Journal) purge(db store.Purger) {

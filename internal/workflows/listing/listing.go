@@ -325,12 +325,14 @@ func (w *undeclaredWatch) check(p *jobs.Pass, typ string) (done bool) {
 
 // mayBeDeclared reports whether a member can execute a workflow, or this node cannot ask them all. A member
 // that has only retired the workflow cannot execute it.
-func mayBeDeclared(n *troupe.Node, typ string) bool {
+func mayBeDeclared(n *troupe.Node, typ string) bool { return mayHaveMethod(n, typ, runlog.ClaimMethod) }
+
+func mayHaveMethod(n *troupe.Node, typ, method string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), undeclaredTimeout)
 	defer cancel()
 	view := n.View()
 	self, _ := view.SelfMember()
-	return self.Status != troupe.Up || len(view.Unreachable) > 0 || inbox.Of(n).Declared(ctx, typ, runlog.ClaimMethod)
+	return self.Status != troupe.Up || len(view.Unreachable) > 0 || inbox.Of(n).Declared(ctx, typ, method)
 }
 
 func (w *undeclaredWatch) waits() (waits []troupe.Wait) {

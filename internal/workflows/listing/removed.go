@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -16,17 +16,19 @@ import (
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 )
 
-// Only a run's host can delete it, so a node joins a removed workflow as a retired one when its runs are overdue. It then
-// holds shards until it stops. That must not happen while the real hosts are merely down, so only a node of the service that
-// has declared the workflow does it. A deployment that declares the workflow again replaces that node.
+// The runs of a workflow whose hosts are merely down should wait for them, because they may return with a longer retention.
+// So only a node of the service that has declared a workflow regards it as removed.
 
 // removedAfter is how long a workflow must be overdue and undeclared.
 const removedAfter = 10 * time.Minute
 
-var removedJob = jobs.Job{Name: "removed_workflows", Every: time.Minute}
+var removedJob = jobs.Job{Name: "removed_workflows", Every: time.Minute, Rest: 3}
 
 // A hosting is the stored description of a workflow's hosts.
-type hosting struct{ Service, Role string }
+type hosting struct {
+	Service         string
+	CustomPlacement bool // the shard of a run cannot be found without the declaration
+}
 
 func hostingOf(workflow string) *jobs.Checkpoint { return &jobs.Checkpoint{Key: "hosts/" + workflow} }
 
@@ -41,7 +43,7 @@ func serviceOf(n *troupe.Node) string {
 }
 
 // RecordHost stores that this node's service hosts a workflow. It returns when that is done, or the node has ended.
-func RecordHost(n *troupe.Node, workflow, role string) {
+func RecordHost(n *troupe.Node, workflow string, customPlacement bool) {
 	for pause := 100 * time.Millisecond; pace.Sleep(n, pause, n.Done()); pause = min(2*pause, time.Minute) {
 		if _, isMember := n.View().SelfMember(); !isMember {
 			continue
@@ -49,7 +51,7 @@ func RecordHost(n *troupe.Node, workflow, role string) {
 		p, checkpoint := removedJob.Begin(context.Background(), n), hostingOf(workflow)
 		var stored hosting
 		err := checkpoint.Load(p, &stored)
-		if own := (hosting{serviceOf(n), role}); err == nil && stored != own {
+		if own := (hosting{serviceOf(n), customPlacement}); err == nil && stored != own {
 			err = checkpoint.Save(p, own)
 		}
 		if err == nil {
@@ -61,27 +63,30 @@ func RecordHost(n *troupe.Node, workflow, role string) {
 // A removedWatch has the finished runs of removed workflows expire.
 type removedWatch struct {
 	node    *troupe.Node
-	retire  atomic.Pointer[func(workflow, role string) error]
+	start   sync.Once
+	erase   func(p *jobs.Pass, typ string) error
 	overdue map[string]time.Time // by type: since when it has had due messages and no host
 }
 
 type removedKey struct{}
 
-// ExpireRemoved starts a node's removedWatch. retire joins a workflow as a retired one; that of the last call is used.
-func ExpireRemoved(n *troupe.Node, retire func(workflow, role string) error) {
-	w := n.Component(removedKey{}, func() any { return &removedWatch{node: n} }).(*removedWatch)
-	earlier := w.retire.Swap(&retire)
-	if earlier == nil && inbox.Of(n) != nil {
-		go removedJob.Run(n, w.pass)
+// WatchRemoved starts a node's removedWatch, unless it has one. erase deletes the overdue runs of an entity type.
+func WatchRemoved(n *troupe.Node, erase func(p *jobs.Pass, typ string) error) {
+	w := n.Component(removedKey{}, func() any { return &removedWatch{node: n, erase: erase} }).(*removedWatch)
+	if inbox.Of(n) != nil {
+		w.start.Do(func() { go removedJob.Run(n, w.pass) })
 	}
 }
+
+// MayBeJoined reports whether a member has joined a workflow, even as a retired one, or this node cannot ask them all.
+func MayBeJoined(n *troupe.Node, typ string) bool { return mayHaveMethod(n, typ, "timer") }
 
 func (w *removedWatch) pass(p *jobs.Pass) {
 	before, messages := w.overdue, inbox.Of(w.node)
 	w.overdue = map[string]time.Time{}
 	for typ, status := range messages.Status() {
 		name, isWorkflow := strings.CutPrefix(typ, runlog.TypePrefix)
-		if !isWorkflow || status.Pending == 0 || messages.Delivers(typ) || mayBeDeclared(w.node, typ) {
+		if !isWorkflow || status.Pending == 0 || MayBeJoined(w.node, typ) {
 			continue
 		}
 		since, known := before[typ]
@@ -91,16 +96,16 @@ func (w *removedWatch) pass(p *jobs.Pass) {
 		case time.Since(since) < removedAfter:
 			w.overdue[typ] = since
 		default:
-			w.adopt(p, name)
+			w.expire(p, name)
 		}
 	}
 }
 
-// adopt leaves a workflow that still has work: unfinished runs, or messages such as starts. Those wait for its return.
-func (w *removedWatch) adopt(p *jobs.Pass, name string) {
+// expire leaves a workflow that still has work: unfinished runs, or messages such as starts. Those wait for its return.
+func (w *removedWatch) expire(p *jobs.Pass, name string) {
 	var stored hosting
 	err := hostingOf(name).Load(p, &stored)
-	if err != nil || stored.Service != serviceOf(w.node) || inbox.Of(w.node).Status()[runlog.TypePrefix+name].HasImmediate() {
+	if err != nil || stored != (hosting{Service: serviceOf(w.node)}) || inbox.Of(w.node).Status()[runlog.TypePrefix+name].HasImmediate() {
 		return
 	}
 	var unfinished int
@@ -109,7 +114,10 @@ func (w *removedWatch) adopt(p *jobs.Pass, name string) {
 		return unfinished, err
 	})
 	if err == nil && unfinished == 0 {
-		err = (*w.retire.Load())(name, stored.Role)
+		p.Exclusively("troupe.removed/"+w.node.Name()+"/"+name, removedAfter, func() time.Duration {
+			err = w.erase(p, runlog.TypePrefix+name)
+			return 0
+		})
 	}
 	if err != nil {
 		w.node.Log().Warn("the runs of a removed workflow cannot expire", slog.String("workflow", name), slog.Any("error", err))
