@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -90,7 +91,10 @@ func (t table) bind(ctx context.Context, row int, kind, name string) error {
 	var owner string
 	err := t.db.Read(ctx, []any{&owner}, `SELECT cluster FROM troupe_outbox_cluster WHERE id = $1`, row)
 	if err == nil && owner != name {
-		err = fmt.Errorf("the table belongs to %s %q, not %q: use another schema or database, or update troupe_outbox_cluster where id = %d", kind, owner, name, row)
+		err = fmt.Errorf("the table belongs to %s %q, not %q: use another schema or database, or after a rename update troupe_outbox_cluster where id = %d", kind, owner, name, row)
+		if t.db.Postgres {
+			err = fmt.Errorf("%w; %s", err, pgtables.OwnTables)
+		}
 	}
 	return err
 }

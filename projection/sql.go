@@ -67,7 +67,16 @@ var (
 	errSuperseded = errors.New("another worker has done it, or a later rebuild has begun")
 )
 
+var offsetsBinding = pgtables.Binding{Table: "troupe_offsets", Key: "projection", Value: "generation", Row: `$1, 0, $2, 0, 0, 0, '{}'`}
+
 func (s *sqlSink) connect(ctx context.Context) error {
+	if err := s.prepareTable(ctx); err != nil {
+		return err
+	}
+	return offsetsBinding.Bind(ctx, s.db, s.node.Name(), startup.Of(s.node.Store()).Schema)
+}
+
+func (s *sqlSink) prepareTable(ctx context.Context) error {
 	if s.version == "" {
 		err := s.db.QueryRowContext(ctx, `SELECT version()`).Scan(&s.version)
 		if err != nil && s.db.QueryRowContext(ctx, `SELECT sqlite_version()`).Scan(&s.version) != nil {

@@ -171,6 +171,9 @@ BEGIN
 		EXECUTE format('INSERT INTO %I (version_id, is_applied) VALUES (0, true)', versions);
 	END IF;
 	EXECUTE format('SELECT max(version_id) FROM %I', versions) INTO applied;
+	IF applied IS NULL THEN
+		RAISE 'the table %.% is empty, as after a schema-only dump or a TRUNCATE: restore its rows, or drop Troupe''s tables and functions if they hold no data', target, versions;
+	END IF;
 	FOR v IN applied + 1 .. cardinality(steps) LOOP
 		EXECUTE steps[v];
 		EXECUTE format('INSERT INTO %I (version_id, is_applied) VALUES (%s, true)', versions, v);

@@ -200,6 +200,7 @@ func TestInAnExistingDatabase(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, ownDatabase){
 		"full_pool": callsInsideTransactions, "search_paths": twoSearchPaths, "new_tables": newTablesAreClosed, "open_tables": openTablesAreReported,
 		"own_schema": roleOwnsOneSchema, "two_users": alternatingUsers, "lost_grants": lostGrants, "printed_sql": printedSQL,
+		"shared_tables": tablesOfAnotherStore, "hidden_tables": tablesAreNotHidden, "default_grants": grantsWithoutASchema, "no_versions": lostVersions,
 		"renamed": func(t *testing.T, d ownDatabase) { renamedCluster(t, d.url("postgres")) },
 	} {
 		server.exec(`CREATE DATABASE ` + name)
@@ -257,6 +258,64 @@ func twoSearchPaths(t *testing.T, d ownDatabase) {
 	succeed(t, errors.Join(err, sqlstep.Join(t.Context(), report.node.Node, db), outbox.Send(t.Context(), db, payIn, "ann", 1)))
 	succeed(t, relay.Flush(t.Context()))
 	mentions(t, fmt.Sprint(payIn.CallDurable(t.Context(), report.purses, "ann", 0)), "101 <nil>")
+}
+
+func printed(t *testing.T, schema string) string {
+	script, err := drivers.Stores["postgres"].MigrationSQL("", schema, outbox.Schema, sqlstep.Schema, projection.OffsetTable)
+	succeed(t, err)
+	return script
+}
+
+func tablesOfAnotherStore(t *testing.T, d ownDatabase) {
+	d.exec(allOwnTables + ";" + printed(t, "")) // upgrades the tables of an earlier release
+	production := embed(t, "-store", d.url("postgres"))
+	production.joinSQL()
+	url := d.url("postgres") + "&troupe.schema=staging"
+	staging := embed(t, "-store", url)
+	db, err := staging.node.SQL()
+	succeed(t, err)
+	own, err := sql.Open("pgx", url)
+	succeed(t, err)
+	defer own.Close()
+	for _, pool := range []*sql.DB{db, own} {
+		mentions(t, outbox.Send(t.Context(), pool, payIn, "ann", -1), `belongs to the store in schema "troupe", not "staging"`)
+	}
+	mentions(t, sqlstep.Join(t.Context(), staging.node.Node, db), `not in schema "staging"`)
+	handler := projection.ExactlyOnce(db, func(context.Context, *sql.Tx, []projection.Event) error { return nil }, nil)
+	_, err = projection.Join(staging.node.Node, staging.purses, projection.Config{Name: "cents", Workers: 1, Handler: handler})
+	succeed(t, err)
+	waitUntil(t, "the refusal of the offsets", func() bool { return strings.Contains(staging.String(), "troupe_offsets belongs to") })
+	succeed(t, staging.stop())
+
+	d.exec(`SET search_path = staging;` + printed(t, "staging")) // as the errors advise
+	staging = embed(t, "-store", url+"&search_path=staging,public")
+	staging.joinSQL()
+	staging.pay(0, 1)
+	production.pay(0, 1)
+}
+
+func tablesAreNotHidden(t *testing.T, d ownDatabase) {
+	embed(t, "-store", d.url("postgres"), "-store-schema", "billing").joinSQL()
+	second := embed(t, "-store", d.url("postgres"))
+	db, err := second.node.SQL()
+	succeed(t, err)
+	_, err = outbox.Join(t.Context(), second.node.Node, db)
+	mentions(t, err, "would hide the one in schema billing")
+	mentions(t, sqlstep.Join(t.Context(), second.node.Node, db), "would hide the one in schema billing")
+	succeed(t, second.stop())
+	embed(t, "-store", d.url("postgres"), "-store-schema", "troupe").joinSQL()
+	d.expect(schemasInUse, "billing troupe")
+}
+
+func grantsWithoutASchema(t *testing.T, d ownDatabase) {
+	d.exec(`ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;` + printed(t, "") + recipe(t, "GRANT USAGE") + recipe(t, "ON troupe_outbox"))
+	embed(t, "-store", d.url("app"), "-store-no-migrate").joinSQL()
+}
+
+func lostVersions(t *testing.T, d ownDatabase) {
+	d.exec(printed(t, "") + `TRUNCATE troupe.migrations`)
+	_, err := tryEmbed(t, nil, "-store", d.url("postgres"))
+	mentions(t, err, "troupe.migrations is empty")
 }
 
 func newTablesAreClosed(t *testing.T, d ownDatabase) {
@@ -341,8 +400,7 @@ func printedSQL(t *testing.T, d ownDatabase) {
 	if _, err := tryEmbed(t, nil, flags...); !errors.Is(err, postgres.ErrNotMigrated) {
 		t.Errorf("before the migration: %v, want ErrNotMigrated", err)
 	}
-	script, err := drivers.Stores["postgres"].MigrationSQL("", "troupe", outbox.Schema, sqlstep.Schema, projection.OffsetTable)
-	succeed(t, err)
+	script := printed(t, "troupe")
 	d.exec(`BEGIN;` + script)
 	d.expect(`SELECT current_setting('search_path') || current_setting('lock_timeout')`, `"$user", public0`)
 	d.exec(`COMMIT;` + script + recipe(t, "GRANT USAGE"))

@@ -66,19 +66,28 @@ END`, Revocation(tables), statements)
 }
 
 // Create returns a PL/pgSQL block that executes ddl, whose tables the application's connections find by their search
-// path. Tables that exist stay where they are. New ones go to the store's schema if that is on the path.
+// path. Tables that exist stay where they are. New ones go to the store's schema if that is on the path. They are
+// refused in public if another store has its own, because public precedes that store's schema on its search path.
 func Create(ddl, storeSchema string) string {
 	tables := ObjectsOf(ddl).Tables
+	if strings.Contains(tables, "troupe_outbox") {
+		ddl += ";" + outboxGuard
+	}
 	return fmt.Sprintf(`DECLARE
 	callers_path text := current_setting('search_path');
 	store_schema name := %s;
 	first_table text := %s[1];
 	home text := (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = to_regclass(first_table));
+	hidden name := (SELECT schemaname FROM pg_tables WHERE home IS NULL AND tablename IN (first_table, 'journal_events')
+		AND schemaname <> 'public' GROUP BY schemaname HAVING count(*) = 2 LIMIT 1);
 BEGIN
 	IF home IS NULL AND store_schema = ANY (current_schemas(false)) THEN
 		home := quote_ident(store_schema);
 	ELSIF home IS NULL AND EXISTS (SELECT FROM pg_tables WHERE schemaname = store_schema AND tablename = first_table) THEN
 		RAISE '%% exists in schema %%: add that schema to the search_path of this pool or its role', first_table, store_schema;
+	END IF;
+	IF hidden IS NOT NULL AND coalesce(home, current_schema()) = 'public' THEN
+		RAISE 'a new %% in schema public would hide the one in schema %%: name a schema for this service with troupe.schema, and add it to the search_path of this pool or its role', first_table, hidden;
 	END IF;
 	PERFORM set_config('search_path', coalesce(home, callers_path), true);
 %s;

@@ -15,6 +15,8 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/appsql"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/storage/pgtables"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -60,6 +62,9 @@ func Join(ctx context.Context, host entity.Host, given *sql.DB) error {
 	if err != nil {
 		return err
 	}
+	if err := bindTables(ctx, n, db); err != nil {
+		return err
+	}
 	if err := db.WarnIfUnchecked(ctx, n.Log()); err != nil {
 		return err
 	}
@@ -80,6 +85,14 @@ func Join(ctx context.Context, host entity.Host, given *sql.DB) error {
 		}.Start(n)
 	}
 	return nil
+}
+
+// bindTables refuses a second cluster of the same name, which would erase this one's results and end its transactions.
+func bindTables(ctx context.Context, n work.Node, db appsql.DB) error {
+	ctx, cancel := context.WithTimeout(ctx, appsql.Timeout)
+	defer cancel()
+	binding := pgtables.Binding{Table: "troupe_steps_pruned", Key: "cluster", Value: "horizon", Row: "$1, $2"}
+	return appsql.Repeat(ctx, func() error { return binding.Bind(ctx, db.DB, n.Name(), startup.Of(n.Store()).Schema) })
 }
 
 func checkTransactions(ctx context.Context, db appsql.DB) error {
