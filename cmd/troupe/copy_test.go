@@ -62,7 +62,7 @@ func copyKeepsEverything(c *copying) {
 	_, _ = rand.Read(c.firstValue) // never fails
 	want, files := c.seedFile(), c.files()
 	lines := strings.Split(c.command(0, "--json"), "\n")
-	c.contains(lines, "0% of the rows are copied", "0% of the rows are verified", "the nodes need postgres.Config.Schema")
+	c.contains(lines, "0% of the rows are copied", "0% of the rows are verified", "the nodes need -store-schema or postgres.Config.Schema")
 	var report storecopy.Report
 	c.check(json.Unmarshal([]byte(lines[len(lines)-2]), &report))
 	for _, t := range storecopy.Tables {
