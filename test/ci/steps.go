@@ -14,6 +14,8 @@ const (
 	sec        = time.Second
 
 	commitPath = "./persist/... ./internal/entities/engine ./entity ./internal/basics/batch ./internal/entities/inbox ./internal/entities/txn/... ./store ./deliver/internal/e2e ./test/swarm"
+	// smallOverloads matches the tests of overload that the race detector runs within the time of a rotated step.
+	smallOverloads = "Refused|InMemory|Persistent|Hang|Outage|Missing|LimitBytes|SideBySide"
 	// besideCommits matches those tests of these packages that are about other features. They are rotated.
 	besideCommits = "Task|Attempt|Limit|Permit|Slot|Stream|Watch|Connection|Push|Presence|Expir|Reminder|Index|Poison|Crashes|Argument|Fields"
 )
@@ -52,7 +54,7 @@ var areas = []area{
 	{"cluster", "", 220 * sec, 90 * sec, 30 * sec, ". ./actor/... ./discover/... ./internal/... ./k8s/... ./sbr/... ./transport/... ./wire/... ./test/nodetest ./test/stormtest"},
 	{"sharding", "[A-Q]", 160 * sec, 90 * sec, 25 * sec, "./placement/... ./shard/... ./singleton/... ./test/loadtest"},
 	{"entities", "[A-P]", 190 * sec, 80 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/growth ./test/swarm"},
-	{"overload", "", 0, 90 * sec, 0, "./test/overload"}, // only its smaller tests fit the race detector
+	{"overload", "", 0, 90 * sec, 0, "./test/overload"}, // its race steps are listed below
 	{"workflows", "[A-B]", 240 * sec, 70 * sec, 20 * sec, "./outbox/... ./sqlstep/... ./workflow/..."},
 	{"storage", "", 150 * sec, 60 * sec, 35 * sec, "./crdt/... ./projection/... ./replica/... ./store/... ./topic/... ./test/compat"},
 	{"operations", "", 170 * sec, 70 * sec, 35 * sec, "./app/... ./client/... ./cmd/... ./gateway/... ./intercept/... ./manage/... ./troupetest/... ./test/arch ./test/ci"},
@@ -90,7 +92,7 @@ var processes = on(rotated, []step{
 	{name: "growth", cost: 60 * sec, groups: "postgres,long", packages: "./test/growth", run: "^Test(TenTimes|ARunTakes)"},
 	{name: "orders", cost: 40 * sec, groups: "long", packages: "./bench/orders"},
 	{name: "sim", cost: 90 * sec, packages: "./internal/testing/sim ./shard/internal/shardsim", script: "make sim"},
-	{name: "race-overload", cost: 120 * sec, runner: ".ci/race", packages: "./test/overload", run: "Refused|InMemory|Persistent|Hang|Outage|Missing|LimitBytes|SideBySide"},
+	{name: "race-overload", cost: 120 * sec, runner: ".ci/race", packages: "./test/overload", groups: "long", run: smallOverloads},
 	{name: "quic", cost: 15 * sec, packages: "./transport/quic", run: "^TestSuite", args: "-each-security"},
 	{name: "openapi", cost: 60 * sec, packages: "./gateway ./examples/shop", run: "^$", script: ".ci/openapi"},
 	{name: "vet-cross", cost: 50 * sec, packages: "./...", run: "^$", script: "make vet-cross"},
@@ -113,6 +115,7 @@ func cassandraFeatures(name, letters string, cost time.Duration) step {
 
 var releaseOnly = on(release, []step{
 	{name: "mixed", cost: 250 * sec, tag: acceptance, packages: "./examples/shop ./examples/internal/faulttest", run: "^TestMixed", script: "make mixed"},
+	{name: "race-overload-large", cost: 600 * sec, runner: ".ci/race", packages: "./test/overload", groups: "long", skip: smallOverloads},
 	{name: "swarm", cost: 330 * sec, packages: "./test/swarm", script: "make swarm"},
 	{
 		name: "race-servers", cost: 600 * sec, runner: ".ci/race", groups: servers,
