@@ -1,6 +1,6 @@
 package store
 
-// An Arbiter is an [Isolator] that has shared markers, and checks [Write.Promises]. With one, a
+// An Arbiter is an [Isolator] that has shared markers, and checks [Write.Promises] and [Write.Revoked]. With one, a
 // transaction stores one marker instead of one for each entity, and an optimistic view needs no lock.
 //
 // A shared marker is a result whose key is the [CommitKey] of a name that begins with "*". It belongs

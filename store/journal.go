@@ -78,6 +78,9 @@ type Write struct {
 	// Promises must all be valid, or the write is refused with [ErrAborted]. It is empty unless the
 	// store is an [Arbiter], and is set only for CommitAll.
 	Promises []Promise `cbor:",omitempty"`
+	// Revoked names promises whose shared markers must exist, or CommitAll refuses the write with
+	// [ErrAborted]. Commit ignores it. It is empty unless the store is an [Arbiter].
+	Revoked []string `cbor:",omitempty"`
 }
 
 // Empty reports whether w stores nothing.

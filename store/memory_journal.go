@@ -132,14 +132,16 @@ func (*Memory) Isolates() bool { return true }
 // Arbitrates implements [Arbiter].
 func (*Memory) Arbitrates() bool { return true }
 
-// aborted reports whether a write's transaction has ended, or depends on an invalid promise.
+// aborted reports whether a write's transaction has ended, or depends on an invalid promise or a lost revocation.
 func (m *Memory) aborted(w *Write) bool {
 	marked := func(name string) bool { return m.journal.result(w.Ring(), w.Entity, CommitKey(name)).Key != "" }
 	invalid := func(p Promise) bool {
 		lost := m.journal.stream(ringOf(p.Tenure.Shard), p.Entity).head < p.Seq
 		return lost || marked(p.Name) || m.shard(p.Tenure.Shard).fence.Epoch != p.Tenure.Epoch
 	}
-	return w.Transaction != "" && (marked(w.Transaction) || slices.ContainsFunc(w.Promises, invalid))
+	unmarked := func(name string) bool { return !marked(name) }
+	outdated := slices.ContainsFunc(w.Promises, invalid) || slices.ContainsFunc(w.Revoked, unmarked)
+	return w.Transaction != "" && (marked(w.Transaction) || outdated)
 }
 
 func (m *Memory) commit(b Batch) error {

@@ -11,6 +11,7 @@ import (
 )
 
 // ErrAborted refuses a write whose entity already has the result [CommitKey] of its transaction, or whose [IndexRead] or [Promise] is outdated.
+// It also refuses one that depends on a lost revocation; see [Write.Revoked].
 const ErrAborted = actor.Error("store: the transaction was aborted")
 
 // A Transactor is a [Journal] that can commit the writes of several entities atomically.
@@ -71,6 +72,12 @@ func (w *Write) checkPromises() (err error) {
 			return fmt.Errorf("%w: promise %.80q does not begin with %q, or is of another cluster", ErrBadArgument, p.Name, marker.Prefix)
 		}
 		err = cmp.Or(err, CheckClaim(p.Tenure), checkName("promise", p.Name, maxJournalKey), checkName("entity", p.Entity, maxJournalKey))
+	}
+	for _, name := range w.Revoked {
+		if !marker.IsShared(name) {
+			return fmt.Errorf("%w: promise %.80q does not begin with %q", ErrBadArgument, name, marker.Prefix)
+		}
+		err = cmp.Or(err, checkName("promise", name, maxJournalKey))
 	}
 	return err
 }

@@ -70,3 +70,18 @@ func checkPromises(q *script, b *store.Batch) store.Refusals {
 		into(&write).each(func() { refused[write] = store.ErrAborted })
 	return refused
 }
+
+// checkRevocations refuses a write if a promise that it has revoked is valid again. Running the script fills in the refusals.
+func checkRevocations(q *script, b *store.Batch) store.Refusals {
+	refused := store.Refusals{}
+	for i := range b.Writes {
+		w := &b.Writes[i]
+		for _, name := range w.Revoked {
+			var list rows
+			addPromise(&list, i, store.Promise{Name: name, Tenure: w.Tenure, Entity: w.Entity})
+			q.add(`SELECT i FROM unnest(CASE WHEN journal_check_promises($1, $2) IS NULL THEN ARRAY[0, -1] END) i WHERE i >= 0 OR journal_undo()`,
+				b.Ring().Cluster, list).into(new(int)).each(func() { refused[i] = store.ErrAborted })
+		}
+	}
+	return refused
+}

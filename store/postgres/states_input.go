@@ -12,12 +12,13 @@ import (
 )
 
 // onlyStates reports whether transactions store nothing but states, results and the entries of
-// indexes that are not unique.
+// indexes that are not unique, and depend on no revocation.
 func onlyStates(writes []store.Write) bool {
 	for i := range writes {
 		w := &writes[i]
 		unique := slices.ContainsFunc(w.Entries, func(e store.IndexEntries) bool { return e.Unique })
-		if unique || !keepsBinding(w) || !w.Mail.Empty() {
+		storesMore := unique || !keepsBinding(w) || !w.Mail.Empty()
+		if storesMore || len(w.Revoked) > 0 {
 			return false
 		}
 	}

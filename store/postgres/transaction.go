@@ -119,8 +119,12 @@ func (s *Store) sendParts(ctx context.Context, b store.Batch, parts []*typePart,
 	changed := checkReads(q, b.Ring().Cluster, b.Reads)
 	outcomes := addLocked(q, inputs)
 	revoked := checkPromises(q, &b)
+	lost := checkRevocations(q, &b)
 	addMarkers(q, &b)
 	err := s.data.run(ctx, q)
+	if len(lost) > 0 && hasCode(err, codeRefused) {
+		return lost
+	}
 	if len(revoked) > 0 && hasCode(err, codeRefused) {
 		return revoked
 	}

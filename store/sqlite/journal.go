@@ -67,12 +67,18 @@ func changedReads(q *session, b store.Batch) store.Refusals {
 // Arbitrates implements [store.Arbiter].
 func (*Store) Arbitrates() bool { return true }
 
-// refuseAborted refuses the writes whose transaction has ended, or depends on an invalid promise.
+// refuseAborted refuses the writes whose transaction has ended, or depends on an invalid promise or a lost revocation.
 // It must precede all writes, because one of them may store a marker that the others share.
 func refuseAborted(q *session, writes []store.Write, refused store.Refusals) {
 	for i := range writes {
 		w := &writes[i]
-		aborted := w.Transaction != "" && hasMarker(q, w.Ring(), w.Entity, w.Transaction)
+		if w.Transaction == "" {
+			continue
+		}
+		aborted := hasMarker(q, w.Ring(), w.Entity, w.Transaction)
+		for _, name := range w.Revoked {
+			aborted = aborted || !hasMarker(q, w.Ring(), w.Entity, name)
+		}
 		for _, p := range w.Promises {
 			aborted = aborted || !isValid(q, p)
 		}

@@ -79,4 +79,20 @@ func testPromises(x transactionTest) {
 			x.equal(x.heads(w.Entity)[1] == 1, c.valid)
 		}
 	}
+	testLostRevocation(x)
+}
+
+// testLostRevocation needs the marker "*revoked".
+func testLostRevocation(x transactionTest) {
+	for _, w := range firstChanges(x.other, "changed ") {
+		beside, lost := x.write("beside", 0, 0), "*lost "+w.Entity
+		w.Revoked = []string{"*revoked", lost}
+		refused, _ := errors.AsType[store.Refusals](commitShared(x, "*first "+w.Entity, beside, w))
+		x.equal([]any{len(refused), errors.Is(refused[1], store.ErrAborted), x.heads(w.Entity)}, []any{1, true, [2]int64{}})
+
+		plain := x.write("plain "+w.Entity, 0, 1)
+		plain.Revoked, plain.Results = w.Revoked, []store.Result{{Key: store.CommitKey(lost), Data: []byte{0}, TTL: store.WriterTTL}}
+		x.equal(x.commit(plain), nil)
+		x.equal(commitShared(x, "*second "+w.Entity, beside, w), nil)
+	}
 }

@@ -30,6 +30,7 @@ const (
 	noSecondMarker    = "a revocation is stored only once"
 	uncheckedEpoch    = "a promise passes to the next owner"
 	uncheckedSequence = "a promise holds for a lost state"
+	uncheckedRevoked  = "a transaction commits without its revocation"
 	misplacedMarker   = "a commit has another marker than its abort"
 )
 
@@ -42,10 +43,10 @@ var (
 
 var races = []race{
 	{"a revocation overtakes a commit", noRevocation, false, func(s *stage) {
-		s.overtakeGlance(func() {})
+		s.overtakeGlance(raise, func() {})
 	}},
 	{"a move overtakes a commit", uncheckedEpoch, false, func(s *stage) {
-		s.overtakeGlance(s.move)
+		s.overtakeGlance(raise, s.move)
 	}},
 	{"a commit follows its abort", misplacedMarker, false, func(s *stage) {
 		s.db.onNext(func(late func() error) error {
@@ -65,7 +66,19 @@ var races = []race{
 		s.do(glance)
 	}},
 	{"a restore loses a revocation", noSecondMarker, true, func(s *stage) {
-		s.overtakeGlance(func() { s.lose(func() { s.do(raise) }) })
+		s.overtakeGlance(raise, func() { s.lose(func() { s.do(raise) }) })
+	}},
+	{"a restore falls between a revocation and its transaction", uncheckedRevoked, true, func(s *stage) {
+		s.overtakeGlance(walletOp{Kind: "transfer", From: 1, To: 2, Sum: 4}, func() {
+			restore := s.backUp()
+			s.db.onNext(func(commit func() error) error {
+				restore()
+				return commit()
+			})
+		})
+	}},
+	{"a revocation is lost before its plain change", noSecondMarker, false, func(s *stage) {
+		s.overtakeGlance(raise, func() { s.db.losesMarker.Store(true) })
 	}},
 }
 
@@ -77,6 +90,8 @@ type stagedStore struct {
 	promises atomic.Int64
 	markers  sync.Map // the keys of those that owners have sent
 	tenures  sync.Map // by entity: that of its last plain write
+	// losesMarker drops the next one. That is how a restore looks to a change that another writer commits.
+	losesMarker atomic.Bool
 }
 
 func (s *stagedStore) onNext(f func(commit func() error) error) { s.next.Store(&f) }
@@ -87,7 +102,9 @@ func (s *stagedStore) Commit(ctx context.Context, b store.Batch) error {
 			return false
 		}
 		_, repeated := s.markers.LoadOrStore(r.Key, nil)
-		return s.bug == noRevocation || s.bug == noSecondMarker && repeated
+		lost := s.losesMarker.Swap(false)
+		planted := s.bug == noRevocation || s.bug == noSecondMarker && repeated
+		return lost || planted
 	}
 	for i, w := range b.Writes {
 		s.tenures.Store(w.Entity, w.Tenure)
@@ -121,6 +138,9 @@ func (s *stagedStore) plant(w *store.Write) {
 			latest, _ := s.tenures.Load(p.Entity)
 			w.Promises[i].Tenure = latest.(store.Tenure)
 		}
+	}
+	if s.bug == uncheckedRevoked {
+		w.Revoked = nil
 	}
 	if s.bug != misplacedMarker {
 		return
@@ -182,7 +202,7 @@ func (s *stage) obtainPromise(reader int) {
 
 // overtakeGlance holds back a commit that depends on a promise. After first, it changes the promised
 // result, and has another transaction see that change without the glance.
-func (s *stage) overtakeGlance(first func()) {
+func (s *stage) overtakeGlance(change walletOp, first func()) {
 	s.obtainPromise(0)
 	held, resume := make(chan struct{}), make(chan struct{})
 	s.db.onNext(func(commit func() error) error {
@@ -196,7 +216,7 @@ func (s *stage) overtakeGlance(first func()) {
 	defer close(resume)
 	<-held
 	first()
-	s.do(raise)
+	s.do(change)
 	s.do(findAll)
 }
 

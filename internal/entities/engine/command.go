@@ -241,7 +241,7 @@ func (c *command) run() {
 		return
 	}
 	if !tx.readOnly {
-		g.abort(g.keepPromise(&e.image))
+		g.abort(g.keepPromise(&e.image, &tx.write))
 	}
 	if tx.creates && !tx.deleted {
 		tx.write.Results = g.exactID(g.actor.Name())

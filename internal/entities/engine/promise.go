@@ -37,8 +37,9 @@ func (j *Journal) Promises(id, view string) bool { return j.promises.has(store.E
 func (s *stream) promiser() promiser { return promiser{s.entity, s.owner.Owned(), s.generation} }
 
 // keepPromise follows each method, before its write can leave the entity. If a promised result has
-// changed, it returns only when no transaction can commit with the old one.
-func (s *stream) keepPromise(im *image) error {
+// changed, it returns only when no transaction can commit with the old one. A restore could undo
+// that, so it makes the write depend on the entity's revocations.
+func (s *stream) keepPromise(im *image, w *store.Write) error {
 	if !s.promises.used.Load() {
 		return nil
 	}
@@ -51,9 +52,21 @@ func (s *stream) keepPromise(im *image) error {
 		return err != nil || result != r.Result
 	}
 	if mustRevoke || slices.ContainsFunc(readings, changed) {
-		return s.revokePromise()
+		if err := s.revokePromise(); err != nil {
+			return err
+		}
+	}
+	if w.Head() > w.After {
+		w.Revoked = s.promises.unprovenRevocations(s.promiser(), w.After)
 	}
 	return nil
+}
+
+func revocationMarkers(names []string) (markers []store.Result) {
+	for _, name := range names {
+		markers = append(markers, newMarker(name, nothingApplied, store.WriterTTL))
+	}
+	return markers
 }
 
 func (s *stream) revokePromise() error {
@@ -67,9 +80,7 @@ func revoke(ctx context.Context, j *Journal, entities []promiser) error {
 	names := make([][]string, len(entities))
 	for i, e := range entities {
 		names[i] = j.promises.beginRevocation(e)
-		for _, name := range names[i] {
-			w.Results = append(w.Results, newMarker(name, nothingApplied, store.WriterTTL))
-		}
+		w.Results = append(w.Results, revocationMarkers(names[i])...)
 	}
 	outcome := make(chan error, 1)
 	j.commits.submit(&commit{write: w, bytes: rowCost * len(w.Results), of: j, generation: entities[0].generation, waiter: chanWaiter{ctx, outcome}})

@@ -58,6 +58,9 @@ type promiseEntry struct {
 type revocation struct {
 	name string
 	at   time.Time
+	// provenBy is the sequence number of a committed change that has depended on the marker, or 0.
+	// A database that has this change has the marker too.
+	provenBy int64
 }
 
 func (e *promiseEntry) revoking() bool { return e.promise.Name != "" && len(e.readings) == 0 }
@@ -107,9 +110,10 @@ func (t *promiseTable) add(p promiser, seq int64, r *Reading) {
 		return
 	}
 	if e.promise.Name == "" {
-		e.promise.Name = marker.Prefix + rand.Text()
+		e.promise.Name, e.promise.Seq = marker.Prefix+rand.Text(), seq
 	}
-	e.promise.Seq, e.readings, e.recent = seq, append(e.readings, r), true
+	e.promise.Seq = max(e.promise.Seq, seq) // after a restore, earlier readings may be of a lost state
+	e.readings, e.recent = append(e.readings, r), true
 	t.bytes += promiseOverhead + r.Bytes
 }
 
@@ -179,11 +183,42 @@ func (t *promiseTable) endRevocation(p promiser, names []string) {
 		return
 	}
 	if slices.Contains(names, e.promise.Name) {
-		e.revoked = append(e.revoked, revocation{e.promise.Name, time.Now()})
+		e.revoked = append(e.revoked, revocation{name: e.promise.Name, at: time.Now()})
 		e.promise.Name = ""
 	}
 	if e.promise.Name == "" {
 		e.generation = p.generation
+	}
+}
+
+// unprovenRevocations returns the names whose markers a database may lack although it has the entity's state seq.
+func (t *promiseTable) unprovenRevocations(p promiser, seq int64) (names []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.entryOf(p)
+	if e == nil {
+		return nil
+	}
+	for _, r := range e.revoked {
+		if r.provenBy == 0 || seq < r.provenBy {
+			names = append(names, r.name)
+		}
+	}
+	return names
+}
+
+// noteChange records that the change seq is committed, and has depended on the markers with those names.
+func (t *promiseTable) noteChange(p promiser, names []string, seq int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.entryOf(p)
+	if e == nil {
+		return
+	}
+	for i, r := range e.revoked {
+		if slices.Contains(names, r.name) {
+			e.revoked[i].provenBy = seq
+		}
 	}
 }
 

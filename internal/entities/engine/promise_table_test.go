@@ -44,3 +44,28 @@ func TestPromisesAreBoundedAndRevokedBeforeTheyAreForgotten(t *testing.T) {
 		want("all bytes are returned", table.bytes == 0)
 	})
 }
+
+// An entity can load a restored state before its node has noticed the restore.
+func TestPromisesOfAnEntityThatHasLoadedAnEarlierState(t *testing.T) {
+	table := promiseTable{onFirst: func() {}}
+	p, lost := promiser{entity: "shop", tenure: store.Tenure{Epoch: store.Epoch{Term: 1}}}, &Reading{View: "tax"}
+	table.add(p, 10, lost)
+	table.add(p, 5, &Reading{View: "name"})
+	if promise, _ := table.covering(p, lost); promise.Seq != 10 {
+		t.Errorf("a result of state 10 is promised from state %d on", promise.Seq)
+	}
+
+	wantUnproven := func(seq int64, want int) {
+		t.Helper()
+		if got := table.unprovenRevocations(p, seq); len(got) != want {
+			t.Errorf("a change of state %d depends on %q, want %d revocations", seq, got, want)
+		}
+	}
+	names := table.beginRevocation(p)
+	table.endRevocation(p, names)
+	table.noteChange(p, []string{"*another"}, 11)
+	wantUnproven(11, 1)
+	table.noteChange(p, names, 12)
+	wantUnproven(12, 0)
+	wantUnproven(11, 1)
+}

@@ -54,6 +54,10 @@ func (s *stream) send(c *commit) {
 	c.write.Tenure, c.write.Entity, c.generation = s.owner.Owned(), s.entity, s.generation
 	c.of, c.followsDeletion = s.Journal, s.purgeable
 	c.bytes += rowCost * int(max(0, c.write.Prune-s.pruned))
+	if !c.isTransaction() { // Commit does not check revocations, so it stores them again
+		c.write.Results = append(c.write.Results, revocationMarkers(c.write.Revoked)...)
+		c.bytes += rowCost * len(c.write.Revoked)
+	}
 	s.commits.submit(c)
 }
 
@@ -63,6 +67,9 @@ func (s *stream) conclude(ctx context.Context, c *commit, err error) error {
 		return s.owner.Check(err)
 	}
 	w := &c.write
+	if len(w.Revoked) > 0 {
+		s.promises.noteChange(s.promiser(), w.Revoked, w.Head())
+	}
 	s.pruned = max(s.pruned, w.Prune)
 	if w.Snapshot != nil && w.Snapshot.Origin == w.Head() {
 		s.purgeable = s.model.purgeable

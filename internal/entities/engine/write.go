@@ -16,6 +16,11 @@ func MergeWrite(earlier *store.Write, later store.Write) {
 	earlier.Entries = mergeEntries(earlier.Entries, later.Entries)
 	earlier.Prune = max(earlier.Prune, later.Prune)
 	earlier.Snapshot = cmp.Or(later.Snapshot, earlier.Snapshot)
+	for _, name := range later.Revoked {
+		if !slices.Contains(earlier.Revoked, name) {
+			earlier.Revoked = append(earlier.Revoked, name)
+		}
+	}
 }
 
 // SplitOutbox separates the messages of an outbox from its reminders. Any write of a commit can store a message,

@@ -22,6 +22,7 @@ type countingStore struct {
 	*store.Memory
 	results, promises, batches atomic.Int64 // of transactions
 	markers                    atomic.Int64 // of aborts and revocations
+	repeated                   atomic.Int64 // those markers that a change has stored again
 	stuck                      atomic.Bool  // plain commits fail
 }
 
@@ -31,6 +32,7 @@ func (s *countingStore) Commit(ctx context.Context, b store.Batch) error {
 		return store.ErrUnknown
 	}
 	for _, w := range b.Writes {
+		s.repeated.Add(int64(len(w.Revoked)))
 		for _, r := range w.Results {
 			if r.TTL == store.WriterTTL {
 				s.markers.Add(1)
