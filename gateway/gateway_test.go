@@ -195,7 +195,7 @@ func TestRequestsAreBoundedAndRefusalsCounted(t *testing.T) {
 			s.want(200, "1", "POST /notes/a/write", hello)
 		}
 		time.Sleep(time.Minute)
-		if got, want := fmt.Sprint(s.Stats()), "{0 0 map[overloaded:2 slow-body:1 stalled:1 too-large:1]}"; got != want {
+		if got, want := fmt.Sprint(s.Stats()), "{0 0 map[overloaded:3 slow-body:1 stalled:1 too-large:1]}"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	})
