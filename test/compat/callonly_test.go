@@ -46,6 +46,8 @@ func TestAcceptanceCallOnlyBesideThePreviousRelease(t *testing.T) {
 	second := member()
 	expect(2, add.CallDurable)
 	first.stop(true)
+	ctx = entity.WithKey(ctx, "third")
+	_, _ = add(ctx, rooms.WithTimeout(2*time.Second), "a", 1) // it may still go to the killed member, and then has an unknown outcome
 	expect(3, add)
 	check(t, node.Leave(ctx))
 	second.stop(false)

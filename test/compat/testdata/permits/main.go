@@ -79,6 +79,7 @@ func main() {
 	node := must(troupe.Start(ctx, troupe.Config{Name: "permits", Store: db}))
 	switch {
 	case *rooms:
+		check(node.WhenUp(ctx)) // a test may kill the other member as soon as this one serves
 		serveRooms(node)
 	case *owners != "":
 		serveOwners(ctx, node)
