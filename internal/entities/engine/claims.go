@@ -94,7 +94,7 @@ func fill(b *store.Batch, commits []*commit) {
 			r.Write = len(b.Writes)
 			b.Reads = append(b.Reads, r.IndexRead)
 		}
-		b.Writes = append(b.Writes, c.write)
+		b.Writes = append(b.Writes, c.ownWrite())
 		for i := range c.others {
 			w := &c.others[i]
 			if earlier := confirmed[nameOf(w)]; earlier == nil || !confirmSame(earlier, w) {

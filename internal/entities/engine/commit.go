@@ -59,6 +59,16 @@ func (c *commit) uncount() int {
 	return 1
 }
 
+// ownWrite returns the entity's write for a batch. A plain commit does not check revocations, so it stores their markers
+// again. They are added to a copy, because the entity reads the results of a write that is in flight.
+func (c *commit) ownWrite() store.Write {
+	w := c.write
+	if !c.isTransaction() && len(w.Revoked) > 0 {
+		w.Results = slices.Concat(w.Results, revocationMarkers(w.Revoked))
+	}
+	return w
+}
+
 func (c *commit) writes(yield func(*store.Write) bool) {
 	more := yield(&c.write)
 	for i := 0; more && i < len(c.others); i++ {

@@ -54,10 +54,7 @@ func (s *stream) send(c *commit) {
 	c.write.Tenure, c.write.Entity, c.generation = s.owner.Owned(), s.entity, s.generation
 	c.of, c.followsDeletion = s.Journal, s.purgeable
 	c.bytes += rowCost * int(max(0, c.write.Prune-s.pruned))
-	if !c.isTransaction() { // Commit does not check revocations, so it stores them again
-		c.write.Results = append(c.write.Results, revocationMarkers(c.write.Revoked)...)
-		c.bytes += rowCost * len(c.write.Revoked)
-	}
+	c.bytes += rowCost * len(c.write.Revoked)
 	s.commits.submit(c)
 }
 
