@@ -99,7 +99,11 @@ func (v *verifier) checkLive() {
 	for n := 0; v.on["room"] && n < 2; n++ {
 		id := fmt.Sprint("r", n)
 		v.mustAnswer(id, func(ctx context.Context) (err error) {
-			var r Room
+			// After a node was evicted, the room has no owner until the downing margin has passed. Its time counts from then.
+			r, err := v.app.look(ctx, v.app.rooms, id, entity.None{})
+			if err != nil {
+				return err
+			}
 			listed := v.await(5*time.Second, time.Second, func() bool {
 				r, err = v.app.look(ctx, v.app.rooms, id, entity.None{})
 				return slices.Equal(r.Online, v.guests(id))
