@@ -34,6 +34,9 @@ func (j nodeLog) WithAttrs(more []slog.Attr) slog.Handler {
 func (j nodeLog) WithGroup(string) slog.Handler { return j }
 
 func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
+	if strings.HasPrefix(r.Message, "member evicted") {
+		j.evicted.Store(time.Now().UnixNano())
+	}
 	restarts := r.Message == "actor failed"
 	if !*verbose && !restarts {
 		return nil

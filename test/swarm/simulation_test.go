@@ -24,6 +24,7 @@ type simulation struct {
 	rolling    atomic.Bool  // a rollout is in progress
 	clock      atomic.Int64 // logical; orders requests
 	active     atomic.Int64 // entities whose cleanup has not run
+	evicted    atomic.Int64 // when a member was last evicted, in Unix nanoseconds
 	background sync.WaitGroup
 
 	mu          sync.Mutex

@@ -85,6 +85,9 @@ func (v *verifier) checkWatches() {
 	}
 }
 
+// downingMargin is how long the in-memory entities of an evicted node have no owner. It may outlast all other work.
+const downingMargin = 21 * time.Second
+
 // checkLive checks that every open connection is listed, and still gets pushes.
 func (v *verifier) checkLive() {
 	last := map[string]int{}
@@ -98,12 +101,9 @@ func (v *verifier) checkLive() {
 	}
 	for n := 0; v.on["room"] && n < 2; n++ {
 		id := fmt.Sprint("r", n)
+		time.Sleep(time.Until(time.Unix(0, v.evicted.Load()).Add(downingMargin)))
 		v.mustAnswer(id, func(ctx context.Context) (err error) {
-			// After a node was evicted, the room has no owner until the downing margin has passed. Its time counts from then.
-			r, err := v.app.look(ctx, v.app.rooms, id, entity.None{})
-			if err != nil {
-				return err
-			}
+			var r Room
 			listed := v.await(5*time.Second, time.Second, func() bool {
 				r, err = v.app.look(ctx, v.app.rooms, id, entity.None{})
 				return slices.Equal(r.Online, v.guests(id))
