@@ -6,7 +6,7 @@ replace github.com/troupe-go/troupe => ../../
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/jackc/pgx/v5 v5.13.0
+	github.com/jackc/pgx/v5 v5.14.1
 	github.com/troupe-go/troupe v0.0.0
 )
 
@@ -17,5 +17,5 @@ require (
 	github.com/jackc/puddle/v2 v2.2.4 // indirect
 	github.com/x448/float16 v0.8.4 // indirect
 	golang.org/x/sync v0.25.0 // indirect
-	golang.org/x/text v0.44.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
 )
