@@ -42,6 +42,8 @@ type Run struct {
 	Progress  *Excerpt  `json:"progress,omitempty"`
 	Deadline  time.Time `json:"deadline,omitzero"`
 	Continued int       `json:"continued,omitempty"` // how often
+
+	Divergence string `json:"divergence,omitempty"` // how a replay has differed from the stored steps
 }
 
 // A RunStep is a step of a [Run].
@@ -100,7 +102,7 @@ func (v runView) of(d workflow.Detail, executing []workflow.StepInfo, now time.T
 		At: now, Status: d.Status, Version: d.Version, Started: d.Started, Ended: d.Ended, Stalled: d.Since, Cancelling: d.Cancelling,
 		Error: shortError(d.Error), Payloads: v.payloads, Input: v.excerpt(d.Input, longExcerpt), Result: v.excerpt(d.Result, longExcerpt),
 		Queued: len(d.Signals), Steps: []RunStep{},
-		Failing: d.Failing, Held: d.Held, Deadline: d.Deadline, Continued: d.Continued,
+		Failing: d.Failing, Held: d.Held, Deadline: d.Deadline, Continued: d.Continued, Divergence: d.Divergence,
 		Progress: v.excerpt(workflow.Payload{Data: d.Progress, Codec: wire.JSON.Name()}, longExcerpt),
 	}
 	for _, s := range d.Signals[:min(len(d.Signals), storedItems)] {

@@ -77,6 +77,9 @@ type Run struct {
 	Deadline  time.Time       `json:"deadline,omitzero"`
 	Continued int             `json:"continued,omitempty"` // how often
 	Untaken   int             `json:"untaken,omitempty"`   // signals, also after its end
+
+	// Divergence says how a replay has differed from the stored steps, and is empty if none has.
+	Divergence string `json:"divergence,omitempty"`
 }
 
 // A StepInfo describes one step of a run.
