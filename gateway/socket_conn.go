@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -42,7 +43,7 @@ func (c *timedConn) Read(p []byte) (int, error) {
 
 func (c *timedConn) Write(p []byte) (int, error) {
 	_ = c.SetWriteDeadline(time.Now().Add(c.writeWithin)) // likewise
-	if isInvalidClose(p) {                                // the library echoes a client's reason unchecked (RFC 6455, section 8.1)
+	if isInvalidClose(p) {                                // the library accepts a client's invalid reason (RFC 6455, section 8.1)
 		_, err := c.Conn.Write(controlFrame(closeCode, binary.BigEndian.AppendUint16(nil, uint16(websocket.StatusInvalidFramePayloadData))))
 		return len(p), err
 	}
@@ -54,11 +55,11 @@ func (c *timedConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// isInvalidClose reports whether a write is a close frame whose reason is not UTF-8. No part of a text frame looks
+// isInvalidClose reports whether a write is a close frame whose reason was not UTF-8. No part of a text frame looks
 // like one: a close code begins with a control character, which compact JSON lacks.
 func isInvalidClose(p []byte) bool {
 	isClose := len(p) > 4 && p[0] == closeCode && int(p[1]) == len(p)-2 && p[2] < ' '
-	return isClose && !utf8.Valid(p[4:])
+	return isClose && bytes.ContainsRune(p[4:], utf8.RuneError) // the library puts that in place of invalid bytes
 }
 
 // A hijacker gives the library a timedConn.
