@@ -15,7 +15,8 @@ import (
 
 // OnConnect declares a function that admits a connection, or refuses it with an error. Until then the connection is not
 // listed, gets no push or view, and makes no call. f runs like a method of the connection's caller, for one connection at
-// a time, and for a new one after [OnPresence] has had the current list. Without a caller of type U, it gets the zero U.
+// a time, and for a new one after [OnPresence] has had the current list, unless the type has [BatchJoins]. Without a caller
+// of type U, it gets the zero U. [Ctx.Session] distinguishes a reconnection from a new login.
 //
 // A refused socket is closed with 4422, or 4000 + the status of gateway.OnError. A temporary error or a panic gives 4503.
 // The Ctx ends after 5 s.
@@ -36,6 +37,41 @@ func declareAdmission(t *definition, caller erased.Type, hasFunction bool, f fun
 		err = errors.New("the function of OnConnect is nil or declared twice")
 	}
 	t.admit, t.err = f, errors.Join(t.err, err)
+}
+
+// BatchJoins lets many new connections share one run of the function of [OnPresence]. Use it for
+// entities that hundreds of clients join at once. Without it, a type that also has [OnConnect] runs
+// the presence function once for each new connection, so the cost of joining grows with the list.
+//
+// The function of OnConnect still runs for one connection at a time, but the presence function may
+// not have had the connections that were admitted just before. To limit the number of seats, count
+// them in OnConnect itself, or use [Ctx.Connections].
+func BatchJoins() Option { return func(o *settings) { o.batchJoins = true } }
+
+// batchesJoins is also true without a presence function, because nothing can then observe a batch.
+func (t *definition) batchesJoins() bool {
+	return t.settings.batchJoins || t.admit != nil && t.present == nil
+}
+
+type clientSession struct {
+	id      string
+	resumed bool
+}
+
+// Session identifies the client whose connection the function of [OnConnect] decides on. Each call
+// of connect in JavaScript, or of client.Open in Go, begins a session with a random ID, which all
+// its connections share. resumed is false for a new login. It is true if the client reconnects, or
+// if an open connection is admitted again after a crash.
+//
+// To keep a tab that wakes up from replacing a newer login, store the ID of each caller's latest
+// session, and refuse a resumed session with another ID. The client chooses both results, so they
+// are no credentials. They are "" and false outside OnConnect, and for a connection without a
+// session, such as that of [PushOp.Listen].
+func (c Ctx) Session() (id string, resumed bool) {
+	if c.call.admission == nil {
+		return "", false
+	}
+	return c.call.admission.id, c.call.admission.resumed
 }
 
 // A ConnectionID identifies one connection in the cluster. It stays the same when the entity moves or crashes, and can be stored.

@@ -169,6 +169,7 @@ type call struct {
 	probed    *push        // see push.send
 	timers    keptTimers
 	listKeys  func() []string // set in the presence function
+	admission *clientSession  // set in the admission function
 	deleted   bool
 	err       error // from misuse of the Ctx
 

@@ -46,3 +46,28 @@ func ExampleOnConnect() {
 	// ann hears: welcome
 	// ann is out: your time is up
 }
+
+func ExampleBatchJoins() {
+	halls := entity.InMemory[Lobby]("hall", entity.BatchJoins())
+	counted := entity.Push[int](halls, "counted")
+	entity.OnConnect(halls, func(_ *Lobby, c entity.Ctx, _ Member) error {
+		if len(c.Connections()) >= 500 { // the presence function may not have had all of them yet
+			return entity.Error("the hall is full")
+		}
+		return nil
+	})
+	entity.OnPresence(halls, func(_ *Lobby, c entity.Ctx, present []Member) error {
+		counted(c, len(present))
+		return nil
+	})
+	sandbox := entity.NewStrictSandbox()
+	defer sandbox.Close()
+
+	for chunk, err := range counted.Listen(context.Background(), ok(halls.In(sandbox)), "main") {
+		if !chunk.Reset {
+			fmt.Println(ok(chunk, err).Value, "present")
+			break
+		}
+	}
+	// Output: 1 present
+}

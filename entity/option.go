@@ -28,6 +28,7 @@ type settings struct {
 	retry             work.Policy    // of a task
 	parallel          int            // of a task
 	upcasts           string         // their names, one on each line
+	batchJoins        bool
 	keepOnMove        bool
 	strictFind        bool
 	keepTimers        bool

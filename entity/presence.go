@@ -28,14 +28,17 @@ func (l *liveEntity) present(c *call) error {
 		c.reply(nil, err)
 		return nil
 	}
-	switch run := tables.Next(id, t.present != nil); {
+	switch run := tables.Next(id, t.present != nil, t.batchesJoins()); {
 	case run == nil:
 	case run.Admission && l.durable.isAbsent():
 		tables.Fail(id, encodeReason(ErrNotFound))
 	case run.Admission:
 		c.deadline = time.Now().Add(admitWithin)
 		c.message.Method, c.message.Caller, c.message.Socket = admitMethod, run.Callers[0], ConnectionID(run.Keys()[0])
-		return l.perform(c, run, "admission function panicked", t.admit)
+		return l.perform(c, run, "admission function panicked", func(state any, c Ctx) error {
+			c.call.admission = &clientSession{run.ClientSession, run.Resumed}
+			return t.admit(state, c)
+		})
 	case t.present == nil || l.durable.isAbsent():
 		run.Commit()
 	default:

@@ -53,8 +53,10 @@ func NewHub(r Route) *Hub { return &Hub{route: r, polls: map[string]*poller{}} }
 
 // Options describe a new connection.
 type Options struct {
-	Pushes    []string // the names of those that it gets
-	MustExist bool     // see [Connection]
+	Pushes        []string // the names of those that it gets
+	MustExist     bool     // see [Connection]
+	ClientSession string   // see [Connection]
+	Resumed       bool     // see [Connection]
 	// Ready is called when [Conn.Next] has something new after it has returned nothing, perhaps before Connect
 	// returns. It must not block, or call a method of a Conn.
 	Ready func()
@@ -65,7 +67,7 @@ func (h *Hub) Connect(ctx context.Context, id string, caller []byte, o Options) 
 	c := &Conn{pushes: o.Pushes, ready: o.Ready, decodeReason: h.route.DecodeReason, meter: h.route.Meter, budget: h.route.Budget}
 	c.budget.add(c)
 	c.meter.Connections.Add(1)
-	p, m := h.subscribe(id, Connection{Caller: caller, MustExist: o.MustExist}, c)
+	p, m := h.subscribe(id, Connection{Caller: caller, MustExist: o.MustExist, ClientSession: o.ClientSession, Resumed: o.Resumed}, c)
 	c.key = keyOf(prefixOf(h.route.Node), m.ID)
 	c.leave = func() { p.change(func() { p.remove(m) }) }
 	var err error

@@ -63,6 +63,10 @@ type Connection struct {
 	Stage  Stage  `cbor:"5,keyasint,omitempty"`
 
 	MustExist bool `cbor:"6,keyasint,omitempty"` // a missing entity refuses it
+
+	// Release 0.6.0 ignores these two fields.
+	ClientSession string `cbor:"7,keyasint,omitempty"` // the same in all connections of one client, or empty
+	Resumed       bool   `cbor:"8,keyasint,omitempty"` // that client has had an open connection before
 }
 
 // A Stage is how far a connection has got in its table.

@@ -233,7 +233,7 @@ func TestSilentNodeIsDropped(t *testing.T) {
 				if !tables.Changed(id) {
 					return false, nil
 				}
-				run := tables.Next(id, true)
+				run := tables.Next(id, true, false)
 				run.Commit()
 				lists <- len(run.Callers)
 				return false, nil

@@ -10,6 +10,10 @@ type Run struct {
 	Admission bool
 	Callers   [][]byte // encoded, oldest first; one for an admission
 
+	// These describe the connection of an admission.
+	ClientSession string
+	Resumed       bool
+
 	tables      *Tables
 	entry       *entry
 	step        *step
@@ -17,10 +21,14 @@ type Run struct {
 }
 
 // Next returns an entity's next Run, or nil. Unless listWanted, that of the presence function has no callers.
-// Call it on the entity, after [Tables.Changed].
-func (t *Tables) Next(id string, listWanted bool) (r *Run) {
-	t.update(t.find(id), func(e *entry, _ time.Time) {
+// With batches, several admissions may precede that run. Call Next on the entity, after [Tables.Changed].
+func (t *Tables) Next(id string, listWanted, batches bool) (r *Run) {
+	t.update(t.find(id), func(e *entry, now time.Time) {
+		e.batching = now.Before(e.batch.endsAt)
 		e.current = e.next()
+		if batches {
+			e.batch.note(e.current, now, e.connections())
+		}
 		if e.current == nil {
 			e.progress = true
 			return
@@ -32,6 +40,9 @@ func (t *Tables) Next(id string, listWanted bool) (r *Run) {
 		for _, h := range r.connections {
 			c, _ := h.connection()
 			r.Callers = append(r.Callers, c.Caller)
+			if r.Admission && c.ClientSession != "" {
+				r.ClientSession, r.Resumed = c.ClientSession, c.Resumed || c.Stage == returning
+			}
 		}
 	})
 	return r
@@ -106,6 +117,9 @@ func (t *Tables) Close(id string, which Selection, reason []byte) (apply, commit
 
 func (t *table) selected(which Selection) []handle {
 	if which.Name != nil {
+		if which.OnlyAdmitted && t.isOnlyArriving(string(which.Name)) {
+			return nil
+		}
 		return t.matching(func(c Connection) bool {
 			return bytes.HasPrefix(c.Caller, which.Name) && (isPresent(c) || !which.OnlyAdmitted)
 		})
@@ -114,4 +128,19 @@ func (t *table) selected(which Selection) []handle {
 		return []handle{h}
 	}
 	return nil
+}
+
+// isOnlyArriving reports whether a caller's only connection is the next to be admitted. That is the
+// usual case when an admission function closes earlier logins, and it needs no search of the table.
+func (t *table) isOnlyArriving(name string) bool {
+	first, found := t.waiting.first()
+	if !found {
+		return false
+	}
+	count := 0
+	for _, s := range t.sessions {
+		count += s.names[name]
+	}
+	c, _ := first.connection()
+	return count == 1 && c.name() == name
 }

@@ -139,7 +139,7 @@ func (s *session) answer(limit int) Answer {
 	}
 	for _, asked := range s.request.Added {
 		if c, found := s.Connections[asked.ID]; found {
-			c.Caller = nil
+			c.Caller, c.ClientSession = nil, ""
 			a.Accepted = append(a.Accepted, c)
 		}
 	}

@@ -109,6 +109,16 @@ func (t *table) relist() {
 		}
 	}
 	t.arrivals = t.admits
+	t.requeue()
+}
+
+// requeue builds the admission queue from the connections' stages.
+func (t *table) requeue() {
+	t.waiting = nil
+	for _, h := range slices.Concat(t.matching(at(returning)), t.matching(at(arriving))) {
+		c, _ := h.connection()
+		t.waiting.add(h, c)
+	}
 }
 
 // beginClosing stops the calls of connections, and takes them off the list.
@@ -121,6 +131,9 @@ func (t *table) beginClosing(handles []handle) {
 
 // close removes connections, and tells their nodes why.
 func (t *table) close(handles []handle, how Notice, reason []byte) {
+	if len(handles) == 0 {
+		return
+	}
 	for _, h := range handles {
 		if _, found := h.connection(); found {
 			t.remove(h)

@@ -19,28 +19,18 @@ type search struct {
 }
 
 // next returns what the entity must do, or nil. Returning connections come first, so that the list does not lack them.
-// A new one comes last, so that the admission function sees the effects of the current list.
+// Outside a batch a new one comes last, so that the admission function sees the effects of the current list.
 func (t *table) next() *step {
-	if s := t.nextAdmission(returning); s != nil {
-		return s
-	}
-	if t.changed() {
+	first, found := t.waiting.first()
+	t.arrivals = found
+	precedesList := found && (first.stage == returning || t.batching)
+	switch {
+	case t.changed() && !precedesList:
 		return t.nextList()
+	case found:
+		return &step{admission: true, subjects: []handle{first.handle}}
 	}
-	s := t.nextAdmission(arriving)
-	t.arrivals = s != nil
-	return s
-}
-
-func (t *table) nextAdmission(stage Stage) *step {
-	if !t.arrivals {
-		return nil
-	}
-	waiting := t.unsorted(at(stage))
-	if len(waiting) == 0 {
-		return nil
-	}
-	return &step{admission: true, subjects: []handle{slices.MinFunc(waiting, byAge).handle}}
+	return nil
 }
 
 func (t *table) nextList() *step {

@@ -139,7 +139,7 @@ func (s *subscription) request(number uint64, limit int) Request {
 		m := s.added[i]
 		m.sent = true
 		r.Added = append(r.Added, m.Connection)
-		limit -= entryBytes + len(m.Caller)
+		limit -= entryBytes + len(m.Caller) + len(m.ClientSession)
 	}
 	return r
 }
@@ -174,13 +174,25 @@ func (s *subscription) apply(r Request, a Answer) {
 			s.end(m, ErrFull)
 		}
 	}
+	s.openListed(a)
+	s.barriers.answer(a, first > s.known.Cursor)
+	s.known = a.Progress
+}
+
+// openListed opens the connections that are both admitted and listed. It searches for them only
+// if the answer can have completed one, because thousands may be waiting for their admission.
+func (s *subscription) openListed(a Answer) {
+	last := a.Progress.Listed
+	acceptsListed := len(a.Accepted) > 0 && a.Accepted[0].ID <= last
+	admitsListed := slices.ContainsFunc(a.Pushes, func(m Message) bool { return m.Notice == admitOne && m.About <= last })
+	if last == s.known.Listed && !acceptsListed && !admitsListed {
+		return
+	}
 	for id, m := range s.unlisted {
-		if m.admitted && id <= a.Progress.Listed {
+		if m.admitted && id <= last {
 			s.open(m)
 		}
 	}
-	s.barriers.answer(a, first > s.known.Cursor)
-	s.known = a.Progress
 }
 
 func (s *subscription) accept(a Answer) {

@@ -16,6 +16,8 @@ type table struct {
 
 	admits   bool // the type has an admission function
 	arrivals bool // a connection may be waiting for that
+	waiting  admissionQueue
+	batching bool // new connections are admitted before the presence function runs; see batch
 	search   search
 }
 
@@ -113,6 +115,11 @@ func (t *table) add(now time.Time, s *session, c Connection) {
 	}
 	t.arrivals = t.admits
 	s.add(c)
+	if len(t.waiting) >= 2*MaxConnections { // most of them have left
+		t.requeue()
+	} else if t.admits {
+		t.waiting.add(handle{s, c.ID}, c)
+	}
 }
 
 func (t *table) remove(h handle) {
@@ -213,6 +220,7 @@ func (t *table) restore(now time.Time, snapshot *Snapshot) {
 			t.lastSince = max(t.lastSince, c.Since)
 		}
 	}
+	t.requeue()
 	t.repeatList()
 	if snapshot.Changed {
 		t.version++

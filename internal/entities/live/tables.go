@@ -58,6 +58,19 @@ type entry struct {
 	reached    bool        // the entity has called Changed since the last Host.Present returned
 	progress   bool        // since then, so the next need not wait
 	current    *step       // nil once it has failed
+	batch      batch
+}
+
+func (e *entry) awaitNextBatch(done <-chan struct{}) {
+	e.mu.Lock()
+	pause := time.Until(e.batch.nextAt)
+	e.mu.Unlock()
+	if pause > 0 {
+		select {
+		case <-time.After(pause):
+		case <-done:
+		}
+	}
 }
 
 // NewTables returns empty Tables.
@@ -157,6 +170,7 @@ func (t *Tables) remove(e *entry) {
 func (t *Tables) present(e *entry) {
 	var presented uint64
 	for failures, again := 0, true; again; {
+		e.awaitNextBatch(t.host.Done)
 		sent := time.Now()
 		elsewhere, err := t.host.Present(e.id)
 		again = false
