@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -45,6 +46,7 @@ type failure struct {
 	err          error
 	effect       effect
 	temporary    bool // a repeat may succeed
+	provisional  bool // the refusal of a socket may be an outage of its authorization
 	retryAfter   time.Duration
 }
 
@@ -166,7 +168,7 @@ func failureOf(status int, body []byte) *failure {
 		f.code, f.detail, f.causes = problem.Code, problem.Detail, problem.Causes
 	}
 	switch {
-	case status == http.StatusServiceUnavailable && (f.code == "not-handled" || f.code == "overloaded"),
+	case status == http.StatusServiceUnavailable && slices.Contains([]string{"not-handled", "overloaded", "skipped"}, f.code),
 		status == http.StatusTooManyRequests && !settles(f.code),
 		status == http.StatusRequestTimeout && !settles(f.code):
 		f.temporary = true

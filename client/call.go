@@ -90,8 +90,9 @@ type call struct {
 	method, path string
 	body         []byte // nil for a read
 	key          string
-	invalid      error   // why it cannot be sent
-	socket       *Socket // nil over HTTP; otherwise method is the entity's
+	invalid      error       // why it cannot be sent
+	socket       *Socket     // nil over HTTP; otherwise method is the entity's
+	queued       *queuedCall // its place among the socket's calls
 
 	async, waits, once bool
 	renewed            bool // it has had its socket reconnect for fresh credentials

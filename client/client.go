@@ -7,6 +7,14 @@
 // A call is repeated under one idempotency key until it has an answer or its context ends, and takes
 // effect at most once. A call whose context has no deadline gets a minute; [Run] and [Watch] have no
 // such limit. Every error is an [*Error]. If it is [ErrOutcomeUnknown], the call may have taken effect.
+//
+// Use the function that matches the route: [Get], [Post], [Put], [Patch] or [Delete] for an entity,
+// [Send] or [Run] for a workflow, [Watch] to follow a view or a run, [Read] for a stream, and [List]
+// for an index. [Open] connects to a WebSocket route: subscribe with [OnPush], [OnView] and
+// [OnReset], and make calls with [Call].
+//
+// The options [Bearer], [Prepare], [HTTPClient], [AttemptTimeout] and [OnRetry] are passed to [New],
+// and apply to all calls and sockets of that client. [Key] and [Once] apply to one write.
 package client
 
 import (
@@ -27,6 +35,7 @@ type Client struct {
 	onRetry        func(error)
 	attemptTimeout time.Duration
 	retries        *retryBudget
+	now            func() time.Time // the wall clock by which a socket notices a sleep
 }
 
 // transport closes an idle connection before package app does, and finds dead HTTP/2 connections,
@@ -44,7 +53,7 @@ var transport = &http.Transport{
 // New returns a client of the API at baseURL, which includes any prefix of the routes. It does not
 // connect. If the URL is invalid, each call returns that error.
 func New(baseURL string, options ...Option) *Client {
-	c := &Client{base: strings.TrimRight(baseURL, "/"), http: http.Client{Transport: transport}, attemptTimeout: 30 * time.Second, retries: new(retryBudget)}
+	c := &Client{base: strings.TrimRight(baseURL, "/"), http: http.Client{Transport: transport}, attemptTimeout: 30 * time.Second, retries: new(retryBudget), now: time.Now}
 	u, err := url.Parse(baseURL)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || strings.ContainsAny(baseURL, "?#") {
 		c.invalid = errors.New("the base URL must have the form http://HOST:PORT/PREFIX or https://HOST/PREFIX")
@@ -69,7 +78,8 @@ func Bearer(token string) Option {
 }
 
 // Prepare calls f before each attempt, to set headers such as fresh credentials. The request has the
-// values of the call's context. An error of f ends the call.
+// values of the call's context. An error of f ends the call. It also ends a socket, unless it is a
+// network error: a *net.OpError or a *url.Error.
 func Prepare(f func(*http.Request) error) Option {
 	return func(c *Client) { c.prepare = append(c.prepare, f) }
 }

@@ -2,10 +2,12 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
+	"maps"
+	"math"
 	"net/http"
-	"sync"
-	"time"
+	"slices"
 )
 
 // The limits of the calls that wait on one socket.
@@ -20,15 +22,15 @@ type Socket struct {
 	events    *eventQueue
 	handled   chan struct{} // closed after the last subscription has returned
 
-	mu           sync.Mutex
-	link         *link         // nil while offline
-	final        *failure      // nil until it has ended
-	changed      chan struct{} // closed and replaced when one of those changes
-	calls, bytes int
+	calls  callQueue
+	called chan struct{} // of capacity 1; gets a value with each new call
+	ended  chan struct{} // closed once final is set
+	final  *failure
 }
 
 // Open returns a socket at once, and keeps it connected until ctx ends or the service refuses it for good. Each
-// connection gets fresh credentials from [Prepare], and each failed one is reported to [OnRetry].
+// connection gets fresh credentials from [Prepare], and each failed one is reported to [OnRetry]. If the service's
+// authorization function fails without an explicit refusal, the socket keeps trying for a minute.
 //
 // The subscriptions run one at a time on the socket's goroutine, and may use [Call]. If they fall 4 MiB behind, a
 // reset replaces the waiting pushes. A value that they cannot decode ends the socket.
@@ -37,12 +39,14 @@ func Open(ctx context.Context, c *Client, path string, subscriptions ...Subscrip
 	unlimited.http.Timeout = 0 // it would cover the whole connection
 	s := &Socket{
 		handshake: call{client: &unlimited, method: http.MethodGet, path: path},
-		events:    newEventQueue(subscriptions), handled: make(chan struct{}), changed: make(chan struct{}),
+		events:    newEventQueue(subscriptions), handled: make(chan struct{}), called: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
 		defer close(s.events.ready)
-		s.update(nil, s.reconnect(ctx))
+		d := dialer{socket: s, session: rand.Text()}
+		s.final = d.run(ctx)
+		close(s.ended)
 	}()
 	go func() {
 		defer close(s.handled)
@@ -56,13 +60,18 @@ func Open(ctx context.Context, c *Client, path string, subscriptions ...Subscrip
 // A subscription must not call it.
 func (s *Socket) Wait() error {
 	<-s.handled
-	_, final, _ := s.state()
-	return s.handshake.errorOf(*final)
+	return s.handshake.errorOf(*s.final)
 }
 
 // Call calls a method or a view of a socket's entity. It waits while the socket is offline, and is repeated as [Post] is.
 // If a connection is lost during a method of an in-memory entity, the error is [ErrOutcomeUnknown]. Beyond 1,024 waiting
 // calls or 4 MiB of them, it is [ErrNotHandled].
+//
+// The calls of a socket take effect in the order in which they began, so one that is being retried
+// holds up the later ones. Concurrent calls are pipelined.
+//
+// Decode 64-bit integers into int64, uint64 or json.Number. Decoding into any rounds them, so Call
+// refuses a float64 of a magnitude from 2^53 to 2^64, alone or within []any and map[string]any.
 func Call[R any](ctx context.Context, s *Socket, name string, argument any, options ...CallOption) (result R, err error) {
 	err = s.call(ctx, name, argument, options, &result)
 	return result, err
@@ -74,96 +83,58 @@ func (s *Socket) call(ctx context.Context, name string, argument any, options []
 	if w.invalid != nil {
 		return w.errorOf(failure{err: w.invalid})
 	}
-	fits := s.count(1, len(w.body))
-	defer s.count(-1, -len(w.body))
-	if !fits {
+	if hasRoundedInteger(argument) {
+		return w.errorOf(failure{err: errRounded})
+	}
+	w.queued = s.calls.add(len(w.body))
+	if w.queued == nil {
 		return w.errorOf(failure{err: errors.New("the calls that wait are too many or too large"), temporary: true})
+	}
+	defer s.calls.remove(w.queued)
+	select {
+	case s.called <- struct{}{}:
+	default:
 	}
 	return w.do(ctx, result)
 }
 
-func (s *Socket) count(calls, bytes int) (fits bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.calls += calls
-	s.bytes += bytes
-	return s.calls <= maxSocketCalls && s.bytes <= maxSocketBytes
+var errRounded = errors.New("the argument has a float64 that may be a rounded 64-bit integer; use int64, uint64 or json.Number")
+
+// hasRoundedInteger looks for what encoding/json makes of a large integer when it decodes into any.
+func hasRoundedInteger(value any) bool {
+	switch v := value.(type) {
+	case float64:
+		return math.Abs(v) >= 1<<53 && math.Abs(v) <= 1<<64
+	case []any:
+		return slices.ContainsFunc(v, hasRoundedInteger)
+	case map[string]any:
+		return hasRoundedInteger(slices.Collect(maps.Values(v)))
+	}
+	return false
 }
 
-// attempt sends a call once there is a connection.
+// attempt sends a call in its turn. If the gateway skips it, that does not count as an attempt.
 func (s *Socket) attempt(ctx context.Context, w *call, result any) *failure {
 	for {
-		l, final, changed := s.state()
-		switch {
-		case final != nil:
-			return final
-		case w.keyMayHaveExpired():
-			return &failure{err: errors.New("the socket was offline for too long to repeat the call")}
-		case l != nil:
-			return l.attempt(ctx, w, result)
-		}
+		s.calls.request(w.queued)
+		var t turn
 		select {
-		case <-changed:
+		case t = <-w.queued.turn:
+		case <-s.ended:
+			return s.final
 		case <-ctx.Done():
 			return &failure{temporary: true}
 		}
-	}
-}
-
-func (s *Socket) state() (_ *link, final *failure, changed <-chan struct{}) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.link, s.final, s.changed
-}
-
-func (s *Socket) update(l *link, final *failure) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	close(s.changed)
-	s.link, s.final, s.changed = l, final, make(chan struct{})
-}
-
-// reconnect returns the cause of the socket's end.
-func (s *Socket) reconnect(ctx context.Context) *failure {
-	var delay backoff
-	for {
-		f, lasted := s.connect(ctx)
-		if ctx.Err() != nil {
-			return &failure{err: context.Cause(ctx)}
+		if w.keyMayHaveExpired() {
+			return &failure{err: errors.New("the socket was offline for too long to repeat the call")}
 		}
-		if !f.temporary {
-			f.effect = none // it says nothing about a call
-			return &f
+		f := t.link.attempt(ctx, w, t.chained, result)
+		if f == nil || !f.temporary {
+			return f
 		}
-		if lasted > maxDelay {
-			delay = backoff{}
+		s.calls.failed(w.queued)
+		if f.code != "skipped" {
+			return f
 		}
-		s.handshake.retrying(f)
-		sleep(ctx, delay.next(f.retryAfter))
 	}
-}
-
-// connect serves one connection, and returns how long it was open.
-func (s *Socket) connect(ctx context.Context) (_ failure, lasted time.Duration) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	limit := s.handshake.client.attemptTimeout
-	silence := time.AfterFunc(limit, func() { cancel(errSilent) })
-	defer silence.Stop()
-	conn, f := s.handshake.upgrade(ctx)
-	if f != nil {
-		return *f, 0
-	}
-	l := newLink(cancel)
-	var writer sync.WaitGroup
-	writer.Go(func() { l.write(ctx, conn) })
-	l.read(ctx, timedReader{conn, silence, limit}, s)
-	s.update(nil, nil)
-	close(l.ended)
-	cancel(nil)
-	writer.Wait()
-	if !l.opened.IsZero() {
-		lasted = time.Since(l.opened)
-	}
-	return l.cause, lasted
 }

@@ -18,11 +18,12 @@ const closeWithin = time.Second
 
 // A callFrame is what a socket sends.
 type callFrame struct {
-	ID     uint64          `json:"id"`
-	Call   string          `json:"call"`
-	Arg    json.RawMessage `json:"arg"`
-	Key    string          `json:"key"`
-	Repeat bool            `json:"repeat,omitempty"`
+	ID      uint64          `json:"id"`
+	Call    string          `json:"call"`
+	Arg     json.RawMessage `json:"arg"`
+	Key     string          `json:"key"`
+	Repeat  bool            `json:"repeat,omitempty"`
+	Chained bool            `json:"chained,omitempty"`
 }
 
 // A frame is what the gateway sends.
@@ -30,6 +31,7 @@ type frame struct {
 	topic
 	ID                     uint64
 	Value, Result, Problem json.RawMessage
+	Chains, Provisional    bool
 }
 
 func (f *frame) failure() *failure {
@@ -43,6 +45,7 @@ type link struct {
 	drop         context.CancelCauseFunc
 	calls, pongs chan []byte // for the writer
 	ended        chan struct{}
+	chains       bool // the gateway accepts chained calls; set before the link is open
 
 	// These belong to the reader until ended is closed.
 	opened time.Time
@@ -104,10 +107,13 @@ func (l *link) read(ctx context.Context, conn io.Reader, s *Socket) {
 		case f.Problem != nil:
 			l.cause = *f.failure()
 			l.cause.temporary = mayReconnect(l.cause, !l.opened.IsZero())
+			l.cause.provisional = f.Provisional
 			return
+		case f.Chains && l.opened.IsZero():
+			l.chains = true
 		case f.Reset && l.opened.IsZero():
 			l.opened = time.Now()
-			s.update(l, nil)
+			s.calls.setLink(l)
 		}
 		s.events.add(f)
 	}
@@ -142,16 +148,26 @@ func (l *link) answer(f frame) {
 	}
 }
 
-func (l *link) attempt(ctx context.Context, w *call, result any) *failure {
-	id, answer := l.expect()
-	defer l.forget(id)
-	text, _ := json.Marshal(callFrame{id, w.method, w.body, w.key, !w.unsettled.IsZero()}) // the body is valid
+// send passes a frame to the writer.
+func (l *link) send(ctx context.Context, text []byte) *failure {
 	select {
 	case l.calls <- text:
+		return nil
 	case <-l.ended:
 		return &failure{err: l.cause.err, temporary: true}
 	case <-ctx.Done():
 		return &failure{temporary: true}
+	}
+}
+
+func (l *link) attempt(ctx context.Context, w *call, chained bool, result any) *failure {
+	id, answer := l.expect()
+	defer l.forget(id)
+	text, _ := json.Marshal(callFrame{id, w.method, w.body, w.key, !w.unsettled.IsZero(), chained}) // the body is valid
+	unsent := l.send(ctx, text)
+	w.socket.calls.written()
+	if unsent != nil {
+		return unsent
 	}
 	select {
 	case f := <-answer:

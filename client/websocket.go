@@ -36,9 +36,10 @@ const (
 var errBadFrame = errors.New("a WebSocket frame is invalid or binary, or its message exceeds 64 MiB")
 
 // upgrade makes the opening handshake.
-func (w *call) upgrade(ctx context.Context) (io.ReadWriteCloser, *failure) {
+func (w *call) upgrade(ctx context.Context, session string) (io.ReadWriteCloser, *failure) {
 	key := base64.StdEncoding.EncodeToString(randomBytes(16))
 	header := http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-Websocket-Version": {"13"}, "Sec-Websocket-Key": {key}}
+	header.Set("Troupe-Session", session)
 	response, f := w.send(ctx, header)
 	if f != nil {
 		return nil, f

@@ -1,16 +1,3 @@
-// Package gateway serves entities and workflows over HTTP, with JSON bodies, server-sent events, WebSockets and an
-// OpenAPI 3.1 document at /openapi.json.
-//
-// Create an [API] with [New] or [Authenticated], and list what it exposes: operations with [Post], [Put],
-// [Patch] and [Delete], views with [Get], indexes with [List], and workflows with [Start], [Run], [Signal], [SignalOrStart],
-// [Cancel] and [Status]. [Socket] serves operations, views and pushes on one connection.
-// Like http.ServeMux, these functions panic if a route is invalid or overlaps another.
-//
-// A path's wildcard is the ID, as in "/wallets/{id}/deposit". Several wildcards are joined by entity.JoinID.
-// With [FixedID] or [IDFrom], a path needs none.
-//
-// Errors are RFC 9457 problem documents. A 4xx status means that the request was refused, 503 that it
-// was not handled, and 504 that its outcome is unknown: repeat it with the same Idempotency-Key.
 package gateway
 
 import (
@@ -31,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
 
@@ -45,6 +33,11 @@ func AllowAll(*http.Request, Call) error { return nil }
 
 // ErrUnauthenticated, returned by an authorization function, gives 401 instead of 403.
 var ErrUnauthenticated = errors.New("gateway: missing or invalid credentials")
+
+// ErrForbidden, returned by an authorization function, is an explicit refusal with the status 403. So
+// is an entity.Error constant. Other errors also give 403, but they may come from a failed query, so
+// socket clients keep reconnecting for a minute before they give up.
+var ErrForbidden = errors.New("gateway: the request is not allowed")
 
 // An API is an http.Handler for the listed routes. Add them, and change any field, before it serves. To
 // mount it under a prefix, use http.StripPrefix. Its streams and sockets end when their http.Server shuts down.
@@ -73,6 +66,7 @@ type API struct {
 	bodyBytes         atomic.Int64 // see meter
 	refused           drops.Counter[string]
 	feeds             feeds
+	joins             joins
 	shares            shares
 	statusCounts      *observe.Statuses // nil until a route has an entity.Client
 
@@ -83,7 +77,7 @@ type API struct {
 
 // New returns an API without routes. authorize sees each request before its body is read or an entity
 // starts, and must not be nil. An error gives 403, or 401 if it is [ErrUnauthenticated], or 503 if it is
-// entity.ErrTemporary, or 413 if it is an http.MaxBytesError.
+// entity.ErrTemporary, or 413 if it is an http.MaxBytesError. Return [ErrForbidden] to refuse a socket for good.
 func New(authorize func(*http.Request, Call) error) *API {
 	if authorize == nil {
 		panic("gateway: New needs an authorization function, such as gateway.AllowAll")
@@ -206,6 +200,8 @@ func (x *exchange) call() Call {
 
 func (a *API) checkOrigin(r *http.Request) error {
 	if a.CrossOrigin.Check(r) != nil {
+		a.warnings().Warn("gateway has refused a request from an untrusted origin; if it is yours, pass it to API.CrossOrigin.AddTrustedOrigin",
+			"origin", slog.String("origin", printable.ID(r.Header.Get("Origin"))), slog.String("host", printable.ID(r.Host)))
 		return &problem{Status: http.StatusForbidden, Code: "forbidden", Detail: "the request comes from another origin"}
 	}
 	return nil

@@ -56,9 +56,16 @@ type problem struct {
 
 	Causes []string `json:"causes,omitempty" jsonschema:"The texts of the errors that a failed validation wraps."`
 	Index  string   `json:"index,omitempty" jsonschema:"The unique index in which a value is already in use."`
+
+	provisional bool // the authorization function has failed without an explicit refusal
 }
 
 func (p *problem) Error() string { return p.Detail }
+
+// isRetryable reports whether a client may repeat the call, after a pause or with fresh credentials.
+func (p *problem) isRetryable() bool {
+	return p.Status >= http.StatusServiceUnavailable || p.Code == "too-many" || p.Code == "unauthenticated"
+}
 
 func invalid(format string, args ...any) *problem {
 	return &problem{Status: http.StatusBadRequest, Code: "invalid", Detail: fmt.Sprintf(format, args...)}
@@ -159,7 +166,15 @@ func (x *exchange) denial(err error) *problem {
 	case errors.Is(err, entity.ErrTemporary):
 		return x.hide(err, http.StatusServiceUnavailable, "not-handled", "the request had no effect; repeat it")
 	}
-	return x.hide(err, http.StatusForbidden, "forbidden", "the request is not allowed")
+	p := x.hide(err, http.StatusForbidden, "forbidden", "the request is not allowed")
+	p.provisional = !isExplicitRefusal(err)
+	return p
+}
+
+// isExplicitRefusal is false for the runtime's own constants that report an outage.
+func isExplicitRefusal(err error) bool {
+	_, declared := errors.AsType[entity.Error](err)
+	return errors.Is(err, ErrForbidden) || declared && entity.OutcomeOf(err) == entity.Rejected
 }
 
 // report counts a problem and encodes it.

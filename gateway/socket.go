@@ -23,6 +23,7 @@ import (
 type socket struct {
 	exchange                 // the opening request
 	caller   context.Context // of the first authorization
+	session  clientSession
 	link     *link
 	server   *upgraded.Set
 	ctx      context.Context // ends with the socket
@@ -36,6 +37,7 @@ type socket struct {
 	lastWrite atomic.Int64     // in nanoseconds since opened
 	opened    time.Time
 	rate      bucket      // belongs to the reader
+	skipping  bool        // a call must be retried, so chained calls do not run; belongs to the reader
 	draining  atomic.Bool // a watched view has failed, so no call begins
 
 	tasks  sync.WaitGroup
@@ -70,6 +72,9 @@ func (s *socket) open() {
 	s.mu.Lock()
 	s.connected = true
 	s.mu.Unlock()
+	if s.session.id != "" {
+		s.write(chainsFrame)
+	}
 	s.writeRound() // the reset and the views precede the first answer
 	s.reader.Go(s.read)
 	s.repeat(keepAlive, s.ping)
@@ -83,11 +88,15 @@ func (s *socket) connect() (err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.api.Timeout)
 	defer cancel()
 	route := s.route.socket
+	joined := s.api.joins.begin(entityKey{route.client, s.id})
+	defer joined()
 	if !route.Admits {
 		err = s.watch(ctx)
 	}
 	if err == nil {
-		s.conn, err = route.Connect(ctx, s.id, live.Options{Pushes: route.pushNames, MustExist: !route.creates, Ready: s.wake})
+		s.conn, err = route.Connect(ctx, s.id, live.Options{
+			Pushes: route.pushNames, MustExist: !route.creates, Ready: s.wake, ClientSession: s.session.id, Resumed: s.session.resumed,
+		})
 	}
 	if err == nil && route.Admits {
 		err = s.watch(ctx)
@@ -229,5 +238,9 @@ func (s *socket) finish(cause func() closure) {
 
 // closureFor counts a problem that ends a socket.
 func (x *exchange) closureFor(p *problem) closure {
-	return closure{code: websocket.StatusCode(4000 + p.Status), reason: p.Code, frame: answerFrame(nil, "problem", x.report(p))}
+	frame := answerFrame(nil, "problem", x.report(p))
+	if p.provisional {
+		frame = append(frame[:len(frame)-1], `,"provisional":true}`...)
+	}
+	return closure{code: websocket.StatusCode(4000 + p.Status), reason: p.Code, frame: frame}
 }

@@ -21,6 +21,9 @@ func (s *socket) callerOf(method string) (context.Context, error) {
 		return g.caller, nil
 	}
 	caller, p := s.reauthorize(s.caller, method)
+	if p != nil && p.provisional && s.session.id != "" {
+		caller, p = s.confirmRefusal(method)
+	}
 	if p != nil && p.Code == otherID {
 		s.closeWith(new(*p))
 	}
@@ -32,6 +35,19 @@ func (s *socket) callerOf(method string) (context.Context, error) {
 	}
 	s.grants[method] = grant{caller, time.Now().Add(authorizeEvery)}
 	return caller, nil
+}
+
+// confirmRefusal distinguishes a forbidden method from an outage of the authorization function, in
+// which the check of the socket itself fails too. If that succeeds, the outage may just have ended.
+func (s *socket) confirmRefusal(method string) (context.Context, *problem) {
+	_, p := s.reauthorize(s.caller, s.route.call.Method)
+	switch {
+	case p == nil:
+		return s.reauthorize(s.caller, method)
+	case p.provisional:
+		return nil, &problem{Status: http.StatusServiceUnavailable, Code: "not-handled", Detail: "the call could not be authorized; repeat it"}
+	}
+	return nil, p
 }
 
 // renew authorizes the socket again. If the caller's fields have changed, such as its roles, its personal views follow.

@@ -145,12 +145,22 @@ func (f *feed) follow(ctx context.Context) (failure error) {
 			err = f.publish(ctx, u.Value)
 		}
 		if err == nil {
-			pause(ctx, viewEvery)
+			f.pauseAfterResult(ctx)
 		}
 		first, failure = false, err
 		return err == nil
 	})
 	return failure
+}
+
+// pauseAfterResult never slows a small view down, which costs little however many sockets join.
+func (f *feed) pauseAfterResult(ctx context.Context) {
+	const small = 512 // bytes
+	if len(*f.frame) <= small {
+		pause(ctx, viewEvery)
+		return
+	}
+	f.api.joins.pauseView(ctx, entityKey{f.key.client, f.key.id})
 }
 
 // readDeleted calls the view, because a watch has no result for a deleted entity.

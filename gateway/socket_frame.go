@@ -18,11 +18,18 @@ const maxCallID = 255
 
 var resetFrame, emptyFrame = []byte(`{"reset":true}`), []byte(`{}`)
 
+// chainsFrame tells a client with a session that it may send chained calls and empty frames.
+var chainsFrame = []byte(`{"chains":true}`)
+
+// skippedProblem answers a chained call that did not run. Only the failure before it is counted.
+var skippedProblem = []byte(`{"title":"Service Unavailable","status":503,"code":"skipped","detail":"an earlier call must be retried first"}`)
+
 // A callFrame is what a client sends.
 type callFrame struct {
 	id, arg   []byte // JSON, or nil
 	call, key string
 	repeat    bool // an earlier attempt may have taken effect
+	chained   bool // it must not overtake an earlier call that has to be retried
 }
 
 // decodeCall returns the id also with an error, if the frame is an object that has a valid one.
@@ -62,13 +69,13 @@ func (f *callFrame) set(name string, value []byte) error {
 		f.arg = value
 	case name == "call":
 		f.call = stringOf(value)
-	case name != "id" && name != "key" && name != "repeat":
-		return invalid("unknown field %.80q; a frame has id, call, arg, key and repeat", name)
+	case !slices.Contains([]string{"id", "key", "repeat", "chained"}, name):
+		return invalid("unknown field %.80q; a frame has id, call, arg, key, repeat and chained", name)
 	case string(value) == "null":
 	case name == "repeat":
-		if err := json.Unmarshal(value, &f.repeat); err != nil {
-			return invalid(`the field "repeat" must be true or false`)
-		}
+		return decodeFlag(name, value, &f.repeat)
+	case name == "chained":
+		return decodeFlag(name, value, &f.chained)
 	case name == "key":
 		f.key = stringOf(value)
 		// As in a header: the stored keys of callers begin with a control character.
@@ -79,6 +86,13 @@ func (f *callFrame) set(name string, value []byte) error {
 		return invalid(`the field "id" must be a number or a string of at most %d bytes`, maxCallID)
 	default:
 		f.id = value
+	}
+	return nil
+}
+
+func decodeFlag(name string, value []byte, flag *bool) error {
+	if err := json.Unmarshal(value, flag); err != nil {
+		return invalid("the field %q must be true or false", name)
 	}
 	return nil
 }

@@ -2,8 +2,10 @@ package gateway
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"github.com/coder/websocket"
 )
@@ -25,8 +27,9 @@ const closeCode, pingCode, pongCode = 0x88, 0x89, 0x8A
 
 // A link writes to a WebSocket. It is safe for concurrent use.
 type link struct {
-	ws   *websocket.Conn
-	conn *timedConn
+	ws     *websocket.Conn
+	conn   *timedConn
+	splits bool // a large frame is sent as several messages; set before the first write
 
 	frames    turn // for all fragments of a frame; is taken before parts
 	parts     turn // for a fragment, a ping or a pong
@@ -48,9 +51,34 @@ func (l *link) write(frame []byte) error {
 	l.frames.take()
 	defer l.frames.release()
 	if len(frame) <= fragmentBytes {
-		return l.writePart(len(frame), func() error { return l.ws.Write(context.Background(), websocket.MessageText, frame) })
+		return l.writeMessage(frame)
+	}
+	if l.splits {
+		return l.writeSplit(frame)
 	}
 	return l.writeFragments(frame)
+}
+
+func (l *link) writeMessage(text []byte) error {
+	return l.writePart(len(text), func() error { return l.ws.Write(context.Background(), websocket.MessageText, text) })
+}
+
+// writeSplit sends a frame as several messages, after one with their number. A script sees only
+// whole messages, so on a slow network it would take one large message for silence.
+func (l *link) writeSplit(frame []byte) error {
+	var parts [][]byte
+	for len(frame) > 0 {
+		n := min(len(frame), fragmentBytes)
+		for n < len(frame) && !utf8.RuneStart(frame[n]) {
+			n--
+		}
+		parts, frame = append(parts, frame[:n]), frame[n:]
+	}
+	err := l.writeMessage(fmt.Appendf(nil, `{"parts":%d}`, len(parts)))
+	for i := 0; err == nil && i < len(parts); i++ {
+		err = l.writeMessage(parts[i])
+	}
+	return err
 }
 
 func (l *link) writeFragments(frame []byte) error {

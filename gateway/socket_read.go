@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -51,6 +52,8 @@ func (s *socket) receive(r io.Reader) {
 	case !utf8.Valid(data):
 		s.refuseFrame(websocket.StatusInvalidFramePayloadData, invalid("the frame is not UTF-8"))
 	case s.isClosing(): // the close code is the answer
+	case s.session.id != "" && bytes.Equal(data, emptyFrame): // the client tests its connection
+		s.run(func() { s.write(emptyFrame) })
 	default:
 		s.run(func() { s.answer(data) })
 	}
@@ -79,6 +82,13 @@ func (s *socket) refuseFrame(code websocket.StatusCode, p *problem) {
 func (s *socket) answer(data []byte) {
 	var result []byte
 	f, err := decodeCall(data)
+	if err == nil { // a malformed frame does not end a chain
+		s.skipping = s.skipping && f.chained
+		if s.skipping {
+			s.write(answerFrame(f.id, "problem", skippedProblem))
+			return
+		}
+	}
 	allowed := s.rate.take(time.Now(), s.route.socket.rate)
 	if !allowed {
 		err = tooMany("this socket makes too many calls; this one had no effect")
@@ -90,7 +100,9 @@ func (s *socket) answer(data []byte) {
 		return
 	}
 	if err != nil {
-		s.write(answerFrame(f.id, "problem", s.report(s.problemOf(err))))
+		p := s.problemOf(err)
+		s.skipping = s.skipping || p.isRetryable()
+		s.write(answerFrame(f.id, "problem", s.report(p)))
 	} else if f.id != nil {
 		s.write(answerFrame(f.id, "result", result))
 	}

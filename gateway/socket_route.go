@@ -25,7 +25,8 @@ import (
 //
 // The authorization function sees the opening request, with the method "socket" for the pushes and watched views, and
 // with each method that the client calls. Its answers hold for one minute. A socket counts towards MaxStreams.
-// [IDFrom] takes entity.None here.
+// [IDFrom] takes entity.None here. The token of the JavaScript client is in the request's header
+// Sec-WebSocket-Protocol, as "bearer, TOKEN". See also [ErrForbidden], [SocketsPerCaller] and [CallRate].
 func Socket[S any](api *API, path string, to *entity.Client[S], operations []entity.Operation[S], options ...Option) {
 	reportTo(api, to)
 	untyped := make([]any, len(operations))

@@ -25,7 +25,13 @@ func (x *exchange) serveSocket() error {
 		return err
 	}
 	s := &socket{exchange: x.detach()}
-	s.caller, s.id, err = s.authorizeCopy(x.route.call.Method)
+	s.session, err = takeSession(s.r)
+	if err == nil {
+		err = decodeToken(s.r.Header)
+	}
+	if err == nil {
+		s.caller, s.id, err = s.authorizeCopy(x.route.call.Method)
+	}
 	if err == nil {
 		err = x.route.socket.callers.acquire(s.caller)
 	}
@@ -37,6 +43,7 @@ func (x *exchange) serveSocket() error {
 		x.route.socket.callers.release(s.caller)
 		return err
 	}
+	s.link.splits = s.session.parts
 	s.start(x.handOver())
 	return nil
 }
@@ -115,9 +122,8 @@ func (x *exchange) upgrade() (l *link, err error) {
 // subprotocols confirms the client's first, unless a middleware has chosen one. That header is the only one in which
 // a script can send a token, and a browser fails if none is confirmed.
 func (x *exchange) subprotocols() []string {
-	const header = "Sec-WebSocket-Protocol"
-	first, _, _ := strings.Cut(x.r.Header.Get(header), ",")
-	return []string{cmp.Or(x.w.Header().Get(header), strings.TrimSpace(first))}
+	first, _, _ := strings.Cut(x.r.Header.Get(protocolHeader), ",")
+	return []string{cmp.Or(x.w.Header().Get(protocolHeader), strings.TrimSpace(first))}
 }
 
 // handOver takes the connection out of its server's limit, and returns the sockets that the server's shutdown closes.

@@ -16,6 +16,7 @@
  * @typedef {object} Options
  * @property {() => string | Promise<string>} [token] Gives each connection the subprotocols "bearer" and this token.
  * @property {number} [timeout] Of a call with all its attempts, in milliseconds: 60 s by default, and at most 50 minutes.
+ * @property {boolean} [bigint] Delivers integers that a number cannot hold exactly as BigInt values.
  * @property {typeof WebSocket} [WebSocket] Replaces the global class.
  */
 
@@ -23,8 +24,21 @@
 /** @typedef {{key?: string, signal?: AbortSignal}} CallOptions The idempotency key is random by default. */
 /** @typedef {"connecting" | "open" | "closed"} Status */
 /** @typedef {"rejected" | "not-handled" | "unknown"} Outcome Only with "unknown" may a call have taken effect. */
-/** @typedef {{status: number, code: string, detail: string}} Problem The status is 0 unless it comes from the gateway. */
-/** @typedef {{id?: number, result?: unknown, problem?: Problem, reset?: boolean, push?: string, view?: string, value?: unknown}} Frame */
+/** @typedef {{status: number, code: string, detail: string}} Problem The status is 0 unless it comes from the server. */
+/** @typedef {{id?: number, result?: unknown, problem?: Problem, reset?: boolean, push?: string, view?: string, value?: unknown, chains?: boolean, parts?: number, provisional?: boolean}} Frame */
+
+/**
+ * One attempt to connect, and the connection that it becomes.
+ * @typedef {object} Attempt
+ * @property {number} heardAt The time of its start, or of its last message.
+ * @property {WebSocket} [socket]
+ * @property {boolean} [upgraded] The handshake has succeeded.
+ * @property {number} [openedAt]
+ * @property {boolean} [chains] The gateway accepts chained calls and empty frames.
+ * @property {boolean} [probing] The connection may be dead, so calls wait for its next message.
+ * @property {{missing: number, text: string}} [parts] A frame that is arriving as several messages.
+ * @property {Frame} [closing] The frame that says why the gateway closes it.
+ */
 
 /**
  * @typedef {object} Call
@@ -35,14 +49,18 @@
  * @property {boolean} unsettled An earlier attempt may have taken effect.
  * @property {boolean} renewed It has caused a reconnection for fresh credentials.
  * @property {number} failures
- * @property {ReturnType<typeof setTimeout>} [retry]
+ * @property {ReturnType<typeof setTimeout>} [retry] Set during the pause before its next attempt.
  * @property {(error: SocketError | undefined, result?: unknown) => void} finish
  */
 
 const maxSilence = 30_000; // the gateway sends a frame at least every 15 s
 const stableAfter = 5_000; // a connection that has lasted so long resets the backoff
 const maxTimeout = 50 * 60_000; // a service may forget a key after an hour
-const retrySpacing = 100; // between the retries of refused calls
+const sleepGap = 5_000; // a page whose timers have not run for so long may have been asleep
+const probeWithin = 1_000; // for a sign of life after a sleep or a change of network
+const handshakeLimit = 2_000; // a new call replaces a handshake that has taken longer
+const statusWithin = 2_000; // for the request that finds out why an upgrade was refused
+const refusalsPersist = 60_000; // until a refusal that may be an outage is final
 const maxCalls = 1024;
 const maxCharacters = 4 << 20;
 
@@ -80,7 +98,7 @@ export class Socket {
   #calls;
   /** @type {Set<{topic: string, listener: (value: never) => void}>} */
   #subscriptions = new Set();
-  /** @type {Map<string, unknown>} the status and the views, by topic */
+  /** @type {Map<string, unknown>} the status, the views and the reset of an open connection, by topic */
   #latest = new Map([["status", ["connecting"]]]);
 
   /** @param {Address} address @param {Options} [options] */
@@ -96,6 +114,7 @@ export class Socket {
 
   /**
    * Calls a method or a view, which takes effect at most once. Offline, the call waits. It fails with a SocketError.
+   * Calls take effect in the order in which they were made, also if some must be retried.
    * @template {keyof R["calls"] & string} N
    * @param {N} name
    * @param {{} extends R["calls"][N]["arg"] ? [arg?: R["calls"][N]["arg"], options?: CallOptions] : [arg: R["calls"][N]["arg"], options?: CallOptions]} rest
@@ -125,7 +144,7 @@ export class Socket {
   }
 
   /**
-   * Tells that pushes may be missing. Each connection begins with a reset.
+   * Tells that pushes may be missing. Each connection begins with a reset, and so does a subscription to an open socket.
    * @param {() => void} listener
    */
   onReset(listener) {
@@ -170,27 +189,32 @@ export class Socket {
   /** @param {Frame} frame */
   #receive(frame) {
     if (frame.id !== undefined) this.#calls.answer(frame.id, frame);
-    else if (frame.reset) this.#emit("reset");
+    else if (frame.reset) this.#update("reset", undefined);
     else if (frame.push) this.#emit(`push ${frame.push}`, frame.value);
     else if (frame.view) this.#update(`view ${frame.view}`, frame.value);
+    this.#calls.sendAll();
   }
 
   /** @param {Problem} [cause] */
   #changed(cause) {
+    this.#latest.delete("reset");
     if (cause) this.#calls.interrupt(cause);
     else this.#calls.sendAll();
     this.#update("status", [this.status, cause && new SocketError(cause, "not-handled")]);
   }
 }
 
-/** The calls that have no final answer yet. */
+/**
+ * The calls that have no final answer yet. A call that is sent while an earlier one is unanswered is chained: the
+ * gateway skips it if that one must be retried.
+ */
 class Calls {
   #link;
   #timeout;
   /** @type {Map<number, Call>} by rising ID */
   #waiting = new Map();
   #lastID = 0;
-  #lastRetryAt = 0;
+  #window = maxCalls; // how many calls may be unanswered: 1 after a failure, and 1 more with each other answer
   #characters = 0;
   /** @type {Problem | undefined} */
   #ended;
@@ -205,11 +229,11 @@ class Calls {
   add(name, arg, { key = randomKey(), signal }) {
     return new Promise((resolve, reject) => {
       const id = ++this.#lastID;
-      const frame = JSON.stringify({ id, call: name, arg, key });
+      const frame = stringify({ id, call: name, arg, key });
       const refusal = signal?.aborted ? aborted : this.#refusalOf(frame);
       if (refusal) throw new SocketError(refusal, "not-handled", key);
-      const abort = () => fail(call, aborted);
-      const timer = setTimeout(() => fail(call, timedOut), this.#timeout);
+      const abort = () => this.#abandon(call, aborted);
+      const timer = setTimeout(() => this.#abandon(call, timedOut), this.#timeout);
       /** @type {Call} */
       const call = {
         frame, key, deadline: Date.now() + this.#timeout, sent: false, unsettled: false, renewed: false, failures: 0,
@@ -226,8 +250,15 @@ class Calls {
       signal?.addEventListener("abort", abort);
       this.#waiting.set(id, call);
       this.#characters += frame.length;
-      this.#send(call);
+      this.#link.expectCall();
+      this.sendAll();
     });
+  }
+
+  /** @param {Call} call @param {Problem} cause */
+  #abandon(call, cause) {
+    fail(call, cause);
+    setTimeout(() => this.sendAll(), 0); // later, because the same signal may abort the next call too
   }
 
   /** @param {string} frame */
@@ -236,51 +267,62 @@ class Calls {
     return this.#ended ?? (full ? local("queue-full", "the calls that wait are too many or too large") : undefined);
   }
 
+  /** Sends the calls whose turn has come. */
   sendAll() {
-    for (const call of this.#waiting.values()) this.#send(call);
-  }
-
-  /** @param {Call} call */
-  #send(call) {
-    clearTimeout(call.retry);
-    if (Date.now() > call.deadline) return fail(call, timedOut);
-    // The gateway refuses a repeat that the entity would not recognize.
-    call.sent = this.#link.send(call.unsettled ? `{"repeat":true,${call.frame.slice(1)}` : call.frame);
+    const calls = [...this.#waiting.values()];
+    let unanswered = calls.findIndex(call => !call.sent);
+    // A retry ends the skipping, so it waits until the calls behind it have been skipped.
+    if (unanswered < 0 || calls.slice(unanswered).some(call => call.sent)) return;
+    const window = this.#link.chains ? this.#window : 1;
+    for (const call of calls.slice(unanswered)) {
+      if (Date.now() >= call.deadline) {
+        fail(call, timedOut);
+        continue;
+      }
+      if (call.retry !== undefined || unanswered >= window) return;
+      const repeat = call.unsettled ? `"repeat":true,` : ""; // the gateway refuses a repeat that the entity would not recognize
+      const chained = unanswered > 0 ? `"chained":true,` : "";
+      call.sent = this.#link.send(`{${repeat}${chained}${call.frame.slice(1)}`);
+      if (!call.sent) return;
+      unanswered++;
+    }
   }
 
   /** @param {number} id @param {Frame} frame */
   answer(id, { result, problem }) {
     const call = this.#waiting.get(id);
     if (!call) return;
-    if (!problem) {
-      this.#lastRetryAt -= 2 * retrySpacing; // the service has room again
-      return call.finish(undefined, result);
-    }
+    const temporary = problem?.status === 503 || problem?.status === 504;
+    this.#window = temporary ? 1 : this.#window + 1;
+    if (!problem) return call.finish(undefined, result);
     call.sent = false;
+    if (problem.code === "skipped") return;
     if (problem.status >= 500 && problem.status !== 503) call.unsettled = true;
     if (problem.code === "rejected" || problem.code === "key-reused") call.unsettled = false; // each attempt gets these
-    if (problem.code === "overloaded") {
-      call.retry = setTimeout(() => this.#send(call), this.#pauseAfterRefusal(call));
-    } else if (problem.status === 503 || problem.status === 504) {
-      call.retry = setTimeout(() => this.#send(call), backoff(call.failures++));
+    if (temporary) {
+      this.#retryLater(call, problem);
     } else if (problem.code === "unauthenticated" && !call.renewed) {
       call.renewed = true;
+      for (const later of this.#waiting.values()) later.sent = false; // the gateway skips them
       this.#link.reconnect(problem);
     } else {
       fail(call, problem, problem.code === "too-many" ? "not-handled" : "rejected");
     }
   }
 
-  /** Returns at least a second, and spaces the retries of all refused calls, so that they do not multiply the load. @param {Call} call */
-  #pauseAfterRefusal(call) {
-    const now = Date.now();
-    const at = Math.max(now + backoff(3 + call.failures++), this.#lastRetryAt + retrySpacing);
-    if (at < call.deadline) this.#lastRetryAt = Math.max(now + 1000, this.#lastRetryAt + retrySpacing);
-    return at - now;
+  /** Pauses for at least a second under overload. Otherwise it pauses for at most 2 s, because all later calls wait. @param {Call} call @param {Problem} problem */
+  #retryLater(call, problem) {
+    const pause = backoff(problem.code === "overloaded" ? 3 + call.failures : Math.min(call.failures, 3));
+    call.failures++;
+    call.retry = setTimeout(() => {
+      call.retry = undefined;
+      this.sendAll();
+    }, pause);
   }
 
   /** Follows the end of a connection. @param {Problem} cause */
   interrupt(cause) {
+    this.#window = maxCalls;
     const sent = [...this.#waiting.values()].filter(call => call.sent);
     const oversized = cause.code === "too-large"; // the gateway has answered all before it, and read none after it
     for (const call of sent) {
@@ -303,14 +345,16 @@ class Link {
   #options;
   #receive;
   #changed;
-  /** @type {{socket?: WebSocket, openedAt?: number, problem?: Problem} | undefined} undefined between two attempts */
+  #watch;
+  #session = randomKey();
+  #resumed = false; // a connection has been open
+  /** @type {Attempt | undefined} undefined between two attempts */
   #attempt;
   /** @type {ReturnType<typeof setTimeout> | undefined} for the attempt's silence, or for the next attempt */
   #timer;
   #failures = 0;
-  #online = () => {
-    if (!this.#attempt) this.#open();
-  };
+  #replaced = 0; // consecutive hanging handshakes; each doubles the limit of the next
+  #refusedFor = 0; // the sum of the pauses after consecutive refusals that may be outages
 
   /** @param {Address} address @param {Options} options @param {(frame: Frame) => void} receive @param {(cause?: Problem) => void} changed */
   constructor(address, options, receive, changed) {
@@ -319,30 +363,71 @@ class Link {
     this.#options = options;
     this.#receive = receive;
     this.#changed = changed;
-    globalThis.addEventListener?.("online", this.#online);
+    this.#watch = new WakeWatch(() => this.#wake());
     this.#open();
+  }
+
+  get chains() {
+    return this.#attempt?.chains ?? false;
+  }
+
+  /** Precedes a new call. The network may have returned since a hanging handshake began, without any event. */
+  expectCall() {
+    this.#watch.check();
+    const attempt = this.#attempt;
+    if (attempt?.socket?.readyState !== 0) return;
+    const limit = Math.min(handshakeLimit * 2 ** this.#replaced, maxSilence);
+    this.#after(attempt.heardAt + limit - Date.now(), () => {
+      this.#replaced++;
+      this.#reopen(local("silent", "the handshake hangs while a call waits"));
+    });
+  }
+
+  /** Follows a sleep or the return of the network. An open connection is kept only if it still answers. */
+  #wake() {
+    const attempt = this.#attempt;
+    const cause = local("silent", "the connection has not survived a sleep or a change of network");
+    this.#failures = 0;
+    if (this.status === "closed" || attempt?.probing) return;
+    if (!attempt) return this.#open();
+    if (this.status !== "open") return this.#reopen(cause);
+    this.send(attempt.chains ? "{}" : `{"id":0}`); // an older gateway answers that with an error
+    attempt.probing = true;
+    const overdue = Date.now() - attempt.heardAt > maxSilence; // it is dead, unless its messages are already queued
+    this.#after(overdue ? probeWithin / 10 : probeWithin, () => this.#reopen(cause));
+  }
+
+  /** Reconnects without a pause. @param {Problem} cause */
+  #reopen(cause) {
+    this.#drop("connecting");
+    this.#open();
+    this.#changed(cause);
   }
 
   /** Reports whether the frame may have left. @param {string} frame */
   send(frame) {
     const socket = this.#attempt?.socket;
-    if (this.status !== "open" || socket?.readyState !== 1) return false;
+    if (this.status !== "open" || socket?.readyState !== 1 || this.#attempt?.probing) return false;
     socket.send(frame);
     return true;
   }
 
-  /** @param {Problem} cause */
-  reconnect(cause) {
+  /** @param {Problem} cause @param {boolean} provisional It is a refusal that is final if it persists. */
+  reconnect(cause, provisional = false) {
+    if (provisional && this.#refusedFor >= refusalsPersist) return this.end(cause);
     if (Date.now() - (this.#attempt?.openedAt ?? Infinity) >= stableAfter) this.#failures = 0;
     this.#drop("connecting");
-    this.#timer = setTimeout(() => this.#open(), backoff(this.#failures++));
+    const pause = backoff(this.#failures++);
+    this.#refusedFor = provisional ? this.#refusedFor + pause : 0;
+    this.#replaced = 0;
+    this.#after(pause, () => this.#open());
     this.#changed(cause);
   }
 
   /** @param {Problem} cause */
   end(cause) {
     if (this.status === "closed") return;
-    globalThis.removeEventListener?.("online", this.#online);
+    this.#watch.stop();
     this.#drop("closed");
     this.#changed(cause);
   }
@@ -356,13 +441,18 @@ class Link {
     socket?.close(1000);
   }
 
-  #expectFrame() {
+  /** Replaces the timer. @param {number} delay @param {() => void} action */
+  #after(delay, action) {
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.reconnect(local("silent", "nothing has arrived for 30 s")), maxSilence);
+    this.#timer = setTimeout(action, Math.max(delay, 0));
+  }
+
+  #expectFrame() {
+    this.#after(maxSilence, () => this.reconnect(local("silent", "nothing has arrived for 30 s")));
   }
 
   #open() {
-    const attempt = {};
+    const attempt = { heardAt: Date.now() };
     this.#attempt = attempt;
     this.#expectFrame();
     this.#credentials().then(
@@ -374,46 +464,138 @@ class Link {
   async #credentials() {
     const url = typeof this.#address === "function" ? await this.#address() : this.#address;
     const token = await this.#options.token?.();
-    return { url, protocols: token ? ["bearer", token] : [] };
+    return { url, protocols: token ? protocolsOf(token) : [] };
   }
 
   /** @param {string | URL} url @param {string[]} protocols */
   #dial(url, protocols) {
     /** @type {WebSocket} */
     let socket;
+    /** @type {URL} */
+    let absolute;
     try {
-      const absolute = new URL(url, globalThis.location?.href).href.replace(/^http/, "ws");
-      socket = new (this.#options.WebSocket ?? WebSocket)(absolute, protocols);
+      absolute = new URL(url, globalThis.location?.href);
+      absolute.search += `${absolute.search && "&"}troupe-session=${this.#session}${this.#resumed ? ".resumed" : ""}.parts`;
+      socket = new (this.#options.WebSocket ?? WebSocket)(absolute.href.replace(/^http/, "ws"), protocols);
     } catch { // its text may have the token
-      return this.end(local("invalid", "the address is invalid or insecure, or the token is no valid subprotocol"));
+      return this.end(local("invalid", "the address is invalid or insecure"));
     }
-    this.#attempt = { socket };
-    const isCurrent = () => this.#attempt?.socket === socket;
-    socket.onmessage = event => isCurrent() && this.#read(event.data);
-    socket.onclose = event => isCurrent() && this.#lost(event.code);
-    socket.onerror = () => isCurrent() && this.#lost(1006); // Node.js may report no close after it
+    /** @type {Attempt} */
+    const attempt = { socket, heardAt: Date.now() };
+    this.#attempt = attempt;
+    const isCurrent = () => this.#attempt === attempt;
+    const lost = (/** @type {number} */ code) => (attempt.upgraded ? this.#lost(attempt, code) : this.#explain(absolute, protocols));
+    socket.onopen = () => isCurrent() && this.#heard(attempt);
+    socket.onmessage = event => isCurrent() && this.#read(attempt, event.data);
+    socket.onclose = event => isCurrent() && lost(event.code);
+    socket.onerror = () => isCurrent() && lost(1006); // Node.js may report no close after it
   }
 
-  /** @param {string} data */
-  #read(data) {
-    const frame = parse(data);
-    if (!frame || !this.#attempt) return this.reconnect(local("invalid", "a frame is not a JSON object"));
+  /** @param {Attempt} attempt */
+  #heard(attempt) {
+    attempt.heardAt = Date.now();
+    attempt.upgraded = true;
+    attempt.probing = false;
+    this.#watch.note();
     this.#expectFrame();
-    if (frame.problem && frame.id === undefined) this.#attempt.problem = frame.problem;
+  }
+
+  /** @param {Attempt} attempt @param {string} message */
+  #read(attempt, message) {
+    this.#heard(attempt);
+    const parts = attempt.parts ?? { missing: 1, text: "" };
+    parts.text += message;
+    parts.missing--;
+    if (parts.missing > 0) return;
+    const frame = parse(parts.text, this.#options.bigint);
+    if (!frame) return this.reconnect(local("invalid", "a frame is not a JSON object"));
+    attempt.parts = frame.parts ? { missing: frame.parts, text: "" } : undefined;
+    if (frame.chains) attempt.chains = true;
+    if (frame.problem && frame.id === undefined) attempt.closing = frame;
     if (frame.reset && this.status === "connecting") {
-      this.#attempt.openedAt = Date.now();
+      attempt.openedAt = Date.now();
+      this.#resumed = true;
+      this.#refusedFor = this.#replaced = 0;
       this.status = "open";
       this.#changed();
     }
     if (this.status === "open") this.#receive(frame);
   }
 
-  /** @param {number} closeCode */
-  #lost(closeCode) {
-    const cause = this.#attempt?.problem ?? local("disconnected", `the connection has ended with the code ${closeCode}`);
-    if (isFinal(cause, this.status === "open")) this.end(cause);
-    else this.reconnect(cause);
+  /** @param {Attempt} attempt @param {number} closeCode */
+  #lost({ closing }, closeCode) {
+    const cause = closing?.problem ?? disconnected(closeCode);
+    if (isFinal(cause, this.status === "open") && !closing?.provisional) this.end(cause);
+    else this.reconnect(cause, closing?.provisional);
   }
+
+  /** Follows a failed upgrade. A browser hides its status, so this asks for the same URL over HTTP. @param {URL} url @param {string[]} protocols */
+  async #explain(url, protocols) {
+    const attempt = { heardAt: Date.now() };
+    this.#attempt = attempt;
+    this.#expectFrame();
+    const status = await statusOf(url.href.replace(/^ws/, "http"));
+    if (this.#attempt !== attempt) return;
+    if (status < 400 || status === 426) return this.reconnect(disconnected(1006)); // 426 is the answer of a healthy gateway
+    // The request cannot carry subprotocols, or the headers of a custom class. Its refusal may then be due to that alone.
+    const sameCredentials = protocols.length === 0 && !this.#options.WebSocket;
+    const cause = { status, code: "upgrade-refused", detail: `the server has refused the connection with the status ${status}` };
+    this.reconnect(cause, sameCredentials && (status === 401 || status === 403));
+  }
+}
+
+/** Calls a function when the network returns, or when the wall clock shows that the page has not run for a while. */
+class WakeWatch {
+  #wake;
+  #ranAt = Date.now();
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #timer;
+
+  /** @param {() => void} wake */
+  constructor(wake) {
+    this.#wake = wake;
+    globalThis.addEventListener?.("online", wake);
+    this.#tick();
+  }
+
+  #tick() {
+    this.#timer = setTimeout(() => this.#tick(), 1000);
+    this.check();
+  }
+
+  /** Records that the page is running. */
+  note() {
+    this.#ranAt = Date.now();
+  }
+
+  check() {
+    const slept = Date.now() - this.#ranAt > sleepGap;
+    this.note();
+    if (slept) this.#wake();
+  }
+
+  stop() {
+    globalThis.removeEventListener?.("online", this.#wake);
+    clearTimeout(this.#timer);
+  }
+}
+
+/** Returns 0 without a readable response. @param {string} url */
+async function statusOf(url) {
+  try {
+    const response = await fetch(url, { credentials: "include", cache: "no-store", redirect: "manual", signal: AbortSignal.timeout(statusWithin) });
+    await response.body?.cancel();
+    return response.status;
+  } catch {
+    return 0;
+  }
+}
+
+/** Encodes a token that is no valid subprotocol. The gateway decodes it. @param {string} token */
+function protocolsOf(token) {
+  if (/^[\w!#$%&'*+.^`|~-]+$/.test(token) && token !== "bearer") return ["bearer", token];
+  const base64 = btoa(String.fromCharCode(...new TextEncoder().encode(token)));
+  return ["bearer.base64url", base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")];
 }
 
 /** Reports whether another connection would be refused too. @param {Problem} cause @param {boolean} wasOpen */
@@ -436,13 +618,30 @@ async function notify(listener, value) {
   }
 }
 
-/** @param {string} data @returns {Frame | undefined} */
-function parse(data) {
+/** JSON.parse and JSON.stringify lack BigInt, which passes through them as a string with this prefix. It never leaves the page. */
+const bigintMark = randomKey();
+const markedBigints = new RegExp(`"${bigintMark}(-?\\d+)"`, "g");
+const stringsAndNumbers = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
+/** @param {string} data @param {boolean} [bigint] @returns {Frame | undefined} */
+function parse(data, bigint) {
   try {
-    return JSON.parse(data);
+    if (!bigint || !/\d{16}/.test(data)) return JSON.parse(data);
+    const marked = data.replace(stringsAndNumbers, text => (/^-?\d+$/.test(text) && !Number.isSafeInteger(Number(text)) ? `"${bigintMark}${text}"` : text));
+    return JSON.parse(marked, (_, /** @type {unknown} */ value) => (typeof value === "string" && value.startsWith(bigintMark) ? BigInt(value.slice(bigintMark.length)) : value));
   } catch {
     return undefined;
   }
+}
+
+/** Writes a BigInt exactly, and refuses a number that may be a rounded 64-bit integer. @param {{id: number, call: string, arg: unknown, key: string}} frame */
+function stringify(frame) {
+  const marked = JSON.stringify(frame, (_, /** @type {unknown} */ value) => {
+    const rounded = typeof value === "number" && Math.abs(value) >= 2 ** 53 && Math.abs(value) <= 2 ** 64;
+    if (rounded) throw new SocketError(local("inexact", `the number ${value} may have been rounded: connect with the option bigint, and pass a BigInt`), "rejected", frame.key);
+    return typeof value === "bigint" ? `${bigintMark}${value}` : value;
+  });
+  return marked.replace(markedBigints, "$1");
 }
 
 /** Doubles from 250 ms to 10 s. Half is random, so that the clients of a failed node do not return together. @param {number} failures */
@@ -463,6 +662,11 @@ function bytesOf(call) {
 /** @param {string} code @param {string} detail @returns {Problem} */
 function local(code, detail) {
   return { status: 0, code, detail };
+}
+
+/** @param {number} closeCode */
+function disconnected(closeCode) {
+  return local("disconnected", `the connection has ended with the code ${closeCode}`);
 }
 
 const aborted = local("aborted", "the call was aborted");

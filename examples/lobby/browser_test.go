@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	cdppage "github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
 	"github.com/troupe-go/troupe/examples/internal/faulttest"
@@ -95,14 +96,15 @@ const chatter = `
 		$("#say").requestSubmit();
 	}, 50); ""`
 
-func TestTwoPagesShowEachLineOnceUnderFaults(t *testing.T) {
-	tier.Need(t, tier.Faults)
+const status, lines = `$("#status").textContent`, `[...$("#lines").children].map(l => l.textContent)`
+
+// startLobby starts three nodes and a browser. join logs in on a new tab.
+func startLobby(t *testing.T, store string) (cluster *faulttest.Cluster, join func(node int, name string) tab) {
 	browser := openBrowser(t)
-	cluster := faulttest.Start(t, os.Args[0], faulttest.Setup{Store: pgtest.New(t).URL(), Placement: "coordinator"})
+	cluster = faulttest.Start(t, os.Args[0], faulttest.Setup{Store: store, Placement: "coordinator"})
 	cluster.Probes = []string{"/openapi.json"}
 	cluster.Recovered("the start")
-	const status, lines = `$("#status").textContent`, `[...$("#lines").children].map(l => l.textContent)`
-	join := func(node int, name string) tab {
+	return cluster, func(node int, name string) tab {
 		ctx, closeTab := chromedp.NewContext(browser)
 		t.Cleanup(closeTab)
 		address, _ := cluster.Addresses(node)
@@ -112,6 +114,75 @@ func TestTwoPagesShowEachLineOnceUnderFaults(t *testing.T) {
 		b.await(status, "You are "+name)
 		return b
 	}
+}
+
+func (b tab) freeze(during func()) {
+	set := func(state cdppage.SetWebLifecycleStateState) {
+		_, err := chromedp.Call(b.ctx, cdppage.SetWebLifecycleState, cdppage.SetWebLifecycleStateParams{State: state})
+		must(b.t, err)
+	}
+	set("frozen")
+	during()
+	set("active")
+}
+
+// typist types a line every 1.5 s, whether or not the earlier ones have arrived. It stops at 50
+// lines, because a room keeps 100.
+const typist = `
+	window.typed = []; window.longestPause = 0; window.me = new URLSearchParams(location.search).get("name");
+	const send = WebSocket.prototype.send;
+	WebSocket.prototype.send = function (frame) { send.call(window.socket = this, frame); };
+	let last = Date.now();
+	window.typing = setInterval(() => {
+		longestPause = Math.max(longestPause, Date.now() - last);
+		last = Date.now();
+		if (typed.length === 50) return;
+		$("#text").value = typed.length;
+		typed.push(me + ": " + typed.length);
+		$("#say").requestSubmit();
+	}, 1500); ""`
+
+func TestLinesKeepTheirOrderUnderFaults(t *testing.T) {
+	tier.Need(t, tier.Faults)
+	t.Parallel()
+	database := pgtest.New(t)
+	_, join := startLobby(t, database.URL())
+	ann, bob := join(0, "ann"), join(1, "bob")
+	pages := []tab{ann, bob}
+	for _, b := range pages {
+		b.evaluate(typist)
+	}
+	ann.await("String("+lines+".length >= 2)", "true")
+	must(t, syscall.Kill(database.PID(), syscall.SIGQUIT))
+	time.Sleep(25 * time.Second)
+	bob.freeze(func() {
+		time.Sleep(10 * time.Second)
+		must(t, database.Restart())
+		time.Sleep(5 * time.Second)
+	})
+	bob.await("String(longestPause > 14000)", "true")
+	time.Sleep(3 * time.Second)
+	for _, writer := range pages {
+		name, typed := writer.evaluate("me"), writer.evaluate("clearInterval(typing); typed.join()")
+		for _, reader := range pages {
+			reader.await(fmt.Sprintf("%s.filter(l => l.startsWith(%q)).join()", lines, name), typed)
+		}
+		t.Log(typed)
+	}
+
+	// Bob's tab loses its connection while it is frozen, and so does not learn of the newer login.
+	var again tab
+	bob.evaluate(`socket.onmessage = null; ""`)
+	bob.freeze(func() { again = join(2, "bob") })
+	bob.await(status, "Closed: you have joined from another page")
+	ann.evaluate(`$("#text").value = "last"; $("#say").requestSubmit(); ""`)
+	again.await(status+" + ', ' + "+lines+".at(-1)", "You are bob, ann: last")
+}
+
+func TestTwoPagesShowEachLineOnceUnderFaults(t *testing.T) {
+	tier.Need(t, tier.Faults)
+	t.Parallel()
+	cluster, join := startLobby(t, pgtest.New(t).URL())
 	ann, bob := join(0, "ann"), join(1, "bob")
 	pages := []tab{ann, bob}
 	for _, b := range pages {

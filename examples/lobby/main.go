@@ -25,8 +25,9 @@ type Line struct {
 }
 
 type Room struct {
-	Present []Player // one for each connection
-	Seated  []Player // also those who have just lost theirs
+	Present []Player          // one for each connection
+	Seated  []Player          // also those who have just lost theirs
+	Logins  map[Player]string // the latest session of each seat
 	Lines   []Line
 }
 
@@ -45,19 +46,27 @@ func (r *Room) History(after int64) ([]Line, error) {
 	return slices.DeleteFunc(slices.Clone(r.Lines), func(l Line) bool { return l.Seq <= after }), nil
 }
 
-func (r *Room) Seats(Player, entity.None) ([]Player, error) { return r.Seated, nil }
+func (r *Room) Seats(entity.None) ([]Player, error) { return r.Seated, nil }
 
 func (r *Room) Connect(c entity.Ctx, p Player) error {
+	const errReplaced = entity.Error("you have joined from another page")
+	session, resumed := c.Session()
 	switch {
 	case p == "":
 		return entity.ErrNoCaller
+	case resumed && r.Logins[p] != "" && r.Logins[p] != session:
+		return errReplaced
 	case slices.Contains(r.Seated, p):
-		c.DisconnectCaller(string(p), entity.Error("you have joined from another page"))
+		c.DisconnectCaller(string(p), errReplaced)
 	case len(r.Seated) == 4:
 		return entity.Error("the room is full")
 	default:
 		r.Seated = append(r.Seated, p)
 	}
+	if r.Logins == nil {
+		r.Logins = map[Player]string{}
+	}
+	r.Logins[p] = session
 	r.Present = append(r.Present, p) // so that Presence notices one who leaves at once
 	return nil
 }
@@ -75,6 +84,7 @@ func (r *Room) Presence(c entity.Ctx, present []Player) error {
 func (r *Room) Unseat(_ entity.Ctx, p Player) (entity.None, error) {
 	if !slices.Contains(r.Present, p) {
 		r.Seated = slices.DeleteFunc(r.Seated, func(other Player) bool { return other == p })
+		delete(r.Logins, p)
 	}
 	return entity.None{}, nil
 }
@@ -92,7 +102,7 @@ var (
 	Say     = entity.Method(Rooms, "say", (*Room).Say)
 	Unseat  = entity.Method(Rooms, "unseat", (*Room).Unseat)
 	History = entity.View(Rooms, "history", (*Room).History)
-	Seats   = entity.CallerView(Rooms, "seats", (*Room).Seats)
+	Seats   = entity.View(Rooms, "seats", (*Room).Seats)
 )
 
 //go:embed page

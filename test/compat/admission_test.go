@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -19,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/client"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
@@ -186,5 +188,44 @@ func TestAcceptanceSocketsWithoutAdmissionWorkAcrossReleases(t *testing.T) {
 	got := fmt.Sprint(errors.Is(upgraded.Wait(), entity.Error("negative")), upgraded.pushed.Load(), upgraded.resets.Load(), old.resets.Load())
 	if want := "true -4 1 1"; got != want {
 		t.Errorf("the refusal, the pushes and the resets: got %s, want %s", got, want)
+	}
+}
+
+// callRoomScript makes ten concurrent calls with the module of one gateway on a socket of another.
+// It then has the module test its connection, and makes one more call.
+const callRoomScript = `
+	import assert from "node:assert/strict";
+	const source = await (await fetch(process.argv[1] + "/troupe.mjs")).text();
+	const { connect } = await import("data:text/javascript," + encodeURIComponent(source));
+	let online;
+	globalThis.addEventListener = (_, f) => (online = f);
+	const room = connect(process.argv[2] + "/a/live");
+	const pushed = new Promise(resolve => room.onPush("added", resolve));
+	const sums = await Promise.all(Array.from({ length: 10 }, () => room.call("add", 1)));
+	assert.deepEqual(sums, sums.map((_, i) => sums[0] + i));
+	await pushed;
+	await new Promise(resolve => room.onView("sum", sum => sum === sums[9] && resolve()));
+	online();
+	assert.equal(await room.call("sum"), sums[9]);
+	room.close();`
+
+func TestAcceptanceSocketClientsWorkWithTheOtherRelease(t *testing.T) {
+	t.Parallel()
+	p := startRoomPair(t, nil)
+	p.moveTo(previous)
+	for clients, server := range map[string]string{previous: current, current: previous} {
+		for _, command := range [][]string{
+			{program(t, clients, "permits"), "-dial", p.urls[server]},
+			{tier.Program(t, "node"), "--experimental-websocket", "--input-type=module", "-e", callRoomScript, p.urls[clients], p.urls[server]},
+		} {
+			out, err := exec.CommandContext(p.ctx, command[0], command[1:]...).CombinedOutput()
+			if err != nil {
+				t.Fatalf("%s of %s with a gateway of %s: %v\n%.2000s", command[0], clients, server, err, out)
+			}
+		}
+	}
+	sum, err := p.add(p.ctx, p.rooms, "a", 0)
+	if sum != 40 {
+		t.Errorf("the sum is %d (%v), want 40", sum, err)
 	}
 }

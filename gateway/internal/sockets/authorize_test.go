@@ -20,6 +20,7 @@ func TestASocketFromAnotherOriginIsRefused(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		equal(t, "activations", activations.Load(), 0)
+		match(t, s.log.take()[:1], "origin=https://other.example")
 		check(s.CrossOrigin.AddTrustedOrigin("https://other.example"))
 		s.connect("/a/chat", "Origin", "https://other.example").want(reset)
 		s.connect("/a/chat", "Origin", "http://api").want(reset)

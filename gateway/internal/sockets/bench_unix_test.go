@@ -40,6 +40,10 @@ func TestMain(m *testing.M) {
 		runCrowd(spec)
 		return
 	}
+	if spec := os.Getenv(joinersVariable); spec != "" {
+		runJoiners(spec)
+		return
+	}
 	m.Run()
 }
 
@@ -125,6 +129,7 @@ func (h *handWritten) push(text string) {
 // A hall is a room that only counts its connections.
 type hall struct {
 	Present int
+	Names   []string // only in BenchmarkJoinOneRoom
 	Text    string
 }
 

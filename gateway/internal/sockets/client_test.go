@@ -23,6 +23,7 @@ type device struct {
 	close   context.CancelFunc
 	pipe    atomic.Pointer[pipe]
 	offline atomic.Bool
+	hangs   atomic.Bool
 	dials   atomic.Int64
 }
 
@@ -32,6 +33,10 @@ func (s *server) open(path string, subscriptions ...goclient.Subscription) *devi
 	d := &device{t: s.t, close: cancel}
 	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		d.dials.Add(1)
+		if d.hangs.Load() {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
 		if d.offline.Load() {
 			return nil, net.ErrClosed
 		}

@@ -5,7 +5,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,12 +21,21 @@ func TestTheModuleInNode(t *testing.T) {
 	sandbox := entity.NewSandbox()
 	defer sandbox.Close()
 	api := gateway.Authenticated(func(r *http.Request, _ gateway.Call) (player, error) {
+		if !slices.Contains([]string{"", "b=%20&a"}, r.URL.RawQuery) {
+			t.Errorf("the query has become %q", r.URL.RawQuery)
+		}
 		return player{Name: strings.TrimLeft(strings.TrimPrefix(r.Header.Get("Sec-WebSocket-Protocol"), "bearer"), ", ")}, nil
 	})
 	for path, g := range map[string]*game{"/stored/{id}": guardedStored, "/memory/{id}": guardedInMemory} {
-		gateway.Socket(api, path, must(g.In(sandbox)), []entity.Operation[room]{g.say, g.ban, g.board, g.said})
+		gateway.Socket(api, path, must(g.In(sandbox)), []entity.Operation[room]{g.say, g.ban, g.board, g.said, g.move, g.write, g.text})
 	}
-	server := httptest.NewServer(api)
+	var attempts atomic.Int64
+	typing, operations := withTyping(func(int) bool { return attempts.Add(1)%4 == 1 })
+	gateway.Socket(api, "/typing/{id}", must(typing.In(sandbox)), append(operations, typing.seat))
+	mux := http.NewServeMux()
+	mux.Handle("/", api)
+	mux.HandleFunc("/guarded", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
+	server := httptest.NewServer(mux)
 	defer server.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -40,12 +40,49 @@ for (const [kind, want] of [["stored", 1], ["memory", "unknown"]]) {
 }
 
 test("an invalid token is final, and stays out of the error", async () => {
-  assert.doesNotMatch((await closed(connect(`${base}/stored/c`, { token: () => "a secret" }))).message, /secret/);
+  const { message } = await closed(connect(`${base}/stored/c`, { token: () => "a secret\n" }));
+  assert.match(message, /control character/);
+  assert.doesNotMatch(message, /secret/);
+});
+
+test("calls keep their order through retries", async t => {
+  const room = connect(`${base}/typing/a?b=%20&a`, { token: () => "ann" });
+  t.after(() => room.close());
+  const lines = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
+  assert.deepEqual(await Promise.all(lines.map(n => room.call("type", n))), lines);
+});
+
+test("a token may have any printable characters", async t => {
+  for (const [i, token] of ["a/b+c==", "a, b é?>>", "bearer"].entries()) {
+    const room = connect(`${base}/typing/${i}`, { token: () => token });
+    t.after(() => room.close());
+    assert.equal(await room.call("seat"), token);
+  }
+});
+
+test("a 64-bit ID is exact, or an error", async t => {
+  const [exact, plain] = [connect(`${base}/stored/ids`, { bigint: true }), connect(`${base}/stored/ids`)];
+  t.after(() => [exact, plain].forEach(room => room.close()));
+  const id = await exact.call("move", { x: 1234567890123456789n });
+  assert.equal(id, 1234567890123456789n);
+  await assert.rejects(plain.call("move", { x: await plain.call("board") }), { code: "inexact", outcome: "rejected" });
+  assert.equal(await exact.call("move", { x: -id }), 0);
+  const text = `\\" 1234567890123456789 ${"€😀".repeat(30_000)}`; // it also arrives in parts
+  await exact.call("write", text);
+  assert.equal(await exact.call("text"), text);
+});
+
+test("the page learns the status of a middleware", async t => {
+  const room = connect(`${base}/guarded`);
+  t.after(() => room.close());
+  const cause = await new Promise(resolve => room.onStatus((_, cause) => cause && resolve(cause)));
+  assert.deepEqual([cause.status, cause.code], [401, "upgrade-refused"]);
 });
 
 // scripted runs a socket in virtual time, with connections that the test controls.
 async function scripted(t, options) {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+  const fetched = t.mock.method(globalThis, "fetch", async () => ({ status: 426 })).mock;
   const sockets = [];
   class Fake {
     readyState = 1;
@@ -54,8 +91,8 @@ async function scripted(t, options) {
     send(text) { this.sent.push(JSON.parse(text)); }
     close() { this.onclose({ code: 1000 }); }
     gets(frame) { this.onmessage({ data: JSON.stringify(frame) }); return this; }
-    opens() { return this.gets({ reset: true }); }
-    fails(status, code) { this.gets({ problem: { status, code, detail: code } }).close(); }
+    opens() { return this.gets({ chains: true }).gets({ reset: true }); }
+    fails(status, code, provisional) { this.gets({ problem: { status, code, detail: code }, provisional }).close(); }
   }
   const pass = async ms => {
     for (let left = ms; left >= 0; left -= 50) {
@@ -63,10 +100,19 @@ async function scripted(t, options) {
       await new Promise(setImmediate);
     }
   };
-  const room = connect("http://api/live", { WebSocket: Fake, ...options });
-  t.after(() => room.close());
+  const sleep = ms => { // the clock advances, and the timers do not
+    const now = Date.now;
+    Date.now = () => now() + ms;
+  };
+  const real = WebSocket;
+  globalThis.WebSocket = Fake;
+  const room = connect("http://api/live", options);
+  t.after(() => {
+    room.close();
+    globalThis.WebSocket = real;
+  });
   await pass(0);
-  return { room, sockets, pass, last: () => sockets.at(-1) };
+  return { room, sockets, pass, sleep, fetched, last: () => sockets.at(-1) };
 }
 
 // Also InditexTech/weavejs#999 and shridarpatil/whatomate#494.
@@ -164,16 +210,113 @@ test("a failing listener stops no other", async t => {
   assert.deepEqual(seen, ["reported", 1]);
 });
 
-test("refused calls wait a second, and share ten retries a second", async t => {
+test("under overload only the oldest call is retried, after at least a second", async t => {
   const { room, pass, last } = await scripted(t);
   const socket = last().opens();
   const calls = Array.from({ length: 100 }, () => room.call("say", "hi"));
-  for (const { id } of socket.sent.splice(0)) socket.gets({ id, problem: { status: 503, code: "overloaded", detail: "" } });
+  assert.equal(socket.sent.length, 100);
+  for (const { id, chained } of socket.sent.splice(0)) socket.gets({ id, problem: { status: 503, code: chained ? "skipped" : "overloaded" } });
   await pass(900);
   assert.equal(socket.sent.length, 0);
   await pass(3000);
-  assert.ok(socket.sent.length >= 25 && socket.sent.length <= 35, `${socket.sent.length} retries`);
-  await pass(8000);
-  for (const { id } of socket.sent) socket.gets({ id, result: 1 });
+  const rounds = [];
+  while (socket.sent.length > 0) {
+    rounds.push(socket.sent.length);
+    for (const { id } of socket.sent.splice(0)) socket.gets({ id, result: 1 });
+  }
+  assert.deepEqual(rounds, [1, 2, 4, 8, 16, 32, 37]);
   assert.deepEqual(await Promise.all(calls), Array(100).fill(1));
+});
+
+test("an aborted call lets the next one go", async t => {
+  const { room, pass, last } = await scripted(t);
+  const stop = new AbortController();
+  const calls = [room.call("first", 0, stop), room.call("second", 0, stop), room.call("third")];
+  last().gets({ reset: true }); // a gateway without chains gets one call at a time
+  assert.equal(last().sent.length, 1);
+  stop.abort();
+  const outcomes = Promise.all(calls.map(call => call.catch(error => error.outcome)));
+  await pass(0);
+  assert.deepEqual(last().sent.map(f => [f.call, f.chained]), [["first", undefined], ["third", undefined]]);
+  last().gets({ id: 3, result: 1 });
+  assert.deepEqual(await outcomes, ["unknown", "not-handled", 1]);
+});
+
+for (const [name, refuse] of [["authorization", socket => socket.fails(403, "forbidden", true)], ["a middleware", socket => socket.close()]]) {
+  test(`a refusal by ${name} is final only if it persists`, async t => {
+    const { room, pass, last, fetched } = await scripted(t);
+    fetched.mockImplementation(async () => ({ status: 401 }));
+    const refuseFor = async seconds => {
+      for (let i = 0; i < seconds; i++) {
+        refuse(last());
+        await pass(950);
+      }
+      await pass(10_000);
+    };
+    for (let outage = 0; outage < 3; outage++) {
+      await refuseFor(40);
+      last().opens();
+      assert.equal(room.status, "open");
+    }
+    await refuseFor(100);
+    assert.equal(room.status, "closed");
+  });
+}
+
+test("after a sleep, a dead connection is replaced at once and a live one is kept", async t => {
+  const { room, sockets, pass, sleep, last } = await scripted(t);
+  last().opens();
+  sleep(10_000);
+  await pass(1000);
+  assert.deepEqual(last().sent, [{}]);
+  last().gets({});
+  await pass(3000);
+  assert.equal(sockets.length, 1);
+  sleep(3_600_000);
+  const call = room.call("say", "hi", { key: "k" });
+  await pass(150);
+  assert.deepEqual(last().opens().sent, [{ id: 1, call: "say", arg: "hi", key: "k" }]);
+  assert.equal(last().url, sockets[0].url.replace(".parts", ".resumed.parts"));
+  last().gets({ id: 1 });
+  await call;
+});
+
+test("a hanging attempt is replaced when the network returns, or a call is made", async t => {
+  let online;
+  globalThis.addEventListener = (_, f) => (online = f);
+  const { room, sockets, pass, last } = await scripted(t);
+  online();
+  await pass(3000);
+  assert.equal(sockets.length, 2);
+  last().readyState = 0;
+  const call = room.call("say");
+  await pass(0);
+  assert.equal(sockets.length, 3);
+  last().opens().gets({ id: 1 });
+  await call;
+});
+
+test("each subscriber gets one reset, whenever it subscribes", async t => {
+  const { room, last } = await scripted(t);
+  const seen = [];
+  room.onReset(() => seen.push("before"));
+  room.onStatus(status => status === "open" && room.onReset(() => seen.push("during")));
+  last().opens();
+  room.onReset(() => seen.push("after"));
+  last().close();
+  room.onReset(() => seen.push("offline"));
+  assert.deepEqual(seen, ["before", "during", "after"]);
+});
+
+test("a view that takes 36 s is no silence", async t => {
+  const { room, sockets, pass, last } = await scripted(t);
+  const value = "x".repeat(900_000);
+  const parts = JSON.stringify({ view: "text", value }).match(/.{1,32768}/g);
+  last().opens().gets({ parts: parts.length });
+  for (const data of parts) {
+    await pass(1300);
+    sockets[0].onmessage({ data });
+  }
+  assert.equal(sockets.length, 1);
+  assert.equal(await new Promise(resolve => room.onView("text", resolve)), value);
 });

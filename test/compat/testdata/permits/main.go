@@ -24,6 +24,7 @@ var (
 	database = flag.String("store", "", "an SQLite file")
 	effects  = flag.String("effects", "", "the file of attempts")
 	rooms    = flag.Bool("rooms", false, "instead of limits, serve sockets")
+	dial     = flag.String("dial", "", "instead of starting a node, call the room of the gateway at this URL")
 
 	few  = entity.NewLimit("few", entity.Total(3))
 	slow = entity.NewLimit("slow", entity.Rate(10, time.Second))
@@ -75,6 +76,10 @@ func main() {
 	slog.SetLogLoggerLevel(slog.LevelWarn)
 	ctx, cancel := context.WithTimeout(context.Background(), 90*time.Second)
 	defer cancel()
+	if *dial != "" {
+		callRoom(ctx, *dial)
+		return
+	}
 	db := must(sqlite.Open(ctx, sqlite.Config{Path: *database}))
 	node := must(troupe.Start(ctx, troupe.Config{Name: "permits", Store: db}))
 	switch {

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http/httptest"
 	"os"
+	"sync"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/client"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
 )
@@ -30,4 +33,18 @@ func serveRooms(node *troupe.Node) {
 	gateway.Socket(api, "/{id}/live", must(typ.Join(node, entity.Sharding{Shards: 1, RebalanceEvery: -1})), []entity.Operation[int]{add, sum, added})
 	fmt.Println(httptest.NewServer(api).URL)
 	must(io.Copy(io.Discard, os.Stdin))
+}
+
+// callRoom makes ten concurrent calls on a socket, and waits for their pushes.
+func callRoom(ctx context.Context, url string) {
+	pushes := make(chan int, 10)
+	socket := client.Open(ctx, client.New(url), "/a/live", client.OnPush("added", func(_ *client.Socket, n int) { pushes <- n }))
+	var calls sync.WaitGroup
+	for range cap(pushes) {
+		calls.Go(func() {
+			must(client.Call[int](ctx, socket, "add", 1))
+			<-pushes
+		})
+	}
+	calls.Wait()
 }
