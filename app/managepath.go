@@ -34,7 +34,7 @@ func (p *process) mountManagement(application http.Handler, o manage.Options) (h
 	}
 	p.api.healthPaths = []string{base + "/ready", base + "/alive", base + "/startup"}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasPrefix(r.URL.Path, base+"/") {
+		if strings.HasPrefix(r.URL.Path+"/", base+"/") {
 			management.ServeHTTP(w, r)
 		} else {
 			application.ServeHTTP(w, r)

@@ -10,14 +10,15 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/store"
 )
 
-// Erase deletes a durable entity as [Ctx.Delete] does, even if its stored data is unreadable, and then its dead letters.
+// Erase deletes a durable entity as [Ctx.Delete] does, even if its stored data is unreadable. It also cancels the
+// entity's tasks, and deletes its delayed messages and dead letters.
 // It runs no method of the type, and a method cannot call it. After an error, repeat it. It ignores the context's
 // idempotency key, so each call erases what the entity has at that time.
 //
@@ -73,6 +74,8 @@ type repairer struct {
 	*engine.Journal
 	client *client
 	inbox  *inbox.Service // nil if the store has none
+	db     store.Store
+	ring   store.Ring
 }
 
 func repairerOf(c *client) (*repairer, error) {
@@ -92,10 +95,14 @@ func (r *repairer) NewState() any {
 	return r.client.of.state.New()
 }
 
-func (r *repairer) Replace(ctx context.Context, id string, expect int64, with *store.Record) (err error) {
+func (r *repairer) Replace(ctx context.Context, id string, expect int64, with *store.Record) error {
+	return r.Repair(ctx, id, repairRequest{Expect: expect, With: with})
+}
+
+func (r *repairer) Repair(ctx context.Context, id string, request repairRequest) (err error) {
 	const tries = 10 // a repair that arrives just as a start fails gets that start's error
 	defer r.client.invalidate(id, repairMethod)
-	m, to := Message{Method: repairMethod, Arg: encode(repairRequests, repairRequest{expect, with})}, r.client.ref(id)
+	m, to := Message{Method: repairMethod, Arg: encode(repairRequests, request)}, r.client.ref(id)
 	m.stamp(ctx)
 	m.Key = cmp.Or(m.Key, rand.Text()) // the entity can then repeat a commit whose outcome is unknown
 	for range tries {
@@ -115,24 +122,43 @@ func (r *repairer) Replace(ctx context.Context, id string, expect int64, with *s
 // drainWithin is how long an erasure waits for the entity's pending messages.
 const drainWithin = 3 * time.Second
 
-func (r *repairer) Erase(ctx context.Context, id string, expect int64) (letters int, err error) {
-	if r.inbox == nil || id == "" || len(id) > store.MaxKey { // no message can have that recipient
-		return 0, r.deleteState(ctx, id, expect)
+// hasInbox reports whether a message can have the entity as its recipient.
+func (r *repairer) hasInbox(id string) bool {
+	return r.inbox != nil && id != "" && len(id) <= store.MaxKey
+}
+
+func (r *repairer) inventoryOf(id string) inventory.Entity {
+	return inventory.Entity{DB: r.db, Ring: r.ring, ID: id}
+}
+
+func (r *repairer) Erase(ctx context.Context, id string, expect int64) (console.Erased, error) {
+	e := erasure{inbox: r.inbox, entity: r.inventoryOf(id)}
+	if !r.hasInbox(id) {
+		return e.Erased, r.deleteState(ctx, id, expect)
 	}
 	draining, stop := context.WithTimeout(ctx, drainWithin)
 	defer stop()
 	drained := r.inbox.AwaitEmpty(draining, r.client.of.name, id)
+	if !drained {
+		e.pendingUpTo = time.Now().UnixMicro()
+	}
+	open, err := e.entity.Tasks(ctx, maxErasedTasks)
+	if err == nil && expect == console.AnySeq { // one that is due soon would create the entity again
+		err = e.withdrawDelayed(ctx)
+	}
+	if err != nil {
+		return e.Erased, withOutcome(err, Unknown)
+	}
 	if err := r.deleteState(ctx, id, expect); err != nil {
-		return 0, err
+		return e.Erased, err
 	}
-	letters, err = r.inbox.EraseLogged(ctx, r.client.of.name, id)
-	switch {
-	case err != nil:
-		err = fmt.Errorf("the entity is erased, but not all of its dead letters: %w", err)
-	case !drained:
-		err = fmt.Errorf("the entity is erased, but it had pending messages; erase it again once they are handled or set aside%.0w", deliver.ErrPending)
+	stopping, stop := context.WithTimeout(ctx, drainWithin)
+	defer stop()
+	err = errors.Join(e.stopTasks(stopping, open), e.deleteLetters(ctx))
+	if err == nil && !drained {
+		err = e.pendingError(ctx)
 	}
-	return letters, withOutcome(err, Unknown)
+	return e.Erased, withOutcome(err, Unknown)
 }
 
 // deleteState never succeeds merely because an earlier call with the same key has, since a message may have

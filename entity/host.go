@@ -97,6 +97,7 @@ type host struct {
 	*site
 	of           *definition
 	journal      *engine.Journal // nil in memory
+	repairs      *repairer       // nil in memory
 	admission    *admission.Controller
 	versions     *versions // nil in memory
 	waiters      *waiters
@@ -208,7 +209,8 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 	if h.of.durable {
 		c.journal, c.feed = h.journal, (*persist.Feed)(h.journal.Feed())
 		c.indexes = h.indexes
-		c.repairs = &repairer{h.journal, c, inbox.Of(n)}
+		h.repairs = &repairer{h.journal, c, inbox.Of(n), n.Store(), store.Ring{Cluster: n.Name(), Type: h.name}}
+		c.repairs = h.repairs
 		h.indexes.Start(h.component, c.region, index.Entities{Rewrite: rewriterOf(c), Peek: h.journal.Peek})
 	}
 	c.watches, c.connections = newWatches(n, h.of, c.ref, c.region, max(h.waiters.wait, longestWait)), h.live

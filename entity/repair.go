@@ -14,14 +14,11 @@ import (
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/store"
 )
 
-// A repairRequest replaces the state of an entity that is at a sequence number, or deletes it.
-type repairRequest struct {
-	Expect int64         `cbor:"1,keyasint"`           // or console.AnySeq
-	With   *store.Record `cbor:"2,keyasint,omitempty"` // nil for a deletion
-}
+type repairRequest = console.Repair
 
 var repairRequests = mustValue[repairRequest]()
 
@@ -34,12 +31,20 @@ func runRepair(cmd *command, damaged bool) error {
 		switch seq := c.tx.Seq(); {
 		case err != nil:
 			return nil, err
+		case r.Patch != nil:
+			r.With, err = patched(cmd.of.host.repairs, c, *r.Patch, damaged)
 		case r.Expect != console.AnySeq && r.Expect != seq:
 			return nil, fmt.Errorf("%w: it is at sequence number %d, not %d", console.ErrMovedOn, seq, r.Expect)
 		case r.With == nil:
+			if err := cancelOpenTasks(cmd.of.host.repairs, c); err != nil {
+				return nil, err
+			}
 			return cmd.of.erase(state, c)
 		case damaged:
 			clear(cmd.entries.entries) // its index entries are unknown, so all are written
+		}
+		if err := cmp.Or(err, restoreReminders(c, r)); err != nil {
+			return nil, err
 		}
 		cmd.of.logRepair(c, "replaced")
 		c.onSuccess = append(c.onSuccess, func() { // the new state has not seen the connections
@@ -47,6 +52,30 @@ func runRepair(cmd *command, damaged bool) error {
 		})
 		return nil, engine.TxOf(Ctx{c}).Replace(*r.With)
 	})
+}
+
+// patched applies a patch to the state that the entity has now.
+func patched(r *repairer, c *call, patch statepatch.Edit, damaged bool) (*store.Record, error) {
+	current := engine.TxOf(Ctx{c}).Existing()
+	if damaged {
+		current = nil
+	}
+	record, err := patch.Apply(r, current)
+	return &record, err
+}
+
+func restoreReminders(c *call, r repairRequest) (err error) {
+	tx := engine.TxOf(Ctx{c})
+	for _, name := range r.Cancel {
+		tx.CancelReminder(name)
+	}
+	for _, set := range r.Set {
+		m := store.Message{Type: c.site.name, Sent: time.Now().UnixMicro(), Reminder: set.Name, Repeat: set.Repeat, Data: set.Data}
+		m.Due = set.Due
+		decoded, undecodable := protocol.Decode(m.Data, nil)
+		err = cmp.Or(err, tx.Post(decoded.MessageName(), m, undecodable))
+	}
+	return err
 }
 
 func (e *incarnation) logRepair(c *call, change string) {

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -86,7 +87,7 @@ func (id TaskID) kind() string {
 
 // reminder names the reminder that keeps a task open. Only an open task's result is delivered, and
 // deleting the entity cancels all reminders.
-func (id TaskID) reminder() string { return "troupe.open:" + string(id) }
+func (id TaskID) reminder() string { return inventory.OpenPrefix + string(id) }
 
 func messagesOf(typ string) deliver.Type[Message] {
 	return deliver.Type[Message]{Name: typ, Protocol: protocol}

@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -34,7 +35,7 @@ type taskKind struct {
 	args, results *erased.Codec
 
 	typ            *Type[taskState]
-	retry          Op[taskState, None, None]
+	retry, abort   Op[taskState, None, None]
 	claim          Op[taskState, work.Claim, attempt]
 	claimPermitted Op[taskState, work.Claim, attempt]
 	finish         Op[taskState, report, verdict]
@@ -61,6 +62,7 @@ func declareTask(name string, argument, result erased.Type, options []Option) ta
 	taskMethod(k, startMethod, taskCall.start).Alias(requestPrefix + startMethod) // it keeps the request to answer it later
 	taskMethod(k, cancelMethod, taskCall.cancel)
 	k.retry = taskMethod(k, retryMethod, taskCall.resume)
+	k.abort = taskMethod(k, "abort", taskCall.abort)
 	k.claim = taskMethod(k, "claim", taskCall.claim)
 	k.claimPermitted = taskMethod(k, "claim-permitted", taskCall.claimPermitted)
 	k.finish = taskMethod(k, "finish", taskCall.finish)
@@ -226,6 +228,7 @@ func (k *taskKind) start(n deliver.Node, f taskFunc, join func(*executor) (*Clie
 		return err
 	}
 	e.monitor.Publish()
+	console.Register(n.Component, console.TasksOf(k.name), &console.Type{Tasks: taskConsole{e}})
 	e.locals.inbox.Take(k.typ.name, e.locals.take)
 	return e.runner.Start()
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -256,11 +257,24 @@ func (t taskCall) cancel(from request) (None, error) {
 	if t.Request.ID != "" && from.Type == t.Request.Type && bytes.Equal(from.Entity, t.Request.Entity) {
 		t.Delete()
 		taskStreams(t).end()
-		t.AfterCommit(func(context.Context) {
-			t.runner.Permits.Drop(string(from.ID))
-			t.cancels.cancel(string(from.ID))
-			t.monitor.Forget(from.subject())
-		})
+		t.stopWork(from)
 	}
 	return None{}, nil
+}
+
+// abort is an operator's cancellation. The caller has not asked for it, and so gets a result.
+func (t taskCall) abort(None) (None, error) {
+	if t.Request.ID == "" {
+		return None{}, console.ErrNoTask
+	}
+	t.stopWork(t.Request)
+	return None{}, t.conclude(nil, Error("the task was cancelled by an operator"))
+}
+
+func (t taskCall) stopWork(r request) {
+	t.AfterCommit(func(context.Context) {
+		t.runner.Permits.Drop(string(r.ID))
+		t.cancels.cancel(string(r.ID))
+		t.monitor.Forget(r.subject())
+	})
 }

@@ -52,7 +52,7 @@ func (a access) admit(w http.ResponseWriter, r *http.Request, path string) *http
 
 // public reports whether a path is a health check, the metrics, or a static file of the dashboard.
 func public(path string) bool {
-	return slices.Contains([]string{"/ready", "/alive", "/startup", "/metrics", "/ui"}, path) || strings.HasPrefix(path, "/ui/")
+	return slices.Contains([]string{"/ready", "/alive", "/startup", "/metrics", "", "/", "/ui"}, path) || strings.HasPrefix(path, "/ui/")
 }
 
 // rebound reports whether a request may come from a web page whose DNS name has been pointed at the

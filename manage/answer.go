@@ -1,9 +1,15 @@
 package manage
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/cluster/release"
 )
 
 func writeMessage(w http.ResponseWriter, status int, text string) {
@@ -34,4 +40,26 @@ func writeText(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
 	_, _ = io.WriteString(w, text) // as above
+}
+
+// respond answers with the result of a function, which gets a deadline.
+func respond(w http.ResponseWriter, r *http.Request, do func(context.Context) (any, error)) {
+	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
+	defer cancel()
+	doc, err := do(ctx)
+	if err != nil {
+		writeWorkflowError(w, err)
+		return
+	}
+	writeJSON(w, http.StatusOK, doc)
+}
+
+var errUpgrading = errors.New("needs Troupe 0.7.0 on every member")
+
+// needUpgrade refuses an operation that an older member might have to carry out.
+func needUpgrade(n *troupe.Node, operation string) error {
+	if release.GateOf(n).AllHave(release.V07) {
+		return nil
+	}
+	return fmt.Errorf("%s %w", operation, errUpgrading)
 }

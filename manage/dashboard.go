@@ -28,9 +28,19 @@ func routeDashboard(n node, g guard, route string) target {
 		return target{read: entitiesRoute{node, g}.serve}
 	case route == "/workflows", strings.HasPrefix(route, "/workflows/"):
 		return routeWorkflows(node, g, strings.TrimPrefix(strings.TrimPrefix(route, "/workflows"), "/"))
-	case route == "/ui":
-		return target{read: func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Location", "ui/") // relative, because a proxy may have stripped a prefix
+	case route == "/tasks":
+		x := workRoutes{node, g}
+		return target{read: x.listTasks, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodDelete: x.cancelTask}}
+	case route == "/schedules":
+		return target{read: workRoutes{node, g}.listSchedules}
+	case route == "", route == "/", route == "/ui":
+		return target{read: func(w http.ResponseWriter, r *http.Request) {
+			to := "ui/" // relative, because a proxy may have stripped a prefix
+			if route == "" {
+				requested, _, _ := strings.Cut(cmp.Or(r.RequestURI, r.URL.EscapedPath()), "?")
+				to = "./" + path.Base(requested) + "/ui/"
+			}
+			w.Header().Set("Location", to)
 			w.WriteHeader(http.StatusFound)
 		}}
 	case strings.HasPrefix(route, "/ui/"):

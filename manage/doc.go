@@ -17,7 +17,8 @@
 //	GET    /inbox                      the backlog of durable messages, by type
 //	PUT    /inbox?type=&id=            operation=SetAside makes a dead letter of the entity's failing message
 //	GET    /dead-letters               a page of them: ?after=ID&limit=N; with the token, also their data
-//	PUT    /dead-letters               operation=Retry or Discard, dryRun=true: those of ?type=&id=&error=&after=&until=
+//	PUT    /dead-letters               operation=Retry or Discard, dryRun=true: those of ?type=&id=&method=&cause=&error=&after=&until=
+//	GET    /dead-letters/groups        their number for each type, method and cause: ?after=NEXT
 //	GET    /dead-letters/{id}          one of them
 //	PUT    /dead-letters/{id}          operation=Retry or Discard
 //	GET    /indexes                    the stored indexes, and their builds
@@ -27,6 +28,10 @@
 //	GET    /workflows                  the number of runs of each workflow, by status
 //	GET    /workflows/{name}?status=S  a page of runs; S may be "failing": &prefix=P&after=NEXT&limit=N
 //	GET    /workflows/{name}/run?id=ID a [Run] and a page of its steps: &after=NEXT&limit=N&steps=troubled
+//	GET    /workflows/{name}/runs      runs with their errors, newest first: ?status=&prefix=&error=&cause=&since=&until=&after=&limit=
+//	GET    /schedules                  the schedules of workflows, with their next due times
+//	GET    /tasks?name=N               a page of the tasks that have not ended: &after=NEXT&limit=N
+//	GET    /access                     whether the node has a token and allows repairs; 401 for a wrong token
 //	GET    /limits?name=N              a limit's numbers, pauses and changed keys
 //	GET    /workflows/{name}/items?id= the counts of a run's sweeps, and the failures of one: &sweep=S&after=NEXT&limit=N
 //	PUT    /workflows/{name}/items?id= operation=Retry or Skip, with sweep=S and items=all or items=1,2,3
@@ -42,17 +47,17 @@
 // and with [Options.Token]:
 //
 //	GET    /indexes/entries?type=T&name=N  a page of an index: &prefix=PART&after=NEXT&limit=N
-//	GET    /entities?type=T            a page of stored IDs: &after=NEXT&limit=N
+//	GET    /entities?type=T            a page of stored IDs: &prefix=P&after=NEXT&limit=N
 //	GET    /journal?type=T&id=ID       a page of stored events as JSON: &after=SEQ&limit=N; "missing" counts pruned ones
-//	GET    /entity?type=T&id=ID        its state, recent events, reminders and pending messages
+//	GET    /entity?type=T&id=ID        its state, recent events, reminders, messages, tasks and dead letters
 //	GET    /entity/state?type=T&id=ID  {"seq":N,"state":...}; &seq=N for an earlier one
-//	PUT    /entity/state?type=T&id=ID  with Options.AllowRepairs: replaces the state by that JSON; &key=K
+//	PUT    /entity/state?type=T&id=ID  with Options.AllowRepairs: replaces or patches the state by that JSON; &key=K
 //	DELETE /entity?type=T&id=ID        with Options.AllowRepairs: erases it; &seq=N&key=K
 //	POST   /call?type=T&id=ID&method=M with Options.AllowCalls; a JSON body, &key=K, &timeout=D or &watch=true
 //	POST   /call/as?caller=NAME        the same, with Options.Caller
 //	PUT    /workflows/{name}/run?id=ID operation=Cancel, Retry, Wake, Delete, Terminate (reason=TEXT) or
 //	                                   Restart (from=STEP or fromBeginning=true, dryRun=true); see [RunRestart]
-//	                                   or RestartWithKeys (also newKeys=["STEP"])
+//	                                   or RestartWithKeys (also newKeys=["STEP"]); RetryNow; Signal (signal=NAME, value=JSON)
 //	POST   /cluster/members            address=A: this node joins through A
 //	PUT    /cluster/members/{address}  operation=Leave or Down; Drain or Resume
 //	DELETE /cluster/members/{address}  it leaves
@@ -60,6 +65,7 @@
 //	PUT    /cluster/shards/{type}/{shard}  operation=Move and to=A, or Release
 //	PUT    /indexes?type=T&name=N      builds an index again
 //	DELETE /indexes?type=T&name=N      deletes a part of an undeclared index
+//	DELETE /tasks?id=ID                cancels a task
 //	DELETE /reminders?type=T&id=ID&name=N  cancels a reminder
 //	PUT    /projections/{name}         operation=Pause, Resume, Rebuild, Retire, or Skip with entity=ID and seq=N
 //	PUT    /limits?name=N              operation=Set, Reset, Pause or Resume; &key=K for one key

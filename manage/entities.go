@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -38,7 +40,7 @@ func (e entitiesRoute) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
-	switch ids, next, err := store.ListIDs(ctx, e.node.Store(), store.Ring{Cluster: e.node.Name(), Type: q.Get("type")}, q.Get("after"), limit); {
+	switch ids, next, err := e.list(ctx, q, limit); {
 	case errors.Is(err, store.ErrNoListing):
 		writeMessage(w, http.StatusNotFound, err.Error())
 	case errors.Is(err, store.ErrBadArgument):
@@ -46,12 +48,31 @@ func (e entitiesRoute) serve(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		writeMessage(w, http.StatusServiceUnavailable, err.Error())
 	default:
-		page := EntityIDs{make([]string, len(ids)), next}
+		page := struct {
+			EntityIDs
+			QueryIDs []string `json:"queryIds,omitempty"` // the IDs, escaped for ?id=
+		}{EntityIDs{make([]string, len(ids)), next}, make([]string, len(ids))}
 		for i, id := range ids {
-			page.IDs[i] = exactText(id)
+			page.IDs[i], page.QueryIDs[i] = exactText(id), url.QueryEscape(id)
 		}
 		writeJSON(w, http.StatusOK, page)
 	}
+}
+
+func (e entitiesRoute) list(ctx context.Context, q url.Values, limit int) (ids []string, next string, err error) {
+	ring, size := store.Ring{Cluster: e.node.Name(), Type: q.Get("type")}, 0
+	if q.Get("prefix") == "" {
+		return store.ListIDs(ctx, e.node.Store(), ring, q.Get("after"), limit)
+	}
+	err = engine.ScanIDs(ctx, e.node.Store(), ring, q.Get("prefix"), q.Get("after"), func(id string, _ error) bool {
+		if len(ids) == limit || size > store.PageBytes {
+			next = store.EntityKey(ids[len(ids)-1])
+			return false
+		}
+		ids, size = append(ids, id), size+len(id)
+		return true
+	})
+	return ids, next, err
 }
 
 // exactText returns an ID in a form that JSON and terminals keep, and that no other ID has.

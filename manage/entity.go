@@ -38,6 +38,8 @@ type EntityWhy struct {
 	// Summary says that nothing is stored under the ID, or gives the status of a workflow's run. Clients
 	// show it in place of Home and Idle.
 	Summary string `json:"summary,omitempty"`
+	// Inventory counts the entity's reminders, messages, tasks and dead letters. It is empty if there are none.
+	Inventory string `json:"inventory,omitempty"`
 }
 
 // Account is one node's report.
@@ -95,6 +97,7 @@ func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id
 		why.Accounts[0].Waits = append(why.Accounts[0].Waits, undeclared...)
 	}
 	doc := EntityWhyOf(h.node, why)
+	doc.Inventory = stored.inventory
 	if doc.Summary = stored.summary(why); !prefersText(r.Header.Get("Accept")) {
 		writeJSON(w, http.StatusOK, doc)
 		return
@@ -124,6 +127,7 @@ type storedFacts struct {
 	status workflow.Status // of a run
 	cause  string          // the run's error
 
+	inventory  string
 	undeclared bool // it was not read, because this node lacks its workflow
 }
 
@@ -177,14 +181,18 @@ func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedF
 	m := managerOf(n, why.Type)
 	if m == nil {
 		reader := newStoredReader(n, why.Type, why.ID)
-		exists, err := reader.typ == nil, error(nil) // a type of package shard may keep its data anywhere
-		if !exists && reader.typ.Durable {
-			exists, err = reader.exists(limited)
-		}
+		var facts storedFacts
 		why.Accounts[0].Waits = append(why.Accounts[0].Waits, failingWaits(limited, n, why.Type, why.ID)...)
 		why.Accounts[0].Waits = append(why.Accounts[0].Waits, inbox.Of(n).ReminderWaitsOf(limited, why.Type, why.ID)...)
+		facts.empty = reader.typ != nil // a type of package shard may keep its data anywhere
+		if reader.typ == nil || reader.typ.Durable {
+			h, v, err := reader.survey(limited)
+			facts.empty = facts.empty && err == nil && h.Head == h.Snapshot.Origin && v.Empty()
+			facts.inventory = inventoryText(v)
+			why.Accounts[0].Waits = append(why.Accounts[0].Waits, inventoryWaits(n, v)...)
+		}
 		addReportedWaits(why, view, <-asked)
-		return storedFacts{empty: !exists && err == nil}
+		return facts
 	}
 	detail, err := m.Inspect(limited, why.ID)
 	reports, own := <-asked, &why.Accounts[0].Waits
@@ -203,6 +211,8 @@ func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedF
 	} else if !errors.Is(err, workflow.ErrNotFound) {
 		*own = append(*own, troupe.Wait{What: deliver.WaitStore, Why: "the run cannot be read: " + printable.Text(err.Error())})
 	}
+	v, _ := newStoredReader(n, why.Type, why.ID).inventory().Read(limited, storedItems) // an outage is reported above
+	*own = append(*own, inventoryWaits(n, v)...)
 	addReportedWaits(why, view, reports)
 	return storedFacts{empty: errors.Is(err, workflow.ErrNotFound), status: detail.Status, cause: detail.Error}
 }

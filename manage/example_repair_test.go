@@ -50,5 +50,5 @@ func ExampleOptions_repairs() {
 	// {"message":"the state is replaced"}
 	// {"seq":1,"state":50}
 	// {"outcome":"succeeded","result":"eve sees 50"}
-	// {"message":"erased; dead letters deleted: 0"}
+	// {"message":"erased; dead letters deleted: 0; delayed messages deleted: 0; tasks cancelled: 0","found":true}
 }

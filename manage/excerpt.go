@@ -1,14 +1,13 @@
 package manage
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
 	"strings"
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -59,19 +58,13 @@ func encodedJSON(data []byte, codec string) (text []byte) {
 	return text
 }
 
-// marshal is json.Marshal that leaves "<", ">" and "&" as they are. A panic in an application's
-// MarshalJSON becomes an error.
-func marshal(v any) (_ []byte, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("encode as JSON: panic: %v", p)
-		}
-	}()
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
-		return nil, err
+func marshal(v any) ([]byte, error) { return statepatch.Marshal(v) }
+
+// argumentExcerpt returns nil for nil, and for a value that JSON cannot express.
+func argumentExcerpt(arg any) *Excerpt {
+	text, err := marshal(arg)
+	if err != nil || arg == nil {
+		return nil
 	}
-	return bytes.TrimSpace(b.Bytes()), nil
+	return excerptOf(string(text), shortExcerpt)
 }

@@ -99,7 +99,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuseDryRun(w)
 	case h.guard.admits(w, r):
 		r.Body = http.MaxBytesReader(w, r.Body, cmp.Or(t.maxBody, maxBody))
-		write(w, r)
+		audited(h.node, path, write, w, r)
 	}
 }
 
@@ -149,6 +149,8 @@ func (h *handler) route(path string) target {
 		if n, ok := h.node.(*troupe.Node); ok {
 			return indexRoutes{n, h.guard}.target(path)
 		}
+	case "/access":
+		return target{read: h.describeAccess}
 	case "/limits":
 		return routeLimits(h.node)
 	case "/why":
@@ -217,6 +219,15 @@ func (h *handler) refuse(w http.ResponseWriter, t target, readOnly bool) {
 	}
 	w.Header().Set("Allow", strings.Join(methods, ", "))
 	http.Error(w, "HTTP method not allowed, supported methods: "+strings.Join(methods, ", "), http.StatusMethodNotAllowed)
+}
+
+// describeAccess tells the dashboard whether to ask for the token, and whether it has the right one.
+func (h *handler) describeAccess(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("Authorization") != "" && !h.guard.valid(r) {
+		h.guard.challenge(w, r)
+		return
+	}
+	writeJSON(w, http.StatusOK, map[string]bool{"hasToken": h.guard.open(), "allowRepairs": h.repairs})
 }
 
 func (h *handler) members(w http.ResponseWriter, _ *http.Request) {

@@ -34,24 +34,25 @@ type DeadLetters struct {
 
 // inboxRoutes serves durable messages.
 type inboxRoutes struct {
-	node  *troupe.Node
-	guard guard
-	id    int64 // of the dead letter in the path
+	node *troupe.Node
+	id   int64 // of the dead letter in the path
 }
 
 func routeInbox(n node, g guard, path string) target {
 	node, ok := n.(*troupe.Node)
 	id, err := strconv.ParseInt(strings.TrimPrefix(path, "/dead-letters/"), 10, 64)
-	switch in := (inboxRoutes{node, g, id}); {
+	switch in := (inboxRoutes{node, id}); {
 	case !ok:
 	case path == "/inbox":
 		return target{read: in.backlogs, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.setAside}}
 	case path == "/reminders":
 		return reminderRoutes{node}.target()
 	case path == "/dead-letters":
-		return target{read: in.list, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.changeMany}}
+		return target{read: letterRoutes{node, g}.list, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.changeMany}}
+	case path == "/dead-letters/groups":
+		return target{read: letterRoutes{node, g}.groups}
 	case err == nil && strings.HasPrefix(path, "/dead-letters/"):
-		return target{read: in.one, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.change}}
+		return target{read: letterRoutes{node, g}.one(id), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.change}}
 	}
 	return target{}
 }
@@ -65,48 +66,6 @@ func inboxWaits(n node) []troupe.Wait {
 
 func (in inboxRoutes) backlogs(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, http.StatusOK, Inbox{append([]deliver.Backlog{}, deliver.Backlogs(in.node)...)})
-}
-
-// read returns a page of dead letters, or writes an error.
-func (in inboxRoutes) read(w http.ResponseWriter, r *http.Request, after int64, limit int) (page []deliver.DeadLetter, ok bool) {
-	authorized := r.Header.Get("Authorization") != ""
-	if authorized && !in.guard.admits(w, r) {
-		return nil, false
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	page, err := deliver.DeadLetters(ctx, in.node, after, limit)
-	if err != nil && !errors.Is(err, deliver.ErrNoInbox) {
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
-		return nil, false
-	}
-	for i := 0; !authorized && i < len(page); i++ {
-		page[i].Error = withoutKey(page[i].Error, page[i].Key)
-		page[i].Key, page[i].Data = "", nil
-	}
-	return page, true
-}
-
-func (in inboxRoutes) list(w http.ResponseWriter, r *http.Request) {
-	after, afterErr := strconv.ParseInt(cmp.Or(r.URL.Query().Get("after"), "0"), 10, 64)
-	limit, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("limit"), "100"))
-	if afterErr != nil || err != nil || limit < 1 || limit > 1000 {
-		writeMessage(w, http.StatusBadRequest, "after must be a dead letter's ID, and limit from 1 to 1000")
-		return
-	}
-	if page, ok := in.read(w, r, after, limit); ok && len(page) == 0 {
-		writeJSON(w, http.StatusOK, DeadLetters{Letters: []deliver.DeadLetter{}})
-	} else if ok {
-		writeJSON(w, http.StatusOK, DeadLetters{page, page[len(page)-1].ID})
-	}
-}
-
-func (in inboxRoutes) one(w http.ResponseWriter, r *http.Request) {
-	if page, ok := in.read(w, r, in.id-1, 1); ok && len(page) == 1 && page[0].ID == in.id {
-		writeJSON(w, http.StatusOK, page[0])
-	} else if ok {
-		writeMessage(w, http.StatusNotFound, deliver.ErrNoDeadLetter.Error())
-	}
 }
 
 func (in inboxRoutes) change(w http.ResponseWriter, r *http.Request) {
@@ -162,7 +121,7 @@ func (in inboxRoutes) setAside(w http.ResponseWriter, r *http.Request) {
 // parseBulk refuses what it does not know, because a mistake must not select more, or turn a dry run into a real one.
 func parseBulk(rawQuery string, form url.Values) (b inbox.Bulk, _ error) {
 	q, err := url.ParseQuery(rawQuery)
-	err = cmp.Or(err, onlyFields("query", q, "type", "id", "error", "after", "until"), onlyFields("form", form, "operation", "dryRun"))
+	err = cmp.Or(err, onlyFields("query", q, "type", "id", "method", "cause", "error", "after", "until"), onlyFields("form", form, "operation", "dryRun"))
 	if err != nil {
 		return b, err
 	}
@@ -204,6 +163,7 @@ func (in inboxRoutes) changeMany(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
+	b.Also = letterFilter(in.node, r.URL.Query())
 	result, err := inbox.Of(in.node).RemoveMany(ctx, b)
 	if err != nil {
 		writeMessage(w, http.StatusServiceUnavailable, fmt.Sprintf("Stopped after %d dead letters; repeat the request: %v", result.Done, err))

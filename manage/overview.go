@@ -77,6 +77,7 @@ func gathererOf(n *troupe.Node) *gatherer {
 	g := n.Component(gathererKey{}, func() any { return &gatherer{node: n, lock: make(chan struct{}, 1)} }).(*gatherer)
 	g.start.Do(func() {
 		n.Events(func(e troupe.Event) { g.timeline.record(n.View(), e) })
+		go g.timeline.watchOutages(n)
 		if err := serveReports(n, &g.timeline); err != nil {
 			n.Log().Warn("this node cannot report to dashboards", "error", err)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
@@ -35,6 +36,8 @@ type repairRoutes struct {
 // A repair is a request about the state of one entity.
 type repair struct {
 	typ     console.Repairer
+	stored  storedReader
+	header  http.Header // of the response
 	id, key string
 	seq     int64 // of the query, or console.AnySeq
 	body    []byte
@@ -84,7 +87,7 @@ func repairStatus(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, persist.ErrGap):
 		return http.StatusGone
-	case errors.Is(err, console.ErrMovedOn):
+	case errors.Is(err, console.ErrMovedOn), errors.Is(err, statepatch.ErrConflict), errors.Is(err, errUpgrading):
 		return http.StatusConflict
 	case errors.Is(err, deliver.ErrPending):
 		return http.StatusAccepted
@@ -112,7 +115,7 @@ func (rr repairRoutes) parse(w http.ResponseWriter, r *http.Request) (p repair, 
 	case typ == nil || typ.Repairer == nil:
 		return p, badRequest("this node has no durable type %.80q of package entity", name)
 	}
-	p = repair{typ: typ.Repairer, id: q.Get("id"), seq: console.AnySeq}
+	p = repair{typ: typ.Repairer, stored: newStoredReader(rr.node, name, q.Get("id")), header: w.Header(), id: q.Get("id"), seq: console.AnySeq}
 	if q.Has("seq") {
 		p.seq, err = strconv.ParseInt(q.Get("seq"), 10, 64)
 		if err != nil || p.seq < 0 {
@@ -145,26 +148,41 @@ func (p repair) set(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, badRequest("the body: %w", err)
 	}
-	if doc.Record == nil {
-		doc.Record, err = p.recordFromJSON(ctx, doc)
+	request, preview, err := planRepair(ctx, p, doc)
+	if err != nil || doc.DryRun {
+		p.header.Set(unchangedHeader, "true")
+		return preview, err
 	}
-	if err != nil {
-		return nil, err
+	text := "the state is replaced"
+	if request.Patch != nil {
+		text = "the state is patched"
+	} else if doc.RestoreReminders {
+		text += fmt.Sprintf("; reminders set: %d, cancelled: %d", len(request.Set), len(request.Cancel))
+	} else if len(preview.Notes) > 0 {
+		text += ", but its reminders differ from those in the backup"
 	}
-	state, err := p.typ.StateOf(*doc.Record)
-	switch {
-	case err != nil && !persist.Temporary(err):
-		return nil, badRequest("the record is unreadable: %w", err)
-	case err != nil || doc.DryRun:
-		return stateDocument(*doc.Seq, state), err
-	}
-	return map[string]string{"message": "the state is replaced"}, p.typ.Replace(ctx, p.id, *doc.Seq, doc.Record)
+	return map[string]string{"message": text}, p.typ.Repair(ctx, p.id, request)
+}
+
+type erasureAnswer struct {
+	Message string `json:"message"`
+	Found   bool   `json:"found"`
 }
 
 func (p repair) erase(ctx context.Context) (any, error) {
 	if len(p.body) > 0 {
 		return nil, badRequest("an erasure takes no body, and has no dry run")
 	}
-	letters, err := p.typ.Erase(ctx, p.id, p.seq)
-	return map[string]string{"message": fmt.Sprint("erased; dead letters deleted: ", letters)}, err
+	h, v, err := p.stored.survey(ctx)
+	found := h.Head > h.Snapshot.Origin || !v.Empty()
+	if err != nil || !found && h.Head == 0 { // an erasure would store the ID
+		p.header.Set(unchangedHeader, "true")
+		return erasureAnswer{console.NothingStored, false}, err
+	}
+	erased, err := p.typ.Erase(ctx, p.id, p.seq)
+	text := "erased; " + erased.String()
+	if !found {
+		text = "it was already deleted, and nothing else is stored under this ID"
+	}
+	return erasureAnswer{text, found}, err
 }

@@ -2,13 +2,13 @@ package manage
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
-	"reflect"
+	"fmt"
 
 	"github.com/troupe-go/troupe/internal/operations/console"
-	"github.com/troupe-go/troupe/internal/operations/strictjson"
+	"github.com/troupe-go/troupe/internal/operations/inventory"
+	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -25,69 +25,52 @@ func stateDocument(seq int64, state any) console.State {
 	return console.State{Seq: &seq, State: bytes.ReplaceAll(text, []byte("\uFEFF"), []byte(`\ufeff`))} // a file's reader drops such marks
 }
 
-// recordFromJSON encodes an edited state, unless that would change data which its editor cannot have seen.
-func (p repair) recordFromJSON(ctx context.Context, doc console.State) (*store.Record, error) {
-	state := p.typ.NewState()
-	if field := hiddenField(reflect.TypeOf(state), map[reflect.Type]bool{}); field != "" {
-		return nil, badRequest(`the stored field %s has the tag json:"-", so it would be cleared; use a method or a backup`, field)
+// planRepair returns the request for the entity's owner, and its effect on the entity as it is stored now.
+func planRepair(ctx context.Context, p repair, doc console.State) (r console.Repair, preview console.State, err error) {
+	edit := statepatch.Edit{Base: doc.Base, State: doc.State}
+	r = console.Repair{Expect: *doc.Seq, With: doc.Record}
+	if doc.Base != nil || doc.RestoreReminders {
+		err = needUpgrade(p.stored.node, "a patch or a restore of reminders")
 	}
-	if err := strictjson.Decode(doc.State, state); err != nil {
-		return nil, badRequest("the state: %w", err)
+	if err != nil || doc.Base != nil && !doc.DryRun { // only the owner can check a patch, or recognize its repeat
+		return console.Repair{Expect: console.NoSeq, Patch: &edit}, preview, err
 	}
-	current, seq, err := p.typ.PeekAt(ctx, p.id, 0)
-	if err == nil && current != nil && seq <= *doc.Seq { // otherwise the owner refuses it, or recognizes a repeat
-		err = p.checkLossless(current)
-	}
+	current, _, err := p.typ.PeekAt(ctx, p.id, 0)
 	if err != nil && !errors.Is(err, persist.ErrUnreadable) {
-		return nil, err
+		return r, preview, err
 	}
-	record, err := p.typ.RecordOf(state)
-	return &record, err
+	var notes []string
+	if doc.Record == nil {
+		r.With = new(store.Record)
+		*r.With, err = edit.Apply(p.typ, current)
+	} else {
+		notes, err = planReminders(ctx, p.stored, doc, &r)
+	}
+	if err != nil {
+		return r, preview, err
+	}
+	state, err := p.typ.StateOf(*r.With)
+	if err != nil && !persist.Temporary(err) {
+		err = badRequest("the record is unreadable: %w", err)
+	}
+	preview = stateDocument(*doc.Seq, state)
+	preview.Changes, preview.Notes = statepatch.Difference("state", stateDocument(0, current).State, preview.State), notes
+	return r, preview, err
 }
 
-// checkLossless refuses a state that would be stored differently after a round trip through JSON.
-func (p repair) checkLossless(state any) error {
-	text, _ := marshal(state)
-	if text == nil { // it was not shown, so it is replaced as a whole, like an unreadable one
-		return nil
-	}
-	copied := p.typ.NewState()
-	lost := strictjson.Decode(text, copied) != nil
-	var stored [2]any
-	for i, s := range []any{state, copied} {
-		record, err := p.typ.RecordOf(s)
-		if err == nil {
-			stored[i], err = p.typ.StateOf(record)
+// planReminders describes how the reminders in a backup differ, and adds them to r if they are wanted.
+func planReminders(ctx context.Context, s storedReader, doc console.State, r *console.Repair) (notes []string, _ error) {
+	current, err := s.inventory().Reminders(ctx, inventory.MaxRestored)
+	if current.More || len(doc.Reminders) > inventory.MaxRestored {
+		text := fmt.Sprintf("the entity has more than %d reminders, which cannot be compared or restored", inventory.MaxRestored)
+		if doc.RestoreReminders {
+			err = badRequest("%s", text)
 		}
-		if err != nil {
-			return err
-		}
+		return []string{text}, err
 	}
-	if lost || !reflect.DeepEqual(stored[0], stored[1]) {
-		return badRequest("JSON cannot express all of the stored state, so a part would be lost; use a method or a backup")
+	plan := inventory.PlanReminders(current.Items, doc.Reminders)
+	if doc.RestoreReminders {
+		r.Set, r.Cancel = plan.Set, plan.Cancel
 	}
-	return nil
-}
-
-// hiddenField names a field that its tags store and keep out of JSON, or returns "".
-func hiddenField(t reflect.Type, seen map[reflect.Type]bool) (name string) {
-	if seen[t] {
-		return ""
-	}
-	seen[t] = true
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return hiddenField(t.Elem(), seen)
-	case reflect.Struct:
-		for f := range t.Fields() {
-			stored := (f.IsExported() || f.Anonymous) && cmp.Or(f.Tag.Get("cbor"), f.Tag.Get("json")) != "-"
-			if stored && f.Tag.Get("json") == "-" {
-				return t.Name() + "." + f.Name
-			} else if stored {
-				name = cmp.Or(name, hiddenField(f.Type, seen))
-			}
-		}
-	default:
-	}
-	return name
+	return plan.Differences, err
 }

@@ -27,6 +27,8 @@ type TypeOverview struct {
 	Commit  []uint64     `json:"commit,omitempty"`
 	Hot     []HotEntity  `json:"hot,omitempty"`
 	Slow    []SlowEntity `json:"slow,omitempty"`
+	// Failures counts the failed handlers and the failed attempts of durable messages, since the node started.
+	Failures uint64 `json:"failures,omitempty"`
 }
 
 // HotEntity is an entity's message rate, estimated by sampling.
@@ -139,7 +141,8 @@ func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) repor
 	r := report{Drained: shard.Drained(n), Inbox: deliver.Backlogs(n), Tasks: tasksOf(n), Limits: limitsOf(n)}
 	counts := map[string]int{}
 	for _, w := range waitsOf(n, Waits(n)) {
-		if w.What == string(observe.WaitRunning) || w.What == string(observe.WaitLimit) { // not a problem, and Tasks has it
+		throttled := w.What == string(observe.WaitLimit) && w.Act == "" // only a pause needs an operator
+		if w.What == string(observe.WaitRunning) || throttled {         // not a problem, and Tasks has it
 			continue
 		}
 		if counts[w.What]++; counts[w.What] <= maxWaits {
@@ -159,7 +162,7 @@ func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) repor
 		handler, commit := m.Handler.Read(), m.Commit.Read()
 		t := TypeOverview{
 			Name: name, Shards: shardsOf(region.Hosted()), Queued: m.Queued.Load(),
-			Handler: handler.Counts[:], Commit: commit.Counts[:],
+			Handler: handler.Counts[:], Commit: commit.Counts[:], Failures: m.Failures.Load() + m.Redeliveries.Load(),
 		}
 		for i, e := range slow[name] {
 			if i < maxEntities || e.ID == entity {

@@ -11,14 +11,14 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
-	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
 
 // StoredEntity is the response to GET /entity: what the store holds for one entity. Each list has at
-// most 20 items.
+// most 20 items. The response also has the entity's "tasks" and "deadLetters".
 type StoredEntity struct {
 	Seq     int64 `json:"seq"` // 0 if no change is stored
 	Deleted bool  `json:"deleted,omitempty"`
@@ -79,18 +79,13 @@ func (s storedRoute) serve(w http.ResponseWriter, r *http.Request) {
 		writeMessage(w, http.StatusBadRequest, "type and id are required")
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	doc := StoredEntity{Events: []StoredEvent{}, Reminders: []deliver.Reminder{}, Messages: []PendingMessage{}}
-	reader := newStoredReader(s.node, q.Get("type"), q.Get("id"))
-	switch err := cmp.Or(reader.addReminders(ctx, &doc), reader.addMessages(ctx, &doc), reader.addJournal(ctx, &doc)); {
-	case errors.Is(err, store.ErrBadArgument):
-		writeMessage(w, http.StatusBadRequest, err.Error())
-	case err != nil:
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
-	default:
-		writeJSON(w, http.StatusOK, doc)
-	}
+	respond(w, r, func(ctx context.Context) (any, error) {
+		return showInventory(ctx, newStoredReader(s.node, q.Get("type"), q.Get("id")))
+	})
+}
+
+func (s storedReader) inventory() inventory.Entity {
+	return inventory.Entity{DB: s.node.Store(), Ring: s.ring, ID: s.id}
 }
 
 func (s storedReader) load(ctx context.Context, q store.Query) (store.History, error) {
@@ -106,27 +101,11 @@ func (s storedReader) load(ctx context.Context, q store.Query) (store.History, e
 	return found[0], nil
 }
 
-// receive returns the messages and reminders that are due by a time.
-func (s storedReader) receive(ctx context.Context, by time.Time) (store.MessagePage, error) {
-	db, ok := s.node.Store().(store.Inbox)
-	if !ok || len(s.id) > store.MaxKey {
-		return store.MessagePage{}, nil
-	}
-	pages, err := db.Receive(ctx, s.ring, []string{s.id}, by.UnixMicro())
-	if err != nil {
-		return store.MessagePage{}, err
-	}
-	return pages[0], nil
-}
-
-// exists reports whether the entity has a state, an event, a reminder or a pending message.
-func (s storedReader) exists(ctx context.Context) (bool, error) {
+// survey returns the start of the entity's history and of its inventory.
+func (s storedReader) survey(ctx context.Context) (store.History, inventory.Inventory, error) {
+	v, unread := s.inventory().Read(ctx, storedItems) // first, because a message may be about to create the state
 	h, err := s.load(ctx, store.Query{Limit: 1, Snapshot: true})
-	if err != nil || h.Head > h.Snapshot.Origin {
-		return err == nil, err
-	}
-	page, err := s.receive(ctx, time.UnixMicro(0))
-	return len(page.Messages) > 0 || page.Next != 0, err
+	return h, v, cmp.Or(unread, err)
 }
 
 func (s storedReader) codec() string {
@@ -177,43 +156,6 @@ func (s storedReader) addState(ctx context.Context, doc *StoredEntity) {
 	}
 }
 
-func (s storedReader) addReminders(ctx context.Context, doc *StoredEntity) error {
-	if len(s.id) > store.MaxKey {
-		return nil
-	}
-	for after := ""; !doc.MoreReminders; { // large reminders shorten a page
-		page, err := deliver.Reminders(ctx, s.node, s.ring.Type, s.id, after, storedItems+1)
-		if errors.Is(err, deliver.ErrNoReminders) {
-			return nil
-		} else if err != nil || len(page) == 0 {
-			return err
-		}
-		for _, r := range page {
-			if after, r.Error = r.Name, printable.Text(r.Error); len(doc.Reminders) == storedItems {
-				doc.MoreReminders = true
-				break
-			}
-			doc.Reminders = append(doc.Reminders, r)
-		}
-	}
-	return nil
-}
-
-func (s storedReader) addMessages(ctx context.Context, doc *StoredEntity) error {
-	page, err := s.receive(ctx, work.Never)
-	doc.MoreMessages = page.Next != 0 && page.Next < work.Never.UnixMicro()
-	for _, m := range page.Messages {
-		if m.Reminder != "" {
-			continue
-		} else if len(doc.Messages) == storedItems {
-			doc.MoreMessages = true
-			break
-		}
-		doc.Messages = append(doc.Messages, s.describe(&m))
-	}
-	return err
-}
-
 func (s storedReader) describe(m *store.Message) PendingMessage {
 	doc := PendingMessage{Sent: time.UnixMicro(m.Sent).UTC(), Attempts: m.Attempts, Error: printable.Text(inbox.LastError(m))}
 	if m.Due != 0 {
@@ -224,9 +166,6 @@ func (s storedReader) describe(m *store.Message) PendingMessage {
 		return doc
 	}
 	method, arg := s.typ.Message(m.Data)
-	doc.Method = printable.Text(method)
-	if text, err := marshal(arg); err == nil && arg != nil {
-		doc.Argument = excerptOf(string(text), shortExcerpt)
-	}
+	doc.Method, doc.Argument = printable.Text(method), argumentExcerpt(arg)
 	return doc
 }

@@ -6,6 +6,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/projection"
 )
 
@@ -15,6 +16,9 @@ var backlogText = regexp.MustCompile(`^\d+ (durable messages of type ".*?") are 
 // events and pending messages at another time, and only one knows their error.
 func subjectOf(w Wait) string {
 	kind := troupe.WaitKind(w.What)
+	if kind == observe.WaitLimit {
+		return w.Act // it names the paused limit
+	}
 	if kind == projection.WaitProjection {
 		name, _, _ := strings.Cut(w.Why, ", with ")
 		return name

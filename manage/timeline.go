@@ -1,16 +1,20 @@
 package manage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/sbr"
 )
 
-// A TimelineEntry is a membership change or a node's decision.
+// A TimelineEntry is a membership change, a node's decision, an outage of the database or an operator's action.
 type TimelineEntry struct {
 	At      time.Time `json:"at"` // on the clock of the node that recorded it
 	Text    string    `json:"text"`
@@ -21,6 +25,7 @@ type TimelineEntry struct {
 const (
 	maxTimeline  = 200
 	maxDecisions = 10
+	maxActions   = 50
 )
 
 // A timeline keeps a node's latest events.
@@ -28,6 +33,52 @@ type timeline struct {
 	mu        sync.Mutex
 	changes   []TimelineEntry // which every node sees
 	decisions []TimelineEntry // which only this node knows
+	outages   []TimelineEntry
+	actions   []action
+}
+
+// An action is an operator's change, with the equal ones that have followed it closely.
+type action struct {
+	text   string
+	latest time.Time
+	times  int
+}
+
+func (t *timeline) addAction(text string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if n := len(t.actions); n == 0 || t.actions[n-1].text != text || time.Since(t.actions[n-1].latest) > time.Minute {
+		t.actions = last(append(t.actions, action{text: text}), maxActions)
+	}
+	a := &t.actions[len(t.actions)-1]
+	a.latest, a.times = time.Now(), a.times+1
+}
+
+// watchOutages records when the database stops and starts answering, also while no dashboard is open.
+// It makes no query, and ends with the node.
+func (t *timeline) watchOutages(n *troupe.Node) {
+	const every = 2 * time.Second
+	var since time.Time // zero while the database answers
+	for running := true; running; running = pace.Sleep(n, every, n.Done()) {
+		found, _ := outage.Diagnosis(n.Store())
+		if o := inbox.Of(n).Outage(); o != nil {
+			found = append(found, outage.Wait(o.Err.Error(), "", o.Since))
+		}
+		var entry TimelineEntry
+		switch self := n.ID().Address; {
+		case len(found) > 0 && since.IsZero():
+			since = cmp.Or(found[0].Since, time.Now())
+			entry = TimelineEntry{At: since, Text: fmt.Sprintf("%s has lost the database", self), Warning: true}
+		case len(found) == 0 && !since.IsZero():
+			entry = TimelineEntry{At: time.Now(), Text: fmt.Sprintf("%s has the database again, after %v", self, time.Since(since).Round(time.Second))}
+			since = time.Time{}
+		default:
+			continue
+		}
+		t.mu.Lock()
+		t.outages = last(append(t.outages, entry), maxDecisions)
+		t.mu.Unlock()
+	}
 }
 
 func (t *timeline) record(v *troupe.View, e troupe.Event) {
@@ -44,10 +95,18 @@ func (t *timeline) record(v *troupe.View, e troupe.Event) {
 	}
 }
 
-func (t *timeline) read() (changes, decisions []TimelineEntry) {
+// read returns the entries that every node has, and those that only this one has.
+func (t *timeline) read() (changes, own []TimelineEntry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Clone(t.changes), slices.Clone(t.decisions)
+	own = slices.Concat(t.decisions, t.outages)
+	for _, a := range t.actions {
+		if a.times > 1 {
+			a.text += fmt.Sprintf(" (%d times)", a.times)
+		}
+		own = append(own, TimelineEntry{At: a.latest, Text: a.text})
+	}
+	return slices.Clone(t.changes), own
 }
 
 func last[T any](list []T, n int) []T { return list[max(len(list)-n, 0):] }

@@ -11,7 +11,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/workflows/control"
+	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -26,6 +29,7 @@ type RunRestart struct {
 // A runChange is the form of PUT /workflows/{name}/run.
 type runChange struct {
 	operation, reason, from string
+	signal, value, key      string
 	fromBeginning, dryRun   bool
 	needsKeys               bool            // it is refused if a key is in doubt
 	newKeys                 []string        // nil unless the keys are chosen
@@ -36,12 +40,13 @@ type runChange struct {
 const anyStatus workflow.Status = "any"
 
 var (
-	runOperations  = []string{"cancel", "retry", "wake", "terminate", "delete", "restart"}
+	runOperations  = []string{"cancel", "retry", "wake", "terminate", "delete", "restart", "retrynow", "signal"}
 	errOtherStatus = errors.New("the run has another status now")
 )
 
 func parseRunChange(form func(string) string) (runChange, error) {
 	c := runChange{operation: strings.ToLower(form("operation")), reason: form("reason"), from: form("from"), expect: workflow.Status(form("expect"))}
+	c.signal, c.value, c.key = form("signal"), form("value"), form("key")
 	if c.operation == "restartwithkeys" {
 		c.operation = "restart"
 		if err := json.Unmarshal([]byte(form("newKeys")), &c.newKeys); err != nil || c.newKeys == nil {
@@ -83,12 +88,23 @@ func (c runChange) check(ctx context.Context, m *workflow.Manager, id string) er
 }
 
 // apply returns the response.
-func (c runChange) apply(ctx context.Context, m *workflow.Manager, id string) (any, error) {
+func (c runChange) apply(ctx context.Context, n *troupe.Node, m *workflow.Manager, id string) (any, error) {
 	if err := c.check(ctx, m, id); err != nil {
 		return nil, err
 	}
 	done := func(text string, err error) (any, error) { return map[string]string{"message": text}, err }
-	switch c.operation {
+	switch host := runentity.HostOf(n.Component, m.Name()); c.operation {
+	case "retrynow":
+		if err := needUpgrade(n, "RetryNow"); err != nil {
+			return nil, err
+		}
+		return done("The failing steps are being retried", control.SendToStarted(ctx, host, host.Type.RetryNow, id, entity.None{}))
+	case "signal":
+		signal, err := control.SignalFromJSON(c.signal, c.value)
+		if err != nil {
+			return nil, err
+		}
+		return done("The signal is stored", control.Client{Host: host}.Signal(entity.WithKey(ctx, c.key), id, signal))
 	case "cancel":
 		return done("The run is being cancelled", m.Cancel(ctx, id))
 	case "retry":
@@ -137,7 +153,7 @@ func inDoubt(s workflow.StepInfo) bool { return s.Key != "" }
 
 // outdated reports whether an error means that the run has changed since the client selected it.
 func (c runChange) outdated(err error) bool {
-	causes := []error{errOtherStatus, workflow.ErrNotFound, workflow.ErrFinished, workflow.ErrNotStalled}
+	causes := []error{errOtherStatus, workflow.ErrNotFound, workflow.ErrFinished, workflow.ErrNotStalled, runentity.ErrNoRetry}
 	return c.expect != "" && slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
@@ -148,7 +164,7 @@ func (wr workflowRoutes) change(w http.ResponseWriter, r *http.Request) {
 	}
 	c, err := parseRunChange(form)
 	if !slices.Contains(runOperations, c.operation) {
-		notSupported(w, "Cancel, Retry, Wake, Terminate, Delete or Restart")
+		notSupported(w, "Cancel, Retry, RetryNow, Signal, Wake, Terminate, Delete or Restart")
 		return
 	}
 	if err != nil {
@@ -161,7 +177,7 @@ func (wr workflowRoutes) change(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
-	switch doc, err := c.apply(ctx, m, r.URL.Query().Get("id")); {
+	switch doc, err := c.apply(ctx, wr.node, m, r.URL.Query().Get("id")); {
 	case err == nil:
 		writeJSON(w, http.StatusOK, doc)
 	case c.outdated(err):

@@ -24,6 +24,10 @@ type runScan struct {
 	lister  listing.Listing
 	prefix  string
 	failing map[string]bool // read at the first need
+
+	// counting limits failing to maxScan runs, so that counts stay quick. Further failing runs are
+	// then also counted as running or waiting.
+	counting bool
 }
 
 // page returns up to limit runs, and the cursor of the next page or 0. It looks at no more than scan runs.
@@ -54,7 +58,7 @@ func (s *runScan) page(ctx context.Context, status workflow.Status, after int64,
 func (s *runScan) readFailing(ctx context.Context) error {
 	s.failing = map[string]bool{}
 	for e, err := range s.lister.List(ctx, runlog.StatusFailing, 0) {
-		if err != nil {
+		if err != nil || s.counting && len(s.failing) == maxScan {
 			return err
 		}
 		if strings.HasPrefix(e.ID, s.prefix) {
@@ -119,7 +123,7 @@ func (wr workflowRoutes) count(w http.ResponseWriter, r *http.Request) {
 		all[m.Name()], joined[m.Name()] = true, !slices.Contains(retired, m.Name())
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		scan := runScan{lister: listing.Of(wr.node, name)}
+		scan := runScan{lister: listing.Of(wr.node, name), counting: true}
 		counts, err := scan.countAll(ctx)
 		if err != nil {
 			writeWorkflowError(w, err)

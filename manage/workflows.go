@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -76,6 +79,8 @@ func routeWorkflows(n *troupe.Node, g guard, rest string) target {
 		return target{read: routes.count}
 	case sub == "":
 		return target{read: routes.list}
+	case sub == "runs":
+		return target{read: func(w http.ResponseWriter, r *http.Request) { searchRuns(routes, w, r) }}
 	case sub == "items":
 		return target{read: withID(routes.showItems), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: withID(routes.changeItems)}}
 	case sub == "run":
@@ -84,10 +89,15 @@ func routeWorkflows(n *troupe.Node, g guard, rest string) target {
 	return target{}
 }
 
+// joined returns the workflow of the path, or nil if the node has not joined it.
+func (wr workflowRoutes) joined() *workflow.Manager {
+	return cmp.Or(managerOf(wr.node, workflow.TypePrefix+wr.name), managerOf(wr.node, wr.name))
+}
+
 // find returns the workflow of the path, or writes an error and returns nil. If retired is set, that may be
 // one that no member declares, which a request with the token has the node join.
 func (wr workflowRoutes) find(w http.ResponseWriter, r *http.Request, retired bool) *workflow.Manager {
-	m := cmp.Or(managerOf(wr.node, workflow.TypePrefix+wr.name), managerOf(wr.node, wr.name))
+	m := wr.joined()
 	missing := fmt.Sprintf("This node has not joined a workflow %.80q", wr.name)
 	switch {
 	case m != nil && !retired && slices.Contains(retiredOf(wr.node).list(), m.Name()):
@@ -183,9 +193,10 @@ func writeWorkflowError(w http.ResponseWriter, err error) {
 
 func workflowErrorStatus(err error) int {
 	switch {
-	case errors.Is(err, workflow.ErrNotFound), errors.Is(err, errNoRuns), errors.Is(err, errDeclared):
+	case errors.Is(err, workflow.ErrNotFound), errors.Is(err, errNoRuns), errors.Is(err, errDeclared), errors.Is(err, console.ErrNoTask):
 		return http.StatusNotFound
-	case errors.Is(err, workflow.ErrFinished), errors.Is(err, workflow.ErrNotStalled), errors.Is(err, workflow.ErrCannotRestart), errors.Is(err, errJoinInProgram):
+	case errors.Is(err, workflow.ErrFinished), errors.Is(err, workflow.ErrNotStalled), errors.Is(err, workflow.ErrCannotRestart), errors.Is(err, errJoinInProgram),
+		errors.Is(err, runentity.ErrNoRetry), errors.Is(err, errUpgrading), errors.Is(err, workflow.ErrFull), errors.Is(err, entity.ErrKeyReused):
 		return http.StatusConflict
 	case errors.Is(err, store.ErrBadArgument):
 		return http.StatusBadRequest

@@ -284,7 +284,12 @@ func codecOf(host *runentity.Host, s *runlog.Step) string {
 }
 
 func attemptsOf(s *runlog.Step) (all []Attempt) {
-	for i, e := range s.Attempts {
+	for _, e := range s.Attempts {
+		i := len(all)
+		if i > 0 && all[i-1].Number == e.Attempt { // an operator has brought its retry forward
+			all[i-1].Retry = runlog.TimeOf(e.Due)
+			continue
+		}
 		a := Attempt{e.Attempt, runlog.TimeOf(e.Began), runlog.TimeOf(e.At), runlog.TimeOf(e.Due), runlog.ErrorText(e.Error)}
 		if i > 0 && all[i-1].Number == e.Attempt-1 && !all[i-1].Retry.IsZero() {
 			a.Began = all[i-1].Retry
@@ -334,7 +339,7 @@ func (m *Manager) Inspect(ctx context.Context, id string) (Detail, error) {
 	}
 	for _, info := range stepsOf(h.Steps) {
 		s := h.Steps[info.Name]
-		info.Unhosted = unhosted[info.Name]
+		info.Unhosted, info.Error = unhosted[info.Name], cmp.Or(info.Error, failedItems(h, s))
 		detail := StepDetail{StepInfo: info, TargetID: s.Call().ID, Retried: attemptsOf(s)}
 		if s.Succeeded() {
 			detail.Result = Payload{s.Result(), codecOf(j.Host, s)}

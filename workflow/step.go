@@ -10,6 +10,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/workflows/control"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/internal/workflows/function"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
@@ -220,8 +221,15 @@ type signalKind struct {
 // NewSignal declares a signal. Its name has letters, digits, - _ and dots. Its value is encoded as
 // CBOR, and then encrypted if the workflow's [Codec] encrypts.
 func NewSignal[V any](name string) *Signal[V] {
-	values, err := erased.NewCodec[V](name, nil)
-	return &Signal[V]{signalKind{name, values, err}}
+	return &Signal[V]{declareSignal(name, erased.TypeFor[V]())}
+}
+
+func declareSignal(name string, value erased.Type) signalKind {
+	values, err := value.NewCodec(name, nil)
+	if err == nil {
+		control.DeclareSignal(name, value, values)
+	}
+	return signalKind{name, values, err}
 }
 
 // Name returns the signal's name.

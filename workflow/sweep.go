@@ -3,9 +3,11 @@ package workflow
 import (
 	"context"
 	"encoding/hex"
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
@@ -126,4 +128,13 @@ func changeItems(ctx context.Context, m *Manager, id string, r runlog.ItemReques
 		return 0, runlog.ErrNotJoined
 	}
 	return control.Send(ctx, joinedOf(m).Host, joinedOf(m).Type.ChangeItems, id, r)
+}
+
+// failedItems describes the failures of the sweep that ends with a step, or returns "". The step itself has succeeded.
+func failedItems(h *runlog.History, page *runlog.Step) string {
+	s := h.Sweeps[page.Step[:max(strings.LastIndex(page.Step, "/"), 0)]]
+	if s == nil || s.Page != page.Step || !page.Done() || s.Failed == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d items have failed", s.Failed, s.Taken)
 }

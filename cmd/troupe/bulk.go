@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -44,7 +45,15 @@ func (s *selection) add(id string) {
 	}
 }
 
-func (s *selection) read(ctx context.Context, a *app, f runFilter, progress func()) error {
+func (s *selection) read(ctx context.Context, a *app, f runFilter, search url.Values, progress func()) error {
+	if len(search) > 0 {
+		return searchRuns(ctx, a, f, search, manage.MaxRunCount, func(r console.FoundRun) bool {
+			id, _ := url.QueryUnescape(r.QueryID) // the node has escaped it
+			s.add(id)
+			progress()
+			return !s.more
+		})
+	}
 	for after := int64(0); !s.more; {
 		page, err := f.page(ctx, a, after, manage.MaxRunCount)
 		if err != nil {
@@ -85,7 +94,7 @@ func selectRuns(ctx context.Context, a *app, c *runChange) (*selection, error) {
 	s, progress := &selection{known: map[string]bool{}}, time.NewTicker(time.Second)
 	defer progress.Stop()
 	for _, status := range c.selectedStatuses() {
-		err := s.read(ctx, a, runFilter{c.filter.name, status, c.filter.prefix}, func() {
+		err := s.read(ctx, a, runFilter{c.filter.name, status, c.filter.prefix}, c.search, func() {
 			select {
 			case <-progress.C:
 				a.note("listing: %d runs so far", len(s.ids))

@@ -37,7 +37,7 @@ func protectNumbers(root *cobra.Command, args []string) []string {
 			marked[i] = numberMark + arg
 		}
 	}
-	if cmd, _, err := root.Find(marked); err == nil && (cmd.Name() == "call" || cmd.Name() == "start") {
+	if cmd, _, err := root.Find(marked); err == nil && slices.Contains([]string{"call", "start", "signal"}, cmd.Name()) {
 		return marked
 	}
 	return args

@@ -16,6 +16,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/textfile"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store/dsn"
 )
@@ -152,7 +153,7 @@ func (c *client) do(ctx context.Context, method, path, token string, payload, in
 	case url.Values:
 		kind, content = "application/x-www-form-urlencoded", v.Encode()
 	case console.State:
-		text, _ := json.Marshal(v) // its State has been parsed
+		text, _ := statepatch.Marshal(v) // its State has been parsed
 		content = string(text)
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, requestTimeout))

@@ -61,6 +61,8 @@ func changeLettersCommand(a *app, name, short, warning string) *cobra.Command {
 	filter("type", "type", "in place of an ID: all dead letters of this entity `type`")
 	filter("entity", "id", "only those of the entity with this `ID`")
 	filter("error", "error", "in place of an ID: all whose error contains this `text`")
+	filter("method", "method", "only those of this `method`")
+	filter("cause", "cause", "only those with exactly this `cause`, as the dashboard groups them")
 	filter("until", "until", "only those up to this `ID`, to resume an interrupted command")
 	cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "count what would be changed, and change nothing")
 	return cmd

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,11 +14,13 @@ import (
 )
 
 func entitiesCommand(a *app) *cobra.Command {
-	return command("entities TYPE", "List the IDs of a type's stored entities, one a line", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+	var prefix string
+	cmd := command("entities TYPE", "List the IDs of a type's stored entities, one a line", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		for after := ""; ; {
 			var page manage.EntityIDs
-			query := url.Values{"type": {args[0]}, "after": {after}, "limit": {"1000"}}
+			query := url.Values{"type": {args[0]}, "prefix": {prefix}, "after": {after}, "limit": {"1000"}}
 			err := a.authorized(ctx, http.MethodGet, "/entities?"+query.Encode(), nil, &page)
+			page.IDs = slices.DeleteFunc(page.IDs, func(id string) bool { return !hasPrefix(id, prefix) }) // an older node ignores it
 			for i := 0; err == nil && i < len(page.IDs); i++ {
 				err = a.result(page.IDs[i], page.IDs[i])
 			}
@@ -29,4 +33,14 @@ func entitiesCommand(a *app) *cobra.Command {
 			after = page.Next
 		}
 	}, a.typeNames)
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only IDs that begin with this `text`")
+	return cmd
+}
+
+// hasPrefix takes an ID of manage.EntityIDs.
+func hasPrefix(listed, prefix string) bool {
+	if strings.HasPrefix(listed, `"`) {
+		listed, _ = strconv.Unquote(listed) // the node has quoted it
+	}
+	return strings.HasPrefix(listed, prefix)
 }

@@ -47,7 +47,7 @@ func TestLimitsAreReportedAndChanged(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		c.want("limits pause api", 0, "paused for 1m0s")
-		c.want("why", 0, "[paused for 1m0s; keys changed: 1, paused: 1]: 0 hold a permit and 7 wait")
+		c.want("why", exitProblem, "[paused for 1m0s; keys changed: 1, paused: 1]: 0 hold a permit and 7 wait")
 		c.want("why workflow.export later0", 0, `key "tenant" has been paused for 1m0s; the limit has been paused for 1m0s`, "troupe limits resume api")
 		c.want("limits set api --total 50", 0)
 		c.want("limits set api --rate 10/s", 0, "set to Total(50) Rate(10, 1s)")

@@ -21,6 +21,18 @@ func TestCassandra(t *testing.T) {
 	t.Run("ReshardCreatesNothing", func(t *testing.T) { reshardCreatesNothing(t, address) })
 	t.Run("IndexedOnlyWithAllFeatures", func(t *testing.T) { indexedOnlyWithAllFeatures(t, url) })
 	t.Run("ExactlyOnce", func(t *testing.T) { exactlyOnceOnCassandra(t, url) })
+	t.Run("Inventory", func(t *testing.T) {
+		useToken(t)
+		own := "cassandra://" + address + "/inventory?replication=1&features=all"
+		checkInventory(repairClusterOn(t, own), 1)
+		other := repairClusterOn(t, sqliteURL(t))
+		live := repairClusterOn(t, own)
+		subscribeAnn(live)
+		live.stop()
+		newNewsletter().deploy(other, 1)
+		restoreAnn(other, own)
+		other.stop()
+	})
 	t.Run("Reshard", func(t *testing.T) {
 		c := &cluster{t: t}
 		c.want("migrate "+url+"&features=all", 0, "up to date")

@@ -1,20 +1,18 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/statepatch"
 )
 
 const noState = "no state is stored"
@@ -43,9 +41,9 @@ func (r repairs) run(ctx context.Context, ids []string) error {
 	if err != nil {
 		return err
 	}
-	action, warning := "replace", "The current states will be lost, and no method will run."
+	action, warning := "repair", "The values that are replaced will be lost, and no method will run."
 	if r.source == nil {
-		action, warning = "erase", "States, events, reminders and dead letters will be deleted permanently."
+		action, warning = "erase", "States, events, reminders, delayed messages and dead letters will be deleted permanently, and tasks cancelled."
 	}
 	if err := r.confirm(ctx, fmt.Sprintf("%s %d of type %s", action, len(planned), r.typ), warning); err != nil {
 		return err
@@ -87,41 +85,78 @@ func (r repairs) preview(ctx context.Context, id string) (seq int64, _ error) {
 		r.note("  %s", cmp.Or(current.Error, noState))
 	}
 	if r.source == nil {
-		return *current.Seq, nil
+		return 0, r.previewErasure(ctx, id)
 	}
 	doc, err := r.source(ctx, id)
 	if err != nil {
 		return 0, err
 	}
 	doc.Seq, doc.DryRun = cmp.Or(doc.Seq, current.Seq), true
-	if *doc.Seq != *current.Seq {
-		return 0, fmt.Errorf("%w at sequence number %d; get it again", console.ErrMovedOn, *doc.Seq)
+	if doc.Base == nil && *doc.Seq != *current.Seq {
+		return 0, fmt.Errorf(`%w at sequence number %d; get it again, or use "troupe state patch"`, console.ErrMovedOn, *doc.Seq)
 	}
 	var next console.State
-	if err := r.authorized(ctx, http.MethodPut, "/entity/state?"+query.Encode(), doc, &next); err != nil {
+	if err := r.put(ctx, query, doc, &next); err != nil {
 		return 0, err
 	}
-	for _, line := range difference("state", current.State, next.State) {
+	if next.Changes == nil && doc.Base == nil { // release 0.6.0 sends only the new state
+		next.Changes = statepatch.Difference("state", current.State, next.State)
+	}
+	for _, c := range next.Changes {
+		r.note("  %s: %s -> %s", c.Path, c.From, c.To)
+	}
+	if len(next.Notes) > 0 && !doc.RestoreReminders {
+		next.Notes = append(next.Notes, "these reminders differ in the backup, and stay as they are unless you pass --reminders")
+	}
+	for _, line := range append(next.Notes, doc.Notes...) {
 		r.note("  %s", line)
 	}
 	return *doc.Seq, nil
+}
+
+func (r repairs) previewErasure(ctx context.Context, id string) error {
+	v, err := readInventory(ctx, r.app, r.typ, id)
+	lines := v.lines(false)
+	for _, line := range lines {
+		r.note("  %s", line)
+	}
+	complete := v.DeadLetters != nil // release 0.6.0 does not list them
+	if complete && v.Seq == 0 && len(lines) == 0 {
+		return errors.New(console.NothingStored)
+	}
+	return err
+}
+
+// put sends a repair. A node of release 0.6.0 can restore a state only without its reminders.
+func (r repairs) put(ctx context.Context, query url.Values, doc console.State, into any) error {
+	doc.Notes = nil
+	err := r.authorized(ctx, http.MethodPut, "/entity/state?"+query.Encode(), doc, into)
+	older := statusOf(err) == http.StatusBadRequest && strings.Contains(err.Error(), "the body: unknown field")
+	if !older {
+		return err
+	} else if doc.Reminders == nil || doc.RestoreReminders {
+		return fmt.Errorf("%w: set --addr to an upgraded node", errOlderNode)
+	}
+	r.note("  %v, and cannot compare the backup's %d reminders", errOlderNode, len(doc.Reminders))
+	doc.Reminders = nil
+	return r.put(ctx, query, doc, into)
 }
 
 // commit repeats its request, with one key, until it has a definite answer.
 func (r repairs) commit(ctx context.Context, id string, seq int64) error {
 	var m message
 	query := url.Values{"type": {r.typ}, "id": {id}, "key": {rand.Text()}}
-	method, path, payload := http.MethodDelete, fmt.Sprintf("/entity?seq=%d&", seq), any(nil)
+	send := func() error { return r.authorized(ctx, http.MethodDelete, "/entity?"+query.Encode(), nil, &m) }
 	if r.source != nil {
 		doc, err := r.source(ctx, id)
 		if err != nil {
 			return err
 		}
 		doc.Seq = &seq
-		method, path, payload = http.MethodPut, "/entity/state?", doc
+		send = func() error { return r.put(ctx, query, doc, &m) }
 	}
 	for began, first := time.Now(), true; ; first = false {
-		err := r.authorized(ctx, method, path+query.Encode(), payload, &m)
+		err := send()
 		status := statusOf(err)
 		refused := 0 < status && status < http.StatusInternalServerError || first && status == http.StatusServiceUnavailable
 		switch {
@@ -134,19 +169,4 @@ func (r repairs) commit(ctx context.Context, id string, seq int64) error {
 		}
 		time.Sleep(time.Second)
 	}
-}
-
-// difference lists the values that differ between two JSON documents, by their paths. Either may be nil.
-func difference(path string, before, after json.RawMessage) (lines []string) {
-	var old, next map[string]json.RawMessage
-	_, _ = json.Unmarshal(before, &old), json.Unmarshal(after, &next) // nil unless it is an object
-	if (old == nil || next == nil) && !bytes.Equal(before, after) {
-		return []string{fmt.Sprintf("%s: %s -> %s", path, cmp.Or(string(before), "(none)"), cmp.Or(string(after), "(none)"))}
-	}
-	all := maps.Clone(old)
-	maps.Copy(all, next)
-	for _, key := range slices.Sorted(maps.Keys(all)) {
-		lines = append(lines, difference(path+"."+key, old[key], next[key])...)
-	}
-	return lines
 }

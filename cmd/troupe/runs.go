@@ -29,6 +29,7 @@ var unfinished = slices.DeleteFunc(slices.Clone(listedStatuses), workflow.Status
 var runOperations = []runOperation{
 	{"cancel", "Cancel runs", "A run will stop after its current steps, and run its compensations.", unfinished},
 	{"retry", "Execute stalled runs again", "", []workflow.Status{workflow.Stalled}},
+	{"retry-now", "Retry failing steps without waiting for their backoff", "", []workflow.Status{workflow.Failing}},
 	{"wake", "Execute waiting runs once", "", []workflow.Status{workflow.Waiting, workflow.Failing}},
 	{"terminate", "End runs at once, without compensations", "A run and its children will end at once. No compensation will run.", unfinished},
 	{"delete", "Terminate runs and erase their data", "A run will be terminated, and its input, results and signals erased permanently.", listedStatuses},
@@ -39,6 +40,7 @@ var runOperations = []runOperation{
 type runChange struct {
 	runOperation
 	filter                runFilter
+	search                url.Values // see addSearchFlags
 	reason, from          string
 	fromBeginning, dryRun bool
 	newKeys               []string
@@ -46,7 +48,7 @@ type runChange struct {
 }
 
 func changeRunsCommand(a *app, op runOperation) *cobra.Command {
-	c := &runChange{runOperation: op}
+	c := &runChange{runOperation: op, search: url.Values{}}
 	var cmd *cobra.Command
 	cmd = command(op.name+" NAME {ID | --status STATUS | --prefix TEXT}", op.short, cobra.RangeArgs(1, 2), func(ctx context.Context, args []string) error {
 		for _, flag := range []string{"status", "prefix", "from"} { // an unset shell variable must not select more runs or other steps
@@ -63,6 +65,7 @@ func changeRunsCommand(a *app, op runOperation) *cobra.Command {
 		}
 		return c.changeOne(ctx, a, args[1])
 	}, a.workflowNames)
+	addSearchFlags(cmd, c.search)
 	flags := cmd.Flags()
 	flags.StringVar((*string)(&c.filter.status), "status", "", fmt.Sprintf("in place of an ID: all runs with this `status` of %v", op.statuses))
 	flags.StringVar(&c.filter.prefix, "prefix", "", "in place of an ID: all runs whose ID begins with this `text`")
@@ -80,11 +83,11 @@ func changeRunsCommand(a *app, op runOperation) *cobra.Command {
 }
 
 func (c *runChange) checkUsage(hasID bool) error {
-	switch bulk := c.filter.status != "" || c.filter.prefix != ""; {
+	switch bulk := c.filter.status != "" || c.filter.prefix != "" || len(c.search) > 0; {
 	case c.filter.name == "":
 		return fail(exitUsage, "give the name of a workflow")
 	case hasID == bulk:
-		return fail(exitUsage, "give either an ID, or --status, --prefix or both")
+		return fail(exitUsage, "give either an ID, or filters such as --status, --prefix and --error")
 	case c.filter.status != "" && !slices.Contains(c.statuses, c.filter.status):
 		return fail(exitUsage, "for %s, --status must be one of %v", c.name, c.statuses)
 	case c.from != "" && c.fromBeginning:
@@ -97,7 +100,7 @@ func (c *runChange) checkUsage(hasID bool) error {
 
 // send makes the request for one run. more has further fields of the form.
 func (c *runChange) send(ctx context.Context, a *app, token, id string, more url.Values) (answer manage.RunRestart, _ error) {
-	form := url.Values{"operation": {c.name}, "reason": {c.reason}, "from": {c.from}, "fromBeginning": {fmt.Sprint(c.fromBeginning)}}
+	form := url.Values{"operation": {strings.ReplaceAll(c.name, "-", "")}, "reason": {c.reason}, "from": {c.from}, "fromBeginning": {fmt.Sprint(c.fromBeginning)}}
 	maps.Copy(form, more)
 	form.Set("needsKeys", "true")
 	if c.choosesKeys() {

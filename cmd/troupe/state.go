@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,16 +17,16 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/textfile"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/internal/operations/strictjson"
-	"github.com/troupe-go/troupe/store"
 )
 
 func stateCommand(a *app) *cobra.Command {
 	cmd := command("state", "Read, repair or erase the state of entities", cobra.NoArgs, func(context.Context, []string) error {
-		return fail(exitUsage, "name a command: get, set, restore or erase")
+		return fail(exitUsage, "name a command: show, get, set, patch, restore or erase")
 	})
 	cmd.Long = cmd.Short + ".\n\nAll need the token. The application must allow changes with manage.Options.AllowRepairs."
-	cmd.AddCommand(getStateCommand(a), setStateCommand(a), restoreCommand(a), eraseCommand(a))
+	cmd.AddCommand(showStateCommand(a), patchStateCommand(a), getStateCommand(a), setStateCommand(a), restoreCommand(a), eraseCommand(a))
 	return cmd
 }
 
@@ -63,38 +64,27 @@ func setStateCommand(a *app) *cobra.Command {
 	}, a.typeNames)
 }
 
-func restoreCommand(a *app) *cobra.Command {
-	var from, schema, cluster string
-	cmd := commandForIDs(a, "restore", "Replace states by those in a restored backup", func(ctx context.Context, typ string, ids []string) error {
-		o, err := a.overview(ctx)
-		if err != nil {
-			return err
+func patchStateCommand(a *app) *cobra.Command {
+	return command("patch TYPE ID JSON", "Change some fields of a state, even while others change; JSON may be -", cobra.ExactArgs(3), func(ctx context.Context, args []string) (err error) {
+		patch := args[2]
+		if patch == "-" {
+			patch, err = readInput(a, patch)
 		}
-		db, err := openExisting(ctx, from, schema, a.timeout)
-		if err != nil {
-			return err
+		var fields map[string]any
+		if err := cmp.Or(err, strictjson.Decode([]byte(patch), &fields)); err != nil || len(fields) == 0 {
+			return fail(exitUsage, `the patch must be an object such as {"Field":1}: %w`, cmp.Or(err, errors.New("it has no field")))
 		}
-		defer db.Close()
-		ring := store.Ring{Cluster: cmp.Or(cluster, o.Cluster), Type: typ}
-		return repairs{a, typ, func(ctx context.Context, id string) (console.State, error) {
-			ctx, cancel := context.WithTimeout(ctx, a.timeout)
-			defer cancel()
-			found, err := db.(store.Journal).Load(ctx, ring, []store.Query{{Entity: store.EntityKey(id), Limit: 1, Snapshot: true}})
-			if err != nil || found[0].Head == found[0].Snapshot.Origin {
-				return console.State{}, cmp.Or(err, fmt.Errorf("the backup has no such entity in cluster %q", ring.Cluster))
-			}
-			return console.State{Record: &found[0].Snapshot.Record}, nil
-		}}.run(ctx, ids)
-	})
-	cmd.Flags().StringVar(&from, "from", "", "the backup's `URL`: "+databaseURLs)
-	cmd.Flags().StringVar(&schema, "schema", "", "its PostgreSQL schema `name` (default troupe)")
-	cmd.Flags().StringVar(&cluster, "cluster", "", "the cluster's `name` in the backup (default: that of the node)")
-	cmd.MarkFlagsOneRequired("from")
-	return cmd
+		doc, err := readState(ctx, a, url.Values{"type": {args[0]}, "id": {args[1]}})
+		if err != nil || doc.State == nil {
+			return cmp.Or(err, errors.New(cmp.Or(doc.Error, noState)))
+		}
+		doc = console.State{Base: doc.State, State: statepatch.Overlay(doc.State, []byte(patch))}
+		return repairs{a, args[0], func(context.Context, string) (console.State, error) { return doc, nil }}.run(ctx, args[1:2])
+	}, a.typeNames)
 }
 
 func eraseCommand(a *app) *cobra.Command {
-	return commandForIDs(a, "erase", "Delete entities with their dead letters, even if they are unreadable", func(ctx context.Context, typ string, ids []string) error {
+	return commandForIDs(a, "erase", "Delete entities with their tasks, messages and dead letters, even if they are unreadable", func(ctx context.Context, typ string, ids []string) error {
 		return repairs{app: a, typ: typ}.run(ctx, ids)
 	})
 }
@@ -123,6 +113,9 @@ func commandForIDs(a *app, name, short string, do func(ctx context.Context, typ 
 
 func readIDs(a *app, file string) (ids []string, _ error) {
 	text, err := readInput(a, file)
+	if form := otherFormat(text); form != "" {
+		return nil, fail(exitUsage, "%s is not a list of IDs: %s. Give one ID a line; if these are the IDs, quote each as a JSON string", file, form)
+	}
 	for i, id := range strings.Split(text, "\n") {
 		switch trimmed := strings.TrimSpace(id); {
 		case trimmed == "":
@@ -138,6 +131,29 @@ func readIDs(a *app, file string) (ids []string, _ error) {
 		ids = append(ids, id)
 	}
 	return ids, err
+}
+
+// otherFormat describes a text that is a table or a JSON document, or returns "".
+func otherFormat(text string) string {
+	text = strings.TrimSpace(text)
+	lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
+	if text == "" {
+		return ""
+	} else if strings.ContainsAny(text[:1], "[{") && (json.Valid([]byte(text)) || json.Valid([]byte(lines[0]))) {
+		return "it has JSON arrays or objects"
+	}
+	for _, separator := range []string{",", ";", "\t", " | "} {
+		rows := 0
+		for _, line := range lines {
+			if strings.Contains(strings.TrimSpace(line), separator) && !json.Valid([]byte(line)) {
+				rows++
+			}
+		}
+		if 2*rows >= len(lines) { // an export may have a title or a footer
+			return fmt.Sprintf("it has several columns, separated by %q", separator)
+		}
+	}
+	return ""
 }
 
 // readInput returns the text of a file, or for "-" of standard input.

@@ -24,6 +24,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/persist"
@@ -346,7 +347,8 @@ func TestGetAndSetPreserveValuesOrRefuse(t *testing.T) {
 		masked := entity.Stored[maskedCard]("card")
 		d.deploy(1, masked)
 		d.set("card a", `{"seq":0,"state":"4111"}`, 0)
-		d.set("card a", d.want("state get card a", 0), exitFailure, "a part would be lost")
+		d.set("card a", d.want("state get card a", 0), 0)
+		d.want("journal card a", 0, "4111")
 	})
 }
 
@@ -417,7 +419,7 @@ func TestALostResponseIsRepeatedUnderItsKey(t *testing.T) {
 		d.want("call customer ann deposit 5", 0)
 		node, losses := d.handlers[0], 1
 		d.handlers[0] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.Method != http.MethodDelete || losses == 0 {
+			if !r.URL.Query().Has("key") || losses == 0 {
 				node.ServeHTTP(w, r)
 				return
 			}
@@ -427,8 +429,11 @@ func TestALostResponseIsRepeatedUnderItsKey(t *testing.T) {
 			d.is(err, nil)
 			w.WriteHeader(http.StatusBadGateway)
 		})
-		d.want("state erase -y customer ann", 1, "it was erased, and exists again") // the repeat neither erases the deposit nor claims success
-		d.want("state get customer ann", 0, `"Balance":7}`)
+		d.set("customer ann", `{"seq":1,"state":{"Balance":10}}`, 0) // the repeat does not undo the deposit
+		d.want("state get customer ann", 0, `"Balance":17}`)
+		losses = 1
+		d.want("state erase -y customer ann", 0) // the repeat erases the deposit too
+		d.want("state get customer ann", exitFailure, noState)
 		losses = 100
 		d.want("state erase -y customer ann --timeout 5s", exitUnknown, "outcome unknown")
 	})
@@ -625,7 +630,7 @@ func FuzzStateInput(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if _, err := json.Marshal(doc); err != nil || *doc.Seq < 0 || difference("", doc.State, doc.State) != nil {
+		if _, err := json.Marshal(doc); err != nil || *doc.Seq < 0 || statepatch.Difference("", doc.State, doc.State) != nil {
 			t.Errorf("accepted %+v: %v", doc, err)
 		}
 	})

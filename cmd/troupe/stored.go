@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/manage"
 )
@@ -56,17 +55,21 @@ func journalCommand(a *app) *cobra.Command {
 func deadLettersCommand(a *app) *cobra.Command {
 	var after int64
 	var limit uint
-	var typ, entity, text string
-	isOther := func(d deliver.DeadLetter) bool {
-		return cmp.Or(typ, d.Type) != d.Type || cmp.Or(entity, d.Entity) != d.Entity || !strings.Contains(d.Error, text)
+	var typ, entity, method, text string
+	isOther := func(d deadLetter) bool {
+		otherRecipient := cmp.Or(typ, d.Type) != d.Type || cmp.Or(entity, d.Entity) != d.Entity
+		return otherRecipient || cmp.Or(method, d.Method) != d.Method || !strings.Contains(d.Error, text)
 	}
 	cmd := command("dead-letters", "List durable messages that could not be handled", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		if after < 0 {
 			return errNegativeAfter
 		}
-		var letters []deliver.DeadLetter
+		var letters []deadLetter
 		for uint(len(letters)) <= limit {
-			var page manage.DeadLetters
+			var page struct {
+				Letters []deadLetter `json:"deadLetters"`
+				Next    int64
+			}
 			if err := a.authorized(ctx, http.MethodGet, fmt.Sprint("/dead-letters?after=", after), nil, &page); err != nil {
 				return err
 			}
@@ -79,15 +82,16 @@ func deadLettersCommand(a *app) *cobra.Command {
 			a.note("there are more: continue with --after %d", letters[limit].ID-1)
 			letters = letters[:limit]
 		}
-		return table(&a.terminal, letters, "ID TYPE ENTITY SENT ATTEMPTS ERROR", func(d deliver.DeadLetter) []any {
+		return table(&a.terminal, letters, "ID TYPE ENTITY SENT ATTEMPTS ERROR METHOD ARGUMENT", func(d deadLetter) []any {
 			summary, _, _ := strings.Cut(d.Error, "\n")
-			return []any{d.ID, d.Type, printable.ID(escape(d.Entity)), d.Sent.Local().Format(time.DateTime), d.Attempts, summary}
+			return []any{d.ID, d.Type, printable.ID(escape(d.Entity)), d.Sent.Local().Format(time.DateTime), d.Attempts, summary, d.Method, fmt.Sprintf("%.200s", excerptText(d.Argument))}
 		})
 	})
 	cmd.Flags().Int64Var(&after, "after", 0, "list those after this `ID`")
 	cmd.Flags().UintVar(&limit, "limit", 100, "list at most this many")
 	cmd.Flags().StringVar(&typ, "type", "", "list those of this entity `type`")
 	cmd.Flags().StringVar(&entity, "entity", "", "list those of the entity with this `ID`")
+	cmd.Flags().StringVar(&method, "method", "", "list those of this `method`")
 	cmd.Flags().StringVar(&text, "error", "", "list those whose error contains this `text`")
 	cmd.AddCommand(setAsideCommand(a), changeLettersCommand(a, "retry", "Put messages back in their inboxes", ""),
 		changeLettersCommand(a, "discard", "Delete messages", "A discarded message is deleted permanently."))

@@ -96,6 +96,9 @@ func explainEntity(ctx context.Context, a *app, typ, id string) (err error) {
 		return cmp.Or(a.printJSON(why), err)
 	}
 	a.line("%s %s%s", why.Type, printable.Quote(why.ID), placeOf(why))
+	if why.Inventory != "" {
+		a.line("It has %s", why.Inventory)
+	}
 	for _, account := range why.Accounts {
 		a.line("%s (%s): %s", hostPort(account.Node), account.Part, cmp.Or(account.Error, account.State))
 		for _, w := range account.Waits {

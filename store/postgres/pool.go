@@ -21,6 +21,7 @@ type pool struct {
 	preamble string
 	short    string // the preamble of a short script
 	health   *health
+	readOnly bool // see Config
 }
 
 const (
@@ -165,7 +166,9 @@ func (p pool) exchange(ctx context.Context, conn *pgx.Conn, s *script) error {
 	if s.short {
 		start = p.short
 	}
-	if s.replication == withBarrier {
+	if p.readOnly {
+		results[2].raw = nil
+	} else if s.replication == withBarrier {
 		end, results = barrier, append(results, new(result))
 	}
 	server := conn.PgConn()

@@ -60,7 +60,8 @@ type Config struct {
 	// Run [Migrate] first.
 	NoMigrate bool
 
-	login drivers.Login // or nil
+	login    drivers.Login // or nil
+	readOnly bool          // it is a backup, whose server may be a standby
 }
 
 const (
@@ -185,7 +186,7 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	s.commits = newSharedCommits(s.timeout, func(ctx context.Context, q *script) error { return s.data.run(ctx, q) })
 	s.batches = &batch.Queue[*lastBatchRead]{Run: s.readLastBatches, Gather: gatherLastBatches}
 	s.health = newHealth()
-	blank := pool{preamble: preamble(s.schema, s.timeout), short: shortPreamble(s.schema), health: s.health}
+	blank := pool{preamble: preamble(s.schema, s.timeout), short: shortPreamble(s.schema), health: s.health, readOnly: c.readOnly}
 	s.data, s.control, s.spare = blank, blank, blank
 	if err := s.connect(ctx, settings); err != nil {
 		_ = s.Close() // never fails
@@ -256,6 +257,9 @@ func (c Config) settings() (*pgxpool.Config, error) {
 	p.PingTimeout = cmp.Or(p.PingTimeout, timeout/5) // a hung connection leaves time for another
 	conn := p.ConnConfig
 	findPrimary(conn, timeout)
+	if c.readOnly {
+		conn.ValidateConnect = nil
+	}
 	if params := conn.RuntimeParams; params != nil {
 		params["application_name"] = cmp.Or(params["application_name"], "troupe")
 	}

@@ -26,6 +26,7 @@ func driverWith(login drivers.Login) drivers.Store {
 		OpenSQL: func(url string) (*sql.DB, error) {
 			return openSQL(url, stdlib.OptionBeforeConnect(beforeConnect(login)))
 		},
+		OpenBackup:   openBackup,
 		OpenTarget:   openCopyTarget,
 		MigrationSQL: migrationSQL,
 		Clusters:     clusterNames,

@@ -24,6 +24,8 @@ type Bulk struct {
 	Error         string // a part of its text
 	After, Until  int64  // IDs; Until is that of the newest dead letter if it is 0
 	Retry, DryRun bool
+
+	Also func(*store.Message) bool // a further filter, or nil
 }
 
 // A BulkResult says how far a [Bulk] has come. The management API sends it.
@@ -42,6 +44,9 @@ func (r *BulkResult) Add(o BulkResult) {
 
 func (b *Bulk) matches(m *store.Message) bool {
 	recipient := cmp.Or(b.Type, m.Type) == m.Type && cmp.Or(b.Entity, m.Entity) == m.Entity
+	if b.Also != nil && !b.Also(m) {
+		return false
+	}
 	return recipient && m.ID <= b.Until && strings.Contains(LastError(m), b.Error) && !isRequest(m)
 }
 

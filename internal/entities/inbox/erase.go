@@ -89,7 +89,7 @@ func (r *retention) of(typ string) time.Duration {
 	return keep
 }
 
-// expired counts from a message's due time if it was given up without a retention.
+// expired counts from a message's due time if the time of its failure was not recorded.
 func (r *retention) expired(dead *store.Message) bool {
 	keep := r.of(dead.Type)
 	return keep > 0 && now()-max(noteOf(dead).buried, dueSince(dead)) >= keep.Microseconds()
@@ -124,4 +124,11 @@ func (s *Service) expireDeadLetters(typ string) {
 			return letterRemoved, s.reported("expire dead letters", err)
 		})
 	})
+}
+
+// WithdrawForErasure makes a dead letter of a message, unless its entity handles it first.
+func (s *Service) WithdrawForErasure(ctx context.Context, m store.Message) error {
+	defer s.scanner.letters.Invalidate()
+	m.Error = note{buried: now(), text: "withdrawn by an erasure of its entity"}.String()
+	return s.db.RecordFailure(ctx, s.cluster, m, true, 0)
 }

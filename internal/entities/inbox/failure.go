@@ -161,7 +161,7 @@ func (s *Service) bury(m store.Message, verdict Verdict, cause string, next int6
 	n := note{text: cause}
 	if isRequest(&m) {
 		n.verdict = verdict
-	} else if s.retention.of(m.Type) > 0 {
+	} else {
 		n.buried = now()
 	}
 	if m.Reminder != "" && s.retrier != nil {

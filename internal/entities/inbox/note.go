@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/troupe-go/troupe/store"
 )
@@ -16,7 +17,7 @@ type note struct {
 	node      uint64    // the UID of the node that began the last one
 	earlier   span      // see lostTime
 	spared    int       // failed attempts that do not count; see Limits.patience
-	buried    int64     // when it became a dead letter, if its type had a retention
+	buried    int64     // when it became a dead letter; release 0.6.0 sets it only with a retention
 	verdict   Verdict   // why it became one, if it is a request
 	awaits    recipient // the full inbox that its last attempt has sent to
 	results   string    // in JSON; see resultSaver
@@ -122,3 +123,11 @@ func LastError(m *store.Message) string {
 
 // dueSince returns the time from which a message has been waiting.
 func dueSince(m *store.Message) int64 { return max(Scheduled(m), m.Sent) }
+
+// GivenUp returns when a message became a dead letter or, if that was not recorded, when it was due.
+func GivenUp(dead *store.Message) time.Time {
+	return time.UnixMicro(cmp.Or(noteOf(dead).buried, dueSince(dead))).UTC()
+}
+
+// IsParked reports whether a reminder runs only if its dead letter is retried.
+func IsParked(m *store.Message) bool { return m.Due == parked }

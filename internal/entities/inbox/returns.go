@@ -81,15 +81,31 @@ func (r *returns) sweep(answer func(store.Message) (store.Message, bool)) {
 func (r *returns) replace(dead, answer store.Message) error {
 	s := r.service
 	return s.request("answer a dead letter", func(ctx context.Context) error {
-		err := s.db.Enqueue(ctx, store.MessageBatch{
-			Ring: store.Ring{Cluster: s.cluster, Type: answer.Type}, Writer: rand.Text(), Number: 1,
-			Limit: store.Backlog{Messages: math.MaxInt32, Bytes: math.MaxInt32}, Messages: []store.Message{answer},
-		})
+		err := s.Post(ctx, []store.Message{answer})
 		if err == nil {
-			s.Committed("", "", store.Mail{Outbox: []store.Message{answer}})
 			_, err = s.db.RemoveDeadLetter(ctx, s.cluster, dead.ID, false, now())
 			s.scanner.letters.Invalidate()
 		}
 		return err
 	})
+}
+
+// Post stores messages that no backlog may refuse. After an error, some may be stored.
+func (s *Service) Post(ctx context.Context, messages []store.Message) error {
+	for len(messages) > 0 {
+		typ, n := messages[0].Type, 1
+		for n < min(len(messages), store.MaxPage) && messages[n].Type == typ {
+			n++
+		}
+		err := s.db.Enqueue(ctx, store.MessageBatch{
+			Ring: store.Ring{Cluster: s.cluster, Type: typ}, Writer: rand.Text(), Number: 1,
+			Limit: store.Backlog{Messages: math.MaxInt32, Bytes: math.MaxInt32}, Messages: messages[:n],
+		})
+		if err != nil {
+			return err
+		}
+		s.Committed("", "", store.Mail{Outbox: messages[:n]})
+		messages = messages[n:]
+	}
+	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"iter"
 	"sync"
+
+	"github.com/troupe-go/troupe/actor"
 )
 
 // A Type is an entity type on one node.
@@ -22,6 +24,8 @@ type Type struct {
 	Peek func(ctx context.Context, id string) (state any, seq int64, err error)
 	// Repairer is nil unless the type is durable.
 	Repairer Repairer
+	// Tasks is set only under a name from TasksOf.
+	Tasks Tasks
 	// Message decodes a stored message. arg is nil unless method is declared.
 	Message func(data []byte) (method string, arg any)
 }
@@ -68,3 +72,15 @@ const StartRun = "start-run"
 
 // StarterOf returns the name under which the entity type of a workflow registers [StartRun].
 func StarterOf(typ string) string { return typ + "/start" }
+
+// Tasks reads and cancels the tasks of one kind. Both methods may return [ErrNoTask].
+type Tasks interface {
+	Describe(ctx context.Context, id string) (Task, error)
+	Cancel(ctx context.Context, id string) error
+}
+
+// ErrNoTask means that a task has ended, or is not stored yet.
+const ErrNoTask = actor.Error("no such task: it has ended, or its start is still on the way")
+
+// TasksOf returns the name under which a kind of task registers its [Tasks].
+func TasksOf(kind string) string { return "task." + kind + "/tasks" }

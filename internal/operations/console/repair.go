@@ -5,8 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/internal/operations/strictjson"
 	"github.com/troupe-go/troupe/store"
 )
@@ -16,6 +18,9 @@ const ErrMovedOn = actor.Error("entity: it has changed since it was read")
 
 // AnySeq, as the expected sequence number, matches all.
 const AnySeq = -1
+
+// NoSeq matches none, so an owner that does not know patches refuses one instead of taking it for an erasure.
+const NoSeq = -2
 
 // A Repairer reads and repairs the entities of a durable type. A state is a pointer.
 type Repairer interface {
@@ -27,9 +32,46 @@ type Repairer interface {
 	NewState() any
 	// Replace has the entity's owner commit a state, or a deletion if that is nil.
 	Replace(ctx context.Context, id string, expect int64, with *store.Record) error
-	// Erase is entity.Client.Erase, and returns the number of deleted dead letters.
-	Erase(ctx context.Context, id string, expect int64) (letters int, err error)
+	// Repair is Replace for any kind of request.
+	Repair(ctx context.Context, id string, r Repair) error
+	// Erase is entity.Client.Erase.
+	Erase(ctx context.Context, id string, expect int64) (Erased, error)
 }
+
+// A Repair is a request to an entity's owner. Without a record or a patch, it erases the entity.
+type Repair struct {
+	Expect int64         `cbor:"1,keyasint"` // a sequence number, AnySeq, or NoSeq for a patch
+	With   *store.Record `cbor:"2,keyasint,omitempty"`
+
+	// Release 0.6.0 ignores these.
+	Patch  *statepatch.Edit `cbor:"3,keyasint,omitempty"`
+	Set    []Reminder       `cbor:"4,keyasint,omitempty"`
+	Cancel []string         `cbor:"5,keyasint,omitempty"` // the names of reminders
+}
+
+// A Reminder is one that a [Repair] sets.
+type Reminder struct {
+	Name, Repeat string
+	Due          int64
+	Data         []byte
+}
+
+// Erased counts what an erasure has removed besides the state and the reminders.
+type Erased struct {
+	Letters, Messages, Tasks int
+	Requests                 int // to other entities; these remain
+}
+
+func (e Erased) String() string {
+	text := fmt.Sprintf("dead letters deleted: %d; delayed messages deleted: %d; tasks cancelled: %d", e.Letters, e.Messages, e.Tasks)
+	if e.Requests > 0 {
+		text += fmt.Sprintf("; remaining: %d requests that other entities or runs have yet to answer", e.Requests)
+	}
+	return text
+}
+
+// NothingStored is the answer to the erasure of an unused ID.
+const NothingStored = "not found: nothing is stored under this ID"
 
 // A State is the document of /entity/state, and the file of "troupe state".
 type State struct {
@@ -38,6 +80,17 @@ type State struct {
 	Error  string          `json:"error,omitempty"`  // why the state cannot be shown; ignored in a request
 	Record *store.Record   `json:"record,omitempty"` // in a request, a snapshot from a backup in place of State
 	DryRun bool            `json:"dryRun,omitempty"`
+
+	// Base makes a request a patch; see statepatch.Edit. Seq is then ignored.
+	Base json.RawMessage `json:"base,omitempty"`
+
+	// Reminders are those in the backup of Record. A dry run compares them with the entity's.
+	Reminders        []store.Message `json:"reminders,omitempty"`
+	RestoreReminders bool            `json:"restoreReminders,omitempty"`
+
+	// These describe the effect of a dry run.
+	Changes []statepatch.Change `json:"changes,omitempty"`
+	Notes   []string            `json:"notes,omitempty"`
 }
 
 // MaxState is the size limit of a [State] as JSON.
@@ -46,6 +99,12 @@ const MaxState = 16 << 20
 // ParseState decodes a request.
 func ParseState(text []byte) (s State, err error) {
 	err = strictjson.Decode(text, &s)
+	if s.Base != nil {
+		s.Seq = new(int64)
+	}
+	if s.Base != nil && s.State == nil || s.RestoreReminders && s.Record == nil {
+		err = cmp.Or(err, errors.New("base needs a state, and restoreReminders a record"))
+	}
 	if s.Seq == nil || *s.Seq < 0 || (s.State == nil) == (s.Record == nil) {
 		err = cmp.Or(err, errors.New(`it needs the form {"seq":N,"state":...}, with the sequence number that was read`))
 	}

@@ -24,6 +24,8 @@ type Store struct {
 	// OpenSource and OpenTarget are the two ends of "troupe copy". Each is nil unless the store can be that end.
 	OpenSource func(ctx context.Context, url string) (storecopy.Source, error)
 	OpenTarget func(ctx context.Context, url, schema string, timeout time.Duration) (storecopy.Target, error)
+	// OpenBackup opens a database that may be read-only. It is nil except for PostgreSQL.
+	OpenBackup func(ctx context.Context, url, schema string, timeout time.Duration) (Backup, error)
 	// Clusters returns the names of up to limit clusters in a database that this driver has opened.
 	Clusters func(ctx context.Context, db store.Store, limit int) ([]string, error)
 	// MigrationSQL returns the SQL that migrates the store, and creates the tables of the other statements. It does
@@ -31,6 +33,13 @@ type Store struct {
 	MigrationSQL func(url, schema string, others ...string) (string, error)
 	// WithLogin returns a Store whose Open, OpenExisting and OpenSQL use a Login. It is nil if the database has no users.
 	WithLogin func(Login) Store
+}
+
+// A Backup is a database from which single entities are restored. It may also have the methods that
+// package inventory looks for.
+type Backup interface {
+	Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error)
+	Close() error
 }
 
 // SchemaParameter names the store's schema in a PostgreSQL URL. The server accepts any name with a dot, so the

@@ -169,7 +169,7 @@ func (l Listing) Find(ctx context.Context, f Filter) iter.Seq2[Entry, error] {
 			unwanted := func(e Entry) bool {
 				return !strings.HasPrefix(e.ID, f.Prefix) || failing[e.ID] && (status == runlog.StatusRunning || status == runlog.StatusWaiting)
 			}
-			prepare := func(entries []Entry) ([]Entry, error) { return l.withStarts(ctx, slices.DeleteFunc(entries, unwanted)) }
+			prepare := func(entries []Entry) ([]Entry, error) { return l.WithStarts(ctx, slices.DeleteFunc(entries, unwanted)) }
 			if !l.pages(ctx, status, f.After, yield, prepare) {
 				return
 			}
@@ -199,8 +199,8 @@ func (l Listing) failing(ctx context.Context, f Filter) (map[string]bool, error)
 
 var storedEvents = runlog.OwnCodec[runlog.StoredEvent]()
 
-// withStarts sets Started, from the first event of each run.
-func (l Listing) withStarts(ctx context.Context, entries []Entry) ([]Entry, error) {
+// WithStarts sets Started, from the first event of each run.
+func (l Listing) WithStarts(ctx context.Context, entries []Entry) ([]Entry, error) {
 	if len(entries) == 0 {
 		return nil, nil
 	}

@@ -96,10 +96,10 @@ func fromFailure(h *runlog.History) (Plan, error) {
 	failed, found := causesOfFailure(h)
 	p := fromCauses(h, failed)
 	if found == runlog.ByIdentity || !failed[p.from] || len(p.Repeated()) == 0 {
-		return p, nil
+		return withFailedSweeps(p)
 	}
 	if found == runlog.ByProximity {
-		return fromCauses(h, nil), nil
+		return withFailedSweeps(fromCauses(h, nil))
 	}
 	return p, fmt.Errorf("may have failed because of step %q or for another reason, and a restart from there repeats step %q, which has succeeded; name the step to restart from",
 		p.from.Step, p.Repeated()[0].Name)

@@ -58,14 +58,16 @@ func (p Plan) SweepEvents() []runlog.Event {
 		if key == nil || p.Drops(key) {
 			return true
 		}
-		dropped := name != p.reopens && page != nil && p.Drops(page)
+		dropped := !retriesItems(p, name) && page != nil && p.Drops(page)
 		named := p.Chosen && page == p.from
 		return dropped && (page.Succeeded() || named || p.follows(page))
 	})
 	log := kept.Events()
-	if s := kept[p.reopens]; s != nil && len(s.Requests) == 0 {
-		all, _ := runlog.ItemRequest{Sweep: p.reopens, Action: runlog.RetryItem}.Selection(p.History) // the sweep exists
-		log = append(log, runlog.SweepChange{Requests: all}.Event(p.reopens))
+	for _, name := range slices.Sorted(maps.Keys(kept)) {
+		if retriesItems(p, name) && len(kept[name].Requests) == 0 {
+			all, _ := runlog.ItemRequest{Sweep: name, Action: runlog.RetryItem}.Selection(p.History) // the sweep exists
+			log = append(log, runlog.SweepChange{Requests: all}.Event(name))
+		}
 	}
 	return log
 }

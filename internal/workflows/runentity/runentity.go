@@ -40,7 +40,7 @@ type Type struct {
 	RestartWithKeys      entity.Op[State, restart.KeyedRequest, entity.None]
 	Restore              entity.Op[State, []runlog.StoredEvent, entity.None]
 
-	Cancel, Retry, Wake, Delete, timer, deadline entity.Op[State, entity.None, entity.None]
+	Cancel, Retry, RetryNow, Wake, Delete, timer, deadline entity.Op[State, entity.None, entity.None]
 
 	Claim  entity.Op[State, work.Claim, Reply]
 	Resume entity.Op[State, Resumption, Reply]
@@ -78,6 +78,7 @@ func NewType(d *definition.Definition) *Type {
 	k.Restore = method(k, "restore", onRestore)
 	k.Cancel = method(k, "cancel", onCancel)
 	k.Retry = method(k, "retry", onRetry)
+	k.RetryNow = method(k, "retry-now", onRetryNow)
 	k.Wake = method(k, "wake", onWake)
 	k.Delete = method(k, "delete", onDelete)
 	k.timer = method(k, "timer", onTimer)

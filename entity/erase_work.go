@@ -1,0 +1,121 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/inventory"
+	"github.com/troupe-go/troupe/persist"
+	"github.com/troupe-go/troupe/store"
+)
+
+// maxErasedTasks is the most tasks that one erasure cancels.
+const maxErasedTasks = 100_000
+
+// cancelOpenTasks adds the cancellation of all the entity's tasks to the commit that erases it. After
+// that commit, nothing records which tasks were the entity's.
+func cancelOpenTasks(r *repairer, c *call) error {
+	if !r.hasInbox(c.actor.Name()) {
+		return nil
+	}
+	tx := engine.TxOf(Ctx{c})
+	if err := tx.Sync(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.actor, DefaultTimeout)
+	defer cancel()
+	open, err := r.inventoryOf(c.actor.Name()).Tasks(ctx, maxErasedTasks)
+	tx.AllowLarge()
+	for _, m := range taskCancellations(open.Items) {
+		err = cmp.Or(err, tx.Post(cancelMethod, m, nil))
+	}
+	return persist.Portable(err, true)
+}
+
+// taskCancellations returns the messages that cancel the tasks of an inventory. The newest come first,
+// so that a queued task does not get the slot of a cancelled one.
+func taskCancellations(open []store.Message) (all []store.Message) {
+	for _, reminder := range slices.Backward(open) {
+		id, kind := inventory.TaskOf(reminder)
+		if validTaskName(kind) {
+			from := request{ID: TaskID(id), Type: reminder.Type, Entity: []byte(reminder.Entity)}
+			to := request{Type: taskPrefix + kind, Entity: []byte(id)}
+			all = append(all, to.stored(Message{Method: cancelMethod, Arg: encode(requests, from)}))
+		}
+	}
+	return all
+}
+
+// An erasure removes one entity's inventory, and records what it has removed.
+type erasure struct {
+	console.Erased
+	inbox  *inbox.Service
+	entity inventory.Entity
+
+	pendingUpTo int64 // a message that is due by then is pending, not delayed, and stays
+}
+
+// withdrawDelayed makes dead letters of the entity's delayed messages. They are deleted with the other
+// dead letters, so an erasure that fails before the deletion of the state has lost none.
+func (e *erasure) withdrawDelayed(ctx context.Context) error {
+	for {
+		found, err := e.entity.Messages(ctx, store.MaxPage)
+		delayed := slices.DeleteFunc(found.Items, func(m store.Message) bool { return m.Due <= e.pendingUpTo })
+		if err != nil || len(delayed) == 0 {
+			return err
+		}
+		for _, m := range delayed {
+			if err := e.inbox.WithdrawForErasure(ctx, m); err != nil {
+				return err
+			}
+			e.Messages++
+		}
+	}
+}
+
+// stopTasks returns once the tasks have handled their cancellations. It sends those again, because an
+// owner of release 0.6.0 sends none.
+func (e *erasure) stopTasks(ctx context.Context, open inventory.List) error {
+	sent := taskCancellations(open.Items)
+	e.Tasks, e.Requests = len(sent), len(open.Items)-len(sent)
+	if err := e.inbox.Post(ctx, sent); err != nil {
+		return fmt.Errorf("the entity is erased, but its tasks may still run: %w", err)
+	}
+	for _, m := range sent {
+		handled := e.inbox.AwaitEmpty(ctx, m.Type, m.Entity)
+		if !handled {
+			return fmt.Errorf("the entity is erased, but task %s has not yet handled its cancellation%.0w", m.Entity, deliver.ErrPending)
+		}
+	}
+	if open.More {
+		return fmt.Errorf("the entity is erased, but only its first %d tasks are cancelled", maxErasedTasks)
+	}
+	return nil
+}
+
+func (e *erasure) deleteLetters(ctx context.Context) error {
+	unread := e.withdrawDelayed(ctx)
+	letters, err := e.inbox.EraseLogged(ctx, e.entity.Ring.Type, e.entity.ID)
+	e.Letters = max(letters-e.Messages, 0)
+	if err := cmp.Or(unread, err); err != nil {
+		return fmt.Errorf("the entity is erased, but not all of its delayed messages and dead letters: %w", err)
+	}
+	return nil
+}
+
+// pendingError names the messages that the entity has not handled in time.
+func (e *erasure) pendingError(ctx context.Context) error {
+	const named = 5
+	found, _ := e.entity.Messages(ctx, named) // the names only add to the error
+	var methods []string
+	for _, m := range found.Items {
+		methods = append(methods, e.inbox.Name(&m))
+	}
+	return fmt.Errorf("the entity is erased, but it had pending messages %q; erase it again once they are handled or set aside%.0w", methods, deliver.ErrPending)
+}

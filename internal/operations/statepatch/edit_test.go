@@ -1,0 +1,91 @@
+package statepatch
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
+)
+
+type login struct {
+	Name string
+	Hash string `cbor:"hash" json:"-"`
+}
+
+type account struct {
+	Balance uint64
+	Owner   *login
+	Users   []login
+	Raw     map[string]json.RawMessage
+	List    []json.RawMessage
+}
+
+type accounts struct{}
+
+func (accounts) NewState() any { return new(account) }
+
+func (accounts) RecordOf(state any) (store.Record, error) {
+	data, err := wire.CBOR.Append(nil, state)
+	return store.Record{Data: data}, err
+}
+
+func (accounts) StateOf(r store.Record) (any, error) {
+	state := new(account)
+	return state, wire.CBOR.Decode(r.Data, state)
+}
+
+func newAccount() *account {
+	spaced := json.RawMessage(`{"b": 1, "a": "<"}`)
+	return &account{math.MaxUint64, &login{"ann", "h1"}, []login{{"bob", "h2"}}, map[string]json.RawMessage{"x": spaced}, []json.RawMessage{spaced}}
+}
+
+func TestAPatchChangesOnlyWhatItNames(t *testing.T) {
+	shown, _ := Marshal(newAccount())
+	for patch, change := range map[string]func(*account){
+		`{"Balance":18446744073709551614}`: func(a *account) { a.Balance-- },
+		`{"Owner":{"Name":"eve"}}`:         func(a *account) { a.Owner.Name = "eve" },
+		`{"Owner":null}`:                   func(a *account) { a.Owner = nil },
+		`{"Raw":{"y":[1, 2]}}`:             func(a *account) { a.Raw["y"] = []byte("[1,2]") },
+		`{"Raw":{"x":{"b":2}}}`:            func(a *account) { a.Raw["x"] = []byte(`{"a":"<","b":2}`) },
+		`{"List":[{"b":1,"a":"<"},7]}`:     func(a *account) { a.List = append(a.List, []byte("7")) },
+	} {
+		want := newAccount()
+		change(want)
+		for _, base := range [][]byte{shown, nil} {
+			record, err := Edit{base, Overlay(shown, []byte(patch))}.Apply(accounts{}, newAccount())
+			if got, _ := (accounts{}).StateOf(record); !reflect.DeepEqual(got, want) {
+				t.Errorf("%s: got %+v and error %v, want %+v", patch, got, err, want)
+			}
+		}
+	}
+}
+
+func TestARefusalNamesTheField(t *testing.T) {
+	for _, c := range [][3]string{
+		{`{"Balance":18446744073709551614}`, `{"Balance":1}`, "was read: state.Balance"},
+		{`{}`, `{"Balance":1}`, "was read: state.Balance"},
+		{`{"Users":[{"Name":"bob"}]}`, `{"Users":[{"Name":"eve"}]}`, "login.Hash"},
+		{`{"List":[{"b":1,"a":"<"}]}`, `{"List":[7,{"b":1,"a":"<"}]}`, "all of state.List"},
+	} {
+		_, err := Edit{[]byte(c[0]), []byte(c[1])}.Apply(accounts{}, newAccount())
+		if !strings.Contains(fmt.Sprint(err), c[2]) {
+			t.Errorf("from %s to %s: got the error %v, want %q", c[0], c[1], err, c[2])
+		}
+	}
+}
+
+func FuzzPatch(f *testing.F) {
+	f.Add([]byte(`{"Owner":{"Name":"ann"}}`), []byte(`{"Owner":{},"Raw":{"y":null}}`))
+	f.Fuzz(func(t *testing.T, base, state []byte) {
+		current := newAccount()
+		_, _ = Edit{base, state}.Apply(accounts{}, current)
+		if !reflect.DeepEqual(current, newAccount()) {
+			t.Errorf("the entity's own state has become %+v", current)
+		}
+	})
+}

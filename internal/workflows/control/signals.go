@@ -1,0 +1,69 @@
+package control
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/operations/strictjson"
+	"github.com/troupe-go/troupe/internal/workflows/definition"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/store"
+)
+
+// maxSignalTypes bounds the catalog of a program that makes up the names of its signals.
+const maxSignalTypes = 10_000
+
+// signalTypes has the signals that this program has declared. A signal belongs to no workflow or
+// node, so nothing else knows the type that an operator's JSON must have.
+var signalTypes struct {
+	sync.Mutex
+	byName map[string][]signalType
+}
+
+type signalType struct {
+	value erased.Type
+	codec *erased.Codec
+}
+
+// DeclareSignal makes a signal known to [SignalFromJSON].
+func DeclareSignal(name string, value erased.Type, codec *erased.Codec) {
+	signalTypes.Lock()
+	defer signalTypes.Unlock()
+	if signalTypes.byName == nil {
+		signalTypes.byName = map[string][]signalType{}
+	}
+	known := signalTypes.byName[name]
+	hasRoom := known != nil || len(signalTypes.byName) < maxSignalTypes
+	if hasRoom && !slices.ContainsFunc(known, func(s signalType) bool { return s.value.Type == value.Type }) {
+		signalTypes.byName[name] = append(known, signalType{value, codec})
+	}
+}
+
+// SignalFromJSON encodes a signal as the application would, so that a wrong value cannot stall a run.
+// The text may be empty if the type has no data. If several signals have the name, it must suit them all.
+func SignalFromJSON(name, text string) (m runlog.SignalMessage, _ error) {
+	signalTypes.Lock()
+	types := signalTypes.byName[name]
+	signalTypes.Unlock()
+	if len(types) == 0 {
+		return m, fmt.Errorf("this node's program declares no signal %.80q%.0w", name, store.ErrBadArgument)
+	}
+	for i, s := range types {
+		value := s.value.New()
+		if text != "" || s.value.Size() > 0 {
+			if err := strictjson.Decode([]byte(text), value); err != nil {
+				return m, fmt.Errorf("signal %q takes a %v as JSON: %w%.0w", name, s.value.Type, err, store.ErrBadArgument)
+			}
+		}
+		data, err := definition.Encode(s.codec, "signal", value)
+		if err != nil || i > 0 && !bytes.Equal(data, m.Value) {
+			return m, cmp.Or(err, fmt.Errorf("the program declares signal %q with several types%.0w", name, store.ErrBadArgument))
+		}
+		m = runlog.SignalMessage{Name: name, Value: data, Empties: s.codec.Empties(value)}
+	}
+	return m, nil
+}

@@ -1,0 +1,150 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/inventory"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A shownLetter is a dead letter with the fields that a pending message has too.
+type shownLetter struct {
+	QueryID  string    `json:"queryId"` // Entity, escaped for ?id=
+	Method   string    `json:"method,omitempty"`
+	Argument *Excerpt  `json:"argument,omitempty"`
+	Failed   time.Time `json:"failed"`
+	deliver.DeadLetter
+}
+
+// showLetter leaves out the key and the argument unless the request is authorized.
+func showLetter(n *troupe.Node, m store.Message, authorized bool) shownLetter {
+	l := shownLetter{QueryID: url.QueryEscape(m.Entity), Method: inbox.Of(n).Name(&m), Failed: inbox.GivenUp(&m)}
+	l.DeadLetter = deliver.DeadLetter{
+		ID: m.ID, Type: m.Type, Entity: m.Entity, Reminder: m.Reminder, Sent: time.UnixMicro(m.Sent).UTC(), Attempts: m.Attempts, Error: publicError(&m),
+	}
+	if authorized {
+		l.Key, l.Data, l.Error = m.Key, m.Data, inbox.LastError(&m)
+		l.Argument = newStoredReader(n, m.Type, m.Entity).describe(&m).Argument
+	}
+	return l
+}
+
+func publicError(m *store.Message) string { return withoutKey(inbox.LastError(m), m.Key) }
+
+// groupOf returns the group of a dead letter, without its count and times.
+func groupOf(n *troupe.Node, m *store.Message) console.LetterGroup {
+	return console.LetterGroup{Type: m.Type, Method: inbox.Of(n).Name(m), Cause: console.Cause(publicError(m), m.Entity)}
+}
+
+// letterFilter returns a function that reports whether a dead letter has the type, id, method and cause of a query.
+func letterFilter(n *troupe.Node, q url.Values) func(*store.Message) bool {
+	is := func(field, value string) bool { return cmp.Or(q.Get(field), value) == value }
+	return func(m *store.Message) bool {
+		if !is("type", m.Type) || !is("id", m.Entity) {
+			return false
+		}
+		g := groupOf(n, m)
+		return is("method", g.Method) && is("cause", g.Cause)
+	}
+}
+
+// letterRoutes serves the lists of dead letters.
+type letterRoutes struct {
+	node  *troupe.Node
+	guard guard
+}
+
+// scan is inventory.ScanLetters for the dead letters that match a query. It searches the error without
+// the idempotency key, which a client without the token could otherwise guess piece by piece.
+func (x letterRoutes) scan(ctx context.Context, q url.Values, after int64, visit func(store.Message) bool) (next int64, _ error) {
+	db, ok := x.node.Store().(store.Inbox)
+	if !ok {
+		return 0, nil
+	}
+	matches := letterFilter(x.node, q)
+	return inventory.ScanLetters(ctx, db, x.node.Name(), after, func(m store.Message) bool {
+		if !matches(&m) || !strings.Contains(publicError(&m), q.Get("error")) {
+			return true
+		}
+		return visit(m)
+	})
+}
+
+// A letterPage is [DeadLetters] with more fields.
+type letterPage struct {
+	Letters []shownLetter `json:"deadLetters"`
+	Next    int64         `json:"next,omitempty"`
+	Last    bool          `json:"last,omitempty"` // although Next is set, no dead letter follows yet
+}
+
+// read returns a page, or writes an error.
+func (x letterRoutes) read(w http.ResponseWriter, r *http.Request, after int64, limit int) (_ letterPage, ok bool) {
+	page, authorized, size := letterPage{Letters: []shownLetter{}}, r.Header.Get("Authorization") != "", 0
+	if authorized && !x.guard.admits(w, r) {
+		return page, false
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
+	defer cancel()
+	next, err := x.scan(ctx, r.URL.Query(), after, func(m store.Message) bool {
+		page.Letters, page.Next, size = append(page.Letters, showLetter(x.node, m, authorized)), m.ID, size+len(m.Data)
+		return len(page.Letters) < limit && size < store.PageBytes
+	})
+	if err != nil {
+		writeMessage(w, http.StatusServiceUnavailable, err.Error())
+	}
+	page.Next, page.Last = max(page.Next, next), next == 0 && page.Next != 0
+	return page, err == nil
+}
+
+func (x letterRoutes) list(w http.ResponseWriter, r *http.Request) {
+	after, afterErr := strconv.ParseInt(cmp.Or(r.URL.Query().Get("after"), "0"), 10, 64)
+	limit, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("limit"), "100"))
+	if afterErr != nil || err != nil || limit < 1 || limit > store.MaxPage {
+		writeMessage(w, http.StatusBadRequest, "after must be a dead letter's ID, and limit from 1 to 1000")
+		return
+	}
+	if page, ok := x.read(w, r, after, limit); ok {
+		writeJSON(w, http.StatusOK, page)
+	}
+}
+
+func (x letterRoutes) one(id int64) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if page, ok := x.read(w, r, id-1, 1); ok && len(page.Letters) == 1 && page.Letters[0].ID == id {
+			writeJSON(w, http.StatusOK, page.Letters[0])
+		} else if ok {
+			writeMessage(w, http.StatusNotFound, deliver.ErrNoDeadLetter.Error())
+		}
+	}
+}
+
+func (x letterRoutes) groups(w http.ResponseWriter, r *http.Request) {
+	after, limit, ok := pageOf(w, r.URL.Query())
+	if !ok {
+		return
+	}
+	respond(w, r, func(ctx context.Context) (any, error) {
+		groups, byKey := []*console.LetterGroup{}, map[console.LetterGroup]*console.LetterGroup{}
+		next, err := x.scan(ctx, r.URL.Query(), after, func(m store.Message) bool {
+			key, at := groupOf(x.node, &m), inbox.GivenUp(&m)
+			g := byKey[key]
+			if g == nil {
+				g = new(key)
+				g.First, byKey[key], groups = at, g, append(groups, g)
+			}
+			g.Count, g.Last = g.Count+1, at
+			return len(groups) < limit
+		})
+		return map[string]any{"groups": groups, "next": next}, err
+	})
+}
