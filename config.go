@@ -41,7 +41,8 @@ type Config struct {
 	Scheme string
 	// Listen is the host:port to bind; port 0 picks a free one. Default
 	// "127.0.0.1:0". Without a host, as in ":25520", it binds all interfaces; Advertise then
-	// defaults to the machine's IPv4 address, and is required if there are several.
+	// defaults to the machine's IPv4 address, or without any to its IPv6 address. It is required if there
+	// are several.
 	Listen string
 	// Advertise is the host:port that peers dial; port 0 stands for the one that was
 	// bound. Default: what was bound.
@@ -120,7 +121,8 @@ type Config struct {
 	// LeaveWithin bounds [Node.Leave]. It is at least 1 s. The default, 28 s, fits the usual 30 s
 	// grace period of process supervisors.
 	LeaveWithin time.Duration
-	// Transport carries the links. Default [transport.TCP].
+	// Transport carries the links. Default [transport.TCP]. Use [transport.Relay] if the nodes cannot
+	// connect to each other.
 	Transport transport.Transport
 	// Lanes is the number of data connections to each peer. A shard or actor always uses the same
 	// one. More lanes mean smaller write batches. Nodes may differ. Default: half the CPUs, 1 to 16.
@@ -205,6 +207,8 @@ func (c Config) Validate() error {
 func (c Config) resolve() (settings, error) {
 	ownLeases := c.Leases != nil
 	published, links := release.Resolve(c.Transport)
+	c.Transport = cmp.Or[transport.Transport](links, transport.TCP{})
+	c, relayErr := withRelay(c)
 	c.Name = cmp.Or(c.Name, defaultName)
 	c.Scheme = cmp.Or(c.Scheme, defaultName)
 	c.Listen = cmp.Or(c.Listen, defaultListen)
@@ -217,11 +221,10 @@ func (c Config) resolve() (settings, error) {
 	c.Roles = slices.Compact(slices.Sorted(slices.Values(c.Roles)))
 	c.Leases = cmp.Or[store.Leases](c.Leases, c.Store)
 	c.Downing.Strategy = cmp.Or(c.Downing.Strategy, defaultStrategy(c.Leases))
-	c.Transport = cmp.Or[transport.Transport](links, transport.TCP{})
 	c.LeaveWithin = cmp.Or(c.LeaveWithin, defaultLeaveWithin)
 	c.MinMembersOf = maps.Clone(c.MinMembersOf)
 	s := settings{Config: c, ownLeases: ownLeases, release: published}
-	var problems []error
+	problems := []error{relayErr}
 	problem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	name := func(field, text string) {
 		if !namePattern.MatchString(text) {
@@ -415,27 +418,32 @@ func expandListen(listen, advertise string) (string, string) {
 			advertise = soleAddress(addrs)
 		}
 	}
+	if strings.HasPrefix(advertise, "[") {
+		return "[::]" + listen, advertise
+	}
 	return "0.0.0.0" + listen, advertise
 }
 
-// soleAddress returns the only routable IPv4 address with port 0, the loopback address if there is
-// no routable address at all, and otherwise "".
+// soleAddress returns the only routable address with port 0, the loopback address if there is none,
+// and otherwise "". IPv6 addresses count only on a machine without an IPv4 address.
 func soleAddress(addrs []net.Addr) string {
-	var v4 []string
-	routable := false
+	var v4, v6 []string
 	for _, a := range addrs {
-		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
-			routable = true
-			if n.IP.To4() != nil {
-				v4 = append(v4, n.IP.String())
-			}
+		switch n, ok := a.(*net.IPNet); {
+		case !ok || !n.IP.IsGlobalUnicast():
+		case n.IP.To4() != nil:
+			v4 = append(v4, n.IP.String())
+		default:
+			v6 = append(v6, n.IP.String())
 		}
 	}
 	switch {
-	case !routable:
+	case len(v4)+len(v6) == 0:
 		return defaultListen
 	case len(v4) == 1:
 		return v4[0] + ":0"
+	case len(v4) == 0 && len(v6) == 1:
+		return net.JoinHostPort(v6[0], "0")
 	default:
 		return ""
 	}

@@ -13,7 +13,9 @@ func TestAdvertisedAddressIsNeverGuessed(t *testing.T) {
 		{[]string{"127.0.0.1", "fe80::1"}, "127.0.0.1:0"},
 		{[]string{"127.0.0.1", "192.0.2.1", "2001:db8::1"}, "192.0.2.1:0"},
 		{[]string{"192.0.2.1", "192.0.2.2"}, ""},
-		{[]string{"2001:db8::1"}, ""},
+		{[]string{"127.0.0.1", "fe80::1", "2001:db8::1"}, "[2001:db8::1]:0"},
+		{[]string{"2001:db8::1", "2001:db8::2"}, ""},
+		{[]string{"192.0.2.1", "192.0.2.2", "2001:db8::1"}, ""},
 	} {
 		var addrs []net.Addr
 		for _, ip := range tt.ips {

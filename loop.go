@@ -29,6 +29,9 @@ func (n *Node) run() {
 		case why := <-n.contacts.Refusal():
 			n.stop(&EndError{Cause: ErrRefused, Text: why})
 			return
+		case why := <-n.discovery.Refusal():
+			n.stop(&EndError{Cause: ErrRefused, Text: why})
+			return
 		case f := <-n.commands:
 			f()
 			continue
@@ -47,6 +50,9 @@ func (n *Node) run() {
 		case <-timer.C:
 		}
 		n.pause.Beat()
+		if n.pause.Disconnected() {
+			n.core.Suspend(time.Now())
+		}
 		out := step(time.Now(), in)
 		n.pause.CutAt(out.CutOff)
 		n.apply(out)
@@ -55,7 +61,7 @@ func (n *Node) run() {
 			return
 		}
 		n.prober.Follow(n.core.Suspects())
-		n.pause.Confirm(n.alivePort)
+		n.pause.Confirm(n.alivePort, n.discovery.Replaceable())
 		again := time.Now().Add(n.pause.NextBeat())
 		if !out.Wake.IsZero() && out.Wake.Before(again) {
 			again = out.Wake
@@ -147,6 +153,9 @@ func (h linkHandler) Receive(from member.ID, lane transport.Lane, payload []byte
 	h.awaitStart()
 	h.n.mux.Receive(from, lane, payload)
 }
+
+// Exchanged implements relay.Observer.
+func (h linkHandler) Exchanged(began time.Time, err error) { h.n.relay.Record(began, err) }
 
 func (h linkHandler) awaitStart() {
 	if !h.n.started.Load() { // cheaper on every frame than the channel

@@ -31,6 +31,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/node/sbrlease"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
 	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/sbr"
@@ -111,6 +112,7 @@ type Node struct {
 	system             *actor.System
 	env                *node.Env
 	pause              *pause.Guard
+	relay              *pause.Relay
 	mux                *mux.Mux
 	remote             remoteService
 	discovery          discoverer
@@ -159,8 +161,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("start node: %w", err)
 	}
 	n := &Node{
-		components: components{by: new(sync.Map)},
-		cfg:        s, plan: shutdown.PlanFor(s.LeaveWithin), log: s.Log,
+		components: components{by: new(sync.Map)}, relay: new(pause.Relay),
+		cfg: s, plan: shutdown.PlanFor(s.LeaveWithin), log: s.Log,
 		ready: make(chan struct{}), throttle: seldom.New[complaint](complainEvery),
 		inputs: make(chan gossip.Input, inbox), commands: make(chan func()),
 		kill: make(chan struct{}), ending: make(chan struct{}), done: make(chan struct{}),
@@ -188,6 +190,7 @@ func (n *Node) assemble(links transport.Config) {
 	n.contacts = newContacts(n)
 	callonly.Install(n, n.contacts)
 	observe.Of(n).Jobs.CallOnly = s.CallOnly
+	observe.Of(n).TrustsStore = relay.IsAddress(n.id.Address) && s.Secret == "" && s.SecretFile == ""
 	releases, admitted := n.View, n.deliverMembership
 	if s.CallOnly {
 		releases, admitted = n.contacts.Releases, n.contacts.Admit
@@ -195,6 +198,7 @@ func (n *Node) assemble(links transport.Config) {
 	release.Install(n, releases)
 	n.env = &node.Env{Self: n.id, Log: n.log, Endpoint: n.endpoint, View: n.View, Submit: n.submit, Ending: n.ending}
 	n.pause = pause.New(n.env, times.AcceptablePause)
+	n.pause.Relay = n.relay
 	n.system = actor.NewSystem(actor.Config{
 		Name: n.id.Address.String(), Log: n.log, DeadLetter: s.DeadLetter, Shut: n.pause.Paused, Gate: n.pause.Wait,
 	})
@@ -209,6 +213,7 @@ func (n *Node) assemble(links transport.Config) {
 	n.core = newCore(s, n.id)
 	n.lease = sbrlease.New(n.env, s.Name, s.Leases)
 	failover := evict.Config{Cluster: s.Name, Timeout: max(times.AcceptablePause, minFailoverTimeout), Margin: s.Downing.Margin, PauseAt: n.pause.ExpireAt, Offer: n.offer}
+	failover.Postponed = n.relay.Recovering
 	if _, used := s.Downing.Strategy.(sbr.LeaseMajority); used && !s.CallOnly {
 		n.lease.Watch(s.Downing, n.Paused)
 		if !s.Downing.DryRun {
@@ -216,6 +221,9 @@ func (n *Node) assemble(links transport.Config) {
 		}
 	}
 	n.failover = evict.New(n.env, n.mux, failover)
+	if relay.IsAddress(n.id.Address) { // nothing else finds a crashed node quickly
+		n.EnableFastFailover()
+	}
 	_, inMemory := s.Store.(*store.Memory)
 	gate := admission.New(n.env, n.mux, admission.Config{
 		Cluster: s.Name, Store: s.Store, Private: s.PrivateStore || inMemory, Use: storeuse.Of(n),
@@ -347,7 +355,8 @@ func (n *Node) WhenUp(ctx context.Context) error {
 }
 
 // Paused reports whether the node has suspended its actors until its membership is confirmed, after
-// a stall, a loss of most links or an overdue downing decision. Refuse external requests meanwhile.
+// a stall, a loss of most links, an overdue downing decision or an outage of a [transport.Relay].
+// Refuse external requests meanwhile.
 func (n *Node) Paused() bool { return n.pause.Paused() }
 
 // A Drop is a reason for discarding a frame or reply.

@@ -35,6 +35,8 @@ type remoteService interface {
 // discoverer is a *bootstrap.Discovery.
 type discoverer interface {
 	Dynamic() bool
+	Replaceable() bool
+	Refusal() <-chan string
 	Waits() []Wait
 	Close(ctx context.Context, crash bool)
 }

@@ -188,6 +188,10 @@ func (s *settings) discovery(c *Config) {
 }
 
 func (s *settings) links(n *troupe.Config) {
+	s.oneOf("links", s.Links, "tcp", "store")
+	if s.Links == "store" {
+		n.Transport = transport.Relay{}
+	}
 	switch {
 	case s.Secret != "" && s.SecretFile != "":
 		s.reject("secret-file", "TROUPE_SECRET is set too: use one of them")
@@ -255,6 +259,8 @@ func (s *settings) checkCombination(c Config) {
 	n := c.Node
 	secured := n.TLS != nil || n.Secret != "" || n.SecretFile != ""
 	switch err := (troupe.Config{Listen: n.Listen, Advertise: n.Advertise}).Validate(); {
+	case n.Transport == transport.Relay{}:
+		s.checkRelay(c)
 	case n.Advertise != "" && checkAddress(n.Advertise) != nil:
 		s.check("advertise", err)
 	case err != nil:
@@ -279,6 +285,18 @@ func (s *settings) checkCombination(c Config) {
 		s.reject("placement", "a ring needs a store")
 	case s.Store == "none" && s.looksUp() && !strings.HasPrefix(s.Seeds, "k8s:") && n.RequiredContacts == 0:
 		s.reject("required-contacts", "DNS discovery without a store needs it: use more than half of all nodes")
+	}
+}
+
+// checkRelay checks the settings of a node whose links pass through the store.
+func (s *settings) checkRelay(c Config) {
+	if c.Node.Store == nil && c.Database.driver != "postgres" {
+		s.reject("links", "store needs a -store on PostgreSQL")
+	}
+	for _, name := range []string{"listen", "advertise", "seeds", "tls-cert", "insecure"} {
+		if s.given(name) {
+			s.reject(name, "with -links store, a node opens no port for other nodes: leave it out")
+		}
 	}
 }
 

@@ -49,6 +49,7 @@ func Embed(ctx context.Context, s Service, flags ...string) (n *Node, management
 
 // embeddedConfig is config with the defaults of Embed.
 func (s *settings) embeddedConfig(service string) Config {
+	s.embedded = true
 	c := s.config(service)
 	c.ManagePath = cmp.Or(c.ManagePath, "/_troupe")
 	c.Management.RequireToken = c.Management.RequireToken || s.RequireToken == ""

@@ -14,8 +14,8 @@ import (
 const prefix = "TROUPE_"
 
 var (
-	// toolVariable matches the variables of the CLI and of Troupe's own tests.
-	toolVariable = regexp.MustCompile(`^TROUPE_(ADDR|TOKEN|DADBOT|RELEASED|SCREENSHOTS|SERVERS|VECTORS|TESTS|TEST_\w+)=`)
+	// toolVariable matches the variables of the CLI, of troupetest.Explore and of Troupe's own tests.
+	toolVariable = regexp.MustCompile(`^TROUPE_(ADDR|TOKEN|SEED|DADBOT|RELEASED|SCREENSHOTS|SERVERS|VECTORS|TESTS|TEST_\w+)=`)
 	// databaseVariable matches what hosting platforms and PostgreSQL's tools set to name a database.
 	databaseVariable = regexp.MustCompile(`^((\w+_)?(DATABASE|DB|POSTGRES|POSTGRESQL)(_\w+)?_(URL|URI|DSN)(_\w+)?|PGHOST|POSTGRESQLCONNSTR_\w+)=.`)
 	// serviceVariable matches what Kubernetes sets for a Service named troupe or troupe-something.
@@ -71,6 +71,17 @@ func (s *settings) ignoredDatabase(c Config, service string, environ []string) (
 		}
 	}
 	return name
+}
+
+// imageHTTP is the value of TROUPE_HTTP in deploy/Dockerfile, which is a default too.
+const imageHTTP = ":8080"
+
+// ignoresPort reports whether the platform names a port, while the API has its default address.
+func (s *settings) ignoresPort(c Config, environ []string) bool {
+	port := env.ToMap(environ)["PORT"]
+	fromImage := s.label("http") == variableOf("http") && s.HTTP == imageHTTP
+	isDefault := c.HTTP == s.HTTP && (!s.given("http") || fromImage)
+	return port != "" && !s.embedded && isDefault && c.HTTP != ":"+port
 }
 
 const seeHelp = "-help lists the settings"

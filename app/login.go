@@ -5,6 +5,8 @@ import (
 	"os"
 	"regexp"
 	"sync/atomic"
+
+	"github.com/troupe-go/troupe/manage"
 )
 
 // A secretFile is a line that is read again whenever it is needed.
@@ -27,6 +29,12 @@ func (f *secretFile) read(valid func(string) bool) string {
 		}
 	}
 	return *f.last.Load()
+}
+
+// followToken returns a function that reads the file of -manage-token-file.
+func followToken(path, token string) func() string {
+	f := newSecretFile(path, token)
+	return func() string { return f.read(func(line string) bool { return manage.CheckToken(line) == nil }) }
 }
 
 // A passwordFile is the file of -store-password-file.

@@ -24,6 +24,7 @@ type settings struct {
 	Manage           string `env:"MANAGE"`
 	ManagePath       string `env:"MANAGE_PATH"`
 	GracePeriod      string `env:"GRACE_PERIOD"`
+	Links            string `env:"LINKS"`
 	Listen           string `env:"LISTEN"`
 	Advertise        string `env:"ADVERTISE"`
 	Store            string `env:"STORE"`
@@ -56,6 +57,7 @@ type settings struct {
 	flags           *flag.FlagSet
 	fromEnvironment map[string]bool // by variable
 	replaced        []string        // the standard flags whose names the application uses for its own
+	embedded        bool            // the node opens no HTTP port
 	problems        []error
 }
 
@@ -72,7 +74,7 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 // new flag here.
 var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
-	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only",
+	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only", "links",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
@@ -122,6 +124,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.Manage, "manage", local(8551), "`address` of the health checks, metrics, dashboard and management API")
 	f.StringVar(&v.ManagePath, "manage-path", "", "`path` under which -http serves them too, such as /_troupe; all but the health checks need the token")
 	f.StringVar(&v.GracePeriod, "grace-period", "", "`duration` from the platform's SIGTERM to its SIGKILL, to which the shutdown is fitted (default: it needs 50s)")
+	f.StringVar(&v.Links, "links", "tcp", "tcp, or store to pass the links between nodes through PostgreSQL; the same on all nodes")
 	f.StringVar(&v.Listen, "listen", local(25520), "`address` for other nodes")
 	f.StringVar(&v.Advertise, "advertise", "", "`address` that other nodes dial (default: -listen)")
 	f.StringVar(&v.Store, "store", "", "`database` that all nodes share: sqlite:FILE, postgres://USER@HOST/DATABASE, cassandra://HOST/KEYSPACE or none (default sqlite:"+s.name()+".db)")
@@ -142,7 +145,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.TLSKey, "tls-key", "", "`file` with its private key")
 	f.StringVar(&v.TLSCA, "tls-ca", "", "`file` with the authorities of the other nodes' certificates")
 	f.Var(&v.Insecure, "insecure", "allow plain links beyond this machine")
-	f.StringVar(&v.TokenFile, "manage-token-file", "", "`file` with the management token, without which the API is read-only (or set TROUPE_MANAGE_TOKEN)")
+	f.StringVar(&v.TokenFile, "manage-token-file", "", "`file` with the management token, without which the API is read-only; it is reloaded (or set TROUPE_MANAGE_TOKEN)")
 	f.Var(&v.RequireToken, "manage-require-token", "require the token for everything except health and metrics (default: if -manage is beyond loopback)")
 	f.Var(&v.AllowCalls, "manage-allow-calls", "let holders of the token call entities' methods with troupe call")
 	f.Var(&v.AllowRepairs, "manage-allow-repairs", "let holders of the token change and erase entities with troupe state")
@@ -184,8 +187,12 @@ func (s Service) load(args, environ []string, parse func(v *settings, service st
 		return Config{}, flag.ErrHelp
 	}
 	c := parse(v, s.name())
+	token := c.Management.Token
 	if s.Configure != nil {
 		v.problems = append(v.problems, s.Configure(&c))
+	}
+	if v.TokenFile != "" && c.Management.Token == token && c.Management.CurrentToken == nil { // unless Configure has chosen
+		c.Management.CurrentToken = followToken(v.TokenFile, token)
 	}
 	v.storeOptions(&c)
 	v.checkCombination(c)
@@ -198,6 +205,9 @@ func (s Service) load(args, environ []string, parse func(v *settings, service st
 	if name := v.ignoredDatabase(c, s.name(), environ); name != "" {
 		cmp.Or(c.Node.Log, slog.Default()).Warn("a database variable is not read, so data goes to a local file; to use that database, set TROUPE_STORE or -store to its URL",
 			"variable", name, "store", c.Database.String())
+	}
+	if v.ignoresPort(c, environ) {
+		cmp.Or(c.Node.Log, slog.Default()).Warn(`the variable PORT is not read; to serve on that port, set -http ":$PORT" or TROUPE_HTTP`, "http", c.HTTP)
 	}
 	return c, nil
 }

@@ -119,6 +119,9 @@ func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait 
 	if err := cmp.Or(t.err, t.settings.check(t.durable, n.Store()), t.settings.checkRetention(t.durable, n.Store()), t.checkLive(n.Store()), checkTransactions(t, n.Store())); err != nil {
 		return nil, fmt.Errorf("entity type %q: %w", t.name, err)
 	}
+	if err := seal.CheckLinks(n, t.settings.Codec, t.state); err != nil {
+		return nil, fmt.Errorf("entity type %q: %w", t.name, err)
+	}
 	h = &host{site: newSite(t.name, n, id, all), of: t, ownerOf: shardOwner, joined: make(chan struct{})}
 	for _, field := range (structure.Declaration{Methods: t.signatures()}).Hidden() {
 		n.Log().Warn(`a field with the tag json:"-" is not sent`,

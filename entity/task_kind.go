@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
@@ -217,6 +218,9 @@ func (k *taskKind) start(n deliver.Node, f taskFunc, join func(*executor) (*Clie
 		return inbox.WithRemedy(deliver.ErrNoInbox)
 	case !hasReminders:
 		return deliver.ErrNoReminders
+	}
+	if err := seal.CheckLinks(n, k.codec, k.argument); err != nil {
+		return err
 	}
 	e := newExecutor(k, n, f)
 	if !k.slot(n.Component).CompareAndSwap(nil, e) {

@@ -30,14 +30,14 @@ func CheckToken(token string) error {
 	return nil
 }
 
-// A guard lets those change the cluster who know the token. It keeps the hash
-// only, and compares hashes in constant time: neither the token's text nor its
+// A guard lets those change the cluster who know the token. It
+// compares hashes in constant time: neither the token's text nor its
 // length shows in how long an answer takes.
 type guard struct {
-	set bool
-	sum [sha256.Size]byte
-	log *slog.Logger
-	now func() time.Time
+	set   bool
+	token func() string
+	log   *slog.Logger
+	now   func() time.Time
 
 	refusals *seldom.Filter[struct{}] // in the log
 }
@@ -45,8 +45,12 @@ type guard struct {
 // refusalEvery is how often refused changes are logged.
 const refusalEvery = 10 * time.Second
 
-func newGuard(token string, log *slog.Logger, now func() time.Time) guard {
-	return guard{set: token != "", sum: sha256.Sum256([]byte(token)), log: log, now: now, refusals: seldom.New[struct{}](refusalEvery)}
+func newGuard(o Options, log *slog.Logger, now func() time.Time) guard {
+	token := o.CurrentToken
+	if token == nil {
+		token = func() string { return o.Token }
+	}
+	return guard{set: o.Token != "", token: token, log: log, now: now, refusals: seldom.New[struct{}](refusalEvery)}
 }
 
 // open tells whether changes are possible at all.
@@ -72,8 +76,11 @@ func bearerToken(r *http.Request) (token string, ok bool) {
 // valid reports whether a request carries the token.
 func (g guard) valid(r *http.Request) bool {
 	token, bearer := bearerToken(r)
-	sum := sha256.Sum256([]byte(token))
-	return subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1 && g.set && bearer
+	if !g.set || !bearer {
+		return false
+	}
+	got, want := sha256.Sum256([]byte(token)), sha256.Sum256([]byte(g.token()))
+	return subtle.ConstantTimeCompare(got[:], want[:]) == 1 && CheckToken(token) == nil
 }
 
 // challenge answers 401. A read without a token is not logged: it is how clients learn that they need one.

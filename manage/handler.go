@@ -66,7 +66,7 @@ func newHandler(n node, ts types, now func() time.Time, o Options) (*handler, er
 		return nil, fmt.Errorf("serve management: %w", err)
 	}
 	o = o.withDefaults()
-	g := newGuard(o.Token, n.Log(), now)
+	g := newGuard(o, n.Log(), now)
 	return &handler{
 		base: o.BasePath, node: n, types: ts, level: o.Level, metrics: o.Metrics, calls: o.AllowCalls,
 		repairs: o.AllowRepairs, caller: o.Caller, guard: g, access: newAccess(g, o),

@@ -31,6 +31,10 @@ type Options struct {
 	// digits or -._~+/ with optional trailing =. If empty, the API is read-only. Protect it with
 	// TLS beyond the loopback interface.
 	Token string
+	// CurrentToken lets the token change while the node runs. If it and Token are set, it is called for each
+	// request with a token, and its result is accepted in place of Token. A result that [CheckToken] refuses
+	// matches no request.
+	CurrentToken func() string
 	// RequireToken makes reading need the token too. Only /ready, /alive, /startup, /metrics and the
 	// dashboard's static files stay open, and without the token they omit entity IDs and error texts.
 	RequireToken bool

@@ -20,6 +20,7 @@ type Memory struct {
 	rings    map[Ring]*table
 	journal  memoryJournal
 	inbox    memoryInbox
+	relay    memoryRelay
 }
 
 // A founding is one cluster name with its runners by address.

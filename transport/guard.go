@@ -15,6 +15,7 @@ import (
 	"net"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/transport/internal/native"
 )
 
@@ -121,16 +122,16 @@ func (g *guard) describeDial(ctx context.Context, to member.ID, lane Lane) conte
 	return native.WithDial(ctx, native.Dial{Peer: to, Control: lane == Control, TLS: func() *tls.Config { return g.clientConfig(to.Host) }})
 }
 
-// startTLS starts a listener with built-in TLS, which needs a certificate even for plain links.
+// startTLS starts a listener with built-in TLS, which needs a certificate even for plain links. So does the
+// relay, whose bytes would otherwise be readable in the database and its backups.
 func (g *guard) startTLS(l net.Listener) (err error) {
 	n, ok := l.(native.Listener)
-	if !ok {
-		return nil
+	_, relayed := l.(*relay.Network)
+	if g.plain() && (ok || relayed) {
+		g.standIn, err = newStandIn()
 	}
-	if g.plain() {
-		if g.standIn, err = newStandIn(); err != nil {
-			return err
-		}
+	if err != nil || !ok {
+		return err
 	}
 	return n.StartTLS(g.serverConfig)
 }

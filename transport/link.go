@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/storage/relay"
 )
 
 // linkState is where a link stands.
@@ -395,6 +396,9 @@ func (l *link) stats() LinkStats {
 	s := LinkStats{Peer: l.to, State: string(l.state), Since: l.since, Failures: l.failures}
 	if l.lastErr != nil {
 		s.LastError, s.Advice = l.lastErr.Error(), advice(l.lastErr)
+	}
+	if relay.IsAddress(l.e.self.Address) && timedOut(l.lastErr) {
+		s.Advice = "see whether that node runs, has CPU and reaches the database"
 	}
 	if l.state == linkDialing && l.failures > 0 {
 		s.Misfit, s.HungUp = metMisfit(l.lastErr), hungUp(l.lastErr)

@@ -42,7 +42,7 @@ func (l Lane) String() string {
 	return "user " + strconv.Itoa(int(l.Base()-User))
 }
 
-// A Transport opens endpoints; [TCP] and [Memory] are transports.
+// A Transport opens endpoints; [TCP], [Relay] and [Memory] are transports.
 type Transport interface {
 	// Listen binds and starts to accept. It returns the endpoint, whose Self
 	// has the real address (port 0 picks one). ctx bounds the call only. The

@@ -101,7 +101,7 @@ func (c *Cluster[A]) Address(i int) troupe.Address {
 // Index returns the number of the node with the address of id, or -1.
 func (c *Cluster[A]) Index(id troupe.ID) int {
 	for i := range c.size {
-		if c.Address(i) == id.Address {
+		if n := c.Node(i); c.Address(i) == id.Address || n != nil && n.ID() == id { // a transport.Relay invents addresses
 			return i
 		}
 	}

@@ -254,6 +254,9 @@ func managerSlot(all work.Components, name string) *atomic.Pointer[Manager] {
 }
 
 func (d *declaration) join(n *troupe.Node, sharding []entity.Sharding) (*Manager, error) {
+	if err := d.code.CheckLinks(n); err != nil {
+		return nil, err
+	}
 	sharding = slices.Clone(sharding)
 	if len(sharding) == 0 {
 		sharding = []entity.Sharding{{}}

@@ -36,6 +36,9 @@ func TestMain(m *testing.M) {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		os.Exit(1)
 	}()
+	if err := faulttest.OpenBridges(); err != nil {
+		panic(err)
+	}
 	if filepath.Base(os.Args[0]) != nextBuild {
 		main()
 		return
@@ -89,6 +92,7 @@ type market struct {
 func openMarket(t *testing.T, program string, s faulttest.Setup, flags ...string) *market {
 	m := &market{t: t, stock: map[string]int64{"a0": 9000, "a1": 9000, "a2": 9000, "b": 9000, "scarce": 20}}
 	m.bank = newBank(t, m.flaky)
+	s.Service = m.bank.Listener.Addr().String()
 	m.Cluster = faulttest.Start(t, program, s, append(flags, "-payments", m.bank.URL, "-confirm-within", "3s")...)
 	for sku, count := range m.stock {
 		m.Probes = append(m.Probes, "/stock/"+sku)
@@ -148,13 +152,18 @@ func TestOrdersEndCorrectlyUnderFaults(t *testing.T) {
 	})
 }
 
-// buyUnderFaults includes a rolling upgrade to the next build.
-func (m *market) buyUnderFaults() {
+func (m *market) linkNextBuild() string {
 	next := filepath.Join(m.t.TempDir(), nextBuild)
 	program, err := os.Executable()
 	if err != nil || os.Symlink(program, next) != nil {
 		m.t.Fatal("cannot link the next build", err)
 	}
+	return next
+}
+
+// buyUnderFaults includes a rolling upgrade to the next build.
+func (m *market) buyUnderFaults() {
+	next := m.linkNextBuild()
 	stop := m.startCustomers()
 	m.FaultsWithUpgrade(next)
 	stop()

@@ -89,6 +89,7 @@ type Store struct {
 	commits *sharedCommits
 	batches *batch.Queue[*lastBatchRead]
 	rings   *ringBatches
+	relay   *relayTable
 	health  *health
 	indexes *indexWatch
 	grants  *privilegeWatch
@@ -132,6 +133,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	s.work.Go(func() { s.health.watch(ctx, s.diagnose) })
 	s.work.Go(func() { s.indexes.complete(ctx) })
 	s.work.Go(func() { s.grants.follow(ctx) })
+	s.work.Go(func() { s.relay.purge(ctx, s.data) })
 	if s.grower != nil {
 		s.work.Go(func() { s.grower.run(ctx) })
 	}
@@ -188,6 +190,7 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	s.health = newHealth()
 	blank := pool{preamble: preamble(s.schema, s.timeout), short: shortPreamble(s.schema), health: s.health, readOnly: c.readOnly}
 	s.data, s.control, s.spare = blank, blank, blank
+	s.relay = &relayTable{pool: blank, used: make(chan struct{}, 1)}
 	if err := s.connect(ctx, settings); err != nil {
 		_ = s.Close() // never fails
 		return nil, fmt.Errorf("connect to PostgreSQL: %w", err)
@@ -210,7 +213,12 @@ func (s *Store) connect(ctx context.Context, settings *pgxpool.Config) (err erro
 	reserved.MaxConns, reserved.MinConns, reserved.MinIdleConns = reservedConns, reservedConns, 0
 	spare.MaxConns, spare.MinConns, spare.MinIdleConns = spareConns, 0, 0
 	spare.MaxConnIdleTime, spare.HealthCheckPeriod = spareIdle, spareIdle
+	relay := spare.Copy()
+	relay.MaxConns, relay.HealthCheckPeriod = relayConns, time.Minute
 	s.control.conns, err = pgxpool.NewWithConfig(ctx, reserved)
+	if err == nil {
+		s.relay.pool.conns, err = pgxpool.NewWithConfig(ctx, relay)
+	}
 	if err == nil {
 		s.spare.conns, err = pgxpool.NewWithConfig(ctx, spare)
 	}
@@ -308,6 +316,7 @@ func (s *Store) Close() error {
 	}
 	s.control.close()
 	s.spare.close()
+	s.relay.pool.close()
 	s.data.close()
 	return nil
 }

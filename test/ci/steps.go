@@ -52,6 +52,7 @@ type area struct {
 
 var areas = []area{
 	{"cluster", "", 220 * sec, 90 * sec, 30 * sec, ". ./actor/... ./discover/... ./internal/... ./k8s/... ./sbr/... ./transport/... ./wire/... ./test/nodetest ./test/stormtest"},
+	{"relay", "", 150 * sec, 40 * sec, 0, "./test/relay"},
 	{"sharding", "[A-Q]", 160 * sec, 90 * sec, 25 * sec, "./placement/... ./shard/... ./singleton/... ./test/loadtest"},
 	{"entities", "[A-P]", 190 * sec, 80 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/growth ./test/swarm"},
 	{"overload", "", 0, 90 * sec, 0, "./test/overload"}, // its race steps are listed below
@@ -81,6 +82,7 @@ func byArea() []step {
 
 var processes = on(rotated, []step{
 	{name: "faults-payments", cost: 110 * sec, groups: "faults", packages: "./examples/account ./examples/shop", run: "UnderFaults$", args: "-parallel 4"},
+	{name: "faults-relay", cost: 100 * sec, groups: "faults", packages: "./examples/shop", run: "^TestIsolated"},
 	{name: "faults-live", cost: 150 * sec, groups: "faults", packages: "./examples/agent ./examples/dadbot ./examples/fleet ./examples/lobby", run: "UnderFaults$", args: "-parallel 4"},
 	{name: "faults-import", cost: 120 * sec, groups: "faults,postgres,long", packages: "./cmd/troupe", run: "UnderFaults$"},
 	{name: "faults-operators", cost: 60 * sec, groups: "faults", packages: "./examples/account ./examples/internal/faulttest", run: "^Test(NodeOnARestoredDump|ABadRelease)", args: "-p 1"},
@@ -119,7 +121,7 @@ var releaseOnly = on(release, []step{
 	{name: "swarm", cost: 330 * sec, packages: "./test/swarm", script: "make swarm"},
 	{
 		name: "race-servers", cost: 600 * sec, runner: ".ci/race", groups: servers,
-		packages: "./app/... ./cmd/... ./examples/... ./gateway/... ./manage/... ./outbox/... ./projection/... ./sqlstep/... ./store/... ./test/linear ./workflow/internal/e2e",
+		packages: "./app/... ./cmd/... ./examples/... ./gateway/... ./manage/... ./outbox/... ./projection/... ./sqlstep/... ./store/... ./test/linear ./test/relay ./workflow/internal/e2e",
 	},
 	onPostgreSQL("13"), // the oldest that is supported
 	onPostgreSQL("18"),
@@ -131,6 +133,7 @@ var releaseOnly = on(release, []step{
 	{name: "cassandra-scaling", cost: 300 * sec, tag: acceptance, packages: "./store/cassandra/internal/costs", run: "^TestScaling", script: "make cassandra-scaling"},
 	{name: "chaos-tolerance", cost: 150 * sec, tag: "chaos", packages: "./test/chaos", run: "^TestNobodyIsDowned", script: "make chaos-loss chaos-slow DURATION=1m"},
 	{name: "screenshots", cost: 30 * sec, groups: servers, packages: "./manage/internal/e2e", run: "^TestScreenshot", args: `-manual "$PWD/bin"`},
+	{name: "image", cost: 90 * sec, script: ".ci/image"},
 	{name: "clients", cost: 90 * sec, script: "make clients"},
 })
 
@@ -138,7 +141,7 @@ var releaseOnly = on(release, []step{
 func onPostgreSQL(version string) step {
 	return step{
 		name: "postgres-" + version, cost: 180 * sec, runner: ".ci/with-postgres " + version + " go test -json", groups: "postgres",
-		packages: "./store/postgres/... ./store/internal/e2e ./app/internal/e2e",
+		packages: "./store/postgres/... ./store/internal/e2e ./app/internal/e2e ./test/relay",
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
+	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
@@ -42,7 +43,12 @@ func (sim *simulation) configure(i int, c *troupe.Config) {
 	p.conn = sim.db.Connect(func() { sim.kill(p) })
 	sim.locked(func() { sim.starting[i] = p })
 	c.Store, c.Seeds, c.Lanes, c.Roundtrip = p.conn.Store(), nil, 1+int(sim.seed/2%2), sim.seed%5 == 0
-	if sim.on["freeze"] {
+	if sim.on[relayed] {
+		c.Transport = transport.Relay{}
+		if sim.on["cipher"] {
+			c.Secret = "known to all the nodes"
+		}
+	} else if sim.on["freeze"] {
 		c.Transport = freezingTransport{c.Transport, &app{simulation: sim, process: p}}
 	}
 	c.Log = slog.New(nodeLog{simulation: sim, node: i})

@@ -79,7 +79,7 @@ func (sim *simulation) inject(s fault, end time.Time) {
 
 // peerOf returns the second node of a fault that involves two.
 func (sim *simulation) peerOf(s fault) troupe.Address {
-	return sim.cluster.Address((s.node + 1 + s.n%(sim.nodes-1)) % sim.nodes)
+	return sim.cluster.Node((s.node + 1 + s.n%(sim.nodes-1)) % sim.nodes).ID().Address
 }
 
 // rollOut replaces nodes one at a time, unless another rollout is in progress. A deployment switches
@@ -101,6 +101,10 @@ func (sim *simulation) rollOut(s fault) {
 }
 
 func (sim *simulation) disturbNetwork(s fault) {
+	if sim.on[relayed] {
+		sim.cluster.App(s.node).conn.CutOff(time.Now().Add(s.lasts))
+		return
+	}
 	net, self, other := sim.cluster.Network(), sim.cluster.Address(s.node), sim.peerOf(s)
 	switch s.kind {
 	case "freeze", "partition":

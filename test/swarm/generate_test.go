@@ -21,6 +21,7 @@ func newPlan(seed uint64, force map[string]bool) *plan {
 	for _, f := range allFaults {
 		p.on[f] = p.random.IntN(100) < faults && !graceful || graceful && slices.Contains(gracefulFaults, f) && !p.oneIn(3)
 	}
+	p.on[relayed] = seed%5 == 1
 	for name, on := range force {
 		p.on[name] = on
 	}

@@ -32,6 +32,9 @@ var (
 	gracefulFaults = []string{"leave", "deploy", "move"}
 )
 
+// relayed is the mode in which links pass through the database. A network's faults then hit a node's connection to it.
+const relayed = "relay"
+
 // A plan is all that a seed decides. It does not change during the simulation.
 type plan struct {
 	seed          uint64

@@ -6,7 +6,7 @@ import (
 )
 
 func (p *plan) String() string {
-	return fmt.Sprintf("%d nodes, %d shards, %d ops, %v, %v", p.nodes, p.shards, len(p.ops), p.enabled(allFeatures), p.enabled(allFaults))
+	return fmt.Sprintf("%d nodes, %d shards, %d ops, %v, %v", p.nodes, p.shards, len(p.ops), p.enabled(append([]string{relayed}, allFeatures...)), p.enabled(allFaults))
 }
 
 func (o *op) String() string {

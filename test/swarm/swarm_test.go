@@ -39,7 +39,7 @@ func TestSwarm(t *testing.T) {
 
 // forced returns the features and faults that the flags turn on or off.
 func forced(t *testing.T) map[string]bool {
-	force, known := map[string]bool{}, slices.Concat(allFeatures, allFaults)
+	force, known := map[string]bool{}, slices.Concat(allFeatures, allFaults, []string{relayed})
 	set := func(list string, on bool) {
 		for name := range strings.FieldsSeq(strings.ReplaceAll(list, ",", " ")) {
 			if !slices.Contains(known, name) {

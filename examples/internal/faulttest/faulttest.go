@@ -28,6 +28,10 @@ import (
 type Setup struct {
 	Store, Placement string
 	Restart          func() error // crashes and restarts the database; nil for SQLite
+	// Isolated gives each node a network namespace, and links through the store. The node must call
+	// [OpenBridges], and can then reach the address Service.
+	Isolated bool
+	Service  string
 }
 
 // EachSetup runs f in parallel on SQLite and PostgreSQL, with each placement.
@@ -42,7 +46,7 @@ func EachStore(t *testing.T, placement string, f func(*testing.T, Setup)) {
 	t.Helper()
 	t.Run("sqlite/"+placement, func(t *testing.T) {
 		t.Parallel()
-		f(t, Setup{"sqlite:" + filepath.Join(t.TempDir(), "db"), placement, nil})
+		f(t, Setup{Store: "sqlite:" + filepath.Join(t.TempDir(), "db"), Placement: placement})
 	})
 	t.Run("postgres/"+placement, func(t *testing.T) {
 		t.Parallel()
@@ -51,7 +55,7 @@ func EachStore(t *testing.T, placement string, f func(*testing.T, Setup)) {
 		if placement == "ring" {
 			url = server.PgBouncer(t, "transaction")
 		}
-		f(t, Setup{url, placement, server.Restart})
+		f(t, Setup{Store: url, Placement: placement, Restart: server.Restart})
 	})
 }
 
@@ -62,6 +66,7 @@ const NodeVariable = "FAULT_TEST_NODE"
 type process struct {
 	http    string
 	manage  string
+	prepare func(*exec.Cmd)
 	pinned  bool // Replace keeps its program
 	program atomic.Pointer[string]
 	current atomic.Pointer[os.Process]
@@ -77,6 +82,7 @@ func (p *process) supervise(t *testing.T, args []string, log io.Writer) {
 			cmd.Args = append(cmd.Args, "-store", store)
 		}
 		cmd.Env, cmd.Stderr = append(os.Environ(), NodeVariable+"=1"), log
+		p.prepare(cmd)
 		_, err := cmd.StdinPipe()
 		if err == nil {
 			err = cmd.Start()
@@ -131,7 +137,12 @@ func Start(t *testing.T, program string, s Setup, flags ...string) *Cluster {
 		p.http, p.manage = freeAddress(), freeAddress()
 		p.program.Store(&program)
 		p.store.Store(&s.Store)
-		args := []string{"node", fmt.Sprint(i), "-http", p.http, "-manage", p.manage, "-listen", freeAddress(), "-placement", s.Placement}
+		args := []string{"node", fmt.Sprint(i), "-http", p.http, "-manage", p.manage, "-placement", s.Placement}
+		if s.Isolated {
+			p.prepare, args = isolate(t, p.http, p.manage, s.Service), append(args, "-links", "store")
+		} else {
+			p.prepare, args = func(*exec.Cmd) {}, append(args, "-listen", freeAddress())
+		}
 		running.Go(func() { p.supervise(t, slices.Concat(args, flags), log) })
 	}
 	return c
@@ -140,6 +151,14 @@ func Start(t *testing.T, program string, s Setup, flags ...string) *Cluster {
 // Addresses returns those of a node's HTTP API and of its management API.
 func (c *Cluster) Addresses(node int) (api, manage string) {
 	return c.nodes[node].http, c.nodes[node].manage
+}
+
+// PIDs returns the IDs of the latest processes.
+func (c *Cluster) PIDs() (all [3]int) {
+	for i := range c.nodes {
+		all[i] = c.nodes[i].current.Load().Pid
+	}
+	return all
 }
 
 // Request tries random nodes until one gives a definite answer, decodes that into result and

@@ -14,6 +14,7 @@ import (
 // A Node is the observation state of one node.
 type Node struct {
 	Chain       Chain // set before the node starts
+	TrustsStore bool  // likewise; access to the database is all that a process needs to join
 	StoreErrors atomic.Uint64
 	Reporters   Reporters
 	Unknown     UnknownFields

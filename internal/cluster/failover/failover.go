@@ -136,6 +136,9 @@ func (c *Core) Renewed(now, sent time.Time, left time.Duration) {
 	c.leaseRenewed, c.leaseUntil = now, sent.Add(left-left/7)
 }
 
+// Postpone delays new evictions as if a store outage had just ended.
+func (c *Core) Postpone(now time.Time) { c.leaseSince = now }
+
 func (c *Core) renewing(now time.Time) bool {
 	return now.Sub(c.leaseRenewed) < c.timeout/2 && now.Before(c.leaseUntil)
 }

@@ -33,9 +33,14 @@ func (m *Machine) noticeStall() {
 		return
 	}
 	if late := m.now.Sub(first); late > 2*m.cfg.Times.Heartbeat {
-		m.beats.quiet = m.now.Add(m.cfg.Times.AcceptablePause + m.cfg.Times.Heartbeat)
+		m.Suspend(m.now)
 		m.notes = append(m.notes, Stalled{late})
 	}
+}
+
+// Suspend marks no member as unreachable until this node has had time to hear from it again.
+func (m *Machine) Suspend(now time.Time) {
+	m.beats.quiet = now.Add(m.cfg.Times.AcceptablePause + m.cfg.Times.Heartbeat)
 }
 
 func (m *Machine) sendHeartbeats() {

@@ -111,6 +111,13 @@ func (c *Core) Step(now time.Time, in gossip.Input) Output {
 	return out
 }
 
+// Suspend postpones failure detection and downing as a stall does. Call it before each Step while the node
+// is paused because it can hear no member. A leave still keeps its deadline.
+func (c *Core) Suspend(now time.Time) {
+	c.machine.Suspend(now)
+	c.resolve(now, sbr.Stalled{}, new(Output))
+}
+
 // LeaseReply feeds the answer to Output.Acquire. A request that timed out is
 // not to be answered by false: find out whether the lease is held.
 func (c *Core) LeaseReply(now time.Time, acquired bool) Output {

@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/seal"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/store"
@@ -40,6 +41,9 @@ func Open(n Node, m Model) (*Journal, error) {
 		return nil, fmt.Errorf("open %q: %w", m.Name, ErrNoJournal)
 	}
 	if err := storeuse.Of(n).Need(); err != nil {
+		return nil, fmt.Errorf("open %q: %w", m.Name, err)
+	}
+	if err := seal.CheckLinks(n, m.Codec, m.State); err != nil {
 		return nil, fmt.Errorf("open %q: %w", m.Name, err)
 	}
 	ring := store.Ring{Cluster: n.Name(), Type: m.Name}

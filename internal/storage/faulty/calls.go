@@ -279,3 +279,16 @@ func (l calls) EntriesOf(ctx context.Context, r store.Ring, entities []string) (
 func (l calls) RetryReminder(ctx context.Context, cluster string, id int64, reminder store.Message, due int64) (bool, error) {
 	return get(ctx, l.nextFault(Write), func(ctx context.Context) (bool, error) { return l.db.RetryReminder(ctx, cluster, id, reminder, due) })
 }
+
+// Exchange springs no trap, since a trap is meant for the few writes that hold data.
+func (l calls) Exchange(ctx context.Context, mailbox, cursor string, out map[string][]byte) ([][]byte, string, error) {
+	type answer struct {
+		in   [][]byte
+		next string
+	}
+	a, err := get(ctx, l.nextFault(exchange), func(ctx context.Context) (a answer, err error) {
+		a.in, a.next, err = l.db.Exchange(ctx, mailbox, cursor, out)
+		return a, err
+	})
+	return a.in, a.next, err
+}

@@ -20,6 +20,8 @@ const (
 	Write
 	Commit
 	Transaction
+
+	exchange Access = -1 // a write that no kind includes
 )
 
 // A Fault strikes one call in five while it lasts. An Outage strikes all.

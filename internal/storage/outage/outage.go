@@ -65,6 +65,8 @@ func follows(w member.Wait) bool {
 	switch w.What {
 	case observe.WaitCommit, WaitInbox:
 		return true
+	case member.WaitPause: // it also stops what needs no database
+		return false
 	case observe.WaitOverload:
 		return strings.Contains(w.Why, observe.WaitForDatabase)
 	case member.WaitStore:

@@ -341,3 +341,11 @@ func (d *Definition) SignalDigest(e runlog.SignalMessage, input []byte) ([]byte,
 	}
 	return runlog.Digest(fmt.Appendf(nil, "%q %x %s", e.Name, input, value)), err
 }
+
+// CheckLinks refuses an encrypted workflow on a node whose links trust the database.
+func (d *Definition) CheckLinks(node any) error {
+	if err := seal.CheckLinks(node, d.Codec, d.Input); err != nil {
+		return fmt.Errorf("workflow %q: %w", d.Name, err)
+	}
+	return nil
+}

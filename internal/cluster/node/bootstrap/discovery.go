@@ -16,6 +16,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -53,6 +54,10 @@ type Discovery struct {
 	failure atomic.Pointer[storeFailure] // nil: the store answers, or there is none
 
 	unreachable atomic.Pointer[member.Wait] // not nil: no registered member answers
+	registered  atomic.Pointer[time.Time]   // when the last successful write of this node's row was sent
+
+	began   time.Time
+	refusal chan string // of capacity 1
 
 	contacts  []member.Address // that were found last; owned by the goroutine, as is said
 	lastError string           // the last trouble in the log
@@ -105,7 +110,7 @@ func (n *Discovery) seekContacts(ctx context.Context) time.Duration {
 // complete, so seeds and contacts matter only while that is empty.
 func (n *Discovery) listMembers(ctx context.Context) {
 	for ctx.Err() == nil {
-		found, err := n.registered(ctx)
+		found, err := n.addresses(ctx)
 		if err == nil && len(found) == 0 {
 			found = n.listed(ctx)
 		}
@@ -116,17 +121,43 @@ func (n *Discovery) listMembers(ctx context.Context) {
 	}
 }
 
-func (n *Discovery) registered(ctx context.Context) (found []member.Address, err error) {
+func (n *Discovery) addresses(ctx context.Context) (found []member.Address, err error) {
 	if n.cfg.Store == nil {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	live, err := n.cfg.Store.Live(ctx, n.cfg.Name)
+	live, err := n.live(ctx)
 	for _, r := range live {
-		found = append(found, idOf(r.Runner).Address)
+		if a := idOf(r.Runner).Address; sameMode(a, n.Self.Address) {
+			found = append(found, a)
+		}
 	}
 	return found, err
+}
+
+// live reads the rows that have not expired. It refuses this node if they show that it cannot link to the members.
+func (n *Discovery) live(ctx context.Context) ([]store.LiveRunner, error) {
+	age := time.Since(n.began)
+	live, err := n.cfg.Store.Live(ctx, n.cfg.Name)
+	if why := modeConflict(n.Self.Address, age, live); why != "" {
+		wake.Offer(n.refusal, why)
+	}
+	return live, err
+}
+
+// Refusal delivers the reason why the node must stop.
+func (n *Discovery) Refusal() <-chan string { return n.refusal }
+
+// Replaceable reports whether a new node may have bootstrapped another cluster, because this member's row has
+// expired. With direct links, the new node asks such a member first and joins it.
+func (n *Discovery) Replaceable() bool {
+	if !relay.IsAddress(n.Self.Address) {
+		return false
+	}
+	_, joined := n.View().SelfMember()
+	at := n.registered.Load()
+	return joined && (at == nil || time.Since(at.Round(0)) > registrationTTL || time.Since(*at) > registrationTTL)
 }
 
 // listed are the nodes that the configuration leads to. When they cannot be
@@ -227,7 +258,7 @@ type Config struct {
 
 // Start begins to join. The membership loop's inbox must have room for one input.
 func Start(env *node.Env, cfg Config) *Discovery {
-	n := &Discovery{Env: env, cfg: cfg}
+	n := &Discovery{Env: env, cfg: cfg, began: time.Now(), refusal: make(chan string, 1)}
 	switch {
 	case cfg.CallOnly != nil:
 		var ctx context.Context

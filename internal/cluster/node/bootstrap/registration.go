@@ -208,7 +208,9 @@ func (e *registration) askLapsed(lapsed []store.Runner) {
 	for _, r := range lapsed {
 		if a, bad := member.ParseAddress(r.Address); bad == nil && a != e.n.Self.Address {
 			e.cautious = true
-			e.n.cfg.Send(gossip.Packet{To: member.ID{Address: a, UID: r.Incarnation}, Msg: question})
+			if sameMode(a, e.n.Self.Address) {
+				e.n.cfg.Send(gossip.Packet{To: member.ID{Address: a, UID: r.Incarnation}, Msg: question})
+			}
 		}
 	}
 }
@@ -238,11 +240,11 @@ func (e *registration) find(ctx context.Context) ([]store.LiveRunner, error) {
 	e.cautious = e.cautious || e.n.lastError != "" || slices.ContainsFunc(in.Contacts, other)
 	try, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	live, err := e.store.Live(try, e.row.Cluster)
+	live, err := e.n.live(try)
 	for _, r := range live {
 		a, bad := member.ParseAddress(r.Address)
 		id, badID := member.ParseClusterID(r.ClusterID)
-		if err = errors.Join(err, bad, badID); bad == nil && badID == nil {
+		if err = errors.Join(err, bad, badID); bad == nil && badID == nil && sameMode(a, e.n.Self.Address) {
 			in.Contacts, in.ID = append(in.Contacts, a), id
 		}
 	}
@@ -328,6 +330,7 @@ func (e *registration) register(ctx context.Context) (err error) {
 	}
 	if err == nil {
 		e.registered = sent
+		e.n.registered.Store(&sent)
 	}
 	return err
 }

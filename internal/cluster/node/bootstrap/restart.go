@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -147,7 +148,7 @@ func (e *registration) refuses(ctx context.Context, r store.Runner) bool {
 	if id.Address == e.n.Self.Address {
 		return id != e.n.Self
 	}
-	return id.Host != "" && errors.Is(e.n.Endpoint.Probe(ctx, id), transport.ErrGone)
+	return id.Host != "" && sameMode(id.Address, e.n.Self.Address) && errors.Is(e.n.Endpoint.Probe(ctx, id), transport.ErrGone)
 }
 
 // explainRefusal reports members that run although their addresses refuse this node.
@@ -158,7 +159,7 @@ func (e *registration) explainRefusal(runners []store.Runner) {
 	w := &member.Wait{
 		What: member.WaitDiscovery, Since: time.Now(),
 		Why: fmt.Sprintf("members refresh their rows in the store, but all their addresses, such as %s, refuse this node", runners[0].Address),
-		Act: "give every node an Advertise address that the others can reach, and check firewalls",
+		Act: "give every node an Advertise address that the others can reach, and check firewalls; " + relay.Advice,
 	}
 	e.n.refused.Store(w)
 	e.n.Log.Warn("cannot join the running members", slog.String("why", w.Why), slog.String("act", w.Act))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -27,7 +28,11 @@ func (e *registration) explainSilence(live []store.LiveRunner) {
 		What: member.WaitMember, Since: e.silentSince,
 		Why: fmt.Sprintf("cannot reach a registered member on port %d", peer.Port),
 		On:  []member.Holdup{{Node: peer, Why: e.n.describeLink(peer.Address)}},
-		Act: fmt.Sprintf("open that port between the nodes, and let them reach this node at %v, or set Advertise", e.n.Self.Address),
+		Act: fmt.Sprintf("open that port between the nodes, and let them reach this node at %v, or set Advertise; %s", e.n.Self.Address, relay.Advice),
+	}
+	if relay.IsAddress(peer.Address) || relay.IsAddress(e.n.Self.Address) {
+		w.Why = "a registered member does not answer through the database"
+		w.Act = fmt.Sprintf("give all nodes the same secret, or none; if the members have crashed, this node starts a new cluster within %v", registrationTTL+vacantFor)
 	}
 	if before := e.n.unreachable.Swap(w); before == nil {
 		e.n.Log.Warn("cannot join the registered members", slog.String("why", w.String()), slog.String("act", w.Act))

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/storage/relay"
 )
 
 const askEvery = 500 * time.Millisecond
@@ -225,6 +226,11 @@ func (c *Contacts) Waits() []member.Wait {
 	w := member.Wait{
 		What: member.WaitJoin, Why: "this node only calls, and no member of cluster " + c.cfg.Cluster + " answers it",
 		Act: "start a member, check the cluster's name and store, and let the members connect back to " + c.cfg.Self.Address.String(),
+	}
+	if relay.IsAddress(c.cfg.Self.Address) {
+		w.Act = "start a member, and check the cluster's name, store and secret"
+	} else {
+		w.Act += "; " + relay.Advice
 	}
 	for _, a := range c.listed {
 		w.On = append(w.On, member.Holdup{Node: member.ID{Address: a}, Why: "has not answered as a member"})

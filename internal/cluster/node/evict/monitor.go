@@ -41,6 +41,8 @@ type Config struct {
 	Margin  func(members int) time.Duration
 	PauseAt func(time.Time)    // must not block
 	Offer   func(gossip.Input) // must not block
+	// Postponed reports whether members may be silent only because their links wait for the store.
+	Postponed func() bool
 }
 
 // A Monitor is idle until it is enabled or pinged. It is safe for concurrent use.
@@ -137,6 +139,9 @@ func (m *Monitor) run() {
 	for ok := true; ok; ok = wake.Sleep(m.ctx, m.core.Interval()) {
 		var out failover.Output
 		m.update(func() {
+			if m.cfg.Postponed() {
+				m.core.Postpone(time.Now())
+			}
 			out = m.core.Tick(time.Now(), m.env.View())
 			if out.Renew {
 				m.requestLocked(m.env.Self, m.renew)

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/membership"
 	"github.com/troupe-go/troupe/internal/cluster/node"
+	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -29,11 +30,12 @@ import (
 type Guard struct {
 	Queries   chan Query    // of other nodes, for the loop to answer; they retry
 	Confirmed chan struct{} // wakes the loop
+	Relay     *Relay
 
 	env      *node.Env
 	began    time.Time
 	limit    time.Duration         // a gap beyond it must be confirmed
-	last     atomic.Int64          // when the owner goroutine ran last, since began
+	last     atomic.Int64          // when the owner goroutine last ran with working links, since began
 	cutOff   atomic.Int64          // when this node has to stop acting, since began; zero: it need not
 	expiry   atomic.Int64          // like cutOff, for fast failover
 	wall     func(time.Time) int64 // reads the wall clock; tests replace it
@@ -58,8 +60,13 @@ func newHold(woken bool, since time.Duration) *hold {
 }
 
 // why tells people.
-func (h *hold) why() string {
-	if h.woken {
+func (p *Guard) why(h *hold) string {
+	switch {
+	case p.Disconnected():
+		return p.Relay.describe()
+	case h.woken && relay.IsAddress(p.env.Self.Address):
+		return "this node did not run or did not reach the database for a while"
+	case h.woken:
 		return "this node was not running for a while"
 	}
 	return "the links of this node to most members are broken, a downing decision is overdue, or a peer is silent and the liveness lease is not held"
@@ -145,7 +152,13 @@ func (p *Guard) Beat() {
 	t := time.Now()
 	p.pausedAt(t) // a gap must be seen before it is closed
 	p.lastWall.Store(p.wall(t))
-	p.last.Store(int64(t.Sub(p.began)))
+	p.last.Store(int64(p.Relay.workedAt(t).Sub(p.began)))
+}
+
+// Disconnected reports whether links through the database have failed for so long that the node is paused.
+func (p *Guard) Disconnected() bool {
+	now := time.Now()
+	return now.Sub(p.Relay.workedAt(now)) > p.limit
 }
 
 // NextBeat is when the owner goroutine must run again at the latest.
@@ -177,8 +190,8 @@ func (p *Guard) Wait() bool {
 }
 
 // Confirm asks members to confirm this node's membership, and ends the pause. It runs on the node's
-// loop.
-func (p *Guard) Confirm(port Port) {
+// loop. The pause goes on while replaceable is true, which means that another cluster may have been bootstrapped.
+func (p *Guard) Confirm(port Port, replaceable bool) {
 	h := p.held.Load()
 	if h == nil {
 		return
@@ -186,10 +199,10 @@ func (p *Guard) Confirm(port Port) {
 	cut := p.isCut(time.Since(p.began))
 	if !h.logged {
 		h.logged = true
-		p.env.Log.Warn("this node is paused until a majority has confirmed that it is still a member", slog.String("why", h.why()))
+		p.env.Log.Warn("this node is paused until a majority has confirmed that it is still a member", slog.String("why", p.why(h)))
 	}
 	v := p.env.View()
-	if self, in := v.SelfMember(); in && self.Status == member.Down {
+	if self, in := v.SelfMember(); in && self.Status == member.Down || p.Disconnected() || replaceable {
 		return
 	}
 	yes := h.confirmedBy()
@@ -270,7 +283,7 @@ func (p *Guard) Waits() []member.Wait {
 	}
 	return []member.Wait{{
 		What: member.WaitPause, Since: p.began.Add(h.since),
-		Why: h.why() + ", and it is paused until a majority of the members says that it is still one of them",
+		Why: p.why(h) + ", and it is paused until a majority of the members says that it is still one of them",
 	}}
 }
 
@@ -282,7 +295,7 @@ type Port interface {
 // New returns a guard that pauses the node after a gap longer than limit.
 func New(env *node.Env, limit time.Duration) *Guard {
 	const inbox = 1024
-	p := &Guard{env: env, wall: time.Time.UnixNano, began: time.Now(), limit: limit, Queries: make(chan Query, inbox), Confirmed: make(chan struct{}, 1)}
+	p := &Guard{Relay: new(Relay), env: env, wall: time.Time.UnixNano, began: time.Now(), limit: limit, Queries: make(chan Query, inbox), Confirmed: make(chan struct{}, 1)}
 	p.lastWall.Store(p.wall(p.began))
 	return p
 }

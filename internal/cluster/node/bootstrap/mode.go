@@ -1,0 +1,30 @@
+package bootstrap
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/storage/relay"
+	"github.com/troupe-go/troupe/store"
+)
+
+func sameMode(a, b member.Address) bool { return relay.IsAddress(a) == relay.IsAddress(b) }
+
+// modeConflict returns why a node of the given age cannot link to the registered members, or "". Only a row that
+// was refreshed during its life counts, because an older one may be left from a crash.
+func modeConflict(self member.Address, age time.Duration, live []store.LiveRunner) string {
+	i := slices.IndexFunc(live, func(r store.LiveRunner) bool {
+		return !sameMode(self, idOf(r.Runner).Address) && r.Left > registrationTTL-age
+	})
+	const change = "to change the mode, stop all nodes first"
+	switch {
+	case i < 0:
+		return ""
+	case relay.IsAddress(self):
+		return fmt.Sprintf("this node links through the database, but member %s uses direct links: leave out -links store (transport.Relay); %s", live[i].Address, change)
+	default:
+		return fmt.Sprintf("this node uses direct links, but member %s links through the database: set -links store (transport.Relay); %s", live[i].Address, change)
+	}
+}

@@ -1,0 +1,2 @@
+// Package relay tests whole nodes whose links pass through the database.
+package relay
