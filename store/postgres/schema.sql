@@ -239,6 +239,14 @@ CREATE TABLE projections (
 	UNIQUE (cluster, name)
 );
 
+CREATE TABLE relay_chunks (
+	mailbox text COLLATE "C" NOT NULL,
+	added bigint NOT NULL,
+	data bytea NOT NULL
+) WITH (toast_tuple_target=8160);
+CREATE INDEX relay_chunks_by_age ON relay_chunks USING btree (((added / 1000000)));
+CREATE INDEX relay_chunks_by_mailbox ON relay_chunks USING btree (mailbox, added);
+
 CREATE TABLE rings (
 	id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
 	cluster text NOT NULL,

@@ -113,6 +113,8 @@ func appendLiteral(b []byte, value any) []byte {
 		return b[:len(b)-1]
 	case []string:
 		return appendArray(b, v, "text")
+	case [][]byte:
+		return appendArray(b, v, "bytea")
 	case []int64:
 		return appendArray(b, v, "bigint")
 	default:

@@ -158,7 +158,7 @@ func TestAnOpenTransactionMakesNoExchangeCostlier(t *testing.T) {
 
 func startOn(t testing.TB, url string, links transport.Transport) (all []*instance) {
 	for range 3 {
-		in := startInstance(t, troupe.Config{Store: openStore(t, url), Transport: links, MinMembers: 3}, entity.Sharding{Shards: 30})
+		in := startInstance(t, troupe.Config{Store: counting{openStore(t, url)}, Transport: links, MinMembers: 3}, entity.Sharding{Shards: 30})
 		all = append(all, in)
 	}
 	for _, in := range all {
@@ -199,25 +199,40 @@ func BenchmarkLinks(b *testing.B) {
 			all := startOn(b, url, links)
 			time.Sleep(2 * second)
 			commandRate(b, all, second)
-			latencies := loneCalls(b, all[0])
-			b.ReportMetric(latencies[len(latencies)/2], "lone-p50-ms")
-			b.ReportMetric(latencies[len(latencies)*9/10], "lone-p90-ms")
-			time.Sleep(2 * second)
-			const transactions = `SELECT sum(xact_commit + xact_rollback) FROM pg_stat_database`
-			before := admin.number(transactions)
-			time.Sleep(10 * second)
-			b.ReportMetric(float64(admin.number(transactions)-before)/10/3, "idle-transactions/s")
+			exchanges.Store(0)
 			rate := commandRate(b, all, 5*second)
+			b.ReportMetric(float64(exchanges.Load())/5, "exchanges/s")
 			if direct == 0 {
 				direct = rate
 			}
 			b.ReportMetric(rate, "commands/s")
 			b.ReportMetric(rate/direct, "of-TCP")
+			if !testing.Short() {
+				reportIdle(b, all, admin)
+			}
 		})
 	}
 }
 
-var lastKey atomic.Int64
+func reportIdle(b *testing.B, all []*instance, admin session) {
+	latencies := loneCalls(b, all[0])
+	b.ReportMetric(latencies[len(latencies)/2], "lone-p50-ms")
+	b.ReportMetric(latencies[len(latencies)*9/10], "lone-p90-ms")
+	time.Sleep(11 * second) // until every session has reported its earlier transactions
+	const transactions = `SELECT sum(xact_commit + xact_rollback) FROM pg_stat_database`
+	before := admin.number(transactions)
+	time.Sleep(10 * second)
+	b.ReportMetric(float64(admin.number(transactions)-before)/10/float64(len(all)), "idle-transactions/s")
+}
+
+var lastKey, exchanges atomic.Int64
+
+type counting struct{ *postgres.Store }
+
+func (c counting) Exchange(ctx context.Context, mailbox, cursor string, out map[string][]byte) ([][]byte, string, error) {
+	exchanges.Add(1)
+	return c.Store.Exchange(ctx, mailbox, cursor, out)
+}
 
 func keyedDeposit(b *testing.B, in *instance, id string) {
 	if _, err := deposit(entity.WithKey(b.Context(), fmt.Sprint(lastKey.Add(1))), in.wallets, id, 1); err != nil {
