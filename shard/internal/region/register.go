@@ -1,6 +1,7 @@
 package region
 
 import (
+	"slices"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -25,6 +26,8 @@ type link struct {
 
 	reportDue time.Time
 	reportGap time.Duration
+
+	predecessors []member.ID // members that were leaving when this node came up
 }
 
 // Term is the highest that this region has accepted.
@@ -51,6 +54,7 @@ func (c *Core) unregistered() bool { return !c.link.expected.IsZero() && !c.Regi
 
 func (c *Core) viewChanged(now time.Time, v *member.View) {
 	dead := crashed(c.view, v)
+	c.notePredecessors(v)
 	c.view = v
 	self, ok := v.SelfMember()
 	if self.Status == member.Down || c.link.joined && !ok {
@@ -63,9 +67,7 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 		c.leave(now)
 	}
 	c.forgetTheDead(now, dead)
-	if c.link.refused {
-		c.shortenBacklogWaits(now)
-	}
+	c.shortenBacklogWaits(now)
 
 	if expected := c.authority(); expected != c.link.expected {
 		c.link.expected, c.link.without = expected, time.Time{}
@@ -76,12 +78,30 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 	c.beatAt = now // a leave may have become lonely, a report due
 }
 
+// notePredecessors takes the next view, up to the first one in which this node is Up.
+func (c *Core) notePredecessors(next *member.View) {
+	if c.view != nil {
+		if self, in := c.view.SelfMember(); in && self.UpNumber != member.NeverUp {
+			return
+		}
+	}
+	c.link.predecessors = nil
+	for _, m := range next.Members {
+		if m.Status == member.Leaving || m.Status == member.Exiting {
+			c.link.predecessors = append(c.link.predecessors, m.ID)
+		}
+	}
+}
+
 // shortenBacklogWaits limits the waits for previous hosts that have exited. The last host of another
-// declaration leaves without sending this node a backlog.
+// declaration leaves without sending this node a backlog. So does a host that has found no successor, because
+// this node had not joined yet.
 func (c *Core) shortenBacklogWaits(now time.Time) {
 	soon := now.Add(c.set.Retry)
 	for _, s := range c.shards { // any order: nothing is put out
-		if t := s.tenancy; t != nil && !c.lives(t.await) && t.awaitUntil.After(soon) {
+		t := s.tenancy
+		maySendNone := t != nil && (c.link.refused || slices.Contains(c.link.predecessors, t.await))
+		if maySendNone && !c.lives(t.await) && t.awaitUntil.After(soon) {
 			t.awaitUntil = soon
 		}
 	}
