@@ -2194,6 +2194,40 @@ BEGIN
 END
 $function$;
 
+CREATE OR REPLACE FUNCTION relay_read(own text, after bigint, most integer)
+ RETURNS TABLE(added bigint, data bytea)
+ LANGUAGE plpgsql
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET plan_cache_mode TO 'force_generic_plan'
+AS $function$
+BEGIN
+	IF date_part('epoch', clock_timestamp()) * 1000000 < after THEN
+		RETURN QUERY SELECT 0::bigint, NULL::bytea;
+	ELSE
+		RETURN QUERY SELECT c.added, c.data FROM relay_chunks c WHERE c.mailbox = own AND c.added > after ORDER BY c.added LIMIT most;
+	END IF;
+END
+$function$;
+
+CREATE OR REPLACE FUNCTION relay_write(own text, after bigint, through bigint, keys bigint[], mailboxes text[], chunks bytea[])
+ RETURNS void
+ LANGUAGE plpgsql
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET plan_cache_mode TO 'force_generic_plan'
+AS $function$
+BEGIN
+	IF after < through THEN
+		DELETE FROM relay_chunks WHERE mailbox = own AND added > after AND added <= through;
+	END IF;
+	FOR i IN 1 .. cardinality(keys) LOOP
+		PERFORM pg_advisory_xact_lock(keys[i]);
+		INSERT INTO relay_chunks VALUES (mailboxes[i], date_part('epoch', clock_timestamp()) * 1000000, chunks[i]);
+	END LOOP;
+END
+$function$;
+
 CREATE TRIGGER journal_retain AFTER DELETE ON journal_events REFERENCING OLD TABLE AS deleted FOR EACH STATEMENT EXECUTE FUNCTION journal_retain();
 
 CREATE TRIGGER journal_unbind BEFORE UPDATE ON shards FOR EACH ROW WHEN (old.writer IS NOT NULL AND (old.term IS DISTINCT FROM new.term OR old.n IS DISTINCT FROM new.n OR old.writer IS DISTINCT FROM new.writer)) EXECUTE FUNCTION journal_unbind();

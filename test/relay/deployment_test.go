@@ -36,6 +36,25 @@ func TestADeploymentFailsNoCall(t *testing.T) {
 	}
 }
 
+// Some platforms start the new instances at the moment when they stop the old ones.
+func TestInstancesStartWhileAllMembersLeave(t *testing.T) {
+	for _, delay := range []time.Duration{0, 300 * time.Millisecond, second} {
+		simulate(t, delay.String(), func(p *platform) {
+			old := p.start(2)
+			must(p.t, p.underLoad(func() {}))
+			left := make(chan error, 1)
+			time.AfterFunc(300*time.Millisecond, func() { left <- p.stop(old...) })
+			time.Sleep(delay)
+			began := time.Now()
+			p.start(2)
+			must(p.t, <-left, p.underLoad(func() {}))
+			if took := time.Since(began); took > 20*second {
+				p.t.Errorf("the new instances have taken %v", took)
+			}
+		})
+	}
+}
+
 var slowDeposit = entity.Method(wallet, "slow-deposit", func(n *int, c entity.Ctx, by int) (int, error) {
 	time.Sleep(3 * second)
 	return add(n, c, by)

@@ -122,6 +122,20 @@ func TestChunksAreDeletedAndSurviveAClockThatIsSetBack(t *testing.T) {
 	}
 }
 
+func TestAnExchangeDoesNotWaitForAStandby(t *testing.T) {
+	t.Parallel()
+	url := pgtest.New(t).URL()
+	db, admin := openStore(t, url), openSession(t, url)
+	admin.exec(`ALTER SYSTEM SET synchronous_standby_names = 'missing'`, `SELECT pg_reload_conf()`)
+	admin.awaitZero(`SELECT count(*) WHERE current_setting('synchronous_standby_names') = ''`)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for range 100 {
+		_, _, err := db.Exchange(ctx, "a", "", map[string][]byte{"b": make([]byte, 20_000)})
+		must(t, err)
+	}
+}
+
 // The dead rows are those of ten minutes at 200 chunks a second.
 func TestAnOpenTransactionMakesNoExchangeCostlier(t *testing.T) {
 	t.Parallel()
