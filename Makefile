@@ -204,7 +204,7 @@ kills: #bench# kill a busy DadBot node KILLS (10) times, and report the recovery
 typecheck: #other# check the types of the pages' JavaScript (needs npm)
 	npx --yes --package typescript@$(TSC_VERSION) tsc --project manage/ui
 
-lint: lint-new staticcheck typecheck vet ## all linters over all modules
+lint: lint-new staticcheck typecheck vet vet-examples ## all linters over all modules
 
 # The targets vet and staticcheck run the linters that are disabled here, on all lines.
 .PHONY: lint-new
@@ -288,6 +288,13 @@ vet-cross: bin/staticcheck #other# go vet of the root module for macOS and Windo
 	GOOS=darwin GOARCH=arm64 bin/sourcevet ./...
 	GOOS=windows GOARCH=amd64 bin/sourcevet ./...
 
+# The code of the guides is in these files. Other tests make mistakes on purpose. Status 3 means findings.
+.PHONY: vet-examples
+vet-examples: bin/troupevet #other# troupevet over the examples and the code of the guides
+	guides=$$(git grep -lE 'workflow\.Ctx|entity\.Ctx|Apply' -- '*example*_test.go' | xargs dirname | sort -u | sed 's|^|./|'); \
+		bin/troupevet ./examples/... $$guides 2>bin/troupevet.txt || [ $$? = 3 ] || { cat bin/troupevet.txt; exit 1; }
+	! grep -E '^[^ ]*/(examples/|example[a-z_]*_test\.go:)' bin/troupevet.txt
+
 vet-source: bin/staticcheck #other# the checks of vet on source code, which is faster with an empty build cache
 	GOFLAGS="$$GOFLAGS -tags=$(TAGS)" bin/sourcevet $(PACKAGES)
 
@@ -305,6 +312,10 @@ bin/staticcheck: test/tools/go.mod $(wildcard test/tools/*/*.go)
 	cd test/tools && GOWORK=off $(CURDIR)/bin/sourcevet ./... && GOWORK=off $(GO) test ./...
 	GOWORK=off GOBIN=$(CURDIR)/bin $(GO) -C test/tools install honnef.co/go/tools/cmd/staticcheck
 	@touch $@
+
+bin/troupevet: $(wildcard cmd/troupevet/* testdata/vet/*/*.go)
+	cd cmd/troupevet && export GOWORK=off && $(GO) mod tidy -diff && $(GO) test .
+	GOWORK=off GOBIN=$(CURDIR)/bin $(GO) -C cmd/troupevet install .
 
 bin/benchstat: test/tools/go.mod
 	GOWORK=off GOBIN=$(CURDIR)/bin $(GO) -C test/tools install golang.org/x/perf/cmd/benchstat

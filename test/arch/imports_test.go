@@ -34,6 +34,7 @@ var rules = []rule{
 	{at: "internal/storage/storeuse"},
 	{at: "internal/storage/ringleases", may: "internal/basics/member"},
 	{at: "internal/basics/printable"},
+	{at: "internal/basics/callsite"},
 	{at: "internal/basics/batch"},
 	{at: "internal/basics/errtree"},
 	{at: "internal/basics/extension"},
@@ -152,17 +153,17 @@ var rules = []rule{
 	{at: "internal/entities/txn/locks", pure: true},
 	{at: "internal/entities/txn", may: "internal/storage/marker . internal/cluster/release internal/basics/codecwait internal/basics/batch internal/basics/drops internal/entities/index internal/basics/observe internal/basics/printable internal/entities/txn/locks internal/entities/engine internal/entities/inbox shard store transport wire", libs: "github.com/fxamacker/cbor/v2"},
 	{at: "internal/operations/inventory", may: "store internal/entities/inbox internal/entities/work internal/operations/console"},
-	{at: "entity", may: "internal/operations/inventory internal/operations/statepatch internal/cluster/node/callonly internal/entities/viewcache internal/entities/txn internal/entities/index internal/entities/live internal/storage/shardlayout internal/basics/codecwait internal/cluster/release internal/entities/limit internal/entities/seal internal/entities/stream internal/basics/errtree internal/basics/extension internal/entities/engine internal/basics/erased internal/operations/console internal/basics/pace intercept internal/entities/statecheck internal/entities/work transport internal/entities/inbox internal/basics/printable internal/basics/structure internal/basics/observe . actor deliver internal/basics/drops persist shard store wire internal/entities/admission"},
+	{at: "entity", may: "internal/basics/callsite internal/operations/inventory internal/operations/statepatch internal/cluster/node/callonly internal/entities/viewcache internal/entities/txn internal/entities/index internal/entities/live internal/storage/shardlayout internal/basics/codecwait internal/cluster/release internal/entities/limit internal/entities/seal internal/entities/stream internal/basics/errtree internal/basics/extension internal/entities/engine internal/basics/erased internal/operations/console internal/basics/pace intercept internal/entities/statecheck internal/entities/work transport internal/entities/inbox internal/basics/printable internal/basics/structure internal/basics/observe . actor deliver internal/basics/drops persist shard store wire internal/entities/admission"},
 	{at: "internal/workflows/runlog", may: "entity internal/basics/erased internal/entities/work store wire"},
 	{at: "internal/workflows/restart", may: "entity internal/workflows/runlog"},
 	{at: "internal/workflows/childstate", may: "internal/workflows/restart internal/workflows/runlog"},
 	{at: "internal/workflows/definition", may: "deliver entity internal/basics/codecwait internal/basics/erased internal/basics/structure internal/entities/schedule internal/entities/seal internal/entities/work internal/workflows/runlog persist wire"},
 	{at: "internal/workflows/scheduler", may: "entity internal/basics/codecwait internal/entities/work internal/workflows/runlog"},
 	{at: "internal/workflows/planner", may: "entity internal/basics/codecwait internal/entities/work internal/workflows/runlog internal/workflows/scheduler wire"},
-	{at: "internal/workflows/function", may: "entity internal/basics/codecwait internal/basics/erased internal/basics/errtree internal/basics/extension internal/basics/observe internal/basics/printable internal/basics/structure internal/entities/work internal/workflows/definition internal/workflows/planner internal/workflows/runlog internal/workflows/scheduler persist store wire"},
+	{at: "internal/workflows/function", may: "internal/basics/callsite internal/operations/console entity internal/basics/codecwait internal/basics/erased internal/basics/errtree internal/basics/extension internal/basics/observe internal/basics/printable internal/basics/structure internal/entities/work internal/workflows/definition internal/workflows/planner internal/workflows/runlog internal/workflows/scheduler persist store wire"},
 	{at: "internal/workflows/listing", may: "internal/entities/engine internal/storage/jobs . internal/basics/observe internal/basics/pace internal/basics/printable internal/entities/inbox internal/entities/work internal/workflows/runlog store"},
 	{at: "internal/workflows/runentity", may: "internal/storage/shardlayout placement internal/storage/jobs . deliver entity intercept internal/basics/drops internal/basics/extension internal/basics/observe internal/basics/pace internal/basics/printable internal/entities/engine internal/entities/inbox internal/entities/seal internal/entities/statecheck internal/entities/stream internal/entities/work internal/operations/console internal/workflows/childstate internal/workflows/definition internal/workflows/listing internal/workflows/restart internal/workflows/runlog persist store transport wire internal/cluster/node/callonly"},
-	{at: "internal/workflows/execution", may: "entity intercept internal/entities/work internal/workflows/definition internal/workflows/function internal/workflows/planner internal/workflows/runentity internal/workflows/runlog internal/workflows/scheduler wire"},
+	{at: "internal/workflows/execution", may: "internal/basics/observe internal/entities/statecheck entity intercept internal/entities/work internal/workflows/definition internal/workflows/function internal/workflows/planner internal/workflows/runentity internal/workflows/runlog internal/workflows/scheduler wire"},
 	{at: "internal/workflows/sweep", may: ". entity internal/basics/codecwait internal/basics/erased internal/basics/printable internal/entities/seal internal/entities/work internal/workflows/definition internal/workflows/function internal/workflows/planner internal/workflows/runentity internal/workflows/runlog internal/workflows/scheduler persist wire"},
 	{at: "internal/workflows/control", may: "internal/basics/erased internal/operations/strictjson internal/workflows/definition entity internal/basics/codecwait internal/entities/engine internal/entities/work internal/operations/console internal/workflows/restart internal/workflows/runentity internal/workflows/runlog store wire"},
 	{at: "internal/workflows/runhook", may: "entity internal/basics/erased internal/entities/work internal/operations/console internal/workflows/function internal/workflows/runentity internal/workflows/runlog"},
@@ -322,7 +323,7 @@ func TestEveryModuleIsInTheWorkspace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if dir = filepath.ToSlash(dir); dir != "test/tools" && !slices.Contains(in, dir) {
+		if dir = filepath.ToSlash(dir); dir != "test/tools" && dir != "cmd/troupevet" && !slices.Contains(in, dir) {
 			t.Errorf("module ./%s is not in go.work", dir)
 		}
 	}

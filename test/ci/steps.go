@@ -36,6 +36,7 @@ var required = []step{
 	{name: "install", when: background, cost: 130 * sec, script: `.ci/programs "$ACCEPTANCE_PROGRAMS"`},
 	{name: "tidy", when: background, cost: 60 * sec, script: ".ci/tidy"},
 	{name: "vet", when: background, cost: 25 * sec, script: "make vet-source"},
+	{name: "troupevet", when: background, cost: 30 * sec, script: "make vet-examples"},
 	{name: "staticcheck", when: background, cost: 100 * sec, script: "make staticcheck"},
 	{name: "golangci-lint", when: background, cost: 60 * sec, script: "make lint-new"},
 	{name: "apidiff", when: background, cost: 20 * sec, script: "make apidiff"},

@@ -139,7 +139,7 @@ func TestEveryTestBelongsToATier(t *testing.T) {
 			return err
 		case d.IsDir() && (d.Name() == "testdata" || file == ".git" || file == "bin"):
 			return fs.SkipDir
-		case filepath.ToSlash(file) == "test/tools": // the Makefile tests the tools when it builds them
+		case filepath.ToSlash(file) == "test/tools", filepath.ToSlash(file) == "cmd/troupevet": // the Makefile tests the tools when it builds them
 			return fs.SkipDir
 		case d.Name() == "go.mod" && pkg != ".":
 			otherModules += " " + pkg + "/..."

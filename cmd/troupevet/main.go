@@ -1,0 +1,48 @@
+// Command troupevet reports mistakes in the workflows and entities of an application.
+//
+//	go tool troupevet ./...
+//	go vet -vettool="$(go tool -n troupevet)" ./...
+//
+// It reports:
+//
+//   - the clock, random numbers, the environment, I/O or a go statement in a workflow outside its
+//     steps, or in the Apply function of an event-sourced entity;
+//   - a step's function that assigns a variable of its workflow;
+//   - steps that follow the order of a map, and whose names lack the key;
+//   - a method with a value receiver that assigns a field of an entity's state;
+//   - a discarded error of a step, and a discarded future of workflow.Go.
+//
+// To silence a finding, write "//troupevet:ignore REASON" at the end of its line, or alone on the line above.
+//
+// It is a module of its own, so that programs which only import Troupe do not depend on golang.org/x/tools.
+package main
+
+import (
+	"go/ast"
+
+	"golang.org/x/tools/go/analysis"
+	"golang.org/x/tools/go/analysis/singlechecker"
+)
+
+var analyzer = &analysis.Analyzer{
+	Name:     "troupevet",
+	Doc:      "report mistakes in Troupe's workflows and entities",
+	Requires: []*analysis.Analyzer{effectsAnalyzer},
+	Run:      run,
+}
+
+func main() { singlechecker.Main(analyzer) }
+
+func run(pass *analysis.Pass) (any, error) {
+	effects := pass.ResultOf[effectsAnalyzer].(*effectFinder)
+	if effects == nil {
+		return nil, nil
+	}
+	c := newChecker(pass, effects)
+	for _, file := range pass.Files {
+		for n := range ast.Preorder(file) {
+			c.check(n)
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,205 @@
+package main
+
+import (
+	"fmt"
+	"go/ast"
+	"go/token"
+	"go/types"
+
+	"golang.org/x/tools/go/analysis"
+)
+
+// A checker applies the rules to one package.
+type checker struct {
+	*source
+	pass     *analysis.Pass
+	effects  *effectFinder
+	order    *orderFinder
+	states   map[string]bool // the names of the entities' state types
+	reported map[finding]bool
+}
+
+type finding struct {
+	at   token.Pos
+	text string
+}
+
+func newChecker(pass *analysis.Pass, effects *effectFinder) *checker {
+	c := &checker{effects.source, pass, effects, newOrderFinder(effects.source, pass.Files), map[string]bool{}, map[finding]bool{}}
+	for _, value := range c.Types {
+		if name := typeName(value.Type); name != entityPkg+".Type" && name != module+"/persist.Model" {
+			continue
+		}
+		t := value.Type
+		if pointer, ok := t.(*types.Pointer); ok {
+			t = pointer.Elem()
+		}
+		if named, ok := t.(*types.Named); ok && named.TypeArgs().Len() > 0 {
+			c.states[typeName(named.TypeArgs().At(0))] = true
+		}
+	}
+	return c
+}
+
+func (c *checker) reportf(at ast.Node, format string, args ...any) {
+	f := finding{at.Pos(), fmt.Sprintf(format, args...)}
+	if !c.reported[f] && !c.ignored[c.lineOf(at)] {
+		c.reported[f] = true
+		c.pass.Report(analysis.Diagnostic{Pos: f.at, Message: f.text})
+	}
+}
+
+func (c *checker) check(n ast.Node) {
+	switch n := n.(type) {
+	case *ast.FuncDecl:
+		if f, ok := c.Defs[n.Name].(*types.Func); ok && n.Body != nil {
+			c.checkWorkflow(n, f.Type(), n.Body)
+			c.checkReceiver(f.Signature(), n.Body)
+		}
+	case *ast.FuncLit:
+		c.checkWorkflow(n, c.TypeOf(n), n.Body)
+	case *ast.CallExpr:
+		c.checkCall(n)
+	case *ast.KeyValueExpr:
+		if field, ok := c.object(n.Key).(*types.Var); ok && field.Name() == "Apply" && field.Pkg().Path() == module+"/persist" {
+			c.checkApply(n.Value)
+		}
+	case *ast.RangeStmt:
+		for _, step := range c.order.stepsWithoutKey(n) {
+			c.reportf(step, "the loop at %s has the order of a map, so a replay may give this step's name to another entry; "+
+				"put the key into the name, or range over slices.Sorted(maps.Keys(m))", c.lineOf(n))
+		}
+	case *ast.ExprStmt:
+		c.checkDiscarded(n.X)
+	case *ast.AssignStmt:
+		if last, ok := n.Lhs[len(n.Lhs)-1].(*ast.Ident); ok && last.Name == "_" {
+			c.checkDiscarded(n.Rhs[len(n.Rhs)-1])
+		}
+	}
+}
+
+func (c *checker) checkCall(call *ast.CallExpr) {
+	switch name := c.callee(call); {
+	case name == entityPkg+".EventSourced" && len(call.Args) > 1:
+		c.checkApply(call.Args[1])
+	case name == workflowPkg+".Each" && len(call.Args) > 2 && c.order.unordered(call.Args[2]):
+		c.reportf(call, "workflow.Each names its steps by index, but these items have the order of a map; sort them, as with slices.Sorted(maps.Keys(m))")
+	}
+}
+
+func (c *checker) checkApply(function ast.Expr) {
+	report := func(at ast.Node, e *effect) {
+		c.reportf(at, "%s in Apply, which runs again whenever the entity is loaded; %s", c.effects.describe(at, e), e.Kind.InApply)
+	}
+	if body := c.body(function); body != nil {
+		c.effects.search(body, report)
+	} else if e := c.effects.ofFunction(function); e != nil {
+		report(function, e)
+	}
+}
+
+func (c *checker) checkWorkflow(function ast.Node, signature types.Type, body *ast.BlockStmt) {
+	if !isWorkflowCode(signature) {
+		return
+	}
+	c.effects.search(body, func(at ast.Node, e *effect) {
+		c.reportf(at, "%s outside a step, so a replay may differ; %s", c.effects.describe(at, e), e.Kind.InWorkflow)
+	})
+	each(body, func(call *ast.CallExpr) {
+		for _, argument := range call.Args {
+			if step, ok := c.resolve(argument).(*ast.FuncLit); ok && c.isStep(call, argument) {
+				c.checkAssignments(function, step, map[*ast.FuncLit]bool{})
+			}
+		}
+	})
+}
+
+// checkAssignments checks a step's function, and the closures that it calls.
+func (c *checker) checkAssignments(workflow ast.Node, step *ast.FuncLit, seen map[*ast.FuncLit]bool) {
+	seen[step] = true
+	for _, target := range c.assigned(step.Body) {
+		v, ok := c.object(root(target)).(*types.Var)
+		captured := ok && declares(workflow, v) && !declares(step, v)
+		if captured && v.Kind() != types.RecvVar && !c.fromGet(target) {
+			c.reportf(target, "a step assigns the workflow's variable %s, but a replay does not run a stored step; return the value from the step", v.Name())
+		}
+	}
+	each(step.Body, func(call *ast.CallExpr) {
+		if closure, ok := c.resolve(call.Fun).(*ast.FuncLit); ok && !seen[closure] && closure.Pos() < step.Pos() {
+			c.checkAssignments(workflow, closure, seen)
+		}
+	})
+}
+
+func declares(n ast.Node, v *types.Var) bool { return n.Pos() <= v.Pos() && v.Pos() < n.End() }
+
+// assigned returns the expressions that a body assigns.
+func (c *checker) assigned(body *ast.BlockStmt) (targets []ast.Expr) {
+	each(body, func(s *ast.AssignStmt) { targets = append(targets, s.Lhs...) })
+	each(body, func(s *ast.IncDecStmt) { targets = append(targets, s.X) })
+	each(body, func(call *ast.CallExpr) {
+		for _, argument := range call.Args {
+			if address, ok := argument.(*ast.UnaryExpr); ok && address.Op == token.AND && fillsPointers.MatchString(c.callee(call)) {
+				targets = append(targets, address.X)
+			}
+		}
+	})
+	return targets
+}
+
+func (c *checker) checkReceiver(method *types.Signature, body *ast.BlockStmt) {
+	receiver := method.Recv()
+	if receiver == nil {
+		return
+	}
+	isHelper := c.states[typeName(receiver.Type())] && !c.usesWhole(body, receiver)
+	if !isHelper && !takes(method, entityPkg+".Ctx") {
+		return
+	}
+	for _, target := range c.assigned(body) {
+		if c.object(root(target)) == receiver && c.isInsideRoot(target) {
+			c.reportf(target, "the method assigns %s in a copy of the state, so the change is lost; give it a pointer receiver", types.ExprString(target))
+		}
+	}
+}
+
+// usesWhole reports whether a body uses a variable other than to select from it, as when it returns a changed copy.
+func (c *checker) usesWhole(body *ast.BlockStmt, v *types.Var) (found bool) {
+	selected := map[ast.Expr]bool{}
+	each(body, func(e *ast.SelectorExpr) { selected[e.X] = true })
+	each(body, func(name *ast.Ident) { found = found || c.Uses[name] == v && !selected[name] })
+	return found
+}
+
+// isInsideRoot reports whether an expression is a part of its root, with no pointer, map or slice between them.
+func (c *checker) isInsideRoot(target ast.Expr) bool {
+	for e := target; operand(e) != nil; e = operand(e) {
+		if field, ok := e.(*ast.SelectorExpr); ok && c.Selections[field].Indirect() {
+			return false
+		}
+		switch c.TypeOf(operand(e)).Underlying().(type) {
+		case *types.Struct, *types.Array:
+		default:
+			return false
+		}
+	}
+	return operand(target) != nil
+}
+
+// checkDiscarded takes an expression whose last result is not used.
+func (c *checker) checkDiscarded(e ast.Expr) {
+	call, ok := ast.Unparen(e).(*ast.CallExpr)
+	if !ok || !isWorkflowCode(c.TypeOf(call.Fun)) {
+		return
+	}
+	last := c.TypeOf(call)
+	if results, several := last.(*types.Tuple); several && results.Len() > 0 {
+		last = results.At(results.Len() - 1).Type()
+	}
+	switch name := types.ExprString(call.Fun); {
+	case typeName(last) == workflowPkg+".Future":
+		c.reportf(call, "the future of %s is discarded, so its branch is cancelled when the function returns; call Get on it, or pass it to Race or Select", name)
+	case last == types.Universe.Lookup("error").Type():
+		c.reportf(call, "the error of %s is discarded, so the run goes on after a failure or a cancellation; return or handle it", name)
+	}
+}
