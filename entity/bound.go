@@ -83,6 +83,10 @@ func (b *boundCall) remind(c *call, name string, when deliver.Schedule, ensure b
 
 // schedule starts a timer, or with repeat a ticker, if the current method succeeds.
 func (b *boundCall) schedule(c *call, timer string, d time.Duration, repeat bool) {
+	if !c.running() {
+		c.warnOfLateUse("a timer")
+		return
+	}
 	if repeat && d <= 0 {
 		c.fail(fmt.Errorf("timer %q: %w", timer, actor.ErrBadDuration))
 	}

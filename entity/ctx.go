@@ -13,6 +13,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/basics/callsite"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/engine"
@@ -52,6 +53,10 @@ func (c Ctx) Seq() int64 {
 // Emit applies an event to the state now, and stores it if the method succeeds. An undeclared event
 // fails the call. An error after Emit undoes it.
 func (c Ctx) Emit(event any) {
+	if !c.call.running() {
+		c.call.warnOfLateUse("an event")
+		return
+	}
 	if c.call.tx == nil {
 		c.call.fail(fmt.Errorf("entity: %s is not event-sourced", c.call.site.name))
 		return
@@ -61,7 +66,13 @@ func (c Ctx) Emit(event any) {
 
 // Delete erases the entity's state, events and reminders, and ends its timers, if the method
 // succeeds. That includes what the same method has set. The results of its tasks are dropped.
-func (c Ctx) Delete() { c.call.deleted = true }
+func (c Ctx) Delete() {
+	if !c.call.running() {
+		c.call.warnOfLateUse("a deletion")
+		return
+	}
+	c.call.deleted = true
+}
 
 // Sync waits until the changes of the entity's earlier methods are durable. A method sees them
 // before that, so call Sync before you pass state to an outside service. If it fails, return its
@@ -89,7 +100,16 @@ func (c Ctx) Sync() error {
 // A crash may skip f, and a duplicate call does not repeat it. Later methods may be running, so f
 // must not use the state or wait for this entity.
 func (c Ctx) AfterCommit(f func(context.Context)) {
+	if !c.call.running() {
+		c.call.warnOfLateUse("an AfterCommit function")
+		return
+	}
 	c.call.afterCommit(func(ctx context.Context) {
+		s := c.call.site
+		crashed := s.simulation != nil && !ownType.MatchString(s.name) && s.simulation.Crashed()
+		if crashed {
+			return
+		}
 		ctx = context.WithValue(ctx, work.ComponentsKey{}, c.call.site.component)
 		f(context.WithValue(ctx, extension.CallerKey{}, &c.call.message.Caller))
 	})
@@ -97,6 +117,10 @@ func (c Ctx) AfterCommit(f func(context.Context)) {
 
 // Cancel stops the named timer if the method succeeds.
 func (c Ctx) Cancel(timer string) {
+	if !c.call.running() {
+		c.call.warnOfLateUse("the cancellation of a timer")
+		return
+	}
 	c.call.onSuccess = append(c.call.onSuccess, func() {
 		c.call.actor.Cancel(timer)
 		c.call.waiting.end(timer)
@@ -250,6 +274,13 @@ func (c *call) running() bool {
 	return !c.ended
 }
 
+// warnOfLateUse logs where the application has used the Ctx of a method that has returned.
+func (c *call) warnOfLateUse(dropped string) {
+	c.site.warnings.Warn("a Ctx was used after its method had returned", "used at "+callsite.Capture().String(),
+		slog.String("entity", c.describe()), slog.String("method", c.message.Method), slog.String("dropped", dropped),
+		slog.String("advice", "use the Ctx before the method returns, and start a task for background work"))
+}
+
 // afterCommit reports false if the method has already returned.
 func (c *call) afterCommit(f func(context.Context)) bool {
 	c.mu.Lock()
@@ -276,6 +307,10 @@ func (c *call) post(f func(transaction) error) (posted bool, err error) {
 
 // remind changes a reminder. An error of f has already failed the transaction.
 func (c *call) remind(f func(transaction) error) {
+	if !c.running() {
+		c.warnOfLateUse("a change of a reminder or a task")
+		return
+	}
 	if posted, _ := c.post(f); !posted {
 		c.fail(fmt.Errorf("%w: %s cannot have reminders", ErrNotDurable, c.site.name))
 	}

@@ -55,6 +55,7 @@ type site struct {
 	warnings  interface {
 		Warn(msg, reason string, attrs ...any)
 	} // a *drops.Log, which has a generic field
+	simulation    *observe.Simulation // nil outside troupetest.Explore
 	roundtrip     bool
 	chain         observe.Chain
 	log           *slog.Logger
@@ -81,6 +82,7 @@ func newSite(name string, n persist.Node, id troupe.ID, all components) *site {
 	return &site{
 		cancellations: cancellations, chain: observed.Chain,
 		name: name, node: id, component: all, warnings: drops.NewLog(n.Log()), roundtrip: statecheck.Enabled(n), log: n.Log(),
+		simulation:    observe.Of(n).Simulation,
 		unknownFields: func(in string, fields []string) { observed.Unknown.Add(n.Log(), name, in, fields) },
 	}
 }
@@ -113,6 +115,8 @@ type host struct {
 	stateCheck   *erased.Codec             // for OnActivate of a durable type; nil if the state cannot be encoded
 	simulated    func(*actor.Ctx[Message]) // tells a simulation of each start; nil outside one
 	joined       chan struct{}             // closed once Type.On works
+
+	drift *driftCheck // nil outside a strict Sandbox
 }
 
 func newHost(t *definition, n txn.Node, id troupe.ID, all components, watchWait time.Duration) (h *host, err error) {

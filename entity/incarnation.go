@@ -46,6 +46,7 @@ func (e *incarnation) handle(a *actor.Ctx[Message], m Message) (err error) {
 
 // dispatch handles a message, after the transactions that wait for the entity. live is nil unless the entity has one.
 func (e *incarnation) dispatch(live *liveEntity, a *actor.Ctx[Message], m Message) error {
+	e.host.drift.beforeMessage(e, a.Name())
 	c := &command{of: e, live: live}
 	admitTransactions(c, a, &m)
 	if err := live.prepare(); err != nil {
@@ -66,6 +67,7 @@ func (e *incarnation) dispatch(live *liveEntity, a *actor.Ctx[Message], m Messag
 	if err == nil && errors.Is(c.call.err, ErrViewChanged) {
 		return c.call.err // restarts the entity, which undoes the change
 	}
+	e.host.drift.afterMessage(e, a.Name(), err)
 	return err
 }
 

@@ -95,6 +95,10 @@ func messagesOf(typ string) deliver.Type[Message] {
 
 // request posts m as a request, and opens it. r has its ID, and the fields that only a task has.
 func (c *call) request(r request, typ, id string, m Message, done string) TaskID {
+	if !c.running() {
+		c.warnOfLateUse("a task or a request")
+		return ""
+	}
 	if c.fail(checkTaskData("argument", m.Arg)); c.err != nil {
 		return ""
 	}

@@ -80,13 +80,16 @@ func (o sandboxOwner) Check(err error) error           { return err }
 
 // NewStrictSandbox returns an empty Sandbox that behaves as a node does. It passivates an entity that has been idle for 2 minutes, or for
 // the Idle given to [Join], and refuses an empty ID and an invalid name of a type. The caller must call Close.
+//
+// It also compares each entity's state in memory with the stored one, at the latest in Close, and logs a warning that names a field that differs.
 func NewStrictSandbox() *Sandbox {
 	s := NewSandbox()
 	s.strict = true
 	return s
 }
 
-// NewSandbox is [NewStrictSandbox] without passivation and those two checks. It logs a warning where a node would differ.
+// NewSandbox returns a Sandbox that never passivates an entity, and accepts IDs and type names that a node would refuse.
+// It logs a warning where a node would differ. Prefer [NewStrictSandbox].
 func NewSandbox() *Sandbox {
 	return &Sandbox{
 		node:   &sandboxNode{db: store.NewMemory(), done: make(chan struct{}), components: map[any]any{}},
@@ -133,6 +136,9 @@ func (s *Sandbox) join(t *definition, idle time.Duration) (*client, error) {
 	}
 	defer close(h.joined)
 	h.dropped = s.addDropped
+	if s.strict && !ownType.MatchString(t.name) {
+		h.drift = new(driftCheck)
+	}
 	tenure := store.Tenure{Shard: store.Shard{Cluster: s.node.Name(), Type: h.name, ID: "0"}, Epoch: store.Epoch{Term: 1}}
 	h.ownerOf = func(*actor.Ctx[Message]) (store.Owner, error) { return sandboxOwner{s.node.db, tenure}, nil }
 	warnOfTimers(h, observe.Of(s.node), idle)

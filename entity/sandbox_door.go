@@ -120,6 +120,7 @@ func (d *sandboxDoor) start(id string) (e *sandboxEntity, err error) {
 			return behavior, nil
 		},
 		Ended: func(left []actor.Leftover[Message], _ actor.StopReason, err error) {
+			d.host.drift.stopped(id)
 			forget()
 			close(e.ended)
 			returnUnhandled(left, cmp.Or(failure, err))

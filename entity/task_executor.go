@@ -122,7 +122,7 @@ func (e *executor) attempt(ctx context.Context, run work.Run, a attempt, release
 		if unready != nil {
 			return nil, unready
 		}
-		value, err := f(ctx)
+		value, err := work.Simulate(ctx, e.site.simulation, &e.kind.policy, true, f)
 		return value, persist.Portable(err, false)
 	}))
 	if cause := context.Cause(ctx); errors.Is(cause, errTaskCancelled) {
@@ -184,7 +184,7 @@ func (e *executor) judge(value []byte, err, cause error) report {
 	case cause != nil:
 		return report{Interrupted: true}
 	}
-	return report{Error: wire.AppendError(nil, err), Permanent: IsPermanent(err), After: work.DelayOf(err)}
+	return report{Error: wire.AppendError(nil, err), Permanent: IsPermanent(err) || errors.Is(err, work.ErrLastAttempt), After: work.DelayOf(err)}
 }
 
 // send gives a report to the task's entity, or leaves it in the inbox if no node hosts that any more.

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -149,13 +150,16 @@ func withExecuting(stored []workflow.StepDetail, executing []workflow.StepInfo) 
 
 // runWaits returns what a run waits for, according to the store and to the nodes that execute it.
 func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (waits []troupe.Wait) {
+	if d.Divergence != "" {
+		waits = append(waits, troupe.Wait{What: observe.WaitDiverged, Why: oneLine(d.Divergence), Act: runentity.DivergedAdvice})
+	}
 	if d.Status == workflow.Stalled {
 		return []troupe.Wait{{
 			What: workflow.WaitStalled, Since: d.Since, Why: oneLine(d.Error),
 			Act: "deploy a fix, and then run: troupe workflows retry " + name + " ID",
 		}}
 	} else if d.Status.Finished() {
-		return nil
+		return waits
 	} else if d.Held {
 		return []troupe.Wait{{
 			What: workflow.WaitWorkflow, Why: "the run is not executed: " + oneLine(d.Error),

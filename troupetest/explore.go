@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	troupe "github.com/troupe-go/troupe"
 )
@@ -20,6 +21,11 @@ type Options struct {
 	Seeds  int    // default 50
 	Nodes  int    // default 3
 	Config Option // may be nil; it must leave Store and Transport alone
+
+	// ExhaustAttempts adds a fault to every second seed: each attempt of one step or task has its effect and then
+	// times out, and the work is given up after at most three attempts. The scenario must allow for that failure.
+	// It spares compensations, SQL steps, the items of sweeps, and work that is retried for ever.
+	ExhaustAttempts bool
 }
 
 const (
@@ -72,8 +78,13 @@ func (s *Sim[A]) Do(f func(ctx context.Context, app A) error) error {
 // Call it in a goroutine to have requests during the deployment.
 func (s *Sim[A]) Deploy(setup func(*troupe.Node) (A, error)) { s.run.cluster().deploy(untyped(setup)) }
 
+// FastForward lets d pass as [time.Sleep] does, but at almost no cost while the cluster is idle. It stops all nodes,
+// and starts them again before each reminder, sleep, timeout or scheduled run is due, and for a concurrent [Sim.Do].
+// As in any restart, timers and the state of in-memory entities are lost.
+func (s *Sim[A]) FastForward(d time.Duration) { fastForward(s.run.cluster(), d) }
+
 // Settle ends the faults, and waits until no message is due and no task or workflow is running or retrying. It does not wait for
-// reminders, sleeps or signals; use [time.Sleep]. A dead letter, or work that is left after 5 minutes, fails and ends the run.
+// reminders, sleeps or signals; use [Sim.FastForward]. A dead letter, or work that is left after 5 minutes, fails and ends the run.
 func (s *Sim[A]) Settle() { s.run.settle() }
 
 type explorer struct {
@@ -104,7 +115,11 @@ func (e explorer) explore() string {
 		if testing.Verbose() { // in case it never ends
 			e.t.Log("seed", seed)
 		}
-		if failed := e.firstFailure(seed, plan(seed, calm.extent), tries); failed != nil {
+		faults := plan(seed, calm.extent)
+		if e.options.ExhaustAttempts {
+			faults = append(faults, planExhaustion(seed, calm.extent)...)
+		}
+		if failed := e.firstFailure(seed, faults, tries); failed != nil {
 			return e.report(failed)
 		}
 	}

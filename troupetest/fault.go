@@ -7,16 +7,26 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 )
 
-// An extent is the size of a run up to Settle. A moment is the end of a request, a method, a step or a task, or the start of a
-// commit. It lies between an effect and its record, so most faults begin at one, on its node.
+// A phase is a kind of moment. Most faults begin at a moment, on its node.
+type phase int
+
+const (
+	beforeCommit phase = iota // the end of a request, a method, a step or a task, or the start of a commit
+	beforeEffect              // the start of a step, a task or an AfterCommit function
+)
+
+// An extent is the size of a run up to Settle.
 type extent struct {
-	moments  int
+	moments  [2]int // by phase
+	effects  int    // the steps and tasks whose attempts could run out
 	duration time.Duration
 }
 
 type fault struct {
 	faultKind
+	phase  phase
 	moment int // counts from 1; if it is 0, the fault begins at a time on any node
+	effect int // if it is not 0, the fault is only that the attempts of this step or task run out
 	at     time.Duration
 	lasts  time.Duration
 }
@@ -62,9 +72,13 @@ func plan(seed int, over extent) (faults []fault) {
 		f.lasts = [...]time.Duration{time.Second, time.Second, 4 * time.Second, 12 * time.Second, 35 * time.Second}[random.IntN(5)]
 		f.at = time.Duration(place * float64(over.duration))
 		if random.IntN(5) > 0 {
-			f.moment = 1 + int(place*float64(over.moments))
+			f.moment = 1 + int(place*float64(over.moments[beforeCommit]))
 		}
 		faults = append(faults, f)
+	}
+	if n := over.moments[beforeEffect]; seed%4 == 0 && n > 0 { // these seeds take the effects in turn
+		early := faultKind{"crashes before its next effect", crash.begin}
+		faults = append(faults, fault{faultKind: early, phase: beforeEffect, moment: 1 + seed/4%n})
 	}
 	return faults
 }

@@ -23,11 +23,14 @@ type fleet struct {
 	db         *faulty.Database
 	timeline   *timeline
 	verdict    *verdict
-	moment     func(*process)
+	reach      func(phase, *process)
 	release    atomic.Pointer[setupFunc] // with which nodes start
 	starting   sync.Map                  // by store.Store: its *process
 	timers     sync.Map                  // by each entity that has started: the name of its last timer, or ""
 	loseAnswer atomic.Bool
+	exhaustion exhaustion
+	downtime   downtime
+	handled    atomic.Int64 // counts the methods, steps and tasks that have begun
 	keepers    sync.WaitGroup
 }
 
@@ -53,6 +56,7 @@ func (f *fleet) setUp(n *troupe.Node) (_ *process, err error) {
 	found, _ := f.starting.LoadAndDelete(n.Store())
 	p := found.(*process)
 	p.node, p.hooks.Started, p.hooks.TimerSet = n, p.started, p.timerSet
+	p.hooks.Crashed, p.hooks.LosesReply = p.crashed, f.exhaustion.losesReply
 	observe.Of(n).Simulation = &p.hooks
 	context.AfterFunc(f.ctx, n.Kill)
 	p.app, err = (*p.setup)(n)
@@ -65,6 +69,7 @@ func (f *fleet) keep(i int) {
 		<-p.node.Done()
 		p.note(routine, "has stopped")
 		p.end()
+		<-f.downtime.ended()
 		time.Sleep(pause)
 		if f.ctx.Err() != nil {
 			return
@@ -110,6 +115,8 @@ func (f *fleet) allUp() bool {
 }
 
 func (f *fleet) deploy(setup setupFunc) {
+	release := f.downtime.prevent()
+	defer release()
 	f.release.Store(&setup)
 	f.timeline.add(crucial, "DEPLOYMENT begins")
 	for i := range f.Size() {

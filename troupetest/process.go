@@ -56,6 +56,12 @@ func (p *process) kill() {
 	}
 }
 
+// crashed is called between a commit and the effect that follows it.
+func (p *process) crashed() bool {
+	p.of.reach(beforeEffect, p)
+	return p.conn.Dead.Load()
+}
+
 func (p *process) leave() { _ = p.node.Leave(p.ctx) } // it is restarted either way
 
 func (p *process) partition(until time.Time) {
@@ -106,14 +112,15 @@ func (p *process) interceptor() intercept.Interceptor {
 				return ctx, nil
 			}
 			p.handling.Add(1)
+			p.of.handled.Add(1)
 			return ctx, func(err error) {
 				p.handling.Add(-1)
 				report("has run", m, err)
-				p.of.moment(p)
+				p.of.reach(beforeCommit, p)
 			}
 		},
 		Commit: func(_ context.Context, m intercept.Message) func(error) {
-			p.of.moment(p)
+			p.of.reach(beforeCommit, p)
 			return func(err error) {
 				if err != nil {
 					report("has not committed", m, err)

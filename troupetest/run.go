@@ -40,8 +40,12 @@ type run struct {
 func newRun(t *testing.T, e explorer, seed int, faults []fault) *run {
 	r := &run{explorer: e, seed: seed, faults: faults, timeline: &timeline{began: time.Now()}, started: make(chan struct{})}
 	r.verdict = &verdict{TB: t, timeline: r.timeline}
-	r.fleet = &fleet{db: faulty.New(uint64(seed)), timeline: r.timeline, verdict: r.verdict, moment: r.moment}
+	r.fleet = &fleet{db: faulty.New(uint64(seed)), timeline: r.timeline, verdict: r.verdict, reach: r.reach}
 	r.fleet.ctx, r.fleet.cancel = context.WithCancel(context.Background())
+	r.fleet.exhaustion = exhaustion{timeline: r.timeline, numbers: map[string]int{}}
+	for _, f := range faults {
+		r.fleet.exhaustion.target = cmp.Or(r.fleet.exhaustion.target, f.effect)
+	}
 	r.fleet.release.Store(&e.setup)
 	r.start = sync.OnceFunc(func() { r.fleet.keepers.Go(r.startFleet) })
 	return r
@@ -79,7 +83,7 @@ func (r *run) startFleet() {
 	defer r.mu.Unlock()
 	r.began = time.Now()
 	for _, f := range r.faults {
-		if f.moment == 0 {
+		if f.moment == 0 && f.effect == 0 {
 			time.AfterFunc(f.at, func() { r.strike(f, r.fleet.App((r.seed+int(f.at.Milliseconds()))%r.fleet.Size())) })
 		}
 	}
@@ -94,17 +98,17 @@ func (r *run) cluster() *fleet {
 	return r.fleet
 }
 
-// moment begins the faults that are planned for it.
-func (r *run) moment(p *process) {
+// reach counts a moment, and begins the faults that are planned for it.
+func (r *run) reach(at phase, p *process) {
 	r.mu.Lock()
 	counts := !r.began.IsZero() && !p.conn.Dead.Load() && r.fleet.App(p.index) == p
 	if counts {
-		r.extent.moments++
+		r.extent.moments[at]++
 	}
-	n := r.extent.moments
+	n := r.extent.moments[at]
 	r.mu.Unlock()
 	for _, f := range r.faults {
-		if counts && f.moment == n {
+		if counts && f.phase == at && f.moment == n {
 			r.strike(f, p)
 		}
 	}
@@ -130,12 +134,15 @@ func (r *run) endFaults() time.Time {
 	defer r.mu.Unlock()
 	if !r.began.IsZero() {
 		r.extent.duration, r.began = time.Since(r.began), time.Time{}
+		r.extent.effects = r.fleet.exhaustion.end()
 	}
 	return r.faultsEnd
 }
 
 func (r *run) do(f func(context.Context, any) error) (err error) {
 	c, number := r.cluster(), int(r.requests.Add(1))
+	release := c.downtime.prevent()
+	defer release()
 	node := r.seed + number
 	_, file, line, _ := runtime.Caller(2) // of Sim.Do
 	known := c.await(func() bool {
@@ -148,7 +155,7 @@ func (r *run) do(f func(context.Context, any) error) (err error) {
 		ctx, cancel := context.WithTimeout(context.WithValue(p.ctx, extension.IdempotencyKey{}, fmt.Sprint("request-", number)), 30*time.Second)
 		defer cancel()
 		err = f(ctx, p.app)
-		r.moment(p)
+		r.reach(beforeCommit, p)
 		lost := c.loseAnswer.Swap(false)
 		if err != nil {
 			p.note(routine, "answers request %d: %.160v", number, err)
@@ -166,6 +173,8 @@ func (r *run) do(f func(context.Context, any) error) (err error) {
 // settle lets the work that is under way meet its faults first.
 func (r *run) settle() {
 	c := r.cluster()
+	release := c.downtime.prevent()
+	defer release()
 	left := r.awaitRest()
 	if c.ctx.Err() != nil {
 		r.verdict.FailNow()
@@ -218,7 +227,7 @@ func unfinished(c *fleet) (work string) {
 	}
 	for i := range c.Size() {
 		for _, wait := range c.Node(i).Why().Waits {
-			if wait.What != "dead letters" && wait.What != observe.WaitUnknownField {
+			if wait.What != "dead letters" && wait.What != observe.WaitUnknownField && wait.What != observe.WaitDiverged {
 				return wait.String()
 			}
 		}

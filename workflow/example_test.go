@@ -27,7 +27,7 @@ var (
 	})
 
 	Confirmed = workflow.NewSignal[entity.None]("confirmed")
-	Checkout  = workflow.New("checkout", checkout)
+	Checkout  = workflow.New("checkout", checkout, workflow.StrictReplay())
 )
 
 func checkout(w workflow.Ctx, o Order) (receipt string, err error) {
@@ -38,8 +38,14 @@ func checkout(w workflow.Ctx, o Order) (receipt string, err error) {
 		_, err := workflow.Call(w, "unreserve", Reserve, o.SKU, -o.Count)
 		return err
 	})
+	w.OnFailure("repay", func(w workflow.Ctx) error { // first, because a charge that fails may have taken the money
+		_, err := workflow.Step(w, "refund", func(ctx context.Context) (entity.None, error) {
+			return entity.None{}, refund(ctx, w.ID())
+		})
+		return err
+	})
 	receipt, err = workflow.Step(w, "charge", func(ctx context.Context) (string, error) {
-		return charge(ctx, entity.TaskKey(ctx), o)
+		return charge(ctx, entity.TaskKey(ctx), w.ID(), o)
 	}, entity.Timeout(time.Minute))
 	if err != nil {
 		return "", err
@@ -48,8 +54,11 @@ func checkout(w workflow.Ctx, o Order) (receipt string, err error) {
 	return receipt, err
 }
 
-// charge stands for a call to a payment service.
-func charge(_ context.Context, _ string, o Order) (string, error) {
+// refund returns what was paid for an order, if anything, and refuses later charges for it.
+func refund(context.Context, string) error { return nil }
+
+// charge stands for a call to a payment service, with an idempotency key and the order's ID.
+func charge(_ context.Context, _, _ string, o Order) (string, error) {
 	return fmt.Sprint("paid for ", o.Count, " ", o.SKU), nil
 }
 
@@ -87,7 +96,7 @@ var (
 		}
 		by, err := approval.Get(w)
 		return "approved by " + by, err
-	})
+	}, workflow.StrictReplay())
 )
 
 func ExampleRace() {

@@ -32,7 +32,7 @@ var (
 
 // TestAgainstModel runs generated workflows on a cluster, with signals, cancellations, retries, restarts,
 // deletions, crashes and rollbacks. All that their code sees, and the minute in which it does, must be as in the
-// reference model. Odd seeds use a store that saves no requests.
+// reference model. Odd seeds use a store that saves no requests, and replay after each step. No run may diverge.
 func TestAgainstModel(t *testing.T) {
 	for seed := *modelFirstSeed; seed < *modelFirstSeed+*modelSeeds; seed++ {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
@@ -128,12 +128,12 @@ func startModelWorld(t *testing.T, s *modelScript, plain bool) *modelWorld {
 		var errs [6]error
 		version, few := workflow.Version(int(m.deployed.Load())), entity.Sharding{Shards: s.nodes}
 		app.stocks, errs[0] = Stocks.Join(n, few)
-		app.children, errs[1] = workflow.New("child", m.run, version).Join(n, few)
-		app.root, errs[2] = workflow.New("root", m.run, version, workflow.Deadline(time.Duration(s.deadline)*time.Minute)).Join(n, few)
+		app.children, errs[1] = workflow.New("child", m.run, version, workflow.StrictReplay()).Join(n, few)
+		app.root, errs[2] = workflow.New("root", m.run, version, workflow.StrictReplay(), workflow.Deadline(time.Duration(s.deadline)*time.Minute)).Join(n, few)
 		app.relays, errs[3] = relays.Join(n, few)
 		errs[4], errs[5] = modelLimit.Join(n, few), words.Join(n, few)
 		return app, errors.Join(errs[:]...)
-	}, func(_ int, c *troupe.Config) { c.Store = db })
+	}, func(_ int, c *troupe.Config) { c.Store, c.Roundtrip = db, plain })
 	m.began = time.Now()
 	check(m.runs("root").Start(t.Context(), "root", modelInput{Program: s.root}))
 	return m
@@ -315,6 +315,7 @@ func (m *modelWorld) outcome(r *refRun, facts map[string]string) string {
 	for i, s := range d.Signals {
 		check(wire.CBOR.Decode(s.Value.Data, &untaken[i]))
 	}
+	equal(m.t, d.Divergence, "")
 	equal(m.t, d.Untaken, len(untaken))
 	m.checkSignals(r, d.Status, untaken, facts)
 	if !d.Status.Finished() {

@@ -78,7 +78,7 @@ type Run struct {
 	Continued int             `json:"continued,omitempty"` // how often
 	Untaken   int             `json:"untaken,omitempty"`   // signals, also after its end
 
-	// Divergence says how a replay has differed from the stored steps, and is empty if none has.
+	// Divergence says how a replay has differed from the stored steps, and is empty if none has. See [StrictReplay].
 	Divergence string `json:"divergence,omitempty"`
 }
 
@@ -133,6 +133,9 @@ func summarize(h *runlog.History, _ entity.None) (Run, error) {
 		r.Error = runlog.ErrorText(h.Stall.Error)
 	} else if h.Outcome != nil {
 		r.Error = runlog.ErrorText(h.Outcome.Error)
+	}
+	if h.Divergence != nil {
+		r.Divergence = h.Divergence.Text
 	}
 	if h.Progress != nil {
 		r.Progress = h.Progress.Value

@@ -59,6 +59,9 @@ func awaitResult(ctx context.Context, m *Manager, of *definition.Definition, id 
 	if m == nil {
 		return runlog.ErrNotJoined
 	}
+	if err := awaitDivergence(ctx, m, id); err != nil {
+		return err
+	}
 	data, err := joinedOf(m).Result(ctx, id)
 	if err != nil {
 		return err
@@ -67,6 +70,24 @@ func awaitResult(ctx context.Context, m *Manager, of *definition.Definition, id 
 		_, err := of.Results.Decode(data, into)
 		return err
 	})
+}
+
+// awaitDivergence returns an error if a run in a Sandbox stalls under [StrictReplay], so that its test fails
+// instead of waiting for ever.
+func awaitDivergence(ctx context.Context, m *Manager, id string) error {
+	j := joinedOf(m)
+	if _, onNode := j.Node.(*troupe.Node); onNode || !j.Declared.Load().StrictReplay {
+		return nil
+	}
+	for u, err := range m.Watch(ctx, id, 0) {
+		if err != nil || u.Deleted || u.Value.Status.Finished() {
+			break // the wait for the result reports it
+		}
+		if u.Value.Status == Stalled && u.Value.Divergence != "" {
+			return fmt.Errorf("workflow: the run has stalled: %s", u.Value.Error)
+		}
+	}
+	return nil
 }
 
 // A Manager reaches the runs of one workflow from one node, without knowing their input and result
@@ -188,6 +209,8 @@ func DryRun() RestartOption { return func(o *restartOptions) { o.dryRun = true }
 // has taken is there to take again. Restart returns [ErrCannotRestart] if it would keep a step whose
 // compensation may have run, if a child cannot be repeated, or if it cannot tell which step has failed and could
 // repeat others by mistake. It may return [ErrNotFound].
+//
+// A restart also accepts a divergence: the run goes on with the current code, and may leave stored steps unused.
 func (m *Manager) Restart(ctx context.Context, id string, options ...RestartOption) (repeated []StepInfo, err error) {
 	if m == nil {
 		return nil, runlog.ErrNotJoined

@@ -49,6 +49,9 @@ func (w Ctx) SetProgress(v any) { function.Ctx(w).SetProgress(v) }
 // OnFailure registers a compensation. If the function returns an error, its compensations run in
 // reverse order, each to its end once. Their steps ignore a cancellation. If one returns an error the
 // run stalls, and a retry repeats the steps whose errors it has returned.
+//
+// Register the compensation of a [Step] before that step, because a step that fails may have had its
+// effect. The compensation must then do nothing if there was none. Register that of a [Call] after it.
 func (w Ctx) OnFailure(name string, undo func(Ctx) error) {
 	function.Ctx(w).Register(name, false, func(w function.Ctx) error { return undo(Ctx(w)) })
 }
@@ -60,7 +63,8 @@ func (w Ctx) Finally(name string, f func(Ctx) error) {
 }
 
 // Get is entity.Get for a workflow's function. If the value is missing, the run stalls. The value is not
-// stored, so a replay may get another one: use it inside steps, or for settings that may change.
+// stored, so a replay may get another one: use it only inside steps. If a setting decides what the
+// function does, return it from a [Step].
 func Get[T any](w Ctx) T { return entity.Get[T](function.Ctx(w).Dependencies()) }
 
 // Continue returns an error that, when the function returns it, starts the run again with the given

@@ -6,7 +6,8 @@
 // start, and a stored step returns its result at once. So everything that has an effect, or that
 // could differ the next time, must be inside a step.
 //
-// Steps are found by name, not by position. A deployment may add, remove and reorder them.
+// Steps are found by name, not by position. Give each workflow the option [StrictReplay], which stops
+// a run whose replay takes another path than its stored steps, and change its steps under a new [Version].
 package workflow
 
 import (
@@ -91,6 +92,18 @@ type settings struct{ of definition.Settings }
 // does not execute a run whose number is higher than its own.
 func Version(n int) Option { return func(s *settings) { s.of.Version = n } }
 
+// StrictReplay stalls a run whose replay diverges, before it has any further effect. A replay diverges
+// if it does not reach a stored step, or asks under a stored name for another signal, entity, method
+// or child. Without this option the run goes on, and the divergence is only reported: in the log, in
+// /why and in [Run.Divergence].
+//
+// To add, remove or rename a step, raise the [Version] and test [Ctx.Version]. For a run that has
+// stalled, remove the cause and call [Manager.Retry], or accept the new path with [Manager.Restart].
+//
+// In a Sandbox and in troupetest.Explore, the function is replayed after each step, as it would be
+// after a crash. In a Sandbox, [Runs.Result] returns a divergence as an error instead of waiting.
+func StrictReplay() Option { return func(s *settings) { s.of.StrictReplay = true } }
+
 // Retention sets how long a finished run is kept. The default is 7 days. A longer time also applies to
 // the runs that have finished already. A shorter one does not: they are deleted at the time that they had.
 func Retention(d time.Duration) Option { return func(s *settings) { s.of.Retention = d } }
@@ -134,7 +147,7 @@ func New[I, R any](name string, f func(Ctx, I) (R, error), options ...Option) *W
 			return &r, err
 		}
 	}
-	def, runs, join := declare(name, erased.TypeFor[I](), erased.TypeFor[R](), run, options)
+	def, runs, join := declare(name, erased.TypeFor[I](), erased.TypeFor[R](), function.Code{Func: run, Declared: f}, options)
 	return &Workflow[I, R]{def, runs, join}
 }
 
@@ -161,7 +174,7 @@ func (w *Workflow[I, R]) typed(m *Manager) *Runs[I, R] {
 // Sharding that the workflow had.
 func JoinRetired(n *troupe.Node, name string, sharding ...entity.Sharding) (*Manager, error) {
 	unknown, retire := erased.TypeFor[entity.None](), func(s *settings) { s.of.Retired = true }
-	_, runs, _ := declare(name, unknown, unknown, nil, []Option{retire})
+	_, runs, _ := declare(name, unknown, unknown, function.Code{}, []Option{retire})
 	return runs.join(n, sharding)
 }
 
@@ -223,14 +236,15 @@ type declaration struct {
 	summary  entity.ViewOp[runentity.State, entity.None, Run]
 }
 
-func declare(name string, input, result erased.Type, f func(function.Ctx, any) (any, error), options []Option) (source, runType, joiner) {
+func declare(name string, input, result erased.Type, code function.Code, options []Option) (source, runType, joiner) {
 	var s settings
 	for _, set := range options {
 		set(&s)
 	}
-	def := definition.New(name, input, result, f != nil, s.of)
+	def := definition.New(name, input, result, code.Func != nil, s.of)
+	code.Definition = def
 	k := runentity.NewType(def)
-	d := &declaration{&function.Code{Definition: def, Func: f}, k, runentity.Query(k, "describe", describe), runentity.View(k, "summary", summarize)}
+	d := &declaration{&code, k, runentity.Query(k, "describe", describe), runentity.View(k, "summary", summarize)}
 	return def, d, extension.NewClientJoiner(d.join, d.in)
 }
 

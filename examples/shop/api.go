@@ -16,7 +16,7 @@ func start(checkout func(workflow.Ctx, Order) (entity.None, error)) app.StartFun
 	return func(_ context.Context, n *app.Node) (http.Handler, error) {
 		stock, stockErr := Stocks.Join(n.Node, n.Sharding)
 		purchases, purchasesErr := Purchases.Join(n.Node, n.Sharding)
-		orders, err := workflow.New("checkout", listed(checkout)).Join(n.Node, n.Sharding)
+		orders, err := workflow.New("checkout", listed(checkout), workflow.StrictReplay()).Join(n.Node, n.Sharding)
 		if err := errors.Join(stockErr, purchasesErr, err); err != nil {
 			return nil, err
 		}

@@ -63,6 +63,7 @@ func (s *shop) checkout(w workflow.Ctx, o Order) (none entity.None, err error) {
 	if err := s.pay(w, "charge"); err != nil {
 		return none, err
 	}
+	// This may follow the charge only because pay never gives up: its error means that nothing was paid.
 	w.OnFailure("repay", func(w workflow.Ctx) error { return s.pay(w, "refund") })
 	return Confirmed.Wait(w, "confirmation", s.confirmWithin)
 }

@@ -28,7 +28,7 @@ var Transfers = workflow.New("transfer", func(w workflow.Ctx, t Transfer) (none 
 	}
 	_, err = workflow.Call(w, "credit", Deposit, t.To, Amount{t.Cents})
 	return none, err
-})
+}, workflow.StrictReplay())
 
 type Progress struct {
 	Status workflow.Status `json:"status"`

@@ -52,7 +52,7 @@ func (a *app) declare() {
 	a.words = entity.NewStream[string]("words", entity.Expire(5*time.Second))
 	a.task = entity.NewTask[string, Reply]("task", backoff, entity.Parallel(slots), entity.Codec(a.codec()))
 	a.signal = workflow.NewSignal[string]("signal")
-	a.flow = workflow.New("flow", a.saga, workflow.StepDefaults(backoff), workflow.Version(a.version-1), codec, parallel)
+	a.flow = workflow.New("flow", a.saga, workflow.StrictReplay(), workflow.StepDefaults(backoff), workflow.Version(a.version-1), codec, parallel)
 	a.collector = workflow.New("collector", a.collect, workflow.StartOnSignal(), codec, parallel)
 	a.declareAccounts(0)
 	a.declareAccounts(1)

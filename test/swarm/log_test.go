@@ -37,13 +37,17 @@ func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "member evicted") {
 		j.evicted.Store(time.Now().UnixNano())
 	}
+	diverges := strings.HasPrefix(r.Message, "run diverged")
 	restarts := r.Message == "actor failed"
-	if !*verbose && !restarts {
+	if !*verbose && !restarts && !diverges {
 		return nil
 	}
 	text := r.Message
 	for _, a := range slices.AppendSeq(slices.Clone(j.attrs), r.Attrs) {
 		text += fmt.Sprintf(" %.300v", a)
+	}
+	if diverges {
+		j.failf("divergence: %s", text)
 	}
 	// An entity ends itself on purpose if its shard moves while it waits for the build of an index.
 	if restarts && j.faultless() && j.ctx.Err() == nil && !strings.Contains(text, index.ErrDraining.Error()) {

@@ -8,6 +8,11 @@ type Simulation struct {
 	Started  func(entity string, volatile []string, p Passivator)
 	TimerSet func(entity, timer string, d time.Duration)
 
+	// Crashed precedes each outside effect. It may crash the node, and reports whether the effect must be left out.
+	Crashed func() bool
+	// LosesReply follows an attempt that has succeeded and could be given up. It reports whether that fails instead.
+	LosesReply func(key, name string) bool
+
 	// Package entity sets these when a type joins.
 	Rejected   func(error) bool
 	InProgress func(typ string, due int64) bool // a reminder marks a task, or a run that is running, retrying or stalled

@@ -42,6 +42,7 @@ type Settings struct {
 	CatchUp             time.Duration
 	NoOverlap           bool
 	StartOnSignal       bool
+	StrictReplay        bool
 	Retired             bool
 }
 

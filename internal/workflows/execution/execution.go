@@ -81,6 +81,7 @@ func (x *execution) begin(o *runentity.Opening) error {
 
 func (x *execution) startFunction(def *function.Code, unsure bool) {
 	x.f = function.New(def, x.host.Node, x.run.ID, x.replica.h, unsure)
+	x.f.Simulation = x.simulation
 	if a, ok := x.Audits.Load(x.run.ID); ok && a.(*function.Audit).Start == x.f.History.Start.At {
 		x.f.Audit = a.(*function.Audit)
 	}
@@ -163,13 +164,20 @@ func (x *execution) iterate() error {
 // advance gives the function what is stored, and then the results that have arrived. It takes those
 // only in every other iteration, because what follows from them must wait for their commit.
 func (x *execution) advance() (*planner.Decision, planner.Need, error) {
-	next, needs, err := x.f.Advance(x.ctx, x.horizon(), x.watchdog)
+	next, needs, err := x.runFunction()
 	if err != nil || x.collected {
 		return next, needs, err
 	}
 	arrived := x.attempts.collect(x.f)
 	if !arrived {
 		return next, needs, nil
+	}
+	return x.runFunction()
+}
+
+func (x *execution) runFunction() (*planner.Decision, planner.Need, error) {
+	if x.inTest && x.f.Def.StrictReplay {
+		x.f = function.ReplayIfDue(x.f)
 	}
 	return x.f.Advance(x.ctx, x.horizon(), x.watchdog)
 }
@@ -264,6 +272,7 @@ func (x *execution) report(p *planner.Plan, needs planner.Need) (r runentity.Rep
 func (x *execution) commit(r runentity.Report, starts []*scheduler.Branch) error {
 	f := x.f
 	cancelled, results := f.History.Cancel != nil, x.attempts.ahead()
+	reportMistakes(x.host, f)
 	r.Events = append(runlog.EncodeAll(f.Pending()), r.Events...)
 	x.forgetFailures(f.Unstored)
 	err := x.replica.record(x.ctx, r)

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/statecheck"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/function"
 	"github.com/troupe-go/troupe/internal/workflows/planner"
@@ -28,11 +30,15 @@ type Executor struct {
 	Audits sync.Map                      // *function.Audit by the run's ID, during a Replay
 	cache  cache
 	stacks scheduler.Stacks
+
+	simulation *observe.Simulation // nil outside troupetest.Explore
+	inTest     bool                // the node is a Sandbox, or has Roundtrip set
 }
 
 // NewExecutor gives a host its executor. idle is the time after which a run's entity is passivated, or 0.
 func NewExecutor(host *runentity.Host, c *function.Code, idle time.Duration) *Executor {
 	e := &Executor{host: host, cache: cache{done: host.Node.Done(), touch: host.Touch, every: max(idle/3, 0), byID: map[string]*list.Element{}}}
+	e.simulation, e.inTest = observe.Of(host.Node).Simulation, statecheck.Enabled(host.Node)
 	e.Code.Store(c)
 	host.Executor = e
 	return e

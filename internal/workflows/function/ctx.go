@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/callsite"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/work"
@@ -147,7 +148,7 @@ func (w Ctx) claimName(name string) string {
 	case name == "" || len(full) > maxName || !utf8.ValidString(full):
 		w.Stall(fmt.Errorf("the name %.80q is not 1 to %d bytes of UTF-8", full, maxName))
 	case w.f.names[full]:
-		w.Stall(fmt.Errorf("the name %q is used twice; in a loop, add the index or a key to it", full))
+		w.Stall(fmt.Errorf("the name %q is used twice; in a loop, add the index or a key to it (%s)", full, callsite.Capture()))
 	}
 	w.f.names[full] = true
 	return full
@@ -162,10 +163,18 @@ func (w Ctx) Perform(o *scheduler.Op) (*runlog.Step, error) {
 	}
 	s := f.History.Steps[o.Name]
 	if s != nil && s.Kind != o.Kind {
-		w.Stall(fmt.Errorf("%q is stored as a %s, but is now a %s; give it a new name", o.Name, s.Kind, o.Kind))
+		w.Stall(fmt.Errorf("%q is stored as a %s, but is now a %s; give it a new name (%s)", o.Name, s.Kind, o.Kind, callsite.Capture()))
 	}
 	if s != nil {
 		f.unreached.steps--
+	}
+	if running := f.inherited[o.Name]; running != nil && o.Kind == runlog.KindStep {
+		o = running
+		delete(f.inherited, o.Name)
+	}
+	f.check.reach(f, o, s)
+	if err := f.check.stall(f.Def); err != nil {
+		w.Stall(err)
 	}
 	f.Audit.reach(b, o)
 	w.noteDependencies(o.Name)

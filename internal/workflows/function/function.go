@@ -20,6 +20,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/structure"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
@@ -32,7 +33,8 @@ import (
 // Code is one version of a workflow: its settings and its function, whose input and result are pointers.
 type Code struct {
 	*definition.Definition
-	Func func(w Ctx, input any) (result any, err error)
+	Func     func(w Ctx, input any) (result any, err error)
+	Declared any // the application's function, which Func calls
 }
 
 // run calls the workflow's function with an encoded input, and encodes its result.
@@ -59,8 +61,15 @@ type Function struct {
 	Node    work.Node
 	ID      string
 	History *runlog.History
-	initial int // the highest order in History when it began
-	passed  int // see History.PassedUpTo
+	initial int  // the highest order in History when it began
+	passed  int  // see History.PassedUpTo
+	unsure  bool // see New
+
+	Simulation    *observe.Simulation // nil outside troupetest.Explore
+	check         replayCheck
+	inherited     map[string]*scheduler.Op // the running steps of the function that it replaces, until it reaches them
+	replayedAt    int                      // the number of steps that had ended when it replaced that function
+	FailedFutures []FailedFuture
 
 	queue         permitQueue
 	names         map[string]bool
@@ -89,6 +98,7 @@ type Function struct {
 func New(def *Code, node work.Node, id string, h *runlog.History, unsure bool) *Function {
 	f := &Function{Def: def, Node: node, ID: id, History: h, initial: h.Orders, passed: h.PassedUpTo(), names: map[string]bool{}, errors: errorLog{}, dependents: dependents{}}
 	f.unreached.steps, f.unreached.compensations = len(h.Steps), len(h.Compensations)
+	f.unsure, f.check = unsure, newReplayCheck(h)
 	f.Init()
 	b := f.Spawn(nil, f.main)
 	b.Unsure = unsure
@@ -119,8 +129,37 @@ func (f *Function) catchingUp() bool {
 // Advance runs the branches, and ends their waits one at a time, until it can make no more decisions.
 // It returns the next one, if that must wait, and what it needs.
 func (f *Function) Advance(ctx context.Context, known planner.Horizon, slow scheduler.Watchdog) (*planner.Decision, planner.Need, error) {
+	earlier := len(f.Unstored)
+	next, needs, err := f.runAndDecide(ctx, known, slow)
+	if err != nil {
+		return nil, planner.NeedsNothing, err
+	}
+	f.check.judge(f)
+	if problem := f.check.stall(f.Def); problem != nil { // nothing that the replay has decided is stored
+		f.Unstored, f.Outcome, f.Repeat, f.Progress = f.Unstored[:earlier], nil, nil, nil
+		f.Fail(problem)
+		return nil, planner.NeedsNothing, nil
+	}
+	return next, needs, nil
+}
+
+// Divergence returns how the replay has differed from the stored steps, unless its turn has stored such a report.
+func (f *Function) Divergence() string {
+	if stored := f.History.Divergence; stored != nil && stored.Order > f.History.Start.Order {
+		return ""
+	}
+	return f.check.finding
+}
+
+// hasResult reports whether the step that a branch waits for has ended.
+func (f *Function) hasResult(b *scheduler.Branch) bool {
+	o := b.Waiting
+	return o != nil && o.Interrupt == nil && f.History.Steps[o.Name].Done()
+}
+
+func (f *Function) runAndDecide(ctx context.Context, known planner.Horizon, slow scheduler.Watchdog) (*planner.Decision, planner.Need, error) {
 	for _, b := range f.Active {
-		if o := b.Waiting; o != nil && o.Interrupt == nil && f.History.Steps[o.Name].Done() {
+		if f.hasResult(b) {
 			f.Wake(b)
 		}
 	}

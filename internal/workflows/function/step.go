@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/callsite"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/internal/workflows/scheduler"
@@ -31,6 +33,9 @@ func (w Ctx) Step(name string, result erased.Type, into any, options []entity.Op
 	if err != nil || invalid != nil {
 		w.Stall(fmt.Errorf("step %q: %w", name, cmp.Or(err, invalid)))
 	}
+	if simulation := w.f.Simulation; simulation != nil {
+		f = simulated(simulation, policy, !w.b.Compensating, f)
+	}
 	custom := w.f.Def.Sealer != nil
 	s, err := w.Perform(&scheduler.Op{Name: name, Kind: runlog.KindStep, Policy: policy, Settling: scheduler.NewSettling(policy), Do: func(ctx context.Context) ([]byte, error) {
 		r, err := f(ctx)
@@ -46,6 +51,10 @@ func (w Ctx) Step(name string, result erased.Type, into any, options []entity.Op
 		w.Decode(s, codec, into)
 	}
 	return err
+}
+
+func simulated(s *observe.Simulation, p work.Policy, mayRunOut bool, f func(context.Context) (any, error)) func(context.Context) (any, error) {
+	return func(ctx context.Context) (any, error) { return work.Simulate(ctx, s, &p, mayRunOut, f) }
 }
 
 // Decode decodes a step's stored result, or stalls the run.
@@ -166,8 +175,12 @@ func (w Ctx) AwaitSignal(name, signal string, timeout time.Duration, values *era
 
 // Future starts a branch for workflow.Go.
 func (w Ctx) Future(f func(Ctx)) *scheduler.Branch {
+	site, parent := callsite.Capture(), w.b
 	return w.fork(func(w Ctx) {
 		f(w)
+		if w.b.Last.Failed() {
+			w.f.FailedFutures = append(w.f.FailedFutures, FailedFuture{site, parent, w.b})
+		}
 		if w.b.Signal() != nil {
 			w.f.takers = append(w.f.takers, w.b)
 		}
@@ -197,8 +210,10 @@ func (w Ctx) First(name string, kind runlog.StepKind, branches []*scheduler.Bran
 	}
 	for i, b := range branches {
 		won := i == s.End.Winner
+		b.Raced = b.Raced || kind == runlog.KindRace
 		if kind == runlog.KindSelect {
 			b.Selected, b.Read = true, b.Read || won
+			w.b.Selects = true
 		} else if !won {
 			w.f.cancel(b, s.End.Order)
 			b.LostAt = cmp.Or(b.LostAt, w.b.Rank.Clock.At)

@@ -11,6 +11,7 @@ package planner
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -434,5 +435,5 @@ func RetryDelay(policy work.Policy, failures int, elapsed time.Duration, jitter 
 	if codecwait.Is(err) { // the attempt could not help it
 		delay, retry = policy.Delay(failures, jitter), true
 	}
-	return cmp.Or(work.DelayOf(err), delay), retry && !entity.IsPermanent(err)
+	return cmp.Or(work.DelayOf(err), delay), retry && !entity.IsPermanent(err) && !errors.Is(err, work.ErrLastAttempt)
 }

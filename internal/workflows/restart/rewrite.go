@@ -34,7 +34,7 @@ func (p Plan) Log(start runlog.Started) []runlog.Event {
 	undone, children := undoneInAdvance(h), p.WholeChildren()
 	maps.Copy(undone, p.inDoubt())
 	unannounced := h.Executions.Claim != nil && !h.Executions.WriteAhead // a step may be running
-	return without(h, start, forgotten, unannounced, p.Drops, func(s *runlog.Step, e *runlog.Reset) (changed bool) {
+	log := without(h, start, forgotten, unannounced, p.Drops, func(s *runlog.Step, e *runlog.Reset) (changed bool) {
 		whole, isChild := children[s]
 		switch {
 		case s.Kind == runlog.KindStep && (outcomeKnown(s) || undone[s]):
@@ -48,6 +48,19 @@ func (p Plan) Log(start runlog.Started) []runlog.Event {
 		}
 		return true
 	})
+	if p.All || h.Divergence != nil { // the run gets another version, or the operator accepts the current code
+		uncheckAfter(log, 0)
+	}
+	return log
+}
+
+// uncheckAfter lets a replay leave out the steps that were stored after an order.
+func uncheckAfter(log []runlog.Event, order int) {
+	for _, e := range log {
+		if e.Head().Order > order {
+			runlog.LimitCheck(e, runlog.CheckNothing)
+		}
+	}
 }
 
 // SweepEvents returns the state of the sweeps that go on after a restart, and do not begin again.
@@ -99,9 +112,13 @@ func WithoutRequest(h *runlog.History, request *runlog.Step) []runlog.Event {
 // again. mark may change what is kept of a dropped step. interrupts means that an execution may be in a step.
 func without(h *runlog.History, start runlog.Started, forgotten map[runlog.Event]bool, interrupts bool, drops func(*runlog.Step) bool, mark func(*runlog.Step, *runlog.Reset) bool) []runlog.Event {
 	var resets []runlog.Event
+	firstDropped := h.Orders // the order of the earliest dropped result
 	for _, s := range h.SortedSteps() {
 		if !drops(s) {
 			continue
+		}
+		if s.Done() {
+			firstDropped = min(firstDropped, s.End.Order)
 		}
 		for _, e := range s.Events() {
 			if _, decided := forgotten[e]; !decided {
@@ -118,6 +135,8 @@ func without(h *runlog.History, start runlog.Started, forgotten map[runlog.Event
 		}
 	}
 	log := h.Rewritten(start, slices.DeleteFunc(h.Needed(), func(e runlog.Event) bool { return forgotten[e] }))
+	// A replay blocks at a repeated step, and may take another path with its new result.
+	uncheckAfter(log, firstDropped)
 	returned := h.Status.Finished() && h.Status != runlog.StatusTerminated // so all its steps have ended
 	if h.Executions.Unclean && !returned || interrupts {
 		log = append(log, &runlog.Released{Header: runlog.Header{At: start.At}})

@@ -55,7 +55,7 @@ type Host struct {
 	Openings  Openings
 	Progress  sync.Map // by work.Claim: what an execution has set and may not have stored
 
-	Outdated, Blocked, suspects, Slowed, Outages, postponed, overlapping, Crowded Problems
+	Outdated, Blocked, suspects, Slowed, Outages, postponed, overlapping, Crowded, Diverged Problems
 
 	stalled         jobs.Count
 	scheduleProblem atomic.Pointer[troupe.Wait]
@@ -95,6 +95,8 @@ func NewHost(k *Type, n work.Node) *Host {
 	host.overlapping.lasting, host.overlapping.valid = definition.CheckScheduleEvery, 3*definition.CheckScheduleEvery
 	host.Crowded.problem, host.Crowded.valid = "whose sweep takes no new items", 2*runlog.CheckpointEvery
 	host.Crowded.act = "remove the cause of the failures, or skip them; see: troupe workflows items " + k.Name + " ID"
+	host.Diverged.problem, host.Diverged.kind, host.Diverged.valid = "whose replay has diverged", observe.WaitDiverged, time.Hour
+	host.Diverged.act = DivergedAdvice
 	host.Declared.Store(k.Definition)
 	host.Runner = work.New(work.Config{
 		Node: n, Type: k.TypeName, Parallel: k.Parallel, Do: func(run work.Run) { host.Executor.Execute(run, nil) },
@@ -133,6 +135,9 @@ func (host *Host) LogStall(id string, problem error) {
 	}
 	host.Warnings.Warn("run stalled", "stalled", attrs...)
 }
+
+// DivergedAdvice says what to do about a run that has diverged and gone on.
+const DivergedAdvice = "unless a deployment has changed those steps on purpose, check the run for repeated effects, and read what can change inside a step"
 
 // NotDeclared is why a node does not execute the runs of a retired workflow.
 const NotDeclared = "its workflow is no longer declared"

@@ -53,7 +53,7 @@ func (host *Host) publish() {
 	observe.Of(host.Node).Reporters.Add(func() []troupe.Wait {
 		name := host.Type.Name
 		return slices.Concat(host.stalledWaits(), host.scheduleWaits(), host.Outdated.waits(name), host.Blocked.waits(name),
-			host.suspects.waits(name), host.Slowed.waits(name), host.Outages.waits(name), host.Crowded.waits(name))
+			host.suspects.waits(name), host.Slowed.waits(name), host.Outages.waits(name), host.Crowded.waits(name), host.Diverged.waits(name))
 	})
 	go jobs.Job{Name: "stalled_runs", Every: 5 * time.Second, PerType: true}.Run(host.Node, host.findStalled)
 }
@@ -110,8 +110,9 @@ const (
 // Problems has the runs on one node that do not get on for one reason, for /why.
 type Problems struct {
 	problem, act string
-	lasting      time.Duration // a problem is shown once it has been renewed for so long
-	valid        time.Duration // after its last renewal; problemValid if 0
+	kind         troupe.WaitKind // listing.WaitWorkflow if empty
+	lasting      time.Duration   // a problem is shown once it has been renewed for so long
+	valid        time.Duration   // after its last renewal; problemValid if 0
 
 	used atomic.Bool // false only if byID is empty, so that healthy runs take no lock
 
@@ -187,7 +188,7 @@ func (n *Problems) waits(workflow string) []troupe.Wait {
 		return nil
 	}
 	return []troupe.Wait{{
-		What: listing.WaitWorkflow, Since: n.byID[first].since, Act: n.act,
+		What: cmp.Or(n.kind, listing.WaitWorkflow), Since: n.byID[first].since, Act: n.act,
 		Why: fmt.Sprintf("workflow %q has %s %s; the first is %s: %s", workflow, listing.CountRuns(count, maxProblems, ""), n.problem,
 			printable.Quote(first), printable.Text(n.byID[first].text)),
 	}}

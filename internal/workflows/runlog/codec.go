@@ -114,6 +114,8 @@ func (s *StoredEvent) decode() Event {
 		return &Finished{Status: s.Status, Result: s.Data, Error: s.Error}
 	case "progressed":
 		return &Progressed{Value: s.Data}
+	case "diverged":
+		return &Diverged{Text: string(s.Data)}
 	case "attached":
 		if s.Clean {
 			return &Queued{ChildStart: s.childStart()}
@@ -216,6 +218,8 @@ func (e *Finished) encode() StoredEvent {
 
 func (e *Progressed) encode() StoredEvent { return StoredEvent{Kind: "progressed", Data: e.Value} }
 
+func (e *Diverged) encode() StoredEvent { return StoredEvent{Kind: "diverged", Data: bytesOf(e.Text)} }
+
 func (e *unknown) encode() StoredEvent { return e.stored }
 
 // Parent decodes the parent of an attached or detached event.
@@ -267,11 +271,11 @@ func (e *Parked) encode() StoredEvent {
 func (*Suspended) encode() StoredEvent { return StoredEvent{Kind: "suspended"} }
 
 func (s *StoredEvent) stepInfo() StepInfo {
-	return StepInfo{Step: s.Step, Kind: s.StepKind, Compensating: s.Undo, Interruptible: s.Token == 1, ItemLength: int(s.Node)}
+	return StepInfo{Step: s.Step, Kind: s.StepKind, Compensating: s.Undo, Interruptible: s.Token == 1, ItemLength: int(s.Node), Check: decodeCheck(s.Digest)}
 }
 
 func (i *StepInfo) encodeAs(kind string) StoredEvent {
-	s := StoredEvent{Kind: kind, Step: i.Step, StepKind: i.Kind, Undo: i.Compensating, Node: int64(i.ItemLength)}
+	s := StoredEvent{Kind: kind, Step: i.Step, StepKind: i.Kind, Undo: i.Compensating, Node: int64(i.ItemLength), Digest: storedChecks[i.Check]}
 	if i.Interruptible {
 		s.Token = 1
 	}

@@ -116,6 +116,13 @@ type (
 		Value []byte
 	}
 
+	// Diverged means that a replay has differed from the stored steps. Release 0.6.0 ignores it. A
+	// compaction drops it, because both releases must get the same log; the execution then stores it again.
+	Diverged struct {
+		Header
+		Text string
+	}
+
 	// unknown is an event of a later release.
 	unknown struct {
 		Header
@@ -192,6 +199,7 @@ type StepInfo struct {
 	Compensating  bool // it is part of a compensation
 	Interruptible bool
 	ItemLength    int // of the prefix that Each has given to Step
+	Check         Check
 }
 
 // The events of a run's steps.

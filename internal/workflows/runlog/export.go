@@ -39,9 +39,10 @@ func ParseExport(name string, data []byte) (h *History, outcome *Finished, err e
 			ev.Deadline = 0 // it is on another clock
 		case *Continued:
 			ev.Deadline = 0
-		case *Attached, *Stalled, *Streamed: // none applies here; the others keep their indexes
+		case *Attached, *Diverged, *Stalled, *Streamed: // none applies here; the others keep their indexes
 			next = &Woken{Header{At: stored.At}}
 		}
+		LimitCheck(next, CheckReached) // the IDs of children and callees may contain the run's ID, which changes
 		h.Apply(Encode(next))
 	}
 	return h, nil, nil

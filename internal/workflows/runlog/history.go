@@ -28,6 +28,8 @@ type History struct {
 	Cancel   *Cancelled
 	Progress *Progressed
 	Streams  StreamUses
+
+	Divergence *Diverged // the latest, which may be of an earlier turn; nil after a retry
 }
 
 // A turn is the part of a history that workflow.Continue empties.
@@ -100,6 +102,8 @@ func (h *History) fold(e Event) {
 		h.Failure = e
 	case *Progressed:
 		h.Progress = e
+	case *Diverged:
+		h.Divergence = e
 	case *Stalled:
 		h.Status, h.Stall = StatusStalled, e
 		x.end(e.Complete)
@@ -148,7 +152,7 @@ func (h *History) begin(start *Started) {
 
 func (h *History) resume() {
 	if h.Status == StatusStalled {
-		h.Executions.Lost = 0
+		h.Executions.Lost, h.Divergence = 0, nil
 	}
 	h.Status, h.Stall, h.Outcome = StatusRunning, nil, nil
 }

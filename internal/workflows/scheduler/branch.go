@@ -47,6 +47,8 @@ type Branch struct {
 	Selected bool         // it was given to a Select
 	Read     bool         // it has won one, or its result was read
 	Got      bool         // its result was read
+	Raced    bool         // it was given to a Race
+	Selects  bool         // it has called Select
 	Added    *Trail       // the steps that it has passed in a Replay, and that the run had not stored
 
 	Failures   *Trail   // the failed steps that it has passed
@@ -62,7 +64,7 @@ const storedRefusals = 100
 // Info describes the step that a branch waits for.
 func (b *Branch) Info() runlog.StepInfo {
 	o := b.Waiting
-	return runlog.StepInfo{Step: o.Name, Kind: o.Kind, Compensating: b.Compensating, Interruptible: o.Policy.Interruptible, ItemLength: o.Item}
+	return runlog.StepInfo{Step: o.Name, Kind: o.Kind, Compensating: b.Compensating, Interruptible: o.Policy.Interruptible, ItemLength: o.Item, Check: runlog.CheckID}
 }
 
 // Cancellation returns the lowest order at which the branch or an ancestor was cancelled.

@@ -1,0 +1,145 @@
+package function
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/troupe-go/troupe/internal/basics/callsite"
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/internal/workflows/scheduler"
+)
+
+// This file notices that a replay has left its history. A step is stored only after the results
+// that have led to it, so a deterministic function reaches every stored step before it first blocks.
+
+// maxNamed is the most steps that one list in a report has.
+const maxNamed = 3
+
+// A replayCheck compares one replay with the steps that were stored when it began.
+type replayCheck struct {
+	open        bool      // it has no verdict yet
+	advanced    bool      // all branches have blocked once
+	compensated int       // the order of the latest compensation's end; a replay skips the steps of those that have ended
+	last        string    // the stored step that was reached last
+	added       []newStep // the first that were reached before advanced was set
+	finding     string    // empty unless the replay has diverged
+}
+
+type newStep struct {
+	name string
+	site callsite.Stack
+}
+
+func newReplayCheck(h *runlog.History) replayCheck {
+	c := replayCheck{open: len(h.Steps) > 0}
+	for name := range h.Compensations {
+		if s := h.Steps[name]; s.Done() {
+			c.compensated = max(c.compensated, s.End.Order)
+		}
+	}
+	return c
+}
+
+// reach is called on a branch's goroutine when it gets to a step. s is nil unless that is stored.
+func (c *replayCheck) reach(f *Function, o *scheduler.Op, s *runlog.Step) {
+	switch {
+	case !c.open:
+	case s != nil:
+		c.last = o.Name
+		if stored, asked := targets(f.Node, s, o); stored != asked {
+			c.open = false
+			c.finding = fmt.Sprintf("%s %q at %s is stored for %.80q, but the replay asks for %.80q", o.Kind, o.Name, callsite.Capture(), stored, asked)
+		}
+	case !c.advanced && f.unreached.steps > 0 && len(c.added) < maxNamed:
+		c.added = append(c.added, newStep{o.Name, callsite.Capture()})
+	}
+}
+
+// targets returns two different texts if a stored step has another signal, callee or child than an op.
+func targets(node work.Node, s *runlog.Step, o *scheduler.Op) (stored, asked string) {
+	call := s.Call()
+	switch {
+	case s.Check == runlog.CheckNothing:
+	case s.Signal != nil:
+		return s.Signal.Name, o.Signal
+	case s.Awaited() != "":
+		return s.Awaited(), o.Signal
+	case call.Type == "" || o.Call.Type == "": // it was not sent, or cannot be encoded now
+	case call.Type != o.Call.Type, call.ID != o.ID && s.Check == runlog.CheckID:
+		return call.Type + "/" + call.ID, o.Call.Type + "/" + o.ID
+	case call.Method != o.Call.Method:
+		if callee := console.Find(node.Component, call.Type); callee != nil {
+			// A renamed method has its old name as an alias, or no longer has it at all.
+			return cmp.Or(callee.Methods[call.Method].Name, o.Call.Method), o.Call.Method
+		}
+	}
+	return "", ""
+}
+
+// judge is called whenever all branches have blocked. Without StrictReplay it lets new steps run
+// first, because a deployment may have added them before stored ones.
+func (c *replayCheck) judge(f *Function) {
+	c.advanced = true
+	c.open = c.open && f.unreached.steps+len(f.inherited) > 0
+	if !c.open || f.Problem != nil {
+		return
+	}
+	if !f.Def.StrictReplay && slices.ContainsFunc(f.Branches, awaitsEffect) {
+		return
+	}
+	c.open = false
+	if unused := c.unused(f); len(unused) > 0 && !passesUnstoredSteps(f) {
+		c.finding = c.describe(f, unused)
+	}
+}
+
+func awaitsEffect(b *scheduler.Branch) bool { return b.Waiting != nil && b.Waiting.Kind.HasEffect() }
+
+// passesUnstoredSteps reports whether cancelled steps end without being stored. A replay blocks at those again.
+func passesUnstoredSteps(f *Function) bool {
+	return f.History.Full(false, 0) || slices.ContainsFunc(f.Branches, (*scheduler.Branch).IgnoresCancellation)
+}
+
+// unused returns the steps that the replay should have reached.
+func (c *replayCheck) unused(f *Function) (names []string) {
+	for _, s := range f.History.SortedSteps() {
+		skipped := s.Compensating && s.First().Order <= c.compensated
+		expected := s.Check != runlog.CheckNothing && s.Kind != runlog.KindNow && !skipped
+		if expected && !f.names[s.Step] && f.inherited[s.Step] == nil {
+			names = append(names, s.Step)
+		}
+	}
+	return append(names, slices.Sorted(maps.Keys(f.inherited))...)
+}
+
+func (c *replayCheck) describe(f *Function, unused []string) string {
+	text := fmt.Sprintf("the function at %s has not reached the stored steps %.80q", callsite.OfFunc(f.Def.Declared), unused[:min(len(unused), maxNamed)])
+	if len(unused) > maxNamed {
+		text += fmt.Sprintf(" and %d more", len(unused)-maxNamed)
+	}
+	var added []string
+	for _, s := range c.added {
+		added = append(added, fmt.Sprintf("%.80q at %s", s.name, s.site))
+	}
+	switch {
+	case len(added) > 0:
+		return text + "; it has asked for " + strings.Join(added, ", ") + " instead"
+	case c.last != "":
+		return fmt.Sprintf("%s; the last that it has reached is %.80q", text, c.last)
+	}
+	return text + "; it has returned before its first step"
+}
+
+// stall returns the error with which the run must stall, or nil.
+func (c *replayCheck) stall(def *Code) error {
+	if c.finding == "" || !def.StrictReplay {
+		return nil
+	}
+	return errors.New("the replay has diverged: " + c.finding + "; read what can change inside a step, and test w.Version() around changed code")
+}

@@ -1,0 +1,33 @@
+package runlog
+
+// A Check says what a replay must repeat of a stored step. The values are stored.
+//
+// Release 0.6.0 stores none, and drops them when it rewrites a log. So the steps that it has stored
+// are not checked, and neither are those that it has kept in a restart.
+type Check uint8
+
+// Each check includes the ones before it.
+const (
+	CheckNothing Check = iota
+	CheckReached       // the replay reaches the step, and asks for the same signal, type and method
+	CheckID            // it also asks for the same entity or child
+)
+
+// storedChecks are shared by all events, and never changed.
+var storedChecks = [...][]byte{CheckNothing: nil, CheckReached: {1}, CheckID: {2}}
+
+func decodeCheck(stored []byte) Check {
+	if len(stored) == 0 {
+		return CheckNothing
+	}
+	return min(Check(stored[0]), CheckID)
+}
+
+func (i *StepInfo) limitCheck(limit Check) { i.Check = min(i.Check, limit) }
+
+// LimitCheck lowers the check of a step's event. It leaves other events as they are.
+func LimitCheck(e Event, limit Check) {
+	if step, ok := e.(interface{ limitCheck(Check) }); ok {
+		step.limitCheck(limit)
+	}
+}

@@ -1,0 +1,303 @@
+package workflow_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+var strict = workflow.StrictReplay()
+
+// A logText collects what Sandboxes log.
+type logText struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func captureLog(t *testing.T) *logText {
+	l, before := new(logText), slog.Default()
+	slog.SetDefault(slog.New(slog.NewTextHandler(l, nil)))
+	t.Cleanup(func() { slog.SetDefault(before) })
+	return l
+}
+
+func (l *logText) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *logText) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
+func matches(t *testing.T, got any, pattern string) {
+	t.Helper()
+	if !regexp.MustCompile(pattern).MatchString(fmt.Sprint(got)) {
+		t.Errorf("got %q, want a match of %s", got, pattern)
+	}
+}
+
+// chargeByFlag lets a flag choose between two charges.
+func chargeByFlag(l *lab, flag *atomic.Bool, inStep bool) function {
+	return func(w workflow.Ctx) (string, error) {
+		useNew := flag.Load()
+		if inStep {
+			useNew = ok(workflow.Step(w, "flag", func(context.Context) (bool, error) { return flag.Load(), nil }))
+		}
+		check(l.do(w, map[bool]string{false: "old", true: "new"}[useNew]))
+		return "", cmp.Or(workflow.Sleep(w, "packing", time.Hour), l.do(w, "ship"))
+	}
+}
+
+const flagReport = `has not reached the stored steps \["old".*asked for "new" at workflow_test.go:\d+`
+
+func TestADivergedRunStallsBeforeItsNextEffect(t *testing.T) {
+	for _, accept := range []bool{false, true} {
+		inLab(t, func(t *testing.T, l *lab) {
+			var flag atomic.Bool
+			l.start(chargeByFlag(l, &flag, false), strict)
+			flag.Store(true)
+			_, err := l.Result(t.Context(), "a")
+			matches(t, err, flagReport)
+			check(l.Retry(t.Context(), "a")) // the cause is still there
+			matches(t, l.expect(workflow.Stalled, "old").Divergence, flagReport)
+			if accept {
+				ok(l.Restart(t.Context(), "a"))
+				equal(t, l.expect(workflow.Succeeded, "old new ship").Divergence, "")
+			} else {
+				flag.Store(false)
+				check(l.Retry(t.Context(), "a"))
+				equal(t, l.expect(workflow.Succeeded, "old ship").Divergence, "")
+			}
+		})
+	}
+}
+
+func TestAFlagInAStepMayChange(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		var flag atomic.Bool
+		log := captureLog(t)
+		l.start(chargeByFlag(l, &flag, true), strict)
+		flag.Store(true)
+		time.Sleep(time.Hour)
+		equal(t, l.expect(workflow.Succeeded, "old ship").Divergence+log.String(), "")
+	})
+}
+
+func TestByDefaultADivergenceIsOnlyReported(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		var flag atomic.Bool
+		log := captureLog(t)
+		l.start(chargeByFlag(l, &flag, false))
+		flag.Store(true)
+		check(l.Wake(t.Context(), "a"))
+		time.Sleep(time.Hour)
+		matches(t, l.expect(workflow.Succeeded, "old new ship").Divergence, flagReport)
+		equal(t, strings.Count(log.String(), "run diverged"), 1)
+	})
+}
+
+func TestWhyNamesADivergedRun(t *testing.T) {
+	for _, option := range []workflow.Option{strict, workflow.Version(0)} {
+		synctest.Test(t, func(t *testing.T) {
+			var flag atomic.Bool
+			s := newSite(t, 1, chargeByFlag(new(lab), &flag, false), option)
+			s.start("a")
+			time.Sleep(time.Second)
+			flag.Store(true)
+			check(s.App(0).Wake(t.Context(), "a"))
+			s.start("b")
+			time.Sleep(20 * time.Second)
+			matches(t, s.why(), flagReport)
+			s.redeploy()
+			matches(t, s.status("a").Divergence, flagReport)
+			equal(t, s.status("b").Status, workflow.Waiting)
+		})
+	}
+}
+
+func TestAPaidOrderDoesNotExpireInAReplay(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		deadline := time.Now().Add(10 * time.Minute)
+		order := func(now func(workflow.Ctx) time.Time) function {
+			return func(w workflow.Ctx) (string, error) {
+				l.undo(w, "refund")
+				if now(w).After(deadline) {
+					return "", errors.New("expired")
+				}
+				return "", cmp.Or(l.do(w, "charge"), workflow.Sleep(w, "packing", time.Hour))
+			}
+		}
+		l.start(order(func(workflow.Ctx) time.Time { return time.Now() }), strict)
+		time.Sleep(time.Hour)
+		matches(t, l.expect(workflow.Stalled, "charge").Error, `function at workflow_test.go:\d+ has not reached the stored steps \["charge" "packing"\]`)
+
+		deadline = time.Now().Add(10 * time.Minute)
+		l.deploy(order(func(w workflow.Ctx) time.Time { return workflow.Now(w, "placed") }), strict)
+		check(l.Retry(t.Context(), "a"))
+		l.expect(workflow.Succeeded, "charge") // so the failure was not stored
+		check(l.Start(t.Context(), "b", none))
+		ok(l.Result(t.Context(), "b"))
+	})
+}
+
+func TestASandboxReplaysAfterEveryStep(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		log := captureLog(t)
+		l.start(func(w workflow.Ctx) (string, error) {
+			w.Log().Info("began")
+			slow := workflow.Go(w, func(w workflow.Ctx) (int, error) {
+				return workflow.Step(w, "slow", func(context.Context) (int, error) {
+					w.Log().Info("attempt")
+					time.Sleep(time.Second)
+					return 0, nil
+				})
+			})
+			assigned := 0
+			returned := ok(workflow.Step(w, "quote", func(context.Context) (int, error) { assigned = 500; return 500, nil }))
+			w.Log().Info("quoted")
+			charged := ok(workflow.Step(w, "charge", func(context.Context) (string, error) { return fmt.Sprint(assigned, returned), nil }))
+			_, err := slow.Get(w)
+			return charged, err
+		}, strict)
+		equal(t, ok(l.Result(t.Context(), "a")), "0 500")
+		equal(t, strings.Count(log.String(), "\n"), 3)
+	})
+}
+
+func TestCallsInTheOrderOfAMapDiverge(t *testing.T) {
+	shares := map[string]int{}
+	for i := range 30 {
+		shares[fmt.Sprint("seller-", i)] = 1
+	}
+	for sorted, want := range map[bool]string{true: "^<nil>$", false: `call "pay \d+" at divergence_test.go:\d+ is stored for "stock/seller-\d+", but the replay asks for`} {
+		inLab(t, func(t *testing.T, l *lab) {
+			stocks := ok(Stocks.In(l.sandbox))
+			l.start(func(w workflow.Ctx) (string, error) {
+				sellers := slices.Collect(maps.Keys(shares))
+				if sorted {
+					slices.Sort(sellers)
+				}
+				for i, seller := range sellers {
+					ok(workflow.Call(w, fmt.Sprint("pay ", i), Reserve, seller, 1))
+				}
+				return "", nil
+			}, strict)
+			_, err := l.Result(t.Context(), "a")
+			matches(t, err, want)
+			for seller := range shares {
+				equal(t, ok(Reserve(t.Context(), stocks, seller, 0)) <= 1, true)
+			}
+		})
+	}
+}
+
+func TestWhichDeploymentsDiverge(t *testing.T) {
+	tills := entity.Stored[int]("till")
+	nothing := func(*int, entity.Ctx, int) (int, error) { return 0, nil }
+	debit, credit := entity.Method(tills, "debit", nothing), entity.Method(tills, "credit", nothing)
+	type code struct {
+		steps  string
+		method entity.Op[int, int, int]
+		signal *workflow.Signal[int]
+	}
+	for name, c := range map[string]struct {
+		code
+		stalls, reported bool // with and without the option
+	}{
+		"reordered":      {code{"b a", debit, pong}, false, false},
+		"versioned":      {code{"a versioned b", debit, pong}, false, false},
+		"added":          {code{"a c b", debit, pong}, true, false},
+		"removed":        {code{"a", debit, pong}, true, true},
+		"another method": {code{"a b", credit, pong}, true, true},
+		"another signal": {code{"a b", debit, workflow.NewSignal[int]("other")}, true, true},
+	} {
+		for isStrict, option := range map[bool]workflow.Option{true: strict, false: workflow.Version(0)} {
+			t.Run(fmt.Sprint(name, " ", isStrict), func(t *testing.T) {
+				inLab(t, func(t *testing.T, l *lab) {
+					build := func(c code) function {
+						return func(w workflow.Ctx) (string, error) {
+							for step := range strings.FieldsSeq(c.steps) {
+								if step != "versioned" || w.Version() > 0 {
+									check(l.do(w, step))
+								}
+							}
+							ok(workflow.Call(w, "call", c.method, w.ID(), 0))
+							_, err := c.signal.Wait(w, "wait", time.Hour)
+							return "", err
+						}
+					}
+					ok(tills.In(l.sandbox))
+					l.start(build(code{"a b", debit, pong}), option)
+					exported := ok(l.Export(t.Context(), "a"))
+					l.deploy(build(c.code), option, workflow.Version(1))
+					check(l.Wake(t.Context(), "a"))
+					time.Sleep(time.Minute)
+					run, stalls := ok(l.Status(t.Context(), "a")), isStrict && c.stalls
+					equal(t, run.Status == workflow.Stalled, stalls)
+					equal(t, run.Divergence != "", stalls || c.reported)
+					_, err := l.Replay(t.Context(), "copy", exported)
+					equal(t, strings.Contains(fmt.Sprint(err), "diverged"), stalls)
+
+					of06 := regexp.MustCompile(`,\s*"digest": ".*"`).ReplaceAll(exported, nil)
+					run, _ = l.Replay(t.Context(), "as release 0.6.0 stores it", of06)
+					equal(t, run.Divergence+string(run.Status), "waiting")
+				})
+			})
+		}
+	}
+}
+
+func TestACompensationCanDiverge(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		var flag atomic.Bool
+		l.start(func(w workflow.Ctx) (string, error) {
+			w.OnFailure("second", func(w workflow.Ctx) error { _, err := chargeByFlag(l, &flag, false)(w); return err })
+			l.undo(w, "first")
+			return "", errors.New("failed")
+		}, strict)
+		flag.Store(true)
+		time.Sleep(time.Hour)
+		matches(t, l.expect(workflow.Stalled, "first old").Divergence, flagReport)
+	})
+}
+
+func TestABranchThatIsNeverAwaitedIsLogged(t *testing.T) {
+	for how, want := range map[string]string{"get": "^$", "race": "^$", "fail": "^$", "forget": `never awaited.*step=mail.*workflow.Go at divergence_test.go:\d+`} {
+		inLab(t, func(t *testing.T, l *lab) {
+			log := captureLog(t)
+			l.start(func(w workflow.Ctx) (_ string, err error) {
+				mail := workflow.Go(w, func(w workflow.Ctx) (int, error) {
+					return 0, cmp.Or(workflow.Sleep(w, "delay", time.Second), l.do(w, "mail"))
+				})
+				switch how {
+				case "get":
+					_, err = mail.Get(w)
+				case "race":
+					workflow.Race(w, "race", mail, sleepIn(w, "timeout", 0))
+				case "fail":
+					err = errors.New("failed")
+				}
+				return "", err
+			})
+			matches(t, log, want)
+		})
+	}
+}
