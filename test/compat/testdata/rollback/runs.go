@@ -37,6 +37,10 @@ var runCases = []runCase{
 		want: "greet first second", attempts: map[string]int{"greet": 1},
 	},
 	{
+		name: "diverged", since: 7, body: diverge, leave: awaitDivergence, finish: sendBothWords,
+		want: "greet first second", attempts: map[string]int{"skipped": 1, "greet": 1},
+	},
+	{
 		name: "swept", body: sweepAndTwoWords, leave: sendFirstWord, finish: sendBothWords,
 		want: "greet first second", attempts: map[string]int{"greet": 1},
 	},
@@ -117,6 +121,20 @@ func twoWords(w workflow.Ctx, _ int) (string, error) {
 	first, firstErr := word.Wait(w, "first", decades)
 	second, secondErr := word.Wait(w, "second", decades)
 	return greeting + " " + first + " " + second, errors.Join(greetErr, firstErr, secondErr)
+}
+
+// diverge has a step that no replay reaches.
+func diverge(w workflow.Ctx, input int) (string, error) {
+	if recorded(w.ID()+" skipped") == nil {
+		must(step(w, "skipped", nil))
+	}
+	return twoWords(w, input)
+}
+
+func awaitDivergence(r run) {
+	r.awaitStatus(workflow.Waiting)
+	sendFirstWord(r)
+	equal("the divergence of "+r.id+" is stored", bytes.Contains(must(r.Export(r.ctx, r.id)), []byte(`"kind": "diverged"`)), true)
 }
 
 func sweepAndTwoWords(w workflow.Ctx, input int) (string, error) {
