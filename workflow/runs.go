@@ -21,6 +21,7 @@ import (
 )
 
 // Runs reaches the runs of one workflow from one node. It is safe for concurrent use.
+// It also has all methods of [Manager], such as Find, Watch, Inspect and Wake.
 type Runs[I, R any] struct {
 	*Manager
 	streamSource

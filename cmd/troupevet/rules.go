@@ -196,7 +196,8 @@ func (c *checker) checkDiscarded(e ast.Expr) {
 	if results, several := last.(*types.Tuple); several && results.Len() > 0 {
 		last = results.At(results.Len() - 1).Type()
 	}
-	switch name := types.ExprString(call.Fun); {
+	name := types.ExprString(call.Fun)
+	switch {
 	case typeName(last) == workflowPkg+".Future":
 		c.reportf(call, "the future of %s is discarded, so its branch is cancelled when the function returns; call Get on it, or pass it to Race or Select", name)
 	case last == types.Universe.Lookup("error").Type():
