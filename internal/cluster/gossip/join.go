@@ -201,9 +201,10 @@ func (m *Machine) found(id member.ClusterID, quorum int) {
 	m.leaderDuties()
 }
 
-// foundAs founds the cluster that somebody else has decided upon.
+// foundAs founds the cluster that somebody else has decided upon. The member whose welcome this node
+// still awaits has gone by then.
 func (m *Machine) foundAs(id member.ClusterID) {
-	if m.phase == asking && id != 0 {
+	if (m.phase == asking || m.phase == waiting) && id != 0 {
 		m.found(id, 0)
 	}
 }

@@ -14,7 +14,7 @@ func (m *Machine) initJoin(from member.ID, msg InitJoin) {
 	case m.wrongCluster(from, msg.Cluster):
 	case len(msg.Settings) > maxSettings:
 		m.ignore(from, Malformed, "%d settings to check", len(msg.Settings))
-	case !m.takesIn():
+	case !m.admits(from):
 		if m.phase == asking {
 			m.hear(from.Address, msg.Choice)
 		}
@@ -26,6 +26,17 @@ func (m *Machine) initJoin(from member.ID, msg InitJoin) {
 
 // takesIn tells whether this node is a member that stays.
 func (m *Machine) takesIn() bool { return m.phase == joined && !going(m.self().Status) }
+
+// admits reports whether this node may add a joiner. While all members are leaving, only the leader does. It
+// could otherwise exit without having heard of the joiner, which would then take the exit for a failure.
+func (m *Machine) admits(joiner member.ID) bool {
+	if !m.takesIn() {
+		return false
+	}
+	stays := func(other member.Member) bool { return settled(other.Status) && other.Status != member.Leaving }
+	allLeave := m.self().Status == member.Leaving && !slices.ContainsFunc(m.state.Members, stays)
+	return !allLeave || m.summary().leader == m.cfg.Self || m.state.Has(joiner)
+}
 
 // checked compares a joiner's settings with the own ones and gives it the own
 // ones of the same names, so that both can say what differs.
@@ -65,7 +76,7 @@ func (m *Machine) letIn(from member.ID, msg Join) {
 	case m.phase != joined:
 		m.ignore(from, NotMember, "join")
 		return
-	case !m.takesIn(), m.shuttingDown():
+	case !m.admits(from), m.shuttingDown():
 		m.ignore(from, Departing, "join")
 		return
 	case msg.ID != 0 && msg.ID != m.state.ID:
