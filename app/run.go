@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/headroom"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/operations/exporters"
+	"github.com/troupe-go/troupe/internal/operations/upgraded"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
@@ -268,7 +269,7 @@ func (p *process) serve(ctx context.Context, start StartFunc, failed func(error)
 	}
 	log := p.node.Log()
 	p.api.statuses = &observe.Of(p.node.Node).Statuses
-	p.api.serve(endStreams(ctx, h), log, failed)
+	p.api.serve(endStreams(ctx, upgraded.RestoreHeaders(h)), log, failed)
 	p.management.serve(ops, log, failed)
 	dashboard := p.node.ManageURL + strings.TrimSuffix("/"+strings.Trim(p.Management.BasePath, "/"), "/") + "/ui/"
 	log.Info("serving", "api", p.node.URL+"/", "dashboard", dashboard, "store", p.Database.String())

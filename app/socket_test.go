@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -84,5 +85,30 @@ func TestSocketsHaveTheirOwnLimitAndCloseBeforeTheNodeLeaves(t *testing.T) {
 		if err != nil || api.Stats().Streams != 0 {
 			t.Errorf("Run has returned %v with %d open sockets", err, api.Stats().Streams)
 		}
+	}
+}
+
+func TestAMiddlewareSeesWhatAPageCannotSendAsHeaders(t *testing.T) {
+	var c Config
+	c.Node.Store = store.NewMemory()
+	n, _, _ := run(t, c, func(context.Context, *Node) (http.Handler, error) {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Seen", fmt.Sprintf("%s %s %s %s", r.RequestURI, r.URL, r.Header.Get("Troupe-Session"), r.Header.Get("Sec-WebSocket-Protocol")))
+		}), nil
+	})
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, n.URL+"/a?b=%20&troupe-session=s.parts", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Close = true
+	r.Header.Set("Troupe-Protocol", "bearer, t")
+	response, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	const want = "/a?b=%20 /a?b=%20 s.parts bearer, t"
+	if h := response.Header; h.Get("Seen") != want || h.Get("Troupe-Protocol") != "restored" {
+		t.Errorf("got %v, want %q and a confirmation", h, want)
 	}
 }

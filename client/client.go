@@ -80,6 +80,7 @@ func Bearer(token string) Option {
 // Prepare calls f before each attempt, to set headers such as fresh credentials. The request has the
 // values of the call's context. An error of f ends the call. It also ends a socket, unless it is a
 // network error: a *net.OpError or a *url.Error.
+// A socket that has been open first retries for a minute, unless the error is [ErrUnauthenticated] or [ErrForbidden].
 func Prepare(f func(*http.Request) error) Option {
 	return func(c *Client) { c.prepare = append(c.prepare, f) }
 }

@@ -3,11 +3,11 @@ package client
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
-	"maps"
 	"math"
 	"net/http"
-	"slices"
+	"reflect"
 )
 
 // The limits of the calls that wait on one socket.
@@ -22,10 +22,9 @@ type Socket struct {
 	events    *eventQueue
 	handled   chan struct{} // closed after the last subscription has returned
 
-	calls  callQueue
-	called chan struct{} // of capacity 1; gets a value with each new call
-	ended  chan struct{} // closed once final is set
-	final  *failure
+	calls callQueue
+	ended chan struct{} // closed once final is set
+	final *failure
 }
 
 // Open returns a socket at once, and keeps it connected until ctx ends or the service refuses it for good. Each
@@ -39,7 +38,7 @@ func Open(ctx context.Context, c *Client, path string, subscriptions ...Subscrip
 	unlimited.http.Timeout = 0 // it would cover the whole connection
 	s := &Socket{
 		handshake: call{client: &unlimited, method: http.MethodGet, path: path},
-		events:    newEventQueue(subscriptions), handled: make(chan struct{}), called: make(chan struct{}, 1), ended: make(chan struct{}),
+		events:    newEventQueue(subscriptions), handled: make(chan struct{}), ended: make(chan struct{}),
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
@@ -71,7 +70,7 @@ func (s *Socket) Wait() error {
 // holds up the later ones. Concurrent calls are pipelined.
 //
 // Decode 64-bit integers into int64, uint64 or json.Number. Decoding into any rounds them, so Call
-// refuses a float64 of a magnitude from 2^53 to 2^64, alone or within []any and map[string]any.
+// refuses a float64 of a magnitude from 2^53 to 2^64, as the argument or in any interface value within it.
 func Call[R any](ctx context.Context, s *Socket, name string, argument any, options ...CallOption) (result R, err error) {
 	err = s.call(ctx, name, argument, options, &result)
 	return result, err
@@ -83,7 +82,7 @@ func (s *Socket) call(ctx context.Context, name string, argument any, options []
 	if w.invalid != nil {
 		return w.errorOf(failure{err: w.invalid})
 	}
-	if hasRoundedInteger(argument) {
+	if hasRoundedInteger(reflect.ValueOf(&argument), 0) {
 		return w.errorOf(failure{err: errRounded})
 	}
 	w.queued = s.calls.add(len(w.body))
@@ -91,24 +90,39 @@ func (s *Socket) call(ctx context.Context, name string, argument any, options []
 		return w.errorOf(failure{err: errors.New("the calls that wait are too many or too large"), temporary: true})
 	}
 	defer s.calls.remove(w.queued)
-	select {
-	case s.called <- struct{}{}:
-	default:
-	}
 	return w.do(ctx, result)
 }
 
 var errRounded = errors.New("the argument has a float64 that may be a rounded 64-bit integer; use int64, uint64 or json.Number")
 
 // hasRoundedInteger looks for what encoding/json makes of a large integer when it decodes into any.
-func hasRoundedInteger(value any) bool {
-	switch v := value.(type) {
-	case float64:
-		return math.Abs(v) >= 1<<53 && math.Abs(v) <= 1<<64
-	case []any:
-		return slices.ContainsFunc(v, hasRoundedInteger)
-	case map[string]any:
-		return hasRoundedInteger(slices.Collect(maps.Values(v)))
+// It skips fields that are not sent, and types that encode themselves.
+func hasRoundedInteger(v reflect.Value, depth int) bool {
+	const maxDepth = 200 // an embedded field that encoding/json ignores may form a cycle
+	if !v.IsValid() || depth > maxDepth || v.Type().Implements(reflect.TypeFor[json.Marshaler]()) {
+		return false
+	}
+	switch v.Kind() {
+	case reflect.Interface, reflect.Pointer:
+		if v.Kind() == reflect.Interface && v.Elem().Kind() == reflect.Float64 {
+			size := math.Abs(v.Elem().Float())
+			return v.Elem().Type() == reflect.TypeFor[float64]() && size >= 1<<53 && size <= 1<<64
+		}
+		return hasRoundedInteger(v.Elem(), depth+1)
+	case reflect.Slice, reflect.Array, reflect.Map:
+		for _, element := range v.Seq2() {
+			if hasRoundedInteger(element, depth+1) {
+				return true
+			}
+		}
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			sent := (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-"
+			if sent && hasRoundedInteger(value, depth+1) {
+				return true
+			}
+		}
+	default:
 	}
 	return false
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
 	"net/url"
 	"sync"
 	"time"
@@ -12,7 +13,7 @@ import (
 const (
 	// refusalsPersist is how long a socket retries refusals that may be outages of the authorization.
 	refusalsPersist = time.Minute
-	// firstHandshakeLimit is how long a handshake may hang before a new call has it replaced.
+	// firstHandshakeLimit is how long a handshake may hang before a waiting call has it replaced.
 	firstHandshakeLimit = 2 * time.Second
 	// sleepGap is the time between two ticks of a second from which the machine is taken to have slept.
 	sleepGap = 5 * time.Second
@@ -28,6 +29,7 @@ type dialer struct {
 	socket     *Socket
 	session    string
 	resumed    bool // a connection has been open
+	mayRenew   bool // no token has been refused since then
 	delay      backoff
 	refusedFor time.Duration // the sum of the pauses after consecutive provisional refusals
 	replaced   int           // consecutive hanging handshakes; each doubles the limit of the next
@@ -75,6 +77,18 @@ func (d *dialer) connectAndPause(socket context.Context) *failure {
 	return nil
 }
 
+// asReconnection classifies a failed upgrade of a socket whose address and credentials have worked before.
+func asReconnection(f failure) failure {
+	switch {
+	case f.temporary, f.status == http.StatusUnauthorized, f.status == http.StatusForbidden:
+	case f.status != 0 && f.code == "": // a proxy without a backend may answer with any status
+		f.temporary = true
+	default:
+		f.provisional = !errors.Is(f.err, ErrUnauthenticated) && !errors.Is(f.err, ErrForbidden)
+	}
+	return f
+}
+
 // isNetworkError does not use net.Error, which the errors of files implement too.
 func isNetworkError(err error) bool {
 	return errors.As(err, new(*net.OpError)) || errors.As(err, new(*url.Error))
@@ -93,20 +107,15 @@ func awaitWaking(ctx context.Context, now func() time.Time) error {
 	return nil
 }
 
-// watchHandshake interrupts a handshake that hangs if a call is made during it, because the network
+// watchHandshake interrupts a handshake that hangs while a call waits, because the network
 // may have returned since it began.
 func (d *dialer) watchHandshake(ctx context.Context, interrupt context.CancelCauseFunc) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	select {
-	case <-d.socket.called:
-	default:
-	}
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		sleep(ctx, firstHandshakeLimit<<d.replaced)
-		select {
-		case <-d.socket.called:
-		case <-ctx.Done():
+		for ctx.Err() == nil && d.socket.calls.isEmpty() {
+			sleep(ctx, 50*time.Millisecond)
 		}
 		if ctx.Err() == nil {
 			interrupt(errHanging)
@@ -133,6 +142,10 @@ func (d *dialer) connect(ctx context.Context, interrupt context.CancelCauseFunc)
 	conn, f := s.handshake.upgrade(ctx, session)
 	stopWatching()
 	if f != nil {
+		f.temporary = f.temporary || errors.Is(context.Cause(ctx), errSilent) // Prepare may have hung
+		if d.resumed {
+			return asReconnection(*f)
+		}
 		return *f
 	}
 	l := newLink(cancel)
@@ -144,10 +157,14 @@ func (d *dialer) connect(ctx context.Context, interrupt context.CancelCauseFunc)
 	cancel(nil)
 	writer.Wait()
 	if !l.opened.IsZero() {
-		d.resumed, d.refusedFor = true, 0
+		d.resumed, d.mayRenew, d.refusedFor = true, true, 0
 		if time.Since(l.opened) > maxDelay {
 			d.delay = backoff{}
 		}
 	}
-	return l.cause
+	cause := l.cause
+	if cause.code == "unauthenticated" || errors.Is(cause.err, ErrUnauthenticated) {
+		cause.temporary, d.mayRenew = d.mayRenew, false
+	}
+	return cause
 }

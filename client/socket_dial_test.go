@@ -17,8 +17,9 @@ import (
 
 // A silentGateway opens each socket and then sends nothing. If it hangs, it does not even open it.
 type silentGateway struct {
-	hangs bool
-	dials atomic.Int64
+	hangs  bool
+	dials  atomic.Int64
+	status int // if set, a proxy answers each request but the first with it
 }
 
 func (g *silentGateway) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -26,6 +27,9 @@ func (g *silentGateway) RoundTrip(r *http.Request) (*http.Response, error) {
 	if g.hangs {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
+	}
+	if g.status != 0 && g.dials.Load() > 1 {
+		return &http.Response{StatusCode: g.status, Body: http.NoBody}, nil
 	}
 	near, far := net.Pipe()
 	go func() {
@@ -56,7 +60,7 @@ func TestASocketReconnectsWhenItsMachineWakesUp(t *testing.T) {
 	}
 }
 
-func TestASocketSurvivesOnlyNetworkErrorsOfPrepare(t *testing.T) {
+func TestANewSocketSurvivesOnlyNetworkErrorsOfPrepare(t *testing.T) {
 	_, missing := os.ReadFile("no such token")
 	for cause, want := range map[error]error{&net.OpError{Err: net.ErrClosed}: context.DeadlineExceeded, missing: missing} {
 		synctest.Test(t, func(t *testing.T) {
@@ -67,5 +71,49 @@ func TestASocketSurvivesOnlyNetworkErrorsOfPrepare(t *testing.T) {
 				t.Errorf("after %v: got %v, want %v", cause, err, want)
 			}
 		})
+	}
+}
+
+// lifetime returns for how many whole minutes a socket keeps trying, up to 5.
+func lifetime(t *testing.T, gateway *silentGateway, options ...Option) (minutes int) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		began := time.Now()
+		c := New("http://api", append(options, HTTPClient(&http.Client{Transport: gateway}))...)
+		t.Log(Open(ctx, c, "/live").Wait())
+		minutes = int(time.Since(began).Minutes())
+	})
+	return minutes
+}
+
+func TestASocketOutlastsAProxyWithoutABackend(t *testing.T) {
+	for status, want := range map[int]int{200: 5, 302: 5, 400: 5, 404: 5, 500: 5, 401: 0, 403: 0} {
+		if got := lifetime(t, &silentGateway{status: status}); got != want {
+			t.Errorf("status %d: retried for %d minutes, want %d", status, got, want)
+		}
+	}
+}
+
+func TestASocketOutlastsAnOutageOfItsTokenService(t *testing.T) {
+	for cause, want := range map[error]int{errors.New("status 503"): 1, ErrUnauthenticated: 0, ErrForbidden: 0} {
+		gateway := new(silentGateway)
+		failsLater := Prepare(func(*http.Request) error {
+			if gateway.dials.Load() == 0 {
+				return nil
+			}
+			return cause
+		})
+		if got := lifetime(t, gateway, failsLater); got != want {
+			t.Errorf("%v: retried for %d minutes, want %d", cause, got, want)
+		}
+	}
+	hangs := Prepare(func(r *http.Request) error {
+		<-r.Context().Done()
+		return r.Context().Err()
+	})
+	if got := lifetime(t, new(silentGateway), hangs); got != 5 {
+		t.Errorf("a hanging Prepare: retried for %d minutes, want 5", got)
 	}
 }

@@ -44,6 +44,12 @@ func (q *callQueue) add(bytes int) *queuedCall {
 	return c
 }
 
+func (q *callQueue) isEmpty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.calls) == 0
+}
+
 func (q *callQueue) setLink(l *link) { q.change(func() { q.link, q.window = l, maxSocketCalls }) }
 
 // request asks for a turn. Follow the turn with written, or remove the call.

@@ -38,6 +38,7 @@ type socket struct {
 	opened    time.Time
 	rate      bucket      // belongs to the reader
 	skipping  bool        // a call must be retried, so chained calls do not run; belongs to the reader
+	panics    panicCount  // belongs to the reader
 	draining  atomic.Bool // a watched view has failed, so no call begins
 
 	tasks  sync.WaitGroup

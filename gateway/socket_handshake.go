@@ -1,21 +1,17 @@
 package gateway
 
 import (
-	"cmp"
 	"encoding/base64"
 	"net/http"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/troupe-go/troupe/internal/operations/upgraded"
 )
 
-const (
-	protocolHeader = "Sec-WebSocket-Protocol"
-	sessionHeader  = "Troupe-Session"
-	// sessionParameter replaces sessionHeader in a browser, whose scripts cannot set headers.
-	sessionParameter = "troupe-session="
-)
+const protocolHeader = upgraded.ProtocolHeader
 
 var sessionSyntax = regexp.MustCompile(`^[\w-]{1,64}$`)
 
@@ -29,13 +25,8 @@ type clientSession struct {
 
 // takeSession also removes the parameter from the request's query, which the application may have signed.
 func takeSession(r *http.Request) (clientSession, error) {
-	var inQuery string
-	pairs := strings.Split(r.URL.RawQuery, "&")
-	if i := slices.IndexFunc(pairs, func(pair string) bool { return strings.HasPrefix(pair, sessionParameter) }); i >= 0 {
-		inQuery = pairs[i][len(sessionParameter):]
-		r.URL.RawQuery = strings.Join(slices.Delete(pairs, i, i+1), "&")
-	}
-	text := cmp.Or(inQuery, r.Header.Get(sessionHeader))
+	upgraded.MoveSession(r)
+	text := r.Header.Get(upgraded.SessionHeader)
 	words := strings.Split(text, ".")
 	id, flags := words[0], words[1:]
 	if text != "" && !sessionSyntax.MatchString(id) {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"reflect"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -38,7 +39,7 @@ func (s *socket) receive(r io.Reader) {
 	slow := time.AfterFunc(s.api.Timeout, func() {
 		s.refuseFrame(websocket.StatusPolicyViolation, &problem{Status: http.StatusRequestTimeout, Code: "slow-body", Detail: "the frame did not arrive in time"})
 	})
-	data, err := io.ReadAll(m)
+	data, err := io.ReadAll(&pacedReader{Reader: m, deadline: slow, within: s.api.Timeout})
 	slow.Stop()
 	_, large := errors.AsType[*http.MaxBytesError](err)
 	switch {
@@ -57,6 +58,24 @@ func (s *socket) receive(r io.Reader) {
 	default:
 		s.run(func() { s.answer(data) })
 	}
+}
+
+// A pacedReader extends a deadline after each fragmentBytes, so that a large frame can arrive over a slow network.
+type pacedReader struct {
+	io.Reader
+	deadline *time.Timer
+	within   time.Duration
+	bytes    int // since the last extension
+}
+
+func (r *pacedReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p[:min(len(p), fragmentBytes-r.bytes)]) // the library waits until it has filled p
+	r.bytes += n
+	if r.bytes == fragmentBytes {
+		r.bytes = 0
+		r.deadline.Reset(r.within)
+	}
+	return n, err
 }
 
 func (s *socket) isClosing() bool { return s.draining.Load() || s.conn.Ended() }
@@ -101,11 +120,36 @@ func (s *socket) answer(data []byte) {
 	}
 	if err != nil {
 		p := s.problemOf(err)
+		s.panics = s.panics.after(f.key, err)
+		if s.panics.count >= maxPanics {
+			p = &problem{Status: http.StatusInternalServerError, Code: "internal", Detail: "the call keeps failing; the server has logged the cause"}
+		}
 		s.skipping = s.skipping || p.isRetryable()
 		s.write(answerFrame(f.id, "problem", s.report(p)))
 	} else if f.id != nil {
 		s.write(answerFrame(f.id, "result", result))
 	}
+}
+
+// maxPanics ends the retries of a call, each of which restarts the entity and holds up the socket's later calls.
+const maxPanics = 3
+
+// A panicCount counts the consecutive panics of the call with one idempotency key.
+type panicCount struct {
+	key   string
+	count int
+}
+
+// after recognizes a panic by the text of its actor.AskError, because nothing else of it crosses nodes.
+func (c panicCount) after(key string, err error) panicCount {
+	panicked := entity.OutcomeOf(err) == entity.Unknown && strings.Contains(err.Error(), "): panic: ")
+	switch {
+	case key == "" || !panicked:
+		return panicCount{}
+	case key != c.key:
+		return panicCount{key, 1}
+	}
+	return panicCount{key, c.count + 1}
 }
 
 // invoke makes a call, which the socket's end does not cancel. It returns JSON if the call has an id.

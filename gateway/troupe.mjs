@@ -31,7 +31,9 @@
  * One attempt to connect, and the connection that it becomes.
  * @typedef {object} Attempt
  * @property {number} heardAt The time of its start, or of its last message.
+ * @property {boolean} [preparing] It waits for its address or token.
  * @property {WebSocket} [socket]
+ * @property {boolean} [altered] The session was added to a query, which the application may have signed.
  * @property {boolean} [upgraded] The handshake has succeeded.
  * @property {number} [openedAt]
  * @property {boolean} [chains] The gateway accepts chained calls and empty frames.
@@ -58,7 +60,7 @@ const stableAfter = 5_000; // a connection that has lasted so long resets the ba
 const maxTimeout = 50 * 60_000; // a service may forget a key after an hour
 const sleepGap = 5_000; // a page whose timers have not run for so long may have been asleep
 const probeWithin = 1_000; // for a sign of life after a sleep or a change of network
-const handshakeLimit = 2_000; // a new call replaces a handshake that has taken longer
+const handshakeLimit = 2_000; // a waiting call replaces a handshake that has taken longer
 const statusWithin = 2_000; // for the request that finds out why an upgrade was refused
 const refusalsPersist = 60_000; // until a refusal that may be an outage is final
 const maxCalls = 1024;
@@ -94,7 +96,9 @@ export function connect(address, options) {
  * @template {Route} [R=Route]
  */
 export class Socket {
+  /** @type {Link} */
   #link;
+  /** @type {Calls} */
   #calls;
   /** @type {Set<{topic: string, listener: (value: never) => void}>} */
   #subscriptions = new Set();
@@ -103,7 +107,7 @@ export class Socket {
 
   /** @param {Address} address @param {Options} [options] */
   constructor(address, options = {}) {
-    this.#link = new Link(address, options, frame => this.#receive(frame), cause => this.#changed(cause));
+    this.#link = new Link(address, options, frame => this.#receive(frame), cause => this.#changed(cause), () => this.#calls.pending);
     this.#calls = new Calls(this.#link, Math.min(options.timeout ?? 60_000, maxTimeout));
   }
 
@@ -223,6 +227,10 @@ class Calls {
   constructor(link, timeout) {
     this.#link = link;
     this.#timeout = timeout;
+  }
+
+  get pending() {
+    return this.#waiting.size > 0;
   }
 
   /** @param {string} name @param {unknown} arg @param {CallOptions} options @returns {Promise<unknown>} */
@@ -345,8 +353,11 @@ class Link {
   #options;
   #receive;
   #changed;
+  #hasCalls;
   #watch;
   #session = randomKey();
+  #sessionPasses = false; // no middleware has refused the altered query of the latest connection
+  #mayRenew = false; // no token has been refused since a connection was last open
   #resumed = false; // a connection has been open
   /** @type {Attempt | undefined} undefined between two attempts */
   #attempt;
@@ -356,13 +367,14 @@ class Link {
   #replaced = 0; // consecutive hanging handshakes; each doubles the limit of the next
   #refusedFor = 0; // the sum of the pauses after consecutive refusals that may be outages
 
-  /** @param {Address} address @param {Options} options @param {(frame: Frame) => void} receive @param {(cause?: Problem) => void} changed */
-  constructor(address, options, receive, changed) {
+  /** @param {Address} address @param {Options} options @param {(frame: Frame) => void} receive @param {(cause?: Problem) => void} changed @param {() => boolean} hasCalls */
+  constructor(address, options, receive, changed, hasCalls) {
     if (!options.WebSocket && !globalThis.WebSocket) throw new TypeError("there is no WebSocket class: use Node.js 22, or the option WebSocket");
     this.#address = address;
     this.#options = options;
     this.#receive = receive;
     this.#changed = changed;
+    this.#hasCalls = hasCalls;
     this.#watch = new WakeWatch(() => this.#wake());
     this.#open();
   }
@@ -374,8 +386,13 @@ class Link {
   /** Precedes a new call. The network may have returned since a hanging handshake began, without any event. */
   expectCall() {
     this.#watch.check();
+    this.#limitHandshake();
+  }
+
+  #limitHandshake() {
     const attempt = this.#attempt;
-    if (attempt?.socket?.readyState !== 0) return;
+    const renewing = attempt?.preparing && this.#resumed; // the first token may wait for the user to log in
+    if (!attempt || !(renewing || attempt.socket?.readyState === 0)) return;
     const limit = Math.min(handshakeLimit * 2 ** this.#replaced, maxSilence);
     this.#after(attempt.heardAt + limit - Date.now(), () => {
       this.#replaced++;
@@ -414,6 +431,7 @@ class Link {
 
   /** @param {Problem} cause @param {boolean} provisional It is a refusal that is final if it persists. */
   reconnect(cause, provisional = false) {
+    if (cause.code === "unauthenticated") this.#mayRenew = false;
     if (provisional && this.#refusedFor >= refusalsPersist) return this.end(cause);
     if (Date.now() - (this.#attempt?.openedAt ?? Infinity) >= stableAfter) this.#failures = 0;
     this.#drop("connecting");
@@ -451,12 +469,12 @@ class Link {
     this.#after(maxSilence, () => this.reconnect(local("silent", "nothing has arrived for 30 s")));
   }
 
-  #open() {
-    const attempt = { heardAt: Date.now() };
+  #open(withSession = true) {
+    const attempt = { heardAt: Date.now(), preparing: true };
     this.#attempt = attempt;
     this.#expectFrame();
     this.#credentials().then(
-      ({ url, protocols }) => this.#attempt === attempt && this.#dial(url, protocols),
+      ({ url, protocols }) => this.#attempt === attempt && this.#dial(url, protocols, withSession),
       error => this.#attempt === attempt && this.reconnect(local("no-credentials", `the address or the token is unavailable: ${error}`)),
     );
   }
@@ -467,32 +485,48 @@ class Link {
     return { url, protocols: token ? protocolsOf(token) : [] };
   }
 
-  /** @param {string | URL} url @param {string[]} protocols */
-  #dial(url, protocols) {
+  /** @param {string | URL} url @param {string[]} protocols @param {boolean} withSession */
+  #dial(url, protocols, withSession) {
     /** @type {WebSocket} */
     let socket;
     /** @type {URL} */
     let absolute;
+    let altered = false;
     try {
       absolute = new URL(url, globalThis.location?.href);
-      absolute.search += `${absolute.search && "&"}troupe-session=${this.#session}${this.#resumed ? ".resumed" : ""}.parts`;
+      altered = withSession && absolute.search !== "";
+      if (withSession) absolute.search += `${absolute.search && "&"}troupe-session=${this.#session}${this.#resumed ? ".resumed" : ""}.parts`;
       socket = new (this.#options.WebSocket ?? WebSocket)(absolute.href.replace(/^http/, "ws"), protocols);
     } catch { // its text may have the token
       return this.end(local("invalid", "the address is invalid or insecure"));
     }
     /** @type {Attempt} */
-    const attempt = { socket, heardAt: Date.now() };
+    const attempt = { socket, altered, heardAt: Date.now() };
     this.#attempt = attempt;
+    this.#expectFrame();
+    if (this.#hasCalls()) this.#limitHandshake();
     const isCurrent = () => this.#attempt === attempt;
-    const lost = (/** @type {number} */ code) => (attempt.upgraded ? this.#lost(attempt, code) : this.#explain(absolute, protocols));
+    const lost = (/** @type {number} */ code) => {
+      if (this.#mayHaveBrokenSignature(attempt)) this.#open(false);
+      else if (attempt.upgraded) this.#lost(attempt, code);
+      else this.#explain(absolute, protocols);
+    };
     socket.onopen = () => isCurrent() && this.#heard(attempt);
     socket.onmessage = event => isCurrent() && this.#read(attempt, event.data);
     socket.onclose = event => isCurrent() && lost(event.code);
     socket.onerror = () => isCurrent() && lost(1006); // Node.js may report no close after it
   }
 
+  /** A middleware, and the authorization function of an older gateway, see the session in the query. @param {Attempt} attempt */
+  #mayHaveBrokenSignature({ altered, upgraded, closing }) {
+    if (!altered || this.status === "open") return false;
+    if (!upgraded) return !this.#sessionPasses;
+    return !closing?.provisional && ["unauthenticated", "forbidden"].includes(closing?.problem?.code ?? "");
+  }
+
   /** @param {Attempt} attempt */
   #heard(attempt) {
+    this.#sessionPasses = attempt.altered ?? false;
     attempt.heardAt = Date.now();
     attempt.upgraded = true;
     attempt.probing = false;
@@ -514,7 +548,7 @@ class Link {
     if (frame.problem && frame.id === undefined) attempt.closing = frame;
     if (frame.reset && this.status === "connecting") {
       attempt.openedAt = Date.now();
-      this.#resumed = true;
+      this.#resumed = this.#mayRenew = true;
       this.#refusedFor = this.#replaced = 0;
       this.status = "open";
       this.#changed();
@@ -525,7 +559,7 @@ class Link {
   /** @param {Attempt} attempt @param {number} closeCode */
   #lost({ closing }, closeCode) {
     const cause = closing?.problem ?? disconnected(closeCode);
-    if (isFinal(cause, this.status === "open") && !closing?.provisional) this.end(cause);
+    if (isFinal(cause, this.status === "open", this.#mayRenew) && !closing?.provisional) this.end(cause);
     else this.reconnect(cause, closing?.provisional);
   }
 
@@ -534,11 +568,13 @@ class Link {
     const attempt = { heardAt: Date.now() };
     this.#attempt = attempt;
     this.#expectFrame();
-    const status = await statusOf(url.href.replace(/^ws/, "http"));
+    const response = await probe(url.href.replace(/^ws/, "http"), protocols);
+    const status = response?.status ?? 0;
     if (this.#attempt !== attempt) return;
     if (status < 400 || status === 426) return this.reconnect(disconnected(1006)); // 426 is the answer of a healthy gateway
-    // The request cannot carry subprotocols, or the headers of a custom class. Its refusal may then be due to that alone.
-    const sameCredentials = protocols.length === 0 && !this.#options.WebSocket;
+    this.#sessionPasses &&= status !== 401 && status !== 403; // the server may have been rolled back
+    // A refusal may be due only to a token that the server has not restored, or to the missing headers of a custom class.
+    const sameCredentials = (protocols.length === 0 || response?.headers.has("Troupe-Protocol")) && !this.#options.WebSocket;
     const cause = { status, code: "upgrade-refused", detail: `the server has refused the connection with the status ${status}` };
     this.reconnect(cause, sameCredentials && (status === 401 || status === 403));
   }
@@ -580,14 +616,15 @@ class WakeWatch {
   }
 }
 
-/** Returns 0 without a readable response. @param {string} url */
-async function statusOf(url) {
+/** Returns undefined without a readable response. @param {string} url @param {string[]} protocols @returns {Promise<Response | undefined>} */
+async function probe(url, protocols) {
+  const headers = protocols.length > 0 ? { "Troupe-Protocol": protocols.join(", ") } : undefined;
   try {
-    const response = await fetch(url, { credentials: "include", cache: "no-store", redirect: "manual", signal: AbortSignal.timeout(statusWithin) });
+    const response = await fetch(url, { ...(headers && { headers }), credentials: "include", cache: "no-store", redirect: "manual", signal: AbortSignal.timeout(statusWithin) });
     await response.body?.cancel();
-    return response.status;
+    return response;
   } catch {
-    return 0;
+    return headers && probe(url, []); // another origin may not allow the header
   }
 }
 
@@ -598,9 +635,9 @@ function protocolsOf(token) {
   return ["bearer.base64url", base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")];
 }
 
-/** Reports whether another connection would be refused too. @param {Problem} cause @param {boolean} wasOpen */
-function isFinal({ status, code }, wasOpen) {
-  const mayPass = ["too-many", "slow-body"].includes(code) || (wasOpen && ["unauthenticated", "too-large"].includes(code));
+/** Reports whether another connection would be refused too. @param {Problem} cause @param {boolean} wasOpen @param {boolean} mayRenew */
+function isFinal({ status, code }, wasOpen, mayRenew) {
+  const mayPass = ["too-many", "slow-body"].includes(code) || (wasOpen && code === "too-large") || (mayRenew && code === "unauthenticated");
   return status >= 400 && status < 500 && !mayPass;
 }
 

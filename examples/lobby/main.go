@@ -46,7 +46,7 @@ func (r *Room) History(after int64) ([]Line, error) {
 	return slices.DeleteFunc(slices.Clone(r.Lines), func(l Line) bool { return l.Seq <= after }), nil
 }
 
-func (r *Room) Seats(entity.None) ([]Player, error) { return r.Seated, nil }
+func (r *Room) Seats(Player, entity.None) ([]Player, error) { return r.Seated, nil }
 
 func (r *Room) Connect(c entity.Ctx, p Player) error {
 	const errReplaced = entity.Error("you have joined from another page")
@@ -102,7 +102,7 @@ var (
 	Say     = entity.Method(Rooms, "say", (*Room).Say)
 	Unseat  = entity.Method(Rooms, "unseat", (*Room).Unseat)
 	History = entity.View(Rooms, "history", (*Room).History)
-	Seats   = entity.View(Rooms, "seats", (*Room).Seats)
+	Seats   = entity.CallerView(Rooms, "seats", (*Room).Seats)
 )
 
 //go:embed page

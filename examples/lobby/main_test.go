@@ -36,6 +36,9 @@ func TestRecipes(t *testing.T) {
 			return next, leave
 		}
 		seats := func() string { return fmt.Sprint(Seats(as("eve"), rooms, "a", entity.None{})) }
+		// During an upgrade, an older node needs the caller, which the watch of a plain View would not send.
+		_, err = Seats(t.Context(), rooms, "a", entity.None{})
+		expect(err, entity.ErrNoCaller.Error())
 
 		ann, _ := connect("ann")
 		_, bobLeaves := connect("bob")

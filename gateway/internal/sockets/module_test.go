@@ -21,8 +21,8 @@ func TestTheModuleInNode(t *testing.T) {
 	sandbox := entity.NewSandbox()
 	defer sandbox.Close()
 	api := gateway.Authenticated(func(r *http.Request, _ gateway.Call) (player, error) {
-		if !slices.Contains([]string{"", "b=%20&a"}, r.URL.RawQuery) {
-			t.Errorf("the query has become %q", r.URL.RawQuery)
+		if !slices.Contains([]string{"", "b=%20&a"}, r.URL.RawQuery) || r.RequestURI != r.URL.RequestURI() {
+			t.Errorf("the query has become %q in %q", r.URL.RawQuery, r.RequestURI)
 		}
 		return player{Name: strings.TrimLeft(strings.TrimPrefix(r.Header.Get("Sec-WebSocket-Protocol"), "bearer"), ", ")}, nil
 	})
@@ -35,6 +35,13 @@ func TestTheModuleInNode(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.Handle("/", api)
 	mux.HandleFunc("/guarded", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
+	mux.HandleFunc("/stored/signed", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.RawQuery != "b=%20&a" {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		api.ServeHTTP(w, r)
+	})
 	server := httptest.NewServer(mux)
 	defer server.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

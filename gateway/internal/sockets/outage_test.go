@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coder/websocket"
+
 	goclient "github.com/troupe-go/troupe/client"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
@@ -176,8 +178,17 @@ func TestTheGoClientNeverSendsARoundedID(t *testing.T) {
 		const id int64 = 1234567890123456789
 		d := s.open("/a/board")
 		equal(t, "the ID", must(goclient.Call[int64](t.Context(), d.Socket, "move", map[string]any{"x": id})), id)
-		_, err := d.call("move", map[string]any{"x": must(goclient.Call[any](t.Context(), d.Socket, "board", nil))})
-		match(t, []string{fmt.Sprint(err)}, "rounded")
+		type inner struct{ X any }
+		x := must(goclient.Call[any](t.Context(), d.Socket, "board", nil))
+		for _, arg := range []any{x, map[string]any{"x": x}, inner{x}, &struct{ *inner }{&inner{x}}, map[int][]inner{1: {{x}}}} {
+			_, err := d.call("move", arg)
+			match(t, []string{fmt.Sprint(err)}, "rounded")
+		}
+		must(d.call("move", struct {
+			X       float64 `json:"x"`
+			Omitted any     `json:"-"`
+			hidden  any
+		}{1e16, x, x}))
 	})
 }
 
@@ -237,6 +248,68 @@ func TestJoinsAreBatched(t *testing.T) {
 		equal(t, "open and listed", fmt.Sprint(len(open), len(strings.Fields(r.Players))), fmt.Sprint(seats, seats))
 		if len(r.Lists) > 15 || lineEncodings.Load() > 3 {
 			t.Errorf("%d lists and %d encodings of the view, want at most 15 and 3", len(r.Lists), lineEncodings.Load())
+		}
+	})
+}
+
+func TestACallThatAlwaysPanicsLetsTheNextOneGo(t *testing.T) {
+	onCluster(t, 2, setup{game: stored, firstHost: 1}, func(t *testing.T, c *cluster) {
+		for node := range 2 {
+			d := c.App(node).open("/a/chat")
+			began := time.Now()
+			_, err := d.call("say", "crash")
+			wantError(t, err, goclient.ErrOutcomeUnknown)
+			equal(t, "the next line", must(d.call("say", "hi")), node+1)
+			equal(t, "it has waited for under 15 s", time.Since(began) < 15*time.Second, true)
+		}
+	})
+}
+
+func TestALargeCallArrivesOverASlowNetwork(t *testing.T) {
+	onNode(t, setup{}, func(t *testing.T, s *server) {
+		c := s.join("/a/chat")
+		w := must(c.ws.Writer(t.Context(), websocket.MessageText))
+		fmt.Fprint(w, `{"id":1,"call":"write","arg":"`)
+		for range 20 {
+			fmt.Fprint(w, strings.Repeat("x", 10_000))
+			time.Sleep(s.Timeout / 8)
+		}
+		fmt.Fprint(w, `"}`)
+		_ = w.Close() // the next line shows a failure
+		c.want(`"result":200000`)
+	})
+}
+
+func TestAWaitingCallReplacesEachHangingHandshake(t *testing.T) {
+	onNode(t, setup{}, func(t *testing.T, s *server) {
+		d := s.open("/a/chat")
+		d.hangs.Store(true)
+		d.pipe.Load().Close()
+		synctest.Wait()
+		time.AfterFunc(4*time.Second, func() { d.hangs.Store(false) })
+		began := time.Now()
+		must(d.call("say", "hi"))
+		equal(t, "the call's duration", time.Since(began).Truncate(time.Second), 6*time.Second)
+	})
+}
+
+func TestATokenThatHasExpiredDuringAnOutageMayBeRenewedOnce(t *testing.T) {
+	var refusals atomic.Int64
+	authenticate := func(*http.Request, gateway.Call) (player, error) {
+		left := refusals.Add(-1)
+		if left >= 0 {
+			return player{}, gateway.ErrUnauthenticated
+		}
+		return player{}, nil
+	}
+	onNode(t, setup{authenticate: authenticate}, func(t *testing.T, s *server) {
+		d := s.open("/a/chat")
+		for i, want := range []error{nil, goclient.ErrUnauthenticated} {
+			refusals.Store(int64(i + 1))
+			d.pipe.Load().Close()
+			synctest.Wait()
+			_, err := d.call("say", "hi")
+			wantError(t, err, want)
 		}
 	})
 }

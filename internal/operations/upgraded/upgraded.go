@@ -1,5 +1,5 @@
 // Package upgraded tracks the WebSockets of an HTTP server, which http.Server.Shutdown ignores. Package gateway adds
-// them, and package app waits for them.
+// them, and package app waits for them. It also restores the headers that a browser cannot send when it opens one.
 package upgraded
 
 import (

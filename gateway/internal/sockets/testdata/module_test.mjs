@@ -79,13 +79,21 @@ test("the page learns the status of a middleware", async t => {
   assert.deepEqual([cause.status, cause.code], [401, "upgrade-refused"]);
 });
 
+test("a middleware may verify the whole query", async t => {
+  const room = connect(`${base}/stored/signed?b=%20&a`);
+  t.after(() => room.close());
+  const first = await new Promise(resolve => room.onStatus((status, cause) => (cause || status === "open") && resolve(status)));
+  assert.equal(first, "open");
+  assert.equal(await room.call("say", "hi"), 1);
+});
+
 // scripted runs a socket in virtual time, with connections that the test controls.
-async function scripted(t, options) {
+async function scripted(t, options, address = "http://api/live", readyState = 1) {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
-  const fetched = t.mock.method(globalThis, "fetch", async () => ({ status: 426 })).mock;
+  const fetched = t.mock.method(globalThis, "fetch", async () => new Response(null, { status: 426 })).mock;
   const sockets = [];
   class Fake {
-    readyState = 1;
+    readyState = readyState;
     sent = [];
     constructor(url, protocols) { sockets.push(Object.assign(this, { url, protocols, at: Date.now() })); }
     send(text) { this.sent.push(JSON.parse(text)); }
@@ -106,7 +114,7 @@ async function scripted(t, options) {
   };
   const real = WebSocket;
   globalThis.WebSocket = Fake;
-  const room = connect("http://api/live", options);
+  const room = connect(address, options);
   t.after(() => {
     room.close();
     globalThis.WebSocket = real;
@@ -245,7 +253,7 @@ test("an aborted call lets the next one go", async t => {
 for (const [name, refuse] of [["authorization", socket => socket.fails(403, "forbidden", true)], ["a middleware", socket => socket.close()]]) {
   test(`a refusal by ${name} is final only if it persists`, async t => {
     const { room, pass, last, fetched } = await scripted(t);
-    fetched.mockImplementation(async () => ({ status: 401 }));
+    fetched.mockImplementation(async () => new Response(null, { status: 401 }));
     const refuseFor = async seconds => {
       for (let i = 0; i < seconds; i++) {
         refuse(last());
@@ -319,4 +327,63 @@ test("a view that takes 36 s is no silence", async t => {
   }
   assert.equal(sockets.length, 1);
   assert.equal(await new Promise(resolve => room.onView("text", resolve)), value);
+});
+
+for (const [code, queries] of [["forbidden", ["sig=1"]], ["rejected", []]]) {
+  test(`only authorization gets a second attempt without the session: ${code}`, async t => {
+    const { room, sockets, pass, last } = await scripted(t, {}, "http://api/live?sig=1");
+    last().opens().close();
+    await pass(300);
+    last().close(); // the parameter has passed before, so this is an outage
+    await pass(600);
+    assert.match(last().url, /resumed/);
+    last().fails(403, code);
+    await pass(0);
+    assert.deepEqual(sockets.slice(3).map(s => s.url.split("?")[1]), queries);
+    last().fails(403, code);
+    assert.equal(room.status, "closed");
+  });
+}
+
+for (const [server, want] of [["restores", "closed 403"], ["ignores", "connecting 401"], ["disallows", "connecting 401"]]) {
+  test(`the refusal of a token by a server that ${server} the header Troupe-Protocol`, async t => {
+    const { room, pass, last, fetched } = await scripted(t, { token: () => "t" });
+    fetched.mockImplementation(async (_, { headers }) => {
+      const hasToken = headers?.["Troupe-Protocol"] === "bearer, t";
+      if (hasToken && server === "disallows") throw new TypeError("CORS");
+      return new Response(null, hasToken && server === "restores" ? { status: 403, headers: { "Troupe-Protocol": "restored" } } : { status: 401 });
+    });
+    for (let i = 0; i < 100; i++) {
+      last().close();
+      await pass(950);
+    }
+    assert.equal(await new Promise(resolve => room.onStatus((status, cause) => resolve(`${status} ${cause.status}`))), want);
+  });
+}
+
+test("a waiting call replaces each hanging handshake", async t => {
+  const { room, sockets, pass } = await scripted(t, {}, undefined, 0);
+  room.call("say").catch(() => {});
+  await pass(15_000);
+  assert.deepEqual(sockets.map(s => Math.round(s.at / 1000)), [0, 2, 6, 14]);
+});
+
+test("a call replaces a hanging request for a fresh token", async t => {
+  let issued = 0;
+  const { room, pass, last } = await scripted(t, { token: () => (++issued === 2 ? new Promise(() => {}) : `t${issued}`) });
+  last().opens().close();
+  await pass(5000);
+  room.call("say").catch(() => {});
+  await pass(0);
+  assert.equal(last().protocols[1], "t3");
+});
+
+test("a token that has expired during an outage may be renewed once", async t => {
+  const { room, pass, last } = await scripted(t, { token: () => "t" });
+  last().opens().close();
+  for (const want of ["connecting", "closed"]) {
+    await pass(1000);
+    last().fails(401, "unauthenticated");
+    assert.equal(room.status, want);
+  }
 });
