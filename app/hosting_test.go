@@ -86,7 +86,7 @@ func TestManagePathNeedsTheTokenExceptForHealth(t *testing.T) {
 		})
 		await(t, n.URL+"/_troupe/ready", "200")
 		for path, want := range map[string]string{
-			"/_troupe/alive": "200 200", "/_troupe/startup": "200 200", "/_troupe/ui/": "200 200",
+			"/_troupe/alive": "200 200", "/_troupe/startup": "200 200", "/_troupe/ui/": "200 200", "/_troupe": "200 200", "/_troupe/": "200 200",
 			"/_troupe/why": "401 " + withToken, "/_troupe/metrics": "401 " + withToken, "/_troupe/cluster/members": "401 " + withToken,
 			"/_troupe/ui/../why": "404 404", "/_troupers": "418 418", "/ready": "418 418",
 		} {

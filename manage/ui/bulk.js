@@ -1,73 +1,118 @@
-// Changes many runs, with one request for each.
+// Changes all runs that match a filter, with one request for each.
+/** @import {Action, Job} from "./dialog.js" */
+/** @import {Operation} from "./operations.js" */
+/** @import {Fields} from "./route.js" */
+import { reason, Refused } from "./api.js";
+import { actionButton } from "./dialog.js";
+import { h } from "./dom.js";
+import { count, plural } from "./format.js";
+import { fieldsOf, formOf, keyChoices, operations } from "./operations.js";
+import { unescapeId } from "./route.js";
+import { facts } from "./widgets.js";
+import { changeRun, findRuns } from "./workflows.js";
 
-import * as api from "./api.js";
-
-/** @typedef {{done: number, skipped: number, failed: number, repeated: number, doubts: Set<string>, errors: string[]}} Summary */
-/** @typedef {{name: string, token: string, signal: AbortSignal}} Job */
+/** @typedef {{done: string[], skipped: number, failed: number, repeated: number, doubts: Set<string>, errors: Map<string, {first: string, runs: number}>}} Summary */
 
 const maxSelected = 100_000;
 const maxBytes = 32 << 20;
-const maxErrors = 20;
+const maxShown = 8;
 const parallel = 4;
 
 /**
  * Returns the escaped IDs of the matching runs. They are all known before the first change, so that an
  * operation ends, and changes a run once, even if that puts the run back into a list.
- * @param {Job} job @param {string[]} statuses @param {string} prefix @param {(found: number) => void} progress
+ * @param {Job} job @param {string} workflow @param {Fields} filter @param {string[]} statuses
  */
-export async function selectRuns({ name, token, signal }, statuses, prefix, progress) {
+async function selectRuns({ signal, show }, workflow, filter, statuses) {
   /** @type {Set<string>} */
   const ids = new Set();
-  let bytes = 0;
-  for (const status of statuses) {
-    for (let after = "0"; after; progress(ids.size)) {
-      signal.throwIfAborted();
-      const page = await api.runs(name, status, prefix, after, 1000, token);
-      for (const { queryId } of page.runs.filter((r) => !ids.has(r.queryId))) {
-        bytes += queryId.length;
-        if (ids.size === maxSelected || bytes > maxBytes) return { ids: [...ids], more: true };
-        ids.add(queryId);
-      }
-      after = page.next ?? "";
+  let [bytes, after] = [0, ""];
+  do {
+    signal.throwIfAborted();
+    show(`Searching: ${count(ids.size)} so far`);
+    const { items, next } = await findRuns(workflow, filter, Math.min(1000, maxSelected - ids.size), after);
+    for (const { queryId } of items.filter((r) => statuses.includes(r.status))) {
+      bytes += queryId.length;
+      ids.add(queryId);
     }
-  }
-  return { ids: [...ids], more: false };
+    after = next;
+  } while (after && ids.size < maxSelected && bytes < maxBytes);
+  return { ids: [...ids], more: after !== "" };
+}
+
+/** @param {Summary} summary */
+const errorList = ({ errors }) =>
+  [...errors].map(([text, { first, runs }]) => h("p", { class: "bad" }, `${unescapeId(first)}${runs > 1 ? ` and ${count(runs - 1)} more` : ""}: ${text}`));
+
+/** @param {Summary} summary @param {string} id @param {unknown} error */
+function addFailure(summary, id, error) {
+  const { first, runs } = summary.errors.get(reason(error)) ?? { first: id, runs: 0 };
+  summary.failed++;
+  if (runs > 0 || summary.errors.size < maxShown) summary.errors.set(reason(error), { first, runs: runs + 1 });
 }
 
 /**
- * Goes on after one run's error, and throws one that all runs would get. Once the job is aborted, it
- * begins no more requests.
- * @param {Job} job @param {string[]} ids @param {Record<string, string>} form
- * @param {(queryId: string) => string} label @param {(summary: Summary) => void} progress
+ * Goes on after one run's refusal. It stops if the job is aborted, or if the node does not answer or refuses the token.
+ * @param {Job} job @param {string} workflow @param {string[]} ids @param {Record<string, string>} form
  */
-export async function changeRuns({ name, token, signal }, ids, form, label, progress) {
+async function changeRuns({ signal, show }, workflow, ids, form) {
   /** @type {Summary} */
-  const summary = { done: 0, skipped: 0, failed: 0, repeated: 0, doubts: new Set(), errors: [] };
+  const summary = { done: [], skipped: 0, failed: 0, repeated: 0, doubts: new Set(), errors: new Map() };
   const remaining = ids.values();
-  /** @type {unknown} */
-  let fatal;
+  let stopped = false;
   const work = async () => {
     for (const id of remaining) {
-      if (signal.aborted || fatal) return;
+      if (signal.aborted || stopped) return;
       try {
-        const { total = 0, repeated = [] } = await api.changeRun(name, id, form, token);
+        const { total = 0, repeated = [] } = await changeRun(workflow, id, form);
         for (const s of repeated) if (s.key) summary.doubts.add(s.name);
-        summary.done++;
+        summary.done.push(id);
         summary.repeated += total;
       } catch (error) {
-        if (error instanceof api.Unauthorized || error instanceof api.Forbidden) {
-          fatal = error;
-        } else if (error instanceof api.Refused && error.status === 412) {
-          summary.skipped++;
-        } else {
-          summary.failed++;
-          if (summary.errors.length < maxErrors) summary.errors.push(`${label(id)}: ${api.reason(error)}`);
-        }
+        stopped ||= !(error instanceof Refused);
+        if (error instanceof Refused && error.status === 412) summary.skipped++;
+        else addFailure(summary, id, error);
       }
-      progress(summary);
+      const { done, skipped, failed } = summary;
+      show(h("progress", { "aria-label": "Progress", max: ids.length, value: done.length + skipped + failed }),
+        h("p", {}, `${done.length} of ${ids.length} ${form.dryRun ? "checked" : "done"}, ${skipped} skipped, ${failed} failed`),
+        ...errorList(summary), stopped && h("p", {}, "Stopped. Repeat the action for the remaining runs."));
     }
   };
   await Promise.all(Array.from({ length: parallel }, work));
-  if (fatal) throw fatal;
   return summary;
+}
+
+/** @param {string} workflow @param {Fields} filter @param {Operation} operation @returns {Action} */
+function bulkAction(workflow, filter, operation) {
+  const { label, effect, danger, statuses } = operation;
+  /** @type {string[]} */
+  let planned = [];
+  /** @param {Job} job */
+  const form = ({ values }) => ({ ...formOf(operation, values), expect: filter.status ?? "any" });
+  /** @param {Job} job */
+  const preview = async (job) => {
+    const { ids, more } = await selectRuns(job, workflow, filter, statuses);
+    const checked = label === "Restart" ? await changeRuns(job, workflow, ids, { ...form(job), dryRun: "true" }) : undefined;
+    job.signal.throwIfAborted();
+    planned = checked?.done ?? ids;
+    job.show(h("b", {}, `${plural(ids.length, "run matches", "runs match")}. Nothing has been changed yet.`),
+      h("p", { class: "muted" }, ids.slice(0, maxShown).map(unescapeId).join(", "), ids.length > maxShown && ", …"),
+      more && h("p", { class: "warn" }, "There are more: repeat the action afterwards, or narrow the filter."),
+      checked && h("p", {}, `${count(planned.length)} can be restarted from there. Completed steps and calls to repeat: ${count(checked.repeated)}.`),
+      ...(checked ? [...errorList(checked), ...keyChoices(checked.doubts)] : []));
+    return planned.length > 0 ? `${label} ${plural(planned.length, "run", "runs")}` : "";
+  };
+  return {
+    label, danger, preview, subject: `matching runs of ${workflow}`, effect: `${effect} Closing this dialog stops the action.`,
+    fields: () => [facts("facts", filter), ...fieldsOf(operation, [])],
+    run: async (job) => void (await changeRuns(job, workflow, planned, form(job))),
+  };
+}
+
+/** @param {string} workflow @param {Fields} filter */
+export function bulkButtons(workflow, filter) {
+  if (!Object.values(filter).some(Boolean)) return [h("small", {}, "Choose a status or a filter to change runs in bulk.")];
+  const possible = operations.filter(({ statuses }) => !filter.status || statuses.includes(filter.status));
+  return [h("small", {}, "All matching runs:"), ...possible.map((operation) => actionButton(bulkAction(workflow, filter, operation)))];
 }

@@ -1,15 +1,20 @@
 // Rate and latency charts, from the differences between successive histograms.
 
-/** @import {Overview} from "./api.js" */
-import { clock, count, duration, h, render, sum } from "./dom.js";
+/** @import {Member, Overview} from "./types.js" */
+import { h } from "./dom.js";
+import { clock, count, duration, sum } from "./format.js";
+import { card } from "./widgets.js";
 
-/** @typedef {{at: number, rate: number, handler: number[], commit: number[]}} Sample */
+/** @typedef {{at: number, rate: number, errors: number, handler: number[], commit: number[]}} Sample */
 
 const historyMillis = 300_000;
 const gapMillis = 6000;
 
 /** @type {Sample[]} */
 let samples = [];
+
+/** @param {Member} node */
+const failuresOf = ({ types = [], tasks = [] }) => sum([...types.map((t) => t.failures ?? 0), ...tasks.map((t) => t.attempts.failed ?? 0)]);
 
 /**
  * Only nodes in both overviews count, so that a restart or a missed report causes no spike.
@@ -18,11 +23,12 @@ let samples = [];
  */
 function difference(before, now) {
   /** @type {Sample} */
-  const sample = { at: Date.parse(now.at), rate: 0, handler: [], commit: [] };
+  const sample = { at: Date.parse(now.at), rate: 0, errors: 0, handler: [], commit: [] };
   for (const node of now.nodes) {
     const old = before.nodes.find((n) => n.address === node.address && n.uid === node.uid);
     const seconds = old?.at && node.at ? (Date.parse(node.at) - Date.parse(old.at)) / 1000 : 0;
-    if (seconds <= 0) continue;
+    if (!old || seconds <= 0) continue;
+    sample.errors += Math.max(0, failuresOf(node) - failuresOf(old)) / seconds;
     for (const type of node.types ?? []) {
       const oldType = old?.types?.find((t) => t.name === type.name);
       for (const kind of /** @type {const} */ (["handler", "commit"])) {
@@ -67,7 +73,7 @@ function chart(id, title, format, series) {
   const lines = series.map((s, n) => {
     const steps = s.values.map((value, i) => {
       if (Number.isNaN(value)) return "";
-      const point = `${50 + (346 * (samples[i].at - start)) / (end - start)} ${y(value)}`;
+      const point = `${50 + (226 * (samples[i].at - start)) / (end - start)} ${y(value)}`;
       const joined = Number.isFinite(s.values[i - 1]) && samples[i].at - samples[i - 1].at < gapMillis;
       return joined ? `L${point}` : `M${point}h0`;
     });
@@ -78,23 +84,29 @@ function chart(id, title, format, series) {
     return h("b", { class: `series${n}` }, `${s.name} ${Number.isNaN(latest) ? "–" : format(latest)}`);
   });
   const axis = [0, top / 2, top].flatMap((value) => [
-    h("line", { x1: 50, x2: 396, y1: y(value), y2: y(value) }),
+    h("line", { x1: 50, x2: 276, y1: y(value), y2: y(value) }),
     h("text", { x: 44, y: y(value) + 3, "text-anchor": "end" }, format(value)),
   ]);
-  render(id, h("h2", {}, title, h("small", {}, ...legend)),
-    h("svg", { viewBox: "0 0 400 122", role: "img", "aria-label": `${title} over time` }, ...axis, ...lines,
-      h("text", { x: 50, y: 119 }, clock(start)), h("text", { x: 396, y: 119, "text-anchor": "end" }, clock(end)),
-      values.length === 0 && h("text", { x: 223, y: 36, "text-anchor": "middle" }, "No samples yet")));
+  return card({ id, title, tools: legend },
+    h("svg", { viewBox: "0 0 280 122", role: "img", "aria-label": `${title} over time` }, ...axis, ...lines,
+      h("text", { x: 50, y: 119 }, clock(start)), h("text", { x: 276, y: 119, "text-anchor": "end" }, clock(end)),
+      values.length === 0 && h("text", { x: 163, y: 36, "text-anchor": "middle" }, "No samples yet")));
 }
 
 /** @param {Overview | undefined} before @param {Overview} now */
-export function renderCharts(before, now) {
+export function addSample(before, now) {
   if (before && before.at !== now.at) samples.push(difference(before, now));
   samples = samples.filter((s) => Date.parse(now.at) - s.at < historyMillis);
+}
+
+/** @param {Overview} now */
+export function charts(now) {
   /** @param {"handler" | "commit"} kind */
   const percentiles = (kind) =>
     [99, 50].map((p) => ({ name: `p${p}`, values: samples.map((s) => quantile(s[kind], now.bucketSeconds, p / 100)) }));
-  chart("rate", "Messages per second", count, [{ name: "now", values: samples.map((s) => s.rate) }]);
-  chart("handler", "Handler latency", duration, percentiles("handler"));
-  chart("commit", "Commit latency", duration, percentiles("commit"));
+  return h("div", { class: "charts" },
+    chart("rate", "Messages/s", count, [{ name: "now", values: samples.map((s) => s.rate) }]),
+    chart("errors", "Errors/s", count, [{ name: "now", values: samples.map((s) => s.errors) }]),
+    chart("handler", "Handlers", duration, percentiles("handler")),
+    chart("commit", "Commits", duration, percentiles("commit")));
 }

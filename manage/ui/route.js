@@ -1,9 +1,13 @@
-// The URL of a run or an entity. It is a fragment, so that it works behind any proxy. An ID stays
-// percent-encoded, because it may have bytes that are not UTF-8.
+// The URLs of the pages. They are fragments, so that they work behind any proxy. The field "id" stays
+// percent-encoded everywhere, because an ID may have bytes that are not UTF-8.
+/** @import {Child} from "./dom.js" */
+/** @import {Overview} from "./types.js" */
 
-import { h } from "./dom.js";
+/** @typedef {Record<string, string | undefined>} Fields */
+/** @typedef {{title: string, view: (overview: Overview) => Child[]}} Page */
 
-/** @typedef {{workflow?: string, type?: string, id: string, queryId: string}} Place */
+/** This and a workflow's name are the entity type of its runs. */
+export const workflowPrefix = "workflow.";
 
 /** @param {string} id */
 export const escapeId = (id) => String(new URLSearchParams({ id })).slice("id=".length);
@@ -11,24 +15,28 @@ export const escapeId = (id) => String(new URLSearchParams({ id })).slice("id=".
 /** @param {string} queryId */
 export const unescapeId = (queryId) => new URLSearchParams(`id=${queryId}`).get("id") ?? "";
 
-/** @param {string} name @param {string} queryId */
-export const runUrl = (name, queryId) => `#workflow=${escapeId(name)}&id=${queryId}`;
+/** Encodes the fields that are not empty. @param {Fields} fields */
+export const query = (fields) =>
+  Object.entries(fields).flatMap(([name, value]) => (value ? [`${name}=${name === "id" ? value : escapeId(value)}`] : [])).join("&");
 
-/** @param {string} type @param {string} queryId */
-export const entityUrl = (type, queryId) => `#type=${escapeId(type)}&id=${queryId}`;
+/** @param {string} page @param {Fields} fields */
+export const url = (page, fields = {}) => `#/${page}?${query(fields)}`.replace(/\?$/, "");
 
-/** @param {string} label @param {string} href */
-export const link = (label, href) => h("a", { class: "link", href, title: label }, label);
+/** Returns the URL of an entity, or of the run that it stores. @param {string} type @param {string} id */
+export const subjectUrl = (type, id) =>
+  type.startsWith(workflowPrefix) ? url("run", { workflow: type.slice(workflowPrefix.length), id }) : url("entity", { type, id });
 
-/** @returns {Place} what the URL names */
+/** Reads the current URL. A fragment that has only fields names a run or an entity. */
 export function currentPlace() {
-  const fields = new URLSearchParams(location.hash.slice(1));
-  const queryId = (/[#&]id=([^&]*)/.exec(location.hash)?.[1] ?? "").replaceAll("#", "%23").replaceAll(";", "%3B");
-  return { workflow: fields.get("workflow") ?? undefined, type: fields.get("type") ?? undefined, id: unescapeId(queryId), queryId };
+  const [, page, rest = ""] = /^#(?:\/([^?]*)\??)?(.*)/.exec(location.hash) ?? [];
+  const id = /(?:^|&)id=([^&]*)/.exec(rest)?.[1].replaceAll("#", "%23").replaceAll(";", "%3B");
+  /** @type {Fields} */
+  const fields = { ...Object.fromEntries(new URLSearchParams(rest)), id };
+  return { page: page || (!id ? "overview" : fields.workflow ? "run" : "entity"), fields };
 }
 
-/** Goes to a fragment, or with "" to the overview. The window gets a hashchange event in either case. @param {string} hash */
+/** Shows a page, or reloads the current one. @param {string} hash */
 export function go(hash) {
-  if (hash !== location.hash) history.pushState(null, "", hash || location.pathname + location.search);
+  if (hash !== location.hash) history.pushState(null, "", hash);
   dispatchEvent(new HashChangeEvent("hashchange"));
 }

@@ -1,139 +1,129 @@
-// The panel of one run of a workflow.
-
-/** @import {Run} from "./api.js" */
-import * as api from "./api.js";
-import { changeRun, operations } from "./change.js";
-import { button, byId, count, duration, excerpt, h, moment, render } from "./dom.js";
-import { withToken } from "./login.js";
-import { entityUrl, go, link, unescapeId } from "./route.js";
+// The page of one run.
+/** @import {Action, Job} from "./dialog.js" */
+/** @import {Operation} from "./operations.js" */
+/** @import {Fields, Page} from "./route.js" */
+/** @import {Run} from "./types.js" */
+import { json, newKey } from "./api.js";
+import { actionButton } from "./dialog.js";
+import { h } from "./dom.js";
+import { count, duration, moment } from "./format.js";
+import { fieldsOf, formOf, keyChoices, operations, suggestions } from "./operations.js";
+import { redraw, Resource } from "./resource.js";
+import { unescapeId, url, workflowPrefix } from "./route.js";
 import { timeline } from "./steps.js";
+import { readSweeps, sweepCard } from "./sweeps.js";
+import { tokenNotice } from "./token.js";
+import { age, badge, card, excerpt, facts, heading, input, link, table } from "./widgets.js";
+import { changeRun, workflowPath } from "./workflows.js";
+
+/** @typedef {{workflow: string, id: string}} RunId */
 
 const pageSize = 40;
-const refreshMillis = 3000;
-const panel = byId("run", HTMLElement);
-const unlock = byId("run-unlock", HTMLFormElement);
-
-/** @type {{name: string, queryId: string, after: number, troubled: boolean, open: Set<string>, opener: Element | null} | undefined} */
-let shown;
-let timer = 0;
-let loads = 0;
-
-/** @param {string} name @param {string} queryId */
-export function showRun(name, queryId) {
-  shown = { name, queryId, after: 0, troubled: false, open: new Set(), opener: document.activeElement };
-  render("run-body", title(undefined), "Loading…");
-  unlock.hidden = true;
-  panel.hidden = false;
-  panel.focus();
-  load();
-}
-
-export function hideRun() {
-  loads++;
-  [shown, panel.hidden] = [undefined, true];
-}
-
-function close() {
-  const opener = shown?.opener;
-  go("");
-  if (opener instanceof HTMLElement) opener.focus();
-}
-
-/** @param {{after: number, troubled?: boolean}} change */
-function turnTo(change) {
-  shown &&= { ...shown, ...change };
-  load();
-}
 
 /** @param {Run} run */
 const statusOf = (run) => (run.failing ? "failing" : run.status);
 
-/** @param {Run | undefined} run */
-function title(run) {
-  const { name = "", queryId = "" } = shown ?? {};
-  const badge = run && h("span", { class: `badge ${run.held ? "warn" : statusOf(run)}` },
-    statusOf(run), run.held && ", not executed", run.cancelling && ", cancelling");
-  return h("h2", {}, h("span", {}, `${name} ${unescapeId(queryId)} `, badge),
-    h("small", {}, run && link("Why", entityUrl(api.workflowPrefix + name, queryId)), run && "·", button("Close", close)));
+/** @param {RunId} of @param {Operation} operation @param {Run} [run] @returns {Action} */
+function change({ workflow, id }, operation, run) {
+  /** @param {Job} job */
+  const preview = async ({ values, show }) => {
+    const { repeated = [], total } = await changeRun(workflow, id, { ...formOf(operation, values), dryRun: "true" });
+    show(h("b", {}, `Completed steps and calls to repeat: ${total}`), h("ul", {}, ...repeated.map((s) => h("li", {}, `${s.kind} ${s.name} ${s.target ?? ""}`))),
+      ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
+    return operation.label;
+  };
+  return {
+    ...operation, subject: `run ${unescapeId(id)}`, preview: operation.label === "Restart" ? preview : undefined,
+    fields: () => fieldsOf(operation, run?.steps.map((s) => s.name) ?? []), run: ({ values }) => changeRun(workflow, id, formOf(operation, values)),
+  };
 }
 
-/** @param {Run} run */
-function buttons(run) {
-  const { name = "", queryId = "" } = shown ?? {};
-  const steps = run.steps.map((step) => step.name);
-  return h("p", { class: "operations" }, ...Object.keys(operations).map((action) =>
-    button(action, () => changeRun(action, name, queryId, steps, load), { class: "", ...(!operations[action].statuses.includes(statusOf(run)) && { disabled: "" }) })));
+/** @param {RunId} of @param {Run} run @returns {Action} */
+function signal({ workflow, id }, run) {
+  const awaited = run.steps.flatMap((s) => (s.kind === "signal" && !s.ended ? s.target ?? [] : []));
+  let key = "";
+  const fields = () => {
+    key = newKey();
+    return [
+      input("Signal", "signal", { required: true, list: "awaited", value: awaited.at(0) }), suggestions("awaited", awaited),
+      h("label", {}, "Value as JSON, unless the signal has none", h("textarea", { name: "value", rows: 4, spellcheck: "false" })),
+    ];
+  };
+  return {
+    label: "Signal", subject: `run ${unescapeId(id)}`, effect: "Sends a signal as the application would. The node checks the value against the signal's type.",
+    fields, run: ({ values }) => changeRun(workflow, id, { operation: "Signal", ...values, key }),
+  };
 }
 
-/** @param {Run} run */
-const problem = (run) => (run.held ? `The run is not executed: ${run.error}` : run.error);
+/** @param {RunId} of @param {Run | undefined} run @param {string} error why the run cannot be read */
+function buttons(of, run, error) {
+  const damaged = error.includes("at sequence number");
+  const possible = operations.filter((o) => (run ? o.statuses.includes(statusOf(run)) : damaged && o.label === "Delete"));
+  return [run && !run.ended && actionButton(signal(of, run)), ...possible.map((o) => actionButton(change(of, o, run)))];
+}
 
-/** @param {Run} run */
-function facts(run) {
+/** @param {RunId} of @param {Run} run */
+function divergence(of, run) {
+  const stalled = run.status === "stalled";
+  const tools = operations.filter((o) => stalled && ["Retry", "Restart"].includes(o.label)).map((o) => actionButton(change(of, o, run)));
+  return card({ id: "divergence", title: "The replay has diverged from the stored steps", tools }, h("pre", { class: "failure warn" }, run.divergence),
+    h("p", { class: "empty" }, stalled ? "The run has stopped before any further effect. Remove the cause and choose Retry, or accept the new path with Restart." : "The run has gone on. Unless a deployment has changed these steps on purpose, check it for repeated effects."));
+}
+
+/** @param {RunId} of @param {Run} run */
+function summary({ workflow, id }, run) {
   const seconds = (Date.parse(run.ended ?? run.at) - Date.parse(run.started)) / 1000;
-  const all = [["Started", moment(run.started)], run.stalled && ["Stalled", moment(run.stalled)], run.ended && ["Ended", moment(run.ended)],
-    [run.ended ? "Took" : "Age", duration(Math.max(0, seconds))], ["Steps", count(run.total)], ["Version", String(run.version)],
-    run.deadline && ["Deadline", moment(run.deadline)], run.continued ? ["Continued", run.continued === 1 ? "once" : `${count(run.continued)} times`] : undefined];
-  return h("dl", { class: "facts" }, ...all.map((fact) => fact && h("div", {}, h("dt", {}, fact[0]), h("dd", {}, fact[1]))));
+  return facts("facts", {
+    Started: moment(run.started), Stalled: run.stalled && moment(run.stalled), Ended: run.ended && moment(run.ended),
+    [run.ended ? "Took" : "Age"]: duration(Math.max(0, seconds)), Version: String(run.version), Deadline: run.deadline && moment(run.deadline),
+    Continued: run.continued === 1 ? "once" : run.continued !== undefined && `${count(run.continued)} times`,
+    "Node and waits": link("Why", url("entity", { type: workflowPrefix + workflow, id })),
+  });
 }
 
-/** @param {Run} run @param {number} after @param {boolean} troubled */
-function pager(run, after, troubled) {
-  const total = troubled ? run.troubled : run.total;
+/** @param {Fields} fields @param {Run} run */
+function stepPager(fields, run) {
+  const [after, total] = [Number(fields.after ?? 0), fields.steps ? run.troubled : run.total];
   const lastPage = Math.max(0, Math.ceil(total / pageSize) - 1) * pageSize;
-  /** @param {string} label @param {number} to */
-  const turn = (label, to) => button(label, () => turnTo({ after: to }), to === after || to < 0 || to > lastPage ? { disabled: "" } : {});
-  if (run.total <= pageSize) return undefined;
+  const pages = Object.entries({ First: 0, Previous: after - pageSize, Next: after + pageSize, Last: lastPage });
   return h("p", { class: "pager" }, h("small", {}, `Steps ${count(Math.min(after + 1, total))} to ${count(after + run.steps.length)} of ${count(total)}`),
-    button(troubled ? "All steps" : `Only the ${count(run.troubled)} failed, retried or open`, () => turnTo({ after: 0, troubled: !troubled }), { class: "link long" }),
-    turn("First", 0), turn("Previous", after - pageSize), turn("Next", after + pageSize), turn("Last", lastPage));
+    link(fields.steps ? "All steps" : `Only the ${count(run.troubled)} failed, retried or open`, url("run", { ...fields, after: "", steps: fields.steps ? "" : "troubled" })),
+    ...pages.map(([label, to]) => to !== after && to >= 0 && to <= lastPage && link(label, url("run", { ...fields, after: String(to) }))));
 }
 
 /** @param {Run} run */
-function payloads(run) {
-  const signals = run.signals ?? [];
-  return h("div", { class: "columns" },
-    run.input && h("div", {}, h("h3", {}, "Input"), excerpt(run.input)),
-    run.progress && h("div", {}, h("h3", {}, "Progress"), excerpt(run.progress)),
-    run.result && h("div", {}, h("h3", {}, "Result"), excerpt(run.result)),
-    signals.length > 0 && h("div", {}, h("h3", {}, `Signals not taken (${count(run.queued)})`),
-      ...signals.flatMap((s) => [h("p", {}, `${s.name} `, h("small", {}, moment(s.sent))), s.value && excerpt(s.value)])));
-}
+const payloads = ({ input, progress, result, signals, queued }) => h("div", { class: "columns" },
+  ...Object.entries({ Input: input, Progress: progress, Result: result }).map(([title, value]) => value && card({ id: title.toLowerCase(), title }, excerpt(value))),
+  signals && card({ id: "signals", title: `Signals not taken (${count(queued)})` }, table(["Signal", "Sent", "Value"], signals.map((s) => [s.name, age(s.sent), excerpt(s.value, false)]))));
 
-/** @param {Run} run */
-function draw(run) {
-  if (!shown) return;
-  const { after, troubled, open } = shown;
+/** @param {Fields} fields @returns {Page} */
+export function runPage(fields) {
+  const { workflow = "", id = "", after, steps } = fields;
+  const of = { workflow, id };
+  const stored = new Resource(async () => {
+    /** @type {Run} */
+    const run = await json(workflowPath(workflow, "run", { id, after, steps, limit: String(pageSize) }));
+    return { ...run, sweeps: await readSweeps(fields) };
+  }, (run) => (run.ended ? 30 : 3));
+  /** The steps whose details are shown. @type {Set<string>} */
+  const open = new Set();
   /** @param {string} step */
   const toggle = (step) => {
-    if (!open.delete(step)) open.add(step);
-    draw(run);
+    open[open.has(step) ? "delete" : "add"](step);
+    redraw();
   };
-  render("run-body", title(run), buttons(run), facts(run), h("pre", { class: "failure bad" }, problem(run)),
-    h("div", {}, pager(run, after, troubled)), timeline(run, open, toggle), payloads(run));
-  unlock.hidden = run.payloads;
+  const view = () => {
+    const run = stored.read();
+    const status = run && badge([statusOf(run), run.held && "not executed", run.cancelling && "cancelling"].filter(Boolean).join(", "), run.held ? "warn" : statusOf(run));
+    return [
+      heading({ title: unescapeId(id), status, parent: link(`Runs / ${workflow}`, url("runs", { workflow })) }, ...buttons(of, run, stored.error)),
+      stored.show((run) => [
+        summary(of, run), run.error && h("pre", { class: "failure bad" }, run.held && "The run is not executed: ", run.error), run.divergence && divergence(of, run),
+        card({ id: "steps", title: "Steps", note: count(run.total) }, timeline(run, open, toggle), run.total > pageSize && stepPager(fields, run)),
+        ...run.sweeps.map((sweep) => sweepCard(fields, sweep)), payloads(run),
+      ]),
+      tokenNotice("The input, results and values"),
+    ];
+  };
+  return { title: `${workflow} ${unescapeId(id)}`, view };
 }
-
-async function load() {
-  clearTimeout(timer);
-  if (!shown) return;
-  const { name, queryId, after, troubled } = shown;
-  const turn = ++loads;
-  let ended = false;
-  try {
-    const run = await withToken(unlock, load, () => api.run(name, queryId, `&after=${after}&limit=${pageSize}${troubled ? "&steps=troubled" : ""}`));
-    if (turn === loads) draw(run);
-    ended = run.ended !== undefined;
-  } catch (error) {
-    if (turn !== loads) return;
-    render("run-body", title(undefined), h("p", { class: "bad" }, api.reason(error)),
-      api.reason(error).includes("at sequence number") && button("Delete", () => changeRun("Delete", name, queryId, [], load), { class: "" }));
-    ended = error instanceof api.Refused && error.status === 404;
-    unlock.hidden = api.hasToken(); // with it, the node also finds a workflow that is no longer declared
-  }
-  if (turn === loads && !ended) timer = setTimeout(load, refreshMillis);
-}
-
-panel.onkeydown = (event) => {
-  if (event.key === "Escape") close();
-};

@@ -1,9 +1,10 @@
 // Draws a run's steps on a time axis. A wait that would hide everything else is shortened.
 
-/** @import {Run, Step} from "./api.js" */
-import { workflowPrefix } from "./api.js";
-import { button, duration, excerpt, h, moment, plural } from "./dom.js";
-import { entityUrl, link, runUrl } from "./route.js";
+/** @import {Run, Step} from "./types.js" */
+import { h } from "./dom.js";
+import { duration, moment, plural } from "./format.js";
+import { subjectUrl, workflowPrefix } from "./route.js";
+import { button, excerpt, link } from "./widgets.js";
 
 /** @typedef {{from: number, to: number, tone: string}} Bar times in milliseconds */
 /** @typedef {{x: (time: number) => number, breaks: Bar[], first: number, last: number}} Axis x is in percent */
@@ -32,7 +33,7 @@ function barsOf(step, run) {
   const lastRetry = retried.at(-1)?.retry;
   const from = step.executing ? millis(step.executing) : lastRetry ? millis(lastRetry) : began;
   const idle = step.kind === "sleep" || step.kind === "signal";
-  const tone = step.ended && step.error ? "failed" : step.ended ? (idle ? "waited" : "succeeded") : idle ? "waiting" : "running";
+  const tone = step.error && (step.ended || !step.failures) ? "failed" : step.ended ? (idle ? "waited" : "succeeded") : idle ? "waiting" : "running";
   const bars = [{ from: began, to: end, tone: "span" }, ...retried.map((a) => ({ from: millis(a.began), to: millis(a.ended), tone: "failed" }))];
   if (step.ended || from <= end) bars.push({ from: Math.min(from, end), to: end, tone });
   const due = dueOf(step, run);
@@ -111,7 +112,7 @@ function target({ target = "", targetType, targetQueryId, unhosted }) {
   if (!targetType || !targetQueryId) return undefined;
   const isRun = targetType.startsWith(workflowPrefix);
   return h("p", { class: "target" },
-    link(target, isRun ? runUrl(targetType.slice(workflowPrefix.length), targetQueryId) : entityUrl(targetType, targetQueryId)),
+    link(target, subjectUrl(targetType, targetQueryId)),
     unhosted && h("span", { class: "bad" }, ` No member has this ${isRun ? "workflow" : "method"}: deploy it, or cancel the run.`));
 }
 
@@ -124,7 +125,7 @@ export function timeline(run, open, toggle) {
     const error = step.error ?? step.retried?.at(-1)?.error;
     const failures = step.failures ? `${plural(step.failures + (step.ended && step.error ? 1 : 0), "failed attempt", "failed attempts")}: ` : "";
     return h("li", {},
-      h("div", { class: "name" }, button(step.name, () => toggle(step.name), { title: step.name, "aria-expanded": String(open.has(step.name)) }), h("small", {}, step.kind)),
+      h("div", { class: "name" }, button(step.name, () => toggle(step.name), { class: "link", title: step.name, "aria-expanded": String(open.has(step.name)) }), h("small", {}, step.kind)),
       h("svg", { height: 24, "aria-hidden": "true" }, ...[...axis.breaks, ...bars[i]].map((bar) => rect(axis, bar))),
       h("small", { class: step.error ? "state bad" : "state" }, stateOf(step, run, bars[i][0])),
       target(step),

@@ -197,6 +197,7 @@ var rules = []rule{
 	{at: "internal/testing/compiletest"},
 	{at: "internal/testing/seeded"},
 	{at: "internal/testing/tier"},
+	{at: "internal/testing/browsertest", may: "internal/testing/tier", libs: "github.com/chromedp/chromedp github.com/chromedp/cdproto"},
 	{at: "internal/testing/pgtest", may: "internal/testing/tier store/postgres/postgrestest"},
 	{at: "internal/testing/inboxtest", may: ". deliver entity store"},
 	{at: "internal/testing/indextest", may: ". entity internal/entities/index store troupetest"},

@@ -17,6 +17,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/browsertest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -186,23 +187,29 @@ func TestHandlerTimingExpires(t *testing.T) {
 
 func TestLockedDashboardInChromium(t *testing.T) {
 	t.Parallel()
-	p, m := openBrowser(t), startManaged(t, 1, locked).App(0)
-	p.offline.Store(true) // the console reports each 401
+	p, m := browsertest.Open(t), startManaged(t, 1, locked).App(0)
+	p.Offline.Store(true) // the console reports each 401
 	server := httptest.NewServer(m)
 	defer server.Close()
 	_, err := wait(t.Context(), m.client, privateID, 0)
-	p.check(err)
+	p.Check(err)
 
-	p.do(chromedp.Navigate(server.URL + "/ui/"))
-	p.await(`document.activeElement.id == "login-token" && !all("main")[0].checkVisibility() && text("#login-error") == ""`)
-	p.enter("#login-token", "not-the-token")
-	p.await(`text("#login-error").includes("did not accept")`)
-	p.screenshot("locked")
-	p.enter("#login-token", pageToken)
-	p.await(`all(".node .shard").length > 0 && !all("#login")[0].checkVisibility() && text("#status").startsWith("Live")`)
-	p.enter("#id", privateID)
-	p.await(`/In shard \d+ on 127/.test(text("#entity"))`)
-	p.await(`text("#state pre") == "1"`)
-	p.await(`localStorage.length + sessionStorage.length + document.cookie.length + location.search.length == 0`)
-	p.screenshot("unlocked")
+	p.Do(chromedp.Navigate(server.URL + "/ui/"))
+	p.Await(`document.activeElement.id == "login-token" && text("main") == "" && text("#login-error") == ""`)
+	p.Enter("#login-token", "not-the-token")
+	p.Await(`text("#login-error").includes("did not accept")`)
+	p.Screenshot("locked")
+	p.Enter("#login-token", pageToken)
+	p.Await(`text(".heading").includes("Healthy") && !all("#login")[0].checkVisibility() && text("#status").startsWith("Live")`)
+	p.Enter("#id", privateID)
+	p.Await(`/In shard \d+ on 127/.test(text("#why"))`)
+	p.Await(`text("#state pre") == "1"`)
+	p.Await(`localStorage.length + sessionStorage.length + document.cookie.length + location.search.length == 0`)
+
+	p.Do(chromedp.Reload())
+	p.TabTo("Keep it in this tab", " ")
+	p.Enter("#login-token", pageToken)
+	p.Await(`text("#state pre") == "1"`)
+	p.Do(chromedp.Reload())
+	p.Await(`text("#state pre") == "1"`)
 }

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
-	"github.com/chromedp/chromedp/kb"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/browsertest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -21,7 +21,7 @@ import (
 
 func TestRecoveryFromABadDayInChromium(t *testing.T) {
 	t.Parallel()
-	p, keys, typ := openBrowser(t), make(chan string, 2), entity.Stored[string]("note")
+	p, keys, typ := browsertest.Open(t), make(chan string, 2), entity.Stored[string]("note")
 	var mended atomic.Bool
 	write := entity.Method(typ, "write", func(s *string, c entity.Ctx, text string) (bool, error) {
 		*s += text
@@ -46,22 +46,23 @@ func TestRecoveryFromABadDayInChromium(t *testing.T) {
 	var ctx context.Context
 	c := troupetest.New(t, 1, func(n *troupe.Node) (_ http.Handler, err error) {
 		ctx, err = entity.Join(t.Context(), n, entity.Sharding{Shards: 2}, typ, pay)
-		p.check(err)
+		p.Check(err)
 		return manage.Handler(n, manage.Options{Token: pageToken})
 	}, func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
 	for _, text := range []string{"1", "2", "3"} {
-		p.check(write.SendDurable(ctx, typ.From(ctx), "a&b", text))
+		p.Check(write.SendDurable(ctx, typ.From(ctx), "a&b", text))
 	}
 	succeed(t, pay.From(ctx).Start(ctx, "caller", 0), pay.From(ctx).Start(ctx, "order", 0))
 	server := httptest.NewServer(c.App(0))
 	defer server.Close()
-	defer p.offline.Store(true)
+	defer p.Offline.Store(true)
 
-	p.do(chromedp.Navigate(server.URL + "/ui/"))
-	p.await(`all("#letters td button").length == 3`)
+	p.Do(chromedp.Navigate(server.URL + "/ui/"))
+	p.Click("#problems", "could not be handled")
+	p.Await(`all("#letters tbody tr").length == 3 && all("#letters pre").length == 0 && text("#groups a") == %q`, markup)
 	mended.Store(true)
 	checkManyLetters(p)
-	checkSetAside(p, server.URL)
+	checkSetAside(p)
 	checkKeyInDoubt(p)
 	if first := <-keys; first == <-keys {
 		t.Error("the charge has kept its key")
@@ -69,44 +70,29 @@ func TestRecoveryFromABadDayInChromium(t *testing.T) {
 }
 
 func checkManyLetters(p *page) {
-	choose := func(action, outcome string) {
-		p.await(`all("#operation").map(e => { e.value = %q; e.onchange() })`, action)
-		p.click("#dialog", action)
-		p.await(`text("#outcome").includes(%q)`, outcome)
-	}
-	p.click("#letters", "many")
-	p.fill("#token", pageToken)
-	p.fill("#letter-id", "a&b")
-	choose("Discard", "Make a dry run")
-	choose("Dry run", "Matching: 3.")
-	p.screenshot("many-letters")
-	choose("Retry", "3 done")
-	p.do(chromedp.KeyEvent(kb.Escape))
-	p.await(`text("#letters").includes("No dead letters")`)
-	p.fill("#type", "note")
-	p.enter("#id", "a&b")
-	p.enter("#entity-token", pageToken)
-	p.await(`text("#state pre") == '"123"'`)
+	p.Click("#groups", "Retry all")
+	p.Enter("#login-token", pageToken)
+	p.Await(`text("#letters pre") == '"1","2","3"'`)
+	p.Confirm("Retry 3 dead letters", "3 done")
+	p.Await(`text("#letters").includes("No dead letters")`)
+	p.Fill("#type", "note")
+	p.Enter("#id", "a&b")
+	p.Await(`text("#state pre") == '"123"' || all(".heading button")[0]?.click()`) // Refresh
 }
 
-func checkSetAside(p *page, url string) {
-	p.await(`fetch(%q).then(r => r.text()).then(t => window.why = t) && window.why?.includes("set-aside note")`, url+"/why?type=workflow.pay&id=caller")
-	p.enter("#id", "stuck")
-	p.click("#entity", "Set aside")
-	p.click("#dialog", "Set aside")
-	p.await(`text("#outcome").includes("is set aside")`)
-	p.screenshot("set-aside")
-	p.do(chromedp.KeyEvent(kb.Escape))
+func checkSetAside(p *page) {
+	p.Goto("/entity?type=workflow.pay&id=caller")
+	p.Await(`text("#why").includes("set-aside note")`)
+	p.Enter("#id", "stuck")
+	p.Click("#messages", "Set aside")
+	p.Confirm("Set aside", "is set aside")
 }
 
 func checkKeyInDoubt(p *page) {
-	p.await(`location.hash = "workflow=pay&id=order"`)
-	p.click("#run", "Restart")
-	p.fill("#change-token", pageToken)
-	p.click("#change", "Dry run")
-	p.await(`text("#change-keys").includes("step charge is unknown") && all("#change-confirm")[0].disabled`)
-	p.fill("#change-keys select", "new")
-	p.screenshot("key-in-doubt")
-	p.click("#change", "Restart")
-	p.await(`text("#change-outcome").includes("is restarted")`)
+	p.Goto("workflow=pay&id=order")
+	p.Click(".heading", "Restart")
+	p.Await(`text("#outcome").includes("step charge is unknown") && !all("#action")[0].checkValidity()`)
+	p.Fill("#outcome select", "new")
+	p.Screenshot("key-in-doubt")
+	p.Confirm("Restart", "is restarted")
 }

@@ -12,13 +12,14 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/testing/browsertest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
 func TestALargeTypeHidesNoOtherInChromium(t *testing.T) {
 	t.Parallel()
-	p := openBrowser(t)
+	p := browsertest.Open(t)
 	c := troupetest.New(t, 1, func(n *troupe.Node) (http.Handler, error) { return manage.Handler(n, manage.Options{}) })
 	var overview atomic.Pointer[manage.Overview]
 	mux := http.NewServeMux()
@@ -28,14 +29,14 @@ func TestALargeTypeHidesNoOtherInChromium(t *testing.T) {
 	})
 	server := httptest.NewServer(mux)
 	defer server.Close()
-	defer p.offline.Store(true)
+	defer p.Offline.Store(true)
 
 	for _, view := range []struct{ nodes, width int }{{1, 1360}, {3, 1360}, {1, 390}} {
 		overview.Store(overviewWithShards(view.nodes, 1000, 30, 1000, 30))
-		p.do(chromedp.EmulateViewport(int64(view.width), 900), chromedp.Navigate(server.URL+"/ui/"))
-		p.await(`all(".node").length == %d && all(".node .shard").length == 2060`, view.nodes)
-		p.screenshot(fmt.Sprintf("types-%d-%d", view.nodes, view.width))
-		p.await(`all(".shards").every(e => e.getBoundingClientRect().bottom <= all("#nodes")[0].getBoundingClientRect().bottom)`)
+		p.Do(chromedp.EmulateViewport(int64(view.width), 900), chromedp.Navigate(server.URL+"/ui/#/cluster"))
+		p.Await(`all(".node").length == %d && all(".node .shard").length == 2060`, view.nodes)
+		p.Screenshot(fmt.Sprintf("types-%d-%d", view.nodes, view.width))
+		p.Await(`all(".shards").every(e => e.getBoundingClientRect().bottom <= all("#nodes")[0].getBoundingClientRect().bottom)`)
 	}
 }
 

@@ -1,18 +1,14 @@
 package e2e
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
@@ -21,7 +17,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
-	"github.com/troupe-go/troupe/internal/testing/tier"
+	"github.com/troupe-go/troupe/internal/testing/browsertest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -32,71 +28,11 @@ const (
 	pageToken = "0123456789abcdef"
 )
 
-// A page is a tab of Chromium.
-type page struct {
-	t       *testing.T
-	tab     context.Context
-	offline atomic.Bool // until it is set, any console message fails the test
-}
-
-func openBrowser(t *testing.T) *page {
-	path := tier.Chromium(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	ctx, closeBrowser := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox)...)
-	tab, closeTab := chromedp.NewContext(ctx)
-	p, console, done := &page{t: t, tab: tab}, chromedp.Console(tab), make(chan struct{})
-	go func() {
-		defer close(done)
-		for m, err := range console {
-			if err == nil && m.Type != "debug" && (!p.offline.Load() || m.Type == chromedp.ConsoleException) {
-				t.Errorf("console %s: %s (%s)", m.Type, m.Text, m.URL)
-			}
-		}
-	}()
-	t.Cleanup(func() { closeTab(); closeBrowser(); cancel(); <-done })
-	p.do(chromedp.EmulateViewport(1360, 900))
-	return p
-}
-
-func (p *page) check(err error) {
-	p.t.Helper()
-	if err != nil {
-		p.t.Fatal(err)
-	}
-}
-
-func (p *page) do(steps ...chromedp.Action[chromedp.Void]) {
-	p.t.Helper()
-	p.check(chromedp.Do(p.tab, steps...))
-}
-
-// await waits for a JavaScript condition, which may call all(selector) and text(selector).
-func (p *page) await(format string, args ...any) {
-	p.t.Helper()
-	const helpers = `const all = s => [...document.querySelectorAll(s)], text = s => all(s).map(e => e.innerText).join();`
-	condition := fmt.Sprintf(format, args...)
-	for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(50 * time.Millisecond) {
-		holds, err := chromedp.Run(p.tab, chromedp.Evaluate[bool]("{"+helpers+"Boolean("+condition+")}"))
-		if p.check(err); holds {
-			return
-		}
-	}
-	body, _ := chromedp.Run(p.tab, chromedp.Evaluate[string]("document.body.innerText"))
-	p.t.Fatalf("never true: %s\n%s", condition, body)
-}
-
-// screenshot saves the page if TROUPE_SCREENSHOTS names a directory.
-func (p *page) screenshot(name string) {
-	if dir := os.Getenv("TROUPE_SCREENSHOTS"); dir != "" {
-		data, err := chromedp.Run(p.tab, chromedp.FullScreenshot(100))
-		p.check(err)
-		p.check(os.WriteFile(filepath.Join(dir, name+".png"), data, 0o600))
-	}
-}
+type page = browsertest.Page
 
 func TestDashboardInChromium(t *testing.T) {
 	t.Parallel()
-	p, db := openBrowser(t), store.NewMemory()
+	p, db := browsertest.Open(t), store.NewMemory()
 	notes := entity.Stored[string]("note")
 	write := entity.Method(notes, "write", func(s *string, _ entity.Ctx, text string) (bool, error) { *s = text; return true, nil })
 	type app struct {
@@ -119,9 +55,9 @@ func TestDashboardInChromium(t *testing.T) {
 	mux.Handle("/large/", http.StripPrefix("/large", largeCluster(first.handler)))
 	server := httptest.NewServer(mux)
 	defer server.Close()
-	defer p.offline.Store(true)
+	defer p.Offline.Store(true)
 
-	p.do(chromedp.Navigate(server.URL + "/large/ops/ui/"))
+	p.Do(chromedp.Navigate(server.URL + "/large/ops/"))
 	checkLargeCluster(p)
 
 	go func() {
@@ -131,60 +67,50 @@ func TestDashboardInChromium(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}()
-	p.do(chromedp.Navigate(server.URL + "/proxy/ops/ui"))
-	p.await(`all(".node:has(.shard)").length == 3 && all(".node .shard").length == 12`)
-	p.await(`all(".node .badges").map(e => e.innerText.match(/Troupe .*/)).join() == "Troupe %[1]s,Troupe %[1]s,Troupe %[2]s"`, release.Current, releasetest.Previous)
-	p.screenshot("releases")
-	p.do(chromedp.KeyEvent("/"), chromedp.SetValue(chromedp.CSS("#id"), markup), chromedp.KeyEvent("\r"))
-	p.await(`text("#entity").includes(%q) && /In shard \d+ on 127/.test(text("#entity"))`, markup)
-	p.do(chromedp.KeyEvent("\t\t\t" + pageToken + "\r"))
-	p.await(`text("#state pre") && JSON.parse(text("#state pre")) == %q`, markup)
-	p.screenshot("state")
-	p.do(chromedp.KeyEvent(kb.Escape))
-	p.await(`text("#hot").includes(%q) && /now [1-9]/.test(text("#rate")) && all("img").length == 1`, markup)
+	p.Do(chromedp.Navigate(server.URL + "/proxy/ops#/cluster"))
+	p.Await(`all(".node:has(.shard)").length == 3 && all(".node .shard").length == 12`)
+	p.Await(`all(".node").map(e => e.innerText.match(/Troupe .*/)).join() == "Troupe %[1]s,Troupe %[1]s,Troupe %[2]s"`, release.Current, releasetest.Previous)
+	p.Screenshot("releases")
+	p.Do(chromedp.KeyEvent("/"), chromedp.SetValue(chromedp.CSS("#id"), markup), chromedp.KeyEvent("\r"))
+	p.Await(`text("h1") == %q && /In shard \d+ on 127/.test(text("#why"))`, markup)
+	p.TabTo("^Unlock", "\r"+pageToken+"\r")
+	p.Await(`text("#state pre") && JSON.parse(text("#state pre")) == %q`, markup)
+	p.Screenshot("state")
+	p.Click("#sections", "Overview")
+	p.Await(`text("#hot").includes(%q) && /now [1-9]/.test(text("#rate")) && all("img").length == 1`, markup)
 
+	p.Click("#sections", "Cluster")
 	c.Kill(2)
-	p.await(`all(".node").length == 2 && all(".node .shard").length == 12 && all('.moved[title$="from %s"]').length > 0`, c.Address(2))
-	p.await(`text("#timeline").includes("moved from %s") && text("#timeline").includes("was removed")`, c.Address(2))
-	p.do(chromedp.Click(chromedp.CSS(".node:nth-child(2) .link")), chromedp.Click(chromedp.CSS("#confirm")), chromedp.KeyEvent(kb.Escape))
-	p.await(`text(".node:nth-child(2)").includes("Drained") && all(".node:first-child .shard").length == 12`)
+	p.Await(`all(".node").length == 2 && all(".node .shard").length == 12 && all('.moved[title$="from %s"]').length > 0`, c.Address(2))
+	p.Click(".node:nth-child(2)", "Drain")
+	p.Confirm("Drain", "")
+	p.Await(`text(".node:nth-child(2)").includes("Drained") && all(".node:first-child .shard").length == 12`)
+	p.Click("#sections", "Overview")
+	p.Await(`["moved from %s", "was removed", "Operator: drain"].every(s => text("#timeline").includes(s))`, c.Address(2))
 
-	p.offline.Store(true)
+	p.Offline.Store(true)
 	c.Kill(0)
-	p.await(`text("#stale:not([hidden])").startsWith("Stale data from")`)
-	p.screenshot("stale")
+	p.Await(`text("#stale").startsWith("Stale data from")`)
+	p.Screenshot("stale")
 }
 
 func checkLargeCluster(p *page) {
-	p.await(`all(".node").length == 50 && all(".node .shard").length == 1000`)
-	p.await(`["#cluster", "#problems", "#nodes", "#timeline", "#slow", "#letters", "#projections", "#tasks", "#limits"].every(s => text(s).includes(%q))`, markup)
-	p.await(`all("img").length == 1 && all('.shard[tabindex="0"]').length == 50`)
-	p.await(`text("#slow").includes("\\u001b\\u202e") && !/[\u001b\u202e]/.test(document.body.outerHTML)`)
-	p.await(`text("#tasks").includes("642")`)
-	p.await(`/PerKey\(2\) Total\(40\) or Total\(50\)\s+37\s+1,250/.test(text("#limits"))`)
-	// Focus survives an update.
-	p.do(chromedp.Focus(chromedp.CSS(".node:first-child .shard:first-child")), chromedp.KeyEvent(kb.ArrowRight))
-	p.await(`window.before = all(".node .shard")[19].title`)
-	p.await(`window.before != all(".node .shard")[19].title && document.activeElement.title.startsWith("Shard 1:")`)
+	p.Await(`["#cluster", "#problems", "#timeline", "#slow"].every(s => text(s).includes(%q)) && all("img").length == 1`, markup)
+	p.Await(`text("#slow").includes("\\u001b\\u202e") && !/[\u001b\u202e]/.test(document.body.outerHTML)`)
 	// Each node reports 10 messages a second, all in the bucket from 0 to 100 ms.
-	p.await(`text("#rate").includes("now 500") && text("#handler").includes("p99 99 ms")`)
-	p.inBothLayouts("large")
-}
+	p.Await(`text("#rate").includes("now 500") && text("#handler").includes("p99 99 ms")`)
+	p.Click("#sections", "Work")
+	p.Await(`["#projections", "#kinds", "#limits"].every(s => text(s).includes(%q)) && text("#kinds").includes("642")`, markup)
+	p.Await(`/PerKey\(2\) Total\(40\) or Total\(50\)\s+37\s+1,250/.test(text("#limits"))`)
+	p.InBothLayouts("large-work")
+	p.Click("#sections", "Cluster")
+	p.Await(`all(".node").length == 50 && all(".node .shard").length == 1000 && all('.shard[tabindex="0"]').length == 50 && text("#nodes").includes(%q)`, markup)
 
-// inBothLayouts checks that the page follows the theme and fits a phone. It ends on a dark desktop.
-func (p *page) inBothLayouts(name string) {
-	for _, view := range []struct {
-		scheme, background string
-		width              int64
-	}{{"light", "rgb(244, 245, 249)", 390}, {"dark", "rgb(14, 17, 25)", 1360}} {
-		_, err := chromedp.Call(p.tab, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
-			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: view.scheme}},
-		})
-		p.check(err)
-		p.do(chromedp.EmulateViewport(view.width, 900))
-		p.await(`getComputedStyle(document.body).backgroundColor == %q && document.documentElement.scrollWidth <= innerWidth`, view.background)
-		p.screenshot(name + "-" + view.scheme)
-	}
+	// Focus survives an update.
+	p.Do(chromedp.Focus(chromedp.CSS(".node:first-child .shard:first-child")), chromedp.KeyEvent(kb.ArrowRight))
+	p.Await(`window.before = all(".node .shard")[19].title`)
+	p.Await(`window.before != all(".node .shard")[19].title && document.activeElement.title.startsWith("Shard 1:")`)
+	p.InBothLayouts("large")
 }
 
 // largeCluster serves synthetic data of 50 nodes and 1,000 shards, of which 50 move at each request.
@@ -192,9 +118,6 @@ func largeCluster(assets http.Handler) http.Handler {
 	var requests atomic.Int64
 	mux, began := http.NewServeMux(), time.Now()
 	mux.Handle("/", assets)
-	mux.HandleFunc("/ops/dead-letters", func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(manage.DeadLetters{Letters: []deliver.DeadLetter{{ID: 1, Type: "note", Entity: markup, Error: markup}}})
-	})
 	mux.HandleFunc("/ops/cluster/overview", func(w http.ResponseWriter, _ *http.Request) {
 		round := int(requests.Add(1))
 		o := manage.Overview{

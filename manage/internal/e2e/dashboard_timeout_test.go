@@ -8,14 +8,15 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/testing/browsertest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/troupetest"
 )
 
 func TestATimeoutIsExplainedInChromium(t *testing.T) {
 	t.Parallel()
-	p := openBrowser(t)
-	p.offline.Store(true)
+	p := browsertest.Open(t)
+	p.Offline.Store(true)
 	c := troupetest.New(t, 1, func(n *troupe.Node) (http.Handler, error) { return manage.Handler(n, manage.Options{}) })
 	mux := http.NewServeMux()
 	mux.Handle("/", c.App(0))
@@ -23,7 +24,7 @@ func TestATimeoutIsExplainedInChromium(t *testing.T) {
 	server := httptest.NewServer(mux)
 	defer server.Close()
 
-	p.do(chromedp.Navigate(server.URL + "/ui/#type=note&id=a"))
-	p.await(`text("#entity-why .bad") == "The node did not answer within 10 s."`)
-	p.screenshot("timeout")
+	p.Do(chromedp.Navigate(server.URL + "/ui/#type=note&id=a"))
+	p.Await(`text("#why .bad") == "The node did not answer within 10 s."`)
+	p.Screenshot("timeout")
 }

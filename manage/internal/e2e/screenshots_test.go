@@ -1,16 +1,12 @@
 package e2e
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -19,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/browsertest"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
@@ -30,62 +27,33 @@ func openForManual(t *testing.T) *page {
 	if *manual == "" {
 		t.Skip("`make screenshots` runs it")
 	}
-	p := openBrowser(t)
-	p.offline.Store(true)
+	p := browsertest.Open(t)
+	p.Offline.Store(true)
 	return p
 }
 
-func (p *page) saveForManual(name string, take chromedp.Action[[]byte]) {
-	image, err := chromedp.Run(p.tab, take)
-	p.check(err)
-	p.check(os.WriteFile(filepath.Join(*manual, name), image, 0o644))
-}
-
-func TestScreenshotOfTheDemo(t *testing.T) {
-	p := openForManual(t)
-	demo := exec.Command("go", "run", "../../../examples/dadbot", "demo")
-	demo.Stderr = t.Output()
-	in, err := demo.StdinPipe()
-	p.check(err)
-	out, err := demo.StdoutPipe()
-	p.check(err)
-	p.check(demo.Start())
-	defer func() {
-		fmt.Fprintln(in, "quit")
-		p.check(demo.Wait())
-	}()
-	var url string
-	for lines := bufio.NewScanner(out); url == "" && lines.Scan(); {
-		_, url, _ = strings.Cut(lines.Text(), "  dashboard ")
-	}
-	p.do(chromedp.Navigate(url))
-	p.await(`all(".node:has(.shard)").length == 3`)
-	time.Sleep(20 * time.Second) // fills the charts
-	fmt.Fprintln(in, "crash 2")
-	p.await(`all(".node").length == 2 && text("#timeline").includes("was removed")`)
-	fmt.Fprintln(in, "restart 2")
-	p.await(`all(".node:nth-child(3) .moved").length > 10 && text("main").includes("Healthy")`)
-	p.await(`document.getAnimations().every(a => !a.effect.target.matches(".shard"))`)
-	p.saveForManual("dashboard.png", chromedp.FullScreenshot(100))
+func saveForManual(p *page, name string, take chromedp.Action[[]byte]) {
+	image, err := chromedp.Run(p.Tab, take)
+	p.Check(err)
+	p.Check(os.WriteFile(filepath.Join(*manual, name), image, 0o644))
 }
 
 func TestScreenshotOfARun(t *testing.T) {
 	p := openForManual(t)
 	n, err := troupe.Start(t.Context(), troupe.Config{Store: store.NewMemory()})
-	p.check(err)
+	p.Check(err)
 	defer n.Kill()
 	runs, err := exampleCheckout().Join(n)
-	p.check(err)
+	p.Check(err)
 	handler, err := manage.Handler(n, manage.Options{Token: pageToken})
-	p.check(err)
+	p.Check(err)
 	server := httptest.NewServer(handler)
 	defer server.Close()
-	p.check(runs.Start(t.Context(), "order-1042", 0))
-	p.do(chromedp.EmulateViewport(1100, 900), chromedp.Navigate(server.URL+"/ui/"))
-	p.click("#runs", "^1 waiting")
-	p.click("#runs", "order-1042")
-	p.await(`text("#run .steps").includes("return period")`)
-	p.saveForManual("workflow.png", chromedp.Screenshot(chromedp.CSS("#run")))
+	p.Check(runs.Start(t.Context(), "order-1042", 0))
+	p.Do(chromedp.EmulateViewport(1300, 900), chromedp.Navigate(server.URL+"/ui/#/runs"))
+	p.Click("#runs", "order-1042")
+	p.Await(`text(".steps").includes("return period")`)
+	saveForManual(p, "workflow.png", chromedp.Screenshot(chromedp.CSS("main")))
 }
 
 func exampleCheckout() *workflow.Workflow[int, int] {
