@@ -43,11 +43,13 @@ func ExampleOptions_repairs() {
 		fmt.Print(response.Body)
 	}
 	send("PUT", "/entity/state?type=wallet&id=ann", `{"seq":0,"state":50}`)
+	send("PUT", "/entity/state?type=wallet&id=ann", `{"base":50,"state":60,"dryRun":true}`) // the preview of a patch
 	send("GET", "/entity/state?type=wallet&id=ann", "")
 	send("POST", "/call/as?caller=eve&type=wallet&id=ann&method=show", "")
 	send("DELETE", "/entity?type=wallet&id=ann&seq=1", "")
 	// Output:
 	// {"message":"the state is replaced"}
+	// {"seq":1,"state":60,"changes":[{"path":"state","from":"50","to":"60"}]}
 	// {"seq":1,"state":50}
 	// {"outcome":"succeeded","result":"eve sees 50"}
 	// {"message":"erased; dead letters deleted: 0; delayed messages deleted: 0; tasks cancelled: 0","found":true}

@@ -98,7 +98,9 @@ func routeLimits(of node) target {
 			}
 			ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 			defer cancel()
-			serve(w, r.WithContext(ctx), l)
+			limited := r.WithContext(ctx)
+			serve(w, limited, l)
+			r.PostForm = limited.PostForm // the timeline names the operation
 		}
 	}
 	return target{read: on(showLimit), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: on(changeLimit)}}

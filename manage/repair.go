@@ -174,15 +174,17 @@ func (p repair) erase(ctx context.Context) (any, error) {
 		return nil, badRequest("an erasure takes no body, and has no dry run")
 	}
 	h, v, err := p.stored.survey(ctx)
-	found := h.Head > h.Snapshot.Origin || !v.Empty()
-	if err != nil || !found && h.Head == 0 { // an erasure would store the ID
+	if err != nil || h.Head == 0 && v.Empty() { // an erasure would store the ID
 		p.header.Set(unchangedHeader, "true")
-		return erasureAnswer{console.NothingStored, false}, err
+		return erasureAnswer{Message: console.NothingStored}, err
 	}
 	erased, err := p.typ.Erase(ctx, p.id, p.seq)
-	text := "erased; " + erased.String()
-	if !found {
-		text = "it was already deleted, and nothing else is stored under this ID"
+	v.DeadLetters.More = erased.Letters > 0 // the erasure has searched them all
+	switch {
+	case h.Head > h.Snapshot.Origin || !v.Empty():
+		return erasureAnswer{"erased; " + erased.String(), true}, err
+	case h.Head == 0:
+		return erasureAnswer{Message: console.NothingStored}, err
 	}
-	return erasureAnswer{text, found}, err
+	return erasureAnswer{Message: "it was already deleted, and nothing else is stored under this ID"}, err
 }

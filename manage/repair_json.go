@@ -35,9 +35,12 @@ func planRepair(ctx context.Context, p repair, doc console.State) (r console.Rep
 	if err != nil || doc.Base != nil && !doc.DryRun { // only the owner can check a patch, or recognize its repeat
 		return console.Repair{Expect: console.NoSeq, Patch: &edit}, preview, err
 	}
-	current, _, err := p.typ.PeekAt(ctx, p.id, 0)
+	current, seq, err := p.typ.PeekAt(ctx, p.id, 0)
 	if err != nil && !errors.Is(err, persist.ErrUnreadable) {
 		return r, preview, err
+	}
+	if doc.Base != nil {
+		doc.Seq = &seq
 	}
 	var notes []string
 	if doc.Record == nil {

@@ -160,6 +160,8 @@ func (r repairs) commit(ctx context.Context, id string, seq int64) error {
 		status := statusOf(err)
 		refused := 0 < status && status < http.StatusInternalServerError || first && status == http.StatusServiceUnavailable
 		switch {
+		case m.Message == console.NothingStored:
+			return errors.New(m.Message)
 		case err == nil:
 			return r.result(map[string]string{"id": id, "message": m.Message}, fmt.Sprintf("%s %q: %s", r.typ, id, m.Message))
 		case refused || errors.As(err, new(exitError)):

@@ -167,7 +167,7 @@ func TestABadReleaseIsHandledInChromium(t *testing.T) {
 		}
 		_, err := in.cluster.App(0).orders.Result(t.Context(), orderID(n))
 		in.mu.Lock()
-		if got := fmt.Sprint(err, in.payments[orderID(n)]); got != want {
+		if got := fmt.Sprintf("%v %v", err, in.payments[orderID(n)]); got != want {
 			t.Errorf("the error and the payments of %s: got %s, want %s", orderID(n), got, want)
 		}
 		in.mu.Unlock()
@@ -178,7 +178,7 @@ func TestABadReleaseIsHandledInChromium(t *testing.T) {
 func findTheCause(p *browsertest.Page) {
 	p.TabTo("^Overview", "\r")
 	p.Await(`text("#failures .badge") == "200,50" && text("#failures a").includes(%q) && all("#failures")[0].getBoundingClientRect().bottom < innerHeight`, noCarrier)
-	p.Await(`text("#problems").includes("42 durable messages") && text("#problems").includes("has been paused")`)
+	p.Await(`text("#problems").includes("could not be handled") && text("#problems").includes("has been paused")`)
 	if *manual != "" {
 		image, err := chromedp.Run(p.Tab, chromedp.CaptureScreenshot())
 		p.Check(errors.Join(err, os.WriteFile(filepath.Join(*manual, "dashboard.png"), image, 0o644)))

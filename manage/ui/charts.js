@@ -105,8 +105,8 @@ export function charts(now) {
   const percentiles = (kind) =>
     [99, 50].map((p) => ({ name: `p${p}`, values: samples.map((s) => quantile(s[kind], now.bucketSeconds, p / 100)) }));
   return h("div", { class: "charts" },
-    chart("rate", "Messages/s", count, [{ name: "now", values: samples.map((s) => s.rate) }]),
-    chart("errors", "Errors/s", count, [{ name: "now", values: samples.map((s) => s.errors) }]),
-    chart("handler", "Handlers", duration, percentiles("handler")),
-    chart("commit", "Commits", duration, percentiles("commit")));
+    chart("rate", "Messages per second", count, [{ name: "now", values: samples.map((s) => s.rate) }]),
+    chart("errors", "Errors per second", count, [{ name: "now", values: samples.map((s) => s.errors) }]),
+    chart("handler", "Handler latency", duration, percentiles("handler")),
+    chart("commit", "Commit latency", duration, percentiles("commit")));
 }

@@ -24,11 +24,11 @@ function place({ summary, shardId, home, idle }) {
   return `In shard ${shardId}${node}${idle ? ": idle, starts on its next message" : ""}.`;
 }
 
-/** @param {Why} why */
-const explanation = (why) => [
+/** @param {Why} why @param {string[]} hidden the kinds of waits that have their own table */
+const explanation = (why, hidden) => [
   h("div", { class: "padded" }, h("p", { class: why.problem && "bad" }, why.problem ?? place(why)),
     ...why.accounts.map((a) => h("p", { class: a.error ? "bad" : "muted" }, `${hostPort(a.node)} (${a.part}) `, a.error ?? a.state))),
-  h("ul", {}, ...why.accounts.flatMap((a) => a.waits).map((w) => waitItem(w))),
+  h("ul", {}, ...why.accounts.flatMap((a) => a.waits).filter((w) => !hidden.includes(w.what)).map((w) => waitItem(w))),
 ];
 
 /** @param {{attempts?: number, error?: string}} item */
@@ -81,7 +81,7 @@ export function entityPage({ type = "", id = "" }) {
     const parent = isRun ? link("Show the steps", subjectUrl(type, id)) : link(`Entities / ${type}`, url("entities", { type }));
     return [
       heading({ title: unescapeId(id), parent }, button("Refresh", reload), ...(isRun ? [] : repairButtons(of))),
-      card({ id: "why", title: "Status", note: at && `as of ${clock(at)}` }, why.show(explanation)),
+      card({ id: "why", title: "Status", note: at && `as of ${clock(at)}` }, why.show((found) => explanation(found, hasToken() && !isRun ? ["dead letters"] : []))),
       !isRun && (hasToken() ? stored.show((s) => inventory(of, s)) : tokenNotice("The state, reminders, messages, tasks and dead letters")),
     ];
   };

@@ -56,8 +56,8 @@ function totals({ nodes, inbox = [], projections = [] }) {
     "Active entities": link(count(sum(types.flatMap((t) => t.shards).map((s) => s.numEntities))), url("entities")),
     "Messages in mailboxes": count(sum(types.map((t) => t.queued))),
     "Durable messages due": count(sum(inbox.map((b) => b.pending))),
-    "Their longest wait": oldest ? ago(oldest) : "0 s",
-    "Tasks and steps waiting": link(count(sum(tasks.map((t) => t.queued + (t.limited ?? 0) + t.failing))), url("work")),
+    "Oldest due message": oldest ? ago(oldest) : "0 s",
+    "Work waiting": link(count(sum(tasks.map((t) => t.queued + (t.limited ?? 0) + t.failing))), url("work")),
     "Projection lag": projections.length > 0 && link(duration(Math.max(...projections.map((p) => p.lagSeconds))), url("work")),
   });
 }

@@ -39,7 +39,7 @@ function filterForm({ workflow, status, cause, prefix, error, since = "", until 
   const other = exact || periods.some(([value]) => value === since) ? [] : [[since, `Last ${since}`]];
   return filters(urlOf,
     select("Workflow", "workflow", names, workflow), input("ID begins with", "prefix", { value: prefix }), input("Error contains", "error", { value: error }),
-    select("Got its status", "period", [...periods, ...other, ["exact", "Between…"]], exact ? "exact" : since),
+    select("Time of the status", "period", [...periods, ...other, ["exact", "Between…"]], exact ? "exact" : since),
     exact && input("From", "from", { type: "datetime-local", step: 1, value: local(since) }),
     exact && input("Until", "to", { type: "datetime-local", step: 1, value: local(until) }));
 }

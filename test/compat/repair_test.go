@@ -18,6 +18,8 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
@@ -65,6 +67,10 @@ func TestAcceptanceRepairsBesideThePreviousRelease(t *testing.T) {
 		}
 	}
 	set("2", "200")
+	patch := console.Repair{Expect: console.NoSeq, Patch: &statepatch.Edit{Base: []byte("40"), State: []byte("41")}}
+	if err := console.Find(node.Component, "tally").Repairer.Repair(ctx, "2", patch); !errors.Is(err, console.ErrMovedOn) {
+		t.Errorf("a patch that reaches the older owner: got the error %v, want a refusal and no erasure", err)
+	}
 	stop()
 	set("0", "200")
 	set("1", "200")

@@ -105,6 +105,8 @@ func (v versions) keep(path string) error {
 	case v.edited.IsZero() && !v.seen.IsZero(): // the operator has removed all of it
 	case kind == reflect.Pointer && !v.seen.IsNil() && !v.stored.IsNil():
 		return v.part(reflect.Value.Elem).keep(path)
+	case kind == reflect.Interface:
+		return wouldLose(path)
 	case kind == reflect.Map:
 		return v.keepEntries(path)
 	case kind == reflect.Slice || kind == reflect.Array:
