@@ -41,7 +41,8 @@ type inboxRoutes struct {
 func routeInbox(n node, g guard, path string) target {
 	node, ok := n.(*troupe.Node)
 	id, err := strconv.ParseInt(strings.TrimPrefix(path, "/dead-letters/"), 10, 64)
-	switch in := (inboxRoutes{node, id}); {
+	in := inboxRoutes{node, id}
+	switch {
 	case !ok:
 	case path == "/inbox":
 		return target{read: in.backlogs, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.setAside}}

@@ -65,7 +65,8 @@ func (t *timeline) watchOutages(n *troupe.Node) {
 			found = append(found, outage.Wait(o.Err.Error(), "", o.Since))
 		}
 		var entry TimelineEntry
-		switch self := n.ID().Address; {
+		self := n.ID().Address
+		switch {
 		case len(found) > 0 && since.IsZero():
 			since = cmp.Or(found[0].Since, time.Now())
 			entry = TimelineEntry{At: since, Text: fmt.Sprintf("%s has lost the database", self), Warning: true}

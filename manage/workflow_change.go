@@ -93,7 +93,8 @@ func (c runChange) apply(ctx context.Context, n *troupe.Node, m *workflow.Manage
 		return nil, err
 	}
 	done := func(text string, err error) (any, error) { return map[string]string{"message": text}, err }
-	switch host := runentity.HostOf(n.Component, m.Name()); c.operation {
+	host := runentity.HostOf(n.Component, m.Name())
+	switch c.operation {
 	case "retrynow":
 		if err := needUpgrade(n, "RetryNow"); err != nil {
 			return nil, err

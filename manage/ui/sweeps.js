@@ -31,7 +31,7 @@ export function sweepCard(fields, { name, taken, succeeded, failing, failed, ski
   const rows = items.map((i) => [
     String(i.number), badge(i.gaveUp ? "failed" : "failing"), excerpt(i.value, false), count(i.attempts), errorText(i.error), row(...buttons(String(i.number), `item ${i.number}`)),
   ]);
-  return card({ id: `sweep-${name}`, title: `Sweep ${name}`, note: `${count(taken)} items`, tools: [...counts, ...(troubled ? buttons("all", "all failed items") : [])] },
+  return card({ id: `sweep-${name}`, title: `Sweep ${name}`, note: `${count(taken)} items`, tools: [...counts, troubled && h("small", {}, "All failed items:"), ...(troubled ? buttons("all", "all failed items") : [])] },
     rows.length > 0 && table(["Item", "Status", "Value", "Attempts", "Error", "Actions"], rows),
     h("p", { class: "pager" }, troubled && (rows.length === 0 || fields.item) && link("First failed items", url("run", { ...fields, sweep: name, item: "" })),
       next !== undefined && link("Next items", url("run", { ...fields, sweep: name, item: String(next) }))));
