@@ -1,12 +1,3 @@
-// Package entity runs structs with methods as entities on a cluster.
-//
-// Declare a type with [InMemory], [Stored] or [EventSourced], and its operations with [Method].
-// Call [Type.Join] on every node. An operation can then be called from any node; each entity runs
-// one method at a time.
-//
-// Arguments, results and errors are always encoded, so an entity behaves the same on one node as
-// on many. A durable entity replies only after its commit and applies a redelivered command once.
-// Use [WithKey] to make your own retries safe too.
 package entity
 
 import (
@@ -72,8 +63,50 @@ func EventSourced[S any](name string, apply func(state *S, event any), options .
 	return t
 }
 
-// Sharding holds a type's placement, passivation and buffer settings. Join sets Name, Start and
-// Protocol.
+// Sharding holds a type's placement, passivation and buffer settings. The zero value suits most types. These are
+// its fields and their defaults, and [shard.Type] describes each in full.
+//
+// Placement:
+//
+//	Shards             1000       the number of shards; 300 with a Ring, or that of the stored state
+//	ShardOf            a hash     maps an ID to its shard
+//	Role               any        only nodes with this role host the type
+//	Ring               nil        places shards by a hash ring instead of a coordinator
+//	Strategy           balanced   how the coordinator allocates shards
+//	Replicated         false      the coordinator writes each allocation to a majority
+//	FastFailover       false      moves a silent node's shards after 4 s; always on for a durable type
+//	RebalanceEvery     10 s       the interval of rebalancing; negative for never
+//	RollOut            15 min     how long a rolling update may suspend rebalancing
+//	HandOffTimeout     60 s       how long a move waits for running methods
+//	ShardStartTimeout  2 s        until the coordinator repeats an assignment
+//	Retry              2 s        until a request to the coordinator is repeated
+//
+// Activation and passivation:
+//
+//	Idle               2 min      passivates an entity without a message; negative for never
+//	Limit              none       the number of active entities on a node
+//	LimitBytes         none       the size of a durable type's active entities on a node
+//	Evict              LRU        chooses the entity to passivate at a limit
+//	Pool               none       limits that several types share
+//	Always             none       the IDs of entities that run all the time
+//	Remember           false      restarts active entities after a move or a crash
+//	RecoverRate        1000       how many of those a node starts in a second
+//	RecoverOpen        64         how many of those may be starting at once
+//	Backoff            up to 5 s  the delay before a failed entity restarts
+//
+// Messages and diagnosis:
+//
+//	Mailbox            the node's     how many messages may wait for one entity
+//	Buffer             100,000        the buffered and unacknowledged messages on a node
+//	BufferBytes        256 MiB        their size
+//	Delivery           at least once  the guarantee between nodes
+//	DeliverWithin      5 min          how long a message may wait for an owner
+//	Order              by arrival     returns a key by which an entity's messages are sorted
+//	OrderWithin        100 ms         how long messages are held for that
+//	Overdue            30 s           when a wait is reported
+//	Observe            none           receives this node's events of sharding
+//
+// Join sets Name, Protocol, and Start or StartSized. Stop and Options are for users of package shard.
 type Sharding = shard.Type[Message]
 
 // Join registers the type on a node, and reports any error in its declaration. A durable type

@@ -1,8 +1,30 @@
-// Package store (mostly for authors of stores) defines the database that a cluster shares: leases, the
-// runner table, bootstrap, fenced state and ring locks.
+// Package store (mostly for authors of stores) defines the database that the nodes of a cluster share. It holds
+// the entities' state and messages, and the records by which nodes find each other and own shards.
 //
-// Applications open a store with package sqlite or postgres, or [NewMemory], and may use [Lease]
-// and the errors. The interfaces, [Fence], [Latch] and the Check functions are driver API; package
+// # Choosing a store
+//
+// Open a store, set it as troupe.Config.Store, and close it after the node has stopped. Package app does that
+// for the flag -store. A store's options, such as its schema, timeouts and connections, are in its own package's Config:
+//
+//   - [github.com/troupe-go/troupe/store/postgres] is for nodes on several machines, and has every feature.
+//   - [github.com/troupe-go/troupe/store/sqlite] is for nodes on one machine.
+//   - [github.com/troupe-go/troupe/store/cassandra] needs features=all for most features.
+//   - [NewMemory] is for tests, and keeps nothing.
+//
+// From this package, an application may need the errors, and [NewLease] for a lock across the cluster.
+//
+// # Writing or wrapping a store
+//
+// [Store] is enough for a cluster with in-memory entities. Each further feature needs an optional interface, which
+// Troupe finds by a type assertion. A wrapper must therefore pass these on:
+//
+//   - [Journal] for durable entities, with [Lister] and [Purger] to list them and to remove deleted ones.
+//   - [Inbox] and [Reminders] for durable messages, reminders, tasks and workflows.
+//   - [Indexer] for indexes, and [Projections] for projections.
+//   - [Transactor] for transactions, which [Isolator] and [Arbiter] extend.
+//   - [Relay] for links through the database.
+//
+// The comments of the other interfaces say what each adds. The Check functions validate arguments, and package
 // storetest has the conformance suite.
 //
 // # Time
