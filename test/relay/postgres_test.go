@@ -82,7 +82,8 @@ func TestConcurrentSendersLoseNoChunk(t *testing.T) {
 					out[fmt.Sprint("'", to)] = []byte{byte(self), byte(round)}
 				}
 				in, after, err := db.Exchange(t.Context(), fmt.Sprint("'", self), cursor, out)
-				if cursor = after; err != nil || time.Since(began) > 2*time.Minute {
+				cursor = after
+				if err != nil || time.Since(began) > 2*time.Minute {
 					t.Errorf("node %d has got %v: %v", self, next, err)
 				}
 				for _, c := range in {

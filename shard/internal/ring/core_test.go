@@ -65,6 +65,32 @@ func TestLazyTakesWhatIsAskedFor(t *testing.T) {
 	}
 }
 
+// The owner answers an early question with Elsewhere, then takes the shard, and loses its lease before the other
+// node reads the table again. No region asks for the shard after that, because each has a route.
+func TestLazyTakesOverAfterALateDenial(t *testing.T) {
+	st := newStage(t, 2, Settings{Shards: 10, Lazy: true})
+	st.view(nil)
+	st.pass(2 * time.Second)
+	ask := protocol.GetShardHomes{Shards: []string{"3"}}
+	st.actors[0].region(ask)
+	st.pass(2 * time.Second)
+	owner, other := st.actors[0], st.actors[1]
+	if st.owner("3") == other {
+		owner, other = other, owner
+	}
+	other.step(Received{From: owner.id, Msg: protocol.Look{}})
+	owner.mute = true
+	other.region(ask)
+	other.step(Received{From: owner.id, Msg: protocol.Elsewhere{Shards: ask.Shards}})
+	other.step(Received{From: owner.id, Msg: owner.core.shard("3").housed()})
+	owner.away = true
+	st.store.rise(owner.id.String())
+	st.pass(5 * time.Second)
+	if _, hosted := other.hosts["3"]; !hosted {
+		t.Error("the shard has no owner, and is still routed to the former one")
+	}
+}
+
 func TestLazyTakesWhatNeedNotBeAskedFor(t *testing.T) {
 	st := newStage(t, 2, Settings{Shards: 10, Lazy: true, Always: []string{"3", "7"}})
 	st.view(nil)

@@ -244,7 +244,8 @@ func (e *registration) find(ctx context.Context) ([]store.LiveRunner, error) {
 	for _, r := range live {
 		a, bad := member.ParseAddress(r.Address)
 		id, badID := member.ParseClusterID(r.ClusterID)
-		if err = errors.Join(err, bad, badID); bad == nil && badID == nil && sameMode(a, e.n.Self.Address) {
+		err = errors.Join(err, bad, badID)
+		if bad == nil && badID == nil && sameMode(a, e.n.Self.Address) {
 			in.Contacts, in.ID = append(in.Contacts, a), id
 		}
 	}
