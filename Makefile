@@ -70,8 +70,9 @@ bench-compare: bin/benchstat ## compare the hot paths with a baseline; SAVE=1 sa
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime 0.3s -count 6 $(HOT) >bin/bench-new.txt
 	@if [ -n "$(SAVE)" ]; then mv bin/bench-new.txt $(BASE); else bin/benchstat $(BASE) bin/bench-new.txt; fi
 
-chaos: #soak# all network fault tests with real processes (needs root); rewrites docs/benchmarks/data/chaos.csv
-	.ci/chaos -run TestOneSideSurvives -parallel 5 -timeout 90m -whole -data ../../docs/benchmarks/data/chaos.csv
+chaos: #soak# all network fault tests with real processes (needs root); writes bin/chaos.csv
+	@mkdir -p bin
+	.ci/chaos -run TestOneSideSurvives -parallel 5 -timeout 90m -whole -data ../../bin/chaos.csv
 
 chaos-quick: ## six of the network fault tests, with two strategies (needs root)
 	.ci/chaos -run 'TestOneSideSurvives|TestOutcomes' -parallel 6 -timeout 10m
@@ -250,8 +251,9 @@ mutants: #soak# inject bugs into membership, sharding and transactions; the simu
 	$(GO) test ./internal/testing/sim -run TestStormsFindPlants -mutants -v -timeout 60m
 	$(GO) test ./shard/internal/shardsim -run TestMutants -v -timeout 60m
 
-moves: #bench# rolling restarts, kills and scale-outs under load (15 minutes); rewrites docs/benchmarks/data/moves.csv
-	$(GO) test ./examples/dadbot -run TestMoves -moves -data ../../docs/benchmarks/data/moves.csv -timeout 90m -v | grep -v '^=== '
+moves: #bench# rolling restarts, kills and scale-outs under load (15 minutes); writes bin/moves.csv
+	@mkdir -p bin
+	$(GO) test ./examples/dadbot -run TestMoves -moves -data ../../bin/moves.csv -timeout 90m -v | grep -v '^=== '
 
 run: ## run the DadBot demo: three nodes, a move and a crash
 	$(GO) run ./examples/dadbot
@@ -259,7 +261,7 @@ run: ## run the DadBot demo: three nodes, a move and a crash
 sbr-graphs: #soak# check each split brain strategy on all link failures among five nodes
 	$(GO) test ./sbr -run TestAtMostOneSideSurvives -nodes 5 -timeout 60m -v
 
-scale: #bench# simulate clusters of up to 1,000 nodes; rewrites docs/benchmarks/data/scale.csv
+scale: #bench# simulate clusters of up to 1,000 nodes; writes bin/scale.csv
 	@mkdir -p bin
 	$(GO) test ./internal/testing/sim -run TestScale -timeout 120m -scale $(CURDIR)/bin/scale.json
 	$(GO) run ./bench/scale -from bin/scale.json

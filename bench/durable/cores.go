@@ -32,7 +32,7 @@ var (
 	})
 )
 
-// ofCores returns the measurements of docs/benchmarks/cores.md.
+// ofCores returns the measurements that stand in for a machine with many cores; see bench/README.md.
 func ofCores(db *postgres.Store, pg func() *system) []measurement {
 	local := sync.OnceValue(func() func(int) { return pg().localCall() })
 	run := sync.OnceValue(func() func(int) { return pg().run() })

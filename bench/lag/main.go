@@ -1,4 +1,4 @@
-// Command lag measures projection lag on PostgreSQL. See docs/benchmarks/projections.md.
+// Command lag measures projection lag on PostgreSQL. See bench/README.md.
 package main
 
 import (

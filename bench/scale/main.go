@@ -1,7 +1,7 @@
 // Scale writes the results about the size of clusters from what the simulator has
 // measured:
 //
-//	go run ./bench/scale -from bin/scale.json -data docs/benchmarks/data/scale.csv -plot docs/benchmarks/scale.svg
+//	go run ./bench/scale -from bin/scale.json -data bin/scale.csv -plot bin/scale.svg
 package main
 
 import (
@@ -36,8 +36,8 @@ type phase struct {
 
 func main() {
 	from := flag.String("from", "bin/scale.json", "what the simulator has measured")
-	results := flag.String("data", "docs/benchmarks/data/scale.csv", "the CSV file to write")
-	picture := flag.String("plot", "docs/benchmarks/scale.svg", "the plot")
+	results := flag.String("data", "bin/scale.csv", "the CSV file to write")
+	picture := flag.String("plot", "bin/scale.svg", "the plot")
 	flag.Parse()
 	if err := write(*from, *results, *picture); err != nil {
 		fmt.Fprintln(os.Stderr, "scale:", err)

@@ -22,7 +22,7 @@ var (
 	note = entity.Method(logs, "note", func(n *int, c entity.Ctx, data []byte) (int, error) { c.Emit(noted{data}); return *n, nil })
 )
 
-// BenchmarkAppend prints the table of docs/benchmarks/cassandra.md.
+// BenchmarkAppend is described in bench/README.md.
 func BenchmarkAppend(b *testing.B) {
 	k, ctx, data := startServer(b), context.Background(), make([]byte, 100)
 	session, client := k.open(b).Session(), must(logs.Join(k.node(b)))

@@ -116,7 +116,7 @@ func (b *barrier) fill(t *testing.T, operation func(id string) error) {
 	}
 }
 
-// BenchmarkSlowRequests prints a table of docs/benchmarks/cassandra.md.
+// BenchmarkSlowRequests is described in bench/README.md.
 func BenchmarkSlowRequests(b *testing.B) {
 	k := startServer(b)
 	fmt.Println("| Shards | Entities | First call, s | Later call, s |")

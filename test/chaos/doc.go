@@ -7,5 +7,5 @@
 // Package record tells from the processes' own records whether that was so.
 //
 // It needs Linux, root, ip and nft, and is built with the tag chaos only: see
-// `make chaos` and docs/benchmarks/chaos.md.
+// `make chaos` and README.md.
 package chaos
