@@ -74,9 +74,10 @@ func TestAnOperatorRetriesNowAndSignals(t *testing.T) {
 			d.want("workflows retry-now -y refund "+selection, 0)
 			time.Sleep(10 * time.Second)
 		}
-		if len(keys) != 3 || <-keys != <-keys {
-			t.Fatalf("want three attempts with one key")
+		if len(keys) != 3 {
+			d.t.Fatalf("got %d attempts, want 3", len(keys))
 		}
+		d.equal("the key of a retry", <-keys, <-keys)
 		d.equal("failed attempts", strings.Count(d.want("workflows show refund a --json", 0), `"number"`), 2)
 		d.want("workflows retry-now refund a", exitFailure, "409", "waiting for a retry")
 		d.want("workflows signal refund a aproval", exitFailure, "declares no signal")
