@@ -63,7 +63,8 @@ func (s *shop) checkout(w workflow.Ctx, o Order) (none entity.None, err error) {
 	if err := s.pay(w, "charge"); err != nil {
 		return none, err
 	}
-	// This may follow the charge only because pay never gives up: its error means that nothing was paid.
+	// This payment service refunds only what was paid, so pay retries until it knows the outcome, even after a
+	// cancellation or a deadline. If your charge can give up or be interrupted, register the refund before it.
 	w.OnFailure("repay", func(w workflow.Ctx) error { return s.pay(w, "refund") })
 	return Confirmed.Wait(w, "confirmation", s.confirmWithin)
 }

@@ -46,11 +46,13 @@ func TestMain(m *testing.M) {
 	s := new(shop)
 	service := s.service()
 	service.Start = start(func(w workflow.Ctx, o Order) (none entity.None, _ error) {
-		if err := s.pay(w, "screen"); err != nil { // before all steps that a run in progress has stored
-			return none, err
+		if w.Version() >= 1 {
+			if err := s.pay(w, "screen"); err != nil {
+				return none, err
+			}
 		}
 		return s.checkout(w, o)
-	})
+	}, 1)
 	app.Main(service)
 }
 
@@ -161,19 +163,27 @@ func (m *market) linkNextBuild() string {
 	return next
 }
 
-// buyUnderFaults includes a rolling upgrade to the next build.
-func (m *market) buyUnderFaults() {
+// buyUnderFaults includes a rolling upgrade to the next build. Pinned nodes get that build after the
+// faults, because they do not execute the runs of its version.
+func (m *market) buyUnderFaults(pinned ...int) {
 	next := m.linkNextBuild()
 	stop := m.startCustomers()
 	m.FaultsWithUpgrade(next)
 	stop()
+	for _, node := range pinned {
+		m.Pin(node, next)
+	}
 	m.Probes = nil // from here on, no request wakes an order or its stock
 	m.Restart(syscall.SIGKILL, 0, 1, 2)
 	m.released.Store(true)
 	m.Eventually(m.allEnded)
 	m.audit()
-	if !slices.ContainsFunc(m.orders, func(o placed) bool { return m.bank.before("charge "+o.id, "screen "+o.id) }) {
-		m.t.Error("want orders that ran on both builds")
+	if !slices.ContainsFunc(m.orders, func(o placed) bool { return m.bank.before("screen "+o.id, "charge "+o.id) }) {
+		m.t.Error("want orders that began on the next build")
+	}
+	screenings, _ := m.bank.saw("screen", "held")
+	if _, paid := m.bank.saw("charge", "held"); !paid || screenings > 0 {
+		m.t.Errorf("the order that ran on both builds: paid: %t; screened %d times, want 0", paid, screenings)
 	}
 }
 

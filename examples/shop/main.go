@@ -28,7 +28,7 @@ func main() {
 }
 
 func (s *shop) service() app.Service {
-	return app.Service{Name: "shop", Flags: s.flags, Configure: s.check, Start: start(s.checkout)}
+	return app.Service{Name: "shop", Flags: s.flags, Configure: s.check, Start: start(s.checkout, 0)}
 }
 
 func (s *shop) flags(f *flag.FlagSet) {

@@ -43,7 +43,7 @@ func TestMixedOrdersEndCorrectlyUnderFaults(t *testing.T) {
 			server := postgrestest.New(t)
 			m := openMarket(t, os.Args[0], faulttest.Setup{Store: server.URL(), Placement: "coordinator", Restart: server.Restart})
 			m.Pin(node, filepath.Join(dir, "released", "shop"))
-			m.buyUnderFaults()
+			m.buyUnderFaults(node)
 		})
 	}
 }

@@ -269,6 +269,7 @@ func (c *Cluster) MoveStore(signal syscall.Signal, store string, move func()) {
 
 // Pin replaces a node with a program that it then keeps through all upgrades.
 func (c *Cluster) Pin(node int, program string) {
+	c.nodes[node].pinned = false
 	c.Replace(node, program, syscall.SIGTERM)
 	c.nodes[node].pinned = true
 }
