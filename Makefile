@@ -213,6 +213,7 @@ lint-new: $(LINT) bin/staticcheck #other# golangci-lint and the check of conditi
 	bin/conditions $(SINCE)
 	packages=$$(.ci/changed $(SINCE) $(TAGS)) && \
 		{ [ -z "$$packages" ] || $(LINT) run --disable govet,staticcheck,unused --new-from-rev $(SINCE) $$packages; }
+	cd cmd/troupevet && GOWORK=off $(abspath $(LINT)) run --allow-serial-runners --disable staticcheck,unused .
 
 .PHONY: openapi
 openapi: #other# check the shop's OpenAPI document with a validator and schemathesis (needs Python)
@@ -277,6 +278,7 @@ sim: ## the seeded simulations over SEEDS (1600) seeds
 
 staticcheck: bin/staticcheck #other# staticcheck over all modules
 	bin/staticcheck -tags $(TAGS) $(PACKAGES)
+	cd cmd/troupevet && GOWORK=off $(CURDIR)/bin/staticcheck .
 
 test: ## the tests of the root module; needs only Go
 	$(GO) test ./...
@@ -315,8 +317,9 @@ bin/staticcheck: test/tools/go.mod $(wildcard test/tools/*/*.go)
 	GOWORK=off GOBIN=$(CURDIR)/bin $(GO) -C test/tools install honnef.co/go/tools/cmd/staticcheck
 	@touch $@
 
+# The test cache does not notice changes in testdata/vet, which is outside this module.
 bin/troupevet: $(wildcard cmd/troupevet/* testdata/vet/*/*.go)
-	cd cmd/troupevet && export GOWORK=off && $(GO) mod tidy -diff && $(GO) test .
+	cd cmd/troupevet && export GOWORK=off && $(GO) mod tidy -diff && $(GO) test -count 1 .
 	GOWORK=off GOBIN=$(CURDIR)/bin $(GO) -C cmd/troupevet install .
 
 bin/benchstat: test/tools/go.mod

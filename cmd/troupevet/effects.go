@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
+	"go/token"
 	"go/types"
 	"reflect"
 	"strings"
 
 	"golang.org/x/tools/go/analysis"
+	"golang.org/x/tools/go/types/typeutil"
 )
 
 // effectsAnalyzer records the first effect of each function, so that other packages can follow calls of it.
@@ -35,6 +38,7 @@ type effectFinder struct {
 	*source
 	imported map[types.Object]*effect
 	first    map[*ast.BlockStmt]*effect // nil for a body that has none, or that is being searched
+	clean    []*ast.BlockStmt           // the bodies in which none was found, in the order in which their searches ended
 }
 
 func exportEffects(pass *analysis.Pass) (any, error) {
@@ -44,7 +48,7 @@ func exportEffects(pass *analysis.Pass) (any, error) {
 	if standard || dependency || isLibrary(pass.Pkg) {
 		return (*effectFinder)(nil), nil
 	}
-	f := &effectFinder{newSource(pass), map[types.Object]*effect{}, map[*ast.BlockStmt]*effect{}}
+	f := &effectFinder{newSource(pass), map[types.Object]*effect{}, map[*ast.BlockStmt]*effect{}, nil}
 	for _, fact := range pass.AllObjectFacts() {
 		f.imported[fact.Object] = fact.Fact.(*effect)
 	}
@@ -67,12 +71,21 @@ func (f *effectFinder) firstIn(body *ast.BlockStmt) *effect {
 		return first
 	}
 	f.first[body] = nil
+	earlier := len(f.clean)
 	f.search(body, func(_ ast.Node, e *effect) {
 		if first == nil {
 			first = e
 		}
 	})
 	f.first[body] = first
+	if first == nil {
+		f.clean = append(f.clean, body)
+		return nil
+	}
+	for _, callee := range f.clean[earlier:] { // it may call this body, whose effect was not known yet
+		delete(f.first, callee)
+	}
+	f.clean = f.clean[:earlier]
 	return first
 }
 
@@ -95,7 +108,11 @@ func (f *effectFinder) search(body *ast.BlockStmt, yield func(ast.Node, *effect)
 		case *ast.ForStmt:
 			found(n, f.ofConditions(n.Cond))
 		case *ast.RangeStmt:
-			found(n, f.ofConditions(n.X))
+			found(n, cmp.Or(f.ofConditions(n.X), f.ofReceive(n.X, n.X)))
+		case *ast.UnaryExpr:
+			if n.Op == token.ARROW {
+				found(n, f.ofReceive(n, n.X))
+			}
 		case *ast.SwitchStmt:
 			found(n, f.ofConditions(n.Tag))
 		case *ast.CaseClause:
@@ -142,6 +159,24 @@ func (f *effectFinder) ofConditions(conditions ...ast.Expr) *effect {
 	return nil
 }
 
+// ofReceive returns the effect of code that reads from a value, if that is a channel.
+func (f *effectFinder) ofReceive(code, from ast.Expr) *effect {
+	if _, isChannel := f.TypeOf(from).Underlying().(*types.Chan); !isChannel {
+		return nil
+	}
+	if call, ok := from.(*ast.CallExpr); ok && f.ofCall(call) != nil {
+		return nil // the call, such as time.After, has its own finding
+	}
+	return f.newEffect(receives, code)
+}
+
+// isInjectedClock reports whether a call reads the time through a function value or an interface.
+func (f *effectFinder) isInjectedClock(call *ast.CallExpr) bool {
+	returnsTime := len(call.Args) == 0 && typeName(f.TypeOf(call)) == "time.Time"
+	unknown := f.body(call.Fun) == nil && typeutil.StaticCallee(f.Info, call) == nil
+	return returnsTime && unknown && clockNames.MatchString(types.ExprString(call.Fun))
+}
+
 func (f *effectFinder) ofCall(call *ast.CallExpr) *effect {
 	signature := f.TypeOf(call.Fun)
 	if isWorkflowCode(signature) || f.Types[call.Fun].IsType() {
@@ -153,6 +188,9 @@ func (f *effectFinder) ofCall(call *ast.CallExpr) *effect {
 	}
 	if e := f.ofFunction(call.Fun); e != nil {
 		return e
+	}
+	if f.isInjectedClock(call) {
+		return f.newEffect(readsClock, call.Fun)
 	}
 	// A function whose body is unknown, such as an entity's method, takes a context because it does I/O.
 	if takesContext(signature) && f.body(call.Fun) == nil && !strings.HasPrefix(f.callee(call), "context.") {

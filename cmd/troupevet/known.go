@@ -25,6 +25,7 @@ var (
 	readsEnv    = effectKind{"reads the environment", "return the value from a workflow.Step", "put the value into the event"}
 	doesIO      = effectKind{"does I/O", "move it into a workflow.Step", "move it into the method or a task"}
 	startsGo    = effectKind{"starts a goroutine", "use workflow.Go", "start a task in the method"}
+	receives    = effectKind{"receives from a channel", "wait for a workflow.Signal, or for the future of workflow.Go", "put the value into the event"}
 	usesService = effectKind{"uses a value from workflow.Get", "move it into a workflow.Step, and use that step's result", "put the value into the event"}
 )
 
@@ -59,6 +60,10 @@ var (
 	mapOrder = anyOf(`(golang\.org/x/exp/)?maps\.(Keys|Values|All)`)
 	// keepsOrder matches the functions whose result has the order of their last argument.
 	keepsOrder = anyOf(`slices\.(Collect|AppendSeq|Clone)`)
+	// stepFunctions matches the functions that only workflow code may call.
+	stepFunctions = anyOf(regexp.QuoteMeta(workflowPkg) + `\.(Step|Call|Child|Detach|Sleep|Now|Go|Each|Sweep|Race|Select|Signal\.Wait)`)
+	// clockNames matches the code that calls an injected clock, such as s.clock.Now.
+	clockNames = anyOf(`(?i)(.*\.)?(time|utc|get)?(now|clock)(utc|func|fn)?`)
 	// fillsPointers matches the functions that assign through their arguments.
 	fillsPointers = anyOf(`.*\.(\w*[sS]can\w*|Decode|Unmarshal)`)
 )

@@ -5,9 +5,9 @@
 //
 // It reports:
 //
-//   - the clock, random numbers, the environment, I/O or a go statement in a workflow outside its
-//     steps, or in the Apply function of an event-sourced entity;
-//   - a step's function that assigns a variable of its workflow;
+//   - the clock, random numbers, the environment, I/O, a channel receive or a go statement in a
+//     workflow outside its steps, or in the Apply function of an event-sourced entity;
+//   - a step's function that assigns a variable of its workflow, or contains a step;
 //   - steps that follow the order of a map, and whose names lack the key;
 //   - a method with a value receiver that assigns a field of an entity's state;
 //   - a discarded error of a step, and a discarded future of workflow.Go.

@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
+	"slices"
 
 	"golang.org/x/tools/go/analysis"
 )
@@ -82,9 +83,23 @@ func (c *checker) checkCall(call *ast.CallExpr) {
 	switch name := c.callee(call); {
 	case name == entityPkg+".EventSourced" && len(call.Args) > 1:
 		c.checkApply(call.Args[1])
+	case name == workflowPkg+".Step" && len(call.Args) > 2:
+		c.checkNested(c.body(call.Args[2]))
 	case name == workflowPkg+".Each" && len(call.Args) > 2 && c.order.unordered(call.Args[2]):
 		c.reportf(call, "workflow.Each names its steps by index, but these items have the order of a map; sort them, as with slices.Sorted(maps.Keys(m))")
 	}
+}
+
+// checkNested takes the body of a step's function, or nil.
+func (c *checker) checkNested(step *ast.BlockStmt) {
+	if step == nil {
+		return
+	}
+	each(step, func(call *ast.CallExpr) {
+		if stepFunctions.MatchString(c.callee(call)) {
+			c.reportf(call, "a step cannot contain steps, so the run stalls here; call %s before or after the step", types.ExprString(call.Fun))
+		}
+	})
 }
 
 func (c *checker) checkApply(function ast.Expr) {
@@ -117,7 +132,7 @@ func (c *checker) checkWorkflow(function ast.Node, signature types.Type, body *a
 // checkAssignments checks a step's function, and the closures that it calls.
 func (c *checker) checkAssignments(workflow ast.Node, step *ast.FuncLit, seen map[*ast.FuncLit]bool) {
 	seen[step] = true
-	for _, target := range c.assigned(step.Body) {
+	for _, target := range slices.Concat(c.assigned(step.Body), c.assignedByHelpers(step.Body)) {
 		v, ok := c.object(root(target)).(*types.Var)
 		captured := ok && declares(workflow, v) && !declares(step, v)
 		if captured && v.Kind() != types.RecvVar && !c.fromGet(target) {
@@ -145,6 +160,41 @@ func (c *checker) assigned(body *ast.BlockStmt) (targets []ast.Expr) {
 		}
 	})
 	return targets
+}
+
+// assignedByHelpers returns the expressions whose address a body gives to a function of this package that assigns through it.
+func (c *checker) assignedByHelpers(body *ast.BlockStmt) (targets []ast.Expr) {
+	each(body, func(call *ast.CallExpr) {
+		helper := c.function(call.Fun)
+		if c.bodies[helper] == nil {
+			return
+		}
+		for _, target := range c.assigned(c.bodies[helper]) {
+			pointer, ok := c.object(root(target)).(*types.Var)
+			if ok && operand(target) != nil && isPointer(pointer.Type()) {
+				targets = append(targets, c.addressed(call, helper.Signature(), pointer)...)
+			}
+		}
+	})
+	return targets
+}
+
+// addressed returns the expression, if any, whose address a call passes for a receiver or a parameter.
+func (c *checker) addressed(call *ast.CallExpr, callee *types.Signature, pointer *types.Var) []ast.Expr {
+	if method, ok := call.Fun.(*ast.SelectorExpr); ok && pointer == callee.Recv() && !isPointer(c.TypeOf(method.X)) {
+		return []ast.Expr{method.X}
+	}
+	for i := range min(len(call.Args), callee.Params().Len()) {
+		if address, ok := call.Args[i].(*ast.UnaryExpr); ok && address.Op == token.AND && pointer == callee.Params().At(i) {
+			return []ast.Expr{address.X}
+		}
+	}
+	return nil
+}
+
+func isPointer(t types.Type) bool {
+	_, ok := t.Underlying().(*types.Pointer)
+	return ok
 }
 
 func (c *checker) checkReceiver(method *types.Signature, body *ast.BlockStmt) {

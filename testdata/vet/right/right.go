@@ -96,3 +96,28 @@ func declare(delays map[string]time.Duration) {
 		workflow.New(name, func(w workflow.Ctx, _ int) (int, error) { return 0, workflow.Sleep(w, "delay", d) })
 	}
 }
+
+type quote struct {
+	cents int
+	at    time.Time
+}
+
+func (q *quote) Now() time.Time { return q.at }
+
+func (q *quote) copyTo(to *quote) { to.cents = q.cents }
+
+func (q quote) doubled() int {
+	q.cents *= 2
+	return q.cents
+}
+
+func orderID(w workflow.Ctx) string { return w.ID() }
+
+func getters(w workflow.Ctx, q quote, paid chan int) (int, error) {
+	q.Now()
+	return workflow.Step(w, "quote", func(context.Context) (int, error) {
+		var own quote
+		q.copyTo(&own)
+		return q.doubled() + len(orderID(w)) + <-paid, nil
+	})
+}

@@ -106,3 +106,53 @@ func discards(w workflow.Ctx) int {
 	n, _ := workflow.Step(w, "pay", shop.Pay)                         // want `the error of workflow.Step is discarded`
 	return n
 }
+
+type service struct {
+	now   func() time.Time
+	clock interface{ Now() time.Time }
+	paid  chan int
+}
+
+func (s *service) waits(workflow.Ctx) {
+	s.now()            // want `s.now reads the clock`
+	s.clock.Now()      // want `s.clock.Now reads the clock`
+	<-time.After(1)    // want `use workflow.Sleep`
+	<-s.paid           // want `<-s.paid receives from a channel.*Signal`
+	for range s.paid { // want `receives from a channel`
+	}
+}
+
+func walk(n int) int { return descend(n) + rand.Int() }
+
+func descend(n int) int {
+	if n == 0 {
+		return 0
+	}
+	return walk(n - 1)
+}
+
+func recursion(workflow.Ctx) {
+	walk(1)    // want `random value`
+	descend(1) // want `random value`
+}
+
+type quote struct{ cents int }
+
+func (q *quote) set(cents int) { q.cents = cents }
+
+func fill(cents int, q *quote) { q.cents = cents }
+
+func setters(w workflow.Ctx) (int, error) {
+	var q quote
+	return workflow.Step(w, "quote", func(context.Context) (int, error) {
+		q.set(500)    // want `variable q`
+		fill(500, &q) // want `variable q`
+		return 0, nil
+	})
+}
+
+func nested(w workflow.Ctx) (int, error) {
+	return workflow.Step(w, "outer", func(context.Context) (int, error) {
+		return workflow.Step(w, "inner", shop.Pay) // want `a step cannot contain steps`
+	})
+}
