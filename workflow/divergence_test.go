@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/wire"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -298,6 +299,116 @@ func TestABranchThatIsNeverAwaitedIsLogged(t *testing.T) {
 				return "", err
 			})
 			matches(t, log, want)
+		})
+	}
+}
+
+func TestAmountsInTheOrderOfAMapDiverge(t *testing.T) {
+	amounts := map[int]bool{}
+	for i := range 30 {
+		amounts[1<<i] = true
+	}
+	inLab(t, func(t *testing.T, l *lab) {
+		ok(Stocks.In(l.sandbox))
+		l.start(func(w workflow.Ctx) (string, error) {
+			for i, amount := range slices.Collect(maps.Keys(amounts)) {
+				ok(workflow.Call(w, fmt.Sprint("pay ", i), Reserve, "ledger", amount))
+			}
+			return "", nil
+		}, strict)
+		matches(t, l.result(), `call "pay \d+" at divergence_test.go:\d+ is stored with another argument`)
+	})
+}
+
+// passing returns a function that passes a value in a call, a child or a detached run, and then sleeps.
+func passing[A any](l *lab, kind string, codec wire.Codec, value A) function {
+	ledgers := entity.Stored[int]("ledger", entity.Codec(codec))
+	book := entity.Method(ledgers, "book", func(*int, entity.Ctx, A) (int, error) { return 0, nil })
+	child := workflow.New("payout", func(workflow.Ctx, A) (int, error) { return 0, nil }, workflow.Codec(codec))
+	ok(ledgers.In(l.sandbox))
+	ok(child.In(l.sandbox))
+	return func(w workflow.Ctx) (string, error) {
+		switch kind {
+		case "call":
+			ok(workflow.Call(w, "pay", book, w.ID(), value))
+		case "child":
+			ok(workflow.Child(w, "pay", child, w.ChildID("pay"), value))
+		default:
+			check(workflow.Detach(w, "pay", child, w.ChildID("pay"), value))
+		}
+		return "", workflow.Sleep(w, "packing", time.Hour)
+	}
+}
+
+func TestWhichArgumentsDiverge(t *testing.T) {
+	type before struct{ Shares map[string]int }
+	type after struct {
+		Note   string
+		Shares map[string]int
+	}
+	shares := map[string]int{"ann": 1, "bob": 2, "cy": 3}
+	for name, c := range map[string]struct {
+		codec  wire.Codec
+		value  after
+		stalls bool
+	}{
+		"an unset field":         {wire.CBOR, after{Shares: shares}, false},
+		"an unset field in JSON": {wire.JSON, after{Shares: shares}, false},
+		"another value":          {wire.CBOR, after{}, true},
+		"another value in JSON":  {wire.JSON, after{}, true},
+		"encrypted":              {newRotating(), after{}, false}, // no digest may be stored
+	} {
+		for _, kind := range []string{"call", "child", "detach"} {
+			t.Run(name+" "+kind, func(t *testing.T) {
+				var exported []byte
+				inLab(t, func(t *testing.T, l *lab) {
+					l.start(passing(l, kind, c.codec, before{shares}), strict)
+					time.Sleep(time.Minute)
+					exported = ok(l.Export(t.Context(), "a"))
+					l.deploy(passing(l, kind, c.codec, c.value), strict)
+					equal(t, strings.Contains(l.result(), "another argument"), c.stalls)
+					if c.stalls {
+						ok(l.Restart(t.Context(), "a"))
+					}
+					ok(l.Result(t.Context(), "a"))
+				})
+				inLab(t, func(t *testing.T, l *lab) {
+					time.Sleep(time.Second)
+					l.deploy(passing(l, kind, c.codec, c.value), strict)
+					_, err := l.Replay(t.Context(), "a", exported)
+					equal(t, err != nil, c.stalls)
+					ok(l.Replay(t.Context(), "another ID", exported))
+				})
+			})
+		}
+	}
+}
+
+func TestASandboxReturnsEveryStallOfAStrictRun(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(func(w workflow.Ctx) (string, error) { return "", cmp.Or(l.do(w, "pay"), l.do(w, "pay")) }, strict)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err := l.Result(ctx, "a")
+		matches(t, err, `"pay" is used twice`)
+	})
+}
+
+// A cachedRate has a private field that differs each time that it is decoded.
+type cachedRate struct{ loaded int64 }
+
+func (cachedRate) MarshalText() ([]byte, error) { return []byte("1.5"), nil }
+
+func (r *cachedRate) UnmarshalText([]byte) error {
+	r.loaded = time.Now().Unix()
+	return nil
+}
+
+func TestAnArgumentWithTheSameEncodingDoesNotDiverge(t *testing.T) {
+	for _, kind := range []string{"call", "child"} {
+		inLab(t, func(t *testing.T, l *lab) {
+			l.start(passing(l, kind, wire.JSON, cachedRate{}), strict)
+			equal(t, l.result(), "<nil>")
 		})
 	}
 }

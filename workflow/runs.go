@@ -50,7 +50,8 @@ func startRun(ctx context.Context, m *Manager, of *definition.Definition, id str
 }
 
 // Result waits until a run has finished, and returns what its function returned. It goes on waiting
-// while the run is stalled. It may also return [ErrNotFound] or the error of ctx.
+// while the run is stalled, except in a Sandbox under [StrictReplay]. It may also return
+// [ErrNotFound] or the error of ctx.
 func (r *Runs[I, R]) Result(ctx context.Context, id string) (result R, err error) {
 	err = awaitResult(ctx, r.Manager, r.of, id, &result)
 	return result, err
@@ -60,7 +61,7 @@ func awaitResult(ctx context.Context, m *Manager, of *definition.Definition, id 
 	if m == nil {
 		return runlog.ErrNotJoined
 	}
-	if err := awaitDivergence(ctx, m, id); err != nil {
+	if err := awaitStall(ctx, m, id); err != nil {
 		return err
 	}
 	data, err := joinedOf(m).Result(ctx, id)
@@ -73,9 +74,9 @@ func awaitResult(ctx context.Context, m *Manager, of *definition.Definition, id 
 	})
 }
 
-// awaitDivergence returns an error if a run in a Sandbox stalls under [StrictReplay], so that its test fails
+// awaitStall returns an error if a run in a Sandbox stalls under [StrictReplay], so that its test fails
 // instead of waiting for ever.
-func awaitDivergence(ctx context.Context, m *Manager, id string) error {
+func awaitStall(ctx context.Context, m *Manager, id string) error {
 	j := joinedOf(m)
 	if _, onNode := j.Node.(*troupe.Node); onNode || !j.Declared.Load().StrictReplay {
 		return nil
@@ -84,7 +85,7 @@ func awaitDivergence(ctx context.Context, m *Manager, id string) error {
 		if err != nil || u.Deleted || u.Value.Status.Finished() {
 			break // the wait for the result reports it
 		}
-		if u.Value.Status == Stalled && u.Value.Divergence != "" {
+		if u.Value.Status == Stalled {
 			return fmt.Errorf("workflow: the run has stalled: %s", u.Value.Error)
 		}
 	}
@@ -346,13 +347,13 @@ func (m *Manager) Export(ctx context.Context, id string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.MarshalIndent(runlog.Exported{Workflow: joinedOf(m).Type.Name, Events: runlog.EncodeAll(h.Log)}, "", "\t")
+	return json.MarshalIndent(runlog.Exported{Workflow: joinedOf(m).Type.Name, ID: id, Events: runlog.EncodeAll(h.Log)}, "", "\t")
 }
 
 // Replay tests the current code with an exported run, in a Sandbox. The run goes on under the given ID
 // until it waits or finishes, so steps that it has not stored are executed. Replay returns an error if
 // it stalls, if it had finished and now ends differently, or if it executes a new step at a place that
-// the run had passed.
+// the run had passed. Pass the run's original ID to also compare the IDs and arguments of its calls and children.
 func (m *Manager) Replay(ctx context.Context, id string, exported []byte) (Run, error) {
 	if m == nil {
 		return Run{}, runlog.ErrNotJoined
@@ -361,7 +362,7 @@ func (m *Manager) Replay(ctx context.Context, id string, exported []byte) (Run, 
 	if _, onNode := j.Node.(*troupe.Node); onNode {
 		return Run{}, errors.New("workflow: Replay works only in a Sandbox")
 	}
-	h, outcome, err := runlog.ParseExport(j.Type.Name, exported)
+	h, outcome, err := runlog.ParseExport(j.Type.Name, id, exported)
 	if err != nil {
 		return Run{}, err
 	}

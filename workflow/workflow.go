@@ -93,15 +93,16 @@ type settings struct{ of definition.Settings }
 func Version(n int) Option { return func(s *settings) { s.of.Version = n } }
 
 // StrictReplay stalls a run whose replay diverges, before it has any further effect. A replay diverges
-// if it does not reach a stored step, or asks under a stored name for another signal, entity, method
-// or child. Without this option the run goes on, and the divergence is only reported: in the log, in
+// if it does not reach a stored step, or asks under a stored name for another signal, entity, method,
+// child or argument. Without this option the run goes on, and the divergence is only reported: in the log, in
 // /why and in [Run.Divergence].
 //
-// To add, remove or rename a step, raise the [Version] and test [Ctx.Version]. For a run that has
-// stalled, remove the cause and call [Manager.Retry], or accept the new path with [Manager.Restart].
+// To add, remove or rename a step, or to change an argument, raise the [Version] and test
+// [Ctx.Version]. For a run that has stalled, remove the cause and call [Manager.Retry],
+// or accept the new path with [Manager.Restart].
 //
 // In a Sandbox and in troupetest.Explore, the function is replayed after each step, as it would be
-// after a crash. In a Sandbox, [Runs.Result] returns a divergence as an error instead of waiting.
+// after a crash. In a Sandbox, [Runs.Result] returns an error for a stalled run instead of waiting.
 func StrictReplay() Option { return func(s *settings) { s.of.StrictReplay = true } }
 
 // Retention sets how long a finished run is kept. The default is 7 days. A longer time also applies to

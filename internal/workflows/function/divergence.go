@@ -55,6 +55,9 @@ func (c *replayCheck) reach(f *Function, o *scheduler.Op, s *runlog.Step) {
 		if stored, asked := targets(f.Node, s, o); stored != asked {
 			c.open = false
 			c.finding = fmt.Sprintf("%s %q at %s is stored for %.80q, but the replay asks for %.80q", o.Kind, o.Name, callsite.Capture(), stored, asked)
+		} else if hasOtherArgument(s, o) {
+			c.open = false
+			c.finding = fmt.Sprintf("%s %q at %s is stored with another argument than the replay passes", o.Kind, o.Name, callsite.Capture())
 		}
 	case !c.advanced && f.unreached.steps > 0 && len(c.added) < maxNamed:
 		c.added = append(c.added, newStep{o.Name, callsite.Capture()})

@@ -88,6 +88,7 @@ func (w Ctx) Call(name, id string, codec CallCodec) error {
 		o.Call, err = codec(nil)
 		return err
 	})
+	o.Digest = argumentDigest(w.f, o.Call)
 	s, err := w.send(o, invalid)
 	if err != nil {
 		return err
@@ -133,6 +134,7 @@ func (w Ctx) Child(name string, child *definition.Definition, id string, input, 
 	}
 	if err == nil {
 		request.Empties = child.Inputs.Empties(input)
+		o.Digest = inputDigest(f.Def, child, data)
 		o.Call, err = child.StartCall(request)
 	}
 	if child.Name == f.Def.Name && id == f.ID {

@@ -329,7 +329,7 @@ func (p *Planner) begin(result *Plan, b *scheduler.Branch) {
 		result.attempt(b)
 		return
 	case o.Kind.IsRequest():
-		e.Call = runlog.Call{Type: o.Call.Type, ID: o.ID, Method: o.Call.Method, Arg: o.Call.Arg, Repeats: o.Repeats}
+		e.Call = runlog.Call{Type: o.Call.Type, ID: o.ID, Method: o.Call.Method, Arg: o.Call.Arg, Digest: o.Digest, Repeats: o.Repeats}
 		result.Busy = true
 	case o.Duration != entity.Forever:
 		e.Due = p.Now + max(o.Duration.Microseconds(), 0)

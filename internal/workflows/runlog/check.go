@@ -10,7 +10,7 @@ type Check uint8
 const (
 	CheckNothing Check = iota
 	CheckReached       // the replay reaches the step, and asks for the same signal, type and method
-	CheckID            // it also asks for the same entity or child
+	CheckID            // it also asks for the same entity or child, and passes a value with the same Call.Digest
 )
 
 // storedChecks are shared by all events, and never changed.
@@ -22,6 +22,9 @@ func decodeCheck(stored []byte) Check {
 	}
 	return min(Check(stored[0]), CheckID)
 }
+
+// decodeCallDigest returns the digest that follows the check in the first event of a request.
+func decodeCallDigest(stored []byte) string { return string(stored[min(len(stored), 1):]) }
 
 func (i *StepInfo) limitCheck(limit Check) { i.Check = min(i.Check, limit) }
 

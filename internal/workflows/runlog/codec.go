@@ -285,7 +285,7 @@ func (i *StepInfo) encodeAs(kind string) StoredEvent {
 func (s *StoredEvent) began() *Began {
 	e := &Began{StepInfo: s.stepInfo(), Due: s.Due}
 	if s.StepKind.IsRequest() {
-		e.Call = Call{Type: s.Type, ID: string(s.Entity), Method: s.Name, Arg: s.Data, Task: s.Task, Repeats: s.Number}
+		e.Call = Call{Type: s.Type, ID: string(s.Entity), Method: s.Name, Arg: s.Data, Digest: decodeCallDigest(s.Digest), Task: s.Task, Repeats: s.Number}
 	} else {
 		e.Signal = s.Name
 	}
@@ -301,6 +301,9 @@ func (e *Began) encode() StoredEvent {
 	if e.Kind.IsRequest() {
 		c := &e.Call
 		s.Type, s.Entity, s.Name, s.Data, s.Task, s.Number = c.Type, bytesOf(c.ID), c.Method, c.Arg, c.Task, c.Repeats
+		if e.Check == CheckID {
+			s.Digest = append([]byte{byte(CheckID)}, c.Digest...)
+		}
 	}
 	return s
 }

@@ -293,6 +293,7 @@ type (
 type Call struct {
 	Type, ID, Method string
 	Arg              []byte        // only until it is sent
+	Digest           string        // of the argument or the child's input; empty if a replay does not compare that
 	Task             entity.TaskID // only once it is sent
 	Repeats          int           // as in the parent that a child gets
 }

@@ -12,11 +12,12 @@ import (
 // An Exported is the JSON form of a run's history.
 type Exported struct {
 	Workflow string        `json:"workflow"`
+	ID       string        `json:"id,omitempty"` // release 0.6.0 does not export it
 	Events   []StoredEvent `json:"events"`
 }
 
-// ParseExport returns the history to restore, and the event with which the function has ended, if any.
-func ParseExport(name string, data []byte) (h *History, outcome *Finished, err error) {
+// ParseExport returns the history to restore under an ID, and the event with which the function has ended, if any.
+func ParseExport(name, id string, data []byte) (h *History, outcome *Finished, err error) {
 	var e Exported
 	if err := json.Unmarshal(data, &e); err != nil {
 		return nil, outcome, fmt.Errorf("workflow: read the exported run: %w", err)
@@ -42,7 +43,9 @@ func ParseExport(name string, data []byte) (h *History, outcome *Finished, err e
 		case *Attached, *Diverged, *Stalled, *Streamed: // none applies here; the others keep their indexes
 			next = &Woken{Header{At: stored.At}}
 		}
-		LimitCheck(next, CheckReached) // the IDs of children and callees may contain the run's ID, which changes
+		if id != e.ID { // arguments, and the IDs of children and callees, may contain the run's ID
+			LimitCheck(next, CheckReached)
+		}
 		h.Apply(Encode(next))
 	}
 	return h, nil, nil

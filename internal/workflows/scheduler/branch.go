@@ -141,6 +141,7 @@ type Op struct {
 	Duration  time.Duration           // of a sleep or a wait
 	Signal    string
 	Call      entity.Encoded // of a request
+	Digest    string         // of its argument or input, or empty
 	ID        string
 	Repeats   int // of a child
 	Callee    runlog.CalleeState
