@@ -62,6 +62,9 @@ var (
 	keepsOrder = anyOf(`slices\.(Collect|AppendSeq|Clone)`)
 	// stepFunctions matches the functions that only workflow code may call.
 	stepFunctions = anyOf(regexp.QuoteMeta(workflowPkg) + `\.(Step|Call|Child|Detach|Sleep|Now|Go|Each|Sweep|Race|Select|Signal\.Wait)`)
+	// requests matches the steps whose last argument a replay compares.
+	requests     = anyOf(regexp.QuoteMeta(workflowPkg) + `\.(Call|Child|Detach)`)
+	ignoresOrder = anyOf(`len`, `slices\.(Sorted|Contains|Min|Max)\w*`)
 	// clockNames matches the code that calls an injected clock, such as s.clock.Now.
 	clockNames = anyOf(`(?i)(.*\.)?(time|utc|get)?(now|clock)(utc|func|fn)?`)
 	// fillsPointers matches the functions that assign through their arguments.

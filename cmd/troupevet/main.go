@@ -9,6 +9,7 @@
 //     workflow outside its steps, or in the Apply function of an event-sourced entity;
 //   - a step's function that assigns a variable of its workflow, or contains a step;
 //   - steps that follow the order of a map, and whose names lack the key;
+//   - an argument of a call or a child that has the order in which branches have run;
 //   - a method with a value receiver that assigns a field of an entity's state;
 //   - a discarded error of a step, and a discarded future of workflow.Go.
 //

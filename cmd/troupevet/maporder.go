@@ -6,38 +6,56 @@ import (
 	"slices"
 )
 
-// An orderFinder finds the values of a package that have the order of a map.
+// An orderFinder finds the values of a package that have the order of a map, or that of parallel branches.
 type orderFinder struct {
 	*source
 	collected map[types.Object]bool // the slices that are appended to in a loop over a map
+	shared    map[types.Object]bool // the slices that are appended to in a branch, and declared outside it
 	sorted    map[types.Object]bool
 }
 
 func newOrderFinder(s *source, files []*ast.File) *orderFinder {
-	o := &orderFinder{s, map[types.Object]bool{}, map[types.Object]bool{}}
+	o := &orderFinder{s, map[types.Object]bool{}, map[types.Object]bool{}, map[types.Object]bool{}}
 	for _, file := range files {
 		each(file, func(call *ast.CallExpr) {
 			if len(call.Args) > 0 && sorting.MatchString(s.callee(call)) {
 				each(call.Args[0], func(name *ast.Ident) { o.sorted[s.ObjectOf(name)] = true })
 			}
+			if name := s.callee(call); name == workflowPkg+".Go" || name == workflowPkg+".Each" {
+				o.noteAppends(s.resolve(call.Args[len(call.Args)-1]), o.shared)
+			}
 		})
-		each(file, o.noteAppends)
+		each(file, func(loop *ast.RangeStmt) {
+			if o.unordered(loop.X) {
+				o.noteAppends(loop, o.collected)
+			}
+		})
 	}
 	return o
 }
 
-func (o *orderFinder) noteAppends(loop *ast.RangeStmt) {
-	if !o.unordered(loop.X) {
-		return
-	}
-	each(loop.Body, func(call *ast.CallExpr) {
+// noteAppends adds the slices that are declared before a node, and appended to within it, to a set.
+func (o *orderFinder) noteAppends(within ast.Node, set map[types.Object]bool) {
+	each(within, func(call *ast.CallExpr) {
 		if o.object(call.Fun) != types.Universe.Lookup("append") {
 			return
 		}
-		if slice := o.object(call.Args[0]); slice != nil && slice.Pos() < loop.Pos() {
-			o.collected[slice] = true
+		if slice := o.object(call.Args[0]); slice != nil && slice.Pos() < within.Pos() {
+			set[slice] = true
 		}
 	})
+}
+
+// sharedIn returns the unsorted slices in an expression that branches have appended to.
+func (o *orderFinder) sharedIn(e ast.Expr) (names []*ast.Ident) {
+	ast.Inspect(e, func(n ast.Node) (descend bool) {
+		if name, ok := n.(*ast.Ident); ok && o.shared[o.object(name)] && !o.sorted[o.object(name)] {
+			names = append(names, name)
+		}
+		call, isCall := n.(*ast.CallExpr)
+		return !isCall || !ignoresOrder.MatchString(types.ExprString(call.Fun))
+	})
+	return names
 }
 
 // unordered reports whether an expression is a map, or has the order of one.

@@ -121,3 +121,17 @@ func getters(w workflow.Ctx, q quote, paid chan int) (int, error) {
 		return q.doubled() + len(orderID(w)) + <-paid, nil
 	})
 }
+
+func report(w workflow.Ctx, mail *workflow.Workflow[any, int]) error {
+	var paid, counted []int
+	_, err := workflow.Each(w, "all", []int{1, 2}, 2, func(w workflow.Ctx, n int) (int, error) {
+		cents, err := workflow.Step(w, "pay", shop.Pay)
+		paid, counted = append(paid, n), append(counted, n)
+		return cents, err
+	})
+	if err != nil {
+		return err
+	}
+	slices.Sort(paid)
+	return workflow.Detach(w, "mail", mail, w.ID(), any([]any{paid, len(counted)}))
+}

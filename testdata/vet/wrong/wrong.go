@@ -156,3 +156,16 @@ func nested(w workflow.Ctx) (int, error) {
 		return workflow.Step(w, "inner", shop.Pay) // want `a step cannot contain steps`
 	})
 }
+
+func report(w workflow.Ctx, mail *workflow.Workflow[any, int]) error {
+	var paid []int
+	_, err := workflow.Each(w, "all", []int{1, 2}, 2, func(w workflow.Ctx, n int) (int, error) {
+		cents, err := workflow.Step(w, "pay", shop.Pay)
+		paid = append(paid, n)
+		return cents, err
+	})
+	if err != nil {
+		return err
+	}
+	return workflow.Detach(w, "mail", mail, w.ID(), any(paid)) // want `branches append to paid`
+}
