@@ -22,6 +22,7 @@ const (
 	// The timeout of an exchange doubles with each failure. The first is short, so that a hung connection is
 	// replaced before the node pauses.
 	firstTimeout, lastTimeout = time.Second, 4 * time.Second
+	timeoutPerByte            = 2 * time.Microsecond
 	longestRetryPause         = 250 * time.Millisecond
 	closeWithin               = 100 * time.Millisecond
 
@@ -53,7 +54,8 @@ type Network struct {
 
 	// The goroutine of run owns these.
 	cursor   string
-	urgentAt time.Time // when urgent bytes last passed
+	urgentAt time.Time     // when urgent bytes last passed
+	took     time.Duration // of the last successful exchange
 
 	mu    sync.Mutex
 	table *table
@@ -140,10 +142,20 @@ func (n *Network) nextBatch(closing bool) map[string][]byte {
 	return encoded
 }
 
+// timeoutFor returns the timeout of a batch's first attempt. It allows for the batch's size and for the duration of
+// the previous exchange, because repeating a batch that is merely slow adds to the database's load.
+func timeoutFor(out map[string][]byte, previous time.Duration) time.Duration {
+	timeout := firstTimeout + previous
+	for _, data := range out {
+		timeout += time.Duration(len(data)) * timeoutPerByte
+	}
+	return min(timeout, lastTimeout)
+}
+
 // exchange repeats one batch until it is known to be stored, which keeps the batches in order. It fails
 // only when ctx ends.
 func (n *Network) exchange(ctx context.Context, out map[string][]byte) ([][]byte, error) {
-	timeout, pause := firstTimeout, 4*busyPause
+	timeout, pause := timeoutFor(out, n.took), 4*busyPause
 	for ctx.Err() == nil {
 		began := time.Now()
 		attempt, cancel := context.WithTimeout(ctx, timeout)
@@ -153,7 +165,7 @@ func (n *Network) exchange(ctx context.Context, out map[string][]byte) ([][]byte
 			n.cfg.Observer.Exchanged(began, err)
 		}
 		if err == nil {
-			n.cursor = cursor
+			n.cursor, n.took = cursor, time.Since(began)
 			return in, nil
 		}
 		wake.Sleep(ctx, pause)

@@ -14,6 +14,10 @@ import (
 // window bounds the bytes of a stream that are written and not yet read, wherever they wait.
 const window = 256 << 10
 
+// sendWindow returns how much of its window a stream may use. The peers share two windows, so that an exchange
+// stays short even if they all send at once. The least is the amount for which a reader gives credit at once.
+func sendWindow(peers int) int64 { return int64(max(2*window/max(peers, 2), window/4)) }
+
 var (
 	errGap    = fmt.Errorf("the database has lost a part of the stream: %w", syscall.ECONNRESET)
 	errSilent = fmt.Errorf("the peer has stopped writing to the database: %w", syscall.ECONNRESET)
@@ -47,6 +51,7 @@ type stream struct {
 
 	unsent            []byte
 	written, peerRead int64
+	limit             int64  // of their difference; see sendWindow
 	sent              uint64 // segments
 	sentAt            time.Duration
 
@@ -66,7 +71,7 @@ func (s *stream) write(b []byte) (int, error) {
 	case s.ended != nil: // the reader reports the cause, which may be in the peer's last bytes
 		return len(b), nil
 	}
-	n := min(len(b), int(window-(s.written-s.peerRead)))
+	n := min(len(b), int(max(s.limit-(s.written-s.peerRead), 0)))
 	s.unsent = append(s.unsent, b[:n]...)
 	s.written += int64(n)
 	return n, nil

@@ -62,7 +62,7 @@ func (t *table) dial(to member.Address, urgent bool) (*stream, error) {
 }
 
 func (t *table) add(key streamKey, urgent bool) *stream {
-	s := &stream{streamKey: key, urgent: urgent, changed: func() {}, sentAt: t.clock, receivedAt: t.clock}
+	s := &stream{streamKey: key, urgent: urgent, limit: sendWindow(t.peers()), changed: func() {}, sentAt: t.clock, receivedAt: t.clock}
 	t.streams[key] = s
 	return s
 }
@@ -159,10 +159,22 @@ func (t *table) receiveSegment(key streamKey, seg segment, a *arrival) {
 	}
 }
 
-// advance takes the time between two successful exchanges, and breaks the streams of silent peers.
+// peers counts the nodes from which chunks still arrive.
+func (t *table) peers() (count int) {
+	for _, s := range t.senders {
+		if !s.closed && t.clock-s.receivedAt <= t.timeout {
+			count++
+		}
+	}
+	return count
+}
+
+// advance takes the time between two successful exchanges. It adjusts the windows, and breaks the streams of silent peers.
 func (t *table) advance(elapsed time.Duration) {
 	t.clock += min(elapsed, t.timeout/10)
+	limit := sendWindow(t.peers())
 	for key, s := range t.streams {
+		s.limit = limit
 		if t.clock-s.receivedAt > t.timeout {
 			t.end(s, errSilent)
 			t.resets[key] = true
