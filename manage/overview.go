@@ -138,7 +138,7 @@ func (g *gatherer) gather(ctx context.Context) Overview {
 			reports[i].err = errors.New("unreachable")
 			continue
 		}
-		wg.Go(func() { reports[i] = askReport(ctx, g.node, m.ID, request) })
+		wg.Go(func() { reports[i] = g.ask(ctx, m.ID, request) })
 	}
 	wg.Wait()
 	g.addShardStats(ctx, members, reports)
@@ -154,6 +154,25 @@ func (g *gatherer) gather(ctx context.Context) Overview {
 	slices.SortStableFunc(doc.Timeline, func(a, b TimelineEntry) int { return a.At.Compare(b.At) })
 	doc.Timeline = last(doc.Timeline, maxTimeline)
 	return doc
+}
+
+var errPaused = errors.New("the node that gathers the reports is paused")
+
+// ask returns a member's report. A paused node handles no message, so it reads its own report directly, and does
+// not blame the others for their silence.
+func (g *gatherer) ask(ctx context.Context, member troupe.ID, q reportRequest) report {
+	wasPaused := g.node.Paused()
+	r := askReport(ctx, g.node, member, q)
+	switch {
+	case r.err == nil || !wasPaused || !g.node.Paused():
+		return r
+	case member == g.node.ID():
+		r = reportOf(g.node, nil, "")
+		r.Waits = slices.DeleteFunc(r.Waits, func(w Wait) bool { return w.What == string(observe.WaitHost) })
+		return r
+	default:
+		return report{err: errPaused}
+	}
 }
 
 // addShardStats fills in the shards of members that serve no reports, by asking their regions.
@@ -195,7 +214,8 @@ func (o *Overview) add(view *troupe.View, m troupe.Member, r report) {
 	if r.err != nil {
 		n.Error = r.err.Error()
 	}
-	if r.err != nil && !errors.Is(r.err, errNoReporter) && m.Status != troupe.Exiting {
+	excused := errors.Is(r.err, errNoReporter) || errors.Is(r.err, errPaused) || m.Status == troupe.Exiting
+	if r.err != nil && !excused {
 		o.addProblem(o.Self, Wait{
 			What: "member", Why: n.Address + " does not answer: " + n.Error, On: []Holdup{}, Act: "check its process and the network",
 		})
