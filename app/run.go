@@ -202,7 +202,12 @@ func (p *process) openStore(ctx context.Context) (err error) {
 	if p.Node.Store != nil {
 		p.Database = Database{}
 	} else if p.Database.driver != "" {
-		if p.store, err = p.Database.Open(ctx); errors.Is(err, store.ErrBadArgument) {
+		if p.Node.Transport == (transport.Relay{}) {
+			p.store, err = awaitStore(ctx, p.Database, p.Node.Log)
+		} else {
+			p.store, err = p.Database.Open(ctx)
+		}
+		if errors.Is(err, store.ErrBadArgument) {
 			return UsageError{fmt.Errorf("-store: %w", err)}
 		} else if err != nil {
 			return fmt.Errorf("-store: %w", err)
