@@ -190,7 +190,7 @@ func newStore(ctx context.Context, c Config) (*Store, error) {
 	s.health = newHealth()
 	blank := pool{preamble: preamble(s.schema, s.timeout), short: shortPreamble(s.schema), health: s.health, readOnly: c.readOnly}
 	s.data, s.control, s.spare = blank, blank, blank
-	s.relay = &relayTable{pool: blank, timeout: s.timeout, used: make(chan struct{}, 1)}
+	s.relay = &relayTable{pool: blank, reserved: &s.control, timeout: s.timeout, used: make(chan struct{}, 1)}
 	if err := s.connect(ctx, settings); err != nil {
 		_ = s.Close() // never fails
 		return nil, fmt.Errorf("connect to PostgreSQL: %w", err)

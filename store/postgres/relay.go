@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe/store"
@@ -14,6 +15,7 @@ import (
 
 const (
 	relayConns       = 4 // one is in use, and the others replace it while it hangs
+	reconnectEvery   = time.Second
 	chunksPerRead    = 64
 	chunkSeconds     = 60
 	purgeChunksEvery = 10 * time.Second
@@ -42,6 +44,29 @@ type relayTable struct {
 	pool    pool
 	timeout time.Duration
 	used    chan struct{} // of capacity 1; a store that makes no exchange does not purge
+
+	reserved *pool
+	refused  atomic.Pointer[time.Time] // when pool last failed to connect
+}
+
+// choosePool returns the relay's own pool, or the reserved one while no new connection can be opened. A full
+// server or a changed password would otherwise end a node whose other connections still work.
+func (r *relayTable) choosePool(ctx context.Context) pool {
+	if r.pool.conns.Stat().IdleConns() > 0 {
+		return r.pool
+	}
+	if at := r.refused.Load(); at != nil && time.Since(*at) < reconnectEvery {
+		return *r.reserved
+	}
+	c, err := r.pool.conns.Acquire(ctx)
+	if err == nil {
+		c.Release()
+	}
+	if err == nil || ctx.Err() != nil { // if connecting hangs, the reserved connections are likely to hang too
+		return r.pool
+	}
+	r.refused.Store(new(time.Now()))
+	return *r.reserved
 }
 
 // exchange writes last, in a statement that returns no row.
@@ -56,6 +81,7 @@ func (r *relayTable) exchange(ctx context.Context, mailbox string, at relayCurso
 	q.replication = unconfirmed
 	var data []byte
 	next = relayCursor{at.read, at.read}
+	q.add(`SHOW transaction_read_only`).raw = checkWritable // a standby refuses this table with another error code
 	q.add(`SET LOCAL bytea_output = hex`)
 	q.add(`SELECT * FROM relay_read($1, $2, $3)`, mailbox, at.read, number(chunksPerRead)).into(&next.read, &data).each(func() { in = append(in, data) })
 	if at.deleted < at.read || len(out) > 0 {
@@ -63,7 +89,7 @@ func (r *relayTable) exchange(ctx context.Context, mailbox string, at relayCurso
 		q.add(`SET LOCAL synchronous_commit = off`)
 		q.add(`SELECT FROM relay_write($1, $2, $3, $4, $5, $6) OFFSET 1`, mailbox, at.deleted, at.read, keys, mailboxes, chunks)
 	}
-	err = r.pool.run(ctx, q)
+	err = r.choosePool(ctx).run(ctx, q)
 	if next.read == 0 { // the mailbox is new, or is read again from its start because the clock went back
 		return nil, relayCursor{}, err
 	}

@@ -137,6 +137,44 @@ func TestAnExchangeDoesNotWaitForAStandby(t *testing.T) {
 	}
 }
 
+func TestExchangesGoOnWhileTheServerRefusesConnections(t *testing.T) {
+	t.Parallel()
+	admin := openSession(t, pgtest.New(t).URL())
+	server := admin.conn.Config()
+	admin.exec(`CREATE ROLE app LOGIN`, `CREATE DATABASE app OWNER app`)
+	for _, refusal := range []string{"CONNECTION LIMIT 1", "NOLOGIN"} {
+		db := openStore(t, fmt.Sprintf("host=%s port=%d user=app dbname=app", server.Host, server.Port))
+		admin.awaitZero(`SELECT greatest(2 - count(*), 0) FROM pg_stat_activity WHERE usename = 'app' AND state = 'idle'`)
+		admin.exec(`ALTER ROLE app ` + refusal)
+		for range 3 {
+			_, _, err := db.Exchange(t.Context(), "a", "", map[string][]byte{"b": {1}})
+			must(t, err)
+		}
+		must(t, db.Close())
+		admin.awaitZero(`SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'`)
+		admin.exec(`ALTER ROLE app LOGIN CONNECTION LIMIT -1`)
+	}
+}
+
+func TestAPollLeavesAServerThatHasBecomeReadOnly(t *testing.T) {
+	t.Parallel()
+	url := pgtest.New(t).URL()
+	_, _, err := openStore(t, url).Exchange(t.Context(), "b", "", map[string][]byte{"a": {1}})
+	must(t, err)
+	demoted := openSession(t, pgtest.New(t).URL())
+	first, other := demoted.conn.Config(), openSession(t, url).conn.Config()
+	db := openStore(t, fmt.Sprintf("host=%s,%s port=%d,%d user=%s dbname=%s", first.Host, other.Host, first.Port, other.Port, first.User, first.Database))
+	in, _, err := db.Exchange(t.Context(), "a", "", nil)
+	must(t, err)
+	demoted.exec(`ALTER SYSTEM SET default_transaction_read_only = on`, `SELECT pg_reload_conf()`)
+	for began := time.Now(); len(in) == 0; time.Sleep(20 * time.Millisecond) {
+		in, _, err = db.Exchange(t.Context(), "a", "", nil)
+		if time.Since(began) > 20*second {
+			t.Fatalf("the chunk on the new primary was not read: %v", err)
+		}
+	}
+}
+
 // The dead rows are those of ten minutes at 200 chunks a second.
 func TestAnOpenTransactionMakesNoExchangeCostlier(t *testing.T) {
 	t.Parallel()
