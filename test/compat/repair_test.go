@@ -21,6 +21,7 @@ import (
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
 	"github.com/troupe-go/troupe/manage"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/sqlite"
 )
 
@@ -37,7 +38,7 @@ func TestAcceptanceRepairsBesideThePreviousRelease(t *testing.T) {
 		check(t, err)
 		out, err := old.StdoutPipe()
 		check(t, errors.Join(err, old.Start()))
-		_, err = fmt.Fprintln(in, "count")
+		_, err = fmt.Fprintln(in, "count\nmail ann")
 		check(t, err)
 		if got, err := bufio.NewReader(out).ReadString('\n'); got != sums {
 			t.Fatalf("the sums are %q (%v), want %q", got, err, sums)
@@ -70,6 +71,16 @@ func TestAcceptanceRepairsBesideThePreviousRelease(t *testing.T) {
 	patch := console.Repair{Expect: console.NoSeq, Patch: &statepatch.Edit{Base: []byte("40"), State: []byte("41")}}
 	if err := console.Find(node.Component, "tally").Repairer.Repair(ctx, "2", patch); !errors.Is(err, console.ErrMovedOn) {
 		t.Errorf("a patch that reaches the older owner: got the error %v, want a refusal and no erasure", err)
+	}
+	openTasks := func() string {
+		ids, _, err := store.ListIDs(ctx, db, store.Ring{Cluster: "served", Type: "task.mail"}, "", 10)
+		check(t, err)
+		return fmt.Sprint(len(ids))
+	}
+	eventually(t, "1", openTasks)
+	check(t, tallies.Erase(ctx, "ann"))
+	if got := openTasks(); got != "0" {
+		t.Errorf("got %s tasks after an erasure by the older owner, want 0", got)
 	}
 	stop()
 	set("0", "200")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -58,6 +59,7 @@ func joinRuns(node *troupe.Node) (subjects []subject) {
 	check(slots.Join(node, sharding))
 	check(diary.Join(node, sharding))
 	children = must(child.Join(node, sharding))
+	management = must(manage.Handler(node, manage.Options{Token: token}))
 	orderRuns = must(orders.Join(node, sharding))
 	for _, c := range slices.Concat(runCases, renewedCases, sweepCases) {
 		declared := newWorkflow(c.name, func(w workflow.Ctx, from int) (string, error) {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,6 +19,8 @@ const (
 	errRefused = entity.Error("refused")
 	decades    = 50 * 365 * 24 * time.Hour // so that nothing in a recording expires
 
+	token = "0123456789abcdef"
+
 	manyAttempts = 160 // have a log compacted
 )
 
@@ -27,6 +31,8 @@ var (
 
 	child    = newWorkflow("child", func(w workflow.Ctx, _ int) (string, error) { return word.Wait(w, "word", decades) })
 	children *workflow.Runs[int, string]
+
+	management http.Handler
 
 	encrypted = []workflow.Option{workflow.Codec(cipherCodec{})}
 )
@@ -39,6 +45,10 @@ var runCases = []runCase{
 	{
 		name: "diverged", since: 7, body: diverge, leave: awaitDivergence, finish: sendBothWords,
 		want: "greet first second", attempts: map[string]int{"skipped": 1, "greet": 1},
+	},
+	{
+		name: "retried-now", since: 7, body: backOffForDecades, leave: retryNow,
+		want: "pay", attempts: map[string]int{"pay": 3}, repeated: []string{"pay"},
 	},
 	{
 		name: "swept", body: sweepAndTwoWords, leave: sendFirstWord, finish: sendBothWords,
@@ -135,6 +145,29 @@ func awaitDivergence(r run) {
 	r.awaitStatus(workflow.Waiting)
 	sendFirstWord(r)
 	equal("the divergence of "+r.id+" is stored", bytes.Contains(must(r.Export(r.ctx, r.id)), []byte(`"kind": "diverged"`)), true)
+}
+
+// backOffForDecades fails once. Its second attempt lasts until the crash, so the next generation
+// finishes the run only if it reads the earlier due time.
+func backOffForDecades(w workflow.Ctx, from int) (string, error) {
+	return step(w, "pay", func(ctx context.Context) error {
+		if entity.TaskAttempt(ctx) == 1 {
+			return entity.ErrTemporary
+		} else if *generation == from {
+			<-ctx.Done()
+		}
+		return ctx.Err()
+	}, entity.Backoff(decades, decades))
+}
+
+func retryNow(r run) {
+	await(r.ctx, "status of RetryNow", http.StatusOK, func() any {
+		w, put := httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, "/workflows/retried-now/run?id="+r.id, strings.NewReader("operation=RetryNow"))
+		put.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/x-www-form-urlencoded"}}
+		management.ServeHTTP(w, put)
+		return w.Code
+	})
+	r.awaitAttempts("pay", 2)
 }
 
 func sweepAndTwoWords(w workflow.Ctx, input int) (string, error) {
