@@ -88,3 +88,20 @@ func TestAnOperatorRetriesNowAndSignals(t *testing.T) {
 		d.want("workflows schedules", 0, "nightly every 24h")
 	})
 }
+
+func TestSignalsOfOneNameWithTwoTypes(t *testing.T) {
+	withRepairCluster(t, func(d *repairCluster) {
+		amount, name := workflow.NewSignal[int]("answer"), workflow.NewSignal[string]("answer")
+		d.deploy(1,
+			workflow.New("quote", func(w workflow.Ctx, _ int) (int, error) { return amount.Wait(w, "answer", time.Hour) }),
+			workflow.New("review", func(w workflow.Ctx, _ int) (string, error) { return name.Wait(w, "answer", time.Hour) }))
+		d.want("workflows start quote a 0", 0)
+		d.want("workflows start review a 0", 0)
+		d.want(`workflows signal quote a answer "ann"`, exitFailure, `"answer:int" "answer:string"`)
+		d.want(`workflows signal quote a answer:bool true`, exitFailure, `"answer:int" "answer:string"`)
+		d.want(`workflows signal quote a answer:int 40`, 0)
+		d.want(`workflows signal review a answer:string "ann"`, 0)
+		d.await("workflows show quote a", "result:    40")
+		d.await("workflows show review a", `result:    "ann"`)
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
@@ -44,14 +45,34 @@ func DeclareSignal(name string, value erased.Type, codec *erased.Codec) {
 }
 
 // SignalFromJSON encodes a signal as the application would, so that a wrong value cannot stall a run.
-// The text may be empty if the type has no data. If several signals have the name, it must suit them all.
-func SignalFromJSON(name, text string) (m runlog.SignalMessage, _ error) {
+// The text may be empty if the type has no data. If several signals have the name, the text must suit
+// them all, or else the selector must have the form NAME:TYPE.
+func SignalFromJSON(selector, text string) (runlog.SignalMessage, error) {
+	name, _, _ := strings.Cut(selector, ":")
 	signalTypes.Lock()
-	types := signalTypes.byName[name]
+	declared := signalTypes.byName[name]
 	signalTypes.Unlock()
-	if len(types) == 0 {
-		return m, fmt.Errorf("this node's program declares no signal %.80q%.0w", name, store.ErrBadArgument)
+	var selected []signalType
+	var choices []string
+	for _, s := range declared {
+		choice := name + ":" + s.value.String()
+		choices = append(choices, choice)
+		if selector == name || selector == choice {
+			selected = append(selected, s)
+		}
 	}
+	m, err := encodeSignal(name, text, selected)
+	if len(selected) == 0 {
+		err = fmt.Errorf("this node's program declares no signal %.80q%.0w", selector, store.ErrBadArgument)
+	}
+	if err != nil && len(declared) > 1 {
+		err = fmt.Errorf("%w; name the signal with the type that this workflow waits for, as one of %q", err, choices)
+	}
+	return m, err
+}
+
+// encodeSignal fails unless all the types give the same encoding.
+func encodeSignal(name, text string, types []signalType) (m runlog.SignalMessage, _ error) {
 	for i, s := range types {
 		value := s.value.New()
 		if text != "" || s.value.Size() > 0 {
