@@ -56,7 +56,7 @@ export function entitiesPage(given) {
       heading({ title: "Entities" }),
       filters((values) => url("entities", values.type === type ? values : { type: values.type }),
         select("Type", "type", [...new Set([...types, type])], type), select("Browse by", "index", [["", "ID"], ...own], index),
-        input(index ? "First parts of the key" : "ID begins with", "prefix", { value: prefix, placeholder: index && 'ann "New York" 7' })),
+        input(index ? "First parts of the key" : "ID begins with", "prefix", { value: prefix, "data-index": index, placeholder: index && 'ann "New York" 7' })),
       tokenNotice("Stored entities"),
       hasToken() && card({ id: "entities", title: type }, matches.show((page) => [results(fields, page), pager("entities", fields, page.next)])),
       indexCard(),

@@ -16,7 +16,7 @@ import { currentPlace, escapeId, go, subjectUrl, url } from "./route.js";
 import { runPage } from "./run.js";
 import { runsPage } from "./runs.js";
 import { tokenButton, unlock } from "./token.js";
-import { badge, heading, valuesOf } from "./widgets.js";
+import { badge, heading, typedName, valuesOf } from "./widgets.js";
 import { workPage } from "./work.js";
 
 const pollMillis = 1000;
@@ -118,7 +118,7 @@ byId("skip", HTMLElement).onclick = focusPage;
 byId("search", HTMLFormElement).onsubmit = (event) => {
   event.preventDefault();
   const { type, wanted } = valuesOf(event.currentTarget);
-  go(subjectUrl(type, escapeId(wanted)));
+  go(subjectUrl(type, escapeId(typedName(wanted))));
 };
 document.onkeydown = (event) => {
   if (event.key !== "/" || event.target instanceof HTMLInputElement || event.target instanceof HTMLTextAreaElement) return;

@@ -7,6 +7,9 @@ import { button, valuesOf } from "./widgets.js";
 const dialog = byId("login", HTMLDialogElement);
 const form = byId("login-form", HTMLFormElement);
 
+// Under a path prefix, the application's own pages may share the origin, and could read a stored token.
+byId("login-remember", HTMLInputElement).defaultChecked = location.pathname.startsWith("/ui/");
+
 /** What the node allows. @type {Resource<{hasToken: boolean, allowRepairs: boolean}>} */
 export const access = new Resource(() => json("access"), 60);
 

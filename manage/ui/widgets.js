@@ -64,12 +64,35 @@ export function select(label, name, options, chosen = "") {
 /** @param {EventTarget | null} form @returns {Record<string, string>} */
 export const valuesOf = (form) => Object.fromEntries([...(form instanceof HTMLFormElement ? new FormData(form) : [])].map(([name, value]) => [name, String(value)]));
 
+/** Drops the space around a pasted name or ID. A JSON string gives its exact content. @param {string} text */
+export function typedName(text) {
+  const trimmed = text.trim();
+  try {
+    return trimmed.startsWith('"') ? String(JSON.parse(trimmed)) : trimmed;
+  } catch {
+    return trimmed;
+  }
+}
+
+/** The filters that hold a name or an ID. In a part of an error or of an index key, a space counts. */
+const nameFilters = ["type", "entity", "method", "prefix"];
+
+/** A value that has come from the URL is exact, so only the edited ones are trimmed. @param {EventTarget | null} form */
+function filterValues(form) {
+  const values = valuesOf(form);
+  for (const { name, value, defaultValue, dataset } of form instanceof HTMLFormElement ? form.querySelectorAll("input") : []) {
+    const isName = nameFilters.includes(name) && !dataset.index;
+    if (isName && value !== defaultValue) values[name] = typedName(value);
+  }
+  return values;
+}
+
 /** A form whose values go into the URL. @param {(values: Record<string, string>) => string} urlOf @param {Child[]} fields */
 export function filters(urlOf, ...fields) {
   /** @param {Event} event */
   const onsubmit = (event) => {
     event.preventDefault();
-    go(urlOf(valuesOf(event.currentTarget)));
+    go(urlOf(filterValues(event.currentTarget)));
   };
   /** @param {Event} event */
   const onchange = (event) => event.target instanceof HTMLSelectElement && onsubmit(event);

@@ -69,13 +69,15 @@ var words = regexp.MustCompile(`[\pL\pN_-]+`)
 // Cause returns the text by which an error is grouped: its first line, with "*" for the ID of its
 // entity and for other identifiers. Short numbers stay, because a status code tells causes apart.
 func Cause(text, id string) string {
-	const shortest = 4
+	const shortest, digits = 4, "0123456789"
 	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	if len(id) >= shortest && words.FindString(id) != id {
 		line = strings.ReplaceAll(line, id, "*")
 	}
+	isName := len(id) > 1 && strings.Trim(id, digits) != ""
 	line = words.ReplaceAllStringFunc(strings.ReplaceAll(line, strconv.Quote(id), `"*"`), func(word string) string {
-		if len(word) >= shortest && (word == id || strings.ContainsAny(word, "0123456789")) {
+		isIdentifier := len(word) >= shortest && strings.ContainsAny(word, digits)
+		if isIdentifier || isName && word == id {
 			return "*"
 		}
 		return word

@@ -189,12 +189,15 @@ func TestLockedDashboardInChromium(t *testing.T) {
 	t.Parallel()
 	p, m := browsertest.Open(t), startManaged(t, 1, locked).App(0)
 	p.Offline.Store(true) // the console reports each 401
-	server := httptest.NewServer(m)
+	mux := http.NewServeMux()
+	mux.Handle("/", m)
+	mux.Handle("/shared/", http.StripPrefix("/shared", m))
+	server := httptest.NewServer(mux)
 	defer server.Close()
 	_, err := wait(t.Context(), m.client, privateID, 0)
 	p.Check(err)
 
-	p.Do(chromedp.Navigate(server.URL + "/ui/"))
+	p.Do(chromedp.Navigate(server.URL + "/shared/ui/"))
 	p.Await(`document.activeElement.id == "login-token" && text("main") == "" && text("#login-error") == ""`)
 	p.Enter("#login-token", "not-the-token")
 	p.Await(`text("#login-error").includes("did not accept")`)
@@ -208,6 +211,13 @@ func TestLockedDashboardInChromium(t *testing.T) {
 
 	p.Do(chromedp.Reload())
 	p.TabTo("Keep it in this tab", " ")
+	p.Enter("#login-token", pageToken)
+	p.Await(`text("#state pre") == "1"`)
+	p.Do(chromedp.Reload())
+	p.Await(`text("#state pre") == "1"`)
+
+	p.Do(chromedp.Navigate(server.URL + "/ui/#/entity?type=record&id=" + privateID)) // at the root, the token is kept by default
+	p.Await(`document.activeElement.id == "login-token"`)
 	p.Enter("#login-token", pageToken)
 	p.Await(`text("#state pre") == "1"`)
 	p.Do(chromedp.Reload())

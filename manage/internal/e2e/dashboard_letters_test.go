@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -95,4 +96,29 @@ func checkKeyInDoubt(p *page) {
 	p.Fill("#outcome select", "new")
 	p.Screenshot("key-in-doubt")
 	p.Confirm("Restart", "is restarted")
+}
+
+func TestPastedAndLongIDsInChromium(t *testing.T) {
+	t.Parallel()
+	p, typ := browsertest.Open(t), entity.Stored[int]("card")
+	pay := entity.Method(typ, "pay", func(*int, entity.Ctx, int) (int, error) { return 0, entity.Error("unknown plan") })
+	c := troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[int], error) { return typ.Join(n, entity.Sharding{Shards: 1}) },
+		func(_ int, c *troupe.Config) { c.Store = store.NewMemory() })
+	for _, id := range []string{"ann", " ann", strings.Repeat("W", 200)} {
+		p.Check(pay.SendDurable(t.Context(), c.App(0), id, 1))
+	}
+	handler, err := manage.Handler(c.Node(0), manage.Options{})
+	p.Check(err)
+	server := httptest.NewServer(handler)
+	defer server.Close()
+	defer p.Offline.Store(true)
+
+	p.Do(chromedp.Navigate(server.URL + "/ui/#/dead-letters"))
+	p.Await(`all("#letters .error-text").length == 3`)
+	p.Await(`all("#letters .error-text")[0].clientWidth >= 150`)
+	p.Enter("[name=entity]", `" ann"`)
+	p.Enter("[name=method]", " pay ")
+	p.Await(`location.hash.endsWith("?method=pay&id=+ann") && all("#letters tbody tr").length == 1`)
+	p.Enter("#id", "ann ")
+	p.Await(`location.hash == "#/entity?type=card&id=ann"`)
 }
