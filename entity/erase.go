@@ -24,6 +24,8 @@ import (
 //
 // It first gives the entity 3 s to handle its pending durable messages. If some remain, the entity is erased all the
 // same, and the error wraps deliver.ErrPending, because they may create it again or become dead letters.
+// The error also wraps it if the entity was deleted before, and half of the timeout is too short to
+// search all stored tasks for those that it has left.
 func (c *Client[S]) Erase(ctx context.Context, id string) error { return erase(ctx, (*client)(c), id) }
 
 // StateAt returns the state that an [EventSourced] entity had at a sequence number, without activating it. The error
@@ -76,6 +78,9 @@ type repairer struct {
 	inbox  *inbox.Service // nil if the store has none
 	db     store.Store
 	ring   store.Ring
+
+	component components
+	purges    bool
 }
 
 func repairerOf(c *client) (*repairer, error) {
@@ -128,7 +133,13 @@ func (r *repairer) hasInbox(id string) bool {
 }
 
 func (r *repairer) inventoryOf(id string) inventory.Entity {
-	return inventory.Entity{DB: r.db, Ring: r.ring, ID: id}
+	return inventory.Entity{DB: r.db, Ring: r.ring, ID: id, Orphans: r}
+}
+
+func (r *repairer) OrphanedTasks(ctx context.Context, id string, within time.Duration) (ids []string, more bool, _ error) {
+	s := orphanSearch{of: r, id: id, deadline: time.Now().Add(within)}
+	err := s.run(ctx)
+	return s.found, s.incomplete, err
 }
 
 func (r *repairer) Erase(ctx context.Context, id string, expect int64) (console.Erased, error) {
@@ -142,7 +153,8 @@ func (r *repairer) Erase(ctx context.Context, id string, expect int64) (console.
 	if !drained {
 		e.pendingUpTo = time.Now().UnixMicro()
 	}
-	open, err := e.entity.Tasks(ctx, maxErasedTasks)
+	deadline, _ := ctx.Deadline() // every erasure has one
+	open, err := e.entity.AllTasks(ctx, maxErasedTasks, time.Until(deadline)/2)
 	if err == nil && expect == console.AnySeq { // one that is due soon would create the entity again
 		err = e.withdrawDelayed(ctx)
 	}

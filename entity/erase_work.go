@@ -19,7 +19,7 @@ import (
 const maxErasedTasks = 100_000
 
 // cancelOpenTasks adds the cancellation of all the entity's tasks to the commit that erases it. After
-// that commit, nothing records which tasks were the entity's.
+// that commit, only a search of all tasks can find them.
 func cancelOpenTasks(r *repairer, c *call) error {
 	if !r.hasInbox(c.actor.Name()) {
 		return nil
@@ -80,7 +80,7 @@ func (e *erasure) withdrawDelayed(ctx context.Context) error {
 }
 
 // stopTasks returns once the tasks have handled their cancellations. It sends those again, because an
-// owner of release 0.6.0 sends none.
+// owner of release 0.6.0 sends none, and no owner knows the tasks from before an earlier deletion.
 func (e *erasure) stopTasks(ctx context.Context, open inventory.List) error {
 	sent := taskCancellations(open.Items)
 	e.Tasks, e.Requests = len(sent), len(open.Items)-len(sent)
@@ -93,7 +93,9 @@ func (e *erasure) stopTasks(ctx context.Context, open inventory.List) error {
 			return fmt.Errorf("the entity is erased, but task %s has not yet handled its cancellation%.0w", m.Entity, deliver.ErrPending)
 		}
 	}
-	if open.More {
+	if open.More && len(open.Items) < maxErasedTasks {
+		return fmt.Errorf("the entity is erased, but the search for tasks from before an earlier deletion has timed out; call Client.Erase with a longer deadline%.0w", deliver.ErrPending)
+	} else if open.More {
 		return fmt.Errorf("the entity is erased, but only its first %d tasks are cancelled", maxErasedTasks)
 	}
 	return nil

@@ -216,7 +216,7 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 	if h.of.durable {
 		c.journal, c.feed = h.journal, (*persist.Feed)(h.journal.Feed())
 		c.indexes = h.indexes
-		h.repairs = &repairer{h.journal, c, inbox.Of(n), n.Store(), store.Ring{Cluster: n.Name(), Type: h.name}}
+		h.repairs = &repairer{h.journal, c, inbox.Of(n), n.Store(), store.Ring{Cluster: n.Name(), Type: h.name}, n.Component, h.of.settings.Purge}
 		c.repairs = h.repairs
 		h.indexes.Start(h.component, c.region, index.Entities{Rewrite: rewriterOf(c), Peek: h.journal.Peek})
 	}

@@ -179,7 +179,7 @@ func (p repair) erase(ctx context.Context) (any, error) {
 		return erasureAnswer{Message: console.NothingStored}, err
 	}
 	erased, err := p.typ.Erase(ctx, p.id, p.seq)
-	v.DeadLetters.More = erased.Letters > 0 // the erasure has searched them all
+	v.DeadLetters.More, v.Tasks.More = erased.Letters > 0, erased.Tasks > 0 // the erasure has searched them all
 	switch {
 	case h.Head > h.Snapshot.Origin || !v.Empty():
 		return erasureAnswer{"erased; " + erased.String(), true}, err

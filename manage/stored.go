@@ -85,7 +85,11 @@ func (s storedRoute) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s storedReader) inventory() inventory.Entity {
-	return inventory.Entity{DB: s.node.Store(), Ring: s.ring, ID: s.id}
+	e := inventory.Entity{DB: s.node.Store(), Ring: s.ring, ID: s.id}
+	if s.typ != nil {
+		e.Orphans = s.typ.Repairer
+	}
+	return e
 }
 
 func (s storedReader) load(ctx context.Context, q store.Query) (store.History, error) {

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -40,8 +42,8 @@ type newsletter struct {
 	sent   atomic.Int64
 }
 
-func newNewsletter() *newsletter {
-	k := &newsletter{Type: entity.Stored[subscriber]("subscriber"), quota: entity.NewLimit("mail", entity.Total(2))}
+func newNewsletter(options ...entity.Option) *newsletter {
+	k := &newsletter{Type: entity.Stored[subscriber]("subscriber", options...), quota: entity.NewLimit("mail", entity.Total(2))}
 	k.send = entity.NewTask[string, bool]("send", k.quota.For(""))
 	k.move = entity.Method(k.Type, "move", func(s *subscriber, _ entity.Ctx, to string) (bool, error) {
 		s.Address, s.Extra, s.Hash = to, json.RawMessage(`{"b": "<1>", "a": 2}`), "secret"
@@ -68,6 +70,7 @@ func newNewsletter() *newsletter {
 		}
 		return true, nil
 	})
+	entity.Method(k.Type, "quit", func(_ *subscriber, c entity.Ctx, _ entity.None) (bool, error) { c.Delete(); return true, nil })
 	entity.View(k.Type, "exact", func(s *subscriber, _ entity.None) (string, error) { return s.Hash + string(s.Extra), nil })
 	return k
 }
@@ -90,6 +93,7 @@ func checkInventory(d *repairCluster, nodes int) {
 	defer d.stop()
 	checkDeadCredit(d, k)
 	checkErasureOfWork(d, k)
+	checkErasureAfterDeletion(d)
 	checkMisses(d)
 	checkBusyEntity(d)
 	checkRestartOfAnImport(d, rows)
@@ -133,6 +137,64 @@ func checkErasureOfWork(d *repairCluster, k *newsletter) {
 	d.equal("tasks are left", strings.Contains(d.want("tasks send", 0), "send:"), false)
 }
 
+// quitWithATask deletes a subscriber whose task waits for the paused limit.
+func quitWithATask(d *repairCluster, id string) {
+	d.want("limits pause -y mail", 0)
+	d.want("call subscriber "+id+" mail 1", 0)
+	d.await("tasks send", "Dear "+id)
+	d.want("call subscriber "+id+" quit", 0)
+}
+
+func checkErasureAfterDeletion(d *repairCluster) {
+	quitWithATask(d, "dan")
+	quitWithATask(d, "eve")
+	d.want("state erase -y subscriber dan", 0, "task send:", "tasks cancelled: 1")
+	d.want(`call subscriber eve move "Elm"`, 0) // she subscribes again
+	d.want("call subscriber eve mail 1", 0)
+	d.want("state erase -y subscriber eve", 0, "tasks cancelled: 2")
+	d.equal("tasks are left", strings.Contains(d.want("tasks send", 0), "send:"), false)
+}
+
+func TestErasureOfAPurgedEntityCanBeRepeated(t *testing.T) {
+	withRepairCluster(t, func(d *repairCluster) {
+		newNewsletter(entity.Purge(), entity.KeyTTL(time.Minute)).deploy(d, 1)
+		quitWithATask(d, "ann")
+		time.Sleep(2 * time.Hour)
+		d.want("state erase -y subscriber ann", 0, "at sequence number 0", "tasks cancelled: 1")
+		time.Sleep(2 * time.Hour)
+		d.want("state erase -y subscriber ann", exitFailure, "not found")
+		d.want("state erase -y subscriber ann --ignore-not-found", 0, "not found")
+		d.want("state erase -y subscribers ann --ignore-not-found", exitFailure, "no durable type")
+	})
+}
+
+// A slowLister takes a second for each listing, which first passes over ten pages of ended tasks.
+type slowLister struct{ *store.Memory }
+
+func (s slowLister) Entities(ctx context.Context, r store.Ring, after string, limit int) ([]store.Listed, error) {
+	time.Sleep(time.Second)
+	if len(after) < 10 {
+		return slices.Repeat([]store.Listed{{Key: after + "a", Deleted: true}}, limit), nil
+	}
+	return s.Memory.Entities(ctx, r, after, limit)
+}
+
+func TestAnIncompleteSearchForTasksIsNoSuccess(t *testing.T) {
+	withRepairCluster(t, func(d *repairCluster) {
+		k := newNewsletter()
+		d.store = slowLister{store.NewMemory()}
+		k.deploy(d, 1)
+		d.want("limits pause -y mail", 0)
+		d.want("call subscriber ann mail 1", 0)
+		d.want("call subscriber ann quit", 0)
+		d.want("state erase -y subscriber ann --ignore-not-found", exitFailure, "longer deadline")
+		d.check(k.From(d.ctx).WithTimeout(time.Minute).Erase(d.ctx, "ann"))
+		d.want("limits resume -y mail", 0)
+		time.Sleep(time.Minute)
+		d.equal("tasks that have run", k.sent.Load(), int64(0))
+	})
+}
+
 func checkMisses(d *repairCluster) {
 	for _, export := range []string{"id,email\nbob,b@x\n", "bob;b@x", "bob\tb@x\r\n", `"bob","b@x"`, " id | email\n----+---\n bob | b@x\n(1 row)\n"} {
 		d.input = export
@@ -167,6 +229,9 @@ func checkBusyEntity(d *repairCluster) {
 	d.want("call subscriber cat exact", 0, exact)
 	d.want(`state patch -y subscriber cat {"Billed":0}`, exitFailure, "changed since it was read: state.Billed")
 	d.want(`state patch -y subscriber cat {"Adress":""}`, exitFailure, "Adress")
+	d.want(`state patch -y subscriber cat {"address":null}`, exitFailure, "state.address does not exist")
+	d.want(`state patch -y subscriber cat {"Extra":{"c":null}}`, exitFailure, "state.Extra.c does not exist")
+	d.want(`state patch -y subscriber cat {"address":""}`, exitFailure, "upper and lower case")
 	const patch = `{"base":{"Address":"Ash"},"state":{"Address":"Yew"}}`
 	d.equal("a patch, its repeat and a stale one", []int{d.request("PUT", path+"&key=k", patch), d.request("PUT", path+"&key=k", patch), d.request("PUT", path, patch)}, []int{200, 200, 409})
 	d.want("state erase -y subscriber cat", 0, "erased")

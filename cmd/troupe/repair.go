@@ -30,6 +30,8 @@ type repairs struct {
 	*app
 	typ    string
 	source func(ctx context.Context, id string) (console.State, error) // of the new states; nil to erase
+
+	ignoreNotFound bool // an erasure that finds nothing succeeds
 }
 
 func (r repairs) run(ctx context.Context, ids []string) error {
@@ -121,7 +123,8 @@ func (r repairs) previewErasure(ctx context.Context, id string) error {
 		r.note("  %s", line)
 	}
 	complete := v.DeadLetters != nil // release 0.6.0 does not list them
-	if complete && v.Seq == 0 && len(lines) == 0 {
+	notFound := complete && v.Seq == 0 && len(lines) == 0
+	if notFound && !r.ignoreNotFound {
 		return errors.New(console.NothingStored)
 	}
 	return err
@@ -160,7 +163,7 @@ func (r repairs) commit(ctx context.Context, id string, seq int64) error {
 		status := statusOf(err)
 		refused := 0 < status && status < http.StatusInternalServerError || first && status == http.StatusServiceUnavailable
 		switch {
-		case m.Message == console.NothingStored:
+		case m.Message == console.NothingStored && !r.ignoreNotFound:
 			return errors.New(m.Message)
 		case err == nil:
 			return r.result(map[string]string{"id": id, "message": m.Message}, fmt.Sprintf("%s %q: %s", r.typ, id, m.Message))

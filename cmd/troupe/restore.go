@@ -29,7 +29,7 @@ func restoreCommand(a *app) *cobra.Command {
 		}
 		defer db.Close()
 		ring := store.Ring{Cluster: cmp.Or(cluster, o.Cluster), Type: typ}
-		return repairs{a, typ, func(ctx context.Context, id string) (console.State, error) {
+		return repairs{app: a, typ: typ, source: func(ctx context.Context, id string) (console.State, error) {
 			ctx, cancel := context.WithTimeout(ctx, a.timeout)
 			defer cancel()
 			doc, err := readBackup(ctx, db, ring, id)

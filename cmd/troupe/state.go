@@ -60,7 +60,7 @@ func setStateCommand(a *app) *cobra.Command {
 		if err != nil || doc.DryRun {
 			return fail(exitUsage, "%s: %w", args[2], cmp.Or(err, errors.New("remove dryRun; to see only the difference, answer no")))
 		}
-		return repairs{a, args[0], func(context.Context, string) (console.State, error) { return doc, nil }}.run(ctx, args[1:2])
+		return repairs{app: a, typ: args[0], source: func(context.Context, string) (console.State, error) { return doc, nil }}.run(ctx, args[1:2])
 	}, a.typeNames)
 }
 
@@ -78,15 +78,26 @@ func patchStateCommand(a *app) *cobra.Command {
 		if err != nil || doc.State == nil {
 			return cmp.Or(err, errors.New(cmp.Or(doc.Error, noState)))
 		}
+		const spelling = `spell the names as "troupe state get" prints them, in the same upper and lower case`
+		if path := statepatch.MissingRemoval("state", doc.State, []byte(patch)); path != "" {
+			return fmt.Errorf("%s does not exist, so null cannot clear it; %s", path, spelling)
+		}
 		doc = console.State{Base: doc.State, State: statepatch.Overlay(doc.State, []byte(patch))}
-		return repairs{a, args[0], func(context.Context, string) (console.State, error) { return doc, nil }}.run(ctx, args[1:2])
+		err = repairs{app: a, typ: args[0], source: func(context.Context, string) (console.State, error) { return doc, nil }}.run(ctx, args[1:2])
+		if err != nil && strings.Contains(err.Error(), "is repeated") { // the state has the field in another case
+			return fmt.Errorf("%w; %s", err, spelling)
+		}
+		return err
 	}, a.typeNames)
 }
 
 func eraseCommand(a *app) *cobra.Command {
-	return commandForIDs(a, "erase", "Delete entities with their tasks, messages and dead letters, even if they are unreadable", func(ctx context.Context, typ string, ids []string) error {
-		return repairs{app: a, typ: typ}.run(ctx, ids)
+	var ignoreNotFound bool
+	cmd := commandForIDs(a, "erase", "Delete entities with their tasks, messages and dead letters, even if they are unreadable", func(ctx context.Context, typ string, ids []string) error {
+		return repairs{app: a, typ: typ, ignoreNotFound: ignoreNotFound}.run(ctx, ids)
 	})
+	cmd.Flags().BoolVar(&ignoreNotFound, "ignore-not-found", false, "succeed for an ID under which nothing is stored, as a repeated erasure needs")
+	return cmd
 }
 
 // commandForIDs builds a command that takes a type, and IDs as arguments or in a file.

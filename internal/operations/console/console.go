@@ -5,6 +5,7 @@ package console
 import (
 	"context"
 	"iter"
+	"strings"
 	"sync"
 
 	"github.com/troupe-go/troupe/actor"
@@ -65,6 +66,17 @@ func Find(in Components, name string) *Type {
 	found, _ := types(in).Load(name)
 	t, _ := found.(*Type)
 	return t
+}
+
+// WithPrefix returns a node's types whose names have a prefix.
+func WithPrefix(in Components, prefix string) map[string]*Type {
+	found := map[string]*Type{}
+	for name, t := range types(in).Range {
+		if strings.HasPrefix(name.(string), prefix) {
+			found[name.(string)] = t.(*Type)
+		}
+	}
+	return found
 }
 
 // StartRun is the one method of a workflow that the management API can call. It takes the input.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/operations/statepatch"
@@ -34,7 +35,9 @@ type Repairer interface {
 	Replace(ctx context.Context, id string, expect int64, with *store.Record) error
 	// Repair is Replace for any kind of request.
 	Repair(ctx context.Context, id string, r Repair) error
-	// Erase is entity.Client.Erase.
+	// OrphanedTasks implements inventory.Orphans.
+	OrphanedTasks(ctx context.Context, id string, within time.Duration) (ids []string, more bool, err error)
+	// Erase is entity.Client.Erase. The context must have a deadline.
 	Erase(ctx context.Context, id string, expect int64) (Erased, error)
 }
 

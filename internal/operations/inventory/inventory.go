@@ -54,10 +54,20 @@ func TaskOf(reminder store.Message) (id, kind string) {
 // An Entity says where to read. DB is a store or a backup, and the parts that it cannot list are
 // taken as empty.
 type Entity struct {
-	DB   any
-	Ring store.Ring
-	ID   string
+	DB      any
+	Ring    store.Ring
+	ID      string
+	Orphans Orphans // optional
 }
+
+// Orphans searches for the tasks that an entity had started before it was deleted. The result may
+// include its later tasks. more reports that the time has run out.
+type Orphans interface {
+	OrphanedTasks(ctx context.Context, id string, within time.Duration) (ids []string, more bool, err error)
+}
+
+// orphanSearch bounds that search in [Entity.Read].
+const orphanSearch = 500 * time.Millisecond
 
 // Read returns up to limit items of each kind. It does not activate the entity.
 func (e Entity) Read(ctx context.Context, limit int) (v Inventory, _ error) {
@@ -66,7 +76,7 @@ func (e Entity) Read(ctx context.Context, limit int) (v Inventory, _ error) {
 	}
 	var errs [4]error
 	v.Reminders, errs[0] = e.Reminders(ctx, limit)
-	v.Tasks, errs[1] = e.Tasks(ctx, limit)
+	v.Tasks, errs[1] = e.AllTasks(ctx, limit, orphanSearch)
 	v.Messages, errs[2] = e.Messages(ctx, limit)
 	v.DeadLetters, errs[3] = e.deadLetters(ctx, limit)
 	return v, cmp.Or(errs[:]...)
@@ -81,7 +91,27 @@ func (e Entity) Reminders(ctx context.Context, limit int) (l List, _ error) {
 	return l, err
 }
 
-// Tasks returns only Inventory.Tasks.
+// AllTasks returns only Inventory.Tasks. It makes up the reminder of an orphaned task.
+func (e Entity) AllTasks(ctx context.Context, limit int, within time.Duration) (List, error) {
+	l, err := e.Tasks(ctx, limit)
+	if err != nil || l.More || e.Orphans == nil {
+		return l, err
+	}
+	listed := map[string]bool{}
+	for _, m := range l.Items {
+		listed[m.Reminder] = true
+	}
+	var ids []string
+	ids, l.More, err = e.Orphans.OrphanedTasks(ctx, e.ID, within)
+	for _, id := range ids {
+		if !listed[OpenPrefix+id] {
+			l.add(store.Message{Type: e.Ring.Type, Entity: e.ID, Reminder: OpenPrefix + id}, limit)
+		}
+	}
+	return l, err
+}
+
+// Tasks returns the tasks and requests whose results the entity awaits.
 func (e Entity) Tasks(ctx context.Context, limit int) (l List, _ error) {
 	err := e.addReminders(ctx, &l, OpenPrefix, afterTasks, limit)
 	return l, err

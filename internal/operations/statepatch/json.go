@@ -107,6 +107,21 @@ func Overlay(document, patch []byte) []byte {
 	return text
 }
 
+// MissingRemoval returns the path of a value that a merge patch removes although the document lacks
+// it, or "". [Overlay] ignores such a removal, which would hide a misspelt name.
+func MissingRemoval(path string, document, patch []byte) string {
+	if document == nil && string(patch) == "null" {
+		return path
+	}
+	fields, changes := objectOf(document), objectOf(patch)
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		if missing := MissingRemoval(path+"."+key, fields[key], changes[key]); missing != "" {
+			return missing
+		}
+	}
+	return ""
+}
+
 // Marshal is json.Marshal that leaves "<", ">" and "&" as they are. A panic in an application's
 // MarshalJSON becomes an error.
 func Marshal(v any) (_ []byte, err error) {
