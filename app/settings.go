@@ -74,7 +74,7 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 // new flag here.
 var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
-	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only", "links",
+	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only", "links", "manage-allow-repairs",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
