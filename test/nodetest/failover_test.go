@@ -112,6 +112,25 @@ func TestSilentHostIsReplacedWithinFiveSeconds(t *testing.T) {
 	}
 }
 
+func TestNoNodeIsEvictedFromAClusterThatShutsDown(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.startFleet(3, true, defaults)
+		if err := f.nodes[0].PrepareClusterShutdown(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		f.stores[2].Set(storetest.Hang)
+		heal := f.isolate(2)
+		time.Sleep(10 * time.Second)
+		f.stores[2].Set(storetest.None)
+		heal()
+		time.Sleep(10 * time.Second)
+		if err := f.nodes[2].Err(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestOtherTypesWaitUntilAnEvictedNodeHasStopped(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		f := w.startFleet(3, false, defaults)
