@@ -325,7 +325,7 @@ func TestSweepLosesARaceAndCompensates(t *testing.T) {
 				return err
 			})
 			endless := workflow.Go(w, sweeping(numbersTo(1e9), 2, done.taking(7*time.Second)))
-			workflow.Race(w, "race", endless, sleepIn(w, "deadline", 45*time.Second))
+			workflow.Race(w, "race", endless, sleepIn(w, "deadline", 48*time.Second)) // not at the moment of a checkpoint
 			return "", errors.New(ok(endless.Get(w)))
 		})
 		check(l.Cancel(t.Context(), "a"))
