@@ -197,6 +197,27 @@ func TestDeleteLeavesNothing(t *testing.T) {
 	}
 }
 
+func TestDeleteInAMethodLeavesNoDeadLetter(t *testing.T) {
+	bubble(t, "finished", func(t *testing.T) {
+		text := workflow.NewSignal[string]("text")
+		s := newSite(t, 1, func(workflow.Ctx) (string, error) { return "", nil })
+		s.start("a")
+		time.Sleep(time.Second)
+		act := s.inMethod(func(c entity.Ctx, runs testRuns) error {
+			if c.ID() == "sender" {
+				return text.Send(c, runs, "a", "secret")
+			}
+			return runs.Delete(c, "a")
+		})
+		act("sender")
+		time.Sleep(time.Second)
+		equal(t, s.stores("a", "secret"), true)
+		act("eraser")
+		time.Sleep(time.Second)
+		equal(t, s.stores("a", "secret"), false)
+	})
+}
+
 func TestDeleteLeavesNothingOfARunThatHasMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 2, func(w workflow.Ctx) (string, error) {

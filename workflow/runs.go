@@ -311,7 +311,8 @@ func (m *Manager) List(ctx context.Context, status Status, after int64) iter.Seq
 }
 
 // Find is [Manager.List] with a filter, and also reads when each run was started. A run with a step that is
-// being retried is found as [Failing], not as running or waiting. A Prefix does not make it faster.
+// being retried is found as [Failing], not as running or waiting. A Prefix makes it faster only if
+// at most 250 runs match it.
 //
 //go:noinline
 func (m *Manager) Find(ctx context.Context, f Filter) iter.Seq2[Entry, error] {
