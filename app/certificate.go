@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/textfile"
 )
 
 // reloadEvery is how often handshakes read the certificate's files again.
@@ -37,7 +38,7 @@ func readKeyPair(certFile, keyFile string) (*tls.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the key: %w", withoutPath(keyFile, err))
 	}
-	pair, err := tls.X509KeyPair(cert, key)
+	pair, err := tls.X509KeyPair([]byte(textfile.Decode(cert)), []byte(textfile.Decode(key)))
 	if err != nil {
 		return nil, err
 	}

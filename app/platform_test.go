@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
+	"github.com/troupe-go/troupe/transport/certtest"
 )
 
 func serviceOnMemory(log slog.Handler) Service {
@@ -78,4 +79,19 @@ func TestARotatedTokenIsReadAgain(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestACertificateMayBeSavedAsUTF16(t *testing.T) {
+	files := certtest.NewAuthority(t).Issue(t, "127.0.0.1")
+	for _, path := range []string{files.Cert, files.Key} {
+		text, err := os.ReadFile(path)
+		must(t, err)
+		wide := []byte{0xFF, 0xFE}
+		for _, c := range text {
+			wide = append(wide, c, 0)
+		}
+		must(t, os.WriteFile(path, wide, 0o600))
+	}
+	_, err := readKeyPair(files.Cert, files.Key)
+	must(t, err)
 }
