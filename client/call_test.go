@@ -200,7 +200,7 @@ func TestErrorsAreRecognized(t *testing.T) {
 		s.wantError(s.post(s.ctx, "/nothing/a"))
 		s.wantError(client.Send(s.ctx, s.client(client.Bearer("eve")), "/accounts/a", one), client.ErrUnauthenticated, gateway.ErrUnauthenticated)
 
-		s.wantError(client.Send(s.ctx, s.c, "/loans/a/approve", true), client.ErrNotFound, workflow.ErrNotFound)
+		s.wantError(client.Send(s.ctx, s.c, "/loans/a/approve", true), client.ErrNotFound, workflow.ErrNotFound, entity.ErrNotFound)
 		s.must(client.Send(s.ctx, s.c, "/loans/a/start", 5))
 		s.wantError(client.Send(s.ctx, s.c, "/loans/a/start", 6), client.ErrOtherInput, workflow.ErrOtherInput)
 		s.inject(loseResponse, answer(503, notHandled, "Retry-After", "5")) // the run ends meanwhile

@@ -30,7 +30,7 @@ var (
 	ErrForbidden = errors.New("client: the call is not allowed")
 	// ErrKeyReused is entity.ErrKeyReused: the key belongs to a different call.
 	ErrKeyReused = errors.New("persist: idempotency key reused with a different command")
-	// ErrNotFound is workflow.ErrNotFound: the run was not started, or has expired.
+	// ErrNotFound is workflow.ErrNotFound or entity.ErrNotFound: the run or entity was not created, or no longer exists.
 	ErrNotFound = errors.New("workflow: no such run")
 	// ErrOtherInput is workflow.ErrOtherInput.
 	ErrOtherInput = errors.New("workflow: the run was started with another input")
@@ -119,6 +119,8 @@ func (e *Error) Is(target error) bool {
 	switch {
 	case e.outcome != nil && text == e.outcome.Error(), known != nil && text == known.Error():
 		return true
+	case e.Code == "not-found":
+		return text == "entity: not found" // the gateway has one code for entities and runs
 	case e.Code == "rejected" || e.Code == "run-failed":
 		return text == e.Detail || slices.Contains(e.causes, text)
 	}
