@@ -80,7 +80,7 @@ func parseItems(text string) (numbers []int, _ error) {
 }
 
 func (wr workflowRoutes) changeItems(w http.ResponseWriter, r *http.Request) {
-	form, ok := parseForm(w, r)
+	form, ok := readForm(w, r)
 	if !ok {
 		return
 	}

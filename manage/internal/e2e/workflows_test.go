@@ -305,6 +305,8 @@ func TestWorkflowRoutesRefuseBadRequests(t *testing.T) {
 			{"order/run?id=done", pageToken, "Restart", 409},
 			{"order/run?id=other", pageToken, "Delete", 404},
 			{"order/run?id=open", pageToken, "Delete&dryRun=true", 400},
+			{"order/items?id=other", pageToken, "Skip&sweep=all&items=all", 404},
+			{"order/items?id=other", pageToken, "Skip&sweep=all&items=all&dryRun=true", 400},
 			{"order/run?id=open", pageToken, "Restart&dryRun=yes", 400},
 			{"order/run?id=open", pageToken, "Restart&from=charge&fromBeginning=true", 400},
 			{"order/run?id=open", pageToken, "Delete&expect=lost", 400},
