@@ -152,6 +152,7 @@ func copyCoversEveryTable(c *copying) {
 		"migrations", "sqlite_sequence", "shards.position", "clusters.boot", "leases.boot"), "[]") // the columns are converted
 	c.equal("columns of PostgreSQL that are not filled", uncovered(
 		c.inSchema("", `SELECT table_name || '.' || column_name FROM information_schema.columns WHERE table_schema = current_schema()`),
+		"relay_chunks",                                                            // the links of running nodes
 		"journal_snapshots.live_origin",                                           // the next purge sets it
 		"migrations", "journal_batches", "journal_fences", "shards.writer"), "[]") // they describe running writers
 	c.equal("sequences that are not set", uncovered(

@@ -20,7 +20,7 @@ const bridgeVariable = "FAULT_TEST_BRIDGE"
 // isolate returns a function that gives a command a network namespace of its own. Only the given addresses work
 // across it, each through a Unix socket.
 func isolate(t *testing.T, api, manage, service string) func(*exec.Cmd) {
-	dir, err := os.MkdirTemp("", "bridge") // the test's own directory may be too long for a socket
+	dir, err := os.MkdirTemp("", "bridge") //nolint:usetesting // the test's own directory may be too long for a socket
 	if err != nil {
 		t.Fatal(err)
 	}

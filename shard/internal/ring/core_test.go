@@ -81,7 +81,7 @@ func TestLazyTakesOverAfterALateDenial(t *testing.T) {
 	other.step(Received{From: owner.id, Msg: protocol.Look{}})
 	owner.mute = true
 	other.region(ask)
-	other.step(Received{From: owner.id, Msg: protocol.Elsewhere{Shards: ask.Shards}})
+	other.step(Received{From: owner.id, Msg: protocol.Elsewhere(ask)})
 	other.step(Received{From: owner.id, Msg: owner.core.shard("3").housed()})
 	owner.away = true
 	st.store.rise(owner.id.String())
