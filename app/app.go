@@ -38,8 +38,8 @@ type Service struct {
 	Usage string
 	// Flags declares the application's own flags. The standard ones are already in the set; calling
 	// Set on one changes its default. A flag named like a standard one that begins with "http-", or like
-	// -manage-path, -grace-period, -call-only, -store-password-file, -store-schema or -store-no-migrate,
-	// replaces that and its variable.
+	// -manage-path, -grace-period, -call-only, -store-password-file, -store-schema, -store-no-migrate,
+	// -links or -manage-allow-repairs, replaces that and its variable.
 	// Flags may be called more than once, each time with a new set.
 	Flags func(*flag.FlagSet)
 	// Configure checks the application's flags and changes what no setting covers. Its error is

@@ -137,9 +137,10 @@ func terminateRun(c command, reason string) error {
 }
 
 func onDelete(c command, _ entity.None) (_ entity.None, err error) {
-	// A method that sends the deletion cannot erase these itself.
-	if err := c.host.Inbox.Service().EraseDeadLetters(c.ctx, c.host.Type.TypeName, c.ctx.ID()); err != nil {
-		return none, fmt.Errorf("%w: erase the run's dead letters: %w", entity.ErrTemporary, err)
+	if c.stored() != nil { // a method has sent it, and cannot erase the dead letters as other callers do
+		if err := c.host.Inbox.Service().EraseDeadLetters(c.ctx, c.host.Type.TypeName, c.ctx.ID()); err != nil {
+			return none, fmt.Errorf("%w: erase the run's dead letters: %w", entity.ErrTemporary, err)
+		}
 	}
 	if c.h.Status == "" {
 		return none, runlog.ErrNotFound
