@@ -21,7 +21,7 @@ func newContacts(n *Node) *callonly.Contacts {
 	}
 	return callonly.New(callonly.Config{
 		Self: Member{ID: n.id, Release: n.cfg.release}, Cluster: n.cfg.Name, Patience: n.cfg.Times.WithDefaults().AcceptablePause,
-		Send: n.sendMembership, Reject: func(lost func(ID) bool) { n.remote.RejectAt(lost) }, Ending: n.ending,
+		Send: n.sendMembership, Reject: func(lost, failed func(ID) bool) { n.remote.RejectAt(lost, failed) }, Ending: n.ending,
 	})
 }
 

@@ -176,6 +176,9 @@ func (h linkHandler) LinkDown(peer member.ID, err error) {
 	if err != nil {
 		h.n.contacts.LinkBroke(peer)
 	}
+	if refused, ok := errors.AsType[*transport.RefusedError](err); ok && refused.Reason == transport.RefusedClosing {
+		h.n.contacts.Closed(peer)
+	}
 	if hasShutDown(h.n.View(), peer, err) {
 		h.n.remote.Ended(peer)
 	}

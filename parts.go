@@ -28,7 +28,7 @@ type remoteService interface {
 	Removed(peer ID)
 	Flush(ctx context.Context)
 	RejectAll()
-	RejectAt(lost func(ID) bool)
+	RejectAt(lost, failed func(ID) bool)
 	Close()
 }
 

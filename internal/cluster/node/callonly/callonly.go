@@ -26,7 +26,7 @@ type Config struct {
 	Cluster  string
 	Patience time.Duration // with a silent member
 	Send     func(gossip.Packet)
-	Reject   func(lost func(member.ID) bool) // fails the asks that wait for a lost node
+	Reject   func(lost, failed func(member.ID) bool) // fails the asks that wait for a lost node, or that a failed one has forwarded
 	Ending   <-chan struct{}
 }
 
@@ -91,6 +91,10 @@ func (c *Contacts) Run(ctx context.Context) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			return !id.IsZero() && id != c.cfg.Self.ID && c.roster.watch(now, id).isLost(now)
+		}, func(id member.ID) bool {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return c.roster.hasFailed(now, id)
 		})
 		var addresses []member.Address
 		c.update(func() { addresses = append(c.roster.settle(now), c.listed...) })
@@ -155,6 +159,13 @@ func (c *Contacts) Refusal() <-chan string {
 func (c *Contacts) LinkBroke(id member.ID) {
 	if c != nil {
 		c.update(func() { c.roster.linkBroke(time.Now(), id) })
+	}
+}
+
+// Closed reports that a peer has closed its links in good order, after it had written all frames. c may be nil.
+func (c *Contacts) Closed(id member.ID) {
+	if c != nil {
+		c.update(func() { c.roster.closed(id) })
 	}
 }
 

@@ -244,6 +244,34 @@ func TestCallsOfACallOnlyNodeTakeEffectOnceThroughFailures(t *testing.T) {
 	})
 }
 
+// The member has told the caller who the owner is, and crashes before the owner has the call.
+func TestACallSurvivesTheCrashOfTheMemberThatForwardsIt(t *testing.T) {
+	onEachPlacement(t, func(t *testing.T, s *site) {
+		_, ctx := s.caller()
+		for m := range 3 { // one of them forwards
+			for id := range 8 {
+				ok(add(ctx, accounts.From(ctx), fmt.Sprint(id), 0))
+			}
+			for other := range 3 {
+				s.Network().Delay(s.Address(m), s.Address(other), 50*time.Millisecond)
+			}
+			var callers sync.WaitGroup
+			for id := range 8 {
+				callers.Go(func() {
+					if got, err := add(ctx, accounts.From(ctx), fmt.Sprint(id), 1); got != m+1 {
+						t.Errorf("call %d of account %d = %d, %v", m+1, id, got, err)
+					}
+				})
+			}
+			time.Sleep(20 * time.Millisecond)
+			s.Kill(m)
+			callers.Wait()
+			time.Sleep(3 * time.Second)
+			ok(0, s.Restart(m))
+		}
+	})
+}
+
 func TestACallOnlyNodeOutlivesItsCluster(t *testing.T) {
 	onEachPlacement(t, func(t *testing.T, s *site) {
 		n, ctx := s.caller()

@@ -25,6 +25,7 @@ type peer struct {
 	stays   bool      // its last answer was that of a member that is not leaving
 	lostAt  time.Time // unless it answers before
 	broken  bool      // frames may be missing, so no answer counts before its asks have failed
+	closed  bool      // in good order
 }
 
 // watch returns a peer, which has its patience from the first call.
@@ -45,6 +46,19 @@ func (r *roster) linkBroke(now time.Time, id member.ID) {
 	if p := r.peers[id]; p != nil && !p.broken && !p.isLost(now) {
 		*p = peer{broken: true, lostAt: now.Add(drainFor)}
 	}
+}
+
+// closed records the orderly end of a peer.
+func (r *roster) closed(id member.ID) {
+	if p := r.peers[id]; p != nil {
+		p.closed = true
+	}
+}
+
+// hasFailed reports whether a peer is lost without an orderly end.
+func (r *roster) hasFailed(now time.Time, id member.ID) bool {
+	p := r.peers[id]
+	return p != nil && p.isLost(now) && !p.closed
 }
 
 func (p *peer) isLost(now time.Time) bool { return !now.Before(p.lostAt) }

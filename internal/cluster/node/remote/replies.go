@@ -47,7 +47,8 @@ type replyPart struct {
 }
 
 type waiting struct {
-	to      member.ID // the node known to have the request; zero if there is none
+	to      member.ID  // the node known to have the request; zero if there is none
+	via     *member.ID // the node that first forwarded it, or nil
 	pending wire.Pending
 	kept    bool // its sender redelivers the request, so it outlives the removal of to
 }
@@ -66,7 +67,7 @@ func (r *replies) add(to member.ID, pending wire.Pending) uint64 {
 	if p.waiting == nil {
 		p.waiting = map[uint64]waiting{}
 	}
-	p.waiting[id] = waiting{to, pending, to == member.ID{}}
+	p.waiting[id] = waiting{to: to, pending: pending, kept: to == member.ID{}}
 	p.mu.Unlock()
 	pending.OnEnd(func() { r.take(id) })
 	return id
@@ -87,6 +88,9 @@ func (r *replies) redirect(id uint64, to member.ID) (w waiting, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if w, ok = p.waiting[id]; ok {
+		if w.via == nil {
+			w.via = new(w.to)
+		}
 		w.to = to
 		p.waiting[id] = w
 	}

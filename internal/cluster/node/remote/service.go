@@ -66,8 +66,9 @@ func (n *Service) Flush(ctx context.Context) { n.outboxes.flush(ctx) }
 func (n *Service) RejectAll() { n.replies.reject(func(waiting) bool { return true }, errEnded) }
 
 // RejectAt fails the pending asks whose request is at a lost node. Unlike Removed, it allows later ones.
-func (n *Service) RejectAt(lost func(member.ID) bool) {
-	n.replies.reject(func(w waiting) bool { return lost(w.to) }, ErrPeerRemoved)
+// It also fails those that a failed node has forwarded, since it may not have written them.
+func (n *Service) RejectAt(lost, failed func(member.ID) bool) {
+	n.replies.reject(func(w waiting) bool { return lost(w.to) || w.via != nil && failed(*w.via) }, ErrPeerRemoved)
 }
 
 // Close drops the unacknowledged replies.
