@@ -82,7 +82,7 @@ func (a *app) saga(w workflow.Ctx, in RunInput) (Reply, error) {
 func (a *app) runStep(w workflow.Ctx, name string, s *step, texts map[string]string) (err error) {
 	switch s.kind {
 	case "call":
-		_, err = workflow.Call(w, name, a.method(s.effects[0]), idOf(s.effects[0].at), Arg{Effect: s.effects[0].id})
+		_, err = workflow.Call(w, name, a.methodOfRun(w, s.effects[0]), idOf(s.effects[0].at), Arg{Effect: s.effects[0].id})
 	case "step":
 		var r Reply
 		r, err = a.runJob(w, name, s.jobs[0])
@@ -111,6 +111,11 @@ func (a *app) runStep(w workflow.Ctx, name string, s *step, texts map[string]str
 		err = workflow.Sleep(w, name, s.delay)
 	}
 	return err
+}
+
+// methodOfRun chooses by the run's version and not by the program's, because a stored call must keep its method.
+func (a *app) methodOfRun(w workflow.Ctx, of *effect) entity.Op[Account, Arg, Reply] {
+	return a.kinds[of.at%2].do[variant{of.txn, of.v2 && w.Version() == 1}]
 }
 
 // runJob runs a job as a step with a compensation.
@@ -142,7 +147,7 @@ func (a *app) collect(w workflow.Ctx, _ int) (none entity.None, _ error) {
 			return none, nil
 		}
 		if err == nil {
-			_, err = workflow.Call(w, fmt.Sprint("call", i), a.method(a.effects[id]), idOf(a.effects[id].at), Arg{Effect: id})
+			_, err = workflow.Call(w, fmt.Sprint("call", i), a.methodOfRun(w, a.effects[id]), idOf(a.effects[id].at), Arg{Effect: id})
 		}
 		if err != nil {
 			return none, err
