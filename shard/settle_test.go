@@ -42,6 +42,7 @@ func TestSHD13AddingANodeToTenSettles(t *testing.T) {
 		for _, n := range nodes[:10] {
 			first = join(n)
 		}
+		time.Sleep(5 * time.Second) // until all ten have registered, so that they start in balance
 		for i := range 10_000 {
 			if err := first.Ref(fmt.Sprint("#", i)).Tell(t.Context(), note{}); err != nil {
 				t.Fatal(err)
