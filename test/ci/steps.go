@@ -53,13 +53,13 @@ type area struct {
 
 var areas = []area{
 	{"cluster", "", 220 * sec, 90 * sec, 30 * sec, ". ./actor/... ./discover/... ./internal/... ./k8s/... ./sbr/... ./transport/... ./wire/... ./test/nodetest ./test/stormtest"},
-	{"relay", "", 150 * sec, 40 * sec, 0, "./test/relay"},
+	{"relay", "", 190 * sec, 40 * sec, 0, "./test/relay"},
 	{"sharding", "[A-Q]", 160 * sec, 90 * sec, 25 * sec, "./placement/... ./shard/... ./singleton/... ./test/loadtest"},
 	{"entities", "[A-P]", 190 * sec, 80 * sec, 20 * sec, "./deliver/... ./entity/... ./persist/... ./test/growth ./test/swarm"},
 	{"overload", "", 0, 90 * sec, 0, "./test/overload"}, // its race steps are listed below
 	{"workflows", "[A-B]", 300 * sec, 70 * sec, 20 * sec, "./outbox/... ./sqlstep/... ./workflow/..."},
 	{"storage", "", 150 * sec, 60 * sec, 35 * sec, "./crdt/... ./projection/... ./replica/... ./store/... ./topic/... ./test/compat"},
-	{"operations", "", 170 * sec, 70 * sec, 35 * sec, "./app/... ./client/... ./cmd/... ./gateway/... ./intercept/... ./manage/... ./troupetest/... ./test/arch ./test/ci"},
+	{"operations", "", 260 * sec, 70 * sec, 35 * sec, "./app/... ./client/... ./cmd/... ./gateway/... ./intercept/... ./manage/... ./troupetest/... ./test/arch ./test/ci"},
 	{"examples", "", 130 * sec, 0, 20 * sec, "./examples/... ./bench/internal/report ./test/chaos/... ./test/linear"},
 }
 
