@@ -18,7 +18,7 @@ func ExampleStrictReplay() {
 		}
 		return workflow.Step(w, bank, func(context.Context) (string, error) {
 			fmt.Println("charged at the", bank)
-			useNewBank.Store(true) // somebody changes the flag meanwhile
+			useNewBank.Store(true) // an operator changes the flag meanwhile
 			return "paid", nil
 		})
 	}, workflow.StrictReplay())

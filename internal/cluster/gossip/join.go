@@ -201,7 +201,7 @@ func (m *Machine) found(id member.ClusterID, quorum int) {
 	m.leaderDuties()
 }
 
-// foundAs founds the cluster that somebody else has decided upon. The member whose welcome this node
+// foundAs bootstraps the cluster once the store has chosen this node. The member whose welcome this node
 // still awaits has gone by then.
 func (m *Machine) foundAs(id member.ClusterID) {
 	if (m.phase == asking || m.phase == waiting) && id != 0 {
