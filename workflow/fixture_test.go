@@ -136,6 +136,7 @@ func (s *site) why() string {
 
 // events returns the stored events of a run.
 func (s *site) events(id string) (all []store.Record) {
+	synctest.Wait() // a checkpoint and the compaction that it causes are two commits at one instant
 	ring := store.Ring{Cluster: s.Node(0).Name(), Type: "workflow.test"}
 	for after := int64(0); ; after = all[len(all)-1].Seq {
 		page := ok(s.db.Memory.Load(s.t.Context(), ring, []store.Query{{Entity: id, After: after, Limit: store.MaxPage}}))[0].Events

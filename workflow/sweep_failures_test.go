@@ -102,14 +102,14 @@ func TestSweepDoesNotGrowWithAttempts(t *testing.T) {
 			return fmt.Errorf("request %d: %w", entity.TaskAttempt(ctx), errProvider)
 		}))
 		s.start("a")
-		for minute := range tier.Size(20, 40) {
-			time.Sleep(time.Minute)
+		for second := range 60 * tier.Size(20, 40) {
+			time.Sleep(time.Second)
 			bytes := 0
 			for _, e := range s.events("a") {
 				bytes += len(e.Data)
 			}
 			if bytes > 200*count {
-				t.Fatalf("%d bytes in minute %d", bytes, minute)
+				t.Fatalf("%d bytes in second %d", bytes, second)
 			}
 		}
 		equal(t, len(ok(s.App(0).Steps(t.Context(), "a"))), 2)
