@@ -186,11 +186,28 @@ func (c *client) do(ctx context.Context, method, path, token string, payload, in
 	denied := resp.StatusCode == http.StatusForbidden || resp.StatusCode == http.StatusMethodNotAllowed
 	if denied && method != http.MethodGet && m.Message != "" {
 		return fail(exitDenied, "%s", m.Message)
-	} else if denied {
+	}
+	// A read-only node answers a change in the same way as a node that lacks the route.
+	noRoute := resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusMethodNotAllowed
+	if noRoute && method != http.MethodGet && m.Message == "" {
+		readOnly := c.askReadOnly(ctx)
+		if denied && !readOnly {
+			return fail(exitDenied, "the node is read-only, or too old for this command: set --addr to an upgraded node that has a management token")
+		}
+		denied = readOnly
+	}
+	if denied {
 		return fail(exitDenied, "the node is read-only: start it with a management token")
 	}
 	if stopped := m.stopped(); stopped != nil {
 		return stopped
 	}
 	return &statusError{resp.StatusCode, resp.Status, cmp.Or(m.Message, "check that --addr is the management port and base path of a current node, and for a change, that the node has a token")}
+}
+
+// askReadOnly reports whether the node says that it has no token. Nodes before 0.7.0 do not say.
+func (c *client) askReadOnly(ctx context.Context) bool {
+	access := struct{ HasToken bool }{true}
+	err := c.do(ctx, http.MethodGet, "/access", "", nil, &access)
+	return err == nil && !access.HasToken
 }

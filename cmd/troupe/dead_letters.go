@@ -20,15 +20,8 @@ func setAsideCommand(a *app) *cobra.Command {
 		if err := a.confirm(ctx, action, "Later messages will run before it. If it is a request or the call of a run, that fails."); err != nil {
 			return err
 		}
-		return explainOlderNode(change(ctx, a, "/inbox?"+url.Values{"type": {args[0]}, "id": {args[1]}}.Encode(), "SetAside"))
+		return change(ctx, a, "/inbox?"+url.Values{"type": {args[0]}, "id": {args[1]}}.Encode(), "SetAside")
 	}, a.typeNames)
-}
-
-func explainOlderNode(err error) error {
-	if statusOf(err) == http.StatusMethodNotAllowed {
-		return fmt.Errorf("%w: set --addr to an upgraded node", errOlderNode)
-	}
-	return err
 }
 
 // A letterChange retries or discards dead letters.
@@ -74,7 +67,7 @@ func (c *letterChange) changeMany(ctx context.Context, a *app) error {
 	}
 	r, err := c.pass(ctx, a, true)
 	if err != nil {
-		return explainOlderNode(err)
+		return err
 	}
 	if c.dryRun || r.Done+r.Cancelled == 0 {
 		return a.result(r, c.describe(r)+"; nothing was changed")

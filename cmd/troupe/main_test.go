@@ -387,6 +387,8 @@ func TestMistakes(t *testing.T) {
 		c.check(err)
 		c.want("journal job job-1 --addr 1", exitDenied, "read-only")
 		c.want("drain --addr 1 "+node1, exitDenied, "read-only")
+		c.want("move job 3 --addr 1 "+node1, exitDenied, "read-only: start it")
+		c.want("move job 3 --release --addr 1", exitDenied, "read-only: start it")
 		c.want("membres", exitUsage, "members")
 		c.want("why job", exitUsage)
 		c.want("members --timeout 0", exitUsage, "positive")
