@@ -325,9 +325,17 @@ func (c Config) checkRoles(problem func(format string, args ...any)) {
 	}
 }
 
+func needsLease(s sbr.Strategy) bool {
+	switch s.(type) {
+	case sbr.LeaseMajority, *sbr.LeaseMajority:
+		return true
+	}
+	return false
+}
+
 // checkDowning checks what decides that a member is dead.
 func (c Config) checkDowning(problem func(format string, args ...any)) {
-	if _, lease := c.Downing.Strategy.(sbr.LeaseMajority); lease && c.Leases == nil {
+	if needsLease(c.Downing.Strategy) && c.Leases == nil {
 		problem("Downing.Strategy is %s, which needs a database that all sides can reach: set Store, or use sbr.KeepMajority or sbr.StaticQuorum, or set Leases", c.Downing.Strategy.Name())
 	}
 	if err := c.Downing.Validate(); err != nil {

@@ -34,7 +34,6 @@ import (
 	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
-	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -214,7 +213,7 @@ func (n *Node) assemble(links transport.Config) {
 	n.lease = sbrlease.New(n.env, s.Name, s.Leases)
 	failover := evict.Config{Cluster: s.Name, Timeout: max(times.AcceptablePause, minFailoverTimeout), Margin: s.Downing.Margin, PauseAt: n.pause.ExpireAt, Offer: n.offer}
 	failover.Postponed = n.relay.Recovering
-	if _, used := s.Downing.Strategy.(sbr.LeaseMajority); used && !s.CallOnly {
+	if needsLease(s.Downing.Strategy) && !s.CallOnly {
 		n.lease.Watch(s.Downing, n.Paused)
 		if !s.Downing.DryRun {
 			failover.Leases = s.Store

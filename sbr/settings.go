@@ -3,6 +3,7 @@ package sbr
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 )
@@ -79,7 +80,7 @@ func (s Settings) Margin(members int) time.Duration { return s.stableAfter(membe
 
 // asking is how long it may take to be denied the lease; 0 without one.
 func (s Settings) asking() time.Duration {
-	if l, ok := s.Strategy.(LeaseMajority); ok {
+	if l, ok := byValue(s.Strategy).(LeaseMajority); ok {
 		return l.AcquireDelay + AskWithin
 	}
 	return 0
@@ -107,6 +108,17 @@ func StableAfter(members int) time.Duration {
 func (s Settings) withDefaults() Settings {
 	if s.Strategy == nil {
 		s.Strategy = KeepMajority{}
+	}
+	s.Strategy = byValue(s.Strategy)
+	return s
+}
+
+// byValue returns the strategy that s points to, or else s. A pointer has the strategy's methods, but would match no test of its type.
+func byValue(s Strategy) Strategy {
+	if v := reflect.Indirect(reflect.ValueOf(s)); v.IsValid() {
+		if value, ok := reflect.TypeAssert[Strategy](v); ok {
+			return value
+		}
 	}
 	return s
 }

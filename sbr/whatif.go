@@ -138,7 +138,7 @@ type split struct {
 }
 
 func newSplitter(strategy Strategy, members []member.Member) *splitter {
-	w := &splitter{strategy: strategy, role: roleOf(strategy)}
+	w := &splitter{strategy: byValue(strategy), role: roleOf(strategy)}
 	first, staying, all := electorate{role: w.role}, electorate{role: w.role, staying: true}, electorate{role: w.role, joining: true}
 	for _, m := range members {
 		switch {
@@ -260,7 +260,7 @@ func (s split) fate() Fate {
 
 // roleOf is the role that a strategy counts.
 func roleOf(s Strategy) string {
-	switch s := s.(type) {
+	switch s := byValue(s).(type) {
 	case KeepMajority:
 		return s.Role
 	case StaticQuorum:
