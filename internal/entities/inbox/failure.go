@@ -172,7 +172,7 @@ func (s *Service) bury(m store.Message, verdict Verdict, cause string, next int6
 		return outcome{due: 1, stalled: true, problem: err}, false
 	}
 	s.warnings.Warn("durable message became a dead letter", m.Type, attributes(m, cause)...)
-	s.link.reply(m.ReplyTo, encodeReply(nil, fmt.Errorf("%w after %d attempts: %s", ErrDeadLetter, m.Attempts, cause)))
+	s.link.replyUnstored(m.ReplyTo, encodeReply(nil, fmt.Errorf("%w after %d attempts: %s", ErrDeadLetter, m.Attempts, cause)))
 	s.scanner.letters.Invalidate()
 	return outcome{due: 1, local: true}, true
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -84,6 +85,9 @@ func addressPrefix(id troupe.ID) string { return strconv.FormatUint(uint64(id.UI
 
 func (l *link) expect() (address string, replies chan []byte) {
 	address, replies = addressPrefix(l.service.node.ID())+strconv.FormatUint(l.asked.Add(1), 16), make(chan []byte, 1)
+	if l.service.contacts != nil {
+		address += "@" + l.node.ID().Address.String() // no member's view has this node
+	}
 	l.asks.Store(address, replies)
 	return address, replies
 }
@@ -109,6 +113,25 @@ func (l *link) reply(address string, reply []byte) {
 		}
 	}
 	l.service.drops.Add("no recipient")
+}
+
+// replyUnstored is reply for an answer that polling cannot find, so it also goes to a node that only calls.
+func (l *link) replyUnstored(address string, reply []byte) {
+	caller, callOnly := returnAddress(address)
+	if callOnly && l.node != nil {
+		l.send(caller, frame{ReplyTo: address, Reply: reply})
+		return
+	}
+	l.reply(address, reply)
+}
+
+// returnAddress returns the call-only node that a reply address names, if any.
+func returnAddress(address string) (_ troupe.ID, named bool) {
+	prefix, _, _ := strings.Cut(address, "/")
+	_, suffix, _ := strings.Cut(address, "@")
+	uid, badUID := strconv.ParseUint(prefix, 16, 64)
+	node, badNode := member.ParseAddress(suffix)
+	return troupe.ID{Address: node, UID: int64(uid)}, badUID == nil && badNode == nil
 }
 
 // A reply is stored under replyPrefix and its address: a byte that is 1 for an error, and the

@@ -38,7 +38,7 @@ const (
 	retry                    // the only parent was restarted, and asks again
 	redo                     // likewise, but it wants all the work done again
 	revise                   // likewise, but with another input
-	leave                    // it no longer wants the run, but somebody else does
+	leave                    // it no longer wants the run, but another parent or an independent start does
 	cancel                   // the last parent was cancelled
 	terminate                // the last parent was terminated
 	requests

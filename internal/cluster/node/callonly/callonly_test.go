@@ -47,6 +47,7 @@ var (
 		time.Sleep(10 * time.Second)
 		return make([]byte, size), nil
 	})
+	crash = entity.Method(accounts, "crash", func(*int, entity.Ctx, int) (int, error) { panic("a bug") })
 	topUp = workflow.New("top-up", func(w workflow.Ctx, n int) (int, error) { return workflow.Call(w, "add", add, "ann", n) })
 
 	counters = entity.InMemory[int]("counter")
@@ -353,5 +354,17 @@ func TestASlowEntityDelaysNoOtherCallOfACallOnlyNode(t *testing.T) {
 		equal(t, "the others within a second", time.Since(began) < time.Second, true)
 		_, err := report(ctx, accounts.From(ctx), "large", 2<<20)
 		equal(t, "the refusal of a result that a key cannot store", errors.Is(err, persist.ErrTooLarge), true)
+	})
+}
+
+func TestACallOnlyNodeLearnsOfItsDeadLetter(t *testing.T) {
+	onEachPlacement(t, func(t *testing.T, s *site) {
+		_, ctx := s.caller()
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+		defer cancel()
+		_, err := crash.CallDurable(ctx, accounts.From(ctx), "ann", 0)
+		if !errors.Is(err, deliver.ErrDeadLetter) {
+			t.Errorf("CallDurable = %v, want ErrDeadLetter", err)
+		}
 	})
 }
