@@ -188,7 +188,8 @@ func (l *link) unanswered(size int) *failure {
 	defer l.mu.Unlock()
 	f := l.cause
 	f.effect = possible
-	if f.code == "too-large" { // the gateway has answered all before that frame, and read none after it
+	f.temporary = f.temporary || f.provisional // the socket reconnects after either
+	if f.code == "too-large" {                 // the gateway has answered all before that frame, and read none after it
 		f.effect, f.temporary = none, size < l.largest
 	}
 	return &f

@@ -136,6 +136,28 @@ func TestOnlyExplicitOrPersistentRefusalsAreFinal(t *testing.T) {
 	})
 }
 
+func TestUnansweredCallsOutlastAFailedRenewal(t *testing.T) {
+	var down atomic.Bool
+	o := typingSetup(func(int) bool {
+		time.Sleep(time.Second)
+		return false
+	})
+	o.authenticate = func(*http.Request, gateway.Call) (player, error) {
+		if down.Load() {
+			return player{}, errors.New("connection refused")
+		}
+		return player{}, nil
+	}
+	onNode(t, o, func(t *testing.T, s *server) {
+		d := s.open("/a/type")
+		time.Sleep(55 * time.Second)
+		time.AfterFunc(time.Second, func() { down.Store(true) })
+		time.AfterFunc(8*time.Second, func() { down.Store(false) })
+		d.typeLines(10, func() {})
+		equal(t, "has reconnected", d.dials.Load() > 1, true)
+	})
+}
+
 func TestACallReplacesAHangingHandshake(t *testing.T) {
 	onNode(t, setup{}, func(t *testing.T, s *server) {
 		d := s.open("/a/chat")
