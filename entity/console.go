@@ -6,6 +6,7 @@ import (
 	"reflect"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -49,7 +50,7 @@ func (c *client) registerConsole(to components) {
 		Call: func(ctx context.Context, id, method string, arg []byte) ([]byte, error) {
 			return c.call(ctx, t, id, Message{Method: method, Arg: arg})
 		},
-		Watch:   c.watches.encoded,
+		Watch:   c.watchEncoded,
 		Peek:    c.peek,
 		Message: func(data []byte) (string, any) { return describeMessage(methods, data) },
 	})
@@ -64,9 +65,13 @@ func (c *client) peek(ctx context.Context, id string) (state any, seq int64, err
 	return state, seq, err
 }
 
-func (w *watches) encoded(ctx context.Context, id, view string, arg []byte) iter.Seq2[console.Update, error] {
+func (c *client) watchEncoded(ctx context.Context, id, view string, arg []byte) iter.Seq2[console.Update, error] {
+	message := Message{Method: view, Arg: arg}
+	if m := c.of.method(view); m != nil && m.personal {
+		message.Caller = extension.CallerOf(ctx)
+	}
 	return func(yield func(console.Update, error) bool) {
-		for c, err := range w.changes(ctx, id, Message{Method: view, Arg: arg}, 0) {
+		for c, err := range c.watches.changes(ctx, id, message, 0) {
 			if c.Error != nil {
 				err = withOutcome(wire.DecodeError(c.Error), Rejected)
 			} else {

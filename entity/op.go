@@ -108,7 +108,7 @@ func (op Op[S, A, R]) Remind(c Ctx, name string, when deliver.Schedule, arg A) {
 }
 
 // EnsureReminder is [Op.Remind] unless the entity already has that reminder with the same schedule.
-// Then it keeps its due time, and only a different method or argument is replaced. Use it for a
+// Then it keeps its due time, and only a different method, argument or caller is replaced. Use it for a
 // reminder that is set repeatedly, such as at each start of the program. It waits for the entity's
 // earlier commits and reads the store.
 func (op Op[S, A, R]) EnsureReminder(c Ctx, name string, when deliver.Schedule, arg A) {

@@ -461,6 +461,8 @@ func TestCallWithACaller(t *testing.T) {
 		d.want("call customer ann whose --caller eve", 0, `"Role":"auditor"`)
 		d.want("call customer ann deposit 1 --caller nobody", exitUsage, `no caller "nobody"`)
 		d.logged("caller=eve", 1)
+		time.AfterFunc(time.Second, func() { d.nodes.Kill(0) }) // the response is recorded, so it arrives when the watch ends
+		d.want("call customer ann whose --caller eve --watch", exitFailure, `"Role":"auditor"`)
 	})
 }
 
