@@ -91,7 +91,7 @@ func (t *definition) join(n *troupe.Node, sharding []Sharding) (*client, error) 
 	if err != nil {
 		return nil, err
 	}
-	h.remembers = typ.Remember
+	h.remembers, h.idle = typ.Remember, typ.Idle
 	typ.Name, typ.Protocol = t.name, protocol
 	if err := setStart(&typ, h); err != nil {
 		return nil, err

@@ -50,7 +50,7 @@ func (h *host) newExpiry() *expiry {
 	if d == nil {
 		return nil
 	}
-	return &expiry{after: *d, quiet: min(*d/2, h.waiters.wait)} // shorter than the time to passivation
+	return &expiry{after: *d, quiet: min(*d/2, renewal(h.idle, false))} // shorter than the time to passivation
 }
 
 func renewExpiry(c *command, tx *engine.Tx, err error) error {

@@ -108,6 +108,7 @@ type host struct {
 	transactions *txn.Service  // nil in memory
 	lockRequests *atomic.Int64 // see txn.Manager.Add
 	ownerOf      func(*actor.Ctx[Message]) (store.Owner, error)
+	idle         time.Duration     // Sharding.Idle
 	remembers    bool              // its shards restart the entities that have not stopped themselves
 	creator      extension.Creator // may be nil
 	sealer       *seal.Sealer

@@ -292,6 +292,19 @@ func TestExpirySetsItsReminderTwiceForARunOfChanges(t *testing.T) {
 	})
 }
 
+func TestExpiryIsOnTimeWithAShortIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		y, db := &tally{t: t}, store.NewMemory()
+		typ := y.declare(entity.Expire(10 * time.Minute))
+		y.client = troupetest.New(t, 1, func(n *troupe.Node) (*entity.Client[int], error) {
+			return typ.Join(n, entity.Sharding{Idle: 5 * time.Second})
+		}, func(_ int, c *troupe.Config) { c.Store = db }).App(0)
+		y.do("a", 1, 1, 1)
+		equal(t, y.after(10*time.Minute-time.Second), "a")
+		equal(t, y.after(5*time.Second), "")
+	})
+}
+
 func TestSeqGoesOnAfterAPurge(t *testing.T) {
 	tallies(t, func(t *testing.T, y *tally) {
 		y.do("resident", 1, -1)
