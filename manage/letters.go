@@ -64,16 +64,19 @@ type letterRoutes struct {
 	guard guard
 }
 
-// scan is inventory.ScanLetters for the dead letters that match a query. It searches the error without
-// the idempotency key, which a client without the token could otherwise guess piece by piece.
-func (x letterRoutes) scan(ctx context.Context, q url.Values, after int64, visit func(store.Message) bool) (next int64, _ error) {
+// scan is inventory.ScanLetters for the dead letters that match a query. With the token, it searches the whole error, as a
+// bulk change does. Otherwise it leaves out the idempotency key, which a client could guess piece by piece.
+func (x letterRoutes) scan(ctx context.Context, q url.Values, authorized bool, after int64, visit func(store.Message) bool) (next int64, _ error) {
 	db, ok := x.node.Store().(store.Inbox)
 	if !ok {
 		return 0, nil
 	}
-	matches := letterFilter(x.node, q)
+	matches, errorOf := letterFilter(x.node, q), publicError
+	if authorized {
+		errorOf = inbox.LastError
+	}
 	return inventory.ScanLetters(ctx, db, x.node.Name(), after, func(m store.Message) bool {
-		if !matches(&m) || !strings.Contains(publicError(&m), q.Get("error")) {
+		if !matches(&m) || !strings.Contains(errorOf(&m), q.Get("error")) {
 			return true
 		}
 		return visit(m)
@@ -95,7 +98,7 @@ func (x letterRoutes) read(w http.ResponseWriter, r *http.Request, after int64, 
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
-	next, err := x.scan(ctx, r.URL.Query(), after, func(m store.Message) bool {
+	next, err := x.scan(ctx, r.URL.Query(), authorized, after, func(m store.Message) bool {
 		page.Letters, page.Next, size = append(page.Letters, showLetter(x.node, m, authorized)), m.ID, size+len(m.Data)
 		return len(page.Letters) < limit && size < store.PageBytes
 	})
@@ -133,9 +136,13 @@ func (x letterRoutes) groups(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
+	authorized := r.Header.Get("Authorization") != ""
+	if authorized && !x.guard.admits(w, r) {
+		return
+	}
 	respond(w, r, func(ctx context.Context) (any, error) {
 		groups, byKey := []*console.LetterGroup{}, map[console.LetterGroup]*console.LetterGroup{}
-		next, err := x.scan(ctx, r.URL.Query(), after, func(m store.Message) bool {
+		next, err := x.scan(ctx, r.URL.Query(), authorized, after, func(m store.Message) bool {
 			key, at := groupOf(x.node, &m), inbox.GivenUp(&m)
 			g := byKey[key]
 			if g == nil {

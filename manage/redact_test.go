@@ -50,6 +50,16 @@ func TestDeadLettersHideKeysInErrors(t *testing.T) {
 			if h.ServeHTTP(private, r); strings.Contains(private.Body.String(), "[key]") {
 				t.Errorf("with the token: got %.300s, want the whole error", private.Body)
 			}
+			for _, path := range []string{"/dead-letters", "/dead-letters/groups"} {
+				for authorization, want := range map[string]bool{"": false, "Bearer wrong": false, "Bearer " + token: strings.Contains(tt.text, "s3cret")} {
+					search, found := httptest.NewRequestWithContext(t.Context(), http.MethodGet, path+"?error=s3cret", nil), httptest.NewRecorder()
+					search.Header.Set("Authorization", authorization)
+					h.ServeHTTP(found, search)
+					if strings.Contains(found.Body.String(), `"job"`) != want {
+						t.Errorf("a search of %s for the key with %q: got %.300s, want a match: %v", path, authorization, found.Body, want)
+					}
+				}
+			}
 		})
 	}
 }
