@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/store"
 )
 
+const tasksAtOnce = 100 // in one read, because each task comes with its argument
+
 // An orphanSearch finds the tasks that an entity had started before it was deleted. A deletion removes
-// the entity's record of them, so the search reads the stored tasks of each kind that the node has joined.
+// the entity's record of them, so the search reads the pending starts of tasks, and then the stored tasks of
+// each kind that the node has joined. In that order, it also finds a task whose start is handled meanwhile.
 type orphanSearch struct {
 	of       *repairer
 	id       string
@@ -30,6 +34,9 @@ func (s *orphanSearch) run(ctx context.Context) error {
 	if histories[0].Snapshot.Origin == 0 && !mayBePurged {
 		return nil
 	}
+	if err := s.searchStarts(ctx); err != nil {
+		return err
+	}
 	for name, typ := range console.WithPrefix(s.of.component, taskPrefix) {
 		if typ.Repairer == nil {
 			continue
@@ -40,6 +47,75 @@ func (s *orphanSearch) run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (s *orphanSearch) searchStarts(ctx context.Context) error {
+	db, hasTasks := s.of.db.(store.Inbox)
+	if !hasTasks {
+		return nil
+	}
+	for after := (store.Position{}); time.Now().Before(s.deadline); {
+		page, err := db.Pending(ctx, s.of.ring.Cluster, after, 0, store.MaxPage)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for kind, ids := range tasksAmong(page) {
+			if err := s.addStarts(ctx, db, store.Ring{Cluster: s.of.ring.Cluster, Type: kind}, ids); err != nil {
+				return err
+			}
+		}
+		after = page[len(page)-1].Position
+	}
+	s.incomplete = true
+	return nil
+}
+
+// tasksAmong returns, by type, the distinct tasks to which some messages go.
+func tasksAmong(messages []store.Message) map[string][]string {
+	tasks := map[string][]string{}
+	for _, m := range messages {
+		if strings.HasPrefix(m.Type, taskPrefix) && !slices.Contains(tasks[m.Type], m.Entity) {
+			tasks[m.Type] = append(tasks[m.Type], m.Entity)
+		}
+	}
+	return tasks
+}
+
+// addStarts adds those of some tasks whose inbox has a start from the entity.
+func (s *orphanSearch) addStarts(ctx context.Context, db store.Inbox, kind store.Ring, ids []string) error {
+	for len(ids) > 0 && ctx.Err() == nil {
+		batch := ids[:min(len(ids), tasksAtOnce)]
+		ids = ids[len(batch):]
+		inboxes, err := db.Receive(ctx, kind, batch, 0)
+		if err != nil {
+			return err
+		}
+		for i, page := range inboxes {
+			s.addIfOwn(batch[i], startIn(page.Messages))
+			if len(page.Messages) == 0 && page.Next == 1 { // the other inboxes have filled the answer
+				ids = append(ids, batch[i])
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// startIn returns the request that starts a task, or the zero request if its inbox has none.
+func startIn(messages []store.Message) request {
+	for _, stored := range messages {
+		m, _ := protocol.Decode(stored.Data, nil) // an undecodable message starts nothing
+		if m.Method == requestPrefix+startMethod {
+			r, _, _ := requests.Decode(m.Arg)
+			return r
+		}
+	}
+	return request{}
+}
+
+func (s *orphanSearch) addIfOwn(task string, from request) {
+	if from.Type == s.of.ring.Type && string(from.Entity) == s.id {
+		s.found = append(s.found, task)
+	}
 }
 
 func (s *orphanSearch) searchKind(ctx context.Context, kind store.Ring, states console.Repairer) error {
@@ -59,8 +135,7 @@ func (s *orphanSearch) searchKind(ctx context.Context, kind store.Ring, states c
 
 // addOwn adds those of some tasks that the entity has started.
 func (s *orphanSearch) addOwn(ctx context.Context, kind store.Ring, states console.Repairer, ids []string) error {
-	const atOnce = 100 // each task comes with its argument
-	for batch := range slices.Chunk(ids, atOnce) {
+	for batch := range slices.Chunk(ids, tasksAtOnce) {
 		tasks, err := s.load(ctx, kind, batch)
 		if err != nil {
 			return err
@@ -68,9 +143,8 @@ func (s *orphanSearch) addOwn(ctx context.Context, kind store.Ring, states conso
 		for i, stored := range tasks {
 			state, _ := states.StateOf(stored.Snapshot.Record) // a task that has ended or is unreadable cannot run
 			task, _ := state.(*taskState)
-			isOwn := task != nil && task.Request.Type == s.of.ring.Type && string(task.Request.Entity) == s.id
-			if isOwn {
-				s.found = append(s.found, batch[i])
+			if task != nil {
+				s.addIfOwn(batch[i], task.Request)
 			}
 		}
 	}

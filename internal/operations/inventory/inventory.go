@@ -105,6 +105,7 @@ func (e Entity) AllTasks(ctx context.Context, limit int, within time.Duration) (
 	ids, l.More, err = e.Orphans.OrphanedTasks(ctx, e.ID, within)
 	for _, id := range ids {
 		if !listed[OpenPrefix+id] {
+			listed[OpenPrefix+id] = true
 			l.add(store.Message{Type: e.Ring.Type, Entity: e.ID, Reminder: OpenPrefix + id}, limit)
 		}
 	}
