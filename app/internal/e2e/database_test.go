@@ -372,7 +372,11 @@ func alternatingUsers(t *testing.T, d ownDatabase) {
 	second := embed(t, "-store", d.url("app_b"))
 	second.pay(1, 2)
 	succeed(t, first.stop())
-	d.exec(`DROP ROLE app_a`) // fails if it owns anything
+	frozen, err := pgx.Connect(t.Context(), d.url("app_a"))
+	succeed(t, err)
+	defer frozen.Close(t.Context())
+	d.exec(fmt.Sprintf(`SET ROLE app; SELECT pg_terminate_backend(%d); RESET ROLE`, frozen.PgConn().PID())) // as for a removed node's SQL step
+	d.exec(`DROP ROLE app_a`)                                                                               // fails if it owns anything
 	second.joinSQL()
 }
 
