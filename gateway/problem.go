@@ -139,7 +139,7 @@ func (x *exchange) problemOf(err error) *problem {
 	case outcome == entity.NotHandled:
 		return x.hide(err, http.StatusServiceUnavailable, "not-handled", "the request had no effect; repeat it")
 	case outcome != entity.Rejected:
-		return x.hide(err, http.StatusGatewayTimeout, "outcome-unknown", "the request may have taken effect; repeat it with the same Idempotency-Key")
+		return x.hide(err, http.StatusGatewayTimeout, "outcome-unknown", "the request may have taken effect; repeat it only if it had an Idempotency-Key, and with the same key")
 	case declared:
 		return &problem{Status: http.StatusUnprocessableEntity, Code: "rejected", Detail: string(constant)}
 	}
