@@ -276,6 +276,15 @@ func TestFaultyCodeStallsUntilItIsFixed(t *testing.T) {
 				l.deploy(func(workflow.Ctx) (string, error) { return "other", nil })
 				_, err = l.Replay(t.Context(), "changed", ok(l.Export(t.Context(), "a")))
 				contains(t, err, "another result")
+				l.deploy(func(w workflow.Ctx) (string, error) {
+					text, _ := good(w)
+					_, err := ping.Wait(w, "new wait", entity.Forever)
+					return text, err
+				})
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				_, err = l.Replay(ctx, "longer", ok(l.Export(ctx, "a")))
+				contains(t, err, "its replay is waiting")
 			})
 		})
 	}

@@ -335,12 +335,13 @@ func (c Client) encodeFilledStart(fill func(input any) error) ([]byte, error) {
 
 // Compare returns an error unless a replayed run has ended as the stored one did.
 func (c Client) Compare(ctx context.Context, id string, status runlog.Status, stored *runlog.Finished) error {
+	if status != stored.Status { // a replay that waits may never have an outcome
+		return fmt.Errorf("workflow: the run has %s, but its replay is %s", stored.Status, status)
+	}
 	replayed, err := c.awaitOutcome(ctx, id)
 	switch {
 	case err != nil:
 		return err
-	case status != stored.Status:
-		return fmt.Errorf("workflow: the run has %s, but its replay is %s", stored.Status, status)
 	case !c.Declared.Load().SameResult(replayed.Result, stored.Result):
 		return errors.New("workflow: the replay has another result than the run")
 	}
