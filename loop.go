@@ -42,6 +42,9 @@ func (n *Node) run() {
 		case <-n.leave.overdue:
 			n.abandon()
 			return
+		case <-n.leave.postponed:
+			n.abandon()
+			return
 		case q := <-n.pause.Queries:
 			q.Answer(n.alivePort, n.core)
 			continue
@@ -59,6 +62,9 @@ func (n *Node) run() {
 		if out.Stop != nil {
 			n.stop(stopError(out.Stop))
 			return
+		}
+		if leave, ok := in.(gossip.Leave); ok && leave.Address == n.id.Address {
+			n.leave.requested(n.plan.Removed)
 		}
 		n.prober.Follow(n.core.Suspects())
 		n.pause.Confirm(n.alivePort, n.discovery.Replaceable())

@@ -26,6 +26,15 @@ type leaving struct {
 	watch   sync.WaitGroup
 	quiet   chan struct{} // ends the watch; nil until it runs
 	until   time.Time     // the deadline of the removal; zero until started
+
+	postponed <-chan time.Time // ends a leave that was requested before the node was Up; otherwise nil
+}
+
+// requested bounds a leave that has not started, because a new member starts it only once it is Up.
+func (h *leaving) requested(within time.Duration) {
+	if h.done == nil && h.postponed == nil {
+		h.postponed = time.After(within)
+	}
 }
 
 // extend lets a phase of less than a second use the time that the removal has left over.

@@ -402,3 +402,24 @@ func TestShortLeaveGivesUnusedTimeToTheStore(t *testing.T) {
 		}
 	})
 }
+
+func TestALeaveIsBoundedOnAMemberThatCannotComeUp(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		start := func(name string) *troupe.Node {
+			return w.startWith(name, func(c *troupe.Config) { c.Seeds, c.Downing.DryRun = []string{"n1:2552"}, true })
+		}
+		nodes := []*troupe.Node{start("n1"), start("n2")}
+		w.sees(time.Minute, nodes, nodes)
+		nodes[1].Kill()
+		late := start("n3")
+		w.eventually(time.Minute, late, "is weakly up", func(v *troupe.View) bool {
+			self, _ := v.SelfMember()
+			return self.Status == troupe.WeaklyUp
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), budget)
+		defer cancel()
+		if err := late.Leave(ctx); !errors.Is(err, troupe.ErrDowned) || !strings.Contains(err.Error(), "n2:2552") {
+			t.Errorf("leave: %v, want ErrDowned and the member that blocks it", err)
+		}
+	})
+}
