@@ -51,7 +51,7 @@ func TestErasureCancelsADeletedEntitysTaskWhoseStartIsPending(t *testing.T) {
 				sent.Add(letters)
 			case <-ctx.Done():
 			}
-			return 0, ctx.Err()
+			return int(letters), ctx.Err()
 		}
 		ctx := troupetest.New(t, 1, func(n *troupe.Node) (context.Context, error) {
 			return entity.Join(t.Context(), n, entity.Sharding{Shards: 1}, people, mail.Using(send))
