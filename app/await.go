@@ -41,5 +41,6 @@ func isUnavailable(err error) bool {
 		return e.SQLState() == cannotConnectNow || e.SQLState() == tooManyConnections
 	}
 	_, network := errors.AsType[*net.OpError](err)
-	return network
+	_, lookup := errors.AsType[*net.DNSError](err)
+	return network || lookup
 }

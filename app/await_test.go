@@ -34,6 +34,7 @@ func TestANodeWithLinksThroughTheStoreWaitsForIt(t *testing.T) {
 		{refused, 20 * time.Second, nil},
 		{serverError("57P03"), 20 * time.Second, nil},
 		{serverError("53300"), 20 * time.Second, nil},
+		{&net.DNSError{Name: "db", IsNotFound: true}, 20 * time.Second, nil},
 		{refused, time.Minute, refused},
 		{wrongPassword, time.Second, wrongPassword},
 	} {

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -111,6 +112,22 @@ func TestHealthChecksPassOnAnOverloadedPort(t *testing.T) {
 	<-entered
 	if got := get(n.URL)[:4] + get(n.URL + "/_troupe/alive")[:3]; got != "503 200" {
 		t.Errorf("a request and a health check got %s, want 503 200", got)
+	}
+}
+
+func TestHealthChecksPassOnAFullManagementPort(t *testing.T) {
+	n, _, _ := run(t, mustLoad(t, inMemory, ""), func(context.Context, *Node) (http.Handler, error) {
+		return http.NotFoundHandler(), nil
+	})
+	for range managementConnections + 10 {
+		silent, err := net.Dial("tcp", strings.TrimPrefix(n.ManageURL, "http://"))
+		must(t, err)
+		defer silent.Close()
+	}
+	for path, want := range map[string]string{"/cluster/members": "503", "/alive": "200", "/startup": "200"} {
+		if got := get(n.ManageURL + path); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %s, want %s", path, got, want)
+		}
 	}
 }
 

@@ -32,7 +32,7 @@ func (p *process) mountManagement(application http.Handler, o manage.Options) (h
 	if err != nil {
 		return nil, err
 	}
-	p.api.healthPaths = []string{base + "/ready", base + "/alive", base + "/startup"}
+	p.api.healthPaths = healthPaths(base)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path+"/", base+"/") {
 			management.ServeHTTP(w, r)
@@ -59,4 +59,9 @@ func refuseAnonymous(h http.Handler) http.Handler {
 		}
 		h.ServeHTTP(w, r)
 	})
+}
+
+// healthPaths returns the paths of the health checks of a management API that is served under base.
+func healthPaths(base string) []string {
+	return []string{base + "/ready", base + "/alive", base + "/startup"}
 }

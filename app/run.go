@@ -275,8 +275,10 @@ func (p *process) serve(ctx context.Context, start StartFunc, failed func(error)
 	log := p.node.Log()
 	p.api.statuses = &observe.Of(p.node.Node).Statuses
 	p.api.serve(endStreams(ctx, upgraded.RestoreHeaders(h)), log, failed)
+	base := strings.TrimSuffix("/"+strings.Trim(p.Management.BasePath, "/"), "/")
+	p.management.healthPaths = healthPaths(base)
 	p.management.serve(ops, log, failed)
-	dashboard := p.node.ManageURL + strings.TrimSuffix("/"+strings.Trim(p.Management.BasePath, "/"), "/") + "/ui/"
+	dashboard := p.node.ManageURL + base + "/ui/"
 	log.Info("serving", "api", p.node.URL+"/", "dashboard", dashboard, "store", p.Database.String())
 	if p.banner != nil {
 		fmt.Fprintf(p.banner, "API:       %s/\nDashboard: %s\n", p.node.URL, dashboard)
