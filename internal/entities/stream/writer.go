@@ -3,6 +3,7 @@ package stream
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 )
@@ -84,7 +85,7 @@ func (w *writer) take() (chunks [][]byte, last bool) {
 // close returns once all chunks are stored, or cannot be.
 func (w *writer) close() error {
 	w.mu.Lock()
-	if w.tail.Encoded != nil && len(w.chunks) < maxChunks {
+	if w.tail.Encoded != nil {
 		w.chunks = append(w.chunks, w.tail.Encoded)
 	}
 	w.closed = true
@@ -109,8 +110,10 @@ func (w *writer) flush(ctx context.Context, store func(chunks [][]byte) error) e
 		if len(chunks) == 0 {
 			continue
 		}
-		if err := store(chunks); err != nil {
-			return err
+		for event := range slices.Chunk(chunks, maxChunks) { // close can add a tail to a full buffer
+			if err := store(event); err != nil {
+				return err
+			}
 		}
 		if !last {
 			select {
