@@ -78,8 +78,9 @@ type cluster struct {
 type drillStore struct {
 	*storetest.Faulty
 	store.Witness
-	restored atomic.Bool
-	oldest   atomic.Pointer[store.OldTransaction]
+	restored    atomic.Bool
+	oldest      atomic.Pointer[store.OldTransaction]
+	oldestFails atomic.Bool
 }
 
 func (s *drillStore) Commit(ctx context.Context, b store.Batch) error {
@@ -97,6 +98,9 @@ func (s *drillStore) LastBatch(ctx context.Context, writer string) (int64, error
 }
 
 func (s *drillStore) OldestTransaction(context.Context) (store.OldTransaction, error) {
+	if s.oldestFails.Load() {
+		return store.OldTransaction{}, context.DeadlineExceeded
+	}
 	return *cmp.Or(s.oldest.Load(), &store.OldTransaction{}), nil
 }
 
@@ -350,4 +354,22 @@ func BenchmarkScrape(b *testing.B) {
 			}
 		})
 	}
+}
+
+// PostgreSQL hides when another role's transaction began, so the node measures its age.
+func TestAFailedQueryDoesNotResetTheAgeOfAnOldTransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.db.oldest.Store(&store.OldTransaction{Name: "pg_dump"})
+		for _, fails := range []bool{false, true, false} {
+			c.db.oldestFails.Store(fails)
+			time.Sleep(time.Minute)
+		}
+		_, value, _ := strings.Cut(c.App(0).scrape(t), "\ntroupe_database_oldest_transaction_seconds ")
+		var age float64
+		_, err := fmt.Sscan(value, &age)
+		if err != nil || age < 170 {
+			t.Errorf("the age is %v s (%v), want about three minutes", age, err)
+		}
+	})
 }

@@ -44,7 +44,7 @@ func (j *Journal) watchVacuum(db store.Vacuumed) {
 	var last store.OldTransaction
 	jobs.Job{Name: "old_transactions", Every: vacuumEvery}.Run(j.node, func(p *jobs.Pass) {
 		var oldest store.OldTransaction
-		_ = p.Query(func(ctx context.Context) (_ int, err error) { // an outage is reported by those whom it delays
+		err := p.Query(func(ctx context.Context) (_ int, err error) { // an outage is reported by those whom it delays
 			oldest, err = db.OldestTransaction(ctx)
 			return 0, err
 		})
@@ -53,7 +53,9 @@ func (j *Journal) watchVacuum(db store.Vacuumed) {
 				oldest.Began = last.Began
 			}
 		}
-		last = oldest
+		if err == nil { // a failed query does not show that the transaction has ended
+			last = oldest
+		}
 		j.observed.SetOldestTransaction(oldest.Name, oldest.Began)
 	})
 }
