@@ -62,15 +62,27 @@ func (k keyspace) leaderboard(t *testing.T) {
 			f.retry(func(context.Context) error { return f.db.CommitAll(f.Context(), b) })
 			return nil
 		})
-		for range size(10, 500) {
+		readPages := func() {
 			for want, q := range map[string]store.IndexRange{
 				"[leader l k j i h g f e d]": {Index: "i", To: "\xff", Reverse: true, Limit: 10},
 				"[leader]":                   {Index: "i", To: "\xff", Reverse: true, Limit: 1},
 				"[k l leader]":               {Index: "i", From: "j", After: "j", To: "\xff", Limit: 10},
 			} {
-				f.equal("the page", entitiesOf(must(reader.IndexRows(t.Context(), f.ring, q))), want)
+				rows, err := reader.IndexRows(t.Context(), f.ring, q)
+				if got := fmt.Sprint(entitiesOf(rows)); err != nil || got != want {
+					t.Errorf("the page: got %s, %v; want %s", got, err, want)
+				}
 			}
 		}
+		var readers sync.WaitGroup // they mostly wait for their delayed connection
+		for range size(1, 5) {
+			readers.Go(func() {
+				for range size(10, 100) {
+					readPages()
+				}
+			})
+		}
+		readers.Wait()
 		stop()
 		eventually(t, "after the last score", "[13 13 hints, 0 claims]", func() any { return []any{len(f.entries()), f.traces()} })
 	}
