@@ -95,7 +95,7 @@ func (o *SendOrder) first(ctx context.Context, id string, sent int64) (store.Mes
 }
 
 // Await waits until the sender's messages are handled. It does not wait for an inbox that is failing or stuck, because
-// one such message must not stop the entity's calls.
+// one such message must not stop the entity's calls. An inbox that cannot be read does not count as stuck.
 func (o *SendOrder) Await(ctx context.Context, sender, id string, timeout time.Duration) error {
 	sent := o.lastSent(sender, id)
 	if sent == 0 {
@@ -104,13 +104,18 @@ func (o *SendOrder) Await(ctx context.Context, sender, id string, timeout time.D
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	head, since := int64(0), time.Now()
+	var unreadable int64 // when a read last failed; the entity could not read its messages either
 	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		m, err := o.first(ctx, id, sent)
+		if err != nil {
+			unreadable = now()
+		}
 		if m.ID != head {
 			head, since = m.ID, time.Now()
 		}
 		handled := err == nil && m.ID == 0
-		stuck := m.Attempts > 0 || time.Since(since) >= stuckFor && time.Since(time.UnixMicro(cmp.Or(m.Sent, sent))) >= stuckAge
+		age := time.Since(time.UnixMicro(max(cmp.Or(m.Sent, sent), unreadable)))
+		stuck := m.Attempts > 0 || time.Since(since) >= stuckFor && age >= stuckAge
 		if stuck && !handled {
 			o.warnings.Warn("a message has overtaken a sent transaction, whose inbox makes no progress", "overtaken", slog.String("type", o.ring.Type), slog.String("id", id))
 		}
