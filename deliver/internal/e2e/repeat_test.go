@@ -141,3 +141,21 @@ func TestAnErasureThatIsRetriedWithOneKeyIsComplete(t *testing.T) {
 		})
 	}
 }
+
+func TestASendAtThatIsRepeatedAfterItsDueTimeHasNoEffect(t *testing.T) {
+	inBubble(t, func(a *app) {
+		db := &unreadableInbox{slowStore: a.db}
+		a.startOn(db)
+		keyed, due := entity.WithKey(a.t.Context(), "payment"), time.Now().Add(time.Second)
+		a.is(a.add.SendAt(keyed, a.App(0), "a", due, "pay"), nil)
+		time.Sleep(58 * time.Minute)
+		db.broken.Store(true)
+		a.is(a.add.SendAt(a.t.Context(), a.App(0), "b", time.Now(), "due later, but stored earlier"), nil)
+		time.Sleep(time.Minute)
+		a.is(a.add.SendAt(keyed, a.App(0), "a", due, "pay"), nil)
+		time.Sleep(5 * time.Minute)
+		db.broken.Store(false)
+		time.Sleep(time.Minute)
+		a.equal([]any{a.lines("a"), a.stored()}, "[[pay] 0]")
+	}, entity.KeyTTL(time.Hour))
+}

@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -52,7 +53,7 @@ func (r resultSaver) run() {
 			immediate, timed, fullPass = store.Position{}, store.Position{Due: 1}, time.Now()
 		}
 		immediate = r.pass(p, immediate)
-		timed = r.pass(p, timed)
+		timed = r.pass(p, r.rewind(timed))
 	})
 }
 
@@ -65,11 +66,21 @@ func (r resultSaver) hasWork() bool {
 	return false
 }
 
+// rewind moves a position back to the new messages that were stored before it, because their due time had passed.
+func (r resultSaver) rewind(timed store.Position) store.Position {
+	for _, st := range r.service.scanner.last() {
+		if st.backdated != 0 && st.backdated <= timed.Due {
+			timed = store.Position{Due: st.backdated}
+		}
+	}
+	return timed
+}
+
 // pass handles the immediate or the timed messages that follow a position and have waited long enough. It returns
 // where to continue, which is before the first page that has failed.
 func (r resultSaver) pass(p *jobs.Pass, after store.Position) (resume store.Position) {
 	s, cutoff, complete := r.service, now()-saveAfter.Microseconds(), true
-	isBeyond := func(m store.Message) bool { return (m.Due == 0) != (after.Due == 0) || max(m.Due, m.Sent) > cutoff }
+	isBeyond := func(m store.Message) bool { return (m.Due == 0) != (after.Due == 0) || cmp.Or(m.Due, m.Sent) > cutoff }
 	resume = after
 	for limit := 16; ; limit = min(2*limit, store.ReceiveMessages) {
 		page, err := s.page(p, "list waiting messages", func(ctx context.Context) ([]store.Message, error) {
