@@ -128,6 +128,7 @@ func newJournal(n Node, db store.Journal, ring store.Ring, m *model) *Journal {
 	}
 	if full, ok := n.(inbox.Node); ok {
 		j.inbox = inbox.Of(full)
+		j.inbox.SetResultFinder(ring.Type, j.findOwnResults)
 		j.inbox.SaveResults(findResults)
 	}
 	j.canceller, _ = db.(store.ReminderCanceller)

@@ -42,6 +42,13 @@ func (s *Service) SaveResults(find ResultFinder) {
 	}
 }
 
+// SetResultFinder replaces the ResultFinder of SaveResults for one type. s may be nil.
+func (s *Service) SetResultFinder(typ string, find ResultFinder) {
+	if s != nil {
+		s.finders.Store(typ, find)
+	}
+}
+
 func (r resultSaver) run() {
 	var immediate, timed store.Position
 	var fullPass time.Time
@@ -121,10 +128,13 @@ func (r resultSaver) candidates(page []store.Message) map[string][]store.Message
 }
 
 func (r resultSaver) save(typ string, messages []store.Message) error {
-	s := r.service
+	s, find := r.service, r.find
+	if own, ok := s.finders.Load(typ); ok {
+		find = own.(ResultFinder)
+	}
 	var found [][]store.Result
 	err := s.request("read the results of waiting messages", func(ctx context.Context) (err error) {
-		found, err = r.find(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, messages)
+		found, err = find(ctx, s.db, store.Ring{Cluster: s.cluster, Type: typ}, messages)
 		return err
 	})
 	for i, results := range found {

@@ -73,6 +73,7 @@ type Service struct {
 	delivered delivered
 	announced atomic.Uint64 // see Cancellations
 	saving    sync.Once     // see SaveResults
+	finders   sync.Map      // type name to ResultFinder, for the types that have their own
 	start     func() error
 }
 
