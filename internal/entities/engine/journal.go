@@ -147,7 +147,7 @@ func newJournal(n Node, db store.Journal, ring store.Ring, m *model) *Journal {
 			j.commits.forgetSuspects()
 		}
 	}()
-	j.observed.ExpireResults.Do(func() { go j.expire("expired_keys", db.ExpireResults) })
+	j.observed.ExpireResults.Do(func() { go j.expire("expired_keys", j.expireResults) })
 	if p, ok := db.(store.Projections); ok {
 		go j.expire("retained_events", func(ctx context.Context, limit int) (int, error) { return p.ReleaseEvents(ctx, ring, limit) })
 	}

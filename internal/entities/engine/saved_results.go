@@ -90,6 +90,14 @@ func findScopedResults(ctx context.Context, db store.Journal, ring store.Ring, m
 	return found, nil
 }
 
+// expireResults deletes expired results, unless waiting messages may still need a copy of them.
+func (j *Journal) expireResults(ctx context.Context, limit int) (int, error) {
+	if j.inbox.NeedsExpiredKeys() {
+		return 0, nil
+	}
+	return j.db.ExpireResults(ctx, limit)
+}
+
 // shortenResult removes a large reply or error from an encoded result. Only a successful send needs neither, so the
 // others get errReplyExpired in its place.
 func shortenResult(data []byte, isAsk bool) []byte {

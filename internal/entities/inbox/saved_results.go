@@ -16,6 +16,9 @@ const (
 	saveAfter    = 10 * time.Second // a message's wait before its key is looked up, and the time between two passes
 	fullPassEach = 15 * time.Minute // well below the shortest lifetime of a key
 
+	// settlePasses says which pass after a start or an outage is a full one. Entities should have owners by then.
+	settlePasses = 3
+
 	// KeyGrace is added to the lifetime of a key, so that its result is still there for a repeat that is sent
 	// at the last moment.
 	KeyGrace = 3 * saveAfter
@@ -49,18 +52,40 @@ func (s *Service) SetResultFinder(typ string, find ResultFinder) {
 	}
 }
 
+// NeedsExpiredKeys reports whether expired results must not be deleted yet, because they may have expired while no
+// node could copy them. After a start or an outage, that lasts until a full pass has succeeded, but at most for
+// fullPassEach. s may be nil.
+func (s *Service) NeedsExpiredKeys() bool { return s != nil && now() < s.keepKeys.Load() }
+
 func (r resultSaver) run() {
+	s := r.service
 	var immediate, timed store.Position
 	var fullPass time.Time
-	jobs.Job{Name: "waiting_repeats", Every: saveAfter}.Run(r.service.node, func(p *jobs.Pass) {
-		if !r.hasWork() {
-			return
+	var settling int // the passes that remain of settlePasses
+	keepKeys := func() {
+		settling = settlePasses
+		s.keepKeys.Store(now() + fullPassEach.Microseconds())
+	}
+	keepKeys()
+	jobs.Job{Name: "waiting_repeats", Every: saveAfter}.Run(s.node, func(p *jobs.Pass) {
+		if settling == 1 {
+			fullPass = time.Time{}
 		}
-		if time.Since(fullPass) >= fullPassEach {
-			immediate, timed, fullPass = store.Position{}, store.Position{Due: 1}, time.Now()
+		settling = max(settling-1, 0)
+		immediateDone, timedDone := true, true
+		if r.hasWork() {
+			if time.Since(fullPass) >= fullPassEach {
+				immediate, timed, fullPass = store.Position{}, store.Position{Due: 1}, time.Now()
+			}
+			immediate, immediateDone = r.pass(p, immediate)
+			timed, timedDone = r.pass(p, r.rewind(timed))
 		}
-		immediate = r.pass(p, immediate)
-		timed = r.pass(p, r.rewind(timed))
+		caughtUp := settling == 0 && immediateDone && timedDone
+		if s.Outage() != nil {
+			keepKeys()
+		} else if caughtUp {
+			s.keepKeys.Store(0)
+		}
 	})
 }
 
@@ -84,8 +109,8 @@ func (r resultSaver) rewind(timed store.Position) store.Position {
 }
 
 // pass handles the immediate or the timed messages that follow a position and have waited long enough. It returns
-// where to continue, which is before the first page that has failed.
-func (r resultSaver) pass(p *jobs.Pass, after store.Position) (resume store.Position) {
+// where to continue, which is before the first page that has failed, and whether none has failed.
+func (r resultSaver) pass(p *jobs.Pass, after store.Position) (resume store.Position, complete bool) {
 	s, cutoff, complete := r.service, now()-saveAfter.Microseconds(), true
 	isBeyond := func(m store.Message) bool { return (m.Due == 0) != (after.Due == 0) || cmp.Or(m.Due, m.Sent) > cutoff }
 	resume = after
@@ -97,7 +122,7 @@ func (r resultSaver) pass(p *jobs.Pass, after store.Position) (resume store.Posi
 			page = page[:end]
 		}
 		if err != nil || len(page) == 0 {
-			return resume
+			return resume, complete && err == nil
 		}
 		for typ, messages := range r.candidates(page) {
 			err = r.save(typ, messages)

@@ -74,6 +74,7 @@ type Service struct {
 	announced atomic.Uint64 // see Cancellations
 	saving    sync.Once     // see SaveResults
 	finders   sync.Map      // type name to ResultFinder, for the types that have their own
+	keepKeys  atomic.Int64  // until when expired results must stay; see NeedsExpiredKeys
 	start     func() error
 }
 
