@@ -264,6 +264,88 @@ func TestAFailedChildIsRepeatedIfItsWorkMayBeUndone(t *testing.T) {
 	}
 }
 
+func TestRestartKeepsNoStepOfAChildThatItsParentMayHaveUndone(t *testing.T) {
+	for _, shape := range []string{"registered afterwards", "second branch", "grandchild", "finally"} {
+		for remedy, effects := range map[string]string{"from the beginning": "charge ship", "child first": "ship"} {
+			t.Run(shape+"/"+remedy, func(t *testing.T) {
+				inLab(t, func(t *testing.T, l *lab) {
+					broken := set()
+					child, children := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+						check(l.do(w, "charge"))
+						return 0, l.try(w, "ship", broken)
+					})
+					order := func(w workflow.Ctx, _ int) (int, error) { return workflow.Child(w, "order", child, "c", 0) }
+					middle, _ := l.child("middle", order)
+					quote, _ := l.child("quote", func(workflow.Ctx, int) (int, error) {
+						if broken.Load() {
+							return 0, errors.New("no quote")
+						}
+						return 0, nil
+					})
+					l.start(func(w workflow.Ctx) (_ string, err error) {
+						switch shape {
+						case "registered afterwards":
+							_, err = order(w, 0)
+							l.undo(w, "refund")
+						case "second branch":
+							l.undo(w, "refund")
+							first := workflow.Go(w, func(w workflow.Ctx) (int, error) { return workflow.Child(w, "quote", quote, "q", 0) })
+							second := workflow.Go(w, func(w workflow.Ctx) (int, error) { return order(w, 0) })
+							_, quoteErr := first.Get(w)
+							_, orderErr := second.Get(w)
+							err = errors.Join(quoteErr, orderErr)
+						case "grandchild":
+							_, err = workflow.Child(w, "middle", middle, "m", 0)
+							l.undo(w, "refund")
+						case "finally":
+							w.Finally("finally", func(w workflow.Ctx) error {
+								if err == nil {
+									return nil
+								}
+								return l.do(w, "refund")
+							})
+							_, err = order(w, 0)
+						}
+						return "", err
+					})
+					broken.Store(false)
+					_, err := l.Restart(t.Context(), "a")
+					if !errors.Is(err, workflow.ErrCannotRestart) {
+						t.Fatalf("a restart that keeps the refunded charge returned %v", err)
+					}
+					contains(t, err, `would keep its step "charge"`)
+					if remedy == "child first" {
+						ok(children.Restart(t.Context(), "c"))
+						ok(l.Restart(t.Context(), "a"))
+					} else {
+						ok(l.Restart(t.Context(), "a", workflow.FromBeginning()))
+					}
+					l.expect(workflow.Succeeded, "charge !ship refund "+effects)
+				})
+			})
+		}
+	}
+}
+
+func TestRestartResumesAChildIfOnlyALaterStepWasUndone(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		broken := set()
+		child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+			check(l.do(w, "charge"))
+			return 0, l.try(w, "ship", broken)
+		})
+		l.start(func(w workflow.Ctx) (string, error) {
+			_, err := workflow.Child(w, "order", child, "c", 0)
+			check(l.do(w, "reserve"))
+			l.undo(w, "release")
+			return "", err
+		})
+		broken.Store(false)
+		ok(l.Restart(t.Context(), "a"))
+		l.expect(workflow.Succeeded, "charge !ship reserve release ship reserve")
+	})
+}
+
 func TestARepeatedChildTakesItsSignalsAgainOrIsRefused(t *testing.T) {
 	for waitsIn := range 2 {
 		inLab(t, func(t *testing.T, l *lab) {

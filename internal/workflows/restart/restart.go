@@ -256,7 +256,20 @@ func firstChildSteps(h *runlog.History) []*runlog.Step {
 
 // undone returns the name of a compensation that has run and may belong to a step that is kept. That is
 // ruled out only if it was registered after a dropped step which follows all that are kept.
-func (p Plan) undone() string {
+func (p Plan) undone() string { return p.undoneWith(nil) }
+
+// UndoneInChildren returns the name of a compensation that has run and may have undone the work of a child which
+// resumes where it has failed. It returns "" if there is none.
+func (p Plan) UndoneInChildren() string {
+	whole, resumed := p.WholeChildren(), map[*runlog.Step]bool{}
+	for _, s := range p.Children() {
+		resumed[s] = !whole[s]
+	}
+	return p.undoneWith(resumed)
+}
+
+// undoneWith is like undone, but also counts the given steps as kept.
+func (p Plan) undoneWith(alsoKept map[*runlog.Step]bool) string {
 	var lastKept, firstDropped *runlog.Step
 	// The first step of a compensation may be running, and is stored only when it ends.
 	compensated := p.History.Failure != nil && (p.History.Executions.Claim != nil || p.History.Executions.Unclean)
@@ -264,7 +277,7 @@ func (p Plan) undone() string {
 		compensated = compensated || s.Compensating
 		switch {
 		case s.Compensating || !s.Kind.HasEffect() || !s.Done():
-		case !p.Drops(s):
+		case !p.Drops(s) || alsoKept[s]:
 			if lastKept == nil || s.Last().Order > lastKept.Last().Order {
 				lastKept = s
 			}
@@ -294,6 +307,11 @@ func (p Plan) Repeats(s *runlog.Step) bool {
 
 // Repeated returns the steps, calls and children that have succeeded and are executed again.
 func (p Plan) Repeated() []RepeatedStep { return p.List(p.Repeats) }
+
+// Kept returns the steps, calls and children that have succeeded and are not executed again.
+func (p Plan) Kept() []RepeatedStep {
+	return p.List(func(s *runlog.Step) bool { return s.Succeeded() && s.Kind.HasEffect() && !p.Drops(s) })
+}
 
 // Uncompensated returns a step that is repeated although no compensation was registered next to it, or nil.
 func (p Plan) Uncompensated() *runlog.Step {

@@ -136,7 +136,7 @@ func executeAgain(c command) {
 // CheckChildren returns the steps whose children repeat work that had succeeded, and the steps in doubt of the run
 // and of its children. It returns [runlog.ErrCannotRestart] if a child cannot do its work again, or a step get its chosen key.
 func (host *Host) CheckChildren(ctx context.Context, id string, p restart.Plan) (repeating map[*runlog.Step]bool, doubts []restart.RepeatedStep, err error) {
-	repeating, err = childCheck{host, p.Chosen, map[[2]string]bool{}, "", &doubts}.check(ctx, runlog.Parent{Type: host.Type.TypeName, ID: id}, p)
+	repeating, err = childCheck{host, p.Chosen, map[[2]string]bool{}, "", &doubts, ""}.check(ctx, runlog.Parent{Type: host.Type.TypeName, ID: id}, p)
 	return repeating, doubts, cmp.Or(err, p.Keys.Check(doubts))
 }
 
@@ -147,12 +147,14 @@ type childCheck struct {
 	seen   map[[2]string]bool      // by type and ID
 	prefix string                  // the steps that lead to the run that is being checked
 	doubts *[]restart.RepeatedStep // of all runs
+	undoer string                  // a compensation of an ancestor that may have undone a child's work, or ""
 }
 
 func (c childCheck) check(ctx context.Context, of runlog.Parent, p restart.Plan) (map[*runlog.Step]bool, error) {
 	const atOnce = 32
 	c.seen[[2]string{of.Type, of.ID}] = true
 	*c.doubts = append(*c.doubts, p.Doubts(c.prefix)...)
+	c.undoer = cmp.Or(c.undoer, p.UndoneInChildren())
 	whole, repeating := p.WholeChildren(), map[*runlog.Step]bool{}
 	for steps := range slices.Chunk(p.Children(), atOnce) {
 		children, err := c.read(ctx, steps)
@@ -179,6 +181,9 @@ func (c childCheck) checkOne(ctx context.Context, s *runlog.Step, r childstate.R
 		return h == nil && s.Done(), nil // it has expired, or was deleted
 	}
 	own, err := r.Check(h)
+	if err == nil {
+		err = c.checkKept(own)
+	}
 	if err != nil {
 		return false, fmt.Errorf("%w: the child %s/%s of step %q %w", runlog.ErrCannotRestart, child.Type, printable.ID(child.ID), s.Step, err)
 	} else if own.History == nil {
@@ -191,6 +196,19 @@ func (c childCheck) checkOne(ctx context.Context, s *runlog.Step, r childstate.R
 	c.prefix += s.Step + "/"
 	below, err := c.check(ctx, child, own)
 	return repeats || len(below) > 0, err
+}
+
+// checkKept returns an error if a child's restart keeps a step that an ancestor may have undone. Repeating that step
+// would be just as unsafe, because only the application knows what a compensation does.
+func (c childCheck) checkKept(own restart.Plan) error {
+	if c.undoer == "" || own.History == nil {
+		return nil
+	}
+	kept := own.Kept()
+	if len(kept) == 0 {
+		return nil
+	}
+	return fmt.Errorf("would keep its step %q, which compensation %q may have undone; if it has, restart from the beginning or delete that child, and otherwise restart that child first", kept[0].Name, c.undoer)
 }
 
 // read returns the children of some steps. One is nil if it does not exist, or if no member could execute it.
