@@ -589,7 +589,7 @@ func TestADamagedRunCanBeDeleted(t *testing.T) {
 			d.want("workflows delete -y chain "+id, 0)
 			d.want("workflows show chain "+id, exitFailure, "404")
 		}
-		for _, id := range []string{"r2", "r4"} {
+		for _, id := range []string{"r1", "r2", "r4"} {
 			d.await("workflows show chain "+id, "it was deleted")
 			d.await("workflows show chain "+id+"++", "terminated")
 		}

@@ -38,7 +38,11 @@ type QueuedKey func(message any) bool
 
 // A Deleter is an event-sourced state with a method that also ends what the entity has begun elsewhere. An erasure runs
 // that method, if need be on the events that are still readable, and deletes the entity even if it fails.
-type Deleter interface{ DeletedBy() (method string) }
+type Deleter interface {
+	DeletedBy() (method string)
+	// BeginSalvage prepares an empty state for the readable events, which may lack the first one.
+	BeginSalvage()
+}
 
 // Next is the message that an actor will handle next, with its receipt.
 type Next struct{ Message, Receipt any }

@@ -25,7 +25,8 @@ func (e *Entity) StandIn() error {
 	}
 	r := newRecovery(g.model)
 	r.from, r.origin = &g.stream, page.Snapshot.Origin
-	if _, wanted := r.state.(extension.Deleter); wanted {
+	if deleter, wanted := r.state.(extension.Deleter); wanted {
+		deleter.BeginSalvage()
 		err = r.salvage(g.actor, page.Head)
 	}
 	r.seq, r.snapshot = page.Head, page.Snapshot.Seq

@@ -156,7 +156,7 @@ func stopChild(c command, s *runlog.Step, request stopRequest) error {
 func onStop(c command, request stopRequest) (entity.None, error) {
 	var leaving *runlog.Parent
 	if request.Parent != nil {
-		leaving = new(request.Parent.Parent())
+		leaving = new(c.h.Family.Identify(request.Parent.Parent()))
 	}
 	switch childstate.OnStop(c.h, leaving, request.Terminate) {
 	case childstate.Detach:

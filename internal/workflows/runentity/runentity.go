@@ -120,6 +120,10 @@ type State struct {
 // DeletedBy implements extension.Deleter.
 func (*State) DeletedBy() string { return "delete" }
 
+// BeginSalvage implements extension.Deleter. It adds a start without a time, which the stored start replaces if that
+// is readable.
+func (s *State) BeginSalvage() { s.history.Apply(runlog.Encode(new(runlog.Started))) }
+
 // CreatedBy implements extension.Creator.
 func (*State) CreatedBy(method string) bool { return method == "start" }
 

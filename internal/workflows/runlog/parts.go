@@ -151,6 +151,27 @@ func (f *Family) Queues(p *Parent) bool {
 	return slices.ContainsFunc(f.Queue, func(e *Queued) bool { return e.is(p) })
 }
 
+// Identify fills in the start time of a parent whose first event is damaged, from the request of the same step.
+// It returns any other parent unchanged.
+func (f *Family) Identify(p Parent) Parent {
+	if p.Started != 0 {
+		return p
+	}
+	consider := func(known Parent) {
+		sameStep := known.Type == p.Type && known.ID == p.ID && known.Step == p.Step
+		if sameStep {
+			p.Started = max(p.Started, known.Started) // an earlier run with that ID may still be listed
+		}
+	}
+	for _, e := range f.Parents {
+		consider(e.Parent)
+	}
+	for _, e := range f.Queue {
+		consider(e.Parent)
+	}
+	return p
+}
+
 func (f *Family) remove(p *Parent) {
 	f.Parents = slices.DeleteFunc(f.Parents, func(e *Attached) bool { return e.is(p) })
 	f.Queue = slices.DeleteFunc(f.Queue, func(e *Queued) bool { return e.is(p) })
