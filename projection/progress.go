@@ -80,6 +80,17 @@ func (p *progress) offsets() (all []store.Offset) {
 	return all
 }
 
+// timesAt returns the times of the handled events at some offsets, as far as they are known.
+func (p *progress) timesAt(offsets []store.Offset) map[string]store.EventTime {
+	times := map[string]store.EventTime{}
+	for _, o := range offsets {
+		if c := p.cursors[o.Shard]; c != nil && c.Position == o.Position {
+			times[o.Shard] = c.time
+		}
+	}
+	return times
+}
+
 func (p *progress) moveBack(c *cursor, position int64) {
 	c.Position, c.time, c.newest = position, 0, 0
 	p.unsaved[c.Shard], p.movedBack[c.Shard] = c.Offset, position

@@ -13,7 +13,8 @@ import (
 
 // After a restore or an asynchronous failover, the database gives the positions of lost events to
 // new ones. A worker therefore confirms that the event at each of its offsets is still the one that
-// it handled, after it reads and before it saves.
+// it handled, after it reads and before it saves. The store repeats that check as it saves, because
+// the next worker has no earlier time to compare, and must trust the stored offset.
 
 // confirm takes the stored time at a cursor's position, and reports whether it is the same event.
 func (c *cursor) confirm(stored store.EventTime) bool {
@@ -121,8 +122,8 @@ func (w *worker) repair(ctx context.Context) error {
 	return nil
 }
 
-// anyKept goes back from a saved position until its event is one that the cursor has handled. A checkpoint
-// that was in flight during the restore saves the position of a lost event, which a new one may have taken.
+// anyKept goes back from a saved position until its event is one that the cursor has handled. If the store ignores
+// Checkpoint.Times, a checkpoint that was in flight during the restore saves the position of a lost event.
 func (w *worker) anyKept(ctx context.Context, c *cursor, saved int64) (int64, error) {
 	if c.newest == 0 {
 		return saved, nil

@@ -374,6 +374,7 @@ func (w *worker) save(ctx context.Context, offsets []store.Offset) error {
 	w.savedAt = time.Now()
 	return w.of.db.SaveOffsets(ctx, store.Checkpoint{
 		ProjectionID: w.of.id, Generation: w.status.Generation, Worker: w.owner.Owned(), Offsets: offsets,
+		Times: w.progress.timesAt(offsets),
 	})
 }
 

@@ -109,6 +109,14 @@ func (m *Memory) SaveOffsets(ctx context.Context, c Checkpoint) error {
 		if p.state.Generation != c.Generation || m.shard(c.Worker.Shard).fence.Epoch != c.Worker.Epoch {
 			return false
 		}
+		for _, o := range c.Offsets {
+			handled := c.Times[o.Shard]
+			stored := m.journal.eventTime(Shard{c.Cluster, p.state.Type, o.Shard}, o.Position)
+			lost := handled != 0 && stored != handled && stored != EventDeleted
+			if lost {
+				return false
+			}
+		}
 		p.state.Resetting = false
 		for _, o := range c.Offsets {
 			p.offsets[o.Shard] = o
@@ -178,14 +186,19 @@ func (m *Memory) EventTimes(ctx context.Context, r Ring, at []Offset) ([]EventTi
 	defer m.mu.Unlock()
 	times := make([]EventTime, len(at))
 	for i, o := range at {
-		log := m.journal.logs[r.Shard(o.Shard)]
-		if e := log.after(o.Position-1, 1); len(e) > 0 && e[0].Position == o.Position {
-			times[i] = EventTime(e[0].Time.UnixMicro())
-		} else if o.Position <= log.position {
-			times[i] = EventDeleted
-		}
+		times[i] = m.journal.eventTime(r.Shard(o.Shard), o.Position)
 	}
 	return times, ended(ctx)
+}
+
+func (j memoryJournal) eventTime(s Shard, position int64) EventTime {
+	log := j.logs[s]
+	if e := log.after(position-1, 1); len(e) > 0 && e[0].Position == position {
+		return EventTime(e[0].Time.UnixMicro())
+	} else if position <= log.position {
+		return EventDeleted
+	}
+	return EventUnwritten
 }
 
 // ReleaseEvents implements [Projections].

@@ -80,6 +80,10 @@ type Checkpoint struct {
 	Generation int64
 	Worker     Tenure
 	Offsets    []Offset
+	// Times has, by shard, the time of the event that the worker has handled at the offset's position.
+	// A [Witness] should refuse the checkpoint with [ErrConflict] if that position is unwritten or has an
+	// event with another time, as after a restore. A shard whose time is missing or zero is not checked.
+	Times map[string]EventTime
 }
 
 // Check validates the names. Drivers call it first.

@@ -9,12 +9,12 @@ import (
 
 var _ store.Projections = (*Store)(nil)
 
-// updateProjection runs a script whose first statement must match the projection.
-func (s *Store) updateProjection(ctx context.Context, id store.ProjectionID, q *script) error {
+// updateProjection runs a script in which the statement update must match the projection.
+func (s *Store) updateProjection(ctx context.Context, id store.ProjectionID, q *script, update *result) error {
 	if err := id.Check(); err != nil {
 		return err
 	}
-	if err := s.query(ctx, "update projection", id.Name, q); err != nil || q.results[0].rows > 0 {
+	if err := s.query(ctx, "update projection", id.Name, q); err != nil || update.rows > 0 {
 		return err
 	}
 	return id.Conflict()
@@ -23,25 +23,25 @@ func (s *Store) updateProjection(ctx context.Context, id store.ProjectionID, q *
 // RegisterProjection implements [store.Projections].
 func (s *Store) RegisterProjection(ctx context.Context, p store.Projection) error {
 	var q script
-	q.add(`INSERT INTO projections AS p (cluster, name, type, workers) VALUES ($1, $2, $3, $4)
+	update := q.add(`INSERT INTO projections AS p (cluster, name, type, workers) VALUES ($1, $2, $3, $4)
 ON CONFLICT (cluster, name) DO UPDATE SET mode = replace(p.mode, 'retired', 'running') WHERE p.type = $3 AND p.workers = $4`,
 		p.Cluster, p.Name, p.Type, p.Workers)
-	return s.updateProjection(ctx, p.ProjectionID, &q)
+	return s.updateProjection(ctx, p.ProjectionID, &q, update)
 }
 
 // SetProjectionMode implements [store.Projections].
 func (s *Store) SetProjectionMode(ctx context.Context, id store.ProjectionID, mode store.ProjectionMode) error {
 	var q script
-	q.add(`UPDATE projections SET mode = $3 WHERE cluster = $1 AND name = $2`, id.Cluster, id.Name, string(mode))
-	return s.updateProjection(ctx, id, &q)
+	update := q.add(`UPDATE projections SET mode = $3 WHERE cluster = $1 AND name = $2`, id.Cluster, id.Name, string(mode))
+	return s.updateProjection(ctx, id, &q, update)
 }
 
 // RewindProjection implements [store.Projections].
 func (s *Store) RewindProjection(ctx context.Context, id store.ProjectionID) error {
 	var q script
-	q.add(`UPDATE projections SET generation = generation + 1, resetting = true WHERE cluster = $1 AND name = $2`, id.Cluster, id.Name)
+	update := q.add(`UPDATE projections SET generation = generation + 1, resetting = true WHERE cluster = $1 AND name = $2`, id.Cluster, id.Name)
 	q.add(`DELETE FROM projection_offsets WHERE projection = (SELECT id FROM projections WHERE cluster = $1 AND name = $2)`, id.Cluster, id.Name)
-	return s.updateProjection(ctx, id, &q)
+	return s.updateProjection(ctx, id, &q, update)
 }
 
 // SaveOffsets implements [store.Projections].
@@ -52,20 +52,41 @@ func (s *Store) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
 		position.int(o.Position)
 		failure.text(o.Failure)
 	}
-	var fence, q script
-	w := c.Worker
+	var fence script
+	q, w := indexed(), c.Worker
 	fence.add(`SELECT FROM shards WHERE cluster = $1 AND type = $2 AND shard = $3 AND term = $4 AND n = $5 FOR SHARE`,
 		w.Shard.Cluster, w.Shard.Type, w.Shard.ID, int64(w.Epoch.Term), int64(w.Epoch.N))
-	q.add(`
+	update := q.add(`
 WITH p AS (
-	UPDATE projections SET resetting = false WHERE cluster = $1 AND name = $2 AND generation = $3 AND EXISTS ($4) RETURNING id, type
+	UPDATE projections SET resetting = false WHERE cluster = $1 AND name = $2 AND generation = $3 AND EXISTS ($4)
+	AND NOT EXISTS ($8) RETURNING id, type
 ), saved AS (
 	INSERT INTO projection_offsets
 	SELECT p.id, s.id, o.position, o.failure FROM p, unnest($5::text[], $6::bigint[], $7::text[]) o(shard, position, failure),
 	LATERAL (SELECT id FROM shards WHERE cluster = $1 AND type = p.type AND shard = o.shard LIMIT 1) s
 	ON CONFLICT (projection, shard) DO UPDATE SET position = excluded.position, failure = excluded.failure
-) SELECT FROM p`, c.Cluster, c.Name, c.Generation, fence, shard, position, failure)
-	return s.updateProjection(ctx, c.ProjectionID, &q)
+) SELECT FROM p`, c.Cluster, c.Name, c.Generation, fence, shard, position, failure, lostEvents(c))
+	return s.updateProjection(ctx, c.ProjectionID, q, update)
+}
+
+// lostEvents selects the offsets that contradict [store.Checkpoint.Times]. It is a subquery for a row of projections.
+func lostEvents(c store.Checkpoint) (q script) {
+	const there = ` WHERE shard = s.id AND position = o.position LIMIT 1`
+	var shard, position, handled column
+	for _, o := range c.Offsets {
+		shard.text(o.Shard)
+		position.int(o.Position)
+		handled.int(int64(c.Times[o.Shard]))
+	}
+	q.add(`
+SELECT FROM unnest($2::text[], $3::bigint[], $4::bigint[]) o(shard, position, handled)
+WHERE o.handled <> 0 AND (
+	SELECT coalesce((date_part('epoch', coalesce(
+		(SELECT written FROM journal_events`+there+`), (SELECT written FROM journal_retained`+there+`))) * 1000000)::bigint = o.handled,
+		o.position <= `+headOfS+`)
+	FROM shards s WHERE s.cluster = $1 AND s.type = projections.type AND s.shard = o.shard LIMIT 1
+) IS NOT TRUE`, c.Cluster, shard, position, handled)
+	return q
 }
 
 // offsetsOfP selects the progress of projection p in each shard.

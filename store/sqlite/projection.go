@@ -49,6 +49,9 @@ func (s *Store) RewindProjection(ctx context.Context, id store.ProjectionID) err
 func (s *Store) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
 	return s.updateProjection(ctx, c.ProjectionID, func(q *session) int64 {
 		for _, o := range c.Offsets {
+			if hasLostEvent(q, c, o) {
+				return 0
+			}
 			q.exec(`INSERT OR REPLACE INTO projection_offsets SELECT p.id, s.id, ?, ? FROM projections p JOIN shards s USING (cluster, type)
 				WHERE p.cluster = ? AND p.name = ? AND s.shard = ?`, o.Position, o.Failure, c.Cluster, c.Name, o.Shard)
 		}
@@ -57,6 +60,20 @@ func (s *Store) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
 			AND EXISTS (SELECT 1 FROM shards WHERE cluster = ? AND type = ? AND shard = ? AND term = ? AND n = ?)`,
 			c.Cluster, c.Name, c.Generation, w.Shard.Cluster, w.Shard.Type, w.Shard.ID, int64(w.Epoch.Term), int64(w.Epoch.N))
 	})
+}
+
+// hasLostEvent reports whether an offset contradicts [store.Checkpoint.Times].
+func hasLostEvent(q *session, c store.Checkpoint, o store.Offset) bool {
+	const there = ` WHERE shard = s.id AND position = ?4`
+	handled := int64(c.Times[o.Shard])
+	if handled == 0 {
+		return false
+	}
+	var stored int64
+	q.query(`SELECT coalesce((SELECT written FROM journal_events`+there+`), (SELECT written FROM journal_retained`+there+`), ?5)
+		FROM projections p JOIN shards s USING (cluster, type) WHERE p.cluster = ?1 AND p.name = ?2 AND s.shard = ?3 AND s.position >= ?4`,
+		[]any{c.Cluster, c.Name, o.Shard, o.Position, handled}, []any{&stored}, nil)
+	return stored != handled
 }
 
 const projectionOffsets = ` FROM projections p

@@ -38,9 +38,11 @@ type gatedOffsets struct {
 	*postgres.Store
 	gate    sync.RWMutex
 	waiting atomic.Int32
+	latest  atomic.Pointer[store.Checkpoint]
 }
 
 func (g *gatedOffsets) SaveOffsets(ctx context.Context, c store.Checkpoint) error {
+	g.latest.Store(&c)
 	g.waiting.Add(1)
 	g.gate.RLock()
 	defer g.gate.RUnlock()
