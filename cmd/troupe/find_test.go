@@ -80,6 +80,7 @@ func TestAnOperatorRetriesNowAndSignals(t *testing.T) {
 		d.equal("the key of a retry", <-keys, <-keys)
 		d.equal("failed attempts", strings.Count(d.want("workflows show refund a --json", 0), `"number"`), 2)
 		d.want("workflows retry-now refund a", exitFailure, "409", "waiting for a retry")
+		d.want("workflows signal refund a refund-approval {} --key=", exitUsage, "--key is empty")
 		d.want("workflows signal refund a aproval", exitFailure, "declares no signal")
 		d.want(`workflows signal refund a refund-approval {"Amount":"9"}`, exitFailure, "400", "Amount")
 		d.want(`workflows signal refund a refund-approval {} --token-file `+os.DevNull, exitDenied)

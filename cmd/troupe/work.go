@@ -73,9 +73,13 @@ func schedulesCommand(a *app) *cobra.Command {
 
 func signalCommand(a *app) *cobra.Command {
 	var key string
-	cmd := command("signal NAME ID SIGNAL [JSON]", "Send a signal to a run", cobra.RangeArgs(3, 4), func(ctx context.Context, args []string) error {
+	var cmd *cobra.Command
+	cmd = command("signal NAME ID SIGNAL [JSON]", "Send a signal to a run", cobra.RangeArgs(3, 4), func(ctx context.Context, args []string) error {
 		for i := range args {
 			args[i] = strings.TrimPrefix(args[i], numberMark)
+		}
+		if key == "" && cmd.Flags().Changed("key") {
+			return fail(exitUsage, "--key is empty")
 		}
 		form := url.Values{"operation": {"Signal"}, "signal": {args[2]}, "value": args[3:], "key": {strings.TrimPrefix(key, numberMark)}}
 		return printAnswer(ctx, a, http.MethodPut, runPath(args[0], args[1]), form)
