@@ -62,8 +62,8 @@ func Run[R any](ctx context.Context, c *Client, path string, input any) (result 
 type CallOption func(*call)
 
 // Key sets the idempotency key, which is otherwise random. Use it to repeat a call after
-// [ErrOutcomeUnknown], or after a restart of this program. It must not be empty. As in the header,
-// spaces or double quotes around it are not part of it.
+// [ErrOutcomeUnknown], or after a restart of this program. It must not be empty. In an HTTP header,
+// spaces or double quotes around it are not part of it. A socket sends it unchanged.
 func Key(key string) CallOption {
 	return func(w *call) {
 		w.key = key

@@ -22,8 +22,8 @@ import (
 const MaxTaskData = store.MaxValue - 32<<10
 
 // Request calls a method of another durable entity without waiting, and later calls done on the
-// current entity with its result or error. Each runs once, whatever crashes. The request is part of
-// the current method's commit, and is ordered like [Op.SendDurable].
+// current entity with its result or error. Each takes effect once, whatever crashes. The request is
+// part of the current method's commit, and is ordered like [Op.SendDurable].
 //
 // Panics and temporary errors are retried. Once the callee gives up (see [Attempts]), the result matches
 // deliver.ErrDeadLetter, but no dead letter stays. A request that cannot be made fails the current method.
