@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/entities/live"
@@ -143,6 +144,9 @@ const (
 	admitMethod    = "troupe.admit:"    // in place of liveMethod
 	admittedPrefix = "troupe.admitted:" // before the method of a socket's call
 )
+
+// withoutAdmission returns the declared name of a method that a socket may have called.
+func withoutAdmission(name string) string { return strings.TrimPrefix(name, admittedPrefix) }
 
 const errUnlisted = Error("entity: the connection is closed, or its entity has not listed it again")
 

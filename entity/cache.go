@@ -58,7 +58,7 @@ func (t *definition) isView(name string) bool {
 
 // invalidate follows a call with any outcome.
 func (c *client) invalidate(id, method string) {
-	if c.cache.Used() && !c.of.isView(method) {
+	if c.cache.Used() && !c.of.isView(withoutAdmission(method)) {
 		c.cache.Invalidate(id)
 	}
 }

@@ -23,7 +23,7 @@ func askFromOutside(ctx context.Context, to *client, id string, m Message) ([]by
 		ctx, cancel = context.WithTimeout(ctx, cmp.Or(to.timeout, DefaultTimeout))
 		defer cancel()
 	}
-	isView := to.of.isView(m.Method)
+	isView := to.of.isView(withoutAdmission(m.Method))
 	if m.Key == "" && to.of.durable && !isView {
 		m.Key = rand.Text()
 	}

@@ -135,7 +135,7 @@ func (t *definition) declares(name string) bool { return t.method(name) != nil }
 // compact removes the unset fields from an argument, so that adding one cannot exceed a limit. A call
 // with an idempotency key needs them where they fit, because released nodes compare its bytes.
 func (t *definition) compact(m Message) Message {
-	m.Arg = t.method(m.Method).args.Fields().Compact(m.Arg)
+	m.Arg = t.method(withoutAdmission(m.Method)).args.Fields().Compact(m.Arg)
 	return m
 }
 

@@ -3,7 +3,6 @@ package entity
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
@@ -31,7 +30,7 @@ type admissionPolicy struct {
 }
 
 func (p admissionPolicy) KindOf(message any) admission.Kind {
-	name := strings.TrimPrefix(message.(Message).Method, admittedPrefix)
+	name := withoutAdmission(message.(Message).Method)
 	switch m := p.host.of.method(name); {
 	case m == nil || p.builtIn:
 		return admission.Exempt

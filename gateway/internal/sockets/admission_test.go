@@ -354,3 +354,34 @@ func TestAdmissionFailsClosedWhileOneNodeLacksIt(t *testing.T) {
 		})
 	}
 }
+
+func TestAnArgumentThatFillsAFrameBetweenNodesIsTooLarge(t *testing.T) {
+	for _, g := range allGames {
+		onCluster(t, 2, setup{game: g, firstHost: 1, maxFrame: 64 << 10}, func(_ *testing.T, c *cluster) {
+			c.App(0).room()
+			ann := c.App(0).connect("/a/chat?as=ann")
+			settle()
+			ann.take()
+			for size, want := range map[int]string{60000: `"result":60000`, 65500: `"too-large"`} {
+				ann.send(`{"id":1,"call":"write","arg":"` + strings.Repeat("x", size) + `"}`)
+				ann.want(want)
+			}
+		})
+	}
+}
+
+func TestCallingAViewOnASocketKeepsCachedViews(t *testing.T) {
+	inEach(t, allGames, func(t *testing.T, c *cluster, s *server) {
+		ann := s.connect("/a/board?as=ann")
+		cachedX := func() int {
+			settle()
+			return must(s.game.state(t.Context(), s.rooms.WithMaxAge(time.Minute), "a", entity.None{})).X
+		}
+		cachedX()
+		c.App(1).say("elsewhere")
+		ann.send(`{"id":1,"call":"board"}`)
+		equal(t, "after a view", cachedX(), 0)
+		ann.send(`{"id":2,"call":"say","arg":"hi"}`)
+		equal(t, "after a method", cachedX(), 2)
+	})
+}

@@ -76,6 +76,7 @@ type setup struct {
 	started      int   // the number of the node
 	store        store.Store
 	firstHost    int // earlier nodes host no room
+	maxFrame     int // of the nodes
 	authenticate func(*http.Request, gateway.Call) (player, error)
 	change       func(*server)
 }
@@ -134,6 +135,7 @@ func onCluster(t *testing.T, nodes int, o setup, test func(*testing.T, *cluster)
 		}
 		configure := func(i int, c *troupe.Config) {
 			c.Store, o.started = o.store, i
+			c.MaxFrame = o.maxFrame
 			if i >= o.firstHost {
 				c.Roles = []string{"host"}
 			}
