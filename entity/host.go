@@ -206,7 +206,7 @@ func (h *host) publish(c *client, n deliver.Node, entities deliver.Host[Message]
 		}
 		inbox.Of(n).AnswerDeadLetters(answerDeadLetter)
 		if h.of.hasTransactions {
-			c.order = inbox.NewSendOrder(n.Store().(store.Inbox), store.Ring{Cluster: n.Name(), Type: h.name}, h.warnings)
+			c.order = inbox.NewSendOrder(n.Store().(store.Inbox), store.Ring{Cluster: n.Name(), Type: h.name}, h.warnings, n.Done())
 		}
 		inbox.Of(n).KeepDeadLetters(h.name, h.of.settings.keepDead)
 	}

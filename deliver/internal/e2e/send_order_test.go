@@ -49,3 +49,20 @@ func TestASentTransactionIsNotOvertakenWhileItsInboxIsUnreadable(t *testing.T) {
 		a.equal(a.lines("a"), "[first second]")
 	})
 }
+
+func TestACallBehindASentTransactionEndsWithItsNode(t *testing.T) {
+	inBubble(t, func(a *app) {
+		book := entity.Transaction(a.typ, "book", func(*notes, entity.Ctx, string) (int, error) { return 0, nil })
+		db := &unreadableInbox{slowStore: a.db}
+		a.startOn(db)
+		db.broken.Store(true)
+		client := a.App(0).WithTimeout(time.Hour)
+		a.is(book.Send(a.t.Context(), client, "a", "first"), nil)
+		began := time.Now()
+		time.AfterFunc(time.Second, func() { a.Kill(0) })
+		_, err := a.add(a.t.Context(), client, "a", "second")
+		if took := time.Since(began); entity.OutcomeOf(err) != entity.NotHandled || took > 2*time.Second {
+			a.t.Errorf("got %v after %v, want a call that is not handled after a second", err, took)
+		}
+	})
+}

@@ -27,6 +27,7 @@ type SendOrder struct {
 	db       store.Inbox
 	ring     store.Ring
 	warnings warner
+	stopped  <-chan struct{} // the node's
 	seed     maphash.Seed
 	size     atomic.Int64
 
@@ -40,8 +41,8 @@ type warner interface {
 }
 
 // NewSendOrder returns that of a type.
-func NewSendOrder(db store.Inbox, r store.Ring, warnings warner) *SendOrder {
-	return &SendOrder{db: db, ring: r, warnings: warnings, seed: maphash.MakeSeed(), current: map[uint64]int64{}}
+func NewSendOrder(db store.Inbox, r store.Ring, warnings warner, stopped <-chan struct{}) *SendOrder {
+	return &SendOrder{db: db, ring: r, warnings: warnings, stopped: stopped, seed: maphash.MakeSeed(), current: map[uint64]int64{}}
 }
 
 func (o *SendOrder) edit(sender, id string, f func(pair uint64)) {
@@ -125,6 +126,8 @@ func (o *SendOrder) Await(ctx context.Context, sender, id string, timeout time.D
 		}
 		select {
 		case <-time.After(pause):
+		case <-o.stopped: // the message cannot overtake any more, and fails like any other on a stopped node
+			return nil
 		case <-ctx.Done():
 			return fmt.Errorf("wait for a transaction that was sent earlier: %w", ctx.Err())
 		}
