@@ -12,7 +12,7 @@ import (
 )
 
 // Current is the release of this source tree.
-const Current = "0.7.0"
+const Current = "0.8.0"
 
 // A Number is a release without its patch level, which never changes a format.
 type Number struct{ major, minor int }
@@ -20,6 +20,8 @@ type Number struct{ major, minor int }
 var (
 	// V07 is release 0.7.0.
 	V07 = Number{0, 7}
+	// V08 is release 0.8.0.
+	V08 = Number{0, 8}
 
 	// unpublished is the newest release that a member without a published one can have.
 	unpublished = Number{0, 4}
