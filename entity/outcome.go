@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/wire"
@@ -37,12 +39,16 @@ func (o Outcome) String() string {
 }
 
 // OutcomeOf classifies the error of an [Op] or of one of its send methods, also if it is wrapped.
+// The error of a workflow's run that has ended is [Rejected], even if the run has failed with a timeout.
 //
 // Use it to tell a caller's mistake from an outage. errors.As with an [Error] cannot, because
 // Troupe's own errors have that type too.
 func OutcomeOf(err error) Outcome {
 	if err == nil {
 		return Succeeded
+	}
+	if isFinal(err) {
+		return Rejected
 	}
 	if known, ok := leastKnown(err); ok && (known != Rejected || !unresolved(err)) {
 		return known
@@ -60,6 +66,21 @@ func OutcomeOf(err error) Outcome {
 		return Rejected
 	}
 	return Unknown
+}
+
+// isFinal reports whether err wraps the error of a run that has ended, and nothing that is less certain.
+func isFinal(err error) bool {
+	switch e := err.(type) { //nolint:errorlint // one node of the tree
+	case work.FinalError:
+		return true
+	case *outcomeError, *actor.AskError: // these describe a call whose method has returned such an error
+	case interface{ Unwrap() error }:
+		return isFinal(e.Unwrap())
+	case interface{ Unwrap() []error }:
+		uncertain := func(part error) bool { return OutcomeOf(part) < Rejected }
+		return slices.ContainsFunc(e.Unwrap(), isFinal) && !slices.ContainsFunc(e.Unwrap(), uncertain)
+	}
+	return false
 }
 
 func hasSentinel(err error) (found bool) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/erased"
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -110,6 +111,9 @@ func (c *resultCodec) decode(data []byte, into any) (unknownFields bool, err err
 	*task = e.ID
 	if e.Error != nil {
 		*failure = wire.DecodeError(e.Error)
+		if e.Final && OutcomeOf(*failure) != Rejected {
+			*failure = work.FinalError{Err: *failure}
+		}
 		return false, nil
 	}
 	if raw, ok := value.(*Raw); ok {

@@ -3,13 +3,8 @@ package manage
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"net/http"
-
-	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 )
 
 func writeMessage(w http.ResponseWriter, status int, text string) {
@@ -52,14 +47,4 @@ func respond(w http.ResponseWriter, r *http.Request, do func(context.Context) (a
 		return
 	}
 	writeJSON(w, http.StatusOK, doc)
-}
-
-var errUpgrading = errors.New("needs Troupe 0.7.0 on every member")
-
-// needUpgrade refuses an operation that an older member might have to carry out.
-func needUpgrade(n *troupe.Node, operation string) error {
-	if release.GateOf(n).AllHave(release.V07) {
-		return nil
-	}
-	return fmt.Errorf("%s %w", operation, errUpgrading)
 }

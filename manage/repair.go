@@ -87,7 +87,7 @@ func repairStatus(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, persist.ErrGap):
 		return http.StatusGone
-	case errors.Is(err, console.ErrMovedOn), errors.Is(err, statepatch.ErrConflict), errors.Is(err, errUpgrading):
+	case errors.Is(err, console.ErrMovedOn), errors.Is(err, statepatch.ErrConflict):
 		return http.StatusConflict
 	case errors.Is(err, deliver.ErrPending):
 		return http.StatusAccepted

@@ -29,11 +29,8 @@ func stateDocument(seq int64, state any) console.State {
 func planRepair(ctx context.Context, p repair, doc console.State) (r console.Repair, preview console.State, err error) {
 	edit := statepatch.Edit{Base: doc.Base, State: doc.State}
 	r = console.Repair{Expect: *doc.Seq, With: doc.Record}
-	if doc.Base != nil || doc.RestoreReminders {
-		err = needUpgrade(p.stored.node, "a patch or a restore of reminders")
-	}
-	if err != nil || doc.Base != nil && !doc.DryRun { // only the owner can check a patch, or recognize its repeat
-		return console.Repair{Expect: console.NoSeq, Patch: &edit}, preview, err
+	if doc.Base != nil && !doc.DryRun { // only the owner can check a patch, or recognize its repeat
+		return console.Repair{Expect: console.NoSeq, Patch: &edit}, preview, nil
 	}
 	current, seq, err := p.typ.PeekAt(ctx, p.id, 0)
 	if err != nil && !errors.Is(err, persist.ErrUnreadable) {

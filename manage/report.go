@@ -51,7 +51,6 @@ type report struct {
 	Inbox       []deliver.Backlog
 	Projections []Projection
 
-	Retires     bool     // unused; release 0.6.0 sends it
 	Retired     []string // the workflows among Types that it has joined only for their stored runs
 	RetireError string
 

@@ -150,21 +150,21 @@ func withExecuting(stored []workflow.StepDetail, executing []workflow.StepInfo) 
 
 // runWaits returns what a run waits for, according to the store and to the nodes that execute it.
 func runWaits(name string, d workflow.Detail, executing []workflow.StepInfo) (waits []troupe.Wait) {
-	if d.Divergence != "" {
+	if !strings.Contains(d.Error, d.Divergence) { // it has diverged, and has not stalled because of that
 		waits = append(waits, troupe.Wait{What: observe.WaitDiverged, Why: oneLine(d.Divergence), Act: runentity.DivergedAdvice})
 	}
 	if d.Status == workflow.Stalled {
-		return []troupe.Wait{{
+		return append(waits, troupe.Wait{
 			What: workflow.WaitStalled, Since: d.Since, Why: oneLine(d.Error),
 			Act: "deploy a fix, and then run: troupe workflows retry " + name + " ID",
-		}}
+		})
 	} else if d.Status.Finished() {
 		return waits
 	} else if d.Held {
-		return []troupe.Wait{{
+		return append(waits, troupe.Wait{
 			What: workflow.WaitWorkflow, Why: "the run is not executed: " + oneLine(d.Error),
 			Act: fmt.Sprintf("deploy the workflow with version %d or later, or run: troupe workflows terminate %s ID", d.Version, name),
-		}}
+		})
 	}
 	steps, running := withExecuting(d.Steps, executing)
 	steps = slices.DeleteFunc(steps, func(s workflow.StepDetail) bool { return !s.Ended.IsZero() })

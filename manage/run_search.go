@@ -121,7 +121,7 @@ func readEach[T, R any](items []T, read func(T) (R, error)) ([]R, error) {
 // describe returns the zero value for a run that does not match, or that no longer has the status.
 func (s runSearch) describe(ctx context.Context, e listing.Entry) (r console.FoundRun, _ error) {
 	text := ""
-	if s.host != nil && e.Status != runlog.StatusSucceeded {
+	if s.host != nil {
 		switch h, err := s.host.Peek(ctx, e.ID); {
 		case errors.Is(err, persist.ErrUnreadable): // one damaged run must not hide the others
 			text = err.Error()
@@ -130,7 +130,9 @@ func (s runSearch) describe(ctx context.Context, e listing.Entry) (r console.Fou
 		case err != nil:
 			return r, err
 		case hasError(e.Status):
-			text = errorOfRun(h)
+			text, r.Revision = errorOfRun(h), h.Revision()
+		default:
+			r.Revision = h.Revision()
 		}
 	}
 	if text != "" {

@@ -1,7 +1,6 @@
 package manage
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -90,7 +89,7 @@ func (x workRoutes) cancelTask(w http.ResponseWriter, r *http.Request) {
 		id := r.URL.Query().Get("id")
 		name, _, _ := strings.Cut(id, ":")
 		tasks, err := tasksNamed(x.node, name)
-		if err := cmp.Or(err, needUpgrade(x.node, "cancelling a task")); err != nil {
+		if err != nil {
 			return nil, err
 		}
 		return map[string]string{"message": "The task is cancelled"}, tasks.Cancel(ctx, id)

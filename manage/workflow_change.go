@@ -13,8 +13,11 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/workflows/control"
+	"github.com/troupe-go/troupe/internal/workflows/restart"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -26,6 +29,13 @@ type RunRestart struct {
 	Total    int                 `json:"total"`    // all of those
 }
 
+// A restartAnswer is the whole response to the operation Restart.
+type restartAnswer struct {
+	RunRestart
+	MayBeUndone []string `json:"mayBeUndone,omitempty"` // steps that are kept
+	Revision    string   `json:"revision,omitempty"`    // of a dry run
+}
+
 // A runChange is the form of PUT /workflows/{name}/run.
 type runChange struct {
 	operation, reason, from string
@@ -34,6 +44,8 @@ type runChange struct {
 	needsKeys               bool            // it is refused if a key is in doubt
 	newKeys                 []string        // nil unless the keys are chosen
 	expect                  workflow.Status // the run must have it; empty for a request that names one run
+	revision                string          // the run must have it, unless it is empty
+	includeDiverged         bool            // a restart with expect accepts steps that were passed over
 }
 
 // anyStatus expects no certain status, only a run to which the operation still applies.
@@ -46,24 +58,27 @@ var (
 
 func parseRunChange(form func(string) string) (runChange, error) {
 	c := runChange{operation: strings.ToLower(form("operation")), reason: form("reason"), from: form("from"), expect: workflow.Status(form("expect"))}
-	c.signal, c.value, c.key = form("signal"), form("value"), form("key")
+	c.signal, c.value, c.key, c.revision = form("signal"), form("value"), form("key"), form("revision")
 	if c.operation == "restartwithkeys" {
 		c.operation = "restart"
 		if err := json.Unmarshal([]byte(form("newKeys")), &c.newKeys); err != nil || c.newKeys == nil {
 			return c, errors.New("newKeys must be a JSON array of the names of steps, which may be empty")
 		}
 	}
-	var beginningErr, dryErr, keysErr error
+	var beginningErr, dryErr, keysErr, divergedErr error
+	c.includeDiverged, divergedErr = strconv.ParseBool(cmp.Or(form("includeDiverged"), "false"))
 	c.needsKeys, keysErr = strconv.ParseBool(cmp.Or(form("needsKeys"), "false"))
 	c.fromBeginning, beginningErr = strconv.ParseBool(cmp.Or(form("fromBeginning"), "false"))
 	c.dryRun, dryErr = strconv.ParseBool(cmp.Or(form("dryRun"), "false"))
 	switch {
-	case beginningErr != nil || dryErr != nil || keysErr != nil:
-		return c, errors.New("needsKeys, fromBeginning and dryRun must be true or false")
+	case cmp.Or(beginningErr, dryErr, keysErr, divergedErr) != nil:
+		return c, errors.New("needsKeys, includeDiverged, fromBeginning and dryRun must be true or false")
 	case c.newKeys == nil && form("newKeys") != "":
 		return c, errors.New("only RestartWithKeys takes newKeys")
 	case c.operation != "restart" && (c.from != "" || c.fromBeginning || c.dryRun):
 		return c, errors.New("only Restart takes from, fromBeginning and dryRun")
+	case c.operation == "signal" && c.revision != "":
+		return c, errors.New("a signal takes no revision")
 	case c.from != "" && c.fromBeginning:
 		return c, errors.New("give from or fromBeginning, not both")
 	case !slices.Contains(append(workflow.Statuses(), workflow.Failing, anyStatus, ""), c.expect):
@@ -75,30 +90,43 @@ func parseRunChange(form func(string) string) (runChange, error) {
 // needsCode reports whether the operation has a run executed.
 func (c runChange) needsCode() bool { return c.operation != "terminate" && c.operation != "delete" }
 
-// check compares the run's status with the expected one. The run can still change before the operation.
-func (c runChange) check(ctx context.Context, m *workflow.Manager, id string) error {
-	if c.expect == "" || c.expect == anyStatus {
-		return nil
+// check compares the run with the expected status and revision. It returns the part of the run's revision that
+// must not change before the operation. Only a restart depends on the steps, so a busy run can still be stopped.
+func (c runChange) check(ctx context.Context, runs control.Client, id string) (revision string, _ error) {
+	expectsStatus := c.expect != "" && c.expect != anyStatus
+	if !expectsStatus && c.revision == "" && !c.dryRun {
+		return "", nil
 	}
-	run, err := m.Inspect(ctx, id)
-	if err != nil || run.Status == c.expect || run.Failing && c.expect == workflow.Failing {
-		return err
+	h, err := runs.History(ctx, id)
+	if err != nil {
+		return "", err
 	}
-	return fmt.Errorf("%w: %s", errOtherStatus, run.Status)
+	revision = h.Revision()
+	if previewed := c.operation == "restart" && (c.dryRun || c.revision != ""); !previewed {
+		revision, _, _ = strings.Cut(revision, ".")
+	}
+	switch {
+	case expectsStatus && c.expect != workflow.Status(h.Status) && c.expect != workflow.Status(listedStatus(h)):
+		return "", fmt.Errorf("%w: %s", errOtherStatus, h.Status)
+	case c.revision != "" && !strings.HasPrefix(c.revision, revision):
+		return "", runentity.ErrChanged
+	}
+	return revision, nil
 }
 
 // apply returns the response.
 func (c runChange) apply(ctx context.Context, n *troupe.Node, m *workflow.Manager, id string) (any, error) {
-	if err := c.check(ctx, m, id); err != nil {
+	host := runentity.HostOf(n.Component, m.Name())
+	revision, err := c.check(ctx, control.Client{Host: host}, id)
+	if err != nil {
 		return nil, err
 	}
+	if release.GateOf(n).AllHave(release.V08) { // the run's entity checks again, in the commit of the change
+		ctx = control.WithRevision(ctx, revision)
+	}
 	done := func(text string, err error) (any, error) { return map[string]string{"message": text}, err }
-	host := runentity.HostOf(n.Component, m.Name())
 	switch c.operation {
 	case "retrynow":
-		if err := needUpgrade(n, "RetryNow"); err != nil {
-			return nil, err
-		}
 		return done("The failing steps are being retried", control.SendToStarted(ctx, host, host.Type.RetryNow, id, entity.None{}))
 	case "signal":
 		signal, err := control.SignalFromJSON(c.signal, c.value)
@@ -117,12 +145,11 @@ func (c runChange) apply(ctx context.Context, n *troupe.Node, m *workflow.Manage
 	case "delete":
 		return done("The run is deleted", m.Delete(ctx, id))
 	}
-	return c.restart(ctx, m, id)
+	return c.restart(ctx, m, id, revision)
 }
 
-func (c runChange) restart(ctx context.Context, m *workflow.Manager, id string) (RunRestart, error) {
+func (c runChange) restart(ctx context.Context, m *workflow.Manager, id, revision string) (restartAnswer, error) {
 	var options []workflow.RestartOption
-	text := "The run is restarted"
 	if c.from != "" {
 		options = append(options, workflow.From(c.from))
 	}
@@ -131,31 +158,55 @@ func (c runChange) restart(ctx context.Context, m *workflow.Manager, id string) 
 	}
 	if c.newKeys != nil {
 		options = append(options, workflow.NewKeys(c.newKeys...))
-	} else if c.needsKeys && !c.dryRun {
-		planned, err := m.Restart(ctx, id, append(options, workflow.DryRun())...)
-		if i := slices.IndexFunc(planned, inDoubt); i >= 0 {
-			err = fmt.Errorf("%w: choose the key of step %q, whose outcome is unknown and which a compensation may have undone", workflow.ErrCannotRestart, planned[i].Name)
-		}
-		if err != nil {
-			return RunRestart{}, err
-		}
 	}
-	if c.dryRun {
-		options, text = append(options, workflow.DryRun()), "The run can be restarted; nothing was changed"
+	steps, err := m.Restart(ctx, id, append(options, workflow.DryRun())...)
+	if err != nil {
+		return restartAnswer{}, err
 	}
-	repeated, err := m.Restart(ctx, id, options...)
-	if i := slices.IndexFunc(repeated, inDoubt); i >= 0 {
-		repeated = slices.Concat(repeated[i:], repeated[:i])
+	var names []byte
+	for _, s := range steps {
+		names = strconv.AppendQuote(names, s.Name)
 	}
-	return RunRestart{text, append([]workflow.StepInfo{}, repeated[:min(len(repeated), store.MaxPage)]...), len(repeated)}, err
+	withPlan := fmt.Sprintf("%s%.6x", revision, runlog.Digest(names)) // the plan also depends on the run's children
+	if !slices.Contains([]string{"", revision, withPlan}, c.revision) {
+		return restartAnswer{}, runentity.ErrChanged
+	}
+	answer, err := c.review(steps)
+	if err != nil || c.dryRun {
+		answer.Message, answer.Revision = "The run can be restarted; nothing was changed", withPlan
+		return answer, err
+	}
+	answer.Message = "The run is restarted"
+	_, err = m.Restart(ctx, id, options...)
+	return answer, err
 }
 
-func inDoubt(s workflow.StepInfo) bool { return s.Key != "" }
+// review describes the steps of a dry run. It returns an error if one of them needs the operator's decision.
+func (c runChange) review(steps []workflow.StepInfo) (a restartAnswer, _ error) {
+	doubts, others := []workflow.StepInfo{}, []workflow.StepInfo{}
+	for _, s := range steps {
+		switch {
+		case s.Key != "" && c.needsKeys && c.newKeys == nil && !c.dryRun:
+			return a, fmt.Errorf("%w: choose the key of step %q, whose outcome is unknown and which a compensation may have undone", workflow.ErrCannotRestart, s.Name)
+		case s.Warning == restart.PassedOver && c.expect != "" && !c.includeDiverged:
+			return a, fmt.Errorf("%w: diverged runs are left out, and the code has passed over step %q, whose work it may do again", workflow.ErrCannotRestart, s.Name)
+		case s.Warning == restart.MayBeUndone:
+			a.MayBeUndone = append(a.MayBeUndone, s.Name)
+		case s.Key != "" || s.Warning != "":
+			doubts = append(doubts, s)
+		default:
+			others = append(others, s)
+		}
+	}
+	a.Total = len(doubts) + len(others)
+	a.Repeated = append(doubts, others...)[:min(a.Total, store.MaxPage)]
+	return a, nil
+}
 
 // outdated reports whether an error means that the run has changed since the client selected it.
 func (c runChange) outdated(err error) bool {
-	causes := []error{errOtherStatus, workflow.ErrNotFound, workflow.ErrFinished, workflow.ErrNotStalled, runentity.ErrNoRetry}
-	return c.expect != "" && slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+	causes := []error{errOtherStatus, runentity.ErrChanged, workflow.ErrNotFound, workflow.ErrFinished, workflow.ErrNotStalled, runentity.ErrNoRetry}
+	return (c.expect != "" || c.revision != "") && slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 func (wr workflowRoutes) change(w http.ResponseWriter, r *http.Request) {

@@ -154,6 +154,7 @@ func (wr workflowRoutes) show(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
 	defer cancel()
+	revision := revisionOf(ctx, wr.node, m.Name(), q.Get("id")) // first, so that it is not newer than what is shown
 	detail, err := m.Inspect(ctx, q.Get("id"))
 	if err != nil {
 		writeWorkflowError(w, err)
@@ -169,8 +170,19 @@ func (wr workflowRoutes) show(w http.ResponseWriter, r *http.Request) {
 		detail = withHostView(ctx, m, q.Get("id"), detail)
 	}
 	view := runView{payloads: payloads, troubled: q.Get("steps") == "troubled", after: after, limit: limit}
-	doc := view.of(detail, executing, time.Now())
-	writeJSON(w, http.StatusOK, doc)
+	writeJSON(w, http.StatusOK, struct {
+		Run
+		Revision string `json:"revision,omitempty"`
+	}{view.of(detail, executing, time.Now()), revision})
+}
+
+// revisionOf returns a run's revision. If the run cannot be read, it returns one that no run has.
+func revisionOf(ctx context.Context, n *troupe.Node, name, id string) string {
+	h, err := runentity.HostOf(n.Component, name).Peek(ctx, id)
+	if err != nil {
+		return "unknown"
+	}
+	return h.Revision()
 }
 
 // withHostView asks the host of a running run, which alone knows whether its code may execute the run, and
@@ -196,7 +208,7 @@ func workflowErrorStatus(err error) int {
 	case errors.Is(err, workflow.ErrNotFound), errors.Is(err, errNoRuns), errors.Is(err, errDeclared), errors.Is(err, console.ErrNoTask):
 		return http.StatusNotFound
 	case errors.Is(err, workflow.ErrFinished), errors.Is(err, workflow.ErrNotStalled), errors.Is(err, workflow.ErrCannotRestart), errors.Is(err, errJoinInProgram),
-		errors.Is(err, runentity.ErrNoRetry), errors.Is(err, errUpgrading), errors.Is(err, workflow.ErrFull), errors.Is(err, entity.ErrKeyReused):
+		errors.Is(err, runentity.ErrNoRetry), errors.Is(err, workflow.ErrFull), errors.Is(err, entity.ErrKeyReused):
 		return http.StatusConflict
 	case errors.Is(err, store.ErrBadArgument):
 		return http.StatusBadRequest

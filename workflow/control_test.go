@@ -313,7 +313,7 @@ func TestRestartKeepsNoCompensatedStep(t *testing.T) {
 		for _, options := range [][]workflow.RestartOption{nil, {workflow.From("charge")}, {workflow.DryRun()}} {
 			_, err := l.Restart(t.Context(), "a", options...)
 			is(t, err, workflow.ErrCannotRestart)
-			contains(t, err, `compensation "on release" has run, and may have undone a step that would be kept; restart from "reserve"`)
+			contains(t, err, `compensation "on release" has run, and may have undone a step that would be kept; restart from "load" only if the steps ["load" "reserve"] were undone or may be repeated`)
 		}
 		broken.Store(true)
 		ok(l.Restart(t.Context(), "a", workflow.From("reserve")))

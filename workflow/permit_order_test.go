@@ -331,13 +331,21 @@ func TestAWaitingRunNeedsNoSlotToAct(t *testing.T) {
 	}
 }
 
-func TestAChildHasItsParentsAge(t *testing.T) {
+func TestAChildHasItsParentsAge(t *testing.T) { testAgeOfDescendants(t, 0) }
+
+func TestAGrandchildHasItsRootsAge(t *testing.T) { testAgeOfDescendants(t, 2) }
+
+func testAgeOfDescendants(t *testing.T, between int) {
 	inLab(t, func(t *testing.T, l *lab) {
 		limit := entity.NewLimit("api", entity.Total(2))
 		check(limit.In(l.sandbox))
 		child, _ := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
 			return 0, writing(w, "step", func(context.Context) error { time.Sleep(10 * time.Second); return nil }, limit.For(""))
 		})
+		for i := range between {
+			inner := child
+			child, _ = l.child(fmt.Sprint("between", i), func(w workflow.Ctx, _ int) (int, error) { return workflow.Child(w, "inner", inner, w.ID(), 0) })
+		}
 		l.deploy(func(w workflow.Ctx) (_ string, err error) {
 			for i := 0; i < 3 && err == nil; i++ {
 				_, err = workflow.Child(w, fmt.Sprint(i), child, w.ChildID(fmt.Sprint(i)), 0)

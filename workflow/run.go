@@ -94,6 +94,11 @@ type StepInfo struct {
 	Error    string    `json:"error,omitempty"`    // its result, or that of its last attempt
 	Unhosted bool      `json:"unhosted,omitempty"` // no member has its workflow or method; only set by Inspect
 	Key      string    `json:"key,omitempty"`      // "new" or "same"; only set by Restart, for a step in doubt (see NewKeys)
+
+	// Warning is only set by Restart. It is "passed over" if a diverged replay has not reached the step, so that the
+	// code may do its work again under another name. In a dry run, it is "may be undone" if the step is kept and not
+	// repeated, although a compensation has run.
+	Warning string `json:"warning,omitempty"`
 }
 
 func (s StepInfo) compare(o StepInfo) int {

@@ -29,27 +29,29 @@ const (
 // A selection is the runs of a bulk operation. It is complete before the first change, so the operation
 // ends, and changes a run once, even if that puts the run back into a list.
 type selection struct {
-	ids   []string
-	known map[string]bool
-	bytes int
-	more  bool // a limit was reached
+	ids       []string
+	revisions map[string]string // by ID; empty if that was not read
+	bytes     int
+	more      bool // a limit was reached
 }
 
-func (s *selection) add(id string) {
-	switch {
-	case s.known[id]:
+func (s *selection) add(id, revision string) {
+	switch _, known := s.revisions[id]; {
+	case known:
 	case len(s.ids) == maxSelected || s.bytes+len(id) > maxSelectedBytes:
 		s.more = true
 	default:
-		s.ids, s.known[id], s.bytes = append(s.ids, id), true, s.bytes+len(id)
+		s.ids, s.revisions[id], s.bytes = append(s.ids, id), revision, s.bytes+len(id)
 	}
 }
 
-func (s *selection) read(ctx context.Context, a *app, f runFilter, search url.Values, progress func()) error {
-	if len(search) > 0 {
-		return searchRuns(ctx, a, f, search, manage.MaxRunCount, func(r console.FoundRun) bool {
+func (s *selection) read(ctx context.Context, a *app, c *runChange, status workflow.Status, progress func()) error {
+	f := runFilter{c.filter.name, status, c.filter.prefix}
+	asks := !a.yes && !c.dryRun
+	if asks || c.name == "restart" || len(c.search) > 0 { // only a search reads the runs, and has their revisions
+		return searchRuns(ctx, a, f, c.search, manage.MaxRunCount, func(r console.FoundRun) bool {
 			id, _ := url.QueryUnescape(r.QueryID) // the node has escaped it
-			s.add(id)
+			s.add(id, r.Revision)
 			progress()
 			return !s.more
 		})
@@ -64,7 +66,7 @@ func (s *selection) read(ctx context.Context, a *app, f runFilter, search url.Va
 			if err != nil {
 				return fmt.Errorf("read the list of runs: %w", err)
 			}
-			s.add(id)
+			s.add(id, "")
 		}
 		if page.Next <= after {
 			break
@@ -91,17 +93,17 @@ func (c *runChange) selectedStatuses() []workflow.Status {
 }
 
 func selectRuns(ctx context.Context, a *app, c *runChange) (*selection, error) {
-	s, progress := &selection{known: map[string]bool{}}, time.NewTicker(time.Second)
+	s, progress := &selection{revisions: map[string]string{}}, time.NewTicker(time.Second)
 	defer progress.Stop()
 	for _, status := range c.selectedStatuses() {
-		err := s.read(ctx, a, runFilter{c.filter.name, status, c.filter.prefix}, c.search, func() {
+		err := s.read(ctx, a, c, status, func() {
 			select {
 			case <-progress.C:
 				a.note("listing: %d runs so far", len(s.ids))
 			default:
 			}
 		})
-		if err != nil && (c.filter.status != "" || !errors.Is(err, errOlderNode)) {
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -128,7 +130,7 @@ func (s bulkSummary) String() string {
 // A bulkOutcome is what happened to one run.
 type bulkOutcome struct {
 	id     string
-	answer manage.RunRestart
+	answer runAnswer
 	err    error
 }
 
@@ -147,7 +149,7 @@ func changeInBulk(ctx context.Context, a *app, c *runChange) error {
 			return err
 		}
 	}
-	summary, stopped := c.changeAll(ctx, a, token, selected.ids)
+	summary, stopped := c.changeAll(ctx, a, token, selected)
 	if err := a.result(summary, summary.String()); err != nil {
 		return err
 	}
@@ -163,19 +165,19 @@ func changeInBulk(ctx context.Context, a *app, c *runChange) error {
 }
 
 // changeAll returns an error if it has stopped before the last run.
-func (c *runChange) changeAll(ctx context.Context, a *app, token string, ids []string) (s bulkSummary, stopped error) {
+func (c *runChange) changeAll(ctx context.Context, a *app, token string, selected *selection) (s bulkSummary, stopped error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	s = bulkSummary{Operation: c.name, DryRun: c.dryRun, Selected: len(ids)}
+	s = bulkSummary{Operation: c.name, DryRun: c.dryRun, Selected: len(selected.ids)}
 	progress := time.NewTicker(time.Second)
 	defer progress.Stop()
-	for outcomes := c.start(ctx, a, token, ids); ; {
+	for outcomes := c.start(ctx, a, token, selected); ; {
 		select {
 		case <-progress.C:
 			a.note("%s", s)
 		case o, more := <-outcomes:
 			if !more {
-				if stopped == nil && s.Done+s.Skipped+s.Failed < len(ids) {
+				if stopped == nil && s.Done+s.Skipped+s.Failed < s.Selected {
 					stopped = errors.New("interrupted: repeat the command for the remaining runs")
 				}
 				return s, stopped
@@ -191,8 +193,8 @@ func (c *runChange) changeAll(ctx context.Context, a *app, token string, ids []s
 }
 
 // start makes the requests. Once ctx has ended it begins no more, but awaits the answers to those it has begun.
-func (c *runChange) start(ctx context.Context, a *app, token string, ids []string) <-chan bulkOutcome {
-	form := url.Values{"expect": {cmp.Or(string(c.filter.status), "any")}, "dryRun": {fmt.Sprint(c.dryRun)}}
+func (c *runChange) start(ctx context.Context, a *app, token string, selected *selection) <-chan bulkOutcome {
+	ids, expect := selected.ids, cmp.Or(string(c.filter.status), "any")
 	outcomes, parallel := make(chan bulkOutcome), bulkParallel
 	if c.dryRun {
 		parallel = 1 // keeps the order
@@ -204,6 +206,7 @@ func (c *runChange) start(ctx context.Context, a *app, token string, ids []strin
 			for i := taken.Add(1) - 1; i < int64(len(ids)) && ctx.Err() == nil; i = taken.Add(1) - 1 {
 				o := bulkOutcome{id: ids[i]}
 				if !c.dryRun || c.name == "restart" {
+					form := url.Values{"expect": {expect}, "dryRun": {fmt.Sprint(c.dryRun)}, "revision": {selected.revisions[o.id]}}
 					o.answer, o.err = c.send(context.WithoutCancel(ctx), a, token, o.id, form)
 				}
 				outcomes <- o
@@ -221,7 +224,7 @@ func (c *runChange) start(ctx context.Context, a *app, token string, ids []strin
 func affectsAll(err error) bool {
 	_, denied := errors.AsType[exitError](err)
 	_, nodeStopped := errors.AsType[*stoppedError](err)
-	return denied || nodeStopped || errors.Is(err, errOlderNode)
+	return denied || nodeStopped
 }
 
 func (s *bulkSummary) record(t *terminal, o bulkOutcome) {
@@ -236,13 +239,14 @@ func (s *bulkSummary) record(t *terminal, o bulkOutcome) {
 	case s.DryRun && t.json:
 		s.Done++
 		_ = t.printJSON(struct { // the summary's print reports a broken output
-			ID       string              `json:"id"`
-			Repeated []workflow.StepInfo `json:"repeated,omitempty"`
-		}{o.id, o.answer.Repeated})
+			ID          string              `json:"id"`
+			Repeated    []workflow.StepInfo `json:"repeated,omitempty"`
+			MayBeUndone []string            `json:"mayBeUndone,omitempty"`
+		}{o.id, o.answer.Repeated, o.answer.MayBeUndone})
 	case s.DryRun:
 		s.Done++
 		t.line("%s", o.id)
-		if o.answer.Total > 0 {
+		if o.answer.Total+len(o.answer.MayBeUndone) > 0 {
 			printRepeated(func(format string, args ...any) { t.line("  "+format, args...) }, o.answer)
 		}
 	default:

@@ -45,13 +45,22 @@ type runChange struct {
 	fromBeginning, dryRun bool
 	newKeys               []string
 	sameKeys              bool // for the steps in doubt that are not in newKeys, which implies it
+	includeDiverged       bool
+	revision              string // that the run must have, or ""
+}
+
+// A runAnswer is the response to an operation.
+type runAnswer struct {
+	manage.RunRestart
+	MayBeUndone []string `json:"mayBeUndone,omitempty"`
+	Revision    string   `json:"revision,omitempty"`
 }
 
 func changeRunsCommand(a *app, op runOperation) *cobra.Command {
 	c := &runChange{runOperation: op, search: url.Values{}}
 	var cmd *cobra.Command
 	cmd = command(op.name+" NAME {ID | --status STATUS | --prefix TEXT}", op.short, cobra.RangeArgs(1, 2), func(ctx context.Context, args []string) error {
-		for _, flag := range []string{"status", "prefix", "from"} { // an unset shell variable must not select more runs or other steps
+		for _, flag := range []string{"status", "prefix", "from", "revision"} { // an unset shell variable must not select more runs or other steps
 			if f := cmd.Flags().Lookup(flag); f != nil && f.Changed && f.Value.String() == "" {
 				return fail(exitUsage, "--%s must not be empty", flag)
 			}
@@ -77,6 +86,8 @@ func changeRunsCommand(a *app, op runOperation) *cobra.Command {
 		flags.StringVar(&c.from, "from", "", "repeat this `step` and those after it; by default, the one that has failed")
 		flags.BoolVar(&c.fromBeginning, "from-beginning", false, "keep no step")
 		flags.StringArrayVar(&c.newKeys, "new-key", nil, "a compensation has undone this `step`, whose outcome is unknown; can be repeated")
+		flags.BoolVar(&c.includeDiverged, "include-diverged", false, "with filters: also restart the runs whose code has passed over stored steps")
+		flags.StringVar(&c.revision, "revision", "", "restart only if the run is as in the dry run that has printed this `text`")
 		flags.BoolVar(&c.sameKeys, "same-keys", false, "no compensation has undone a step whose outcome is unknown")
 	}
 	return cmd
@@ -92,6 +103,8 @@ func (c *runChange) checkUsage(hasID bool) error {
 		return fail(exitUsage, "for %s, --status must be one of %v", c.name, c.statuses)
 	case c.from != "" && c.fromBeginning:
 		return fail(exitUsage, "give --from or --from-beginning, not both")
+	case c.revision != "" && bulk:
+		return fail(exitUsage, "--revision needs an ID")
 	case c.dryRun && hasID && c.name != "restart":
 		return fail(exitUsage, "for %s, --dry-run needs --status or --prefix", c.name)
 	}
@@ -99,8 +112,10 @@ func (c *runChange) checkUsage(hasID bool) error {
 }
 
 // send makes the request for one run. more has further fields of the form.
-func (c *runChange) send(ctx context.Context, a *app, token, id string, more url.Values) (answer manage.RunRestart, _ error) {
+func (c *runChange) send(ctx context.Context, a *app, token, id string, more url.Values) (answer runAnswer, _ error) {
 	form := url.Values{"operation": {strings.ReplaceAll(c.name, "-", "")}, "reason": {c.reason}, "from": {c.from}, "fromBeginning": {fmt.Sprint(c.fromBeginning)}}
+	form.Set("includeDiverged", fmt.Sprint(c.includeDiverged))
+	form.Set("revision", c.revision)
 	maps.Copy(form, more)
 	form.Set("needsKeys", "true")
 	if c.choosesKeys() {
@@ -108,8 +123,8 @@ func (c *runChange) send(ctx context.Context, a *app, token, id string, more url
 		form["operation"], form["newKeys"] = []string{"RestartWithKeys"}, []string{string(names)}
 	}
 	err := a.do(ctx, http.MethodPut, runPath(c.filter.name, id), token, form, &answer)
-	if refusal, ok := errors.AsType[*statusError](err); ok && refusal.message == "Operation not supported" {
-		err = fmt.Errorf("%w, which cannot %s a run: set --addr to an upgraded node", errOlderNode, form.Get("operation"))
+	if refusal, ok := errors.AsType[*statusError](err); ok && strings.Contains(refusal.message, "diverged runs are left out") {
+		err = fmt.Errorf("%w: pass --include-diverged to accept that", err)
 	} else if ok && strings.Contains(refusal.message, "choose the key") {
 		err = fmt.Errorf("%w: pass --new-key STEP if it has, and otherwise --same-keys", err)
 	}
@@ -118,7 +133,7 @@ func (c *runChange) send(ctx context.Context, a *app, token, id string, more url
 
 func (c *runChange) choosesKeys() bool { return c.sameKeys || len(c.newKeys) > 0 }
 
-func (c *runChange) askForKeys(ctx context.Context, t *terminal, plan manage.RunRestart) error {
+func (c *runChange) askForKeys(ctx context.Context, t *terminal, plan runAnswer) error {
 	const question = `The outcome of step %s is unknown, and a compensation has run since.
   new:  that has undone it, so it must take effect again
   same: it has not, so it must not take effect twice
@@ -153,10 +168,15 @@ func (c *runChange) changeOne(ctx context.Context, a *app, id string) error {
 		if c.dryRun {
 			return printRestart(&a.terminal, plan)
 		}
+		c.revision = plan.Revision
 		printRepeated(a.note, plan)
 		if err := c.askForKeys(ctx, &a.terminal, plan); err != nil {
 			return err
 		}
+	} else if !a.yes && c.warning != "" {
+		var run struct{ Revision string }
+		_ = a.authorized(ctx, http.MethodGet, runPath(c.filter.name, id)+"&limit=1", nil, &run) // a run that cannot be read can still be deleted
+		c.revision = run.Revision
 	}
 	if err := a.confirm(ctx, fmt.Sprintf("%s run %s of %s", c.name, printable.Quote(id), c.filter.name), c.warning); err != nil {
 		return err
@@ -171,23 +191,31 @@ func (c *runChange) changeOne(ctx context.Context, a *app, id string) error {
 	return a.done(answer.Message)
 }
 
-func printRestart(t *terminal, r manage.RunRestart) error {
+func printRestart(t *terminal, r runAnswer) error {
 	if err := t.result(r, r.Message); err != nil || t.json {
 		return err
 	}
 	printRepeated(t.line, r)
+	if r.Revision != "" {
+		t.line("To restart the run only as it is shown here, pass --revision %s", r.Revision)
+	}
 	return nil
 }
 
-func printRepeated(line func(string, ...any), r manage.RunRestart) {
+func printRepeated(line func(string, ...any), r runAnswer) {
 	line("Completed steps and calls to repeat: %d", r.Total)
 	for _, s := range r.Repeated {
 		line("  %s", strings.TrimSpace(fmt.Sprintf("%s %s %s", s.Kind, printable.Quote(s.Name), s.Target)))
 		if s.Key != "" {
 			line("    its outcome is unknown, and a compensation may have undone it; key: %s", s.Key)
+		} else if s.Warning != "" {
+			line("    the code has passed over it, and may do its work again under another name")
 		}
 	}
 	if more := r.Total - len(r.Repeated); more > 0 {
 		line("  and %d more", more)
+	}
+	for _, name := range r.MayBeUndone {
+		line("Kept, although a compensation may have undone it: %s", printable.Quote(name))
 	}
 }

@@ -26,6 +26,7 @@ type billing struct {
 	runs     *workflow.Runs[string, string]
 	reserved atomic.Int64
 	release  chan struct{}
+	deployed atomic.Bool // a release that mends "buggy", and renames the step of "renamed"
 }
 
 var undeployed = workflow.New("undeployed", func(workflow.Ctx, int) (int, error) { return 0, nil })
@@ -40,6 +41,17 @@ func (b *billing) bill(w workflow.Ctx, do string) (_ string, err error) {
 		return confirmed.Wait(w, "confirmation", 24*time.Hour)
 	case "fail":
 		_, err = workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, errors.New("declined") }, entity.Attempts(1))
+	case "buggy":
+		if !b.deployed.Load() {
+			err = errors.New("a bug")
+		}
+	case "renamed":
+		_, _ = workflow.Step(w, fmt.Sprint("debit-", b.deployed.Load()), func(context.Context) (int, error) { return 0, nil })
+		if b.deployed.Load() {
+			_ = workflow.Sleep(w, "delay", time.Minute)
+			panic("another bug")
+		}
+		return confirmed.Wait(w, "confirmation", 24*time.Hour)
 	case "void":
 		w.OnFailure("void", func(workflow.Ctx) error { return nil })
 		_, err = workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, errors.New("no answer") }, entity.Attempts(1))
@@ -257,32 +269,6 @@ func TestBulkSkipsChangedRunsAndCanBeInterrupted(t *testing.T) {
 	})
 }
 
-func TestRunCommandsAgainstAReleasedNode(t *testing.T) {
-	withBilling(t, fewShards, func(b *billing) {
-		b.start("a", "wait", 2)
-		b.start("b", "wait", 2)
-		b.first = handlerTransport(func(w http.ResponseWriter, r *http.Request) {
-			q := r.URL.Query()
-			switch op, status := r.PostFormValue("operation"), q.Get("status"); {
-			case op != "" && op != "cancel" && op != "retry":
-				http.Error(w, `{"message":"Operation not supported"}`, http.StatusBadRequest)
-			case status == "failing" || status == "terminated":
-				http.Error(w, `{"message":"not one of the statuses"}`, http.StatusBadRequest)
-			default:
-				q.Del("prefix")
-				r.URL.RawQuery = q.Encode()
-				b.handlers[0].ServeHTTP(w, r)
-			}
-		})
-		for _, line := range []string{"terminate bill a0", "restart bill a0 --dry-run", "delete bill --prefix a", "list bill --status failing"} {
-			b.want("workflows "+line+" -y", exitFailure, "older version", "an upgraded node")
-		}
-		b.want("workflows cancel bill --prefix a -y", 0, "2 of 2")
-		time.Sleep(time.Minute)
-		b.want("workflows list bill", 0, "a0 cancelled", "b0 waiting")
-	})
-}
-
 func TestWhyNamesMissingCode(t *testing.T) {
 	withBilling(t, fewShards, func(b *billing) {
 		b.start("o", "orphan", 1)
@@ -387,5 +373,68 @@ func TestRestartAsksForAKeyInDoubt(t *testing.T) {
 		b.want(restart+"v0", 0, "is restarted", "key: new")
 		time.Sleep(time.Second)
 		b.want(restart+"--status failed -y --new-key charge", 0, "3 of 3 runs done")
+	})
+}
+
+func TestAChangeAppliesOnlyToTheRunAsItWasPreviewed(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		for i, c := range []struct{ line, want string }{
+			{"restart bill %s0 --from-beginning", "has changed"},
+			{"restart bill --prefix %s --from-beginning", "1 of 2 runs done, 1 skipped"},
+			{"restart bill --prefix %s --error bug --from reserve", "1 of 2 runs done, 1 skipped"},
+			{"delete bill --prefix %s", "1 of 2 runs done, 1 skipped"},
+			{"delete bill %s0", "has changed"},
+		} {
+			prefix := fmt.Sprint("p", i, "-")
+			b.deployed.Store(false)
+			b.start(prefix, "buggy", 2)
+			b.deployed.Store(true)
+			colleague := readerFunc(func() {
+				if _, err := b.runs.Restart(b.t.Context(), prefix+"0"); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(time.Second)
+			})
+			var out strings.Builder
+			run(b.t.Context(), b, strings.Fields("workflows "+fmt.Sprintf(c.line, prefix)), io.MultiReader(colleague, strings.NewReader("y\n")), &out, &out)
+			if !strings.Contains(out.String(), c.want) {
+				t.Errorf("%s: want %q in:\n%s", c.line, c.want, &out)
+			}
+		}
+	})
+}
+
+func TestOnlyOneOfManyConfirmationsOfAPreviewApplies(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		const restart = "workflows restart bill f0 --from-beginning "
+		b.start("f", "fail", 1)
+		words := strings.Fields(b.want(restart+"--dry-run", 0, "--revision"))
+		var operators sync.WaitGroup
+		var applied atomic.Int64
+		for range 8 {
+			operators.Go(func() {
+				code := run(b.t.Context(), b, strings.Fields(restart+"-y --revision "+words[len(words)-1]), nil, io.Discard, io.Discard)
+				if code == 0 {
+					applied.Add(1)
+				}
+			})
+		}
+		operators.Wait()
+		if applied.Load() != 1 {
+			t.Errorf("%d restarts were applied, want 1", applied.Load())
+		}
+	})
+}
+
+func TestABulkRestartLeavesOutDivergedRuns(t *testing.T) {
+	withBilling(t, fewShards, func(b *billing) {
+		b.start("r", "renamed", 2)
+		b.deployed.Store(true)
+		b.want("workflows wake bill --prefix r -y", 0)
+		time.Sleep(2 * time.Minute)
+		b.want("why workflow.bill r0", exitProblem, "another bug", "has not reached the stored steps")
+		b.want("workflows restart bill r0 --dry-run", 0, `to repeat: 1 step "debit-false"`, "passed over")
+		b.want("workflows restart bill --status stalled -y", exitFailure, "0 of 2", `"debit-false"`, "--include-diverged")
+		b.want("workflows restart bill --status stalled -y --include-diverged", 0, "2 of 2")
 	})
 }

@@ -85,7 +85,7 @@ func listRunsCommand(a *app) *cobra.Command {
 		var all []manage.ListedRun
 		for _, s := range statuses {
 			runs, err := listRuns(ctx, a, runFilter{args[0], s, prefix}, after, limit)
-			if err != nil && (status != "" || !errors.Is(err, errOlderNode)) {
+			if err != nil {
 				return err
 			}
 			all = append(all, runs...)
@@ -117,11 +117,6 @@ func (f runFilter) page(ctx context.Context, a *app, after int64, limit int) (pa
 	if statusOf(err) == http.StatusNotFound { // with the token, the node also finds a workflow that is no longer declared
 		err = a.authorized(ctx, http.MethodGet, path, nil, &page)
 	}
-	if statusOf(err) == http.StatusBadRequest && (f.status == workflow.Failing || f.status == workflow.Terminated) {
-		err = fmt.Errorf("%w, which has no status %s: set --addr to an upgraded node", errOlderNode, f.status)
-	}
-	// An older node ignores the prefix.
-	page.Runs = slices.DeleteFunc(page.Runs, func(r manage.ListedRun) bool { return !strings.HasPrefix(r.QueryID, url.QueryEscape(f.prefix)) })
 	return page, err
 }
 

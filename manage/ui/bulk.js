@@ -6,12 +6,16 @@ import { reason, Refused } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./dom.js";
 import { count, plural } from "./format.js";
-import { fieldsOf, formOf, keyChoices, operations } from "./operations.js";
+import { fieldsOf, formOf, keyChoices, operations, stepWarnings } from "./operations.js";
 import { unescapeId } from "./route.js";
-import { facts } from "./widgets.js";
+import { facts, select } from "./widgets.js";
 import { changeRun, findRuns } from "./workflows.js";
 
-/** @typedef {{done: string[], skipped: number, failed: number, repeated: number, doubts: Set<string>, errors: Map<string, {first: string, runs: number}>}} Summary */
+/**
+ * @typedef {Map<string, string>} Revisions of runs, by their escaped IDs
+ * @typedef {{done: Revisions, skipped: number, failed: number, repeated: number, doubts: Set<string>, passedOver: Set<string>,
+ *   mayBeUndone: Set<string>, errors: Map<string, {first: string, runs: number}>}} Summary
+ */
 
 const maxSelected = 100_000;
 const maxBytes = 32 << 20;
@@ -19,25 +23,25 @@ const maxShown = 8;
 const parallel = 4;
 
 /**
- * Returns the escaped IDs of the matching runs. They are all known before the first change, so that an
+ * Returns the matching runs. They are all known before the first change, so that an
  * operation ends, and changes a run once, even if that puts the run back into a list.
  * @param {Job} job @param {string} workflow @param {Fields} filter @param {string[]} statuses
  */
 async function selectRuns({ signal, show }, workflow, filter, statuses) {
-  /** @type {Set<string>} */
-  const ids = new Set();
+  /** @type {Revisions} */
+  const ids = new Map();
   let [bytes, after] = [0, ""];
   do {
     signal.throwIfAborted();
     show(`Searching: ${count(ids.size)} so far`);
     const { items, next } = await findRuns(workflow, filter, Math.min(1000, maxSelected - ids.size), after);
-    for (const { queryId } of items.filter((r) => statuses.includes(r.status))) {
+    for (const { queryId, revision = "" } of items.filter((r) => statuses.includes(r.status))) {
       bytes += queryId.length;
-      ids.add(queryId);
+      ids.set(queryId, revision);
     }
     after = next;
   } while (after && ids.size < maxSelected && bytes < maxBytes);
-  return { ids: [...ids], more: after !== "" };
+  return { ids, more: after !== "" };
 }
 
 /** @param {Summary} summary */
@@ -53,20 +57,22 @@ function addFailure(summary, id, error) {
 
 /**
  * Goes on after one run's refusal. It stops if the job is aborted, or if the node does not answer or refuses the token.
- * @param {Job} job @param {string} workflow @param {string[]} ids @param {Record<string, string>} form
+ * @param {Job} job @param {string} workflow @param {Revisions} ids @param {Record<string, string>} form
  */
 async function changeRuns({ signal, show }, workflow, ids, form) {
   /** @type {Summary} */
-  const summary = { done: [], skipped: 0, failed: 0, repeated: 0, doubts: new Set(), errors: new Map() };
-  const remaining = ids.values();
+  const summary = { done: new Map(), skipped: 0, failed: 0, repeated: 0, doubts: new Set(), passedOver: new Set(), mayBeUndone: new Set(), errors: new Map() };
+  const remaining = ids.entries();
   let stopped = false;
   const work = async () => {
-    for (const id of remaining) {
+    for (const [id, shown] of remaining) {
       if (signal.aborted || stopped) return;
       try {
-        const { total = 0, repeated = [] } = await changeRun(workflow, id, form);
+        const { total = 0, repeated = [], mayBeUndone = [], revision = shown } = await changeRun(workflow, id, { ...form, revision: shown });
         for (const s of repeated) if (s.key) summary.doubts.add(s.name);
-        summary.done.push(id);
+        for (const s of repeated) if (s.warning) summary.passedOver.add(s.name);
+        for (const name of mayBeUndone) summary.mayBeUndone.add(name);
+        summary.done.set(id, revision);
         summary.repeated += total;
       } catch (error) {
         stopped ||= !(error instanceof Refused);
@@ -74,8 +80,8 @@ async function changeRuns({ signal, show }, workflow, ids, form) {
         else addFailure(summary, id, error);
       }
       const { done, skipped, failed } = summary;
-      show(h("progress", { "aria-label": "Progress", max: ids.length, value: done.length + skipped + failed }),
-        h("p", {}, `${done.length} of ${ids.length} ${form.dryRun ? "checked" : "done"}, ${skipped} skipped, ${failed} failed`),
+      show(h("progress", { "aria-label": "Progress", max: ids.size, value: done.size + skipped + failed }),
+        h("p", {}, `${done.size} of ${ids.size} ${form.dryRun ? "checked" : "done"}, ${skipped} skipped, ${failed} failed`),
         ...errorList(summary), stopped && h("p", {}, "Stopped. Repeat the action for the remaining runs."));
     }
   };
@@ -86,8 +92,8 @@ async function changeRuns({ signal, show }, workflow, ids, form) {
 /** @param {string} workflow @param {Fields} filter @param {Operation} operation @returns {Action} */
 function bulkAction(workflow, filter, operation) {
   const { label, effect, danger, statuses } = operation;
-  /** @type {string[]} */
-  let planned = [];
+  /** @type {Revisions} */
+  let planned = new Map();
   /** @param {Job} job */
   const form = ({ values }) => ({ ...formOf(operation, values), expect: filter.status ?? "any" });
   /** @param {Job} job */
@@ -96,16 +102,17 @@ function bulkAction(workflow, filter, operation) {
     const checked = label === "Restart" ? await changeRuns(job, workflow, ids, { ...form(job), dryRun: "true" }) : undefined;
     job.signal.throwIfAborted();
     planned = checked?.done ?? ids;
-    job.show(h("b", {}, `${plural(ids.length, "run matches", "runs match")}. Nothing has been changed yet.`),
-      h("p", { class: "muted" }, ids.slice(0, maxShown).map(unescapeId).join(", "), ids.length > maxShown && ", …"),
+    job.show(h("b", {}, `${plural(ids.size, "run matches", "runs match")}. Nothing has been changed yet.`),
+      h("p", { class: "muted" }, [...ids.keys()].slice(0, maxShown).map(unescapeId).join(", "), ids.size > maxShown && ", …"),
       more && h("p", { class: "warn" }, "There are more: repeat the action afterwards, or narrow the filter."),
-      checked && h("p", {}, `${count(planned.length)} can be restarted from there. Completed steps and calls to repeat: ${count(checked.repeated)}.`),
-      ...(checked ? [...errorList(checked), ...keyChoices(checked.doubts)] : []));
-    return planned.length > 0 ? `${label} ${plural(planned.length, "run", "runs")}` : "";
+      checked && h("p", {}, `${count(planned.size)} can be restarted from there. Completed steps and calls to repeat: ${count(checked.repeated)}.`),
+      ...(checked ? [...errorList(checked), ...stepWarnings(checked.passedOver, checked.mayBeUndone), ...keyChoices(checked.doubts)] : []));
+    return planned.size > 0 ? `${label} ${plural(planned.size, "run", "runs")}` : "";
   };
   return {
     label, danger, preview, subject: `matching runs of ${workflow}`, effect: `${effect} Closing this dialog stops the action.`,
-    fields: () => [facts("facts", filter), ...fieldsOf(operation, [])],
+    fields: () => [facts("facts", filter), ...fieldsOf(operation, []),
+      label === "Restart" && select("Diverged runs", "includeDiverged", [["false", "leave them out"], ["true", "restart them too"]])],
     run: async (job) => void (await changeRuns(job, workflow, planned, form(job))),
   };
 }

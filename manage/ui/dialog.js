@@ -27,6 +27,14 @@ let current = new AbortController();
 close.onclick = () => dialog.close();
 dialog.onclose = () => dialog.open || current.abort();
 
+// The same button previews and then confirms, so neither a held key nor the second click of a double click may press it.
+dialog.onkeydown = (event) => {
+  if (event.repeat && event.key === "Enter" && !(event.target instanceof HTMLTextAreaElement)) event.preventDefault();
+};
+confirm.onclick = (event) => {
+  if (event.detail > 1) event.preventDefault();
+};
+
 /**
  * Runs one stage of an action in place of any other, and shows its error.
  * @template T @param {(job: Job) => Promise<T>} work @param {(result: T) => void} then is called if the stage still has the dialog

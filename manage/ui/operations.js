@@ -29,6 +29,12 @@ export function fieldsOf({ label }, steps) {
   ];
 }
 
+/** Names the steps that a restart's preview warns of. @param {Iterable<string>} passedOver @param {Iterable<string>} mayBeUndone */
+export const stepWarnings = (passedOver, mayBeUndone) => Object.entries({
+  "The code has passed over these steps, and may do their work again under other names": [...passedOver],
+  "These steps are kept, although a compensation may have undone them": [...mayBeUndone],
+}).map(([text, names]) => names.length > 0 && h("p", { class: "warn" }, `${text}: ${names.join(", ")}`));
+
 const keyField = "key:";
 
 /** Asks for the keys of the steps in doubt. The dialog cannot be confirmed without them. @param {Iterable<string>} steps */
@@ -38,10 +44,10 @@ export const keyChoices = (steps) => [...steps].map((name) =>
     h("option", { value: "same" }, "No: use the same key, so that it does not take effect twice"))));
 
 /** Returns the request for the values of the dialog. @param {Operation} operation @param {Record<string, string>} values @returns {Record<string, string>} */
-export function formOf({ label }, { reason = "", start, step, ...rest }) {
+export function formOf({ label }, { reason = "", start, step, includeDiverged = "false", ...rest }) {
   if (label !== "Restart") return { operation: label.replace(" ", ""), reason };
   if (start === "step" && !step) throw new Error("Name the step.");
-  const form = { operation: label, needsKeys: "true", from: start === "step" ? step : "", fromBeginning: String(start === "beginning") };
+  const form = { operation: label, needsKeys: "true", includeDiverged, from: start === "step" ? step : "", fromBeginning: String(start === "beginning") };
   const chosen = Object.keys(rest).filter((name) => name.startsWith(keyField));
   const renewed = chosen.filter((name) => rest[name] === "new").map((name) => decodeURIComponent(name.slice(keyField.length)));
   return chosen.length === 0 ? form : { ...form, operation: "RestartWithKeys", newKeys: JSON.stringify(renewed) };

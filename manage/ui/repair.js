@@ -2,7 +2,7 @@
 /** @import {Action, Job} from "./dialog.js" */
 /** @import {EntityId} from "./entity.js" */
 /** @import {Stored} from "./types.js" */
-import { json, newKey, reason, remove, request } from "./api.js";
+import { json, newKey, remove, request } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h, visible } from "./dom.js";
 import { indent } from "./format.js";
@@ -25,18 +25,13 @@ function edit(of) {
     return [h("label", {}, "State", h("textarea", { name: "state", rows: 12, required: true, spellcheck: "false", oninput: escapeInput }, indent(state)))];
   };
   /**
-   * Sends a patch. Without a readable state, or beside older nodes, it replaces the state at its sequence number.
+   * Sends a patch. Without a readable state, it replaces the state at its sequence number.
    * @param {Job} job @param {boolean} dry @returns {Promise<{message?: string, changes?: {path: string, from: string, to: string}[]}>}
    */
-  const send = async (job, dry, patch = read.state !== "") => {
+  const send = async (job, dry) => {
     JSON.parse(job.values.state); // throws unless it is exactly one value
-    const body = `{${patch ? `"base":${read.state}` : `"seq":${read.seq}`},"dryRun":${dry},"state":${job.values.state}}`;
-    try {
-      return await json(`entity/state?${query({ ...of, key: read.key })}`, { method: "PUT", body });
-    } catch (error) {
-      if (patch && reason(error).endsWith("on every member")) return send(job, dry, false);
-      throw error;
-    }
+    const body = `{${read.state ? `"base":${read.state}` : `"seq":${read.seq}`},"dryRun":${dry},"state":${job.values.state}}`;
+    return json(`entity/state?${query({ ...of, key: read.key })}`, { method: "PUT", body });
   };
   /** @param {Job} job */
   const preview = async (job) => {

@@ -7,7 +7,7 @@ import { json, newKey } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./dom.js";
 import { count, duration, moment } from "./format.js";
-import { fieldsOf, formOf, keyChoices, operations, suggestions } from "./operations.js";
+import { fieldsOf, formOf, keyChoices, operations, stepWarnings, suggestions } from "./operations.js";
 import { redraw, Resource } from "./resource.js";
 import { unescapeId, url, workflowPrefix } from "./route.js";
 import { timeline } from "./steps.js";
@@ -25,16 +25,19 @@ const statusOf = (run) => (run.failing ? "failing" : run.status);
 
 /** @param {RunId} of @param {Operation} operation @param {Run} [run] @returns {Action} */
 function change({ workflow, id }, operation, run) {
+  let revision = run?.revision ?? "";
   /** @param {Job} job */
-  const preview = async ({ values, show }) => {
-    const { repeated = [], total } = await changeRun(workflow, id, { ...formOf(operation, values), dryRun: "true" });
-    show(h("b", {}, `Completed steps and calls to repeat: ${total}`), h("ul", {}, ...repeated.map((s) => h("li", {}, `${s.kind} ${s.name} ${s.target ?? ""}`))),
-      ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
+  const preview = async (job) => {
+    const { repeated = [], total, mayBeUndone = [], revision: previewed = "" } = await changeRun(workflow, id, { ...formOf(operation, job.values), dryRun: "true" });
+    job.signal.throwIfAborted();
+    revision = previewed;
+    job.show(h("b", {}, `Completed steps and calls to repeat: ${total}`), h("ul", {}, ...repeated.map((s) => h("li", {}, `${s.kind} ${s.name} ${s.target ?? ""}`))),
+      ...stepWarnings(repeated.filter((s) => s.warning).map((s) => s.name), mayBeUndone), ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
     return operation.label;
   };
   return {
     ...operation, subject: `run ${unescapeId(id)}`, preview: operation.label === "Restart" ? preview : undefined,
-    fields: () => fieldsOf(operation, run?.steps.map((s) => s.name) ?? []), run: ({ values }) => changeRun(workflow, id, formOf(operation, values)),
+    fields: () => fieldsOf(operation, run?.steps.map((s) => s.name) ?? []), run: ({ values }) => changeRun(workflow, id, { ...formOf(operation, values), revision }),
   };
 }
 

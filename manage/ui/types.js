@@ -34,19 +34,19 @@
  *   reminders: {name: string, method?: string, due: string, repeat?: string, attempts?: number, error?: string}[],
  *   messages: {method?: string, argument?: Excerpt, sent: string, due?: string, attempts?: number, error?: string}[]}} Stored
  * @typedef {{name: string, runs: Record<string, number>, undeclared?: boolean}} Workflow
- * @typedef {{id: string, queryId: string, status: string, since: string, started?: string, error?: string, cause?: string}} FoundRun
+ * @typedef {{id: string, queryId: string, status: string, since: string, started?: string, error?: string, cause?: string, revision?: string}} FoundRun
  * @typedef {{name: string, taken: number, succeeded: number, failing: number, failed: number, skipped: number, next?: number,
  *   items: {number: number, attempts: number, error: string, gaveUp: boolean, value?: Excerpt}[]}} Sweep
  * @typedef {{name: string, kind: string, target?: string, began: string, ended?: string, due?: string,
  *   failures?: number, error?: string, executing?: string, result?: Excerpt,
- *   key?: string, unhosted?: boolean, targetType?: string, targetQueryId?: string,
+ *   key?: string, warning?: string, unhosted?: boolean, targetType?: string, targetQueryId?: string,
  *   retried?: {number: number, began: string, ended: string, retry: string, error: string}[]}} Step
  * @typedef {{at: string, status: string, version: number, started: string, ended?: string, stalled?: string,
  *   cancelling?: boolean, error?: string, payloads: boolean, input?: Excerpt, result?: Excerpt,
  *   signals?: {name: string, sent: string, value?: Excerpt}[], queued: number,
  *   failing?: boolean, held?: boolean, progress?: Excerpt, deadline?: string, continued?: number, divergence?: string,
- *   total: number, troubled: number, steps: Step[]}} Run
- * @typedef {{message: string, repeated?: Step[], total?: number}} Changed
+ *   total: number, troubled: number, steps: Step[], revision?: string}} Run
+ * @typedef {{message: string, repeated?: Step[], total?: number, mayBeUndone?: string[], revision?: string}} Changed
  */
 
 export {};

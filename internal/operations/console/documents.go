@@ -46,6 +46,8 @@ type FoundRun struct {
 	Started time.Time `json:"started,omitzero"`
 	Error   string    `json:"error,omitempty"`
 	Cause   string    `json:"cause,omitempty"`
+
+	Revision string `json:"revision,omitempty"` // absent if the node cannot read the run
 }
 
 // RunPage is the response to GET /workflows/{name}/runs.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 
 	"github.com/troupe-go/troupe/internal/testing/tier"
@@ -93,6 +94,13 @@ func (p *Page) Enter(selector, text string) {
 	p.t.Helper()
 	p.Await(`all(%q)[0]?.checkVisibility()`, selector)
 	p.Do(chromedp.Focus(chromedp.CSS(selector)), chromedp.SetValue(chromedp.CSS(selector), text), chromedp.KeyEvent("\r"))
+}
+
+// HoldEnter presses Enter without releasing it. With repeat, the event is one that the keyboard sends while it is held.
+func (p *Page) HoldEnter(repeat bool) {
+	p.t.Helper()
+	_, err := chromedp.Call(p.Tab, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "keyDown", Key: "Enter", Text: "\r", WindowsVirtualKeyCode: 13, AutoRepeat: &repeat})
+	p.Check(err)
 }
 
 // Fill sets a field as typing would.

@@ -10,11 +10,11 @@ import (
 
 // reportMistakes logs what is wrong with the application's function, and adds a divergence to its next commit.
 func reportMistakes(host *runentity.Host, f *function.Function) {
-	if text := f.Divergence(); text != "" {
-		f.Store(&runlog.Diverged{Text: text})
-		if !f.Def.StrictReplay { // otherwise the run is reported as stalled
-			host.Diverged.Add(f.ID, text)
-			host.Warnings.Warn("run diverged from its stored steps", "diverged", slog.String("run", host.Caller(f.ID)), slog.String("divergence", text))
+	if e := f.Divergence(); e != nil {
+		f.Store(e)
+		if f.Problem == nil { // otherwise the run is reported as stalled
+			host.Diverged.Add(f.ID, e.Text)
+			host.Warnings.Warn("run diverged from its stored steps", "diverged", slog.String("run", host.Caller(f.ID)), slog.String("divergence", e.Text))
 		}
 	}
 	end, finished := f.Outcome.(*runlog.Finished)

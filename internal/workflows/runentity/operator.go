@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/operations/console"
@@ -15,6 +16,26 @@ import (
 
 // ErrNoRetry refuses to bring a retry forward.
 const ErrNoRetry = entity.Error("workflow: no step of the run is waiting for a retry")
+
+// ErrChanged refuses a change that was meant for an earlier state of the run.
+const ErrChanged = entity.Error("workflow: the run has changed since it was shown, so nothing was done")
+
+// A Conditional is a call of another method, for a run whose revision begins with Revision.
+type Conditional struct {
+	Revision, Method string
+	Arg              []byte
+}
+
+func onConditional(c command, r Conditional) (entity.None, error) {
+	apply := c.host.Type.encoded[r.Method]
+	switch {
+	case apply == nil:
+		return none, entity.ErrUnknownMethod
+	case c.h.Status == "" || !strings.HasPrefix(c.h.Revision(), r.Revision):
+		return none, ErrChanged
+	}
+	return none, apply(c, r.Arg)
+}
 
 // onRetryNow ends the backoff of the failing steps and items. It stores a step's last attempt again
 // with an earlier due time, which every release can read. The step keeps its key and its count of attempts.

@@ -31,6 +31,8 @@ type Step struct {
 	// OpenAt is a time at which the step had no stored result.
 	OpenAt time.Time
 	Tried  Attempts
+	// Cancelled is the run's cancellation, if the step has stalled the run. The step then only finds out its outcome.
+	Cancelled error
 }
 
 // Attempts describes the failed attempts of a step. It is zero if there are none.
@@ -71,6 +73,8 @@ func Describe(w function.Ctx, name string, result erased.Type, options []entity.
 	}
 	if s := h.Open[described.Name]; s != nil && !s.Unstorable() {
 		described.Tried = Attempts{Began: runlog.TimeOf(s.Began()), Ended: runlog.TimeOf(s.Last().At), Err: s.Err()}
+	} else if s != nil && !s.Compensating {
+		described.Cancelled = h.Cancellation()
 	}
 	return described
 }

@@ -2,8 +2,7 @@ package runlog
 
 // A Check says what a replay must repeat of a stored step. The values are stored.
 //
-// Release 0.6.0 stores none, and drops them when it rewrites a log. So the steps that it has stored
-// are not checked, and neither are those that it has kept in a restart.
+// The steps that release 0.6.0 or older has stored have none, and are not checked.
 type Check uint8
 
 // Each check includes the ones before it.

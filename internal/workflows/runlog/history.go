@@ -1,6 +1,8 @@
 package runlog
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 )
@@ -49,6 +51,27 @@ type turn struct {
 // IsFailing reports whether the run is listed as workflow.Failing.
 func (h *History) IsFailing() bool {
 	return h.retrying+h.failingItems() > 0 && (h.Status == StatusRunning || h.Status == StatusWaiting)
+}
+
+// Revision identifies the state in which an operator sees a run. It has two parts, which each end with a dot. The
+// first changes when the run is replaced, stalls, ends, goes on after that, or begins or ceases to be failing. The
+// second also changes when a step ends. Neither changes with a retry of a step or a compaction.
+func (h *History) Revision() string {
+	var stopped [2]int64
+	if h.Stall != nil {
+		stopped = [2]int64{h.Stall.At, h.Generation}
+	} else if h.Outcome != nil {
+		stopped = [2]int64{h.Outcome.At, h.Generation}
+	}
+	var ends int64
+	for _, s := range h.Steps {
+		if s.Done() {
+			ends += s.End.At
+		}
+	}
+	stage := fmt.Appendln(nil, h.Start.Origin(), stopped, h.Status.Finished(), h.IsFailing())
+	progress := fmt.Appendln(nil, h.Start.At, ends, h.Cancel != nil, h.Failure != nil)
+	return fmt.Sprintf("%.6x.%.6x.", Digest(stage), Digest(progress))
 }
 
 // Events returns a page of the log.
@@ -306,7 +329,7 @@ func (h *History) Age() int64 {
 	age := h.Start.At
 	for _, p := range h.Family.Parents {
 		if h.Start.Turn == 0 && p.Task == "" {
-			age = min(age, p.Started)
+			age = min(age, cmp.Or(p.Age, p.Started))
 		}
 	}
 	return age

@@ -23,6 +23,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -150,6 +151,15 @@ func ErrorOf(data []byte) error {
 		return nil
 	}
 	return wire.DecodeError(data)
+}
+
+// Final makes entity.OutcomeOf report the error of a run that has ended as rejected. If it already does, the
+// error is not wrapped, so that a constant keeps its identity.
+func Final(err error) error {
+	if entity.OutcomeOf(err) >= entity.Rejected {
+		return err
+	}
+	return work.FinalError{Err: err}
 }
 
 // ErrorText returns the text of a stored error as valid UTF-8, or "" for nil.

@@ -269,7 +269,61 @@ func TestFailedItemsAndADivergenceInChromium(t *testing.T) {
 	p.Confirm("^Retry", "executed again")
 	p.Await(`text("#divergence").includes("mended false")`)
 	p.Screenshot("divergence")
+	p.Offline.Store(true) // the console reports the refusal
+	p.Goto("/runs?workflow=fickle&status=stalled")
+	p.Click("#runs", "^Restart")
+	p.Await(`/0 can be restarted.*passed over step "mended false"/s.test(text("#outcome"))`)
+	p.Fill("[name=includeDiverged]", "true")
+	p.Click("#dialog", "Preview")
+	p.Await(`/1 can be restarted.*passed over.*mended false/s.test(text("#outcome"))`)
+	p.InBothLayouts("diverged-bulk")
+	p.Click("#dialog", "Close")
+	p.Goto("/run?workflow=fickle&id=b")
 	p.Click("#divergence", "Restart")
+	p.Await(`/to repeat: 1.*passed over.*mended false/s.test(text("#outcome"))`)
 	p.Confirm("Restart", "is restarted")
 	p.Await(`text(".heading .badge") == "succeeded"`)
+}
+
+func TestOnlyWhatWasPreviewedIsConfirmedInChromium(t *testing.T) {
+	t.Parallel()
+	p, s := browsertest.Open(t), newShops(t, 1, new(atomic.Bool)).App(0)
+	server := httptest.NewServer(s)
+	defer server.Close()
+	p.Offline.Store(true) // the console reports the refusals
+	for _, id := range []string{"a", "b"} {
+		succeed(t, s.orders.Start(t.Context(), id, plan{Do: "fail"}))
+		_, _ = s.orders.Result(t.Context(), id)
+	}
+	colleagueRestarts := func() {
+		_, err := s.orders.Restart(t.Context(), "a")
+		succeed(t, err)
+		_, _ = s.orders.Result(t.Context(), "a") // it fails again
+	}
+	p.Do(chromedp.Navigate(server.URL + "/ui/#/runs?workflow=order&status=failed"))
+	p.Unlock(pageToken)
+	p.Click("#runs", "^Restart")
+	p.Fill("[name=start]", "beginning")
+	p.Do(chromedp.Focus(chromedp.CSS("#confirm")))
+	p.HoldEnter(false)
+	const offered = `text("#confirm") == "Restart 2 runs" && !all("#confirm")[0].ariaDisabled && text("#outcome").includes("Nothing has been changed")`
+	p.Await(offered)
+	p.HoldEnter(true)
+	p.Await(offered)
+	p.Do(chromedp.DoubleClick(chromedp.CSS("#confirm"))) // sends only the second click
+	p.Await(offered)
+	colleagueRestarts()
+	p.HoldEnter(false)
+	p.Await(`text("#outcome").includes("1 of 2 done, 1 skipped")`)
+	p.Click("#dialog footer", "Close")
+
+	p.Goto("/run?workflow=order&id=a")
+	for _, operation := range []string{"Restart", "Delete"} {
+		p.Click(".heading", "^"+operation)
+		p.Await(`text("#confirm") == %q`, operation)
+		colleagueRestarts()
+		p.Click("#dialog footer", operation)
+		p.Await(`text("#outcome").includes("has changed")`)
+		p.Click("#dialog footer", "Close")
+	}
 }

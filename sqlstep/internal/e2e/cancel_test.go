@@ -162,3 +162,48 @@ func TestCancellationEndsTheWaitsOfAStep(t *testing.T) {
 		})
 	}
 }
+
+// A faultyCodec cannot decode a step's result until it is mended.
+type faultyCodec struct {
+	sealed
+	mended atomic.Bool
+}
+
+func (c *faultyCodec) Decode(data []byte, into any) error {
+	err := c.sealed.Decode(data, into)
+	if text, is := into.(*string); is && *text != "" && !c.mended.Load() {
+		return errors.New("a bug")
+	}
+	return err
+}
+
+func TestCancellationDoesNotSkipACommittedStep(t *testing.T) {
+	for _, option := range []entity.Option{entity.Uninterruptible(), entity.Interruptible()} {
+		synctest.Test(t, func(t *testing.T) {
+			db, codec := open(t, false), new(faultyCodec)
+			r := join(t, db.faulty, workflow.New("w", func(w workflow.Ctx, _ int) (string, error) {
+				if _, err := sqlstep.Do(w, "debit", insert); err != nil {
+					return "", err
+				}
+				w.OnFailure("undo", func(w workflow.Ctx) error { _, err := sqlstep.Do(w, "refund", insert); return err })
+				return "", workflow.Sleep(w, "packing", time.Hour)
+			}, workflow.Codec(codec), workflow.StepDefaults(option)))
+			equal(t, "status", cancelAfter(t, r, time.Minute).Status, workflow.Stalled)
+			codec.mended.Store(true)
+			equal(t, "retry", r.Retry(t.Context(), "a"), nil)
+			contains(t, outcome(t, r), "cancelled")
+			equal(t, "the debit and the refund", db.count("effects"), 2)
+		})
+	}
+}
+
+func TestCancellationEndsAStalledStepThatHasNotCommitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := open(t, false)
+		r := join(t, db.faulty, oneStep(func(ctx context.Context, tx *sql.Tx) (string, error) {
+			return strings.Repeat(must(insert(ctx, tx)), entity.MaxTaskData), nil
+		}, entity.Uninterruptible()))
+		equal(t, "status", cancelAfter(t, r, time.Minute).Status, workflow.Cancelled)
+		equal(t, "effects", db.count("effects"), 0)
+	})
+}

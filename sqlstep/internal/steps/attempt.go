@@ -58,7 +58,7 @@ func (s *step) attempt(ctx context.Context, into any) error {
 
 func (s *step) try(ctx context.Context, t *transaction) ([]byte, error) {
 	_, mayRun := retry(s.Policy, s.Tried, t.number-1, 0)
-	switch cancelled := context.Cause(t.stopping); {
+	switch cancelled := cmp.Or(context.Cause(t.stopping), s.Cancelled); {
 	case cancelled != nil && !mayRun:
 		return giveUp(ctx, t, fmt.Errorf("%w; %w", cancelled, s.Tried.Err))
 	case cancelled != nil:
@@ -112,7 +112,7 @@ func (s *step) encode(result any) ([]byte, error) {
 		return nil, err
 	}
 	if err == nil && len(data) > entity.MaxTaskData {
-		err = fmt.Errorf("%w: result of %d bytes, limit %d", persist.ErrTooLarge, len(data), entity.MaxTaskData)
+		err = fmt.Errorf("sqlstep: %w: result of %d bytes, limit %d", persist.ErrTooLarge, len(data), entity.MaxTaskData)
 	}
 	if err != nil {
 		return nil, Stall(err)

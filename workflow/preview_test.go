@@ -1,0 +1,215 @@
+package workflow_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/wire"
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// preview returns the names and the warnings of the steps that a dry run lists.
+func (l *lab) preview(options ...workflow.RestartOption) string {
+	steps := ok(l.Restart(l.t.Context(), "a", append(options, workflow.DryRun())...))
+	var shown []string
+	for _, s := range steps {
+		shown = append(shown, fmt.Sprintf("{%s %s}", s.Name, s.Warning))
+	}
+	return fmt.Sprint(shown)
+}
+
+func TestAPreviewNamesTheStepsThatTheCodeHasPassedOver(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		order := func(debit string) function {
+			return func(w workflow.Ctx) (string, error) {
+				return "", cmp.Or(l.do(w, "reserve"), l.do(w, debit), workflow.Sleep(w, "packing", time.Hour))
+			}
+		}
+		l.start(order("debit"), strict)
+		l.deploy(order("charge"), strict)
+		check(l.Wake(t.Context(), "a"))
+		l.expect(workflow.Stalled, "reserve debit")
+		equal(t, l.preview(), "[{debit passed over}]")
+		equal(t, l.preview(workflow.From("debit")), "[{debit }]")
+	})
+}
+
+// undoneTogether has one compensation for two steps. It registers that before or after the step that fails.
+func undoneTogether(l *lab, w workflow.Ctx, broken *atomic.Bool, late bool) error {
+	check(cmp.Or(l.do(w, "reserve"), workflow.Sleep(w, "pause", time.Second), l.do(w, "charge")))
+	if !late {
+		l.undo(w, "undo")
+	}
+	err := l.try(w, "ship", broken)
+	if late {
+		l.undo(w, "undo")
+	}
+	return err
+}
+
+func TestRestartNeitherChoosesNorAdvisesKeepingAnUndoneStep(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		inLab(t, func(t *testing.T, l *lab) {
+			broken := set()
+			l.start(func(w workflow.Ctx) (string, error) { return "", undoneTogether(l, w, broken, late) })
+			broken.Store(false)
+			_, err := l.Restart(t.Context(), "a", workflow.DryRun())
+			contains(t, err, `restart from "reserve" only if the steps ["reserve" "charge"]`)
+			equal(t, l.preview(workflow.From("charge")), "[{charge } {reserve may be undone}]")
+			ok(l.Restart(t.Context(), "a", workflow.From("reserve")))
+			l.expect(workflow.Succeeded, "reserve charge !ship undo reserve charge ship")
+		})
+		inLab(t, func(t *testing.T, l *lab) {
+			broken := set()
+			child, children := l.child("child", func(w workflow.Ctx, _ int) (int, error) { return 0, undoneTogether(l, w, broken, late) })
+			l.start(func(w workflow.Ctx) (string, error) {
+				_, err := workflow.Child(w, "order", child, "c", 0)
+				return "", err
+			})
+			broken.Store(false)
+			_, err := l.Restart(t.Context(), "a", workflow.DryRun())
+			is(t, err, workflow.ErrCannotRestart)
+			ok(children.Restart(t.Context(), "c", workflow.From("reserve")))
+			ok(l.Restart(t.Context(), "a"))
+			l.expect(workflow.Succeeded, "reserve charge !ship undo reserve charge ship")
+		})
+	}
+}
+
+func TestARenamedRequestStallsByDefault(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind, before string // of the request; what the deployment adds ahead of it
+		codec        wire.Codec
+		amount       int
+		stalls       bool
+	}{
+		"call":             {"call", "", wire.CBOR, 10, true},
+		"after a new step": {"call", "step", wire.CBOR, 10, true},
+		"after a new wait": {"call", "sleep", wire.CBOR, 10, true},
+		"encrypted":        {"call", "", newRotating(), 10, true},
+		"child":            {"child", "", wire.CBOR, 10, true},
+		"another amount":   {"call", "", wire.CBOR, 0, false},
+		"the same child":   {"fixed child", "", wire.CBOR, 10, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLab(t, func(t *testing.T, l *lab) {
+				accounts := entity.Stored[int]("account", entity.Codec(c.codec))
+				debit := entity.Method(accounts, "debit", func(sum *int, _ entity.Ctx, n int) (int, error) { *sum += n; return *sum, nil })
+				client := ok(accounts.In(l.sandbox))
+				child, _ := l.child("child", func(w workflow.Ctx, n int) (int, error) { return workflow.Call(w, "debit", debit, "ann", n) })
+				order := func(before, name string, amount int) function {
+					return func(w workflow.Ctx) (string, error) {
+						switch before {
+						case "step":
+							check(l.do(w, "audit"))
+						case "sleep":
+							check(workflow.Sleep(w, "delay", time.Minute))
+						}
+						switch c.kind {
+						case "call":
+							ok(workflow.Call(w, name, debit, "ann", amount))
+						case "child":
+							ok(workflow.Child(w, name, child, w.ChildID(name), amount))
+						default:
+							ok(workflow.Child(w, name, child, "c", amount))
+						}
+						return "", workflow.Sleep(w, "packing", time.Hour)
+					}
+				}
+				l.start(order("", "debit", 10))
+				l.deploy(order(c.before, "charge", c.amount))
+				time.Sleep(2 * time.Hour)
+				equal(t, ok(debit(t.Context(), client, "ann", 0)), 10)
+				stalled := ok(l.Status(t.Context(), "a")).Status == workflow.Stalled
+				equal(t, stalled, c.stalls)
+				if stalled {
+					equal(t, l.preview(), "[{debit passed over}]")
+					ok(l.Restart(t.Context(), "a"))
+					equal(t, l.result(), "<nil>")
+				}
+			})
+		})
+	}
+}
+
+func TestEqualCallsOfOneFunctionDoNotStall(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		stocks := ok(Stocks.In(l.sandbox))
+		reserve := func(w workflow.Ctx, name string, hours int) (int, error) {
+			check(workflow.Sleep(w, "before "+name, time.Duration(hours)*time.Hour))
+			return workflow.Call(w, name, Reserve, "bolt", 1)
+		}
+		l.start(func(w workflow.Ctx) (string, error) {
+			for _, name := range []string{"x", "y"} {
+				w.OnFailure("on "+name, func(w workflow.Ctx) error { _, err := reserve(w, name, 1); return err })
+			}
+			ok(workflow.Each(w, "items", []int{3, 2, 1}, 3, func(w workflow.Ctx, hours int) (int, error) { return reserve(w, "one", hours) }))
+			return "", errDeclined
+		})
+		time.Sleep(6 * time.Hour)
+		l.expect(workflow.Failed, "")
+		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 5)
+	})
+}
+
+func TestACancellationDoesNotSkipAStepWhoseResultCannotBeEncoded(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		order := func(rate float64) function {
+			return func(w workflow.Ctx) (string, error) {
+				_, err := workflow.Step(w, "charge", func(context.Context) (float64, error) { return rate, nil })
+				if err != nil {
+					return "", err
+				}
+				l.undo(w, "refund")
+				return "", workflow.Sleep(w, "packing", time.Hour)
+			}
+		}
+		l.start(order(math.NaN()), workflow.Codec(wire.JSON))
+		check(l.Cancel(t.Context(), "a"))
+		l.expect(workflow.Stalled, "")
+		l.deploy(order(1), workflow.Codec(wire.JSON))
+		equal(t, l.Retry(t.Context(), "a"), nil)
+		l.expect(workflow.Cancelled, "refund")
+	})
+}
+
+func TestTheErrorOfARunThatHasEndedIsFinal(t *testing.T) {
+	for _, cause := range []error{context.DeadlineExceeded, entity.ErrTemporary, entity.ErrNotJoined, errors.New("no answer"), errDeclined} {
+		inLab(t, func(t *testing.T, l *lab) {
+			child, children := l.child("child", func(w workflow.Ctx, _ int) (int, error) {
+				return workflow.Step(w, "charge", func(context.Context) (int, error) { return 0, cause }, entity.Attempts(1))
+			})
+			l.start(func(w workflow.Ctx) (string, error) {
+				_, err := workflow.Child(w, "order", child, "c", 0)
+				return entity.OutcomeOf(err).String(), nil
+			})
+			equal(t, l.result(), "rejected<nil>")
+			buyers := entity.Stored[string]("buyer")
+			ended := entity.Method(buyers, "ended", func(s *string, _ entity.Ctx, r entity.Result[int]) (int, error) {
+				*s = entity.OutcomeOf(r.Err).String()
+				return 0, nil
+			})
+			buy := entity.Method(buyers, "buy", func(_ *string, c entity.Ctx, _ int) (entity.TaskID, error) {
+				return workflow.Request(c, child, "r", 0, ended)
+			})
+			seen := entity.View(buyers, "seen", func(s *string, _ int) (string, error) { return *s, nil })
+			client := ok(buyers.In(l.sandbox))
+			ok(buy(t.Context(), client, "ann", 0))
+			time.Sleep(time.Minute)
+			equal(t, ok(seen(t.Context(), client, "ann", 0)), "rejected")
+			_, err := children.Result(t.Context(), "c")
+			for _, wrapped := range []error{err, fmt.Errorf("order: %w", err), errors.Join(err, errDeclined)} {
+				equal(t, entity.OutcomeOf(wrapped), entity.Rejected)
+			}
+			equal(t, errors.Is(err, context.DeadlineExceeded), errors.Is(cause, context.DeadlineExceeded))
+			equal(t, entity.OutcomeOf(errors.Join(err, context.DeadlineExceeded)), entity.Unknown)
+		})
+	}
+}
