@@ -47,3 +47,46 @@ func TestPausedRunsStayUnderControl(t *testing.T) {
 		equal(t, s.status("begun").Status, workflow.Cancelled)
 	})
 }
+
+func TestWaitingForAPausedLimitCostsNoWrites(t *testing.T) {
+	for _, end := range []string{"resumed", "no longer limited", "timed out"} {
+		bubble(t, end, func(t *testing.T) {
+			ctx, limit := t.Context(), entity.NewLimit("api")
+			f := func(w workflow.Ctx) (string, error) {
+				work := workflow.Go(w, func(w workflow.Ctx) ([]int, error) {
+					return workflow.Each(w, "items", make([]int, len(w.ID())), 3, func(w workflow.Ctx, _ int) (int, error) { return 0, pause(w, "work", 0) })
+				})
+				return []string{"done", "timed out"}[workflow.Race(w, "race", work, sleepIn(w, "timeout", 4*time.Minute))], nil
+			}
+			s := limitedSite(t, 2, limit, f, workflow.StepDefaults(limit.For("acme")))
+			check(limit.Pause(ctx, s.Node(0), "acme"))
+			ids, stored := []string{"a", "b", "cc", "ddd"}, map[string]int{}
+			for _, id := range ids {
+				s.start(id)
+				time.Sleep(5 * time.Second)
+				stored[id] = len(s.events(id))
+			}
+			for range 2 {
+				s.redeploy()
+				time.Sleep(20 * time.Second)
+			}
+			for _, id := range ids {
+				equal(t, len(s.events(id)), stored[id])
+			}
+			contains(t, s.why(), "has been paused")
+			want := "done"
+			switch end {
+			case "resumed":
+				check(limit.Resume(ctx, s.Node(0), "acme"))
+			case "no longer limited":
+				s.flow.Store(declare(f))
+				s.redeploy()
+			default:
+				want = end
+			}
+			for _, id := range ids {
+				equal(t, s.result(id), want+"<nil>")
+			}
+		})
+	}
+}
