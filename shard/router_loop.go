@@ -58,9 +58,11 @@ func (r *router) Retry(now time.Time) {
 	r.blocked.Wake(math.MaxInt)
 }
 
-// DropBuffered drops the messages that wait for a home. See requestHomeLocked.
+// DropBuffered drops the messages that wait for a home, and the requests for one, which the region's
+// core has forgotten too. See requestHomeLocked.
 func (r *router) DropBuffered() {
 	for s := range r.lockedSlots {
+		s.route.forgetRequest()
 		s.requestHomeLocked()
 	}
 }
@@ -229,12 +231,13 @@ func (r *router) wantAll() {
 	r.rememberer.Negative(in, r.storeRing(), r.typ.Shards, r.wantNumbered)
 }
 
-// wantNumbered asks for a shard to be allocated, unless its owner is known.
+// wantNumbered asks for a shard's home, unless the shard has a route. Its host must ask too: the
+// announcement of a move takes the host's own route away, and the move may never follow.
 func (r *router) wantNumbered(n int) {
 	s, _ := r.slotNumbered(n)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.host == nil && !r.control.Disagrees() {
+	if !r.control.Disagrees() {
 		s.route.requestHome(s.postWanted)
 	}
 }

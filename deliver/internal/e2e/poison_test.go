@@ -100,10 +100,10 @@ func (l *crashLoop) count(delay time.Duration) (crashes int) {
 func (l *crashLoop) countHung() (crashes int) {
 	for {
 		select {
-		case <-l.crashed:
+		case id := <-l.crashed:
+			l.t.Log(time.Now(), "crash of node", l.Index(id))
 			crashes++
 		case <-time.After(30 * time.Second):
-			l.reconnect()
 			return crashes
 		}
 	}
@@ -162,7 +162,10 @@ func TestCrashesAreBoundedWhenOnlyTheLeaseShowsThem(t *testing.T) {
 				a.sharding.Ring = &shard.Ring{Lazy: true, Lease: lease}
 				l := startCrashLoop(a, 8)
 				l.send("a", "poison")
-				a.equal(l.countHung(), 6)
+				if crashes := l.countHung(); crashes != 6 {
+					a.t.Fatalf("got %d crashes, want 6:%s", crashes, a.describe("a"))
+				}
+				l.reconnect()
 				a.equal(len(a.deadLetters()), 1)
 			}, entity.Attempts(10))
 		})

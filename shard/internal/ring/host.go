@@ -94,7 +94,7 @@ func (c *Core) inherit(s *shard, before tenure) (known bool) {
 	if !known {
 		s.carrier = c.self // who hears of that waits for a marker, as of any tenure
 	}
-	if before.state == lost || before.carries != before.node {
+	if before.state == lost || before.carries != before.node || !s.routed.IsZero() {
 		s.audience = c.others() // they may still send to a node of long ago, which may live and do so itself
 	}
 	return known
@@ -142,6 +142,7 @@ func (c *Core) started(now time.Time, t protocol.Tenure) {
 		return
 	}
 	s.started, s.carrier, s.wanted, s.asking, s.since = true, c.self, false, member.ID{}, now
+	s.routed = member.ID{}
 	c.tell(Hosting{Home: c.here(s), Previous: s.heirOf})
 	if !s.heirOf.IsZero() {
 		s.audience = c.others()

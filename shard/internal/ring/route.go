@@ -97,6 +97,7 @@ func (c *Core) learn(now time.Time, from member.ID, l protocol.Leaving) {
 		return // from before something that is known
 	}
 	s.hear(now, h)
+	s.routed = from
 	s.wanted, s.asking, s.handing, s.since = false, member.ID{}, handing{}, now
 	c.order(protocol.ShardHomes{Header: c.link.head(), Homes: []protocol.Home{h}})
 }
