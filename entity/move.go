@@ -1,7 +1,6 @@
 package entity
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,8 +14,6 @@ type move struct {
 	Table *live.Snapshot `cbor:"1,keyasint,omitempty"`
 	State *movedState    `cbor:"2,keyasint,omitempty"`
 	Lost  bool           `cbor:"3,keyasint,omitempty"` // there should be a state
-	// Guarded is only read. Release 0.6.0 sends some tables in this field instead of Table.
-	Guarded *live.Snapshot `cbor:"4,keyasint,omitempty"`
 }
 
 type movedState struct {
@@ -80,7 +77,7 @@ func arrive(l *liveEntity, c *call) error {
 	if !first {
 		return nil
 	}
-	table := cmp.Or(m.Table, m.Guarded)
+	table := m.Table
 	usable := table != nil && table.Admits == (l.host.of.admit != nil)
 	if usable {
 		tables.Restore(id, table)

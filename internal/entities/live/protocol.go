@@ -42,7 +42,6 @@ type Request struct {
 	Added   []Connection `cbor:"6,keyasint,omitempty"` // by rising ID
 	Removed []uint64     `cbor:"7,keyasint,omitempty"`
 	Last    bool         `cbor:"8,keyasint,omitempty"` // the node has no connection left
-	Notices bool         `cbor:"9,keyasint,omitempty"` // always true; release 0.6.0 reads it before it refuses a connection
 }
 
 func (r *Request) hasChanges() bool { return len(r.Added)+len(r.Removed) > 0 }
@@ -64,7 +63,6 @@ type Connection struct {
 
 	MustExist bool `cbor:"6,keyasint,omitempty"` // a missing entity refuses it
 
-	// Release 0.6.0 ignores these two fields.
 	ClientSession string `cbor:"7,keyasint,omitempty"` // the same in all connections of one client, or empty
 	Resumed       bool   `cbor:"8,keyasint,omitempty"` // that client has had an open connection before
 }

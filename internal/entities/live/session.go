@@ -30,7 +30,6 @@ type sessionState struct {
 	Connections map[uint64]Connection `cbor:"6,keyasint"`
 	Highest     uint64                `cbor:"7,keyasint"` // of all connections that were added or refused
 	Token       uint64                `cbor:"8,keyasint"`
-	Notices     bool                  `cbor:"9,keyasint,omitempty"` // see Request
 }
 
 func newSession(state sessionState, now time.Time) *session {

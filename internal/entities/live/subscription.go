@@ -129,7 +129,7 @@ func (s *subscription) request(number uint64, limit int) Request {
 	if s.session == 0 {
 		s.session = number
 	}
-	r := Request{Number: number, Session: s.session, Token: s.token, Known: s.known, Last: len(s.members) == 0, Notices: true}
+	r := Request{Number: number, Session: s.session, Token: s.token, Known: s.known, Last: len(s.members) == 0}
 	r.Removed = slices.Clone(s.removed[:min(len(s.removed), limit/entryBytes)])
 	prompt := s.barriers.begin()
 	if prompt {

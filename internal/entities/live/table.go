@@ -78,7 +78,7 @@ func (t *table) serve(now time.Time, r Request, p Policy, token uint64, reply fu
 	}
 	t.respond(s, Answer{})
 	s.Number, s.asked, s.request, s.reply = r.Number, now, r, reply
-	s.probed, s.Notices = time.Time{}, r.Notices
+	s.probed = time.Time{}
 	s.confirm(r.Known.Cursor)
 	t.applyChanges(now, s, r, p.Missing)
 }

@@ -15,7 +15,7 @@ type runningMethod struct {
 	nested []nestedMessages
 }
 
-// progress describes a method at the moment at which it makes a call. Release 0.6.0 sends none.
+// progress describes a method at the moment at which it makes a call.
 type progress struct {
 	Sent    int  `cbor:"1,keyasint,omitempty"` // the number of durable messages that it has sent
 	Indexed bool `cbor:"2,keyasint,omitempty"` // it can be asked for its entity's index entries

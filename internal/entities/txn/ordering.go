@@ -18,7 +18,7 @@ const (
 	reorderAfter = 2 * time.Second
 )
 
-// A versionedOrder is an order of locks as nodes exchange it. The zero value is that of release 0.6.0.
+// A versionedOrder is an order of locks as nodes exchange it. The zero value is the initial order.
 type versionedOrder struct {
 	Version uint64      `cbor:"1,keyasint,omitempty"`
 	Last    locks.Order `cbor:"2,keyasint,omitempty"`

@@ -78,7 +78,7 @@ type noArbiter struct{ *countingStore }
 func (noArbiter) Arbitrates() bool { return false }
 
 func TestATransactionStoresOneMarkerIfAllNodesCan(t *testing.T) {
-	for name, want := range map[string]int64{"current": 1, "an old member": 51, "participants that cannot": 51} {
+	for name, want := range map[string]int64{"current": 1, "an old member": 1, "participants that cannot": 51} {
 		onMarket(t, "shop", func(m *market) {
 			m.start(map[string][]troupetest.Option{
 				"an old member": {releasetest.OldNodes(2)},

@@ -2,9 +2,13 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/store"
 )
 
 func (c *counters) addToBoth(initiator, a, b string) {
@@ -54,4 +58,47 @@ func TestParticipantsNoticeThatTheirCommitWasLost(t *testing.T) {
 	c.expectAll([]string{"a", "b"}, 0, 0)
 	c.addToBoth("initiator", "a", "b")
 	c.expectAll([]string{"a", "b"}, 0, 1)
+}
+
+func TestTransactionsOfSeveralTypesSendInTheOrderOfTheirCommits(t *testing.T) {
+	t.Parallel()
+	onEveryStore(t, func(t *testing.T, db store.Store) {
+		if _, ok := db.(store.Transactor); !ok {
+			return
+		}
+		const callers, calls = 16, 20
+		counters, journals := entity.Stored[int]("counter"), entity.Stored[[]int]("journal")
+		next := entity.Method(counters, "next", func(n *int, _ entity.Ctx, _ int) (int, error) { *n++; return *n, nil })
+		note := entity.Method(journals, "note", func(all *[]int, _ entity.Ctx, n int) ([]int, error) {
+			*all = append(*all, n)
+			return *all, nil
+		})
+		number := func(own *int, c entity.Ctx, _ int) (_ int, err error) {
+			*own, err = next(c, counters.On(c), "main", 0)
+			if err != nil {
+				return 0, err
+			}
+			return *own, note.Send(c, journals.On(c), "main", *own)
+		}
+		types := []*entity.Type[int]{entity.Stored[int]("invoice"), entity.Stored[int]("refund")}
+		issue := []entity.Op[int, int, int]{entity.Transaction(types[0], "issue", number), entity.Transaction(types[1], "issue", number)}
+		ctx, err := entity.Join(t.Context(), startNode(t, db), entity.Sharding{Shards: 2}, counters, journals, types[0], types[1])
+		must(t, err)
+		var all sync.WaitGroup
+		for i := range callers {
+			all.Go(func() {
+				for range calls {
+					if _, err := issue[i%2](ctx, types[i%2].From(ctx).WithTimeout(time.Minute), fmt.Sprint(i), 0); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		all.Wait()
+		got, err := note.CallDurable(ctx, journals.From(ctx).WithTimeout(time.Minute), "main", callers*calls+1)
+		must(t, err)
+		if len(got) != callers*calls+1 || !slices.IsSorted(got) {
+			t.Errorf("the journal has %v, want all numbers in order", got)
+		}
+	})
 }
