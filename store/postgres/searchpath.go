@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -80,6 +81,7 @@ func (c schemaChoice) admit(ctx context.Context, db pool, cluster string, log *s
 	switch {
 	case c.named != "":
 	case err != nil && c.searchPath == "": // a node may start during an outage
+		return fmt.Errorf("%w: %w", startup.ErrUnchecked, err)
 	case err != nil:
 		return unknown("compare the search_path of cluster", cluster, err)
 	case recorded != c.searchPath:

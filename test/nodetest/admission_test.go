@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/sbr"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
@@ -347,4 +348,34 @@ func TestNodeWithoutAStoreJoinsAnyway(t *testing.T) {
 		nodes = append(nodes, w.startWith("n3", withAll(withSeeds(w.seeds...), anyway)))
 		w.sees(5*time.Second, nodes, nodes)
 	})
+}
+
+func TestSeedWithoutAStoreDoesNotAdmitAnotherDatabase(t *testing.T) {
+	for name, apart := range map[string]time.Duration{"later": 10 * time.Second, "at the same time": 0} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				majority := func(cfg *troupe.Config) { cfg.Downing.Strategy = sbr.KeepMajority{} }
+				seed := w.startWith("n1", majority)
+				time.Sleep(5 * time.Second)
+				start := func(name string, db store.Store) *troupe.Node {
+					n := w.startWith(name, withAll(withStore(db), withSeeds("n1:2552"), majority))
+					if err := storeuse.Of(n).Need(); err != nil { // as a durable type does
+						t.Fatal(err)
+					}
+					return n
+				}
+				admitted := start("n2", newDatabase())
+				time.Sleep(apart)
+				stranger := start("n3", newDatabase())
+				time.Sleep(20 * time.Second)
+				if apart == 0 && admitted.Err() != nil {
+					admitted, stranger = stranger, admitted
+				}
+				w.wantRefused(stranger)
+				admitted.Kill()
+				nodes := []*troupe.Node{seed, start(admitted.ID().Host, admitted.Store()), start("n4", admitted.Store())}
+				w.sees(20*time.Second, nodes, nodes)
+			})
+		})
+	}
 }

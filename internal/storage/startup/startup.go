@@ -3,6 +3,7 @@ package startup
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -15,6 +16,9 @@ const (
 	// MaxClusters limits the result of Database.Clusters.
 	MaxClusters = 100
 )
+
+// ErrUnchecked means that the database has not answered. The node may start, but must pass [Check] before it joins.
+var ErrUnchecked = errors.New("the database's settings cannot be checked yet")
 
 // A Database is what a store tells a starting node. Any field may be zero.
 type Database struct {

@@ -42,10 +42,12 @@ type Gate struct {
 	cancel   context.CancelFunc
 	work     sync.WaitGroup
 
-	mu       sync.Mutex
-	tasks    map[task]chan message // each gets the answers to its questions
-	contact  contact
-	unproven member.Wait // of the last check without a result
+	mu        sync.Mutex
+	tasks     map[task]bool
+	questions map[chan message]question // each gets its answer
+	arrival   arrival
+	contact   contact
+	unproven  member.Wait // of the last check without a result
 }
 
 // A task is the work for one peer. Messages that the peer repeats meanwhile start no other.
@@ -63,7 +65,7 @@ const (
 
 // New opens the gate's port.
 func New(env *node.Env, ports *mux.Mux, cfg Config) *Gate {
-	g := &Gate{env: env, cfg: cfg, warnings: drops.NewLog(env.Log), checks: make(chan struct{}, maxChecks), tasks: map[task]chan message{}}
+	g := &Gate{env: env, cfg: cfg, warnings: drops.NewLog(env.Log), checks: make(chan struct{}, maxChecks), tasks: map[task]bool{}, questions: map[chan message]question{}}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.port = ports.MustOpen("troupe.admission", g, true)
 	return g
@@ -81,27 +83,26 @@ func (g *Gate) Filter(in gossip.Received) {
 	isOffer := isAck && ack.Refusal == ""
 	if isOffer && g.cfg.Store != nil && !g.joined() {
 		g.noteContact(ack)
-		g.start(task{in.From, checkingMember}, func(answers <-chan message) { g.checkMember(in, ack, answers) })
+		g.start(task{in.From, checkingMember}, func() { g.checkMember(in, ack) })
 		return
 	}
 	g.cfg.Deliver(in)
 }
 
 // start runs a task, unless it is in progress.
-func (g *Gate) start(t task, run func(answers <-chan message)) {
+func (g *Gate) start(t task, run func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.ctx.Err() != nil || g.tasks[t] != nil {
+	if g.ctx.Err() != nil || g.tasks[t] {
 		return
 	}
 	if len(g.tasks) >= maxPeers {
 		g.env.Drops.Add(node.DropMembershipBusy)
 		return
 	}
-	answers := make(chan message, 1)
-	g.tasks[t] = answers
+	g.tasks[t] = true
 	g.work.Go(func() {
-		run(answers)
+		run()
 		g.locked(func() { delete(g.tasks, t) })
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/transport"
 )
 
 const (
@@ -51,11 +52,11 @@ func (g *Gate) Answering() member.ClusterID {
 
 // checkMember delivers a member's offer to join once its database is known. Without a result it
 // delivers nothing, and the membership asks again.
-func (g *Gate) checkMember(in gossip.Received, ack gossip.InitJoinAck, answers <-chan message) {
+func (g *Gate) checkMember(in gossip.Received, ack gossip.InitJoinAck) {
 	g.checks <- struct{}{}
 	defer func() { <-g.checks }()
 	for attempt := 1; g.ctx.Err() == nil && !g.joined(); attempt++ {
-		err := g.check(in.From, answers)
+		err := g.check(in.From)
 		requested := !ack.Invitation || g.Answering() == ack.ID // its answers are dropped meanwhile
 		if attempt == attempts && requested {
 			err = g.waiveStore(in.From, err)
@@ -96,21 +97,47 @@ func (g *Gate) waiveStore(peer member.ID, err error) error {
 }
 
 // check returns nil if this node may join through a member, and errOtherDatabase if it must not.
-func (g *Gate) check(peer member.ID, answers <-chan message) error {
-	answer, err := g.ask(peer, answers)
+func (g *Gate) check(peer member.ID) error {
+	answer, err := g.ask(peer)
 	switch {
 	case err != nil:
 		return err
-	case answer == accepted:
-		return nil
-	case answer == noStore:
-		return g.checkByTable()
-	case answer == unshared:
-		return fmt.Errorf("%w: member %v does not find what this node has just written", errUnshared, peer.Address)
-	case answer == missing:
-		return fmt.Errorf("%w: member %v does not find what this node has just written", errOtherDatabase, peer.Address)
+	case answer.Result == noStore:
+		return g.checkOthers(answer.Others)
 	}
-	return errors.New("the member cannot read its database")
+	return verdictOf(peer, answer.Result)
+}
+
+// checkOthers is check for a member without a store. The first of the other members that can read a store decides.
+func (g *Gate) checkOthers(others []member.ID) (unproven error) {
+	if err := g.checkByTable(); err != nil {
+		return err
+	}
+	for _, id := range others {
+		if err := g.probe(id); errors.Is(err, transport.ErrGone) {
+			continue
+		}
+		switch answer, err := g.ask(id); {
+		case err != nil, answer.Result == unreadable:
+			unproven = fmt.Errorf("the member has no store, and member %v has not checked this node's", id.Address)
+		case answer.Result != noStore:
+			return verdictOf(id, answer.Result)
+		}
+	}
+	return unproven
+}
+
+func verdictOf(peer member.ID, answer result) error {
+	switch answer {
+	case accepted:
+		return nil
+	case unshared:
+		return fmt.Errorf("%w: member %v does not find what this node has just written", errUnshared, peer.Address)
+	case missing:
+		return fmt.Errorf("%w: member %v does not find what this node has just written", errOtherDatabase, peer.Address)
+	default:
+		return errors.New("the member cannot read its database")
+	}
 }
 
 func (g *Gate) reportUnproven(peer member.ID, cause error) {

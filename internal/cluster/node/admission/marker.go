@@ -26,6 +26,13 @@ type message struct {
 	Marker  store.Token `cbor:"1,keyasint"`
 	Private bool        `cbor:"2,keyasint,omitempty"` // the joiner's Config.Private
 	Result  result      `cbor:"3,keyasint,omitempty"`
+	Others  []member.ID `cbor:"4,keyasint,omitempty"` // with noStore: the nodes to ask instead
+}
+
+// A question is a message that waits for its answer.
+type question struct {
+	peer   member.ID
+	marker store.Token
 }
 
 type result uint8
@@ -44,25 +51,26 @@ func (g *Gate) markerLease(joiner member.ID) string {
 }
 
 // ask writes a marker, and returns whether a member finds it.
-func (g *Gate) ask(peer member.ID, answers <-chan message) (result, error) {
+func (g *Gate) ask(peer member.ID) (message, error) {
 	ctx, cancel := context.WithTimeout(g.ctx, 2*requestTimeout) // one request on each side
 	defer cancel()
 	lease, err := g.cfg.Store.Acquire(ctx, g.markerLease(g.env.Self), "troupe", markerTTL)
 	if err != nil {
-		return 0, fmt.Errorf("this node cannot write to its database: %w", err)
+		return message{}, fmt.Errorf("this node cannot write to its database: %w", err)
 	}
+	answers := make(chan message, 1)
+	g.locked(func() { g.questions[answers] = question{peer, lease.Token} })
+	defer g.locked(func() { delete(g.questions, answers) })
 	for ctx.Err() == nil {
 		g.send(peer, message{Marker: lease.Token, Private: g.cfg.Private})
 		select {
 		case answer := <-answers:
-			if answer.Marker == lease.Token {
-				return answer.Result, nil
-			}
+			return answer, nil
 		case <-time.After(markerTTL): // a link may have lost either message
 		case <-ctx.Done():
 		}
 	}
-	return 0, errors.New("the member has not answered")
+	return message{}, errors.New("the member has not answered")
 }
 
 // Receive implements mux.Handler.
@@ -72,12 +80,43 @@ func (g *Gate) Receive(from member.ID, _ transport.Lane, payload []byte) {
 	case err != nil || msg.Marker == 0:
 		g.env.Drops.Add(node.DropBadMembership)
 	case msg.Result == 0:
-		g.start(task{from, answeringJoiner}, func(<-chan message) {
-			g.send(from, message{Marker: msg.Marker, Result: g.findMarker(from, msg)})
+		g.start(task{from, answeringJoiner}, func() {
+			g.send(from, message{Marker: msg.Marker, Result: g.findMarker(from, msg), Others: g.othersFor(from)})
 		})
 	default:
-		g.locked(func() { wake.Offer(g.tasks[task{from, checkingMember}], msg) })
+		g.locked(func() {
+			for answers, q := range g.questions {
+				if q == (question{from, msg.Marker}) {
+					wake.Offer(answers, msg)
+				}
+			}
+		})
 	}
+}
+
+// An arrival is a node with a store that is about to become a member.
+type arrival struct {
+	id member.ID
+	at time.Time
+}
+
+// othersFor returns the nodes that a joiner must ask if this one has no store. They include an earlier joiner, so
+// that two nodes with different databases cannot join at once.
+func (g *Gate) othersFor(joiner member.ID) (others []member.ID) {
+	if g.cfg.Store != nil {
+		return nil
+	}
+	for _, m := range g.env.View().Members {
+		if m.ID != g.env.Self && m.Status != member.Down {
+			others = append(others, m.ID)
+		}
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.arrival.at) > 2*requestTimeout {
+		g.arrival = arrival{joiner, time.Now()}
+	}
+	return append(others, g.arrival.id)
 }
 
 func (g *Gate) findMarker(joiner member.ID, question message) result {
@@ -108,6 +147,6 @@ func (g *Gate) logRefusal(joiner member.ID, reason string) {
 }
 
 func (g *Gate) send(to member.ID, msg message) {
-	payload, _ := cbor.Marshal(msg)     // it has only numbers and a flag
+	payload, _ := cbor.Marshal(msg)     // it has only plain values
 	_ = g.port.SendControl(to, payload) // the joiner asks again
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node/bootstrap"
+	"github.com/troupe-go/troupe/transport"
 )
 
 // checkByTable is check for a member that has no store, and so cannot look for a marker. Its offer is
@@ -36,8 +37,13 @@ func (g *Gate) sharesNothing(peer member.ID) bool {
 	return err == nil && !slices.ContainsFunc(registered, isOther)
 }
 
-func (g *Gate) runs(id member.ID) bool {
+func (g *Gate) runs(id member.ID) bool { return g.probe(id) == nil }
+
+func (g *Gate) probe(id member.ID) error {
+	if id.Address == g.env.Self.Address {
+		return transport.ErrGone
+	}
 	ctx, cancel := context.WithTimeout(g.ctx, time.Second)
 	defer cancel()
-	return id.Address != g.env.Self.Address && g.env.Endpoint.Probe(ctx, id) == nil
+	return g.env.Endpoint.Probe(ctx, id)
 }

@@ -3,6 +3,7 @@ package bootstrap
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/storage/relay"
+	"github.com/troupe-go/troupe/internal/storage/startup"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -69,10 +71,27 @@ func (n *Discovery) start(look func(context.Context) (pause time.Duration)) {
 	var ctx context.Context
 	ctx, n.cancel = context.WithCancel(context.Background())
 	n.running.Go(func() {
+		n.awaitCheck(ctx)
 		for ctx.Err() == nil {
 			wake.Sleep(ctx, look(ctx))
 		}
 	})
+}
+
+// awaitCheck returns once the node may use its database, or ctx has ended.
+func (n *Discovery) awaitCheck(ctx context.Context) {
+	for n.cfg.Unchecked && ctx.Err() == nil {
+		switch err := startup.Check(ctx, n.cfg.Store, n.cfg.Name, n.Log); {
+		case err == nil:
+			n.failure.Store(nil)
+			return
+		case errors.Is(err, startup.ErrUnchecked):
+			n.report(err)
+		default:
+			wake.Offer(n.refusal, err.Error())
+		}
+		wake.Sleep(ctx, searchEvery)
+	}
 }
 
 // Close waits for what runs. A node that does not crash frees its place, if it
@@ -109,6 +128,7 @@ func (n *Discovery) seekContacts(ctx context.Context) time.Duration {
 // listMembers gives a node that only calls the addresses of the members, until ctx ends. The store's list is
 // complete, so seeds and contacts matter only while that is empty.
 func (n *Discovery) listMembers(ctx context.Context) {
+	n.awaitCheck(ctx)
 	for ctx.Err() == nil {
 		found, err := n.addresses(ctx)
 		if err == nil && len(found) == 0 {
@@ -254,6 +274,7 @@ type Config struct {
 	Send             func(gossip.Packet)
 	Answering        func() member.ClusterID // the cluster whose members answer this joining node, or zero
 	CallOnly         *callonly.Contacts      // if set, it gets the addresses, and the node does not join
+	Unchecked        bool                    // see startup.ErrUnchecked
 }
 
 // Start begins to join. The membership loop's inbox must have room for one input.
@@ -267,6 +288,7 @@ func Start(env *node.Env, cfg Config) *Discovery {
 		n.running.Go(func() { n.listMembers(ctx) })
 	case cfg.Store != nil:
 		e := newRegistration(n)
+		e.cautious = cfg.Unchecked
 		n.leave = e.leave
 		n.start(e.step)
 	case cfg.Contacts != nil:

@@ -92,7 +92,7 @@ func (e *registration) step(ctx context.Context) time.Duration {
 		e.n.failure.Store(nil)
 		return pause
 	}
-	e.report(err)
+	e.n.report(err)
 	return searchEvery
 }
 
@@ -116,16 +116,16 @@ type storeFailure struct {
 }
 
 // report keeps the store's last error for who asks, and logs each new one.
-func (e *registration) report(err error) {
+func (n *Discovery) report(err error) {
 	now := storeFailure{time.Now(), err.Error()}
-	before := e.n.failure.Load()
+	before := n.failure.Load()
 	if before != nil {
 		now.since = before.since
 	}
 	if before == nil || before.text != now.text {
-		e.n.Log.Warn("cannot update the membership in the store", slog.Any("error", err))
+		n.Log.Warn("cannot update the membership in the store", slog.Any("error", err))
 	}
-	e.n.failure.Store(&now)
+	n.failure.Store(&now)
 }
 
 // storeWaits reports a failing store.
