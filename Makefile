@@ -158,7 +158,7 @@ release-check: ## all that CI may leave out (over two hours); resumes, and with 
 	.ci/run -release $(if $(KEEP),-keep)
 
 .PHONY: bench-speed bench-steady
-bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.6.0 (Linux, 10 minutes)
+bench-speed: #bench# durable commands and messages beside Pekko, River and release 0.7.0 (Linux, 10 minutes)
 	$(GO) run ./bench/speed
 
 .PHONY: bench-overload
@@ -179,7 +179,7 @@ bench-orders: #bench# an order-entry workload as transactions and as hand-writte
 		-- -delay $(or $(DELAY),0)
 
 .PHONY: bench-compile
-bench-compile: #bench# archive size and compiler CPU of an application's package, beside release 0.6.0
+bench-compile: #bench# archive size and compiler CPU of an application's package, beside release 0.7.0
 	$(GO) run ./test/compilecost
 
 .PHONY: bench-workflows

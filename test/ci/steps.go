@@ -118,6 +118,7 @@ func cassandraFeatures(name, letters string, cost time.Duration) step {
 
 var releaseOnly = on(release, []step{
 	{name: "mixed", cost: 250 * sec, tag: acceptance, packages: "./examples/shop ./examples/internal/faulttest", run: "^TestMixed", script: "make mixed"},
+	{name: "previous-tests", cost: 600 * sec, script: ".ci/previous-tests"},
 	{name: "race-overload-large", cost: 600 * sec, runner: ".ci/race", packages: "./test/overload", groups: "long", skip: smallOverloads},
 	{name: "swarm", cost: 330 * sec, packages: "./test/swarm", script: "make swarm"},
 	{
