@@ -136,7 +136,7 @@ func parseBulk(rawQuery string, form url.Values) (b inbox.Bulk, _ error) {
 		return b, errors.New("operation must be Retry or Discard")
 	case errs[2] != nil:
 		return b, fmt.Errorf("dryRun must be true or false, not %.80q", form.Get("dryRun"))
-	case cmp.Or(errs[:]...) != nil || b.After < 0 || b.Until < 0:
+	case cmp.Or(errs[:]...) != nil || b.After < 0 || b.Until < -1:
 		return b, errors.New("after and until must be IDs of dead letters")
 	case b.Type == "" && (b.Error == "" || b.Entity != ""):
 		return b, errors.New("give type, type and id, or error")

@@ -149,3 +149,16 @@ func TestDeadLettersAreRetriedInBulkInOrder(t *testing.T) {
 		a.equal([]any{a.lines("a"), a.lines("b"), a.lines("c"), a.deadLetters()}, []any{sent, sent, "[]", "[]"})
 	})
 }
+
+func TestABulkChangeAfterAnEmptyPreviewChangesNothing(t *testing.T) {
+	inBubble(t, func(a *app) {
+		a.failFor(time.Minute, func() error { return entity.Error("closed") })
+		a.start(1)
+		var preview struct{ Until int }
+		a.is(json.Unmarshal(a.api("PUT /dead-letters?type=notes operation=Discard&dryRun=true", "^200"), &preview), nil)
+		a.send("a", "unseen")
+		time.Sleep(time.Second)
+		a.api(fmt.Sprintf("PUT /dead-letters?type=notes&until=%d operation=Discard", preview.Until), "^200")
+		a.equal(len(a.deadLetters()), 1)
+	})
+}

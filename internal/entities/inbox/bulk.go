@@ -22,7 +22,7 @@ const (
 type Bulk struct {
 	Type, Entity  string
 	Error         string // a part of its text
-	After, Until  int64  // IDs; Until is that of the newest dead letter if it is 0
+	After, Until  int64  // IDs; Until is that of the newest dead letter if it is 0, and -1 selects none
 	Retry, DryRun bool
 
 	Also func(*store.Message) bool // a further filter, or nil
@@ -73,7 +73,7 @@ func (s *Service) RemoveMany(ctx context.Context, b Bulk) (r BulkResult, err err
 	return r, err
 }
 
-// newestDeadLetter returns the highest ID, or 0. A store lists only forwards, so it doubles a step and then halves it.
+// newestDeadLetter returns the highest ID, or -1. A store lists only forwards, so it doubles a step and then halves it.
 func (s *Service) newestDeadLetter(ctx context.Context) (id int64, _ error) {
 	for step, rising := int64(1), true; step > 0; {
 		page, err := s.db.DeadLetters(ctx, s.cluster, id+step-1, 1)
@@ -90,7 +90,7 @@ func (s *Service) newestDeadLetter(ctx context.Context) (id int64, _ error) {
 			step /= 2
 		}
 	}
-	return id, nil
+	return cmp.Or(id, -1), nil
 }
 
 func (s *Service) removePage(ctx context.Context, b *Bulk, page []store.Message, total *BulkResult) error {
