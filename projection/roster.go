@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -66,7 +65,7 @@ func (r *roster) update(view *troupe.View) (complete bool) {
 			continue
 		}
 		complete = false
-		if release.Has(m, release.V07) && time.Since(e.greeted) >= greetEvery {
+		if time.Since(e.greeted) >= greetEvery {
 			r.members[m.ID] = rosterEntry{greeted: time.Now()}
 			_ = r.port.Send(m.ID, r.port.Lane(0), []byte(greeting)) // it is repeated
 		}

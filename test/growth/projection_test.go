@@ -10,7 +10,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/cluster/release/releasetest"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
@@ -93,18 +92,14 @@ func TestIdleProjectionReadsFewBuffers(t *testing.T) {
 
 func TestIdleProjectionIsPromptWithoutAWakeUp(t *testing.T) {
 	for name, c := range map[string]struct {
-		joiners  int
-		oldNodes []int
-		test     func(*bank, *meteredStore)
+		joiners int
+		test    func(*bank, *meteredStore)
 	}{
 		"the host has not joined it": {joiners: 2, test: func(b *bank, db *meteredStore) {
 			b.expectEvent(twoPolls)
 			b.project(2)
 			time.Sleep(10 * time.Second)
 			atMost(b.t, 3, "polls in a minute once all have joined", &db.polls, idleMinute)
-		}},
-		"a host of the previous release sends none": {joiners: 2, oldNodes: []int{2}, test: func(b *bank, _ *meteredStore) {
-			b.expectEvent(twoPolls)
 		}},
 		"the network loses it": {joiners: 3, test: func(b *bank, _ *meteredStore) {
 			b.Partition(2)
@@ -118,7 +113,7 @@ func TestIdleProjectionIsPromptWithoutAWakeUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				db := &meteredStore{Memory: store.NewMemory()}
-				c.test(idleBank(t, func() store.Store { return db }, 700, c.joiners, releasetest.OldNodes(c.oldNodes...)), db)
+				c.test(idleBank(t, func() store.Store { return db }, 700, c.joiners), db)
 			})
 		})
 	}

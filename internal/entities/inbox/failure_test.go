@@ -87,8 +87,6 @@ func TestVerdictsOfOlderNodes(t *testing.T) {
 	for text, want := range map[string]Verdict{
 		"panic: bug":        Unresolved,
 		"temporary failure": Refused,
-		"[troupe verdict=3]context deadline exceeded":            Unresolved,
-		"[troupe verdict=1]set aside by an operator: panic: bug": Refused,
 	} {
 		if got := VerdictOf(fmt.Errorf("%w: %s", ErrDeadLetter, text)); got != want {
 			t.Errorf("%s: verdict %d, want %d", text, got, want)

@@ -12,7 +12,7 @@ import (
 // A method is a method or message type of an entity type.
 type method struct{ Type, Name string }
 
-// anyMethod asks whether a member has the type at all. A node of release 0.6.0 does not answer that.
+// anyMethod asks whether a member has the type at all.
 const anyMethod = "troupe.any"
 
 // peers finds out whether another member declares a method that this node lacks. It asks only when

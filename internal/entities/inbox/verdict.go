@@ -55,14 +55,13 @@ func VerdictOf(err error) Verdict {
 	if !errors.Is(err, ErrDeadLetter) {
 		return 0
 	}
-	// A node of release 0.6.0 that answers a newer node's dead letter passes the verdict on as text.
-	has := func(text string) bool { return strings.Contains(err.Error(), text) }
 	for v := Refused; v <= Unresolved; v++ {
-		if errors.Is(err, verdictErrors[v]) || has(fmt.Sprintf(verdictFormat, v)) {
+		if errors.Is(err, verdictErrors[v]) {
 			return v
 		}
 	}
-	// An older node has given the request up, and only the text shows a panic or a crash.
+	// A release without verdicts has stored the dead letter, and only the text shows a panic or a crash.
+	has := func(text string) bool { return strings.Contains(err.Error(), text) }
 	if slices.ContainsFunc([]string{" panic: ", " panicked: ", " the process crashed "}, has) {
 		return Unresolved
 	}
