@@ -97,3 +97,47 @@ func TestKeysChangeHandsWhileAnIndexBecomesUnique(t *testing.T) {
 		}
 	})
 }
+
+func TestFindDoesNotWaitWhenUniqueIsRemovedAndAddedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, unique, users := slowLoads{store.NewMemory()}, true, 0
+		c := troupetest.New(t, 2, func(n *troupe.Node) (directory, error) { return joinDirectory(n, unique) },
+			func(_ int, c *troupe.Config) { c.Store = db })
+		add := func(email string) error {
+			_, err := c.App(0).set(t.Context(), c.App(0).users, fmt.Sprint(users), email)
+			if err == nil {
+				users++
+			}
+			return err
+		}
+		deploy := func() {
+			for i := range c.Size() {
+				check(t, c.Leave(i))
+				check(t, c.Restart(i))
+				for step := range 20 {
+					check(t, add(fmt.Sprint(users)))
+					d, began, found := c.App(step%2), time.Now(), 0
+					for _, err := range d.byEmail.Find(t.Context(), d.users, entity.IndexQuery{}) {
+						check(t, err)
+						found++
+					}
+					if took := time.Since(began); found != users || took > 0 {
+						t.Fatalf("Find yields %d users in %v, want %d at once", found, took, users)
+					}
+					time.Sleep(time.Second)
+				}
+			}
+		}
+		check(t, add("first"))
+		unique = false
+		deploy()
+		check(t, add("first"))
+		check(t, add("second"))
+		unique = true
+		deploy()
+		idleMinute()
+		if err := add("second"); !errors.Is(err, entity.ErrDuplicate) {
+			t.Errorf("a key from the time without Unique is taken again: %v", err)
+		}
+	})
+}

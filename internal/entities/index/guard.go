@@ -66,13 +66,16 @@ func (g *Guard) check(ctx context.Context) error {
 		removals = append(removals, store.IndexEntries{Index: d.storedName()})
 	}
 	for _, s := range all {
-		d := find(g.declared, s.name)
-		if d == nil {
+		change := (*record).reset
+		switch d := find(g.declared, s.name); {
+		case d == nil:
 			removals = append(removals, store.IndexEntries{Index: s.name})
-		} else if d.Unique == s.Unique || s.becomesUnique(d) {
+		case d.Unique == s.Unique || s.becomesUnique(d):
 			continue
+		case s.built:
+			change = (*record).dropUnique
 		}
-		err = g.catalog.update(ctx, s.name, (*record).reset)
+		err = g.catalog.update(ctx, s.name, change)
 		if err != nil {
 			return err
 		}

@@ -80,6 +80,13 @@ func (p *progress) restart(now time.Time) {
 // while a rebuild makes each row unique.
 func (r *record) becomesUnique(d *Definition) bool { return r.built && d.Unique && !r.Unique }
 
+// dropUnique keeps the index readable, since its rows have all keys. A host that still declares it as unique checks
+// new keys against them.
+func (r *record) dropUnique() {
+	r.Unique = false
+	r.restart(time.Now())
+}
+
 // encode stores a rebuild as a ready index, with its phase in the field Rebuild.
 func (r record) encode() ([]byte, error) {
 	if r.built && r.Phase != phaseReady {
