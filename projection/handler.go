@@ -23,7 +23,10 @@ type sink interface {
 	// open fences out earlier workers. It returns the sink's offsets, or nil if it stores none.
 	open(ctx context.Context, generation int64, epoch store.Epoch) (map[string]int64, error)
 	// apply handles the events up to the offsets. If uncertain is set, open must be called again.
-	apply(ctx context.Context, events []Event, offsets []store.Offset) (uncertain bool, err error)
+	// times has the times of the events that were read, and may be nil.
+	apply(ctx context.Context, events []Event, offsets []store.Offset, times timesByPlace) (uncertain bool, err error)
+	// matchJournal returns an error if the journal no longer has the events at the sink's offsets.
+	matchJournal(ctx context.Context) error
 	// positions returns the offsets of all workers, or nil if the sink stores none.
 	positions(ctx context.Context, generation int64) (map[string]int64, error)
 	// verify returns an error if the read model has lost a batch that apply has reported as done.
@@ -51,7 +54,7 @@ func (funcSink) open(context.Context, int64, store.Epoch) (none map[string]int64
 	return none, nil
 }
 
-func (s funcSink) apply(ctx context.Context, events []Event, _ []store.Offset) (bool, error) {
+func (s funcSink) apply(ctx context.Context, events []Event, _ []store.Offset, _ timesByPlace) (bool, error) {
 	if len(events) == 0 {
 		return false, nil
 	}
@@ -61,6 +64,8 @@ func (s funcSink) apply(ctx context.Context, events []Event, _ []store.Offset) (
 func (funcSink) positions(context.Context, int64) (none map[string]int64, err error) {
 	return none, nil
 }
+
+func (funcSink) matchJournal(context.Context) error { return nil }
 
 func (funcSink) verify(context.Context) error { return nil }
 

@@ -14,7 +14,8 @@ import (
 // After a restore or an asynchronous failover, the database gives the positions of lost events to
 // new ones. A worker therefore confirms that the event at each of its offsets is still the one that
 // it handled, after it reads and before it saves. The store repeats that check as it saves, because
-// the next worker has no earlier time to compare, and must trust the stored offset.
+// the next worker has no earlier time to compare, and must trust the stored offset. A read model may
+// not go back together with the store, so its own offsets have their times; see sinkOffsets.
 
 // confirm takes the stored time at a cursor's position, and reports whether it is the same event.
 func (c *cursor) confirm(stored store.EventTime) bool {
@@ -22,7 +23,29 @@ func (c *cursor) confirm(stored store.EventTime) bool {
 		c.time = stored
 		c.newest = max(c.newest, stored) // EventDeleted is negative
 	}
-	return stored != store.EventUnwritten && (stored == c.time || stored == store.EventDeleted)
+	return isSameEvent(c.time, stored)
+}
+
+func isSameEvent(handled, stored store.EventTime) bool {
+	return handled != store.EventUnwritten && (stored == handled || stored == store.EventDeleted)
+}
+
+// readTimes returns the time of the event at each offset. Without a Witness, a missing event counts as deleted.
+func (p *Projection) readTimes(ctx context.Context, at []store.Offset) ([]store.EventTime, error) {
+	if db, ok := p.db.(store.Witness); ok && len(at) > 0 {
+		return db.EventTimes(ctx, p.feed.Ring(), at)
+	}
+	times := slices.Repeat([]store.EventTime{store.EventDeleted}, len(at))
+	for i, o := range at {
+		pages, err := p.db.ReadEvents(ctx, p.feed.Ring(), []store.Offset{{Shard: o.Shard, Position: o.Position - 1}}, 1)
+		if err != nil {
+			return nil, err
+		}
+		if len(pages[0]) > 0 && pages[0][0].Position == o.Position {
+			times[i] = timeOf(pages[0][0])
+		}
+	}
+	return times, nil
 }
 
 func (w *worker) eventTimes(ctx context.Context, at []store.Offset) ([]store.EventTime, error) {
@@ -173,7 +196,7 @@ func (w *worker) lowerSink(ctx context.Context, positions map[string]int64) erro
 		}
 	}
 	if len(lower) > 0 {
-		if _, err := w.sink.apply(ctx, nil, lower); err != nil {
+		if _, err := w.sink.apply(ctx, nil, lower, nil); err != nil {
 			return err
 		}
 	}

@@ -78,7 +78,7 @@ func (w *worker) skipRequested(ctx context.Context) error {
 		return nil
 	}
 	next := store.Offset{Shard: c.Shard, Position: s.Position, Head: c.Head}
-	if _, err := w.apply(ctx, nil, []store.Offset{next}); err != nil {
+	if _, err := w.apply(ctx, nil, []store.Offset{next}, nil); err != nil {
 		return err
 	}
 	*c = cursor{Offset: next, queued: c.queued, newest: c.newest}

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"strings"
 	"time"
@@ -36,7 +35,7 @@ func ExactlyOnce(db *sql.DB, handle func(context.Context, *sql.Tx, []Event) erro
 	}
 	return Handler{func(p *Projection, worker int) sink {
 		return &sqlSink{
-			node: p.node, db: db, handle: handle, onReset: reset, timeout: p.config.Timeout, status: p.Status,
+			node: p.node, db: db, handle: handle, onReset: reset, timeout: p.config.Timeout, status: p.Status, readTimes: p.readTimes,
 			name: p.id.Cluster + "/" + p.id.Name, worker: worker, workers: p.config.Workers,
 		}
 	}, reset != nil}
@@ -52,13 +51,14 @@ type sqlSink struct {
 	handle          func(context.Context, *sql.Tx, []Event) error
 	onReset         func(context.Context, *sql.Tx) error
 	status          func(context.Context) (Status, error)
+	readTimes       func(context.Context, []store.Offset) ([]store.EventTime, error)
 	name            string
 	worker, workers int
 	timeout         time.Duration
 
 	version string // of the database; empty until connected
 	batches int64
-	offsets map[string]int64
+	offsets sinkOffsets
 }
 
 var (
@@ -137,17 +137,44 @@ func (s *sqlSink) open(ctx context.Context, generation int64, epoch store.Epoch)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = errFenced
 	}
-	s.offsets = map[string]int64{}
-	return s.offsets, cmp.Or(err, json.Unmarshal(text, &s.offsets))
+	if err == nil {
+		s.offsets, err = decodeSinkOffsets(text)
+	}
+	return s.offsets.positions, err
 }
 
-func (s *sqlSink) apply(ctx context.Context, events []Event, offsets []store.Offset) (uncertain bool, err error) {
-	next := make(map[string]int64, len(s.offsets))
-	maps.Copy(next, s.offsets)
-	for _, o := range offsets {
-		next[o.Shard] = o.Position
+// matchJournal first stores the times that the offsets lack, so that a position beyond the journal's end stays wrong
+// when new events have filled it.
+func (s *sqlSink) matchJournal(ctx context.Context) error {
+	if len(s.offsets.untimed()) > 0 {
+		if _, err := s.apply(ctx, nil, nil, nil); err != nil {
+			return err
+		}
 	}
-	text, err := json.Marshal(next)
+	at := s.offsets.list()
+	stored, err := s.readTimes(ctx, at)
+	if err != nil {
+		return err
+	}
+	for i, o := range at {
+		if !isSameEvent(s.offsets.times[placeOf(o)], stored[i]) {
+			return fmt.Errorf("it is ahead of the journal, which has lost the event at position %d of shard %.80q: rebuild it", o.Position, o.Shard)
+		}
+	}
+	return nil
+}
+
+func (s *sqlSink) apply(ctx context.Context, events []Event, offsets []store.Offset, times timesByPlace) (uncertain bool, err error) {
+	next := s.offsets.moved(offsets, times)
+	untimed := next.untimed()
+	stored, err := s.readTimes(ctx, untimed)
+	if err != nil {
+		return false, err
+	}
+	for i, o := range untimed {
+		next.times[placeOf(o)] = stored[i]
+	}
+	text, err := next.encode()
 	if err != nil {
 		return false, err
 	}
