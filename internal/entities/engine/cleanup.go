@@ -29,7 +29,7 @@ func (j *Journal) expire(job string, remove remover) {
 }
 
 func (j *Journal) removeAll(p *jobs.Pass, remove remover) error {
-	for limit := minCleanup; ; {
+	for limit, fastest := minCleanup, storeTimeout; ; {
 		var began time.Time
 		var deleted int
 		err := j.query(p, func(ctx context.Context) (_ int, err error) {
@@ -40,17 +40,19 @@ func (j *Journal) removeAll(p *jobs.Pass, remove remover) error {
 		if err != nil || deleted < limit {
 			return err
 		}
-		limit = nextCleanup(limit, time.Since(began))
+		took := time.Since(began)
+		fastest = min(fastest, took)
+		limit = nextCleanup(limit, took, fastest)
 	}
 }
 
-// nextCleanup returns the limit that follows a full transaction. One that is slow with few rows has
-// a fixed cost, such as a distant standby, which smaller ones would only pay more often.
-func nextCleanup(limit int, took time.Duration) int {
-	switch {
-	case took < cleanupTime:
+// nextCleanup returns the limit that follows a full transaction. The fastest one of a pass shows the fixed cost, such
+// as that of a distant standby, which smaller ones would only pay more often. So only the time beyond it counts.
+func nextCleanup(limit int, took, fastest time.Duration) int {
+	switch forRows := took - fastest; {
+	case forRows < max(cleanupTime, min(fastest, 4*cleanupTime)):
 		return min(2*limit, maxCleanup)
-	case took > 4*cleanupTime:
+	case forRows > 4*cleanupTime:
 		return max(limit/2, minCleanup)
 	}
 	return limit

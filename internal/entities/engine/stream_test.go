@@ -34,7 +34,7 @@ func TestNextCleanup(t *testing.T) {
 	}{
 		{16, 0, 32}, {4096, 0, 5000}, {100, 500 * time.Millisecond, 100}, {100, 2 * time.Second, 50}, {16, time.Minute, 16},
 	} {
-		if got := nextCleanup(c.limit, c.took); got != c.want {
+		if got := nextCleanup(c.limit, c.took, 0); got != c.want {
 			t.Errorf("nextCleanup(%d, %v) = %d, want %d", c.limit, c.took, got, c.want)
 		}
 	}
