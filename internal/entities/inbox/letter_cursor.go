@@ -39,7 +39,15 @@ func (c *letterCursor) walk(s *Service, p *jobs.Pass, pageSize int, visit func(s
 		return err
 	}
 	began := time.Now()
-	passed, err := visitLetters(s, p, c.after, pageSize, visit)
+	passed, err := visitLetters(s, p, c.after, pageSize, func(dead store.Message) (letterAction, error) {
+		action, err := visit(dead)
+		// Later passes do not trust another node's clock, since they have few dead letters to read again.
+		if c.since.IsZero() && action == letterPassed && err == nil && isSettled(&dead, began) {
+			c.after = letterMark{dead.ID, dead.Sent}
+			c.next = c.after
+		}
+		return action, err
+	})
 	if err != nil || began.Sub(c.since) <= lateCommit {
 		return err
 	}
@@ -53,6 +61,12 @@ func (c *letterCursor) walk(s *Service, p *jobs.Pass, pageSize int, visit func(s
 		_ = c.checkpoint.Save(p, c.after)         // without it, a new node reads more
 	}
 	return nil
+}
+
+// isSettled reports whether a dead letter is so old that all those with lower IDs were visible at a time.
+func isSettled(dead *store.Message, at time.Time) bool {
+	hasNoTime := dead.Error == ErrWithdrawn.Error() || isRequest(dead)
+	return !hasNoTime && at.Sub(GivenUp(dead)) > lateCommit
 }
 
 // load takes the stored place, if its dead letter still exists.
