@@ -26,7 +26,7 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("PasswordAndTLS", s.passwordAndTLS)
 	t.Run("LoginForEachConnection", s.loginForEachConnection)
 	t.Run("NodeOnAnotherKeyspace", s.nodeOnAnotherKeyspace)
-	t.Run("Outage", func(t *testing.T) { inboxtest.RunOutage(t, s.openFull(t)) })
+	t.Run("Outage", func(t *testing.T) { inboxtest.RunOutage(t, s.openFull(t), false) })
 	t.Run("Overlap", s.overlap)
 	t.Run("Crashes", s.crashes)
 	t.Run("Reaction", s.reaction)

@@ -23,6 +23,7 @@ func ofInbox() []test {
 		{"InboxReminders", onInbox(testReminders)},
 		{"InboxReminderEdits", onInbox(testReminderEdits)},
 		{"InboxDeadLetters", onInbox(testDeadLetters)},
+		{"InboxKeepsKeys", onInbox(testKeptKeys)},
 		{"InboxRetryReminder", onInbox(testRetryReminder)},
 		{"InboxEraseDeadLetters", onInbox(testEraseDeadLetters)},
 		{"InboxRepeatedDeadLetters", onInbox(testRepeatedDeadLetters)},

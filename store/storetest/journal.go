@@ -85,7 +85,7 @@ func (j *journalTest) load(entity string, snapshot bool) store.History {
 	j.equal(found[0], store.History{})
 	alone, err := j.Load(wait(j.t), j.ring, []store.Query{{Entity: entity, Snapshot: snapshot, Limit: 10}})
 	j.equal([]any{alone, err}, []any{found[1:], nil})
-	found[1].ChecksNew = false // optional; see testWriteWithoutALoad
+	found[1].ChecksNew, found[1].KeepsKeys = false, false // optional; see testWriteWithoutALoad and testKeptKeys
 	return found[1]
 }
 

@@ -61,7 +61,7 @@ var rules = []rule{
 	{at: "internal/basics/grid", pure: true},
 	{at: "internal/storage/lease", pure: true, may: "internal/basics/grid"},
 	{at: "internal/storage/marker", pure: true},
-	{at: "store", may: "internal/storage/marker internal/storage/lease actor"},
+	{at: "store", may: "internal/basics/extension internal/storage/marker internal/storage/lease actor"},
 	{at: "internal/storage/relay", may: "internal/basics/member internal/basics/wake store", libs: "github.com/fxamacker/cbor/v2"},
 	{at: "transport/internal/native", may: "actor internal/basics/member"},
 	{at: "transport", may: "internal/storage/relay store actor internal/basics/textfile internal/basics/member internal/basics/seldom internal/basics/wake transport/internal/native"},

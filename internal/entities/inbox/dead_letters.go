@@ -113,7 +113,11 @@ func (s *Service) remove(ctx context.Context, l letter, retry bool) error {
 			return err
 		}
 	}
-	found, err := s.db.RemoveDeadLetter(ctx, s.cluster, l.ID, retry && !l.cancelled(), now())
+	sent, err := s.sentOnRetry(ctx, &l.Message)
+	if err != nil {
+		return err
+	}
+	found, err := s.db.RemoveDeadLetter(ctx, s.cluster, l.ID, retry && !l.cancelled(), sent)
 	switch {
 	case err != nil:
 		return err

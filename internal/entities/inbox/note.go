@@ -20,7 +20,7 @@ type note struct {
 	buried    int64     // when it became a dead letter; release 0.6.0 sets it only with a retention
 	verdict   Verdict   // why it became one, if it is a request
 	awaits    recipient // the full inbox that its last attempt has sent to
-	results   string    // in JSON; see resultSaver
+	results   string    // in JSON; see Delivery.SavedResult
 	text      string    // of the last error
 }
 

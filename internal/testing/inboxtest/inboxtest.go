@@ -24,29 +24,39 @@ type Store interface {
 	store.Reminders
 }
 
-// An expiringStore hides all results on demand, as if their TTL had passed.
+// An expiringStore lets the keys of the entity "ann" expire in a second, and can make messages three days older.
 type expiringStore struct {
 	Store
-	expired atomic.Bool
-	noted   atomic.Bool // a keyed message has been changed
+	agedUntil atomic.Int64 // applies to the keyed messages that were sent before this time
 }
 
-func (s *expiringStore) Results(ctx context.Context, r store.Ring, ids []store.CommandID) ([]store.Result, error) {
-	if s.expired.Load() {
-		return make([]store.Result, len(ids)), nil
+func (s *expiringStore) Commit(ctx context.Context, b store.Batch) error {
+	for _, w := range b.Writes {
+		for i, r := range w.Results {
+			if w.Entity == "ann" && r.TTL > time.Hour {
+				w.Results[i].TTL = time.Second
+			}
+		}
 	}
-	return s.Store.Results(ctx, r, ids)
+	return s.Store.Commit(ctx, b)
 }
 
-func (s *expiringStore) RecordFailure(ctx context.Context, cluster string, m store.Message, dead bool, next int64) error {
-	err := s.Store.RecordFailure(ctx, cluster, m, dead, next)
-	s.noted.CompareAndSwap(false, err == nil && m.Key != "")
-	return err
+func (s *expiringStore) Receive(ctx context.Context, r store.Ring, ids []string, now int64) ([]store.MessagePage, error) {
+	pages, err := s.Store.Receive(ctx, r, ids, now)
+	for _, page := range pages {
+		for i, m := range page.Messages {
+			if m.Key != "" && m.Sent < s.agedUntil.Load() {
+				page.Messages[i].Sent -= (72 * time.Hour).Microseconds()
+			}
+		}
+	}
+	return pages, err
 }
 
-// RunOutage lets a repeated payment wait beyond the first page of an inbox until its key has expired. An erasure
-// of another entity is retried with one key across the same outage.
-func RunOutage(t *testing.T, database Store) {
+// RunOutage lets a repeated payment, and the dead letter of another, wait until their keys have expired. An erasure
+// of another entity is retried with one key across the same outage. Unless the store keeps keys, both payments must
+// become dead letters that an operator can apply.
+func RunOutage(t *testing.T, database Store, keepsKeys bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	is := func(err, want error) {
@@ -56,12 +66,16 @@ func RunOutage(t *testing.T, database Store) {
 		}
 	}
 	db, wallets := &expiringStore{Store: database}, entity.Stored[int]("wallet")
+	var mended atomic.Bool
 	pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) {
+		if amount > 0 && !mended.Load() {
+			return 0, entity.Error("bug")
+		}
 		*paid += amount
 		return *paid, nil
 	})
 	upload := entity.Method(wallets, "upload", func(paid *int, _ entity.Ctx, _ []byte) (int, error) {
-		if !db.expired.Load() {
+		if db.agedUntil.Load() == 0 {
 			return 0, entity.ErrTemporary
 		}
 		*paid++
@@ -78,25 +92,43 @@ func RunOutage(t *testing.T, database Store) {
 		is(err, nil)
 		totals = append(totals, total)
 	}
+	retryAll := func() {
+		letters, err := deliver.DeadLetters(ctx, node, 0, 10)
+		is(err, nil)
+		for _, l := range letters {
+			is(deliver.Retry(ctx, node, l.ID), nil)
+		}
+	}
 
-	keyed := entity.WithKey(ctx, "k\xff")
+	keyed, failed := entity.WithKey(ctx, "k\xff"), entity.WithKey(ctx, "failed")
+	is(pay.SendDurable(failed, client, "ann", 10), nil)
+	readTotal("ann")
+	mended.Store(true)
+	_, err = pay(failed, client, "ann", 10)
+	is(err, nil)
 	_, err = pay(keyed, client, "ann", 100)
 	is(err, nil)
 	is(upload.SendDurable(ctx, client, "ann", make([]byte, store.ReceiveBytes)), nil)
 	is(pay.SendDurable(keyed, client, "ann", 100), nil)
 	is(upload.SendDurable(ctx, client, "bob", nil), nil)
 	is(client.Erase(keyed, "bob"), deliver.ErrPending)
-	for !db.noted.Load() {
-		is(ctx.Err(), nil)
-		time.Sleep(100 * time.Millisecond)
-	}
-	db.expired.Store(true)
+	time.Sleep(3 * time.Second)
+	_, err = db.ExpireResults(ctx, store.MaxPage)
+	is(err, nil)
+	outageEnd := time.Now().UnixMicro()
+	retryAll()
+	db.agedUntil.Store(outageEnd)
+	readTotal("ann")
+	retryAll()
 	readTotal("ann")
 	readTotal("bob")
-	db.expired.Store(false)
 	is(client.Erase(keyed, "bob"), nil)
 	readTotal("bob")
-	if want := []int{101, 1, 0}; !slices.Equal(totals, want) {
-		t.Errorf("ann's total, and bob's before and after the second erasure: got %v, want %v", totals, want)
+	want := []int{0, 111, 111, 1, 0}
+	if !keepsKeys {
+		want[2] = 221
+	}
+	if !slices.Equal(totals, want) {
+		t.Errorf("ann's total at first and after each retry, and bob's before and after the second erasure: got %v, want %v", totals, want)
 	}
 }

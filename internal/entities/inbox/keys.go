@@ -1,0 +1,86 @@
+package inbox
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"time"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A store that reports store.History.KeepsKeys does not delete an idempotency key that a stored message has.
+// Any other store is told to keep keys for twice their TTL, and a message may wait there for one TTL.
+
+// ErrOutlivedKey makes a dead letter of a message that may be a repeat. Its text is stored.
+const ErrOutlivedKey = actor.Error("deliver: the message has waited for longer than KeyTTL, so it may repeat one that has succeeded; " +
+	"a retry applies it in either case")
+
+// keyGrace lets a repeat that is sent at the last moment reach the store before its key expires.
+const keyGrace = 30 * time.Second
+
+// Loaded learns from an entity's first page whether the store keeps keys. s may be nil.
+func (s *Service) Loaded(h *store.History) {
+	if s != nil && h.KeepsKeys {
+		s.keepsKeys.Store(true)
+	}
+}
+
+// KeepsKeys reports whether a load has shown that the store keeps the keys of stored messages. s may be nil.
+func (s *Service) KeepsKeys() bool { return s != nil && s.keepsKeys.Load() }
+
+// StoredTTL returns the lifetime in the store of a key that senders may repeat for ttl. s may be nil.
+func (s *Service) StoredTTL(ttl time.Duration) time.Duration {
+	wait := keyGrace
+	if s != nil && !s.KeepsKeys() {
+		wait += ttl
+	}
+	return max(ttl, ttl+wait) // the sum may overflow
+}
+
+// CheckKeyAge is called if no result exists for a message's key. It returns ErrOutlivedKey if one may have expired.
+// It only warns if the sender has chosen the delay, or if the key is inside the data, where the store cannot see it.
+func (d *Delivery) CheckKeyAge(ttl time.Duration) error {
+	s, oldest := d.round.queue.service, now()-ttl.Microseconds()
+	switch {
+	case d.Sent >= oldest, d.Reminder != "", d.Key != "" && s.KeepsKeys():
+		return nil
+	case d.Due < oldest && d.Key != "":
+		return ErrOutlivedKey
+	}
+	s.warnings.Warn("durable message is older than KeyTTL; applying it although it may be a repeat", d.Type,
+		slog.String("entity", printable.ID(d.Entity)), slog.Time("sent", time.UnixMicro(d.Sent)))
+	return nil
+}
+
+// sentOnRetry returns the time from which a retried dead letter counts as waiting. If its key can expire, it keeps its
+// age, unless its error has told the operator of the risk.
+func (s *Service) sentOnRetry(ctx context.Context, dead *store.Message) (int64, error) {
+	if dead.Key == "" || s.KeepsKeys() || LastError(dead) == ErrOutlivedKey.Error() {
+		return now(), nil
+	}
+	query := store.Query{Entity: store.EntityKey(dead.Entity), Limit: 1, Snapshot: true} // this node may have loaded nothing yet
+	found, err := s.db.Load(ctx, store.Ring{Cluster: s.cluster, Type: dead.Type}, []store.Query{query})
+	if err != nil || !found[0].KeepsKeys {
+		return dead.Sent, err
+	}
+	s.Loaded(&found[0])
+	return now(), nil
+}
+
+// SavedResult returns the copy of a result that release 0.7.0 has stored in the message, or the zero Result.
+func (d *Delivery) SavedResult(key string) store.Result {
+	if d.Error == "" { // noteOf allocates
+		return store.Result{}
+	}
+	var all []store.Result
+	_ = json.Unmarshal([]byte(noteOf(d.Message).results), &all) // an unreadable copy counts as none
+	for _, r := range all {
+		if r.Key == key {
+			return r
+		}
+	}
+	return store.Result{}
+}

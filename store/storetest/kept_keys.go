@@ -1,0 +1,60 @@
+package storetest
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// testKeptKeys gives each form of key an entity, whose message waits, becomes a dead letter and is discarded.
+func testKeptKeys(j *inboxTest) {
+	loaded, err := j.Load(wait(j.t), j.ring, []store.Query{{Entity: "a", Snapshot: true, Limit: 1}})
+	j.equal(err, nil)
+	if !loaded[0].KeepsKeys {
+		j.t.Skip("the store expires keys by the clock alone")
+	}
+	const quoted, unquoted = `"a\"b\\n"`, `a"b\n`
+	keys := []string{
+		"k", `"k"`, quoted, `"é"`, `{"a":1}`, "\x1fé", "\xff\xff", "a\x00b", "run 1/k",
+		strings.Repeat("é", 255), strings.Repeat("long", 512), strings.Repeat(`"`, 400) + "k",
+	}
+	var ids []store.CommandID
+	for i, key := range keys {
+		w, m := j.write(strconv.Itoa(i), 0, 0), message(strconv.Itoa(i), "", int64(i%2))
+		m.Key, m.Sent = key, time.Now().UnixMicro()
+		forms := []string{key, "run 12/" + key}
+		if key == quoted {
+			forms = append(forms, unquoted, "run 12/"+unquoted)
+		}
+		for _, form := range forms {
+			for _, prefix := range []string{"key:", "fpr:"} {
+				id := store.CommandID{Entity: w.Entity, Key: prefix + store.EntityKey(form)}
+				ids, w.Results = append(ids, id), append(w.Results, store.Result{Key: id.Key, Data: []byte("reply"), TTL: time.Second})
+			}
+		}
+		j.equal([]error{j.commit(w), j.enqueue(m), j.enqueue(message(m.Entity, "without a key", 1<<60))}, []error{nil, nil, nil})
+	}
+	expire := func(want string) {
+		j.pass(2 * time.Minute)
+		_, err := j.ExpireResults(wait(j.t), store.MaxPage)
+		j.equal(err, nil)
+		found, err := j.Results(wait(j.t), j.ring, ids)
+		for i, id := range ids {
+			j.equal([]any{id, string(found[i].Data), err}, []any{id, want, nil})
+		}
+	}
+	expire("reply")
+	for i := range keys {
+		j.equal(j.in.RecordFailure(wait(j.t), "c", j.receive(strconv.Itoa(i)).Messages[0], true, 0), nil)
+	}
+	expire("reply")
+	letters, err := j.in.DeadLetters(wait(j.t), "c", 0, store.MaxPage)
+	j.equal(err, nil)
+	for _, l := range letters {
+		_, err := j.in.RemoveDeadLetter(wait(j.t), "c", l.ID, false, 0)
+		j.equal(err, nil)
+	}
+	expire("")
+}
