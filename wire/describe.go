@@ -18,29 +18,64 @@ type described struct {
 	typ   reflect.Type
 }
 
-// describe returns the schema of a type that [NewProtocol] has accepted.
+// describe returns the schema of a type. Behind an application's codec, that can be one that [NewProtocol] would refuse.
 func describe(c Codec, t reflect.Type) *structure.Schema {
 	builtIn, ok := c.(structural)
 	if !ok {
-		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}}
+		inner := func() (*structure.Schema, bool) { return describeInner(c, t) }
+		return &structure.Schema{Codec: structure.Codec(c.Name()), Root: &structure.Type{Name: t.String()}, Inner: inner}
 	}
 	key := described{c.Name(), t}
 	s, ok := descriptions.Load(key)
 	if !ok {
-		d := describer{builtIn, walk{rules: builtIn.rules()}}
+		d := describer{builtIn, walk{rules: builtIn.rules()}, map[reflect.Type]*structure.Type{}}
 		s, _ = descriptions.LoadOrStore(key, &structure.Schema{Codec: structure.Codec(c.Name()), Root: d.typeOf(t, "struct")})
 	}
 	return s.(*structure.Schema)
+}
+
+// describeInner implements structure.Schema.Inner. It sends a value through the codec that only a built-in
+// one can decode, because its key has another spelling.
+func describeInner(c Codec, t reflect.Type) (_ *structure.Schema, builtIn bool) {
+	type probe struct {
+		Set bool `cbor:"in_cbor" json:"in_json"`
+	}
+	var got struct{ InCBOR, InJSON bool }
+	data, err := appendValue(c, nil, probe{true})
+	if err == nil {
+		_ = decodeCaught(c.Decode, data, &got) // a failure sets neither field
+	}
+	type message = interface{ ProtoMessage() }
+	_, isMessage := reflect.New(t).Interface().(message)
+	switch {
+	case isMessage || t.Implements(reflect.TypeFor[message]()): // Protocol Buffers have their own rules
+		return describe(c, t), false
+	case got.InCBOR:
+		return describe(CBOR, t), true
+	}
+	return describe(JSON, t), got.InJSON
 }
 
 // A describer builds the schemas of one codec.
 type describer struct {
 	codec structural
 	walk
+	enclosing map[reflect.Type]*structure.Type // the types that are being described
 }
 
 // typeOf describes t. where names it if it is an anonymous struct.
 func (d describer) typeOf(t reflect.Type, where string) *structure.Type {
+	if outer := d.enclosing[t]; outer != nil {
+		return &structure.Type{Name: "recursive", Outer: outer}
+	}
+	s := new(structure.Type)
+	d.enclosing[t] = s
+	defer delete(d.enclosing, t)
+	*s = *d.newType(t, where)
+	return s
+}
+
+func (d describer) newType(t reflect.Type, where string) *structure.Type {
 	switch k := t.Kind(); {
 	case d.rules.builtin[t] || k != reflect.Pointer && d.rules.ownFormOf(t) != nil:
 		return &structure.Type{Name: t.Name()}
@@ -84,15 +119,23 @@ func (d describer) keyName(t reflect.Type) string {
 	return "{" + strings.Join(keys, ", ") + "}"
 }
 
-func (d describer) addFields(s *structure.Type, t reflect.Type) {
+// addFields takes the structs that embed t, because one of them may be t itself.
+func (d describer) addFields(s *structure.Type, t reflect.Type, embedding ...reflect.Type) {
+	if slices.Contains(embedding, t) {
+		return
+	}
 	for f := range t.Fields() {
+		target := f.Type
+		if target.Kind() == reflect.Pointer {
+			target = target.Elem()
+		}
 		switch tag := d.tagOf(f); {
 		case tag.skip && (f.IsExported() || f.Anonymous) && d.codec == CBOR && f.Tag.Get("cbor") == "":
 			s.Hidden = append(s.Hidden, f.Name)
 		case tag.skip || f.Name == "_":
-		case f.Anonymous && tag.key == "":
-			d.addFields(s, f.Type)
-		default:
+		case f.Anonymous && tag.key == "" && target.Kind() == reflect.Struct:
+			d.addFields(s, target, append(embedding, t)...)
+		case f.IsExported():
 			field := structure.Field{Key: tag.keyOr(f.Name), Name: f.Name, IntKey: tag.note == noteIntKey, Type: d.typeOf(f.Type, s.Name+"."+f.Name)}
 			if key, _, _ := strings.Cut(f.Tag.Get("json"), ","); key != field.Key {
 				field.JSONKey = key
@@ -114,7 +157,7 @@ func (d describer) zeroOf(f reflect.StructField) (zero []byte, needed bool) {
 	if err != nil {
 		return nil, false
 	}
-	needed = decodeCaught(d.codec, data, alone.Interface()) == nil && hasMap(alone.Elem())
+	needed = decodeCaught(d.codec.decodeExact, data, alone.Interface()) == nil && hasMap(alone.Elem())
 	return structure.Codec(d.codec.Name()).OnlyValue(data), needed
 }
 

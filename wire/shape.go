@@ -17,6 +17,7 @@ import (
 type structural interface {
 	Codec
 	rules() rules
+	decodeExact(data []byte, into any) error // finds a field only under its current key
 }
 
 // rules are how a structural codec sees Go types.

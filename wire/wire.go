@@ -280,7 +280,7 @@ func cutName(data []byte) (name, payload []byte, err error) {
 
 // decodeInto decodes a payload (a message's or a reply's) into a pointer.
 func (n *named) decodeInto(payload []byte, into any) error {
-	err := decodeValue(n.codec, payload, into)
+	err := decodeCaught(n.codec.Decode, payload, into)
 	if errors.Is(err, ErrUnknownFields) {
 		n.fieldsSeen.Add(1)
 		return nil

@@ -27,6 +27,8 @@ type Declared interface {
 //
 // With the flag -entity.update it writes the file instead. Commit that file, and update it with each
 // release.
+//
+// CheckSchema calls a custom codec to find out whether it wraps a built-in one, so give it a working key.
 func CheckSchema(t testing.TB, path string, typ Declared) {
 	t.Helper()
 	declared, err := typ.Declaration()
@@ -36,8 +38,7 @@ func CheckSchema(t testing.TB, path string, typ Declared) {
 	for _, field := range declared.Hidden() {
 		t.Errorf(`entity %q: the tag json:"-" keeps field %s from being stored or sent: %s`, declared.Name, field, structure.HiddenAdvice)
 	}
-	current := declared.Summary()
-	text, err := json.MarshalIndent(current, "", "  ")
+	text, err := json.MarshalIndent(declared.Summary(), "", "  ")
 	if err == nil && *update {
 		err = errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, append(text, '\n'), 0o644))
 	}
@@ -50,12 +51,14 @@ func CheckSchema(t testing.TB, path string, typ Declared) {
 	} else if err != nil {
 		t.Fatalf("%s is not an entity schema (%v): restore it, or run go test -entity.update", path, err)
 	}
-	breaks := current.Breaks(recorded)
+	breaks := declared.SummaryLike(recorded).Breaks(recorded)
 	for _, problem := range breaks {
 		t.Errorf("entity %q: %s", declared.Name, problem)
 	}
 	if len(breaks) > 0 {
 		t.Logf("if no stored data and no running node depends on %s any more, run go test -entity.update", path)
+	} else if !recorded.Detailed {
+		t.Logf("%s covers neither pointers nor the fields behind a custom codec; run go test -entity.update", path)
 	} else if again, _ := parse(text); !reflect.DeepEqual(again, recorded) {
 		t.Logf("entity %q has changed compatibly; run go test -entity.update so that %s covers the additions", declared.Name, path)
 	}

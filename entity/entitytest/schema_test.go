@@ -75,6 +75,11 @@ func TestChanges(t *testing.T) {
 		OnHand int32
 		Secret string `json:"-" cbor:"-"`
 	}
+	type omitted struct {
+		OnHand int32 `json:"on_hand,omitempty"`
+	}
+	type optional = struct{ OnHand *int }
+	inCBOR, inJSON, foreign := entity.Codec(cipher{wire.CBOR}), entity.Codec(cipher{wire.JSON}), entity.Codec(plainJSON{wire.JSON})
 	event, convert := entity.Event[item]("e"), func(item) other { return other{} }
 	for name, tt := range map[string]struct {
 		old, current check
@@ -89,6 +94,19 @@ func TestChanges(t *testing.T) {
 		"replayed snapshot": {sourced[item](event), sourced[other](event), ""},
 		"upcast event":      {sourced[int](event), sourced[int](entity.Event[other]("f"), entity.Upcast("e", convert)), ""},
 		"alias":             {method[item, int]("a"), method[item, int]("b", "a"), ""},
+
+		"encrypted, new tag":      {stored[item](inCBOR), stored[tagged](inCBOR), ""},
+		"encrypted, kept key":     {stored[item](inCBOR), stored[renamed](inCBOR), ""},
+		"encrypted, renamed":      {stored[item](inCBOR), stored[other](inCBOR), "OnHand is gone"},
+		"encrypted JSON, renamed": {stored[item](inJSON), stored[renamed](inJSON), "OnHand is gone"},
+		"foreign, added field":    {stored[item](foreign), stored[struct{ OnHand, More int32 }](foreign), ""},
+		"foreign, new tag":        {stored[item](foreign), stored[tagged](foreign), "field OnHand was"},
+		"omitted zero":            {stored[omitted](), stored[optional](), "read as nil"},
+		"encrypted omitted zero":  {stored[omitted](inCBOR), stored[optional](inCBOR), "read as nil"},
+		"omitted in an argument":  {method[[]omitted, int]("a"), method[[]optional, int]("a"), "read as nil"},
+		"zero in a snapshot":      {sourced[item](event), sourced[optional](event), "read as nil"},
+		"no longer a pointer":     {stored[optional](), stored[stock](), "read as zero"},
+		"added omitempty":         {stored[item](), stored[omitted](), ""},
 
 		"hidden field":     {stored[item](), stored[hidden](), `hidden.Secret`},
 		"renamed field":    {stored[map[string]item](), stored[map[string]other](), `[].OnHand is gone: if it was renamed or has a new tag, keep its key with the tag cbor:"OnHand"`},

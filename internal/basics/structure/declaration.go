@@ -45,15 +45,30 @@ type Summary struct {
 	Results   map[string]map[string]string `json:"results,omitempty"`
 	Pushes    map[string]map[string]string `json:"pushes,omitempty"`
 	Indexes   map[string]map[string]string `json:"indexes,omitempty"`
+
+	// Detailed is false in the files of releases before 0.8.0. They lack Absent, and the fields behind an
+	// application's codec.
+	Detailed bool `json:"detailed,omitempty"`
+	// Absent lists the fields that can be stored without a value, and what that means: "zero" or "nil".
+	Absent map[string]string `json:"absent,omitempty"`
+
+	isPointer map[string]bool // of every field, by its folded name in Absent
 }
 
 // Summary returns the summary of d.
-func (d Declaration) Summary() Summary {
+func (d Declaration) Summary() Summary { return d.SummaryLike(Summary{Detailed: true}) }
+
+// SummaryLike returns the summary of d that can be compared with a recorded one.
+func (d Declaration) SummaryLike(recorded Summary) Summary {
 	arguments, results := map[string]*Schema{}, map[string]*Schema{}
 	for name, m := range d.Methods {
 		arguments[name], results[name] = m.Argument, m.Result
 	}
-	return Summary{d.Name, d.Storage, summarize(d.States), summarize(d.Events), summarize(arguments), summarize(results), summarize(d.Pushes), summarize(d.Indexes)}
+	s := Summary{Name: d.Name, Storage: d.Storage, Detailed: recorded.Detailed, Absent: map[string]string{}, isPointer: map[string]bool{}}
+	s.States, s.Events = s.summarize("state", d.States), s.summarize("event", d.Events)
+	s.Arguments, s.Results = s.summarize("method", arguments), s.summarize("the result of", results)
+	s.Pushes, s.Indexes = s.summarize("push", d.Pushes), s.summarize("index", d.Indexes)
+	return s
 }
 
 // Hidden returns the fields that [Schema.Hidden] finds anywhere in d.
@@ -74,31 +89,55 @@ func (d Declaration) Hidden() (fields []string) {
 // HiddenAdvice says what to do about a field that Hidden returns.
 const HiddenAdvice = `add the tag cbor:"FieldName" to store and send it, or cbor:"-" to confirm that it is left out`
 
-func summarize(schemas map[string]*Schema) map[string]map[string]string {
+func (s Summary) summarize(role string, schemas map[string]*Schema) map[string]map[string]string {
+	// Snapshots and the inputs of workflows are always stored without their zero values.
+	compacted := role == "state" && s.Storage != Stored || role == "method" && strings.HasPrefix(s.Name, "workflow.")
 	all := map[string]map[string]string{}
-	for name, s := range schemas {
-		all[name] = map[string]string{}
-		s.Root.flatten("", all[name])
-		all[name][""] = string(s.Codec) + " " + all[name][""]
+	for name, schema := range schemas {
+		inner, builtIn := schema, true
+		if schema.Inner != nil && s.Detailed {
+			inner, builtIn = schema.Inner()
+		}
+		forms := map[string]string{}
+		inner.Root.flatten("", forms, func(path string, f Field) {
+			if !builtIn { // the codec may use either name, in exactly this spelling
+				forms[path] = fmt.Sprintf("%s (key %s) %s", f.Name, f.Key, forms[path])
+			}
+			omitsZero := compacted || !builtIn || f.Zero == nil || role == "state" && !inner.Codec.blank(f.Zero, 0)
+			s.addField(fmt.Sprintf("%s %s: field %s", role, name, strings.TrimPrefix(path, ".")), f.Type.Kind == Pointer, omitsZero)
+		})
+		forms[""] = string(schema.Codec) + " " + forms[""]
+		all[name] = forms
 	}
 	return all
 }
 
-func (t *Type) flatten(path string, into map[string]string) {
+func (s Summary) addField(name string, isPointer, omitsZero bool) {
+	s.isPointer[fold(name)] = isPointer
+	if isPointer {
+		s.Absent[name] = "nil"
+	} else if omitsZero {
+		s.Absent[name] = "zero"
+	}
+}
+
+// flatten adds the form of each path, and calls added after each field of a struct.
+func (t *Type) flatten(path string, into map[string]string, added func(path string, f Field)) {
 	switch into[path] = t.Name; t.Kind {
 	case Pointer: // encoded as its target
-		t.Elem.flatten(path, into)
+		t.Elem.flatten(path, into, added)
 	case List, Map:
-		t.Elem.flatten(path+"[]", into)
+		t.Elem.flatten(path+"[]", into, added)
 	case Struct:
 		into[path] = "struct"
 		for _, f := range t.Fields {
-			f.Type.flatten(path+"."+f.Key, into)
+			f.Type.flatten(path+"."+f.Key, into, added)
+			added(path+"."+f.Key, f)
 		}
 	case Tuple:
 		into[path] = fmt.Sprintf("tuple of %d", len(t.Fields))
 		for i, f := range t.Fields {
-			f.Type.flatten(fmt.Sprintf("%s.%d", path, i), into)
+			f.Type.flatten(fmt.Sprintf("%s.%d", path, i), into, added)
 		}
 	case Leaf:
 	}
@@ -124,7 +163,22 @@ func (s Summary) Breaks(old Summary) (breaks []string) {
 			"pending messages, reminders and retries may use it: keep it, or give its name to Op.Alias", newMethod),
 		compare("the result of", old.Results, s.Results, "", newMethod),
 		compare("push", old.Pushes, s.Pushes, "", "declare a new push, and send both for a while"),
-		changedIndexes(old.Indexes, s.Indexes))
+		changedIndexes(old.Indexes, s.Indexes), s.changedPointers(old))
+}
+
+// changedPointers reports the fields whose stored absence has another meaning now.
+func (s Summary) changedPointers(old Summary) (breaks []string) {
+	for _, field := range slices.Sorted(maps.Keys(old.Absent)) {
+		isPointer, exists := s.isPointer[fold(field)]
+		switch was := old.Absent[field]; {
+		case !exists || was == s.Absent[field]:
+		case was == "zero" && isPointer:
+			breaks = append(breaks, field+" is now a pointer, so a stored zero would be read as nil: add a new field instead, or name a new version")
+		case was == "nil" && !isPointer:
+			breaks = append(breaks, field+" is no longer a pointer, so a stored nil would be read as zero: add a new field instead, or name a new version")
+		}
+	}
+	return breaks
 }
 
 // changedIndexes reports any change of a value, because even a new field would stay unset in the stored entries.

@@ -2,6 +2,7 @@ package structure
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 )
 
@@ -13,8 +14,8 @@ func (s *Schema) rewrite(t *Type, data []byte, e edit) []byte {
 	if !t.hasFields() {
 		return data
 	}
-	if t.Kind == Pointer {
-		return s.rewrite(t.Elem, data, e)
+	if t.Kind == Pointer || t.Outer != nil {
+		return s.rewrite(cmp.Or(t.Outer, t.Elem), data, e)
 	}
 	items, isMap, ok := s.Codec.split(data)
 	if !ok || isMap != (t.Kind == Map || t.Kind == Struct) {

@@ -15,6 +15,9 @@ import (
 type Schema struct {
 	Codec Codec
 	Root  *Type
+	// Inner is set for an application's codec, and calls it. It returns the schema in the built-in codec which
+	// that one wraps. If it wraps none, the schema is a guess.
+	Inner func() (_ *Schema, builtIn bool) `json:"-"`
 }
 
 // A Codec is the name of a wire.Codec. The types of all but these two are opaque.
@@ -49,6 +52,8 @@ type Type struct {
 	Fields []Field `json:",omitempty"` // in the order of their declaration
 	// Hidden lists the exported fields that CBOR skips only because of the tag json:"-".
 	Hidden []string `json:"-"`
+	// Outer is set in the leaf at which a recursive type contains itself.
+	Outer *Type `json:"-"`
 }
 
 // A Field is an encoded field of a struct.
@@ -73,7 +78,7 @@ func (t *Type) hasFields() bool {
 	for t != nil && t.Elem != nil {
 		t = t.Elem
 	}
-	return t != nil && (t.Kind == Struct || t.Kind == Tuple)
+	return t != nil && (t.Kind == Struct || t.Kind == Tuple || t.Outer != nil)
 }
 
 // HasFields reports whether the type contains a struct that is not empty.

@@ -79,7 +79,8 @@ func (c *Check) same(a, b []byte) bool {
 		return bytes.Equal(a, b)
 	}
 	same, err := equal(c.typ, c.codec, a, b)
-	return same || codecwait.Is(err)
+	incomparable := err == nil && !same && !Equal(c.typ, c.codec, a, a) // as with a NaN
+	return same || incomparable || codecwait.Is(err)
 }
 
 // Equal reports whether two encodings decode to the same value.
