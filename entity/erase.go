@@ -6,12 +6,16 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/operations/inventory"
 	"github.com/troupe-go/troupe/store"
@@ -19,8 +23,10 @@ import (
 
 // Erase deletes a durable entity as [Ctx.Delete] does, even if its stored data is unreadable. It also cancels the
 // entity's tasks, and deletes its delayed messages and dead letters.
-// It runs no method of the type, and a method cannot call it. After an error, repeat it. It ignores the context's
-// idempotency key, so each call erases what the entity has at that time.
+// It runs no method of the type, and a method cannot call it. A task that erases its own entity is not cancelled.
+//
+// After an error, repeat it. With [WithKey], a repeat only completes the erasure, and keeps what the entity has
+// stored since. Without a key, or if messages were still pending, it erases what the entity has at that time.
 //
 // It first gives the entity 3 s to handle its pending durable messages. If some remain, the entity is erased all the
 // same, and the error wraps deliver.ErrPending, because they may create it again or become dead letters.
@@ -104,16 +110,21 @@ func (r *repairer) Replace(ctx context.Context, id string, expect int64, with *s
 	return r.Repair(ctx, id, repairRequest{Expect: expect, With: with})
 }
 
-func (r *repairer) Repair(ctx context.Context, id string, request repairRequest) (err error) {
+func (r *repairer) Repair(ctx context.Context, id string, request repairRequest) error {
+	_, err := r.send(ctx, id, request)
+	return err
+}
+
+func (r *repairer) send(ctx context.Context, id string, request repairRequest) (reply []byte, err error) {
 	const tries = 10 // a repair that arrives just as a start fails gets that start's error
 	defer r.client.invalidate(id, repairMethod)
 	m, to := Message{Method: repairMethod, Arg: encode(repairRequests, request)}, r.client.ref(id)
 	m.stamp(ctx)
 	m.Key = cmp.Or(m.Key, rand.Text()) // the entity can then repeat a commit whose outcome is unknown
 	for range tries {
-		_, err = actor.AskWithin(ctx, to, m, DefaultTimeout)
+		reply, err = actor.AskWithin(ctx, to, m, DefaultTimeout)
 		if err == nil {
-			return nil
+			return reply, nil
 		}
 		err = askFailed(err, to, repairMethod)
 		startMayHaveFailed := engine.IsDamage(err) || OutcomeOf(err) == NotHandled && !timedOut(err)
@@ -121,7 +132,7 @@ func (r *repairer) Repair(ctx context.Context, id string, request repairRequest)
 			break
 		}
 	}
-	return err
+	return nil, err
 }
 
 // drainWithin is how long an erasure waits for the entity's pending messages.
@@ -142,27 +153,84 @@ func (r *repairer) OrphanedTasks(ctx context.Context, id string, within time.Dur
 	return s.found, s.incomplete, err
 }
 
+// An erasure with an idempotency key stores a result for each of these stages. The names are stored.
+const (
+	stageDeleted  = "troupe.deleted:"
+	stageComplete = "troupe.erased:"
+)
+
+// atStage returns a context with the key of a stage, unless it has no key.
+func atStage(ctx context.Context, stage string) context.Context {
+	if key, _ := ctx.Value(idempotencyKey{}).(string); key != "" {
+		return WithKey(ctx, stage+key)
+	}
+	return ctx
+}
+
+// hasReached reports whether an earlier erasure with the context's key has reached a stage.
+func (r *repairer) hasReached(ctx context.Context, id, stage string) (bool, error) {
+	var m Message
+	m.stamp(atStage(ctx, stage))
+	if m.Key == "" {
+		return false, nil
+	}
+	found, err := r.db.(store.Journal).Results(ctx, r.ring, []store.CommandID{engine.CommandID(id, m.Key)})
+	return err == nil && found[0].Key != "", withOutcome(err, Unknown)
+}
+
+// MarkErased sends a request that no entity accepts, so its owner stores the key and changes nothing.
+func (r *repairer) MarkErased(ctx context.Context, id string) error {
+	if key, _ := ctx.Value(idempotencyKey{}).(string); key == "" {
+		return nil
+	}
+	err := r.Replace(atStage(ctx, stageComplete), id, console.NoSeq, nil)
+	if errors.Is(err, console.ErrMovedOn) {
+		return nil
+	}
+	return withOutcome(err, Unknown)
+}
+
 func (r *repairer) Erase(ctx context.Context, id string, expect int64) (console.Erased, error) {
-	e := erasure{inbox: r.inbox, entity: r.inventoryOf(id)}
-	if !r.hasInbox(id) {
-		return e.Erased, r.deleteState(ctx, id, expect)
+	complete, err := r.hasReached(ctx, id, stageComplete)
+	if complete && expect != console.AnySeq {
+		err = r.checkGone(ctx, id)
+	}
+	if complete || err != nil {
+		return console.Erased{Repeat: true}, err
+	}
+	e := erasure{inbox: r.inbox, entity: r.inventoryOf(id), task: work.AttemptOf(ctx).Key, sentBy: math.MaxInt64}
+	e.Repeat, err = r.hasReached(ctx, id, stageDeleted)
+	if err == nil {
+		err = r.eraseAll(ctx, &e, expect)
+	}
+	if err == nil {
+		err = r.MarkErased(ctx, id)
+	}
+	return e.Erased, err
+}
+
+func (r *repairer) eraseAll(ctx context.Context, e *erasure, expect int64) error {
+	if !r.hasInbox(e.entity.ID) {
+		return r.deleteState(ctx, e, expect)
 	}
 	draining, stop := context.WithTimeout(ctx, drainWithin)
 	defer stop()
-	drained := r.inbox.AwaitEmpty(draining, r.client.of.name, id)
+	drained := e.Repeat || r.inbox.AwaitEmpty(draining, r.client.of.name, e.entity.ID)
 	if !drained {
 		e.pendingUpTo = time.Now().UnixMicro()
 	}
 	deadline, _ := ctx.Deadline() // every erasure has one
 	open, err := e.entity.AllTasks(ctx, maxErasedTasks, time.Until(deadline)/2)
-	if err == nil && expect == console.AnySeq { // one that is due soon would create the entity again
+	if e.Repeat { // a task with a stored reminder was started after the deletion
+		open.Items = slices.DeleteFunc(open.Items, func(m store.Message) bool { return m.Due != 0 })
+	} else if err == nil && expect == console.AnySeq { // a message that is due soon would create the entity again
 		err = e.withdrawDelayed(ctx)
 	}
 	if err != nil {
-		return e.Erased, withOutcome(err, Unknown)
+		return withOutcome(err, Unknown)
 	}
-	if err := r.deleteState(ctx, id, expect); err != nil {
-		return e.Erased, err
+	if err := r.deleteState(ctx, e, expect); err != nil {
+		return err
 	}
 	stopping, stop := context.WithTimeout(ctx, drainWithin)
 	defer stop()
@@ -170,19 +238,34 @@ func (r *repairer) Erase(ctx context.Context, id string, expect int64) (console.
 	if err == nil && !drained {
 		err = e.pendingError(ctx)
 	}
-	return e.Erased, withOutcome(err, Unknown)
+	return withOutcome(err, Unknown)
 }
 
-// deleteState never succeeds merely because an earlier call with the same key has, since a message may have
-// created the entity again.
-func (r *repairer) deleteState(ctx context.Context, id string, expect int64) error {
-	if expect == console.AnySeq {
-		return r.Replace(WithKey(ctx, ""), id, expect, nil)
+// deleteState has the owner delete the entity. In a repeat, it only learns the time of the first deletion.
+func (r *repairer) deleteState(ctx context.Context, e *erasure, expect int64) error {
+	conditional := expect != console.AnySeq
+	switch {
+	case conditional: // it always has its key, because its own deletion would fail the condition of a repeat
+	case e.pendingUpTo != 0: // those messages may create the entity again, so a repeat must delete it again
+		ctx = WithKey(ctx, "")
+	default:
+		ctx = atStage(ctx, stageDeleted)
 	}
-	// A conditional erasure keeps its key, because its own deletion would fail the condition of a repeat.
-	if err := r.Replace(ctx, id, expect, nil); err != nil {
+	reply, err := r.send(ctx, e.entity.ID, repairRequest{Expect: expect, Task: e.task})
+	if err != nil {
 		return err
 	}
+	deletedAt, unknown := strconv.ParseInt(string(reply), 10, 64) // an owner of release 0.7.0 gives no time
+	if conditional || e.Repeat && unknown != nil {
+		return r.checkGone(ctx, e.entity.ID)
+	}
+	if e.Repeat {
+		e.sentBy = deletedAt
+	}
+	return nil
+}
+
+func (r *repairer) checkGone(ctx context.Context, id string) error {
 	state, seq, err := r.Peek(ctx, id)
 	if state != nil {
 		return fmt.Errorf("%w: it was erased, and exists again at sequence number %d", console.ErrMovedOn, seq)

@@ -174,13 +174,18 @@ func (p repair) erase(ctx context.Context) (any, error) {
 		return nil, badRequest("an erasure takes no body, and has no dry run")
 	}
 	h, v, err := p.stored.survey(ctx)
-	if err != nil || h.Head == 0 && v.Empty() { // an erasure would store the ID
+	if err != nil || h.Head == 0 && v.Empty() { // an erasure would store the ID for good
 		p.header.Set(unchangedHeader, "true")
+		if err == nil {
+			err = p.typ.MarkErased(ctx, p.id)
+		}
 		return erasureAnswer{Message: console.NothingStored}, err
 	}
 	erased, err := p.typ.Erase(ctx, p.id, p.seq)
 	v.DeadLetters.More, v.Tasks.More = erased.Letters > 0, erased.Tasks > 0 // the erasure has searched them all
 	switch {
+	case erased.Repeat:
+		return erasureAnswer{"erased by an earlier request with this key", true}, err
 	case h.Head > h.Snapshot.Origin || !v.Empty():
 		return erasureAnswer{"erased; " + erased.String(), true}, err
 	case h.Head == 0:

@@ -8,11 +8,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/operations/console"
-	"github.com/troupe-go/troupe/internal/operations/statepatch"
 )
 
 const noState = "no state is stored"
@@ -50,7 +48,16 @@ func (r repairs) run(ctx context.Context, ids []string) error {
 	if err := r.confirm(ctx, fmt.Sprintf("%s %d of type %s", action, len(planned), r.typ), warning); err != nil {
 		return err
 	}
-	done, err := r.each(ctx, planned, func(id string) error { return r.commit(ctx, id, seen[id]) })
+	found := false
+	done, err := r.each(ctx, planned, func(id string) error {
+		var answer message
+		err := r.commit(ctx, id, seen[id], &answer)
+		found = found || answer.Message != console.NothingStored
+		return err
+	})
+	if err == nil && !found {
+		r.note("warning: none of the %d IDs was found, so nothing was erased; check the type and the IDs", len(done))
+	}
 	if err == nil && len(done) < len(ids) {
 		err = fmt.Errorf("%d of %d are done; the others are named above", len(done), len(ids))
 	}
@@ -101,9 +108,6 @@ func (r repairs) preview(ctx context.Context, id string) (seq int64, _ error) {
 	if err := r.put(ctx, query, doc, &next); err != nil {
 		return 0, err
 	}
-	if next.Changes == nil && doc.Base == nil { // release 0.6.0 sends only the new state
-		next.Changes = statepatch.Difference("state", current.State, next.State)
-	}
 	for _, c := range next.Changes {
 		r.note("  %s: %s -> %s", c.Path, c.From, c.To)
 	}
@@ -122,41 +126,29 @@ func (r repairs) previewErasure(ctx context.Context, id string) error {
 	for _, line := range lines {
 		r.note("  %s", line)
 	}
-	complete := v.DeadLetters != nil // release 0.6.0 does not list them
-	notFound := complete && v.Seq == 0 && len(lines) == 0
+	notFound := err == nil && v.Seq == 0 && len(lines) == 0
 	if notFound && !r.ignoreNotFound {
 		return errors.New(console.NothingStored)
 	}
 	return err
 }
 
-// put sends a repair. A node of release 0.6.0 can restore a state only without its reminders.
 func (r repairs) put(ctx context.Context, query url.Values, doc console.State, into any) error {
 	doc.Notes = nil
-	err := r.authorized(ctx, http.MethodPut, "/entity/state?"+query.Encode(), doc, into)
-	older := statusOf(err) == http.StatusBadRequest && strings.Contains(err.Error(), "the body: unknown field")
-	if !older {
-		return err
-	} else if doc.Reminders == nil || doc.RestoreReminders {
-		return fmt.Errorf("%w: set --addr to an upgraded node", errOlderNode)
-	}
-	r.note("  %v, and cannot compare the backup's %d reminders", errOlderNode, len(doc.Reminders))
-	doc.Reminders = nil
-	return r.put(ctx, query, doc, into)
+	return r.authorized(ctx, http.MethodPut, "/entity/state?"+query.Encode(), doc, into)
 }
 
 // commit repeats its request, with one key, until it has a definite answer.
-func (r repairs) commit(ctx context.Context, id string, seq int64) error {
-	var m message
+func (r repairs) commit(ctx context.Context, id string, seq int64, m *message) error {
 	query := url.Values{"type": {r.typ}, "id": {id}, "key": {rand.Text()}}
-	send := func() error { return r.authorized(ctx, http.MethodDelete, "/entity?"+query.Encode(), nil, &m) }
+	send := func() error { return r.authorized(ctx, http.MethodDelete, "/entity?"+query.Encode(), nil, m) }
 	if r.source != nil {
 		doc, err := r.source(ctx, id)
 		if err != nil {
 			return err
 		}
 		doc.Seq = &seq
-		send = func() error { return r.put(ctx, query, doc, &m) }
+		send = func() error { return r.put(ctx, query, doc, m) }
 	}
 	for began, first := time.Now(), true; ; first = false {
 		err := send()

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -106,7 +107,10 @@ func commandForIDs(a *app, name, short string, do func(ctx context.Context, typ 
 	cmd := command(name+" TYPE [ID...]", short, cobra.MinimumNArgs(1), func(ctx context.Context, args []string) error {
 		ids := args[1:]
 		if file != "" {
-			listed, err := readIDs(a, file)
+			listed, plain, err := readIDs(a, file)
+			if err == nil && name == "erase" { // the IDs of a restore need not be in use
+				err = refuseRows(ctx, a, args[0], file, plain)
+			}
 			if err != nil {
 				return err
 			}
@@ -122,10 +126,11 @@ func commandForIDs(a *app, name, short string, do func(ctx context.Context, typ 
 	return cmd
 }
 
-func readIDs(a *app, file string) (ids []string, _ error) {
+// readIDs returns the IDs in a file, and those of them that are not quoted.
+func readIDs(a *app, file string) (ids, plain []string, _ error) {
 	text, err := readInput(a, file)
 	if form := otherFormat(text); form != "" {
-		return nil, fail(exitUsage, "%s is not a list of IDs: %s. Give one ID a line; if these are the IDs, quote each as a JSON string", file, form)
+		return nil, nil, notIDs(file, form)
 	}
 	for i, id := range strings.Split(text, "\n") {
 		switch trimmed := strings.TrimSpace(id); {
@@ -135,13 +140,51 @@ func readIDs(a *app, file string) (ids []string, _ error) {
 			err = strictjson.Decode([]byte(trimmed), &id)
 		case trimmed != id || escape(id) != id || !utf8.ValidString(id):
 			err = errors.New("it has surrounding space, a control character or invalid UTF-8; correct it, or quote the ID as JSON")
+		default:
+			plain = append(plain, id)
 		}
 		if err != nil {
-			return nil, fail(exitUsage, "%s, line %d: %w", file, i+1, err)
+			return nil, nil, fail(exitUsage, "%s, line %d: %w", file, i+1, err)
 		}
 		ids = append(ids, id)
 	}
-	return ids, err
+	return ids, plain, err
+}
+
+func notIDs(file, cause string) error {
+	return fail(exitUsage, "%s is not a list of IDs: %s. Give one ID a line; if these are the IDs, quote each as a JSON string", file, cause)
+}
+
+// columnSeparator matches what may stand between the columns of a row, but also within an ID such as "auth0|17".
+var columnSeparator = regexp.MustCompile(`[|│:,;'‘’“”\pZ]+`)
+
+// refuseRows returns an error if no line is an ID that is in use, but a column of some line is.
+func refuseRows(ctx context.Context, a *app, typ, file string, lines []string) error {
+	const maxColumns = 16
+	var failure error
+	inUse := func(id string) bool {
+		var doc console.State
+		if failure == nil {
+			doc, failure = readState(ctx, a, url.Values{"type": {typ}, "id": {id}})
+		}
+		return failure == nil && *doc.Seq > 0
+	}
+	if !slices.ContainsFunc(lines, columnSeparator.MatchString) || slices.ContainsFunc(lines, inUse) {
+		return nil
+	}
+	for _, line := range lines {
+		columns := columnSeparator.Split(line, maxColumns)
+		for _, at := range columnSeparator.FindAllStringIndex(line, maxColumns) { // the ID may contain a separator
+			columns = append(columns, line[:at[0]], line[at[1]:])
+		}
+		slices.Sort(columns)
+		for _, id := range slices.Compact(columns) {
+			if id != "" && inUse(id) {
+				return notIDs(file, fmt.Sprintf("the line %.80q has several columns, or other text beside the ID %.80q", line, id))
+			}
+		}
+	}
+	return failure
 }
 
 // otherFormat describes a text that is a table or a JSON document, or returns "".

@@ -624,7 +624,7 @@ func FuzzStateInput(f *testing.F) {
 	f.Add(`{"seq":1,"state":{"a":{"b":[18446744073709551615]},"c":null}}`)
 	f.Add("ann\r\n\"b\\nb\"\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		ids, _ := readIDs(&app{terminal: terminal{stdin: strings.NewReader(text)}}, "-")
+		ids, _, _ := readIDs(&app{terminal: terminal{stdin: strings.NewReader(text)}}, "-")
 		if len(ids) > 1+strings.Count(text, "\n")+strings.Count(text, "\r") {
 			t.Errorf("more IDs than lines: %q", ids)
 		}

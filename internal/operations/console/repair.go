@@ -20,7 +20,7 @@ const ErrMovedOn = actor.Error("entity: it has changed since it was read")
 // AnySeq, as the expected sequence number, matches all.
 const AnySeq = -1
 
-// NoSeq matches none, so an owner that does not know patches refuses one instead of taking it for an erasure.
+// NoSeq matches none.
 const NoSeq = -2
 
 // A Repairer reads and repairs the entities of a durable type. A state is a pointer.
@@ -39,6 +39,8 @@ type Repairer interface {
 	OrphanedTasks(ctx context.Context, id string, within time.Duration) (ids []string, more bool, err error)
 	// Erase is entity.Client.Erase. The context must have a deadline.
 	Erase(ctx context.Context, id string, expect int64) (Erased, error)
+	// MarkErased records that the erasure with the context's idempotency key, if it has one, is complete.
+	MarkErased(ctx context.Context, id string) error
 }
 
 // A Repair is a request to an entity's owner. Without a record or a patch, it erases the entity.
@@ -46,10 +48,10 @@ type Repair struct {
 	Expect int64         `cbor:"1,keyasint"` // a sequence number, AnySeq, or NoSeq for a patch
 	With   *store.Record `cbor:"2,keyasint,omitempty"`
 
-	// Release 0.6.0 ignores these.
 	Patch  *statepatch.Edit `cbor:"3,keyasint,omitempty"`
 	Set    []Reminder       `cbor:"4,keyasint,omitempty"`
 	Cancel []string         `cbor:"5,keyasint,omitempty"` // the names of reminders
+	Task   string           `cbor:"6,keyasint,omitempty"` // the task that asks for an erasure, which is not cancelled
 }
 
 // A Reminder is one that a [Repair] sets.
@@ -62,7 +64,8 @@ type Reminder struct {
 // Erased counts what an erasure has removed besides the state and the reminders.
 type Erased struct {
 	Letters, Messages, Tasks int
-	Requests                 int // to other entities; these remain
+	Requests                 int  // to other entities; these remain
+	Repeat                   bool // an earlier erasure with the same key has deleted the state
 }
 
 func (e Erased) String() string {
