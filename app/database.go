@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/troupe-go/troupe/internal/storage/drivers"
@@ -54,9 +55,13 @@ func (d Database) String() string {
 	return dsn.Public(*d.url)
 }
 
-// Open connects. The program must import the store's package.
+// Open connects. The program must import the store's package. Open refuses to create a file or schema
+// whose name has the quotes or the comment of a line in an env file.
 func (d Database) Open(ctx context.Context) (store.Store, error) {
 	if err := d.linked(); err != nil {
+		return nil, err
+	}
+	if err := d.checkNewName(ctx); err != nil {
 		return nil, err
 	}
 	open := d.opener().Open
@@ -68,6 +73,23 @@ func (d Database) Open(ctx context.Context) (store.Store, error) {
 		return nil, err // s may hold a nil pointer
 	}
 	return s, nil
+}
+
+// envSyntax matches what remains in a value if a program reads an env file literally: a quote or a space at
+// either end, a final separator, a comment, or a reference to a variable.
+var envSyntax = regexp.MustCompile(`^["'\x60“‘\s\pZ]|["'\x60”’\s\pZ;,]$|\s(#|;|//|--)|#[^.]*$|\$[{(A-Z]`)
+
+func (d Database) checkNewName(ctx context.Context) error {
+	newName := d.opener().NewName
+	if newName == nil {
+		return nil
+	}
+	name, err := newName(ctx, *d.url, envSyntax.MatchString)
+	if name == "" {
+		return err
+	}
+	return fmt.Errorf(`the file or schema %q has no store, and its name seems to include a quote, comment, space or variable from an env file: `+
+		`remove that, or create the store with "troupe migrate" if the name is right%.0w`, dsn.Mask(name), store.ErrBadArgument)
 }
 
 // setSchema adds the schema to a PostgreSQL URL.

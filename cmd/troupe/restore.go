@@ -46,10 +46,13 @@ func restoreCommand(a *app) *cobra.Command {
 }
 
 func openBackup(ctx context.Context, from, schema string, timeout time.Duration) (drivers.Backup, error) {
-	if strings.HasPrefix(from, "postgres://") || strings.HasPrefix(from, "postgresql://") {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	switch {
+	case strings.HasPrefix(from, "postgres://"), strings.HasPrefix(from, "postgresql://"):
 		return drivers.Stores["postgres"].OpenBackup(ctx, from, schema, timeout)
+	case strings.HasPrefix(from, "sqlite:") && schema == "":
+		return drivers.Stores["sqlite"].OpenBackup(ctx, from, schema, timeout)
 	}
 	db, err := openExisting(ctx, from, schema, timeout)
 	if err != nil {

@@ -20,6 +20,10 @@ func openBackup(ctx context.Context, url, schema string, timeout time.Duration) 
 		return nil, err
 	}
 	version, err := migrator{s.control, s.schema}.version(ctx)
+	const journalSince = 4
+	if 0 < version && version < journalSince {
+		err = drivers.ErrNoJournal
+	}
 	if err != nil || version == 0 {
 		_ = s.Close() // never fails
 		return nil, cmp.Or(err, fmt.Errorf("the schema %q has no tables of Troupe: check the URL and the schema", s.schema))

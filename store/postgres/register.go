@@ -23,6 +23,9 @@ func driverWith(login drivers.Login) drivers.Store {
 		OpenExisting: func(ctx context.Context, url string) (store.Store, error) {
 			return Open(ctx, Config{URL: url, NoMigrate: true, login: login})
 		},
+		NewName: func(ctx context.Context, url string, matches func(string) bool) (string, error) {
+			return newSchema(ctx, Config{URL: url, login: login}, matches)
+		},
 		OpenSQL: func(url string) (*sql.DB, error) {
 			return openSQL(url, stdlib.OptionBeforeConnect(beforeConnect(login)))
 		},
@@ -32,6 +35,28 @@ func driverWith(login drivers.Login) drivers.Store {
 		Clusters:     clusterNames,
 		WithLogin:    driverWith,
 	}
+}
+
+// newSchema connects only if the schema's name matches. It leaves an invalid URL for Open to report.
+func newSchema(ctx context.Context, c Config, matches func(string) bool) (string, error) {
+	parsed, _ := pgx.ParseConfig(c.URL)
+	if parsed == nil {
+		return "", nil
+	}
+	name, _ := parameter(parsed.RuntimeParams, drivers.SchemaParameter)
+	if !matches(name) {
+		return "", nil
+	}
+	s, err := newStore(ctx, c)
+	if err != nil {
+		return "", err
+	}
+	defer s.Close()
+	version, err := migrator{s.control, s.schema}.version(ctx)
+	if err != nil || version > 0 {
+		return "", err
+	}
+	return name, nil
 }
 
 // beforeConnect returns the hook that gives each new connection the current credentials.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/ncruces/go-sqlite3/driver"
@@ -14,11 +16,26 @@ import (
 
 // Importing this package lets package app open sqlite:FILE.
 func init() {
-	drivers.Stores["sqlite"] = drivers.Store{Open: openURL, OpenExisting: openExisting, OpenSQL: openSQL, OpenSource: openCopySource, Clusters: clusterNames}
+	drivers.Stores["sqlite"] = drivers.Store{
+		Open: openURL, NewName: newName, OpenBackup: openBackup, OpenExisting: openExisting, OpenSQL: openSQL, OpenSource: openCopySource, Clusters: clusterNames,
+	}
 }
 
 func openURL(ctx context.Context, text string) (store.Store, error) {
 	return Open(ctx, Config{Path: strings.TrimPrefix(text, "sqlite:")})
+}
+
+// newName leaves out a directory that exists.
+func newName(_ context.Context, text string, matches func(string) bool) (string, error) {
+	name := strings.TrimPrefix(text, "sqlite:")
+	_, missing := os.Stat(name)
+	if _, err := os.Stat(filepath.Dir(name)); err == nil {
+		name = filepath.Base(name)
+	}
+	if missing == nil || !matches(name) {
+		return "", nil
+	}
+	return name, nil
 }
 
 func openExisting(ctx context.Context, text string) (store.Store, error) {

@@ -201,7 +201,7 @@ func TestInAnExistingDatabase(t *testing.T) {
 		"full_pool": callsInsideTransactions, "search_paths": twoSearchPaths, "new_tables": newTablesAreClosed, "open_tables": openTablesAreReported,
 		"own_schema": roleOwnsOneSchema, "two_users": alternatingUsers, "lost_grants": lostGrants, "printed_sql": printedSQL,
 		"shared_tables": tablesOfAnotherStore, "hidden_tables": tablesAreNotHidden, "default_grants": grantsWithoutASchema, "no_versions": lostVersions,
-		"renamed": func(t *testing.T, d ownDatabase) { renamedCluster(t, d.url("postgres")) },
+		"renamed": func(t *testing.T, d ownDatabase) { renamedCluster(t, d.url("postgres")) }, "quoted": quotedSchema,
 	} {
 		server.exec(`CREATE DATABASE ` + name)
 		t.Run(name, func(t *testing.T) {

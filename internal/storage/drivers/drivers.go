@@ -19,12 +19,16 @@ type Store struct {
 	// OpenExisting is Open for a database whose tables are up to date. It refuses any other, and leaves it
 	// unchanged.
 	OpenExisting func(ctx context.Context, url string) (store.Store, error)
+	// NewName returns the name of the file or schema that Open would create, if it matches. It returns "" if the
+	// store exists. It is nil if the database allows only letters, digits and underscores in that name.
+	NewName func(ctx context.Context, url string, matches func(name string) bool) (string, error)
 	// OpenSQL connects for the application's own tables. It is nil if the database has no SQL.
 	OpenSQL func(url string) (*sql.DB, error)
 	// OpenSource and OpenTarget are the two ends of "troupe copy". Each is nil unless the store can be that end.
 	OpenSource func(ctx context.Context, url string) (storecopy.Source, error)
 	OpenTarget func(ctx context.Context, url, schema string, timeout time.Duration) (storecopy.Target, error)
-	// OpenBackup opens a database that may be read-only. It is nil except for PostgreSQL.
+	// OpenBackup opens a database that may be read-only or of an earlier release, and leaves it unchanged. It is
+	// nil if OpenExisting does that.
 	OpenBackup func(ctx context.Context, url, schema string, timeout time.Duration) (Backup, error)
 	// Clusters returns the names of up to limit clusters in a database that this driver has opened.
 	Clusters func(ctx context.Context, db store.Store, limit int) ([]string, error)
@@ -53,6 +57,9 @@ type Login interface {
 
 // ErrNotMigrated is the refusal of OpenExisting.
 var ErrNotMigrated = errors.New(`the tables of Troupe are missing or from an earlier release: check the URL; if it is right, run "troupe migrate"`)
+
+// ErrNoJournal is the refusal of OpenBackup for the first release.
+var ErrNoJournal = errors.New("the backup is from release 0.1.0, which stored no entities of package entity")
 
 // Stores are keyed by the name of their package.
 var Stores = map[string]Store{}

@@ -1,0 +1,63 @@
+package sqlite
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/troupe-go/troupe/internal/storage/drivers"
+	"github.com/troupe-go/troupe/store"
+)
+
+// A backup reads single entities from a file that it does not change. Its queries must work with the
+// tables of every release. It implements [drivers.Backup].
+type backup struct{ *snapshot }
+
+func openBackup(ctx context.Context, url, _ string, _ time.Duration) (drivers.Backup, error) {
+	source, err := openCopySource(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	file := source.(*copySource)
+	if !slices.Contains(file.tables, "journal_snapshots") {
+		return nil, errors.Join(drivers.ErrNoJournal, file.Close())
+	}
+	return backup{file.snapshot}, nil
+}
+
+// Load reads only the snapshots.
+func (b backup) Load(ctx context.Context, r store.Ring, queries []store.Query) (found []store.History, err error) {
+	found = make([]store.History, len(queries))
+	for i := 0; i < len(found) && err == nil; i++ {
+		h := &found[i]
+		err = b.each(ctx, `SELECT `+recordColumns+`, origin FROM journal_snapshots`+ofEntity, []any{r.Cluster, r.Type, queries[i].Entity},
+			recordFields(&h.Snapshot.Record, &h.Snapshot.Origin), func() error { return nil })
+		h.Head = h.Snapshot.Seq
+	}
+	return found, err
+}
+
+func (b backup) Reminders(ctx context.Context, r store.Ring, entity, from string, limit int) ([]store.Message, error) {
+	return b.messages(ctx, r, entity, `reminder <> '' AND reminder >= ?4 ORDER BY reminder`, from, limit)
+}
+
+// Receive leaves out reminders, and does not set Next.
+func (b backup) Receive(ctx context.Context, r store.Ring, entities []string, now int64) (pages []store.MessagePage, err error) {
+	pages = make([]store.MessagePage, len(entities))
+	for i := 0; i < len(pages) && err == nil; i++ {
+		pages[i].Messages, err = b.messages(ctx, r, entities[i], `reminder = '' AND due <= ?4 ORDER BY due, id`, now, store.ReceiveMessages)
+	}
+	return pages, err
+}
+
+// messages reads those of an entity that match a condition, in which ?4 is the bound.
+func (b backup) messages(ctx context.Context, r store.Ring, entity, condition string, bound any, limit int) (page []store.Message, err error) {
+	var m store.Message
+	query := `SELECT id, ` + messageColumns + ` FROM inbox_messages` + ofEntity + ` AND ` + condition + ` LIMIT ?5`
+	err = b.each(ctx, query, []any{r.Cluster, r.Type, store.EntityKey(entity), bound, limit}, messageFields(&m), func() error {
+		page = append(page, m)
+		return nil
+	})
+	return page, err
+}
