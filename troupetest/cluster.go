@@ -37,11 +37,14 @@ type Cluster[A any] struct {
 	apps  []A
 	cut   map[[2]int]bool // pairs that Partition has separated, in both orders
 	dead  map[int]bool    // nodes that Kill has disconnected
+
+	callOnly map[int]bool
 }
 
 // New starts a cluster of n nodes and stops it when the test ends. setup runs on every node that
 // starts and returns what the test needs from it, typically the result of joining an entity type.
-// It may be nil. New returns when every node sees all nodes Up, and fails the test otherwise.
+// It may be nil. New returns when all members see each other Up, and fails the test otherwise.
+// An option may make any node CallOnly, as long as one node is a member.
 func New[A any](t testing.TB, n int, setup func(*troupe.Node) (A, error), options ...Option) *Cluster[A] {
 	t.Helper()
 	c, err := Start(n, setup, options...)
@@ -59,7 +62,7 @@ func Start[A any](n int, setup func(*troupe.Node) (A, error), options ...Option)
 	}
 	c := &Cluster[A]{
 		network: transport.NewMemory(), setup: setup, options: options, size: n,
-		nodes: make([]*troupe.Node, n), apps: make([]A, n), cut: map[[2]int]bool{}, dead: map[int]bool{},
+		nodes: make([]*troupe.Node, n), apps: make([]A, n), cut: map[[2]int]bool{}, dead: map[int]bool{}, callOnly: map[int]bool{},
 	}
 	var err error
 	for i := 0; i < n && err == nil; i++ {
@@ -123,6 +126,12 @@ func (c *Cluster[A]) Running(i int) bool {
 	default:
 		return true
 	}
+}
+
+func (c *Cluster[A]) isCallOnly(i int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.callOnly[i]
 }
 
 // Kill crashes node i: its connections break at once and its address refuses new ones. A handler
@@ -218,14 +227,20 @@ func (c *Cluster[A]) faultsLocked() (all []linkFault) {
 
 func (c *Cluster[A]) start(i int) error {
 	cfg := troupe.Config{Listen: c.Address(i).String(), Transport: c.network, Log: slog.New(slog.DiscardHandler)}
+	var later []string // the nodes that may become members
 	for j := range c.size {
-		if c.Running(j) {
+		if c.Running(j) && !c.isCallOnly(j) {
 			cfg.Seeds = append(cfg.Seeds, c.Address(j).String())
+		} else if j != i {
+			later = append(later, c.Address(j).String())
 		}
 	}
 	first := cfg.Seeds == nil
 	for _, option := range c.options {
 		option(i, &cfg)
+	}
+	if cfg.CallOnly && cfg.Store == nil && cfg.Contacts == nil {
+		cfg.Seeds = append(cfg.Seeds, later...)
 	}
 	node, err := troupe.Start(context.Background(), cfg)
 	if err != nil {
@@ -239,20 +254,29 @@ func (c *Cluster[A]) start(i int) error {
 		}
 	}
 	c.mu.Lock()
-	c.nodes[i], c.apps[i] = node, app
+	c.nodes[i], c.apps[i], c.callOnly[i] = node, app, cfg.CallOnly
 	c.mu.Unlock()
-	if !first {
+	if !first || cfg.CallOnly {
 		return nil
 	}
 	return c.wait(i, func() bool { _, ok := node.View().SelfMember(); return ok })
 }
 
-// waitUp waits until all running nodes see node i as Up.
+// waitUp waits until all members see node i as Up, or until a member answers a call-only node.
 func (c *Cluster[A]) waitUp(i int) error {
+	if c.isCallOnly(i) {
+		ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
+		defer cancel()
+		if err := c.Node(i).WhenUp(ctx); err != nil {
+			return fmt.Errorf("troupetest: the call-only node %d has reached no member: %w", i, err)
+		}
+		return nil
+	}
 	id := c.Node(i).ID()
 	return c.wait(i, func() bool {
 		for j := range c.size {
-			if m, ok := c.Node(j).View().Member(id); (j == i || c.Running(j)) && (!ok || m.Status != troupe.Up) {
+			isMember := j == i || c.Running(j) && !c.isCallOnly(j)
+			if m, ok := c.Node(j).View().Member(id); isMember && (!ok || m.Status != troupe.Up) {
 				return false
 			}
 		}

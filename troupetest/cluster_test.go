@@ -11,6 +11,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/shard"
+	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -93,4 +94,21 @@ func TestSetupErrorStopsTheCluster(t *testing.T) {
 			t.Fatalf("Start = %v, want %v", err, want)
 		}
 	})
+}
+
+func TestAnyNodeMayBeCallOnly(t *testing.T) {
+	for caller := range 3 {
+		for _, db := range []store.Store{nil, store.NewMemory()} {
+			synctest.Test(t, func(t *testing.T) {
+				c := troupetest.New(t, 3, joinDevices, func(i int, cfg *troupe.Config) { cfg.CallOnly, cfg.Store = i == caller, db })
+				for i := range 3 {
+					restartErr := c.Restart(i)
+					host, err := actor.AskWithin(t.Context(), c.App(caller).Ref("a"), Where{}, time.Minute)
+					if err := errors.Join(restartErr, err); err != nil || c.Index(host) == caller {
+						t.Errorf("node %d calls after a restart of node %d: got the host %v and %v, want a member", caller, i, host, err)
+					}
+				}
+			})
+		}
+	}
 }
