@@ -3,14 +3,17 @@ package gateway
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"errors"
 	"net/http"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -119,7 +122,6 @@ func (x *exchange) explainRun(w waitable) error {
 // failureOf decides what a client learns of a run that has not succeeded.
 func (x *exchange) failureOf(status workflow.Status, err error) *problem {
 	p := &problem{Status: http.StatusUnprocessableEntity, Code: "run-failed"}
-	constant, declared := errors.AsType[entity.Error](err)
 	switch {
 	case status == workflow.Terminated:
 		p = &problem{Status: http.StatusConflict, Code: "run-terminated", Detail: "the run was terminated"}
@@ -129,10 +131,8 @@ func (x *exchange) failureOf(status workflow.Status, err error) *problem {
 		p = &problem{Status: http.StatusConflict, Code: "run-timed-out", Detail: "the run's deadline has passed"}
 	case errors.Is(err, entity.ErrNoCaller):
 		p.Status, p.Detail = http.StatusUnauthorized, "the run was started without valid credentials"
-	case declared && !isTroupes(constant):
-		p.Detail = string(constant)
 	default:
-		p.Detail = refusalIn(err)
+		p.Detail = cmp.Or(applicationErrorIn(err), refusalIn(err))
 	}
 	for _, m := range x.route.errors {
 		if errors.Is(err, m.err) {
@@ -160,11 +160,24 @@ func refusalIn(err error) string {
 	return ""
 }
 
-// isTroupes reports whether an error is one of the runtime. Within a run's error it is about some call of
-// that run, but a client would take it for the outcome of its own request.
-func isTroupes(err entity.Error) bool {
-	pkg, _, found := strings.Cut(string(err), ": ")
-	return err == entity.ErrTemporary || found && slices.Contains([]string{"workflow", "entity", "persist", "deliver", "shard", "store", "transport", "wire", "actor"}, pkg)
+// runtimeErrors has the texts of the runtime's own constants, one on each line. Within a run's error they are
+// about some call of that run, but a client would take them for the outcome of its own request. A stored error
+// keeps only the text of a constant, and an application's texts may have the same prefixes, such as "store: ".
+//
+//go:embed runtime_errors.txt
+var runtimeErrors string
+
+// applicationErrorIn returns the text of the first entity.Error in err that is not the runtime's, or "".
+func applicationErrorIn(err error) (text string) {
+	listed := strings.FieldsFunc(runtimeErrors, unicode.IsControl)
+	errtree.Walk(err, func(part error) bool {
+		constant, _ := errors.AsType[entity.Error](part)
+		if text == "" && constant != entity.ErrTemporary && !slices.Contains(listed, string(constant)) {
+			text = string(constant)
+		}
+		return text == ""
+	})
+	return text
 }
 
 // acceptRun answers 202 with the URL of the run's status, if a route has one. That of the same path comes first.
