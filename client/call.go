@@ -93,6 +93,7 @@ type call struct {
 	invalid      error       // why it cannot be sent
 	socket       *Socket     // nil over HTTP; otherwise method is the entity's
 	queued       *queuedCall // its place among the socket's calls
+	inexact      []float64   // the numbers in a socket's argument that may be rounded integers
 
 	async, waits, once bool
 	renewed            bool // it has had its socket reconnect for fresh credentials

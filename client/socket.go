@@ -66,11 +66,11 @@ func (s *Socket) Wait() error {
 // If a connection is lost during a method of an in-memory entity, the error is [ErrOutcomeUnknown]. Beyond 1,024 waiting
 // calls or 4 MiB of them, it is [ErrNotHandled].
 //
-// The calls of a socket take effect in the order in which they began, so one that is being retried
-// holds up the later ones. Concurrent calls are pipelined.
+// The methods of a socket take effect in the order in which their calls began, so one that is being retried
+// holds up the later ones. A view does not wait for those retries. Concurrent calls are pipelined.
 //
-// Decode 64-bit integers into int64, uint64 or json.Number. Decoding into any rounds them, so Call
-// refuses a float64 of a magnitude from 2^53 to 2^64, as the argument or in any interface value within it.
+// Decode 64-bit integers into int64, uint64 or json.Number. Decoding into any rounds them. So if the argument, or an
+// interface value within it, is a float64 of a magnitude from 2^53 to 2^64, the gateway refuses it for an integer.
 func Call[R any](ctx context.Context, s *Socket, name string, argument any, options ...CallOption) (result R, err error) {
 	err = s.call(ctx, name, argument, options, &result)
 	return result, err
@@ -82,10 +82,8 @@ func (s *Socket) call(ctx context.Context, name string, argument any, options []
 	if w.invalid != nil {
 		return w.errorOf(failure{err: w.invalid})
 	}
-	if hasRoundedInteger(reflect.ValueOf(&argument), 0) {
-		return w.errorOf(failure{err: errRounded})
-	}
-	w.queued = s.calls.add(len(w.body))
+	w.inexact = appendInexact(nil, reflect.ValueOf(&argument), 0)
+	w.queued = s.calls.add(name, len(w.body))
 	if w.queued == nil {
 		return w.errorOf(failure{err: errors.New("the calls that wait are too many or too large"), temporary: true})
 	}
@@ -93,38 +91,35 @@ func (s *Socket) call(ctx context.Context, name string, argument any, options []
 	return w.do(ctx, result)
 }
 
-var errRounded = errors.New("the argument has a float64 that may be a rounded 64-bit integer; use int64, uint64 or json.Number")
-
-// hasRoundedInteger looks for what encoding/json makes of a large integer when it decodes into any.
+// appendInexact appends what encoding/json makes of a large integer when it decodes into any.
 // It skips fields that are not sent, and types that encode themselves.
-func hasRoundedInteger(v reflect.Value, depth int) bool {
+func appendInexact(found []float64, v reflect.Value, depth int) []float64 {
 	const maxDepth = 200 // an embedded field that encoding/json ignores may form a cycle
 	if !v.IsValid() || depth > maxDepth || v.Type().Implements(reflect.TypeFor[json.Marshaler]()) {
-		return false
+		return found
 	}
 	switch v.Kind() {
 	case reflect.Interface, reflect.Pointer:
-		if v.Kind() == reflect.Interface && v.Elem().Kind() == reflect.Float64 {
-			size := math.Abs(v.Elem().Float())
-			return v.Elem().Type() == reflect.TypeFor[float64]() && size >= 1<<53 && size <= 1<<64
+		isFloat := v.Kind() == reflect.Interface && !v.IsNil() && v.Elem().Type() == reflect.TypeFor[float64]()
+		if !isFloat {
+			return appendInexact(found, v.Elem(), depth+1)
 		}
-		return hasRoundedInteger(v.Elem(), depth+1)
+		if size := math.Abs(v.Elem().Float()); size >= 1<<53 && size <= 1<<64 {
+			return append(found, v.Elem().Float())
+		}
 	case reflect.Slice, reflect.Array, reflect.Map:
 		for _, element := range v.Seq2() {
-			if hasRoundedInteger(element, depth+1) {
-				return true
-			}
+			found = appendInexact(found, element, depth+1)
 		}
 	case reflect.Struct:
 		for field, value := range v.Fields() {
-			sent := (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-"
-			if sent && hasRoundedInteger(value, depth+1) {
-				return true
+			if sent := (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-"; sent {
+				found = appendInexact(found, value, depth+1)
 			}
 		}
 	default:
 	}
-	return false
+	return found
 }
 
 // attempt sends a call in its turn. If the gateway skips it, that does not count as an attempt.
@@ -142,11 +137,11 @@ func (s *Socket) attempt(ctx context.Context, w *call, result any) *failure {
 		if w.keyMayHaveExpired() {
 			return &failure{err: errors.New("the socket was offline for too long to repeat the call")}
 		}
-		f := t.link.attempt(ctx, w, t.chained, result)
+		f := t.link.attempt(ctx, w, t, result)
 		if f == nil || !f.temporary {
 			return f
 		}
-		s.calls.failed(w.queued)
+		s.calls.failed(w.queued, f.status != 0 && f.code != "skipped")
 		if f.code != "skipped" {
 			return f
 		}

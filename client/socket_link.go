@@ -24,6 +24,9 @@ type callFrame struct {
 	Key     string          `json:"key"`
 	Repeat  bool            `json:"repeat,omitempty"`
 	Chained bool            `json:"chained,omitempty"`
+
+	Unordered bool      `json:"unordered,omitempty"`
+	Inexact   []float64 `json:"inexact,omitempty"`
 }
 
 // A frame is what the gateway sends.
@@ -32,6 +35,7 @@ type frame struct {
 	ID                     uint64
 	Value, Result, Problem json.RawMessage
 	Chains, Provisional    bool
+	Views                  []string
 }
 
 func (f *frame) failure() *failure {
@@ -103,6 +107,7 @@ func (l *link) read(ctx context.Context, conn io.Reader, s *Socket) {
 			l.cause = *interrupted(ctx, cmp.Or(context.Cause(ctx), err))
 			return
 		case f.ID != 0:
+			s.calls.setViews(f.Views)
 			l.answer(f)
 		case f.Problem != nil:
 			l.cause = *f.failure()
@@ -160,10 +165,10 @@ func (l *link) send(ctx context.Context, text []byte) *failure {
 	}
 }
 
-func (l *link) attempt(ctx context.Context, w *call, chained bool, result any) *failure {
+func (l *link) attempt(ctx context.Context, w *call, t turn, result any) *failure {
 	id, answer := l.expect()
 	defer l.forget(id)
-	text, _ := json.Marshal(callFrame{id, w.method, w.body, w.key, !w.unsettled.IsZero(), chained}) // the body is valid
+	text, _ := json.Marshal(callFrame{id, w.method, w.body, w.key, !w.unsettled.IsZero(), t.chained, t.unordered, w.inexact}) // the body is valid
 	unsent := l.send(ctx, text)
 	w.socket.calls.written()
 	if unsent != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"reflect"
 	"slices"
 	"strconv"
@@ -26,7 +27,8 @@ type checker struct {
 	lenient bool     // unknown fields are ignored
 	locate  bool     // decode each leaf, to find the one that package json has refused
 
-	integers *[]replacement // of those with an exponent; if it is nil, they are refused
+	inexact  map[json.Number]bool // the numbers that the client may have rounded
+	integers *[]replacement       // of those with an exponent; if it is nil, they are refused
 }
 
 // A replacement is the text for a range of the data.
@@ -113,6 +115,10 @@ func (c *checker) null(s *schema, optional bool) error {
 
 // content checks a value that begins with token.
 func (c *checker) content(token json.Token, s *schema) error {
+	if number, is := token.(json.Number); is && c.inexact[number] && mayHoldInteger(s) {
+		detail := c.refuse("the number %.40s may have been rounded: pass a BigInt in JavaScript, or an int64, uint64 or json.Number in Go", number)
+		return &problem{Status: http.StatusBadRequest, Code: "inexact", Detail: detail.Error()}
+	}
 	got, want := typeOf(token), s.form.jsonType()
 	if got == "number" && want == "integer" {
 		got = c.makeInteger(string(token.(json.Number)))
@@ -128,6 +134,12 @@ func (c *checker) content(token json.Token, s *schema) error {
 		return c.quoted(token.(string), s.elem)
 	}
 	return nil
+}
+
+// mayHoldInteger is also true for a type that decodes itself, such as big.Int, unless it is a float or raw JSON.
+func mayHoldInteger(s *schema) bool {
+	others := []reflect.Kind{reflect.Float32, reflect.Float64, reflect.Interface, reflect.Slice}
+	return s.form == integerForm || s.form == anyForm && !slices.Contains(others, s.typ.Kind())
 }
 
 // packedList checks a list of 8-bit enums that is sent as base64, which clients of release 0.3.0 had to do.

@@ -107,7 +107,7 @@ func decode(data []byte, s *schema, arg any) (err error) {
 		return syntaxProblem(data)
 	}
 	var integers []replacement
-	if err := (checker{lenient: s.lenient, integers: &integers}).check(data, s); err != nil {
+	if err := (checker{lenient: s.lenient, inexact: s.inexact, integers: &integers}).check(data, s); err != nil {
 		return err
 	}
 	data = replace(data, integers)

@@ -26,6 +26,8 @@ type schema struct {
 	// Only the outermost schema has these.
 	lenient bool     // unknown fields are ignored at every level
 	ignored []string // the declared checks that have no effect, each with its cause
+
+	inexact map[json.Number]bool // the numbers of one call that its client may have rounded
 }
 
 // A form is the way in which package json decodes a type.

@@ -30,6 +30,9 @@ type callFrame struct {
 	call, key string
 	repeat    bool // an earlier attempt may have taken effect
 	chained   bool // it must not overtake an earlier call that has to be retried
+	unordered bool // it is not skipped, and neither begins nor ends the skipping
+
+	inexact []json.Number // the numbers in arg that the client may have rounded
 }
 
 // decodeCall returns the id also with an error, if the frame is an object that has a valid one.
@@ -69,13 +72,19 @@ func (f *callFrame) set(name string, value []byte) error {
 		f.arg = value
 	case name == "call":
 		f.call = stringOf(value)
-	case !slices.Contains([]string{"id", "key", "repeat", "chained"}, name):
-		return invalid("unknown field %.80q; a frame has id, call, arg, key, repeat and chained", name)
+	case !slices.Contains([]string{"id", "key", "repeat", "chained", "unordered", "inexact"}, name):
+		return invalid("unknown field %.80q; a frame has id, call, arg, key, repeat, chained, unordered and inexact", name)
 	case string(value) == "null":
 	case name == "repeat":
 		return decodeFlag(name, value, &f.repeat)
 	case name == "chained":
 		return decodeFlag(name, value, &f.chained)
+	case name == "unordered":
+		return decodeFlag(name, value, &f.unordered)
+	case name == "inexact":
+		if err := json.Unmarshal(value, &f.inexact); err != nil {
+			return invalid(`the field "inexact" must be a list of numbers`)
+		}
 	case name == "key":
 		f.key = stringOf(value)
 		// As in a header: the stored keys of callers begin with a control character.
@@ -112,6 +121,13 @@ func (f *callFrame) decodeArg(s *schema, into any) error {
 	}
 	if string(f.arg) == "null" && s.form == structForm { // for a list or a map it is a value
 		return decode(nil, s, into)
+	}
+	if len(f.inexact) > 0 {
+		s = new(*s)
+		s.inexact = map[json.Number]bool{}
+		for _, number := range f.inexact {
+			s.inexact[number] = true
+		}
 	}
 	return decode(f.arg, s, into)
 }

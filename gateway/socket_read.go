@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -101,7 +102,7 @@ func (s *socket) refuseFrame(code websocket.StatusCode, p *problem) {
 func (s *socket) answer(data []byte) {
 	var result []byte
 	f, err := decodeCall(data)
-	if err == nil { // a malformed frame does not end a chain
+	if err == nil && !f.unordered { // a malformed frame does not end a chain
 		s.skipping = s.skipping && f.chained
 		if s.skipping {
 			s.write(answerFrame(f.id, "problem", skippedProblem))
@@ -113,22 +114,36 @@ func (s *socket) answer(data []byte) {
 		err = tooMany("this socket makes too many calls; this one had no effect")
 	}
 	if err == nil {
+		answered := s.showLifeDuringCall()
 		result, err = s.invoke(f)
+		answered()
 	}
 	if s.isClosing() && entity.OutcomeOf(err) == entity.NotHandled {
 		return
 	}
 	if err != nil {
-		p := s.problemOf(err)
+		s.answerFailure(f, err)
+	} else if f.id != nil {
+		s.write(answerFrame(f.id, "result", result))
+	}
+}
+
+// answerFailure also names the route's views if the call may be retried, because those need not wait for it.
+func (s *socket) answerFailure(f callFrame, err error) {
+	p := s.problemOf(err)
+	if !f.unordered {
 		s.panics = s.panics.after(f.key, err)
 		if s.panics.count >= maxPanics {
 			p = &problem{Status: http.StatusInternalServerError, Code: "internal", Detail: "the call keeps failing; the server has logged the cause"}
 		}
 		s.skipping = s.skipping || p.isRetryable()
-		s.write(answerFrame(f.id, "problem", s.report(p)))
-	} else if f.id != nil {
-		s.write(answerFrame(f.id, "result", result))
 	}
+	fields := s.report(p)
+	if p.isRetryable() && len(s.route.socket.viewNames) > 0 {
+		views, _ := json.Marshal(s.route.socket.viewNames) // strings
+		fields = fmt.Appendf(fields, `,"views":%s`, views)
+	}
+	s.write(answerFrame(f.id, "problem", fields))
 }
 
 // maxPanics ends the retries of a call, each of which restarts the entity and holds up the socket's later calls.

@@ -118,6 +118,32 @@ func (s *socket) showLife() time.Duration {
 	return keepAlive
 }
 
+// busyKeepAlive is half of the time for which the JavaScript client waits when it tests its connection.
+const busyKeepAlive = 500 * time.Millisecond
+
+// showLifeDuringCall sends empty frames until stop is called, because a client's test of its connection is
+// not read during a call. Only a client with a session expects them.
+func (s *socket) showLifeDuringCall() (stop func()) {
+	if s.session.id == "" {
+		return func() {}
+	}
+	done := make(chan struct{})
+	slow := time.AfterFunc(busyKeepAlive, func() {
+		for {
+			s.run(func() { s.write(emptyFrame) })
+			select {
+			case <-done:
+				return
+			case <-time.After(busyKeepAlive):
+			}
+		}
+	})
+	return func() {
+		slow.Stop()
+		close(done)
+	}
+}
+
 // ping makes the client send something before the reader's deadline.
 func (s *socket) ping() time.Duration {
 	s.link.writeControl(pingCode, nil)

@@ -25,7 +25,7 @@
 /** @typedef {"connecting" | "open" | "closed"} Status */
 /** @typedef {"rejected" | "not-handled" | "unknown"} Outcome Only with "unknown" may a call have taken effect. */
 /** @typedef {{status: number, code: string, detail: string}} Problem The status is 0 unless it comes from the server. */
-/** @typedef {{id?: number, result?: unknown, problem?: Problem, reset?: boolean, push?: string, view?: string, value?: unknown, chains?: boolean, parts?: number, provisional?: boolean}} Frame */
+/** @typedef {{id?: number, result?: unknown, problem?: Problem, reset?: boolean, push?: string, view?: string, value?: unknown, chains?: boolean, views?: string[], parts?: number, provisional?: boolean}} Frame */
 
 /**
  * One attempt to connect, and the connection that it becomes.
@@ -37,6 +37,7 @@
  * @property {boolean} [upgraded] The handshake has succeeded.
  * @property {number} [openedAt]
  * @property {boolean} [chains] The gateway accepts chained calls and empty frames.
+ * @property {string[]} [views] The names of the views, which the gateway gives with a temporary failure.
  * @property {boolean} [probing] The connection may be dead, so calls wait for its next message.
  * @property {{missing: number, text: string}} [parts] A frame that is arriving as several messages.
  * @property {Frame} [closing] The frame that says why the gateway closes it.
@@ -44,12 +45,14 @@
 
 /**
  * @typedef {object} Call
+ * @property {string} name
  * @property {string} frame
  * @property {string} key
  * @property {number} deadline By the wall clock, which goes on while the device sleeps.
  * @property {boolean} sent The current connection owes its answer.
  * @property {boolean} unsettled An earlier attempt may have taken effect.
  * @property {boolean} renewed It has caused a reconnection for fresh credentials.
+ * @property {boolean} [unordered] It is a view that waits for no other call, and for which none waits.
  * @property {number} failures
  * @property {ReturnType<typeof setTimeout>} [retry] Set during the pause before its next attempt.
  * @property {(error: SocketError | undefined, result?: unknown) => void} finish
@@ -118,7 +121,7 @@ export class Socket {
 
   /**
    * Calls a method or a view, which takes effect at most once. Offline, the call waits. It fails with a SocketError.
-   * Calls take effect in the order in which they were made, also if some must be retried.
+   * Methods take effect in the order in which they were called, also if some must be retried. A view does not wait for those retries.
    * @template {keyof R["calls"] & string} N
    * @param {N} name
    * @param {{} extends R["calls"][N]["arg"] ? [arg?: R["calls"][N]["arg"], options?: CallOptions] : [arg: R["calls"][N]["arg"], options?: CallOptions]} rest
@@ -244,7 +247,7 @@ class Calls {
       const timer = setTimeout(() => this.#abandon(call, timedOut), this.#timeout);
       /** @type {Call} */
       const call = {
-        frame, key, deadline: Date.now() + this.#timeout, sent: false, unsettled: false, renewed: false, failures: 0,
+        name, frame, key, deadline: Date.now() + this.#timeout, sent: false, unsettled: false, renewed: false, failures: 0,
         finish: (error, result) => {
           clearTimeout(timer);
           clearTimeout(call.retry);
@@ -275,9 +278,21 @@ class Calls {
     return this.#ended ?? (full ? local("queue-full", "the calls that wait are too many or too large") : undefined);
   }
 
-  /** Sends the calls whose turn has come. */
+  /** Sends the calls whose turn has come. A view leaves the order if it, or an earlier method, must be retried. */
   sendAll() {
-    const calls = [...this.#waiting.values()];
+    let retrying = false;
+    for (const call of this.#waiting.values()) {
+      const isView = this.#link.views.includes(call.name);
+      retrying ||= call.failures > 0 && !isView;
+      if (call.sent) continue;
+      call.unordered = isView && (retrying || call.failures > 0);
+      if (call.unordered && call.retry === undefined) call.sent = this.#link.send(`{"unordered":true,${call.frame.slice(1)}`);
+    }
+    this.#sendInOrder([...this.#waiting.values()].filter(call => !call.unordered));
+  }
+
+  /** @param {Call[]} calls */
+  #sendInOrder(calls) {
     let unanswered = calls.findIndex(call => !call.sent);
     // A retry ends the skipping, so it waits until the calls behind it have been skipped.
     if (unanswered < 0 || calls.slice(unanswered).some(call => call.sent)) return;
@@ -301,7 +316,7 @@ class Calls {
     const call = this.#waiting.get(id);
     if (!call) return;
     const temporary = problem?.status === 503 || problem?.status === 504;
-    this.#window = temporary ? 1 : this.#window + 1;
+    if (!call.unordered) this.#window = temporary ? 1 : this.#window + 1;
     if (!problem) return call.finish(undefined, result);
     call.sent = false;
     if (problem.code === "skipped") return;
@@ -311,14 +326,14 @@ class Calls {
       this.#retryLater(call, problem);
     } else if (problem.code === "unauthenticated" && !call.renewed) {
       call.renewed = true;
-      for (const later of this.#waiting.values()) later.sent = false; // the gateway skips them
+      if (!call.unordered) for (const later of this.#waiting.values()) later.sent = false; // the gateway skips them
       this.#link.reconnect(problem);
     } else {
       fail(call, problem, problem.code === "too-many" ? "not-handled" : "rejected");
     }
   }
 
-  /** Pauses for at least a second under overload. Otherwise it pauses for at most 2 s, because all later calls wait. @param {Call} call @param {Problem} problem */
+  /** Pauses for at least a second under overload. Otherwise it pauses for at most 2 s, because all later methods wait. @param {Call} call @param {Problem} problem */
   #retryLater(call, problem) {
     const pause = backoff(problem.code === "overloaded" ? 3 + call.failures : Math.min(call.failures, 3));
     call.failures++;
@@ -383,6 +398,10 @@ class Link {
     return this.#attempt?.chains ?? false;
   }
 
+  get views() {
+    return this.#attempt?.views ?? [];
+  }
+
   /** Precedes a new call. The network may have returned since a hanging handshake began, without any event. */
   expectCall() {
     this.#watch.check();
@@ -408,7 +427,8 @@ class Link {
     if (this.status === "closed" || attempt?.probing) return;
     if (!attempt) return this.#open();
     if (this.status !== "open") return this.#reopen(cause);
-    this.send(attempt.chains ? "{}" : `{"id":0}`); // an older gateway answers that with an error
+    if (!attempt.chains && this.#hasCalls()) return; // without a session, the gateway is silent during a call
+    this.send(attempt.chains ? "{}" : `{"id":0}`); // without a session, the answer is an error
     attempt.probing = true;
     const overdue = Date.now() - attempt.heardAt > maxSilence; // it is dead, unless its messages are already queued
     this.#after(overdue ? probeWithin / 10 : probeWithin, () => this.#reopen(cause));
@@ -545,6 +565,7 @@ class Link {
     if (!frame) return this.reconnect(local("invalid", "a frame is not a JSON object"));
     attempt.parts = frame.parts ? { missing: frame.parts, text: "" } : undefined;
     if (frame.chains) attempt.chains = true;
+    if (frame.views) attempt.views = frame.views;
     if (frame.problem && frame.id === undefined) attempt.closing = frame;
     if (frame.reset && this.status === "connecting") {
       attempt.openedAt = Date.now();
@@ -671,14 +692,17 @@ function parse(data, bigint) {
   }
 }
 
-/** Writes a BigInt exactly, and refuses a number that may be a rounded 64-bit integer. @param {{id: number, call: string, arg: unknown, key: string}} frame */
+/** Writes a BigInt exactly, and lists the numbers that may be rounded 64-bit integers. The gateway refuses those for an integer. @param {{id: number, call: string, arg: unknown, key: string}} frame */
 function stringify(frame) {
+  /** @type {Set<number>} */
+  const inexact = new Set();
   const marked = JSON.stringify(frame, (_, /** @type {unknown} */ value) => {
     const rounded = typeof value === "number" && Math.abs(value) >= 2 ** 53 && Math.abs(value) <= 2 ** 64;
-    if (rounded) throw new SocketError(local("inexact", `the number ${value} may have been rounded: connect with the option bigint, and pass a BigInt`), "rejected", frame.key);
+    if (rounded) inexact.add(value);
     return typeof value === "bigint" ? `${bigintMark}${value}` : value;
   });
-  return marked.replace(markedBigints, "$1");
+  const text = marked.replace(markedBigints, "$1");
+  return inexact.size > 0 ? `{"inexact":${JSON.stringify([...inexact])},${text.slice(1)}` : text;
 }
 
 /** Doubles from 250 ms to 10 s. Half is random, so that the clients of a failed node do not return together. @param {number} failures */

@@ -32,6 +32,11 @@ func TestTheModuleInNode(t *testing.T) {
 	var attempts atomic.Int64
 	typing, operations := withTyping(func(int) bool { return attempts.Add(1)%4 == 1 })
 	gateway.Socket(api, "/typing/{id}", must(typing.In(sandbox)), append(operations, typing.seat))
+	provided, operations := withProviders(func(n int) bool {
+		time.Sleep(time.Duration(n) * time.Millisecond)
+		return n < 0
+	})
+	gateway.Socket(api, "/provided/{id}", must(provided.In(sandbox)), operations)
 	mux := http.NewServeMux()
 	mux.Handle("/", api)
 	mux.HandleFunc("/guarded", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })

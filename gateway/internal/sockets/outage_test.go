@@ -200,9 +200,11 @@ func TestTheGoClientNeverSendsARoundedID(t *testing.T) {
 		const id int64 = 1234567890123456789
 		d := s.open("/a/board")
 		equal(t, "the ID", must(goclient.Call[int64](t.Context(), d.Socket, "move", map[string]any{"x": id})), id)
-		type inner struct{ X any }
+		type inner struct {
+			X any `json:"x"`
+		}
 		x := must(goclient.Call[any](t.Context(), d.Socket, "board", nil))
-		for _, arg := range []any{x, map[string]any{"x": x}, inner{x}, &struct{ *inner }{&inner{x}}, map[int][]inner{1: {{x}}}} {
+		for _, arg := range []any{map[string]any{"x": x}, inner{x}, &struct{ *inner }{&inner{x}}} {
 			_, err := d.call("move", arg)
 			match(t, []string{fmt.Sprint(err)}, "rounded")
 		}

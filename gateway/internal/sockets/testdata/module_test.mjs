@@ -72,6 +72,25 @@ test("a 64-bit ID is exact, or an error", async t => {
   assert.equal(await exact.call("text"), text);
 });
 
+test("only an integer refuses a large number", async t => {
+  const room = connect(`${base}/provided/a`);
+  t.after(() => room.close());
+  assert.equal(await room.call("weigh", { mass: 2.5e16, id: 2n ** 60n }), 2.5e16);
+  await assert.rejects(room.call("weigh", { id: -(2 ** 60) }), { code: "inexact", outcome: "rejected" });
+});
+
+test("views pass a failing method, and methods a failing view", async t => {
+  const room = connect(`${base}/provided/b`, { timeout: 20_000 });
+  t.after(() => room.close());
+  const stop = new AbortController();
+  for (const failing of [room.call("count", -1), room.call("type", -1, stop)]) failing.catch(() => {});
+  const next = room.call("type", 0);
+  for (let i = 0; i < 3; i++) assert.equal(await room.call("count", 0), 0);
+  stop.abort();
+  assert.equal(await next, 1);
+  assert.deepEqual(await Promise.all([room.call("type", 0), room.call("count", 0)]), [2, 2]);
+});
+
 test("the page learns the status of a middleware", async t => {
   const room = connect(`${base}/guarded`);
   t.after(() => room.close());
@@ -288,6 +307,24 @@ test("after a sleep, a dead connection is replaced at once and a live one is kep
   last().gets({ id: 1 });
   await call;
 });
+
+for (const hasSession of [true, false]) {
+  test(`the event online does not interrupt a slow call; with a session: ${hasSession}`, async t => {
+    let online;
+    globalThis.addEventListener = (_, f) => (online = f);
+    const { room, sockets, pass, last } = await scripted(t);
+    const socket = last().gets({ chains: hasSession }).gets({ reset: true });
+    const call = room.call("say");
+    online();
+    for (let i = 0; i < 18; i++) {
+      await pass(450);
+      if (hasSession) socket.gets({});
+    }
+    assert.equal(sockets.length, 1);
+    socket.gets({ id: 1, result: 7 });
+    assert.equal(await call, 7);
+  });
+}
 
 test("a hanging attempt is replaced when the network returns, or a call is made", async t => {
   let online;
