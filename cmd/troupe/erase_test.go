@@ -139,10 +139,10 @@ func TestATableIsNotTakenForUnusedIDs(t *testing.T) {
 	withRepairCluster(t, func(d *repairCluster) {
 		const erase, warning = "state erase -y customer --ignore-not-found --ids -", "warning: none of the"
 		d.deploy(1, newCustomers(false).Type)
-		for _, id := range []string{"ann", "auth0|7", "ann:cart"} {
+		for _, id := range []string{"ann", "auth0|7", "ann:cart", "bob"} {
 			d.want("call customer "+id+" deposit 1", 0)
 		}
-		for _, d.input = range []string{"ID|Name\nann|Ann Lee\n", "Ann|ann", "|ann|", "auth0|7|Bob", "ann   Ann", "ann: Ann", "'ann'", "- ann", "Title\nExport\nann|Ann\nEnd"} {
+		for _, d.input = range []string{"ID|Name\nann|Ann Lee\n", "Ann|ann", "bob\nann Ann", "|ann|", "auth0|7|Bob", "ann   Ann", "ann: Ann", "'ann'", "- ann", "Title\nExport\nann|Ann\nEnd"} {
 			d.want(erase, exitUsage, "several columns")
 		}
 		for _, d.input = range []string{"nobody", "auth0|8", `"ann|Ann"`} {

@@ -158,7 +158,8 @@ func notIDs(file, cause string) error {
 // columnSeparator matches what may stand between the columns of a row, but also within an ID such as "auth0|17".
 var columnSeparator = regexp.MustCompile(`[|│:,;'‘’“”\pZ]+`)
 
-// refuseRows returns an error if no line is an ID that is in use, but a column of some line is.
+// refuseRows returns an error if no line with a separator is an ID in use, but a column of one is, and
+// would be left out.
 func refuseRows(ctx context.Context, a *app, typ, file string, lines []string) error {
 	const maxColumns = 16
 	var failure error
@@ -169,17 +170,18 @@ func refuseRows(ctx context.Context, a *app, typ, file string, lines []string) e
 		}
 		return failure == nil && *doc.Seq > 0
 	}
-	if !slices.ContainsFunc(lines, columnSeparator.MatchString) || slices.ContainsFunc(lines, inUse) {
+	rows := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !columnSeparator.MatchString(line) })
+	if slices.ContainsFunc(rows, inUse) {
 		return nil
 	}
-	for _, line := range lines {
+	for _, line := range rows {
 		columns := columnSeparator.Split(line, maxColumns)
 		for _, at := range columnSeparator.FindAllStringIndex(line, maxColumns) { // the ID may contain a separator
 			columns = append(columns, line[:at[0]], line[at[1]:])
 		}
 		slices.Sort(columns)
 		for _, id := range slices.Compact(columns) {
-			if id != "" && inUse(id) {
+			if id != "" && inUse(id) && !slices.Contains(lines, id) {
 				return notIDs(file, fmt.Sprintf("the line %.80q has several columns, or other text beside the ID %.80q", line, id))
 			}
 		}

@@ -432,8 +432,8 @@ func TestALostResponseIsRepeatedUnderItsKey(t *testing.T) {
 		d.set("customer ann", `{"seq":1,"state":{"Balance":10}}`, 0) // the repeat does not undo the deposit
 		d.want("state get customer ann", 0, `"Balance":17}`)
 		losses = 1
-		d.want("state erase -y customer ann", 0) // the repeat erases the deposit too
-		d.want("state get customer ann", exitFailure, noState)
+		d.want("state erase -y customer ann", 0)
+		d.want("state get customer ann", 0, `"Balance":7`) // the deposit between the erasure and its repeat
 		losses = 100
 		d.want("state erase -y customer ann --timeout 5s", exitUnknown, "outcome unknown")
 	})

@@ -176,7 +176,7 @@ var rules = []rule{
 	{at: "outbox", may: "internal/storage/pgtables internal/cluster/node/callonly internal/storage/startup internal/storage/shardlayout . deliver entity internal/entities/appsql internal/basics/extension internal/entities/engine internal/entities/inbox internal/basics/observe internal/basics/printable internal/workflows/definition internal/entities/work persist store workflow"},
 	{at: "outbox/pgxoutbox", may: "internal/storage/pgxconfirm outbox", libs: "github.com/jackc/pgx/v5"},
 	{at: "internal/operations/upgraded", may: "internal/basics/observe"},
-	{at: "gateway", may: "internal/basics/observe internal/basics/overload internal/entities/index internal/entities/live internal/operations/upgraded internal/entities/stream internal/basics/extension internal/operations/accept deliver entity internal/basics/drops internal/basics/printable internal/operations/strictjson persist shard store transport wire workflow", libs: "github.com/coder/websocket go.opentelemetry.io/otel"},
+	{at: "gateway", may: "internal/basics/errtree internal/basics/observe internal/basics/overload internal/entities/index internal/entities/live internal/operations/upgraded internal/entities/stream internal/basics/extension internal/operations/accept deliver entity internal/basics/drops internal/basics/printable internal/operations/strictjson persist shard store transport wire workflow", libs: "github.com/coder/websocket go.opentelemetry.io/otel"},
 	{at: "client"},
 	{at: "entity/entitytest", may: "entity internal/basics/structure"},
 	{at: "deliver/flow", may: "internal/storage/storeuse . actor internal/basics/drops internal/cluster/window store transport wire internal/cluster/node/callonly"},
