@@ -19,7 +19,7 @@ import (
 
 // runtimeErrors returns the texts of the constant errors that the runtime's sources declare.
 func runtimeErrors(t *testing.T) (texts []string) {
-	constant := regexp.MustCompile(`Error\("((?:workflow|entity|persist|deliver|shard|store|transport|wire|actor): [^"]*)"\)`)
+	constant := regexp.MustCompile(`Error\("((?:workflow|entity|persist|deliver|shard|store|transport|wire|actor): [^"]*)"`)
 	root := os.DirFS("..")
 	err := fs.WalkDir(root, ".", func(path string, _ fs.DirEntry, err error) error {
 		if strings.HasPrefix(path, "bin/") || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
