@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"testing"
 	"testing/fstest"
+	"time"
 )
 
 // Each case is a process, because the runtime reads its variables at the start.
@@ -52,13 +53,16 @@ func TestCgroupLimit(t *testing.T) {
 		files  map[string]string
 		want   uint64
 	}{
-		"no cgroups":     {"", nil, math.MaxUint64},
-		"no limit":       {"0::/\n", map[string]string{"memory.max": "max\n"}, math.MaxUint64},
-		"masked /proc":   {"", map[string]string{"memory.max": "128\n"}, 128},
-		"container":      {"0::/\n", map[string]string{"memory.max": "128\n"}, 128},
-		"parent's limit": {"0::/a/b:c\n", map[string]string{"a/b:c/memory.max": "900\n", "a/memory.max": "64\n"}, 64},
-		"version 1":      {"5:cpu:/x\n4:memory:/docker/1\n0::/\n", map[string]string{"memory/memory.limit_in_bytes": "96\n"}, 96},
-		"nonsense":       {"\nx\n0::../..\n", map[string]string{"memory.max": "-1"}, math.MaxUint64},
+		"no cgroups":       {"", nil, math.MaxUint64},
+		"no limit":         {"0::/\n", map[string]string{"memory.max": "max\n"}, math.MaxUint64},
+		"masked /proc":     {"", map[string]string{"memory.max": "128\n"}, 128},
+		"container":        {"0::/\n", map[string]string{"memory.max": "128\n"}, 128},
+		"parent's limit":   {"0::/a/b:c\n", map[string]string{"a/b:c/memory.max": "900\n", "a/memory.max": "64\n"}, 64},
+		"version 1":        {"5:cpu:/x\n4:memory:/docker/1\n0::/\n", map[string]string{"memory/memory.limit_in_bytes": "96\n"}, 96},
+		"hidden parent":    {"4:memory:/ecs/1\n", map[string]string{"memory/memory.limit_in_bytes": "9223372036854771712\n", "memory/memory.stat": "rss 5\nhierarchical_memory_limit 512\n"}, 512},
+		"throttled":        {"0::/a\n", map[string]string{"a/memory.max": "900\n", "a/memory.high": "700\n"}, 700},
+		"shared hierarchy": {"4:cpu,memory:/\n", map[string]string{"memory/memory.limit_in_bytes": "96\n"}, 96},
+		"nonsense":         {"\nx\n0::../..\n", map[string]string{"memory.max": "-1"}, math.MaxUint64},
 	} {
 		root := fstest.MapFS{"proc/self/cgroup": {Data: []byte(c.groups)}}
 		for file, text := range c.files {
@@ -67,5 +71,15 @@ func TestCgroupLimit(t *testing.T) {
 		if got := cgroupLimit(root); got != c.want {
 			t.Errorf("%s: limit %d, want %d", name, got, c.want)
 		}
+	}
+}
+
+func TestAChangedLimitIsFollowed(t *testing.T) {
+	file := &fstest.MapFile{Data: []byte("900\n")}
+	c, now := limitCache{root: fstest.MapFS{"sys/fs/cgroup/memory.max": file}}, time.Now()
+	before := c.limit(now)
+	file.Data = []byte("300\n")
+	if after := c.limit(now.Add(time.Second)); before != 900 || after != 300 {
+		t.Errorf("the limit is %d and then %d, want 900 and 300", before, after)
 	}
 }
