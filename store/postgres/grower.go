@@ -76,27 +76,26 @@ func (g *grower) closeUnusable() int {
 }
 
 // usedShare returns the share of the server's, the role's or the database's limit, whichever is highest, that would be
-// used with one more connection. It is 1 behind a pooler, which hides both its limits and the backend's process ID.
+// used with one more connection. It is 1 behind a pooler, which hides its limits.
 func (g *grower) usedShare(ctx context.Context) (share float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, growWithin)
 	defer cancel()
-	var backend int64
 	q := script{replication: unconfirmed}
 	q.add(`
-SELECT pg_backend_pid(), greatest(
+SELECT greatest(
 	(count(*) + 1.0) / (current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
 		- coalesce(current_setting('reserved_connections', true)::int, 0)),
 	(count(*) FILTER (WHERE usename = session_user) + 1.0)
 		/ (SELECT greatest(rolconnlimit, 1) FROM pg_roles WHERE rolname = session_user AND rolconnlimit >= 0),
 	(count(*) FILTER (WHERE datname = current_database()) + 1.0)
 		/ (SELECT greatest(datconnlimit, 1) FROM pg_database WHERE datname = current_database() AND datconnlimit >= 0))::float8
-FROM pg_stat_activity WHERE datid IS NOT NULL`).into(&backend, &share)
+FROM pg_stat_activity WHERE datid IS NOT NULL`).into(&share)
 	err = g.control.conns.AcquireFunc(ctx, func(c *pgxpool.Conn) error {
-		err := g.control.exchange(ctx, c.Conn(), &q)
-		if backend != int64(c.Conn().PgConn().PID()) {
+		if own, err := isOwnSession(ctx, c.Conn()); !own {
 			share = 1
+			return err
 		}
-		return err
+		return g.control.exchange(ctx, c.Conn(), &q)
 	})
 	return share, err
 }

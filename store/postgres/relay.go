@@ -3,6 +3,8 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"database/sql"
+	"encoding/base64"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -16,6 +18,8 @@ import (
 const (
 	relayConns       = 4 // one is in use, and the others replace it while it hangs
 	reconnectEvery   = time.Second
+	connectWithin    = 400 * time.Millisecond // after that, connecting goes on in the background
+	checkServerEvery = 2 * time.Second        // by an exchange that only reads
 	chunksPerRead    = 64
 	chunkSeconds     = 60
 	purgeChunksEvery = 10 * time.Second
@@ -42,6 +46,8 @@ type relayCursor struct{ deleted, read int64 }
 // A relayTable reads and writes relay_chunks.
 type relayTable struct {
 	pool    pool
+	schema  string
+	checked atomic.Pointer[time.Time] // when an exchange last found the server writable; nil after an error
 	timeout time.Duration
 	used    chan struct{} // of capacity 1; a store that makes no exchange does not purge
 
@@ -49,7 +55,7 @@ type relayTable struct {
 	refused  atomic.Pointer[time.Time] // when pool last failed to connect
 }
 
-// choosePool returns the relay's own pool, or the reserved one while no new connection can be opened. A full
+// choosePool returns the relay's own pool, or the reserved one while no new connection can be opened quickly. A full or slow
 // server or a changed password would otherwise end a node whose other connections still work.
 func (r *relayTable) choosePool(ctx context.Context) pool {
 	if r.pool.conns.Stat().IdleConns() > 0 {
@@ -58,11 +64,11 @@ func (r *relayTable) choosePool(ctx context.Context) pool {
 	if at := r.refused.Load(); at != nil && time.Since(*at) < reconnectEvery {
 		return *r.reserved
 	}
+	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
 	c, err := r.pool.conns.Acquire(ctx)
 	if err == nil {
 		c.Release()
-	}
-	if err == nil || ctx.Err() != nil { // if connecting hangs, the reserved connections are likely to hang too
 		return r.pool
 	}
 	r.refused.Store(new(time.Now()))
@@ -76,24 +82,44 @@ func (r *relayTable) exchange(ctx context.Context, mailbox string, at relayCurso
 	case r.used <- struct{}{}:
 	default:
 	}
-	q := shortScript(r.timeout)
+	writes, checked := at.deleted < at.read || len(out) > 0, r.checked.Load()
+	q := r.begin(!writes && checked != nil && time.Since(*checked) < checkServerEvery)
 	defer q.release()
-	q.replication = unconfirmed
-	var data []byte
+	var text sql.NullString
 	next = relayCursor{at.read, at.read}
-	q.add(`SHOW transaction_read_only`).raw = checkWritable // a standby refuses this table with another error code
-	q.add(`SET LOCAL bytea_output = hex`)
-	q.add(`SELECT * FROM relay_read($1, $2, $3)`, mailbox, at.read, number(chunksPerRead)).into(&next.read, &data).each(func() { in = append(in, data) })
-	if at.deleted < at.read || len(out) > 0 {
+	q.add(`SELECT added a,encode(data,'base64')d FROM relay_read($1,$2,$3)`, mailbox, number(at.read), number(chunksPerRead)).into(&next.read, &text).each(func() {
+		data, _ := base64.StdEncoding.DecodeString(text.String) // the server has encoded it
+		in = append(in, data)
+	})
+	if writes {
 		keys, mailboxes, chunks := inLockOrder(out)
 		q.add(`SET LOCAL synchronous_commit = off`)
 		q.add(`SELECT FROM relay_write($1, $2, $3, $4, $5, $6) OFFSET 1`, mailbox, at.deleted, at.read, keys, mailboxes, chunks)
 	}
 	err = r.choosePool(ctx).run(ctx, q)
+	if err != nil {
+		r.checked.Store(nil)
+	} else if !q.bare {
+		r.checked.Store(new(time.Now()))
+	}
 	if next.read == 0 { // the mailbox is new, or is read again from its start because the clock went back
 		return nil, relayCursor{}, err
 	}
 	return in, next, err
+}
+
+// begin starts the script of an exchange. Most are polls that find nothing, and hosted databases charge for their
+// bytes, so a poll sets only what its one query needs.
+func (r *relayTable) begin(onlyPolls bool) *script {
+	if onlyPolls {
+		q := &script{sql: *buffers.Get().(*[]byte), bare: true, replication: unconfirmed}
+		q.add(`SET LOCAL search_path=$1`, r.schema)
+		return q
+	}
+	q := shortScript(r.timeout)
+	q.replication = unconfirmed
+	q.add(`SHOW transaction_read_only`).raw = checkWritable // a standby refuses this table with another error code
+	return q
 }
 
 func inLockOrder(out map[string][]byte) (keys []int64, mailboxes []string, chunks [][]byte) {

@@ -98,13 +98,15 @@ func (c schemaChoice) admit(ctx context.Context, db pool, cluster string, log *s
 const appendToPath = `concat_ws(', ', nullif(current_setting('search_path'), ''), quote_ident(%s))`
 
 // extendPath adds a named schema to a session's search path, and names it for the outbox's trigger. It leaves the
-// session of a pooler alone, which it recognizes by the process ID, because other clients get that session too.
+// session of a pooler alone, because other clients get that session too.
 func (c schemaChoice) extendPath(ctx context.Context, conn *pgx.Conn) error {
 	if c.named == "" {
 		return nil
 	}
+	if own, err := isOwnSession(ctx, conn); !own {
+		return err
+	}
 	var q script
-	q.add(`SELECT set_config('search_path', `+fmt.Sprintf(appendToPath, "$1")+`, false), set_config($3, $1, false) WHERE pg_backend_pid() = $2`,
-		c.named, int64(conn.PgConn().PID()), drivers.SchemaParameter)
+	q.add(`SELECT set_config('search_path', `+fmt.Sprintf(appendToPath, "$1")+`, false), set_config($2, $1, false)`, c.named, drivers.SchemaParameter)
 	return conn.PgConn().Exec(ctx, string(q.sql)).Close()
 }

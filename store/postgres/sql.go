@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -30,6 +31,9 @@ func openSQL(url string, options ...stdlib.OptionOpenDB) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
+	if choice.named != "" { // see isOwnSession
+		conn.RuntimeParams["application_name"] = cmp.Or(conn.RuntimeParams["application_name"], "troupe-sql")
+	}
 	findPrimary(conn, defaultTimeout)
 	if conn.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {
 		// The server still tells the types of parameters, but keeps no statement, which a transaction pooler would lose.
@@ -45,6 +49,8 @@ func openSQL(url string, options ...stdlib.OptionOpenDB) (*sql.DB, error) {
 	db := stdlib.OpenDB(*conn, append(options, stdlib.OptionAfterConnect(choice.extendPath), stdlib.OptionResetSession(dropIfReadOnly))...)
 	db.SetMaxOpenConns(sqlConns)
 	db.SetMaxIdleConns(sqlConns)
+	releaseIdle(config)
+	db.SetConnMaxIdleTime(config.MaxConnIdleTime)
 	return db, nil
 }
 

@@ -1,0 +1,53 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+const firstSeen = "troupe.firstSeen" // a key of a connection's CustomData
+
+// renewReserved replaces the reserved connections after their lifetime, until ctx ends. The pool would close both at
+// once, and a node that cannot open a new one within a few seconds would then lose its leases.
+func renewReserved(ctx context.Context, pool *pgxpool.Pool, lifetime time.Duration) {
+	for ; lifetime > 0 && ctx.Err() == nil; sleep(ctx, time.Second) {
+		if pool.Stat().IdleConns() < reservedConns {
+			continue
+		}
+		idle := pool.AcquireAllIdle(ctx)
+		expired := slices.IndexFunc(idle, func(c *pgxpool.Conn) bool { return ageOf(c) >= lifetime })
+		if expired >= 0 && len(idle) == reservedConns {
+			_ = idle[expired].Hijack().Close(ctx) // the socket is closed in any case
+			connectInBackground(ctx, pool)
+		}
+		for _, c := range idle {
+			c.Release()
+		}
+	}
+}
+
+// ageOf returns the time since its first call for a connection.
+func ageOf(c *pgxpool.Conn) time.Duration {
+	data := c.Conn().PgConn().CustomData()
+	if data[firstSeen] == nil {
+		data[firstSeen] = time.Now()
+	}
+	return time.Since(data[firstSeen].(time.Time))
+}
+
+// connectInBackground starts to replace a missing connection. A request that did so itself would wait for the new
+// connection, even if the other one became free.
+func connectInBackground(ctx context.Context, pool *pgxpool.Pool) {
+	if s := pool.Stat(); s.AcquiredConns() == 0 || s.TotalConns() == reservedConns {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx) // a deadline would also end a ping, and its connection
+	defer time.AfterFunc(20*time.Millisecond, cancel).Stop()
+	defer cancel()
+	if c, err := pool.Acquire(ctx); err == nil {
+		c.Release()
+	}
+}
