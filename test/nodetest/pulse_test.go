@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -157,6 +158,20 @@ func TestWholeClusterPausedGoesOn(t *testing.T) {
 			if n.Paused() {
 				t.Errorf("%s is still paused", n.ID())
 			}
+		}
+	})
+}
+
+func TestANodeThatGetsNoCPUNamesTheLikelyCause(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		var log safeBuffer
+		nodes := w.startPair(withLog(&log))
+		resume := stall(nodes[1])
+		time.Sleep(time.Minute)
+		resume()
+		<-nodes[1].Done()
+		if strings.Count(log.String(), "--no-cpu-throttling") != 1 {
+			t.Errorf("want the platform's setting once in the log:\n%s", log.String())
 		}
 	})
 }

@@ -18,6 +18,7 @@ import (
 const (
 	busyPause = time.Millisecond
 	idlePause = 30 * time.Millisecond
+	lonePause = 250 * time.Millisecond // without any stream
 
 	// The timeout of an exchange doubles with each failure. The first is short, so that a hung connection is
 	// replaced before the node pauses.
@@ -81,6 +82,9 @@ func (n *Network) Dial(to member.Address, urgent bool) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(n.table.streams) == 1 {
+		wake.Offer(n.hurry, struct{}{})
+	}
 	return newConn(n, s), nil
 }
 
@@ -121,10 +125,19 @@ func (n *Network) run(running context.Context) {
 		select {
 		case <-n.hurry:
 			n.urgentAt = time.Now()
-		case <-time.After(pauseAfter(time.Since(n.urgentAt))):
+		case <-time.After(n.nextPause()):
 		case <-running.Done():
 		}
 	}
+}
+
+func (n *Network) nextPause() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if quiet := time.Since(n.urgentAt); len(n.table.streams) > 0 || quiet < time.Second {
+		return pauseAfter(quiet)
+	}
+	return lonePause
 }
 
 // pauseAfter returns the pause between two exchanges. It grows with the time since urgent bytes have passed,

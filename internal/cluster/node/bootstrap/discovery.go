@@ -58,11 +58,11 @@ type Discovery struct {
 	unreachable atomic.Pointer[member.Wait] // not nil: no registered member answers
 	registered  atomic.Pointer[time.Time]   // when the last successful write of this node's row was sent
 
-	began   time.Time
 	refusal chan string // of capacity 1
 
 	contacts  []member.Address // that were found last; owned by the goroutine, as is said
-	lastError string           // the last trouble in the log
+	lastRead  []store.LiveRunner
+	lastError string // the last trouble in the log
 }
 
 // start calls look until the seeker ends, each time after the pause that the last
@@ -158,11 +158,11 @@ func (n *Discovery) addresses(ctx context.Context) (found []member.Address, err 
 
 // live reads the rows that have not expired. It refuses this node if they show that it cannot link to the members.
 func (n *Discovery) live(ctx context.Context) ([]store.LiveRunner, error) {
-	age := time.Since(n.began)
 	live, err := n.cfg.Store.Live(ctx, n.cfg.Name)
-	if why := modeConflict(n.Self.Address, age, live); why != "" {
+	if why := modeConflict(n.Self.Address, n.lastRead, live); why != "" {
 		wake.Offer(n.refusal, why)
 	}
+	n.lastRead = live
 	return live, err
 }
 
@@ -177,7 +177,15 @@ func (n *Discovery) Replaceable() bool {
 	}
 	_, joined := n.View().SelfMember()
 	at := n.registered.Load()
-	return joined && (at == nil || time.Since(at.Round(0)) > registrationTTL || time.Since(*at) > registrationTTL)
+	return joined && (at == nil || time.Since(at.Round(0)) > n.rowTTL() || time.Since(*at) > n.rowTTL())
+}
+
+// rowTTL returns how long this node's row lasts without a refresh.
+func (n *Discovery) rowTTL() time.Duration {
+	if relay.IsAddress(n.Self.Address) && n.cfg.AcceptablePause <= relayedTTL/2 {
+		return relayedTTL
+	}
+	return registrationTTL
 }
 
 // listed are the nodes that the configuration leads to. When they cannot be
@@ -270,6 +278,7 @@ type Config struct {
 	Store            store.Store
 	NoCrashDetection bool
 	JoinRetry        time.Duration
+	AcceptablePause  time.Duration
 	Agreed           []gossip.Setting
 	Send             func(gossip.Packet)
 	Answering        func() member.ClusterID // the cluster whose members answer this joining node, or zero
@@ -279,7 +288,7 @@ type Config struct {
 
 // Start begins to join. The membership loop's inbox must have room for one input.
 func Start(env *node.Env, cfg Config) *Discovery {
-	n := &Discovery{Env: env, cfg: cfg, began: time.Now(), refusal: make(chan string, 1)}
+	n := &Discovery{Env: env, cfg: cfg, refusal: make(chan string, 1)}
 	switch {
 	case cfg.CallOnly != nil:
 		var ctx context.Context

@@ -3,7 +3,6 @@ package bootstrap
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/relay"
@@ -12,11 +11,12 @@ import (
 
 func sameMode(a, b member.Address) bool { return relay.IsAddress(a) == relay.IsAddress(b) }
 
-// modeConflict returns why a node of the given age cannot link to the registered members, or "". Only a row that
-// was refreshed during its life counts, because an older one may be left from a crash.
-func modeConflict(self member.Address, age time.Duration, live []store.LiveRunner) string {
+// modeConflict returns why a node cannot link to the registered members, or "". Only a row that
+// was refreshed between two reads counts, because another may be left from a crash.
+func modeConflict(self member.Address, before, live []store.LiveRunner) string {
 	i := slices.IndexFunc(live, func(r store.LiveRunner) bool {
-		return !sameMode(self, idOf(r.Runner).Address) && r.Left > registrationTTL-age
+		refreshed := slices.ContainsFunc(before, func(b store.LiveRunner) bool { return b.Runner == r.Runner && b.Left < r.Left })
+		return refreshed && !sameMode(self, idOf(r.Runner).Address)
 	})
 	const change = "to change the mode, stop all nodes first"
 	switch {

@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	crand "crypto/rand"
 	"encoding/binary"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
+	"github.com/troupe-go/troupe/internal/storage/relay"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -19,6 +21,8 @@ const (
 	// enrolledFor is how long a node's row in the runner table outlives the node.
 	// Until then a cluster that crashed as a whole is bootstrapped again only on proof.
 	registrationTTL = 12 * time.Second
+	// relayedTTL replaces it on a node that pauses in half that time without the store, because its links need that.
+	relayedTTL = registrationTTL / 2
 	// enrolAgain is how often a row is refreshed.
 	refreshEvery = registrationTTL / 4
 	// vacantFor is how long nobody may be in the runner table before a cluster is
@@ -43,7 +47,7 @@ type registration struct {
 	own        member.ClusterID // that this node proposes
 	generation store.Generation // zero: not in the table
 	registered time.Time        // when the last answer to that was asked for
-	vacant     time.Time        // since when nobody was in it, who could have been; zero: somebody is, or that is not known
+	vacant     time.Time        // since when the store has worked and the cluster may have had no member; zero if not
 	looked     time.Time        // for members that are missing
 	began      time.Time        // of the quick search
 	cautious   bool             // another node was registered or configured, or the store has failed
@@ -103,7 +107,7 @@ func (e *registration) keep(ctx context.Context, v *member.View) (time.Duration,
 		if err := e.stay(ctx, v.Cluster); err != nil {
 			return 0, err
 		}
-		e.refreshAt = time.Now().Add(refreshEvery)
+		e.refreshAt = time.Now().Add(e.n.rowTTL() / 4)
 		e.markWatched(ctx)
 	}
 	return min(watchInterval(len(v.Members)), time.Until(e.refreshAt)), nil
@@ -145,7 +149,10 @@ func (n *Discovery) storeWaits() []member.Wait {
 func (e *registration) enter(ctx context.Context) error {
 	read := time.Now()
 	t, err := e.read(ctx)
-	if err == nil && len(t.live) == 0 {
+	// Members that pause before their rows expire need no time after that, except to return from an outage.
+	hasOtherMode := slices.ContainsFunc(t.runners(), func(r store.Runner) bool { return !relay.IsAddress(idOf(r).Address) })
+	mayBeVacant := len(t.live) == 0 || e.n.rowTTL() == relayedTTL && !hasOtherMode
+	if err == nil && mayBeVacant {
 		e.askLapsed(t.lapsed)
 		err = e.tryWriting(ctx)
 	}
@@ -164,8 +171,10 @@ func (e *registration) enter(ctx context.Context) error {
 		e.vacant, e.cautious = time.Time{}, true
 	case crashed:
 		return e.replace(ctx, t)
-	case err != nil || len(t.live) > 0:
+	case err != nil || !mayBeVacant:
 		e.vacant, e.cautious = time.Time{}, true
+	case len(t.live) > 0:
+		e.vacant, e.cautious = cmp.Or(e.vacant, now), true
 	case !e.cautious:
 		return e.found(ctx)
 	case e.vacant.IsZero():
@@ -258,7 +267,7 @@ func (e *registration) find(ctx context.Context) ([]store.LiveRunner, error) {
 func (e *registration) found(ctx context.Context) error {
 	sent, ttl := time.Now(), quickFoundFor
 	if e.slow {
-		ttl = registrationTTL
+		ttl = e.n.rowTTL()
 	}
 	switch err := e.propose(ctx, ttl); {
 	case errors.Is(err, store.ErrOtherCluster):
@@ -273,7 +282,7 @@ func (e *registration) found(ctx context.Context) error {
 	}
 	e.markWatched(ctx) // before the first answer, after which a crash may follow at once
 	e.began = time.Now()
-	if took := time.Since(sent); took > registrationTTL/2 {
+	if took := time.Since(sent); took > e.n.rowTTL()/2 {
 		return fmt.Errorf("it took %v to let this node found the cluster, which may be too late: it asks again", took)
 	}
 	return e.n.Submit(ctx, gossip.Found{ID: e.own})
@@ -288,12 +297,12 @@ func (e *registration) stay(ctx context.Context, id member.ClusterID) error {
 		e.row.ClusterID, e.generation = own, 0
 	}
 	err := e.register(ctx)
-	switch ranOut := time.Since(e.registered) > registrationTTL; {
+	switch ranOut := time.Since(e.registered) > e.n.rowTTL(); {
 	case errors.Is(err, store.ErrRunnerGone) && ranOut:
 		e.generation = 0
 		err = e.register(ctx)
 	case errors.Is(err, store.ErrOtherCluster) && e.registered.IsZero():
-		if err = e.propose(ctx, registrationTTL); err == nil {
+		if err = e.propose(ctx, e.n.rowTTL()); err == nil {
 			err = e.register(ctx)
 		}
 	}
@@ -325,9 +334,9 @@ func (e *registration) register(ctx context.Context) (err error) {
 	try, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if e.generation != 0 {
-		err = e.store.Refresh(try, e.row, e.generation, registrationTTL)
+		err = e.store.Refresh(try, e.row, e.generation, e.n.rowTTL())
 	} else {
-		e.generation, err = e.store.Register(try, e.row, registrationTTL)
+		e.generation, err = e.store.Register(try, e.row, e.n.rowTTL())
 	}
 	if err == nil {
 		e.registered = sent

@@ -195,6 +195,9 @@ func (e *registration) replace(ctx context.Context, t table) error {
 // challenged reports whether a new node doubts that this member runs. Errors count as no: the
 // regular refresh reports them.
 func (e *registration) challenged(ctx context.Context) bool {
+	if relay.IsAddress(e.n.Self.Address) { // such a node's address never counts as refusing
+		return false
+	}
 	ctx, cancel := context.WithTimeout(ctx, challengeFor)
 	defer cancel()
 	h, err := e.store.Holder(ctx, challengeLease(e.row.Cluster))
