@@ -18,8 +18,6 @@ const Current = "0.8.0"
 type Number struct{ major, minor int }
 
 var (
-	// V07 is release 0.7.0.
-	V07 = Number{0, 7}
 	// V08 is release 0.8.0.
 	V08 = Number{0, 8}
 
