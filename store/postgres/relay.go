@@ -58,17 +58,11 @@ type relayTable struct {
 // choosePool returns the relay's own pool, or the reserved one while no new connection can be opened quickly. A full or slow
 // server or a changed password would otherwise end a node whose other connections still work.
 func (r *relayTable) choosePool(ctx context.Context) pool {
-	if r.pool.conns.Stat().IdleConns() > 0 {
-		return r.pool
-	}
-	if at := r.refused.Load(); at != nil && time.Since(*at) < reconnectEvery {
+	at := r.refused.Load()
+	if at != nil && time.Since(*at) < reconnectEvery && r.pool.conns.Stat().IdleConns() == 0 {
 		return *r.reserved
 	}
-	ctx, cancel := context.WithTimeout(ctx, connectWithin)
-	defer cancel()
-	c, err := r.pool.conns.Acquire(ctx)
-	if err == nil {
-		c.Release()
+	if ready := awaitConn(ctx, r.pool.conns, connectWithin); ready {
 		return r.pool
 	}
 	r.refused.Store(new(time.Now()))

@@ -41,13 +41,19 @@ func ageOf(c *pgxpool.Conn) time.Duration {
 // connectInBackground starts to replace a missing connection. A request that did so itself would wait for the new
 // connection, even if the other one became free.
 func connectInBackground(ctx context.Context, pool *pgxpool.Pool) {
-	if s := pool.Stat(); s.AcquiredConns() == 0 || s.TotalConns() == reservedConns {
-		return
+	if s := pool.Stat(); s.AcquiredConns() > 0 && s.TotalConns() < reservedConns {
+		awaitConn(ctx, pool, 20*time.Millisecond)
 	}
+}
+
+// awaitConn reports whether a pool has a usable connection within a time. Connecting goes on afterwards.
+func awaitConn(ctx context.Context, pool *pgxpool.Pool, within time.Duration) bool {
 	ctx, cancel := context.WithCancel(ctx) // a deadline would also end a ping, and its connection
-	defer time.AfterFunc(20*time.Millisecond, cancel).Stop()
 	defer cancel()
-	if c, err := pool.Acquire(ctx); err == nil {
+	defer time.AfterFunc(within, cancel).Stop()
+	c, err := pool.Acquire(ctx)
+	if err == nil {
 		c.Release()
 	}
+	return err == nil
 }

@@ -165,7 +165,7 @@ func TestWholeClusterPausedGoesOn(t *testing.T) {
 func TestANodeThatGetsNoCPUNamesTheLikelyCause(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var log safeBuffer
-		nodes := w.startPair(withLog(&log))
+		nodes := w.startPair(withStore(newDatabase()), withLog(&log))
 		resume := stall(nodes[1])
 		time.Sleep(time.Minute)
 		resume()

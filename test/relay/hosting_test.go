@@ -129,6 +129,9 @@ func TestLinksAndLeasesOutliveTheirConnectionsWhileNewOnesHang(t *testing.T) {
 	})
 	use := func() {
 		_, _, err := db.Exchange(t.Context(), "a", "", nil)
+		if err != nil { // its connection can expire just after it was chosen, and a node repeats the exchange
+			_, _, err = db.Exchange(t.Context(), "a", "", nil)
+		}
 		must(t, err)
 		_, err = db.Holder(t.Context(), "lease")
 		must(t, err)
