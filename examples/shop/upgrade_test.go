@@ -30,6 +30,11 @@ func TestAcceptanceRollingUpgradeAndRollback(t *testing.T) {
 	})
 }
 
+func TestMixedLinksThroughTheDatabaseSurviveAnUpgradeAndARollback(t *testing.T) {
+	released := filepath.Join(os.Getenv("MIXED_PROGRAMS"), "released", "shop")
+	upgradeAndRollBack(t, released, faulttest.Setup{Store: postgrestest.New(t).URL(), Placement: "coordinator", Relayed: true})
+}
+
 // TestMixedOrdersEndCorrectlyUnderFaults is the fault test with one released node: the one that is killed,
 // the one that is paused, or the third.
 func TestMixedOrdersEndCorrectlyUnderFaults(t *testing.T) {

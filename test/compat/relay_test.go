@@ -5,6 +5,7 @@ package compat
 import (
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,12 +28,17 @@ func TestAcceptanceThePreviousReleaseFormsNoClusterBesideARelay(t *testing.T) {
 	check(t, node.WhenUp(t.Context()))
 
 	released := startPermitsNode(t, previous, dir)
-	time.Sleep(22 * time.Second) // longer than it waits for members that have crashed
+	giveUp := time.AfterFunc(time.Minute, func() { _ = released.cmd.Process.Kill() })
+	defer giveUp.Stop()
+	if err := released.cmd.Wait(); err == nil || !strings.Contains(released.log.String(), "links through the database") {
+		t.Errorf("the node has ended with %v, want a refusal:\n%s", err, &released.log)
+	}
 	live, err := db.Live(t.Context(), "permits")
 	if len(live) != 1 || live[0].Incarnation != node.ID().UID {
 		t.Errorf("the registered nodes are %v: %v", live, err)
 	}
 	check(t, node.Leave(t.Context()))
+	released = startPermitsNode(t, previous, dir)
 	released.do("start", 0) // it takes over after the full stop
 	released.stop(true)
 }

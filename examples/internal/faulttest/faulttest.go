@@ -31,6 +31,7 @@ type Setup struct {
 	// Isolated gives each node a network namespace, and links through the store. The node must call
 	// [OpenBridges], and can then reach the address Service.
 	Isolated bool
+	Relayed  bool // links through the store, without a namespace
 	Service  string
 }
 
@@ -140,6 +141,8 @@ func Start(t *testing.T, program string, s Setup, flags ...string) *Cluster {
 		args := []string{"node", fmt.Sprint(i), "-http", p.http, "-manage", p.manage, "-placement", s.Placement}
 		if s.Isolated {
 			p.prepare, args = isolate(t, p.http, p.manage, s.Service), append(args, "-links", "store")
+		} else if s.Relayed {
+			args = append(args, "-links", "store")
 		} else {
 			p.prepare, args = func(*exec.Cmd) {}, append(args, "-listen", freeAddress())
 		}
