@@ -28,6 +28,8 @@ type Sealer struct {
 	form    atomic.Uint32
 	unfit   atomic.Bool // it is random, but refuses bytes
 	warning sync.Once
+
+	takesBytes atomic.Bool
 }
 
 // New accepts nil.
@@ -88,6 +90,7 @@ func (s *Sealer) Form(encode func() ([]byte, error)) (Form, error) {
 		second, again := s.Seal([]byte(probe))
 		err = errors.Join(err, again)
 		if err == nil {
+			s.takesBytes.Store(true)
 			s.form.Store(uint32(formOf(first, second)))
 			break
 		} else if codecwait.Is(err) {
@@ -110,9 +113,20 @@ func (s *Sealer) Encrypts(encode func() ([]byte, error)) (bool, error) {
 	return form != Clear || s.unfit.Load(), err
 }
 
-// FormFor is Form with an encoded value of the application.
+// FormFor is Form for an encoded value of the application. A value counts as Random if a clear codec would write
+// other bytes for it, because it may come from a release that encrypts.
 func (s *Sealer) FormFor(t erased.Type, c *erased.Codec, data []byte) (Form, error) {
-	return s.Form(func() ([]byte, error) { return Recode(t, c, c, data) })
+	form, err := s.Form(func() ([]byte, error) { return Recode(t, c, c, data) })
+	if s == nil || form != Clear || err != nil || !s.takesBytes.Load() {
+		return form, err
+	}
+	own, err := Recode(t, c, c, data)
+	if codecwait.Is(err) {
+		return Clear, err
+	} else if err == nil && !bytes.Equal(own, data) {
+		return Random, nil
+	}
+	return Clear, nil
 }
 
 // Recode decodes a value and encodes it again.
