@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -38,13 +39,14 @@ const (
 // virtual time, so do not call Explore inside [synctest.Test]. setup runs on every node that starts.
 //
 // A panic of the application fails a run, and so does a rejected send or timer. At the first failure
-// Explore fails t with a timeline, reduced to the faults that matter. A seed does not fix the order of
-// goroutines, so Explore also reports how often it fails again. The environment variable TROUPE_SEED selects one seed.
+// Explore prints the seed and its timeline at once. It then fails t with a timeline that is reduced to the faults that matter.
+// A seed does not fix the order of goroutines, so Explore also reports how often it fails again.
+// The environment variable TROUPE_SEED selects one seed.
 //
 // The scenario should report through its [Sim], not through t, and create its fakes again before it first uses the Sim.
 func Explore[A any](t *testing.T, o Options, setup func(*troupe.Node) (A, error), scenario func(*Sim[A])) {
 	t.Helper()
-	e := explorer{t: t, options: o, setup: untyped(setup), scenario: func(r *run) { scenario(&Sim[A]{r.verdict, r}) }}
+	e := explorer{t: t, early: os.Stdout, options: o, setup: untyped(setup), scenario: func(r *run) { scenario(&Sim[A]{r.verdict, r}) }}
 	if report := e.explore(); report != "" {
 		t.Error(report)
 	}
@@ -89,6 +91,7 @@ func (s *Sim[A]) Settle() { s.run.settle() }
 
 type explorer struct {
 	t        *testing.T
+	early    io.Writer // gets a failure before it is reduced, because a timeout would lose the log of t
 	options  Options
 	setup    setupFunc
 	scenario func(*run)
@@ -157,6 +160,7 @@ func (e explorer) firstFailure(seed int, faults []fault, tries int) *run {
 func (e explorer) report(failed *run) string {
 	seed, all, text := failed.seed, failed.faults, ""
 	if !e.t.Failed() {
+		fmt.Fprintln(e.early, e.describe(failed, ", and its faults are now being reduced"))
 		again := 0
 		for range repeats {
 			if e.run(seed, all).verdict.Failed() {
@@ -168,6 +172,10 @@ func (e explorer) report(failed *run) string {
 		}
 		text = fmt.Sprintf(" in %d of %d repeats, and needs %d of its %d faults", again, repeats, len(failed.faults), len(all))
 	}
+	return e.describe(failed, text)
+}
+
+func (e explorer) describe(failed *run, details string) string {
 	name := strings.NewReplacer("/", "$/^", "'", `'\''`).Replace(regexp.QuoteMeta(e.t.Name()))
-	return fmt.Sprintf("seed %d fails%s\nrepeat it with: TROUPE_SEED=%[1]d go test -run '^%[3]s$'\n%s", seed, text, name, failed.timeline.summary()+failed.postscript)
+	return fmt.Sprintf("seed %d fails%s\nrepeat it with: TROUPE_SEED=%[1]d go test -run '^%[3]s$'\n%s", failed.seed, details, name, failed.timeline.summary()+failed.postscript)
 }

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"regexp"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -267,5 +268,20 @@ func TestSettleWaitsForRetries(t *testing.T) {
 			s.Settle()
 			expect(s, "effects", 1, a.effects())
 		})
+	}
+}
+
+func TestAFailureIsPrintedBeforeItIsRepeated(t *testing.T) {
+	var printed strings.Builder
+	var before []string // what was printed when each run began
+	troupetest.ReportTo(&printed, t, troupetest.Options{Seeds: 1, Nodes: 1}, newShop(true).with(), func(s *sim) {
+		before = append(before, printed.String())
+		if len(before) > 1 { // the first run has no faults
+			s.Error("the sum is wrong")
+		}
+	})
+	want := regexp.MustCompile(`(?s)^seed 1 fails.*TROUPE_SEED=1 .*the sum is wrong`)
+	if before[1] != "" || !want.MatchString(before[2]) {
+		t.Errorf("got %q before the first three runs, want %v before the third", before[:3], want)
 	}
 }
