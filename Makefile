@@ -226,7 +226,7 @@ clients: ## generate TypeScript, Python and Go clients, check their types and ca
 race: ## the tests of concurrent code with the race detector
 	.ci/race ./... ./test/linear/... ./test/chaos/...
 
-.PHONY: long race-servers swarm
+.PHONY: long race-servers swarm lifetime
 race-servers: #soak# the race detector, also on the tests with PostgreSQL and Chromium
 	.ci/run $@
 
@@ -235,7 +235,12 @@ long: #soak# the tests with all their seeds and data
 
 swarm: SEEDS = 500
 swarm: #soak# all features together under random faults, over SEEDS (500) seeds
-	$(GO) test ./test/swarm -timeout 60m -seeds $(SEEDS)
+	$(GO) test ./test/swarm -run TestSwarm -timeout 60m -seeds $(SEEDS)
+
+lifetime: SEEDS = 500
+lifetime: FIRST = 0
+lifetime: #soak# deployments, long pauses and repairs under random faults, over SEEDS (500) seeds from FIRST (0)
+	$(GO) test ./test/swarm -run TestLifetime -timeout 60m -seeds $(SEEDS) -first $(FIRST)
 
 .PHONY: mixed
 mixed: SEEDS = 12
@@ -247,10 +252,11 @@ mixed: ## the shop's fault test and SEEDS (12) random workloads, with nodes of t
 	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/shop
 	CI=true MIXED_PROGRAMS=$(CURDIR)/bin/mixed $(MIXED) ./examples/internal/faulttest -seeds $(SEEDS)
 
-mutants: #soak# inject bugs into membership, sharding and transactions; the simulations must find each
+mutants: #soak# inject bugs into the library; the simulations must find each
 	$(GO) test ./test/linear -run TestBugsInTheSource -mutants -v -timeout 60m
 	$(GO) test ./internal/testing/sim -run TestStormsFindPlants -mutants -v -timeout 60m
 	$(GO) test ./shard/internal/shardsim -run TestMutants -v -timeout 60m
+	$(GO) test ./test/swarm -run TestMutants -mutants -v -timeout 60m
 
 moves: #bench# rolling restarts, kills and scale-outs under load (15 minutes); writes bin/moves.csv
 	@mkdir -p bin

@@ -95,6 +95,7 @@ var processes = on(rotated, []step{
 	{name: "growth", cost: 60 * sec, groups: "postgres,long", packages: "./test/growth", run: "^Test(TenTimes|ARunTakes)"},
 	{name: "orders", cost: 40 * sec, groups: "long", packages: "./bench/orders"},
 	{name: "sim", cost: 90 * sec, packages: "./internal/testing/sim ./shard/internal/shardsim", script: "make sim"},
+	{name: "lifetime", cost: 60 * sec, packages: "./test/swarm", run: "^TestLifetime", args: "-seeds 100"},
 	{name: "race-overload", cost: 120 * sec, runner: ".ci/race", packages: "./test/overload", groups: "long", run: smallOverloads},
 	{name: "quic", cost: 15 * sec, packages: "./transport/quic", run: "^TestSuite", args: "-each-security"},
 	{name: "openapi", cost: 60 * sec, packages: "./gateway ./examples/shop", run: "^$", script: ".ci/openapi"},
@@ -121,6 +122,7 @@ var releaseOnly = on(release, []step{
 	{name: "previous-tests", cost: 600 * sec, script: ".ci/previous-tests"},
 	{name: "race-overload-large", cost: 600 * sec, runner: ".ci/race", packages: "./test/overload", groups: "long", skip: smallOverloads},
 	{name: "swarm", cost: 330 * sec, packages: "./test/swarm", script: "make swarm"},
+	{name: "lifetime-large", cost: 300 * sec, packages: "./test/swarm", run: "^TestLifetime", script: "make lifetime FIRST=100"},
 	{
 		name: "race-servers", cost: 600 * sec, runner: ".ci/race", groups: servers,
 		packages: "./app/... ./cmd/... ./examples/... ./gateway/... ./manage/... ./outbox/... ./projection/... ./sqlstep/... ./store/... ./test/linear ./test/relay ./workflow/internal/e2e",

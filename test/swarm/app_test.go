@@ -17,6 +17,7 @@ import (
 type app struct {
 	*simulation
 	*process
+	shop  *shop // only in a lifetime, which uses none of the fields below
 	kinds [2]accountType
 
 	limit     *entity.Limit

@@ -51,6 +51,9 @@ func (sim *simulation) configure(i int, c *troupe.Config) {
 	} else if sim.on["freeze"] {
 		c.Transport = freezingTransport{c.Transport, &app{simulation: sim, process: p}}
 	}
+	if sim.on[atStep] && !sim.on[relayed] {
+		c.Transport = tappedTransport{c.Transport, sim, i}
+	}
 	c.Log = slog.New(nodeLog{simulation: sim, node: i})
 }
 
@@ -64,13 +67,13 @@ func (sim *simulation) setup(n *troupe.Node) (*app, error) {
 		<-n.Done()
 		p.conn.Dead.Store(true)
 		sim.locked(func() { p.ended = time.Now() })
-		sim.logf("node %d has ended: %v", p.index, n.Err())
+		sim.eventf("", "node %d has ended: %v", p.index, n.Err())
 		if errors.Is(n.Err(), troupe.ErrDowned) {
 			sim.count("nodes downed")
 		}
 	})
 	a := &app{simulation: sim, process: p}
-	return a, a.join(n)
+	return a, sim.program(a, n)
 }
 
 // supervise starts a node again whenever it has stopped.
@@ -86,11 +89,20 @@ func (sim *simulation) supervise(i int) {
 		if sleep(sim.ctx, pause) != nil {
 			return
 		}
-		sim.logf("node %d starts with version %d", i, sim.release.Load())
+		for sim.downFor(i) > 0 && sim.ctx.Err() == nil {
+			_ = sleep(sim.ctx, sim.downFor(i))
+		}
+		sim.eventf("", "node %d starts with version %d", i, sim.release.Load())
 		if err := sim.cluster.Restart(i); err != nil {
-			sim.logf("node %d has not started: %v", i, err)
+			sim.eventf("", "node %d has not started: %v", i, err)
 		}
 	}
+}
+
+// downFor returns how long a node must not start.
+func (sim *simulation) downFor(i int) (d time.Duration) {
+	sim.locked(func() { d = time.Until(sim.until[fmt.Sprint("down ", i)]) })
+	return d
 }
 
 func (sim *simulation) kill(p *process) {
@@ -102,7 +114,7 @@ func (sim *simulation) kill(p *process) {
 		return
 	}
 	sim.count("crashes")
-	sim.logf("node %d is killed", p.index)
+	sim.eventf("", "node %d is killed", p.index)
 	sim.background.Go(func() { sim.cluster.Kill(p.index) })
 }
 
@@ -125,7 +137,7 @@ func (sim *simulation) allUp() bool {
 // replace stops a node gracefully, and waits for its successor.
 func (sim *simulation) replace(i int) {
 	old := sim.cluster.App(i)
-	sim.logf("node %d leaves", i)
+	sim.eventf("", "node %d leaves", i)
 	sim.count("leaves")
 	if err := old.node.Leave(sim.ctx); err != nil && sim.graceful() {
 		sim.failf("leave: node %d: %v", i, err)

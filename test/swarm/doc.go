@@ -1,17 +1,22 @@
 // Package swarm tests Troupe's features in combination, under faults, through the public API. It runs
-// three or four nodes on a memory store in virtual time.
+// three or four nodes on a memory store in virtual time. TestSwarm plays a busy half minute with all
+// features, and TestLifetime plays hours or days of a shop with its deployments and operators.
 //
 //	go test ./test/swarm -seeds 50 -first 100
+//
+// A failure prints its seed and a short history at once. A seed does not fix the order of goroutines, so
+// the command that repeats it makes ten attempts. Add -log to see everything, and -off or -on to
+// narrow down the cause.
+//
+// Faults strike at random times, at a write to the store, or just after a control message of a move, a
+// downing or a change of coordinator.
+//
+// # TestSwarm
 //
 // Each seed turns on a random subset of the features and faults in plan_test.go, and plans up to 200
 // requests. A request is a tree of effects. An effect is an entry in an account's log, and each edge is
 // the feature that causes the next one: a call in a transaction, a message, a reminder, a timer, a
-// task, a request, a run or a signal. At the end, the verifier compares the logs with the plan.
-//
-// A seed fixes the plan but not the order of goroutines, so the command that a failure prints makes
-// ten attempts. Add -log to see what happened, and -off or -on to narrow down the cause.
-//
-// # What it checks
+// task, a request, a run or a signal. At the end, the verifier compares the logs with the plan:
 //
 //   - Each effect is applied once or never, as follows from its parent, its caller's outcome, a dead
 //     letter, a cancellation, or its run's status and compensations.
@@ -29,10 +34,32 @@
 //   - No lock, permit, message, reminder, task, stream, wait, uncalled cleanup or goroutine is left.
 //   - Nothing waits for a mutex that is held across a call of the store, since every call takes time.
 //
-// # What it does not check
+// # TestLifetime
 //
-// It has no clock skew, real database, SQL steps, outbox, HTTP, restore or other release of Troupe, and
-// says nothing about fairness or scale. A freeze stops a node's links, membership loop, store calls
+// Each seed turns on a random subset of the lists in lifetime_test.go, and plays a few episodes. Callers
+// retry by OutcomeOf and repeat their keys, also from a call-only node. Operators use the management API
+// to restart runs, retry dead letters, erase people and edit states, and they race each other. Releases
+// have bugs, rename steps, and change types, indexes and encryption. A pause stops all nodes for up to
+// 26 hours, and may restore a backup. After each episode it checks the following:
+//
+//   - The bank has each charge once, or as often as confirmed previews have announced. A compensated
+//     order is refunded, and nothing is shipped without a reservation.
+//   - An erased person leaves nothing, and one who has returned loses nothing.
+//   - All stored work ends without new traffic, unless the simulation blocks it, as with a bad release.
+//   - /why names the type of all blocked work, and is not empty while other work waits for a minute.
+//   - A change that CheckSchema accepts keeps the data. Indexes and read models equal the states.
+//   - OutcomeOf agrees with what has happened, and a call-only node's messages keep their order.
+//
+// To test the simulation itself, this command puts known faults back into the library, one at a time:
+//
+//	go test ./test/swarm -run TestMutants -mutants -v -timeout 60m
+//
+// # What they do not check
+//
+// They have no clock skew, real store, SQL steps, outbox, gateway, second data center or other release
+// of Troupe, and say nothing about fairness or scale. Hours pass only while all nodes are down.
+//
+// A freeze stops a node's links, membership loop, store calls
 // and methods, but not its timers. A failover loses the answers in flight, but no commit. A missing
 // reset of a connection is noticed only if pushes were lost.
 package swarm

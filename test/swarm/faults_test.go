@@ -32,7 +32,7 @@ func (sim *simulation) injectAll() {
 
 func (sim *simulation) inject(s fault, end time.Time) {
 	a := sim.cluster.App(s.node)
-	sim.logf("FAULT %v", s)
+	sim.eventf("", "FAULT %v", s)
 	switch s.kind {
 	case "crash":
 		sim.kill(a.process)
@@ -51,6 +51,8 @@ func (sim *simulation) inject(s fault, end time.Time) {
 		if err == nil {
 			sim.count("moves")
 		}
+	case atStep:
+		sim.interruptProtocol(s)
 	case "freeze":
 		sim.locked(func() { a.frozen = slices.MaxFunc([]time.Time{a.frozen, end}, time.Time.Compare) }) // freezes may overlap
 		a.conn.Freeze(end)

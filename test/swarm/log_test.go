@@ -13,8 +13,31 @@ import (
 
 func (sim *simulation) logf(format string, args ...any) {
 	if *verbose {
-		fmt.Println(time.Now().UTC().Format("04:05.000000"), fmt.Sprintf(format, args...))
+		fmt.Println(time.Now().UTC().Format("2 15:04:05.000000"), fmt.Sprintf(format, args...))
 	}
+}
+
+// An event is a line of the history. Its subject is the ID of an order, a payment or the like, or empty for the cluster.
+type event struct{ subject, text string }
+
+func (sim *simulation) eventf(subject, format string, args ...any) {
+	text := strings.TrimSpace(subject + " " + fmt.Sprintf(format, args...))
+	sim.logf("%s", text)
+	line := fmt.Sprintf("  day %s %.240s\n", time.Now().UTC().Format("2 15:04:05.000"), text)
+	sim.locked(func() { sim.events = append(sim.events, event{subject, line}) })
+}
+
+// shortHistory returns the latest events of the cluster, and of the subjects that a problem names.
+func shortHistory(events []event, problem string) (text string) {
+	const linesPerSubject = 20
+	shown := map[string]int{}
+	for _, e := range slices.Backward(events) {
+		if strings.Contains(problem, e.subject) && shown[e.subject] < linesPerSubject {
+			shown[e.subject]++
+			text = e.text + text
+		}
+	}
+	return text
 }
 
 // A nodeLog is a node's log. It is enabled whether or not it prints, so that printing does not change a run.
@@ -37,7 +60,7 @@ func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "member evicted") {
 		j.evicted.Store(time.Now().UnixNano())
 	}
-	diverges := strings.HasPrefix(r.Message, "run diverged")
+	diverges := !j.on[renames] && strings.HasPrefix(r.Message, "run diverged")
 	restarts := r.Message == "actor failed"
 	if !*verbose && !restarts && !diverges {
 		return nil

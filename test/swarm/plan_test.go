@@ -28,7 +28,7 @@ var (
 	allFeatures = strings.Fields(`txn unique messages reminders timers tasks requests nested limits streams flows control signals
 		sweeps schedule projection watch cache live room tickets flaky passivate ring tight hot cipher`)
 	allFaults = strings.Fields(`crash crashAtWrite crashAll leave deploy move partition oneWay freeze reset slowNet
-		outage nodeOutage failover lostReply lostRequest lateWrite slowStore codecOutage codecBlips overload`)
+		outage nodeOutage failover lostReply lostRequest lateWrite slowStore codecOutage codecBlips overload atStep`)
 	gracefulFaults = []string{"leave", "deploy", "move"}
 )
 
@@ -40,6 +40,7 @@ type plan struct {
 	seed          uint64
 	on            map[string]bool // features and faults
 	nodes, shards int
+	stopsAll      bool // all nodes are killed for a pause, whatever the faults
 	options       typeOptions
 	ops           []*op
 	faults        []fault
@@ -145,7 +146,9 @@ func (p *plan) enabled(among []string) []string {
 }
 
 // graceful reports whether nothing may be lost, not even in memory.
-func (p *plan) graceful() bool { return len(p.enabled(allFaults)) == len(p.enabled(gracefulFaults)) }
+func (p *plan) graceful() bool {
+	return !p.stopsAll && len(p.enabled(allFaults)) == len(p.enabled(gracefulFaults))
+}
 
 // faultless reports whether, in addition, no method fails by chance and no queue is full.
 func (p *plan) faultless() bool { return p.graceful() && !p.on["flaky"] && !p.on["tight"] }

@@ -2,11 +2,13 @@ package swarm
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
 func (p *plan) String() string {
-	return fmt.Sprintf("%d nodes, %d shards, %d ops, %v, %v", p.nodes, p.shards, len(p.ops), p.enabled(append([]string{relayed}, allFeatures...)), p.enabled(allFaults))
+	return fmt.Sprintf("%d nodes, %d shards, %v", p.nodes, p.shards, p.enabled(slices.Sorted(maps.Keys(p.on))))
 }
 
 func (o *op) String() string {

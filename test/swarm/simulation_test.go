@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -16,16 +17,19 @@ import (
 // A simulation is a cluster, its database, its clients and all that they have seen.
 type simulation struct {
 	*plan
-	db         *faulty.Database
-	cluster    *troupetest.Cluster[*app]
-	ctx        context.Context
-	began      time.Time
-	release    atomic.Int64 // the version with which nodes start
-	rolling    atomic.Bool  // a rollout is in progress
-	clock      atomic.Int64 // logical; orders requests
-	active     atomic.Int64 // entities whose cleanup has not run
-	evicted    atomic.Int64 // when a member was last evicted, in Unix nanoseconds
-	background sync.WaitGroup
+	program      func(*app, *troupe.Node) error
+	trap         atomic.Pointer[stepTrap]
+	answerWithin time.Duration // for a request to a recovered cluster
+	db           *faulty.Database
+	cluster      *troupetest.Cluster[*app]
+	ctx          context.Context
+	began        time.Time
+	release      atomic.Int64 // the version with which nodes start
+	rolling      atomic.Bool  // a rollout is in progress
+	clock        atomic.Int64 // logical; orders requests
+	active       atomic.Int64 // entities whose cleanup has not run
+	evicted      atomic.Int64 // when a member was last evicted, in Unix nanoseconds
+	background   sync.WaitGroup
 
 	mu          sync.Mutex
 	faultRandom *rand.Rand
@@ -34,12 +38,13 @@ type simulation struct {
 	counts      map[string]int
 	notes       map[string]string
 	problems    []string
+	events      []event
 	history
 }
 
 func newSimulation(p *plan) *simulation {
 	sim := &simulation{
-		plan: p, db: faulty.New(p.seed), began: time.Now(),
+		plan: p, answerWithin: 10 * time.Second, program: (*app).join, db: faulty.New(p.seed), began: time.Now(),
 		faultRandom: rand.New(rand.NewPCG(p.seed, 2)), starting: make([]*process, p.nodes),
 		until: map[string]time.Time{}, counts: map[string]int{}, notes: map[string]string{}, history: newHistory(),
 	}
@@ -116,7 +121,12 @@ func (sim *simulation) firstTime(key string) (first bool) {
 func (sim *simulation) failf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...) + fmt.Sprintf(" [%v]", time.Since(sim.began).Round(time.Millisecond))
 	sim.logf("PROBLEM %s", text)
-	sim.locked(func() { sim.problems = append(sim.problems, text) })
+	sim.locked(func() {
+		if len(sim.problems) == 0 { // the test's own log would be lost in a timeout
+			fmt.Printf("seed %d fails: %s\n%s", sim.seed, text, shortHistory(sim.events, text))
+		}
+		sim.problems = append(sim.problems, text)
+	})
 }
 
 func (sim *simulation) failed() (failed bool) {

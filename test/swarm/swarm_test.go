@@ -26,10 +26,28 @@ var (
 const maxFailures = 5
 
 func TestSwarm(t *testing.T) {
-	force := forced(t)
+	force := forced(t, slices.Concat(allFeatures, allFaults, []string{relayed}))
+	runSeeds(t, func(_ *testing.T, seed uint64) (*simulation, func()) {
+		sim := newSimulation(newPlan(seed, force))
+		return sim, sim.run
+	})
+}
+
+func TestLifetime(t *testing.T) {
+	force := forced(t, slices.Concat(shopFeatures, shopOptions, shopEvents, shopFaults))
+	runSeeds(t, func(t *testing.T, seed uint64) (*simulation, func()) {
+		l := newLifetime(t, seed, force)
+		return l.simulation, l.run
+	})
+}
+
+// A preparation returns the simulation of a seed, and the function that runs it.
+type preparation func(t *testing.T, seed uint64) (_ *simulation, run func())
+
+func runSeeds(t *testing.T, prepare preparation) {
 	totals, failures := map[string]int{}, 0
 	for seed := *firstSeed; seed < *firstSeed+*seeds && failures < maxFailures; seed++ {
-		passed := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runSeed(t, newPlan(seed, force), totals) })
+		passed := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runSeed(t, seed, prepare, totals) })
 		if !passed {
 			failures++
 		}
@@ -38,8 +56,8 @@ func TestSwarm(t *testing.T) {
 }
 
 // forced returns the features and faults that the flags turn on or off.
-func forced(t *testing.T) map[string]bool {
-	force, known := map[string]bool{}, slices.Concat(allFeatures, allFaults, []string{relayed})
+func forced(t *testing.T, known []string) map[string]bool {
+	force := map[string]bool{}
 	set := func(list string, on bool) {
 		for name := range strings.FieldsSeq(strings.ReplaceAll(list, ",", " ")) {
 			if !slices.Contains(known, name) {
@@ -54,8 +72,9 @@ func forced(t *testing.T) map[string]bool {
 }
 
 // repeatCommand returns the command that runs one seed again.
-func repeatCommand(seed uint64) string {
-	command := fmt.Sprintf("go test ./test/swarm -run TestSwarm -count 10 -failfast -seeds 1 -first %d", seed)
+func repeatCommand(t *testing.T, seed uint64) string {
+	test, _, _ := strings.Cut(t.Name(), "/")
+	command := fmt.Sprintf("go test ./test/swarm -run %s -count 10 -failfast -seeds 1 -first %d", test, seed)
 	if *forceOn != "" || *forceOff != "" {
 		command += fmt.Sprintf(" -on %q -off %q", *forceOn, *forceOff)
 	}
@@ -63,21 +82,23 @@ func repeatCommand(seed uint64) string {
 }
 
 // runSeed runs a plan in virtual time, and adds its counts to totals.
-func runSeed(t *testing.T, p *plan, totals map[string]int) {
+func runSeed(t *testing.T, seed uint64, prepare preparation, totals map[string]int) {
+	var p *plan
 	defer func() {
 		// A bubble panics if goroutines are left in it. After a reported failure, other seeds go on.
 		if r := recover(); r != nil {
 			t.Errorf("panic: %v", r)
 		}
 		if t.Failed() {
-			t.Logf("plan: %v\nrepeat with: %s", p, repeatCommand(p.seed))
+			t.Logf("plan: %v\nrepeat with: %s", p, repeatCommand(t, seed))
 		}
 	}()
-	stop := watchdog(p.seed)
+	stop := watchdog(repeatCommand(t, seed))
 	defer stop()
 	synctest.Test(t, func(t *testing.T) {
-		sim := newSimulation(p)
-		sim.run()
+		sim, run := prepare(t, seed)
+		p = sim.plan
+		run()
 		synctest.Wait()
 		sim.checkShutdown()
 		for name, n := range sim.counts {
@@ -93,7 +114,7 @@ var progress atomic.Int64 // calls of stores
 
 // watchdog ends the process if virtual time stands still. That happens when a goroutine waits for a
 // mutex that another holds across a call of the store.
-func watchdog(seed uint64) (stop func()) {
+func watchdog(command string) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		for last := int64(-1); progress.Load() != last; {
@@ -105,7 +126,7 @@ func watchdog(seed uint64) (stop func()) {
 			}
 		}
 		debug.SetTraceback("all")
-		panic("virtual time stands still; look for sync.Mutex.Lock below, and repeat with: " + repeatCommand(seed))
+		panic("virtual time stands still; look for sync.Mutex.Lock below, and repeat with: " + command)
 	}()
 	return func() { close(done) }
 }

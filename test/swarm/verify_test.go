@@ -135,11 +135,11 @@ func (v *verifier) unsettled() []string {
 }
 
 // mustAnswer makes a request that a recovered cluster must answer.
-func (v *verifier) mustAnswer(what string, request func(context.Context) error) {
-	ctx, cancel := context.WithTimeout(v.ctx, 10*time.Second)
+func (sim *simulation) mustAnswer(what string, request func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(sim.ctx, sim.answerWithin)
 	defer cancel()
 	if err := request(ctx); err != nil {
-		v.failf("unavailable: %s: %v; %s", what, err, v.why())
+		sim.failf("unavailable: %s: %v; %s", what, err, sim.why())
 	}
 }
 

@@ -104,6 +104,7 @@ func do(ctx context.Context, f callFault, call func(context.Context) error) erro
 	d.Count("store calls")
 	later := func(delay time.Duration) {
 		d.Count("late writes")
+		d.locked(func() { d.late = time.Now().Add(max(delay, time.Until(d.late))) })
 		time.AfterFunc(delay, func() { _ = call(lateContext{context.Background()}) })
 	}
 	if f.Dead.Load() {

@@ -63,6 +63,7 @@ type Database struct {
 	random *rand.Rand
 	until  map[Fault]time.Time
 	trap   Trap
+	late   time.Time // of the last late write
 }
 
 // New returns an empty database.
@@ -81,6 +82,12 @@ func (d *Database) Begin(f Fault, until time.Time) { d.locked(func() { d.until[f
 
 // Set replaces the trap.
 func (d *Database) Set(t Trap) { d.locked(func() { d.trap = t }) }
+
+// Disarm removes the trap. It returns the time by which the late writes so far are carried out.
+func (d *Database) Disarm() (quiet time.Time) {
+	d.locked(func() { d.trap, quiet = Trap{}, d.late })
+	return quiet
+}
 
 // Failover is an [Outage] in which the calls in flight get no answer, whether or not they were carried out.
 func (d *Database) Failover(until time.Time) {

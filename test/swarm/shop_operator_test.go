@@ -1,0 +1,106 @@
+package swarm
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/workflow"
+)
+
+// A preview is the answer to the dry run of a restart.
+type preview struct {
+	Message, Revision string
+	Repeated          []workflow.StepInfo
+	MayBeUndone       []string
+}
+
+var advisedStep = regexp.MustCompile(`restart from (?:its beginning|"([^"]+)")`)
+
+// pickOrder returns an order whose run has one of the statuses, or nil.
+func (l *lifetime) pickOrder(random *rand.Rand, statuses ...workflow.Status) *order {
+	ctx, cancel := context.WithTimeout(l.ctx, time.Second)
+	defer cancel()
+	runs, _ := collect(l.member(random).runs.Find(ctx, workflow.Filter{})) // after an error the operator does nothing
+	runs = slices.DeleteFunc(runs, func(e workflow.Entry) bool { return !slices.Contains(statuses, e.Status) })
+	if len(runs) == 0 {
+		return nil
+	}
+	o := l.orderOf(pick(random, runs...).ID)
+	l.locked(func() { o.operated = true })
+	return o
+}
+
+func (l *lifetime) changeRun(random *rand.Rand, o *order, form url.Values, into any) (status int) {
+	return l.member(random).operate(o.id, http.MethodPut, "/workflows/checkout/run?id="+o.id, form.Encode(), into)
+}
+
+func (l *lifetime) cancelOrder(random *rand.Rand) {
+	if o := l.pickOrder(random, workflow.Running, workflow.Waiting, workflow.Failing, workflow.Stalled); o != nil {
+		l.changeRun(random, o, url.Values{"operation": {"Cancel"}}, nil)
+	}
+}
+
+// repairOrder has one or two operators work on the same run.
+func (l *lifetime) repairOrder(random *rand.Rand) {
+	o := l.pickOrder(random, workflow.Failed, workflow.Cancelled, workflow.Failing, workflow.Stalled)
+	if o == nil {
+		return
+	}
+	l.locked(func() { o.mended = o.mended || random.IntN(4) > 0 })
+	for range 1 + random.IntN(2) {
+		own := rand.New(rand.NewPCG(random.Uint64(), 0))
+		l.clients.Go(func() {
+			if own.IntN(4) == 0 {
+				l.changeRun(own, o, url.Values{"operation": {pick(own, "Retry", "RetryNow")}}, nil)
+			} else {
+				l.restartOrder(own, o, pick(own, "", "", "", "", "reserve", "charge", "charge", "ship"))
+			}
+		})
+	}
+}
+
+// restartOrder previews a restart, and confirms it after some thought. from may be empty. The operator follows the
+// advice of a refusal blindly, and gives up a step of their own choice if the preview warns of it.
+func (l *lifetime) restartOrder(random *rand.Rand, o *order, from string) {
+	var shown preview
+	form := url.Values{"operation": {"Restart"}, "dryRun": {"true"}, "from": {from}}
+	status := l.changeRun(random, o, form, &shown)
+	if advice := advisedStep.FindStringSubmatch(shown.Message); advice != nil {
+		form.Set("from", advice[1])
+		form.Set("fromBeginning", fmt.Sprint(advice[1] == ""))
+		status = l.changeRun(random, o, form, &shown)
+	} else if from != "" && len(shown.MayBeUndone) > 0 {
+		return
+	}
+	if status != http.StatusOK {
+		return
+	}
+	newKeys := []string{}
+	for _, step := range shown.Repeated {
+		if effect, _, _ := strings.Cut(step.Name, " "); step.Key != "" && l.balance(o.id, effect).standing() == 0 {
+			newKeys = append(newKeys, step.Name)
+		}
+	}
+	keys, _ := json.Marshal(newKeys)
+	form.Del("dryRun")
+	form.Set("operation", "RestartWithKeys")
+	form.Set("newKeys", string(keys))
+	form.Set("revision", shown.Revision)
+	time.Sleep(pick(random, 0, 100*time.Millisecond, 2*time.Second))
+	status = l.changeRun(random, o, form, nil)
+	if status == http.StatusOK || status >= http.StatusInternalServerError {
+		l.locked(func() {
+			for _, step := range shown.Repeated {
+				o.announced[fmt.Sprint(step.Name, step.Began, step.Warning)] = true
+			}
+		})
+	}
+}
