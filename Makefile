@@ -162,8 +162,9 @@ bench-speed: #bench# durable commands and messages beside Pekko, River and relea
 	$(GO) run ./bench/speed
 
 .PHONY: bench-overload
-bench-overload: #bench# successful calls and their p99 at up to five times the database's capacity, beside net/http and pgx (4 minutes)
+bench-overload: #bench# successful calls and their p99 at up to five times the database's capacity, beside net/http and pgx; then with starts of runs (7 minutes)
 	$(GO) run ./bench/overload -chart docs/benchmarks/overload.svg
+	$(GO) run ./bench/overload -mixed 1m
 
 bench-steady: DURATION = 20m
 bench-steady: #bench# rates and table sizes each minute under keyed load with expiring results, for DURATION (20m)

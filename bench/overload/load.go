@@ -29,8 +29,11 @@ func newTarget(address string) *target {
 
 // deposit makes a keyed call to one of a million wallets.
 func (t *target) deposit() error {
-	url := fmt.Sprintf("http://%s/wallets/%d/deposit", t.address, rand.N(1_000_000))
-	r, err := http.NewRequestWithContext(context.Background(), http.MethodPost, url, strings.NewReader("1"))
+	return t.post(fmt.Sprintf("/wallets/%d/deposit", rand.N(1_000_000)))
+}
+
+func (t *target) post(path string) error {
+	r, err := http.NewRequestWithContext(context.Background(), http.MethodPost, "http://"+t.address+path, strings.NewReader("1"))
 	if err != nil {
 		return err
 	}
@@ -42,21 +45,21 @@ func (t *target) deposit() error {
 	}
 	defer response.Body.Close()
 	_, err = io.Copy(io.Discard, response.Body)
-	if response.StatusCode != http.StatusOK {
+	if response.StatusCode >= http.StatusMultipleChoices {
 		return errors.New(response.Status)
 	}
 	return err
 }
 
-// capacity returns the rate of 32 callers that each wait for their last call.
-func (t *target) capacity(length time.Duration) float64 {
+// capacityFor returns the rate of 32 callers that each wait for their last call.
+func capacityFor(call func() error, length time.Duration) float64 {
 	var callers sync.WaitGroup
 	var succeeded atomic.Int64
 	began := time.Now()
 	for range 32 {
 		callers.Go(func() {
 			for time.Since(began) < length {
-				if err := t.deposit(); err == nil {
+				if err := call(); err == nil {
 					succeeded.Add(1)
 				}
 			}
@@ -74,14 +77,14 @@ type summary struct {
 }
 
 // offer starts calls at a fixed rate, whether or not earlier ones have ended. It returns once the last has started.
-func (t *target) offer(rate float64, length, warmUp time.Duration) (result func() summary) {
+func offer(call func() error, rate float64, length, warmUp time.Duration) (result func() summary) {
 	var calls sync.WaitGroup
 	began, took := time.Now(), make([]time.Duration, int(rate*length.Seconds()))
 	for i := range took {
 		due := began.Add(time.Duration(float64(i) / rate * float64(time.Second)))
 		time.Sleep(time.Until(due))
 		calls.Go(func() {
-			if err := t.deposit(); err == nil {
+			if err := call(); err == nil {
 				took[i] = time.Since(due)
 			}
 		})
@@ -104,7 +107,7 @@ func (t *target) offer(rate float64, length, warmUp time.Duration) (result func(
 func (t *target) awaitNormal(rate float64, normal time.Duration) (after time.Duration) {
 	var seconds []func() summary
 	for after < time.Minute {
-		seconds = append(seconds, t.offer(rate, time.Second, 0))
+		seconds = append(seconds, offer(t.deposit, rate, time.Second, 0))
 		if len(seconds) <= int(patience/time.Second) { // asking earlier could pause the load
 			continue
 		}

@@ -1,5 +1,7 @@
 // Overload offers a wallet service up to five times what its database can do, and measures the calls that succeed. It
 // compares Troupe with an ordinary service on net/http and pgx. Each is a process of its own, on a private PostgreSQL.
+//
+// With -mixed, it offers Troupe alone both calls and starts of runs.
 package main
 
 import (
@@ -39,7 +41,14 @@ func main() {
 	names := flag.String("services", "troupe,pgx", "the services to measure")
 	length := flag.Duration("for", 16*time.Second, "length of each load, whose second half is measured")
 	chart := flag.String("chart", "", "file for the chart")
+	mixed := flag.Duration("mixed", 0, "measure deposits and starts of runs instead, with an overload of this length")
 	flag.Parse()
+	if *mixed > 0 {
+		if err := measureMixed(context.Background(), *mixed); err != nil {
+			exit(fmt.Errorf("mixed load: %w", err))
+		}
+		return
+	}
 	var curves []curve
 	fmt.Println("| Service | Load | Offered a second | Successful a second | Their p99 | Normal again after |\n|---|--:|--:|--:|--:|--:|")
 	for name := range strings.SplitSeq(*names, ",") {
@@ -76,14 +85,14 @@ func measure(ctx context.Context, name string, length time.Duration) (curve, err
 		return c, err
 	}
 	defer stop()
-	to.capacity(2 * time.Second) // places the shards, and opens connections
+	capacityFor(to.deposit, 2*time.Second) // places the shards, and opens connections
 	if err := limitDatabase(ctx, db.URL(), services[name].keyTable); err != nil {
 		return c, err
 	}
-	capacity := to.capacity(4 * time.Second)
+	capacity := capacityFor(to.deposit, 4*time.Second)
 	for _, factor := range factors {
 		p := point{offered: factor * capacity}
-		result := to.offer(p.offered, length, length/2)
+		result := offer(to.deposit, p.offered, length, length/2)
 		if factor > factors[0] {
 			p.recovery = to.awaitNormal(factors[0]*capacity, c.points[0].p99)
 		}

@@ -18,32 +18,73 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
 	_ "github.com/troupe-go/troupe/store/postgres"
+	"github.com/troupe-go/troupe/workflow"
 )
 
-// Both services have their default settings. A deposit changes a wallet, and stores its idempotency key in keyTable.
+// All services have their default settings. A deposit changes a wallet, and stores its idempotency key in keyTable.
 var services = map[string]struct {
 	serve    func()
 	keyTable string
 }{
-	"troupe": {serveTroupe, "troupe.journal_results"},
+	"troupe": {func() { serveTroupe(false) }, "troupe.journal_results"},
+	"shop":   {func() { serveTroupe(true) }, "troupe.journal_results"},
 	"pgx":    {func() { exit(servePgx(context.Background())) }, "deposits"},
 }
 
-func serveTroupe() {
-	wallets := entity.Stored[int64]("wallet")
-	deposit := entity.Method(wallets, "deposit", func(cents *int64, _ entity.Ctx, n int64) (int64, error) {
+var (
+	wallets = entity.Stored[int64]("wallet")
+	credit  = entity.Method(wallets, "deposit", func(cents *int64, _ entity.Ctx, n int64) (int64, error) {
 		*cents += n
 		return *cents, nil
 	})
+	order = workflow.New("order", func(w workflow.Ctx, cents int64) (int64, error) {
+		for _, name := range []string{"seller", "carrier", "platform"} {
+			if _, err := workflow.Call(w, name, credit, name+" of "+w.ID(), cents); err != nil {
+				return 0, err
+			}
+		}
+		return cents, nil
+	})
+)
+
+func serveTroupe(withOrders bool) {
 	app.Main(app.Service{Name: "wallet", Start: func(_ context.Context, n *app.Node) (http.Handler, error) {
 		client, err := wallets.Join(n.Node, n.Sharding)
 		if err != nil {
 			return nil, err
 		}
 		api := gateway.New(gateway.AllowAll)
-		gateway.Post(api, "/wallets/{id}/deposit", client, deposit)
+		gateway.Post(api, "/wallets/{id}/deposit", client, credit)
+		if withOrders {
+			return addOrders(n, api)
+		}
 		return api, nil
 	}})
+}
+
+// addOrders adds the route that starts an order, and two for the measurement.
+func addOrders(n *app.Node, api *gateway.API) (http.Handler, error) {
+	runs, err := order.Join(n.Node, n.Sharding)
+	if err != nil {
+		return nil, err
+	}
+	gateway.Start(api, "/orders/{id}", runs)
+	mux := http.NewServeMux()
+	mux.Handle("/", api)
+	mux.HandleFunc("POST /complete/{id}", func(w http.ResponseWriter, r *http.Request) {
+		err := runs.Start(r.Context(), r.PathValue("id"), 1)
+		if err == nil {
+			_, err = runs.Result(r.Context(), r.PathValue("id"))
+		}
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+		}
+	})
+	mux.HandleFunc("GET /counts", func(w http.ResponseWriter, _ *http.Request) {
+		stats := runs.Stats()
+		_ = json.NewEncoder(w).Encode(orderCounts{stats.Started, stats.Succeeded}) // the reader reports a failure
+	})
+	return mux, nil
 }
 
 func servePgx(ctx context.Context) error {
@@ -104,20 +145,27 @@ func start(ctx context.Context, name, database string) (_ *target, stop func(), 
 	return nil, nil, fmt.Errorf("the service does not answer: %w", err)
 }
 
-// limitDatabase gives each deposit a millisecond or two on one shared resource, as a slow disk would. Both services then
+// limitDatabase gives each new row a millisecond or two on one shared resource, as a slow disk would. Both services then
 // have about the same capacity, and five times that leaves processor time for the callers.
-func limitDatabase(ctx context.Context, url, table string) error {
+func limitDatabase(ctx context.Context, url string, tables ...string) error {
 	conn, err := pgx.Connect(ctx, url)
 	if err != nil {
 		return err
 	}
 	defer conn.Close(ctx)
-	_, err = conn.Exec(ctx, `
+	statements := []string{`
 		CREATE FUNCTION public.slow_disk() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 			PERFORM pg_advisory_xact_lock(1);
 			PERFORM pg_sleep(0.0015);
 			RAISE no_data_found; -- undoes this block, which releases the lock
-		EXCEPTION WHEN no_data_found THEN RETURN NEW; END $$;
-		CREATE TRIGGER slow_disk BEFORE INSERT ON `+table+` FOR EACH ROW EXECUTE FUNCTION public.slow_disk()`)
-	return err
+		EXCEPTION WHEN no_data_found THEN RETURN NEW; END $$`}
+	for _, table := range tables {
+		statements = append(statements, `CREATE TRIGGER slow_disk BEFORE INSERT ON `+table+` FOR EACH ROW EXECUTE FUNCTION public.slow_disk()`)
+	}
+	for _, statement := range statements { // one at a time, since a lock on several tables could deadlock with the service
+		if _, err := conn.Exec(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
 }
