@@ -117,7 +117,7 @@ var descriptions = describe([]struct{ name, labels, help string }{
 	{"transaction_lock_wait_seconds", "type", "Time that transactions have waited for the lock of an entity of this type."},
 	{"call_wait_seconds", "type", "Time that calls have waited on their entity's node before they began."},
 	{"store_queue_entities", "type work", "Entities that wait for the database before they begin a call or a stored message."},
-	{"calls_refused_total", "type queue", "Calls refused because a mailbox or the queue for the store was overloaded."},
+	{"calls_refused_total", "type queue", "Calls refused because a mailbox or the queue for the store was overloaded, and refused starts of runs."},
 	{"calls_abandoned_total", "type", "Calls dropped from the queue for the store, because their callers had gone."},
 	{"calls_wasted_total", "type", "Calls that waited, began, and lost their callers before the reply."},
 	{"memory_passivations_total", "type", "Entities passivated early because memory was short."},

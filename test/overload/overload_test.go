@@ -145,3 +145,18 @@ func TestRemindersThatShareSixConnectionsAreHardlyRepeated(t *testing.T) {
 		}
 	})
 }
+
+func TestCallsRecoverOnADatabaseOfTwentyRowsASecond(t *testing.T) {
+	onOneAndThreeNodes(t, func(t *testing.T, s *service, nodes int) {
+		if nodes > 1 {
+			tier.Need(t, tier.Long)
+		}
+		s.start(nodes).open()
+		s.db.slowdown.Store(int64(sec / 20 / perWrite)) // with their loads, about 10 calls fit a second
+		limit := tier.Size(10, 60)                      // in seconds; the clients retry meanwhile
+		k := s.crowd(30, time.Duration(limit)*sec, s.postApart(everybody, "deposit", 1))
+		k.wantRate(10, 60, 7)
+		k.rate.Store(7)
+		k.wantServed(120+limit, 140+limit, 95, 3*sec)
+	})
+}

@@ -22,6 +22,7 @@ import (
 	"github.com/troupe-go/troupe/manage/prometheus"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
+	"github.com/troupe-go/troupe/workflow"
 )
 
 const (
@@ -44,6 +45,7 @@ type service struct {
 	sharding entity.Sharding
 	more     func(*troupe.Node, *instance) error
 	requests atomic.Int64
+	callOnly bool // the last node only calls
 
 	wallets *entity.Type[Wallet]
 	deposit entity.Op[Wallet, int, int]
@@ -57,6 +59,7 @@ type service struct {
 type instance struct {
 	*gateway.API
 	wallets *entity.Client[Wallet]
+	orders  *workflow.Runs[plan, int] // see shop
 }
 
 func run(t *testing.T, f func(*testing.T, *service)) {
@@ -98,7 +101,8 @@ func onOneAndThreeNodes(t *testing.T, f func(_ *testing.T, _ *service, nodes int
 
 // start starts the nodes and places the shards. The database is free until open.
 func (s *service) start(nodes int) *service {
-	s.Cluster = troupetest.New(s.t, nodes, s.join, func(_ int, c *troupe.Config) {
+	s.Cluster = troupetest.New(s.t, nodes, s.join, func(i int, c *troupe.Config) {
+		c.CallOnly = s.callOnly && i == nodes-1
 		c.Store, c.Log, c.Roundtrip = &pool{s.db, make(chan struct{}, 4)}, slog.New(slog.DiscardHandler), false
 	})
 	time.Sleep(3 * sec)
@@ -113,7 +117,7 @@ func (s *service) join(n *troupe.Node) (*instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := &instance{gateway.New(gateway.AllowAll), wallets}
+	in := &instance{API: gateway.New(gateway.AllowAll), wallets: wallets}
 	in.MaxRequests, in.Log = 3000, n.Log() // the limit of package app, which needs real ports
 	gateway.Post(in.API, "/wallets/{id}/deposit", wallets, s.deposit)
 	gateway.Post(in.API, "/wallets/{id}/slow", wallets, s.slow)

@@ -8,6 +8,8 @@ const (
 	maxLimit = 1 << 14 // a limit that grows beyond it is lifted
 	// queueTime is how much longer than that latency a batch may take.
 	queueTime = 200 * time.Millisecond
+	// holdAfterCut is how long only quick batches raise the limit after one has timed out.
+	holdAfterCut = 10 * time.Second
 )
 
 // A Batch is one request in which a type has committed writes.
@@ -36,6 +38,7 @@ type Limit struct {
 	limit   int
 	latency time.Duration // of a small batch
 	changed time.Time
+	cut     time.Time     // when a slow batch has last reached its timeout
 	slowest time.Duration // of the batches since then
 	peak    Batch         // with the most work in an unbroken series of slow batches; otherwise zero
 }
@@ -55,6 +58,9 @@ func (l *Limit) Observe(now time.Time, b Batch) {
 	} else if b.Work > l.peak.Work {
 		l.peak = b
 	}
+	if slow && !b.Uncut {
+		l.cut = now
+	}
 	l.slowest = max(l.slowest, b.Took, b.Oldest)
 	showsLastChange := now.Sub(l.changed) >= max(queueTime, b.Took)
 	switch {
@@ -64,10 +70,14 @@ func (l *Limit) Observe(now time.Time, b Batch) {
 	case slow:
 		fits := max(MinLimit, scale(b.Work, target, b.Took, 0.25, 1))
 		l.set(now, min(fits, l.orHighest()))
+	case b.Took > queueTime && now.Sub(l.cut) < holdAfterCut: // more work would time out again, and be repeated
 	case l.limit > 0 && showsLastChange:
 		l.set(now, scale(l.limit, target, l.slowest, 1, 1.5))
 	}
 }
+
+// IsLate reports whether a batch has taken so long that its runs are late. The distance to the store does not count.
+func (l *Limit) IsLate(b Batch) bool { return b.Took > LateAfter+l.latency }
 
 // Expire lifts a limit that no batch has confirmed lately. Call it only while the store has none of the type's work.
 func (l *Limit) Expire(now time.Time) {

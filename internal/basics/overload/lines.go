@@ -38,6 +38,9 @@ func (u Usage) Fits(l Line) bool {
 	return mayLoad && mayWrite
 }
 
+// Exceeded reports whether work that is exempt from the limit, such as that of runs, has gone far beyond it.
+func (u Usage) Exceeded() bool { return u.Limit > 0 && u.Work > u.Limit*3/2 }
+
 // A Waiter is an entity's place in a line.
 type Waiter struct {
 	Line    Line

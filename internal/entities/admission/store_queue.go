@@ -20,6 +20,7 @@ const holdFor = 100 * time.Millisecond
 // request is in the store. The engine also counts the work that is exempt from waiting.
 type StoreQueue struct {
 	meter   *observe.Admission
+	starts  *Starts // nil unless the type is that of a workflow's runs
 	busiest observe.Sampler
 	work    atomic.Int64
 	current atomic.Int64 // a copy of limit.Current()
@@ -55,6 +56,9 @@ func (q *StoreQueue) Committed(b overload.Batch, single bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.limit.Observe(time.Now(), b)
+	if q.limit.IsLate(b) {
+		q.starts.Late()
+	}
 	q.current.Store(int64(q.limit.Current()))
 	beyondLimit := 0
 	if !q.admitted && !single { // exempt work may use the whole limit, and must not starve the waiters

@@ -3,6 +3,7 @@ package admission
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -14,6 +15,8 @@ import (
 const (
 	reportAfter  = time.Second
 	maxMailboxes = 5 // in one report
+
+	checkDatabase = "check the database; if it is healthy and this lasts, give it more capacity"
 )
 
 // A reporter describes a controller's queues for /why.
@@ -21,7 +24,7 @@ type reporter struct{ *Controller }
 
 func (r reporter) waits() []member.Wait {
 	overloaded := r.waste.overloaded()
-	all := r.storeWaits(overloaded)
+	all := append(r.storeWaits(overloaded), r.startWaits()...)
 	mailboxes := slices.DeleteFunc(overloaded, isStore)
 	for _, o := range mailboxes[:min(len(mailboxes), maxMailboxes)] {
 		all = append(all, r.mailboxWait(o))
@@ -37,7 +40,7 @@ func (r reporter) entityWaits(typ, id string) []member.Wait {
 		return nil
 	}
 	overloaded := r.waste.overloaded()
-	all := r.storeWaits(overloaded)
+	all := append(r.storeWaits(overloaded), r.startWaits()...)
 	for _, o := range overloaded {
 		if o.Entity == id && !isStore(o) {
 			all = append(all, r.mailboxWait(o))
@@ -57,7 +60,7 @@ func (r reporter) mailboxWait(o overload.Overload) member.Wait {
 
 // storeWaits reports the queue for the store if it refuses calls, or if work has waited in it for long.
 func (r reporter) storeWaits(overloaded []overload.Overload) []member.Wait {
-	w := member.Wait{What: observe.WaitOverload, Since: r.Store.oldest(), Act: "check the database; if it is healthy and this lasts, give it more capacity"}
+	w := member.Wait{What: observe.WaitOverload, Since: r.Store.oldest(), Act: checkDatabase}
 	w.Why = fmt.Sprintf("%d calls and %d stored messages of type %s %s", r.meter.WaitingCalls.Load(), r.meter.WaitingStored.Load(), r.typ, observe.WaitForDatabase)
 	if i := slices.IndexFunc(overloaded, isStore); i >= 0 {
 		w.Since = overloaded[i].Since
@@ -69,6 +72,16 @@ func (r reporter) storeWaits(overloaded []overload.Overload) []member.Wait {
 		w.Why += fmt.Sprintf("; the busiest entity is %s/%s", r.typ, printable.ID(top.ID))
 	}
 	return []member.Wait{w}
+}
+
+// startWaits reports a workflow whose starts are paced.
+func (r reporter) startWaits() []member.Wait {
+	since := r.Store.starts.pacedSince()
+	if since.IsZero() {
+		return nil
+	}
+	why := fmt.Sprintf("starts of workflow %q are delayed or refused, because the database has kept its begun runs waiting", strings.TrimPrefix(r.typ, RunPrefix))
+	return []member.Wait{{What: observe.WaitOverload, Since: since, Why: why, Act: checkDatabase}}
 }
 
 func refusals(o overload.Overload) string {

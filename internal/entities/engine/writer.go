@@ -98,7 +98,7 @@ func (w *writer) commit(group []*commit) {
 // search commits the parts of a failed batch, until only single writes fail.
 func (w *writer) search(group []*commit) {
 	var suspects [][]*commit
-	sent, slow := 0, 0
+	sent, slow, failures, began := 0, 0, 0, time.Now()
 	for part := range slices.Chunk(group, (len(group)+parts-1)/parts) {
 		failed, timedOut := w.send(part, w.patience()/partOfPatience)
 		if sent++; timedOut {
@@ -107,9 +107,13 @@ func (w *writer) search(group []*commit) {
 		if slow == slowParts && sent == slowParts {
 			return
 		}
+		failures += len(failed)
 		if len(failed) > 1 {
 			suspects = append(suspects, failed)
 		}
+	}
+	if failures == 0 && !w.committer.solo.always { // no write is to blame, so the next batch of this size must get the time that it needs
+		w.committer.patience.Store(int64(min(max(3*time.Since(began), w.patience()), storeTimeout)))
 	}
 	for _, failed := range suspects {
 		w.search(failed)
