@@ -27,7 +27,7 @@ func TestAcceptanceThePreviousReleaseFormsNoClusterBesideARelay(t *testing.T) {
 	t.Cleanup(node.Kill)
 	check(t, node.WhenUp(t.Context()))
 
-	released := startPermitsNode(t, previous, dir)
+	released := startPermitsNode(t, previous, dir, "-rooms")
 	giveUp := time.AfterFunc(time.Minute, func() { _ = released.cmd.Process.Kill() })
 	defer giveUp.Stop()
 	if err := released.cmd.Wait(); err == nil || !strings.Contains(released.log.String(), "links through the database") {

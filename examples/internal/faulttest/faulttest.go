@@ -142,7 +142,7 @@ func Start(t *testing.T, program string, s Setup, flags ...string) *Cluster {
 		if s.Isolated {
 			p.prepare, args = isolate(t, p.http, p.manage, s.Service), append(args, "-links", "store")
 		} else if s.Relayed {
-			args = append(args, "-links", "store")
+			p.prepare, args = func(*exec.Cmd) {}, append(args, "-links", "store")
 		} else {
 			p.prepare, args = func(*exec.Cmd) {}, append(args, "-listen", freeAddress())
 		}
