@@ -8,7 +8,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 )
 
-func TestOnlyTheRepeatOfAWaitingTransactionIsRemoved(t *testing.T) {
+func TestTheRepeatOfATransactionWaitsForItsTurnAndHasNoEffect(t *testing.T) {
 	onBanks(t, func(t *testing.T, b *bank) {
 		end := time.Now().Add(4 * time.Minute)
 		failing := b.method(func(*pouch, entity.Ctx, string) (int, error) {
@@ -30,7 +30,7 @@ func TestOnlyTheRepeatOfAWaitingTransactionIsRemoved(t *testing.T) {
 		for _, backlog := range deliver.Backlogs(b.Node(0)) {
 			pending += backlog.Pending
 		}
-		equal(t, pending, 2)
+		equal(t, pending, 3)
 		equal(t, b.balances("ann", "bob"), "900 1100")
 		time.Sleep(2 * time.Minute)
 		b.expect("800 1200")
