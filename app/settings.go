@@ -48,6 +48,8 @@ type settings struct {
 	Insecure         toggle `env:"INSECURE"`
 	Token            string `env:"MANAGE_TOKEN"`
 	TokenFile        string `env:"MANAGE_TOKEN_FILE"`
+	ReadToken        string `env:"MANAGE_READ_TOKEN"`
+	ReadTokenFile    string `env:"MANAGE_READ_TOKEN_FILE"`
 	RequireToken     toggle `env:"MANAGE_REQUIRE_TOKEN"`
 	AllowRepairs     toggle `env:"MANAGE_ALLOW_REPAIRS"`
 	AllowCalls       toggle `env:"MANAGE_ALLOW_CALLS"`
@@ -75,6 +77,7 @@ func (s Service) name() string { return cmp.Or(s.Name, "troupe") }
 var replaceable = []string{
 	"http-cert", "http-key", "http-h2c", "http-idle-timeout", "http-max-connections",
 	"manage-path", "grace-period", "store-password-file", "store-schema", "store-no-migrate", "call-only", "links", "manage-allow-repairs",
+	"manage-read-token-file",
 }
 
 // newSettings declares all flags, with the default ports of the given node number. The standard ones come
@@ -146,6 +149,7 @@ func (s Service) standardSettings(number int, replaced []string) *settings {
 	f.StringVar(&v.TLSCA, "tls-ca", "", "`file` with the authorities of the other nodes' certificates")
 	f.Var(&v.Insecure, "insecure", "allow plain links beyond this machine")
 	f.StringVar(&v.TokenFile, "manage-token-file", "", "`file` with the management token, without which the API is read-only; it is reloaded (or set TROUPE_MANAGE_TOKEN)")
+	f.StringVar(&v.ReadTokenFile, "manage-read-token-file", "", "`file` with a second management token, which can only read (or set TROUPE_MANAGE_READ_TOKEN)")
 	f.Var(&v.RequireToken, "manage-require-token", "require the token for everything except health and metrics (default: if -manage is beyond loopback)")
 	f.Var(&v.AllowCalls, "manage-allow-calls", "let holders of the token call entities' methods with troupe call")
 	f.Var(&v.AllowRepairs, "manage-allow-repairs", "let holders of the token change and erase entities with troupe state")

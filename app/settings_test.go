@@ -70,17 +70,18 @@ func TestDefaultsAreLoopbackAndASQLiteFile(t *testing.T) {
 func TestEachSettingWorksAsFlagAndVariable(t *testing.T) {
 	path, url := file(t, password), file(t, "postgres://ann:"+password+"@db/shop\n")
 	for line, holds := range map[string]func(Config) bool{
-		"-store=postgresql://db/a":                         func(c Config) bool { return c.Database.String() == "postgresql://db/a" },
-		"-store-file=" + url:                               func(c Config) bool { return *c.Database.url == "postgres://ann:"+password+"@db/shop" },
-		"-listen=:7 -advertise=a:8 -insecure=true":         func(c Config) bool { return c.Node.Listen == ":7" && c.Node.Advertise == "a:8" && c.Node.Insecure },
-		"-placement=ring":                                  func(c Config) bool { return c.Sharding.Ring != nil },
-		"-cluster=a -name=b -version=1.2.3":                func(c Config) bool { return c.Node.Name+c.Name+c.Node.AppVersion == "ab1.2.3" },
-		"-seeds=a:1,b:2":                                   func(c Config) bool { return slices.Equal(c.Node.Seeds, []string{"a:1", "b:2"}) },
-		"-seeds=dns:pods:7":                                func(c Config) bool { return c.Node.Contacts == discover.DNS{Name: "pods", Port: 7} },
-		"-seeds=srv:_a._tcp.b":                             func(c Config) bool { return c.Node.Contacts == discover.DNS{Name: "_a._tcp.b"} },
-		"-secret-file=" + path:                             func(c Config) bool { return c.Node.SecretFile == path },
-		"-manage-allow-calls=1 -manage-token-file=" + path: func(c Config) bool { return c.Management.AllowCalls && c.Management.Token == password },
-		"-log=debug -log-format=json":                      func(c Config) bool { return c.Node.Log.Enabled(t.Context(), slog.LevelDebug) && c.jsonLog },
+		"-store=postgresql://db/a":                 func(c Config) bool { return c.Database.String() == "postgresql://db/a" },
+		"-store-file=" + url:                       func(c Config) bool { return *c.Database.url == "postgres://ann:"+password+"@db/shop" },
+		"-listen=:7 -advertise=a:8 -insecure=true": func(c Config) bool { return c.Node.Listen == ":7" && c.Node.Advertise == "a:8" && c.Node.Insecure },
+		"-placement=ring":                          func(c Config) bool { return c.Sharding.Ring != nil },
+		"-cluster=a -name=b -version=1.2.3":        func(c Config) bool { return c.Node.Name+c.Name+c.Node.AppVersion == "ab1.2.3" },
+		"-seeds=a:1,b:2":                           func(c Config) bool { return slices.Equal(c.Node.Seeds, []string{"a:1", "b:2"}) },
+		"-seeds=dns:pods:7":                        func(c Config) bool { return c.Node.Contacts == discover.DNS{Name: "pods", Port: 7} },
+		"-seeds=srv:_a._tcp.b":                     func(c Config) bool { return c.Node.Contacts == discover.DNS{Name: "_a._tcp.b"} },
+		"-secret-file=" + path:                     func(c Config) bool { return c.Node.SecretFile == path },
+		"TROUPE_MANAGE_TOKEN=x" + password + " -manage-read-token-file=" + path: func(c Config) bool { return c.Management.ReadToken == password },
+		"-manage-allow-calls=1 -manage-token-file=" + path:                      func(c Config) bool { return c.Management.AllowCalls && c.Management.Token == password },
+		"-log=debug -log-format=json":                                           func(c Config) bool { return c.Node.Log.Enabled(t.Context(), slog.LevelDebug) && c.jsonLog },
 		"-tls-cert=" + path + " -tls-key=" + url + " -tls-ca=" + path: func(c Config) bool {
 			return c.Node.TLS.CertFile == path && c.Node.TLS.KeyFile == url && c.Node.TLS.CAFile == path
 		},
@@ -150,6 +151,7 @@ func TestEachProblemIsExplained(t *testing.T) {
 		"TROUPE_STORE=none -store-file x":      "-store-file: TROUPE_STORE is set too",
 		"-tls-cert " + path:                    "-tls-key: mutual TLS needs",
 		"-manage-require-token":                "it needs -manage-token-file",
+		"TROUPE_MANAGE_READ_TOKEN=" + password: "it needs -manage-token-file",
 		"-manage-allow-calls":                  "it needs -manage-token-file",
 		"-manage-token x":                      "use -manage-token-file or TROUPE_MANAGE_TOKEN",
 		"node 100":                             "from 0 to 99",

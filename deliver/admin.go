@@ -8,6 +8,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/store"
@@ -78,12 +79,14 @@ func Waits(n *troupe.Node) (waits []troupe.Wait) {
 				why += fmt.Sprintf(": %q", b.Problem)
 			}
 			waits = append(waits, troupe.Wait{
-				What: WaitInbox, Why: why, Since: b.Oldest, Act: "mend the cause of the error, or check that a node hosts the type and that no deployment is half finished, and look the entity up with /why?type=TYPE&id=ID",
+				About: member.About{Type: b.Type, ID: b.Entity, Held: b.Pending, Group: "backlog"},
+				What:  WaitInbox, Why: why, Since: b.Oldest, Act: "mend the cause of the error, or check that a node hosts the type and that no deployment is half finished, and look the entity up with /why?type=TYPE&id=ID",
 			})
 		}
 		if b.DeadLetters > 0 {
 			waits = append(waits, troupe.Wait{
-				What: WaitDeadLetter, Why: fmt.Sprintf("%d durable messages of type %q could not be handled", b.DeadLetters, b.Type),
+				About: member.About{Type: b.Type, Held: b.DeadLetters, Group: "all", Actions: []string{"Retry", "Discard"}},
+				What:  WaitDeadLetter, Why: fmt.Sprintf("%d durable messages of type %q could not be handled", b.DeadLetters, b.Type),
 				Act: "read the errors with troupe dead-letters or at /dead-letters, then retry or discard them, by ID or with --type",
 			})
 		}

@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/seal"
@@ -140,7 +141,8 @@ func (c *client) cacheWaits() []troupe.Wait {
 		return nil
 	}
 	return []troupe.Wait{{
-		What: waitCachedView, Since: sent, Act: "run: troupe why " + c.of.name + " ID",
+		About: member.About{Type: c.of.name, ID: oldest.ID, Held: count},
+		What:  waitCachedView, Since: sent, Act: "run: troupe why " + c.of.name + " ID",
 		Why: fmt.Sprintf("%d cached views of type %q wait for their entities; the oldest is %s of %s", count, c.of.name, oldest.View, printable.Quote(oldest.ID)),
 	}}
 }

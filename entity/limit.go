@@ -19,6 +19,7 @@ type Limit struct {
 	name    string
 	numbers limit.Numbers
 	err     error
+	keys    *work.KeyNames
 	joiner
 }
 
@@ -59,7 +60,7 @@ func limitNumbers(options []LimitOption) limit.Numbers {
 // NewLimit declares a limit. Its name has letters, digits, - _ and dots. Without options it allows
 // everything. [Limit.Join] reports any error in the declaration.
 func NewLimit(name string, options ...LimitOption) *Limit {
-	l := &Limit{name: name, numbers: limitNumbers(options)}
+	l := &Limit{keys: new(work.KeyNames), name: name, numbers: limitNumbers(options)}
 	l.joiner = extension.NewJoiner(func(n *troupe.Node, s []Sharding) error { return l.Join(n, s...) }, l.In)
 	l.err = l.numbers.Check()
 	if !validTaskName(name) {
@@ -74,7 +75,7 @@ func (l *Limit) For(key string) Option {
 	return func(o *settings) {
 		need := &o.retry.Need
 		o.twoLimits = o.twoLimits || need.Limit != "" && need.Limit != l.name
-		need.Limit, need.Key = l.name, work.HashKey(key)
+		need.Limit, need.Key = l.name, l.keys.Hash(key)
 	}
 }
 

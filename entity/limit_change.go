@@ -124,3 +124,6 @@ func (h *limitHost) refresh(s *limitState, c Ctx, version uint64) error {
 func (h *limitHost) Status(ctx context.Context, withKeys bool) (limit.Status, error) {
 	return h.status(ctx, h.client, limitID, withKeys)
 }
+
+// KeyName implements work.Limit.
+func (h *limitHost) KeyName(hash uint64) *string { return h.declared.Load().keys.Name(hash) }

@@ -10,6 +10,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
@@ -284,6 +285,7 @@ func (w *watches) waits() []troupe.Wait {
 	if oldest == nil {
 		return nil
 	}
-	return []troupe.Wait{{What: WaitWatch, Since: oldest.since, Why: fmt.Sprintf("%d watches of type %q get no updates; the first is of %s: %s",
+	about := member.About{Type: w.typ, ID: oldest.id, Held: readers}
+	return []troupe.Wait{{What: WaitWatch, About: about, Since: oldest.since, Why: fmt.Sprintf("%d watches of type %q get no updates; the first is of %s: %s",
 		readers, w.typ, printable.Quote(oldest.id), printable.Text(oldest.problem.Error()))}}
 }

@@ -1,21 +1,18 @@
 package manage
 
 import (
-	"context"
 	"encoding/json"
 	"io"
 	"net/http"
 )
 
-func writeMessage(w http.ResponseWriter, status int, text string) {
-	writeJSON(w, status, struct {
-		Message string `json:"message"`
-	}{text})
+type messageBody struct {
+	Message string `json:"message"`
 }
 
-// hint tells people what to send instead. It is a header, because tools compare the
-// texts of these answers and some refuse fields that they do not know.
-func hint(w http.ResponseWriter, text string) { w.Header().Set("Troupe-Hint", text) }
+func writeMessage(w http.ResponseWriter, status int, text string) {
+	writeJSON(w, status, messageBody{text})
+}
 
 // writeJSON leaves "<", ">" and "&" as they are: the answers are not HTML, and
 // tools compare texts.
@@ -35,16 +32,4 @@ func writeText(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
 	_, _ = io.WriteString(w, text) // as above
-}
-
-// respond answers with the result of a function, which gets a deadline.
-func respond(w http.ResponseWriter, r *http.Request, do func(context.Context) (any, error)) {
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	doc, err := do(ctx)
-	if err != nil {
-		writeWorkflowError(w, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, doc)
 }

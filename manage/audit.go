@@ -43,7 +43,7 @@ func audited(of node, path string, serve http.HandlerFunc, w http.ResponseWriter
 	q := r.URL.Query()
 	action := printable.Text(describeAction(r.Method, path, q, r.PostForm.Get("operation")))
 	n.Log().Info("operator action", slog.String("action", action), slog.String("id", printable.ID(q.Get("id"))), slog.String("from", r.RemoteAddr))
-	gathererOf(n).timeline.addAction("Operator: " + action)
+	gathererOf(n).actions.add(action, r.RemoteAddr)
 }
 
 // describeAction names no entity, so that the timeline keeps nothing of an erased one, and the
@@ -70,6 +70,8 @@ func describeAction(method, path string, q url.Values, operation string) string 
 	case "tasks":
 		kind, _, _ := strings.Cut(q.Get("id"), ":")
 		return "cancel a task " + kind
+	case "attempts":
+		return "end the hanging attempts of " + q.Get("type")
 	case "workflows":
 		return operation + " " + strings.Replace(part, "run", "a run", 1) + " of workflow " + name
 	case "limits":

@@ -51,7 +51,7 @@ type callRoute struct {
 }
 
 func (c callRoute) target() target {
-	return target{writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPost: c.serve}, forbidden: true, maxBody: MaxCallBody}
+	return target{writes: map[string]http.HandlerFunc{http.MethodPost: c.serve}, forbidden: true, maxBody: MaxCallBody}
 }
 
 // A call is a validated request.

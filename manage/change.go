@@ -19,108 +19,94 @@ const (
 	changeWithin = 5 * time.Second
 )
 
-func notSupported(w http.ResponseWriter, operations string) {
-	hint(w, "send a form with operation="+operations)
-	writeMessage(w, http.StatusBadRequest, "Operation not supported")
-}
-
-func (h *handler) joinMember(w http.ResponseWriter, r *http.Request) {
-	form, ok := readForm(w, r)
-	if !ok {
-		return
+func (h *handler) joinMember(r *http.Request) (any, error) {
+	form, err := readForm(r)
+	if err != nil {
+		return nil, err
 	}
 	a, ok := parseNode(h.node, form("address"))
 	if !ok {
-		writeMessage(w, http.StatusBadRequest, "address must be that of a node, such as "+
-			troupe.Address{Host: "10.0.0.1", Port: 25520}.URI(h.node.Scheme(), h.node.Name()))
-		return
+		return nil, badRequest("address must be that of a node, such as %s", uriOf(h.node)(troupe.Address{Host: "10.0.0.1", Port: 25520}))
 	}
-	h.change(w, r, "Joining "+a.URI(h.node.Scheme(), h.node.Name()), a, h.node.JoinThrough)
+	return h.accepted("Joining "+uriOf(h.node)(a), h.node.JoinThrough(r.Context(), a))
 }
 
-func (h *handler) changeMember(w http.ResponseWriter, r *http.Request, sent string) {
-	form, ok := readForm(w, r)
-	if !ok {
-		return
+func (h *handler) routeMember(sent string) target {
+	show := func(*http.Request) (any, error) {
+		m, err := h.find(sent)
+		return memberOf(m, uriOf(h.node)), err
 	}
-	m, ok := h.find(w, sent)
-	if !ok {
-		return
+	change := func(r *http.Request) (any, error) {
+		form, err := readForm(r)
+		if err != nil {
+			return nil, err
+		}
+		return h.changeMember(r.Context(), sent, form("operation"))
+	}
+	leave := func(r *http.Request) (any, error) { return h.changeMember(r.Context(), sent, "leave") }
+	return reading(show).on(http.MethodPut, change).on(http.MethodDelete, leave)
+}
+
+func (h *handler) changeMember(ctx context.Context, sent, operation string) (any, error) {
+	m, err := h.find(sent)
+	if err != nil {
+		return nil, err
 	}
 	uri := uriOf(h.node)(m.Address)
-	switch strings.ToLower(form("operation")) {
+	switch strings.ToLower(operation) {
 	case "down":
-		h.change(w, r, "Downing "+uri, m.Address, h.node.Down)
+		return h.accepted("Downing "+uri, h.node.Down(ctx, m.Address))
 	case "leave":
-		h.change(w, r, "Leaving "+uri, m.Address, h.node.LeaveMember)
+		return h.accepted("Leaving "+uri, h.node.LeaveMember(ctx, m.Address))
 	case "drain":
-		h.drainMember(w, r, m, true)
+		return messageBody{"Draining " + uri}, h.types.drain(ctx, m.ID, true)
 	case "resume":
-		h.drainMember(w, r, m, false)
-	default:
-		notSupported(w, "Leave, Down, Drain or Resume")
+		return messageBody{"Resuming " + uri}, h.types.drain(ctx, m.ID, false)
 	}
+	return nil, notSupported("Leave, Down, Drain or Resume")
 }
 
-func (h *handler) deleteMember(w http.ResponseWriter, r *http.Request, sent string) {
-	if m, ok := h.find(w, sent); ok {
-		h.change(w, r, "Leaving "+uriOf(h.node)(m.Address), m.Address, h.node.LeaveMember)
-	}
-}
-
-func (h *handler) prepareShutdown(w http.ResponseWriter, r *http.Request) {
-	form, ok := readForm(w, r)
-	if !ok {
-		return
+func (h *handler) prepareShutdown(r *http.Request) (any, error) {
+	form, err := readForm(r)
+	if err != nil {
+		return nil, err
 	}
 	if !strings.EqualFold(form("operation"), "prepare-for-full-shutdown") {
-		notSupported(w, "prepare-for-full-shutdown")
-		return
+		return nil, notSupported("prepare-for-full-shutdown")
 	}
-	h.change(w, r, "Preparing for full cluster shutdown", troupe.Address{}, func(ctx context.Context, _ troupe.Address) error {
-		return h.node.PrepareClusterShutdown(ctx)
-	})
+	return h.accepted("Preparing for full cluster shutdown", h.node.PrepareClusterShutdown(r.Context()))
 }
 
-// change makes a change and tells what was begun. A node that does not take
-// note in time, or has ended, is answered with 503: nothing was begun.
-func (h *handler) change(w http.ResponseWriter, r *http.Request, began string, a troupe.Address, do func(context.Context, troupe.Address) error) {
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	err := do(ctx, a)
+// accepted returns the response to a change of the membership. If the node has not taken note of it in time, or has
+// ended, nothing was begun.
+func (h *handler) accepted(began string, err error) (any, error) {
 	if err == nil && isDone(h.node.Done()) {
 		err = troupe.ErrEnding
 	}
 	if err != nil {
-		writeMessage(w, http.StatusServiceUnavailable, "The node did not accept the request: "+err.Error())
-		return
+		return nil, withStatus(http.StatusServiceUnavailable, "The node did not accept the request: %v", err)
 	}
-	writeMessage(w, http.StatusOK, began)
+	return messageBody{began}, nil
 }
 
 func asksForDryRun(r *http.Request) bool {
 	return cmp.Or(r.PostFormValue("dryRun"), "false") != "false"
 }
 
-func refuseDryRun(w http.ResponseWriter) {
-	writeMessage(w, http.StatusBadRequest, "Nothing was changed: only the forms of a Restart and of PUT /dead-letters without an ID take dryRun")
-}
+var errDryRun = withStatus(http.StatusBadRequest, "Nothing was changed: only the forms of a Restart and of PUT /dead-letters without an ID take dryRun")
 
 // readForm is parseForm for a change that has no dry run. Ignoring that field would make the change.
-func readForm(w http.ResponseWriter, r *http.Request) (field func(name string) string, ok bool) {
-	field, ok = parseForm(w, r)
-	if ok && asksForDryRun(r) {
-		refuseDryRun(w)
-		return nil, false
+func readForm(r *http.Request) (field func(name string) string, err error) {
+	field, err = parseForm(r)
+	if err == nil && asksForDryRun(r) {
+		return nil, errDryRun
 	}
-	return field, ok
+	return field, err
 }
 
-// parseForm reads the fields of a body, URL-encoded or multipart, or answers why
-// it cannot. A body without a type has no fields.
-func parseForm(w http.ResponseWriter, r *http.Request) (field func(name string) string, ok bool) {
+// parseForm reads the fields of a body, URL-encoded or multipart. A body without a type has no fields.
+func parseForm(r *http.Request) (field func(name string) string, err error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	var err error
 	switch kind {
 	case "application/x-www-form-urlencoded":
 		err = r.ParseForm()
@@ -128,21 +114,13 @@ func parseForm(w http.ResponseWriter, r *http.Request) (field func(name string) 
 		err = r.ParseMultipartForm(maxBody)
 	case "":
 	default:
-		writeMessage(w, http.StatusUnsupportedMediaType, "Send the form as application/x-www-form-urlencoded or multipart/form-data")
-		return nil, false
+		return nil, withStatus(http.StatusUnsupportedMediaType, "Send the form as application/x-www-form-urlencoded or multipart/form-data")
 	}
-	if tooLarge := new(http.MaxBytesError); errors.As(err, &tooLarge) {
-		writeMessage(w, http.StatusRequestEntityTooLarge, "The form is larger than 16 KiB")
-		return nil, false
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+		return nil, withStatus(http.StatusRequestEntityTooLarge, "The form is larger than 16 KiB")
 	}
 	if err != nil {
-		writeMessage(w, http.StatusBadRequest, "The form cannot be read: "+err.Error())
-		return nil, false
+		return nil, withStatus(http.StatusBadRequest, "The form cannot be read: %v", err)
 	}
-	return func(name string) string {
-		if values := r.PostForm[name]; len(values) > 0 {
-			return values[0]
-		}
-		return ""
-	}, true
+	return r.PostForm.Get, nil
 }

@@ -23,16 +23,22 @@ func routeDashboard(n node, g guard, route string) target {
 	case route == "/cluster/overview":
 		return target{read: gathererOf(node).serve}
 	case route == "/journal":
-		return target{read: journalRoute{node, g}.serve}
+		return reading(journalRoute{node}.serve).behind(g.admitsToData)
 	case route == "/entities":
-		return target{read: entitiesRoute{node, g}.serve}
+		return reading(entitiesRoute{node}.serve).behind(g.admitsToData)
 	case route == "/workflows", strings.HasPrefix(route, "/workflows/"):
 		return routeWorkflows(node, g, strings.TrimPrefix(strings.TrimPrefix(route, "/workflows"), "/"))
 	case route == "/tasks":
-		x := workRoutes{node, g}
-		return target{read: x.listTasks, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodDelete: x.cancelTask}}
+		x := workRoutes{node}
+		return reading(x.listTasks).behind(ifSent(g.admitsToData)).on(http.MethodDelete, x.cancelTask)
 	case route == "/schedules":
-		return target{read: workRoutes{node, g}.listSchedules}
+		return reading(workRoutes{node}.listSchedules)
+	case route == "/attempts":
+		return target{}.on(http.MethodDelete, workRoutes{node}.endAttempts)
+	case route == "/failures":
+		return reading(gathererOf(node).failures.serve)
+	case route == "/actions":
+		return reading(gathererOf(node).actions.serve).behind(g.admitsToData)
 	case route == "", route == "/", route == "/ui":
 		return target{read: func(w http.ResponseWriter, r *http.Request) {
 			to := "ui/" // relative, because a proxy may have stripped a prefix

@@ -28,7 +28,8 @@
 //	GET    /workflows                  the number of runs of each workflow, by status
 //	GET    /workflows/{name}?status=S  a page of runs; S may be "failing": &prefix=P&after=NEXT&limit=N
 //	GET    /workflows/{name}/run?id=ID a [Run] and a page of its steps: &after=NEXT&limit=N&steps=troubled
-//	GET    /workflows/{name}/runs      runs with their errors, newest first: ?status=&prefix=&error=&cause=&since=&until=&after=&limit=
+//	GET    /workflows/{name}/runs      runs with their errors, newest first: ?status=&prefix=&error=&cause=&step=&since=&until=&after=&limit=
+//	GET    /failures                   the runs that have failed in the last 24 hours, counted by workflow, step and cause
 //	GET    /schedules                  the schedules of workflows, with their next due times
 //	GET    /tasks?name=N               a page of the tasks that have not ended: &after=NEXT&limit=N
 //	GET    /access                     whether the node has a token and allows repairs; 401 for a wrong token
@@ -65,6 +66,8 @@
 //	PUT    /cluster/shards/{type}/{shard}  operation=Move and to=A, or Release
 //	PUT    /indexes?type=T&name=N      builds an index again
 //	DELETE /indexes?type=T&name=N      deletes a part of an undeclared index
+//	GET    /actions                    what operators have changed in the last 30 days
+//	DELETE /attempts?type=T            ends the hanging attempts of workflow.NAME or task.NAME
 //	DELETE /tasks?id=ID                cancels a task
 //	DELETE /reminders?type=T&id=ID&name=N  cancels a reminder
 //	PUT    /projections/{name}         operation=Pause, Resume, Rebuild, Retire, or Skip with entity=ID and seq=N

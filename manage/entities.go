@@ -1,9 +1,7 @@
 package manage
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -23,40 +21,23 @@ type EntityIDs struct {
 	Next string `json:"next,omitempty"`
 }
 
-type entitiesRoute struct {
-	node  *troupe.Node
-	guard guard
-}
+type entitiesRoute struct{ node *troupe.Node }
 
-func (e entitiesRoute) serve(w http.ResponseWriter, r *http.Request) {
-	if !e.guard.admitsToData(w, r) {
-		return
-	}
+func (e entitiesRoute) serve(r *http.Request) (any, error) {
 	q := r.URL.Query()
-	limit, err := strconv.Atoi(cmp.Or(q.Get("limit"), "100"))
-	if q.Get("type") == "" || err != nil || limit < 1 || limit > store.MaxPage {
-		writeMessage(w, http.StatusBadRequest, "type is required, and limit must be from 1 to 1000")
-		return
+	limit, valid := limitOf(q)
+	if q.Get("type") == "" || !valid {
+		return nil, badRequest("type is required, and limit must be from 1 to 1000")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	switch ids, next, err := e.list(ctx, q, limit); {
-	case errors.Is(err, store.ErrNoListing):
-		writeMessage(w, http.StatusNotFound, err.Error())
-	case errors.Is(err, store.ErrBadArgument):
-		writeMessage(w, http.StatusBadRequest, err.Error())
-	case err != nil:
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
-	default:
-		page := struct {
-			EntityIDs
-			QueryIDs []string `json:"queryIds,omitempty"` // the IDs, escaped for ?id=
-		}{EntityIDs{make([]string, len(ids)), next}, make([]string, len(ids))}
-		for i, id := range ids {
-			page.IDs[i], page.QueryIDs[i] = exactText(id), url.QueryEscape(id)
-		}
-		writeJSON(w, http.StatusOK, page)
+	ids, next, err := e.list(r.Context(), q, limit)
+	page := struct {
+		EntityIDs
+		QueryIDs []string `json:"queryIds,omitempty"` // the IDs, escaped for ?id=
+	}{EntityIDs{make([]string, len(ids)), next}, make([]string, len(ids))}
+	for i, id := range ids {
+		page.IDs[i], page.QueryIDs[i] = exactText(id), url.QueryEscape(id)
 	}
+	return page, err
 }
 
 func (e entitiesRoute) list(ctx context.Context, q url.Values, limit int) (ids []string, next string, err error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
@@ -84,8 +86,9 @@ func (h *handler) entityWhy(w http.ResponseWriter, r *http.Request, typeName, id
 		why = shard.Why{Type: typeName, ID: id, At: time.Now(), Accounts: []shard.Account{{Node: n.ID(), Part: "asked"}}}
 		stored.undeclared = true
 	} else {
-		region, ok := h.region(w, typeName)
-		if !ok {
+		region, err := h.region(typeName)
+		if err != nil {
+			writeError(w, err)
 			return
 		}
 		why = region.Why(r.Context(), id)
@@ -117,7 +120,8 @@ func undeclaredWaits(n *troupe.Node, typeName string) []troupe.Wait {
 	}
 	return []troupe.Wait{{
 		What: workflow.WaitUndeclared, Why: fmt.Sprintf("no member declares workflow %s, so none of its runs goes on", printable.Quote(name)),
-		Act: "declare it again under that name, or end the run; to see it, run: troupe workflows show " + printable.Text(name) + " ID",
+		Act:   "declare it again under that name, or end the run; to see it, run: troupe workflows show " + printable.Text(name) + " ID",
+		About: member.About{Type: typeName, Actions: []string{"Terminate"}},
 	}}
 }
 
@@ -158,13 +162,13 @@ func (f storedFacts) summary(w shard.Why) string {
 	return ""
 }
 
-// askAboutEntity returns a report for each member. Any of them may run an entity's tasks or steps.
-func askAboutEntity(ctx context.Context, n *troupe.Node, view *troupe.View, typ, id string) []report {
+// askMembers returns a report for each member. That of an unreachable member is empty.
+func askMembers(ctx context.Context, n *troupe.Node, view *troupe.View, q reportRequest) []report {
 	reports := make([]report, len(view.Members))
 	var asked sync.WaitGroup
 	for i, m := range view.Members {
 		if m.ID == view.Self || view.Reachable(m.ID) {
-			asked.Go(func() { reports[i] = askReport(ctx, n, m.ID, reportRequest{Type: typ, Entity: []byte(id)}) })
+			asked.Go(func() { reports[i] = askReport(ctx, n, m.ID, q) })
 		}
 	}
 	asked.Wait()
@@ -175,7 +179,7 @@ func askAboutEntity(ctx context.Context, n *troupe.Node, view *troupe.View, typ,
 // running run without a running step.
 func addEntityWaits(ctx context.Context, n *troupe.Node, why *shard.Why) storedFacts {
 	view, asked := n.View(), make(chan []report, 1)
-	go func() { asked <- askAboutEntity(ctx, n, view, why.Type, why.ID) }()
+	go func() { asked <- askMembers(ctx, n, view, reportRequest{Type: why.Type, Entity: []byte(why.ID)}) }() // any may run its tasks or steps
 	limited, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
 	m := managerOf(n, why.Type)
@@ -221,7 +225,9 @@ func addReportedWaits(why *shard.Why, view *troupe.View, reports []report) {
 	for i, r := range reports {
 		node, waits := view.Members[i].ID, r.EntityWaits
 		for j := range waits {
-			waits[j].Since = why.At.Add(waits[j].Since.Sub(r.At))
+			if !waits[j].Since.IsZero() {
+				waits[j].Since = why.At.Add(waits[j].Since.Sub(r.At))
+			}
 		}
 		switch inOutage := len(waits) > 0 && outage.Is(waits[0].Why); {
 		case node == why.Home && !inOutage: // in an outage, a slow handler waits for the database
@@ -255,7 +261,7 @@ func handlerWaits(why *shard.Why, host report) (waits []troupe.Wait) {
 
 // entityWaits returns an entity's overdue commit, failed recovery, transactions and failing tasks on this node,
 // or the outage that causes them.
-func entityWaits(n *troupe.Node, typ, id string) (waits []troupe.Wait) {
+func entityWaits(n *troupe.Node, typ, id string, view extension.Viewer) (waits []troupe.Wait) {
 	observed := observe.Of(n)
 	for _, b := range observed.AllBlocked() {
 		if b.Type == typ && b.Entity == store.EntityKey(id) {
@@ -267,6 +273,9 @@ func entityWaits(n *troupe.Node, typ, id string) (waits []troupe.Wait) {
 	for _, tasks := range observed.Tasks.Sources() {
 		waits = append(waits, tasks.WaitsOf(typ+"/"+printable.ID(id))...)
 	}
+	if region, ok := regionNamed(shard.Regions(n), typ); ok {
+		waits = append(withCrowded(waits, []shard.Region{region}, id), queueWaits(region, id, view)...)
+	}
 	declared := console.Find(n.Component, typ)
 	if managerOf(n, typ) == nil && (declared == nil || !declared.Durable) {
 		return waits
@@ -275,11 +284,34 @@ func entityWaits(n *troupe.Node, typ, id string) (waits []troupe.Wait) {
 	return outage.First(append(outages, waits...))
 }
 
+// queueWaits describes a long mailbox by method.
+func queueWaits(region shard.Region, id string, view extension.Viewer) []troupe.Wait {
+	const long = 10
+	mailboxes, ok := region.(queues)
+	if !ok {
+		return nil
+	}
+	queue, total := mailboxes.QueueOf(id, view), 0
+	var parts []string
+	for _, method := range slices.SortedFunc(maps.Keys(queue), func(a, b string) int { return cmp.Or(queue[b]-queue[a], cmp.Compare(a, b)) }) {
+		total += queue[method]
+		parts = append(parts, fmt.Sprintf("%d for %s", queue[method], method))
+	}
+	if total < long {
+		return nil
+	}
+	why := fmt.Sprintf("at least %d messages are in its mailbox: %s", total, strings.Join(parts, ", "))
+	return []troupe.Wait{{What: workflow.WaitPending, Why: printable.Text(why)}}
+}
+
 // troubles are what the types of a node wait for, for longer than they may, among
 // the waits of the node.
 func troubles(regions []shard.Region) (waits []member.Wait) {
 	for _, t := range shard.Health(regions) {
 		w := t.Wait
+		if w.About.ID != "" { // the other waits concern the placement of shards
+			w.About.Type = t.Type
+		}
 		w.Why = "entity type " + t.Type + shardNamed(t.Shard) + ": " + w.Why
 		waits = append(waits, w)
 	}

@@ -34,10 +34,11 @@ func CheckToken(token string) error {
 // compares hashes in constant time: neither the token's text nor its
 // length shows in how long an answer takes.
 type guard struct {
-	set   bool
-	token func() string
-	log   *slog.Logger
-	now   func() time.Time
+	set       bool
+	token     func() string
+	readToken string
+	log       *slog.Logger
+	now       func() time.Time
 
 	refusals *seldom.Filter[struct{}] // in the log
 }
@@ -50,7 +51,7 @@ func newGuard(o Options, log *slog.Logger, now func() time.Time) guard {
 	if token == nil {
 		token = func() string { return o.Token }
 	}
-	return guard{set: o.Token != "", token: token, log: log, now: now, refusals: seldom.New[struct{}](refusalEvery)}
+	return guard{set: o.Token != "", token: token, readToken: o.ReadToken, log: log, now: now, refusals: seldom.New[struct{}](refusalEvery)}
 }
 
 // open tells whether changes are possible at all.
@@ -64,6 +65,12 @@ func (g guard) admits(w http.ResponseWriter, r *http.Request) bool {
 		g.challenge(w, r)
 		return false
 	}
+	if !isRead(r) && g.onlyReads(r) {
+		const text = "This token can only read"
+		g.complain(r, text)
+		writeMessage(w, http.StatusForbidden, text)
+		return false
+	}
 	g.log.Info("management request", slog.String("method", r.Method), slog.String("path", r.URL.Path), slog.String("from", r.RemoteAddr))
 	return true
 }
@@ -73,14 +80,30 @@ func bearerToken(r *http.Request) (token string, ok bool) {
 	return strings.TrimLeft(token, " "), strings.EqualFold(scheme, "Bearer")
 }
 
-// valid reports whether a request carries the token.
+// hasToken reports whether a request offers a token. Other credentials, such as Basic ones, are meant for a proxy.
+func hasToken(r *http.Request) bool {
+	_, bearer := bearerToken(r)
+	return bearer
+}
+
+// ifSent lets requests without a token pass. Behind it, [hasToken] means that the token is valid.
+func ifSent(admits func(http.ResponseWriter, *http.Request) bool) func(http.ResponseWriter, *http.Request) bool {
+	return func(w http.ResponseWriter, r *http.Request) bool { return !hasToken(r) || admits(w, r) }
+}
+
+func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
+
+// valid reports whether a request carries one of the tokens.
 func (g guard) valid(r *http.Request) bool {
+	return g.set && hasToken(r) && (carries(r, g.token()) || g.onlyReads(r))
+}
+
+func (g guard) onlyReads(r *http.Request) bool { return carries(r, g.readToken) }
+
+func carries(r *http.Request, wanted string) bool {
 	token, bearer := bearerToken(r)
-	if !g.set || !bearer {
-		return false
-	}
-	got, want := sha256.Sum256([]byte(token)), sha256.Sum256([]byte(g.token()))
-	return subtle.ConstantTimeCompare(got[:], want[:]) == 1 && CheckToken(token) == nil
+	got, want := sha256.Sum256([]byte(token)), sha256.Sum256([]byte(wanted))
+	return bearer && subtle.ConstantTimeCompare(got[:], want[:]) == 1 && CheckToken(token) == nil
 }
 
 // challenge answers 401. A read without a token is not logged: it is how clients learn that they need one.
@@ -90,7 +113,7 @@ func (g guard) challenge(w http.ResponseWriter, r *http.Request) {
 	case bearer:
 		challenge, text = challenge+`, error="invalid_token"`, "the token is not that of this node"
 		g.complain(r, text)
-	case r.Method == http.MethodGet || r.Method == http.MethodHead:
+	case isRead(r):
 		text = "this route needs the header Authorization: Bearer TOKEN"
 	default:
 		g.complain(r, text)

@@ -96,7 +96,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case write == nil || !h.guard.open():
 		h.refuse(w, t, write != nil)
 	case r.URL.Query().Has("dryRun"):
-		refuseDryRun(w)
+		writeError(w, errDryRun)
 	case h.guard.admits(w, r):
 		r.Body = http.MaxBytesReader(w, r.Body, cmp.Or(t.maxBody, maxBody))
 		audited(h.node, path, write, w, r)
@@ -106,8 +106,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // A target is what a path stands for: how it is read, and how it is changed, by
 // method.
 type target struct {
-	read   func(http.ResponseWriter, *http.Request)
-	writes map[string]func(http.ResponseWriter, *http.Request)
+	read   http.HandlerFunc
+	writes map[string]http.HandlerFunc
 	// forbidden says that a change is answered with 403 in read-only mode, not
 	// with 405.
 	forbidden bool
@@ -117,12 +117,12 @@ type target struct {
 // route finds the target of a path; the zero one for nothing. The path is still
 // escaped.
 func (h *handler) route(path string) target {
-	type writes = map[string]func(http.ResponseWriter, *http.Request)
+	type writes = map[string]http.HandlerFunc
 	switch path {
 	case "/cluster", "/cluster/":
-		return target{writes: writes{http.MethodPut: h.prepareShutdown}}
+		return target{}.on(http.MethodPut, h.prepareShutdown)
 	case "/cluster/members", "/cluster/members/":
-		return target{read: h.members, writes: writes{http.MethodPost: h.joinMember}}
+		return target{read: h.members}.on(http.MethodPost, h.joinMember)
 	case "/cluster/shards", "/cluster/shards/":
 		return target{read: h.shardTypes}
 	case "/cluster/domain-events":
@@ -164,10 +164,7 @@ func (h *handler) route(path string) target {
 		return target{}
 	}
 	if sent, ok := strings.CutPrefix(path, "/cluster/members/"); ok {
-		on := func(serve func(http.ResponseWriter, *http.Request, string)) func(http.ResponseWriter, *http.Request) {
-			return func(w http.ResponseWriter, r *http.Request) { serve(w, r, sent) }
-		}
-		return target{read: on(h.member), writes: writes{http.MethodPut: on(h.changeMember), http.MethodDelete: on(h.deleteMember)}}
+		return h.routeMember(sent)
 	}
 	if sent, ok := strings.CutPrefix(path, "/projections/"); ok {
 		return routeProjections(h.node, unescape(sent))
@@ -175,7 +172,7 @@ func (h *handler) route(path string) target {
 	if sent, ok := strings.CutPrefix(path, "/cluster/shards/"); ok {
 		return h.routeShards(sent)
 	}
-	if t := routeDashboard(h.node, h.guard, path); t.read != nil {
+	if t := routeDashboard(h.node, h.guard, path); t.read != nil || t.writes != nil {
 		return t
 	}
 	return routeInbox(h.node, h.guard, path)
@@ -188,15 +185,13 @@ func (h *handler) routeShards(sent string) target {
 	case !inside:
 		return target{read: func(w http.ResponseWriter, _ *http.Request) { h.shards(w, sent) }}
 	case rest == "stats":
-		return target{read: func(w http.ResponseWriter, r *http.Request) { h.shardStats(w, r, unescape(typeName)) }}
+		return reading(func(r *http.Request) (any, error) { return h.shardStats(r, unescape(typeName)) })
 	case rest == "slow":
-		return target{read: func(w http.ResponseWriter, r *http.Request) { h.slowEntities(w, r, unescape(typeName)) }}
+		return reading(func(r *http.Request) (any, error) { return h.slowEntities(r, unescape(typeName)) })
 	case rest == "" || strings.Contains(rest, "/"):
 		return target{}
 	}
-	return target{writes: map[string]func(http.ResponseWriter, *http.Request){
-		http.MethodPut: func(w http.ResponseWriter, r *http.Request) { h.changeShard(w, r, unescape(typeName), unescape(rest)) },
-	}}
+	return target{}.on(http.MethodPut, func(r *http.Request) (any, error) { return h.changeShard(r, unescape(typeName), unescape(rest)) })
 }
 
 // refuse answers a method that the target does not have, or not in read-only
@@ -223,31 +218,25 @@ func (h *handler) refuse(w http.ResponseWriter, t target, readOnly bool) {
 
 // describeAccess tells the dashboard whether to ask for the token, and whether it has the right one.
 func (h *handler) describeAccess(w http.ResponseWriter, r *http.Request) {
-	if r.Header.Get("Authorization") != "" && !h.guard.valid(r) {
+	if hasToken(r) && !h.guard.valid(r) {
 		h.guard.challenge(w, r)
 		return
 	}
-	writeJSON(w, http.StatusOK, map[string]bool{"hasToken": h.guard.open(), "allowRepairs": h.repairs})
+	writeJSON(w, http.StatusOK, map[string]bool{"hasToken": h.guard.open(), "allowRepairs": h.repairs, "readOnly": h.guard.onlyReads(r)})
 }
 
 func (h *handler) members(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, http.StatusOK, MembersOf(h.node, h.node.View()))
 }
 
-func (h *handler) member(w http.ResponseWriter, _ *http.Request, sent string) {
-	if m, ok := h.find(w, sent); ok {
-		writeJSON(w, http.StatusOK, memberOf(m, uriOf(h.node)))
-	}
-}
-
-// find looks up the member that a caller wrote, or answers that there is none.
-func (h *handler) find(w http.ResponseWriter, sent string) (troupe.Member, bool) {
+// find looks up the member that a caller wrote.
+func (h *handler) find(sent string) (troupe.Member, error) {
 	m, ok := find(h.node, h.node.View(), unescape(sent))
 	if !ok {
-		hint(w, "name a member of /cluster/members as "+h.node.Name()+"@HOST:PORT, or by its whole URI")
-		writeMessage(w, http.StatusNotFound, "Member ["+sent+"] not found")
+		hint := "name a member of /cluster/members as " + h.node.Name() + "@HOST:PORT, or by its whole URI"
+		return m, statusError{http.StatusNotFound, "Member [" + sent + "] not found", hint}
 	}
-	return m, ok
+	return m, nil
 }
 
 func (h *handler) seedNodes(w http.ResponseWriter, _ *http.Request) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/store"
@@ -45,15 +46,15 @@ func routeInbox(n node, g guard, path string) target {
 	switch {
 	case !ok:
 	case path == "/inbox":
-		return target{read: in.backlogs, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.setAside}}
+		return target{read: in.backlogs}.on(http.MethodPut, in.setAside)
 	case path == "/reminders":
-		return reminderRoutes{node}.target()
+		return reading(reminderRoutes{node}.list).on(http.MethodDelete, reminderRoutes{node}.cancel)
 	case path == "/dead-letters":
-		return target{read: letterRoutes{node, g}.list, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.changeMany}}
+		return reading(letterRoutes{node}.list).behind(ifSent(g.admits)).on(http.MethodPut, in.changeMany)
 	case path == "/dead-letters/groups":
-		return target{read: letterRoutes{node, g}.groups}
+		return reading(letterRoutes{node}.groups).behind(ifSent(g.admits))
 	case err == nil && strings.HasPrefix(path, "/dead-letters/"):
-		return target{read: letterRoutes{node, g}.one(id), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: in.change}}
+		return reading(letterRoutes{node}.one(id)).behind(ifSent(g.admits)).on(http.MethodPut, in.change)
 	}
 	return target{}
 }
@@ -69,54 +70,36 @@ func (in inboxRoutes) backlogs(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, http.StatusOK, Inbox{append([]deliver.Backlog{}, deliver.Backlogs(in.node)...)})
 }
 
-func (in inboxRoutes) change(w http.ResponseWriter, r *http.Request) {
-	form, ok := readForm(w, r)
-	if !ok {
-		return
+func (in inboxRoutes) change(r *http.Request) (any, error) {
+	form, err := readForm(r)
+	if err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	var done string
-	var err error
 	switch strings.ToLower(form("operation")) {
 	case "retry":
-		done, err = "The message is back in its inbox", deliver.Retry(ctx, in.node, in.id)
+		err = deliver.Retry(r.Context(), in.node, in.id)
+		if errors.Is(err, deliver.ErrNoReminder) {
+			err = withStatus(http.StatusConflict, "%v", err)
+		}
+		return messageBody{"The message is back in its inbox"}, err
 	case "discard":
-		done, err = "The message is discarded", deliver.Discard(ctx, in.node, in.id)
-	default:
-		notSupported(w, "Retry or Discard")
-		return
+		return messageBody{"The message is discarded"}, deliver.Discard(r.Context(), in.node, in.id)
 	}
-	writeInboxResult(w, done, err)
+	return nil, notSupported("Retry or Discard")
 }
 
-func writeInboxResult(w http.ResponseWriter, done string, err error) {
-	switch {
-	case err == nil:
-		writeMessage(w, http.StatusOK, done)
-	case errors.Is(err, deliver.ErrNoReminder):
-		writeMessage(w, http.StatusConflict, err.Error())
-	case errors.Is(err, deliver.ErrNoDeadLetter), errors.Is(err, deliver.ErrNoInbox), errors.Is(err, inbox.ErrNotFailing):
-		writeMessage(w, http.StatusNotFound, err.Error())
-	default:
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
-	}
-}
-
-func (in inboxRoutes) setAside(w http.ResponseWriter, r *http.Request) {
-	form, ok := readForm(w, r)
+func (in inboxRoutes) setAside(r *http.Request) (any, error) {
+	form, err := readForm(r)
 	to := store.Message{Type: r.URL.Query().Get("type"), Entity: r.URL.Query().Get("id")}
 	switch {
-	case !ok:
+	case err != nil:
+		return nil, err
 	case !strings.EqualFold(form("operation"), "SetAside"):
-		notSupported(w, "SetAside")
+		return nil, notSupported("SetAside")
 	case to.Check() != nil:
-		writeMessage(w, http.StatusBadRequest, "a valid type and id are required")
-	default:
-		ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-		defer cancel()
-		writeInboxResult(w, "The message is set aside; the entity goes on within 30 s", inbox.Of(in.node).SetAside(ctx, to.Type, to.Entity))
+		return nil, badRequest("a valid type and id are required")
 	}
+	return messageBody{"The message is set aside; the entity goes on within 30 s"}, inbox.Of(in.node).SetAside(r.Context(), to.Type, to.Entity)
 }
 
 // parseBulk refuses what it does not know, because a mistake must not select more, or turn a dry run into a real one.
@@ -153,24 +136,21 @@ func onlyFields(place string, given url.Values, names ...string) error {
 	return nil
 }
 
-func (in inboxRoutes) changeMany(w http.ResponseWriter, r *http.Request) {
-	if _, ok := parseForm(w, r); !ok {
-		return
+func (in inboxRoutes) changeMany(r *http.Request) (any, error) {
+	_, err := parseForm(r)
+	if err != nil {
+		return nil, err
 	}
 	b, err := parseBulk(r.URL.RawQuery, r.PostForm)
 	if err != nil {
-		writeMessage(w, http.StatusBadRequest, err.Error())
-		return
+		return nil, badRequest("%w", err)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
 	b.Also = letterFilter(in.node, r.URL.Query())
-	result, err := inbox.Of(in.node).RemoveMany(ctx, b)
+	result, err := inbox.Of(in.node).RemoveMany(r.Context(), b)
 	if err != nil {
-		writeMessage(w, http.StatusServiceUnavailable, fmt.Sprintf("Stopped after %d dead letters; repeat the request: %v", result.Done, err))
-		return
+		return nil, withStatus(http.StatusServiceUnavailable, "Stopped after %d dead letters; repeat the request: %v", result.Done, err)
 	}
-	writeJSON(w, http.StatusOK, result)
+	return result, nil
 }
 
 // failingWaits returns the wait of an entity whose first message is being retried, or nil.
@@ -180,7 +160,7 @@ func failingWaits(ctx context.Context, n *troupe.Node, typ, id string) []troupe.
 		return nil
 	}
 	return []troupe.Wait{{
-		What: deliver.WaitInbox, Since: time.UnixMicro(max(m.Sent, m.Due)),
+		What: deliver.WaitInbox, Since: time.UnixMicro(max(m.Sent, m.Due)), About: member.About{Type: typ, ID: id, Actions: []string{"SetAside"}},
 		Why: fmt.Sprintf("the durable messages of %s %s wait for the first, which is being retried: %.300q",
 			printable.Text(typ), printable.Quote(id), withoutKey(inbox.LastError(&m), m.Key)),
 		Act: "mend the cause, and they run in order; or give that message up with: troupe dead-letters set-aside " + printable.Text(typ) + " ID",

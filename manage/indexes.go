@@ -2,9 +2,6 @@ package manage
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -12,7 +9,6 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/index"
-	"github.com/troupe-go/troupe/store"
 )
 
 // indexRoutes serves /indexes and /indexes/entries.
@@ -23,70 +19,44 @@ type indexRoutes struct {
 
 func (x indexRoutes) target(path string) target {
 	if path != "/indexes" {
-		return target{read: x.find}
+		return reading(x.find).behind(x.guard.admitsToData)
 	}
-	return target{read: x.list, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: x.rebuild, http.MethodDelete: x.drop}}
+	t := reading(x.list).on(http.MethodPut, x.rebuild)
+	t.writes[http.MethodDelete] = endpoint(x.drop).within(time.Minute)
+	return t
 }
 
-func (x indexRoutes) list(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	all, err := index.List(ctx, x.node)
-	if err != nil {
-		writeIndexError(w, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, index.Listing{Indexes: all})
+func (x indexRoutes) list(r *http.Request) (any, error) {
+	all, err := index.List(r.Context(), x.node)
+	return index.Listing{Indexes: all}, err
 }
 
-func (x indexRoutes) rebuild(w http.ResponseWriter, r *http.Request) {
+func (x indexRoutes) rebuild(r *http.Request) (any, error) {
 	if asksForDryRun(r) {
-		refuseDryRun(w)
-		return
+		return nil, errDryRun
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	err := index.Rebuild(ctx, x.node, r.URL.Query().Get("type"), r.URL.Query().Get("name"))
-	if err != nil {
-		writeIndexError(w, err)
-		return
-	}
-	writeMessage(w, http.StatusOK, "The index will be built again")
+	return messageBody{"The index will be built again"}, index.Rebuild(r.Context(), x.node, r.URL.Query().Get("type"), r.URL.Query().Get("name"))
 }
 
-func (x indexRoutes) drop(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), time.Minute)
-	defer cancel()
-	done, err := index.Drop(ctx, x.node, r.URL.Query().Get("type"), r.URL.Query().Get("name"))
-	if err != nil {
-		writeIndexError(w, err)
-		return
-	}
-	writeJSON(w, http.StatusOK, index.Dropped{Done: done})
+func (x indexRoutes) drop(r *http.Request) (any, error) {
+	done, err := index.Drop(r.Context(), x.node, r.URL.Query().Get("type"), r.URL.Query().Get("name"))
+	return index.Dropped{Done: done}, err
 }
 
-func (x indexRoutes) find(w http.ResponseWriter, r *http.Request) {
-	if !x.guard.admitsToData(w, r) {
-		return
-	}
+func (x indexRoutes) find(r *http.Request) (any, error) {
 	q := r.URL.Query()
-	limit, err := strconv.Atoi(cmp.Or(q.Get("limit"), "100"))
-	reverse, notBool := strconv.ParseBool(cmp.Or(q.Get("reverse"), "false"))
-	if cmp.Or(err, notBool) != nil || limit < 1 || limit > store.MaxPage {
-		writeMessage(w, http.StatusBadRequest, "limit must be from 1 to 1000, and reverse true or false")
-		return
+	limit, valid := limitOf(q)
+	reverse, err := strconv.ParseBool(cmp.Or(q.Get("reverse"), "false"))
+	if err != nil || !valid {
+		return nil, badRequest("limit must be from 1 to 1000, and reverse true or false")
 	}
 	reader := index.HostOf(x.node.Component, q.Get("type")).Reader(q.Get("name"))
 	if reader == nil {
-		writeMessage(w, http.StatusNotFound, fmt.Sprintf("this node declares no index %.100q of %.100q", q.Get("name"), q.Get("type")))
-		return
+		return nil, withStatus(http.StatusNotFound, "this node declares no index %.100q of %.100q", q.Get("name"), q.Get("type"))
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	found, err := reader.Page(ctx, index.TextQuery(q["prefix"], q.Get("from"), q.Get("to"), reverse, q.Get("after")), limit, changeWithin/2)
+	found, err := reader.Page(r.Context(), index.TextQuery(q["prefix"], q.Get("from"), q.Get("to"), reverse, q.Get("after")), limit, changeWithin/2)
 	if err != nil {
-		writeIndexError(w, err)
-		return
+		return nil, err
 	}
 	page := index.Matches{Entries: make([]index.Match, len(found.Entries)), Next: found.Next}
 	for i, e := range found.Entries {
@@ -95,7 +65,7 @@ func (x indexRoutes) find(w http.ResponseWriter, r *http.Request) {
 			page.Entries[i].Value = e.Err.Error()
 		}
 	}
-	writeJSON(w, http.StatusOK, page)
+	return page, nil
 }
 
 func jsonOrError(v any) string {
@@ -104,17 +74,4 @@ func jsonOrError(v any) string {
 		return err.Error()
 	}
 	return string(text)
-}
-
-func writeIndexError(w http.ResponseWriter, err error) {
-	status := http.StatusServiceUnavailable
-	switch {
-	case errors.Is(err, index.ErrUnknown):
-		status = http.StatusNotFound
-	case errors.Is(err, index.ErrDeclared):
-		status = http.StatusConflict
-	case errors.Is(err, store.ErrBadArgument):
-		status = http.StatusBadRequest
-	}
-	writeMessage(w, status, err.Error())
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/operations/console"
@@ -69,7 +70,7 @@ func showOpenTask(ctx context.Context, n *troupe.Node, reminder store.Message) (
 func inventoryWaits(n *troupe.Node, v inventory.Inventory) (waits []troupe.Wait) {
 	for _, m := range v.DeadLetters.Items {
 		waits = append(waits, troupe.Wait{
-			What: deliver.WaitDeadLetter, Since: inbox.GivenUp(&m),
+			What: deliver.WaitDeadLetter, Since: inbox.GivenUp(&m), About: member.About{Type: m.Type, Actions: []string{"Retry", "Discard"}},
 			Why: fmt.Sprintf("message %s is dead letter %d: %.300q", printable.Quote(inbox.Of(n).Name(&m)), m.ID, publicError(&m)),
 			Act: fmt.Sprint("mend the cause, and then run: troupe dead-letters retry ", m.ID),
 		})

@@ -1,15 +1,12 @@
 package manage
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"math/big"
 	"net/http"
-	"strconv"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -37,10 +34,7 @@ type JournalRecord struct {
 	Raw  []byte          `json:"raw,omitempty"`
 }
 
-type journalRoute struct {
-	node  *troupe.Node
-	guard guard
-}
+type journalRoute struct{ node *troupe.Node }
 
 // admitsToData is admits for a route that shows stored data, which always needs a token.
 func (g guard) admitsToData(w http.ResponseWriter, r *http.Request) bool {
@@ -51,29 +45,17 @@ func (g guard) admitsToData(w http.ResponseWriter, r *http.Request) bool {
 	return g.admits(w, r)
 }
 
-func (j journalRoute) serve(w http.ResponseWriter, r *http.Request) {
-	if !j.guard.admitsToData(w, r) {
-		return
-	}
+func (j journalRoute) serve(r *http.Request) (any, error) {
 	q := r.URL.Query()
-	after, afterErr := strconv.ParseInt(cmp.Or(q.Get("after"), "0"), 10, 64)
-	limit, err := strconv.Atoi(cmp.Or(q.Get("limit"), "100"))
-	if afterErr != nil || err != nil || after < 0 || limit < 1 || limit > store.MaxPage || q.Get("type") == "" || !q.Has("id") {
-		writeMessage(w, http.StatusBadRequest, "Use ?type=TYPE&id=ID; after must be a sequence number, and limit from 1 to 1000")
-		return
+	after, limit, err := pageOf(q)
+	if err != nil || q.Get("type") == "" || !q.Has("id") {
+		return nil, withStatus(http.StatusBadRequest, "Use ?type=TYPE&id=ID; after must be a sequence number, and limit from 1 to 1000")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	switch doc, err := j.load(ctx, q.Get("type"), store.Query{Entity: store.EntityKey(q.Get("id")), After: after, Limit: limit}); {
-	case errors.Is(err, store.ErrBadArgument):
-		writeMessage(w, http.StatusBadRequest, err.Error())
-	case err != nil:
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
-	case doc.Head == 0:
-		writeMessage(w, http.StatusNotFound, fmt.Sprintf("Nothing is stored for %.80q of type %.80q", q.Get("id"), q.Get("type")))
-	default:
-		writeJSON(w, http.StatusOK, doc)
+	doc, err := j.load(r.Context(), q.Get("type"), store.Query{Entity: store.EntityKey(q.Get("id")), After: after, Limit: limit})
+	if err == nil && doc.Head == 0 {
+		return nil, withStatus(http.StatusNotFound, "Nothing is stored for %.80q of type %.80q", q.Get("id"), q.Get("type"))
 	}
+	return doc, err
 }
 
 func (j journalRoute) load(ctx context.Context, typ string, q store.Query) (Journal, error) {

@@ -43,7 +43,7 @@ func publicError(m *store.Message) string { return withoutKey(inbox.LastError(m)
 
 // groupOf returns the group of a dead letter, without its count and times.
 func groupOf(n *troupe.Node, m *store.Message) console.LetterGroup {
-	return console.LetterGroup{Type: m.Type, Method: inbox.Of(n).Name(m), Cause: console.Cause(publicError(m), m.Entity)}
+	return console.LetterGroup{Type: m.Type, Method: inbox.Of(n).Name(m), Cause: console.Cause(publicError(m), m.Entity, "")}
 }
 
 // letterFilter returns a function that reports whether a dead letter has the type, id, method and cause of a query.
@@ -59,10 +59,7 @@ func letterFilter(n *troupe.Node, q url.Values) func(*store.Message) bool {
 }
 
 // letterRoutes serves the lists of dead letters.
-type letterRoutes struct {
-	node  *troupe.Node
-	guard guard
-}
+type letterRoutes struct{ node *troupe.Node }
 
 // scan is inventory.ScanLetters for the dead letters that match a query. With the token, it searches the whole error, as a
 // bulk change does. Otherwise it leaves out the idempotency key, which a client could guess piece by piece.
@@ -90,68 +87,50 @@ type letterPage struct {
 	Last    bool          `json:"last,omitempty"` // although Next is set, no dead letter follows yet
 }
 
-// read returns a page, or writes an error.
-func (x letterRoutes) read(w http.ResponseWriter, r *http.Request, after int64, limit int) (_ letterPage, ok bool) {
-	page, authorized, size := letterPage{Letters: []shownLetter{}}, r.Header.Get("Authorization") != "", 0
-	if authorized && !x.guard.admits(w, r) {
-		return page, false
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	next, err := x.scan(ctx, r.URL.Query(), authorized, after, func(m store.Message) bool {
+func (x letterRoutes) read(r *http.Request, after int64, limit int) (letterPage, error) {
+	page, authorized, size := letterPage{Letters: []shownLetter{}}, hasToken(r), 0
+	next, err := x.scan(r.Context(), r.URL.Query(), authorized, after, func(m store.Message) bool {
 		page.Letters, page.Next, size = append(page.Letters, showLetter(x.node, m, authorized)), m.ID, size+len(m.Data)
 		return len(page.Letters) < limit && size < store.PageBytes
 	})
-	if err != nil {
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
-	}
 	page.Next, page.Last = max(page.Next, next), next == 0 && page.Next != 0
-	return page, err == nil
+	return page, err
 }
 
-func (x letterRoutes) list(w http.ResponseWriter, r *http.Request) {
-	after, afterErr := strconv.ParseInt(cmp.Or(r.URL.Query().Get("after"), "0"), 10, 64)
-	limit, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("limit"), "100"))
-	if afterErr != nil || err != nil || limit < 1 || limit > store.MaxPage {
-		writeMessage(w, http.StatusBadRequest, "after must be a dead letter's ID, and limit from 1 to 1000")
-		return
+func (x letterRoutes) list(r *http.Request) (any, error) {
+	after, err := strconv.ParseInt(cmp.Or(r.URL.Query().Get("after"), "0"), 10, 64)
+	limit, valid := limitOf(r.URL.Query())
+	if err != nil || !valid {
+		return nil, badRequest("after must be a dead letter's ID, and limit from 1 to 1000")
 	}
-	if page, ok := x.read(w, r, after, limit); ok {
-		writeJSON(w, http.StatusOK, page)
-	}
+	return x.read(r, after, limit)
 }
 
-func (x letterRoutes) one(id int64) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if page, ok := x.read(w, r, id-1, 1); ok && len(page.Letters) == 1 && page.Letters[0].ID == id {
-			writeJSON(w, http.StatusOK, page.Letters[0])
-		} else if ok {
-			writeMessage(w, http.StatusNotFound, deliver.ErrNoDeadLetter.Error())
+func (x letterRoutes) one(id int64) endpoint {
+	return func(r *http.Request) (any, error) {
+		page, err := x.read(r, id-1, 1)
+		if err != nil || len(page.Letters) == 0 || page.Letters[0].ID != id {
+			return nil, cmp.Or[error](err, deliver.ErrNoDeadLetter)
 		}
+		return page.Letters[0], nil
 	}
 }
 
-func (x letterRoutes) groups(w http.ResponseWriter, r *http.Request) {
-	after, limit, ok := pageOf(w, r.URL.Query())
-	if !ok {
-		return
+func (x letterRoutes) groups(r *http.Request) (any, error) {
+	after, limit, err := pageOf(r.URL.Query())
+	if err != nil {
+		return nil, err
 	}
-	authorized := r.Header.Get("Authorization") != ""
-	if authorized && !x.guard.admits(w, r) {
-		return
-	}
-	respond(w, r, func(ctx context.Context) (any, error) {
-		groups, byKey := []*console.LetterGroup{}, map[console.LetterGroup]*console.LetterGroup{}
-		next, err := x.scan(ctx, r.URL.Query(), authorized, after, func(m store.Message) bool {
-			key, at := groupOf(x.node, &m), inbox.GivenUp(&m)
-			g := byKey[key]
-			if g == nil {
-				g = new(key)
-				g.First, byKey[key], groups = at, g, append(groups, g)
-			}
-			g.Count, g.Last = g.Count+1, at
-			return len(groups) < limit
-		})
-		return map[string]any{"groups": groups, "next": next}, err
+	groups, byKey := []*console.LetterGroup{}, map[console.LetterGroup]*console.LetterGroup{}
+	next, err := x.scan(r.Context(), r.URL.Query(), hasToken(r), after, func(m store.Message) bool {
+		key, at := groupOf(x.node, &m), inbox.GivenUp(&m)
+		g := byKey[key]
+		if g == nil {
+			g = new(key)
+			g.First, byKey[key], groups = at, g, append(groups, g)
+		}
+		g.Count, g.Last = g.Count+1, at
+		return len(groups) < limit
 	})
+	return map[string]any{"groups": groups, "next": next}, err
 }

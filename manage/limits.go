@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/console"
 )
 
 // LimitOverview describes one entity.Limit. Its counts are the sums over the nodes that have reported.
@@ -88,56 +90,63 @@ func routeLimits(of node) target {
 	if !ok {
 		return target{}
 	}
-	on := func(serve func(http.ResponseWriter, *http.Request, work.Limit)) http.HandlerFunc {
-		return func(w http.ResponseWriter, r *http.Request) {
+	on := func(serve func(*http.Request, work.Limit) (any, error)) endpoint {
+		return func(r *http.Request) (any, error) {
 			name := r.URL.Query().Get("name")
 			l := joinedLimit(n, name)
 			if l == nil {
-				writeMessage(w, http.StatusNotFound, fmt.Sprintf("This node has joined no limit with the name %.100q", name))
-				return
+				return nil, withStatus(http.StatusNotFound, "This node has joined no limit with the name %.100q", name)
 			}
-			ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-			defer cancel()
-			limited := r.WithContext(ctx)
-			serve(w, limited, l)
-			r.PostForm = limited.PostForm // the timeline names the operation
+			return serve(r, l)
 		}
 	}
-	return target{read: on(showLimit), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: on(changeLimit)}}
+	return reading(on(showLimit)).on(http.MethodPut, on(changeLimit))
 }
 
-func showLimit(w http.ResponseWriter, r *http.Request, l work.Limit) {
+func showLimit(r *http.Request, l work.Limit) (any, error) {
 	s, err := l.Status(r.Context(), true)
-	if err != nil {
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
-		return
-	}
 	for i, k := range s.Keys {
 		s.Keys[i].Key = exactText(string(k.Raw))
 	}
-	writeJSON(w, http.StatusOK, s)
+	return s, err
 }
 
-func changeLimit(w http.ResponseWriter, r *http.Request, l work.Limit) {
-	_, ok := readForm(w, r)
-	if !ok {
-		return
+func changeLimit(r *http.Request, l work.Limit) (any, error) {
+	_, err := readForm(r)
+	if err != nil {
+		return nil, err
 	}
 	c, err := parseLimitChange(r.URL.RawQuery, r.PostForm)
 	if err != nil {
-		writeMessage(w, http.StatusBadRequest, err.Error())
-		return
+		return nil, badRequest("%w", err)
 	}
 	err = l.Change(r.Context(), c)
-	switch {
-	case err == nil:
-		s, _ := l.Status(r.Context(), false) // it only adds to the message
-		writeMessage(w, http.StatusOK, limitChanged(c, s))
-	case entity.OutcomeOf(err) == entity.Rejected:
-		writeMessage(w, http.StatusConflict, err.Error())
-	default:
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
+	if entity.OutcomeOf(err) == entity.Rejected {
+		return nil, withStatus(http.StatusConflict, "%v", err)
+	} else if err != nil {
+		return nil, err
 	}
+	s, _ := l.Status(r.Context(), false) // it only adds to the message
+	return messageBody{limitChanged(c, s)}, nil
+}
+
+// busiestKeys adds up the nodes' counts, and returns the first few keys of each limit.
+func busiestKeys(limits []LimitOverview, reports []report) (all []console.BusyKey) {
+	const atMost = 5
+	for _, l := range limits {
+		var keys []work.BusyKey
+		for _, r := range reports {
+			keys = append(keys, r.BusyKeys[l.Name]...)
+		}
+		for _, k := range work.Busiest(keys, atMost) {
+			shown := console.BusyKey{Limit: l.Name, Key: fmt.Sprintf("(hash %016x)", k.Hash), Waiting: k.Waiting, Paused: k.Paused}
+			if k.Name != nil {
+				shown.Key, shown.QueryKey = exactText(string(k.Name)), new(url.QueryEscape(string(k.Name)))
+			}
+			all = append(all, shown)
+		}
+	}
+	return all
 }
 
 // limitChanged also names the other overrides, since one of them may still hold up the work.

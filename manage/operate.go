@@ -2,7 +2,6 @@ package manage
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -34,8 +33,7 @@ func typesOf(n *troupe.Node) types {
 	}
 }
 
-// region finds that of a type, or answers that there is none.
-func (h *handler) region(w http.ResponseWriter, typeName string) (shard.Region, bool) {
+func (h *handler) region(typeName string) (shard.Region, error) {
 	region, ok := regionNamed(h.types.regions(), typeName)
 	if !ok {
 		text := "Shard Region " + typeName + " is not started"
@@ -44,9 +42,9 @@ func (h *handler) region(w http.ResponseWriter, typeName string) (shard.Region, 
 		} else if h.hasBacklog(typeName) {
 			text += ": this node has not joined that type. Its durable messages stay stored until a node does; if one has, ask that node"
 		}
-		writeMessage(w, http.StatusNotFound, text)
+		return nil, withStatus(http.StatusNotFound, "%s", text)
 	}
-	return region, ok
+	return region, nil
 }
 
 // hasBacklog reports whether durable messages wait for a type, so that /why may have named it.
@@ -56,31 +54,26 @@ func (h *handler) hasBacklog(typeName string) bool {
 }
 
 // changeShard moves or releases a shard.
-func (h *handler) changeShard(w http.ResponseWriter, r *http.Request, typeName, name string) {
-	form, ok := readForm(w, r)
-	if !ok {
-		return
+func (h *handler) changeShard(r *http.Request, typeName, name string) (any, error) {
+	form, err := readForm(r)
+	if err != nil {
+		return nil, err
 	}
-	region, ok := h.region(w, typeName)
-	if !ok {
-		return
+	region, err := h.region(typeName)
+	if err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
 	switch strings.ToLower(form("operation")) {
 	case "move":
 		to, ok := parseDestination(h.node, form("to"))
 		if !ok {
-			writeMessage(w, http.StatusBadRequest, "to must be the address of a member, such as "+uriOf(h.node)(h.node.View().Self.Address))
-			return
+			return nil, badRequest("to must be the address of a member, such as %s", uriOf(h.node)(h.node.View().Self.Address))
 		}
-		began := "Moving shard " + name + " of " + typeName + " to " + uriOf(h.node)(to)
-		writeOutcome(w, began, region.Move(ctx, name, to))
+		return messageBody{"Moving shard " + name + " of " + typeName + " to " + uriOf(h.node)(to)}, region.Move(r.Context(), name, to)
 	case "release":
-		writeOutcome(w, "Releasing shard "+name+" of "+typeName, region.Release(ctx, name))
-	default:
-		notSupported(w, "Move (with to=ADDRESS) or Release")
+		return messageBody{"Releasing shard " + name + " of " + typeName}, region.Release(r.Context(), name)
 	}
+	return nil, notSupported("Move (with to=ADDRESS) or Release")
 }
 
 // parseDestination reads a node as [parseNode] does, and host:port besides.
@@ -90,29 +83,4 @@ func parseDestination(n Namer, written string) (member.Address, bool) {
 	}
 	a, err := member.ParseAddress(written)
 	return a, err == nil && !strings.Contains(written, "@")
-}
-
-// writeOutcome answers a change that others had a say in.
-func writeOutcome(w http.ResponseWriter, began string, err error) {
-	switch {
-	case err == nil:
-		writeMessage(w, http.StatusOK, began)
-	case errors.Is(err, shard.ErrNoShard):
-		writeMessage(w, http.StatusNotFound, err.Error())
-	case errors.Is(err, shard.ErrUnfit), errors.Is(err, shard.ErrUnsettled), errors.Is(err, shard.ErrComputed), errors.Is(err, troupe.ErrNobody):
-		writeMessage(w, http.StatusConflict, err.Error())
-	default:
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
-	}
-}
-
-// drainMember has a node give away its shards, or takes that back.
-func (h *handler) drainMember(w http.ResponseWriter, r *http.Request, m troupe.Member, on bool) {
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	began := "Resuming "
-	if on {
-		began = "Draining "
-	}
-	writeOutcome(w, began+uriOf(h.node)(m.Address), h.types.drain(ctx, m.ID, on))
 }

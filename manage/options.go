@@ -35,6 +35,9 @@ type Options struct {
 	// request with a token, and its result is accepted in place of Token. A result that [CheckToken] refuses
 	// matches no request.
 	CurrentToken func() string
+	// ReadToken is a second token, which can read all that Token can, including states and payloads. Changes and
+	// calls with it get 403. It needs a Token that differs from it.
+	ReadToken string
 	// RequireToken makes reading need the token too. Only /ready, /alive, /startup, /metrics and the
 	// dashboard's static files stay open, and without the token they omit entity IDs and error texts.
 	RequireToken bool
@@ -90,6 +93,12 @@ func (o Options) check() error {
 		if err := CheckToken(o.Token); err != nil {
 			problem("Token: %w", err)
 		}
+	}
+	if err := CheckToken(o.ReadToken); o.ReadToken != "" && err != nil {
+		problem("ReadToken: %w", err)
+	}
+	if o.ReadToken != "" && (o.Token == "" || o.Token == o.ReadToken) {
+		problem("ReadToken needs a Token that differs from it")
 	}
 	if o.RequireToken && o.Token == "" {
 		problem("RequireToken needs a Token")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/release"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/shard"
 )
@@ -30,6 +32,14 @@ type Overview struct {
 	Projections []Projection      `json:"projections,omitempty"`
 	Buckets     []float64         `json:"bucketSeconds"` // upper bounds; histograms have one more count
 	Limits      []LimitOverview   `json:"limits,omitempty"`
+}
+
+// A shownOverview is the whole response to GET /cluster/overview.
+type shownOverview struct {
+	Overview
+	Lost     []Wait            `json:"lost,omitempty"` // members that were removed without leaving, and have not been replaced
+	BusyKeys []console.BusyKey `json:"busyKeys,omitempty"`
+	Versions map[string]string `json:"versions,omitempty"` // of the members' programs, by address
 }
 
 // NodeOverview describes one member.
@@ -64,10 +74,12 @@ type gatherer struct {
 	node     *troupe.Node
 	start    sync.Once
 	timeline timeline
+	actions  auditLog
+	failures failureCount
 	measure  atomic.Bool // requested since the last round
 
 	lock chan struct{} // guards last
-	last Overview
+	last shownOverview
 }
 
 type gathererKey struct{}
@@ -76,9 +88,11 @@ type gathererKey struct{}
 func gathererOf(n *troupe.Node) *gatherer {
 	g := n.Component(gathererKey{}, func() any { return &gatherer{node: n, lock: make(chan struct{}, 1)} }).(*gatherer)
 	g.start.Do(func() {
+		g.failures.node = n
+		g.actions.start(n)
 		n.Events(func(e troupe.Event) { g.timeline.record(n.View(), e) })
 		go g.timeline.watchOutages(n)
-		if err := serveReports(n, &g.timeline); err != nil {
+		if err := serveReports(n, g); err != nil {
 			n.Log().Warn("this node cannot report to dashboards", "error", err)
 		}
 	})
@@ -124,7 +138,7 @@ func writeStopped(w http.ResponseWriter, cause error) {
 	}{"This node has stopped: " + reason, code})
 }
 
-func (g *gatherer) gather(ctx context.Context) Overview {
+func (g *gatherer) gather(ctx context.Context) shownOverview {
 	view := g.node.View()
 	members := view.Members
 	if _, joined := view.SelfMember(); !joined {
@@ -140,16 +154,24 @@ func (g *gatherer) gather(ctx context.Context) Overview {
 		}
 		wg.Go(func() { reports[i] = g.ask(ctx, m.ID, request) })
 	}
+	stored := g.actions.stored(ctx)
 	wg.Wait()
 	g.addShardStats(ctx, members, reports)
-	doc := Overview{Cluster: g.node.Name(), Self: view.Self.Address.String(), At: time.Now()}
+	doc := shownOverview{Lost: g.timeline.lostMembers(), Versions: map[string]string{}}
+	doc.Overview = Overview{Cluster: g.node.Name(), Self: view.Self.Address.String(), At: time.Now()}
 	doc.Timeline, _ = g.timeline.read()
 	for _, bound := range observe.Bounds {
 		doc.Buckets = append(doc.Buckets, bound.Seconds())
 	}
 	for i, m := range members {
 		doc.add(view, m, reports[i])
+		doc.Versions[m.Address.String()] = m.AppVersion
+		if reports[i].Decisions != nil { // the report has its actions
+			stored = slices.DeleteFunc(stored, func(a action) bool { return a.Node == m.UID })
+		}
 	}
+	doc.Timeline = append(doc.Timeline, entriesOf(stored)...)
+	doc.BusyKeys = busiestKeys(doc.Limits, reports)
 	addOverrides(context.WithoutCancel(ctx), g.node, doc.Limits) // a silent member may have used up ctx
 	slices.SortStableFunc(doc.Timeline, func(a, b TimelineEntry) int { return a.At.Compare(b.At) })
 	doc.Timeline = last(doc.Timeline, maxTimeline)
@@ -232,12 +254,16 @@ func (o *Overview) add(view *troupe.View, m troupe.Member, r report) {
 
 func (o *Overview) addProblem(node string, w Wait) {
 	for i, p := range o.Problems {
-		same := p.What == w.What && subjectOf(p.Wait) == subjectOf(w) && slices.Equal(p.On, w.On)
+		same := p.What == w.What && (p.Why == w.Why || sameGroup(p.About, w.About)) && slices.Equal(p.On, w.On)
 		if !same {
 			continue
 		}
-		if len(w.Why) > len(p.Why) { // only the node of a failing worker has its error
+		if saysMore(w, p.Wait) {
 			o.Problems[i].Wait = w
+		}
+		o.Problems[i].About.Held = max(p.About.Held, w.About.Held)
+		if w.What == string(observe.WaitLimit) { // each node counts only its own work
+			o.Problems[i].About.Held = p.About.Held + w.About.Held
 		}
 		o.Problems[i].Nodes = append(p.Nodes, node)
 		return
@@ -247,6 +273,15 @@ func (o *Overview) addProblem(node string, w Wait) {
 		at = 0
 	}
 	o.Problems = slices.Insert(o.Problems, at, Problem{w, []string{node}})
+}
+
+// saysMore chooses between two nodes' descriptions of one problem. Only the node of a failing worker has its error, and a
+// node of release 0.7.0 sends no subject.
+func saysMore(w, other Wait) bool {
+	if w.What == string(observe.WaitHanging) { // it names the oldest attempt
+		return strings.TrimSuffix(w.Since, "Z") < strings.TrimSuffix(other.Since, "Z")
+	}
+	return len(w.Why) > len(other.Why) || other.About.Type == "" && w.About.Type != ""
 }
 
 // union appends the elements of more whose keys are not in list.

@@ -1,7 +1,6 @@
 package manage
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"strconv"
@@ -47,9 +46,9 @@ func routeProjections(n node, name string) target {
 	case !ok:
 		return target{}
 	case name == "":
-		return target{read: p.read}
+		return reading(p.read)
 	default:
-		return target{read: p.read, writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: p.change}}
+		return reading(p.read).on(http.MethodPut, p.change)
 	}
 }
 
@@ -60,10 +59,8 @@ func projectionWaits(n node) []troupe.Wait {
 	return nil
 }
 
-func (p projectionRoutes) read(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	all, err := projection.List(ctx, p.node)
+func (p projectionRoutes) read(r *http.Request) (any, error) {
+	all, err := projection.List(r.Context(), p.node)
 	docs := []Projection{}
 	for _, s := range all {
 		if p.name == "" || p.name == s.Name {
@@ -72,23 +69,21 @@ func (p projectionRoutes) read(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil && !errors.Is(err, projection.ErrUnsupported):
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
+		return nil, err
 	case p.name == "":
-		writeJSON(w, http.StatusOK, map[string][]Projection{"projections": docs})
+		return map[string][]Projection{"projections": docs}, nil
 	case len(docs) == 0:
-		writeMessage(w, http.StatusNotFound, projection.ErrNotFound.Error())
-	default:
-		writeJSON(w, http.StatusOK, docs[0])
+		return nil, projection.ErrNotFound
 	}
+	return docs[0], nil
 }
 
-func (p projectionRoutes) change(w http.ResponseWriter, r *http.Request) {
-	form, ok := readForm(w, r)
-	if !ok {
-		return
+func (p projectionRoutes) change(r *http.Request) (any, error) {
+	form, err := readForm(r)
+	if err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
+	ctx := r.Context()
 	joined, err := projection.Find(p.node, p.name)
 	switch operation := strings.ToLower(form("operation")); {
 	case operation == "retire":
@@ -103,22 +98,14 @@ func (p projectionRoutes) change(w http.ResponseWriter, r *http.Request) {
 	case operation == "skip":
 		seq, invalid := strconv.ParseInt(strings.TrimSpace(form("seq")), 10, 64)
 		if invalid != nil {
-			writeMessage(w, http.StatusBadRequest, "Skip needs the entity and the seq of the failing event")
-			return
+			return nil, withStatus(http.StatusBadRequest, "Skip needs the entity and the seq of the failing event")
 		}
 		err = joined.Skip(ctx, form("entity"), seq)
 	default:
-		notSupported(w, "Pause, Resume, Rebuild, Skip or Retire")
-		return
+		err = notSupported("Pause, Resume, Rebuild, Skip or Retire")
 	}
-	switch {
-	case err == nil:
-		p.read(w, r)
-	case errors.Is(err, projection.ErrNotFound), errors.Is(err, projection.ErrUnsupported):
-		writeMessage(w, http.StatusNotFound, err.Error())
-	case errors.Is(err, projection.ErrNoRebuild):
-		writeMessage(w, http.StatusConflict, err.Error())
-	default:
-		writeMessage(w, http.StatusServiceUnavailable, err.Error())
+	if err != nil {
+		return nil, err
 	}
+	return p.read(r)
 }

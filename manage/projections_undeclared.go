@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/store"
@@ -88,11 +88,11 @@ func (u *undeclaredProjections) describe(s projection.Status) Projection {
 // explain adds an entry for each of them to the result of projection.Waits, in place of one about its lag.
 func (u *undeclaredProjections) explain(waits []troupe.Wait) []troupe.Wait {
 	for _, s := range u.latest() {
-		subject := s.Name + ", with "
-		waits = slices.DeleteFunc(waits, func(w troupe.Wait) bool { return strings.HasPrefix(w.Why, subject) })
+		about := member.About{Type: "projection." + s.Name, Held: int(s.Head - s.Position), Group: "all", Actions: []string{"Retire"}}
+		waits = slices.DeleteFunc(waits, func(w troupe.Wait) bool { return w.About.Type == about.Type })
 		waits = append(waits, troupe.Wait{
-			What: projection.WaitProjection, Why: fmt.Sprintf("%s%d unread events, is declared by no member, and keeps deleted events from being erased", subject, s.Head-s.Position),
-			Act: "join it again, or run: troupe projections retire " + s.Name,
+			What: projection.WaitProjection, Why: fmt.Sprintf("%s, with %d unread events, is declared by no member, and keeps deleted events from being erased", s.Name, about.Held),
+			Act: "join it again, or run: troupe projections retire " + s.Name, About: about,
 		})
 	}
 	return waits

@@ -48,16 +48,16 @@ func badRequest(format string, args ...any) error {
 }
 
 func (rr repairRoutes) target(path string) target {
-	type writes = map[string]func(http.ResponseWriter, *http.Request)
+	type writes = map[string]http.HandlerFunc
 	if path == "/entity" {
-		return target{read: storedRoute{rr.node, rr.guard}.serve, writes: writes{http.MethodDelete: rr.serve(repair.erase)}, forbidden: true}
+		return target{read: reading(rr.show).behind(rr.guard.admitsToData).read, writes: writes{http.MethodDelete: rr.serve(repair.erase)}, forbidden: true}
 	}
 	return target{read: rr.serve(repair.get), writes: writes{http.MethodPut: rr.serve(repair.set)}, forbidden: true, maxBody: console.MaxState}
 }
 
 func (rr repairRoutes) serve(do func(repair, context.Context) (any, error)) func(http.ResponseWriter, *http.Request) {
 	return func(w http.ResponseWriter, r *http.Request) {
-		reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+		reads := isRead(r)
 		if reads && !rr.guard.admitsToData(w, r) { // the handler has checked the token of a change
 			return
 		}

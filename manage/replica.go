@@ -1,10 +1,7 @@
 package manage
 
 import (
-	"cmp"
-	"fmt"
 	"net/http"
-	"strconv"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/replica"
@@ -20,26 +17,23 @@ type ReplicatedData struct {
 	Next    string            `json:"next,omitempty"` // the value of after for the next page
 }
 
-const maxKeysPage = 1000
-
 func routeReplicatedData(n node) target {
 	node, ok := n.(*troupe.Node)
 	if !ok {
 		return target{}
 	}
-	return target{read: func(w http.ResponseWriter, r *http.Request) {
-		limit, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("limit"), "100"))
-		if err != nil || limit < 1 || limit > maxKeysPage {
-			writeMessage(w, http.StatusBadRequest, fmt.Sprintf("limit must be a number from 1 to %d", maxKeysPage))
-			return
+	return reading(func(r *http.Request) (any, error) {
+		limit, valid := limitOf(r.URL.Query())
+		if !valid {
+			return nil, badRequest("limit must be a number from 1 to 1000")
 		}
 		s := replica.StatsOf(node)
 		doc := ReplicatedData{Count: s.Keys, Bytes: s.Bytes, Waiting: s.Waiting, Drops: s.Drops, Keys: []replica.KeyInfo{}}
 		if doc.Keys = append(doc.Keys, replica.Keys(node, r.URL.Query().Get("after"), limit+1)...); len(doc.Keys) > limit {
 			doc.Keys, doc.Next = doc.Keys[:limit], doc.Keys[limit-1].Name
 		}
-		writeJSON(w, http.StatusOK, doc)
-	}}
+		return doc, nil
+	})
 }
 
 func replicationWaits(n node) []troupe.Wait {

@@ -10,7 +10,9 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
@@ -50,6 +52,8 @@ type report struct {
 	Decisions   []TimelineEntry
 	Inbox       []deliver.Backlog
 	Projections []Projection
+	BusyKeys    map[string][]work.BusyKey // by limit
+	Ended       *int                      // the result of EndHanging
 
 	Retired     []string // the workflows among Types that it has joined only for their stored runs
 	RetireError string
@@ -58,11 +62,12 @@ type report struct {
 }
 
 type reportRequest struct {
-	Measure bool
-	Entity  []byte      // an ID to list if it is slow, even beyond maxEntities
-	Type    string      `cbor:",omitempty"` // of Entity
-	Retire  *retirement `cbor:",omitempty"` // a workflow to join first
-	Reply   actor.Reply[[]byte]
+	Measure    bool
+	Entity     []byte      // an ID to list if it is slow, even beyond maxEntities
+	Type       string      `cbor:",omitempty"` // of Entity
+	Retire     *retirement `cbor:",omitempty"` // a workflow to join first
+	EndHanging string      `cbor:",omitempty"` // the type of a workflow or a task
+	Reply      actor.Reply[[]byte]
 }
 
 func (q reportRequest) WithReply(r actor.Reply[[]byte]) reportRequest { q.Reply = r; return q }
@@ -71,6 +76,7 @@ const (
 	reporterName = "troupe.manage"
 	measureFor   = time.Minute
 	maxEntities  = 8  // hot or slow, for each type and node
+	maxBusyKeys  = 20 // of each limit, for each node
 	maxWaits     = 10 // of each kind, for each node
 )
 
@@ -97,7 +103,7 @@ func askReport(ctx context.Context, n *troupe.Node, at troupe.ID, q reportReques
 	return r
 }
 
-func serveReports(n *troupe.Node, t *timeline) error {
+func serveReports(n *troupe.Node, g *gatherer) error {
 	ref, err := actor.Spawn(n.System(), reporterName, func(*actor.Ctx[reportRequest]) (actor.Behavior[reportRequest], error) {
 		var scanner slowScanner
 		var expiry *time.Timer
@@ -117,9 +123,13 @@ func serveReports(n *troupe.Node, t *timeline) error {
 			if retireErr != nil {
 				r.RetireError = retireErr.Error()
 			}
-			_, r.Decisions = t.read()
+			_, r.Decisions = g.timeline.read()
+			r.Decisions = append(r.Decisions, g.actions.recent()...)
+			if q.EndHanging != "" {
+				r.Ended = new(work.EndHanging(n, q.EndHanging))
+			}
 			if q.Type != "" {
-				r.EntityWaits = entityWaits(n, q.Type, string(q.Entity))
+				r.EntityWaits = entityWaits(n, q.Type, string(q.Entity), c.Value(extension.ViewerKey{}).(extension.Viewer))
 				r.Executing = managerOf(n, q.Type).Executing(string(q.Entity))
 			}
 			data, err := json.Marshal(r)
@@ -138,6 +148,10 @@ func serveReports(n *troupe.Node, t *timeline) error {
 
 func reportOf(n *troupe.Node, slow map[string][]SlowEntity, entity string) report {
 	r := report{Drained: shard.Drained(n), Inbox: deliver.Backlogs(n), Tasks: tasksOf(n), Limits: limitsOf(n)}
+	r.BusyKeys = map[string][]work.BusyKey{}
+	for _, l := range r.Limits {
+		r.BusyKeys[l.Name] = work.Busiest(work.EndpointOf(n.Component, l.Name).BusyKeys(), maxBusyKeys)
+	}
 	counts := map[string]int{}
 	for _, w := range waitsOf(n, Waits(n)) {
 		throttled := w.What == string(observe.WaitLimit) && w.Act == "" // only a pause needs an operator

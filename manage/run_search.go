@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -29,8 +28,8 @@ const (
 // A runSearch is a request for GET /workflows/{name}/runs.
 type runSearch struct {
 	listing.Range
-	error, cause string
-	limit        int
+	error, cause, step string
+	limit              int
 
 	lister listing.Listing
 	host   *runentity.Host // nil if the node has not joined the workflow, and so cannot read errors
@@ -40,16 +39,27 @@ type runSearch struct {
 func parseRunSearch(rawQuery string, now time.Time) (s runSearch, _ error) {
 	q, err := url.ParseQuery(rawQuery)
 	s.Prefix, s.error, s.cause, s.Statuses = q.Get("prefix"), q.Get("error"), q.Get("cause"), runlog.Markers
+	s.step = q.Get("step")
 	if q.Has("status") {
 		s.Statuses = []runlog.Status{runlog.Status(q.Get("status"))}
 	}
-	if s.error+s.cause != "" {
+	if s.needsErrors() {
 		s.Statuses = slices.DeleteFunc(slices.Clone(s.Statuses), func(status runlog.Status) bool { return !hasError(status) && slices.Contains(runlog.Markers, status) })
 	}
 	var sinceErr, untilErr error
 	s.Since, sinceErr = parseTime(q.Get("since"), now)
 	s.Until, untilErr = parseTime(q.Get("until"), now)
-	return s, cmp.Or(err, sinceErr, untilErr, onlyFields("query", q, "status", "prefix", "error", "cause", "since", "until", "after", "limit"))
+	return s, cmp.Or(err, sinceErr, untilErr, onlyFields("query", q, "status", "prefix", "error", "cause", "step", "since", "until", "after", "limit"))
+}
+
+func (s runSearch) needsErrors() bool { return s.error+s.cause+s.step != "" }
+
+// noStep selects the failures that no step has returned.
+const noStep = "-"
+
+// mayMatch is exact, except that a marker has only the start of a long error.
+func (s runSearch) mayMatch(f listing.Failure) bool {
+	return f.MayContain(s.error) && (s.cause == "" || s.cause == f.Cause) && (s.step == "" || s.step == cmp.Or(f.Step, noStep))
 }
 
 func hasError(s runlog.Status) bool {
@@ -83,7 +93,7 @@ func (s runSearch) page(ctx context.Context) (console.RunPage, error) {
 			page.Next = passed
 			break
 		}
-		if s.Has(e) {
+		if s.Has(e) && (e.Failure.Cause == "" || s.mayMatch(e.Failure)) {
 			batch = append(batch, e)
 		}
 		passed = e.Cursor
@@ -120,29 +130,31 @@ func readEach[T, R any](items []T, read func(T) (R, error)) ([]R, error) {
 
 // describe returns the zero value for a run that does not match, or that no longer has the status.
 func (s runSearch) describe(ctx context.Context, e listing.Entry) (r console.FoundRun, _ error) {
-	text := ""
+	f := e.Failure
 	if s.host != nil {
 		switch h, err := s.host.Peek(ctx, e.ID); {
 		case errors.Is(err, persist.ErrUnreadable): // one damaged run must not hide the others
-			text = err.Error()
+			f = unreadableFailure(e, err)
 		case errors.Is(err, runlog.ErrNotFound), err == nil && listedStatus(h) != e.Status:
 			return r, nil
 		case err != nil:
 			return r, err
 		case hasError(e.Status):
-			text, r.Revision = errorOfRun(h), h.Revision()
+			f, r.Revision = listing.FailureOf(e.ID, h), h.Revision()
 		default:
 			r.Revision = h.Revision()
 		}
 	}
-	if text != "" {
-		r.Error, r.Cause = fmt.Sprintf("%.500s", text), console.Cause(text, e.ID)
-	}
-	if !strings.Contains(text, s.error) || cmp.Or(s.cause, r.Cause) != r.Cause {
+	r.Error, r.Cause, r.Step = fmt.Sprintf("%.500s", f.Error), f.Cause, f.Step
+	if !strings.Contains(f.Error, s.error) || !s.mayMatch(f) {
 		return console.FoundRun{}, nil
 	}
 	r.ID, r.QueryID, r.Status, r.Since, r.Started = exactText(e.ID), url.QueryEscape(e.ID), string(e.Status), e.Since, e.Started
 	return r, nil
+}
+
+func unreadableFailure(e listing.Entry, err error) listing.Failure {
+	return listing.Failure{Error: err.Error(), Cause: console.Cause(err.Error(), e.ID, "")}
 }
 
 func listedStatus(h *runlog.History) runlog.Status {
@@ -152,42 +164,23 @@ func listedStatus(h *runlog.History) runlog.Status {
 	return h.Status
 }
 
-// errorOfRun returns why a run has stalled or ended, or else the error of a step or an item that is being retried.
-func errorOfRun(h *runlog.History) string {
-	if h.Stall != nil {
-		return runlog.ErrorText(h.Stall.Error)
-	} else if h.Outcome != nil {
-		return runlog.ErrorText(h.Outcome.Error)
-	}
-	for _, name := range slices.Sorted(maps.Keys(h.Open)) {
-		if s := h.Open[name]; s.Failure() != nil {
-			return runlog.ErrorText(s.Failure())
-		} else if s.Sweep != nil && s.Sweep.Failing > 0 {
-			return "items of a sweep are failing"
-		}
-	}
-	return ""
-}
-
-func searchRuns(wr workflowRoutes, w http.ResponseWriter, r *http.Request) {
+func (wr workflowRoutes) search(r *http.Request) (any, error) {
 	s, err := parseRunSearch(r.URL.RawQuery, time.Now())
 	if err != nil {
-		writeMessage(w, http.StatusBadRequest, err.Error())
-		return
+		return nil, badRequest("%w", err)
 	}
-	var ok bool
-	s.Before, s.limit, ok = pageOf(w, r.URL.Query())
-	if ok && s.error+s.cause != "" { // only a node that has joined the workflow can read errors
-		ok = wr.find(w, r, true) != nil
+	s.Before, s.limit, err = pageOf(r.URL.Query())
+	if err == nil && s.needsErrors() { // only a node that has joined the workflow can read them all
+		_, err = wr.find(r, true)
 	}
-	if ok {
-		s.lister, ok = wr.lister(w, r)
+	if err == nil {
+		s.lister, err = wr.lister(r)
 	}
-	if !ok {
-		return
+	if err != nil {
+		return nil, err
 	}
 	if m := wr.joined(); m != nil {
 		s.host = runentity.HostOf(wr.node.Component, m.Name())
 	}
-	respond(w, r, func(ctx context.Context) (any, error) { return s.page(ctx) })
+	return s.page(r.Context())
 }

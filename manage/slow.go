@@ -22,20 +22,19 @@ type SlowEntity struct {
 	Since   time.Time `json:"since"`
 }
 
-func (h *handler) slowEntities(w http.ResponseWriter, r *http.Request, typeName string) {
+func (h *handler) slowEntities(r *http.Request, typeName string) (any, error) {
 	over, err := time.ParseDuration(cmp.Or(r.URL.Query().Get("over"), shard.SlowAfter.String()))
 	if err != nil || over < 0 {
-		writeMessage(w, http.StatusBadRequest, "over must be a time with its unit, such as 500ms or 10s")
-		return
+		return nil, badRequest("over must be a time with its unit, such as 500ms or 10s")
 	}
-	region, ok := h.region(w, typeName)
-	if !ok {
-		return
+	region, err := h.region(typeName)
+	if err != nil {
+		return nil, err
 	}
 	slowest, count := region.Slow(over)
 	doc := SlowEntities{Count: count, Slowest: []SlowEntity{}}
 	for _, e := range slowest {
 		doc.Slowest = append(doc.Slowest, SlowEntity{ID: e.ID, Shard: e.Shard, Message: e.Message, Since: e.Since.UTC()})
 	}
-	writeJSON(w, http.StatusOK, doc)
+	return doc, nil
 }

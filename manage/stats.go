@@ -60,10 +60,10 @@ func regionNamed(regions []shard.Region, name string) (shard.Region, bool) {
 	return regions[i], true
 }
 
-func (h *handler) shardStats(w http.ResponseWriter, r *http.Request, typeName string) {
-	region, ok := h.region(w, typeName)
-	if !ok {
-		return
+func (h *handler) shardStats(r *http.Request, typeName string) (any, error) {
+	region, err := h.region(typeName)
+	if err != nil {
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, ClusterShardsOf(h.node, region.ClusterStats(r.Context())))
+	return ClusterShardsOf(h.node, region.ClusterStats(r.Context())), nil
 }

@@ -65,23 +65,12 @@ func newStoredReader(n *troupe.Node, typ, id string) storedReader {
 	return storedReader{n, store.Ring{Cluster: n.Name(), Type: typ}, id, console.Find(n.Component, typ)}
 }
 
-type storedRoute struct {
-	node  *troupe.Node
-	guard guard
-}
-
-func (s storedRoute) serve(w http.ResponseWriter, r *http.Request) {
-	if !s.guard.admitsToData(w, r) {
-		return
-	}
+func (rr repairRoutes) show(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	if q.Get("type") == "" || q.Get("id") == "" {
-		writeMessage(w, http.StatusBadRequest, "type and id are required")
-		return
+		return nil, badRequest("type and id are required")
 	}
-	respond(w, r, func(ctx context.Context) (any, error) {
-		return showInventory(ctx, newStoredReader(s.node, q.Get("type"), q.Get("id")))
-	})
+	return showInventory(r.Context(), newStoredReader(rr.node, q.Get("type"), q.Get("id")))
 }
 
 func (s storedReader) inventory() inventory.Entity {

@@ -25,7 +25,6 @@ type TimelineEntry struct {
 const (
 	maxTimeline  = 200
 	maxDecisions = 10
-	maxActions   = 50
 )
 
 // A timeline keeps a node's latest events.
@@ -34,24 +33,7 @@ type timeline struct {
 	changes   []TimelineEntry // which every node sees
 	decisions []TimelineEntry // which only this node knows
 	outages   []TimelineEntry
-	actions   []action
-}
-
-// An action is an operator's change, with the equal ones that have followed it closely.
-type action struct {
-	text   string
-	latest time.Time
-	times  int
-}
-
-func (t *timeline) addAction(text string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if n := len(t.actions); n == 0 || t.actions[n-1].text != text || time.Since(t.actions[n-1].latest) > time.Minute {
-		t.actions = last(append(t.actions, action{text: text}), maxActions)
-	}
-	a := &t.actions[len(t.actions)-1]
-	a.latest, a.times = time.Now(), a.times+1
+	absent    absences
 }
 
 // watchOutages records when the database stops and starts answering, also while no dashboard is open.
@@ -85,6 +67,7 @@ func (t *timeline) watchOutages(n *troupe.Node) {
 func (t *timeline) record(v *troupe.View, e troupe.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.absent = t.absent.after(v, e, time.Now())
 	if text, warning := describeChange(v, e); text != "" {
 		entry := TimelineEntry{At: time.Now(), Text: text, Warning: warning}
 		if removed, ok := e.(troupe.MemberRemoved); ok {
@@ -100,14 +83,7 @@ func (t *timeline) record(v *troupe.View, e troupe.Event) {
 func (t *timeline) read() (changes, own []TimelineEntry) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	own = slices.Concat(t.decisions, t.outages)
-	for _, a := range t.actions {
-		if a.times > 1 {
-			a.text += fmt.Sprintf(" (%d times)", a.times)
-		}
-		own = append(own, TimelineEntry{At: a.latest, Text: a.text})
-	}
-	return slices.Clone(t.changes), own
+	return slices.Clone(t.changes), slices.Concat(t.decisions, t.outages)
 }
 
 func last[T any](list []T, n int) []T { return list[max(len(list)-n, 0):] }

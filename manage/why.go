@@ -3,10 +3,14 @@ package manage
 import (
 	"mime"
 	"net/http"
+	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/singleton"
@@ -28,6 +32,8 @@ type Wait struct {
 	Until string   `json:"until,omitempty"` // when it ends by itself at the latest
 	On    []Holdup `json:"on"`
 	Act   string   `json:"act,omitempty"` // who must do what; absent: nobody
+	// About has the subject, the amount of work that it holds up, and the operations that apply.
+	About member.About `json:"about,omitzero"`
 }
 
 // Holdup is a node that something waits for.
@@ -51,7 +57,8 @@ func waitsOf(n Namer, waits []troupe.Wait) []Wait {
 	uri := uriOf(n)
 	docs := make([]Wait, 0, len(waits))
 	for _, x := range waits {
-		wait := Wait{What: string(x.What), Why: x.Why, Since: stamp(x.Since), Until: stamp(x.Until), On: make([]Holdup, 0, len(x.On)), Act: x.Act}
+		wait := Wait{What: string(x.What), Why: x.Why, Since: stamp(x.Since), Until: stamp(x.Until), On: make([]Holdup, 0, len(x.On)), Act: x.Act, About: x.About}
+		wait.About.QueryID = url.QueryEscape(x.About.ID)
 		for _, on := range x.On {
 			wait.On = append(wait.On, Holdup{Node: uri(on.Node.Address), Why: on.Why})
 		}
@@ -79,8 +86,40 @@ func whyOf(n node, regions []shard.Region) troupe.Why {
 	why.Waits = append(why.Waits, projectionWaits(n)...)
 	why.Waits = append(why.Waits, inboxWaits(n)...)
 	why.Waits = append(why.Waits, replicationWaits(n)...)
+	why.Waits = withCrowded(why.Waits, regions, "")
 	why.Waits = outage.First(why.Waits)
 	return why
+}
+
+// queues has further methods of a shard.Region, which that package documents.
+type queues interface {
+	Crowded() []troupe.Wait
+	QueueOf(id string, view extension.Viewer) map[string]int
+}
+
+// withCrowded adds the entities whose callers give up in their mailboxes, unless they are listed for refusing calls. An ID
+// other than "" selects one entity.
+func withCrowded(waits []troupe.Wait, regions []shard.Region, id string) []troupe.Wait {
+	if slices.ContainsFunc(waits, func(w troupe.Wait) bool { return outage.Is(w.Why) }) { // that explains the queues
+		return waits
+	}
+	for _, region := range regions {
+		mailboxes, ok := region.(queues)
+		if !ok {
+			continue
+		}
+		for _, w := range mailboxes.Crowded() {
+			isListed := slices.ContainsFunc(waits, func(o troupe.Wait) bool { return sameGroup(o.About, w.About) })
+			if !isListed && (id == "" || id == w.About.ID) {
+				waits = append(waits, w)
+			}
+		}
+	}
+	return waits
+}
+
+func sameGroup(a, b member.About) bool {
+	return a.Group != "" && a.Group == b.Group && a.Type == b.Type
 }
 
 func (h *handler) why(w http.ResponseWriter, r *http.Request) {

@@ -3,11 +3,13 @@ package manage
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
@@ -18,11 +20,8 @@ import (
 	"github.com/troupe-go/troupe/workflow"
 )
 
-// workRoutes serves /tasks and /schedules.
-type workRoutes struct {
-	node  *troupe.Node
-	guard guard
-}
+// workRoutes serves /tasks, /attempts and /schedules.
+type workRoutes struct{ node *troupe.Node }
 
 func tasksNamed(n *troupe.Node, name string) (console.Tasks, error) {
 	if typ := console.Find(n.Component, console.TasksOf(name)); typ != nil {
@@ -47,27 +46,22 @@ func describeTask(ctx context.Context, tasks console.Tasks, id string, withArgum
 	return task, err
 }
 
-func (x workRoutes) listTasks(w http.ResponseWriter, r *http.Request) {
-	q, withArguments := r.URL.Query(), r.Header.Get("Authorization") != ""
-	if withArguments && !x.guard.admitsToData(w, r) {
-		return
+func (x workRoutes) listTasks(r *http.Request) (any, error) {
+	ctx, q, withArguments := r.Context(), r.URL.Query(), hasToken(r)
+	_, limit, err := pageOf(url.Values{"limit": q["limit"]})
+	if err != nil {
+		return nil, err
 	}
-	_, limit, ok := pageOf(w, url.Values{"limit": q["limit"]})
-	if !ok {
-		return
+	tasks, err := tasksNamed(x.node, q.Get("name"))
+	if err != nil {
+		return nil, err
 	}
-	respond(w, r, func(ctx context.Context) (any, error) {
-		tasks, err := tasksNamed(x.node, q.Get("name"))
-		if err != nil {
-			return nil, err
-		}
-		ids, next, err := x.taskIDs(ctx, q.Get("name"), q.Get("after"), limit)
-		if err != nil {
-			return nil, err
-		}
-		found, err := readEach(ids, func(id string) (console.Task, error) { return describeTask(ctx, tasks, id, withArguments) })
-		return console.TaskPage{Tasks: slices.DeleteFunc(found, func(t console.Task) bool { return t.Status == "" }), Next: next}, err
-	})
+	ids, next, err := x.taskIDs(ctx, q.Get("name"), q.Get("after"), limit)
+	if err != nil {
+		return nil, err
+	}
+	found, err := readEach(ids, func(id string) (console.Task, error) { return describeTask(ctx, tasks, id, withArguments) })
+	return console.TaskPage{Tasks: slices.DeleteFunc(found, func(t console.Task) bool { return t.Status == "" }), Next: next}, err
 }
 
 // taskIDs passes over the rows of tasks that have ended and are not yet purged, for a limited time.
@@ -84,23 +78,36 @@ func (x workRoutes) taskIDs(ctx context.Context, name, after string, limit int) 
 	}
 }
 
-func (x workRoutes) cancelTask(w http.ResponseWriter, r *http.Request) {
-	respond(w, r, func(ctx context.Context) (any, error) {
-		id := r.URL.Query().Get("id")
-		name, _, _ := strings.Cut(id, ":")
-		tasks, err := tasksNamed(x.node, name)
-		if err != nil {
-			return nil, err
-		}
-		return map[string]string{"message": "The task is cancelled"}, tasks.Cancel(ctx, id)
-	})
+func (x workRoutes) cancelTask(r *http.Request) (any, error) {
+	id := r.URL.Query().Get("id")
+	name, _, _ := strings.Cut(id, ":")
+	tasks, err := tasksNamed(x.node, name)
+	if err != nil {
+		return nil, err
+	}
+	return messageBody{"The task is cancelled"}, tasks.Cancel(r.Context(), id)
 }
 
-func (x workRoutes) listSchedules(w http.ResponseWriter, r *http.Request) {
-	respond(w, r, func(ctx context.Context) (any, error) {
-		all, err := readEach(workflow.Managers(x.node), func(m *workflow.Manager) (console.Schedule, error) {
-			return runentity.StoredSchedule(ctx, runentity.HostOf(x.node.Component, m.Name()))
-		})
-		return map[string]any{"schedules": slices.DeleteFunc(all, func(s console.Schedule) bool { return s.Rule == "" })}, err
+func (x workRoutes) listSchedules(r *http.Request) (any, error) {
+	all, err := readEach(workflow.Managers(x.node), func(m *workflow.Manager) (console.Schedule, error) {
+		return runentity.StoredSchedule(r.Context(), runentity.HostOf(x.node.Component, m.Name()))
 	})
+	return map[string]any{"schedules": slices.DeleteFunc(all, func(s console.Schedule) bool { return s.Rule == "" })}, err
+}
+
+// endAttempts has all members end their hanging attempts of one workflow or task.
+func (x workRoutes) endAttempts(r *http.Request) (any, error) {
+	typ, view := r.URL.Query().Get("type"), x.node.View()
+	if !strings.HasPrefix(typ, workflow.TypePrefix) && !strings.HasPrefix(typ, inbox.TaskPrefix) || !utf8.ValidString(typ) {
+		return nil, badRequest("type must be workflow.NAME or task.NAME")
+	}
+	ended, missed := 0, ""
+	for i, answer := range askMembers(r.Context(), x.node, view, reportRequest{EndHanging: typ}) {
+		if answer.Ended == nil {
+			missed += fmt.Sprintf("; %s has not answered, or runs an older release", view.Members[i].Address)
+		} else {
+			ended += *answer.Ended
+		}
+	}
+	return messageBody{fmt.Sprint("Hanging attempts that were ended: ", ended, missed)}, nil
 }

@@ -214,34 +214,28 @@ func (c runChange) outdated(err error) bool {
 	return (c.expect != "" || c.revision != "") && slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
-func (wr workflowRoutes) change(w http.ResponseWriter, r *http.Request) {
-	form, ok := parseForm(w, r)
-	if !ok {
-		return
+func (wr workflowRoutes) change(r *http.Request) (any, error) {
+	form, err := parseForm(r)
+	if err != nil {
+		return nil, err
 	}
 	c, err := parseRunChange(form)
 	if !slices.Contains(runOperations, c.operation) {
-		notSupported(w, "Cancel, Retry, RetryNow, Signal, Wake, Terminate, Delete or Restart")
-		return
+		return nil, notSupported("Cancel, Retry, RetryNow, Signal, Wake, Terminate, Delete or Restart")
 	}
 	if err != nil {
-		writeMessage(w, http.StatusBadRequest, err.Error())
-		return
+		return nil, badRequest("%w", err)
 	}
-	m := wr.find(w, r, !c.needsCode())
-	if m == nil {
-		return
+	m, err := wr.find(r, !c.needsCode())
+	if err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	switch doc, err := c.apply(ctx, wr.node, m, r.URL.Query().Get("id")); {
-	case err == nil:
-		writeJSON(w, http.StatusOK, doc)
+	doc, err := c.apply(r.Context(), wr.node, m, r.URL.Query().Get("id"))
+	switch {
 	case c.outdated(err):
-		writeMessage(w, http.StatusPreconditionFailed, err.Error())
-	case workflowErrorStatus(err) == http.StatusServiceUnavailable && !c.dryRun && entity.OutcomeOf(err) == entity.Unknown:
-		writeMessage(w, http.StatusServiceUnavailable, "The request may still take effect: "+err.Error())
-	default:
-		writeWorkflowError(w, err)
+		return nil, withStatus(http.StatusPreconditionFailed, "%v", err)
+	case c.dryRun:
+		return doc, err
 	}
+	return doc, noteUncertain(err)
 }

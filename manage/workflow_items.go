@@ -1,14 +1,12 @@
 package manage
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -37,31 +35,22 @@ func (v runView) sweep(s workflow.SweepInfo, items bool) listedSweep {
 	return doc
 }
 
-func (wr workflowRoutes) showItems(w http.ResponseWriter, r *http.Request) {
-	q, payloads := r.URL.Query(), r.Header.Get("Authorization") != ""
-	if payloads && !wr.guard.admitsToData(w, r) {
-		return
-	}
-	after, limit, ok := pageOf(w, q)
-	if !ok {
-		return
-	}
-	m := wr.find(w, r, true)
-	if m == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	sweeps, err := m.Sweeps(ctx, q.Get("id"))
+func (wr workflowRoutes) showItems(r *http.Request) (any, error) {
+	q := r.URL.Query()
+	after, limit, err := pageOf(q)
 	if err != nil {
-		writeWorkflowError(w, err)
-		return
+		return nil, err
 	}
-	view, docs := runView{payloads: payloads, after: after, limit: limit}, []listedSweep{}
+	m, err := wr.find(r, true)
+	if err != nil {
+		return nil, err
+	}
+	sweeps, err := m.Sweeps(r.Context(), q.Get("id"))
+	view, docs := runView{payloads: hasToken(r), after: after, limit: limit}, []listedSweep{}
 	for _, s := range sweeps {
 		docs = append(docs, view.sweep(s, s.Name == q.Get("sweep")))
 	}
-	writeJSON(w, http.StatusOK, map[string]any{"sweeps": docs})
+	return map[string]any{"sweeps": docs}, err
 }
 
 // parseItems returns nil for all items. An empty list is an error, so that a script's empty selection skips nothing.
@@ -79,35 +68,25 @@ func parseItems(text string) (numbers []int, _ error) {
 	return numbers, nil
 }
 
-func (wr workflowRoutes) changeItems(w http.ResponseWriter, r *http.Request) {
-	form, ok := readForm(w, r)
-	if !ok {
-		return
+func (wr workflowRoutes) changeItems(r *http.Request) (any, error) {
+	form, err := readForm(r)
+	if err != nil {
+		return nil, err
 	}
 	change, text := (*workflow.Manager).RetryItems, "Items to be retried: "
 	if operation := strings.ToLower(form("operation")); operation == "skip" {
 		change, text = (*workflow.Manager).SkipItems, "Items to be skipped: "
 	} else if operation != "retry" {
-		notSupported(w, "Retry or Skip")
-		return
+		return nil, notSupported("Retry or Skip")
 	}
 	numbers, err := parseItems(strings.Join(r.PostForm["items"], ","))
 	if err != nil {
-		writeMessage(w, http.StatusBadRequest, err.Error())
-		return
+		return nil, badRequest("%w", err)
 	}
-	m := wr.find(w, r, false)
-	if m == nil {
-		return
+	m, err := wr.find(r, false)
+	if err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	switch count, err := change(m, ctx, r.URL.Query().Get("id"), form("sweep"), numbers...); {
-	case err == nil:
-		writeJSON(w, http.StatusOK, map[string]any{"message": fmt.Sprint(text, count), "items": count})
-	case workflowErrorStatus(err) == http.StatusServiceUnavailable && entity.OutcomeOf(err) == entity.Unknown:
-		writeMessage(w, http.StatusServiceUnavailable, "The request may still take effect: "+err.Error())
-	default:
-		writeWorkflowError(w, err)
-	}
+	count, err := change(m, r.Context(), r.URL.Query().Get("id"), form("sweep"), numbers...)
+	return map[string]any{"message": fmt.Sprint(text, count), "items": count}, noteUncertain(err)
 }

@@ -113,9 +113,7 @@ func (s *runScan) starts(ctx context.Context, status workflow.Status, page []lis
 	return started
 }
 
-func (wr workflowRoutes) count(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
+func (wr workflowRoutes) count(r *http.Request) (any, error) {
 	doc := Workflows{[]Workflow{}}
 	undeclared, retired := listing.Undeclared(wr.node), retiredOf(wr.node).list()
 	all, joined := maps.Clone(undeclared), map[string]bool{}
@@ -124,16 +122,15 @@ func (wr workflowRoutes) count(w http.ResponseWriter, r *http.Request) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		scan := runScan{lister: listing.Of(wr.node, name), counting: true}
-		counts, err := scan.countAll(ctx)
+		counts, err := scan.countAll(r.Context())
 		if err != nil {
-			writeWorkflowError(w, err)
-			return
+			return nil, err
 		}
 		if unfinished := hasUnfinished(counts); unfinished || joined[name] {
 			doc.Workflows = append(doc.Workflows, Workflow{name, counts, unfinished && undeclared[name]})
 		}
 	}
-	writeJSON(w, http.StatusOK, doc)
+	return doc, nil
 }
 
 func hasUnfinished(counts map[workflow.Status]int) bool {
@@ -146,37 +143,32 @@ func hasUnfinished(counts map[workflow.Status]int) bool {
 }
 
 // lister is find for a list of runs. It does not join a workflow that is known to be undeclared.
-func (wr workflowRoutes) lister(w http.ResponseWriter, r *http.Request) (_ listing.Listing, found bool) {
+func (wr workflowRoutes) lister(r *http.Request) (listing.Listing, error) {
 	if listing.Undeclared(wr.node)[wr.name] {
-		return listing.Of(wr.node, wr.name), true
+		return listing.Of(wr.node, wr.name), nil
 	}
-	if m := wr.find(w, r, true); m != nil {
-		return listing.Of(wr.node, m.Name()), true
+	m, err := wr.find(r, true)
+	if err != nil {
+		return listing.Listing{}, err
 	}
-	return listing.Listing{}, false
+	return listing.Of(wr.node, m.Name()), nil
 }
 
-func (wr workflowRoutes) list(w http.ResponseWriter, r *http.Request) {
+func (wr workflowRoutes) list(r *http.Request) (any, error) {
 	q := r.URL.Query()
-	after, limit, ok := pageOf(w, q)
-	if !ok {
-		return
-	}
-	lister, found := wr.lister(w, r)
-	if !found {
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	scan, status := runScan{lister: lister, prefix: q.Get("prefix")}, workflow.Status(q.Get("status"))
-	entries, next, err := scan.page(ctx, status, after, limit, maxScan)
+	after, limit, err := pageOf(q)
 	if err != nil {
-		writeWorkflowError(w, err)
-		return
+		return nil, err
 	}
-	doc, started := Runs{Runs: []ListedRun{}, Next: next}, scan.starts(ctx, status, entries)
+	lister, err := wr.lister(r)
+	if err != nil {
+		return nil, err
+	}
+	scan, status := runScan{lister: lister, prefix: q.Get("prefix")}, workflow.Status(q.Get("status"))
+	entries, next, err := scan.page(r.Context(), status, after, limit, maxScan)
+	doc, started := Runs{Runs: []ListedRun{}, Next: next}, scan.starts(r.Context(), status, entries)
 	for _, e := range entries {
 		doc.Runs = append(doc.Runs, ListedRun{exactText(e.ID), url.QueryEscape(e.ID), status, e.Since, started[e.ID]})
 	}
-	writeJSON(w, http.StatusOK, doc)
+	return doc, err
 }

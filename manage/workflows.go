@@ -3,18 +3,14 @@ package manage
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe"
-	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/workflow"
@@ -65,26 +61,25 @@ type workflowRoutes struct {
 func routeWorkflows(n *troupe.Node, g guard, rest string) target {
 	name, sub, _ := strings.Cut(rest, "/")
 	routes := workflowRoutes{n, g, unescape(name)}
-	withID := func(serve http.HandlerFunc) http.HandlerFunc {
-		return func(w http.ResponseWriter, r *http.Request) {
+	withID := func(serve endpoint) endpoint {
+		return func(r *http.Request) (any, error) {
 			if r.URL.Query().Get("id") == "" {
-				writeMessage(w, http.StatusBadRequest, "id is required")
-				return
+				return nil, badRequest("id is required")
 			}
-			serve(w, r)
+			return serve(r)
 		}
 	}
 	switch {
 	case rest == "":
-		return target{read: routes.count}
+		return reading(routes.count)
 	case sub == "":
-		return target{read: routes.list}
+		return reading(routes.list)
 	case sub == "runs":
-		return target{read: func(w http.ResponseWriter, r *http.Request) { searchRuns(routes, w, r) }}
+		return reading(routes.search)
 	case sub == "items":
-		return target{read: withID(routes.showItems), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: withID(routes.changeItems)}}
+		return reading(withID(routes.showItems)).behind(ifSent(g.admitsToData)).on(http.MethodPut, withID(routes.changeItems))
 	case sub == "run":
-		return target{read: withID(routes.show), writes: map[string]func(http.ResponseWriter, *http.Request){http.MethodPut: withID(routes.change)}}
+		return reading(withID(routes.show)).behind(ifSent(g.admitsToData)).on(http.MethodPut, withID(routes.change))
 	}
 	return target{}
 }
@@ -94,28 +89,24 @@ func (wr workflowRoutes) joined() *workflow.Manager {
 	return cmp.Or(managerOf(wr.node, workflow.TypePrefix+wr.name), managerOf(wr.node, wr.name))
 }
 
-// find returns the workflow of the path, or writes an error and returns nil. If retired is set, that may be
-// one that no member declares, which a request with the token has the node join.
-func (wr workflowRoutes) find(w http.ResponseWriter, r *http.Request, retired bool) *workflow.Manager {
+// find returns the workflow of the path. If retired is set, that may be one that no member declares, which a request
+// with the full token has the node join.
+func (wr workflowRoutes) find(r *http.Request, retired bool) (*workflow.Manager, error) {
 	m := wr.joined()
 	missing := fmt.Sprintf("This node has not joined a workflow %.80q", wr.name)
 	switch {
 	case m != nil && !retired && slices.Contains(retiredOf(wr.node).list(), m.Name()):
-		writeMessage(w, http.StatusConflict, fmt.Sprintf("This node does not declare workflow %q: deploy it again, or terminate or delete the run", m.Name()))
-		return nil
+		return nil, withStatus(http.StatusConflict, "This node does not declare workflow %q: deploy it again, or terminate or delete the run", m.Name())
 	case m != nil:
-		return m
-	case !retired || !wr.guard.valid(r):
-		writeMessage(w, http.StatusNotFound, missing+"; if no member declares it any more, its runs can be listed, shown, terminated and deleted with the token")
-		return nil
+		return m, nil
+	case !retired || !wr.guard.valid(r) || wr.guard.onlyReads(r):
+		return nil, withStatus(http.StatusNotFound, "%s; if no member declares it any more, its runs can be listed, shown, terminated and deleted with the token", missing)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	m, err := retiredOf(wr.node).join(ctx, strings.TrimPrefix(wr.name, workflow.TypePrefix))
+	m, err := retiredOf(wr.node).join(r.Context(), strings.TrimPrefix(wr.name, workflow.TypePrefix))
 	if err != nil {
-		writeMessage(w, workflowErrorStatus(err), missing+": "+err.Error())
+		return nil, fmt.Errorf("%s: %w", missing, err)
 	}
-	return m
+	return m, nil
 }
 
 // managerOf returns the workflow whose runs have an entity type, or nil.
@@ -128,41 +119,25 @@ func managerOf(n *troupe.Node, typ string) *workflow.Manager {
 	return nil
 }
 
-// pageOf reads ?after= and ?limit=, or writes an error.
-func pageOf(w http.ResponseWriter, q url.Values) (after int64, limit int, ok bool) {
-	after, afterErr := strconv.ParseInt(cmp.Or(q.Get("after"), "0"), 10, 64)
-	limit, err := strconv.Atoi(cmp.Or(q.Get("limit"), "100"))
-	if ok = afterErr == nil && err == nil && after >= 0 && limit >= 1 && limit <= store.MaxPage; !ok {
-		writeMessage(w, http.StatusBadRequest, `after must be the "next" of a page, and limit from 1 to 1000`)
-	}
-	return after, limit, ok
-}
-
-func (wr workflowRoutes) show(w http.ResponseWriter, r *http.Request) {
-	payloads := r.Header.Get("Authorization") != ""
-	if payloads && !wr.guard.admitsToData(w, r) {
-		return
-	}
+func (wr workflowRoutes) show(r *http.Request) (any, error) {
+	ctx, payloads := r.Context(), hasToken(r)
 	q := r.URL.Query()
-	after, limit, ok := pageOf(w, q)
-	if !ok {
-		return
-	}
-	m := wr.find(w, r, true)
-	if m == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), changeWithin)
-	defer cancel()
-	revision := revisionOf(ctx, wr.node, m.Name(), q.Get("id")) // first, so that it is not newer than what is shown
-	detail, err := m.Inspect(ctx, q.Get("id"))
+	after, limit, err := pageOf(q)
 	if err != nil {
-		writeWorkflowError(w, err)
-		return
+		return nil, err
+	}
+	m, err := wr.find(r, true)
+	if err != nil {
+		return nil, err
+	}
+	doc, unread := pastOf(ctx, runentity.HostOf(wr.node.Component, m.Name()), q.Get("id")) // first, so that the revision is not newer than what is shown
+	detail, err := m.Inspect(ctx, q.Get("id"))
+	if err != nil || unread != nil {
+		return nil, cmp.Or(err, unread)
 	}
 	var executing []workflow.StepInfo
 	if detail.Status == workflow.Running {
-		for _, r := range askAboutEntity(ctx, wr.node, wr.node.View(), workflow.TypePrefix+m.Name(), q.Get("id")) {
+		for _, r := range askMembers(ctx, wr.node, wr.node.View(), reportRequest{Type: workflow.TypePrefix + m.Name(), Entity: []byte(q.Get("id"))}) {
 			executing = append(executing, r.Executing...)
 		}
 	}
@@ -170,19 +145,31 @@ func (wr workflowRoutes) show(w http.ResponseWriter, r *http.Request) {
 		detail = withHostView(ctx, m, q.Get("id"), detail)
 	}
 	view := runView{payloads: payloads, troubled: q.Get("steps") == "troubled", after: after, limit: limit}
-	writeJSON(w, http.StatusOK, struct {
-		Run
-		Revision string `json:"revision,omitempty"`
-	}{view.of(detail, executing, time.Now()), revision})
+	doc.Run = view.of(detail, executing, time.Now())
+	return doc, nil
 }
 
-// revisionOf returns a run's revision. If the run cannot be read, it returns one that no run has.
-func revisionOf(ctx context.Context, n *troupe.Node, name, id string) string {
-	h, err := runentity.HostOf(n.Component, name).Peek(ctx, id)
+// A shownRun is the whole response to GET /workflows/{name}/run.
+type shownRun struct {
+	Run
+	Revision string            `json:"revision,omitempty"`
+	Parent   listing.Link      `json:"parent,omitzero"`
+	Restarts []listing.Restart `json:"restarts,omitempty"` // the latest first
+}
+
+// pastOf returns a shownRun without its Run.
+func pastOf(ctx context.Context, host *runentity.Host, id string) (shownRun, error) {
+	const maxRestarts = 100
+	h, err := host.Peek(ctx, id)
 	if err != nil {
-		return "unknown"
+		return shownRun{}, err
 	}
-	return h.Revision()
+	doc := shownRun{Revision: h.Revision(), Parent: listing.ParentOf(h)}
+	doc.Restarts, err = host.Restarts(ctx, id, maxRestarts)
+	for _, earlier := range doc.Restarts {
+		doc.Parent = cmp.Or(doc.Parent, earlier.Parent)
+	}
+	return doc, err
 }
 
 // withHostView asks the host of a running run, which alone knows whether its code may execute the run, and
@@ -197,21 +184,4 @@ func withHostView(ctx context.Context, m *workflow.Manager, id string, stored wo
 		stored.Error, stored.Progress = run.Error, run.Progress
 	}
 	return stored
-}
-
-func writeWorkflowError(w http.ResponseWriter, err error) {
-	writeMessage(w, workflowErrorStatus(err), err.Error())
-}
-
-func workflowErrorStatus(err error) int {
-	switch {
-	case errors.Is(err, workflow.ErrNotFound), errors.Is(err, errNoRuns), errors.Is(err, errDeclared), errors.Is(err, console.ErrNoTask):
-		return http.StatusNotFound
-	case errors.Is(err, workflow.ErrFinished), errors.Is(err, workflow.ErrNotStalled), errors.Is(err, workflow.ErrCannotRestart), errors.Is(err, errJoinInProgram),
-		errors.Is(err, runentity.ErrNoRetry), errors.Is(err, workflow.ErrFull), errors.Is(err, entity.ErrKeyReused):
-		return http.StatusConflict
-	case errors.Is(err, store.ErrBadArgument):
-		return http.StatusBadRequest
-	}
-	return http.StatusServiceUnavailable
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
@@ -200,8 +201,7 @@ func Waits(n *troupe.Node) (waits []troupe.Wait) {
 	return waits
 }
 
-// waitOf takes the zero Status if that has not been read. Package manage merges the nodes' entries
-// by the text before ", with ".
+// waitOf takes the zero Status if that has not been read.
 func (m *monitor) waitOf(name string, s Status) (_ troupe.Wait, waiting bool) {
 	why, act := explain(s)
 	since := m.at.Add(-s.Lag)
@@ -220,7 +220,11 @@ func (m *monitor) waitOf(name string, s Status) (_ troupe.Wait, waiting bool) {
 	if s.Name != "" {
 		unread = fmt.Sprint(s.Head - s.Position)
 	}
-	return troupe.Wait{What: WaitProjection, Since: since, Why: fmt.Sprintf("%s, with %s unread events, %s", name, unread, why), Act: act}, true
+	about := member.About{Type: "projection." + name, Held: int(s.Head - s.Position), Group: "all"}
+	if s.Failure != "" && s.Mode != store.ProjectionPaused {
+		about.Actions = []string{"Skip"}
+	}
+	return troupe.Wait{What: WaitProjection, About: about, Since: since, Why: fmt.Sprintf("%s, with %s unread events, %s", name, unread, why), Act: act}, true
 }
 
 func (m *monitor) failingWorkers(name string) []workerID {

@@ -83,7 +83,19 @@ func (b errorBody) stopped() *stoppedError {
 
 var errUnauthorized = fail(exitDenied, "the token is missing or wrong: set TROUPE_TOKEN or --token-file")
 
-func (c *client) overview(ctx context.Context) (o manage.Overview, err error) {
+// A wholeOverview has the fields of the response that manage.Overview lacks.
+type wholeOverview struct {
+	manage.Overview
+	Lost     []manage.Wait
+	BusyKeys []console.BusyKey
+}
+
+func (c *client) overview(ctx context.Context) (manage.Overview, error) {
+	o, err := c.wholeOverview(ctx)
+	return o.Overview, err
+}
+
+func (c *client) wholeOverview(ctx context.Context) (o wholeOverview, err error) {
 	err = c.get(ctx, "/cluster/overview", &o)
 	if err == nil && o.Self == "" {
 		err = fmt.Errorf("%s is not a management port", dsn.Mask(c.addr))

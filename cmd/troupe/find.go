@@ -18,6 +18,7 @@ func addSearchFlags(cmd *cobra.Command, query url.Values) {
 	for name, usage := range map[string]string{
 		"error": "only runs whose error contains this `text`",
 		"cause": "only runs with exactly this `cause`, as the dashboard groups them",
+		"step":  "only runs whose error is that of this `step`, or with - of none",
 		"since": "only runs that got their status at or after this `time` (RFC 3339, or an age such as 90m)",
 		"until": "only runs that got their status before this `time`",
 	} {

@@ -36,7 +36,7 @@ func whyCommand(a *app) *cobra.Command {
 }
 
 func explainCluster(ctx context.Context, a *app) error {
-	o, err := a.overview(ctx)
+	o, err := a.wholeOverview(ctx)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,11 @@ func explainCluster(ctx context.Context, a *app) error {
 		err = fail(exitProblem, "problems found: %d", len(o.Problems))
 	}
 	if a.json {
-		return cmp.Or(a.printJSON(map[string]any{"problems": append([]manage.Problem{}, o.Problems...), "recent": warnings, "unchecked": unchecked}), err)
+		doc := map[string]any{"problems": append([]manage.Problem{}, o.Problems...), "recent": warnings, "unchecked": unchecked}
+		if len(o.Lost) > 0 {
+			doc["lost"] = o.Lost
+		}
+		return cmp.Or(a.printJSON(doc), err)
 	}
 	if len(o.Problems) == 0 {
 		a.line("No current problems; %d of %d members reported.", len(o.Nodes)-len(unchecked), len(o.Nodes))
@@ -65,11 +69,7 @@ func explainCluster(ctx context.Context, a *app) error {
 		printWait(&a.terminal, p.Wait)
 		a.line("  reported by: %s", strings.Join(p.Nodes, ", "))
 	}
-	for _, l := range o.Limits {
-		if l.Waiting > 0 {
-			a.line("Limit %q has %s: %d hold a permit and %d wait.", l.Name, numbersOf(l), l.Held, l.Waiting)
-		}
-	}
+	printNotices(a, o)
 	if len(warnings) > 0 {
 		a.line("In the last %.0f minutes:", recent.Minutes())
 	}
@@ -77,6 +77,21 @@ func explainCluster(ctx context.Context, a *app) error {
 		a.line("  %s", entryText(e))
 	}
 	return err
+}
+
+// printNotices prints what is worth knowing, and does not change the exit status.
+func printNotices(a *app, o wholeOverview) {
+	for _, w := range o.Lost {
+		printWait(&a.terminal, w)
+	}
+	for _, l := range o.Limits {
+		if l.Waiting > 0 {
+			a.line("Limit %q has %s: %d hold a permit and %d wait.", l.Name, numbersOf(l), l.Held, l.Waiting)
+		}
+	}
+	for _, k := range o.BusyKeys {
+		a.line("Key %s of limit %q has %d waiting.", k.Key, k.Limit, k.Waiting)
+	}
 }
 
 func explainEntity(ctx context.Context, a *app, typ, id string) (err error) {
@@ -134,6 +149,9 @@ func printWait(t *terminal, w manage.Wait) {
 	t.line("%s: %s", w.What, oneLine(w.Why))
 	if since, err := time.Parse(time.RFC3339, w.Since); err == nil {
 		t.line("  since: %s", since.Local().Format(time.DateTime))
+	}
+	if w.About.Held > 0 {
+		t.line("  holds up: %d", w.About.Held)
 	}
 	for _, on := range w.On {
 		t.line("  waiting for %s: %s", hostPort(on.Node), oneLine(on.Why))

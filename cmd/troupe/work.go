@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -86,4 +87,26 @@ func signalCommand(a *app) *cobra.Command {
 	}, a.workflowNames)
 	cmd.Flags().StringVar(&key, "key", "", "an idempotency `key`, which makes it safe to repeat the command")
 	return cmd
+}
+
+func endAttemptsCommand(a *app) *cobra.Command {
+	return command("end-attempts TYPE", "End the hanging attempts of workflow.NAME or task.NAME", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		if err := a.confirm(ctx, "end the hanging attempts of "+args[0], "Each fails as after its timeout, and may have had its effect."); err != nil {
+			return err
+		}
+		return printAnswer(ctx, a, http.MethodDelete, "/attempts?type="+url.QueryEscape(args[0]), nil)
+	}, a.typeNames)
+}
+
+func failuresCommand(a *app) *cobra.Command {
+	return command("failures", "Count the runs that have failed in the last 24 hours, by cause", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+		var all console.Failures
+		if err := a.get(ctx, "/failures", &all); err != nil {
+			return err
+		}
+		if all.Partial {
+			a.note("some runs or causes are left out")
+		}
+		return table(&a.terminal, all.Groups, "WORKFLOW RUNS STEP CAUSE", func(g console.FailureGroup) []any { return []any{g.Workflow, g.Runs, cmp.Or(g.Step, "-"), g.Cause} })
+	})
 }

@@ -48,7 +48,7 @@ func workflowsCommand(a *app) *cobra.Command {
 		command("show NAME ID", "Show a run and its steps; with the token, also its input and results", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			return showRun(ctx, a, args[0], args[1])
 		}, a.workflowNames))
-	cmd.AddCommand(findRunsCommand(a), signalCommand(a), schedulesCommand(a))
+	cmd.AddCommand(findRunsCommand(a), signalCommand(a), schedulesCommand(a), failuresCommand(a))
 	for _, op := range runOperations {
 		cmd.AddCommand(changeRunsCommand(a, op))
 	}

@@ -121,7 +121,7 @@ func (in *incident) placeOrders(p *browsertest.Page) {
 		customer := []string{"ann", "bob", "cat", "dan", "eve", "fay", "gus"}[n%7]
 		p.Check(Confirmed.SendOrStart(node.ctx, node.orders, orderID(n), Order{map[string]int64{"lamp": 1}, customer}, entity.None{}))
 		if *manual != "" {
-			time.Sleep(time.Duration(60+n%40*4) * time.Millisecond) // fills the charts
+			time.Sleep(time.Duration(60+n%40*4) * time.Millisecond) // some load for the overview
 		}
 	}
 	for n := range brokenOrders + declinedOrders {

@@ -6,7 +6,8 @@ import { actionButton, ask } from "./dialog.js";
 import { h } from "./dom.js";
 import { plural, sum } from "./format.js";
 import { homes, keyOf } from "./moves.js";
-import { badge, button, heading, row, select } from "./widgets.js";
+import { waitItem } from "./problems.js";
+import { badge, button, card, heading, row, select } from "./widgets.js";
 
 const highlightMillis = 20_000;
 const manyShards = 150; // of a type on one node; more get smaller cells, to leave room for the other types
@@ -57,9 +58,10 @@ const member = (o, node, fullest) => h("article", { class: node.error && !node.t
   h("header", {}, h("h2", {}, node.address), row(...memberButtons(o, node))),
   h("div", { class: "padded stack" },
     row(badge(node.status, { Up: "good", Down: "bad" }[node.status] ?? "warn"), !node.reachable && badge("Unreachable", "bad"), node.drained && badge("Drained", "warn"),
-      node.leader && badge("Leader", "running"), node.release && badge(`Troupe ${node.release}`, ""), h("small", {}, node.roles?.join(", "))),
+      node.leader && badge("Leader", "running"), o.versions?.[node.address] && badge(`Version ${o.versions[node.address]}`, ""),
+      node.release && badge(`Troupe ${node.release}`, ""), h("small", {}, node.roles?.join(", "))),
     node.error && h("p", { class: "warn" }, `No report: ${node.error}`),
-    ...(node.types ?? []).map((type) => shardGroup(o, node, type, fullest))));
+    ...(node.types ?? []).filter((type) => type.shards.length > 0).map((type) => shardGroup(o, node, type, fullest))));
 
 /** @returns {Page} */
 export const clusterPage = () => ({
@@ -72,6 +74,7 @@ export const clusterPage = () => ({
     return [
       heading({ title: "Cluster", status: badge(`${plural(o.nodes.length, "member", "members")}, ${plural(shards.length, "shard", "shards")}`, "") },
         ...["load0", "load2", "load3"].map(sample), h("small", {}, "active entities"), sample("moved"), h("small", {}, "just moved")),
+      o.lost && card({ id: "lost", title: "Lost members" }, h("ul", {}, ...o.lost.map((w) => waitItem(w)))),
       h("div", { id: "nodes", class: (shards.length > 300 || o.nodes.length > 9) && "dense" }, ...o.nodes.map((node) => member(o, node, fullest))),
     ];
   },

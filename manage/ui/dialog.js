@@ -3,7 +3,7 @@
 import { reason } from "./api.js";
 import { byId, h, render } from "./dom.js";
 import { reload } from "./resource.js";
-import { isReadOnly, unlock } from "./token.js";
+import { access, isReadOnly, unlock } from "./token.js";
 import { button, valuesOf } from "./widgets.js";
 
 /**
@@ -109,6 +109,6 @@ export async function ask(action) {
 
 /** @param {Action} action @param {string} refusal why the action is not possible, if it is not */
 export function actionButton(action, refusal = "") {
-  const title = isReadOnly() ? "This node has no token, so it is read-only." : refusal;
+  const title = isReadOnly() ? "This node has no token, so it is read-only." : access.read()?.readOnly ? "This token can only read." : refusal;
   return button(action.label, () => ask(action), { "aria-label": `${action.label} ${action.subject}`, title: title || false, disabled: title !== "" });
 }

@@ -3,7 +3,7 @@
 /** @typedef {Node | string | false | undefined} Child */
 /** @typedef {Record<string, string | number | boolean | undefined | ((event: Event) => void)>} Attributes */
 
-const svgTags = new Set(["svg", "path", "line", "rect", "text"]);
+const svgTags = new Set(["svg", "path", "rect", "text"]);
 
 /** @template {Element} T @param {string} id @param {new () => T} kind */
 export function byId(id, kind) {
@@ -40,8 +40,18 @@ export function h(tag, attributes, ...children) {
  * @param {Child[]} children
  */
 export function render(id, ...children) {
-  patch(byId(id, Element), h("div", {}, ...children));
+  const [parent, focused] = [byId(id, Element), document.activeElement];
+  const before = focused?.closest("tr, li") && targetOf(focused);
+  patch(parent, h("div", {}, ...children));
+  if (!before || !(focused instanceof HTMLElement) || (focused.isConnected && targetOf(focused) === before)) return;
+  // The rows of a list have shifted. The focus follows its link or button, so that a key press cannot reach another.
+  const moved = [...parent.querySelectorAll("a, button")].find((e) => targetOf(e) === before);
+  if (moved instanceof HTMLElement) moved.focus({ preventScroll: true });
+  else focused.blur();
 }
+
+/** @param {Element} element */
+const targetOf = (element) => element.getAttribute("href") ?? element.getAttribute("aria-label");
 
 /** @param {Element} parent @param {Element} wanted */
 function patch(parent, wanted) {

@@ -13,9 +13,12 @@ import { badge, card, empty, excerpt, filters, heading, input, link, pager, sele
 /** @type {Resource<{indexes: {type: string, name: string, unique: boolean, state: string, progress?: string}[]}>} */
 const indexes = new Resource(() => json("indexes"), 15);
 
+/** Reports whether Troupe keeps a type for itself. A workflow is the application's. @param {string} name */
+export const isOwnType = (name) => /^(task|limit|stream|projection|troupe)\./.test(name);
+
 /** Returns the application's types and workflows. @param {Overview} o */
 export const typesOf = (o) =>
-  [...new Set(o.nodes.flatMap((n) => n.types ?? []).map((t) => t.name))].filter((name) => !/^(task|limit|stream|troupe)\./.test(name)).sort();
+  [...new Set(o.nodes.flatMap((n) => n.types ?? []).map((t) => t.name))].filter((name) => !isOwnType(name)).sort();
 
 /** Splits at spaces, except inside double quotes, where a backslash escapes the next character. @param {string} text */
 const partsOf = (text) => [...text.matchAll(/"((?:[^"\\]|\\.)*)"|\S+/g)].map((m) => m.at(1)?.replace(/\\(.)/g, "$1") ?? m[0]);

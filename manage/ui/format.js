@@ -21,8 +21,16 @@ export function duration(seconds) {
 /** @param {string} time */
 export const ago = (time) => duration(Math.max(1, Math.round((Date.now() - Date.parse(time)) / 1000)));
 
+const zones = new Intl.DateTimeFormat("en", { timeZoneName: "short" });
+
+/** @param {string | number} time */
+const zone = (time) => zones.formatToParts(new Date(time).getTime() || 0).find((part) => part.type === "timeZoneName")?.value;
+
 /** Formats a local date and time. @param {string} time */
-export const moment = (time) => new Date(time).toLocaleString("sv");
+export const localTime = (time) => new Date(time).toLocaleString("sv");
+
+/** Formats a local date and time with its zone. @param {string} time */
+export const moment = (time) => `${localTime(time)} ${zone(time)}`;
 
 /** Indents JSON, which may be cut short. It does not parse it, because that would round 64-bit integers. @param {string} json */
 export function indent(json) {
@@ -36,7 +44,7 @@ export function indent(json) {
 }
 
 /** @param {string | number} time */
-export const clock = (time) => new Date(time).toTimeString().slice(0, 8);
+export const clock = (time) => `${new Date(time).toTimeString().slice(0, 8)} ${zone(time)}`;
 
 /** @param {number[]} numbers */
 export const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);

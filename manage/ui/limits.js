@@ -1,5 +1,5 @@
 // The table of limits, and their pauses and numbers.
-/** @import {Limit} from "./types.js" */
+/** @import {BusyKey, Limit} from "./types.js" */
 import { json, put } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./dom.js";
@@ -41,3 +41,11 @@ const buttons = (name) => Object.entries(effects).map(([label, effect]) => actio
 export const limitTable = (limits) => table(["Name", "Numbers", "Permits held", "Waiting", "Overrides", "Actions"], limits.map((l) => [
   l.name, l.numbers.join(" or "), count(l.held), count(l.waiting), h("span", { class: l.overrides && "warn" }, l.overrides ?? "none"), row(...buttons(l.name)),
 ]), "No member has joined a limit.");
+
+/** @param {BusyKey[]} keys */
+export const keyTable = (keys) => table(["Key", "Limit", "Waiting", "Actions"], keys.map(({ limit, key, queryKey, waiting, paused }) => {
+  const label = paused ? "Resume" : "Pause";
+  const run = () => put(`limits?${query({ name: limit })}&key=${queryKey}`, { operation: label });
+  const refusal = queryKey === undefined ? "The nodes know only the hash of this key until it is used again." : "";
+  return [key, limit, count(waiting), actionButton({ label, effect: effects[label], subject: `key ${key} of limit ${limit}`, run }, refusal)];
+}));

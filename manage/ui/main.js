@@ -2,19 +2,19 @@
 /** @import {Fields, Page} from "./route.js" */
 /** @import {Overview} from "./types.js" */
 import { json, reason, Unauthorized } from "./api.js";
-import { addSample } from "./charts.js";
 import { clusterPage } from "./cluster.js";
 import { byId, h, render, visible } from "./dom.js";
-import { entitiesPage, typesOf } from "./entities.js";
+import { entitiesPage } from "./entities.js";
 import { entityPage } from "./entity.js";
 import { clock, count, sum } from "./format.js";
 import { lettersPage } from "./letters.js";
 import { trackShards } from "./moves.js";
 import { overviewPage } from "./overview.js";
 import { problemsOf } from "./problems.js";
-import { currentPlace, escapeId, go, subjectUrl, url } from "./route.js";
+import { currentPlace, escapeId, go, url } from "./route.js";
 import { runPage } from "./run.js";
 import { runsPage } from "./runs.js";
+import { searchPage } from "./search.js";
 import { tokenButton, unlock } from "./token.js";
 import { badge, heading, typedName, valuesOf } from "./widgets.js";
 import { workPage } from "./work.js";
@@ -24,7 +24,7 @@ const staleMillis = 6000;
 
 /** Each section has its icon as an SVG path, and its pages with the main one first. @type {{label: string, icon: string, pages: Record<string, (fields: Fields) => Page>}[]} */
 const sections = [
-  { label: "Overview", icon: "M2 10h4l2-6 4 12 2-6h4", pages: { overview: overviewPage } },
+  { label: "Overview", icon: "M2 10h4l2-6 4 12 2-6h4", pages: { overview: overviewPage, search: searchPage } },
   { label: "Runs", icon: "M3 5h7M7 10h8M11 15h6", pages: { runs: runsPage, run: runPage } },
   { label: "Entities", icon: "M10 2l7 4v8l-7 4-7-4V6zM3 6l7 4 7-4M10 10v8", pages: { entities: entitiesPage, entity: entityPage } },
   { label: "Work", icon: "M10 2a8 8 0 1 0 .01 0M10 6v4l3 2", pages: { work: workPage } },
@@ -57,7 +57,6 @@ function draw() {
   document.title = visible(`${shown.page.title} · ${latest.cluster} · Troupe`);
   render("cluster", latest.cluster);
   render("sections", ...navigation(latest));
-  render("type", ...typesOf(latest).map((value) => h("option", { value }, value)));
   render("access", tokenButton());
   const hadFocus = main.contains(document.activeElement);
   render("page", ...shown.page.view(latest));
@@ -89,7 +88,6 @@ function showStatus(failure) {
 
 /** @param {Overview} o */
 function update(o) {
-  addSample(latest, o);
   trackShards(o);
   latest = o;
   showStatus("");
@@ -117,8 +115,7 @@ async function poll() {
 byId("skip", HTMLElement).onclick = focusPage;
 byId("search", HTMLFormElement).onsubmit = (event) => {
   event.preventDefault();
-  const { type, wanted } = valuesOf(event.currentTarget);
-  go(subjectUrl(type, escapeId(typedName(wanted))));
+  go(url("search", { id: escapeId(typedName(valuesOf(event.currentTarget).wanted)) }));
 };
 document.onkeydown = (event) => {
   if (event.key !== "/" || event.target instanceof HTMLInputElement || event.target instanceof HTMLTextAreaElement) return;

@@ -1,58 +1,44 @@
-// The first page: problems, then rates and waiting times, and the timeline.
-/** @import {Page} from "./route.js" */
+// The first page: problems, then totals and waiting times, and the timeline.
+/** @import {Fields, Page} from "./route.js" */
 /** @import {Overview} from "./types.js" */
-import { charts } from "./charts.js";
+import { json } from "./api.js";
 import { h } from "./dom.js";
-import { typesOf } from "./entities.js";
+import { isOwnType } from "./entities.js";
 import { ago, clock, count, duration, moment, plural, sum } from "./format.js";
 import { recentMoves } from "./moves.js";
 import { problemsOf, subjectOf, waitItem } from "./problems.js";
 import { Resource } from "./resource.js";
 import { escapeId, subjectUrl, url } from "./route.js";
-import { findRuns, listWorkflows } from "./workflows.js";
+import { noStep } from "./workflows.js";
 import { age, badge, card, empty, facts, heading, link, table } from "./widgets.js";
 
-/** @typedef {{workflow: string, cause: string, runs: number, partial: boolean, latest: string}} Failures */
+/** @typedef {{groups: {workflow: string, step?: string, cause: string, rejected?: boolean, runs: number, latest: string}[], partial?: boolean}} Failures */
 
 const maxRows = 6;
-const period = "24h";
 
-/** Groups the latest failed runs of each workflow by their cause. */
-async function readFailures() {
-  /** @type {Map<string, Failures>} */
-  const groups = new Map();
-  for (const { name: workflow } of (await listWorkflows()).filter((w) => w.runs.failed > 0)) {
-    const { items, next } = await findRuns(workflow, { status: "failed", since: period }, 500);
-    for (const { cause = "", since } of items) {
-      const group = groups.get(`${workflow} ${cause}`) ?? { workflow, cause, runs: 0, partial: next !== "", latest: since };
-      groups.set(`${workflow} ${cause}`, { ...group, runs: group.runs + 1 });
-    }
-  }
-  return [...groups.values()].sort((a, b) => b.runs - a.runs);
-}
-
-/** @param {Failures[]} groups */
-const failuresTable = (groups) => [
-  table(["Cause", "Workflow", "Runs", "Latest"], groups.slice(0, maxRows).map(({ workflow, cause, runs, partial, latest }) => [
-    link(cause || "Unknown", url("runs", { workflow, status: "failed", cause, since: period })), workflow, badge(count(runs) + (partial ? "+" : ""), "failed"), age(latest),
+/** @param {Failures} failures @param {boolean} all */
+const failuresTable = ({ groups, partial }, all) => [
+  table(["Cause", "Workflow", "Step", "Runs", "Latest"], groups.slice(0, all ? undefined : maxRows).map(({ workflow, step, cause, rejected, runs, latest }) => [
+    link(cause, url("runs", { workflow, status: "failed", cause, step: step ?? noStep, since: "24h" })), workflow, step,
+    badge(count(runs) + (partial ? "+" : ""), rejected ? "" : "failed"), age(latest),
   ])),
-  groups.length > maxRows && h("p", { class: "pager" }, link(`${count(groups.length - maxRows)} more causes`, url("runs", { workflow: groups[maxRows].workflow, status: "failed" }))),
+  !all && groups.length > maxRows && h("p", { class: "pager" }, link(plural(groups.length - maxRows, "more cause", "more causes"), url("overview", { causes: "all" }))),
 ];
 
-/** A failed run may be an ordinary outcome, so it is no problem, but the cluster is not called healthy either. @param {Overview} o @param {Resource<Failures[]>} failures */
+/** A run that has failed with an entity.Error has had an ordinary outcome. @param {Overview} o @param {Resource<Failures>} failures */
 function verdict(o, failures) {
-  const [problems, groups] = [problemsOf(o).length, failures.read()];
+  const [problems, groups] = [problemsOf(o).length, failures.read()?.groups];
   if (problems > 0) return badge(plural(problems, "problem", "problems"), "bad");
   if (o.nodes.some((n) => n.error) || failures.error) return badge("Partial data", "warn");
-  return groups && (groups.length > 0 ? badge("Some runs have failed", "warn") : badge("Healthy", "good"));
+  return groups && (groups.some((g) => !g.rejected) ? badge("Some runs have failed", "warn") : badge("Healthy", "good"));
 }
 
 /** @param {Overview} o */
-function totals({ nodes, inbox = [], projections = [] }) {
+function totals({ nodes, inbox = [], projections = [], lost = [] }) {
   const [types, tasks] = [nodes.flatMap((n) => n.types ?? []), nodes.flatMap((n) => n.tasks ?? [])];
   const oldest = inbox.flatMap((b) => b.oldest ?? []).sort((a, b) => Date.parse(a) - Date.parse(b)).at(0);
   return facts("tiles", {
-    "Members up": link(`${nodes.filter((n) => n.status === "Up" && n.reachable).length} of ${nodes.length}`, url("cluster")),
+    "Members up": link(`${nodes.filter((n) => n.status === "Up" && n.reachable).length} of ${nodes.length + lost.length}`, url("cluster")),
     "Active entities": link(count(sum(types.flatMap((t) => t.shards).map((s) => s.numEntities))), url("entities")),
     "Messages in mailboxes": count(sum(types.map((t) => t.queued))),
     "Durable messages due": count(sum(inbox.map((b) => b.pending))),
@@ -75,7 +61,7 @@ function timeline(o) {
 /** @param {Overview} o */
 function busyEntities(o) {
   const regions = o.nodes.flatMap((node) => (node.types ?? []).map((type) => ({ node, type })));
-  const hot = regions.flatMap((r) => (r.type.hot ?? []).map((e) => ({ ...r, ...e }))).sort((a, b) => b.perSecond - a.perSecond);
+  const hot = regions.filter((r) => !isOwnType(r.type.name)).flatMap((r) => (r.type.hot ?? []).map((e) => ({ ...r, ...e }))).sort((a, b) => b.perSecond - a.perSecond);
   const slow = regions.flatMap((r) => (r.type.slow ?? []).map((e) => ({ ...r, ...e, seconds: (Date.parse(r.node.at ?? o.at) - Date.parse(e.since)) / 1000 })));
   /** @param {typeof regions[0] & {id: string}} entity */
   const cells = ({ id, type, node }) => [link(id, subjectUrl(type.name, escapeId(id))), type.name, node.address];
@@ -87,16 +73,17 @@ function busyEntities(o) {
       "No handler has been running for more than a second.")));
 }
 
-/** @returns {Page} */
-export function overviewPage() {
-  const failures = new Resource(readFailures, 20);
+/** @param {Fields} fields @returns {Page} */
+export function overviewPage({ causes }) {
+  /** @type {Resource<Failures>} */
+  const failures = new Resource(() => json("failures"), 5);
   return {
     title: "Overview",
     view: (o) => [
       heading({ title: "Overview", status: verdict(o, failures) }),
-      problemsOf(o).length > 0 && card({ id: "problems", title: "Problems" }, h("ul", {}, ...problemsOf(o).map((w) => waitItem(w, subjectOf(w, typesOf(o)))))),
-      Boolean(failures.read()?.length || failures.error) && card({ id: "failures", title: "Failed runs", note: "in the last 24 hours" }, failures.show(failuresTable)),
-      totals(o), charts(o), h("div", { class: "columns" }, timeline(o), busyEntities(o)),
+      problemsOf(o).length > 0 && card({ id: "problems", title: "Problems" }, h("ul", {}, ...problemsOf(o).map((w) => waitItem(w, subjectOf(w))))),
+      Boolean(failures.read()?.groups.length || failures.error) && card({ id: "failures", title: "Failed runs", note: "in the last 24 hours" }, failures.show((found) => failuresTable(found, causes === "all"))),
+      totals(o), h("div", { class: "columns" }, timeline(o), busyEntities(o)),
     ],
   };
 }

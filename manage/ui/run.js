@@ -9,11 +9,11 @@ import { h } from "./dom.js";
 import { count, duration, moment } from "./format.js";
 import { fieldsOf, formOf, keyChoices, operations, stepWarnings, suggestions } from "./operations.js";
 import { redraw, Resource } from "./resource.js";
-import { unescapeId, url, workflowPrefix } from "./route.js";
+import { subjectUrl, unescapeId, url, workflowPrefix } from "./route.js";
 import { timeline } from "./steps.js";
 import { readSweeps, sweepCard } from "./sweeps.js";
 import { tokenNotice } from "./token.js";
-import { age, badge, card, excerpt, facts, heading, input, link, table } from "./widgets.js";
+import { age, badge, card, errorText, excerpt, facts, heading, input, link, table } from "./widgets.js";
 import { changeRun, workflowPath } from "./workflows.js";
 
 /** @typedef {{workflow: string, id: string}} RunId */
@@ -80,6 +80,7 @@ function summary({ workflow, id }, run) {
     Started: moment(run.started), Stalled: run.stalled && moment(run.stalled), Ended: run.ended && moment(run.ended),
     [run.ended ? "Took" : "Age"]: duration(Math.max(0, seconds)), Version: String(run.version), Deadline: run.deadline && moment(run.deadline),
     Continued: run.continued === 1 ? "once" : run.continued !== undefined && `${count(run.continued)} times`,
+    Parent: run.parent && link(`${run.parent.type}/${unescapeId(run.parent.queryId)}`, subjectUrl(run.parent.type, run.parent.queryId)),
     "Node and waits": link("Why", url("entity", { type: workflowPrefix + workflow, id })),
   });
 }
@@ -123,6 +124,8 @@ export function runPage(fields) {
       stored.show((run) => [
         summary(of, run), run.error && h("pre", { class: "failure bad" }, run.held && "The run is not executed: ", run.error), run.divergence && divergence(of, run),
         card({ id: "steps", title: "Steps", note: count(run.total) }, timeline(run, open, toggle), run.total > pageSize && stepPager(fields, run)),
+        run.restarts && card({ id: "restarts", title: "Restarts and retries", note: "newest first" },
+          table(["Time", "Status before", "Step", "Error"], run.restarts.map((r) => [moment(r.at), badge(r.status), r.step, errorText(r.error)]))),
         ...run.sweeps.map((sweep) => sweepCard(fields, sweep)), payloads(run),
       ]),
       tokenNotice("The input, results and values"),

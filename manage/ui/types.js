@@ -2,7 +2,7 @@
 
 /**
  * @typedef {{shardId: string, numEntities: number}} Shard
- * @typedef {{name: string, shards: Shard[], queued: number, failures?: number, handler?: number[], commit?: number[],
+ * @typedef {{name: string, shards: Shard[], queued: number,
  *   hot?: {id: string, perSecond: number}[],
  *   slow?: {id: string, messageType?: string, since: string}[]}} EntityType
  * @typedef {{task: string, caller: string, number: number, since: string, error?: string}} TaskAttempt
@@ -14,14 +14,16 @@
  *   reachable: boolean, drained: boolean, at?: string, error?: string, types?: EntityType[],
  *   tasks?: TaskKind[]}} Member
  * @typedef {{what: string, why: string, since?: string, act?: string,
- *   on: {node: string, why: string}[], nodes?: string[]}} Wait
+ *   on: {node: string, why: string}[], nodes?: string[],
+ *   about?: {type?: string, queryId?: string, status?: string, held?: number, actions?: string[]}}} Wait
+ * @typedef {{limit: string, key: string, queryKey?: string, waiting: number, paused?: boolean}} BusyKey
  * @typedef {{at: string, text: string, warning: boolean}} Entry
  * @typedef {{name: string, mode: string, unread: number, lagSeconds: number,
  *   failure?: string}} Projection
  * @typedef {{name: string, numbers: string[], held: number, waiting: number, overrides?: string}} Limit
  * @typedef {{cluster: string, self: string, at: string, nodes: Member[], problems?: Wait[],
  *   timeline?: Entry[], inbox?: {pending: number, oldest?: string, deadLetters: number}[],
- *   projections?: Projection[], limits?: Limit[], bucketSeconds: number[]}} Overview
+ *   projections?: Projection[], limits?: Limit[], lost?: Wait[], busyKeys?: BusyKey[], versions?: Record<string, string>}} Overview
  * @typedef {{id: number, type: string, entity: string, queryId: string, method?: string, argument?: Excerpt,
  *   sent: string, failed: string, attempts: number, error: string}} DeadLetter
  * @typedef {{type: string, method: string, cause: string, count: number, first: string, last: string}} LetterGroup
@@ -34,7 +36,7 @@
  *   reminders: {name: string, method?: string, due: string, repeat?: string, attempts?: number, error?: string}[],
  *   messages: {method?: string, argument?: Excerpt, sent: string, due?: string, attempts?: number, error?: string}[]}} Stored
  * @typedef {{name: string, runs: Record<string, number>, undeclared?: boolean}} Workflow
- * @typedef {{id: string, queryId: string, status: string, since: string, started?: string, error?: string, cause?: string, revision?: string}} FoundRun
+ * @typedef {{id: string, queryId: string, status: string, since: string, started?: string, error?: string, cause?: string, step?: string, revision?: string}} FoundRun
  * @typedef {{name: string, taken: number, succeeded: number, failing: number, failed: number, skipped: number, next?: number,
  *   items: {number: number, attempts: number, error: string, gaveUp: boolean, value?: Excerpt}[]}} Sweep
  * @typedef {{name: string, kind: string, target?: string, began: string, ended?: string, due?: string,
@@ -45,6 +47,7 @@
  *   cancelling?: boolean, error?: string, payloads: boolean, input?: Excerpt, result?: Excerpt,
  *   signals?: {name: string, sent: string, value?: Excerpt}[], queued: number,
  *   failing?: boolean, held?: boolean, progress?: Excerpt, deadline?: string, continued?: number, divergence?: string,
+ *   parent?: {type: string, queryId: string}, restarts?: {at: string, status: string, step?: string, error?: string}[],
  *   total: number, troubled: number, steps: Step[], revision?: string}} Run
  * @typedef {{message: string, repeated?: Step[], total?: number, mayBeUndone?: string[], revision?: string}} Changed
  */

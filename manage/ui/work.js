@@ -5,7 +5,7 @@ import { collect, json, put } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./dom.js";
 import { count, duration, moment } from "./format.js";
-import { limitTable } from "./limits.js";
+import { keyTable, limitTable } from "./limits.js";
 import { Resource } from "./resource.js";
 import { query, url } from "./route.js";
 import { kindTable, taskTable } from "./tasks.js";
@@ -61,6 +61,7 @@ export function workPage({ task, after }) {
       heading({ title: "Work" }),
       card({ id: "kinds", title: "Tasks and steps", note: "counted since each node started" }, kindTable(o)),
       card({ id: "limits", title: "Limits" }, limitTable(o.limits ?? [])),
+      o.busyKeys && card({ id: "keys", title: "Busiest keys" }, keyTable(o.busyKeys)),
       card({ id: "schedules", title: "Schedules" }, stored.show(({ schedules }) => [
         table(["Workflow", "Rule", "Next run"], schedules.map(({ workflow, rule, due }) => [link(workflow, url("runs", { workflow })), rule, moment(due)]), "No workflow has a schedule."),
       ])),

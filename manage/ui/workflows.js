@@ -4,6 +4,9 @@
 import { collect, json, put } from "./api.js";
 import { query } from "./route.js";
 
+/** As the filter "step", it selects the failures that no step has returned. */
+export const noStep = "-";
+
 export const unfinished = ["running", "waiting", "failing", "stalled"];
 export const statuses = [...unfinished, "succeeded", "failed", "cancelled", "terminated"];
 

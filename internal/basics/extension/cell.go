@@ -22,7 +22,7 @@ func CellOf(actor Values) Cell { return actor.Value(CellKey{}).(Cell) }
 // ErrUnwanted is what an actor's Start returns after [Cell.Withdraw]. It does not count as a failure.
 var ErrUnwanted = errors.New("the entity was not loaded, because no caller waits for it any more")
 
-// A Cell is an actor's mailbox, as admission control sees it. Only the actor may call its methods, apart from PassivateIf.
+// A Cell is an actor's mailbox, as admission control sees it. Only the actor may call its methods, apart from Mailbox and PassivateIf.
 type Cell interface {
 	// Waited returns how long ago the current message has arrived. ok is false unless that message is an ask with a deadline.
 	Waited() (_ time.Duration, ok bool)
@@ -30,6 +30,8 @@ type Cell interface {
 	Current() Message
 	// Queued yields the messages that the actor will handle, in order. The mailbox is locked meanwhile.
 	Queued(yield func(Message) bool)
+	// Mailbox is Queued without the batch of up to 64 messages that the actor has taken out of its mailbox.
+	Mailbox(yield func(Message) bool)
 	// Withdraw passivates a starting actor, and drops the abandoned asks at the front of its mailbox.
 	Withdraw()
 	// PassivateIf passivates the actor if it is idle, has no timer, and allow returns true. The actor cannot run during allow.
@@ -70,6 +72,8 @@ type Region interface {
 	IsRedelivery(receipt any) bool
 	// MayPassivate reports whether the type's settings let an entity stop early, without a last message.
 	MayPassivate(id string) bool
+	// CallerGaveUp records a call that has waited for an entity, and has lost its caller before the reply.
+	CallerGaveUp(id string)
 	// Active returns the number of entities in memory.
 	Active() int64
 	// LeastRecentlyUsed yields the entities that may be passivated, in that order. The cells are for a [Viewer].

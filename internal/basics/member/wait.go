@@ -16,6 +16,21 @@ type Wait struct {
 	Until time.Time // when it ends by itself at the latest; zero: no such time is set
 	On    []Holdup  // whom it waits for, in order; empty: nobody in particular
 	Act   string    // who must do what; empty: nobody, it ends by itself
+	// About has the subject of the wait as data, for tools. It is zero for a wait that concerns the members or the database.
+	About About `cbor:"-"`
+}
+
+// About says which work a [Wait] concerns. Fields that do not apply are zero.
+type About struct {
+	Type    string `json:"type,omitempty"`    // an entity type, or workflow.NAME, task.NAME, limit.NAME or projection.NAME
+	ID      string `json:"-"`                 // of the entity or the run; if there are several, of the one that the text names
+	QueryID string `json:"queryId,omitempty"` // ID, escaped for ?id=; only the management API sets it
+	Status  string `json:"status,omitempty"`  // under which the runs are listed
+	Held    int    `json:"held,omitempty"`    // how many runs, tasks, messages or events it holds up
+	// Group is set if several nodes report the problem in different words. Their waits have the same kind, Type and Group.
+	Group string `json:"group,omitempty"`
+	// Actions are the operations of the management API that apply, such as "Retry".
+	Actions []string `json:"actions,omitempty"`
 }
 
 // String gives one line without the times, which each reader puts in its own form.

@@ -59,7 +59,7 @@ func (u *UnknownFields) Waits() (waits []member.Wait) {
 	u.all = slices.DeleteFunc(u.all, func(f unknownField) bool { return time.Since(f.last) > unknownFieldTTL })
 	for _, f := range u.all {
 		waits = append(waits, member.Wait{
-			What: WaitUnknownField, Since: f.first, Until: f.last.Add(unknownFieldTTL),
+			What: WaitUnknownField, About: member.About{Type: f.typ}, Since: f.first, Until: f.last.Add(unknownFieldTTL),
 			Why: fmt.Sprintf("%s of type %q has data in field %q, which this version does not declare", f.in, f.typ, f.field),
 			Act: "declare the field again, or give the renamed field its old key with a cbor tag. Otherwise a stored entity's next save drops the data, " +
 				"and an entity with KeepEvents cannot start until an Upcast reads its snapshot",

@@ -164,7 +164,8 @@ func (b BlockedCommit) Wait() member.Wait {
 		act = "check that the database answers and is not overloaded"
 	}
 	return member.Wait{
-		What: WaitCommit, Since: b.Since, Why: "the commit of " + who + " is not done: " + b.Cause(),
+		About: member.About{Type: b.Type, ID: idOfKey(b.Entity), Held: b.Others + 1},
+		What:  WaitCommit, Since: b.Since, Why: "the commit of " + who + " is not done: " + b.Cause(),
 		Act: act + "; the write is retried until it succeeds",
 	}
 }

@@ -12,6 +12,9 @@ import (
 // WaitRunning is documented in package entity.
 const WaitRunning member.WaitKind = "running"
 
+// WaitHanging is the kind of the wait for attempts that have stopped finishing.
+const WaitHanging member.WaitKind = "hanging"
+
 // WaitLimit is documented in package entity.
 const WaitLimit member.WaitKind = "limit"
 

@@ -3,6 +3,8 @@ package observe
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -104,7 +106,16 @@ func (e unreadableEntity) isOld() bool { return time.Since(e.last) > unreadableS
 
 func (e unreadableEntity) wait() member.Wait {
 	return member.Wait{
-		What: waitUnreadable, Since: e.first, Why: "an entity's calls fail: " + printable.Text(e.cause),
+		About: member.About{Type: e.typ, ID: idOfKey(e.entity), Actions: []string{"Repair"}},
+		What:  waitUnreadable, Since: e.first, Why: "an entity's calls fail: " + printable.Text(e.cause),
 		Act: `deploy a release that can read it; if the record is damaged, use "troupe state", or for a run "troupe workflows delete"`,
 	}
+}
+
+// idOfKey undoes the quoting of store.EntityKey.
+func idOfKey(key string) string {
+	if strings.HasPrefix(key, `"`) {
+		key, _ = strconv.Unquote(key) // empty for a key that was shortened
+	}
+	return key
 }

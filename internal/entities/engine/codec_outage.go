@@ -47,7 +47,7 @@ func (o *codecOutage) waits(typ string) []member.Wait {
 		return nil
 	}
 	return []member.Wait{{
-		What: member.WaitHandler, Since: f.first, Act: "restore what the codec needs, such as its key service",
+		What: member.WaitHandler, About: member.About{Type: typ}, Since: f.first, Act: "restore what the codec needs, such as its key service",
 		Why: fmt.Sprintf("entities of type %q wait for their codec: %s", typ, printable.Text(f.err.Error())),
 	}}
 }

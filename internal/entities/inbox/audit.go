@@ -14,6 +14,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
@@ -210,7 +211,8 @@ func (a *audit) publish(findings []finding) {
 			continue
 		}
 		due := time.UnixMicro(cmp.Or(Scheduled(&f.first), f.first.Sent)).UTC().Format(time.RFC3339)
-		waits = append(waits, troupe.Wait{What: WaitStoredWork, Act: act, Why: fmt.Sprintf(
+		about := member.About{Type: f.typ, ID: f.first.Entity, Held: f.count}
+		waits = append(waits, troupe.Wait{What: WaitStoredWork, About: about, Act: act, Why: fmt.Sprintf(
 			"%s %d stored messages or reminders of type %q; the first is for %.80q and due at %s: %s", what, f.count, f.typ, f.first.Entity, due, f.problem)})
 	}
 	for i := len(a.report()); i < len(waits); i++ {

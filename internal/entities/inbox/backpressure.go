@@ -88,12 +88,13 @@ func (s *Service) RefusalWaits() (all []troupe.Wait) {
 	status := s.scanner.last()
 	for _, typ := range slices.Sorted(maps.Keys(status)) {
 		w := troupe.Wait{What: outage.WaitInbox, Act: "find out what delays the messages with /why?type=TYPE&id=ID; sends succeed again once there is room"}
+		w.About.Type = typ
 		switch st := status[typ]; {
 		case st.immediate >= maxTypeBacklog:
 			w.Why = fmt.Sprintf("durable sends to type %q are refused, because it has reached its limit of %d immediate messages", typ, maxTypeBacklog)
 		case len(st.full) > 0 && s.Delivers(typ): // otherwise this node does not know the limit
-			example := slices.Min(slices.Collect(maps.Keys(st.full)))
-			w.Why = fmt.Sprintf("durable sends to some entities of type %q are refused, because their backlog is full; one is %.80q", typ, example)
+			w.About.ID = slices.Min(slices.Collect(maps.Keys(st.full)))
+			w.Why = fmt.Sprintf("durable sends to some entities of type %q are refused, because their backlog is full; one is %.80q", typ, w.About.ID)
 		default:
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 	"github.com/troupe-go/troupe/store"
 )
@@ -68,7 +69,8 @@ func (s *Service) ReminderWaitsOf(ctx context.Context, typ, entity string) (all 
 
 func reminderWait(m *store.Message) troupe.Wait {
 	return troupe.Wait{
-		What: outage.WaitInbox, Since: time.UnixMicro(dueSince(m)),
+		About: member.About{Type: m.Type, ID: m.Entity, Actions: []string{"Cancel"}},
+		What:  outage.WaitInbox, Since: time.UnixMicro(dueSince(m)),
 		Why: fmt.Sprintf("the reminder %.80q of %.80q, of type %q, has failed %d times and is being retried: %.300q", m.Reminder, m.Entity, m.Type, m.Attempts, LastError(m)),
 		Act: "mend the cause, or give it up with: troupe reminders cancel TYPE ID NAME",
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -49,7 +50,8 @@ func (f finding) taskWait() troupe.Wait {
 		count += " or more"
 	}
 	return troupe.Wait{
-		What: WaitStoredWork, Act: "declare and join it again under that name, beside any new one, until these have ended",
+		About: member.About{Type: f.typ, Held: f.count},
+		What:  WaitStoredWork, Act: "declare and join it again under that name, beside any new one, until these have ended",
 		Why: fmt.Sprintf("no member declares task %q, which has %s open; the first is %.200q", strings.TrimPrefix(f.typ, TaskPrefix), count, f.first.Entity),
 	}
 }

@@ -48,7 +48,8 @@ func (all *failures) waits(typ, problem string) []member.Wait {
 		return nil
 	}
 	why := fmt.Sprintf("%d entities of type %q %s; the first is %s: %s", all.count, typ, problem, printable.Quote(all.id), printable.Text(all.oldest.err.Error()))
-	return []member.Wait{{What: WaitKind, Since: all.oldest.since, Why: why, Act: "remove the cause of the error; it is retried"}}
+	about := member.About{Type: typ, ID: all.id, Held: all.count}
+	return []member.Wait{{What: WaitKind, About: about, Since: all.oldest.since, Why: why, Act: "remove the cause of the error; it is retried"}}
 }
 
 func isClosed(c <-chan struct{}) bool {

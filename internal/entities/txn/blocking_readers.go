@@ -55,11 +55,8 @@ func (all *blockingReaders) waits() (waits []troupe.Wait) {
 	defer all.mu.Unlock()
 	for name, b := range all.byView {
 		if b.total >= reportAfter && !b.over() {
-			waits = append(waits, troupe.Wait{
-				What: waitKind, Since: b.first,
-				Why: fmt.Sprintf("transactions that read the view %q keep other calls waiting, most recently at %s", name.view, describe(b.latest)),
-				Act: "if the view's result rarely changes, declare it with Optimistic",
-			})
+			why := fmt.Sprintf("transactions that read the view %q keep other calls waiting, most recently at %s", name.view, describe(b.latest))
+			waits = append(waits, waitAt(b.latest, b.first, why, "if the view's result rarely changes, declare it with Optimistic"))
 		}
 	}
 	slices.SortFunc(waits, func(a, b troupe.Wait) int { return cmp.Compare(a.Why, b.Why) })

@@ -29,15 +29,14 @@ type obstacles struct {
 type obstacle struct {
 	first, last time.Time
 	why, act    string
+	key         Key
 }
 
 func (o obstacle) over() bool { return time.Since(o.last) > forgetObstacle }
 
 func (o obstacle) reportable() bool { return !o.over() && o.last.Sub(o.first) >= reportAfter }
 
-func (o obstacle) wait() troupe.Wait {
-	return troupe.Wait{What: waitKind, Since: o.first, Why: o.why, Act: o.act}
-}
+func (o obstacle) wait() troupe.Wait { return waitAt(o.key, o.first, o.why, o.act) }
 
 func (all *obstacles) note(k Key, transaction string, s *setback) {
 	all.mu.Lock()
@@ -50,7 +49,7 @@ func (all *obstacles) note(k Key, transaction string, s *setback) {
 		o.first = time.Now()
 	}
 	o.last, o.why = time.Now(), fmt.Sprintf("%s waits for %s", transaction, printable.Text(s.String()))
-	o.act = ""
+	o.key, o.act = k, ""
 	if s.Remedy == awaitDeployment {
 		o.act = "finish the deployment, or roll it back"
 	}

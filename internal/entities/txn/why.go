@@ -2,6 +2,7 @@ package txn
 
 import (
 	"fmt"
+	"time"
 
 	troupe "github.com/troupe-go/troupe"
 )
@@ -32,7 +33,7 @@ func (s *Service) describeLock(l *Lock) troupe.Wait {
 	if x, here := s.executions.Load(l.id.execution); here {
 		why += x.(*Execution).describeWait()
 	}
-	return troupe.Wait{What: waitKind, Since: l.granted, Why: why}
+	return waitAt(l.id.key, l.granted, why, "")
 }
 
 // describeWait returns a clause that follows the transaction's name, or "".
@@ -48,4 +49,10 @@ func (x *Execution) describeWait() string {
 		return ", whose method is slow, or has called one of its locked entities without its Ctx"
 	}
 	return ""
+}
+
+func waitAt(k Key, since time.Time, why, act string) troupe.Wait {
+	w := troupe.Wait{What: waitKind, Since: since, Why: why, Act: act}
+	w.About.Type, w.About.ID = k.Type, k.ID
+	return w
 }

@@ -24,6 +24,8 @@ type Limit interface {
 	Change(context.Context, limit.Change) error
 	// Status asks the limit's entity what applies. It is not for a Sandbox.
 	Status(ctx context.Context, withKeys bool) (limit.Status, error)
+	// KeyName is [KeyNames.Name]. It does not block.
+	KeyName(hash uint64) *string
 }
 
 type endpointKey string

@@ -34,6 +34,7 @@ type gate struct {
 	reporter  *limit.Reporter
 	listed    map[uint64]*ticket   // those that are not taken
 	byKey     map[uint64]int       // counts them
+	busy      map[uint64]*string   // the keys to show to operators, with their names if those are known
 	unused    map[*ticket]struct{} // of them, the granted ones
 	withheld  map[*ticket]struct{} // of them, those that the limit does not know until a slot is free
 	patience  time.Duration
@@ -50,7 +51,7 @@ func newGate(p *Permits, name string) *gate {
 	g := &gate{
 		permits: p, endpoint: EndpointOf(c.Node.Component, name), changed: make(chan struct{}, 1),
 		reporter: limit.NewReporter(limit.Client{Node: c.Node.ID().UID, Type: c.Type}),
-		listed:   map[uint64]*ticket{}, byKey: map[uint64]int{},
+		listed:   map[uint64]*ticket{}, byKey: map[uint64]int{}, busy: map[uint64]*string{},
 		unused: map[*ticket]struct{}{}, withheld: map[*ticket]struct{}{}, patience: leastPatience,
 	}
 	g.endpoint.gates.Store(c.Type, g)
@@ -60,6 +61,9 @@ func newGate(p *Permits, name string) *gate {
 
 func (g *gate) add(t *ticket) {
 	g.byKey[t.Key]++
+	if g.byKey[t.Key] > 1 {
+		g.noteBusy(t.Key)
+	}
 	g.ask(t)
 }
 
@@ -116,6 +120,7 @@ func (g *gate) unlist(t *ticket) {
 	g.byKey[t.Key]--
 	if g.byKey[t.Key] == 0 {
 		delete(g.byKey, t.Key)
+		delete(g.busy, t.Key)
 	}
 	delete(g.withheld, t)
 	if len(g.listed) == 0 {

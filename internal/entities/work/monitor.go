@@ -9,6 +9,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 )
@@ -39,6 +40,7 @@ type Monitor struct {
 	Other func(caller string) []troupe.Wait
 
 	running  runningAttempts
+	paces    paces
 	attempts map[string]*atomic.Uint64 // by result
 	// These are false only if the maps are empty. Healthy work then takes no lock.
 	anyFailing, anyStuck atomic.Bool
@@ -51,7 +53,8 @@ type Monitor struct {
 
 type tracked struct {
 	observe.TaskAttempt
-	until time.Time // its timeout or its retry
+	until   time.Time // its timeout or its retry
+	attempt *Attempt  // nil unless it is running
 }
 
 // NewMonitor returns a Monitor whose entries in /why have the given kind and call the work noun.
@@ -71,7 +74,7 @@ func (m *Monitor) Publish() {
 }
 
 func track(s Subject, number int, d time.Duration, err error) tracked {
-	t := tracked{observe.TaskAttempt{Task: s.Name, Caller: s.Caller, Number: number, Since: time.Now()}, time.Now().Add(d)}
+	t := tracked{observe.TaskAttempt{Task: s.Name, Caller: s.Caller, Number: number, Since: time.Now()}, time.Now().Add(d), nil}
 	if err != nil {
 		t.Error = printable.Text(err.Error())
 	}
@@ -79,8 +82,17 @@ func track(s Subject, number int, d time.Duration, err error) tracked {
 }
 
 // Begin records an attempt. Call end once its function has returned.
-func (m *Monitor) Begin(s Subject, number int, timeout time.Duration) (end func()) {
-	return m.running.add(s, track(s, number, timeout, nil))
+func (m *Monitor) Begin(s Subject, a *Attempt) (end func()) {
+	t := track(s, a.Number, a.Timeout, nil)
+	t.attempt = a
+	m.running.add(s, t)
+	since := t.Since
+	return func() {
+		m.running.remove(s, since)
+		if a.inTime.Load() {
+			m.paces.of(s.Name).add(since, time.Now())
+		}
+	}
 }
 
 func (m *Monitor) locked(f func()) {
@@ -212,11 +224,16 @@ func (m *Monitor) limitWaits(caller string) (waits []troupe.Wait) {
 		}
 		overrides, act := b.overrides()
 		w.Why, w.Act = w.Why+overrides, act
+		w.About = member.About{Type: "limit." + b.oldest.Limit, Held: b.count}
+		if act != "" {
+			w.About.Group, w.About.Actions = "pause", []string{"Resume"}
+		}
 		if b.withheld {
 			w.Why += "; all slots of this node are busy, so it has returned its permit until one is free"
 		}
 		if b.problem != nil && time.Since(b.since) >= slowAttempt {
 			w.What, w.Why = m.kind, w.Why+": "+printable.Text(b.problem.Error())
+			w.About.Group, w.About.Actions = "", nil
 			w.Act = "check that every node has joined the limit, and that all members and the database answer"
 		}
 		if caller != "" || time.Since(w.Since) >= slowAttempt {
@@ -234,7 +251,8 @@ func describe(a observe.TaskAttempt) string {
 
 func (m *Monitor) waits() (waits []troupe.Wait) {
 	s := m.Stats()
-	waits = m.limitWaits("")
+	typ := m.runner.config.Type
+	waits = append(m.hangingWaits(), m.limitWaits("")...)
 	running := m.running.all()
 	overdue := maps.Clone(running)
 	maps.DeleteFunc(overdue, func(_ Subject, t tracked) bool {
@@ -246,7 +264,7 @@ func (m *Monitor) waits() (waits []troupe.Wait) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t := oldest(running); len(running) > 0 && time.Since(t.Since) >= slowAttempt {
-		w := troupe.Wait{What: observe.WaitRunning, Since: t.Since, Until: t.until}
+		w := troupe.Wait{What: observe.WaitRunning, Since: t.Since, Until: t.until, About: member.About{Type: typ}}
 		w.Why = fmt.Sprintf("%d %s are running and %d are queued; the oldest is %s", s.Running, m.noun, s.Queued, describe(t.TaskAttempt))
 		if time.Since(t.until) > ReturnGrace {
 			w.What, w.Until = m.kind, time.Time{}
@@ -256,13 +274,13 @@ func (m *Monitor) waits() (waits []troupe.Wait) {
 	}
 	if s.Failing > 0 {
 		waits = append(waits, troupe.Wait{
-			What: m.kind, Since: s.Failure.Since, Act: retriedAdvice,
+			What: m.kind, Since: s.Failure.Since, Act: retriedAdvice, About: member.About{Type: typ, Status: "failing", Held: s.Failing},
 			Why: fmt.Sprintf("%s are failing (%d now); the latest is %s: %s", m.noun, s.Failing, describe(s.Failure), s.Failure.Error),
 		})
 	}
 	if t := oldest(m.stuck); len(m.stuck) > 0 && time.Since(t.Since) >= slowAttempt {
 		waits = append(waits, troupe.Wait{
-			What: m.kind, Since: t.Since,
+			What: m.kind, Since: t.Since, About: member.About{Type: typ, ID: t.Task, Held: len(m.stuck)},
 			Why: fmt.Sprintf("%d %s %s; the first is %s: %s", len(m.stuck), m.noun, observe.CannotStore, printable.Quote(t.Task), t.Error),
 		})
 	}

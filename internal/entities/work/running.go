@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"maps"
 	"sync"
+	"time"
 )
 
 // runningAttempts has the attempts in progress. It is split by caller, so that they rarely meet at a lock.
@@ -22,20 +23,23 @@ func (r *runningAttempts) partOf(caller string) *runningPart {
 }
 
 // add records an attempt in place of its subject's last one.
-func (r *runningAttempts) add(s Subject, t tracked) (remove func()) {
-	p, since := r.partOf(s.Caller), t.Since
+func (r *runningAttempts) add(s Subject, t tracked) {
+	p := r.partOf(s.Caller)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.bySubject == nil {
 		p.bySubject = map[Subject]tracked{}
 	}
 	p.bySubject[s] = t
-	return func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.bySubject[s].Since.Equal(since) {
-			delete(p.bySubject, s)
-		}
+}
+
+// remove drops the attempt that has begun at a time, unless a later one has replaced it.
+func (r *runningAttempts) remove(s Subject, since time.Time) {
+	p := r.partOf(s.Caller)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.bySubject[s].Since.Equal(since) {
+		delete(p.bySubject, s)
 	}
 }
 

@@ -1,11 +1,6 @@
 package console
 
 import (
-	"cmp"
-	"fmt"
-	"regexp"
-	"strconv"
-	"strings"
 	"time"
 )
 
@@ -46,6 +41,7 @@ type FoundRun struct {
 	Started time.Time `json:"started,omitzero"`
 	Error   string    `json:"error,omitempty"`
 	Cause   string    `json:"cause,omitempty"`
+	Step    string    `json:"step,omitempty"` // that has failed, as in a FailureGroup
 
 	Revision string `json:"revision,omitempty"` // absent if the node cannot read the run
 }
@@ -66,23 +62,27 @@ type LetterGroup struct {
 	Last   time.Time `json:"last"`
 }
 
-var words = regexp.MustCompile(`[\pL\pN_-]+`)
+// A FailureGroup counts the failed runs with one workflow, step and cause.
+type FailureGroup struct {
+	Workflow string    `json:"workflow"`
+	Step     string    `json:"step,omitempty"`
+	Cause    string    `json:"cause"`
+	Rejected bool      `json:"rejected,omitempty"` // the error is an entity.Error, and so an ordinary outcome
+	Runs     int       `json:"runs"`
+	Latest   time.Time `json:"latest"`
+}
 
-// Cause returns the text by which an error is grouped: its first line, with "*" for the ID of its
-// entity and for other identifiers. Short numbers stay, because a status code tells causes apart.
-func Cause(text, id string) string {
-	const shortest, digits = 4, "0123456789"
-	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
-	if len(id) >= shortest && words.FindString(id) != id {
-		line = strings.ReplaceAll(line, id, "*")
-	}
-	isName := len(id) > 1 && strings.Trim(id, digits) != ""
-	line = words.ReplaceAllStringFunc(strings.ReplaceAll(line, strconv.Quote(id), `"*"`), func(word string) string {
-		isIdentifier := len(word) >= shortest && strings.ContainsAny(word, digits)
-		if isIdentifier || isName && word == id {
-			return "*"
-		}
-		return word
-	})
-	return cmp.Or(strings.ToValidUTF8(fmt.Sprintf("%.300s", line), "?"), "(no text)")
+// Failures is the response to GET /failures.
+type Failures struct {
+	Groups  []FailureGroup `json:"groups"`
+	Partial bool           `json:"partial,omitempty"` // some runs or groups are left out
+}
+
+// A BusyKey is a key of a limit for which work waits.
+type BusyKey struct {
+	Limit    string  `json:"limit"`
+	Key      string  `json:"key"`
+	QueryKey *string `json:"queryKey,omitempty"` // escaped for ?key=; absent if the nodes know only its hash
+	Waiting  int     `json:"waiting"`
+	Paused   bool    `json:"paused,omitempty"`
 }

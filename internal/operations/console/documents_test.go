@@ -12,9 +12,18 @@ func TestCauseDropsIdentifiersAndKeepsStatusCodes(t *testing.T) {
 		{"mail to ann@example.org: request 9f3c-77ab failed", "ann@example.org", "mail to *: request * failed"},
 		{"no annual plan for ann", "ann", "no annual plan for *"},
 		{"no plan for u7", "u7", "no plan for *"},
+		{"order 4711: code 2001", "a", "order *: code 2001"},
+		{"the bank answered 3000", "p-3000", "the bank answered 3000"},
+		{`{"errorCode":"E2001","order":4711}`, "a", `{"errorCode":"E2001","order":*}`},
+		{"deadlock (SQLSTATE 40P01)", "a", "deadlock (SQLSTATE 40P01)"},
+		{"read tcp 10.0.0.1:51234: reset", "a", "read tcp 10.0.0.1:*: reset"},
+		{"4711: no label", "4711", "*: no label"},
+		{"cannot greet <jo.o'neil+x@mail.example.org>.", "a", "cannot greet <*>."},
+		{"no label: 4711", "parcel-4711", "no label: *"},
+		{"gateway: 2001", "parcel-4711", "gateway: 2001"},
 		{"", "a", "(no text)"},
 	} {
-		if got := Cause(c[0], c[1]); got != c[2] {
+		if got := Cause(c[0], c[1], ""); got != c[2] {
 			t.Errorf("Cause(%q, %q) = %q, want %q", c[0], c[1], got, c[2])
 		}
 	}

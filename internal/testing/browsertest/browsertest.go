@@ -115,6 +115,13 @@ func (p *Page) Goto(fragment string) {
 	p.Await(`location.hash = %q`, fragment)
 }
 
+// Find opens an entity through the search box.
+func (p *Page) Find(typ, id string) {
+	p.t.Helper()
+	p.Enter("#id", id)
+	p.Click("#exact", "^"+typ+"$")
+}
+
 // Unlock enters the token through the button in the top bar.
 func (p *Page) Unlock(token string) {
 	p.t.Helper()

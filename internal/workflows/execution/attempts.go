@@ -68,7 +68,7 @@ func (a *attempts) start(f *function.Function, b *scheduler.Branch) {
 	typ := host.Type.TypeName
 	attempt := &work.Attempt{
 		Key: runlog.StepKey(host.Node.Name(), typ, a.run.ID, h, o.Name), Number: e.Attempt, Timeout: o.Policy.Timeout, Components: host.Node.Component,
-		Chain: host.Chain, Message: intercept.Message{Type: typ, ID: a.run.ID, Name: o.Name}, Metadata: h.Start.Metadata,
+		Chain: host.Chain, Message: intercept.Message{Type: typ, ID: a.run.ID, Name: o.Name}, Metadata: h.Start.Metadata, Need: o.Policy.Need,
 		Caller: h.Start.Caller, Stuck: func(err error) { host.Monitor.Stuck(a.run.ID, err) }, Release: release, Stopping: o.Settling.BeginAttempt(),
 	}
 	ctx, interrupt := context.WithCancelCause(a.ctx)
@@ -84,7 +84,7 @@ func (a *attempts) start(f *function.Function, b *scheduler.Branch) {
 	go func() {
 		defer interrupt(nil)
 		subject := work.Subject{Name: o.Name, Caller: host.Caller(a.run.ID)}
-		defer host.Monitor.Begin(subject, attempt.Number, attempt.Timeout)()
+		defer host.Monitor.Begin(subject, attempt)()
 		attempt.Run(ctx, do, func(value []byte, err error) {
 			if misuse := f.Misuse.Load(); misuse != nil { // the step may have lost one of its goroutines
 				value, err = nil, misuse
@@ -143,8 +143,10 @@ func (a *attempts) judge(o *scheduler.Op, subject work.Subject, e *runlog.Ended,
 		monitor.Count(subject, work.Failed)
 		monitor.GaveUp()
 	}
-	a.host.Warnings.Warn("step failed", "failed", slog.String("run", subject.Caller), slog.String("step", o.Name),
-		slog.Int("attempt", e.Attempt), slog.Bool("retry", retry), slog.Any("error", err))
+	if !runlog.IsRejection(e.Error) {
+		a.host.Warnings.Warn("step failed", "failed", slog.String("run", subject.Caller), slog.String("step", o.Name),
+			slog.Int("attempt", e.Attempt), slog.Bool("retry", retry), slog.Any("error", err))
+	}
 	return attemptResult{o, result, nil}
 }
 

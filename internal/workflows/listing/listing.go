@@ -18,6 +18,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
@@ -34,6 +35,7 @@ type Entry struct {
 	Cursor  int64
 	Status  runlog.Status
 	Started time.Time // only set by Find
+	Failure Failure   // of a failed run, if Newest has found it stored
 }
 
 // A Filter selects runs.
@@ -66,7 +68,11 @@ func (l Listing) Page(ctx context.Context, status runlog.Status, after int64) (e
 }
 
 func entryOf(marker store.Message, status runlog.Status) Entry {
-	return Entry{ID: marker.Entity, Since: runlog.TimeOf(marker.Sent), Cursor: marker.ID, Status: status}
+	e := Entry{ID: marker.Entity, Since: runlog.TimeOf(marker.Sent), Cursor: marker.ID, Status: status}
+	if marker.Metadata != "" {
+		e.Failure = decodeFailure(marker.Metadata)
+	}
+	return e
 }
 
 // PageOf is Page with a limit.
@@ -312,7 +318,7 @@ func (w *undeclaredWatch) check(p *jobs.Pass, typ string) (done bool) {
 		return true
 	}
 	wait := troupe.Wait{
-		What: WaitUndeclared, Since: time.Now(),
+		What: WaitUndeclared, Since: time.Now(), About: member.About{Type: typ, Held: runs, Actions: []string{"Terminate"}},
 		Why: fmt.Sprintf("no member declares workflow %q, which has %s; the first is %s", name, CountRuns(runs, store.MaxPage, "unfinished "), printable.Quote(first)),
 		Act: "declare it again under that name, or terminate its runs; to see them, run: troupe workflows list " + printable.Text(name),
 	}

@@ -85,6 +85,9 @@ func (d *descent) fill(ctx context.Context) error {
 			return err
 		}
 		d.take(top, page, next)
+		if err := d.of.addFailures(ctx, d.ready); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -30,6 +30,10 @@ func (m *markers) Pending(_ context.Context, _ string, after store.Position, _ i
 	return page, nil
 }
 
+func (m *markers) Messages(ctx context.Context, cluster string, after store.Position, limit int) ([]store.Message, error) {
+	return m.Pending(ctx, cluster, after, 0, limit)
+}
+
 type nodeWith struct {
 	work.Node
 	db store.Store

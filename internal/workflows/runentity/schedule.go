@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
@@ -176,7 +177,8 @@ func (host *Host) reportSchedule(err error) {
 		return
 	}
 	problem := &troupe.Wait{
-		What: listing.WaitWorkflow, Since: time.Now(), Act: "finish the deployment, and check the database; it is retried",
+		About: member.About{Type: host.Type.TypeName},
+		What:  listing.WaitWorkflow, Since: time.Now(), Act: "finish the deployment, and check the database; it is retried",
 		Why: fmt.Sprintf("workflow %q cannot set its schedule: %s", host.Type.Name, printable.Text(err.Error())),
 	}
 	if earlier := host.scheduleProblem.Load(); earlier != nil {

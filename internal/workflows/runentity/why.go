@@ -12,6 +12,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
@@ -96,7 +97,8 @@ func (host *Host) stalledWaits() []troupe.Wait {
 	}
 	count := listing.CountRuns(found.Count, store.MaxPage, "stalled ")
 	return []troupe.Wait{{
-		What: listing.WaitStalled, Since: found.first.Since, Act: "deploy a fix, and then run: troupe workflows retry " + host.Type.Name + " ID",
+		About: member.About{Type: host.Type.TypeName, Status: string(runlog.StatusStalled), Held: found.Count, Group: "all", Actions: []string{"Retry"}},
+		What:  listing.WaitStalled, Since: found.first.Since, Act: "deploy a fix, and then run: troupe workflows retry " + host.Type.Name + " ID",
 		Why: fmt.Sprintf("workflow %q has %s; the first is %s: %s", host.Type.Name, count, printable.Quote(found.first.ID), found.cause),
 	}}
 }
@@ -110,6 +112,7 @@ const (
 // Problems has the runs on one node that do not get on for one reason, for /why.
 type Problems struct {
 	problem, act string
+	actions      []string
 	kind         troupe.WaitKind // listing.WaitWorkflow if empty
 	lasting      time.Duration   // a problem is shown once it has been renewed for so long
 	valid        time.Duration   // after its last renewal; problemValid if 0
@@ -188,7 +191,8 @@ func (n *Problems) waits(workflow string) []troupe.Wait {
 		return nil
 	}
 	return []troupe.Wait{{
-		What: cmp.Or(n.kind, listing.WaitWorkflow), Since: n.byID[first].since, Act: n.act,
+		About: member.About{Type: runlog.TypePrefix + workflow, ID: first, Held: count, Actions: n.actions},
+		What:  cmp.Or(n.kind, listing.WaitWorkflow), Since: n.byID[first].since, Act: n.act,
 		Why: fmt.Sprintf("workflow %q has %s %s; the first is %s: %s", workflow, listing.CountRuns(count, maxProblems, ""), n.problem,
 			printable.Quote(first), printable.Text(n.byID[first].text)),
 	}}
@@ -200,7 +204,7 @@ func (n *Problems) waitsOf(matches func(id string) bool) (waits []troupe.Wait) {
 	defer n.mu.Unlock()
 	for id, one := range n.byID {
 		if matches(id) && n.shows(one) {
-			waits = append(waits, troupe.Wait{What: listing.WaitStalled, Since: one.since, Why: printable.Text(one.text), Act: n.act})
+			waits = append(waits, troupe.Wait{What: listing.WaitStalled, Since: one.since, Why: printable.Text(one.text), Act: n.act, About: member.About{Actions: n.actions}})
 		}
 	}
 	return waits

@@ -16,6 +16,7 @@ package runlog
 import (
 	"cmp"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -160,6 +161,13 @@ func Final(err error) error {
 		return err
 	}
 	return work.FinalError{Err: err}
+}
+
+// IsRejection reports whether a stored error has an entity.Error that ends a step at once, such as a declined card.
+// That is an ordinary outcome, unlike a missed deadline. The mark of entity.Permanent is not stored, and so does not count.
+func IsRejection(data []byte) bool {
+	err := ErrorOf(data)
+	return entity.IsPermanent(err) && !errors.Is(err, ErrDeadline) && !errors.Is(err, ErrInterrupted) && !errors.Is(err, ErrFull)
 }
 
 // ErrorText returns the text of a stored error as valid UTF-8, or "" for nil.

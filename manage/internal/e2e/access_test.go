@@ -205,6 +205,7 @@ func TestLockedDashboardInChromium(t *testing.T) {
 	p.Enter("#login-token", pageToken)
 	p.Await(`text(".heading").includes("Healthy") && !all("#login")[0].checkVisibility() && text("#status").startsWith("Live")`)
 	p.Enter("#id", privateID)
+	p.Click("#found", ".")
 	p.Await(`/In shard \d+ on 127/.test(text("#why"))`)
 	p.Await(`text("#state pre") == "1"`)
 	p.Await(`localStorage.length + sessionStorage.length + document.cookie.length + location.search.length == 0`)

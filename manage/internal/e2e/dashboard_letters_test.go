@@ -76,15 +76,14 @@ func checkManyLetters(p *page) {
 	p.Await(`text("#letters pre") == '"1","2","3"'`)
 	p.Confirm("Retry 3 dead letters", "3 done")
 	p.Await(`text("#letters").includes("No dead letters")`)
-	p.Fill("#type", "note")
-	p.Enter("#id", "a&b")
+	p.Find("note", "a&b")
 	p.Await(`text("#state pre") == '"123"' || all(".heading button")[0]?.click()`) // Refresh
 }
 
 func checkSetAside(p *page) {
 	p.Goto("/entity?type=workflow.pay&id=caller")
-	p.Await(`text("#why").includes("set-aside note")`)
-	p.Enter("#id", "stuck")
+	p.Await(`/note "stuck"[^]*choose Set aside/.test(text("#why"))`)
+	p.Find("note", "stuck")
 	p.Click("#messages", "Set aside")
 	p.Confirm("Set aside", "is set aside")
 }
@@ -119,6 +118,6 @@ func TestPastedAndLongIDsInChromium(t *testing.T) {
 	p.Enter("[name=entity]", `" ann"`)
 	p.Enter("[name=method]", " pay ")
 	p.Await(`location.hash.endsWith("?method=pay&id=+ann") && all("#letters tbody tr").length == 1`)
-	p.Enter("#id", "ann ")
+	p.Find("card", "ann ")
 	p.Await(`location.hash == "#/entity?type=card&id=ann"`)
 }

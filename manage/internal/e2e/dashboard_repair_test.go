@@ -50,8 +50,7 @@ func TestRepairsInChromium(t *testing.T) {
 	p.Await(`all("#fields input").map(e => e.value).join() == "a&b,1"`)
 	p.Confirm("Skip", "Done")
 
-	p.Fill("#type", "wallet")
-	p.Enter("#id", "a&b")
+	p.Find("wallet", "a&b")
 	p.Click(".heading", "Repair")
 	p.Await(`all("textarea").some(e => e.value.includes("\\u202e") && !e.value.includes("\u202e"))`)
 	p.Await(`all("textarea").map(e => e.value = e.value.replace("551615", "551613"))`)

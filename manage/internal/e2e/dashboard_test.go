@@ -72,12 +72,13 @@ func TestDashboardInChromium(t *testing.T) {
 	p.Await(`all(".node").map(e => e.innerText.match(/Troupe .*/)).join() == "Troupe %[1]s,Troupe %[1]s,Troupe %[2]s"`, release.Current, releasetest.Previous)
 	p.Screenshot("releases")
 	p.Do(chromedp.KeyEvent("/"), chromedp.SetValue(chromedp.CSS("#id"), markup), chromedp.KeyEvent("\r"))
+	p.Click("#exact", "note")
 	p.Await(`text("h1") == %q && /In shard \d+ on 127/.test(text("#why"))`, markup)
 	p.TabTo("^Unlock", "\r"+pageToken+"\r")
 	p.Await(`text("#state pre") && JSON.parse(text("#state pre")) == %q`, markup)
 	p.Screenshot("state")
 	p.Click("#sections", "Overview")
-	p.Await(`text("#hot").includes(%q) && /now [1-9]/.test(text("#rate")) && all("img").length == 1`, markup)
+	p.Await(`text("#hot").includes(%q) && all("img").length == 1`, markup)
 
 	p.Click("#sections", "Cluster")
 	c.Kill(2)
@@ -97,8 +98,6 @@ func TestDashboardInChromium(t *testing.T) {
 func checkLargeCluster(p *page) {
 	p.Await(`["#cluster", "#problems", "#timeline", "#slow"].every(s => text(s).includes(%q)) && all("img").length == 1`, markup)
 	p.Await(`text("#slow").includes("\\u001b\\u202e") && !/[\u001b\u202e]/.test(document.body.outerHTML)`)
-	// Each node reports 10 messages a second, all in the bucket from 0 to 100 ms.
-	p.Await(`text("#rate").includes("now 500") && text("#handler").includes("p99 99 ms")`)
 	p.Click("#sections", "Work")
 	p.Await(`["#projections", "#kinds", "#limits"].every(s => text(s).includes(%q)) && text("#kinds").includes("642")`, markup)
 	p.Await(`/PerKey\(2\) Total\(40\) or Total\(50\)\s+37\s+1,250/.test(text("#limits"))`)
@@ -131,7 +130,7 @@ func largeCluster(assets http.Handler) http.Handler {
 			},
 		}
 		for i := range 50 {
-			typ := manage.TypeOverview{Name: "note", Handler: []uint64{uint64(10 * round), 0}, Slow: []manage.SlowEntity{{ID: markup + "\x1b\u202e", Since: began}}}
+			typ := manage.TypeOverview{Name: "note", Slow: []manage.SlowEntity{{ID: markup + "\x1b\u202e", Since: began}}}
 			for s := range 19 {
 				typ.Shards = append(typ.Shards, manage.Shard{ShardID: fmt.Sprint(i*19 + s), NumEntities: i * s % 40})
 			}

@@ -188,12 +188,11 @@ func checkLongRun(p *page) {
 }
 
 func checkEntityPage(p *page) {
-	p.Do(chromedp.SetValue(chromedp.CSS("#type"), "ledger"))
-	p.Enter("#id", markup)
+	p.Find("ledger", markup)
 	p.Await(`text("#state").includes(%q) && all("main tbody").map(list => list.children.length).join() == "20,20,20"`, strconv.Itoa(bigInt))
 	p.Await(`all("img").length == 1 && text("main").includes("\\u202e") && !/[\u001b\u202e]/.test(document.body.outerHTML)`)
 	p.InBothLayouts("entity")
-	p.Enter("#id", "never used")
+	p.Find("ledger", "never used")
 	p.Await(`text("main").includes("Nothing is stored or active under this ID") && text("#state").includes("No state is stored")`)
 }
 

@@ -1,0 +1,167 @@
+package listing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/entities/work"
+	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/workflows/runlog"
+	"github.com/troupe-go/troupe/store"
+	"github.com/troupe-go/troupe/wire"
+)
+
+// A Failure says why a run has failed, stalled or ended otherwise. That of a failed run is stored in its marker's metadata,
+// so it needs no row of its own, and a release that does not know it still deletes it with the marker.
+type Failure struct {
+	Step     string // with "*" for each number; empty if no step has returned the error
+	Cause    string // see console.Cause; empty if there is no error, or if release 0.7.0 or older has stored the marker
+	Error    string // when it is read from a marker, its first maxError bytes
+	Rejected bool   // see runlog.IsRejection
+}
+
+const maxError = 500
+
+var numbers = regexp.MustCompile(`\b\d+\b`)
+
+// FailureOf returns why a run has stalled or ended, or else the error of a step or an item that is being retried.
+func FailureOf(id string, h *runlog.History) Failure {
+	step, stored := storedError(h)
+	if stored == nil {
+		return Failure{}
+	}
+	f := Failure{Error: runlog.ErrorText(stored), Rejected: runlog.IsRejection(stored)}
+	constant, _ := errors.AsType[entity.Error](runlog.ErrorOf(stored))
+	f.Cause = console.Cause(f.Error, id, string(constant))
+	if step != "" {
+		f.Step = console.Cause(numbers.ReplaceAllString(step, "*"), id, "")
+	}
+	return f
+}
+
+func storedError(h *runlog.History) (step string, _ []byte) {
+	if h.Stall != nil {
+		return "", h.Stall.Error
+	} else if h.Outcome != nil {
+		return failedStep(h), h.Outcome.Error
+	}
+	for _, name := range slices.Sorted(maps.Keys(h.Open)) {
+		if s := h.Open[name]; s.Failure() != nil {
+			return name, s.Failure()
+		} else if s.Sweep != nil && s.Sweep.Failing > 0 {
+			return "", wire.AppendError(nil, errors.New("items of a sweep are failing"))
+		}
+	}
+	return "", nil
+}
+
+func failedStep(h *runlog.History) string {
+	if h.Failure == nil {
+		return ""
+	}
+	isCause := h.Failure.Causes.Matcher()
+	for _, s := range h.SortedSteps() {
+		if s.Failed() && isCause(s.Step) {
+			return s.Step
+		}
+	}
+	return ""
+}
+
+// Values returns the fields of the stored form.
+func (f Failure) Values() url.Values {
+	return url.Values{"step": {f.Step}, "cause": {f.Cause}, "error": {f.Error[:min(len(f.Error), maxError)]}, "rejected": {strconv.FormatBool(f.Rejected)}}
+}
+
+func decodeFailure(metadata string) Failure {
+	v, _ := url.ParseQuery(metadata) // without a cause, the run itself is read
+	if !v.Has("rejected") {          // it is the metadata of interceptors
+		return Failure{}
+	}
+	return Failure{v.Get("step"), v.Get("cause"), v.Get("error"), v.Get("rejected") == "true"}
+}
+
+// MayContain reports whether the error of a marker may have a text, either in its stored part or beyond that.
+func (f Failure) MayContain(text string) bool {
+	return len(f.Error) >= maxError || strings.Contains(f.Error, text)
+}
+
+// addFailures reads the failures of consecutive markers, which are given with the latest first. It leaves out those that it
+// cannot get from one page of whole messages.
+func (l Listing) addFailures(ctx context.Context, entries []Entry) error {
+	db, ok := l.node.Store().(store.Reminders)
+	if !ok || len(entries) == 0 || entries[0].Status != runlog.StatusFailed || l.only != nil {
+		return nil
+	}
+	after := store.Position{Due: Marker(l.typ, runlog.StatusFailed).UnixMicro(), ID: entries[len(entries)-1].Cursor - 1}
+	found, err := db.Messages(ctx, l.node.Name(), after, len(entries))
+	for _, m := range found {
+		if i := slices.IndexFunc(entries, func(e Entry) bool { return e.Cursor == m.ID && e.ID == m.Entity }); i >= 0 && m.Due == after.Due {
+			entries[i].Failure = decodeFailure(m.Metadata)
+		}
+	}
+	return err
+}
+
+// RestartMarker and a sequence number name the reminder that records a restart or a retry. It is stored. The record is no
+// event, because a restart rewrites the log, and release 0.7.0 would then drop it.
+const RestartMarker = "earlier:"
+
+// RestartDue returns the due time of those reminders, which follows those of the statuses.
+func RestartDue(typ string) time.Time { return work.Marker(typ).Add(15 * time.Microsecond) }
+
+// A Restart describes a run as it was when it was restarted or retried.
+type Restart struct {
+	At     time.Time `json:"at"`
+	Status string    `json:"status"`
+	Step   string    `json:"step,omitempty"`
+	Error  string    `json:"error,omitempty"`
+	Parent Link      `json:"parent,omitzero"` // a restart of a finished child detaches it
+}
+
+// A Link names a run or an entity.
+type Link struct {
+	Type    string `json:"type"`
+	QueryID string `json:"queryId"`
+}
+
+// ParentOf returns the first parent of a run, or the zero Link.
+func ParentOf(h *runlog.History) Link {
+	if len(h.Family.Parents) == 0 {
+		return Link{}
+	}
+	return Link{h.Family.Parents[0].Type, url.QueryEscape(h.Family.Parents[0].ID)}
+}
+
+// RestartRecord returns the name and the metadata of the reminder for a run that is about to be restarted. Later ones
+// sort first.
+func RestartRecord(id string, h *runlog.History, seq int64) (name, metadata string) {
+	v, parent := FailureOf(id, h).Values(), ParentOf(h)
+	v["status"], v["parentType"], v["parent"] = []string{string(h.Status)}, []string{parent.Type}, []string{parent.QueryID}
+	return fmt.Sprintf("%s%016x", RestartMarker, ^uint64(seq)), v.Encode()
+}
+
+// Restarts returns up to limit restarts of the runs with an ID, the latest first.
+func (l Listing) Restarts(ctx context.Context, id string, limit int) (all []Restart, _ error) {
+	db, ok := l.node.Store().(store.Reminders)
+	if !ok {
+		return nil, nil
+	}
+	found, err := db.Reminders(ctx, store.Ring{Cluster: l.node.Name(), Type: l.typ}, id, RestartMarker, limit)
+	for _, m := range found {
+		if strings.HasPrefix(m.Reminder, RestartMarker) {
+			v, _ := url.ParseQuery(m.Metadata) // a damaged record still has its time
+			all = append(all, Restart{runlog.TimeOf(m.Sent), v.Get("status"), v.Get("step"), v.Get("error"), Link{v.Get("parentType"), v.Get("parent")}})
+		}
+	}
+	return all, err
+}

@@ -1,0 +1,125 @@
+package shard
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+)
+
+const (
+	// An entity is crowded once its callers have given up for crowdedAfter, and its score has reached crowdedScore.
+	// Each such call adds 1 to the score, and each second takes 1 away.
+	crowdedAfter = 5 * time.Second
+	crowdedScore = 10
+	maxScore     = 60
+
+	maxCrowded = 256    // entities whose scores are kept
+	maxCounted = 10_000 // messages of one mailbox, which is locked meanwhile
+)
+
+// expiries finds the entities whose callers keep giving up after a wait in the mailbox.
+type expiries struct {
+	mu    sync.Mutex
+	byID  map[string]expiredCalls
+	swept time.Time
+}
+
+type expiredCalls struct {
+	first, last time.Time
+	count       int
+	score       float64 // at the time last
+}
+
+func (e expiredCalls) scoreAt(now time.Time) float64 {
+	return max(0, e.score-now.Sub(e.last).Seconds())
+}
+
+func (all *expiries) add(id string, now time.Time) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.byID == nil {
+		all.byID = map[string]expiredCalls{}
+	}
+	if now.Sub(all.swept) >= time.Second {
+		maps.DeleteFunc(all.byID, func(_ string, e expiredCalls) bool { return e.scoreAt(now) == 0 })
+		all.swept = now
+	}
+	e, known := all.byID[id]
+	if known || len(all.byID) < maxCrowded {
+		all.byID[id] = expiredCalls{cmp.Or(e.first, now), now, e.count + 1, min(e.scoreAt(now)+1, maxScore)}
+	}
+}
+
+func (all *expiries) crowded(now time.Time) map[string]expiredCalls {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	found := maps.Clone(all.byID)
+	maps.DeleteFunc(found, func(_ string, e expiredCalls) bool {
+		return e.scoreAt(now) < crowdedScore || e.last.Sub(e.first) < crowdedAfter
+	})
+	return found
+}
+
+// CallerGaveUp implements extension.Region.
+func (r *router) CallerGaveUp(id string) { r.expiries.add(id, time.Now()) }
+
+// Crowded returns a wait for each busy entity whose callers keep giving up. Package manage finds this method and the
+// next by a type assertion.
+func (r *router) Crowded() (waits []troupe.Wait) {
+	found := r.expiries.crowded(time.Now())
+	for _, id := range slices.Sorted(maps.Keys(found)) {
+		cell := r.busyCell(id)
+		if cell == nil { // it has caught up
+			continue
+		}
+		waits = append(waits, troupe.Wait{
+			What: observe.WaitOverload, Since: found[id].first, About: member.About{Type: r.typ.Name, ID: id, Held: cell.Queued(), Group: "mailbox " + id},
+			Why: fmt.Sprintf("%s/%s gets more calls than it can answer in time; %d callers have given up", r.typ.Name, printable.ID(id), found[id].count),
+			Act: "make its methods quicker, move slow work to a task, or split the entity",
+		})
+	}
+	return waits
+}
+
+// QueueOf counts the messages in an entity's mailbox by their method or type.
+func (r *router) QueueOf(id string, view extension.Viewer) map[string]int {
+	cell := r.busyCell(id)
+	if cell == nil {
+		return nil
+	}
+	var messages []any
+	view(cell).Mailbox(func(m extension.Message) bool {
+		messages = append(messages, m.Value)
+		return len(messages) < maxCounted
+	})
+	byMethod := map[string]int{}
+	for _, m := range messages {
+		byMethod[observe.NameOf(m)]++
+	}
+	return byMethod
+}
+
+// busyCell returns nil unless an entity is starting or handling a message on this node.
+func (r *router) busyCell(id string) cell {
+	e := r.active.find(id)
+	if e == nil {
+		return nil
+	}
+	cell := e.cell()
+	if cell == nil {
+		return nil
+	}
+	if _, _, busy := cell.Working(); !busy {
+		return nil
+	}
+	return cell
+}
