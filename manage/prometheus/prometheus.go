@@ -87,6 +87,7 @@ var descriptions = describe([]struct{ name, labels, help string }{
 	{"members_unreachable", "", "Members that are unreachable in this node's view."},
 	{"members_downed_total", "", "Members that were removed without leaving."},
 	{"waits", "kind", "Entries of /why."},
+	{"held_work", "kind type", "Runs, tasks, messages or events that the entries of /why hold up."},
 	{"job_queries_total", "name", "Requests of a background job to the store."},
 	{"job_failures_total", "name", "Requests of a background job that failed."},
 	{"job_rows_total", "name", "Rows that a background job has read or deleted."},

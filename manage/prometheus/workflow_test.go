@@ -40,6 +40,9 @@ func TestWorkflowValues(t *testing.T) {
 				t.Errorf("missing %s", want)
 			}
 		}
+		if !strings.Contains(text, `troupe_held_work{kind="stalled run",type="workflow.import"} 2`) {
+			t.Error("the stalled runs are not counted as held work")
+		}
 		if t.Failed() || strings.Contains(text, "secret-") {
 			t.Error(text)
 		}

@@ -53,7 +53,8 @@ func isStore(o overload.Overload) bool { return o.Queue == overload.Queue{} }
 
 func (r reporter) mailboxWait(o overload.Overload) member.Wait {
 	return member.Wait{
-		What: observe.WaitOverload, Since: o.Since, Act: "make its methods quicker, move slow work to a task, or split the entity",
+		About: member.About{Type: r.typ, ID: o.Entity, Group: "mailbox " + o.Entity},
+		What:  observe.WaitOverload, Since: o.Since, Act: "make its methods quicker, move slow work to a task, or split the entity",
 		Why: fmt.Sprintf("the mailbox of %s/%s gets more calls than the entity can answer in time%s", r.typ, printable.ID(o.Entity), refusals(o)),
 	}
 }
@@ -62,6 +63,7 @@ func (r reporter) mailboxWait(o overload.Overload) member.Wait {
 func (r reporter) storeWaits(overloaded []overload.Overload) []member.Wait {
 	w := member.Wait{What: observe.WaitOverload, Since: r.Store.oldest(), Act: checkDatabase}
 	w.Why = fmt.Sprintf("%d calls and %d stored messages of type %s %s", r.meter.WaitingCalls.Load(), r.meter.WaitingStored.Load(), r.typ, observe.WaitForDatabase)
+	w.About = member.About{Type: r.typ, Held: int(r.meter.WaitingCalls.Load() + r.meter.WaitingStored.Load())}
 	if i := slices.IndexFunc(overloaded, isStore); i >= 0 {
 		w.Since = overloaded[i].Since
 		w.Why += refusals(overloaded[i])
@@ -69,6 +71,7 @@ func (r reporter) storeWaits(overloaded []overload.Overload) []member.Wait {
 		return nil
 	}
 	for _, top := range r.Store.busiest.Top(1) {
+		w.About.ID = top.ID
 		w.Why += fmt.Sprintf("; the busiest entity is %s/%s", r.typ, printable.ID(top.ID))
 	}
 	return []member.Wait{w}
@@ -81,7 +84,7 @@ func (r reporter) startWaits() []member.Wait {
 		return nil
 	}
 	why := fmt.Sprintf("starts of workflow %q are delayed or refused, because the database has kept its begun runs waiting", strings.TrimPrefix(r.typ, RunPrefix))
-	return []member.Wait{{What: observe.WaitOverload, Since: since, Why: why, Act: checkDatabase}}
+	return []member.Wait{{What: observe.WaitOverload, Since: since, Why: why, Act: checkDatabase, About: member.About{Type: r.typ}}}
 }
 
 func refusals(o overload.Overload) string {
