@@ -178,7 +178,7 @@ func TestABadReleaseIsHandledInChromium(t *testing.T) {
 func findTheCause(p *browsertest.Page) {
 	p.TabTo("^Overview", "\r")
 	p.Await(`text("#failures .badge") == "200,50" && text("#failures a").includes(%q) && all("#failures")[0].getBoundingClientRect().bottom < innerHeight`, noCarrier)
-	p.Await(`text("#problems").includes("could not be handled") && text("#problems").includes("has been paused")`)
+	p.Await(`/42 durable messages .* could not be handled/.test(text("#problems")) && text("#problems").includes("has been paused")`)
 	if *manual != "" {
 		image, err := chromedp.Run(p.Tab, chromedp.CaptureScreenshot())
 		p.Check(errors.Join(err, os.WriteFile(filepath.Join(*manual, "dashboard.png"), image, 0o644)))

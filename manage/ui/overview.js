@@ -8,7 +8,7 @@ import { ago, clock, count, duration, moment, plural, sum } from "./format.js";
 import { recentMoves } from "./moves.js";
 import { problemsOf, subjectOf, waitItem } from "./problems.js";
 import { Resource } from "./resource.js";
-import { escapeId, subjectUrl, url } from "./route.js";
+import { escapeId, subjectUrl, url, workflowPrefix } from "./route.js";
 import { noStep } from "./workflows.js";
 import { age, badge, card, empty, facts, heading, link, table } from "./widgets.js";
 
@@ -61,7 +61,7 @@ function timeline(o) {
 /** @param {Overview} o */
 function busyEntities(o) {
   const regions = o.nodes.flatMap((node) => (node.types ?? []).map((type) => ({ node, type })));
-  const hot = regions.filter((r) => !isOwnType(r.type.name)).flatMap((r) => (r.type.hot ?? []).map((e) => ({ ...r, ...e }))).sort((a, b) => b.perSecond - a.perSecond);
+  const hot = regions.filter((r) => !isOwnType(r.type.name) && !r.type.name.startsWith(workflowPrefix)).flatMap((r) => (r.type.hot ?? []).map((e) => ({ ...r, ...e }))).sort((a, b) => b.perSecond - a.perSecond);
   const slow = regions.flatMap((r) => (r.type.slow ?? []).map((e) => ({ ...r, ...e, seconds: (Date.parse(r.node.at ?? o.at) - Date.parse(e.since)) / 1000 })));
   /** @param {typeof regions[0] & {id: string}} entity */
   const cells = ({ id, type, node }) => [link(id, subjectUrl(type.name, escapeId(id))), type.name, node.address];
