@@ -379,3 +379,29 @@ func TestSeedWithoutAStoreDoesNotAdmitAnotherDatabase(t *testing.T) {
 		})
 	}
 }
+
+func TestJoinersDoNotDecideForAMemberInAnOutage(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		majority := func(cfg *troupe.Config) { cfg.Downing.Strategy = sbr.KeepMajority{} }
+		start := func(name string, db store.Store) *troupe.Node {
+			n := w.startWith(name, withAll(withStore(db), withSeeds("n1:2552"), majority))
+			if err := storeuse.Of(n).Need(); err != nil {
+				t.Fatal(err)
+			}
+			return n
+		}
+		db, other := newDatabase(), newDatabase()
+		seed := w.startWith("n1", majority)
+		time.Sleep(5 * time.Second)
+		nodes := []*troupe.Node{seed, start("n2", db)}
+		time.Sleep(20 * time.Second)
+		db.Set(storetest.LoseRequest)
+		first, second := start("n3", other), start("n4", other)
+		time.Sleep(5 * time.Second)
+		db.Set(storetest.None)
+		time.Sleep(20 * time.Second)
+		w.wantRefused(first)
+		w.wantRefused(second)
+		w.sees(time.Second, nodes, nodes)
+	})
+}

@@ -109,11 +109,15 @@ func (g *Gate) check(peer member.ID) error {
 }
 
 // checkOthers is check for a member without a store. The first of the other members that can read a store decides.
+// The last node is only another joiner, so it decides only if no member has a store.
 func (g *Gate) checkOthers(others []member.ID) (unproven error) {
 	if err := g.checkByTable(); err != nil {
 		return err
 	}
-	for _, id := range others {
+	for i, id := range others {
+		if i == len(others)-1 && unproven != nil {
+			break
+		}
 		if err := g.probe(id); errors.Is(err, transport.ErrGone) {
 			continue
 		}

@@ -100,7 +100,7 @@ type arrival struct {
 	at time.Time
 }
 
-// othersFor returns the nodes that a joiner must ask if this one has no store. They include an earlier joiner, so
+// othersFor returns the nodes that a joiner must ask if this one has no store. The last is an earlier joiner, so
 // that two nodes with different databases cannot join at once.
 func (g *Gate) othersFor(joiner member.ID) (others []member.ID) {
 	if g.cfg.Store != nil {
