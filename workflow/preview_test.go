@@ -139,6 +139,55 @@ func TestARenamedRequestStallsByDefault(t *testing.T) {
 	}
 }
 
+func TestRenumberedCallsStall(t *testing.T) {
+	for _, parts := range [][]string{{"nut", "bolt"}, {"bolt", "bolt"}} {
+		inLab(t, func(t *testing.T, l *lab) {
+			stocks := ok(Stocks.In(l.sandbox))
+			order := func(first int) function {
+				return func(w workflow.Ctx) (string, error) {
+					for i, part := range parts {
+						ok(workflow.Call(w, fmt.Sprint("line-", first+i), Reserve, part, 1+i))
+					}
+					return "", workflow.Sleep(w, "packing", time.Hour)
+				}
+			}
+			l.start(order(0))
+			reserved := ok(Reserve(t.Context(), stocks, "bolt", 0))
+			l.deploy(order(1))
+			time.Sleep(2 * time.Hour)
+			equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), reserved)
+			l.expect(workflow.Stalled, "")
+			equal(t, l.preview(), "[{line-0 passed over} {line-1 passed over}]")
+		})
+	}
+}
+
+func TestARenamedCompensationDoesNotRepeatItsCall(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		stocks := ok(Stocks.In(l.sandbox))
+		order := func(name string) function {
+			return func(w workflow.Ctx) (string, error) {
+				w.OnFailure("notify", func(w workflow.Ctx) error { return workflow.Sleep(w, "delay", time.Hour) })
+				w.OnFailure("on "+name, func(w workflow.Ctx) error {
+					_, err := workflow.Call(w, name, Reserve, "bolt", 1)
+					return err
+				})
+				return "", errDeclined
+			}
+		}
+		l.start(order("return"))
+		l.deploy(order("restock"))
+		time.Sleep(2 * time.Hour)
+		l.expect(workflow.Stalled, "")
+		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 1)
+		l.deploy(order("return"))
+		check(l.Retry(t.Context(), "a"))
+		time.Sleep(2 * time.Hour)
+		l.expect(workflow.Failed, "")
+		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 1)
+	})
+}
+
 func TestEqualCallsOfOneFunctionDoNotStall(t *testing.T) {
 	inLab(t, func(t *testing.T, l *lab) {
 		stocks := ok(Stocks.In(l.sandbox))
