@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -180,6 +181,8 @@ func TestARenamedCompensationDoesNotRepeatItsCall(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 		l.expect(workflow.Stalled, "")
 		equal(t, ok(Reserve(t.Context(), stocks, "bolt", 0)), 1)
+		contains := strings.Contains(l.preview(workflow.From("delay")), "{return passed over}")
+		equal(t, contains, true)
 		l.deploy(order("return"))
 		check(l.Retry(t.Context(), "a"))
 		time.Sleep(2 * time.Hour)
