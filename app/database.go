@@ -77,7 +77,7 @@ func (d Database) Open(ctx context.Context) (store.Store, error) {
 
 // envSyntax matches what remains in a value if a program reads an env file literally: a quote or a space at
 // either end, a final separator, a comment, or a reference to a variable.
-var envSyntax = regexp.MustCompile(`^["'\x60“‘\s\pZ]|["'\x60”’\s\pZ;,]$|\s(#|;|//|--)|#[^.]*$|\$[{(A-Z]`)
+var envSyntax = regexp.MustCompile(`^["'\x60“‘\s\pZ]|["'\x60”’\s\pZ;,]$|\s(#|;|//|--)|#[^.]*$|\.(db|sqlite3?)#|\$[{(A-Z]|(^|/)\$`)
 
 func (d Database) checkNewName(ctx context.Context) error {
 	newName := d.opener().NewName

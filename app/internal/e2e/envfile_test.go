@@ -9,7 +9,7 @@ import (
 
 func TestTheSyntaxOfAnEnvFileCreatesNoStore(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, name := range []string{"shop.db # was sqlite:/old/shop.db", "shop.db # live", "shop.db#live", "shop.db\t; live", `"shop.db"`, "shop.db'", "“shop.db”", "shop.db;", " shop.db", "${NAME}.db"} {
+	for _, name := range []string{"shop.db # was sqlite:/old/shop.db", "shop.db # live", "shop.db#live", "shop.db\t; live", `"shop.db"`, "shop.db'", "“shop.db”", "shop.db;", " shop.db", "${NAME}.db", "$name.db", "shop.db#see notes.txt"} {
 		t.Setenv("TROUPE_STORE", "sqlite:"+name)
 		_, err := tryEmbed(t, nil)
 		mentions(t, err, "env file")
