@@ -54,7 +54,7 @@ func TestMutantsAreFound(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
 			run := exec.CommandContext(t.Context(), binary, "-test.run=TestLifetime", "-test.failfast", "-seeds=200", fmt.Sprint("-first=", *firstSeed))
-			run.Env = append(os.Environ(), "TROUPE_MUTANT="+m.name)
+			run.Env = append(os.Environ(), "SWARM_MUTANT="+m.name)
 			out, err := run.CombinedOutput()
 			found := regexp.MustCompile(`seed \d+ fails: (` + m.symptom + `): .*`).Find(out)
 			if found == nil {
@@ -83,7 +83,7 @@ func mutatedSources(t *testing.T) map[string]string {
 		planted := strings.NewReplacer("$0", m.old, "ON", fmt.Sprintf("(mutant == %q)", m.name)).Replace(m.new)
 		sources[path] = strings.Replace(sources[path], m.old, planted, 1)
 		dir := filepath.Dir(path)
-		sources[filepath.Join(dir, "mutant.go")] = fmt.Sprintf(`package %s; import "os"; var mutant = os.Getenv("TROUPE_MUTANT")`, filepath.Base(dir))
+		sources[filepath.Join(dir, "mutant.go")] = fmt.Sprintf(`package %s; import "os"; var mutant = os.Getenv("SWARM_MUTANT")`, filepath.Base(dir))
 	}
 	return sources
 }
