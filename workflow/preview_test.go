@@ -265,3 +265,15 @@ func TestTheErrorOfARunThatHasEndedIsFinal(t *testing.T) {
 		})
 	}
 }
+
+func TestAPreviewNamesABegunStepThatTheRestartGoesBackFrom(t *testing.T) {
+	inLab(t, func(t *testing.T, l *lab) {
+		l.start(func(w workflow.Ctx) (string, error) {
+			check(l.do(w, "charge"))
+			return workflow.Step(w, "ship", func(context.Context) (string, error) { return "", entity.ErrTemporary }, entity.Backoff(time.Hour, time.Hour))
+		})
+		time.Sleep(time.Second)
+		equal(t, l.preview(workflow.From("charge")), "[{charge } {ship unfinished}]")
+		equal(t, l.preview(workflow.From("ship")), "[]")
+	})
+}

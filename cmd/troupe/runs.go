@@ -208,6 +208,8 @@ func printRepeated(line func(string, ...any), r runAnswer) {
 		line("  %s", strings.TrimSpace(fmt.Sprintf("%s %s %s", s.Kind, printable.Quote(s.Name), s.Target)))
 		if s.Key != "" {
 			line("    its outcome is unknown, and a compensation may have undone it; key: %s", s.Key)
+		} else if s.Warning == "unfinished" {
+			line("    it has begun and may have had its effect, which is not undone if the run ends before it gets there again")
 		} else if s.Warning != "" {
 			line("    the code has passed over it, and may do its work again under another name")
 		}

@@ -70,7 +70,7 @@ async function changeRuns({ signal, show }, workflow, ids, form) {
       try {
         const { total = 0, repeated = [], mayBeUndone = [], revision = shown } = await changeRun(workflow, id, { ...form, revision: shown });
         for (const s of repeated) if (s.key) summary.doubts.add(s.name);
-        for (const s of repeated) if (s.warning) summary.passedOver.add(s.name);
+        for (const s of repeated) if (s.warning === "passed over") summary.passedOver.add(s.name);
         for (const name of mayBeUndone) summary.mayBeUndone.add(name);
         summary.done.set(id, revision);
         summary.repeated += total;

@@ -32,7 +32,7 @@ function change({ workflow, id }, operation, run) {
     job.signal.throwIfAborted();
     revision = previewed;
     job.show(h("b", {}, `Completed steps and calls to repeat: ${total}`), h("ul", {}, ...repeated.map((s) => h("li", {}, `${s.kind} ${s.name} ${s.target ?? ""}`))),
-      ...stepWarnings(repeated.filter((s) => s.warning).map((s) => s.name), mayBeUndone), ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
+      ...stepWarnings(repeated.filter((s) => s.warning === "passed over").map((s) => s.name), mayBeUndone), ...keyChoices(repeated.filter((s) => s.key).map((s) => s.name)));
     return operation.label;
   };
   return {
