@@ -340,7 +340,10 @@ func (b *safeBuffer) String() string {
 func TestNobodyIsWarnedOfALeave(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var log safeBuffer
-		w.change = func(c *troupe.Config) { c.Log = slog.New(slog.NewTextHandler(&log, nil)) }
+		w.change = func(c *troupe.Config) {
+			c.Log = slog.New(slog.NewTextHandler(&log, nil))
+			c.MinMembers = 3 // or two nodes may come up first, and rightly warn that they are a pair
+		}
 		nodes := w.startAll(5)
 		for i := range nodes {
 			if err := nodes[i].Leave(t.Context()); err != nil {
