@@ -66,21 +66,7 @@ func RunOutage(t *testing.T, database Store, keepsKeys bool) {
 		}
 	}
 	db, wallets := &expiringStore{Store: database}, entity.Stored[int]("wallet")
-	var mended atomic.Bool
-	pay := entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) {
-		if amount > 0 && !mended.Load() {
-			return 0, entity.Error("bug")
-		}
-		*paid += amount
-		return *paid, nil
-	})
-	upload := entity.Method(wallets, "upload", func(paid *int, _ entity.Ctx, _ []byte) (int, error) {
-		if db.agedUntil.Load() == 0 {
-			return 0, entity.ErrTemporary
-		}
-		*paid++
-		return *paid, nil
-	})
+	pay, upload, mended := declareOutage(wallets, db)
 	node, err := troupe.Start(ctx, troupe.Config{Name: "c" + rand.Text(), Store: db, Log: slog.New(slog.DiscardHandler)})
 	is(err, nil)
 	defer node.Kill()
@@ -131,4 +117,24 @@ func RunOutage(t *testing.T, database Store, keepsKeys bool) {
 	if !slices.Equal(totals, want) {
 		t.Errorf("ann's total at first and after each retry, and bob's before and after the second erasure: got %v, want %v", totals, want)
 	}
+}
+
+// declareOutage declares a payment that fails until it is mended, and an upload that fails until the outage ends.
+func declareOutage(wallets *entity.Type[int], db *expiringStore) (pay entity.Op[int, int, int], upload entity.Op[int, []byte, int], mended *atomic.Bool) {
+	mended = new(atomic.Bool)
+	pay = entity.Method(wallets, "pay", func(paid *int, _ entity.Ctx, amount int) (int, error) {
+		if amount > 0 && !mended.Load() {
+			return 0, entity.Error("bug")
+		}
+		*paid += amount
+		return *paid, nil
+	})
+	upload = entity.Method(wallets, "upload", func(paid *int, _ entity.Ctx, _ []byte) (int, error) {
+		if db.agedUntil.Load() == 0 {
+			return 0, entity.ErrTemporary
+		}
+		*paid++
+		return *paid, nil
+	})
+	return pay, upload, mended
 }
