@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -100,8 +99,6 @@ func listRunsCommand(a *app) *cobra.Command {
 	cmd.Flags().IntVar(&limit, "limit", 100, "the most runs of each status")
 	return cmd
 }
-
-var errOlderNode = errors.New("the node runs an older version of Troupe")
 
 // A runFilter selects runs of one workflow.
 type runFilter struct {
