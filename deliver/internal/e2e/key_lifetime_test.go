@@ -33,10 +33,15 @@ func (c saltedCodec) Decode(data []byte, into any) error {
 
 // payAfterABadRelease leaves a dead letter of a payment that has succeeded since.
 func (a *app) payAfterABadRelease() {
-	a.on = func(entity.Ctx, string) error { panic("bug") }
+	mended := time.Now().Add(2 * time.Minute)
+	a.on = func(entity.Ctx, string) error {
+		if time.Now().Before(mended) {
+			panic("bug")
+		}
+		return nil
+	}
 	a.pay()
-	time.Sleep(2 * time.Minute)
-	a.on = func(entity.Ctx, string) error { return nil }
+	time.Sleep(time.Until(mended))
 	a.pay()
 }
 
