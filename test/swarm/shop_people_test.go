@@ -70,7 +70,7 @@ type person struct {
 	erased     time.Time
 }
 
-// changePerson registers or erases somebody, or repeats an earlier erasure with its key.
+// changePerson registers or erases a person, or repeats an earlier erasure with its key.
 func (l *lifetime) changePerson(random *rand.Rand) {
 	var p person
 	i, key := random.IntN(len(l.people)), fmt.Sprintf("%08x", random.Uint32())
@@ -105,7 +105,7 @@ func (l *lifetime) changePerson(random *rand.Rand) {
 		p.name, p.erasureKey, p.erased = "", key, time.Now()
 		outcome = l.erasePerson(random, p)
 	}
-	if outcome != entity.Succeeded { // nothing is promised, so somebody else takes the place
+	if outcome != entity.Succeeded { // nothing is promised, so another person takes the place
 		p = person{}
 	}
 	l.locked(func() { l.people[i] = p })
