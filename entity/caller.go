@@ -104,7 +104,7 @@ func callerCodec(t erased.Type) (*erased.Codec, error) {
 	if hidden := codec.Fields().Hidden(); len(hidden) > 0 {
 		return nil, fmt.Errorf(`entity: the tag json:"-" would drop %s from a caller: %s`, strings.Join(hidden, ", "), structure.HiddenAdvice)
 	}
-	if t.Size() == 0 || t.Kind() == reflect.Pointer && t.Elem().Size() == 0 {
+	if t.Type.Size() == 0 || t.Kind() == reflect.Pointer && t.Type.Elem().Size() == 0 {
 		return nil, fmt.Errorf("entity: the caller type %v needs a field, because its zero value means no caller", t.Type)
 	}
 	callerCodecs.Store(t.Type, codec)

@@ -22,8 +22,8 @@ type collection struct {
 type variables struct{ whole, key, elem variable }
 
 type variable struct {
-	reflect.Value
-	at unsafe.Pointer
+	Value reflect.Value
+	at    unsafe.Pointer
 }
 
 func newVariable(t reflect.Type) variable {
@@ -48,9 +48,9 @@ func (c *collection) variables() *variables {
 }
 
 func (c *collection) release(s *variables) {
-	if s.whole.SetZero(); c.key != nil {
-		s.key.SetZero()
-		s.elem.SetZero()
+	if s.whole.Value.SetZero(); c.key != nil {
+		s.key.Value.SetZero()
+		s.elem.Value.SetZero()
 	}
 	c.scratch.Put(s)
 }
@@ -77,7 +77,7 @@ func (c *collection) makeSlice(n int) sliceHeader {
 		return sliceHeader{data: reflect.MakeSlice(c.typ, 0, 0).UnsafePointer()}
 	}
 	s := c.variables()
-	s.whole.Grow(n)
+	s.whole.Value.Grow(n)
 	header := sliceHeader{(*sliceHeader)(s.whole.at).data, n, n}
 	c.release(s)
 	return header
@@ -88,12 +88,12 @@ func (c *collection) appendMap(dst []byte, m unsafe.Pointer) []byte {
 	s := c.variables()
 	defer c.release(s)
 	*(*unsafe.Pointer)(s.whole.at) = m
-	dst = appendHead(dst, cborMap, uint64(s.whole.Len()))
+	dst = appendHead(dst, cborMap, uint64(s.whole.Value.Len()))
 	start, entries := len(dst), make([][2]int, 0, 8)
-	for it := s.whole.MapRange(); it.Next(); {
+	for it := s.whole.Value.MapRange(); it.Next(); {
 		from := len(dst)
-		s.key.SetIterKey(it)
-		s.elem.SetIterValue(it)
+		s.key.Value.SetIterKey(it)
+		s.elem.Value.SetIterValue(it)
 		if dst = c.elem.append(c.key.append(dst, s.key.at), s.elem.at); dst == nil {
 			return nil
 		}
@@ -112,14 +112,14 @@ func (c *collection) mapLen(m unsafe.Pointer) int {
 	s := c.variables()
 	defer c.release(s)
 	*(*unsafe.Pointer)(s.whole.at) = m
-	return s.whole.Len()
+	return s.whole.Value.Len()
 }
 
 func (c *collection) cutMap(data []byte, into *unsafe.Pointer, n int) (rest []byte, ok bool) {
 	s, m := c.variables(), reflect.MakeMapWithSize(c.typ, n)
 	defer c.release(s)
 	for range n {
-		s.elem.SetZero()
+		s.elem.Value.SetZero()
 		if data, ok = c.key.cut(data, s.key.at); ok {
 			data, ok = c.elem.cut(data, s.elem.at)
 		}

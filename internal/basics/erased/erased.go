@@ -12,10 +12,15 @@ import (
 
 // A Type is a Go type that is known only at run time.
 type Type struct {
-	reflect.Type
+	Type reflect.Type // if it were embedded, the linker would keep the unused methods of all types (ADR 37)
 	// NewCodec is [wire.NewValue] for the type.
 	NewCodec func(name string, c wire.Codec) (*Codec, error)
 }
+
+// Kind is that of the reflect.Type.
+func (t Type) Kind() reflect.Kind { return t.Type.Kind() }
+
+func (t Type) String() string { return t.Type.String() }
 
 // New returns a pointer to a new zero value.
 func (t Type) New() any { return reflect.New(t.Type).Interface() }

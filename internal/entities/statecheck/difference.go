@@ -23,7 +23,7 @@ func Difference(typ erased.Type, codec *erased.Codec, a, b any) string {
 		}
 		a, b = storedA, storedB
 	}
-	return differingField(cmp.Or(typ.Name(), "state"), reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem())
+	return differingField(cmp.Or(typ.Type.Name(), "state"), reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem())
 }
 
 // roundtrip returns what would be stored of a state, both encoded and decoded.

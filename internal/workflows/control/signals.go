@@ -75,7 +75,7 @@ func SignalFromJSON(selector, text string) (runlog.SignalMessage, error) {
 func encodeSignal(name, text string, types []signalType) (m runlog.SignalMessage, _ error) {
 	for i, s := range types {
 		value := s.value.New()
-		if text != "" || s.value.Size() > 0 {
+		if text != "" || s.value.Type.Size() > 0 {
 			if err := strictjson.Decode([]byte(text), value); err != nil {
 				return m, fmt.Errorf("signal %q takes a %v as JSON: %w%.0w", name, s.value.Type, err, store.ErrBadArgument)
 			}

@@ -205,7 +205,7 @@ func (d *Definition) SealSignal(e runlog.SignalMessage, log *slog.Logger) (runlo
 func (d *Definition) EncodeAnyInput() ([]byte, error) {
 	input := d.Input.New()
 	if d.Input.Kind() == reflect.Pointer { // a codec may refuse nil
-		reflect.ValueOf(input).Elem().Set(reflect.New(d.Input.Elem()))
+		reflect.ValueOf(input).Elem().Set(reflect.New(d.Input.Type.Elem()))
 	}
 	data, err := d.Inputs.Append(nil, input)
 	return data, Temporary("test the workflow's codec", err)
