@@ -54,28 +54,28 @@ type limitHost struct {
 
 	typ      *Type[limitState]
 	client   *Client[limitState]
-	report   Op[limitState, limit.Report, limit.Answer]
-	tick     Op[limitState, None, None]
-	override Op[limitState, limit.Change, uint64]
-	apply    Op[limitState, uint64, None]
-	status   Op[limitState, bool, limit.Status]
+	report   opFunc[limitState, limit.Report, limit.Answer]
+	tick     opFunc[limitState, None, None]
+	override opFunc[limitState, limit.Change, uint64]
+	apply    opFunc[limitState, uint64, None]
+	status   opFunc[limitState, bool, limit.Status]
 }
 
 func newLimitHost(l *Limit, n work.Node) *limitHost {
 	h := &limitHost{self: n.ID(), endpoint: work.EndpointOf(n.Component, l.name), typ: Stored[limitState](limitPrefix + l.name)}
 	h.declared.Store(l)
 	report := func(s *limitState, c Ctx, r limit.Report) (limit.Answer, error) { return h.step(s, c, &r, 0) }
-	h.report = Method(h.typ, "report-extended", report)
-	h.apply = Method(h.typ, "apply", func(s *limitState, c Ctx, version uint64) (None, error) {
+	h.report = declare(h.typ, "report-extended", false, report)
+	h.apply = declare(h.typ, "apply", false, func(s *limitState, c Ctx, version uint64) (None, error) {
 		_, err := h.step(s, c, nil, version)
 		return None{}, err
 	})
-	h.tick = Method(h.typ, "tick", func(s *limitState, c Ctx, _ None) (None, error) {
+	h.tick = declare(h.typ, "tick", false, func(s *limitState, c Ctx, _ None) (None, error) {
 		_, err := h.step(s, c, nil, 0)
 		return None{}, err
 	})
-	h.override = Method(h.typ, "override", h.storeChange)
-	h.status = Method(h.typ, "status", func(s *limitState, c Ctx, withKeys bool) (limit.Status, error) {
+	h.override = declare(h.typ, "override", false, h.storeChange)
+	h.status = declare(h.typ, "status", false, func(s *limitState, c Ctx, withKeys bool) (limit.Status, error) {
 		engine.TxOf(c).Repeatable()
 		if err := h.refresh(s, c, 0); err != nil {
 			return limit.Status{}, err
@@ -160,7 +160,7 @@ func (h *limitHost) step(s *limitState, c Ctx, r *limit.Report, version uint64) 
 	out := s.Arbiter.Step(now, uids, r)
 	s.Record = out.Record
 	if out.Due != 0 {
-		h.tick.After(c, "tick", time.Duration(out.Due-now), None{})
+		bind(c, h.tick, None{}).schedule(c.call, "tick", time.Duration(out.Due-now), false)
 	}
 	for _, client := range out.Ask { // the answer to its report follows the commit
 		h.ask(members[slices.Index(uids, client.Node)], client.Type)

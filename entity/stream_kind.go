@@ -30,8 +30,8 @@ type streamKind struct {
 	err   error
 
 	typ     *Type[stream.State]
-	control Op[stream.State, stream.Control, None]
-	append  Op[stream.State, stream.Batch, None]
+	control opFunc[stream.State, stream.Control, None]
+	append  opFunc[stream.State, stream.Batch, None]
 	head    ViewOp[stream.State, None, stream.Head]
 }
 
@@ -46,8 +46,8 @@ func declareStream(name string, value erased.Type, options []Option) streamCore 
 		k.err = errors.New("a stream's name has 1 to 100 letters, digits, - _ and dots")
 	}
 	k.typ = EventSourced(stream.TypePrefix+name, (*stream.State).Apply, Event[stream.Control]("control"), Event[stream.Batch]("chunks"), Purge())
-	k.control = Method(k.typ, stream.ControlMethod, k.takeControl)
-	k.append = Method(k.typ, "append", k.takeBatch)
+	k.control = declare(k.typ, stream.ControlMethod, false, k.takeControl)
+	k.append = declare(k.typ, "append", false, k.takeBatch)
 	k.head = View(k.typ, "head", func(s *stream.State, _ None) (stream.Head, error) { return s.Head, nil })
 	return k
 }
@@ -59,7 +59,7 @@ func (k *streamKind) takeControl(_ *stream.State, c Ctx, control stream.Control)
 	}
 	c.Emit(control)
 	if control.Expire {
-		k.control.Remind(c, "expire", deliver.After(k.keep), stream.Control{Delete: true})
+		bind(c, k.control, stream.Control{Delete: true}).remind(c.call, "expire", deliver.After(k.keep), false)
 	}
 	return None{}, nil
 }

@@ -36,12 +36,12 @@ type taskKind struct {
 	args, results *erased.Codec
 
 	typ            *Type[taskState]
-	retry, abort   Op[taskState, None, None]
-	claim          Op[taskState, work.Claim, attempt]
-	claimPermitted Op[taskState, work.Claim, attempt]
-	finish         Op[taskState, report, verdict]
+	retry, abort   opFunc[taskState, None, None]
+	claim          opFunc[taskState, work.Claim, attempt]
+	claimPermitted opFunc[taskState, work.Claim, attempt]
+	finish         opFunc[taskState, report, verdict]
 	claimed        ViewOp[taskState, None, work.Claim]
-	openStream     Op[taskState, openRequest, int64]
+	openStream     opFunc[taskState, openRequest, int64]
 	settled        ViewOp[taskState, string, bool]
 }
 
@@ -60,7 +60,7 @@ func declareTask(name string, argument, result erased.Type, options []Option) ta
 	k.args, argErr = argument.NewCodec(name+"/argument", k.codec)
 	k.results, resultErr = result.NewCodec(name+"/result", k.codec)
 	k.err = errors.Join(k.err, argErr, resultErr)
-	taskMethod(k, startMethod, taskCall.start).Alias(requestPrefix + startMethod) // it keeps the request to answer it later
+	probe(taskMethod(k, startMethod, taskCall.start)).alias([]string{requestPrefix + startMethod}) // it keeps the request to answer it later
 	taskMethod(k, cancelMethod, taskCall.cancel)
 	k.retry = taskMethod(k, retryMethod, taskCall.resume)
 	k.abort = taskMethod(k, "abort", taskCall.abort)

@@ -76,8 +76,8 @@ type taskCall struct {
 	*executor
 }
 
-func taskMethod[A, R any](k *taskKind, name string, f func(taskCall, A) (R, error)) Op[taskState, A, R] {
-	return Method(k.typ, name, func(s *taskState, c Ctx, arg A) (R, error) {
+func taskMethod[A, R any](k *taskKind, name string, f func(taskCall, A) (R, error)) opFunc[taskState, A, R] {
+	return declare(k.typ, name, false, func(s *taskState, c Ctx, arg A) (R, error) {
 		e := k.slot(c.call.site.component).Load()
 		<-e.ready
 		return f(taskCall{s, c, e}, arg)
@@ -118,7 +118,7 @@ func (t taskCall) awaitConfirmation() {
 }
 
 func (t taskCall) mark() {
-	t.kind.retry.Remind(t.Ctx, workReminder, deliver.At(work.Marker(t.kind.typ.name)), None{})
+	bind(t.Ctx, t.kind.retry, None{}).remind(t.call, workReminder, deliver.At(work.Marker(t.kind.typ.name)), false)
 }
 
 // CreatedBy implements extension.Creator.
@@ -233,7 +233,7 @@ func (t taskCall) finish(r report) (verdict, error) {
 
 func (t taskCall) wait(d time.Duration, cause error) {
 	t.Claim, t.Waiting, t.Error = work.Claim{}, true, fmt.Sprintf("%.300q", cause)
-	t.kind.retry.Remind(t.Ctx, workReminder, deliver.After(d), None{})
+	bind(t.Ctx, t.kind.retry, None{}).remind(t.call, workReminder, deliver.After(d), false)
 }
 
 // conclude sends the result and ends the task, in one commit.

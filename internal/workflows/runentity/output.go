@@ -90,7 +90,7 @@ func streamSettled(h *runlog.History, name string) (bool, error) {
 func newStreamOwner(host *Host) *stream.Owner {
 	await := func(ctx context.Context, id, name string, found func()) error {
 		return host.OnceStarted(ctx, id, func() error {
-			for u, err := range host.Type.settled.Watch(ctx, host.Entities, id, name, 0) {
+			for u, err := range Watchable(host.Type.settled).Watch(ctx, host.Entities, id, name, 0) {
 				if err != nil || u.Deleted {
 					return cmp.Or[error](err, runlog.ErrNotFound)
 				}

@@ -58,7 +58,7 @@ func onEnsureSchedule(c command, proposed definition.Occurrence) (definition.Occ
 
 func setOccurrence(c command, o definition.Occurrence, at int64) {
 	if o.Due != 0 {
-		c.host.Type.occur.Remind(c.ctx, scheduleReminder, deliver.At(runlog.TimeOf(at)), o)
+		full(c.host.Type.occur).Remind(c.ctx, scheduleReminder, deliver.At(runlog.TimeOf(at)), o)
 	}
 }
 
@@ -94,7 +94,7 @@ func onOccurrence(c command, o definition.Occurrence) (entity.None, error) {
 	if err != nil {
 		return none, err
 	}
-	return none, c.host.Type.Start.SendDurable(entity.WithKey(c.ctx, ""), c.host.Entities, scheduledID(o.Due), start)
+	return none, full(c.host.Type.Start).SendDurable(entity.WithKey(c.ctx, ""), c.host.Entities, scheduledID(o.Due), start)
 }
 
 func scheduledID(due int64) string { return runlog.TimeOf(due).Format(time.RFC3339Nano) }
@@ -140,7 +140,7 @@ func awaitOtherHost(c command, o definition.Occurrence) {
 		return
 	}
 	host.postponed.Add(id, "the node that hosts "+scheduleID+" lacks the option Schedule, which another member has")
-	host.Type.occur.Remind(c.ctx, scheduleReminder, deliver.After(definition.CheckScheduleEvery), o)
+	full(host.Type.occur).Remind(c.ctx, scheduleReminder, deliver.After(definition.CheckScheduleEvery), o)
 }
 
 // KeepSchedule ensures the reminder at first, and whenever its entity has another host, whose
