@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
 	"github.com/troupe-go/troupe/internal/cluster/node/shutdown"
 	"github.com/troupe-go/troupe/transport"
@@ -15,11 +16,8 @@ import (
 
 // components are the values that other packages keep with a node.
 type components struct {
-	mu sync.Mutex  // held while one is made
-	by interface { // hides a *sync.Map from the compiler of an application's packages
-		Load(key any) (value any, ok bool)
-		Store(key, value any)
-	}
+	mu sync.Mutex // held while one is made
+	by syncmap.Map
 }
 
 // Component returns the value kept under key, making it on first use: one per

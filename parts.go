@@ -47,8 +47,3 @@ type admissionGate interface {
 	Waits() []Wait
 	Close()
 }
-
-// complaintFilter is a *seldom.Filter.
-type complaintFilter interface {
-	Due(now time.Time, c complaint) (skipped int, due bool)
-}

@@ -11,7 +11,9 @@ import (
 // handled when the loop asks for the next one.
 func Loop[M any](run func(in *Inbox[M]) error) Start[M] {
 	return func(c *Ctx[M]) (Behavior[M], error) {
-		c.base.core.impl.(*Cell[M]).owned().loop = &loop[M]{run: run, wake: make(chan struct{}, 1)}
+		cell, l := c.base.core.impl.(*Cell[M]), &loop[M]{wake: make(chan struct{}, 1)}
+		l.run = func() error { return run(&Inbox[M]{Ctx: cell.ctx, cell: cell, loop: l}) }
+		cell.owned().loop = l
 		return func(*Ctx[M], M) error { return ErrUnhandled }, nil
 	}
 }
@@ -20,7 +22,7 @@ func Loop[M any](run func(in *Inbox[M]) error) Start[M] {
 type loop[M any] struct {
 	observed observation[M] // owned by the Loop function
 
-	run      func(in *Inbox[M]) error
+	run      func() error  // does not name Inbox, which every user of Cell would then compile
 	wake     chan struct{} // one token: look again
 	patient  bool          // will wait if there is nothing; the loop's own
 	waiting  bool          // for a token; guarded by the cell's mutex, as is returned
@@ -156,10 +158,9 @@ func (c *Cell[M]) loopOn(l *loop[M]) {
 	}()
 	defer c.catch()
 	c.busy = true
-	in := &Inbox[M]{Ctx: c.ctx, cell: c, loop: l}
-	defer in.loop.observed.end(c.sys, errPanicked)
-	err := l.run(in)
-	in.loop.observed.end(c.sys, err)
+	defer l.observed.end(c.sys, errPanicked)
+	err := l.run()
+	l.observed.end(c.sys, err)
 	c.busy = false
 	switch {
 	case c.failed():

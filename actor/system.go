@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/syncmap"
 )
 
 // Config of a System. The zero value works.
@@ -43,24 +45,15 @@ type System struct {
 	roundtrip func(any) (any, error) // of all kinds
 	observed  atomic.Int32           // positive while Observers are on
 	hold      Hold
-	requeued  syncMap // *core to []requeued; too rare for a field in every cell
+	requeued  syncmap.Map // *core to []requeued; too rare for a field in every cell
 	letters   deadLetters
 	start     time.Time
 	over      *scope        // of all incarnations that have ended and that nobody waited for
 	anonymous atomic.Uint64 // actors without a name
-	types     syncMap       // reflect.Type → what is shared by all that has to do with that type: kinds and pools
+	types     syncmap.Map   // reflect.Type → what is shared by all that has to do with that type: kinds and pools
 
 	mu     sync.Mutex
 	random *rand.Rand
-}
-
-// syncMap hides a *sync.Map, whose generic implementation would otherwise be compiled by every package
-// that reaches a System.
-type syncMap interface {
-	Load(key any) (value any, ok bool)
-	Store(key, value any)
-	LoadOrStore(key, value any) (actual any, loaded bool)
-	LoadAndDelete(key any) (value any, loaded bool)
 }
 
 // NewSystem makes a system without actors. Stop it to end its goroutines.
@@ -84,8 +77,6 @@ func NewSystem(cfg Config) *System {
 		roundtrip: cfg.Roundtrip,
 		hold:      Hold{shut: cfg.Shut, gate: cfg.Gate},
 		letters:   deadLetters{notify: cfg.DeadLetter},
-		requeued:  new(sync.Map),
-		types:     new(sync.Map),
 		start:     time.Now(),
 		over:      newScope(),
 		random:    rand.New(rand.NewPCG(cfg.Seed, cfg.Seed)),

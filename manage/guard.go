@@ -40,7 +40,7 @@ type guard struct {
 	log       *slog.Logger
 	now       func() time.Time
 
-	refusals *seldom.Filter[struct{}] // in the log
+	refusals *seldom.Filter // in the log
 }
 
 // refusalEvery is how often refused changes are logged.
@@ -51,7 +51,7 @@ func newGuard(o Options, log *slog.Logger, now func() time.Time) guard {
 	if token == nil {
 		token = func() string { return o.Token }
 	}
-	return guard{set: o.Token != "", token: token, readToken: o.ReadToken, log: log, now: now, refusals: seldom.New[struct{}](refusalEvery)}
+	return guard{set: o.Token != "", token: token, readToken: o.ReadToken, log: log, now: now, refusals: seldom.New(refusalEvery)}
 }
 
 // open tells whether changes are possible at all.

@@ -62,8 +62,8 @@ type endpoint struct {
 	renewing  sync.WaitGroup // of certificates and secrets
 	accepting chan struct{}  // closed when the accept loop has ended
 	listener  net.Listener
-	refusals  *seldom.Filter[Refusal] // in the log
-	closed    chan struct{}           // Close has ended, with closeErr
+	refusals  *seldom.Filter // in the log
+	closed    chan struct{}  // Close has ended, with closeErr
 	closeErr  error
 }
 
@@ -93,7 +93,7 @@ func listen(ctx context.Context, cfg Config, n network, h Handler) (*endpoint, e
 	e := &endpoint{
 		cfg: cfg, self: self, net: n, guard: g, handler: h, log: log,
 		draining: make(map[member.ID]*link), lines: make(map[lineKey]*line),
-		refusals: seldom.New[Refusal](refusalPause), listener: l, accepting: make(chan struct{}), closed: make(chan struct{}),
+		refusals: seldom.New(refusalPause), listener: l, accepting: make(chan struct{}), closed: make(chan struct{}),
 	}
 	e.links.Store(&map[member.ID]*link{})
 	e.hard, e.stop = context.WithCancelCause(context.Background())

@@ -20,6 +20,8 @@ type rule struct {
 // rules list the packages of the root module, except the examples. A package imports only
 // packages above it.
 var rules = []rule{
+	{at: "internal/basics/sorting"},
+	{at: "internal/basics/syncmap"},
 	{at: "internal/basics/member", pure: true},
 	{at: "internal/cluster/phi", pure: true, may: "internal/basics/member"},
 	{at: "internal/cluster/gossip", pure: true, may: "internal/basics/member internal/cluster/phi"},
@@ -250,7 +252,10 @@ func TestImportsGoLeft(t *testing.T) {
 // badImports are those that the rule does not allow.
 func badImports(r rule, imports []string) []error {
 	var errs []error
-	may := strings.Fields(r.may)
+	may := append(strings.Fields(r.may), "internal/basics/sorting") // these two stand in for the standard library
+	if !r.pure {
+		may = append(may, "internal/basics/syncmap")
+	}
 	for _, p := range imports {
 		first, _, _ := strings.Cut(p, "/")
 		switch own, inside := strings.CutPrefix(p+"/", module+"/"); {

@@ -32,14 +32,55 @@ type Queue[T any] struct {
 	// Ordered, if set, reports whether two requests must not be in overlapping batches.
 	Ordered func(a, b T) bool
 
+	core core
+}
+
+// Add queues a request of the given size.
+func (q *Queue[T]) Add(item T, bytes int) Ticket { return q.core.add(q, item, bytes) }
+
+// Cancel removes a request, at most once. It reports false if Run has already received it.
+func (q *Queue[T]) Cancel(t Ticket) bool { return q.core.cancel(t) }
+
+// Do adds a request and waits for it. After an error, Run may still be using the item.
+func (q *Queue[T]) Do(ctx context.Context, item T, bytes int) error {
+	return q.core.do(ctx, q, item, bytes)
+}
+
+//go:noinline
+func (q *Queue[T]) policy() policy {
+	p := policy{gather: q.Gather, overlap: q.Overlap}
+	p.run = func(items []any) {
+		typed := make([]T, len(items))
+		for i, item := range items {
+			typed[i] = item.(T)
+		}
+		q.Run(typed)
+	}
+	if q.Ordered != nil {
+		p.ordered = func(a, b any) bool { return q.Ordered(a.(T), b.(T)) }
+	}
+	return p
+}
+
+// A policy has the exported fields of a Queue, with the type of its items hidden.
+type policy struct {
+	run             func([]any)
+	ordered         func(a, b any) bool
+	gather, overlap time.Duration
+}
+
+type anyQueue interface{ policy() policy }
+
+// A core implements a Queue of any type, so that it is compiled only once (ADR 37).
+type core struct {
 	mu      sync.Mutex
-	waiting []*group[T]
-	flying  []*group[T] // in Run; only with Overlap
+	waiting []*group
+	flying  []*group // in Run; only with Overlap
 	running bool
 }
 
-type group[T any] struct {
-	items []T
+type group struct {
+	items []any
 	ids   []int
 	added int
 	bytes int
@@ -47,33 +88,31 @@ type group[T any] struct {
 }
 
 // A Ticket identifies a request in a Queue.
-type Ticket[T any] struct {
-	group *group[T]
+type Ticket struct {
+	group *group
 	id    int
 }
 
 // Done is closed when Run has returned for the request's batch.
-func (t Ticket[T]) Done() <-chan struct{} { return t.group.done }
+func (t Ticket) Done() <-chan struct{} { return t.group.done }
 
-// Add queues a request of the given size.
-func (q *Queue[T]) Add(item T, bytes int) Ticket[T] {
+func (q *core) add(of anyQueue, item any, bytes int) Ticket {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if n := len(q.waiting); n == 0 || len(q.waiting[n-1].items) >= MaxItems || q.waiting[n-1].bytes >= MaxBytes {
-		q.waiting = append(q.waiting, &group[T]{done: make(chan struct{})})
+		q.waiting = append(q.waiting, &group{done: make(chan struct{})})
 	}
 	g := q.waiting[len(q.waiting)-1]
 	g.added++
 	g.items, g.ids, g.bytes = append(g.items, item), append(g.ids, g.added), g.bytes+bytes
 	if !q.running {
 		q.running = true
-		go q.work()
+		go q.work(of.policy())
 	}
-	return Ticket[T]{g, g.added}
+	return Ticket{g, g.added}
 }
 
-// Cancel removes a request, at most once. It reports false if Run has already received it.
-func (q *Queue[T]) Cancel(t Ticket[T]) bool {
+func (q *core) cancel(t Ticket) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	g := t.group
@@ -89,43 +128,42 @@ func (q *Queue[T]) Cancel(t Ticket[T]) bool {
 	return true
 }
 
-// Do adds a request and waits for it. After an error, Run may still be using the item.
-func (q *Queue[T]) Do(ctx context.Context, item T, bytes int) error {
+func (q *core) do(ctx context.Context, of anyQueue, item any, bytes int) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	t := q.Add(item, bytes)
+	t := q.add(of, item, bytes)
 	select {
 	case <-t.Done():
 		return nil
 	case <-ctx.Done():
-		q.Cancel(t)
+		q.cancel(t)
 		return ctx.Err()
 	}
 }
 
-func (q *Queue[T]) work() {
-	time.Sleep(q.Gather)
+func (q *core) work(p policy) {
+	time.Sleep(p.gather)
 	for {
-		g, blocker := q.next()
+		g, blocker := q.next(p)
 		switch {
 		case blocker != nil:
-			q.await(blocker)
+			p.await(blocker)
 		case g == nil:
 			return
-		case q.Overlap > 0:
-			go q.runOverlapping(g)
-			q.await(g)
+		case p.overlap > 0:
+			go q.runOverlapping(p, g)
+			p.await(g)
 		default:
-			q.Run(g.items)
+			p.run(g.items)
 			close(g.done)
 		}
 		runtime.Gosched() // lets the callers just woken join the next batch
 	}
 }
 
-func (q *Queue[T]) runOverlapping(g *group[T]) {
-	q.Run(g.items)
+func (q *core) runOverlapping(p policy, g *group) {
+	p.run(g.items)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	i := slices.Index(q.flying, g)
@@ -133,15 +171,15 @@ func (q *Queue[T]) runOverlapping(g *group[T]) {
 	close(g.done)
 }
 
-func (q *Queue[T]) await(g *group[T]) {
+func (p policy) await(g *group) {
 	select {
 	case <-g.done:
-	case <-time.After(q.Overlap):
+	case <-time.After(p.overlap):
 	}
 }
 
 // next takes the next batch, or returns a running one that it must wait for. Both are nil if there is no work.
-func (q *Queue[T]) next() (g, blocker *group[T]) {
+func (q *core) next(p policy) (g, blocker *group) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.running = len(q.waiting) > 0
@@ -152,19 +190,19 @@ func (q *Queue[T]) next() (g, blocker *group[T]) {
 	requests := 0
 	for _, earlier := range q.flying {
 		requests += len(earlier.items)
-		if requests >= maxOverlapped || q.ordered(earlier, g) {
+		if requests >= maxOverlapped || p.separates(earlier, g) {
 			return nil, earlier
 		}
 	}
 	q.waiting = slices.Delete(q.waiting, 0, 1)
-	if q.Overlap > 0 {
+	if p.overlap > 0 {
 		q.flying = append(q.flying, g)
 	}
 	return g, nil
 }
 
-func (q *Queue[T]) ordered(earlier, later *group[T]) bool {
-	return q.Ordered != nil && slices.ContainsFunc(earlier.items, func(a T) bool {
-		return slices.ContainsFunc(later.items, func(b T) bool { return q.Ordered(a, b) })
+func (p policy) separates(earlier, later *group) bool {
+	return p.ordered != nil && slices.ContainsFunc(earlier.items, func(a any) bool {
+		return slices.ContainsFunc(later.items, func(b any) bool { return p.ordered(a, b) })
 	})
 }

@@ -43,13 +43,13 @@ const LogEvery = 10 * time.Second
 // A Log is a throttled logger. Each line has the number of suppressed ones under the key "more".
 type Log struct {
 	log *slog.Logger
-	due *seldom.Filter[line]
+	due *seldom.Filter
 }
 
 type line struct{ msg, reason string }
 
 // NewLog returns a Log that writes to log.
-func NewLog(log *slog.Logger) *Log { return &Log{log, seldom.New[line](LogEvery)} }
+func NewLog(log *slog.Logger) *Log { return &Log{log, seldom.New(LogEvery)} }
 
 // Warn logs a warning unless it is throttled. msg and reason must come from a small, fixed set.
 func (l *Log) Warn(msg, reason string, attrs ...any) {
@@ -60,7 +60,10 @@ func (l *Log) Warn(msg, reason string, attrs ...any) {
 
 // Flush logs the counts of suppressed warnings. Call it at shutdown.
 func (l *Log) Flush() {
-	rest := l.due.Rest()
+	rest := map[line]int{}
+	for k, more := range l.due.Rest() {
+		rest[k.(line)] = more
+	}
 	order := func(a, b line) int { return cmp.Or(cmp.Compare(a.reason, b.reason), cmp.Compare(a.msg, b.msg)) }
 	for _, k := range slices.SortedFunc(maps.Keys(rest), order) {
 		k.write(l.log, rest[k])

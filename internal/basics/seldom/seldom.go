@@ -14,12 +14,12 @@ import (
 // many is how many kinds are kept before those whose interval is over are forgotten.
 const many = 64
 
-// A Filter tells what is due, for each kind by itself.
-type Filter[K comparable] struct {
+// A Filter tells what is due, for each kind by itself. A kind is any comparable value.
+type Filter struct {
 	every time.Duration
 
 	mu    sync.Mutex
-	kinds map[K]kind
+	kinds map[any]kind
 }
 
 type kind struct {
@@ -28,13 +28,13 @@ type kind struct {
 }
 
 // New makes a filter that lets one of each kind pass in an interval.
-func New[K comparable](every time.Duration) *Filter[K] {
-	return &Filter[K]{every: every, kinds: map[K]kind{}}
+func New(every time.Duration) *Filter {
+	return &Filter{every: every, kinds: map[any]kind{}}
 }
 
 // Due tells whether one of a kind is due now, and how many more there were since the
 // last one that was.
-func (f *Filter[K]) Due(now time.Time, k K) (more int, due bool) {
+func (f *Filter) Due(now time.Time, k any) (more int, due bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	seen, known := f.kinds[k]
@@ -51,7 +51,7 @@ func (f *Filter[K]) Due(now time.Time, k K) (more int, due bool) {
 }
 
 // forget drops the kinds whose interval is over; mu is held.
-func (f *Filter[K]) forget(now time.Time) {
+func (f *Filter) forget(now time.Time) {
 	for k, seen := range f.kinds {
 		if now.Sub(seen.last) >= f.every {
 			delete(f.kinds, k)
@@ -61,10 +61,10 @@ func (f *Filter[K]) forget(now time.Time) {
 
 // Rest gives how many of each kind were left out since the last that was due, and
 // forgets that: for the last line before the end.
-func (f *Filter[K]) Rest() map[K]int {
+func (f *Filter) Rest() map[any]int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	rest := map[K]int{}
+	rest := map[any]int{}
 	for k, seen := range f.kinds {
 		if seen.more > 0 {
 			rest[k] = seen.more

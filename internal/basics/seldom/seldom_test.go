@@ -7,7 +7,7 @@ import (
 )
 
 func TestOneOfEachKindPassesInAnInterval(t *testing.T) {
-	f := New[string](10 * time.Second)
+	f := New(10 * time.Second)
 	start := time.Unix(0, 0)
 	for _, step := range []struct {
 		at   time.Duration
@@ -28,7 +28,7 @@ func TestOneOfEachKindPassesInAnInterval(t *testing.T) {
 			t.Errorf("%s at %v: %d more, due %v; want %d, %v", step.kind, step.at, more, due, step.more, step.due)
 		}
 	}
-	if got, want := f.Rest(), map[string]int{"a": 1}; !maps.Equal(got, want) {
+	if got, want := f.Rest(), map[any]int{"a": 1}; !maps.Equal(got, want) {
 		t.Errorf("rest %v, want %v", got, want)
 	}
 	if got := f.Rest(); len(got) > 0 {
@@ -37,7 +37,7 @@ func TestOneOfEachKindPassesInAnInterval(t *testing.T) {
 }
 
 func TestKindsThatAreOverAreForgotten(t *testing.T) {
-	f := New[int](time.Minute)
+	f := New(time.Minute)
 	now := time.Unix(0, 0)
 	for i := range 100_000 {
 		f.Due(now.Add(time.Duration(i)*time.Second), i)
