@@ -23,13 +23,13 @@ func absent(err error) bool {
 }
 
 // Move implements [Region].
-func (r *router) Move(ctx context.Context, shard string, to troupe.Address) error {
-	return r.operate(ctx, authority.Relocation{Shard: shard, To: to, Now: true})
+func (m *monitor) Move(ctx context.Context, shard string, to troupe.Address) error {
+	return m.operate(ctx, authority.Relocation{Shard: shard, To: to, Now: true})
 }
 
 // Release implements [Region].
-func (r *router) Release(ctx context.Context, shard string) error {
-	return r.operate(ctx, authority.Relocation{Shard: shard, Release: true})
+func (m *monitor) Release(ctx context.Context, shard string) error {
+	return m.operate(ctx, authority.Relocation{Shard: shard, Release: true})
 }
 
 // SetHome pins a shard to an address, like [Region.Move], but no node needs to be running there.
@@ -38,25 +38,25 @@ func (r *router) Release(ctx context.Context, shard string) error {
 // survive a restart of the whole cluster. SetHome returns once the coordinator has recorded the
 // pin. With a ring it returns [ErrComputed].
 func (e *Entities[M]) SetHome(ctx context.Context, shard string, at troupe.Address) error {
-	return e.r.operate(ctx, authority.Relocation{Shard: shard, To: at})
+	return e.r.monitor.operate(ctx, authority.Relocation{Shard: shard, To: at})
 }
 
 // operate sends an operator's request to the node that places the shard.
-func (r *router) operate(ctx context.Context, want authority.Relocation) error {
-	if _, ok := r.slotNamed(want.Shard); !ok {
-		return fmt.Errorf("%w: %q of %s", ErrNoShard, want.Shard, r.typ.Name)
+func (m *monitor) operate(ctx context.Context, want authority.Relocation) error {
+	if _, ok := m.r.slots.named(want.Shard); !ok {
+		return fmt.Errorf("%w: %q of %s", ErrNoShard, want.Shard, m.r.typ.Name)
 	}
-	_, deciders, ok := r.control.Why(want.Shard)
+	_, deciders, ok := m.r.control.Why(want.Shard)
 	if !ok {
 		return ErrEnded
 	}
 	switch {
 	case len(deciders) == 0:
 		return fmt.Errorf("%w: no eligible member is Up", ErrUndecided)
-	case deciders[0] == r.self:
-		return r.control.Relocate(want)
+	case deciders[0] == m.r.self:
+		return m.r.control.Relocate(want)
 	}
-	_, err := askAdmin(ctx, r.node.admin(), deciders[0], relocate{Type: r.typ.Name, Relocation: want})
+	_, err := askAdmin(ctx, m.r.node.admin(), deciders[0], relocate{Type: m.r.typ.Name, Relocation: want})
 	return err
 }
 
@@ -86,9 +86,9 @@ func setDrained(ctx context.Context, n *troupe.Node, at troupe.ID, on bool) erro
 // Drained reports whether [Drain] is in effect on n.
 func Drained(n *troupe.Node) bool { return joinedOn(n).isDrained() }
 
-func (r *router) setDrained(on bool) {
-	r.drained.Store(on)
-	r.control.Post(region.Spare{On: on})
+func (m *monitor) setDrained(on bool) {
+	m.drained.Store(on)
+	m.r.control.Post(region.Spare{On: on})
 }
 
 // An admin is the actor on each node that answers status queries and operators' requests.
@@ -185,21 +185,21 @@ func (o *admin) handle(c *actor.Ctx[adminRequest], m adminRequest) error {
 	types := joinedOn(o.node)
 	switch m := m.(type) {
 	case askAccount:
-		r, err := types.named(m.Type)
+		of, err := types.named(m.Type)
 		if err != nil {
 			return m.Reply.Fail(c, err)
 		}
-		return m.Reply.Send(c, r.account(m.Shard, m.ID))
+		return m.Reply.Send(c, of.account(m.Shard, m.ID))
 	case askStats:
-		r, err := types.named(m.Type)
+		of, err := types.named(m.Type)
 		if err != nil {
 			return m.Reply.Fail(c, err)
 		}
-		return m.Reply.Send(c, r.Stats())
+		return m.Reply.Send(c, of.Stats())
 	case relocate:
-		r, err := types.named(m.Type)
+		of, err := types.named(m.Type)
 		if err == nil {
-			err = r.control.Relocate(m.Relocation)
+			err = of.r.control.Relocate(m.Relocation)
 		}
 		if err != nil {
 			return m.Reply.Fail(c, err)

@@ -61,7 +61,7 @@ func BenchmarkTellLocalEntity(b *testing.B) {
 	done := make(chan struct{}, 1)
 	r, stop := benchShell(b, counted(int64(b.N), done))
 	defer stop()
-	s, err := r.slotOf("#engineering")
+	s, err := r.slots.of("#engineering")
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func entityOverPlain(b *testing.B, ring bool) {
 	if ring {
 		r.options = append(r.options, held())
 	}
-	s, err := r.slotOf("#engineering")
+	s, err := r.slots.of("#engineering")
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func localEntities(b *testing.B, ring bool) {
 	var refs []actor.Ref[msg]
 	for i := range 10_000 {
 		id := fmt.Sprint("#", i)
-		s, err := r.slotOf(id)
+		s, err := r.slots.of(id)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -155,7 +155,7 @@ func BenchmarkTellRemoteEntity(b *testing.B) {
 	b.ReportAllocs()
 	r, stop := benchShell(b, counted(-1, nil))
 	defer stop()
-	s, err := r.slotOf("#engineering")
+	s, err := r.slots.of("#engineering")
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -176,7 +176,7 @@ func benchShell(b *testing.B, start actor.Start[msg]) (r *shell[msg], stop func(
 	n := &fakeNode{w: w, id: member.ID{UID: 1}, system: actor.NewSystem(actor.Config{Log: w.log})}
 	r = unconnected(b, n, Type[msg]{Name: "bench", Start: start, Protocol: newProtocol()})
 	r.port = new(sink)
-	close(r.ready)
+	close(r.receiver.ready)
 	go r.control.Run(r.port, nil)
 	return r, func() {
 		r.end()

@@ -24,9 +24,9 @@ func TestFullInboxHoldsUpNoHeartbeat(t *testing.T) {
 		synctest.Wait()
 		frame := protocol.Append([]byte{envelope.Control}, protocol.GetShardHomes{Shards: []string{"1"}})
 		for range control.InboxSize + 10 {
-			e.r.Receive(other.id, 0, frame)
+			e.r.receiver.Receive(other.id, 0, frame)
 		}
-		e.r.NoPort(other.id)
+		e.r.receiver.NoPort(other.id)
 		if got := e.Region().Drops()[DropBusy]; got != 11 {
 			t.Errorf("%d control messages dropped, want 11", got)
 		}

@@ -69,21 +69,18 @@ func (all *expiries) crowded(now time.Time) map[string]expiredCalls {
 	return found
 }
 
-// CallerGaveUp implements extension.Region.
-func (r *router) CallerGaveUp(id string) { r.expiries.add(id, time.Now()) }
-
 // Crowded returns a wait for each busy entity whose callers keep giving up. Package manage finds this method and the
 // next by a type assertion.
-func (r *router) Crowded() (waits []troupe.Wait) {
-	found := r.expiries.crowded(time.Now())
+func (m *monitor) Crowded() (waits []troupe.Wait) {
+	found := m.expiries.crowded(time.Now())
 	for _, id := range slices.Sorted(maps.Keys(found)) {
-		cell := r.busyCell(id)
+		cell := m.busyCell(id)
 		if cell == nil { // it has caught up
 			continue
 		}
 		waits = append(waits, troupe.Wait{
-			What: observe.WaitOverload, Since: found[id].first, About: member.About{Type: r.typ.Name, ID: id, Held: cell.Queued(), Group: "mailbox " + id},
-			Why: fmt.Sprintf("%s/%s gets more calls than it can answer in time; %d callers have given up", r.typ.Name, printable.ID(id), found[id].count),
+			What: observe.WaitOverload, Since: found[id].first, About: member.About{Type: m.r.typ.Name, ID: id, Held: cell.Queued(), Group: "mailbox " + id},
+			Why: fmt.Sprintf("%s/%s gets more calls than it can answer in time; %d callers have given up", m.r.typ.Name, printable.ID(id), found[id].count),
 			Act: "make its methods quicker, move slow work to a task, or split the entity",
 		})
 	}
@@ -91,26 +88,26 @@ func (r *router) Crowded() (waits []troupe.Wait) {
 }
 
 // QueueOf counts the messages in an entity's mailbox by their method or type.
-func (r *router) QueueOf(id string, view extension.Viewer) map[string]int {
-	cell := r.busyCell(id)
+func (m *monitor) QueueOf(id string, view extension.Viewer) map[string]int {
+	cell := m.busyCell(id)
 	if cell == nil {
 		return nil
 	}
 	var messages []any
-	view(cell).Mailbox(func(m extension.Message) bool {
-		messages = append(messages, m.Value)
+	view(cell).Mailbox(func(queued extension.Message) bool {
+		messages = append(messages, queued.Value)
 		return len(messages) < maxCounted
 	})
 	byMethod := map[string]int{}
-	for _, m := range messages {
-		byMethod[observe.NameOf(m)]++
+	for _, message := range messages {
+		byMethod[observe.NameOf(message)]++
 	}
 	return byMethod
 }
 
 // busyCell returns nil unless an entity is starting or handling a message on this node.
-func (r *router) busyCell(id string) cell {
-	e := r.active.find(id)
+func (m *monitor) busyCell(id string) cell {
+	e := m.r.active.find(id)
 	if e == nil {
 		return nil
 	}

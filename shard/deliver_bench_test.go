@@ -37,12 +37,12 @@ func BenchmarkTellThrough(b *testing.B) {
 			b.ReportAllocs()
 			done := make(chan struct{}, 1)
 			near, far := pairOf(b, d, counted(int64(b.N), done))
-			s, err := near.slotOf("#engineering")
+			s, err := near.slots.of("#engineering")
 			if err != nil {
 				b.Fatal(err)
 			}
 			epoch := protocol.Epoch{Term: 1, N: 1}
-			t, _ := far.slotNamed(s.shard)
+			t, _ := far.slots.named(s.shard)
 			t.setHost(region.Host{Shard: s.shard, Epoch: epoch}, time.Now())
 			s.setRoute(region.Route{Shard: s.shard, Home: far.self, Epoch: epoch}, time.Now())
 			ref, ctx := near.ref("#engineering"), context.Background()
@@ -72,9 +72,9 @@ func pairOf(b *testing.B, d Delivery, start actor.Start[msg]) (near, far *shell[
 		})
 	}
 	near, far = both[0], both[1]
-	near.port, far.port = pipe{near.self, far}, pipe{far.self, near}
+	near.port, far.port = pipe{near.self, &far.receiver}, pipe{far.self, &near.receiver}
 	for _, r := range both {
-		close(r.ready)
+		close(r.receiver.ready)
 		go r.control.Run(r.port, nil)
 	}
 	return near, far

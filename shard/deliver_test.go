@@ -461,14 +461,14 @@ func TestOwnerForgetsSendersThatHaveGone(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			edge.leave()
 		}
-		s, err := onDad.r.slotOf("#1")
+		s, err := onDad.r.slots.of("#1")
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if len(l.of("#1")) != 10 || len(s.ins) > 2 {
-			t.Errorf("%d messages heard, and %d senders remembered, want 10 and the last", len(l.of("#1")), len(s.ins))
+		if len(l.of("#1")) != 10 || len(s.in.senders) > 2 {
+			t.Errorf("%d messages heard, and %d senders remembered, want 10 and the last", len(l.of("#1")), len(s.in.senders))
 		}
 	})
 }
@@ -535,15 +535,15 @@ func TestSlowAskAmongManyQuickOnes(t *testing.T) {
 			askOf("quick")
 		}
 		time.Sleep(10 * time.Second)
-		if n, _ := e.r.unacknowledged(); n != 2 {
+		if n, _ := e.r.departure.unacknowledged(); n != 2 {
 			t.Errorf("%d messages are unconfirmed, want the slow entity's two", n)
 		}
 		asks.Wait()
 		settled(t, e, time.Second)
-		s, _ := onDad.r.slotNumbered(0)
+		s, _ := onDad.r.slots.numbered(0)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if from := s.inboundLocked(edge.id); len(from.answers) > maxAnswers || from.in.Open() > maxAnswers {
+		if from := s.in.inboundLocked(edge.id); len(from.answers) > maxAnswers || from.in.Open() > maxAnswers {
 			t.Errorf("%d answers are kept and %d messages open, want %d at most", len(from.answers), from.in.Open(), maxAnswers)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	life "github.com/troupe-go/troupe/shard/internal/entity"
 	"github.com/troupe-go/troupe/store"
 )
@@ -91,7 +92,7 @@ func (d *drain) check(now time.Time) bool {
 		return false
 	}
 	s := d.host.s
-	if by := s.r.stopBy.Load(); by != nil && by.Before(d.deadline) {
+	if by := s.r.departure.stopBy.Load(); by != nil && by.Before(d.deadline) {
 		d.deadline = *by
 	}
 	d.next = now.Add(drainPoll)
@@ -103,7 +104,7 @@ func (d *drain) check(now time.Time) bool {
 	switch {
 	case d.triage == nil:
 		return !d.warned
-	case due(d.deadline, now):
+	case timing.Due(d.deadline, now):
 		d.triage = nil
 		s.r.warnings.Warn("handoff timed out; cancelling the entities' contexts (Type.HandOffTimeout)", "forced end", attrs...)
 		s.end(false)
@@ -234,7 +235,7 @@ func revive(h *host, id string) cell {
 			return nil
 		}
 		m.unwritten++ // delays the move for the write
-		h.keep()
+		h.remembered.keep()
 	}
 	e := h.add(id)
 	e.state = life.Active

@@ -138,7 +138,7 @@ func (e *entity) ended(left []actor.Leftover[body], leftStop bool, reason actor.
 		s.r.dropCharged(DropEnded, ErrEnded, q.take()...)
 	case h.ending:
 		if h.remembered != nil && q.len() == 0 && s.r.typ.unprompted(reason, leftStop) {
-			h.erase(e.id)
+			h.remembered.erase(e.id)
 		}
 		h.remove(e)
 		s.route.backlog.push(q.take()...)
@@ -146,7 +146,7 @@ func (e *entity) ended(left []actor.Leftover[body], leftStop bool, reason actor.
 	case reason == actor.Failed, e.always:
 		h.backOff(e, q)
 	case h.remembered != nil:
-		h.forget(e, q)
+		h.remembered.forget(e, q)
 	default:
 		e.become(life.None)
 		if q.len() == 0 {

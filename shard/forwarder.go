@@ -95,7 +95,7 @@ func (f *forwarder) search(members []troupe.Member) *troupe.ID {
 // route gives a member to the shards that have none. With nil, it makes all shards buffer.
 func (f *forwarder) route(to *troupe.ID) {
 	f.through.Store(to)
-	for s := range f.router.lockedSlots {
+	for s := range f.router.slots.locked {
 		if to == nil {
 			s.clearRouteLocked()
 		} else if s.route.target == nil {

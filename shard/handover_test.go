@@ -79,19 +79,19 @@ func TestSelfTellWhileEntitiesAreBeingToldToEnd(t *testing.T) {
 		tell(t, e, "#1", say{From: "x", N: 2, Work: time.Second})
 		time.Sleep(time.Millisecond)
 		tell(t, e, "#1", say{From: "x", N: 3}) // fills the mailbox
-		s, _ := e.r.slotOf("#1")
+		s, _ := e.r.slots.of("#1")
 
 		s.mu.Lock()
 		h := s.host
 		h.accept(&message{id: "#1", body: e.r.box(say{From: "x", N: 4})})
-		h.ending = true
+		h.close() // its cells are not told to stop
 		if err := h.tellEntity(h.find("#1"), &message{id: "#1", body: e.r.box(say{From: "self", N: 1})}, true); err != nil {
 			t.Fatal(err)
 		}
 		s.mu.Unlock()
 
 		time.Sleep(2 * time.Second) // the mailbox has room again
-		e.r.Retry(time.Now())
+		(&executor{r: e.r.router}).Retry(time.Now())
 		e.r.control.Post(region.Leave{}) // there is nobody to take it: it ends its shards
 		time.Sleep(time.Second)
 		s.mu.Lock()

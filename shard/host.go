@@ -20,7 +20,7 @@ import (
 )
 
 // A host holds the entities of a shard that runs on this node. Its slot's lock guards all but the
-// atomic fields, and must be held for every method except remaining, Request and Complete.
+// atomic fields, and must be held for every method except remaining.
 type host struct {
 	s     *slot
 	epoch protocol.Epoch
@@ -58,13 +58,16 @@ func newHost(s *slot, epoch protocol.Epoch) *host {
 		h.fence = fence.New(l, s.shard, store.Epoch(epoch), func(highest store.Epoch) { s.disown(epoch, protocol.Epoch(highest)) })
 	}
 	if s.r.typ.Remember {
-		h.remembered = new(remembered)
+		h.remembered = &remembered{h: h}
 		if h.fence != nil {
-			h.keep()
+			h.remembered.keep()
 		}
 	}
 	return h
 }
+
+// running reports whether h, which may be nil, has not begun to stop its entities.
+func (h *host) running() bool { return h != nil && !h.ending }
 
 // find returns the entity with this id, if it is active here.
 func (h *host) find(id string) *entity {
@@ -209,7 +212,7 @@ func (h *host) enter(e *entity) error {
 	r := h.s.r
 	switch {
 	case h.remembered != nil:
-		return h.remember(e)
+		return h.remembered.remember(e)
 	case !r.typ.Backoff.Wakes && r.backoffs.hold(e.id):
 		e.shut(true)
 		return nil
@@ -290,7 +293,7 @@ func (h *host) close() []cell {
 // finish releases the shard when its last entity has ended.
 func (h *host) finish() {
 	s := h.s
-	if !h.ending || len(h.entities) > 0 || s.host != h || h.lingers() {
+	if !h.ending || len(h.entities) > 0 || s.host != h || h.remembered.lingers() {
 		return
 	}
 	for _, p := range h.held.take() {
@@ -302,9 +305,9 @@ func (h *host) finish() {
 		}
 	}
 	if !h.graceful {
-		s.markBacklogAsRepeatedLocked()
+		s.route.markBacklogAsRepeated()
 	}
-	if own := s.ins[s.r.self]; own != nil {
+	if own := s.in.senders[s.r.self]; own != nil {
 		s.out.takeBack(own, h.graceful)
 	}
 	h.gone.Store(true)
@@ -384,7 +387,7 @@ func (h *host) takeBacklog(heirs []window.Heir) {
 // take deduplicates and delivers a sender's next message. It returns false if there is no capacity,
 // or if this node is the sender and must redeliver an earlier message first.
 func (h *host) take(p *message, a arrival) (ok bool) {
-	from := h.s.inboundLocked(a.sender)
+	from := h.s.in.inboundLocked(a.sender)
 	verdict := from.in.Arrive(a.number, a.after)
 	from.forgetAnswers(a.after+1, a.number) // the sender keeps nothing between the two
 	switch verdict {
@@ -402,7 +405,7 @@ func (h *host) take(p *message, a arrival) (ok bool) {
 			h.s.out.Again(again)
 			return false
 		case tell:
-			h.s.r.sendAcks(a.sender, []window.Confirmation{{Shard: int32(h.s.number), Again: again, Epoch: h.epoch}})
+			h.s.r.acks.send(a.sender, []window.Confirmation{{Shard: int32(h.s.number), Again: again, Epoch: h.epoch}})
 		}
 	case window.New:
 		p.receipt = from.newReceipt(a, p.ask)
@@ -423,7 +426,7 @@ func (h *host) take(p *message, a arrival) (ok bool) {
 
 // inherit takes a message from the previous owner's backlog.
 func (h *host) inherit(p *message, a arrival) {
-	from := h.s.inboundLocked(a.sender)
+	from := h.s.in.inboundLocked(a.sender)
 	if !from.in.Carried(a.number) {
 		h.s.r.drops.Add(DropRepeat)
 		return

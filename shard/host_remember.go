@@ -14,8 +14,10 @@ import (
 )
 
 // remembered is the stored set of a hosted shard's entity IDs. An ID is written before its entity
-// starts, and removed when the entity stops by itself. The slot's lock guards it.
+// starts, and removed when the entity stops by itself. The slot's lock guards it; only Request
+// and Complete take that lock themselves.
 type remembered struct {
+	h     *host
 	ids   life.Book
 	read  bool      // the stored IDs are loaded; no entity starts before that
 	kept  bool      // queued with the store workers
@@ -27,128 +29,127 @@ type remembered struct {
 }
 
 // remember has an entity wait until it is stored that it starts.
-func (h *host) remember(e *entity) error {
+func (m *remembered) remember(e *entity) error {
 	e.shut(true)
-	if h.fence == nil {
-		h.remove(e)
+	if m.h.fence == nil {
+		m.h.remove(e)
 		return ErrNoStore
 	}
-	if !h.remembered.read {
+	if !m.read {
 		return nil
 	}
-	return h.enlist(e)
+	return m.enlist(e)
 }
 
 // enlist has it stored that an entity starts.
-func (h *host) enlist(e *entity) error {
-	if _, limit := h.s.r.replicas.rememberIn(h.s.r.node); !h.remembered.ids.Start(e.id, limit) {
-		h.remove(e)
+func (m *remembered) enlist(e *entity) error {
+	if _, limit := m.h.s.r.replicas.rememberIn(m.h.s.r.node); !m.ids.Start(e.id, limit) {
+		m.h.remove(e)
 		return ErrRememberFull
 	}
 	e.become(life.RememberingStart)
-	h.keep()
+	m.keep()
 	return nil
 }
 
 // forget has it stored that an entity has ended of its own accord. What came for
 // it meanwhile has it start again.
-func (h *host) forget(e *entity, q queue) {
+func (m *remembered) forget(e *entity, q queue) {
 	e.become(life.Passivating)
 	e.become(life.RememberingStop)
 	e.pending.Load().wait = q
-	h.erase(e.id)
+	m.erase(e.id)
 }
 
 // erase has an id taken out of the store.
-func (h *host) erase(id string) {
-	h.remembered.unwritten++
-	h.remembered.ids.Stop(id)
-	h.keep()
+func (m *remembered) erase(id string) {
+	m.unwritten++
+	m.ids.Stop(id)
+	m.keep()
 }
 
 // lingerFor is how long a move waits for unwritten changes.
 const lingerFor = time.Second
 
 // lingers reports whether a shard whose entities have all ended is kept a moment longer:
-// its next home would start those again that the store has not forgotten yet.
-func (h *host) lingers() bool {
-	m := h.remembered
-	if m == nil || m.unwritten <= 0 || m.tries > 0 || h.s.r.ended.Load() {
+// its next home would start those again that the store has not forgotten yet. m may be nil.
+func (m *remembered) lingers() bool {
+	if m == nil || m.unwritten <= 0 || m.tries > 0 || m.h.s.r.ended.Load() {
 		return false
 	}
 	if m.linger == nil {
 		m.linger = time.AfterFunc(lingerFor, func() {
-			h.s.mu.Lock()
-			defer h.s.mu.Unlock()
+			m.h.s.mu.Lock()
+			defer m.h.s.mu.Unlock()
 			m.unwritten = 0
-			h.finish()
+			m.h.finish()
 		})
 	}
 	return true
 }
 
 // keep queues the shard with the store workers.
-func (h *host) keep() {
-	if m := h.remembered; !m.kept {
+func (m *remembered) keep() {
+	if !m.kept {
 		m.kept, m.since = true, time.Now()
-		h.s.r.rememberer.Add(h)
+		m.h.s.r.rememberer.Add(m)
 	}
 }
 
 // recall schedules the start of the loaded IDs, and stores those of new entities with waiting
 // messages.
-func (h *host) recall() {
-	h.remembered.read = true
-	r := h.s.r
+func (m *remembered) recall() {
+	m.read = true
+	r := m.h.s.r
 	var strangers []string
-	for _, id := range h.remembered.ids.IDs() {
-		if h.s.belongs(id) != nil {
+	for _, id := range m.ids.IDs() {
+		if m.h.s.belongs(id) != nil {
 			strangers = append(strangers, id)
 			continue
 		}
-		e := h.find(id)
+		e := m.h.find(id)
 		if e == nil {
-			e = h.add(id)
+			e = m.h.add(id)
 			e.shut(true)
 		}
 		e.become(life.RememberedNotCreated)
 		r.recovery.add(e, e.pending.Load().wait.len() > 0)
 	}
-	for i := len(h.entities) - 1; i >= 0; i-- { // some are removed: their gap is filled from the end
-		if e := h.entities[i]; e.state == life.None {
-			h.renew(e)
+	for i := len(m.h.entities) - 1; i >= 0; i-- { // some are removed: their gap is filled from the end
+		if e := m.h.entities[i]; e.state == life.None {
+			m.renew(e)
 		}
 	}
 	if len(strangers) > 0 {
 		r.warnings.Warn("remembered entities are not started because ShardOf now maps them to other shards", "remembered elsewhere",
-			slog.String("shard", h.s.shard), slog.Int("entities", len(strangers)), slog.String("first", strangers[0]))
+			slog.String("shard", m.h.s.shard), slog.Int("entities", len(strangers)), slog.String("first", strangers[0]))
 	}
 }
 
 // renew starts an entity for which something waits, by way of the store.
-func (h *host) renew(e *entity) {
+func (m *remembered) renew(e *entity) {
 	l := e.pending.Load()
 	if l.wait.len() == 0 {
-		h.remove(e)
+		m.h.remove(e)
 		return
 	}
-	if err := h.enlist(e); err != nil {
-		h.s.r.dropCharged(DropStart, fmt.Errorf("start entity %s: %w", h.s.r.Describe(e.id), err), l.wait.take()...)
+	if err := m.enlist(e); err != nil {
+		m.h.s.r.dropCharged(DropStart, fmt.Errorf("start entity %s: %w", m.h.s.r.Describe(e.id), err), l.wait.take()...)
 	}
 }
 
 // stored goes on with the entities whose start or end is stored by now.
-func (h *host) stored(w life.Write) {
+func (m *remembered) stored(w life.Write) {
 	for _, id := range w.Started {
-		if e := h.find(id); e != nil && e.state == life.RememberingStart {
-			h.start(e)
+		if e := m.h.find(id); e != nil && e.state == life.RememberingStart {
+			m.h.start(e)
 		}
 	}
-	h.remembered.unwritten -= len(w.Stopped)
+	m.unwritten -= len(w.Stopped)
 	for _, id := range w.Stopped {
-		if e := h.find(id); e != nil && e.state == life.RememberingStop {
+		if e := m.h.find(id); e != nil && e.state == life.RememberingStop {
 			e.become(life.None)
-			h.renew(e)
+			m.renew(e)
 		}
 	}
 }
@@ -274,27 +275,26 @@ func (h *host) populate() {
 }
 
 // Request implements [remember.Shard].
-func (h *host) Request() (*remember.Request, bool) {
-	h.s.mu.Lock()
-	defer h.s.mu.Unlock()
-	switch m := h.remembered; {
-	case h.s.host != h || h.ending && !m.read:
+func (m *remembered) Request() (*remember.Request, bool) {
+	m.h.s.mu.Lock()
+	defer m.h.s.mu.Unlock()
+	switch {
+	case m.h.s.host != m.h || m.h.ending && !m.read:
 		return nil, false
 	case !m.read:
-		return &remember.Request{Fence: h.fence}, true
+		return &remember.Request{Fence: m.h.fence}, true
 	}
-	w, ok := h.remembered.ids.Next()
-	return &remember.Request{Fence: h.fence, Write: &w}, ok
+	w, ok := m.ids.Next()
+	return &remember.Request{Fence: m.h.fence, Write: &w}, ok
 }
 
 // Complete implements [remember.Shard].
-func (h *host) Complete(r *remember.Request, err error) (failures int) {
-	h.s.mu.Lock()
-	defer h.s.mu.Unlock()
-	defer h.finish() // the handoff may have waited for this request
-	m := h.remembered
+func (m *remembered) Complete(r *remember.Request, err error) (failures int) {
+	m.h.s.mu.Lock()
+	defer m.h.s.mu.Unlock()
+	defer m.h.finish() // the handoff may have waited for this request
 	switch {
-	case h.s.host != h || h.ending && !m.read:
+	case m.h.s.host != m.h || m.h.ending && !m.read:
 		return 0
 	case err != nil:
 		m.tries++
@@ -303,13 +303,13 @@ func (h *host) Complete(r *remember.Request, err error) (failures int) {
 	m.kept, m.tries = false, 0
 	if r.Write == nil {
 		m.ids = r.IDs
-		h.recall()
+		m.recall()
 	} else {
 		m.ids.Written(uint64(r.Revision))
-		h.stored(*r.Write)
+		m.stored(*r.Write)
 	}
 	if m.ids.Due() {
-		h.keep()
+		m.keep()
 	}
 	return 0
 }

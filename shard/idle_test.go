@@ -19,7 +19,7 @@ import (
 func hostAll(r *shell[msg]) {
 	for i := range r.typ.Shards {
 		for _, number := range [...]int{i, -i} {
-			if s, ok := r.slotNumbered(number); ok && s.host == nil {
+			if s, ok := r.slots.numbered(number); ok && s.host == nil {
 				s.setHost(region.Host{Shard: s.shard, Epoch: protocol.Epoch{Term: 1, N: 1}}, time.Now())
 			}
 		}
@@ -77,6 +77,7 @@ func BenchmarkAskWhileSweeping(b *testing.B) {
 	runtime.GC()
 	for _, sweeping := range []bool{false, true} {
 		b.Run(fmt.Sprintf("sweeping=%v", sweeping), func(b *testing.B) {
+			var round sweep
 			var took []time.Duration
 			for b.Loop() {
 				done := make(chan struct{})
@@ -87,7 +88,7 @@ func BenchmarkAskWhileSweeping(b *testing.B) {
 						case <-done:
 							return
 						case <-time.After(5 * time.Second * sweepSlice / n):
-							r.passivate(time.Now())
+							round.passivate(r.router, time.Now())
 						}
 					}
 				})

@@ -8,6 +8,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/cluster/window"
+	"github.com/troupe-go/troupe/shard/internal/envelope"
+	"github.com/troupe-go/troupe/transport"
 )
 
 // An arrival is what came with a message that its sender keeps.
@@ -48,7 +50,7 @@ func (t *receipt) Handled() {
 		return // its answer confirms it, and is kept already
 	}
 	if r := t.from.s.r; r.acks.add(t) {
-		r.FlushAcks()
+		r.acks.flush()
 	}
 }
 
@@ -147,8 +149,10 @@ const (
 // stay a small part of a sender's buffer, or the sender would wait for it.
 func ackBatchSize(buffer int) int { return min(max(buffer/24, 256), 4096) }
 
-// An ackBatch collects the receipts of handled messages. Its lock is a leaf.
+// An ackBatch collects the receipts of handled messages, and exchanges acknowledgements with other
+// nodes. mu is a leaf lock.
 type ackBatch struct {
+	r        *router
 	size     int // see ackBatchSize
 	mu       sync.Mutex
 	receipts []*receipt
@@ -157,28 +161,6 @@ type ackBatch struct {
 	settling sync.Mutex
 	ranges   []window.Range // the memory of those of one batch
 	called   atomic.Bool    // the loop knows that something waits
-	wake     func()         // has it look
-}
-
-// add records a handled message and reports whether the batch is full.
-func (c *ackBatch) add(t *receipt) (enough bool) {
-	c.mu.Lock()
-	c.receipts = append(c.receipts, t)
-	n := len(c.receipts)
-	c.mu.Unlock()
-	if !c.called.Load() && c.called.CompareAndSwap(false, true) {
-		c.wake()
-	}
-	return n >= c.size
-}
-
-func (c *ackBatch) take() []*receipt {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	list := c.receipts
-	c.receipts = c.other[:0]
-	c.other = list
-	return list
 }
 
 // confirmation notes what of a sender was handled, and says it; the ranges are appended.
@@ -200,4 +182,84 @@ func (from *inbound) confirmation(ranges []window.Range) (window.Confirmation, [
 	clear(from.answered)
 	from.done, from.answered = from.done[:0], from.answered[:0]
 	return c, ranges
+}
+
+// add records a handled message and reports whether the batch is full.
+func (b *ackBatch) add(t *receipt) (enough bool) {
+	b.mu.Lock()
+	b.receipts = append(b.receipts, t)
+	n := len(b.receipts)
+	b.mu.Unlock()
+	b.r.schedule(&b.called)
+	return n >= b.size
+}
+
+func (b *ackBatch) take() []*receipt {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	list := b.receipts
+	b.receipts = b.other[:0]
+	b.other = list
+	return list
+}
+
+// flush sends the pending acknowledgements. The caller must hold no slot's lock.
+func (b *ackBatch) flush() {
+	b.settling.Lock()
+	defer b.settling.Unlock()
+	b.called.Store(false)
+	var dirty []*inbound
+	list := b.take()
+	for _, t := range list {
+		if len(t.from.done)+len(t.from.answered) == 0 {
+			dirty = append(dirty, t.from)
+		}
+		if t.ask != nil && t.ask.answered.Load() { // the sender has its answer, and need not be told
+			t.from.answered = append(t.from.answered, answer{t.number, t.ask})
+		} else {
+			t.from.done = append(t.from.done, t.number)
+		}
+	}
+	clear(list)
+	// Confirmations to one node go together, in the order of its first.
+	by := map[troupe.ID][]window.Confirmation{}
+	b.ranges = b.ranges[:0]
+	var senders []troupe.ID
+	for _, from := range dirty {
+		var c window.Confirmation
+		if c, b.ranges = from.confirmation(b.ranges); len(c.Done) == 0 {
+			continue
+		}
+		if _, ok := by[from.sender]; !ok {
+			senders = append(senders, from.sender)
+		}
+		by[from.sender] = append(by[from.sender], c)
+	}
+	for _, id := range senders {
+		b.send(id, by[id])
+	}
+}
+
+// send sends acknowledgements. The sender recovers lost ones by asking.
+func (b *ackBatch) send(to troupe.ID, all []window.Confirmation) {
+	if to == b.r.self {
+		b.receive(to, all)
+		return
+	}
+	for part := range slices.Chunk(all, maxConfirmations) {
+		frame := window.AppendConfirmations([]byte{envelope.Confirm}, part)
+		if err := b.r.port.Send(to, transport.Control, frame); err != nil {
+			b.r.drops.Add(DropConfirm)
+		}
+	}
+}
+
+// receive applies an owner's acknowledgements. The caller must hold no slot's lock.
+func (b *ackBatch) receive(from troupe.ID, all []window.Confirmation) {
+	now := time.Now()
+	for _, c := range all {
+		if s, ok := b.r.slots.numbered(int(c.Shard)); ok {
+			s.acknowledged(from, c, now)
+		}
+	}
 }

@@ -68,7 +68,7 @@ type Entities[M any] struct{ r *shell[M] }
 func (e *Entities[M]) Ref(id string) actor.Ref[M] { return e.r.ref(id) }
 
 // Region returns the type's monitoring and operations interface.
-func (e *Entities[M]) Region() Region { return e.r.router }
+func (e *Entities[M]) Region() Region { return &e.r.monitor }
 
 // A node is what a type needs of the node that it is joined on.
 type node interface {
@@ -139,7 +139,7 @@ func (r *router) join(n node) error {
 		all.free(t.Name)
 		return err
 	}
-	all.add(r)
+	all.add(&r.monitor)
 	if r.forwarder != nil {
 		r.forwarder.start()
 		return nil
@@ -161,7 +161,7 @@ func (r *router) connect(n node, t config, stored *fence.Layout) error {
 	}
 	var p port
 	if r.tags, err = openTagPort(n, t.Name); err == nil {
-		p, err = n.Open("troupe.shard/"+t.Name, r)
+		p, err = n.Open("troupe.shard/"+t.Name, &r.receiver)
 	}
 	if err != nil {
 		r.tags.close()
@@ -175,9 +175,9 @@ func (r *router) connect(n node, t config, stored *fence.Layout) error {
 	if in := r.replicas.remembered; in != nil {
 		r.layout = fence.Unchecked(in, r.storeRing())
 	}
-	close(r.ready)
+	close(r.receiver.ready)
 	go r.control.Run(p, n.Done()) // end waits for it
-	go r.stuck.run(r.survey, &r.count, t.Overdue, r.control.Wake, r.control.Stopped())
+	go r.monitor.stuck.run(r.monitor.survey, &r.count, t.Overdue, r.control.Wake, r.control.Stopped())
 	if err := r.registerShutdown(); err != nil {
 		p.Close()
 		r.tags.close()
@@ -202,10 +202,10 @@ func (r *router) warnOfSlowStrategy() {
 // last: once it is registered it is the node's to run.
 func (r *router) registerShutdown() error {
 	name := "shards of " + r.typ.Name
-	if err := r.node.OnLeave(name, r.leave); err != nil {
+	if err := r.node.OnLeave(name, r.departure.leave); err != nil {
 		return err
 	}
-	if err := r.node.AfterHandoff(name, r.passOn); err != nil {
+	if err := r.node.AfterHandoff(name, r.departure.passOn); err != nil {
 		return err
 	}
 	return r.node.OnEnd(name, r.end)
@@ -215,23 +215,26 @@ func (r *router) registerShutdown() error {
 func (r *router) init(n node, t config) (err error) {
 	*r = router{
 		shell: r.shell, node: n, self: n.ID(), typ: t, chain: observe.Of(n).Chain, metrics: observe.Of(n).Meter(t.Name),
-		roundtrip: n.Roundtrip(), reliable: t.Delivery == AtLeastOnce, began: time.Now(),
+		roundtrip: n.Roundtrip(), reliable: t.Delivery == AtLeastOnce, orderDue: alarm{origin: time.Now()},
+		monitor: monitor{r: r}, departure: departure{r: r},
+		acks:     ackBatch{r: r, size: ackBatchSize(t.Buffer)},
 		log:      n.Log().With(slog.String("type", t.Name)),
-		slots:    make([]atomic.Pointer[slot], 2*t.Shards),
+		slots:    slotTable{r: r, byIndex: make([]atomic.Pointer[slot], 2*t.Shards)},
 		storeUse: storeuse.Of(n),
-		ready:    make(chan struct{}),
+		receiver: receiver{r: r, ready: make(chan struct{})},
 		budget:   budget.New(int64(t.Buffer), t.BufferBytes),
 
 		maxMessage: int(min(int64(n.MaxPayload()-envelope.MaxOverhead), t.BufferBytes)),
 	}
 	ours := agreed(t)
+	x := &executor{r: r, expireAt: time.Now().Add(expireEvery)}
 	r.forwarder = newForwarder(r)
 	r.warnings = drops.NewLog(r.log)
 	r.frames.New = func() any { return new([]byte) }
 	r.active.init()
 	r.limit, r.backoffs = newLimits(t), newBackoffs(t.Backoff)
 	if t.Remember {
-		r.rememberer, r.allocateAt = remember.New(t.Retry, r.warnings), time.Now()
+		r.rememberer, x.allocateAt = remember.New(t.Retry, r.warnings), time.Now()
 	}
 	if t.recovers() {
 		r.recovery, r.always = newRecovery(r), newAlways(t)
@@ -239,9 +242,8 @@ func (r *router) init(n node, t config) (err error) {
 	if t.Ring == nil {
 		r.loads = newLoads(t.Strategy)
 	}
-	r.expireAt = r.began.Add(expireEvery)
 	if t.Idle > 0 {
-		r.sweep.next = r.began.Add(r.sweepEvery())
+		x.sweep.next = time.Now().Add(sweepEvery(t.Idle))
 	}
 	r.options = append(r.options, t.Options...)
 	if t.Mailbox > 0 {
@@ -254,9 +256,8 @@ func (r *router) init(n node, t config) (err error) {
 	r.control = control.New(control.Config{
 		Self: r.self, Type: t.Name, Overdue: t.Overdue, Authority: r.authority, Log: r.log, Warnings: r.warnings,
 		Region: region.Settings{Role: t.Role, Agree: ours.text, Own: t.Ring != nil, Exists: ours.exists, Retry: t.Retry, HandOffTimeout: t.HandOffTimeout},
-		Drop:   func(reason string) { r.drops.Add(Drop(reason)) }, Observe: r.overdue,
-	}, r)
-	r.acks.wake, r.acks.size = r.control.Wake, ackBatchSize(t.Buffer)
+		Drop:   func(reason string) { r.drops.Add(Drop(reason)) }, Observe: x.overdue,
+	}, x)
 	return err
 }
 
@@ -310,7 +311,7 @@ func ringGroup(n node) *authority.RingGroup {
 type joined struct {
 	mu      sync.Mutex
 	names   map[string]bool // of those that have joined, or are about to
-	parts   []*router       // of those that have, by name
+	parts   []*monitor      // of those that have, by name
 	drained bool
 }
 
@@ -343,7 +344,7 @@ func (j *joined) free(name string) {
 
 // add shows a type to others, now that it can answer. On a drained node it hosts
 // nothing.
-func (j *joined) add(p *router) {
+func (j *joined) add(p *monitor) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	i, _ := j.find(p.TypeName())
@@ -354,7 +355,7 @@ func (j *joined) add(p *router) {
 }
 
 func (j *joined) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(j.parts, name, func(p *router, name string) int {
+	return slices.BinarySearchFunc(j.parts, name, func(p *monitor, name string) int {
 		return cmp.Compare(p.TypeName(), name)
 	})
 }
@@ -369,7 +370,7 @@ func (j *joined) list() []Region {
 	return regions
 }
 
-func (j *joined) named(name string) (*router, error) {
+func (j *joined) named(name string) (*monitor, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	i, ok := j.find(name)
@@ -403,7 +404,7 @@ func (r *router) newAuthority(ours agreement) (authority.Authority, error) {
 		cfg.Allocations = r.replicas.allocations
 		return authority.NewCoordinator(r.coordinator(ours), cfg), nil
 	}
-	cfg.Holders, cfg.Leased = ringleases.Of(r.node), &r.leased
+	cfg.Holders, cfg.Leased = ringleases.Of(r.node), &r.monitor.leased
 	a, hold, err := authority.NewRing(r.ring(ours), r.typ.Ring.Lease, ringGroup(r.node), cfg)
 	r.options = append(r.options, actor.Held(hold))
 	return a, err

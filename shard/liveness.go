@@ -18,13 +18,6 @@ import (
 //     reads a lane in which a question may wait behind a backlog. A heartbeat is an empty
 //     confirmation, which released nodes accept.
 
-// liveness is a slot's part in that. The slot's lock guards it.
-type liveness struct {
-	last     time.Time          // when this node last had a sign of life of the shard
-	arrivals map[troupe.ID]bool // the nodes whose messages were read since the last heartbeat
-	latest   troupe.ID          // one of them, or zero
-}
-
 // signEvery returns the longest pause between two questions or heartbeats, so that several fit into
 // DeliverWithin.
 func (r *router) signEvery() time.Duration {
@@ -35,42 +28,33 @@ func (r *router) signEvery() time.Duration {
 // loop may call it.
 func (s *slot) silentLocked(now time.Time) bool {
 	if s.r.control.Moving(s.shard, now) {
-		s.life.last = now
+		s.lastSign = now
 	}
-	return now.Sub(s.life.last) >= s.r.typ.DeliverWithin
-}
-
-// arrivedLocked records that a message from a node was read.
-func (s *slot) arrivedLocked(from troupe.ID) {
-	if s.life.latest != from {
-		s.life.latest = from
-		setIn(&s.life.arrivals, from, true)
-		s.r.schedule(&s.r.heartbeats)
-	}
+	return now.Sub(s.lastSign) >= s.r.typ.DeliverWithin
 }
 
 // sendHeartbeats sends one round. A node hears of the open shards in each lane from which its messages
 // were read, and of the draining shards to which it has sent.
-func (r *router) sendHeartbeats() {
-	r.heartbeats.Store(false)
+func (x *executor) sendHeartbeats() {
+	x.r.heartbeats.Store(false)
 	type source struct {
 		node troupe.ID
 		lane transport.Lane
 	}
 	read, open := map[source]bool{}, map[transport.Lane][]window.Confirmation{}
 	to := map[troupe.ID][]window.Confirmation{}
-	for s := range r.lockedSlots {
+	for s := range x.r.slots.locked {
 		heartbeat := window.Confirmation{Shard: int32(s.number)}
 		if s.route.target.local() {
 			open[s.lane.Base()] = append(open[s.lane.Base()], heartbeat)
 		}
-		for id := range s.life.arrivals { // any order
+		for id := range s.in.arrivals { // any order
 			read[source{id, s.lane.Base()}] = true
 		}
-		s.life.arrivals, s.life.latest = nil, troupe.ID{}
+		s.in.arrivals, s.in.latest = nil, troupe.ID{}
 		if h := s.host; h != nil && h.ending && h.graceful {
-			for id, from := range s.ins { // any order
-				from.keepFor(r.typ.DeliverWithin) // custodians do not ask during a handoff
+			for id, from := range s.in.senders { // any order
+				from.keepFor(x.r.typ.DeliverWithin) // custodians do not ask during a handoff
 				to[id] = append(to[id], heartbeat)
 			}
 		}
@@ -79,11 +63,11 @@ func (r *router) sendHeartbeats() {
 		to[from.node] = slices.Concat(to[from.node], open[from.lane])
 	}
 	for id, all := range to { // any order
-		if id != r.self && r.member(id) {
-			r.sendAcks(id, all)
+		if id != x.r.self && x.r.member(id) {
+			x.r.acks.send(id, all)
 		}
 	}
-	if len(r.drains) > 0 {
-		r.heartbeats.Store(true)
+	if len(x.drains) > 0 {
+		x.r.heartbeats.Store(true)
 	}
 }

@@ -81,3 +81,25 @@ func (r *reading) load(shard string) protocol.Load {
 		Seconds: uint64(r.at.Sub(r.began).Seconds()),
 	}
 }
+
+// measure reads the loads of all shards that are hosted here.
+func (l *loads) measure(slots *slotTable, now time.Time) (all []protocol.Load) {
+	l.due = now.Add(measureEvery)
+	old := l.readings
+	l.readings = make(map[string]*reading, len(old))
+	for s := range slots.locked {
+		if s.host == nil {
+			continue
+		}
+		messages, bytes := s.meter.messages.Load(), s.meter.bytes.Load()
+		x := old[s.shard]
+		if x == nil || x.epoch != s.host.epoch {
+			x = &reading{epoch: s.host.epoch, began: now, at: now, messages: messages, bytes: bytes}
+		} else {
+			x.read(now, messages, bytes)
+			all = append(all, x.load(s.shard))
+		}
+		l.readings[s.shard] = x
+	}
+	return all
+}

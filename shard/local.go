@@ -22,19 +22,7 @@ type LocalReceipt interface {
 
 // Locate returns the node that owns an entity. If none is known, it returns the zero ID and has the
 // shard allocated. An error means that the ID is invalid.
-func (l Local[M]) Locate(id string) (owner troupe.ID, err error) { return l.r.locate(id) }
-
-func (r *router) locate(id string) (owner troupe.ID, err error) {
-	s, err := r.slotOf(id)
-	if err != nil || r.forwarder != nil {
-		return owner, err
-	}
-	if rt := s.route.direct.Load(); rt != nil {
-		return rt.home, nil
-	}
-	r.wantNumbered(s.number)
-	return owner, nil
-}
+func (l Local[M]) Locate(id string) (owner troupe.ID, err error) { return l.r.slots.locate(id) }
 
 // Offer puts m in an entity's mailbox, starting the entity if necessary. It reports false if the
 // shard is not open on this node or the entity cannot take a message now.
@@ -42,14 +30,14 @@ func (l Local[M]) Offer(id string, m M, receipt LocalReceipt) bool {
 	return l.r.offer(id, l.r.box(m), receipt)
 }
 
-func (r *router) offer(id string, m body, receipt LocalReceipt) bool {
-	s, err := r.slotOf(id)
+func (k *refSink) offer(id string, m body, receipt LocalReceipt) bool {
+	s, err := k.r.slots.of(id)
 	if err != nil {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r.ended.Load() {
+	if k.r.ended.Load() {
 		return false
 	}
 	rt := s.route.direct.Load()

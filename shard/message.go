@@ -11,6 +11,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
@@ -166,12 +167,12 @@ func (p *message) overdue(since time.Time) bool {
 // expired reports whether p is an ask that expired or was cancelled before a handler received it.
 func (p *message) expired(now time.Time) bool {
 	ask := p.body.tracker()
-	return (due(p.deadline, now) || ask.Abandoned()) && !ask.Started()
+	return (timing.Due(p.deadline, now) || ask.Abandoned()) && !ask.Started()
 }
 
 // cancelled reports whether p is an ask that its asker has given up before its deadline.
 func (p *message) cancelled(now time.Time) bool {
-	return p.body.tracker().Abandoned() && !due(p.deadline, now)
+	return p.body.tracker().Abandoned() && !timing.Due(p.deadline, now)
 }
 
 // cellReceipt returns p's receipt as an interface that is nil if there is none.

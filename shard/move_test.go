@@ -438,7 +438,7 @@ func TestFD03DeadlineTravelsAsRemainingTime(t *testing.T) {
 		typ := l.declare(n)
 		typ.Role = "dad"
 		e := joinOn(t, n, typ)
-		s, err := e.r.slotOf("#1")
+		s, err := e.r.slots.of("#1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -447,7 +447,7 @@ func TestFD03DeadlineTravelsAsRemainingTime(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		e.r.Receive(member.ID{UID: 99}, s.lane, frame)
+		e.r.receiver.Receive(member.ID{UID: 99}, s.lane, frame)
 		time.Sleep(2500 * time.Millisecond)
 		if got := e.Region().Waiting(); got != 1 {
 			t.Errorf("%d messages wait after 2.5 s, want the ask that has 3 s", got)

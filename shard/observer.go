@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"sync"
-	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
@@ -13,15 +12,6 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/transport"
 )
-
-// Handled implements actor.Observer, with shell.Handling. It measures a handler.
-func (r *router) Handled(id string, took time.Duration, err error) {
-	r.metrics.Handler.Add(took)
-	r.metrics.Hot.Add(id)
-	if err != nil {
-		r.metrics.Failures.Add(1)
-	}
-}
 
 // An intercepted is the context of a send whose interceptors have run.
 type intercepted struct {

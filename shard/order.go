@@ -45,7 +45,7 @@ func (h *host) inOrder(p *message) (held bool) {
 	if o.Len() > maxHeld {
 		h.releaseInOrder(o, time.Now())
 	}
-	r.orderDue.by(r.since(until), r.control.Wake)
+	r.orderDue.by(until, r.control.Wake)
 	return true
 }
 
@@ -96,31 +96,40 @@ func (r *router) keyOf(p *message) (key int64, ok bool) {
 	return p.body.orderKey()
 }
 
-// releaseInOrder goes through all shards.
-func (r *router) releaseInOrder(now time.Time) {
-	r.orderDue.at.Store(0)
-	for s := range r.lockedSlots {
-		if next := s.releaseInOrderLocked(now); !next.IsZero() {
-			r.orderDue.by(r.since(next), func() {})
+// releaseDue delivers the messages of all entities that have waited long enough, and sets the alarm for
+// the rest. Only the control loop calls it.
+func (h *host) releaseDue(now time.Time) {
+	for id, o := range h.orders { // in any order: entities are independent
+		h.releaseInOrder(o, now)
+		if at := o.Wake(); !at.IsZero() {
+			h.s.r.orderDue.by(at, func() {})
+		}
+		if o.Over(now.Add(-h.s.r.typ.OrderWithin)) {
+			delete(h.orders, id)
 		}
 	}
 }
 
-// since is a time as it is counted from the start of the type here: steadily.
-func (r *router) since(t time.Time) int64 { return int64(max(t.Sub(r.began), 1)) }
+// An alarm keeps the earliest of several times. It is safe for concurrent use.
+type alarm struct {
+	origin time.Time
+	at     atomic.Int64 // the monotonic time since origin; 0 for none
+}
 
-// An alarm is the earliest of several times; 0 for none.
-type alarm struct{ at atomic.Int64 }
+// next returns that time, or zero.
+func (a *alarm) next() time.Time {
+	if at := a.at.Load(); at != 0 {
+		return a.origin.Add(time.Duration(at))
+	}
+	return time.Time{}
+}
 
-// by sets it to a time that is earlier, and tells of it.
-func (a *alarm) by(at int64, tell func()) {
-	for {
-		old := a.at.Load()
-		if old != 0 && old <= at {
-			return
-		}
+// by sets the alarm to t and calls changed, unless it is already due by then.
+func (a *alarm) by(t time.Time, changed func()) {
+	at := int64(max(t.Sub(a.origin), 1))
+	for old := a.at.Load(); old == 0 || at < old; old = a.at.Load() {
 		if a.at.CompareAndSwap(old, at) {
-			tell()
+			changed()
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/budget"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
@@ -210,7 +211,7 @@ func (r *redelivery) resend(e protocol.Epoch, now time.Time, deliver func(k *num
 		switch {
 		case r.ended(k):
 			r.remove(k, "", nil)
-		case due(k.Item.deadline(), now):
+		case timing.Due(k.Item.deadline(), now):
 			r.remove(k, DropExpired, context.DeadlineExceeded)
 		case k.Before >= maxOwners && !k.Handled:
 			r.remove(k, DropPoison, fmt.Errorf("possible poison message dropped: %w", ErrPoison))
@@ -296,7 +297,9 @@ func (r *redelivery) question(to *destination, now time.Time) error {
 }
 
 // unanswered reports whether a question has waited for at least d.
-func (r *redelivery) unanswered(d time.Duration) bool { return due(r.questioned, time.Now().Add(-d)) }
+func (r *redelivery) unanswered(d time.Duration) bool {
+	return timing.Due(r.questioned, time.Now().Add(-d))
+}
 
 // forgetQuestion ends the wait for an answer, because it has come or the owner is changing.
 func (r *redelivery) forgetQuestion() { r.questioned = time.Time{} }

@@ -26,7 +26,7 @@ func passedOn(t *testing.T, w *world, busy time.Duration) (a, b *fakeNode, answe
 	joinOn(t, a, typ)
 	tell(t, onEdge, "#1", say{From: "x", N: 2, Work: busy})
 	time.Sleep(5 * time.Second)
-	s, err := onEdge.r.slotOf("#1")
+	s, err := onEdge.r.slots.of("#1")
 	if err != nil {
 		t.Fatal(err)
 	}

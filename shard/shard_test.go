@@ -118,7 +118,7 @@ func TestSlotNumbers(t *testing.T) {
 		e := joinOn(t, n, l.declare(n)) // 8 shards
 		seen := map[*slot]int{}
 		for number := -20; number <= 20; number++ {
-			s, ok := e.r.slotNumbered(number)
+			s, ok := e.r.slots.numbered(number)
 			if want := number > -9 && number < 8; ok != want {
 				t.Errorf("shard %d exists: %v, want %v", number, ok, want)
 			}
@@ -129,12 +129,12 @@ func TestSlotNumbers(t *testing.T) {
 				t.Errorf("shards %d and %d share a slot", number, other)
 			}
 			seen[s] = number
-			if back, ok := e.r.slotNamed(s.shard); !ok || back != s || s.number != number {
+			if back, ok := e.r.slots.named(s.shard); !ok || back != s || s.number != number {
 				t.Errorf("slot of %d is named %q and has number %d", number, s.shard, s.number)
 			}
 		}
 		for _, name := range []string{"", "x", "01", "+1", "8", fmt.Sprint(math.MinInt64)} {
-			if _, ok := e.r.slotNamed(name); ok {
+			if _, ok := e.r.slots.named(name); ok {
 				t.Errorf("%q names a shard", name)
 			}
 		}
@@ -349,14 +349,14 @@ func TestHopsAreLimited(t *testing.T) {
 		typ := l.declare(n)
 		typ.Role = "dad"
 		e := joinOn(t, n, typ)
-		s, _ := e.r.slotOf("#1")
+		s, _ := e.r.slots.of("#1")
 		message, _, err := e.r.declared.Protocol.Append(nil, say{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for hops := range uint8(5) {
 			head := envelope.Header{Kind: envelope.Message, Hops: hops, Shard: int32(s.number), ID: "#1"}
-			e.r.Receive(troupe.ID{UID: 5}, s.lane, append(head.Append(nil), message...))
+			e.r.receiver.Receive(troupe.ID{UID: 5}, s.lane, append(head.Append(nil), message...))
 		}
 		if got := e.Region().Drops()[DropHops]; got != 2 {
 			t.Errorf("%d messages dropped for hops 3 and 4, want 2", got)
@@ -370,7 +370,7 @@ func TestReceiveRefuses(t *testing.T) {
 		l := newLedger(t)
 		n := w.start()
 		e := joinOn(t, n, l.declare(n))
-		s, _ := e.r.slotOf("#1")
+		s, _ := e.r.slots.of("#1")
 		good := envelope.Header{Kind: envelope.Message, Shard: int32(s.number), ID: "#1"}
 		wrong := good
 		wrong.Shard = (good.Shard + 1) % 8
@@ -391,7 +391,7 @@ func TestReceiveRefuses(t *testing.T) {
 			{[]byte{envelope.Control, 255, 1}, DropControl},
 		} {
 			before := e.Region().Drops()[tt.want]
-			e.r.Receive(n.id, s.lane, tt.frame)
+			e.r.receiver.Receive(n.id, s.lane, tt.frame)
 			if got := e.Region().Drops()[tt.want]; got != before+1 {
 				t.Errorf("frame %x: drops %v, want one more of %q", tt.frame, e.Region().Drops(), tt.want)
 			}

@@ -73,6 +73,7 @@ type typed interface {
 // A shell is the sink behind the refs of one type. It does not change after Join.
 type shell[M any] struct {
 	*router
+	refSink
 	declared Type[M]        // only the fields that mention M are used; router.typ has the others
 	starter  actor.Start[M] // the method value of start, which would cost each entity 24 bytes
 	boxes    sync.Pool      // of *box[M]
@@ -99,6 +100,7 @@ func newShell[M any](t Type[M]) *shell[M] {
 		Retry: t.Retry, Overdue: t.Overdue, RollOut: t.RollOut, Observe: t.Observe,
 		hasStart: t.Start != nil, hasStartSized: t.StartSized != nil, hasProtocol: t.Protocol != nil, hasOrder: t.Order != nil,
 	}}
+	s.refSink.r = s.router
 	if any(t.Stop) != nil && reflect.TypeFor[M]().Kind() == reflect.Interface {
 		s.typ.stop, s.typ.stopInProtocol = reflect.TypeOf(t.Stop), t.Protocol != nil && t.Protocol.Check(t.Stop) == nil
 	}
@@ -123,19 +125,19 @@ func (s *shell[M]) Deliver(ctx context.Context, id string, m M) (err error) {
 		metadata = newTag(sending.metadata)
 	}
 	t := reflect.TypeOf(m)
-	small := r.small.has(addressOf(t))
-	if !small && !r.known.has(addressOf(t)) {
+	small := s.small.has(addressOf(t))
+	if !small && !s.known.has(addressOf(t)) {
 		if err := s.declared.Protocol.Check(m); err != nil {
 			return r.refuse(id, err)
 		}
-		r.learn(t)
+		s.learn(t)
 	}
 	if r.roundtrip {
 		if m, err = s.declared.Protocol.RoundtripChecked(m, r.node.CheckSize); err != nil {
 			return r.refuse(id, err)
 		}
 	}
-	if e, c := r.mailbox(id); c != nil && metadata == nil && (small || s.sizeOf(m) < largeMessage) {
+	if e, c := s.mailbox(id); c != nil && metadata == nil && (small || s.sizeOf(m) < largeMessage) {
 		e.uses.Count()
 		err := (*actor.Cell[M])(unsafe.Pointer(c)).Deliver(ctx, id, m)
 		if err == nil {
@@ -146,7 +148,7 @@ func (s *shell[M]) Deliver(ctx context.Context, id string, m M) (err error) {
 			return r.refuse(id, err)
 		}
 	}
-	to, err := r.slotOf(id)
+	to, err := r.slots.of(id)
 	if err != nil {
 		return r.refuse(id, err)
 	}

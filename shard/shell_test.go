@@ -41,7 +41,7 @@ func TestShellDoesNotAllocateToHideAMessageType(t *testing.T) {
 		Start: func(*actor.Ctx[memo]) (actor.Behavior[memo], error) { return nil, nil },
 	})
 	s.port = new(sink)
-	to, _ := s.slotOf("a")
+	to, _ := s.slots.of("a")
 	to.route.setTarget(ownerAt(1), false)
 	to.route.open()
 	var err error

@@ -10,17 +10,19 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/shard/internal/region"
+	"github.com/troupe-go/troupe/shard/internal/shardid"
 	"github.com/troupe-go/troupe/transport"
 )
 
 // A slot is one shard as this node sees it. It puts the shard's parts under one lock, and connects
 // them to each other and to the router. This file applies the control loop's decisions and timers;
-// slot_send.go has the path of outgoing messages, and slot_receive.go that of incoming frames.
+// slot_send.go has the path of outgoing messages, and [intake] that of incoming frames.
 //
 // The lock makes a change of route and the flush that follows it atomic for all senders. It is never
 // held while an entity runs. Methods whose names end in Locked require it.
@@ -30,13 +32,13 @@ type slot struct {
 	shard string
 
 	mu      sync.Mutex
-	route   route                  // where messages go, and those that wait
-	out     redelivery             // what this node has sent, until it is acknowledged
-	custody custody                // the same for nodes that have left
-	host    *host                  // the entities; nil unless the shard runs here
-	ins     map[troupe.ID]*inbound // the deduplication state for each sender
-	lastIn  *inbound               // caches the last lookup in ins
-	life    liveness
+	route   route      // where messages go, and those that wait
+	out     redelivery // what this node has sent, until it is acknowledged
+	custody custody    // the same for nodes that have left
+	host    *host      // the entities; nil unless the shard runs here
+	in      intake     // what other nodes send here
+
+	lastSign time.Time // when this node last had a sign of life of the shard; see liveness.go
 
 	observed troupe.ID // the home that was last reported to Type.Observe; owned by the control loop
 	meter    meter
@@ -50,6 +52,7 @@ func newSlot(r *router, number int) *slot {
 	s.link = link{port: r.port, tags: r.tags, drops: &r.drops, number: number, lane: r.port.Lane(h.Sum32())}
 	s.out = redelivery{link: &s.link, route: &s.route, budget: r.budget, env: r}
 	s.custody = custody{link: &s.link, budget: r.budget, env: r}
+	s.in = intake{s: s}
 	return s
 }
 
@@ -108,7 +111,7 @@ func (s *slot) setRoute(a region.Route, now time.Time) {
 		to.host = s.host
 	}
 	s.retargetLocked(to, a.Mark)
-	if a.Home == s.r.self && (s.host == nil || s.host.ending) {
+	if a.Home == s.r.self && !s.host.running() {
 		s.r.log.Error("route to a shard that is not hosted here", "shard", s.shard)
 		s.clearRouteLocked()
 		s.requestHomeLocked()
@@ -129,7 +132,7 @@ func (s *slot) setHost(a region.Host, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.host == nil {
-		s.forgetStaleLocked(!a.Await.IsZero())
+		s.in.forgetStaleLocked(!a.Await.IsZero())
 		s.host = newHost(s, a.Epoch)
 		s.host.populate()
 	} else if s.host.ending {
@@ -145,7 +148,7 @@ func (s *slot) setHost(a region.Host, now time.Time) {
 func (s *slot) setOpen(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.host != nil && !s.host.ending {
+	if s.host.running() {
 		s.host.takeBacklog(nil)
 		s.host.await, s.host.waited = troupe.ID{}, true
 		s.flushLocked(now)
@@ -161,7 +164,7 @@ func (s *slot) flushLocked(now time.Time) {
 		return
 	}
 	if to.local() && s.out.Waits() > 0 {
-		s.out.reconcile(&s.inboundLocked(s.r.self).in)
+		s.out.reconcile(&s.in.inboundLocked(s.r.self).in)
 	}
 	pass := func(p *message) bool { return s.passLocked(to, p, now) }
 	done := s.route.flush(pass, func() bool { return s.redeliverLocked(to, now) })
@@ -184,14 +187,14 @@ func (s *slot) flushLocked(now time.Time) {
 func (s *slot) notifyLocked(n notice) bool {
 	frame := s.header(n.kind, n.epoch, troupe.ID{})
 	if n.kind == envelope.CarryDone {
-		frame = window.AppendHeirs(frame, s.dedupStateLocked())
+		frame = window.AppendHeirs(frame, s.in.dedupStateLocked())
 	}
 	if err := s.send(n.to, frame, nil); errors.Is(err, transport.ErrFull) {
 		s.r.control.Retry()
 		return false
 	}
 	if n.kind == envelope.CarryDone {
-		s.ins, s.lastIn = nil, nil
+		s.in.senders, s.in.cached = nil, nil
 	}
 	return true
 }
@@ -306,4 +309,32 @@ func (s *slot) observeHome(home troupe.ID) {
 		s.observed = home
 		s.r.emit(Event{Kind: HomeLearned, Shard: s.shard, Node: home})
 	}
+}
+
+// acknowledged applies an acknowledgement or a heartbeat, and redelivers what the owner lacks.
+func (s *slot) acknowledged(from troupe.ID, c window.Confirmation, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.out.isOwner(from) {
+		s.lastSign = now
+	}
+	if resend := s.out.receive(from, c); resend {
+		s.route.pause()
+		s.flushLocked(now)
+	}
+}
+
+// belongs checks that a shard is that of an id here too.
+func (s *slot) belongs(id string) error {
+	if id == "" {
+		return fmt.Errorf("empty id in shard %d: %w", s.number, ErrDisagree)
+	}
+	number, err := shardid.Of(s.r.typ.ShardOf, id, s.r.typ.Shards)
+	if err != nil {
+		return errors.Join(err, ErrDisagree)
+	}
+	if number != s.number {
+		return fmt.Errorf("entity %s in shard %d, which is %d here: %w", printable.Quote(id), s.number, number, ErrDisagree)
+	}
+	return nil
 }

@@ -66,7 +66,7 @@ func (s *slot) tellRemote(ctx context.Context, to *destination, p *message) erro
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.route.direct.Load() != to, s.r.sealed.Load(), s.r.reliable && forwarded:
+	case s.route.direct.Load() != to, s.r.departure.sealed.Load(), s.r.reliable && forwarded:
 		p.bind(encoded.clone())
 		return s.placeLocked(ctx, p)
 	case s.r.reliable:
@@ -97,7 +97,7 @@ func (s *slot) tellRemote(ctx context.Context, to *destination, p *message) erro
 
 // placeLocked decides where a sender's message goes.
 func (s *slot) placeLocked(ctx context.Context, p *message) (err error) {
-	if s.r.ended.Load() || s.r.sealed.Load() && !p.isAsk() {
+	if s.r.ended.Load() || s.r.departure.sealed.Load() && !p.isAsk() {
 		return s.r.refuse(p.id, ErrEnded)
 	}
 	// An entity's message to itself stays with it, so that those which it sends while it stops

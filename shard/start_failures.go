@@ -23,11 +23,11 @@ func (f *startFailures) record(id string, err error) {
 }
 
 // failedToStart reports whether an entity is backing off, or is among the shard's latest failures.
-func (s *slot) failedToStart(id string) bool {
+func (m *monitor) failedToStart(s *slot, id string) bool {
 	s.mu.Lock()
 	failed := s.host != nil && slices.ContainsFunc(s.host.failures, func(f startFailure) bool { return f.id == id })
 	s.mu.Unlock()
-	return failed || s.r.backoffs.hold(id)
+	return failed || m.r.backoffs.hold(id)
 }
 
 func (f *startFailures) describe() (text string) {

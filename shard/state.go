@@ -60,27 +60,18 @@ func fenceOf[M any](c *actor.Ctx[M]) (*fence.Fence, error) {
 	return r.fenceOf(c.Name())
 }
 
-func (r *router) fenceOf(id string) (*fence.Fence, error) {
-	e := r.active.find(id)
+func (k *refSink) fenceOf(id string) (*fence.Fence, error) {
+	e := k.r.active.find(id)
 	if e == nil {
-		return nil, fmt.Errorf("state of %s: %w", r.Describe(id), ErrNotEntity)
+		return nil, fmt.Errorf("state of %s: %w", k.r.Describe(id), ErrNotEntity)
 	}
-	if e.host.fence == nil || r.replicas.remembered != nil {
-		return nil, fmt.Errorf("state of %s: %w", r.Describe(e.id), ErrNoStore)
+	if e.host.fence == nil || k.r.replicas.remembered != nil {
+		return nil, fmt.Errorf("state of %s: %w", k.r.Describe(e.id), ErrNoStore)
 	}
-	if err := r.storeUse.Need(); err != nil {
-		return nil, fmt.Errorf("state of %s: %w", r.Describe(e.id), err)
+	if err := k.r.storeUse.Need(); err != nil {
+		return nil, fmt.Errorf("state of %s: %w", k.r.Describe(e.id), err)
 	}
 	return e.host.fence, nil
-}
-
-// AwaitActivation returns once the message that has started an entity is in its mailbox. Both happen
-// under the lock of its shard.
-func (r *router) AwaitActivation(id string) {
-	if e := r.active.find(id); e != nil {
-		e.host.s.mu.Lock()
-		defer e.host.s.mu.Unlock()
-	}
 }
 
 // stored returns the store's key for one of the entity's keys. If the ID would make it too long or

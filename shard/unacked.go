@@ -73,7 +73,7 @@ func (r *router) dropUnacked(l *unacked, why Drop, err error) {
 // dropHeld implements custodyEnv.
 func (r *router) dropHeld(sender troupe.ID, frame []byte, why Drop) {
 	p := r.restore(sender, &unacked{frame: frame})
-	if r.dispensable(p.content()) {
+	if r.departure.dispensable(p.content()) {
 		r.drops.Add(why)
 	} else {
 		r.discard(sender, why, ErrUnconfirmed)

@@ -72,18 +72,18 @@ func (a agedWait) at(now time.Time) troupe.Wait {
 }
 
 // account is what this node knows of a shard and one of its entities.
-func (r *router) account(shard, id string) account {
-	s, ok := r.slotNamed(shard)
+func (m *monitor) account(shard, id string) account {
+	s, ok := m.r.slots.named(shard)
 	if !ok {
-		return account{State: fmt.Sprintf("there is no shard %q of %d here", shard, r.typ.Shards)}
+		return account{State: fmt.Sprintf("there is no shard %q of %d here", shard, m.r.typ.Shards)}
 	}
-	a := account{State: s.describe() + s.describeEntities()}
-	a.Home, _ = r.Home(shard)
-	if detail := r.metrics.Detail.Load(); detail != nil && a.Home == r.self {
+	a := account{State: s.describe() + describeEntities(s)}
+	a.Home, _ = m.Home(shard)
+	if detail := m.r.metrics.Detail.Load(); detail != nil && a.Home == m.r.self {
 		a.State += (*detail)(id)
 	}
-	a.Idle = a.Home == r.self && r.active.find(id) == nil && !s.failedToStart(id)
-	waits, deciders, ran := r.control.Why(shard)
+	a.Idle = a.Home == m.r.self && m.r.active.find(id) == nil && !m.failedToStart(s, id)
+	waits, deciders, ran := m.r.control.Why(shard)
 	a.Deciders = deciders
 	for _, w := range append(waits, s.waits()...) {
 		a.Waits = append(a.Waits, aged(w, time.Now()))
@@ -98,30 +98,30 @@ func (r *router) account(shard, id string) account {
 }
 
 // Why implements [Region].
-func (r *router) Why(ctx context.Context, id string) Why {
-	w := Why{Type: r.typ.Name, ID: id, At: time.Now()}
-	s, err := r.slotOf(id)
+func (m *monitor) Why(ctx context.Context, id string) Why {
+	w := Why{Type: m.r.typ.Name, ID: id, At: time.Now()}
+	s, err := m.r.slots.of(id)
 	if err != nil {
 		w.Problem = err.Error()
 		return w
 	}
 	w.Shard = s.shard
-	own := r.account(s.shard, id)
-	w.add(r.self, "asked", own, nil)
+	own := m.account(s.shard, id)
+	w.add(m.r.self, "asked", own, nil)
 	home, idle := own.Home, own.Idle
 	inquire := func(node troupe.ID, part string) account {
-		told, err := askAdmin(ctx, r.node.admin(), node, askAccount{Type: r.typ.Name, Shard: s.shard, ID: id})
+		told, err := askAdmin(ctx, m.r.node.admin(), node, askAccount{Type: m.r.typ.Name, Shard: s.shard, ID: id})
 		w.add(node, part, told, err)
 		idle = idle || told.Idle
 		return told
 	}
 	for _, decider := range own.Deciders {
-		if decider != r.self {
+		if decider != m.r.self {
 			home = cmp.Or(inquire(decider, "decides").Home, home)
 		}
 	}
 	if home.IsZero() && w.healthy() {
-		home, idle = findHost(r.ClusterStats(ctx), s.shard)
+		home, idle = findHost(m.ClusterStats(ctx), s.shard)
 	}
 	known := slices.ContainsFunc(w.Accounts, func(a Account) bool { return a.Node == home })
 	if !home.IsZero() && !known {
@@ -215,4 +215,16 @@ type Trouble struct {
 	// Fatal means that entities ignore cancellation and block their shard's move. Restart the
 	// process.
 	Fatal bool
+}
+
+// describeEntities names the entities that hold up a shard's messages. It visits each one, which is too
+// costly for the error of every ask that times out.
+func describeEntities(s *slot) (text string) {
+	s.mu.Lock()
+	if h := s.host; h != nil {
+		text = h.those("in restart backoff", (*entity).backingOff) + h.those("wait for their turn to start", (*entity).expected)
+		text += h.failures.describe()
+	}
+	s.mu.Unlock()
+	return text + describeSlow(s.entities(), time.Now())
 }

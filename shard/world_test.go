@@ -53,7 +53,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	return &world{t: t, log: slog.New(slog.DiscardHandler), delay: time.Millisecond, nodes: map[member.ID]*fakeNode{}}
+	return &world{t: t, log: newInvariantLog(t), delay: time.Millisecond, nodes: map[member.ID]*fakeNode{}}
 }
 
 // start adds a node that is Up.

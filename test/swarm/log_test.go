@@ -62,12 +62,16 @@ func (j nodeLog) Handle(_ context.Context, r slog.Record) error {
 	}
 	diverges := !j.on[renames] && strings.HasPrefix(r.Message, "run diverged")
 	restarts := r.Message == "actor failed"
-	if !*verbose && !restarts && !diverges {
+	violates := strings.HasPrefix(r.Message, "invariant violated")
+	if !*verbose && !restarts && !diverges && !violates {
 		return nil
 	}
 	text := r.Message
 	for _, a := range slices.AppendSeq(slices.Clone(j.attrs), r.Attrs) {
 		text += fmt.Sprintf(" %.300v", a)
+	}
+	if violates {
+		j.failf("invariant: %s", text)
 	}
 	if diverges {
 		j.failf("divergence: %s", text)

@@ -19,7 +19,7 @@ var runMutants = flag.Bool("mutants", false, "build the library with known fault
 type mutant struct{ name, symptom, file, old, new string }
 
 var mutants = []mutant{
-	{"stalled-shard", "stuck|why", "shard/router_loop.go", "if !r.control.Disagrees() {\n\t\ts.route.requestHome", "if ON && s.host != nil { return }; $0"},
+	{"stalled-shard", "stuck|why", "shard/slot_table.go", "if !t.r.control.Disagrees() {\n\t\ts.route.requestHome", "if ON && s.host != nil { return }; $0"},
 	{"erasure-cancels-its-task", "erasure", "entity/erase_work.go", "id != except", "(ON || $0)"},
 	{"erasure-ignores-its-key", "registration", "entity/erase.go", "complete, err := r.hasReached(", `if ON { ctx = WithKey(ctx, "") }; $0`},
 	{"ended-run-is-unknown", "outcome", "entity/outcome.go", "if isFinal(err)", "$0 && !ON"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -11,47 +12,57 @@ import (
 	"github.com/troupe-go/troupe/shard/internal/transfer"
 )
 
+// A departure takes one type through its node's graceful leave. The node calls leave and then passOn;
+// the other parts only read how far it has come.
+type departure struct {
+	r        *router
+	stopBy   atomic.Pointer[time.Time] // when draining entities have their contexts cancelled
+	leaving  atomic.Bool
+	sealed   atomic.Bool // tells are refused
+	transfer atomic.Pointer[transfer.Transfer]
+}
+
 // leave hands off the node's shards, then gives the messages that it has sent time to be handled.
-func (r *router) leave(ctx context.Context) error {
+func (d *departure) leave(ctx context.Context) error {
 	if deadline, ok := ctx.Deadline(); ok {
-		r.stopBy.Store(new(time.Now().Add(time.Until(deadline) * 7 / 8)))
+		d.stopBy.Store(new(time.Now().Add(time.Until(deadline) * 7 / 8)))
 	}
-	r.leaving.Store(true)
-	if err := r.control.Leave(ctx); err != nil && !r.onlyBuffers() {
+	d.leaving.Store(true)
+	if err := d.r.control.Leave(ctx); err != nil && !d.onlyBuffers() {
 		return err
 	}
-	return r.awaitAcks(ctx, 0.75)
+	return d.awaitAcks(ctx, 0.75)
 }
 
 // onlyBuffers reports whether all that is left here is messages for other nodes' shards, which
 // passOn can transfer.
-func (r *router) onlyBuffers() bool {
-	for s := range r.lockedSlots {
+func (d *departure) onlyBuffers() bool {
+	for s := range d.r.slots.locked {
 		if s.host != nil || s.route.backlog.len() > 0 {
 			return false
 		}
 	}
-	return r.reliable && !r.ended.Load()
+	return d.r.reliable && !d.r.ended.Load()
 }
 
 // passOn runs when nothing on the leaving node hosts entities any more. It refuses further tells
 // and copies those that are still unacknowledged to other nodes. See [custody].
-func (r *router) passOn(ctx context.Context) error {
-	r.sealed.Store(true)
-	if !r.reliable || r.awaitAcks(ctx, 0.1) != nil {
+func (d *departure) passOn(ctx context.Context) error {
+	d.sealed.Store(true)
+	if !d.r.reliable || d.awaitAcks(ctx, 0.1) != nil {
 		return nil
 	}
-	t := transfer.New(r.port)
+	t := transfer.New(d.r.port)
 	var commits []func()
-	for s := range r.allSlots() {
-		commits = append(commits, s.entrust(t))
+	for s := range d.r.slots.all() {
+		commits = append(commits, d.entrust(s, t))
 	}
 	if t.Len() == 0 {
 		return nil
 	}
-	r.transfer.Store(t)
-	if t.Run(ctx, r.control.View()) == 0 {
-		r.warnOfLoss(t)
+	d.transfer.Store(t)
+	if t.Run(ctx, d.r.control.View()) == 0 {
+		d.warnOfLoss(t)
 		return nil
 	}
 	for _, commit := range commits {
@@ -61,41 +72,41 @@ func (r *router) passOn(ctx context.Context) error {
 }
 
 // warnOfLoss logs the messages of a transfer that no node has taken, unless all are hints.
-func (r *router) warnOfLoss(t *transfer.Transfer) {
+func (d *departure) warnOfLoss(t *transfer.Transfer) {
 	lost := 0
 	for _, frame := range t.Messages() {
-		p := r.restore(r.self, &unacked{frame: frame})
-		if !r.dispensable(p.content()) {
+		p := d.r.restore(d.r.self, &unacked{frame: frame})
+		if !d.dispensable(p.content()) {
 			lost++
 		}
 	}
 	if lost > 0 {
-		_, shards := r.unacknowledged()
-		r.log.Warn("no node took over this node's unacknowledged messages; they may be lost",
+		_, shards := d.unacknowledged()
+		d.r.log.Warn("no node took over this node's unacknowledged messages; they may be lost",
 			slog.Int("messages", lost), slog.Any("shards", shards))
 	}
 }
 
 // dispensable reports whether the node is leaving, and loses no data by dropping the message.
-func (r *router) dispensable(message any) bool {
-	return r.leaving.Load() && observe.Of(r.node).Hints.Match(r.typ.Name, message)
+func (d *departure) dispensable(message any) bool {
+	return d.leaving.Load() && observe.Of(d.r.node).Hints.Match(d.r.typ.Name, message)
 }
 
 // awaitAcks waits until the messages sent so far are acknowledged, for a share of the time left in
 // ctx. It ignores later ones, or a node that still serves clients would always wait that long.
-func (r *router) awaitAcks(ctx context.Context, share float64) error {
+func (d *departure) awaitAcks(ctx context.Context, share float64) error {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(share*float64(time.Until(deadline))))
 		defer cancel()
 	}
 	sent := map[*slot]uint64{}
-	for s := range r.lockedSlots {
+	for s := range d.r.slots.locked {
 		_, sent[s], _ = s.out.Span()
 	}
 	for {
 		settled := true
-		for s := range r.lockedSlots {
+		for s := range d.r.slots.locked {
 			settled = settled && s.out.settled(sent[s])
 		}
 		if settled {
@@ -103,7 +114,7 @@ func (r *router) awaitAcks(ctx context.Context, share float64) error {
 		}
 		select {
 		case <-time.After(ackEvery):
-		case <-r.control.Stopped():
+		case <-d.r.control.Stopped():
 			return ErrEnded
 		case <-ctx.Done():
 			return nil
@@ -112,9 +123,9 @@ func (r *router) awaitAcks(ctx context.Context, share float64) error {
 }
 
 // unacknowledged counts what others have not handled yet, and names some of the shards.
-func (r *router) unacknowledged() (n int, some []string) {
+func (d *departure) unacknowledged() (n int, some []string) {
 	const few = 10
-	for s := range r.lockedSlots {
+	for s := range d.r.slots.locked {
 		if waits := s.out.Waits(); waits > 0 {
 			if n += waits; len(some) < few {
 				some = append(some, s.shard)
@@ -126,7 +137,7 @@ func (r *router) unacknowledged() (n int, some []string) {
 
 // entrust adds to t the messages for which this node is responsible, except its own asks, which
 // end with it. commit records that other nodes have them.
-func (s *slot) entrust(t *transfer.Transfer) (commit func()) {
+func (d *departure) entrust(s *slot, t *transfer.Transfer) (commit func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.route.offer(func(p *message) (taken bool) {
@@ -139,7 +150,7 @@ func (s *slot) entrust(t *transfer.Transfer) (commit func()) {
 		}
 		return err == nil
 	})
-	commitOwn, commitHeld := s.out.entrust(t, s.r.self), s.custody.entrust(t)
+	commitOwn, commitHeld := s.out.entrust(t, d.r.self), s.custody.entrust(t)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -155,13 +166,13 @@ const strandEvery = drainGrace
 const allHostsLeave = "all hosts are leaving: %w"
 
 // strand fails the sent and the buffered asks for shards that will get no new home.
-func (r *router) strand(now time.Time) {
-	last, view := r.control.Last(now), r.control.View()
-	for s := range r.lockedSlots {
+func (d *departure) strand(now time.Time) {
+	last, view := d.r.control.Last(now), d.r.control.View()
+	for s := range d.r.slots.locked {
 		hasOwner := s.host != nil || s.route.target != nil && stays(view, s.route.target.home)
 		if stranded := s.out.strand(last && !hasOwner); stranded {
 			asks := s.route.offer(func(p *message) bool { return p.receipt == nil && p.isAsk() })
-			r.dropCharged(DropHomeless, fmt.Errorf(allHostsLeave, ErrHomeless), asks...)
+			d.r.dropCharged(DropHomeless, fmt.Errorf(allHostsLeave, ErrHomeless), asks...)
 		}
 	}
 }

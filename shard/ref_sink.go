@@ -1,0 +1,179 @@
+package shard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/layout"
+	"github.com/troupe-go/troupe/internal/basics/observe"
+	life "github.com/troupe-go/troupe/shard/internal/entity"
+)
+
+// A refSink is the part of a [shell] that does not depend on the message type. It serves senders, and
+// the optional interfaces that package actor looks for behind an entity's ref.
+type refSink struct {
+	r            *router
+	known, small known // named types; those of them whose values are never large
+}
+
+// Explain says how an entity's shard stands here, to an ask that has waited in vain.
+func (k *refSink) Explain(id string) string {
+	s, err := k.r.slots.of(id)
+	if err != nil {
+		return ""
+	}
+	return s.describe()
+}
+
+// Stage refines what was recorded about an ask that has timed out.
+func (k *refSink) Stage(id string, recorded actor.Stage) actor.Stage {
+	s, err := k.r.slots.of(id)
+	if err != nil {
+		return recorded
+	}
+	return s.stage(recorded)
+}
+
+// Expired counts an ask that an entity has skipped.
+func (k *refSink) Expired(id string) {
+	k.r.drops.Add(DropExpired)
+	k.CallerGaveUp(id)
+}
+
+// TimerLost reports a timer of a passivated entity.
+func (k *refSink) TimerLost(name string) { observe.Of(k.r.node).Timers.Lost(k.r.typ.Name, name) }
+
+// mailbox is the direct route to an entity. There is none where messages are put in order.
+func (k *refSink) mailbox(id string) (*entity, *opaqueCell) {
+	if k.r.typ.hasOrder {
+		return nil, nil
+	}
+	return k.r.active.mailbox(id)
+}
+
+// deliverInLine waits once for what the last attempt failed by, and tries again.
+func (k *refSink) deliverInLine(ctx context.Context, id string, failed error, deliver func() error) error {
+	line := &k.r.blocked
+	if full := (*FullError)(nil); errors.As(failed, &full) {
+		line = &k.r.budget.Waiters
+	}
+	p := line.Join(k.r.budget.KeyOf(id))
+	err := deliver() // what it waits for may have come before it was in line
+	if errors.Is(err, actor.ErrFull) {
+		if line == &k.r.blocked {
+			k.r.control.Retry()
+		}
+		select {
+		case <-p.Woken:
+		case <-k.r.control.Stopped():
+		case <-ctx.Done():
+		}
+		err = deliver()
+	}
+	if line.Leave(p) && !errors.Is(err, actor.ErrFull) {
+		line.Wake(1) // perhaps there was more, or nothing was taken
+	}
+	return err
+}
+
+// learn remembers a message type that the protocol names.
+func (k *refSink) learn(t reflect.Type) {
+	if size, ok := layout.SizerOf(t).Constant(); ok && size < largeMessage {
+		k.small.add(addressOf(t))
+	} else {
+		k.known.add(addressOf(t))
+	}
+}
+
+// Handled implements actor.Observer, with shell.Handling. It measures a handler.
+func (k *refSink) Handled(id string, took time.Duration, err error) {
+	k.r.metrics.Handler.Add(took)
+	k.r.metrics.Hot.Add(id)
+	if err != nil {
+		k.r.metrics.Failures.Add(1)
+	}
+}
+
+// The following methods serve admission control. extension.Region documents them.
+
+var _ extension.Region = (*refSink)(nil)
+
+func (*refSink) IsRedelivery(of any) bool {
+	t, ok := of.(*receipt)
+	return ok && t.repeat
+}
+
+func (k *refSink) MayPassivate(id string) bool {
+	e := k.r.active.find(id)
+	return e != nil && !e.always && k.r.typ.Idle > 0 && !k.r.typ.Remember && k.r.typ.stop == nil
+}
+
+func (k *refSink) Active() int64 { return k.r.count.Load() }
+
+func (k *refSink) LeastRecentlyUsed(yield func(id string, cell any) bool) {
+	type usedEntity struct {
+		id      string
+		cell    any
+		lastUse int64
+	}
+	var all []usedEntity
+	for s := range k.r.slots.locked {
+		for i := 0; s.host != nil && i < len(s.host.entities); i++ {
+			if e := s.host.entities[i]; e.state == life.Active {
+				all = append(all, usedEntity{e.id, e.cell(), e.LastUse()})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b usedEntity) int { return cmp.Compare(a.lastUse, b.lastUse) })
+	for i, more := 0, true; more && i < len(all); i++ {
+		if k.MayPassivate(all[i].id) {
+			more = yield(all[i].id, all[i].cell)
+		}
+	}
+}
+
+func (k *refSink) CallerGaveUp(id string) { k.r.monitor.expiries.add(id, time.Now()) }
+
+// AwaitActivation returns once the message that has started an entity is in its mailbox. Both happen
+// under the lock of its shard.
+func (k *refSink) AwaitActivation(id string) {
+	if e := k.r.active.find(id); e != nil {
+		e.host.s.mu.Lock()
+		defer e.host.s.mu.Unlock()
+	}
+}
+
+// known remembers the message types that the protocol has names for: comparing a
+// few addresses is quicker than looking one up.
+type known [8]atomic.Pointer[byte]
+
+// has compares with the known ones, the first ones first. A nil message has no
+// type.
+func (k *known) has(t *byte) bool {
+	for i := range k {
+		if known := k[i].Load(); known == t || known == nil {
+			return known != nil
+		}
+	}
+	return false
+}
+
+// add keeps the first few types, each at most once.
+func (k *known) add(t *byte) {
+	for i := range k {
+		if k[i].CompareAndSwap(nil, t) || k[i].Load() == t {
+			return
+		}
+	}
+}
+
+// addressOf returns the address of a type's description, which is the second word of the interface value.
+func addressOf(t reflect.Type) *byte { return (*[2]*byte)(unsafe.Pointer(&t))[1] }
