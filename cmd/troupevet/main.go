@@ -11,7 +11,8 @@
 //   - steps that follow the order of a map, and whose names lack the key;
 //   - an argument of a call or a child that has the order in which branches have run;
 //   - a method with a value receiver that assigns a field of an entity's state;
-//   - a discarded error of a step, and a discarded future of workflow.Go.
+//   - a discarded error of a step, and a discarded future of workflow.Go;
+//   - outside tests, a Send to a durable type without a method's Ctx, and a workflow without StrictReplay.
 //
 // To silence a finding, write "//troupevet:ignore REASON" at the end of its line, or alone on the line above.
 //
@@ -28,7 +29,7 @@ import (
 var analyzer = &analysis.Analyzer{
 	Name:     "troupevet",
 	Doc:      "report mistakes in Troupe's workflows and entities",
-	Requires: []*analysis.Analyzer{effectsAnalyzer},
+	Requires: []*analysis.Analyzer{effectsAnalyzer, statesAnalyzer},
 	Run:      run,
 }
 

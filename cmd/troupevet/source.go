@@ -199,10 +199,15 @@ func (s *source) fromGet(e ast.Expr) bool {
 
 // dependsOn reports whether an expression is computed from one of the variables.
 func (s *source) dependsOn(e ast.Expr, variables []types.Object) bool {
+	return s.computedFrom(e, func(v *types.Var) bool { return slices.Contains(variables, types.Object(v)) })
+}
+
+// computedFrom reports whether an expression is computed from a variable that matches.
+func (s *source) computedFrom(e ast.Expr, matches func(*types.Var) bool) bool {
 	return reaches(e, func(e ast.Expr) (found bool, more []ast.Expr) {
 		each(e, func(name *ast.Ident) {
 			if v, ok := s.ObjectOf(name).(*types.Var); ok {
-				found = found || slices.Contains(variables, types.Object(v))
+				found = found || matches(v)
 				more = append(more, s.values[v]...)
 			}
 		})

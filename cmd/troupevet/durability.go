@@ -1,0 +1,75 @@
+package main
+
+import (
+	"go/ast"
+	"go/types"
+	"reflect"
+	"slices"
+	"strings"
+
+	"golang.org/x/tools/go/analysis"
+)
+
+// statesAnalyzer records how each package declares its entity types, so that callers in other packages know it.
+var statesAnalyzer = &analysis.Analyzer{
+	Name:       "troupestates",
+	Doc:        "find the durable entity types",
+	FactTypes:  []analysis.Fact{new(declaredStates)},
+	ResultType: reflect.TypeFor[*declaredStates](),
+	Run:        exportStates,
+}
+
+// declaredStates lists entity types by the Go type of their state.
+type declaredStates struct{ Durable, InMemory []string }
+
+// AFact implements analysis.Fact.
+func (*declaredStates) AFact() {}
+
+func exportStates(pass *analysis.Pass) (any, error) {
+	own, all := new(declaredStates), new(declaredStates)
+	for name, instance := range pass.TypesInfo.Instances {
+		f, _ := pass.TypesInfo.Uses[name].(*types.Func)
+		switch nameOf(f) {
+		case entityPkg + ".Stored", entityPkg + ".EventSourced":
+			own.Durable = append(own.Durable, instance.TypeArgs.At(0).String())
+		case entityPkg + ".InMemory":
+			own.InMemory = append(own.InMemory, instance.TypeArgs.At(0).String())
+		}
+	}
+	slices.Sort(own.Durable) // the encoding of a fact must be deterministic
+	slices.Sort(own.InMemory)
+	pass.ExportPackageFact(own)
+	for _, fact := range pass.AllPackageFacts() {
+		of := fact.Fact.(*declaredStates)
+		all.Durable, all.InMemory = append(all.Durable, of.Durable...), append(all.InMemory, of.InMemory...)
+	}
+	return all, nil
+}
+
+func (c *checker) inTest(n ast.Node) bool { return strings.HasSuffix(c.lineOf(n).file, "_test.go") }
+
+// checkSend takes a call of Op.Send. It passes a state that is also used in memory, since it cannot tell the types apart.
+func (c *checker) checkSend(call *ast.CallExpr) {
+	client, ok := types.Unalias(c.TypeOf(call.Args[1])).(*types.Pointer)
+	if !ok {
+		return
+	}
+	state := types.Unalias(client.Elem()).(*types.Named).TypeArgs().At(0).String()
+	declared := c.pass.ResultOf[statesAnalyzer].(*declaredStates)
+	durable := slices.Contains(declared.Durable, state) && !slices.Contains(declared.InMemory, state)
+	inMethod := c.computedFrom(call.Args[0], func(v *types.Var) bool { return typeName(v.Type()) == entityPkg+".Ctx" })
+	if durable && !inMethod {
+		c.reportf(call, "this Send to a durable entity is lost if the node crashes; use SendDurable, or pass the Ctx of a durable method")
+	}
+}
+
+// checkStrictReplay takes a call of workflow.New. It passes options that it cannot see through.
+func (c *checker) checkStrictReplay(call *ast.CallExpr) {
+	mayBeStrict := func(option ast.Expr) bool {
+		made, ok := c.resolve(option).(*ast.CallExpr)
+		return !ok || c.callee(made) == workflowPkg+".StrictReplay" || !strings.HasPrefix(c.callee(made), workflowPkg+".")
+	}
+	if !slices.ContainsFunc(call.Args[2:], mayBeStrict) {
+		c.reportf(call, "a run of this workflow goes on after its replay has diverged, and may repeat or skip an effect; add workflow.StrictReplay()")
+	}
+}
