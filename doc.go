@@ -1,14 +1,31 @@
 // Package troupe runs one node of a cluster of stateful entities.
 //
-// Most applications start in other packages:
+// # Packages for applications
+//
+// Most applications need only these packages. The README has a complete service.
 //
 //   - [github.com/troupe-go/troupe/entity] turns a struct with methods into a durable entity.
 //   - [github.com/troupe-go/troupe/workflow] runs a process of several steps across crashes.
 //   - [github.com/troupe-go/troupe/gateway] serves both over HTTP.
 //   - [github.com/troupe-go/troupe/app] runs a node as a service, with settings, a store and a dashboard.
+//   - One of store/sqlite, store/postgres and store/cassandra keeps the data.
 //
-// The README has a complete service. Most applications can skip the packages whose summary says "low-level", such as
-// actor, shard and persist, on which entity is built, and those "for authors of" stores and other extensions.
+// Add sqlstep, outbox or projection to work with your own tables, deliver and deliver/cron for schedules, and client
+// to call a gateway from Go.
+//
+// # Packages for operations and tests
+//
+//   - [github.com/troupe-go/troupe/manage] serves the dashboard and the API of the command troupe.
+//   - Packages manage/prometheus, manage/otel, app/otlp and intercept provide metrics and traces.
+//   - Packages k8s and discover find the other nodes.
+//   - [github.com/troupe-go/troupe/troupetest] runs a cluster inside a test, and injects faults.
+//   - Package entity/entitytest checks stored types, and the command troupevet checks source code.
+//
+// # Lower-level packages
+//
+// Most applications can skip the rest. Entities are built on actor, shard and persist. Packages singleton, topic,
+// replica, crdt and deliver/flow offer other kinds of distributed state and messaging. Packages store, transport,
+// wire, placement and sbr define the parts of a node that you can configure or replace.
 //
 // # Running a node
 //
