@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
 
+	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -22,19 +22,19 @@ const (
 	Stale             // reads answer what they answered last, as a copy does that is behind
 )
 
-// Faulty is a [store.Store] that injects faults into calls to another.
+// Faulty is a [store.Store] that injects faults into calls to another. It also has the methods of [store.Journal],
+// [store.Inbox], [store.Reminders], [store.Projections], [store.Indexer], [store.Transactor] and most other optional
+// interfaces, which fail if the other store lacks them. [Stale] affects only Holder, Live, Get, List and Table.
 type Faulty struct {
-	store store.Store
+	forwarder
 
 	mu      sync.Mutex
 	fault   Fault
-	delayed []func(context.Context)
-	holders map[string]store.Holding
-	runners map[string][]store.LiveRunner
-	entries map[string]store.Entry
-	pages   map[string][]store.Entry
-	tables  map[string]tables
+	delayed []faulty.Request
+	answers map[any]any // the last of each read, for Stale
 }
+
+type forwarder = faulty.Store
 
 // tables are the two answers of [store.Locks.Table].
 type tables struct {
@@ -46,12 +46,9 @@ var _ store.Store = (*Faulty)(nil)
 
 // NewFaulty wraps a store, initially without a fault.
 func NewFaulty(s store.Store) *Faulty {
-	return &Faulty{
-		store:   s,
-		holders: map[string]store.Holding{}, runners: map[string][]store.LiveRunner{},
-		entries: map[string]store.Entry{}, pages: map[string][]store.Entry{},
-		tables: map[string]tables{},
-	}
+	f := &Faulty{answers: map[any]any{}}
+	f.forwarder = faulty.Wrap(s, injector{f})
+	return f
 }
 
 // Set applies a fault to all following calls.
@@ -69,7 +66,7 @@ func (f *Faulty) Deliver(ctx context.Context) int {
 	f.delayed = nil
 	f.mu.Unlock()
 	for _, call := range calls {
-		call(ctx)
+		_ = call(ctx, false)
 	}
 	return len(calls)
 }
@@ -81,164 +78,75 @@ func (f *Faulty) now() Fault {
 	return f.fault
 }
 
-// through makes a call under the fault in force.
-func through[T any](ctx context.Context, f *Faulty, call func(context.Context) (T, error)) (T, error) {
-	var nothing T
+// An injector makes calls under the fault in force.
+type injector struct{ *Faulty }
+
+func (f injector) Inject(ctx context.Context, _ faulty.Access, call faulty.Request) error {
 	switch f.now() {
 	case LoseRequest:
-		return nothing, fmt.Errorf("%w: the request was lost", store.ErrUnknown)
+		return fmt.Errorf("%w: the request was lost", store.ErrUnknown)
 	case LoseAnswer:
-		_, _ = call(ctx) // the answer is lost, whatever it was
-		return nothing, fmt.Errorf("%w: the answer was lost", store.ErrUnknown)
+		_ = call(ctx, false) // the answer is lost, whatever it was
+		return fmt.Errorf("%w: the answer was lost", store.ErrUnknown)
 	case Delay:
 		f.mu.Lock()
-		f.delayed = append(f.delayed, func(ctx context.Context) { _, _ = call(ctx) })
+		f.delayed = append(f.delayed, call)
 		f.mu.Unlock()
 		fallthrough
 	case Hang:
 		<-ctx.Done()
-		return nothing, fmt.Errorf("%w: no answer: %w", store.ErrUnknown, ctx.Err())
+		return fmt.Errorf("%w: no answer: %w", store.ErrUnknown, ctx.Err())
 	case None, Stale:
 	}
-	return call(ctx)
+	return call(ctx, true)
 }
+
+// A readKey identifies a read by the type of its result, and by its arguments.
+type readKey[T any] string
 
 // read makes a call that changes nothing and remembers its answer for the time
 // when reads are stale.
-func read[T any](ctx context.Context, f *Faulty, last map[string]T, key string, call func(context.Context) (T, error)) (T, error) {
+func read[T any](f *Faulty, key string, call func() (T, error)) (T, error) {
 	if f.now() == Stale {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		return last[key], nil
+		last, _ := f.answers[readKey[T](key)].(T)
+		return last, nil
 	}
-	got, err := through(ctx, f, call)
+	got, err := call()
 	if err == nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		last[key] = got
+		f.answers[readKey[T](key)] = got
 	}
 	return got, err
 }
 
-// none makes a call with nothing but an error through a fault.
-func none(ctx context.Context, f *Faulty, call func(context.Context) error) error {
-	_, err := through(ctx, f, func(ctx context.Context) (struct{}, error) { return struct{}{}, call(ctx) })
-	return err
-}
-
-// Acquire implements [store.Leases].
-func (f *Faulty) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (store.Holding, error) {
-	return through(ctx, f, func(ctx context.Context) (store.Holding, error) { return f.store.Acquire(ctx, name, owner, ttl) })
-}
-
-// Renew implements [store.Leases].
-func (f *Faulty) Renew(ctx context.Context, name, owner string, token store.Token, ttl time.Duration) (store.Holding, error) {
-	return through(ctx, f, func(ctx context.Context) (store.Holding, error) { return f.store.Renew(ctx, name, owner, token, ttl) })
-}
-
-// Release implements [store.Leases].
-func (f *Faulty) Release(ctx context.Context, name, owner string, token store.Token) error {
-	return none(ctx, f, func(ctx context.Context) error { return f.store.Release(ctx, name, owner, token) })
-}
-
 // Holder implements [store.Leases].
 func (f *Faulty) Holder(ctx context.Context, name string) (store.Holding, error) {
-	return read(ctx, f, f.holders, name, func(ctx context.Context) (store.Holding, error) { return f.store.Holder(ctx, name) })
-}
-
-// Found implements [store.Founding].
-func (f *Faulty) Found(ctx context.Context, cluster, proposal string, ttl time.Duration) (string, error) {
-	return through(ctx, f, func(ctx context.Context) (string, error) { return f.store.Found(ctx, cluster, proposal, ttl) })
-}
-
-// Register implements [store.Runners].
-func (f *Faulty) Register(ctx context.Context, r store.Runner, ttl time.Duration) (store.Generation, error) {
-	return through(ctx, f, func(ctx context.Context) (store.Generation, error) { return f.store.Register(ctx, r, ttl) })
-}
-
-// Refresh implements [store.Runners].
-func (f *Faulty) Refresh(ctx context.Context, r store.Runner, g store.Generation, ttl time.Duration) error {
-	return none(ctx, f, func(ctx context.Context) error { return f.store.Refresh(ctx, r, g, ttl) })
-}
-
-// Remove implements [store.Runners].
-func (f *Faulty) Remove(ctx context.Context, r store.Runner, g store.Generation) error {
-	return none(ctx, f, func(ctx context.Context) error { return f.store.Remove(ctx, r, g) })
+	return read(f, name, func() (store.Holding, error) { return f.forwarder.Holder(ctx, name) })
 }
 
 // Live implements [store.Runners].
 func (f *Faulty) Live(ctx context.Context, cluster string) ([]store.LiveRunner, error) {
-	return read(ctx, f, f.runners, cluster, func(ctx context.Context) ([]store.LiveRunner, error) { return f.store.Live(ctx, cluster) })
-}
-
-// Lapsed implements [store.Runners].
-func (f *Faulty) Lapsed(ctx context.Context, cluster string) ([]store.Runner, error) {
-	return through(ctx, f, func(ctx context.Context) ([]store.Runner, error) { return f.store.Lapsed(ctx, cluster) })
-}
-
-// Claim implements [store.State].
-func (f *Faulty) Claim(ctx context.Context, t store.Tenure) error {
-	return none(ctx, f, func(ctx context.Context) error { return f.store.Claim(ctx, t) })
+	return read(f, cluster, func() ([]store.LiveRunner, error) { return f.forwarder.Live(ctx, cluster) })
 }
 
 // Get implements [store.State].
 func (f *Faulty) Get(ctx context.Context, s store.Shard, key string) (store.Entry, error) {
-	return read(ctx, f, f.entries, fmt.Sprintf("%q %q", s, key), func(ctx context.Context) (store.Entry, error) { return f.store.Get(ctx, s, key) })
-}
-
-// Put implements [store.State].
-func (f *Faulty) Put(ctx context.Context, t store.Tenure, key string, at store.Revision, value []byte) (store.Revision, error) {
-	return through(ctx, f, func(ctx context.Context) (store.Revision, error) { return f.store.Put(ctx, t, key, at, value) })
-}
-
-// Delete implements [store.State].
-func (f *Faulty) Delete(ctx context.Context, t store.Tenure, key string, at store.Revision) (store.Revision, error) {
-	return through(ctx, f, func(ctx context.Context) (store.Revision, error) { return f.store.Delete(ctx, t, key, at) })
+	return read(f, fmt.Sprintf("%q %q", s, key), func() (store.Entry, error) { return f.forwarder.Get(ctx, s, key) })
 }
 
 // List implements [store.State].
 func (f *Faulty) List(ctx context.Context, s store.Shard, after string, limit int) ([]store.Entry, error) {
-	return read(ctx, f, f.pages, fmt.Sprintf("%q %q", s, after), func(ctx context.Context) ([]store.Entry, error) { return f.store.List(ctx, s, after, limit) })
-}
-
-// Sit implements [store.Locks].
-func (f *Faulty) Sit(ctx context.Context, r store.Ring, s store.Seat, ttl time.Duration) (store.Token, error) {
-	return through(ctx, f, func(ctx context.Context) (store.Token, error) { return f.store.Sit(ctx, r, s, ttl) })
-}
-
-// Keep implements [store.Locks].
-func (f *Faulty) Keep(ctx context.Context, r store.Ring, s store.Seat, token store.Token, ttl time.Duration) error {
-	return none(ctx, f, func(ctx context.Context) error { return f.store.Keep(ctx, r, s, token, ttl) })
-}
-
-// Rise implements [store.Locks].
-func (f *Faulty) Rise(ctx context.Context, r store.Ring, runner string, token store.Token) error {
-	return none(ctx, f, func(ctx context.Context) error { return f.store.Rise(ctx, r, runner, token) })
-}
-
-// Take implements [store.Locks].
-func (f *Faulty) Take(ctx context.Context, r store.Ring, runner string, token store.Token, shards []string) ([]store.Lock, error) {
-	return through(ctx, f, func(ctx context.Context) ([]store.Lock, error) { return f.store.Take(ctx, r, runner, token, shards) })
-}
-
-// Give implements [store.Locks].
-func (f *Faulty) Give(ctx context.Context, r store.Ring, runner string, token store.Token, locks []store.Lock) error {
-	return none(ctx, f, func(ctx context.Context) error { return f.store.Give(ctx, r, runner, token, locks) })
+	return read(f, fmt.Sprintf("%q %q", s, after), func() ([]store.Entry, error) { return f.forwarder.List(ctx, s, after, limit) })
 }
 
 // Table implements [store.Locks].
 func (f *Faulty) Table(ctx context.Context, r store.Ring) ([]store.TakenSeat, []store.Lock, error) {
-	got, err := read(ctx, f, f.tables, fmt.Sprintf("%q", r), func(ctx context.Context) (got tables, err error) {
-		got.seats, got.locks, err = f.store.Table(ctx, r)
+	got, err := read(f, fmt.Sprintf("%q", r), func() (got tables, err error) {
+		got.seats, got.locks, err = f.forwarder.Table(ctx, r)
 		return got, err
 	})
 	return got.seats, got.locks, err
 }
-
-// RaiseTerm implements [store.Locks].
-func (f *Faulty) RaiseTerm(ctx context.Context, r store.Ring, atLeast uint64) (uint64, error) {
-	return through(ctx, f, func(ctx context.Context) (uint64, error) { return f.store.RaiseTerm(ctx, r, atLeast) })
-}
-
-// Close closes the store, under any fault.
-func (f *Faulty) Close() error { return f.store.Close() }

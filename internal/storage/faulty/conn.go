@@ -2,7 +2,6 @@ package faulty
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -25,7 +24,7 @@ type Conn struct {
 func (d *Database) Connect(kill func()) *Conn { return &Conn{db: d, kill: kill} }
 
 // Store returns the store for the process's node.
-func (c *Conn) Store() store.Store { return calls{c} }
+func (c *Conn) Store() store.Store { return calls{Wrap(c.db, c), c} }
 
 // Freeze holds up all calls until a time. Writes are then carried out without an answer.
 func (c *Conn) Freeze(until time.Time) { c.db.locked(func() { c.frozen = until }) }
@@ -80,32 +79,19 @@ func (c *Conn) nextFault(a Access) callFault {
 
 var errLost = fmt.Errorf("%w: injected", store.ErrUnknown)
 
-func get[T any](ctx context.Context, f callFault, call func(context.Context) (T, error)) (none T, _ error) {
-	var answer T
-	err := do(ctx, f, func(inTime context.Context) error {
-		v, err := call(inTime)
-		if _, late := inTime.(lateContext); !late {
-			answer = v
-		}
-		return err
-	})
-	if errors.Is(err, store.ErrUnknown) {
-		return none, err
-	}
-	return answer, err
+// Inject implements [Injector].
+func (c *Conn) Inject(ctx context.Context, a Access, call Request) error {
+	return c.nextFault(a).apply(ctx, call)
 }
 
-// A lateContext is that of a call whose caller has gone.
-type lateContext struct{ context.Context }
-
-// do makes a call of the store under a fault.
-func do(ctx context.Context, f callFault, call func(context.Context) error) error {
+// apply makes a call of the store under the fault.
+func (f callFault) apply(ctx context.Context, call Request) error {
 	d := f.db
 	d.Count("store calls")
 	later := func(delay time.Duration) {
 		d.Count("late writes")
 		d.locked(func() { d.late = time.Now().Add(max(delay, time.Until(d.late))) })
-		time.AfterFunc(delay, func() { _ = call(lateContext{context.Background()}) })
+		time.AfterFunc(delay, func() { _ = call(context.Background(), false) })
 	}
 	if f.Dead.Load() {
 		time.Sleep(time.Millisecond)
@@ -130,7 +116,7 @@ func do(ctx context.Context, f callFault, call func(context.Context) error) erro
 		time.Sleep(f.after)
 		return errLost
 	}
-	err := call(ctx)
+	err := call(ctx, true)
 	if ended := sleep(ctx, f.after); ended != nil {
 		return ended
 	}
@@ -154,7 +140,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 }
 
 // send copies a batch, as a driver does when it writes it to the network. The receipts come with the answer.
-func (l calls) send(ctx context.Context, a Access, b store.Batch, call func(context.Context, store.Batch) error) error {
+func (c *Conn) send(ctx context.Context, a Access, b store.Batch, call func(context.Context, store.Batch) error) error {
 	receipts := map[*store.Receipt]*store.Receipt{}
 	b.Writes = slices.Clone(b.Writes)
 	for i := range b.Writes {
@@ -173,13 +159,13 @@ func (l calls) send(ctx context.Context, a Access, b store.Batch, call func(cont
 			}
 		}
 	}
-	fault := l.nextFault(a)
-	l.db.locked(func() {
-		if time.Now().Before(l.db.until[Full]) {
+	fault := c.nextFault(a)
+	c.db.locked(func() {
+		if time.Now().Before(c.db.until[Full]) {
 			fault.before += time.Duration(len(b.Writes)) * PerWrite
 		}
 	})
-	err := do(ctx, fault, func(ctx context.Context) error { return call(ctx, b) })
+	err := fault.apply(ctx, func(ctx context.Context, _ bool) error { return call(ctx, b) })
 	for theirs, ours := range receipts {
 		if id, first := ours.Stored(); err == nil && id != 0 {
 			theirs.Fill(id, first)

@@ -1,4 +1,6 @@
-// Package faulty is a memory store with latency and seeded faults, for troupetest.Explore and the whole-system
+// Package faulty injects faults into the calls of a store. A [Store] forwards them through an [Injector].
+//
+// A [Database] is a memory store with latency and seeded faults, for troupetest.Explore and the whole-system
 // simulation. Use it in virtual time.
 package faulty
 
