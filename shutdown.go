@@ -259,23 +259,17 @@ func (n *Node) runEndTasks() error {
 	}
 	limit := n.leave.extend(n.plan.Components)
 	n.enter(shutdown.PhaseComponents, limit, names...)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	done := wake.Go(func() {
 		for _, t := range end {
 			t.Run()
 			n.progress.Done(shutdown.PhaseComponents, t.Name)
 		}
-	}()
-	late := time.NewTimer(limit)
-	defer late.Stop()
-	select {
-	case <-done:
-		return nil
-	case <-late.C:
+	})
+	if overdue := wake.Pause(done, limit); overdue {
 		_, _, _, tasks := n.progress.State()
 		return &OverdueError{Phase: shutdown.PhaseComponents, Tasks: tasks, After: limit}
 	}
+	return nil
 }
 
 // leaveStore waits for who asks the store or looks for other nodes, and frees this
@@ -283,24 +277,18 @@ func (n *Node) runEndTasks() error {
 func (n *Node) leaveStore(crash bool) error {
 	limit := n.leave.extend(n.plan.Store)
 	n.enter(shutdown.PhaseStore, limit)
-	late := time.NewTimer(limit)
-	defer late.Stop()
 	ctx, cancel := context.WithTimeout(context.Background(), limit*3/4)
 	defer cancel()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	done := wake.Go(func() {
 		n.admission.Close()
 		n.failover.Close()
 		n.lease.Close(ctx)
 		n.discovery.Close(ctx, crash)
-	}()
-	select {
-	case <-done:
-		return nil
-	case <-late.C:
+	})
+	if overdue := wake.Pause(done, limit); overdue {
 		return &OverdueError{Phase: shutdown.PhaseStore, After: limit}
 	}
+	return nil
 }
 
 // closeLinks writes what is queued, unless the node was killed. A peer that does

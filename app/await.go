@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -17,10 +18,8 @@ func awaitStore(ctx context.Context, d Database, log *slog.Logger) (store.Store,
 	first := err
 	for isUnavailable(err) && ctx.Err() == nil {
 		log.Warn("waiting for the database", "error", err)
-		select {
-		case <-time.After(time.Second):
+		if elapsed := wake.Sleep(ctx, time.Second); elapsed {
 			s, err = d.Open(ctx)
-		case <-ctx.Done():
 		}
 	}
 	if err != nil && ctx.Err() != nil {

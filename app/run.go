@@ -20,6 +20,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/headroom"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/operations/exporters"
 	"github.com/troupe-go/troupe/internal/operations/upgraded"
 	"github.com/troupe-go/troupe/manage"
@@ -110,12 +111,10 @@ func Run(ctx context.Context, c Config, start StartFunc) (err error) {
 
 // leave stops the node gracefully, or returns why it has stopped.
 func (p *process) leave(ctx context.Context) error {
-	select {
-	case <-p.node.Done():
+	if wake.IsClosed(p.node.Done()) {
 		return p.node.Err()
-	default:
-		return p.node.Leave(context.WithoutCancel(ctx))
 	}
+	return p.node.Leave(context.WithoutCancel(ctx))
 }
 
 // drain waits for the application's requests and closes its sockets, both at once.

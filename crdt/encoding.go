@@ -3,6 +3,7 @@ package crdt
 import (
 	"fmt"
 
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -70,10 +71,10 @@ func (d *Delta[T]) UnmarshalBinary(data []byte) error {
 	return r.Err
 }
 
-func header(name string) []byte { return lattice.AppendString([]byte{formatVersion}, name) }
+func header(name string) []byte { return fields.AppendBytes([]byte{formatVersion}, name) }
 
 func readHeader(data []byte, name string) *lattice.Reader {
-	r := &lattice.Reader{Data: data}
+	r := lattice.NewReader(data)
 	if v := r.Uint(); v != formatVersion {
 		r.Require(false, fmt.Sprintf("format version %d, want %d", v, formatVersion))
 	}

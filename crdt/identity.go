@@ -1,11 +1,12 @@
 package crdt
 
 import (
-	"encoding/binary"
 	"io"
 	"reflect"
 
 	"github.com/fxamacker/cbor/v2"
+
+	"github.com/troupe-go/troupe/internal/basics/fields"
 )
 
 // identify returns the encoding of a set element or a map key. It omits each struct field that
@@ -42,7 +43,6 @@ const (
 	majorMask  = 0xe0
 	majorArray = 0x80
 	majorMap   = 0xa0
-	length8    = 24
 	length16   = 25
 )
 
@@ -65,21 +65,12 @@ func parseItem(data []byte) (it item, rest []byte, err error) {
 		rest, err = cbor.UnmarshalFirst(data, &it.raw)
 		return it, rest, err
 	}
-	it.major, rest = data[0]&majorMask, data[1:]
-	n := int(data[0] &^ majorMask)
-	switch {
-	case n >= length8 && len(rest) <= n-length8:
-		return it, nil, io.ErrUnexpectedEOF
-	case n == length8:
-		n, rest = int(rest[0]), rest[1:]
-	case n == length16:
-		n, rest = int(binary.BigEndian.Uint16(rest)), rest[2:]
-	}
-	if n > len(rest) {
+	major, n, rest, ok := fields.CutHead(data)
+	if !ok || n > uint64(len(rest)) {
 		return it, nil, io.ErrUnexpectedEOF
 	}
-	it.children = make([]item, n)
-	for i := 0; i < n && err == nil; i++ {
+	it.major, it.children = major, make([]item, n)
+	for i := 0; i < len(it.children) && err == nil; i++ {
 		var key cbor.RawMessage
 		if it.major == majorMap {
 			if rest, err = cbor.UnmarshalFirst(rest, &key); err != nil {
@@ -113,14 +104,7 @@ func (it *item) append(b []byte) []byte {
 			n++
 		}
 	}
-	switch {
-	case n < length8:
-		b = append(b, it.major|byte(n))
-	case n <= 0xff:
-		b = append(b, it.major|length8, byte(n))
-	default:
-		b = binary.BigEndian.AppendUint16(append(b, it.major|length16), uint16(n))
-	}
+	b = fields.AppendHead(b, it.major, uint64(n))
 	for i := range it.children {
 		if child := &it.children[i]; !child.omitted {
 			b = child.append(append(b, child.key...))

@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/engine"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/live"
@@ -85,10 +86,7 @@ func isGone(v *troupe.View, id troupe.ID) bool {
 func (c *connections) observer(next func(shard.Event)) func(shard.Event) {
 	return func(e shard.Event) {
 		if e.Kind == shard.HomeLearned && e.Node == c.node {
-			select {
-			case c.rescan <- struct{}{}:
-			default:
-			}
+			wake.Signal(c.rescan)
 		}
 		if next != nil {
 			next(e)

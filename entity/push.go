@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/persist"
 )
@@ -136,10 +137,7 @@ func (p *push) listen(ctx context.Context, to *client, id string, yield func(any
 	}
 	ready := make(chan struct{}, 1)
 	conn, err := connect(ctx, to, p.of, id, live.Options{Pushes: []string{p.name}, Ready: func() {
-		select {
-		case ready <- struct{}{}:
-		default:
-		}
+		wake.Signal(ready)
 	}})
 	if err == nil {
 		defer conn.Close()
@@ -167,10 +165,7 @@ func awaitPush(ctx context.Context, conn *live.Conn, ready <-chan struct{}) (*li
 		if next != nil || err != nil {
 			return next, err
 		}
-		select {
-		case <-ready:
-		case <-ctx.Done():
-		}
+		wake.Await(ctx, ready)
 	}
 	return nil, ctx.Err()
 }

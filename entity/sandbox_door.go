@@ -10,6 +10,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -150,9 +151,7 @@ func (d *sandboxDoor) passivate(id string, e *sandboxEntity) {
 	if idle {
 		e.passivated = e.cell.Passivate()
 	}
-	select {
-	case <-e.ended:
-	default:
+	if !wake.IsClosed(e.ended) {
 		e.idle.Reset(max(d.idle/4, time.Millisecond))
 	}
 }

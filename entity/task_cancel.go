@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
@@ -62,9 +62,7 @@ func (c *cancellations) cancel(id string) {
 
 func (c *cancellations) findMoved(working context.Context) {
 	for more := true; more; {
-		select {
-		case <-time.After(checkHomesEvery):
-		case <-working.Done():
+		if elapsed := wake.Sleep(working, checkHomesEvery); !elapsed {
 			return
 		}
 		c.mu.Lock()

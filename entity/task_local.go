@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/store"
@@ -38,9 +40,7 @@ type localAttempts struct {
 func (l *localAttempts) plan() (TaskID, *work.Claim) {
 	e := l.e
 	id := newTaskID(e.kind.name)
-	select {
-	case <-e.ready:
-	default:
+	if !wake.IsClosed(e.ready) {
 		return id, nil
 	}
 	if e.tasks == nil || e.work.Load() == nil {
@@ -179,7 +179,7 @@ func (a *localAttempt) handOver() {
 	e, run := a.all.e, a.run
 	defer e.cancels.claimed(run.ID)
 	a.hold.Deliver()
-	for delay := 10 * time.Millisecond; ; delay = min(2*delay, localFor) {
+	for delay := 10 * time.Millisecond; ; delay = timing.Double(delay, localFor) {
 		if e.local(run.ID) {
 			delay = localFor
 		}
@@ -207,8 +207,5 @@ func (a *localAttempt) requestIsGone() bool {
 
 // claimStored is called by the task's entity.
 func (a *localAttempt) claimStored(context.Context) {
-	select {
-	case a.stored <- struct{}{}:
-	default:
-	}
+	wake.Signal(a.stored)
 }

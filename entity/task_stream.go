@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/stream"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
@@ -83,10 +84,7 @@ func newTaskOutput(e *executor, run work.Run, a attempt) *stream.Output {
 	open := func(ctx context.Context, name string) (int64, error) {
 		if local := e.locals.find(run.ID); local != nil { // the task needs its entity now
 			go local.handOverUnlessDecided()
-			select {
-			case <-local.handed:
-			case <-ctx.Done():
-			}
+			wake.Await(ctx, local.handed)
 		}
 		return e.kind.openStream(ctx, e.tasks, run.ID, openRequest{run.Claim, name})
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/structure"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -49,11 +51,9 @@ func (v *versions) publish() {
 		return
 	}
 	go func() {
-		for delay := 100 * time.Millisecond; ; delay = min(2*delay, 5*time.Second) {
-			select {
-			case <-v.node.Done():
+		for delay := 100 * time.Millisecond; ; delay = timing.Double(delay, 5*time.Second) {
+			if elapsed := wake.Pause(v.node.Done(), delay); !elapsed {
 				return
-			case <-time.After(delay):
 			}
 			if err := v.put(data); store.Refused(err) {
 				v.node.Log().Warn("the schema of the type's arguments cannot be stored", slog.String("type", v.tenure.Shard.ID), slog.Any("error", err))

@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
@@ -249,9 +250,7 @@ func (w *watches) track(request context.Context, id string, cancel context.Cance
 
 func (w *watches) checkHomes() {
 	for more := true; more; {
-		select {
-		case <-time.After(checkHomesEvery):
-		case <-w.node.Done():
+		if elapsed := wake.Pause(w.node.Done(), checkHomesEvery); !elapsed {
 			return
 		}
 		w.mu.Lock()

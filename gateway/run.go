@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/errtree"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/workflow"
 )
 
@@ -79,10 +80,8 @@ func (x *exchange) awaitRun(w waitable) error {
 	defer cancel()
 	closing := x.shutdown()
 	go func() {
-		select {
-		case <-closing:
+		if woken := wake.Await(ctx, closing); woken {
 			cancel()
-		case <-ctx.Done():
 		}
 	}()
 	result, err := w.result(ctx, x.id)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/internal/operations/upgraded"
 	"github.com/troupe-go/troupe/shard"
@@ -113,10 +114,7 @@ func (s *socket) watch(ctx context.Context) error {
 		s.views = append(s.views, v)
 	}
 	for _, v := range s.views {
-		select {
-		case <-v.feed.begun:
-		case <-ctx.Done():
-		}
+		wake.Await(ctx, v.feed.begun)
 	}
 	switch {
 	case s.ctx.Err() != nil:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/extension"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/live"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -157,7 +158,7 @@ func (f *feed) follow(ctx context.Context) (failure error) {
 func (f *feed) pauseAfterResult(ctx context.Context) {
 	const small = 512 // bytes
 	if len(*f.frame) <= small {
-		pause(ctx, viewEvery)
+		wake.Sleep(ctx, viewEvery)
 		return
 	}
 	f.api.joins.pauseView(ctx, entityKey{f.key.client, f.key.id})
@@ -167,7 +168,7 @@ func (f *feed) pauseAfterResult(ctx context.Context) {
 func (f *feed) readDeleted(ctx context.Context, first bool) (any, error) {
 	if !first {
 		f.api.feeds.remove(f)
-		pause(ctx, afterDeletion)
+		wake.Sleep(ctx, afterDeletion)
 	}
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -210,12 +211,5 @@ func (f *feed) fail(err error) {
 	defer f.mu.Unlock()
 	for v := range f.views {
 		v.socket.closeAfterPushes(err)
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

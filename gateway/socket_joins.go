@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 const (
@@ -53,7 +55,7 @@ func (j *joins) inBurst(key entityKey) bool {
 // pauseView waits between two results of a view: for viewEvery, and longer during a burst of joins.
 func (j *joins) pauseView(ctx context.Context, key entityKey) {
 	for range maxBurstPause / viewEvery {
-		pause(ctx, viewEvery)
+		wake.Sleep(ctx, viewEvery)
 		if !j.inBurst(key) {
 			return
 		}

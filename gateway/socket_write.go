@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/live"
 )
 
@@ -131,10 +132,8 @@ func (s *socket) showLifeDuringCall() (stop func()) {
 	slow := time.AfterFunc(busyKeepAlive, func() {
 		for {
 			s.run(func() { s.write(emptyFrame) })
-			select {
-			case <-done:
+			if elapsed := wake.Pause(done, busyKeepAlive); !elapsed {
 				return
-			case <-time.After(busyKeepAlive):
 			}
 		}
 	})

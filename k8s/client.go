@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/textfile"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
@@ -134,7 +135,7 @@ type request struct {
 func (c *Client) call(ctx context.Context, r request, response any) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
+	for backoff := 50 * time.Millisecond; ; backoff = timing.Double(backoff, time.Second) {
 		err := c.try(ctx, r, response)
 		status, answered := errors.AsType[*StatusError](err)
 		if err == nil || answered && !status.temporary() {

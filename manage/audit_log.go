@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
@@ -77,10 +78,7 @@ func (l *auditLog) add(text, client string) {
 }
 
 func (l *auditLog) requestSave() {
-	select {
-	case l.changed <- struct{}{}:
-	default:
-	}
+	wake.Signal(l.changed)
 }
 
 func (l *auditLog) keepSaving() {

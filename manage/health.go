@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/shard"
 )
@@ -248,10 +249,5 @@ func (r *readiness) started(v *member.View, regions []shard.Region) health {
 }
 
 func isDone(done <-chan struct{}) bool {
-	select {
-	case <-done:
-		return true
-	default:
-		return false
-	}
+	return wake.IsClosed(done)
 }

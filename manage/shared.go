@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // A sharedRead keeps the result of a read from the store, so that its cost does not depend on the number of clients.
@@ -35,10 +36,7 @@ func (s *sharedRead[T]) get(ctx context.Context, n *troupe.Node, read func(conte
 	reading := s.reading
 	s.mu.Unlock()
 	if reading != nil {
-		select {
-		case <-reading:
-		case <-ctx.Done():
-		}
+		wake.Await(ctx, reading)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,10 +65,8 @@ func (s *sharedRead[T]) refresh(n *troupe.Node, read func(context.Context) (T, e
 func whileRunning(n *troupe.Node, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	go func() {
-		select {
-		case <-n.Done():
+		if woken := wake.Await(ctx, n.Done()); woken {
 			cancel()
-		case <-ctx.Done():
 		}
 	}()
 	return ctx, cancel

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/storage/pgtables"
@@ -59,7 +60,9 @@ func (m *message) check() error {
 }
 
 // retryDelay returns how long a refused message is held.
-func (m *message) retryDelay() time.Duration { return time.Second << min(max(m.refusals, 0), 6) }
+func (m *message) retryDelay() time.Duration {
+	return timing.Backoff(m.refusals, time.Second, 64*time.Second)
+}
 
 type table struct{ db appsql.DB }
 

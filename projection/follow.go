@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -37,10 +38,7 @@ func Follow(ctx context.Context, source LiveSource, id string, after int64) iter
 		}
 		f := follower{feed, id, after, yield}
 		for f.follow(ctx, source) {
-			select {
-			case <-time.After(followRetry):
-			case <-ctx.Done():
-			}
+			wake.Sleep(ctx, followRetry)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
 )
@@ -162,7 +163,7 @@ func (m *monitor) setFailure(subject workerID, err error) {
 		delete(m.failures, subject)
 		return
 	}
-	m.failures[subject] = failure{cmp.Or(m.failures[subject].since, time.Now()), printable(err)}
+	m.failures[subject] = failure{cmp.Or(m.failures[subject].since, time.Now()), printable.Text(fmt.Sprint(err))}
 }
 
 // Find returns a projection that is joined on the node, or [ErrNotFound].

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -128,10 +129,7 @@ func (s *shardSet) add(shards ...string) {
 	for _, shard := range shards {
 		s.shards[shard] = true
 	}
-	select {
-	case s.ready <- struct{}{}:
-	default:
-	}
+	wake.Signal(s.ready)
 }
 
 func (s *shardSet) take() []string {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/store"
 )
@@ -39,7 +40,7 @@ func newProgress() *progress {
 }
 
 func nextBackoff(d time.Duration) time.Duration {
-	return min(max(2*d, 100*time.Millisecond), 5*time.Second)
+	return max(100*time.Millisecond, timing.Double(d, 5*time.Second))
 }
 
 // wake queues a shard. One that no scan has seen is new, and starts at position 0.

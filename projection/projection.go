@@ -16,6 +16,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
@@ -192,7 +193,7 @@ func (p *Projection) CatchUp(ctx context.Context) error {
 		heads[o.Shard] = o.Head
 	}
 	for err == nil && slices.ContainsFunc(offsets, func(o store.Offset) bool { return o.Position < heads[o.Shard] }) {
-		if !sleep(ctx.Done(), checkpointEvery/2) {
+		if !wake.Sleep(ctx, checkpointEvery/2) {
 			return ctx.Err()
 		}
 		offsets, err = p.db.Offsets(ctx, p.id)
@@ -212,13 +213,4 @@ func Retire(ctx context.Context, n *troupe.Node, name string) error {
 		return fmt.Errorf("%w: %.100q", ErrNotFound, name)
 	}
 	return err
-}
-
-func sleep(done <-chan struct{}, d time.Duration) (elapsed bool) {
-	select {
-	case <-time.After(d):
-		return true
-	case <-done:
-		return false
-	}
 }

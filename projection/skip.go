@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -30,7 +31,7 @@ func (p *Projection) Skip(ctx context.Context, entity string, seq int64) error {
 	passed := func(o store.Offset) bool { return o.Shard == s.Shard && o.Position >= s.Position }
 	for {
 		_ = p.workers.refs[workerOf(s.Shard, p.config.Workers)].Tell(ctx, signal{Skip: s}) // it is repeated
-		if !sleep(ctx.Done(), checkpointEvery) {
+		if !wake.Sleep(ctx, checkpointEvery) {
 			return fmt.Errorf("the event may still be skipped; its worker is busy, or runs an older release: %w", ctx.Err())
 		}
 		offsets, _ := p.db.Offsets(ctx, p.id) // likewise

@@ -17,6 +17,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/crdt"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
 )
@@ -160,11 +161,8 @@ func (k *Key[T]) call(ctx context.Context, verb string, level Level, f func(cont
 	if level == 0 || level < All {
 		return k.failed(verb, errors.New("invalid level: use Local, Majority, All or a positive number of Nodes"))
 	}
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, DefaultTimeout)
-		defer cancel()
-	}
+	ctx, cancel := wake.WithDefaultTimeout(ctx, DefaultTimeout)
+	defer cancel()
 	err := ctx.Err()
 	if err == nil && k.durable {
 		err = k.s.storage.load(ctx, k.name, k.typ)

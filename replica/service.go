@@ -95,9 +95,9 @@ func (s *service) start() (err error) {
 		return troupe.ErrEnding
 	}
 	s.node.Events(func(e troupe.Event) {
-		wake.Offer(s.wake, struct{}{})
+		wake.Signal(s.wake)
 		if _, ok := e.(troupe.MemberRemoved); ok && s.storage.active.Load() {
-			wake.Offer(s.storage.rescan, struct{}{})
+			wake.Signal(s.storage.rescan)
 		}
 	})
 	return nil
@@ -123,7 +123,7 @@ func (s *service) do(f func(*replicator.Core) error) error {
 	planned := s.core.Wake()
 	err := f(s.core)
 	if s.core.Wake().Before(planned) {
-		wake.Offer(s.wake, struct{}{})
+		wake.Signal(s.wake)
 	}
 	out = s.core.Take()
 	for _, r := range out.Done {
@@ -132,7 +132,7 @@ func (s *service) do(f func(*replicator.Core) error) error {
 	}
 	for _, key := range out.Changed {
 		for w := range s.watchers[key] {
-			wake.Offer(w, struct{}{})
+			wake.Signal(w)
 		}
 	}
 	return err
@@ -169,7 +169,7 @@ func (s *service) Receive(from troupe.ID, _ transport.Lane, payload []byte) {
 // NoPort is called on the control lane, which must not wait for the mutex.
 func (s *service) NoPort(from troupe.ID) {
 	s.absent.Store(from, nil)
-	wake.Offer(s.wake, struct{}{})
+	wake.Signal(s.wake)
 }
 
 func (s *service) tick(c *replicator.Core) {

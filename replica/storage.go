@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/replica/internal/replicator"
@@ -40,7 +41,7 @@ type storage struct {
 
 func (st *storage) activate() {
 	if !st.active.Swap(true) {
-		wake.Offer(st.rescan, struct{}{})
+		wake.Signal(st.rescan)
 	}
 }
 
@@ -84,7 +85,7 @@ func (st *storage) save(ctx context.Context, key string, t *lattice.Type) error 
 	defer unlock()
 	st.saving.Store(key, time.Now())
 	defer st.saving.Delete(key)
-	for backoff := time.Millisecond; l.saved < called; backoff = min(2*backoff, maxBackoff) {
+	for backoff := time.Millisecond; l.saved < called; backoff = timing.Double(backoff, maxBackoff) {
 		began := st.clock.Add(1)
 		switch err := st.write(ctx, key, t); {
 		case err == nil:

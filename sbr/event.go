@@ -1,12 +1,15 @@
 package sbr
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // An Event is a notification from a [Resolver]: [Noticed], [CameBack] or [Decision].
@@ -76,7 +79,7 @@ func (r *Resolver) news(now time.Time) Event {
 	}
 	if r.watch.since.IsZero() {
 		r.watch.since = now
-		r.watch.next = later(r.watch.next, now.Add(newsAfter))
+		r.watch.next = timing.Later(r.watch.next, now.Add(newsAfter))
 	}
 	if !r.hasNews() || now.Before(r.watch.next) {
 		return nil
@@ -195,24 +198,11 @@ const named = 5
 
 // names lists addresses, not more than a line can hold.
 func names(ids []member.ID) string {
-	if len(ids) == 0 {
-		return "nobody"
+	texts := make([]string, len(ids))
+	for i, id := range ids {
+		texts[i] = id.Address.String()
 	}
-	texts := make([]string, 0, named)
-	for _, id := range ids[:min(len(ids), named)] {
-		texts = append(texts, id.Address.String())
-	}
-	if more := len(ids) - named; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(texts, ", "), more)
-	}
-	return strings.Join(texts, ", ")
+	return cmp.Or(printable.List(texts, named), "nobody")
 }
 
 func round(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }
-
-func later(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return b
-	}
-	return a
-}

@@ -1,6 +1,10 @@
 package sbr
 
-import "time"
+import (
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
+)
 
 // AllowPause tells the resolver that its node stops processing while [Resolver.PausedSince] is not
 // zero. With [LeaseMajority], the larger side then waits for an unavailable store instead of
@@ -50,7 +54,7 @@ func (r *Resolver) pauseAt() time.Time {
 	case p.ruledOut:
 		return time.Time{}
 	}
-	return later(r.stableAt(), soonest(r.unstableUntil(), r.stableAt().Add(AskWithin)))
+	return timing.Later(r.stableAt(), timing.Earliest(r.unstableUntil(), r.stableAt().Add(AskWithin)))
 }
 
 func (r *Resolver) pauseIfOverdue(now time.Time) {

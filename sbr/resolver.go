@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // Resolver is one node's split brain resolver. It tracks its data center's membership and how long
@@ -19,8 +20,8 @@ type Resolver struct {
 	settings   Settings
 
 	members      []member.Member // in the order of member.ID.Compare
-	unreachable  []member.ID     // sorted
-	unreached    unreached       // counts them
+	unreachable  member.Set
+	unreached    unreached // counts them
 	observations []member.Observation
 	seen         []member.ID
 	leader       member.ID
@@ -172,7 +173,7 @@ func (r *Resolver) tick(now time.Time, awaiting bool) Output {
 		return r.carryOut(now, r.waited(now, r.downEverybody(now)))
 	case !r.responsible() || now.Before(r.stableAt()):
 	case awaiting && now.Before(r.awaitsUntil()):
-		r.again = earlier(now.Add(awaitedFor/6), r.awaitsUntil())
+		r.again = timing.Earliest(now.Add(awaitedFor/6), r.awaitsUntil())
 	default:
 		d := r.waited(now, Decide(r.settings.Strategy, r.situation()))
 		if d.NeedsLease() && len(d.Down) > 0 && !d.DryRun {
@@ -260,18 +261,7 @@ const awaitedFor = 3 * time.Second
 
 // awaitsUntil is when that wait ends. It is no reason to down everybody.
 func (r *Resolver) awaitsUntil() time.Time {
-	until := r.stableAt().Add(awaitedFor)
-	if limit := r.unstableUntil(); !limit.IsZero() {
-		until = earlier(until, limit)
-	}
-	return until
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
+	return timing.Earliest(r.stableAt().Add(awaitedFor), r.unstableUntil())
 }
 
 // unstableUntil is when patience with changing reachability ends; zero for never.
@@ -313,7 +303,7 @@ func (r *Resolver) decision(a Action, reason string) Decision {
 func (r *Resolver) wake() time.Time {
 	wake := r.pauseAt()
 	if !r.down && r.wasIn && r.hasNews() {
-		wake = soonest(wake, r.watch.next)
+		wake = timing.Earliest(wake, r.watch.next)
 	}
 	if r.idle() {
 		return wake
@@ -322,18 +312,10 @@ func (r *Resolver) wake() time.Time {
 		return r.changed // at once
 	}
 	if until := r.unstableUntil(); !until.IsZero() {
-		wake = soonest(wake, until.Add(1))
+		wake = timing.Earliest(wake, until.Add(1))
 	}
 	if r.responsible() {
-		wake = soonest(wake, later(r.stableAt(), r.again))
+		wake = timing.Earliest(wake, timing.Later(r.stableAt(), r.again))
 	}
 	return wake
-}
-
-// soonest is the earlier of two times, of which the zero one is never.
-func soonest(a, b time.Time) time.Time {
-	if a.IsZero() {
-		return b
-	}
-	return earlier(a, b)
 }

@@ -134,10 +134,7 @@ func sorted(ids []member.ID) []member.ID {
 	return slices.Compact(ids)
 }
 
-func contains(set []member.ID, id member.ID) bool {
-	_, ok := slices.BinarySearchFunc(set, id, member.ID.Compare)
-	return ok
-}
+func contains(set member.Set, id member.ID) bool { return set.Has(id) }
 
 func union(a, b []member.ID) []member.ID { return sorted(slices.Concat(a, b)) }
 

@@ -57,16 +57,16 @@ func (r *Resolver) drop(id member.ID) {
 		if i, ok := r.find(id); ok {
 			r.members = slices.Delete(r.members, i, i+1)
 		}
-		r.unreachable = without(r.unreachable, id)
+		r.unreachable.Remove(id)
 	})
 }
 
 func (r *Resolver) reach(id member.ID, reachable bool) {
 	r.amend(id, func() {
 		if reachable {
-			r.unreachable = without(r.unreachable, id)
+			r.unreachable.Remove(id)
 		} else {
-			r.unreachable = with(r.unreachable, id)
+			r.unreachable.Add(id)
 		}
 	})
 }
@@ -82,24 +82,6 @@ func (r *Resolver) missed() []member.ID {
 		u.list = slices.DeleteFunc(slices.Clone(r.unreachable), func(id member.ID) bool { return !r.mayDown(id) })
 	}
 	return u.list
-}
-
-// with adds to a set that nobody else has.
-func with(set []member.ID, id member.ID) []member.ID {
-	i, there := slices.BinarySearchFunc(set, id, member.ID.Compare)
-	if there {
-		return set
-	}
-	return slices.Insert(set, i, id)
-}
-
-// without takes away from a set that nobody else has.
-func without(set []member.ID, id member.ID) []member.ID {
-	i, there := slices.BinarySearchFunc(set, id, member.ID.Compare)
-	if !there {
-		return set
-	}
-	return slices.Delete(set, i, i+1)
 }
 
 // covers tells whether a set has all of another one.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/shard/internal/transfer"
 )
@@ -169,19 +169,10 @@ const allHostsLeave = "all hosts are leaving: %w"
 func (d *departure) strand(now time.Time) {
 	last, view := d.r.control.Last(now), d.r.control.View()
 	for s := range d.r.slots.locked {
-		hasOwner := s.host != nil || s.route.target != nil && stays(view, s.route.target.home)
+		hasOwner := s.host != nil || s.route.target != nil && member.Stays(view, s.route.target.home)
 		if stranded := s.out.strand(last && !hasOwner); stranded {
 			asks := s.route.offer(func(p *message) bool { return p.receipt == nil && p.isAsk() })
 			d.r.dropCharged(DropHomeless, fmt.Errorf(allHostsLeave, ErrHomeless), asks...)
 		}
 	}
-}
-
-// stays reports whether a node is a member that has not begun to leave.
-func stays(view *troupe.View, id troupe.ID) bool {
-	if view == nil {
-		return false
-	}
-	m, ok := view.Member(id)
-	return ok && m.Status != troupe.Leaving && m.Status != troupe.Exiting && m.Status != troupe.Down
 }

@@ -51,7 +51,7 @@ func (f *forwarder) start() {
 
 func (f *forwarder) hasUnsent() bool { return f.router.budget.Len() > 0 }
 
-func (f *forwarder) want() { wake.Offer(f.wanted, struct{}{}) }
+func (f *forwarder) want() { wake.Signal(f.wanted) }
 
 func (f *forwarder) run() {
 	for {

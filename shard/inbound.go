@@ -7,6 +7,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/transport"
@@ -58,9 +59,7 @@ func (t *receipt) Handled() {
 func (t *receipt) Requeued() { t.repeat = true }
 
 func (from *inbound) keepFor(d time.Duration) {
-	if until := time.Now().Add(d); until.After(from.keepUntil) {
-		from.keepUntil = until
-	}
+	from.keepUntil = timing.Later(from.keepUntil, time.Now().Add(d))
 }
 
 // newReceipt makes the receipt of a message. Only an ask of its sender is acknowledged by its reply.

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"maps"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
@@ -98,11 +99,7 @@ func (in *intake) arriveKept(from troupe.ID, e envelope.Header, p *message) {
 // this node knows of a sender is outdated if part of its backlog has left, or if another node has
 // hosted the shard since. Such senders redeliver.
 func (in *intake) forgetStaleLocked(hostedElsewhere bool) {
-	for id, from := range in.senders { // any order: each is for itself
-		if hostedElsewhere || from.carried > 0 {
-			delete(in.senders, id)
-		}
-	}
+	maps.DeleteFunc(in.senders, func(_ troupe.ID, from *inbound) bool { return hostedElsewhere || from.carried > 0 })
 	in.cached = nil
 	for _, p := range in.s.route.backlog.takeOut(func(p *message) bool { return p.receipt != nil && in.senders[p.receipt.from.sender] == nil }) {
 		in.s.r.refund(&p)

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"sync"
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/internal/cluster/window"
@@ -47,9 +47,7 @@ type slot struct {
 
 func newSlot(r *router, number int) *slot {
 	s := &slot{r: r, shard: placement.ShardText(number)}
-	h := fnv.New32a()
-	h.Write([]byte(s.shard))
-	s.link = link{port: r.port, tags: r.tags, drops: &r.drops, number: number, lane: r.port.Lane(h.Sum32())}
+	s.link = link{port: r.port, tags: r.tags, drops: &r.drops, number: number, lane: r.port.Lane(fields.Hash(s.shard))}
 	s.out = redelivery{link: &s.link, route: &s.route, budget: r.budget, env: r}
 	s.custody = custody{link: &s.link, budget: r.budget, env: r}
 	s.in = intake{s: s}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 )
@@ -140,13 +141,7 @@ func (c *control) step(now time.Time, in owner.Input) (wake time.Time) {
 
 // next is when the loop has something to do by the clock.
 func (c *control) next(now, wake time.Time) time.Time {
-	next := now.Add(time.Hour)
-	for _, t := range [...]time.Time{wake, c.hands.housekeep(now), c.hasLeft(now)} {
-		if !t.IsZero() && t.Before(next) {
-			next = t
-		}
-	}
-	return next
+	return timing.Earliest(now.Add(time.Hour), wake, c.hands.housekeep(now), c.hasLeft(now))
 }
 
 // hasLeft ends a leave when nothing is left here that another could get, or time is up.
@@ -157,9 +152,7 @@ func (c *control) hasLeft(now time.Time) (again time.Time) {
 	if !c.core.Done() || !c.hands.forwarded() && !c.core.Alone() && now.Before(c.leaveBy) {
 		return now.Add(againAfter)
 	}
-	select {
-	case <-c.left:
-	default:
+	if !wake.IsClosed(c.left) {
 		close(c.left)
 	}
 	return time.Time{}

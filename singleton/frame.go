@@ -7,6 +7,8 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/fields"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 	"github.com/troupe-go/troupe/wire"
@@ -52,7 +54,7 @@ func (p *parcel) head(dst []byte, kind byte, now time.Time) []byte {
 	dst = binary.BigEndian.AppendUint64(append(dst, kind), p.correlation)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(left))
 	if kind != frameMessage {
-		dst = owner.AppendNode(dst, p.asker)
+		dst = fields.AppendNode(dst, p.asker)
 	}
 	return dst
 }
@@ -77,7 +79,7 @@ func openParcel(from troupe.ID, frame []byte, now time.Time) (parcel, error) {
 }
 
 // expired tells whether nobody waits for the answer any more.
-func (p *parcel) expired(now time.Time) bool { return !p.deadline.IsZero() && !now.Before(p.deadline) }
+func (p *parcel) expired(now time.Time) bool { return timing.Due(p.deadline, now) }
 
 // fate is the outcome of an ask that is dropped.
 func (p *parcel) fate() actor.Fate {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
 	"github.com/troupe-go/troupe/transport"
@@ -51,7 +52,7 @@ func (s *shell[M]) do(a owner.Action) {
 		s.start(a.Term)
 	case owner.Drain:
 		s.here.ending = true
-		s.here.stopBefore(earlier(s.stopLimit, time.Now().Add(s.typ.StopWithin)))
+		s.here.stopBefore(timing.Earliest(s.stopLimit, time.Now().Add(s.typ.StopWithin)))
 		s.drain(a.Term)
 	case owner.Kill:
 		s.kill(a.Term)
@@ -291,7 +292,7 @@ func (s *shell[M]) housekeep(now time.Time) (again time.Time) {
 		s.unblock()
 		s.curtail(now)
 		stuck = true // what a drain waits for is not signalled
-		if !h.stopBy.IsZero() && !now.Before(h.stopBy) {
+		if timing.Due(h.stopBy, now) {
 			s.log.Warn("Type.StopWithin exceeded; the instance stops after the current message")
 			h.stopBy, h.told = time.Time{}, true
 			h.cell.Stop()
@@ -300,23 +301,15 @@ func (s *shell[M]) housekeep(now time.Time) (again time.Time) {
 	}
 	if h.cell != nil {
 		s.node.ReportBusy(s.Describe(""), h.busySince())
-		again = earlier(again, now.Add(watchEvery))
+		again = timing.Earliest(again, now.Add(watchEvery))
 	}
 	if s.queued() > 0 || s.transfer.awaiting() || !s.transfer.sending.IsZero() {
-		again = earlier(again, s.expireAt)
+		again = timing.Earliest(again, s.expireAt)
 	}
 	if stuck {
-		again = earlier(again, now.Add(againAfter))
+		again = timing.Earliest(again, now.Add(againAfter))
 	}
 	return again
-}
-
-// earlier gives the earlier of two times; the zero time is none.
-func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || b.Before(a) {
-		return b
-	}
-	return a
 }
 
 // end stops everything at once when the node ends, by whatever way. The port stays

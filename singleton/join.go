@@ -7,6 +7,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/store"
 )
@@ -32,7 +33,7 @@ func Join[M any](n *troupe.Node, t Type[M]) (*Singleton[M], error) {
 	if err := s.open(); err != nil {
 		return nil, fmt.Errorf("join singleton %q: %w", t.Name, err)
 	}
-	registryOf(n).add(s.control)
+	registryOf(n).Add(s.control)
 	return &Singleton[M]{s}, nil
 }
 
@@ -82,7 +83,7 @@ func (s *shell[M]) open() error {
 			return err
 		}
 	}
-	s.port, s.lane = p, p.Lane(hashOf(s.typ.Name))
+	s.port, s.lane = p, p.Lane(fields.Hash(s.typ.Name))
 	s.transfer = transfer{node: s.node, port: p, lane: s.lane}
 	close(s.ready)
 	go s.control.run() // end waits for it

@@ -53,19 +53,14 @@ func (k *keeper) want(claim owner.Term) {
 	k.claim = claim
 	k.drop()
 	k.mu.Unlock()
-	select {
-	case k.changed <- struct{}{}:
-	default:
-	}
+	wake.Signal(k.changed)
 }
 
 func (k *keeper) run() {
 	defer close(k.ended)
 	for {
-		select {
-		case <-k.life.Done():
+		if woken := wake.Await(k.life, k.changed); !woken {
 			return
-		case <-k.changed:
 		}
 		k.mu.Lock()
 		claim := k.claim
@@ -92,10 +87,8 @@ func (k *keeper) acquire(ctx context.Context, claim owner.Term) {
 		if ctx.Err() == nil && !said {
 			k.log.Info("the singleton waits for its lease", slog.Any("error", err))
 		}
-		select {
-		case <-ctx.Done():
+		if elapsed := wake.Sleep(ctx, askAgainAfter); !elapsed {
 			return
-		case <-time.After(askAgainAfter):
 		}
 	}
 }

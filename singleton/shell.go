@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"log/slog"
 	"reflect"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/layout"
 	"github.com/troupe-go/troupe/internal/cluster/node/remote"
 	"github.com/troupe-go/troupe/singleton/internal/owner"
@@ -346,7 +346,7 @@ func (s *shell[M]) redirect(p parcel, to troupe.ID) {
 		s.node.Redirect(p.correlation, to)
 	default:
 		frame := binary.BigEndian.AppendUint64([]byte{frameRedirect}, p.correlation)
-		_ = s.port.Send(p.asker, s.lane, owner.AppendNode(frame, to)) // without it the ask may end too early, with an error that says so
+		_ = s.port.Send(p.asker, s.lane, fields.AppendNode(frame, to)) // without it the ask may end too early, with an error that says so
 	}
 }
 
@@ -417,10 +417,4 @@ func (s *shell[M]) forwarded() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.queued() == 0 && s.transfer.sending.IsZero()
-}
-
-func hashOf(name string) uint32 {
-	h := fnv.New32a()
-	h.Write([]byte(name))
-	return h.Sum32()
 }

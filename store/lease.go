@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/lease"
 )
 
@@ -108,9 +109,7 @@ func (l *Lease) Release(ctx context.Context) error {
 // Close the other methods act as if the store did not answer.
 func (l *Lease) Close(ctx context.Context) error {
 	var err error
-	select {
-	case <-l.ended:
-	default:
+	if !wake.IsClosed(l.ended) {
 		err = l.Release(ctx)
 	}
 	l.abandon()

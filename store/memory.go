@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -154,11 +155,7 @@ func (m *Memory) Register(ctx context.Context, r Runner, ttl time.Duration) (Gen
 		return 0, fmt.Errorf("register %s: %w", r.Address, err)
 	}
 	now := time.Now()
-	for address, old := range c.runners {
-		if now.Sub(old.until) > ttl {
-			delete(c.runners, address)
-		}
-	}
+	maps.DeleteFunc(c.runners, func(_ string, old *row) bool { return now.Sub(old.until) > ttl })
 	old := c.runners[r.Address]
 	if old == nil || old.Incarnation != r.Incarnation {
 		c.generation++

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 )
@@ -31,11 +32,7 @@ func (m *Memory) at(ctx context.Context, r Ring, f func(t *table, now time.Time)
 		t = &table{seats: map[string]seat{}, latches: map[string]Latch{}}
 		m.rings[r] = t
 	}
-	for runner, s := range t.seats {
-		if !now.Before(s.until) {
-			delete(t.seats, runner)
-		}
-	}
+	maps.DeleteFunc(t.seats, func(_ string, s seat) bool { return !now.Before(s.until) })
 	return f(t, now)
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // SeatingConfig describes a ring lease and how it is renewed. The durations are those of
@@ -101,10 +103,7 @@ func (s *Seating) Tell(note []byte) error {
 		return err
 	}
 	s.place.tell(note)
-	select {
-	case s.lease.touch <- struct{}{}:
-	default: // it is about to look
-	}
+	wake.Signal(s.lease.touch)
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
@@ -69,7 +70,7 @@ func (r *receipt) check(t *interest.Table) {
 			return
 		}
 	}
-	wake.Offer(r.done, struct{}{})
+	wake.Signal(r.done)
 }
 
 // A hub serves all topics of a node.
@@ -128,7 +129,7 @@ func (h *hub) start() (err error) {
 		stop()
 		return err
 	}
-	h.node.Subscribe(func(*troupe.View) { wake.Offer(changed, struct{}{}) })
+	h.node.Subscribe(func(*troupe.View) { wake.Signal(changed) })
 	return nil
 }
 
@@ -313,7 +314,7 @@ func (h *hub) publish(name string, body []byte, r *receipt) error {
 func (h *hub) publishAcknowledged(ctx context.Context, name string, body []byte, refused *[]troupe.ID) (Result, error) {
 	r := &receipt{id: h.lastID.Add(1), missing: map[troupe.ID]bool{}, done: make(chan struct{}, 1)}
 	// A member whose subscriptions are unknown may have opened no topic, and would not acknowledge.
-	for backoff := time.Millisecond; !h.informed(); backoff = min(2*backoff, maxBackoff) {
+	for backoff := time.Millisecond; !h.informed(); backoff = timing.Double(backoff, maxBackoff) {
 		if !wake.Sleep(ctx, backoff) {
 			return Result{}, fmt.Errorf("wait for the subscriptions of other members: %w", ctx.Err())
 		}

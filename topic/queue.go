@@ -33,7 +33,7 @@ func (q *queue) offer(body []byte) bool {
 		return false
 	}
 	q.messages, q.bytes = append(q.messages, body), q.bytes+len(body)
-	wake.Offer(q.ready, struct{}{})
+	wake.Signal(q.ready)
 	return true
 }
 
@@ -47,18 +47,16 @@ func (q *queue) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.messages, q.err = nil, err
-	wake.Offer(q.ready, struct{}{})
+	wake.Signal(q.ready)
 }
 
 // take relies on ready holding a token whenever there is a message or an error.
 func (q *queue) take(ctx context.Context) ([]byte, error) {
 	for ctx.Err() == nil {
-		select {
-		case <-q.ready:
+		if woken := wake.Await(ctx, q.ready); woken {
 			if body, ok, err := q.pop(); ok || err != nil {
 				return body, err
 			}
-		case <-ctx.Done():
 		}
 	}
 	return nil, ctx.Err()
@@ -72,7 +70,7 @@ func (q *queue) pop() (body []byte, ok bool, err error) {
 		q.messages, q.bytes = q.messages[1:], q.bytes-len(body)
 	}
 	if len(q.messages) > 0 || q.err != nil {
-		wake.Offer(q.ready, struct{}{})
+		wake.Signal(q.ready)
 	}
 	return body, ok, q.err
 }

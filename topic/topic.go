@@ -12,6 +12,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -84,12 +85,12 @@ func (t *Topic[T]) PublishWait(ctx context.Context, m T) (r Result, err error) {
 	if err := ctx.Err(); err != nil {
 		return r, t.failed("publish to", err)
 	}
-	ctx, cancel := withDeadline(ctx)
+	ctx, cancel := wake.WithDefaultTimeout(ctx, DefaultTimeout)
 	defer cancel()
 	body, err := t.codec.Append(nil, &m)
 	var refused []troupe.ID
 	defer func() { t.hub.abandon(t.name, refused) }()
-	for backoff := time.Millisecond; err == nil; backoff = min(2*backoff, maxBackoff) {
+	for backoff := time.Millisecond; err == nil; backoff = timing.Double(backoff, maxBackoff) {
 		if r, err = t.hub.publishAcknowledged(ctx, t.name, body, &refused); err != nil || r.Subscribers > 0 {
 			break
 		}
@@ -121,7 +122,7 @@ func (t *Topic[T]) Subscribe(ctx context.Context, opts ...Option) (*Subscription
 	if q.maxCount <= 0 || q.maxBytes <= 0 {
 		return nil, t.failed("subscribe to", fmt.Errorf("buffer limits must be positive, not %d and %d", q.maxCount, q.maxBytes))
 	}
-	ctx, cancel := withDeadline(ctx)
+	ctx, cancel := wake.WithDefaultTimeout(ctx, DefaultTimeout)
 	defer cancel()
 	s := &Subscription[T]{t, q}
 	if err := t.hub.subscribe(ctx, t.name, q); err != nil {
@@ -129,13 +130,6 @@ func (t *Topic[T]) Subscribe(ctx context.Context, opts ...Option) (*Subscription
 		return nil, t.failed("subscribe to", err)
 	}
 	return s, nil
-}
-
-func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); ok {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, DefaultTimeout)
 }
 
 // A Subscription receives the messages of a topic. It is safe for concurrent use.

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/basics/textfile"
 )
 
@@ -175,15 +177,7 @@ func namesOneOf(cert *x509.Certificate, names []string) error {
 // offered lists the names in a certificate, for people.
 func offered(cert *x509.Certificate) string {
 	const most = 8
-	names := certificateNames(cert)
-	switch {
-	case len(names) == 0:
-		return "nobody"
-	case len(names) > most:
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	default:
-		return strings.Join(names, ", ")
-	}
+	return cmp.Or(printable.List(certificateNames(cert), most), "nobody")
 }
 
 func certificateNames(cert *x509.Certificate) []string {

@@ -130,9 +130,7 @@ func (e *endpoint) SendWait(ctx context.Context, to member.ID, lane Lane, payloa
 		if room == nil {
 			continue
 		}
-		select {
-		case <-room:
-		case <-ctx.Done():
+		if woken := wake.Await(ctx, room); !woken {
 			return fmt.Errorf("%w: %w", e.counted(err), ctx.Err())
 		}
 	}
@@ -268,9 +266,7 @@ func (e *endpoint) flushLanes(ctx context.Context) (joined bool, err error) {
 		}
 	}
 	for _, done := range lanes {
-		select {
-		case <-done:
-		case <-ctx.Done():
+		if woken := wake.Await(ctx, done); !woken {
 			return joined, fmt.Errorf("transport: flush: %w", context.Cause(ctx))
 		}
 	}
@@ -281,7 +277,7 @@ func (e *endpoint) flushLanes(ctx context.Context) (joined bool, err error) {
 func (e *endpoint) retire(l *link) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if closed(l.finishing) {
+	if wake.IsClosed(l.finishing) {
 		return true
 	}
 	if !l.endIfEmpty() {
@@ -350,10 +346,8 @@ func (e *endpoint) shut(ctx context.Context) error {
 		l.finish(ErrClosed)
 	}
 	e.mu.Unlock()
-	linksEnded := ended(&e.out)
-	select {
-	case <-linksEnded:
-	case <-ctx.Done():
+	linksEnded := wake.Go(e.out.Wait)
+	if woken := wake.Await(ctx, linksEnded); !woken {
 		e.stop(ErrClosed)
 	}
 
@@ -361,7 +355,7 @@ func (e *endpoint) shut(ctx context.Context) error {
 	e.deaf = true
 	e.endInbound(member.ID{}, RefusedClosing)
 	e.mu.Unlock()
-	inboundEnded := ended(&e.in)
+	inboundEnded := wake.Go(e.in.Wait)
 	goodbyes := time.NewTimer(goodbyeTime)
 	defer goodbyes.Stop()
 	select {
@@ -372,7 +366,7 @@ func (e *endpoint) shut(ctx context.Context) error {
 	e.stop(ErrClosed)
 	err := e.listener.Close()
 	<-e.accepting
-	return errors.Join(err, quiet(ctx, linksEnded, inboundEnded, ended(&e.renewing)))
+	return errors.Join(err, quiet(ctx, linksEnded, inboundEnded, wake.Go(e.renewing.Wait)))
 }
 
 // quiet waits for goroutines that have no stream left and only a handler, or the
@@ -386,21 +380,9 @@ func quiet(ctx context.Context, groups ...<-chan struct{}) error {
 		}
 	})()
 	for _, group := range groups {
-		select {
-		case <-group:
-		case <-over.Done():
+		if woken := wake.Await(over, group); !woken {
 			return fmt.Errorf("transport: close: a Handler has not returned: %w", context.Cause(ctx))
 		}
 	}
 	return nil
-}
-
-// ended gives a channel that closes when a group's goroutines have ended.
-func ended(g *sync.WaitGroup) <-chan struct{} {
-	c := make(chan struct{})
-	go func() {
-		g.Wait()
-		close(c)
-	}()
-	return c
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
@@ -26,7 +27,6 @@ const (
 	preambleBytes = 8
 	maxBody       = 2048 // bytes of a body; all fields at their greatest take less
 	maxText       = 512  // bytes of a refusal's explanation
-	maxString     = 255  // bytes of a cluster's name, a host, a proof
 )
 
 // A hello says who dials, whom it wants, and what the connection is for.
@@ -57,13 +57,13 @@ func (h *hello) encode() []byte {
 	b := append(make([]byte, 0, 128), helloMagic...)
 	b = append(b, h.lowest, h.highest, 0, 0)
 	start := len(b)
-	b = appendString(b, h.cluster)
-	b = appendID(b, h.from)
-	b = appendID(b, h.to)
+	b = fields.AppendShortText(b, h.cluster)
+	b = fields.AppendNode(b, h.from)
+	b = fields.AppendNode(b, h.to)
 	b = append(b, byte(h.lane))
 	b = binary.BigEndian.AppendUint64(b, h.round)
 	b = binary.BigEndian.AppendUint32(b, h.maxFrame)
-	b = appendString(b, h.proof)
+	b = fields.AppendShortText(b, h.proof)
 	binary.BigEndian.PutUint16(b[start-2:], uint16(len(b)-start))
 	return b
 }
@@ -72,13 +72,13 @@ func (a *answer) encode() []byte {
 	b := append(make([]byte, 0, 128), answerMagic...)
 	b = append(b, a.version, byte(a.refusal), 0, 0)
 	start := len(b)
-	b = appendString(b, a.cluster)
-	b = appendID(b, a.from)
+	b = fields.AppendShortText(b, a.cluster)
+	b = fields.AppendNode(b, a.from)
 	b = binary.BigEndian.AppendUint32(b, a.maxFrame)
 	text := a.text[:min(len(a.text), maxText)]
 	b = binary.BigEndian.AppendUint16(b, uint16(len(text)))
 	b = append(b, text...)
-	b = appendString(b, a.proof)
+	b = fields.AppendShortText(b, a.proof)
 	binary.BigEndian.PutUint16(b[start-2:], uint16(len(b)-start))
 	return b
 }
@@ -93,17 +93,6 @@ func (h hello) said() []byte {
 func (a answer) said() []byte {
 	a.proof = ""
 	return a.encode()
-}
-
-func appendString(b []byte, s string) []byte {
-	s = s[:min(len(s), maxString)]
-	return append(append(b, byte(len(s))), s...)
-}
-
-func appendID(b []byte, id member.ID) []byte {
-	b = appendString(b, id.Host)
-	b = binary.BigEndian.AppendUint16(b, uint16(id.Port))
-	return binary.BigEndian.AppendUint64(b, uint64(id.UID))
 }
 
 // A preamble is the part of a handshake message that all versions share.
@@ -138,15 +127,15 @@ func plainHint(b []byte) string {
 }
 
 func parseHello(p preamble, body []byte) (hello, error) {
-	r := reader{rest: body}
+	r := reader{fields.Reader{Data: body}}
 	h := hello{
 		lowest: p.a, highest: p.b,
-		cluster: r.string(), from: r.id(), to: r.id(),
-		lane: Lane(r.byte()), round: r.uint64(), maxFrame: r.uint32(), proof: r.string(),
+		cluster: r.ShortText(), from: r.id(), to: r.id(),
+		lane: Lane(r.Fixed(1)), round: r.Fixed(8), maxFrame: uint32(r.Fixed(4)), proof: r.ShortText(),
 	}
 	switch {
-	case r.err != nil:
-		return hello{}, fmt.Errorf("hello: %w", r.err)
+	case r.Err != nil:
+		return hello{}, fmt.Errorf("hello: %w", r.Err)
 	case h.from.UID == 0:
 		return hello{}, fmt.Errorf("hello: sender %v has no incarnation", h.from)
 	case h.lane > maxLanes:
@@ -158,13 +147,13 @@ func parseHello(p preamble, body []byte) (hello, error) {
 }
 
 func parseAnswer(p preamble, body []byte) (answer, error) {
-	r := reader{rest: body}
+	r := reader{fields.Reader{Data: body}}
 	a := answer{
 		version: p.a, refusal: Refusal(p.b),
-		cluster: r.string(), from: r.id(), maxFrame: r.uint32(), text: r.text(), proof: r.string(),
+		cluster: r.ShortText(), from: r.id(), maxFrame: uint32(r.Fixed(4)), text: r.text(), proof: r.ShortText(),
 	}
-	if r.err != nil {
-		return answer{}, fmt.Errorf("answer: %w", r.err)
+	if r.Err != nil {
+		return answer{}, fmt.Errorf("answer: %w", r.Err)
 	}
 	return a, nil
 }
@@ -200,70 +189,24 @@ func readMessage(r io.Reader, magic string) (preamble, []byte, error) {
 	return p, body, err
 }
 
-// A reader takes fields off a body and remembers the first error, so that a
-// decoder reads like the list of its fields.
-type reader struct {
-	rest []byte
-	err  error
-}
+// A reader takes the fields of a handshake off its body.
+type reader struct{ fields.Reader }
 
-func (r *reader) take(n int) []byte {
-	if r.err == nil && n > len(r.rest) {
-		r.err = io.ErrUnexpectedEOF
-	}
-	if r.err != nil {
-		return nil
-	}
-	b := r.rest[:n]
-	r.rest = r.rest[n:]
-	return b
-}
-
-func (r *reader) byte() byte {
-	if b := r.take(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (r *reader) uint16() uint16 {
-	if b := r.take(2); b != nil {
-		return binary.BigEndian.Uint16(b)
-	}
-	return 0
-}
-
-func (r *reader) uint32() uint32 {
-	if b := r.take(4); b != nil {
-		return binary.BigEndian.Uint32(b)
-	}
-	return 0
-}
-
-func (r *reader) uint64() uint64 {
-	if b := r.take(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
-
-func (r *reader) string() string { return string(r.take(int(r.byte()))) }
-
-func (r *reader) text() string { return string(r.take(int(r.uint16()))) }
+func (r *reader) text() string { return string(r.Take(int(r.Fixed(2)))) }
 
 // id takes an identity and insists on the one spelling of its host: two
 // spellings of one node would be two nodes.
 func (r *reader) id() member.ID {
-	id := member.ID{Address: member.Address{Host: r.string(), Port: int(r.uint16())}, UID: int64(r.uint64())}
-	if r.err != nil {
+	id := r.Node()
+	if r.Err != nil {
 		return member.ID{}
 	}
 	a, err := member.ParseAddress(id.Address.String())
 	switch {
 	case err != nil:
-		r.err = err
+		r.Err = err
 	case a != id.Address:
-		r.err = fmt.Errorf("address %q is not in canonical form %q", id.Address.String(), a.String())
+		r.Err = fmt.Errorf("address %q is not in canonical form %q", id.Address.String(), a.String())
 	}
 	return id
 }

@@ -11,9 +11,9 @@ import (
 // other streams, so that nobody but its own later frames waits for them.
 type convoy struct {
 	id          uint32
-	after       int      // segments popped from the queue, before it may begin: what came earlier is among them
-	first, tail *segment // first is a large frame
-	begun       int      // bytes of the first that have been taken
+	after       int // segments popped from the queue, before it may begin: what came earlier is among them
+	segmentList     // first is a large frame
+	begun       int // bytes of the first that have been taken
 }
 
 // convoyOf finds the convoy that a stream's frames have to join, nil for none.
@@ -43,7 +43,10 @@ func (q *queue) pushBehind(c *convoy, id uint32, payload []byte) {
 	c.tail.append(payload)
 }
 
-func (c *convoy) add(s *segment) {
+// A segmentList is a linked queue of segments.
+type segmentList struct{ first, tail *segment }
+
+func (c *segmentList) add(s *segment) {
 	if c.tail == nil {
 		c.first = s
 	} else {
@@ -52,7 +55,7 @@ func (c *convoy) add(s *segment) {
 	c.tail = s
 }
 
-func (c *convoy) pop() *segment {
+func (c *segmentList) pop() *segment {
 	s := c.first
 	c.first, s.next = s.next, nil
 	if c.first == nil {

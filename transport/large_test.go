@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // drainAll takes everything, as a peer's scanner sees it.
@@ -123,7 +124,7 @@ func TestLargeFramesHaveTheirOwnBudget(t *testing.T) {
 		t.Fatal("want to wait for room with a large frame, not with a small one")
 	}
 	drainAll(t, q, func([]byte) {})
-	if !closed(room) {
+	if !wake.IsClosed(room) {
 		t.Error("an empty queue has not called those who wait for room")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/relay"
 )
@@ -77,14 +78,14 @@ func (l *link) push(lane Lane, payload []byte) (late bool, err error) {
 		return false, &TooLargeError{Size: len(payload), Limit: limit, Setting: "Config.MaxFrame of " + l.to.String()}
 	}
 	q := &l.lanes[lane.Base()]
-	how, wake := q.push(lane.stream(), payload)
+	how, wakeUp := q.push(lane.stream(), payload)
 	switch how {
 	case pushedFull:
 		return false, &FullError{Peer: l.to, Lane: lane.Base(), Waiting: q.waitingBefore(lane.stream(), payload), Limit: q.limit, Setting: "Config.Queue"}
 	case pushedLate:
 		return true, nil
 	default:
-		signal(wake)
+		wake.Signal(wakeUp)
 		return false, nil
 	}
 }
@@ -158,10 +159,7 @@ func backoff(failures int, least, most time.Duration, random float64) time.Durat
 	if failures == 0 {
 		return 0
 	}
-	d := most
-	if doublings := failures - 1; doublings < 30 {
-		d = min(least<<doublings, most)
-	}
+	d := timing.Backoff(failures-1, least, most)
 	return d/2 + time.Duration(random*float64(d/2))
 }
 
@@ -306,7 +304,7 @@ func (l *link) down(s *session, err error) {
 // finish makes the link write what waits and end; the caller holds the
 // endpoint's mutex. The first cause counts.
 func (l *link) finish(cause error) {
-	if closed(l.finishing) {
+	if wake.IsClosed(l.finishing) {
 		return
 	}
 	l.mu.Lock()
@@ -404,7 +402,7 @@ func (l *link) stats() LinkStats {
 		s.Misfit, s.HungUp = metMisfit(l.lastErr), hungUp(l.lastErr)
 	}
 	l.mu.Unlock()
-	if closed(l.finishing) {
+	if wake.IsClosed(l.finishing) {
 		s.State = string(linkClosing)
 	}
 	for i := range l.lanes {

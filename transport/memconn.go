@@ -8,6 +8,9 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // window is how many bytes may be under way in one direction before a write
@@ -137,11 +140,11 @@ func (s *stream) read(b []byte) (n int, err error) {
 			err = net.ErrClosed
 		case s.broken:
 			err = syscall.ECONNRESET
-		case expired(until, now):
+		case timing.Due(until, now):
 			err = os.ErrDeadlineExceeded
 		case s.condition.cut || len(s.chunks) == 0:
 		case s.chunks[0].at.After(now):
-			until = earlier(until, s.chunks[0].at)
+			until = timing.Earliest(until, s.chunks[0].at)
 		case s.chunks[0].data == nil:
 			err = io.EOF
 		default:
@@ -176,7 +179,7 @@ func (s *stream) write(b []byte) (n int, err error) {
 			err = net.ErrClosed
 		case s.broken:
 			err = syscall.ECONNRESET
-		case expired(until, time.Now()):
+		case timing.Due(until, time.Now()):
 			err = os.ErrDeadlineExceeded
 		case s.abandoned: // the writer learns of it by what comes the other way
 			m = len(b) - n
@@ -203,26 +206,11 @@ func (s *stream) produce(b []byte) int {
 	return n
 }
 
-func expired(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }
-
-// earlier is the earlier of two times, where zero is never.
-func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || b.Before(a) {
-		return b
-	}
-	return a
-}
-
 // wait returns when something has changed or the time has come; zero is never.
 func wait(changed <-chan struct{}, until time.Time) {
 	if until.IsZero() {
 		<-changed
 		return
 	}
-	t := time.NewTimer(time.Until(until))
-	defer t.Stop()
-	select {
-	case <-changed:
-	case <-t.C:
-	}
+	wake.Pause(changed, time.Until(until))
 }

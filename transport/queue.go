@@ -3,6 +3,9 @@ package transport
 import (
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // A queue holds the frames of one lane to one peer until they are written. Any
@@ -16,7 +19,7 @@ type queue struct {
 	patience time.Duration // see last
 
 	mu           sync.Mutex
-	first, tail  *segment      // what waits, oldest first
+	segmentList                // what waits, oldest first
 	made, popped int           // segments that were ever there, and that have gone
 	convoys      []*convoy     // behind large frames; the one under way first
 	partNext     bool          // it is a part's turn, not a segment's
@@ -125,19 +128,14 @@ func (q *queue) last(need int) *segment {
 
 // add puts a segment at the end.
 func (q *queue) add(s *segment) {
-	if q.tail == nil {
-		q.first = s
-	} else {
-		q.tail.next = s
-	}
-	q.tail = s
+	q.segmentList.add(s)
 	q.made++
 }
 
 // take gives the oldest segment, or the next part of a large frame, in turn; it
 // is to be given back with release. When nothing waits it gives nil, and the next
 // push signals wake.
-func (q *queue) take(wake chan struct{}) *segment {
+func (q *queue) take(wakeUp chan struct{}) *segment {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s := q.part()
@@ -147,8 +145,9 @@ func (q *queue) take(wake chan struct{}) *segment {
 		s = q.pop()
 		q.partNext = true
 	default:
-		if q.wake = wake; q.flush != nil { // a flush began after the writer last called flushDue
-			signal(wake)
+		q.wake = wakeUp
+		if q.flush != nil { // a flush began after the writer last called flushDue
+			wake.Signal(wakeUp)
 		}
 		return nil
 	}
@@ -157,13 +156,8 @@ func (q *queue) take(wake chan struct{}) *segment {
 }
 
 func (q *queue) pop() *segment {
-	s := q.first
-	q.first, s.next = s.next, nil
-	if q.first == nil {
-		q.tail = nil
-	}
 	q.popped++
-	return s
+	return q.segmentList.pop()
 }
 
 // release gives back a segment whose bytes were written or are lost.
@@ -261,10 +255,8 @@ func (q *queue) beginFlush(deadline time.Time) (done <-chan struct{}, joined boo
 	if joined = q.flush != nil; !joined {
 		q.flush = &flush{upto: -1, done: make(chan struct{})}
 	}
-	if deadline.After(q.flush.until) {
-		q.flush.until = deadline
-	}
-	signal(q.wake)
+	q.flush.until = timing.Later(q.flush.until, deadline)
+	wake.Signal(q.wake)
 	return q.flush.done, joined
 }
 

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 func newQueue(limit int) *queue {
@@ -155,15 +157,16 @@ func TestQueueTellsOfRoomWhenHalfIsFree(t *testing.T) {
 	room := q.roomFor(0, payload)
 	for i, want := range []bool{false, true, true} { // 60, 30 and 0 bytes wait
 		q.release(taken[i])
-		if got := closed(room); got != want {
+		if got := wake.IsClosed(room); got != want {
 			t.Errorf("after %d of 3 frames: room %v, want %v", i+1, got, want)
 		}
 	}
 	fill()
-	if room = q.roomFor(0, payload); closed(room) {
+	if room = q.roomFor(0, payload); wake.IsClosed(room) {
 		t.Error("room in a full queue")
 	}
-	if q.end(); !closed(room) || q.roomFor(0, payload) != nil {
+	q.end()
+	if !wake.IsClosed(room) || q.roomFor(0, payload) != nil {
 		t.Error("end of a full queue: there is still something to wait for")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // yields is how often a woken writer lets others run before it writes. Once is not
@@ -52,7 +53,7 @@ func (s *session) serve() error {
 					s.dial(lane)
 					l.lanes[lane].disconnect()
 					running[lane].Store(false) // after a flush the session goes on
-					signal(l.work)
+					wake.Signal(l.work)
 				})
 			}
 		}
@@ -130,10 +131,10 @@ func (s *session) listen(conn net.Conn) error {
 // nothing is left, or that a flush is due.
 func (s *session) write(lane Lane, conn net.Conn) error {
 	l := s.link
-	q, wake := &l.lanes[lane], make(chan struct{}, 1)
+	q, wakeUp := &l.lanes[lane], make(chan struct{}, 1)
 	for !q.flushDue() {
-		finishing := closed(l.finishing)
-		seg := q.take(wake)
+		finishing := wake.IsClosed(l.finishing)
+		seg := q.take(wakeUp)
 		if seg != nil {
 			err := s.send(lane, conn, seg)
 			q.release(seg)
@@ -150,7 +151,7 @@ func (s *session) write(lane Lane, conn net.Conn) error {
 			idle = time.After(l.e.cfg.IdleTimeout)
 		}
 		select {
-		case <-wake:
+		case <-wakeUp:
 			// Whoever else is ready to run may have something to send too, and a call
 			// to the operating system costs more than many frames. When nobody is, this
 			// is no delay.

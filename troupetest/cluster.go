@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/transport"
 )
 
@@ -120,12 +121,7 @@ func (c *Cluster[A]) Running(i int) bool {
 	if n == nil {
 		return false
 	}
-	select {
-	case <-n.Done():
-		return false
-	default:
-		return true
-	}
+	return !wake.IsClosed(n.Done())
 }
 
 func (c *Cluster[A]) isCallOnly(i int) bool {

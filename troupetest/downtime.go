@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -80,10 +81,7 @@ func fastForward(f *fleet, d time.Duration) {
 			stopNodes(f, min(time.Until(end), time.Since(began)))
 		}
 		waitedFrom := time.Now()
-		select {
-		case <-f.downtime.ended():
-		case <-time.After(time.Until(end)):
-		}
+		wake.Pause(f.downtime.ended(), time.Until(end))
 		if time.Since(waitedFrom) > 0 { // the nodes start again
 			quietSince = time.Now()
 		}

@@ -9,6 +9,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 )
 
@@ -76,7 +77,7 @@ func (f *fleet) keep(i int) {
 		}
 		if err := f.Restart(i); err != nil {
 			f.timeline.add(notable, "%v", err)
-			pause = min(2*pause, 30*time.Second)
+			pause = timing.Double(pause, 30*time.Second)
 		}
 	}
 }

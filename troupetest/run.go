@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/storage/faulty"
 	"github.com/troupe-go/troupe/store"
 )
@@ -121,9 +122,7 @@ func (r *run) strike(f fault, p *process) {
 		return
 	}
 	until := time.Now().Add(f.lasts)
-	if until.After(r.faultsEnd) {
-		r.faultsEnd = until
-	}
+	r.faultsEnd = timing.Later(r.faultsEnd, until)
 	r.timeline.add(crucial, "FAULT: node %d %s", p.index, f.text)
 	f.begin(p, until)
 }

@@ -3,7 +3,6 @@ package wire
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"math"
 	"reflect"
 	"slices"
@@ -13,6 +12,8 @@ import (
 	"unsafe"
 
 	"github.com/fxamacker/cbor/v2"
+
+	"github.com/troupe-go/troupe/internal/basics/fields"
 )
 
 // A plan is the fast path of [CBOR] for one Go type. Types with their own marshaler, except times
@@ -164,7 +165,7 @@ func planForStruct(t reflect.Type, r rules, depth int) *plan {
 			if err != nil || strconv.FormatUint(n, 10) != name {
 				return nil
 			}
-			key = appendHead(nil, cborUint, n)
+			key = fields.AppendHead(nil, cborUint, n)
 		}
 		p.omits = p.omits || omitEmpty
 		p.fields = append(p.fields, planField{key, f.Offset, inner, omitEmpty})
@@ -189,44 +190,6 @@ const (
 	cborDouble byte = 0xfb
 )
 
-// appendHead appends a major type with the shortest form of its argument.
-func appendHead(dst []byte, major byte, n uint64) []byte {
-	switch {
-	case n < 24:
-		return append(dst, major|byte(n))
-	case n <= math.MaxUint8:
-		return append(dst, major|24, byte(n))
-	case n <= math.MaxUint16:
-		return binary.BigEndian.AppendUint16(append(dst, major|25), uint16(n))
-	case n <= math.MaxUint32:
-		return binary.BigEndian.AppendUint32(append(dst, major|26), uint32(n))
-	default:
-		return binary.BigEndian.AppendUint64(append(dst, major|27), n)
-	}
-}
-
-// cutHead reads a head; false if it is cut off or has an argument of no definite length.
-func cutHead(data []byte) (major byte, n uint64, rest []byte, ok bool) {
-	if len(data) == 0 {
-		return 0, 0, nil, false
-	}
-	major, info, data := data[0]&0xe0, data[0]&0x1f, data[1:]
-	switch {
-	case info < 24:
-		return major, uint64(info), data, true
-	case info == 24 && len(data) >= 1:
-		return major, uint64(data[0]), data[1:], true
-	case info == 25 && len(data) >= 2:
-		return major, uint64(binary.BigEndian.Uint16(data)), data[2:], true
-	case info == 26 && len(data) >= 4:
-		return major, uint64(binary.BigEndian.Uint32(data)), data[4:], true
-	case info == 27 && len(data) >= 8:
-		return major, binary.BigEndian.Uint64(data), data[8:], true
-	default:
-		return 0, 0, nil, false
-	}
-}
-
 // encode is append for a plan that may be nil.
 func (p *plan) encode(dst []byte, v unsafe.Pointer) []byte {
 	if p == nil {
@@ -247,11 +210,11 @@ func (p *plan) append(dst []byte, v unsafe.Pointer) []byte {
 	case planInt:
 		n := loadInt(v, p.size)
 		if n < 0 {
-			return appendHead(dst, cborNeg, uint64(^n))
+			return fields.AppendHead(dst, cborNeg, uint64(^n))
 		}
-		return appendHead(dst, cborUint, uint64(n))
+		return fields.AppendHead(dst, cborUint, uint64(n))
 	case planUint:
-		return appendHead(dst, cborUint, loadUint(v, p.size))
+		return fields.AppendHead(dst, cborUint, loadUint(v, p.size))
 	case planFloat:
 		return appendFloat(dst, loadFloat(v, p.size))
 	case planString:
@@ -259,7 +222,7 @@ func (p *plan) append(dst []byte, v unsafe.Pointer) []byte {
 	case planTime:
 		return appendTime(dst, *(*time.Time)(v))
 	case planByteArray:
-		return append(appendHead(dst, cborBytes, uint64(p.size)), unsafe.Slice((*byte)(v), p.size)...)
+		return append(fields.AppendHead(dst, cborBytes, uint64(p.size)), unsafe.Slice((*byte)(v), p.size)...)
 	case planArray:
 		return p.appendList(dst, v, p.typ.Len())
 	case planStruct:
@@ -274,7 +237,7 @@ func (p *plan) appendIndirect(dst []byte, v unsafe.Pointer) []byte {
 	case target == nil:
 		return append(dst, cborNull)
 	case p.kind == planBytes:
-		return append(appendHead(dst, cborBytes, uint64(len(*(*[]byte)(v)))), *(*[]byte)(v)...)
+		return append(fields.AppendHead(dst, cborBytes, uint64(len(*(*[]byte)(v)))), *(*[]byte)(v)...)
 	case p.kind == planSlice:
 		return p.appendList(dst, target, (*sliceHeader)(v).len)
 	case p.kind == planPointer:
@@ -293,7 +256,7 @@ func (p *plan) appendFields(dst []byte, v unsafe.Pointer) []byte {
 			n--
 		}
 	}
-	dst = appendHead(dst, cborMap, uint64(n))
+	dst = fields.AppendHead(dst, cborMap, uint64(n))
 	for i := 0; i < len(p.fields) && dst != nil; i++ {
 		if f := &p.fields[i]; !f.omitted(v) {
 			dst = f.plan.append(append(dst, f.key...), unsafe.Add(v, f.offset))
@@ -332,7 +295,7 @@ func (p *plan) decode(data []byte, v unsafe.Pointer) bool {
 }
 
 func (p *plan) cut(data []byte, v unsafe.Pointer) (rest []byte, ok bool) {
-	major, n, rest, ok := cutHead(data)
+	major, n, rest, ok := fields.CutHead(data)
 	if !ok || data[0] == cborNull {
 		return rest, ok && p.kind >= planTime
 	}

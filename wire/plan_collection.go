@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"unsafe"
+
+	"github.com/troupe-go/troupe/internal/basics/fields"
 )
 
 // A collection is the part of a plan for slices, arrays, maps and pointers.
@@ -56,7 +58,7 @@ func (c *collection) release(s *variables) {
 }
 
 func (c *collection) appendList(dst []byte, first unsafe.Pointer, n int) []byte {
-	dst = appendHead(dst, cborArray, uint64(n))
+	dst = fields.AppendHead(dst, cborArray, uint64(n))
 	for i := 0; i < n && dst != nil; i++ {
 		dst = c.elem.append(dst, unsafe.Add(first, uintptr(i)*c.elem.size))
 	}
@@ -88,7 +90,7 @@ func (c *collection) appendMap(dst []byte, m unsafe.Pointer) []byte {
 	s := c.variables()
 	defer c.release(s)
 	*(*unsafe.Pointer)(s.whole.at) = m
-	dst = appendHead(dst, cborMap, uint64(s.whole.Value.Len()))
+	dst = fields.AppendHead(dst, cborMap, uint64(s.whole.Value.Len()))
 	start, entries := len(dst), make([][2]int, 0, 8)
 	for it := s.whole.Value.MapRange(); it.Next(); {
 		from := len(dst)
@@ -144,7 +146,7 @@ func appendTextMap(dst []byte, m map[string]string) []byte {
 		}
 		return strings.Compare(a[0], b[0])
 	})
-	dst = appendHead(dst, cborMap, uint64(len(entries)))
+	dst = fields.AppendHead(dst, cborMap, uint64(len(entries)))
 	for _, e := range entries {
 		dst = appendString(appendString(dst, e[0]), e[1])
 	}

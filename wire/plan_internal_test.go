@@ -9,6 +9,7 @@ import (
 	"testing"
 	"unsafe"
 
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/testing/seeded"
 )
 
@@ -135,7 +136,7 @@ func TestPlanReadsEachIntegerAsTheLibrary(t *testing.T) {
 	for _, major := range []byte{cborUint, cborNeg, cborBytes} {
 		for _, n := range edges {
 			for _, m := range edges {
-				data := appendHead(append(appendHead([]byte{0xa2, 0x61, 'I'}, major, n), 0x61, 'U'), cborUint, m)
+				data := fields.AppendHead(append(fields.AppendHead([]byte{0xa2, 0x61, 'I'}, major, n), 0x61, 'U'), cborUint, m)
 				var one, other small
 				ok, err := p.decode(data, unsafe.Pointer(&one)), CBOR.Decode(data, &other)
 				if ok != (err == nil) || ok && one != other {

@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	"github.com/x448/float16"
+
+	"github.com/troupe-go/troupe/internal/basics/fields"
 )
 
 // appendFloat appends the shortest form that keeps the value.
@@ -45,11 +47,11 @@ func storeFloat(v unsafe.Pointer, size uintptr, head byte, bits uint64) bool {
 }
 
 func appendString(dst []byte, s string) []byte {
-	return append(appendHead(dst, cborText, uint64(len(s))), s...)
+	return append(fields.AppendHead(dst, cborText, uint64(len(s))), s...)
 }
 
 func cutString(data []byte) (text, rest []byte, ok bool) {
-	major, n, rest, ok := cutHead(data)
+	major, n, rest, ok := fields.CutHead(data)
 	if !ok || major != cborText || n > uint64(len(rest)) {
 		return nil, nil, false
 	}
@@ -66,7 +68,7 @@ func appendTime(dst []byte, t time.Time) []byte {
 	if _, offset := t.Zone(); err != nil || offset%60 != 0 {
 		return nil
 	}
-	return append(appendHead(dst, cborText, uint64(len(text))), text...)
+	return append(fields.AppendHead(dst, cborText, uint64(len(text))), text...)
 }
 
 func cutTime(data []byte, into *time.Time) (rest []byte, ok bool) {
@@ -75,16 +77,8 @@ func cutTime(data []byte, into *time.Time) (rest []byte, ok bool) {
 }
 
 func loadInt(v unsafe.Pointer, size uintptr) int64 {
-	switch size {
-	case 1:
-		return int64(*(*int8)(v))
-	case 2:
-		return int64(*(*int16)(v))
-	case 4:
-		return int64(*(*int32)(v))
-	default:
-		return *(*int64)(v)
-	}
+	unused := 64 - 8*size
+	return int64(loadUint(v, size)<<unused) >> unused // extends the sign
 }
 
 func loadUint(v unsafe.Pointer, size uintptr) uint64 {
@@ -102,16 +96,7 @@ func loadUint(v unsafe.Pointer, size uintptr) uint64 {
 
 // storeInt reports whether n fits in size bytes.
 func storeInt(v unsafe.Pointer, size uintptr, n int64) bool {
-	switch size {
-	case 1:
-		*(*int8)(v) = int8(n)
-	case 2:
-		*(*int16)(v) = int16(n)
-	case 4:
-		*(*int32)(v) = int32(n)
-	default:
-		*(*int64)(v) = n
-	}
+	storeUint(v, size, uint64(n))
 	return loadInt(v, size) == n
 }
 

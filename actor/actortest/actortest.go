@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // Patience is how long a probe waits for a message, and how long a system may take to stop, before the test fails.
@@ -79,10 +80,7 @@ func (d *door[M]) Deliver(_ context.Context, _ string, m M) error {
 	d.mu.Lock()
 	d.told = append(d.told, m)
 	d.mu.Unlock()
-	select {
-	case d.more <- struct{}{}:
-	default:
-	}
+	wake.Signal(d.more)
 	return nil
 }
 

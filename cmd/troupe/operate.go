@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -187,7 +188,7 @@ const (
 func await(ctx context.Context, a *app, poll func(context.Context) (string, progress)) error {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	for previous := ""; ctx.Err() == nil; sleep(ctx, 500*time.Millisecond) {
+	for previous := ""; ctx.Err() == nil; wake.Sleep(ctx, 500*time.Millisecond) {
 		state, p := poll(ctx)
 		switch {
 		case p == succeeded:
@@ -200,11 +201,4 @@ func await(ctx context.Context, a *app, poll func(context.Context) (string, prog
 		previous = state
 	}
 	return fmt.Errorf(`stopped waiting, but the operation continues (see "troupe why"): %w`, ctx.Err())
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

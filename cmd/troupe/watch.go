@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/manage"
 )
 
@@ -34,7 +35,7 @@ func watchCommand(a *app) *cobra.Command {
 				}
 			}
 			connected = err == nil
-			sleep(ctx, time.Second)
+			wake.Sleep(ctx, time.Second)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/entities/schedule"
 )
 
@@ -47,9 +48,7 @@ func parse(text string) (schedule.Recurrence, error) {
 		return nil, actor.Error("the descriptor names no times")
 	}
 	return func(last, now time.Time) int64 {
-		if now.Before(last) {
-			now = last
-		}
+		now = timing.Later(now, last)
 		if due := next(now); !due.IsZero() {
 			return schedule.Micros(due)
 		}

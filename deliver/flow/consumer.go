@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -102,7 +103,7 @@ func (c *consumerLoop[T]) deliver(ctx context.Context, m Message[T], data []byte
 	for backoff := nextBackoff(0); ; backoff = nextBackoff(backoff) {
 		m.Attempt++
 		err := c.call(ctx, m, data)
-		if err == nil || !sleep(ctx, backoff) {
+		if err == nil || !wake.Sleep(ctx, backoff) {
 			return err == nil
 		}
 		c.end.port.warnings.Warn("flow handler failed; retrying", "handler",

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/window"
 	"github.com/troupe-go/troupe/internal/storage/storeuse"
 	"github.com/troupe-go/troupe/store"
@@ -122,7 +123,7 @@ func (q *queue) commit(ctx context.Context, items []item, acked []window.Range) 
 		attempt, cancel := context.WithTimeout(ctx, storeTimeout)
 		err := q.db.Commit(attempt, store.Batch{Writer: q.writer, Number: q.batch, Writes: []store.Write{w}})
 		cancel()
-		if err == nil || store.Refused(err) || !sleep(ctx, backoff) {
+		if err == nil || store.Refused(err) || !wake.Sleep(ctx, backoff) {
 			return err
 		}
 		q.warnings.Warn("flow commit failed; retrying", "commit", slog.String("stream", q.entity), slog.Any("error", err))

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/wire"
 )
 
@@ -116,15 +117,6 @@ func To[T, M any](ref actor.Ref[M], wrap func(Delivery[T]) M) Handler[T] {
 	}
 }
 
-func sleep(ctx context.Context, d time.Duration) (elapsed bool) {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 func nextBackoff(d time.Duration) time.Duration {
-	return min(max(2*d, 50*time.Millisecond), 5*time.Second)
+	return max(50*time.Millisecond, timing.Double(d, 5*time.Second))
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
@@ -66,10 +67,7 @@ func (c *collector) run(ctx context.Context) {
 				one := &classCollector{collector: c, class: used, recountAfter: firstRecount, counted: time.Now()}
 				running.Go(func() { one.run(ctx, wakeup) })
 			}
-			select {
-			case wakeups[used] <- struct{}{}:
-			default:
-			}
+			wake.Signal(wakeups[used])
 		}
 	}
 }
@@ -88,10 +86,8 @@ type classCollector struct {
 func (c *classCollector) run(ctx context.Context, wakeup <-chan struct{}) {
 	defer c.release(ctx)
 	for {
-		select {
-		case <-ctx.Done():
+		if woken := wake.Await(ctx, wakeup); !woken {
 			return
-		case <-wakeup:
 		}
 		began := time.Now()
 		unfinished, err := c.pass(ctx)
@@ -113,7 +109,7 @@ func (c *classCollector) pass(ctx context.Context) (unfinished bool, err error) 
 	now := time.Now()
 	recount := now.Sub(c.counted) >= c.recountAfter
 	if recount {
-		c.counted, c.recountAfter = now, min(2*c.recountAfter, lastRecount)
+		c.counted, c.recountAfter = now, timing.Double(c.recountAfter, lastRecount)
 	}
 	tasks := plan(v, planning{c.waits, c.lanes.capacity, c.lanes.perGeneration(), recount, now})
 	c.seen = firstSeen(c.seen, tasks, now)

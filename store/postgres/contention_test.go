@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
@@ -265,6 +266,6 @@ func (l *workload) maintain(r *rand.Rand) {
 			}
 		}
 		l.tolerate(err)
-		sleep(ctx, 5*time.Millisecond)
+		wake.Sleep(ctx, 5*time.Millisecond)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 )
 
@@ -37,7 +38,7 @@ type grower struct {
 func (g *grower) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		g.adjust(ctx)
-		sleep(ctx, growEvery)
+		wake.Sleep(ctx, growEvery)
 	}
 	g.extra.recall()
 	for open := g.closeUnusable(); open > 0; open = g.closeUnusable() {

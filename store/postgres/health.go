@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -29,10 +30,7 @@ func newHealth() *health { return &health{suspected: make(chan struct{}, 1)} }
 
 // suspect reports a call that has failed or is overdue.
 func (h *health) suspect() {
-	select {
-	case h.suspected <- struct{}{}:
-	default:
-	}
+	wake.Signal(h.suspected)
 }
 
 // confirmed reports a call that has committed on the primary and its synchronous standbys.
@@ -46,15 +44,13 @@ func (h *health) confirmed() {
 // watch runs diagnose, which returns nil if it finds no outage, until ctx ends.
 func (h *health) watch(ctx context.Context, diagnose func(context.Context) *store.Problem) {
 	for {
-		select {
-		case <-ctx.Done():
+		if woken := wake.Await(ctx, h.suspected); !woken {
 			return
-		case <-h.suspected:
 		}
 		if last := h.lastSuccess(); time.Since(last) >= suspectAfter {
 			h.record(diagnose(ctx), last)
 		}
-		sleep(ctx, diagnoseEvery)
+		wake.Sleep(ctx, diagnoseEvery)
 	}
 }
 

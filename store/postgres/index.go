@@ -12,6 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // indexDirective starts a line of a migration, and is followed by NAME ON TABLE (COLUMNS) and
@@ -90,7 +92,7 @@ func (b indexBuilder) advance(ctx context.Context, x index) (done bool, err erro
 	case err != nil || state.valid:
 		return err == nil, err
 	case state.busy:
-		sleep(ctx, indexPoll)
+		wake.Sleep(ctx, indexPoll)
 		return false, ctx.Err()
 	}
 	statement := "DROP INDEX CONCURRENTLY IF EXISTS " + pgx.Identifier{b.schema, x.name}.Sanitize()
@@ -142,11 +144,4 @@ func runBeforeSync(pipeline *pgconn.Pipeline, statements ...string) error {
 		}
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

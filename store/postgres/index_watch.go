@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -61,7 +62,7 @@ func (w *indexWatch) complete(ctx context.Context) {
 		building.Go(func() { w.build(ctx) })
 	}
 	for w.incomplete() && ctx.Err() == nil {
-		sleep(ctx, indexPoll)
+		wake.Sleep(ctx, indexPoll)
 		_ = w.inspect(ctx) // an outage is reported by health
 	}
 }
@@ -75,7 +76,7 @@ func (w *indexWatch) build(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		sleep(ctx, indexRetry)
+		wake.Sleep(ctx, indexRetry)
 	}
 }
 

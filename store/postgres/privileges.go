@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/pgtables"
 	"github.com/troupe-go/troupe/store"
 )
@@ -56,7 +57,7 @@ func (w *privilegeWatch) inspect(ctx context.Context) (grants string, err error)
 // follow returns when the privileges are right, or ctx ends.
 func (w *privilegeWatch) follow(ctx context.Context) {
 	for len(w.problems()) > 0 && ctx.Err() == nil {
-		sleep(ctx, pgtables.RecheckEvery)
+		wake.Sleep(ctx, pgtables.RecheckEvery)
 		_, _ = w.inspect(ctx) // an outage is reported by health
 	}
 }

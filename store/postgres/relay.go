@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -72,10 +73,7 @@ func (r *relayTable) choosePool(ctx context.Context) pool {
 // exchange writes last, in a statement that returns no row.
 // A frozen client can block the server while that sends rows, and then holds no lock.
 func (r *relayTable) exchange(ctx context.Context, mailbox string, at relayCursor, out map[string][]byte) (in [][]byte, next relayCursor, err error) {
-	select {
-	case r.used <- struct{}{}:
-	default:
-	}
+	wake.Signal(r.used)
 	writes, checked := at.deleted < at.read || len(out) > 0, r.checked.Load()
 	q := r.begin(!writes && checked != nil && time.Since(*checked) < checkServerEvery)
 	defer q.release()
@@ -131,10 +129,8 @@ func (r *relayTable) purge(ctx context.Context, through pool) {
 	const cutoff = `SELECT date_part('epoch', now())::bigint - $1`
 	var purged, next int64
 	for {
-		select {
-		case <-ctx.Done():
+		if woken := wake.Await(ctx, r.used); !woken {
 			return
-		case <-r.used:
 		}
 		q := &script{replication: unconfirmed}
 		q.add(`SET LOCAL enable_seqscan = off`)
@@ -145,6 +141,6 @@ func (r *relayTable) purge(ctx context.Context, through pool) {
 		if err == nil { // otherwise the next round covers this range too
 			purged = next
 		}
-		sleep(ctx, purgeChunksEvery)
+		wake.Sleep(ctx, purgeChunksEvery)
 	}
 }

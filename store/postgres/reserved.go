@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 const firstSeen = "troupe.firstSeen" // a key of a connection's CustomData
@@ -13,7 +15,7 @@ const firstSeen = "troupe.firstSeen" // a key of a connection's CustomData
 // renewReserved replaces the reserved connections after their lifetime, until ctx ends. The pool would close both at
 // once, and a node that cannot open a new one within a few seconds would then lose its leases.
 func renewReserved(ctx context.Context, pool *pgxpool.Pool, lifetime time.Duration) {
-	for ; lifetime > 0 && ctx.Err() == nil; sleep(ctx, time.Second) {
+	for ; lifetime > 0 && ctx.Err() == nil; wake.Sleep(ctx, time.Second) {
 		if pool.Stat().IdleConns() < reservedConns {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/internal/ringcalls"
 )
@@ -83,7 +84,7 @@ func (b *ringBatches) whileLocked(ctx context.Context, call func() error) error 
 	deadline := time.Now().Add(b.timeout)
 	err := call()
 	for errors.Is(err, errLocked) && time.Now().Before(deadline) {
-		sleep(ctx, lockedPause)
+		wake.Sleep(ctx, lockedPause)
 		err = call()
 		if err != nil && ctx.Err() != nil {
 			return errors.Join(errLocked, ctx.Err())

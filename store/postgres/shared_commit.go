@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // A transaction costs about as much as twenty rows, so small commits share one.
@@ -62,9 +64,7 @@ func (s *sharedCommits) run(ctx context.Context, in *input, alone func() (*outco
 		defer s.land()
 		return alone()
 	}
-	select {
-	case <-shared.done:
-	case <-ctx.Done():
+	if woken := wake.Await(ctx, shared.done); !woken {
 		return nil, ctx.Err()
 	}
 	if _, rolledBack := errors.AsType[*pgconn.PgError](shared.err); rolledBack {

@@ -103,6 +103,25 @@ func (s *Store) Holder(ctx context.Context, name string) (store.Holding, error) 
 // querier is a database or a transaction.
 type querier interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// eachRow scans each row of a query into dest, and then calls f.
+func eachRow(ctx context.Context, q querier, query string, args, dest []any, f func() error) error {
+	rows, err := q.QueryContext(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		if err := rows.Scan(dest...); err != nil {
+			return err
+		}
+		if err := f(); err != nil {
+			return err
+		}
+	}
+	return rows.Err()
 }
 
 func look(ctx context.Context, q querier, name string) (store.Holding, error) {

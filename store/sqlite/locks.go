@@ -161,21 +161,14 @@ func mine(ctx context.Context, tx *sql.Tx, ring int64, l store.Lock, ask string)
 SELECT shard, term, n FROM locks
 WHERE ring = ?1 AND token = ?2 AND shard IN (SELECT value FROM json_each(?3))
 ORDER BY shard`
-	rows, err := tx.QueryContext(ctx, mine, ring, int64(l.Token), ask)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
 	var locks []store.Lock
-	for rows.Next() {
-		var term, n int64
-		if err := rows.Scan(&l.Shard, &term, &n); err != nil {
-			return nil, err
-		}
+	var term, n int64
+	err := eachRow(ctx, tx, mine, []any{ring, int64(l.Token), ask}, []any{&l.Shard, &term, &n}, func() error {
 		l.Epoch = epoch(term, n)
 		locks = append(locks, l)
-	}
-	return locks, rows.Err()
+		return nil
+	})
+	return locks, err
 }
 
 // Give implements [store.Locks].

@@ -121,22 +121,15 @@ SELECT c.name, c.id, r.address, r.incarnation, r.generation, r.until - clock() A
 FROM runners r JOIN clusters c ON c.name = r.cluster
 WHERE c.name = ?1 AND r.boot = boot() AND micros > 0
 ORDER BY r.address`
-	rows, err := s.db.QueryContext(ctx, live, cluster)
-	if err != nil {
-		return nil, unknown("list runners of", cluster, err)
-	}
-	defer rows.Close()
 	var all []store.LiveRunner
-	for rows.Next() {
-		var r store.LiveRunner
-		var g, micros int64
-		if err := rows.Scan(&r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation, &g, &micros); err != nil {
-			return nil, unknown("list runners of", cluster, err)
-		}
+	var r store.LiveRunner
+	var g, micros int64
+	err := eachRow(ctx, s.db, live, []any{cluster}, []any{&r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation, &g, &micros}, func() error {
 		r.Generation, r.Left = store.Generation(g), time.Duration(micros)*time.Microsecond
 		all = append(all, r)
-	}
-	if err := rows.Err(); err != nil {
+		return nil
+	})
+	if err != nil {
 		return nil, unknown("list runners of", cluster, err)
 	}
 	return all, nil
@@ -149,20 +142,13 @@ SELECT c.name, c.id, r.address, r.incarnation
 FROM runners r JOIN clusters c ON c.name = r.cluster
 WHERE c.name = ?1 AND (r.boot <> boot() OR r.until <= clock())
 ORDER BY r.address`
-	rows, err := s.db.QueryContext(ctx, lapsed, cluster)
-	if err != nil {
-		return nil, unknown("list lapsed runners of", cluster, err)
-	}
-	defer rows.Close()
 	var all []store.Runner
-	for rows.Next() {
-		var r store.Runner
-		if err := rows.Scan(&r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation); err != nil {
-			return nil, unknown("list lapsed runners of", cluster, err)
-		}
+	var r store.Runner
+	err := eachRow(ctx, s.db, lapsed, []any{cluster}, []any{&r.Cluster, &r.ClusterID, &r.Address, &r.Incarnation}, func() error {
 		all = append(all, r)
-	}
-	if err := rows.Err(); err != nil {
+		return nil
+	})
+	if err != nil {
 		return nil, unknown("list lapsed runners of", cluster, err)
 	}
 	return all, nil

@@ -81,20 +81,7 @@ func (s stamps) readOptions() url.Values {
 
 // each scans every row of a query into dest, and calls f.
 func (s *snapshot) each(ctx context.Context, query string, args, dest []any, f func() error) error {
-	rows, err := s.tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := rows.Scan(dest...); err != nil {
-			return err
-		}
-		if err := f(); err != nil {
-			return err
-		}
-	}
-	return rows.Err()
+	return eachRow(ctx, s.tx, query, args, dest, f)
 }
 
 // CheckUnchanged needs the stamps for an immutable file, and data_version because their times are coarse.

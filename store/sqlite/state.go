@@ -234,20 +234,13 @@ SELECT s.shard, v.key FROM shards s CROSS JOIN state v
 WHERE s.cluster = ?1 AND s.type = ?2 AND v.shard = s.id
 	AND v.key IN (SELECT key FROM state WHERE shard = s.id AND key > ?3 ORDER BY key LIMIT ?4)
 LIMIT ?5`
-	rows, err := s.db.QueryContext(ctx, query, r.Cluster, r.Type, after, store.SamplePerShard, store.MaxSample)
-	if err != nil {
-		return nil, unknown("sample keys of", r.String(), err)
-	}
-	defer rows.Close()
 	var sample []store.ShardKey
-	for rows.Next() {
-		var k store.ShardKey
-		if err := rows.Scan(&k.Shard, &k.Key); err != nil {
-			return nil, unknown("sample keys of", r.String(), err)
-		}
+	var k store.ShardKey
+	err := eachRow(ctx, s.db, query, []any{r.Cluster, r.Type, after, store.SamplePerShard, store.MaxSample}, []any{&k.Shard, &k.Key}, func() error {
 		sample = append(sample, k)
-	}
-	if err := rows.Err(); err != nil {
+		return nil
+	})
+	if err != nil {
 		return nil, unknown("sample keys of", r.String(), err)
 	}
 	return sample, nil

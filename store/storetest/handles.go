@@ -105,9 +105,7 @@ func testHandleKeepsALease(t *testing.T, w *world) {
 func testHandleGivesALeaseOn(t *testing.T, w *world) {
 	a, b := w.handle("lease", "a"), w.handle("lease", "b")
 	a.takes(t, 1)
-	if err := a.Release(wait(t)); err != nil {
-		t.Fatalf("Release = %v", err)
-	}
+	succeeded(t, "Release", a.Release(wait(t)))
 	a.holds(t, 0)
 	b.takes(t, 2)
 	b.close(t)
@@ -115,9 +113,7 @@ func testHandleGivesALeaseOn(t *testing.T, w *world) {
 	a.takes(t, 3)
 	a.losses(t, 0)
 	b.losses(t, 0)
-	if _, err := b.Acquire(wait(t)); !errors.Is(err, store.ErrUnknown) {
-		t.Errorf("Acquire after Close = %v; want %v", err, store.ErrUnknown)
-	}
+	unanswered(t, "Acquire after Close", errorOf(b.Acquire(wait(t))))
 }
 
 // testAnswerLost: what was granted unheard is held once that is clear, and
@@ -160,9 +156,7 @@ func testGrantedTooLate(t *testing.T, w *world) {
 	a.way.Set(Delay)
 	short, cancel := context.WithTimeout(t.Context(), ttl/8) // one request long
 	defer cancel()
-	if _, err := a.Acquire(short); !errors.Is(err, store.ErrUnknown) {
-		t.Fatalf("Acquire when all requests are delayed = %v; want %v", err, store.ErrUnknown)
-	}
+	unanswered(t, "Acquire when all requests are delayed", errorOf(a.Acquire(short)))
 	a.way.Set(Stale) // tells that nobody holds it
 	w.pass(ttl / 4)
 	if n := a.way.Deliver(wait(t)); n == 0 {
@@ -175,9 +169,7 @@ func testGrantedTooLate(t *testing.T, w *world) {
 	b.takes(t, 2)
 	a.way.Set(Delay)
 	b.way.Set(Delay)
-	if err := release(t, b); !errors.Is(err, store.ErrUnknown) {
-		t.Fatalf("Release when all requests are delayed = %v; want %v", err, store.ErrUnknown)
-	}
+	unanswered(t, "Release when all requests are delayed", release(t, b))
 	b.holds(t, 0)
 	b.way.Set(None)
 	w.pass(ttl / 4)
@@ -206,9 +198,7 @@ func testPausedHolder(t *testing.T, w *world) {
 	b.takes(t, 2)
 	_, err := s.Renew(wait(t), "lease", "paused", 1, ttl)
 	refused(t, "Renew by a woken one", err, store.ErrLeaseLost)
-	if err := s.Release(wait(t), "lease", "paused", 1); err != nil {
-		t.Errorf("Release by a woken one = %v; want nothing to be done", err)
-	}
+	succeeded(t, "Release by a woken one", s.Release(wait(t), "lease", "paused", 1))
 	b.holds(t, 2)
 	holder(t, s, "lease", b.Owner(), 2)
 }
@@ -309,14 +299,10 @@ func testStorm(t *testing.T, w *world) {
 	}
 	for _, h := range handles {
 		h.way.Set(None)
-		if err := h.Release(wait(t)); err != nil {
-			t.Errorf("Release in calm = %v", err)
-		}
+		succeeded(t, "Release in calm", h.Release(wait(t)))
 	}
 	w.pass(2 * ttl) // for requests that were delivered late
-	if _, err := handles[0].Acquire(wait(t)); err != nil {
-		t.Errorf("Acquire in calm = %v", err)
-	}
+	succeeded(t, "Acquire in calm", errorOf(handles[0].Acquire(wait(t))))
 	if held < steps/10 {
 		t.Errorf("held in %d of %d steps: too few to show anything", held, steps)
 	}

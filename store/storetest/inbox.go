@@ -37,11 +37,8 @@ type inboxTest struct {
 }
 
 func onInbox(f func(*inboxTest)) func(*testing.T, *world) {
-	return onJournal(func(t *testing.T, j *journalTest) {
-		in, ok := j.Journal.(store.Inbox)
-		if !ok {
-			t.Skip("the store has no inbox")
-		}
+	return onJournal(func(_ *testing.T, j *journalTest) {
+		in := optional[store.Inbox](j)
 		f(&inboxTest{j, in, store.Backlog{Messages: 1000, Bytes: 1 << 30}})
 	})
 }

@@ -174,10 +174,7 @@ func testRepeatedBatch(t *testing.T, j *journalTest) {
 // testAbandon sends the writes of a failed batch through another writer, and then delivers the
 // batch late.
 func testAbandon(t *testing.T, j *journalTest) {
-	s, ok := j.Journal.(store.Splitter)
-	if !ok {
-		t.Skip("the store cannot split batches")
-	}
+	s := optional[store.Splitter](j)
 	b := store.Batch{Writer: "w/1", Number: 1, Writes: []store.Write{j.write("a", 0, 1), j.write("b", 0, 1)}}
 	for range 2 {
 		applied, err := s.Abandon(wait(t), b)

@@ -53,16 +53,10 @@ func testLease(t *testing.T, w *world) {
 	}
 	acquire(t, b, "lease of b", "b", 1)
 
-	if err := b.Release(wait(t), "lease", "b", 1); err != nil {
-		t.Errorf("Release what a holds = %v; want nothing to be done", err)
-	}
-	if err := a.Release(wait(t), "lease", "a", 2); err != nil {
-		t.Errorf("Release with a token that never was = %v; want nothing to be done", err)
-	}
+	succeeded(t, "Release what a holds", b.Release(wait(t), "lease", "b", 1))
+	succeeded(t, "Release with a token that never was", a.Release(wait(t), "lease", "a", 2))
 	holder(t, b, "lease", "a", 1)
-	if err := a.Release(wait(t), "lease", "a", 1); err != nil {
-		t.Fatalf("Release = %v", err)
-	}
+	succeeded(t, "Release", a.Release(wait(t), "lease", "a", 1))
 	holder(t, b, "lease", "", 1)
 	acquire(t, b, "lease", "b", 2)
 	_, err = a.Renew(wait(t), "lease", "a", 1, ttl)
@@ -101,9 +95,7 @@ func testLeaseIsIdempotent(t *testing.T, w *world) {
 		t.Errorf("Acquire again = %+v, %v; want token 1, not made longer", h, err)
 	}
 	for range 2 {
-		if err := a.Release(wait(t), "lease", "a", 1); err != nil {
-			t.Errorf("Release = %v", err)
-		}
+		succeeded(t, "Release", a.Release(wait(t), "lease", "a", 1))
 	}
 	_, err = a.Renew(wait(t), "lease", "a", 1, ttl)
 	refused(t, "Renew what was released", err, store.ErrLeaseLost)
@@ -191,42 +183,17 @@ func testBadArguments(t *testing.T, w *world) {
 	a := w.open()
 	good := store.Runner{Cluster: "c", ClusterID: "id", Address: "a:1", Incarnation: 1}
 	for what, call := range map[string]func(context.Context) error{
-		"acquire without a name": func(ctx context.Context) error {
-			_, err := a.Acquire(ctx, "", "a", ttl)
-			return err
-		},
-		"acquire without an owner": func(ctx context.Context) error {
-			_, err := a.Acquire(ctx, "lease", "", ttl)
-			return err
-		},
-		"acquire for no time": func(ctx context.Context) error {
-			_, err := a.Acquire(ctx, "lease", "a", 0)
-			return err
-		},
-		"acquire for ever": func(ctx context.Context) error {
-			_, err := a.Acquire(ctx, "lease", "a", store.MaxTTL+1)
-			return err
-		},
-		"acquire what is not UTF-8": func(ctx context.Context) error {
-			_, err := a.Acquire(ctx, "\xff", "a", ttl)
-			return err
-		},
-		"acquire with a zero byte": func(ctx context.Context) error {
-			_, err := a.Acquire(ctx, "lease", "a\x00", ttl)
-			return err
-		},
-		"renew for no time": func(ctx context.Context) error {
-			_, err := a.Renew(ctx, "lease", "a", 1, 0)
-			return err
-		},
-		"release without a name": func(ctx context.Context) error { return a.Release(ctx, "", "a", 1) },
-		"found without a proposal": func(ctx context.Context) error {
-			_, err := a.Found(ctx, "c", "", ttl)
-			return err
-		},
+		"acquire without a name":    func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "", "a", ttl)) },
+		"acquire without an owner":  func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "lease", "", ttl)) },
+		"acquire for no time":       func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "lease", "a", 0)) },
+		"acquire for ever":          func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "lease", "a", store.MaxTTL+1)) },
+		"acquire what is not UTF-8": func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "\xff", "a", ttl)) },
+		"acquire with a zero byte":  func(ctx context.Context) error { return errorOf(a.Acquire(ctx, "lease", "a\x00", ttl)) },
+		"renew for no time":         func(ctx context.Context) error { return errorOf(a.Renew(ctx, "lease", "a", 1, 0)) },
+		"release without a name":    func(ctx context.Context) error { return a.Release(ctx, "", "a", 1) },
+		"found without a proposal":  func(ctx context.Context) error { return errorOf(a.Found(ctx, "c", "", ttl)) },
 		"register without an address": func(ctx context.Context) error {
-			_, err := a.Register(ctx, store.Runner{Cluster: "c", ClusterID: "id"}, ttl)
-			return err
+			return errorOf(a.Register(ctx, store.Runner{Cluster: "c", ClusterID: "id"}, ttl))
 		},
 		"refresh for no time": func(ctx context.Context) error { return a.Refresh(ctx, good, 1, 0) },
 	} {
@@ -243,9 +210,7 @@ func testEndedContext(t *testing.T, w *world) {
 	if !errors.Is(err, store.ErrUnknown) || !errors.Is(err, context.Canceled) || store.Refused(err) {
 		t.Errorf("Acquire when its context has ended = %v; want an unknown outcome because of %v", err, context.Canceled)
 	}
-	if _, err := a.Holder(wait(t), "lease"); err != nil {
-		t.Errorf("Holder after a call was cancelled = %v", err)
-	}
+	succeeded(t, "Holder after a call was cancelled", errorOf(a.Holder(wait(t), "lease")))
 }
 
 // testRestart: what was confirmed is still there when the database is back.

@@ -108,15 +108,11 @@ func testSeats(t *testing.T, w *world) {
 	stranger := runner{t: t, s: s, name: "a", token: 1}
 	refused(t, "Keep with another's token", stranger.keep(), store.ErrLeaseLost)
 	stranger.rise()
-	if err := s.Keep(wait(t), dads, store.Seat{Runner: "b"}, b.token, ttl); err != nil {
-		t.Errorf("Keep = %v", err)
-	}
+	succeeded(t, "Keep", s.Keep(wait(t), dads, store.Seat{Runner: "b"}, b.token, ttl))
 	if seats, _, err := other.Table(wait(t), dads); err != nil || len(seats) != 3 || len(seats[1].Note) > 0 {
 		t.Errorf("Table = %+v, %v; want b's note to be empty", seats, err)
 	}
-	if err := b.keep(); err != nil {
-		t.Errorf("Keep = %v", err)
-	}
+	succeeded(t, "Keep", b.keep())
 	for range 2 {
 		a.rise()
 		table(t, s, "b:1 ä:3")
@@ -143,14 +139,10 @@ func testSeatRunsOut(t *testing.T, w *world) {
 	a.take("7 8", "7@1.1 8@1.1")
 	w.pass(ttl * 3 / 4)
 	b := sits(t, other, "b", 2)
-	if err := a.keep(); err != nil {
-		t.Fatalf("Keep = %v", err)
-	}
+	succeeded(t, "Keep", a.keep())
 	w.pass(ttl * 3 / 4)
 	b.take("7", "")
-	if err := b.keep(); err != nil {
-		t.Fatalf("Keep = %v", err)
-	}
+	succeeded(t, "Keep", b.keep())
 	if left := table(t, other, "a:1 b:2 7@1.1=a 8@1.1=a")[0].Left; left > ttl/2 {
 		t.Errorf("%v left at three quarters of the ttl; want a quarter of %v", left, ttl)
 	}

@@ -27,10 +27,7 @@ type projectionTest struct {
 
 func onProjections(f func(*testing.T, *projectionTest)) func(*testing.T, *world) {
 	return onJournal(func(t *testing.T, j *journalTest) {
-		db, ok := j.Journal.(store.Projections)
-		if !ok {
-			t.Skip("the store has no projections")
-		}
+		db := optional[store.Projections](j)
 		reader := store.Projection{ProjectionID: store.ProjectionID{Cluster: "c", Name: "p"}, Type: "t", Workers: 2}
 		j.equal(db.RegisterProjection(wait(t), reader), nil)
 		f(t, &projectionTest{j, db, reader, j.claim("worker", 1)})

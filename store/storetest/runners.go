@@ -82,9 +82,7 @@ func testFoundingLapses(t *testing.T, w *world) {
 	g := register(t, b, r)
 	for range 3 {
 		w.pass(ttl * 3 / 4)
-		if err := b.Refresh(wait(t), r, g, ttl); err != nil {
-			t.Fatalf("Refresh = %v", err)
-		}
+		succeeded(t, "Refresh", b.Refresh(wait(t), r, g, ttl))
 		found(t, a, "lapse", "third", "second")
 	}
 	lapsed(t, a, "lapse")
@@ -142,14 +140,10 @@ func testRunners(t *testing.T, w *world) {
 		t.Errorf("the next incarnation has generation %d after %d; want a higher one", on, of)
 	}
 	refused(t, "Refresh by a replaced incarnation", a.Refresh(wait(t), first, of, ttl), store.ErrRunnerGone)
-	if err := a.Remove(wait(t), first, of); err != nil {
-		t.Errorf("Remove by a replaced incarnation = %v; want nothing to be done", err)
-	}
+	succeeded(t, "Remove by a replaced incarnation", a.Remove(wait(t), first, of))
 	live(t, b, "runners", next, other)
 	for range 2 {
-		if err := a.Remove(wait(t), next, on); err != nil {
-			t.Errorf("Remove = %v", err)
-		}
+		succeeded(t, "Remove", a.Remove(wait(t), next, on))
 	}
 	live(t, b, "runners", other)
 }
@@ -165,16 +159,12 @@ func testDeadRows(t *testing.T, w *world) {
 
 	w.pass(ttl * 5 / 4) // both rows have run out; the store alone was away
 	live(t, b, "dead")
-	if err := b.Refresh(wait(t), also, ga, ttl); err != nil {
-		t.Fatalf("Refresh of a row that ran out = %v; want it to live again", err)
-	}
+	succeeded(t, "Refresh of a row that ran out", b.Refresh(wait(t), also, ga, ttl))
 	live(t, a, "dead", also)
 	found(t, a, "dead", "new", "old")
 
 	w.pass(ttl)
-	if err := b.Refresh(wait(t), also, ga, ttl); err != nil {
-		t.Fatalf("Refresh = %v", err)
-	}
+	succeeded(t, "Refresh", b.Refresh(wait(t), also, ga, ttl))
 	late := store.Runner{Cluster: "dead", ClusterID: "old", Address: "c:1", Incarnation: 1}
 	register(t, b, late) // deletes the row that ran out more than a ttl ago
 	refused(t, "Refresh of a row that was cleaned", a.Refresh(wait(t), dead, gd, ttl), store.ErrRunnerGone)
@@ -193,9 +183,7 @@ func testRemovedBehindItsBack(t *testing.T, w *world) {
 	out := store.Runner{Cluster: "voted", ClusterID: "id", Address: "a:1", Incarnation: 1}
 	register(t, a, out)
 	rows := live(t, b, "voted", out)
-	if err := b.Remove(wait(t), rows[0].Runner, rows[0].Generation); err != nil {
-		t.Fatalf("Remove = %v", err)
-	}
+	succeeded(t, "Remove", b.Remove(wait(t), rows[0].Runner, rows[0].Generation))
 	err := a.Refresh(wait(t), out, rows[0].Generation, ttl)
 	refused(t, "Refresh of a row that was removed", err, store.ErrRunnerGone)
 	if errors.Is(err, store.ErrOtherCluster) {

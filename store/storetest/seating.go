@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -42,11 +43,7 @@ func (w *world) sitter(name string) *sitter {
 // look forgets what hangs on a seat that is over.
 func (s *sitter) look() {
 	token, _ := s.Held()
-	for id, l := range s.serves {
-		if l.Token != token {
-			delete(s.serves, id)
-		}
-	}
+	maps.DeleteFunc(s.serves, func(_ string, l store.Lock) bool { return l.Token != token })
 	s.owes = slices.DeleteFunc(s.owes, func(l store.Lock) bool { return l.Token != token })
 }
 
@@ -145,9 +142,7 @@ func calm(t *testing.T, w *world, sitters []*sitter, ids []string) {
 	t.Helper()
 	for _, s := range sitters {
 		s.way.Set(None)
-		if err := s.Rise(wait(t)); err != nil {
-			t.Errorf("Rise in calm = %v", err)
-		}
+		succeeded(t, "Rise in calm", s.Rise(wait(t)))
 	}
 	w.pass(2 * ttl) // for requests that were delivered late
 	token, err := sitters[0].Sit(wait(t))

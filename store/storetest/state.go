@@ -232,9 +232,7 @@ func testPausedWriter(t *testing.T, w *world) {
 	paused.Set(Delay)
 	ctx, cancel := context.WithTimeout(t.Context(), ttl)
 	defer cancel()
-	if _, err := paused.Put(ctx, before, "joke", at, []byte("sent before the pause")); !errors.Is(err, store.ErrUnknown) {
-		t.Fatalf("Put that is delayed = %v; want %v", err, store.ErrUnknown)
-	}
+	unanswered(t, "Put that is delayed", errorOf(paused.Put(ctx, before, "joke", at, []byte("sent before the pause"))))
 	w.pass(3 * ttl)
 
 	claim(t, next, after)
@@ -295,9 +293,7 @@ func testLateWrites(t *testing.T, w *world) {
 		late.Set(Delay)
 		ctx, cancel := context.WithTimeout(t.Context(), ttl/10)
 		defer cancel()
-		if err := write(ctx); !errors.Is(err, store.ErrUnknown) {
-			t.Fatalf("a write that is delayed = %v; want %v", err, store.ErrUnknown)
-		}
+		unanswered(t, "a write that is delayed", write(ctx))
 	}
 	puts := func(at store.Revision, value string) {
 		t.Helper()

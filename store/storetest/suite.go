@@ -8,6 +8,7 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -172,4 +173,23 @@ func wait(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+// errorOf drops the result of a call.
+func errorOf[T any](_ T, err error) error { return err }
+
+// succeeded ends the test if a call has failed.
+func succeeded(t testing.TB, what string, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatalf("%s = %v; want no error", what, err)
+	}
+}
+
+// unanswered ends the test unless the outcome of a call is unknown.
+func unanswered(t testing.TB, what string, err error) {
+	t.Helper()
+	if !errors.Is(err, store.ErrUnknown) {
+		t.Fatalf("%s = %v; want %v", what, err, store.ErrUnknown)
+	}
 }

@@ -45,9 +45,7 @@ func restart(t *testing.T, tr transport.Transport) {
 	if f := gotNew.UntilFrames(t, 1); len(f) != 1 || !isNumber(f[0], 2) {
 		t.Errorf("the new incarnation got %v, want only what was for it", f)
 	}
-	if n := a.Stats().Dropped["incarnation"]; n != 1 {
-		t.Errorf("Dropped[incarnation] = %d, want 1", n)
-	}
+	wantCount(t, a.Stats().Dropped, "incarnation", 1)
 }
 
 // otherCluster: MEM-06.
@@ -72,15 +70,9 @@ func otherCluster(t *testing.T, tr transport.Transport) {
 	if len(gotB.Frames()) != 0 {
 		t.Errorf("the other cluster got %v", gotB.Frames())
 	}
-	if n := a.Stats().Dropped["refused"]; n != 1 {
-		t.Errorf("Dropped[refused] = %d, want 1", n)
-	}
-	if s := a.Stats(); s.RefusedBy["cluster"] != 1 {
-		t.Errorf("RefusedBy[cluster] = %d, want 1", s.RefusedBy["cluster"])
-	}
-	if s := b.Stats(); s.Refused["cluster"] != 1 {
-		t.Errorf("Refused[cluster] = %d, want 1", s.Refused["cluster"])
-	}
+	wantCount(t, a.Stats().Dropped, "refused", 1)
+	wantCount(t, a.Stats().RefusedBy, "cluster", 1)
+	wantCount(t, b.Stats().Refused, "cluster", 1)
 }
 
 // otherName: REM-07. The peer is reached, but it is known by another name.
@@ -115,12 +107,8 @@ func quarantine(t *testing.T, tr transport.Transport) {
 	gotB.UntilFrames(t, 1)
 
 	a.Quarantine(b.Self())
-	if err := a.Send(b.Self(), transport.User, nil); !errors.Is(err, transport.ErrQuarantined) {
-		t.Errorf("Send to a quarantined node: %v, want %v", err, transport.ErrQuarantined)
-	}
-	if err := gotA.UntilDown(t, b.Self()); !errors.Is(err, transport.ErrQuarantined) {
-		t.Errorf("LinkDown here: %v, want %v", err, transport.ErrQuarantined)
-	}
+	wantError(t, "Send to a quarantined node", a.Send(b.Self(), transport.User, nil), transport.ErrQuarantined)
+	wantError(t, "LinkDown here", gotA.UntilDown(t, b.Self()), transport.ErrQuarantined)
 	if err := gotB.UntilDown(t, a.Self()); err == nil {
 		t.Error("LinkDown there: no error")
 	}
@@ -205,9 +193,7 @@ func disconnectFlushes(t *testing.T, tr transport.Transport) {
 		send(t, a, b.Self(), transport.User, number(n+i))
 	}
 	wantRun(t, gotB.UntilFrames(t, 2*n), 2*n)
-	if err := gotA.UntilDown(t, b.Self()); !errors.Is(err, transport.ErrDisconnected) {
-		t.Errorf("LinkDown: %v, want %v", err, transport.ErrDisconnected)
-	}
+	wantError(t, "LinkDown", gotA.UntilDown(t, b.Self()), transport.ErrDisconnected)
 }
 
 func closeFlushes(t *testing.T, tr transport.Transport) {
@@ -223,12 +209,8 @@ func closeFlushes(t *testing.T, tr transport.Transport) {
 	for _, lane := range []transport.Lane{transport.User, transport.User + 1} {
 		wantRun(t, inLane(frames, a.Self(), lane), n)
 	}
-	if err := a.Send(b.Self(), transport.User, nil); !errors.Is(err, transport.ErrClosed) {
-		t.Errorf("Send after Close: %v, want %v", err, transport.ErrClosed)
-	}
-	if err := gotA.UntilDown(t, b.Self()); !errors.Is(err, transport.ErrClosed) {
-		t.Errorf("LinkDown: %v, want %v", err, transport.ErrClosed)
-	}
+	wantError(t, "Send after Close", a.Send(b.Self(), transport.User, nil), transport.ErrClosed)
+	wantError(t, "LinkDown", gotA.UntilDown(t, b.Self()), transport.ErrClosed)
 }
 
 // closeIsIdempotent: SHD-16, here for a whole endpoint.

@@ -2,7 +2,6 @@ package transporttest
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"testing"
 	"time"
@@ -83,9 +82,7 @@ func flushEnds(t *testing.T, tr transport.Transport) {
 	send(t, a, b.Self(), transport.User, number(0))
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if err := a.Flush(short); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Flush behind a blocked handler: %v, want %v", err, context.DeadlineExceeded)
-	}
+	wantError(t, "Flush behind a blocked handler", a.Flush(short), context.DeadlineExceeded)
 	close(release)
 	got.UntilFrames(t, 1)
 

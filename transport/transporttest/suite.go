@@ -204,9 +204,7 @@ func tooLarge(t *testing.T, tr transport.Transport) {
 	check(a.Send(b.Self(), transport.User, make([]byte, 64<<10+1)), 64<<10+1, 64<<10)
 	send(t, a, b.Self(), transport.User, make([]byte, 64<<10))
 	got.UntilFrames(t, 2)
-	if n := a.Stats().Rejected["too_large"]; n != 2 {
-		t.Errorf("Rejected[too_large] = %d, want 2", n)
-	}
+	wantCount(t, a.Stats().Rejected, "too_large", 2)
 }
 
 // fill sends until that fails: the operating system takes some megabytes on the way.
@@ -240,9 +238,7 @@ func full(t *testing.T, tr transport.Transport) {
 	if !errors.Is(err, transport.ErrFull) || !errors.Is(err, context.Canceled) {
 		t.Errorf("SendWait with a context that is over: %v, want ErrFull and context.Canceled", err)
 	}
-	if n := a.Stats().Rejected["full"]; n != 2 {
-		t.Errorf("Rejected[full] = %d, want 2", n)
-	}
+	wantCount(t, a.Stats().Rejected, "full", 2)
 }
 
 // patient sends more than a lane holds to a reader that begins late: those who
@@ -277,9 +273,7 @@ func patient(t *testing.T, tr transport.Transport) {
 			next[s]++
 		}
 	}
-	if n := a.Stats().Rejected["full"]; n != 0 {
-		t.Errorf("Rejected[full] = %d, want 0", n)
-	}
+	wantCount(t, a.Stats().Rejected, "full", 0)
 }
 
 // closedWhileWaiting: who waits for room learns that the endpoint closes.
@@ -299,9 +293,7 @@ func closedWhileWaiting(t *testing.T, tr transport.Transport) {
 		outcome <- fill(func() error { return a.SendWait(context.Background(), b.Self(), transport.User, payload) })
 	}()
 	Kill(t, a)
-	if err := <-outcome; !errors.Is(err, transport.ErrClosed) {
-		t.Errorf("SendWait at an endpoint that closes: %v, want ErrClosed", err)
-	}
+	wantError(t, "SendWait at an endpoint that closes", <-outcome, transport.ErrClosed)
 }
 
 func badArguments(t *testing.T, tr transport.Transport) {
@@ -349,5 +341,19 @@ func closeCleanly(t *testing.T, e transport.Endpoint) {
 	defer cancel()
 	if err := e.Close(ctx); err != nil {
 		t.Errorf("Close of %v: %v", e.Self(), err)
+	}
+}
+
+func wantCount(t *testing.T, counts map[string]uint64, reason string, want uint64) {
+	t.Helper()
+	if counts[reason] != want {
+		t.Errorf("the counts are %v, want %d for %s", counts, want, reason)
+	}
+}
+
+func wantError(t *testing.T, what string, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Errorf("%s: %v, want %v", what, err, want)
 	}
 }

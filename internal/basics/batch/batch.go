@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // Limits of one batch. The request that reaches MaxBytes is the last one included.
@@ -133,13 +135,11 @@ func (q *core) do(ctx context.Context, of anyQueue, item any, bytes int) error {
 		return err
 	}
 	t := q.add(of, item, bytes)
-	select {
-	case <-t.Done():
+	if woken := wake.Await(ctx, t.Done()); woken {
 		return nil
-	case <-ctx.Done():
-		q.cancel(t)
-		return ctx.Err()
 	}
+	q.cancel(t)
+	return ctx.Err()
 }
 
 func (q *core) work(p policy) {
@@ -172,10 +172,7 @@ func (q *core) runOverlapping(p policy, g *group) {
 }
 
 func (p policy) await(g *group) {
-	select {
-	case <-g.done:
-	case <-time.After(p.overlap):
-	}
+	wake.Pause(g.done, p.overlap)
 }
 
 // next takes the next batch, or returns a running one that it must wait for. Both are nil if there is no work.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // ErrTemporary is persist.ErrTemporary.
@@ -40,11 +42,9 @@ func Retry(ctx context.Context, report func(error), call func() error) error {
 		report = func(error) {}
 	}
 	defer report(nil)
-	for delay := 20 * time.Millisecond; Is(err); delay = min(2*delay, time.Second) {
+	for delay := 20 * time.Millisecond; Is(err); delay = timing.Double(delay, time.Second) {
 		report(fmt.Errorf("%w: %w", errOutage, err))
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if elapsed := wake.Sleep(ctx, delay); !elapsed {
 			return fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
 		err = call()

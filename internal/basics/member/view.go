@@ -73,3 +73,30 @@ func (v *View) Oldest(role string, in ...Status) (Member, bool) {
 	}
 	return oldest, found
 }
+
+// These are functions, because the methods of View are public API.
+
+// StatusIn returns the status of a node in v, which may be nil. That of an unknown node is Removed.
+func StatusIn(v *View, id ID) Status {
+	if v != nil {
+		if m, ok := v.Member(id); ok {
+			return m.Status
+		}
+	}
+	return Removed
+}
+
+// Lives reports whether a node is a member that has not been downed. v may be nil.
+func Lives(v *View, id ID) bool {
+	status := StatusIn(v, id)
+	return status != Down && status != Removed
+}
+
+// Leaves reports whether a node is a member that has begun to leave. v may be nil.
+func Leaves(v *View, id ID) bool {
+	status := StatusIn(v, id)
+	return status == Leaving || status == Exiting
+}
+
+// Stays reports whether a node lives and has not begun to leave. v may be nil.
+func Stays(v *View, id ID) bool { return Lives(v, id) && !Leaves(v, id) }

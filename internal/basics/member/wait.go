@@ -102,3 +102,12 @@ const (
 	WaitStore       WaitKind = "store"        // for a store that answers and takes writes
 	WaitShutdown    WaitKind = "shutdown"     // for all members to leave: the whole cluster stops
 )
+
+// Holdups says the same of several nodes.
+func Holdups(ids []ID, why string) []Holdup {
+	on := make([]Holdup, len(ids))
+	for i, id := range ids {
+		on[i] = Holdup{Node: id, Why: why}
+	}
+	return on
+}

@@ -1,14 +1,12 @@
 package observe
 
 import (
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/printable"
 )
 
 // WaitHost is the kind of the wait of entity types for a node that does not answer.
@@ -40,26 +38,13 @@ func (p Placement) inMargin(now time.Time, peer Peer) bool {
 }
 
 // Placements holds the placements of a node's entity types.
-type Placements struct {
-	mu  sync.Mutex
-	all []Placement
-}
-
-// Add registers a type for the rest of the node's life.
-func (p *Placements) Add(placement Placement) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.all = append(p.all, placement)
-}
+type Placements struct{ Registry[Placement] }
 
 // Waits returns one wait for each node that does not answer and that a type needs. late lists the
 // reachable members whose heartbeats are overdue.
 func (p *Placements) Waits(now time.Time, view *member.View, late []member.ID) (waits []member.Wait) {
-	p.mu.Lock()
-	all := p.all
-	p.mu.Unlock()
 	hosts := map[member.ID]*silentHost{}
-	for _, placement := range all {
+	for _, placement := range p.Sources() {
 		for _, peer := range placement.Peers() {
 			state := silence(now, view, late, peer, placement)
 			if state == "" {
@@ -142,8 +127,5 @@ const maxTypeNames = 10
 
 func typeList(names []string) string {
 	names = slices.Sorted(slices.Values(names))
-	if len(names) <= maxTypeNames {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxTypeNames], ", "), len(names)-maxTypeNames)
+	return printable.List(names, maxTypeNames)
 }

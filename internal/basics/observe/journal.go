@@ -38,8 +38,9 @@ type Journal struct {
 	// Jobs measures the background queries.
 	Jobs Jobs
 
+	commits Registry[func() []BlockedCommit]
+
 	mu          sync.Mutex
-	sources     []func() []BlockedCommit
 	rewinds     uint64
 	rewound     map[string]member.Wait
 	oldest      string
@@ -64,17 +65,12 @@ func (b BlockedCommit) Cause() string {
 
 // AddCommits registers a source of overdue commits. It must not block.
 func (j *Journal) AddCommits(source func() []BlockedCommit) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.sources = append(j.sources, source)
+	j.commits.Add(source)
 }
 
 // AllBlocked returns the overdue commits, in any order.
 func (j *Journal) AllBlocked() (all []BlockedCommit) {
-	j.mu.Lock()
-	sources := j.sources
-	j.mu.Unlock()
-	for _, source := range sources {
+	for _, source := range j.commits.Sources() {
 		all = append(all, source()...)
 	}
 	return all

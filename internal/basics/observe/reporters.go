@@ -1,17 +1,11 @@
 package observe
 
-import (
-	"sync"
+import "github.com/troupe-go/troupe/internal/basics/member"
 
-	"github.com/troupe-go/troupe/internal/basics/member"
-)
-
-// Reporters lets the packages that extend a node add entries to its Why.
+// Reporters lets the packages that extend a node add entries to its Why. Their functions must not block.
 type Reporters struct {
-	mu  sync.Mutex
-	all []func() []member.Wait
-
-	ofEntity []func(typ, id string) []member.Wait
+	Registry[func() []member.Wait]
+	ofEntity Registry[func(typ, id string) []member.Wait]
 }
 
 // LockLabel is what an entity is handling between the calls of another entity's transaction.
@@ -23,35 +17,20 @@ func (l label) String() string { return string(l) }
 
 // AddOfEntity registers a function for [Reporters.OfEntity]. It must not block.
 func (r *Reporters) AddOfEntity(report func(typ, id string) []member.Wait) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.ofEntity = append(r.ofEntity, report)
+	r.ofEntity.Add(report)
 }
 
 // OfEntity returns the lock or the overload that holds up an entity, and what its own transactions wait for.
 func (r *Reporters) OfEntity(typ, id string) (waits []member.Wait) {
-	r.mu.Lock()
-	all := r.ofEntity
-	r.mu.Unlock()
-	for _, report := range all {
+	for _, report := range r.ofEntity.Sources() {
 		waits = append(waits, report(typ, id)...)
 	}
 	return waits
 }
 
-// Add registers a function for the rest of the node's life. It must not block.
-func (r *Reporters) Add(report func() []member.Wait) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.all = append(r.all, report)
-}
-
 // Waits calls the functions in the order of their registration.
 func (r *Reporters) Waits() (waits []member.Wait) {
-	r.mu.Lock()
-	all := r.all
-	r.mu.Unlock()
-	for _, report := range all {
+	for _, report := range r.Sources() {
 		waits = append(waits, report()...)
 	}
 	return waits

@@ -3,7 +3,6 @@ package observe
 import (
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -53,24 +52,7 @@ type TaskSource interface {
 }
 
 // Tasks lists the kinds of task that have joined a node.
-type Tasks struct {
-	mu      sync.Mutex
-	sources []TaskSource
-}
-
-// Add registers a kind of task.
-func (t *Tasks) Add(source TaskSource) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.sources = append(t.sources, source)
-}
-
-// Sources returns the registered kinds. The caller must not change the slice.
-func (t *Tasks) Sources() []TaskSource {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.sources
-}
+type Tasks struct{ Registry[TaskSource] }
 
 // Read returns the kinds by name.
 func (t *Tasks) Read() (all []TaskStats) {

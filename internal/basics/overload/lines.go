@@ -3,6 +3,8 @@ package overload
 import (
 	"container/heap"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/minheap"
 )
 
 // MaxLoads is the number of entities of a type that are loaded at a time.
@@ -47,23 +49,26 @@ type Waiter struct {
 	Arrived time.Time // when its message reached this node
 	Value   any       // belongs to the caller
 
-	place int // in its heap, plus one; 0 unless it waits
+	minheap.Position
 }
 
 // Waiting reports whether w is in a line.
-func (w *Waiter) Waiting() bool { return w.place > 0 }
+func (w *Waiter) Waiting() bool { return w.Position > 0 }
+
+// Before orders waiters by their arrival.
+func (w *Waiter) Before(other *Waiter) bool { return w.Arrived.Before(other.Arrived) }
 
 // Lines holds the work that waits for the store. Within a line, the oldest message goes first. The zero value is empty.
 type Lines struct {
-	waiters [lineCount]oldestFirst
+	waiters [lineCount]minheap.Heap[*Waiter]
 	turn    Line
 }
 
 // Add puts w into its line.
-func (ls *Lines) Add(w *Waiter) { heap.Push(&ls.waiters[w.Line], w) }
+func (ls *Lines) Add(w *Waiter) { ls.waiters[w.Line].Put(w) }
 
 // Remove takes a waiting w out of its line.
-func (ls *Lines) Remove(w *Waiter) { heap.Remove(&ls.waiters[w.Line], w.place-1) }
+func (ls *Lines) Remove(w *Waiter) { ls.waiters[w.Line].Remove(w) }
 
 // Next removes the waiter that may begin now. It returns nil if there is none.
 func (ls *Lines) Next(u Usage) *Waiter {
@@ -84,28 +89,4 @@ func (ls *Lines) Oldest() (arrived time.Time) {
 		}
 	}
 	return arrived
-}
-
-// oldestFirst implements heap.Interface.
-type oldestFirst []*Waiter
-
-func (h oldestFirst) Len() int           { return len(h) }
-func (h oldestFirst) Less(i, j int) bool { return h[i].Arrived.Before(h[j].Arrived) }
-
-func (h oldestFirst) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].place, h[j].place = i+1, j+1
-}
-
-func (h *oldestFirst) Push(w any) {
-	*h = append(*h, w.(*Waiter))
-	w.(*Waiter).place = len(*h)
-}
-
-func (h *oldestFirst) Pop() any {
-	last := len(*h) - 1
-	w := (*h)[last]
-	(*h)[last], w.place = nil, 0
-	*h = (*h)[:last]
-	return w
 }

@@ -5,6 +5,8 @@ package pace
 import (
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // stretch is the idle time divided by the longest delay that it adds.
@@ -32,9 +34,7 @@ func (a *Activity) Touch() {
 
 // Sleep waits for d, and longer if node is an idle Idler. It returns false once done is closed.
 func Sleep(node any, d time.Duration, done <-chan struct{}) (running bool) {
-	select {
-	case <-time.After(d):
-	case <-done:
+	if elapsed := wake.Pause(done, d); !elapsed {
 		return false
 	}
 	idler, ok := node.(Idler)

@@ -44,3 +44,11 @@ func Text(message string) string {
 		return r
 	}, fmt.Sprintf("%.500s", message))
 }
+
+// List joins up to limit names, and says how many more there are.
+func List(names []string, limit int) string {
+	if len(names) <= limit {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
+}

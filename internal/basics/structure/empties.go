@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/fields"
 )
 
 // The option omitempty leaves out a list or map without items, which then decodes as nil. An argument
@@ -219,7 +221,7 @@ func embed(empties []byte) []byte {
 	if len(empties) == 0 {
 		return nil
 	}
-	return append(appendHead(nil, cborBytes, uint64(len(empties))), empties...)
+	return append(fields.AppendHead(nil, cborBytes, uint64(len(empties))), empties...)
 }
 
 func (c Codec) null() []byte {
@@ -285,8 +287,8 @@ func (c Codec) restore(data, empties []byte, depth int) []byte {
 }
 
 func restoreEmbedded(data, empties []byte, depth int) []byte {
-	_, _, value, _ := cutHead(data)
-	major, _, inner, ok := cutHead(empties)
+	_, _, value, _ := fields.CutHead(data)
+	major, _, inner, ok := fields.CutHead(empties)
 	if !ok || major != cborBytes || len(inner) == 0 {
 		return data
 	}

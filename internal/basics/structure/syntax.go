@@ -2,11 +2,11 @@ package structure
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
-	"math"
 	"slices"
 	"strconv"
+
+	"github.com/troupe-go/troupe/internal/basics/fields"
 )
 
 // An item is an encoded element of a list, or an entry of a map or struct.
@@ -34,7 +34,7 @@ func (c Codec) split(data []byte) (items []item, isMap, ok bool) {
 	if c == JSON {
 		return splitJSON(data)
 	}
-	major, n, rest, ok := cutHead(data)
+	major, n, rest, ok := fields.CutHead(data)
 	if !ok || major != cborArray && major != cborMap || n > uint64(len(rest)) {
 		return nil, false, false
 	}
@@ -52,29 +52,11 @@ func (c Codec) split(data []byte) (items []item, isMap, ok bool) {
 	return items, major == cborMap, len(rest) == 0
 }
 
-func cutHead(data []byte) (major byte, n uint64, rest []byte, ok bool) {
-	if len(data) == 0 {
-		return 0, 0, nil, false
-	}
-	major, info, rest := data[0]&0xe0, data[0]&0x1f, data[1:]
-	if info < 24 {
-		return major, uint64(info), rest, true
-	}
-	size := 1 << (info - 24)
-	if info > 27 || len(rest) < size {
-		return 0, 0, nil, false
-	}
-	for _, b := range rest[:size] {
-		n = n<<8 | uint64(b)
-	}
-	return major, n, rest[size:], true
-}
-
 // cutValue splits off the first CBOR value. Both results are nil if there is none.
 func cutValue(data []byte) (value, rest []byte) {
 	rest = data
 	for missing := uint64(1); missing > 0; missing-- {
-		major, n, after, ok := cutHead(rest)
+		major, n, after, ok := fields.CutHead(rest)
 		if rest = after; !ok || major >= cborBytes && major <= cborMap && n > uint64(len(rest)) {
 			return nil, nil
 		}
@@ -120,9 +102,9 @@ func (c Codec) join(items []item, isMap bool, size int) []byte {
 	data := make([]byte, 0, size)
 	if c == CBOR {
 		if isMap {
-			data = appendHead(data, cborMap, uint64(len(items)))
+			data = fields.AppendHead(data, cborMap, uint64(len(items)))
 		} else {
-			data = appendHead(data, cborArray, uint64(len(items)))
+			data = fields.AppendHead(data, cborArray, uint64(len(items)))
 		}
 		for _, it := range items {
 			data = append(append(data, it.key...), it.value...)
@@ -146,21 +128,6 @@ func (c Codec) join(items []item, isMap bool, size int) []byte {
 	return append(data, brackets[1])
 }
 
-func appendHead(dst []byte, major byte, n uint64) []byte {
-	switch {
-	case n < 24:
-		return append(dst, major|byte(n))
-	case n <= math.MaxUint8:
-		return append(dst, major|24, byte(n))
-	case n <= math.MaxUint16:
-		return binary.BigEndian.AppendUint16(append(dst, major|25), uint16(n))
-	case n <= math.MaxUint32:
-		return binary.BigEndian.AppendUint32(append(dst, major|26), uint32(n))
-	default:
-		return binary.BigEndian.AppendUint64(append(dst, major|27), n)
-	}
-}
-
 // keyText returns the text or the number in an encoded key.
 func (c Codec) keyText(key []byte) []byte {
 	if c == JSON {
@@ -168,7 +135,7 @@ func (c Codec) keyText(key []byte) []byte {
 		_ = json.Unmarshal(key, &text) // split has validated it
 		return []byte(text)
 	}
-	switch major, n, rest, _ := cutHead(key); major {
+	switch major, n, rest, _ := fields.CutHead(key); major {
 	case cborUint:
 		return strconv.AppendUint(nil, n, 10)
 	case cborNegative:
@@ -185,11 +152,11 @@ func (c Codec) encodeKey(key string, asInt bool) []byte {
 		data, _ := json.Marshal(key) // a string is always encodable
 		return data
 	case !asInt || err != nil:
-		return append(appendHead(nil, cborText, uint64(len(key))), key...)
+		return append(fields.AppendHead(nil, cborText, uint64(len(key))), key...)
 	case n < 0:
-		return appendHead(nil, cborNegative, uint64(^n))
+		return fields.AppendHead(nil, cborNegative, uint64(^n))
 	default:
-		return appendHead(nil, cborUint, uint64(n))
+		return fields.AppendHead(nil, cborUint, uint64(n))
 	}
 }
 
@@ -224,7 +191,7 @@ func (c Codec) blank(data []byte, depth int) bool {
 	if c == JSON {
 		return slices.Contains(blankJSON, string(data))
 	}
-	major, n, rest, _ := cutHead(data)
+	major, n, rest, _ := fields.CutHead(data)
 	switch {
 	case major == cborBytes:
 		return len(bytes.Trim(rest, "\x00")) == 0

@@ -36,3 +36,13 @@ func Backoff(earlierFailures int, first, limit time.Duration) time.Duration {
 	}
 	return first << n
 }
+
+// NextOnGrid returns the first time after t that is a whole number of periods from origin. It is at most
+// one period later, and exactly one if origin is zero. Timers that share an origin therefore fire together.
+func NextOnGrid(t, origin time.Time, period time.Duration) time.Time {
+	if origin.IsZero() {
+		return t.Add(period)
+	}
+	past := (t.Sub(origin)%period + period) % period
+	return t.Add(period - past)
+}

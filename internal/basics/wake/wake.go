@@ -1,5 +1,5 @@
-// Package wake hands values to a loop that waits in a select. Who hands over never
-// blocks; the loop is woken once for all that has come since it looked last.
+// Package wake has the sleeps and wake-up signals of loops. A sender never blocks, and a loop is woken once
+// for all that has happened since it last looked. Package timing computes the delays.
 package wake
 
 import (
@@ -7,26 +7,16 @@ import (
 	"sync/atomic"
 )
 
-// A signal holds one token.
-type signal chan struct{}
-
-func (s signal) give() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
-
 // A List keeps all values, in order, until they are taken. It has no bound: it is
 // for what a node says to itself, which is little.
 type List[T any] struct {
-	ready signal
+	ready chan struct{}
 	mu    sync.Mutex
 	list  []T
 }
 
 // NewList begins with none.
-func NewList[T any]() *List[T] { return &List[T]{ready: make(signal, 1)} }
+func NewList[T any]() *List[T] { return &List[T]{ready: make(chan struct{}, 1)} }
 
 // Add puts a value behind the others and wakes the loop.
 func (l *List[T]) Add(v T) {
@@ -37,7 +27,7 @@ func (l *List[T]) Add(v T) {
 }
 
 // Signal wakes the loop, which may find nothing.
-func (l *List[T]) Signal() { l.ready.give() }
+func (l *List[T]) Signal() { Signal(l.ready) }
 
 // Ready gets a token when there may be something to take.
 func (l *List[T]) Ready() <-chan struct{} { return l.ready }
@@ -54,17 +44,17 @@ func (l *List[T]) Take() []T {
 // A Latest keeps the newest value; those that the loop did not look at in time are
 // left out.
 type Latest[T any] struct {
-	changed signal
+	changed chan struct{}
 	v       atomic.Pointer[T]
 }
 
 // NewLatest begins with none.
-func NewLatest[T any]() *Latest[T] { return &Latest[T]{changed: make(signal, 1)} }
+func NewLatest[T any]() *Latest[T] { return &Latest[T]{changed: make(chan struct{}, 1)} }
 
 // Set takes the place of the value before and wakes the loop.
 func (l *Latest[T]) Set(v *T) {
 	l.v.Store(v)
-	l.changed.give()
+	Signal(l.changed)
 }
 
 // Changed gets a token when the value may be another one than before.

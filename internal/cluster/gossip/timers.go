@@ -1,6 +1,10 @@
 package gossip
 
-import "time"
+import (
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
+)
 
 // timer names one thing that the machine waits for.
 type timer uint8
@@ -36,11 +40,5 @@ func (t *timers) due(k timer, now time.Time) bool {
 
 // next is the earliest moment; zero when none is set.
 func (t *timers) next() time.Time {
-	var first time.Time
-	for _, at := range t {
-		if !at.IsZero() && (first.IsZero() || at.Before(first)) {
-			first = at
-		}
-	}
-	return first
+	return timing.Earliest(t[:]...)
 }

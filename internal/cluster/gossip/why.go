@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/printable"
 )
 
 // Joins tells what keeps this node from becoming a member, or members from
@@ -119,10 +120,7 @@ func (m *Machine) comesUp() []member.Wait {
 // few joins the first of many texts.
 func few(texts []string) string {
 	const shown = 5
-	if len(texts) <= shown {
-		return strings.Join(texts, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(texts[:shown], ", "), len(texts)-shown)
+	return printable.List(texts, shown)
 }
 
 // missing tells which numbers of members are not reached; see enough.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"strings"
 
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
@@ -55,14 +56,9 @@ func (t Type) inner() Type {
 	return Type{Shape: t.Shape[1:], Funcs: t.Funcs}
 }
 
-// AppendString appends s after its length.
-func AppendString[S string | []byte](b []byte, s S) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
-}
-
 // AppendID appends a node's full identity.
 func AppendID(b []byte, id member.ID) []byte {
-	return binary.AppendVarint(binary.AppendVarint(AppendString(b, id.Host), int64(id.Port)), id.UID)
+	return binary.AppendVarint(binary.AppendVarint(fields.AppendBytes(b, id.Host), int64(id.Port)), id.UID)
 }
 
 func (v Vector) append(b []byte) []byte {
@@ -76,7 +72,7 @@ func (v Vector) append(b []byte) []byte {
 func appendTree[V any](b []byte, t *tree[V], value func(V, []byte) []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(t.len()))
 	for k, v := range t.all {
-		b = value(v, AppendString(b, k))
+		b = value(v, fields.AppendBytes(b, k))
 	}
 	return b
 }
@@ -99,22 +95,17 @@ func (s Set) Append(b []byte) []byte { return appendTree(s.Seen.append(b), s.ele
 func (m Map) Append(b []byte) []byte { return appendTree(m.keys.Append(b), m.values, State.Append) }
 
 // Append implements State.
-func (c Custom) Append(b []byte) []byte { return AppendString(b, c.Data) }
+func (c Custom) Append(b []byte) []byte { return fields.AppendBytes(b, c.Data) }
 
 // Append implements State.
-func (f Flag) Append(b []byte) []byte {
-	if f {
-		return append(b, 1)
-	}
-	return append(b, 0)
-}
+func (f Flag) Append(b []byte) []byte { return fields.AppendBool(b, bool(f)) }
 
 // Append implements State.
 func (r Register) Append(b []byte) []byte {
 	if b = Flag(r.Written).Append(b); !r.Written {
 		return b
 	}
-	return AppendString(AppendID(binary.AppendVarint(b, r.Time), r.By), r.Data)
+	return fields.AppendBytes(AppendID(binary.AppendVarint(b, r.Time), r.By), r.Data)
 }
 
 // Append appends the encoding of d.

@@ -1,77 +1,21 @@
 package lattice
 
 import (
-	"encoding/binary"
 	"errors"
-	"fmt"
 
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
 // ErrMalformed is documented in package crdt.
 var ErrMalformed = errors.New("crdt: malformed encoding")
 
-// A Reader decodes from Data. After an error, its methods return empty values.
-type Reader struct {
-	Data []byte
-	Err  error
-}
+// A Reader decodes states and deltas. After an error, its methods return empty values.
+type Reader struct{ fields.Reader }
 
-// Require fails the reader unless ok, and reports whether it is still good.
-func (r *Reader) Require(ok bool, problem string) bool {
-	if !ok && r.Err == nil {
-		r.Data, r.Err = nil, fmt.Errorf("%w: %s", ErrMalformed, problem)
-	}
-	return r.Err == nil
-}
-
-// End returns the first error, or an error if data is left.
-func (r *Reader) End() error {
-	r.Require(len(r.Data) == 0, "trailing bytes")
-	return r.Err
-}
-
-// Uint reads an unsigned varint.
-func (r *Reader) Uint() uint64 {
-	v, n := binary.Uvarint(r.Data)
-	if !r.Require(n > 0, "truncated or overlong number") {
-		return 0
-	}
-	r.Data = r.Data[n:]
-	return v
-}
-
-// Int reads a signed varint.
-func (r *Reader) Int() int64 {
-	u := r.Uint()
-	return int64(u>>1) ^ -int64(u&1)
-}
-
-// Fixed reads eight bytes.
-func (r *Reader) Fixed() uint64 {
-	if !r.Require(len(r.Data) >= 8, "truncated number") {
-		return 0
-	}
-	v := binary.BigEndian.Uint64(r.Data)
-	r.Data = r.Data[8:]
-	return v
-}
-
-// Count reads the length of a list whose items take at least size bytes each.
-func (r *Reader) Count(size int) int {
-	n := r.Uint()
-	if !r.Require(n <= uint64(len(r.Data)/size), "length exceeds the input") {
-		return 0
-	}
-	return int(n)
-}
-
-// Bytes reads what AppendString wrote. The result aliases Data.
-func (r *Reader) Bytes() []byte {
-	n := r.Count(1)
-	b := r.Data[:n]
-	r.Data = r.Data[n:]
-	return b
+// NewReader returns a reader whose errors wrap [ErrMalformed].
+func NewReader(data []byte) *Reader {
+	return &Reader{fields.Reader{Data: data, Malformed: ErrMalformed}}
 }
 
 // ID reads what AppendID wrote.
@@ -79,16 +23,10 @@ func (r *Reader) ID() member.ID {
 	return member.ID{Address: member.Address{Host: string(r.Bytes()), Port: int(r.Int())}, UID: r.Int()}
 }
 
-// Bool reads a Flag.
-func (r *Reader) Bool() bool {
-	n := r.Uint()
-	return r.Require(n <= 1, "invalid boolean") && n == 1
-}
-
 func (r *Reader) vector() Vector {
 	v := make(Vector, r.Count(9))
 	for i := range v {
-		v[i] = Dot{Node(r.Fixed()), r.Uint()}
+		v[i] = Dot{Node(r.Fixed(8)), r.Uint()}
 		if !r.Require(v[i].N > 0 && (i == 0 || v[i-1].Node < v[i].Node), "invalid version vector") {
 			return nil
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // cutOff is when this node has to stop acting, because by then it will have been
@@ -50,7 +51,7 @@ func (k *crashes) cutOffIn(v *member.View, silent []member.ID) time.Time {
 			continue
 		case broken:
 			heard = suspects[0].heard
-			first = earlier(first, heard)
+			first = timing.Earliest(first, heard)
 		}
 		if !votes { // others may not know that it goes, or know that it has come up
 			maybe = append(maybe, heard)
@@ -66,9 +67,7 @@ func (k *crashes) cutOffIn(v *member.View, silent []member.ID) time.Time {
 	if first.IsZero() || !isLost {
 		return time.Time{}
 	}
-	if at.Before(first) {
-		at = first
-	}
+	at = timing.Later(at, first)
 	return at.Add(k.isolation / 2)
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/sbr"
 )
@@ -103,11 +104,11 @@ func (c *Core) Step(now time.Time, in gossip.Input) Output {
 	}
 	c.step(now, in, &out)
 	c.confirmCrashes(now, in, &out)
-	if !c.resolverWake.IsZero() && !now.Before(c.resolverWake) {
+	if timing.Due(c.resolverWake, now) {
 		c.resolve(now, sbr.Tick{Awaiting: len(c.machine.Silent(now)) > 0}, &out)
 	}
-	out.Wake = earlier(c.machineWake, c.resolverWake)
-	out.CutOff = earlier(c.cutOff(now), c.PausedSince())
+	out.Wake = timing.Earliest(c.machineWake, c.resolverWake)
+	out.CutOff = timing.Earliest(c.cutOff(now), c.PausedSince())
 	return out
 }
 
@@ -123,8 +124,8 @@ func (c *Core) Suspend(now time.Time) {
 func (c *Core) LeaseReply(now time.Time, acquired bool) Output {
 	var out Output
 	c.resolve(now, sbr.LeaseReply{Acquired: acquired}, &out)
-	out.Wake = earlier(c.machineWake, c.resolverWake)
-	out.CutOff = earlier(c.cutOff(now), c.PausedSince())
+	out.Wake = timing.Earliest(c.machineWake, c.resolverWake)
+	out.CutOff = timing.Earliest(c.cutOff(now), c.PausedSince())
 	return out
 }
 
@@ -192,7 +193,7 @@ func (c *Core) cutOff(now time.Time) time.Time {
 // one that survives then: they did not ask the strategy.
 func (c *Core) isCutOff(now time.Time) bool {
 	at := c.cutOff(now)
-	return !at.IsZero() && !now.Before(at)
+	return timing.Due(at, now)
 }
 
 // add puts what a further step of the machine wants behind what is there.
@@ -207,11 +208,4 @@ func (o *Output) add(next gossip.Output) {
 	if o.Stop == nil {
 		o.Stop = next.Stop
 	}
-}
-
-func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
 }

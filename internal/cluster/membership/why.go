@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 )
 
@@ -155,7 +156,7 @@ func (h *history) joining(v *member.View) time.Time {
 	var since time.Time
 	for _, m := range v.Members {
 		if at := h.statuses[m.ID].since; m.Status == member.Joining || m.Status == member.WeaklyUp {
-			since = earlier(since, at)
+			since = timing.Earliest(since, at)
 		}
 	}
 	if len(v.Members) == 0 {
@@ -282,7 +283,7 @@ func (h *history) shutdown(v *member.View) member.Wait {
 	for _, m := range v.Members {
 		w.On = append(w.On, member.Holdup{Node: m.ID, Why: "is " + m.Status.String()})
 		if m.Status == member.PreparingForShutdown || m.Status == member.ReadyForShutdown {
-			w.Since = earlier(w.Since, h.statuses[m.ID].since)
+			w.Since = timing.Earliest(w.Since, h.statuses[m.ID].since)
 		}
 	}
 	return w

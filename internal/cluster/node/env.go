@@ -7,6 +7,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/gossip"
 	"github.com/troupe-go/troupe/transport"
 )
@@ -24,12 +25,7 @@ type Env struct {
 
 // IsEnding reports whether the membership loop has ended.
 func (e *Env) IsEnding() bool {
-	select {
-	case <-e.Ending:
-		return true
-	default:
-		return false
-	}
+	return wake.IsClosed(e.Ending)
 }
 
 // The reasons in Drops.

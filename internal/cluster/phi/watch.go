@@ -15,8 +15,8 @@ type Watch struct {
 	self      member.ID
 	ring      *Ring
 	detectors *Registry
-	neighbors []member.ID // ring.Receivers(self), in order
-	silent    []member.ID // former neighbours under suspicion, in order
+	neighbors member.Set // ring.Receivers(self), in order
+	silent    member.Set // former neighbours under suspicion, in order
 }
 
 // NewWatch starts with a ring of self alone.
@@ -47,9 +47,7 @@ func (w *Watch) Remove(node member.ID, now time.Time) {
 		w.turn(now)
 	}
 	w.Forget(node)
-	if i, ok := slices.BinarySearchFunc(w.silent, node, member.ID.Compare); ok {
-		w.silent = slices.Delete(w.silent, i, i+1)
-	}
+	w.silent.Remove(node)
 }
 
 // Mark says whether the cluster holds a member for unreachable, whoever says so.
@@ -65,13 +63,13 @@ func (w *Watch) turn(now time.Time) {
 	former := w.neighbors
 	w.neighbors = w.ring.Receivers(w.self)
 	for _, node := range former {
-		if contains(w.neighbors, node) {
+		if w.neighbors.Has(node) {
 			continue
 		}
 		if w.detectors.Available(node, now) {
 			w.detectors.Remove(node)
-		} else if i, there := slices.BinarySearchFunc(w.silent, node, member.ID.Compare); !there {
-			w.silent = slices.Insert(w.silent, i, node)
+		} else {
+			w.silent.Add(node)
 		}
 	}
 }
@@ -88,7 +86,7 @@ func (w *Watch) Receivers() []member.ID {
 
 // Active tells whether the node is among the receivers.
 func (w *Watch) Active(node member.ID) bool {
-	return contains(w.neighbors, node) || contains(w.silent, node)
+	return w.neighbors.Has(node) || w.silent.Has(node)
 }
 
 // Response takes the answer to a heartbeat; from others than receivers it
@@ -98,11 +96,8 @@ func (w *Watch) Response(from member.ID, now time.Time) {
 		return
 	}
 	w.detectors.Heartbeat(from, now)
-	if i, ok := slices.BinarySearchFunc(w.silent, from, member.ID.Compare); ok {
-		w.silent = slices.Delete(w.silent, i, i+1)
-		if !contains(w.neighbors, from) {
-			w.detectors.Remove(from)
-		}
+	if wasSilent := w.silent.Remove(from); wasSilent && !w.neighbors.Has(from) {
+		w.detectors.Remove(from)
 	}
 }
 
@@ -136,8 +131,3 @@ func (w *Watch) Silent(now time.Time, limit time.Duration) []member.ID {
 
 // Phi is the suspicion level of a node; 0 for one that is not watched.
 func (w *Watch) Phi(node member.ID, now time.Time) float64 { return w.detectors.Phi(node, now) }
-
-func contains(sorted []member.ID, id member.ID) bool {
-	_, ok := slices.BinarySearchFunc(sorted, id, member.ID.Compare)
-	return ok
-}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
@@ -55,23 +56,22 @@ func AppendConfirmations(dst []byte, all []Confirmation) []byte {
 
 // DecodeConfirmations is the inverse of AppendConfirmations. It keeps no part of data.
 func DecodeConfirmations(data []byte) (all []Confirmation, err error) {
-	r := reader{data: data}
+	r := fields.Reader{Data: data}
 	const least = 5 // bytes of a confirmation of one message
 	ranges := make([]Range, 0, len(data)/least+1)
 	all = make([]Confirmation, 0, len(data)/least+1)
-	for len(r.data) > 0 && !r.bad {
-		c := Confirmation{Shard: r.int32(), Again: r.uint()}
+	for len(r.Data) > 0 {
+		shard := r.Int()
+		r.Require(shard == int64(int32(shard)), "shard out of range")
+		c := Confirmation{Shard: int32(shard), Again: r.Uint()}
 		if c.Again > 0 {
-			c.Epoch = Epoch{Term: r.uint(), N: r.uint()}
+			c.Epoch = Epoch{Term: r.Uint(), N: r.Uint()}
 		}
 		end, first := uint64(0), len(ranges)
-		for range r.count() {
-			lo := r.sum(end, r.uint())
-			hi := r.sum(lo, r.uint())
-			if lo == 0 || lo <= end {
-				r.bad = true
-			}
-			if r.bad {
+		for range r.Count(1) {
+			lo := end + r.Uint()
+			hi := lo + r.Uint()
+			if !r.Require(end < lo && lo <= hi, "ranges overlap or overflow") {
 				break
 			}
 			ranges = append(ranges, Range{lo, hi})
@@ -82,7 +82,7 @@ func DecodeConfirmations(data []byte) (all []Confirmation, err error) {
 		}
 		all = append(all, c)
 	}
-	if r.bad {
+	if r.Err != nil {
 		return nil, fmt.Errorf("confirmations: %w", ErrMalformed)
 	}
 	return all, nil
@@ -91,8 +91,7 @@ func DecodeConfirmations(data []byte) (all []Confirmation, err error) {
 // AppendHeirs writes what goes to the next owner.
 func AppendHeirs(dst []byte, all []Heir) []byte {
 	for _, h := range all {
-		dst = binary.AppendUvarint(dst, uint64(len(h.Sender.Host)))
-		dst = append(dst, h.Sender.Host...)
+		dst = fields.AppendBytes(dst, h.Sender.Host)
 		dst = binary.AppendUvarint(dst, uint64(uint16(h.Sender.Port)))
 		dst = binary.BigEndian.AppendUint64(dst, uint64(h.Sender.UID))
 		dst = binary.AppendUvarint(dst, h.Upto)
@@ -103,20 +102,18 @@ func AppendHeirs(dst []byte, all []Heir) []byte {
 
 // DecodeHeirs is the inverse of AppendHeirs. It keeps no part of data.
 func DecodeHeirs(data []byte) (all []Heir, err error) {
-	r := reader{data: data}
-	for len(r.data) > 0 && !r.bad {
+	r := fields.Reader{Data: data}
+	for len(r.Data) > 0 {
 		var h Heir
-		h.Sender.Host = string(r.bytes(r.count()))
-		port := r.uint()
-		r.bad = r.bad || port > 1<<16-1
+		h.Sender.Host = string(r.Bytes())
+		port := r.Uint()
+		r.Require(port < 1<<16, "port out of range")
 		h.Sender.Port = int(port)
-		if uid := r.bytes(8); uid != nil {
-			h.Sender.UID = int64(binary.BigEndian.Uint64(uid))
-		}
-		h.Upto, h.Carried = r.uint(), r.uint()
+		h.Sender.UID = int64(r.Fixed(8))
+		h.Upto, h.Carried = r.Uint(), r.Uint()
 		all = append(all, h)
 	}
-	if r.bad {
+	if r.Err != nil {
 		return nil, fmt.Errorf("what a previous owner knew: %w", ErrMalformed)
 	}
 	return all, nil
@@ -129,9 +126,9 @@ func AppendQuestion(dst []byte, q Question) []byte {
 
 // DecodeQuestion is the inverse of AppendQuestion.
 func DecodeQuestion(data []byte) (Question, error) {
-	r := reader{data: data}
-	q := Question{First: r.uint(), Last: r.uint()}
-	if r.bad || len(r.data) > 0 || q.First == 0 || q.Last < q.First {
+	r := fields.Reader{Data: data}
+	q := Question{First: r.Uint(), Last: r.Uint()}
+	if r.Err != nil || len(r.Data) > 0 || q.First == 0 || q.Last < q.First {
 		return Question{}, fmt.Errorf("question: %w", ErrMalformed)
 	}
 	return q, nil
@@ -147,63 +144,10 @@ func AppendNumbers(dst []byte, numbers []uint64) []byte {
 
 // DecodeNumbers is the inverse of AppendNumbers, for at most limit numbers.
 func DecodeNumbers(data []byte, limit int) (numbers []uint64, err error) {
-	for r := (reader{data: data}); len(r.data) > 0; {
-		if numbers = append(numbers, r.uint()); r.bad || len(numbers) > limit {
+	for r := (fields.Reader{Data: data}); len(r.Data) > 0; {
+		if numbers = append(numbers, r.Uint()); r.Err != nil || len(numbers) > limit {
 			return nil, fmt.Errorf("message numbers: %w", ErrMalformed)
 		}
 	}
 	return numbers, nil
-}
-
-// A reader takes values off the front of data; bad once one was not there.
-type reader struct {
-	data []byte
-	bad  bool
-}
-
-func (r *reader) uint() uint64 {
-	v, n := binary.Uvarint(r.data)
-	if n <= 0 || r.bad {
-		r.bad = true
-		return 0
-	}
-	r.data = r.data[n:]
-	return v
-}
-
-func (r *reader) int32() int32 {
-	v, n := binary.Varint(r.data)
-	if n <= 0 || int64(int32(v)) != v {
-		r.bad = true
-		return 0
-	}
-	r.data = r.data[n:]
-	return int32(v)
-}
-
-// count is a length: each of what it counts takes a byte at least.
-func (r *reader) count() int {
-	n := r.uint()
-	if n > uint64(len(r.data)) {
-		r.bad = true
-		return 0
-	}
-	return int(n)
-}
-
-func (r *reader) bytes(n int) []byte {
-	if r.bad || n > len(r.data) {
-		r.bad = true
-		return nil
-	}
-	b := r.data[:n]
-	r.data = r.data[n:]
-	return b
-}
-
-func (r *reader) sum(a, b uint64) uint64 {
-	if a+b < a {
-		r.bad = true
-	}
-	return a + b
 }

@@ -3,6 +3,8 @@ package window
 import (
 	"slices"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // An Order holds messages for a short time, so that those that come from several
@@ -54,9 +56,7 @@ func (o *Order[P]) Len() int { return len(o.held) }
 // Wake is when the next is to be released; zero if none is held.
 func (o *Order[P]) Wake() (at time.Time) {
 	for _, w := range o.held {
-		if at.IsZero() || w.until.Before(at) {
-			at = w.until
-		}
+		at = timing.Earliest(at, w.until)
 	}
 	return at
 }

@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // An Out keeps what one sender has sent to one shard until it is confirmed. The
@@ -283,7 +285,7 @@ func (o *Out[P]) Tick(now time.Time, first, longest time.Duration) (ask bool) {
 		return false
 	}
 	o.quiet = now
-	o.gap = min(2*o.gap, longest)
+	o.gap = timing.Double(o.gap, longest)
 	return true
 }
 

@@ -6,6 +6,9 @@ import (
 	"math/rand/v2"
 	"strings"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // State returns the SQLSTATE of an error of PostgreSQL, or "". It also finds it in the text of pgx's
@@ -38,7 +41,7 @@ func IsConflict(err error) bool {
 
 // ConflictDelay returns the pause before a transaction is repeated. jitter is from 0 to 1.
 func ConflictDelay(earlierConflicts int, jitter float64) time.Duration {
-	longest := min(4*time.Millisecond<<min(earlierConflicts, 8), time.Second)
+	longest := timing.Backoff(earlierConflicts, 4*time.Millisecond, time.Second)
 	return time.Duration(float64(longest) * (1 - jitter/2))
 }
 
@@ -50,9 +53,7 @@ func Repeat(ctx context.Context, f func() error) error {
 		if !IsConflict(err) {
 			return err
 		}
-		select {
-		case <-time.After(ConflictDelay(conflicts, rand.Float64())):
-		case <-ctx.Done():
+		if elapsed := wake.Sleep(ctx, ConflictDelay(conflicts, rand.Float64())); !elapsed {
 			return err
 		}
 	}

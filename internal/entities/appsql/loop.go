@@ -13,6 +13,8 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
@@ -44,12 +46,7 @@ func (l Loop) Start(n work.Node) {
 		}
 		return nil
 	})
-	ctx, cancel := context.WithCancel(context.Background())
-	go func() {
-		<-n.Done()
-		cancel()
-	}()
-	go l.run(ctx, n, &failure)
+	go l.run(wake.Context(n.Done()), n, &failure)
 }
 
 func (l Loop) run(ctx context.Context, n work.Node, failure *atomic.Pointer[troupe.Wait]) {
@@ -67,6 +64,6 @@ func (l Loop) run(ctx context.Context, n work.Node, failure *atomic.Pointer[trou
 		}
 		failure.Store(&troupe.Wait{What: l.Kind, Why: printable.Text(err.Error()), Since: healthy, Act: l.Act})
 		warnings.Warn("work on a table of the application's database failed", string(l.Kind), slog.Any("error", err))
-		delay = max(l.Every, min(2*delay, time.Second))
+		delay = max(l.Every, timing.Double(delay, time.Second))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -216,9 +217,7 @@ func (d *Delivery) NotApplied() {
 
 // adopt waits for the caller to store its ask, and makes d the delivery of that message.
 func (d *Delivery) adopt(ctx context.Context) (found bool) {
-	select {
-	case <-d.direct.stored:
-	case <-ctx.Done():
+	if woken := wake.Await(ctx, d.direct.stored); !woken {
 		return false
 	}
 	q := d.round.queue

@@ -10,6 +10,8 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/batch"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -91,13 +93,6 @@ func newQueue(s *Service, typ string, host Host, l Limits) *Queue {
 	return q
 }
 
-func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); ok {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, defaultTimeout)
-}
-
 // Send returns once m is stored. After an error it is not, unless that is a store.ErrUnknown.
 func (q *Queue) Send(ctx context.Context, name string, m store.Message) error {
 	return q.sendBy(ctx, name, m, q.add)
@@ -134,14 +129,12 @@ func (q *Queue) admit(ctx context.Context, m *store.Message) error {
 
 // add stores m with the next batch.
 func (q *Queue) add(ctx context.Context, m store.Message) error {
-	ctx, cancel := withDeadline(ctx)
+	ctx, cancel := wake.WithDefaultTimeout(ctx, defaultTimeout)
 	defer cancel()
 	one := &send{message: m}
 	ticket := q.sends.Add(one, Size(&m))
-	select {
-	case <-ticket.Done():
+	if woken := wake.Await(ctx, ticket.Done()); woken {
 		return one.err
-	case <-ctx.Done():
 	}
 	err := fmt.Errorf("store a message for %s %.80q: %w", m.Type, m.Entity, ctx.Err())
 	if q.sends.Cancel(ticket) {
@@ -215,7 +208,7 @@ func (q *Queue) wake(entity string, due int64, forward bool) {
 // Ask sends m and waits for its reply, which normally comes over the link. It also polls the store,
 // in case the owner crashes after its commit.
 func (q *Queue) Ask(ctx context.Context, name string, m store.Message) ([]byte, error) {
-	ctx, cancel := withDeadline(ctx)
+	ctx, cancel := wake.WithDefaultTimeout(ctx, defaultTimeout)
 	defer cancel()
 	address, replies := q.service.link.expect()
 	defer q.service.link.forget(address)
@@ -237,7 +230,7 @@ func (q *Queue) Ask(ctx context.Context, name string, m store.Message) ([]byte, 
 		case data := <-replies:
 			return decodeReply(data)
 		case <-tick.C:
-			interval = min(2*interval, replyPoll)
+			interval = timing.Double(interval, replyPoll)
 			tick.Reset(interval)
 			p := &poll{id: store.CommandID{Entity: store.EntityKey(m.Entity), Key: replyPrefix + address}}
 			if q.polls.Do(ctx, p, 0) == nil && p.found.Key != "" {

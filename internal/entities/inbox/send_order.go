@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -106,7 +107,7 @@ func (o *SendOrder) Await(ctx context.Context, sender, id string, timeout time.D
 	defer cancel()
 	head, since := int64(0), time.Now()
 	var unreadable int64 // when a read last failed; the entity could not read its messages either
-	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+	for pause := time.Millisecond; ; pause = timing.Double(pause, 100*time.Millisecond) {
 		m, err := o.first(ctx, id, sent)
 		if err != nil {
 			unreadable = now()

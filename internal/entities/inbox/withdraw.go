@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -79,7 +80,7 @@ func (s *Service) immediateAfter(after store.Position) (page []store.Message, er
 // ends or the node stops.
 func (s *Service) AwaitDelivery(ctx context.Context, typ, id string) (stopped bool, _ error) {
 	asked, lastID, truncated := time.Now().UnixMicro(), int64(0), false
-	for delay := time.Millisecond; ; delay = min(2*delay, 100*time.Millisecond) {
+	for delay := time.Millisecond; ; delay = timing.Double(delay, 100*time.Millisecond) {
 		waiting, more, err := s.Immediate(ctx, typ, id)
 		switch {
 		case err != nil:

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -134,7 +136,7 @@ func (p pass) visit(ctx context.Context, id string, onlyIfOutdated bool) string 
 		}
 	}
 	var pending string
-	for patience := inspectAfter; ; patience = min(2*patience, laterRewriteTimeout) {
+	for patience := inspectAfter; ; patience = timing.Double(patience, laterRewriteTimeout) {
 		call, cancel := context.WithTimeout(ctx, patience)
 		reason, failed := p.commands.entities.Rewrite(call, p.of.storedName(), id)
 		cancel()
@@ -150,9 +152,7 @@ func (p pass) visit(ctx context.Context, id string, onlyIfOutdated bool) string 
 		case pending == "":
 			pending = fmt.Sprintf("%s (%v)", pendingReason, failed)
 		}
-		select {
-		case <-time.After(patience / 32):
-		case <-ctx.Done():
+		if elapsed := wake.Sleep(ctx, patience/32); !elapsed {
 			return pending
 		}
 	}

@@ -3,6 +3,8 @@ package limit
 import (
 	"slices"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/minheap"
 )
 
 const (
@@ -25,7 +27,7 @@ type Arbiter struct {
 type client struct {
 	Client
 	tickets  map[uint64]*ticket
-	ready    [keyOrders]minHeap[*entry] // of the keys that are below their limit
+	ready    [keyOrders]minheap.Heap[*entry] // of the keys that are below their limit
 	room     int
 	number   uint64 // of its last report
 	known    bool   // it has reported all its permits

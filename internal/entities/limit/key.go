@@ -1,6 +1,10 @@
 package limit
 
-import "time"
+import (
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/minheap"
+)
 
 // keySettings are what applies to one key. Zero means no limit.
 type keySettings struct {
@@ -31,12 +35,12 @@ type key struct {
 	paced     int64 // when its last grant would have been without a burst, or 0
 	keepUntil int64 // without tickets, so that it cannot shed the time that it has used
 
-	position                // in timers
-	timers   *minHeap[*key] // nil unless it waits for wakeAt
-	wakeAt   int64
+	minheap.Position                     // in timers
+	timers           *minheap.Heap[*key] // nil unless it waits for wakeAt
+	wakeAt           int64
 }
 
-func (k *key) before(o *key) bool { return k.wakeAt < o.wakeAt }
+func (k *key) Before(o *key) bool { return k.wakeAt < o.wakeAt }
 
 // nextGrant returns when the key's rate allows a grant without a burst, or 0 for any time. An earlier arbiter
 // may have used up the burst at takeover, which is 0 if there was none.
@@ -51,14 +55,14 @@ func (k *key) nextGrant(s keySettings, takeover int64) int64 {
 	return last + int64(s.interval)
 }
 
-func (k *key) setTimer(in *minHeap[*key], at int64) {
+func (k *key) setTimer(in *minheap.Heap[*key], at int64) {
 	k.timers, k.wakeAt = in, at
-	in.put(k)
+	in.Put(k)
 }
 
 func (k *key) stopTimer() {
 	if k.timers != nil {
-		k.timers.remove(k)
+		k.timers.Remove(k)
 		k.timers = nil
 	}
 }

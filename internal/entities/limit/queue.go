@@ -3,6 +3,8 @@ package limit
 import (
 	"slices"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/minheap"
 )
 
 // A queue keeps the tickets of all clients in their order, and counts their permits. An operation takes
@@ -15,9 +17,9 @@ type queue struct {
 	grants, arrivals uint64
 
 	now              int64
-	takeover         int64         // until when an earlier arbiter may have granted, or 0
-	throttled        minHeap[*key] // whose tickets wait for the key's rate
-	idle             minHeap[*key] // without tickets, until their past no longer matters
+	takeover         int64              // until when an earlier arbiter may have granted, or 0
+	throttled        minheap.Heap[*key] // whose tickets wait for the key's rate
+	idle             minheap.Heap[*key] // without tickets, until their past no longer matters
 	usage            usageClock
 	ready, competing int // keys
 }
@@ -76,7 +78,7 @@ type retryTurn struct {
 type line struct {
 	key              *key
 	client           *client
-	untried, retries minHeap[*ticket]
+	untried, retries minheap.Heap[*ticket]
 	entries          [keyOrders]entry
 	owed             uint64 // see keyRank
 }
@@ -97,24 +99,24 @@ func (l *line) heads(yield func(*ticket) bool) {
 
 // An entry is a line in one of its client's ready heaps.
 type entry struct {
-	position
+	minheap.Position
 	order keyOrder
 	line  *line
 }
 
-func (e *entry) before(o *entry) bool {
+func (e *entry) Before(o *entry) bool {
 	return e.order.compareKeys(e.line.rank(), o.line.rank()) < 0
 }
 
 type ticket struct {
-	position // in its line
+	minheap.Position // in its line
 	Ticket
 	line      *line // nil once it is held
 	skips     int
 	heldSince int64
 }
 
-func (t *ticket) before(o *ticket) bool { return compareTickets(&t.Ticket, &o.Ticket, false) < 0 }
+func (t *ticket) Before(o *ticket) bool { return compareTickets(&t.Ticket, &o.Ticket, false) < 0 }
 
 func (t *ticket) level() level { return level{t.Key, t.Priority} }
 
@@ -136,7 +138,7 @@ func (q *queue) add(c *client, asked Ticket) {
 		q.countHeld(k, 1)
 	} else {
 		t.line = k.lineOf(c)
-		t.line.heapOf(t).put(t)
+		t.line.heapOf(t).Put(t)
 		q.countWaiting(t, 1)
 		if t.Returned {
 			q.owe(t.line)
@@ -159,7 +161,7 @@ func (k *key) lineOf(c *client) *line {
 	return l
 }
 
-func (l *line) heapOf(t *ticket) *minHeap[*ticket] {
+func (l *line) heapOf(t *ticket) *minheap.Heap[*ticket] {
 	if t.Retry {
 		return &l.retries
 	}
@@ -170,9 +172,9 @@ func (l *line) heapOf(t *ticket) *minHeap[*ticket] {
 func (l *line) setReady(ready bool) {
 	for order := range keyOrders {
 		if ready {
-			l.client.ready[order].put(&l.entries[order])
+			l.client.ready[order].Put(&l.entries[order])
 		} else {
-			l.client.ready[order].remove(&l.entries[order])
+			l.client.ready[order].Remove(&l.entries[order])
 		}
 	}
 }
@@ -206,7 +208,7 @@ func (q *queue) release(c *client, id uint64) {
 func (q *queue) leaveLine(t *ticket) {
 	l := t.line
 	t.line = nil
-	l.heapOf(t).remove(t)
+	l.heapOf(t).Remove(t)
 	q.countWaiting(t, -1)
 	if len(l.untried)+len(l.retries) == 0 {
 		l.setReady(false)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // WaitKind is the kind of this package's entries in /why.
@@ -52,18 +54,6 @@ func (all *failures) waits(typ, problem string) []member.Wait {
 	return []member.Wait{{What: WaitKind, About: about, Since: all.oldest.since, Why: why, Act: "remove the cause of the error; it is retried"}}
 }
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 func backOff(done <-chan struct{}, failures int) {
-	select {
-	case <-time.After(min(10*time.Millisecond<<min(failures, 7), time.Second)):
-	case <-done:
-	}
+	wake.Pause(done, timing.Backoff(failures, 10*time.Millisecond, time.Second))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -110,12 +111,10 @@ func (h *Hub) Sync(ctx context.Context, id string) error {
 	if ended == nil {
 		return nil
 	}
-	select {
-	case <-ended:
+	if woken := wake.Await(ctx, ended); woken {
 		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
+	return ctx.Err()
 }
 
 // change calls f under the lock, and has a waiting request replaced.
@@ -123,10 +122,7 @@ func (p *poller) change(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f()
-	select {
-	case p.changed <- struct{}{}:
-	default:
-	}
+	wake.Signal(p.changed)
 }
 
 func (p *poller) explain(err error) error {
@@ -152,10 +148,7 @@ func (h *Hub) next(p *poller) (Request, bool) {
 		}
 	}
 	defer p.mu.Unlock()
-	select {
-	case <-p.changed:
-	default:
-	}
+	wake.Clear(p.changed)
 	r := p.request(h.requests.Add(1), h.route.MaxBatch)
 	r.Node = h.route.Node
 	return r, true

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // A table has the connections of one entity, and the pushes that wait for their nodes. It does no I/O.
@@ -192,9 +194,7 @@ func (t *table) flush(now time.Time, renewal time.Duration, maxAnswer int) (next
 		if !due.After(now) { // it waits for a probe
 			due = now.Add(probeGap)
 		}
-		if next.IsZero() || due.Before(next) {
-			next = due
-		}
+		next = timing.Earliest(next, due)
 	}
 	return next
 }

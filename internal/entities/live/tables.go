@@ -12,6 +12,7 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -66,10 +67,7 @@ func (e *entry) awaitNextBatch(done <-chan struct{}) {
 	pause := time.Until(e.batch.nextAt)
 	e.mu.Unlock()
 	if pause > 0 {
-		select {
-		case <-time.After(pause):
-		case <-done:
-		}
+		wake.Pause(done, pause)
 	}
 }
 
@@ -178,7 +176,7 @@ func (t *Tables) present(e *entry) {
 		t.update(e, func(e *entry, now time.Time) {
 			e.endProbe(sent, now, t.host.Renewal, e.reached)
 			progress, e.progress, e.reached = e.progress, false, false
-			if elsewhere || isClosed(t.host.Done) {
+			if elsewhere || wake.IsClosed(t.host.Done) {
 				e.empty()
 			}
 			failures++

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
 
@@ -125,11 +126,7 @@ func (o *Output) run(name string, w *writer) error {
 	defer cancel()
 	stop := context.AfterFunc(o.attempt, func() {
 		defer cancel()
-		select {
-		case <-time.After(work.ReturnGrace / 2):
-		case <-o.Owner.Node.Done():
-		case <-ctx.Done():
-		}
+		wake.SleepUnless(ctx, o.Owner.Node.Done(), work.ReturnGrace/2)
 	})
 	defer stop()
 	batch, id := Batch{Step: o.Step}, ID(o.Owner.Type, o.ID)
@@ -164,9 +161,6 @@ func (o *Output) insist(ctx context.Context, name string, call func() error) err
 			return failure
 		}
 		o.Stuck(o.ID, failure)
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-		}
+		wake.Sleep(ctx, delay)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // flushEvery is the least time between two batches, unless the buffer is full or the attempt has returned.
@@ -31,20 +33,13 @@ func newWriter() *writer {
 	return &writer{filled: make(chan struct{}, 1), urgent: make(chan struct{}, 1), done: make(chan struct{}), emptied: make(chan struct{})}
 }
 
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 func (w *writer) write(ctx context.Context, chunk []byte) error {
 	for {
 		emptied, err := w.offer(chunk)
 		if emptied == nil {
 			return err
 		}
-		notify(w.urgent)
+		wake.Signal(w.urgent)
 		select {
 		case <-emptied:
 		case <-w.done:
@@ -61,16 +56,14 @@ func (w *writer) offer(chunk []byte) (emptied <-chan struct{}, _ error) {
 	if w.closed {
 		return nil, errClosed
 	}
-	select {
-	case <-w.done:
+	if wake.IsClosed(w.done) {
 		return nil, w.err
-	default:
 	}
 	if len(w.chunks) == maxChunks || w.bytes >= MaxChunk {
 		return w.emptied, nil
 	}
 	w.chunks, w.bytes = append(w.chunks, chunk), w.bytes+len(chunk)
-	notify(w.filled)
+	wake.Signal(w.filled)
 	return nil, nil
 }
 
@@ -90,8 +83,8 @@ func (w *writer) close() error {
 	}
 	w.closed = true
 	w.mu.Unlock()
-	notify(w.filled)
-	notify(w.urgent)
+	wake.Signal(w.filled)
+	wake.Signal(w.urgent)
 	<-w.done
 	return w.err
 }
@@ -99,9 +92,7 @@ func (w *writer) close() error {
 // flush passes the buffer to store until the writer is closed, and then no chunks.
 func (w *writer) flush(ctx context.Context, store func(chunks [][]byte) error) error {
 	for last := false; !last; {
-		select {
-		case <-w.filled:
-		case <-ctx.Done():
+		if woken := wake.Await(ctx, w.filled); !woken {
 			return ctx.Err()
 		}
 		pause := time.After(flushEvery)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // firstPatience bounds the delay that a lost reply causes to later readers. It doubles each time, so
@@ -115,20 +117,14 @@ func (c *Cache) await(ctx context.Context, t turn) *Result {
 		return t.cached
 	}
 	if !t.until.IsZero() {
-		select {
-		case <-t.request.done:
-		case <-time.After(time.Until(t.until)):
-		case <-ctx.Done():
-		}
+		wake.SleepUnless(ctx, t.request.done, time.Until(t.until))
 		return nil
 	}
-	select {
-	case <-t.request.done:
+	if woken := wake.Await(ctx, t.request.done); woken {
 		return t.request.result
-	case <-ctx.Done():
-		c.leave(t.request)
-		return nil
 	}
+	c.leave(t.request)
+	return nil
 }
 
 // leave keeps a request without readers for later ones, if there is room.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 )
 
@@ -44,7 +45,7 @@ func (e *Endpoint) Connected() bool { return e.limit.Load() != nil }
 // Ask has the Runner of a type send a report. It does not block.
 func (e *Endpoint) Ask(typ string) {
 	if g, ok := e.gates.Load(typ); ok {
-		notify(g.(*gate).changed)
+		wake.Signal(g.(*gate).changed)
 	}
 }
 

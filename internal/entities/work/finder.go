@@ -9,6 +9,8 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/store"
@@ -58,12 +60,7 @@ func FindMarkers(n *troupe.Node, c Config, every time.Duration, requested chan s
 		},
 	}
 	f.followMembers(n)
-	ctx, cancel := context.WithCancel(context.Background())
-	go f.run(ctx)
-	go func() {
-		<-n.Done()
-		cancel()
-	}()
+	go f.run(wake.Context(n.Done()))
 }
 
 // followMembers requests a scan whenever the live members change.
@@ -78,10 +75,7 @@ func (f *finder) followMembers(n *troupe.Node) {
 }
 
 func (f *finder) request() {
-	select {
-	case f.requested <- struct{}{}:
-	default:
-	}
+	wake.Signal(f.requested)
 }
 
 func (f *finder) run(ctx context.Context) {
@@ -94,7 +88,7 @@ func (f *finder) run(ctx context.Context) {
 		if f.scan(ctx) {
 			incomplete = 0
 		} else {
-			next, incomplete = scanPause<<min(incomplete, 4), incomplete+1
+			next, incomplete = timing.Backoff(incomplete, scanPause, 16*scanPause), incomplete+1
 		}
 		took, wait := time.Since(began), next
 		if incomplete == 0 {

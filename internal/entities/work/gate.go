@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 )
 
@@ -71,7 +72,7 @@ func (g *gate) ask(t *ticket) {
 	group := crc32.ChecksumIEEE([]byte(t.entity))
 	t.id = g.reporter.Add(limit.Ticket{Key: t.Key, Priority: t.Priority, Since: t.Age, Retry: t.Retry, Returned: t.returned, Group: group})
 	g.listed[t.id] = t
-	notify(g.changed)
+	wake.Signal(g.changed)
 }
 
 // returnUnused gives back the permits that have waited too long for a slot, and asks for the next free one.
@@ -125,16 +126,16 @@ func (g *gate) unlist(t *ticket) {
 	delete(g.withheld, t)
 	if len(g.listed) == 0 {
 		g.patience = leastPatience
-		notify(g.permits.offerEnd)
+		wake.Signal(g.permits.offerEnd)
 	}
 	if g.room <= 0 {
-		notify(g.changed)
+		wake.Signal(g.changed)
 	}
 }
 
 func (g *gate) remove(t *ticket) {
 	g.reporter.Remove(t.id)
-	notify(g.changed)
+	wake.Signal(g.changed)
 }
 
 func (g *gate) run() {
@@ -209,7 +210,7 @@ func (g *gate) conclude(a limit.Answer, err error) (time.Duration, error) {
 		g.problem = errors.New("the limit has moved, and waits until all members have reported their permits or are removed")
 	}
 	if g.reporter.Pending() {
-		notify(g.changed)
+		wake.Signal(g.changed)
 	}
 	if len(g.listed) > 0 {
 		return reportWaiting, nil

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // joinWithin is how long an attempt waits for a Join. Stored work resumes while its node still joins other types.
@@ -21,10 +23,7 @@ func AwaitJoin[T any](ctx context.Context, slot func(Components) *atomic.Pointer
 		if AttemptOf(ctx).Number == 0 || ctx.Err() != nil {
 			break
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		wake.Sleep(ctx, pause)
 	}
 	return joined.Load()
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 )
 
@@ -30,21 +31,12 @@ func (r *Runner) stop() {
 func (r *Runner) leave(ctx context.Context) error {
 	r.stop()
 	r.Permits.dropIf(func(string) bool { return true })
-	ended := make(chan struct{})
-	go func() {
-		r.runs.Wait()
-		close(ended)
-	}()
+	ended := wake.Go(r.runs.Wait)
 	wait := func(limit time.Duration) (done bool) {
 		if deadline, ok := ctx.Deadline(); ok {
 			limit = min(limit, time.Until(deadline)/2)
 		}
-		select {
-		case <-ended:
-			return true
-		case <-time.After(limit):
-			return false
-		}
+		return !wake.Pause(ended, limit)
 	}
 	if r.othersStay() {
 		wait(leaveGrace) // without another node, no entity is left to take a result

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/limit"
 )
 
@@ -104,7 +106,7 @@ func (p *Permits) Close(id string) {
 	delete(p.open, id)
 	if len(p.granted[id]) > 0 {
 		p.runner.addPermitted(id)
-		notify(p.offerEnd)
+		wake.Signal(p.offerEnd)
 	}
 }
 
@@ -203,7 +205,7 @@ func (p *Permits) keepLocked(id string, names map[string]bool) {
 	for name, t := range p.tickets[id] {
 		if !names[name] {
 			p.withdrawLocked(t)
-			notify(p.open[id])
+			wake.Signal(p.open[id])
 		}
 	}
 }
@@ -234,9 +236,9 @@ func (p *Permits) grantLocked(t *ticket) {
 	p.granted[t.entity] = append(p.granted[t.entity], t)
 	if t.needsSlot {
 		p.runner.addPermitted(t.entity)
-		notify(p.offerEnd)
+		wake.Signal(p.offerEnd)
 	} else {
-		notify(changed)
+		wake.Signal(changed)
 	}
 }
 
@@ -256,36 +258,22 @@ func (p *Permits) ungrantLocked(t *ticket) {
 // offerSlot keeps a slot for the work that has returned its permit, until that has another or the patience of
 // its gate has passed.
 func (p *Permits) offerSlot(ctx context.Context) {
-	select {
-	case <-time.After(p.restoreAll()):
-	case <-p.offerEnd:
-	case <-ctx.Done():
-	}
+	wake.SleepUnless(ctx, p.offerEnd, p.restoreAll())
 }
 
 // restoreAll queues the withheld tickets again, and returns how long to wait for a grant.
 func (p *Permits) restoreAll() (patience time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	select {
-	case <-p.offerEnd:
-	default:
-	}
+	wake.Clear(p.offerEnd)
 	for _, g := range p.gates {
 		if len(g.withheld) > 0 {
 			g.restore(maps.Keys(g.withheld))
 			patience = max(patience, g.patience)
-			g.patience = min(2*g.patience, Century)
+			g.patience = timing.Double(g.patience, Century)
 		}
 	}
 	return patience
-}
-
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // roomLocked returns how many attempts could begin soon. With inAdvance it is at least 1 unless the node is

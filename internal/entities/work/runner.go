@@ -21,6 +21,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
 )
@@ -477,11 +478,7 @@ func (r *Runner) Await(ctx context.Context, id string, limit time.Duration) {
 	}
 	r.mu.Unlock()
 	if end != nil {
-		select {
-		case <-end:
-		case <-time.After(limit):
-		case <-ctx.Done():
-		}
+		wake.SleepUnless(ctx, end, limit)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // A shutdown closes one socket at a time, so that their clients do not all connect again at once.
@@ -91,12 +92,7 @@ func (s *Set) Shutdown(ctx context.Context) bool {
 		}
 		socket.Restart()
 	}
-	select {
-	case <-empty:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return wake.Await(ctx, empty)
 }
 
 func (s *Set) stop() ([]Socket, <-chan struct{}) {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -131,12 +132,10 @@ func sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return nil
 	}
-	select {
-	case <-time.After(d):
+	if elapsed := wake.Sleep(ctx, d); elapsed {
 		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", store.ErrUnknown, ctx.Err())
 	}
+	return fmt.Errorf("%w: %w", store.ErrUnknown, ctx.Err())
 }
 
 // send copies a batch, as a driver does when it writes it to the network. The receipts come with the answer.

@@ -58,12 +58,7 @@ func (j Job) Run(n Node, pass func(*Pass)) {
 	if observe.Of(n).Jobs.CallOnly && !j.ForCalls {
 		return
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	go func() {
-		<-n.Done()
-		cancel()
-	}()
+	ctx := wake.Context(n.Done())
 	for pause := cmp.Or(j.First, j.Every); pace.Sleep(n, pause, n.Done()); {
 		if j.PerType {
 			select {

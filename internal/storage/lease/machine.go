@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/troupe-go/troupe/internal/basics/grid"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // A Machine is one owner's view of one lease. The owner must be unique to the
@@ -145,7 +145,7 @@ func (m *Machine) granted(now time.Time, a Answer, out *Output) {
 		return
 	}
 	m.held, m.token, m.until = true, a.Token, until
-	m.renew = grid.Next(m.sent.Add(a.Left-m.cfg.TTL), m.cfg.Origin, m.cfg.Renew) // what was granted to an earlier request is older
+	m.renew = timing.NextOnGrid(m.sent.Add(a.Left-m.cfg.TTL), m.cfg.Origin, m.cfg.Renew) // what was granted to an earlier request is older
 	out.Events = append(out.Events, Held{Token: a.Token})
 }
 
@@ -153,7 +153,7 @@ func (m *Machine) renewed(now time.Time, a Answer, out *Output) {
 	switch granted := a.Outcome == Granted; {
 	case granted && m.held:
 		m.until = m.sent.Add(a.Left - m.cfg.Margin)
-		m.renew = grid.Next(m.sent, m.cfg.Origin, m.cfg.Renew)
+		m.renew = timing.NextOnGrid(m.sent, m.cfg.Origin, m.cfg.Renew)
 	case granted: // given up meanwhile
 		m.owe(now, m.token)
 	case m.held:
@@ -193,7 +193,7 @@ func (m *Machine) plan() (Op, time.Time) {
 	case m.held && m.news:
 		return Renew, m.retry
 	case m.held:
-		return Renew, later(m.renew, m.retry)
+		return Renew, timing.Later(m.renew, m.retry)
 	case m.debt != 0:
 		return Release, m.retry
 	case m.want:
@@ -217,11 +217,4 @@ func (m *Machine) wake() time.Time {
 		wake = m.void
 	}
 	return wake
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/outage"
 )
 
@@ -62,10 +63,8 @@ func Watch(ctx context.Context, n Node, db *sql.DB, ddl string) error {
 
 func recheck(ctx context.Context, done <-chan struct{}, db *sql.DB, query string, current *atomic.Value) {
 	for statement := current.Load().(string); statement != ""; current.Store(statement) {
-		select {
-		case <-done:
+		if elapsed := wake.Pause(done, RecheckEvery); !elapsed {
 			return
-		case <-time.After(RecheckEvery):
 		}
 		limited, cancel := context.WithTimeout(ctx, RecheckEvery)
 		_ = db.QueryRowContext(limited, query).Scan(&statement) // a failure keeps the last result

@@ -24,8 +24,8 @@ type waiter struct {
 func newConn(n *Network, s *stream) *conn {
 	c := &conn{n, s, waiter{woken: make(chan struct{}, 1)}, waiter{woken: make(chan struct{}, 1)}}
 	s.changed = func() {
-		wake.Offer(c.reader.woken, struct{}{})
-		wake.Offer(c.writer.woken, struct{}{})
+		wake.Signal(c.reader.woken)
+		wake.Signal(c.writer.woken)
 	}
 	return c
 }
@@ -72,7 +72,7 @@ func (c *conn) update(f func()) {
 	before := c.stream.cannotWait()
 	f()
 	if !before && c.stream.cannotWait() {
-		wake.Offer(c.network.hurry, struct{}{})
+		wake.Signal(c.network.hurry)
 	}
 }
 
@@ -89,7 +89,7 @@ func (c *conn) setDeadline(t time.Time, waiters ...*waiter) error {
 	c.update(func() {
 		for _, w := range waiters {
 			w.deadline = t
-			wake.Offer(w.woken, struct{}{})
+			wake.Signal(w.woken)
 		}
 	})
 	return nil

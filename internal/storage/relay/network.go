@@ -11,6 +11,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
@@ -83,7 +84,7 @@ func (n *Network) Dial(to member.Address, urgent bool) (net.Conn, error) {
 		return nil, err
 	}
 	if len(n.table.streams) == 1 {
-		wake.Offer(n.hurry, struct{}{})
+		wake.Signal(n.hurry)
 	}
 	return newConn(n, s), nil
 }
@@ -122,11 +123,8 @@ func (n *Network) run(running context.Context) {
 		}
 		n.deliver(in, time.Since(previous))
 		previous = time.Now()
-		select {
-		case <-n.hurry:
+		if hurried := wake.SleepUnless(running, n.hurry, n.nextPause()); hurried {
 			n.urgentAt = time.Now()
-		case <-time.After(n.nextPause()):
-		case <-running.Done():
 		}
 	}
 }
@@ -182,7 +180,7 @@ func (n *Network) exchange(ctx context.Context, out map[string][]byte) ([][]byte
 			return in, nil
 		}
 		wake.Sleep(ctx, pause)
-		timeout, pause = min(2*timeout, lastTimeout), min(2*pause, longestRetryPause)
+		timeout, pause = timing.Double(timeout, lastTimeout), timing.Double(pause, longestRetryPause)
 	}
 	return nil, ctx.Err()
 }

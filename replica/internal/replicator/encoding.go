@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
 )
 
@@ -19,8 +20,8 @@ const (
 )
 
 func (e *Entry) appendHeader(b []byte, body byte) []byte {
-	b = lattice.AppendString(append(b, version), e.Key)
-	b = lattice.AppendString(lattice.AppendString(b, e.Type.Name), e.Type.Shape)
+	b = fields.AppendBytes(append(b, version), e.Key)
+	b = fields.AppendBytes(fields.AppendBytes(b, e.Type.Name), e.Type.Shape)
 	b = binary.AppendVarint(binary.AppendVarint(b, e.Created), e.Expires)
 	return append(e.marks.append(lattice.Flag(e.Durable).Append(b)), body)
 }
@@ -62,7 +63,7 @@ func (ts types) intern(t lattice.Type) (*lattice.Type, error) {
 // decode returns a record's entry, and its delta if it has one instead of a state. With
 // errUnknownType, the entry's header is valid.
 func (ts types) decode(record []byte) (e Entry, d *lattice.Delta, err error) {
-	r := &lattice.Reader{Data: record}
+	r := lattice.NewReader(record)
 	r.Require(r.Uint() == version, "unknown record version")
 	key := r.Bytes()
 	name, shape := r.Bytes(), r.Bytes()
@@ -129,7 +130,7 @@ func (m message) encode() []byte {
 	for _, n := range [...]uint64{uint64(m.kind), m.epoch, m.pulled, m.id, m.digest} {
 		b = binary.AppendUvarint(b, n)
 	}
-	b = binary.AppendUvarint(lattice.AppendString(b, m.name), uint64(len(m.spans)))
+	b = binary.AppendUvarint(fields.AppendBytes(b, m.name), uint64(len(m.spans)))
 	for _, s := range m.spans {
 		for _, n := range [...]uint64{s.lo, s.hi, s.sum} {
 			b = binary.BigEndian.AppendUint64(b, n)
@@ -137,17 +138,17 @@ func (m message) encode() []byte {
 		b = appendHashes(lattice.Flag(s.listed).Append(b), s.digests)
 	}
 	for _, record := range m.records {
-		b = lattice.AppendString(b, record)
+		b = fields.AppendBytes(b, record)
 	}
 	return b
 }
 
 func decodeMessage(data []byte) (message, error) {
-	r := &lattice.Reader{Data: data}
+	r := lattice.NewReader(data)
 	r.Require(r.Uint() == version, "unknown protocol version")
 	m := message{kind: kind(r.Uint()), epoch: r.Uint(), pulled: r.Uint(), id: r.Uint(), digest: r.Uint(), name: string(r.Bytes())}
 	for range r.Count(26) {
-		s := span{r.Fixed(), r.Fixed(), r.Fixed(), r.Bool(), readHashes[uint64](r)}
+		s := span{r.Fixed(8), r.Fixed(8), r.Fixed(8), r.Bool(), readHashes[uint64](r)}
 		r.Require(s.lo <= s.hi, "empty span")
 		m.spans = append(m.spans, s)
 	}
@@ -171,7 +172,7 @@ func appendHashes[H ~uint64](b []byte, hashes []H) []byte {
 
 func readHashes[H ~uint64](r *lattice.Reader) (hashes []H) {
 	for range r.Count(8) {
-		hashes = append(hashes, H(r.Fixed()))
+		hashes = append(hashes, H(r.Fixed(8)))
 	}
 	return hashes
 }

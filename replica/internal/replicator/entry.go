@@ -150,7 +150,7 @@ func readMarks(r *lattice.Reader) (ms marks) {
 		if ms == nil {
 			ms = marks{}
 		}
-		remnant := lattice.Remnant(r.Fixed())
+		remnant := lattice.Remnant(r.Fixed(8))
 		ms[remnant] = mark{obsoleteAt: r.Int(), owner: r.ID(), seen: readHashes[lattice.Node](r)}
 	}
 	return ms

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/shard/internal/ring"
 	"github.com/troupe-go/troupe/store"
 )
@@ -37,10 +38,7 @@ func newLeaseRenewer(locks ringLocks, lease time.Duration, origin time.Time, tel
 	s.handle, err = store.NewSeating(locks.store, store.SeatingConfig{
 		Ring: locks.ring, Runner: locks.runner, TTL: lease, Renew: lease / tries, Try: lease / tries, Origin: origin,
 		Lost: func(err error) {
-			select {
-			case s.lost <- err.Error():
-			default: // nobody has looked since the last time
-			}
+			wake.Offer(s.lost, err.Error())
 		},
 	})
 	if err != nil {
@@ -59,10 +57,7 @@ func (s *leaseRenewer) setDesired(w ring.Wish) {
 	}
 	spent := s.spent.Swap(w.Spent) != w.Spent
 	if s.desired.Swap(w.Sit) != w.Sit || spent {
-		select {
-		case s.changed <- struct{}{}:
-		default:
-		}
+		wake.Signal(s.changed)
 	}
 }
 
@@ -81,9 +76,7 @@ func (s *leaseRenewer) run() {
 // wanted waits until the core wants a lease; false when it never will.
 func (s *leaseRenewer) wanted() bool {
 	for !s.desired.Load() {
-		select {
-		case <-s.changed:
-		case <-s.ctx.Done():
+		if woken := wake.Await(s.ctx, s.changed); !woken {
 			return false
 		}
 	}
@@ -92,10 +85,7 @@ func (s *leaseRenewer) wanted() bool {
 
 // acquire tries for the time of a lease, then lets the core know how it goes.
 func (s *leaseRenewer) acquire() (store.Token, error) {
-	select {
-	case <-s.lost: // of the lease before
-	default:
-	}
+	wake.Clear(s.lost) // of the lease before
 	ctx, cancel := context.WithTimeout(s.ctx, s.lease)
 	defer cancel()
 	token, err := s.handle.Sit(ctx)

@@ -3,6 +3,8 @@ package authority
 import (
 	"sync"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/wake"
 )
 
 // A RingGroup makes the rings of one node call the store at the same time, so that it can combine
@@ -13,7 +15,7 @@ type RingGroup struct {
 
 	mu       sync.Mutex
 	open     int
-	releases []chan struct{} // closed when done; at most one for each ring
+	releases []<-chan struct{} // closed when done; at most one for each ring
 }
 
 func (g *RingGroup) add() {
@@ -25,17 +27,12 @@ func (g *RingGroup) add() {
 // remove runs a ring's release in the background. A node ends its types one by one, so only the
 // last ring waits, for all of them.
 func (g *RingGroup) remove(release func()) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		release()
-	}()
-	for _, done := range g.awaited(done) {
+	for _, done := range g.awaited(wake.Go(release)) {
 		<-done
 	}
 }
 
-func (g *RingGroup) awaited(release chan struct{}) (all []chan struct{}) {
+func (g *RingGroup) awaited(release <-chan struct{}) (all []<-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.open--

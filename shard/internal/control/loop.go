@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/drops"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/shard/internal/authority"
 	"github.com/troupe-go/troupe/shard/internal/coordinator"
@@ -32,7 +33,6 @@ type Loop struct {
 	port     Port
 	executor Executor
 	self     troupe.ID
-	log      *slog.Logger
 	drop     func(reason string)
 	warnings *drops.Log
 
@@ -95,7 +95,7 @@ const (
 func New(cfg Config, executor Executor) *Loop {
 	set := cfg.Region
 	c := &Loop{
-		executor: executor, self: cfg.Self, log: cfg.Log, warnings: cfg.Warnings, drop: cfg.Drop, observe: cfg.Observe,
+		executor: executor, self: cfg.Self, warnings: cfg.Warnings, drop: cfg.Drop, observe: cfg.Observe,
 		region: region.New(cfg.Self, set), authority: cfg.Authority, role: set.Role,
 		election: coordinator.NewElection(cfg.Self, coordinator.Settings{Role: set.Role, Agree: set.Agree, Retry: set.Retry}, set.Own),
 		watch:    newWatch(cfg.Type, cfg.Overdue, set.HandOffTimeout),
@@ -266,34 +266,26 @@ func (c *Loop) wake(now time.Time) time.Time {
 	if c.retrying.Load() && c.againAt.IsZero() {
 		c.againAt = now.Add(RetryAfter)
 	}
-	next := now.Add(time.Hour)
-	for _, t := range [...]time.Time{c.regionWake, c.authorityWake, c.election.Wake(), c.againAt, c.executor.Due(), c.watch.wake()} {
-		if !t.IsZero() && t.Before(next) {
-			next = t
-		}
-	}
-	return next
+	return timing.Earliest(now.Add(time.Hour), c.regionWake, c.authorityWake, c.election.Wake(), c.againAt, c.executor.Due(), c.watch.wake())
 }
 
 func (c *Loop) tick(now time.Time) {
-	if due(c.regionWake, now) {
+	if timing.Due(c.regionWake, now) {
 		c.stepRegion(now, region.Tick{})
 	}
-	if due(c.authorityWake, now) {
+	if timing.Due(c.authorityWake, now) {
 		c.apply(now, c.authority.Tick(now))
 	}
-	if due(c.againAt, now) {
+	if timing.Due(c.againAt, now) {
 		c.againAt = time.Time{}
 		c.retrying.Store(false)
 		c.executor.Retry(now)
 	}
 	// Due may return the current time, so read the clock after it.
-	if at, now := c.executor.Due(), time.Now(); due(at, now) {
+	if at, now := c.executor.Due(), time.Now(); timing.Due(at, now) {
 		c.executor.Housekeep(now)
 	}
 }
-
-func due(t, now time.Time) bool { return !t.IsZero() && !now.Before(t) }
 
 // Mark takes a marker from a lane of messages; it waits while too many wait.
 func (c *Loop) Mark(in region.Input) {

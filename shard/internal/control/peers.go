@@ -5,6 +5,7 @@ import (
 	"time"
 
 	troupe "github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -54,9 +55,5 @@ func (c *Loop) marginEnd(id troupe.ID) time.Time {
 
 // isDown uses the view that the cores have seen, because a margin begins only with that.
 func (c *Loop) isDown(id troupe.ID) bool {
-	if c.seen == nil {
-		return false
-	}
-	m, _ := c.seen.Member(id)
-	return m.Status == troupe.Down
+	return member.StatusIn(c.seen, id) == troupe.Down
 }

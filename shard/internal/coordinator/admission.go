@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -82,7 +83,7 @@ func (a *admission) ask(now time.Time) []protocol.Packet {
 		return nil
 	}
 	a.due = now.Add(a.gap)
-	a.gap = min(2*a.gap, a.retry)
+	a.gap = timing.Double(a.gap, a.retry)
 	queries := make([]protocol.Packet, len(a.unanswered))
 	for i, id := range a.unanswered {
 		queries[i] = protocol.Packet{To: id, Msg: protocol.Acceptance{Query: true}}

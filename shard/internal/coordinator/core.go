@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/margin"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -147,22 +148,22 @@ func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
 			c.supersede(now, m.Coordinator)
 		}
 	case protocol.GetShardHomes:
-		each(m.Shards, func(name string) { c.asked(now, from, name) })
+		protocol.Each(m.Shards, func(name string) { c.asked(now, from, name) })
 	case protocol.ShardsStarted:
-		each(m.Shards, func(t protocol.Tenure) { c.started(now, from, t) })
+		protocol.Each(m.Shards, func(t protocol.Tenure) { c.started(now, from, t) })
 	case protocol.BeginHandOffAck:
-		each(m.Acks, func(a protocol.Ack) { c.acked(now, from, a) })
+		protocol.Each(m.Acks, func(a protocol.Ack) { c.acked(now, from, a) })
 	case protocol.ShardsStopped:
-		each(m.Shards, func(t protocol.Tenure) { c.stopped(now, from, t) })
+		protocol.Each(m.Shards, func(t protocol.Tenure) { c.stopped(now, from, t) })
 	case protocol.GracefulShutdown:
 		c.reign.parties[from].leaving = true
 		c.relieve(now, from)
 	case protocol.Staying:
 		c.stays(from)
 	case protocol.WishesKept:
-		each(m.Kept, func(t protocol.Tenure) { c.wishKept(from, t) })
+		protocol.Each(m.Kept, func(t protocol.Tenure) { c.wishKept(from, t) })
 	case protocol.Loads:
-		each(m.Loads, func(l protocol.Load) { c.measured(from, l) })
+		protocol.Each(m.Loads, func(l protocol.Load) { c.measured(from, l) })
 	case protocol.Arriving: // every node has answered, coordinator or not
 	}
 }
@@ -182,12 +183,6 @@ func (c *Core) listens(from member.ID, word protocol.Word) bool {
 	}
 }
 
-func each[E any](list []E, do func(E)) {
-	for _, e := range list {
-		do(e)
-	}
-}
-
 // hear keeps the highest term, whoever speaks of it: the next one of this node
 // must be above it.
 func (c *Core) hear(word protocol.Word) {
@@ -201,7 +196,7 @@ func (c *Core) hear(word protocol.Word) {
 
 // beat looks at all that waits, a few times per Retry and not more often.
 func (c *Core) beat(now time.Time) {
-	if !c.claimAt.IsZero() && !now.Before(c.claimAt) {
+	if timing.Due(c.claimAt, now) {
 		c.crown(now)
 	}
 	c.raiseAgain(now)
@@ -222,13 +217,7 @@ func (c *Core) beat(now time.Time) {
 }
 
 func (c *Core) wake() time.Time {
-	wake := c.raising.wake()
-	for _, t := range [...]time.Time{c.claimAt, c.reignWake(), c.saveWake()} {
-		if !t.IsZero() && (wake.IsZero() || t.Before(wake)) {
-			wake = t
-		}
-	}
-	return wake
+	return timing.Earliest(c.raising.wake(), c.claimAt, c.reignWake(), c.saveWake())
 }
 
 func (c *Core) reignWake() time.Time {
@@ -238,10 +227,7 @@ func (c *Core) reignWake() time.Time {
 	case c.mustRecord(), c.pending():
 		return c.beatAt
 	case c.set.RebalanceEvery > 0:
-		if c.reign.rebalanceAt.Before(c.beatAt) {
-			return c.beatAt // not before the next beat, which is what rebalances
-		}
-		return c.reign.rebalanceAt
+		return timing.Later(c.reign.rebalanceAt, c.beatAt) // not before the next beat, which is what rebalances
 	}
 	return time.Time{}
 }
@@ -265,11 +251,7 @@ func (c *Core) pending() bool {
 	return false
 }
 
-// lives tells whether id is a member that was not downed.
-func (c *Core) lives(id member.ID) bool {
-	m, ok := c.view.Member(id)
-	return ok && m.Status != member.Down && m.Status != member.Removed
-}
+func (c *Core) lives(id member.ID) bool { return member.Lives(c.view, id) }
 
 func (c *Core) tell(e Event) { c.events = append(c.events, e) }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -120,11 +121,7 @@ func (e *Election) Step(now time.Time, s Standing) (send []protocol.Packet, agai
 
 // Wake returns when Step is due next; zero for never.
 func (e *Election) Wake() time.Time {
-	poll, ask := e.eligible.Wake(), e.admission.wake()
-	if poll.IsZero() || !ask.IsZero() && ask.Before(poll) {
-		return ask
-	}
-	return poll
+	return timing.Earliest(e.eligible.Wake(), e.admission.wake())
 }
 
 // Waits lists what the election waits for.
@@ -135,7 +132,7 @@ func (e *Election) Waits() []protocol.Waiting {
 	return []protocol.Waiting{{Wait: member.Wait{
 		What: protocol.WaitDecider,
 		Why:  "this node has just joined the type, and asks the younger members how they declare it",
-		On:   protocol.Holdups(e.admission.unanswered, "has not answered"),
+		On:   member.Holdups(e.admission.unanswered, "has not answered"),
 	}}}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -124,7 +125,7 @@ func (e *Eligibility) record(id member.ID, d declaration) {
 // Step returns the packets to send. If eligibility has changed, it also returns the present view,
 // which the caller must pass through See again.
 func (e *Eligibility) Step(now time.Time) (send []protocol.Packet, again *member.View) {
-	due := !e.pollAt.IsZero() && !now.Before(e.pollAt)
+	due := timing.Due(e.pollAt, now)
 	if e.view != nil && (e.changed || due) {
 		e.schedule(now, due)
 		e.changed = false

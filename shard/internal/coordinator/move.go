@@ -37,7 +37,7 @@ func (c *Core) begin(now time.Time, s *shard) {
 	}
 	c.tell(Moving{Home: h, Next: s.move.next})
 	for _, id := range regions {
-		s.audience.add(id)
+		s.audience.Add(id)
 		c.announce(s, id)
 	}
 }
@@ -60,7 +60,7 @@ func (c *Core) acked(now time.Time, from member.ID, a protocol.Ack) {
 		return
 	}
 	if a.Marked {
-		s.move.marked.add(from)
+		s.move.marked.Add(from)
 	}
 	if s.move.Acked(from) {
 		c.handOff(now, s)
@@ -204,7 +204,7 @@ func (c *Core) stopped(now time.Time, from member.ID, t protocol.Tenure) {
 // forget it wait to hear where it is now.
 func (c *Core) moved(now time.Time, s *shard, from protocol.Home) {
 	s.move, s.previous, s.since = nil, from, now
-	s.audience.add(from.Node)
+	s.audience.Add(from.Node)
 	c.reign.apply(ShardDeallocated{s.name})
 	c.place(now, s, c.candidates())
 }

@@ -26,20 +26,7 @@ type shard struct {
 	since    time.Time      // of the present state, for Why
 }
 
-// nodes is a sorted set.
-type nodes []member.ID
-
-func (n *nodes) add(id member.ID) {
-	if i, ok := slices.BinarySearchFunc(*n, id, member.ID.Compare); !ok {
-		*n = slices.Insert(*n, i, id)
-	}
-}
-
-func (n *nodes) remove(id member.ID) {
-	if i, ok := slices.BinarySearchFunc(*n, id, member.ID.Compare); ok {
-		*n = slices.Delete(*n, i, i+1)
-	}
-}
+type nodes = member.Set
 
 // A doublet is a copy of what another node owns by a higher epoch, or of what is
 // no shard at all.
@@ -71,7 +58,7 @@ func (c *Core) asked(now time.Time, from member.ID, name string) {
 		c.say(from, protocol.ShardHomes{Header: c.reign.head(), Homes: []protocol.Home{h}})
 		return
 	}
-	s.audience.add(from)
+	s.audience.Add(from)
 	c.want(now, s)
 }
 
@@ -257,7 +244,7 @@ func (c *Core) released(now time.Time, from member.ID, t protocol.Tenure) {
 	if s.previous.Epoch.Less(t.Epoch) && !t.Epoch.Less(s.epoch) {
 		s.previous = protocol.Home{Tenure: t, Node: from}
 	}
-	s.audience.add(from)
+	s.audience.Add(from)
 	c.publish(s)
 	c.want(now, s)
 }

@@ -1,6 +1,10 @@
 package coordinator
 
-import "time"
+import (
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
+)
 
 // Raising a term in the store before it is claimed makes sure that no two reigns
 // have one term, also if nobody lives who has heard of the earlier one, and that
@@ -80,7 +84,7 @@ func (c *Core) raiseAgain(now time.Time) {
 		c.begins(now, uint64(c.self.UID)<<33>>1) // 31 bits of its own, 32 to count
 		r.least = c.heard + 1
 	}
-	if !r.due.IsZero() && !now.Before(r.due) {
+	if timing.Due(r.due, now) {
 		r.ask()
 	}
 }

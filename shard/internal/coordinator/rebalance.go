@@ -112,8 +112,7 @@ func (c *Core) impatient(now time.Time, candidates []placement.Region) bool {
 // stays takes a drained node back among those that get shards.
 func (c *Core) stays(id member.ID) {
 	p := c.reign.parties[id]
-	m, _ := c.view.Member(id)
-	p.leaving = m.Status == member.Leaving || m.Status == member.Exiting
+	p.leaving = member.Leaves(c.view, id)
 	c.welcome(id, p)
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/cluster/margin"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
@@ -97,7 +98,7 @@ func (c *Core) supersede(now time.Time, by member.ID) {
 	c.tell(Superseded{Term: c.reign.term, By: c.heard})
 	c.reign, c.claimAt = nil, now.Add(c.gap)
 	c.raising.stop()
-	c.gap = min(max(2*c.gap, c.set.Retry/8), c.set.Retry)
+	c.gap = max(c.set.Retry/8, timing.Double(c.gap, c.set.Retry))
 	self, _ := c.view.SelfMember()
 	if m, ok := c.view.Member(by); ok && self.CompareAge(m) < 0 {
 		c.yields = by
@@ -174,7 +175,7 @@ func (c *Core) claimAgain(now time.Time) {
 			continue
 		}
 		p.claimDue = now.Add(p.claimGap)
-		p.claimGap = min(2*p.claimGap, c.set.Retry)
+		p.claimGap = timing.Double(p.claimGap, c.set.Retry)
 		c.say(m.ID, protocol.Claim{Header: c.reign.head()})
 	}
 }
@@ -184,8 +185,8 @@ func (c *Core) noPort(now time.Time, id member.ID) {
 	if c.view == nil {
 		return
 	}
-	if m, ok := c.view.Member(id); ok && (m.Status == member.Leaving || m.Status == member.Exiting) {
-		c.retired.add(id)
+	if member.Leaves(c.view, id) {
+		c.retired.Add(id)
 	}
 	if c.reign != nil {
 		c.absent(now, id)
@@ -254,9 +255,9 @@ func (c *Core) register(now time.Time, from member.ID, p *party, m protocol.Repo
 		r.apply(ProxyRegistered{from})
 	} else {
 		r.apply(RegionRegistered{from})
-		each(m.Hosted, func(h protocol.Hosted) { c.found(now, from, h) })
+		protocol.Each(m.Hosted, func(h protocol.Hosted) { c.found(now, from, h) })
 	}
-	each(m.Released, func(t protocol.Tenure) { c.released(now, from, t) })
+	protocol.Each(m.Released, func(t protocol.Tenure) { c.released(now, from, t) })
 	c.learnWishes(now, from, m.Wishes)
 }
 
@@ -313,7 +314,7 @@ func (c *Core) terminate(now time.Time, id member.ID) {
 	r := c.reign
 	for _, s := range r.sorted() {
 		c.notWaitedFor(now, s, id)
-		s.audience.remove(id)
+		s.audience.Remove(id)
 		if s.previous.Node == id {
 			s.previous = protocol.Home{}
 		}

@@ -90,19 +90,19 @@ func (c *Core) whyUnsettled(s *shard, h protocol.Home) member.Wait {
 		w.What, w.Until = protocol.WaitHome, c.gone.Until(h.Node)
 		w.Since = c.gone.Since(h.Node)
 		w.Why = "its host was removed; waiting for the downing margin before starting it elsewhere"
-		w.On = protocol.Holdups([]member.ID{h.Node}, "may still run it")
+		w.On = member.Holdups([]member.ID{h.Node}, "may still run it")
 	case !s.started && c.unrecorded(s):
 		w.What, w.Why = protocol.WaitHome, "its allocation has not been replicated to a majority of the members"
 	case !s.started:
 		w.What = protocol.WaitHome
 		w.Why = "the node that was chosen for it has not confirmed that it hosts it"
-		w.On = protocol.Holdups([]member.ID{h.Node}, "has not confirmed")
+		w.On = member.Holdups([]member.ID{h.Node}, "has not confirmed")
 	case s.move.Stage() == Announcing:
 		w.Why, w.Until = "all nodes must acknowledge that they have stopped sending to it", s.move.deadline
-		w.On = protocol.Holdups(s.move.Waiting(), "has not acknowledged")
+		w.On = member.Holdups(s.move.Waiting(), "has not acknowledged")
 	default:
 		w.Why, w.Until = "its host stops its entities", s.move.deadline
-		w.On = protocol.Holdups([]member.ID{h.Node}, "has not confirmed that they stopped")
+		w.On = member.Holdups([]member.ID{h.Node}, "has not confirmed that they stopped")
 		w.Act = "wait for the handoff timeout; then inspect the entities named in the host's log, or stop that process"
 	}
 	return w

@@ -51,7 +51,7 @@ func (c *Core) wished(now time.Time, in Wish) error {
 	}
 	w := &wish{Wish: protocol.Wish{Shard: in.Shard, To: in.To, At: r.epoch()}, due: now}
 	for _, id := range c.registered() {
-		w.missing.add(id)
+		w.missing.Add(id)
 	}
 	r.wish(w)
 	c.tellWishes(now)
@@ -145,17 +145,17 @@ func (c *Core) learnWishes(now time.Time, from member.ID, kept []protocol.Wish) 
 		if w := r.wishes[k.Shard]; c.set.Exists(k.Shard) && (w == nil || w.At.Less(k.At)) {
 			w = &wish{Wish: k, due: now}
 			for _, id := range c.registered() {
-				w.missing.add(id)
+				w.missing.Add(id)
 			}
 			r.wish(w)
 		}
 	}
 	for name, w := range r.wishes { // any order: nothing is put out
 		if has[name].Less(w.At) {
-			w.missing.add(from)
+			w.missing.Add(from)
 			w.due = now
 		} else {
-			w.missing.remove(from)
+			w.missing.Remove(from)
 		}
 	}
 }
@@ -177,7 +177,7 @@ func (c *Core) tellWishes(now time.Time) {
 
 func (c *Core) wishKept(from member.ID, k protocol.Tenure) {
 	if w := c.reign.wishes[k.Shard]; w != nil && !k.Epoch.Less(w.At) {
-		w.missing.remove(from)
+		w.missing.Remove(from)
 	}
 }
 

@@ -3,9 +3,10 @@ package entity
 import (
 	"bytes"
 	"fmt"
-	"hash/fnv"
 	"slices"
 	"strconv"
+
+	"github.com/troupe-go/troupe/internal/basics/fields"
 )
 
 // Pages is how many pages the book of a shard has. It is fixed for good: who
@@ -66,9 +67,7 @@ func (b *Book) IDs() []string {
 
 // pageOf gives the number of the page of an id, for good.
 func pageOf(id string) int {
-	h := fnv.New32a()
-	h.Write([]byte(id))
-	return int(h.Sum32() % Pages)
+	return int(fields.Hash(id) % Pages)
 }
 
 // Start asks for an id to be remembered. It is false, and nothing is asked for, if

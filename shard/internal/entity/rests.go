@@ -3,6 +3,9 @@ package entity
 import (
 	"container/heap"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/minheap"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // Rests are the times for which entities that failed are not started again: Min
@@ -12,7 +15,7 @@ import (
 type Rests[K comparable] struct {
 	min, max time.Duration
 	of       map[K]*rest
-	due      moments[K]
+	due      minheap.Heap[*moment[K]]
 }
 
 // A rest is what is remembered of an entity that failed.
@@ -35,17 +38,10 @@ func (r *Rests[K]) Failed(now time.Time, k K, jitter float64) (until time.Time) 
 		e = new(rest)
 		r.of[k] = e
 	}
-	d := r.min
-	for range e.failures {
-		if d > r.max/2 {
-			d = r.max
-			break
-		}
-		d *= 2
-	}
+	d := timing.Backoff(e.failures, r.min, r.max)
 	e.failures++
 	e.over, e.until = false, now.Add(d+time.Duration(float64(d)/5*jitter))
-	heap.Push(&r.due, moment[K]{e.until, k})
+	r.due.Put(&moment[K]{at: e.until, key: k})
 	return e.until
 }
 
@@ -65,19 +61,11 @@ func (r *Rests[K]) Resting(k K) (until time.Time, ok bool) {
 	return e.until, true
 }
 
-// Failures is how often an entity has failed since it last began with Min.
-func (r *Rests[K]) Failures(k K) int {
-	if e := r.of[k]; e != nil {
-		return e.failures
-	}
-	return 0
-}
-
 // Due gives those whose rest is over now, by the time of its end.
 func (r *Rests[K]) Due(now time.Time) []K {
 	var rested []K
 	for len(r.due) > 0 && !now.Before(r.due[0].at) {
-		m := heap.Pop(&r.due).(moment[K])
+		m := heap.Pop(&r.due).(*moment[K])
 		e := r.of[m.key]
 		switch {
 		case e == nil: // forgotten
@@ -86,7 +74,7 @@ func (r *Rests[K]) Due(now time.Time) []K {
 				e.over = true
 				rested = append(rested, m.key)
 			}
-			heap.Push(&r.due, moment[K]{e.until.Add(r.max), m.key})
+			r.due.Put(&moment[K]{at: e.until.Add(r.max), key: m.key})
 		case m.at.Equal(e.until.Add(r.max)):
 			delete(r.of, m.key)
 		}
@@ -104,20 +92,9 @@ func (r *Rests[K]) Wake() time.Time {
 
 // A moment is when something ends for an entity: its rest, or the memory of it.
 type moment[K comparable] struct {
+	minheap.Position
 	at  time.Time
 	key K
 }
 
-type moments[K comparable] []moment[K]
-
-func (m moments[K]) Len() int           { return len(m) }
-func (m moments[K]) Less(i, j int) bool { return m[i].at.Before(m[j].at) }
-func (m moments[K]) Swap(i, j int)      { m[i], m[j] = m[j], m[i] }
-func (m *moments[K]) Push(x any)        { *m = append(*m, x.(moment[K])) }
-
-func (m *moments[K]) Pop() any {
-	old := *m
-	last := old[len(old)-1]
-	*m = old[:len(old)-1]
-	return last
-}
+func (m *moment[K]) Before(other *moment[K]) bool { return m.at.Before(other.at) }

@@ -1,6 +1,10 @@
 package entity
 
-import "time"
+import (
+	"time"
+
+	"github.com/troupe-go/troupe/internal/basics/timing"
+)
 
 // A Pace is how remembered entities are started.
 type Pace struct {
@@ -177,10 +181,7 @@ func (s *Starter[K]) Wake(now time.Time) time.Time {
 	case s.mayStart():
 		wake = now
 	case s.idle > 0 && (s.pace.Open == 0 || s.open < s.pace.Open):
-		wake = s.batchAt
-		if wake.Before(now) { // of a batch long ago, or of none
-			wake = now
-		}
+		wake = timing.Later(s.batchAt, now) // batchAt may be long ago, or zero
 	}
 	if s.open > 0 && !s.retryAt.IsZero() && (wake.IsZero() || s.retryAt.Before(wake)) {
 		wake = s.retryAt

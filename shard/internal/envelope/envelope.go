@@ -8,6 +8,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
@@ -122,8 +123,7 @@ func (e Header) Append(dst []byte) []byte {
 		dst = binary.BigEndian.AppendUint64(dst, e.Number)
 		dst = binary.BigEndian.AppendUint64(dst, e.After)
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(e.ID)))
-	dst = append(dst, e.ID...)
+	dst = fields.AppendBytes(dst, e.ID)
 	if e.named() {
 		dst = appendNode(dst, e.Node)
 	}
@@ -134,8 +134,7 @@ func (e Header) Append(dst []byte) []byte {
 }
 
 func appendNode(dst []byte, n troupe.ID) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(n.Host)))
-	dst = append(dst, n.Host...)
+	dst = fields.AppendBytes(dst, n.Host)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(n.Port))
 	return binary.BigEndian.AppendUint64(dst, uint64(n.UID))
 }
@@ -175,20 +174,18 @@ func Parse(frame []byte) (e Header, message []byte, err error) {
 		e.Number, e.After = binary.BigEndian.Uint64(frame[atNumber:]), binary.BigEndian.Uint64(frame[atAfter:])
 		rest = rest[KeptSize:]
 	}
-	ok := e.possible()
-	if ok {
-		e.ID, rest, ok = cut(rest)
+	r := fields.Reader{Data: rest}
+	e.ID = string(r.Bytes())
+	if e.named() {
+		e.Node = readNode(&r)
 	}
-	if ok && e.named() {
-		e.Node, rest, ok = cutNode(rest)
+	if e.Flags&FlagCarried != 0 {
+		e.Sender = readNode(&r)
 	}
-	if ok && e.Flags&FlagCarried != 0 {
-		e.Sender, rest, ok = cutNode(rest)
-	}
-	if !ok {
+	if r.Err != nil || !e.possible() {
 		return Header{}, nil, fmt.Errorf("cut short, or what no node sends: %w", ErrEnvelope)
 	}
-	return e, rest, nil
+	return e, r.Data, nil
 }
 
 // possible reports whether the flags and numbers go together.
@@ -199,24 +196,8 @@ func (e Header) possible() bool {
 	return e.Number > e.After && (e.Flags&FlagCarried == 0 || e.After == 0)
 }
 
-func cutNode(b []byte) (id troupe.ID, rest []byte, ok bool) {
-	host, rest, ok := cut(b)
-	if !ok || len(rest) < 10 {
-		return troupe.ID{}, nil, false
-	}
-	return troupe.ID{
-		Address: member.Address{Host: host, Port: int(binary.BigEndian.Uint16(rest))},
-		UID:     int64(binary.BigEndian.Uint64(rest[2:])),
-	}, rest[10:], true
-}
-
-// cut takes a text with its length off the front of b.
-func cut(b []byte) (text string, rest []byte, ok bool) {
-	n, used := binary.Uvarint(b)
-	if used <= 0 || n > uint64(len(b)-used) {
-		return "", nil, false
-	}
-	return string(b[used:][:n]), b[used:][n:], true
+func readNode(r *fields.Reader) troupe.ID {
+	return troupe.ID{Address: member.Address{Host: string(r.Bytes()), Port: int(r.Fixed(2))}, UID: int64(r.Fixed(8))}
 }
 
 // An ask that waits longer is as good as one that waits for ever.

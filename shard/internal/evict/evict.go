@@ -8,6 +8,8 @@
 // concurrent use; all it does follows from its calls and what it sees there.
 package evict
 
+import "github.com/troupe-go/troupe/internal/basics/minheap"
+
 // An Entry is an item's place in a policy. Its owner sets the first fields,
 // before it is added, and may change Size and State at any time.
 type Entry[T any] struct {
@@ -16,16 +18,13 @@ type Entry[T any] struct {
 	Hash  uint32 // of the item's name, by which it is known again after it has gone
 	State uint8  // not looked at by the policies
 
-	in         where
-	freq       uint32 // uses, as the policy counts them
-	at         int32  // in a heap
-	key        int64  // the rank in a heap
+	in   where
+	freq uint32 // uses, as the policy counts them
+	minheap.Position
+	key        int64 // the rank in a heap
 	last       int64
 	prev, next *Entry[T] // in a list
 }
-
-// In tells whether the entry is in a policy.
-func (e *Entry[T]) In() bool { return e.in != nowhere }
 
 // where an entry is.
 type where uint8

@@ -1,6 +1,10 @@
 package evict
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/troupe-go/troupe/internal/basics/minheap"
+)
 
 // ranking is a policy that lets go the entry of the lowest rank, by a heap whose
 // ranks may be out of date. Use only raises a rank, so the least of the heap is
@@ -12,7 +16,7 @@ type ranking[T any] struct {
 	rank func(e *Entry[T], u Use) int64
 	// gone is told of the entry that goes.
 	gone func(e *Entry[T])
-	heap []*Entry[T]
+	heap minheap.Heap[*Entry[T]]
 }
 
 // NewLRU lets the one go that was not used for the longest time. One that is added
@@ -57,25 +61,16 @@ func (r *ranking[T]) Add(e *Entry[T]) {
 	if e.in != nowhere {
 		return
 	}
-	e.in, e.at = ranked, int32(len(r.heap))
+	e.in = ranked
 	r.refresh(e)
-	r.heap = append(r.heap, e)
-	r.up(e.at)
+	r.heap.Put(e)
 }
 
 func (r *ranking[T]) Remove(e *Entry[T]) {
 	if e.in != ranked {
 		return
 	}
-	last := int32(len(r.heap) - 1)
-	at := e.at
-	r.swap(at, last)
-	r.heap[last] = nil
-	r.heap = r.heap[:last]
-	if at < last {
-		r.down(at)
-		r.up(at)
-	}
+	r.heap.Remove(e)
 	e.in = nowhere
 }
 
@@ -88,7 +83,7 @@ func (r *ranking[T]) Next() (*Entry[T], bool) {
 		if e := r.heap[0]; !r.refresh(e) {
 			break
 		}
-		r.down(0)
+		r.heap.Put(r.heap[0])
 	}
 	e := r.heap[0]
 	r.Remove(e)
@@ -104,35 +99,7 @@ func (r *ranking[T]) refresh(e *Entry[T]) (changed bool) {
 	return e.key != key || e.last != last
 }
 
-func (r *ranking[T]) less(i, j int32) bool {
-	a, b := r.heap[i], r.heap[j]
-	return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.last, b.last)) < 0
-}
-
-func (r *ranking[T]) swap(i, j int32) {
-	r.heap[i], r.heap[j] = r.heap[j], r.heap[i]
-	r.heap[i].at, r.heap[j].at = i, j
-}
-
-func (r *ranking[T]) up(i int32) {
-	for i > 0 && r.less(i, (i-1)/2) {
-		r.swap(i, (i-1)/2)
-		i = (i - 1) / 2
-	}
-}
-
-func (r *ranking[T]) down(i int32) {
-	for n := int32(len(r.heap)); ; {
-		least := i
-		for child := 2*i + 1; child <= 2*i+2 && child < n; child++ {
-			if r.less(child, least) {
-				least = child
-			}
-		}
-		if least == i {
-			return
-		}
-		r.swap(i, least)
-		i = least
-	}
+// Before orders entries by rank, and then by their last use.
+func (e *Entry[T]) Before(other *Entry[T]) bool {
+	return cmp.Or(cmp.Compare(e.key, other.key), cmp.Compare(e.last, other.last)) < 0
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/store"
@@ -65,7 +66,7 @@ func (h *Hosts) enter(ctx context.Context, r store.Ring) error {
 		if !errors.Is(err, store.ErrConflict) {
 			return err
 		}
-		wake.Sleep(ctx, rand.N(time.Millisecond<<min(attempt, 8)))
+		wake.Sleep(ctx, rand.N(timing.Backoff(attempt, time.Millisecond, 256*time.Millisecond)))
 	}
 }
 

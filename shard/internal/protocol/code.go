@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
@@ -80,9 +81,9 @@ const ErrMalformed = Error("shard protocol: not a control message of this versio
 // Append adds the wire form of m to dst.
 func Append(dst []byte, m Message) []byte {
 	k := m.kind()
-	c := coder{buf: append(dst, byte(k)), writing: true}
+	c := coder{Reader: fields.Reader{Data: append(dst, byte(k))}, writing: true}
 	forms[k].write(&c, m)
-	return c.buf
+	return c.Data
 }
 
 // Decode reads one message that fills all of data, and keeps no part of it.
@@ -90,13 +91,13 @@ func Decode(data []byte) (Message, error) {
 	if len(data) == 0 || int(data[0]) >= len(forms) || forms[data[0]].read == nil {
 		return nil, fmt.Errorf("%w: unknown kind in %.8x", ErrMalformed, data)
 	}
-	c := coder{buf: data[1:]}
+	c := coder{Reader: fields.Reader{Data: data[1:], Shortest: true}}
 	m := forms[data[0]].read(&c)
 	switch {
-	case c.bad:
+	case c.Err != nil:
 		return nil, fmt.Errorf("%w: %T cut short or out of range", ErrMalformed, m)
-	case len(c.buf) > 0:
-		return nil, fmt.Errorf("%w: %d bytes behind %T", ErrMalformed, len(c.buf), m)
+	case len(c.Data) > 0:
+		return nil, fmt.Errorf("%w: %d bytes behind %T", ErrMalformed, len(c.Data), m)
 	}
 	return m, nil
 }
@@ -220,31 +221,22 @@ func (c *coder) address(a *member.Address) {
 	port := uint64(a.Port)
 	c.text(&a.Host)
 	c.uint(&port)
-	if port > 1<<16-1 {
-		c.bad, port = true, 0
-	}
+	c.Require(c.writing || port < 1<<16, "port out of range")
 	a.Port = int(port)
 }
 
-// A coder walks over a message and either writes it or fills it in. Once bad, it
-// reads only zeros.
+// A coder walks over a message, and either appends it to Data or fills it in from there.
 type coder struct {
-	buf     []byte // written so far, or left to read
+	fields.Reader
 	writing bool
-	bad     bool
 }
 
 func (c *coder) uint(v *uint64) {
 	if c.writing {
-		c.buf = binary.AppendUvarint(c.buf, *v)
+		c.Data = binary.AppendUvarint(c.Data, *v)
 		return
 	}
-	n, used := binary.Uvarint(c.buf)
-	if used <= 0 || used > 1 && c.buf[used-1] == 0 { // one form for each number
-		c.bad, c.buf = true, nil
-		return
-	}
-	*v, c.buf = n, c.buf[used:]
+	*v = c.Uint()
 }
 
 func (c *coder) flag(v *bool) {
@@ -253,41 +245,27 @@ func (c *coder) flag(v *bool) {
 		n = 1
 	}
 	c.uint(&n)
-	c.bad = c.bad || n > 1
+	c.Require(n <= 1, "invalid boolean")
 	*v = n == 1
 }
 
 func (c *coder) text(v *string) {
 	if c.writing {
-		c.buf = binary.AppendUvarint(c.buf, uint64(len(*v)))
-		c.buf = append(c.buf, *v...)
+		c.Data = fields.AppendBytes(c.Data, *v)
 		return
 	}
-	n := c.length()
-	*v, c.buf = string(c.buf[:n]), c.buf[n:]
-}
-
-// length reads how much follows: each unit of it takes at least a byte, so that
-// what is asked for is never more than what was sent.
-func (c *coder) length() int {
-	var n uint64
-	c.uint(&n)
-	if n > uint64(len(c.buf)) {
-		c.bad, c.buf = true, nil
-		return 0
-	}
-	return int(n)
+	*v = string(c.Bytes())
 }
 
 func list[E any](c *coder, v *[]E, each func(*coder, *E)) {
 	if c.writing {
-		c.buf = binary.AppendUvarint(c.buf, uint64(len(*v)))
+		c.Data = binary.AppendUvarint(c.Data, uint64(len(*v)))
 		for i := range *v {
 			each(c, &(*v)[i])
 		}
 		return
 	}
-	n := c.length()
+	n := c.Count(1)
 	if n == 0 {
 		return
 	}
@@ -295,7 +273,7 @@ func list[E any](c *coder, v *[]E, each func(*coder, *E)) {
 	for range n {
 		var e E
 		each(c, &e)
-		if c.bad {
+		if c.Err != nil {
 			return
 		}
 		*v = append(*v, e)

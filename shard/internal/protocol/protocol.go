@@ -285,3 +285,18 @@ type Load struct {
 	Bytes    uint64 // of these messages, in a thousand seconds
 	Seconds  uint64 // for how long this was measured
 }
+
+// Later returns the higher of two epochs.
+func Later(a, b Epoch) Epoch {
+	if a.Less(b) {
+		return b
+	}
+	return a
+}
+
+// Each calls do for the entries of a message's list, in order.
+func Each[E any](list []E, do func(E)) {
+	for _, e := range list {
+		do(e)
+	}
+}

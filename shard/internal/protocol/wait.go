@@ -17,12 +17,3 @@ type Waiting struct {
 	Shard string
 	Wait  member.Wait
 }
-
-// Holdups says the same of several nodes.
-func Holdups(ids []member.ID, why string) []member.Holdup {
-	on := make([]member.Holdup, len(ids))
-	for i, id := range ids {
-		on[i] = member.Holdup{Node: id, Why: why}
-	}
-	return on
-}

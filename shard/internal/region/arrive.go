@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -61,7 +62,7 @@ func (c *Core) arriveAgain(now time.Time) {
 		return
 	}
 	a.due = now.Add(a.gap)
-	a.gap = min(2*a.gap, c.set.Retry)
+	a.gap = timing.Double(a.gap, c.set.Retry)
 	for _, id := range a.unheard {
 		if c.lives(id) {
 			c.say(id, protocol.Arriving{})

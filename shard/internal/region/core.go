@@ -143,23 +143,17 @@ func (c *Core) received(now time.Time, from member.ID, msg protocol.Message) {
 		c.registered(now)
 		c.tell(Disagrees{Coordinator: from, Ours: c.set.Agree, Coordinated: m.Agree})
 	case protocol.ShardHomes:
-		each(m.Homes, func(h protocol.Home) { c.learn(now, h) })
+		protocol.Each(m.Homes, func(h protocol.Home) { c.learn(now, h) })
 	case protocol.HostShards:
-		each(m.Shards, func(a protocol.Assignment) { c.host(now, a) })
+		protocol.Each(m.Shards, func(a protocol.Assignment) { c.host(now, a) })
 	case protocol.BeginHandOff:
-		each(m.Moves, func(move protocol.Move) { c.begin(now, move) })
+		protocol.Each(m.Moves, func(move protocol.Move) { c.begin(now, move) })
 	case protocol.HandOff:
-		each(m.Moves, func(l protocol.Leaving) { c.handOff(now, l, m.From) })
+		protocol.Each(m.Moves, func(l protocol.Leaving) { c.handOff(now, l, m.From) })
 	case protocol.StopShards:
-		each(m.Shards, func(t protocol.Tenure) { c.stop(now, t) })
+		protocol.Each(m.Shards, func(t protocol.Tenure) { c.stop(now, t) })
 	case protocol.Wishes:
-		each(m.Wishes, c.keep)
-	}
-}
-
-func each[E any](list []E, do func(E)) {
-	for _, e := range list {
-		do(e)
+		protocol.Each(m.Wishes, c.keep)
 	}
 }
 
@@ -242,10 +236,4 @@ func (c *Core) do(a Action)                          { c.out.Do = append(c.out.D
 func (c *Core) tell(e Event)                         { c.out.Events = append(c.out.Events, e) }
 func (c *Core) say(to member.ID, m protocol.Message) { c.box.Add(to, m) }
 func (s *shard) at(e protocol.Epoch) protocol.Tenure { return protocol.Tenure{Shard: s.name, Epoch: e} }
-func (s *shard) hear(e protocol.Epoch)               { s.known = later(s.known, e) }
-func later(a, b protocol.Epoch) protocol.Epoch {
-	if a.Less(b) {
-		return b
-	}
-	return a
-}
+func (s *shard) hear(e protocol.Epoch)               { s.known = protocol.Later(s.known, e) }

@@ -180,7 +180,7 @@ func (c *Core) drained(now time.Time, in Drained) {
 		return
 	}
 	s.tenancy = nil
-	s.ended, s.owed = later(s.ended, in.Epoch), true
+	s.ended, s.owed = protocol.Later(s.ended, in.Epoch), true
 	s.stopDue, s.since = now, now
 	if !s.home.IsZero() { // a copy was stopped whose true home is known
 		s.flushing = true

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -147,14 +148,7 @@ func (c *Core) end() {
 	}
 }
 
-// lives tells whether id is a member that was not downed.
-func (c *Core) lives(id member.ID) bool {
-	if c.view == nil {
-		return false
-	}
-	m, ok := c.view.Member(id)
-	return ok && m.Status != member.Down && m.Status != member.Removed
-}
+func (c *Core) lives(id member.ID) bool { return member.Lives(c.view, id) }
 
 // obeys decides whether a coordinator's message counts: terms make that safe,
 // whatever the membership says about who should be coordinator.
@@ -254,7 +248,7 @@ func (c *Core) reportAgain(now time.Time) {
 		return
 	}
 	c.report(now, l.expected)
-	l.reportGap = min(2*max(l.reportGap, c.set.Retry/8), c.set.Retry)
+	l.reportGap = timing.Double(max(l.reportGap, c.set.Retry/8), c.set.Retry)
 }
 
 // disagree ends the waits for homes: the coordinator's are of other shards.
@@ -305,8 +299,6 @@ func (c *Core) uncoordinated(now time.Time) bool {
 	if since.IsZero() || !c.leaving {
 		return false
 	}
-	if since.Before(c.leftAt) {
-		since = c.leftAt
-	}
+	since = timing.Later(since, c.leftAt)
 	return !now.Before(since.Add(2 * c.set.Retry))
 }

@@ -88,7 +88,7 @@ func (c *Core) deny(t protocol.Tenure) {
 	if s.tenancy != nil && s.tenancy.epoch == t.Epoch {
 		return
 	}
-	s.ended = later(s.ended, t.Epoch)
+	s.ended = protocol.Later(s.ended, t.Epoch)
 	s.owed = s.owed || c.set.Own && s.tenancy == nil && s.home.IsZero()
 	c.say(c.link.obeyed, protocol.ShardsStopped{Shards: []protocol.Tenure{t}})
 }

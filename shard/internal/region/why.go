@@ -77,22 +77,22 @@ func (c *Core) whyHeld(s *shard) member.Wait {
 	case !s.home.IsZero():
 		w.What = protocol.WaitHandOver
 		w.Why = "buffered messages are being sent to its home"
-		w.On = protocol.Holdups([]member.ID{s.home}, "takes it slowly")
+		w.On = member.Holdups([]member.ID{s.home}, "takes it slowly")
 	case c.link.expected.IsZero():
 		w.Why = "there is no member that is Up and can coordinate"
 		w.Act = "start a node that may host the type"
 	case !c.link.arrived():
 		w.Why = "this node has just joined the type, and asks which coordinators there have been"
-		w.On = protocol.Holdups(c.link.unheard, "has not answered")
+		w.On = member.Holdups(c.link.unheard, "has not answered")
 	case !c.Registered():
 		w = c.whyUnregistered(w)
 	case s.owed:
 		w.What = protocol.WaitHandOver
 		w.Why = "its handoff backlog waits here for the next home"
-		w.On = protocol.Holdups([]member.ID{c.link.obeyed}, "coordinates, and has not assigned a home")
+		w.On = member.Holdups([]member.ID{c.link.obeyed}, "coordinates, and has not assigned a home")
 	default:
 		w.Why = "messages wait here for a home"
-		w.On = protocol.Holdups([]member.ID{c.link.obeyed}, "coordinates, and has not assigned a home")
+		w.On = member.Holdups([]member.ID{c.link.obeyed}, "coordinates, and has not assigned a home")
 	}
 	return w
 }
@@ -105,7 +105,7 @@ func (c *Core) whyUnregistered(w member.Wait) member.Wait {
 		w.Act = "start a node that hosts the type"
 	}
 	w.Why = "this node is not registered with the coordinator"
-	w.On = protocol.Holdups([]member.ID{c.link.expected}, state)
+	w.On = member.Holdups([]member.ID{c.link.expected}, state)
 	return w
 }
 
@@ -118,7 +118,7 @@ func (t *tenancy) why() []member.Wait {
 	if !t.await.IsZero() {
 		handOver(member.Wait{
 			Why: "it opens here when the previous host has sent its backlog", Until: t.awaitUntil,
-			On: protocol.Holdups([]member.ID{t.await}, "has not finished sending its backlog"),
+			On: member.Holdups([]member.ID{t.await}, "has not finished sending its backlog"),
 		})
 	}
 	switch t.stage {
@@ -126,7 +126,7 @@ func (t *tenancy) why() []member.Wait {
 	case marking:
 		handOver(member.Wait{
 			Why: "it is handed over, and its entities stop when the last messages of all nodes have come", Until: t.until,
-			On: protocol.Holdups(t.expect, "has not marked its last message"),
+			On: member.Holdups(t.expect, "has not marked its last message"),
 		})
 	case draining:
 		handOver(member.Wait{

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/drops"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/storage/shardlayout"
 	"github.com/troupe-go/troupe/shard/internal/fence"
 	"github.com/troupe-go/troupe/store"
@@ -98,7 +99,7 @@ func (w *Workers) serve(s Shard) {
 	if failures := s.Complete(r, err); failures > 0 {
 		w.warnings.Warn("store request for remembered entities failed; retrying", "remember",
 			slog.String("shard", r.Fence.Shard.ID), slog.Int("tries", failures), slog.Any("error", err))
-		time.AfterFunc(min(firstRetry<<min(failures-1, 10), w.maxRetry), func() { w.Add(s) })
+		time.AfterFunc(timing.Backoff(min(failures-1, 10), firstRetry, w.maxRetry), func() { w.Add(s) })
 	}
 }
 

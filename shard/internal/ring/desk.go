@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/shard/internal/protocol"
 )
 
@@ -41,12 +42,8 @@ func (c *Core) look(now time.Time) { c.lookAt(now) }
 // lookAt has it read then, if not before.
 func (c *Core) lookAt(t time.Time) {
 	d := &c.desk
-	if soonest := d.lookedAt.Add(c.breath()); t.Before(soonest) {
-		t = soonest
-	}
-	if d.lookDue.IsZero() || t.Before(d.lookDue) {
-		d.lookDue = t
-	}
+	t = timing.Later(t, d.lookedAt.Add(c.breath()))
+	d.lookDue = timing.Earliest(d.lookDue, t)
 }
 
 // next is what to ask of the store now: first what others wait for.
@@ -61,7 +58,7 @@ func (c *Core) next(now time.Time) Request {
 	case c.seat.token != 0 && len(d.taking) > 0:
 		names := slices.Sorted(maps.Keys(d.taking))
 		d.out = Take{Token: c.seat.token, Shards: names[:min(len(names), maxBatch)], MinTerm: d.minTerm}
-	case !d.lookDue.IsZero() && !now.Before(d.lookDue):
+	case timing.Due(d.lookDue, now):
 		d.lookDue, d.lookedAt = time.Time{}, now
 		d.out = Look{}
 	}
@@ -160,7 +157,7 @@ func (c *Core) giveBack(s *shard) {
 	if s.newest != s.lock {
 		c.order(protocol.StopShards{Header: c.link.head(), Shards: []protocol.Tenure{s.at(s.lock)}})
 	}
-	s.spent = later(s.spent, s.lock)
+	s.spent = protocol.Later(s.spent, s.lock)
 	c.desk.giving[s.name] = s
 }
 
@@ -176,7 +173,7 @@ func (c *Core) given(now time.Time) {
 		}
 		delete(c.desk.giving, s.name)
 		s.lock, s.since = protocol.Epoch{}, now
-		s.latest = tenure{epoch: later(l.Epoch, s.latest.epoch), node: c.self, carries: s.carrier, token: l.Token, state: given, heard: now}
+		s.latest = tenure{epoch: protocol.Later(l.Epoch, s.latest.epoch), node: c.self, carries: s.carrier, token: l.Token, state: given, heard: now}
 		c.bequeath(s)
 	}
 	c.giveAway(now) // there is room for more

@@ -30,13 +30,13 @@ func (c *Core) heard(now time.Time, word protocol.Word) {
 			c.claim(m.Highest + 1)
 		}
 	case protocol.GetShardHomes:
-		each(m.Shards, func(name string) { c.want(now, name) })
+		protocol.Each(m.Shards, func(name string) { c.want(now, name) })
 	case protocol.ShardsStarted:
-		each(m.Shards, func(t protocol.Tenure) { c.started(now, t) })
+		protocol.Each(m.Shards, func(t protocol.Tenure) { c.started(now, t) })
 	case protocol.BeginHandOffAck:
-		each(m.Acks, func(a protocol.Ack) { c.forgot(now, a) })
+		protocol.Each(m.Acks, func(a protocol.Ack) { c.forgot(now, a) })
 	case protocol.ShardsStopped:
-		each(m.Shards, func(t protocol.Tenure) { c.stopped(now, t) })
+		protocol.Each(m.Shards, func(t protocol.Tenure) { c.stopped(now, t) })
 	case protocol.GracefulShutdown:
 		c.leave(now)
 	case protocol.Staying:

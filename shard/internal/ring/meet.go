@@ -28,7 +28,7 @@ const declares = "a coordinator, no ring"
 // meet looks who is the oldest, and turns to it.
 func (c *Core) meet(now time.Time) {
 	m := &c.meeting
-	if !isMember(c.view, c.self) {
+	if member.StatusIn(c.view, c.self) == member.Removed {
 		return // it knows of nobody yet
 	}
 	with, _ := c.view.Oldest(c.set.Role, member.Up)

@@ -34,7 +34,7 @@ func (c *Core) revoke(now time.Time, s *shard, l Lock, owner member.ID) {
 // used reports whether the store has granted an epoch that is not new. Locking again only counts
 // within a term, so the next request also restores a term that the store has lost.
 func (c *Core) used(s *shard, epoch protocol.Epoch) bool {
-	highest := later(s.spent, s.latest.epoch)
+	highest := protocol.Later(s.spent, s.latest.epoch)
 	if epoch.Term < highest.Term {
 		c.desk.minTerm = max(c.desk.minTerm, highest.Term+1)
 	}

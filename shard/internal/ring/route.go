@@ -66,7 +66,7 @@ func (c *Core) asked(now time.Time, from member.ID, name string) {
 		c.say(from, s.housed())
 		return
 	}
-	s.audience.add(from)
+	s.audience.Add(from)
 	switch {
 	case !s.lock.IsZero():
 	case c.assigned(s) == c.self && s.free():
@@ -113,7 +113,7 @@ func (c *Core) offered(now time.Time, from member.ID, a protocol.Assignment) {
 	switch {
 	case s.latest.epoch.Less(a.Epoch), s.latest.epoch == a.Epoch && s.latest.node == from:
 		s.latest = t
-		s.audience.add(from)
+		s.audience.Add(from)
 		c.takeUp(s)
 		c.look(now) // it may know of a change that this node does not
 		return

@@ -34,7 +34,7 @@ func (m *move) why(s *shard) member.Wait {
 	w := member.Wait{What: protocol.WaitHandOver, Since: s.since, Until: m.deadline}
 	if !m.stopping {
 		w.Why = "it is being handed off, and all nodes must buffer its messages"
-		w.On = protocol.Holdups(m.waiting, "has not acknowledged")
+		w.On = member.Holdups(m.waiting, "has not acknowledged")
 		return w
 	}
 	w.Why = fmt.Sprintf("it is given to %s when its entities have ended here", m.to)
@@ -54,7 +54,7 @@ func (c *Core) whyHomeless(s *shard) member.Wait {
 	switch {
 	case c.table.misfit != nil:
 		w.Why = fmt.Sprintf("this node declares the type differently: %q, not %q", c.set.Agree, c.table.misfit.Agree)
-		w.On = protocol.Holdups([]member.ID{c.table.misfit.Node}, "has the oldest ring lease in use, so its settings apply")
+		w.On = member.Holdups([]member.ID{c.table.misfit.Node}, "has the oldest ring lease in use, so its settings apply")
 		w.Act = "give all nodes the same settings"
 	case giving:
 		w.Why = "its entities have ended here, and the store is asked to free its lock"
@@ -75,10 +75,10 @@ func (c *Core) whyHomeless(s *shard) member.Wait {
 		w.Why = "it is assigned to this node, which has no ring lease at present"
 	case !c.lives(who):
 		w.Why = "the ring lease of its last owner has not expired"
-		w.On = protocol.Holdups([]member.ID{who}, "is not a member of this cluster now")
+		w.On = member.Holdups([]member.ID{who}, "is not a member of this cluster now")
 	default:
 		w.Why = "it is assigned to another node"
-		w.On = protocol.Holdups([]member.ID{who}, "has not acknowledged the assignment")
+		w.On = member.Holdups([]member.ID{who}, "has not acknowledged the assignment")
 	}
 	return w
 }

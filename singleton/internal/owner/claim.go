@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // A claim is this node's question to all others whether it may start.
@@ -42,7 +43,7 @@ func (c *Core) advanceClaim(now time.Time) {
 	last := len(missing) == 1 && !blind
 	if len(missing) > 0 && (!now.Before(cl.askAt) || last && !cl.last) {
 		cl.askAt, cl.last = now.Add(cl.gap), last
-		cl.gap = min(2*cl.gap, c.set.Retry)
+		cl.gap = timing.Double(cl.gap, c.set.Retry)
 		for _, id := range missing {
 			c.say(id, Claim{cl.term, last, c.set.Agree})
 		}

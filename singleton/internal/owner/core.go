@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"maps"
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
@@ -75,17 +76,9 @@ func (c *Core) viewChanged(now time.Time, v *member.View) {
 	before := c.view
 	c.view = v
 	c.gone.See(now, before, v)
-	for id := range c.heard { // any order: only forgets
-		if _, ok := v.Member(id); !ok {
-			delete(c.heard, id)
-		}
-	}
-	for id := range c.absent { // any order: only forgets
-		if _, ok := v.Member(id); !ok {
-			delete(c.absent, id)
-		}
-	}
-	if !c.owner.IsZero() && c.owner.Node != c.self && !c.stays(c.owner.Node) {
+	maps.DeleteFunc(c.heard, func(id member.ID, _ bool) bool { return member.StatusIn(v, id) == member.Removed })
+	maps.DeleteFunc(c.absent, func(id member.ID, _ bool) bool { return member.StatusIn(v, id) == member.Removed })
+	if !c.owner.IsZero() && c.owner.Node != c.self && !member.Stays(c.view, c.owner.Node) {
 		c.owner = Term{}
 		c.do(Hold{})
 	}
@@ -172,21 +165,7 @@ func (c *Core) noPort(from member.ID) {
 
 func (c *Core) hear(n uint64) { c.top = max(c.top, n) }
 
-// lives tells whether id is a member that was not downed.
-func (c *Core) lives(id member.ID) bool {
-	if c.view == nil {
-		return false
-	}
-	m, ok := c.view.Member(id)
-	return ok && m.Status != member.Down && m.Status != member.Removed
-}
-
-// stays tells whether id lives and is not on its way out. An owner that leaves hands
-// over, whether or not it can ask this node to stop sending.
-func (c *Core) stays(id member.ID) bool {
-	m, _ := c.view.Member(id)
-	return c.lives(id) && m.Status != member.Leaving && m.Status != member.Exiting
-}
+func (c *Core) lives(id member.ID) bool { return member.Lives(c.view, id) }
 
 // isRight tells whether this node holds itself for the one that should own it.
 func (c *Core) isRight() bool {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 )
 
@@ -51,23 +52,16 @@ func (Close) kind() byte   { return kindClose }
 // ErrMessage: what arrived is not what this version says.
 var ErrMessage = errors.New("singleton: control message not understood")
 
-// maxText bounds the texts in messages, in bytes.
-const maxText = 255
-
 // Append encodes m behind dst.
 func Append(dst []byte, m Message) []byte {
 	dst = append(dst, m.kind())
 	switch m := m.(type) {
 	case Hello:
-		dst = appendText(dst, m.Agree)
+		dst = fields.AppendShortText(dst, m.Agree)
 	case Here:
 		dst = AppendTerm(dst, m.Term)
 	case Claim:
-		var last byte
-		if m.Last {
-			last = 1
-		}
-		dst = appendText(append(AppendTerm(dst, m.Term), last), m.Agree)
+		dst = fields.AppendShortText(fields.AppendBool(AppendTerm(dst, m.Term), m.Last), m.Agree)
 	case Granted:
 		dst = binary.BigEndian.AppendUint64(AppendTerm(dst, m.Claim), m.Top)
 	case Close:
@@ -82,23 +76,23 @@ func Decode(b []byte) (Message, error) {
 	if len(b) == 0 {
 		return nil, fmt.Errorf("empty: %w", ErrMessage)
 	}
-	r := reader{rest: b[1:], ok: true}
+	r := fields.Reader{Data: b[1:]}
 	var m Message
 	switch b[0] {
 	case kindHello:
-		m = Hello{r.text()}
+		m = Hello{r.ShortText()}
 	case kindHere:
-		m = Here{r.term()}
+		m = Here{readTerm(&r)}
 	case kindClaim:
-		m = Claim{r.term(), r.take(1)[0] != 0, r.text()}
+		m = Claim{readTerm(&r), r.Fixed(1) != 0, r.ShortText()}
 	case kindGranted:
-		m = Granted{r.term(), r.number()}
+		m = Granted{readTerm(&r), r.Fixed(8)}
 	case kindClose:
-		m = Close{r.term()}
+		m = Close{readTerm(&r)}
 	default:
 		return nil, fmt.Errorf("kind %d: %w", b[0], ErrMessage)
 	}
-	if !r.ok {
+	if r.Err != nil {
 		return nil, fmt.Errorf("kind %d is cut short after %d bytes: %w", b[0], len(b), ErrMessage)
 	}
 	return m, nil
@@ -106,56 +100,21 @@ func Decode(b []byte) (Message, error) {
 
 // AppendTerm encodes t behind dst.
 func AppendTerm(dst []byte, t Term) []byte {
-	return AppendNode(binary.BigEndian.AppendUint64(dst, t.N), t.Node)
-}
-
-// AppendNode encodes a node behind dst.
-func AppendNode(dst []byte, id member.ID) []byte {
-	dst = appendText(dst, id.Host)
-	dst = binary.BigEndian.AppendUint16(dst, uint16(id.Port))
-	return binary.BigEndian.AppendUint64(dst, uint64(id.UID))
-}
-
-func appendText(dst []byte, s string) []byte {
-	s = s[:min(len(s), maxText)]
-	return append(append(dst, byte(len(s))), s...)
+	return fields.AppendNode(binary.BigEndian.AppendUint64(dst, t.N), t.Node)
 }
 
 // CutTerm takes a term off the front of b; false if it is cut short.
 func CutTerm(b []byte) (t Term, rest []byte, ok bool) {
-	r := reader{rest: b, ok: true}
-	t = r.term()
-	return t, r.rest, r.ok
+	r := fields.Reader{Data: b}
+	t = readTerm(&r)
+	return t, r.Data, r.Err == nil
 }
 
 // CutNode takes a node off the front of b; false if it is cut short.
 func CutNode(b []byte) (id member.ID, rest []byte, ok bool) {
-	r := reader{rest: b, ok: true}
-	id = r.node()
-	return id, r.rest, r.ok
+	r := fields.Reader{Data: b}
+	id = r.Node()
+	return id, r.Data, r.Err == nil
 }
 
-// A reader takes fields off the front of rest, zero ones once something is missing.
-type reader struct {
-	rest []byte
-	ok   bool
-}
-
-func (r *reader) take(n int) []byte {
-	if r.ok = r.ok && n <= len(r.rest); !r.ok {
-		return make([]byte, n)
-	}
-	b := r.rest[:n]
-	r.rest = r.rest[n:]
-	return b
-}
-
-func (r *reader) number() uint64 { return binary.BigEndian.Uint64(r.take(8)) }
-func (r *reader) text() string   { return string(r.take(int(r.take(1)[0]))) }
-func (r *reader) term() Term     { return Term{N: r.number(), Node: r.node()} }
-
-func (r *reader) node() member.ID {
-	host := r.text()
-	port := int(binary.BigEndian.Uint16(r.take(2)))
-	return member.ID{Address: member.Address{Host: host, Port: port}, UID: int64(r.number())}
-}
+func readTerm(r *fields.Reader) Term { return Term{N: r.Fixed(8), Node: r.Node()} }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 )
 
 // A tenure is the time in which the instance may run here.
@@ -168,7 +169,7 @@ func (c *Core) ended(now time.Time, term Term) {
 			t.gap = firstGap
 		}
 		t.again = now.Add(t.gap)
-		t.gap = min(2*t.gap, lastGap)
+		t.gap = timing.Double(t.gap, lastGap)
 		c.tell(Failed{t.again})
 	}
 }

@@ -23,7 +23,7 @@ func (c *Core) Why(now time.Time) []member.Wait {
 		w.Why = name + "has no owner: this node is no member yet"
 	case t != nil && t.stage == closing:
 		w.Why, w.Since, w.Until = name+"is handed over by this node: the others say that they have stopped sending to it", t.since, t.until
-		w.On = holdups(t.unmarked, "has not said so")
+		w.On = member.Holdups(t.unmarked, "has not said so")
 	case t != nil && t.stage == stopping:
 		w.Why, w.Since = name+"is handed over by this node: its instance ends", t.since
 	case t != nil && !t.lives:
@@ -36,7 +36,7 @@ func (c *Core) Why(now time.Time) []member.Wait {
 	case c.owner.IsZero():
 		w.Why = name + "has no owner that this node knows of"
 		if right, ok := c.right(); ok {
-			w.On = holdups([]member.ID{right}, "should own it")
+			w.On = member.Holdups([]member.ID{right}, "should own it")
 		} else {
 			w.Why += ": no member that is Up may own it"
 			w.Act = fmt.Sprintf("start a node with the role %q, if it needs one", c.set.Role)
@@ -71,11 +71,4 @@ func (c *Core) whyClaim(now time.Time, w *member.Wait, name string) {
 		}
 		w.On = append(w.On, member.Holdup{Node: id, Why: text})
 	}
-}
-
-func holdups(ids []member.ID, why string) (on []member.Holdup) {
-	for _, id := range ids {
-		on = append(on, member.Holdup{Node: id, Why: why})
-	}
-	return on
 }

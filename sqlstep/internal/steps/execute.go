@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/codecwait"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
 	"github.com/troupe-go/troupe/internal/entities/work"
 )
@@ -71,9 +72,7 @@ func (t *transaction) execute(ctx context.Context, openAt time.Time, lockWait ti
 		x.expired, x.took = x.expired || ctx.Err() != nil, time.Since(began)
 		return err
 	})
-	select {
-	case <-returned:
-	default:
+	if !wake.IsClosed(returned) {
 		go t.reportOverdue(returned)
 		return receipt{}, fmt.Errorf("sqlstep: the function did not return when its context ended: %w", context.DeadlineExceeded)
 	}

@@ -9,6 +9,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/basics/printable"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/appsql"
 )
 
@@ -53,10 +54,7 @@ func shares(postgres bool, connections int) (running, patient int) {
 
 // wakeOne ends the longest pause, if there is one. A blocked step has got its lock, so the next may get it too.
 func (p *pool) wakeOne() {
-	select {
-	case <-p.wake:
-	default:
-	}
+	wake.Clear(p.wake)
 }
 
 // A semaphore serves its waiters in order. The number of steps that a node executes bounds them.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -48,13 +49,11 @@ func (q *Queue[T]) Do(ctx context.Context, r store.Ring, item T, weight int) err
 	}
 	c := &call[T]{ctx, item, weight, make(chan struct{})}
 	q.add(r, c)
-	select {
-	case <-c.done:
+	if woken := wake.Await(ctx, c.done); woken {
 		return nil
-	case <-ctx.Done():
-		q.remove(c)
-		return ctx.Err()
 	}
+	q.remove(c)
+	return ctx.Err()
 }
 
 func (q *Queue[T]) add(r store.Ring, c *call[T]) {

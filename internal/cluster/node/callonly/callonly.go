@@ -110,7 +110,7 @@ func (c *Contacts) Run(ctx context.Context) {
 func (c *Contacts) SetListed(addresses []member.Address) {
 	c.update(func() {
 		if !slices.Equal(c.listed, addresses) {
-			wake.Offer(c.hurry, struct{}{})
+			wake.Signal(c.hurry)
 		}
 		c.listed = addresses
 	})

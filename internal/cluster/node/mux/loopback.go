@@ -35,10 +35,8 @@ func newLoopback(n *Mux) *loopback {
 }
 
 func (l *loopback) send(lane transport.Lane, frame []byte) error {
-	select {
-	case <-l.closed:
+	if wake.IsClosed(l.closed) {
 		return transport.ErrClosed
-	default:
 	}
 	if err := l.mux.CheckFrame(len(frame)); err != nil {
 		return err

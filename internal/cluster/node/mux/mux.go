@@ -5,13 +5,13 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"hash/fnv"
 	"log/slog"
 	"maps"
 	"sync"
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/pause"
@@ -87,9 +87,7 @@ const Header = 4
 const noPort uint32 = 0
 
 func portNumber(name string) uint32 {
-	h := fnv.New32a()
-	h.Write([]byte(name))
-	return max(h.Sum32(), noPort+1)
+	return max(fields.Hash(name), noPort+1)
 }
 
 // ports is the table of open ports: read on every frame, written rarely.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
@@ -84,7 +85,7 @@ func (o *outbox) send(frame replyFrame) bool {
 	case err == nil:
 		return o.peer == o.service.Self || o.keep(frame, session)
 	case errors.Is(err, transport.ErrFull):
-		wake.Offer(o.hurry, struct{}{})
+		wake.Signal(o.hurry)
 		return o.keep(frame, 0)
 	case errors.Is(err, transport.ErrTooLarge) && len(frame) > smallReply:
 		return o.send(o.lose(frame, err))
@@ -118,12 +119,12 @@ func (o *outbox) keep(frame replyFrame, session uint64) bool {
 		}
 		return true
 	case len(o.fresh) == 0:
-		wake.Offer(o.wake, struct{}{})
+		wake.Signal(o.wake)
 	}
 	o.fresh = append(o.fresh, keptReply{o.clone(frame), o.next, session})
 	o.next++
 	if o.bytes += len(frame) + keptOverhead; o.bytes > outboxBytes/8 {
-		wake.Offer(o.hurry, struct{}{})
+		wake.Signal(o.hurry)
 	}
 	return true
 }
@@ -145,11 +146,8 @@ func (o *outbox) await(ctx context.Context, done func() bool) {
 	for !done() && o.expectsAnswerLocked() && ctx.Err() == nil {
 		round := o.round
 		o.mu.Unlock()
-		wake.Offer(o.hurry, struct{}{})
-		select {
-		case <-round:
-		case <-ctx.Done():
-		}
+		wake.Signal(o.hurry)
+		wake.Await(ctx, round)
 		o.mu.Lock()
 	}
 }
@@ -255,7 +253,7 @@ func (o *outbox) awaited(ctx context.Context, batch []keptReply) (ids map[uint64
 		query = binary.BigEndian.AppendUint64(query, k.frame.correlation())
 	}
 	_ = o.service.outboxes.port.Send(o.peer, transport.Control, query) // a failure is a timeout below
-	ctx, cancel := context.WithTimeout(ctx, ackTimeout<<min(o.misses, 2))
+	ctx, cancel := context.WithTimeout(ctx, timing.Backoff(o.misses, ackTimeout, 4*ackTimeout))
 	defer cancel()
 	for !o.noAcks.Load() {
 		select {
@@ -291,7 +289,7 @@ func (o *outbox) resend(ctx context.Context, kept []keptReply) {
 		case errors.Is(err, transport.ErrTooLarge):
 			k.frame = o.lose(k.frame, err)
 		case errors.Is(err, transport.ErrFull):
-			wake.Offer(o.hurry, struct{}{})
+			wake.Signal(o.hurry)
 		}
 	}
 }

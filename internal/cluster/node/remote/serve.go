@@ -5,12 +5,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"maps"
 	"sync"
 	"sync/atomic"
 
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/basics/fields"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
@@ -45,7 +45,7 @@ func Serve[M any](n *Service, name string, ref actor.Ref[M], p *wire.Protocol[M]
 
 // Remote implements troupe.Remote.
 func Remote[M any](n *Service, at member.ID, name string, p *wire.Protocol[M]) actor.Ref[M] {
-	return actor.NewRef[M](door[M]{n, at, n.servedPort.Lane(nameHash(name)), p}, name)
+	return actor.NewRef[M](door[M]{n, at, n.servedPort.Lane(fields.Hash(name)), p}, name)
 }
 
 const maxServedName = 255
@@ -130,12 +130,6 @@ func (e *notSent) Unwrap() []error {
 		return []error{actor.ErrFull, e.err}
 	}
 	return []error{e.err}
-}
-
-func nameHash(name string) uint32 {
-	h := fnv.New32a()
-	h.Write([]byte(name))
-	return h.Sum32()
 }
 
 func appendServedName(dst []byte, name string) []byte {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/cluster/node"
 	"github.com/troupe-go/troupe/internal/cluster/node/mux"
@@ -78,7 +79,7 @@ func (s *inboundAsks) add(asker member.ID, a inboundAsk) {
 	if from == nil {
 		from = &askerState{}
 		s.by[asker] = from
-		wake.Offer(s.wake, struct{}{})
+		wake.Signal(s.wake)
 	}
 	if len(from.asks) < maxFollowed {
 		from.asks = append(from.asks, a)
@@ -134,9 +135,7 @@ func (from *askerState) sweep(busy map[string]time.Time) (records []byte) {
 			if a.running.IsZero() {
 				a.running = time.Now()
 			}
-			if since := busy[a.served]; since.IsZero() || a.running.Before(since) {
-				busy[a.served] = a.running
-			}
+			busy[a.served] = timing.Earliest(busy[a.served], a.running)
 		}
 		if stage < actor.StageNoReply {
 			open = append(open, a)
