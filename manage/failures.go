@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -23,14 +24,35 @@ const (
 	maxGroups    = 10_000 // that are counted, for each workflow
 	shownGroups  = 200
 	maxOlderRuns = 20_000 // whose causes are remembered
+
+	// Runs that were counted are read again at this pace, to notice those that have been restarted or deleted.
+	recountPerRun = 50 * time.Millisecond
+	recountWithin = time.Hour
 )
 
 // A failureCount groups the recently failed runs of a node's workflows by the causes in their markers.
 type failureCount struct {
-	node   *troupe.Node
-	result sharedRead[console.Failures]
-	// older has the causes that had to be read from the runs, because their markers lack them. Only count uses it.
-	older map[listing.Entry]listing.Failure
+	node    *troupe.Node
+	actions *auditLog
+	result  sharedRead[console.Failures]
+
+	// Only count uses the rest.
+	tallies    map[string]*tally // by workflow
+	lastAction time.Time
+	older      map[listing.Entry]listing.Failure // the causes that were read from runs, because their markers lack them
+}
+
+// A tally has the failures of one workflow up to a cursor.
+type tally struct {
+	groups  map[[2]string]console.FailureGroup // by step and cause
+	cursor  int64
+	partial bool
+	began   time.Time
+	runs    int
+}
+
+func (t *tally) isOutdated() bool {
+	return t == nil || t.partial || time.Since(t.began) >= min(time.Duration(t.runs)*recountPerRun, recountWithin)
 }
 
 func (c *failureCount) serve(r *http.Request) (any, error) {
@@ -39,19 +61,28 @@ func (c *failureCount) serve(r *http.Request) (any, error) {
 
 func (c *failureCount) count(ctx context.Context) (console.Failures, error) {
 	doc, since := console.Failures{Groups: []console.FailureGroup{}}, time.Now().Add(-failuresFor)
-	if c.older == nil {
-		c.older = map[listing.Entry]listing.Failure{}
+	actions, err := c.actions.load(ctx, &jobs.Checkpoint{Key: actionsKey})
+	if err != nil {
+		return doc, err
+	}
+	if n := len(actions); n > 0 && !actions[n-1].Latest.Equal(c.lastAction) { // an operator expects to see its effect
+		c.lastAction = actions[n-1].Latest
+		clear(c.tallies)
 	}
 	maps.DeleteFunc(c.older, func(e listing.Entry, _ listing.Failure) bool { return e.Since.Before(since) })
 	managers := workflow.Managers(c.node)
 	end := time.Now().Add(sharedTimeout / 2)
 	for i, m := range managers {
-		share := time.Until(end) / time.Duration(len(managers)-i)
-		groups, partial, err := c.countWorkflow(ctx, m.Name(), since, share)
+		t := c.tallies[m.Name()]
+		if t.isOutdated() {
+			t = &tally{groups: map[[2]string]console.FailureGroup{}, began: time.Now()}
+			c.tallies[m.Name()] = t
+		}
+		t.partial, err = c.addNew(ctx, t, m.Name(), since, time.Until(end)/time.Duration(len(managers)-i))
 		if err != nil {
 			return doc, err
 		}
-		doc.Groups, doc.Partial = slices.AppendSeq(doc.Groups, maps.Values(groups)), doc.Partial || partial
+		doc.Groups, doc.Partial = slices.AppendSeq(doc.Groups, maps.Values(t.groups)), doc.Partial || t.partial
 	}
 	rank := map[bool]int{true: 1} // ordinary outcomes go last, however many they are
 	slices.SortFunc(doc.Groups, func(a, b console.FailureGroup) int {
@@ -63,30 +94,31 @@ func (c *failureCount) count(ctx context.Context) (console.Failures, error) {
 	return doc, nil
 }
 
-// failureGroups are by step and cause.
-type failureGroups = map[[2]string]console.FailureGroup
-
-// countWorkflow begins with the newest runs, and stops early after a time.
-func (c *failureCount) countWorkflow(ctx context.Context, name string, since time.Time, limit time.Duration) (_ failureGroups, partial bool, _ error) {
-	host, groups, began := runentity.HostOf(c.node.Component, name), failureGroups{}, time.Now()
-	period := listing.Range{Statuses: []runlog.Status{runlog.StatusFailed}, Since: since}
+// addNew counts the runs that have failed after a tally's cursor. It begins with the newest, and stops early after a time.
+func (c *failureCount) addNew(ctx context.Context, t *tally, name string, since time.Time, limit time.Duration) (partial bool, _ error) {
+	host, began := runentity.HostOf(c.node.Component, name), time.Now()
+	period := listing.Range{Statuses: []runlog.Status{runlog.StatusFailed}, Since: since, After: t.cursor}
 	for e, err := range host.Newest(ctx, period) {
 		var f listing.Failure
 		if err == nil && period.Has(e) {
 			f, err = c.failureOf(ctx, host, e)
 		}
-		if err != nil || len(groups) == maxGroups || time.Since(began) > limit {
-			return groups, true, err
+		if err != nil || len(t.groups) == maxGroups || time.Since(began) > limit {
+			return true, err
 		}
+		t.cursor, t.runs = max(t.cursor, e.Cursor), t.runs+1
 		if f.Cause == "" {
 			continue
 		}
 		key := [2]string{f.Step, f.Cause}
-		g := cmp.Or(groups[key], console.FailureGroup{Workflow: name, Step: f.Step, Cause: f.Cause, Rejected: true, Latest: e.Since})
+		g := cmp.Or(t.groups[key], console.FailureGroup{Workflow: name, Step: f.Step, Cause: f.Cause, Rejected: true})
 		g.Runs, g.Rejected = g.Runs+1, g.Rejected && f.Rejected
-		groups[key] = g
+		if e.Since.After(g.Latest) {
+			g.Latest = e.Since
+		}
+		t.groups[key] = g
 	}
-	return groups, false, nil
+	return false, nil
 }
 
 // failureOf returns no cause for a run that has been restarted or deleted meanwhile.

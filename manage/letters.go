@@ -43,7 +43,8 @@ func publicError(m *store.Message) string { return withoutKey(inbox.LastError(m)
 
 // groupOf returns the group of a dead letter, without its count and times.
 func groupOf(n *troupe.Node, m *store.Message) console.LetterGroup {
-	return console.LetterGroup{Type: m.Type, Method: inbox.Of(n).Name(m), Cause: console.Cause(publicError(m), m.Entity, "")}
+	cause, _ := console.Cause(publicError(m), m.Entity, "")
+	return console.LetterGroup{Type: m.Type, Method: inbox.Of(n).Name(m), Cause: cause}
 }
 
 // letterFilter returns a function that reports whether a dead letter has the type, id, method and cause of a query.

@@ -53,13 +53,13 @@ func (all absences) without(id troupe.ID) absences {
 }
 
 // lostMembers returns those that no new member has replaced, for an hour after their removal.
-func (t *timeline) lostMembers() (lost []Wait) {
+func (t *timeline) lostMembers() (lost []troupe.Wait) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, a := range t.absent {
 		if !a.replaced && time.Since(a.removed) < lostShown {
-			lost = append(lost, Wait{
-				What: "lost member", Why: a.text, Since: stamp(a.removed), Until: stamp(a.removed.Add(lostShown)), On: []Holdup{},
+			lost = append(lost, troupe.Wait{
+				What: "lost member", Why: a.text, Since: a.removed, Until: a.removed.Add(lostShown),
 				Act: "stop its process if that still runs, and start another node",
 			})
 		}

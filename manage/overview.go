@@ -15,7 +15,9 @@ import (
 	"github.com/troupe-go/troupe/internal/basics/observe"
 	"github.com/troupe-go/troupe/internal/cluster/release"
 	"github.com/troupe-go/troupe/internal/operations/console"
+	"github.com/troupe-go/troupe/internal/operations/exporters"
 	"github.com/troupe-go/troupe/internal/storage/outage"
+	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/shard"
 )
 
@@ -88,7 +90,8 @@ type gathererKey struct{}
 func gathererOf(n *troupe.Node) *gatherer {
 	g := n.Component(gathererKey{}, func() any { return &gatherer{node: n, lock: make(chan struct{}, 1)} }).(*gatherer)
 	g.start.Do(func() {
-		g.failures.node = n
+		g.failures = failureCount{node: n, actions: &g.actions, tallies: map[string]*tally{}, older: map[listing.Entry]listing.Failure{}}
+		exporters.LostMembers(n).Store(new(g.timeline.lostMembers))
 		g.actions.start(n)
 		n.Events(func(e troupe.Event) { g.timeline.record(n.View(), e) })
 		go g.timeline.watchOutages(n)
@@ -157,7 +160,7 @@ func (g *gatherer) gather(ctx context.Context) shownOverview {
 	stored := g.actions.stored(ctx)
 	wg.Wait()
 	g.addShardStats(ctx, members, reports)
-	doc := shownOverview{Lost: g.timeline.lostMembers(), Versions: map[string]string{}}
+	doc := shownOverview{Lost: waitsOf(g.node, g.timeline.lostMembers()), Versions: map[string]string{}}
 	doc.Overview = Overview{Cluster: g.node.Name(), Self: view.Self.Address.String(), At: time.Now()}
 	doc.Timeline, _ = g.timeline.read()
 	for _, bound := range observe.Bounds {

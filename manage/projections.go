@@ -1,13 +1,17 @@
 package manage
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/store"
 )
 
 // Projection is one element of the response to GET /projections.
@@ -70,12 +74,34 @@ func (p projectionRoutes) read(r *http.Request) (any, error) {
 	switch {
 	case err != nil && !errors.Is(err, projection.ErrUnsupported):
 		return nil, err
+	case p.name == "" && r.URL.Query().Has("failing"):
+		return p.failingEvents(r.Context(), docs)
 	case p.name == "":
 		return map[string][]Projection{"projections": docs}, nil
 	case len(docs) == 0:
 		return nil, projection.ErrNotFound
 	}
 	return docs[0], nil
+}
+
+// failingEvents returns the fields with which Skip passes over the event of each projection's failure.
+func (p projectionRoutes) failingEvents(ctx context.Context, all []Projection) (map[string]map[string]string, error) {
+	db, _ := p.node.Store().(store.Projections) // there are no projections otherwise
+	events := map[string]map[string]string{}
+	for _, s := range slices.DeleteFunc(all, func(s Projection) bool { return s.Failure == "" }) {
+		offsets, err := db.Offsets(ctx, store.ProjectionID{Cluster: p.node.Name(), Name: s.Name})
+		var pages [][]store.ShardEvent
+		if i := slices.IndexFunc(offsets, func(o store.Offset) bool { return o.Failure == s.Failure }); i >= 0 {
+			pages, err = db.ReadEvents(ctx, store.Ring{Cluster: p.node.Name(), Type: s.Type}, offsets[i:i+1], 1)
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range slices.Concat(pages...) {
+			events[s.Name] = map[string]string{"entity": fmt.Sprintf("%.80s", e.Entity), "seq": fmt.Sprint(e.Seq)}
+		}
+	}
+	return events, nil
 }
 
 func (p projectionRoutes) change(r *http.Request) (any, error) {

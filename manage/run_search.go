@@ -154,7 +154,8 @@ func (s runSearch) describe(ctx context.Context, e listing.Entry) (r console.Fou
 }
 
 func unreadableFailure(e listing.Entry, err error) listing.Failure {
-	return listing.Failure{Error: err.Error(), Cause: console.Cause(err.Error(), e.ID, "")}
+	cause, _ := console.Cause(err.Error(), e.ID, "")
+	return listing.Failure{Error: err.Error(), Cause: cause}
 }
 
 func listedStatus(h *runlog.History) runlog.Status {

@@ -129,11 +129,22 @@ func (h *handler) why(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	why := whyOf(h.node, h.types.regions())
+	var lost []troupe.Wait // apart from the waits, because scripts take an empty list for the end of a failover
+	if n, ok := h.node.(*troupe.Node); ok {
+		lost = gathererOf(n).timeline.lostMembers()
+	}
 	if prefersText(r.Header.Get("Accept")) {
-		writeText(w, http.StatusOK, why.String())
+		parts := []string{why.String()}
+		for _, one := range lost {
+			parts = append(parts, one.Text(why.At))
+		}
+		writeText(w, http.StatusOK, strings.Join(parts, "\n"))
 		return
 	}
-	writeJSON(w, http.StatusOK, WhyOf(h.node, why))
+	writeJSON(w, http.StatusOK, struct {
+		Why
+		Lost []Wait `json:"lost,omitempty"`
+	}{WhyOf(h.node, why), waitsOf(h.node, lost)})
 }
 
 // prefersText tells whether a caller names plain text before JSON; weights do

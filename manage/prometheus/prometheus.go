@@ -84,6 +84,7 @@ func (c collector) Collect(out chan<- prom.Metric) {
 var descriptions = describe([]struct{ name, labels, help string }{
 	{"members", "status", "Members in this node's view."},
 	{"members_by_release", "release", "Members in this node's view, by their release of Troupe."},
+	{"members_lost", "", "Members that were removed without leaving in the last hour, and have not been replaced."},
 	{"members_unreachable", "", "Members that are unreachable in this node's view."},
 	{"members_downed_total", "", "Members that were removed without leaving."},
 	{"waits", "kind", "Entries of /why."},

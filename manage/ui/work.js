@@ -12,15 +12,18 @@ import { kindTable, taskTable } from "./tasks.js";
 import { tokenNotice } from "./token.js";
 import { badge, card, errorText, heading, input, link, pager, row, table } from "./widgets.js";
 
+/** @type {Resource<Record<string, {entity: string, seq: string} | undefined>>} */
+const failingEvents = new Resource(() => json("projections?failing"), 5);
+
 /** @param {Projection} projection */
 function projectionButtons({ name, mode, failure }) {
-  const [, seq, entity] = /event (\d+) of "([^"\\]*)"/.exec(failure ?? "") ?? [];
+  const event = failure ? failingEvents.read()?.[name] : undefined;
   const skip = {
     label: "Skip", subject: `an event of projection ${name}`, effect: "Passes over the event that its failure names. The read model lacks it until a rebuild.", danger: true,
-    fields: () => [input("Entity", "entity", { value: entity, required: true }), input("Event number", "seq", { value: seq, inputmode: "numeric", required: true })],
+    fields: () => [input("Entity", "entity", { value: event?.entity, required: true }), input("Event number", "seq", { value: event?.seq, inputmode: "numeric", required: true })],
   };
   return [
-    ...(failure ? [skip] : []),
+    ...(event ? [skip] : []),
     mode === "running" ? { label: "Pause", effect: "Stops reading events." } : { label: "Resume", effect: "Continues reading events." },
     { label: "Rebuild", effect: "Resets the read model. It is incomplete until all events are replayed.", danger: true },
     { label: "Retire", effect: "Stops it. Deleted events that only this projection retains are erased.", danger: true },

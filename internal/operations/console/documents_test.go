@@ -16,14 +16,17 @@ func TestCauseDropsIdentifiersAndKeepsStatusCodes(t *testing.T) {
 		{"the bank answered 3000", "p-3000", "the bank answered 3000"},
 		{`{"errorCode":"E2001","order":4711}`, "a", `{"errorCode":"E2001","order":*}`},
 		{"deadlock (SQLSTATE 40P01)", "a", "deadlock (SQLSTATE 40P01)"},
-		{"read tcp 10.0.0.1:51234: reset", "a", "read tcp 10.0.0.1:*: reset"},
+		{"read tcp 10.0.0.1:51234: reset", "a", "read tcp *:*: reset"},
 		{"4711: no label", "4711", "*: no label"},
 		{"cannot greet <jo.o'neil+x@mail.example.org>.", "a", "cannot greet <*>."},
 		{"no label: 4711", "parcel-4711", "no label: *"},
 		{"gateway: 2001", "parcel-4711", "gateway: 2001"},
+		{"charged 1250 of 99", "a", "charged * of *"},
+		{`upstream 503, reason "Closed"`, "a", `upstream 503, reason "Closed"`},
+		{"exit status 2", "a", "exit status 2"},
 		{"", "a", "(no text)"},
 	} {
-		if got := Cause(c[0], c[1], ""); got != c[2] {
+		if got, _ := Cause(c[0], c[1], ""); got != c[2] {
 			t.Errorf("Cause(%q, %q) = %q, want %q", c[0], c[1], got, c[2])
 		}
 	}

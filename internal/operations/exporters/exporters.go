@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/intercept"
@@ -23,4 +24,11 @@ type Tracer struct {
 	Interceptor intercept.Interceptor
 	Wrap        func(http.Handler) http.Handler // continues the traces of HTTP requests
 	Shutdown    func(context.Context) error     // exports the remaining spans
+}
+
+type lostKey struct{}
+
+// LostMembers holds the function that lists a node's lost members, once the node has a management handler.
+func LostMembers(n *troupe.Node) *atomic.Pointer[func() []troupe.Wait] {
+	return n.Component(lostKey{}, func() any { return new(atomic.Pointer[func() []troupe.Wait]) }).(*atomic.Pointer[func() []troupe.Wait])
 }

@@ -139,7 +139,7 @@ func (a *attempts) judge(o *scheduler.Op, subject work.Subject, e *runlog.Ended,
 		failed := failedAttempt(e, err)
 		failed.Due, result = e.At+delay.Microseconds(), failed
 	} else {
-		e.Error, e.Permanent = wire.AppendError(nil, err), permanent
+		e.Error, e.Root, e.Permanent = wire.AppendError(nil, err), runlog.RootOf(err), permanent
 		monitor.Count(subject, work.Failed)
 		monitor.GaveUp()
 	}

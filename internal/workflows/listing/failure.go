@@ -1,6 +1,7 @@
 package listing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,15 +24,15 @@ import (
 // A Failure says why a run has failed, stalled or ended otherwise. That of a failed run is stored in its marker's metadata,
 // so it needs no row of its own, and a release that does not know it still deletes it with the marker.
 type Failure struct {
-	Step     string // with "*" for each number; empty if no step has returned the error
-	Cause    string // see console.Cause; empty if there is no error, or if release 0.7.0 or older has stored the marker
+	Step     string // with "*" for each number and UUID; empty if no step has returned the error
+	Cause    string // see causeOf; empty if there is no error, or if release 0.7.0 or older has stored the marker
 	Error    string // when it is read from a marker, its first maxError bytes
 	Rejected bool   // see runlog.IsRejection
 }
 
 const maxError = 500
 
-var numbers = regexp.MustCompile(`\b\d+\b`)
+var numbers = regexp.MustCompile(`[[:xdigit:]]{8}(-[[:xdigit:]]{4,12}){4}|\b\d+\b`)
 
 // FailureOf returns why a run has stalled or ended, or else the error of a step or an item that is being retried.
 func FailureOf(id string, h *runlog.History) Failure {
@@ -41,11 +42,34 @@ func FailureOf(id string, h *runlog.History) Failure {
 	}
 	f := Failure{Error: runlog.ErrorText(stored), Rejected: runlog.IsRejection(stored)}
 	constant, _ := errors.AsType[entity.Error](runlog.ErrorOf(stored))
-	f.Cause = console.Cause(f.Error, id, string(constant))
+	f.Cause = causeOf(f.Error, rootOf(h, h.Steps[step], f.Error), id, string(constant))
 	if step != "" {
-		f.Step = console.Cause(numbers.ReplaceAllString(step, "*"), id, "")
+		f.Step, _ = console.Cause(numbers.ReplaceAllString(step, "*"), id, "")
 	}
 	return f
+}
+
+// rootOf returns the innermost error of a run whose function has failed, or else text. failed may be nil.
+func rootOf(h *runlog.History, failed *runlog.Step, text string) string {
+	switch {
+	case h.Status != runlog.StatusFailed || h.Failure == nil || h.Cancel != nil:
+		return text
+	case failed != nil && strings.Contains(text, runlog.ErrorText(failed.Failure())):
+		return cmp.Or(failed.End.Root, runlog.RootOf(failed.Err()), runlog.ErrorText(failed.Failure()))
+	}
+	return cmp.Or(h.Failure.Root, runlog.RootOf(runlog.ErrorOf(h.Failure.Error)), text)
+}
+
+// causeOf returns the innermost error without its values, and adds the first codes of the text around it.
+func causeOf(text, root, id, constant string) string {
+	const maxCodes = 3
+	cause, own := console.Cause(root, id, constant)
+	_, codes := console.Cause(text, id, constant)
+	codes = slices.DeleteFunc(codes, func(code string) bool { return slices.Contains(own, code) })
+	if len(codes) == 0 {
+		return cause
+	}
+	return fmt.Sprintf("%s (%.100s)", cause, strings.Join(codes[:min(len(codes), maxCodes)], ", "))
 }
 
 func storedError(h *runlog.History) (step string, _ []byte) {

@@ -14,10 +14,10 @@ import (
 
 // A Range selects runs by their markers. Its zero fields select all.
 type Range struct {
-	Statuses     []runlog.Status
-	Prefix       string
-	Before       int64     // the Cursor of an entry
-	Since, Until time.Time // when a run got its status; Until is exclusive
+	Statuses      []runlog.Status
+	Prefix        string
+	After, Before int64     // the Cursors of entries
+	Since, Until  time.Time // when a run got its status; Until is exclusive
 }
 
 // Has reports whether an entry has the prefix, and lies between the times.
@@ -32,7 +32,7 @@ func (l Listing) Newest(ctx context.Context, r Range) iter.Seq2[Entry, error] {
 		only, err := lookUp(ctx, l, r.Prefix)
 		var lists []*descent
 		for _, status := range r.Statuses {
-			whole := interval{upTo: cmp.Or(r.Before, math.MaxInt64) - 1}
+			whole := interval{after: r.After, upTo: cmp.Or(r.Before, math.MaxInt64) - 1}
 			lists = append(lists, &descent{of: Listing{l.node, l.typ, only}, within: r, status: status, unread: []interval{whole}})
 		}
 		for more := true; more; {

@@ -24,6 +24,7 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/erased"
+	"github.com/troupe-go/troupe/internal/basics/errtree"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -168,6 +169,20 @@ func Final(err error) error {
 func IsRejection(data []byte) bool {
 	err := ErrorOf(data)
 	return entity.IsPermanent(err) && !errors.Is(err, ErrDeadline) && !errors.Is(err, ErrInterrupted) && !errors.Is(err, ErrFull)
+}
+
+// RootOf returns the text of the first error in err's tree that wraps no other. That identifies a failure, whatever
+// context was added to it. It passes over the marks of outcomes, and returns "" if nothing was added.
+func RootOf(err error) (root string) {
+	text := fmt.Sprint(err)
+	errtree.Walk(err, func(e error) bool {
+		leaf := fmt.Sprint(errtree.FirstLeaf(e)) // unlike Error, this survives a nil pointer
+		if root == "" && leaf != text && leaf != entity.ErrTemporary.Error() && strings.Contains(text, leaf) {
+			root = strings.ToValidUTF8(fmt.Sprintf("%.500s", leaf), "\uFFFD")
+		}
+		return root == ""
+	})
+	return root
 }
 
 // ErrorText returns the text of a stored error as valid UTF-8, or "" for nil.

@@ -159,7 +159,7 @@ func TestFailuresAreCountedAndListedWithoutReadingOtherRuns(t *testing.T) {
 
 		s.db.old.Store(true)
 		for _, loads := range []int64{818, 0} {
-			time.Sleep(15 * time.Second)
+			time.Sleep(time.Minute) // until all are counted again
 			cost("of an older release", loads, 15, func() { s.want("/failures", groups, 1) })
 		}
 		s.want("/workflows/ship/runs?cause=no+template&step=label&limit=1000", `"id"`, 200)
