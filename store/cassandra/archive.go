@@ -55,7 +55,7 @@ func (a archive) copyRows(ctx context.Context, h *entityHeader) (changes []state
 // time, because compaction drops an expired row only if the partition's rows in all other files are newer.
 func (a archive) insert(part string, bucket int64, r row) statement {
 	stamp := int64(1)
-	if part == resultPart {
+	if part != eventPart {
 		stamp = time.Now().UnixMicro()
 	}
 	return statement{

@@ -211,7 +211,12 @@ func (c *commit) plan(ctx context.Context, e *entity) (t *txn, outbox []outboxRo
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	applyJournal(t, c.write, c.writer, c.digest)
+	write := *c.write
+	write.Results, err = e.prolongAwaited(ctx, write.Results)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	applyJournal(t, &write, c.writer, c.digest)
 	outbox = outboxRows(messages, t.publish(c.write.Tenure.Shard.ID, c.write.Events))
 	t.openOutbox(outbox)
 	pieces = piecesOf(c.write.Events, t.header.Pruned, outbox)

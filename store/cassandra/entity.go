@@ -31,6 +31,8 @@ type mailHeader struct {
 	Dead    int                `json:"dead,omitzero"`
 	Largest int                `json:"largest,omitzero"` // bytes of a timed message or dead letter
 
+	KeysUntil int64 `json:"keys_until,omitzero"` // the latest due time of a message with a key; release 0.7.0 drops it
+
 	Outbox span    `json:"outbox,omitzero"` // the rows of the last one
 	Staged staging `json:"staged,omitzero"`
 	Listed hintRef `json:"listed,omitzero"`

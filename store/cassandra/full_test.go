@@ -23,6 +23,7 @@ func (s secureServer) allFeatures(t *testing.T) {
 	t.Run("IndexAfterViews", s.indexAfterViews)
 	t.Run("Suite", s.fullSuite)
 	t.Run("ExpiredResults", s.expiredResults)
+	t.Run("DelayedRepeat", s.delayedRepeat)
 	t.Run("PasswordAndTLS", s.passwordAndTLS)
 	t.Run("LoginForEachConnection", s.loginForEachConnection)
 	t.Run("NodeOnAnotherKeyspace", s.nodeOnAnotherKeyspace)

@@ -60,17 +60,22 @@ func (j *journal) Load(ctx context.Context, r store.Ring, queries []store.Query)
 	})...)
 }
 
-// Results implements [store.Journal]. Rows move to the archive, so that is read last.
+// Results implements [store.Journal].
 func (j *journal) Results(ctx context.Context, r store.Ring, commands []store.CommandID) ([]store.Result, error) {
-	found := make([]store.Result, len(commands))
-	return found, cmp.Or(each(len(commands), func(i int) error {
-		s, key := j.stream(r, commands[i].Entity), commands[i].Key
-		keep := func(r row) bool { found[i] = store.Result{Key: key, Data: r.Data}; return false }
-		if err := scan(ctx, s.rows(`part = 'result' AND key = ? LIMIT 1`, key), keep); err != nil {
-			return err
-		}
-		return scan(ctx, s.archive().rows(resultPart, resultBucket(key), `key = ? LIMIT 1`, key), keep)
-	})...)
+	return mapAll(commands, func(c store.CommandID) (store.Result, error) {
+		found, err := j.stream(r, c.Entity).result(ctx, c.Key)
+		return store.Result{Key: found.key, Data: found.Data}, err
+	})
+}
+
+// result returns the zero row if there is none. Rows move to the archive, so that is read last.
+func (s stream) result(ctx context.Context, key string) (found row, _ error) {
+	keep := func(r row) bool { found = r; return false }
+	err := scan(ctx, s.rows(`part = 'result' AND key = ? LIMIT 1`, key), keep)
+	if err == nil {
+		err = scan(ctx, s.archive().rows(resultPart, resultBucket(key), `key = ? LIMIT 1`, key), keep)
+	}
+	return found, err
 }
 
 // ResultKeys implements [store.Journal].

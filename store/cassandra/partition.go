@@ -37,7 +37,7 @@ func newDatabase(s *gocql.Session, keyspace string, quorum, serial gocql.Consist
 	prefix := `"` + keyspace + `".troupe_`
 	return &database{
 		session: s, keyspace: keyspace, quorum: quorum, serial: serial, prefix: prefix, records: prefix + "records",
-		archive: map[string]string{eventPart: prefix + "archive", resultPart: prefix + "results"},
+		archive: map[string]string{eventPart: prefix + "archive", resultPart: prefix + "results", awaitedPart: prefix + "results"},
 		now: func(ctx context.Context) (t time.Time, err error) {
 			err = s.Query(`SELECT toTimestamp(now()) FROM system.local WHERE key = 'local'`).ScanContext(ctx, &t)
 			return t, unknown(err)

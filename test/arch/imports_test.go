@@ -86,7 +86,7 @@ var rules = []rule{
 	{at: "internal/storage/pgxconfirm", may: "internal/storage/drivers", libs: "github.com/jackc/pgx/v5"},
 	{at: "store/postgres", may: "internal/basics/wake internal/storage/marker internal/storage/lease internal/storage/pgxconfirm internal/storage/storecopy internal/basics/batch internal/storage/drivers store/dsn store store/internal/indexrows store/internal/puts store/internal/ringcalls internal/storage/pgtables internal/storage/startup", libs: "github.com/jackc/pgx/v5 github.com/pressly/goose/v3"},
 	{at: "store/postgres/postgrestest", may: "store store/postgres", libs: "github.com/jackc/pgx/v5"},
-	{at: "store/cassandra", may: "internal/basics/timing internal/storage/lease internal/basics/batch internal/storage/drivers placement store/dsn internal/basics/wake store internal/storage/startup", libs: "github.com/apache/cassandra-gocql-driver/v2"},
+	{at: "store/cassandra", may: "internal/basics/extension internal/basics/timing internal/storage/lease internal/basics/batch internal/storage/drivers placement store/dsn internal/basics/wake store internal/storage/startup", libs: "github.com/apache/cassandra-gocql-driver/v2"},
 	{at: "k8s", may: "internal/basics/timing internal/basics/textfile internal/storage/drivers discover internal/basics/wake store"},
 	{at: "internal/cluster/release", may: "internal/basics/member transport"},
 	{at: "internal/cluster/node", may: "internal/basics/wake internal/basics/drops internal/cluster/gossip internal/basics/member transport"},
