@@ -209,7 +209,7 @@ func printRepeated(line func(string, ...any), r runAnswer) {
 		if s.Key != "" {
 			line("    its outcome is unknown, and a compensation may have undone it; key: %s", s.Key)
 		} else if s.Warning == "unfinished" {
-			line("    it has begun and may have had its effect, which is not undone if the run ends before it gets there again")
+			line("    it has begun and may have had its effect, which is not undone if the run fails before it gets there again")
 		} else if s.Warning != "" {
 			line("    the code has passed over it, and may do its work again under another name")
 		}

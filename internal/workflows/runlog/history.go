@@ -41,6 +41,7 @@ type turn struct {
 	Tasks         map[string]*Step // the open requests, by their TaskID
 	Compensations map[string]*Registered
 	Resets        map[string]*Reset
+	Dropped       map[string]*Dropped // nil while it is empty
 	Sweeps        SweepStates
 	Failure       *Failing
 	bytes         int  // of the input and the steps, without failed attempts
@@ -157,6 +158,8 @@ func (h *History) fold(e Event) {
 		h.addToSweep(e)
 	case *Reset:
 		h.Resets[e.Step] = e
+	case *Dropped:
+		h.addDropped(e)
 	case *Began, *Retrying, *Cancelling, *Ended, *Returned:
 		x.Lost = 0
 		h.addToStep(e)
@@ -171,6 +174,13 @@ func (h *History) begin(start *Started) {
 		Start: start, bytes: start.size, Steps: map[string]*Step{}, Open: map[string]*Step{}, Tasks: map[string]*Step{},
 		Compensations: map[string]*Registered{}, Resets: map[string]*Reset{},
 	}
+}
+
+func (h *History) addDropped(e *Dropped) {
+	if h.Dropped == nil {
+		h.Dropped = map[string]*Dropped{}
+	}
+	h.Dropped[e.Step] = e
 }
 
 func (h *History) resume() {

@@ -169,7 +169,7 @@ func (s *Step) Unstorable() bool { return s.lastRetry() != nil && s.lastRetry().
 // resultMoment returns when a step that has ended has got its result.
 func (s *Step) resultMoment() Moment {
 	e := s.End
-	byTimer := s.TimerDue() != 0 && (e.Error == nil || e.timedOut())
+	byTimer := s.TimerDue() != 0 && e.Decided == 0 && (e.Error == nil || e.timedOut())
 	switch {
 	case s.Signal != nil:
 		return s.Signal.Moment()

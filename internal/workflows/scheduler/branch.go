@@ -41,7 +41,9 @@ type Branch struct {
 	LostAt    int64 // when it has lost a race, however late the run executes; or 0
 	// Unsure means that an earlier execution may have begun its next step without storing that.
 	Unsure bool
-	Stored int // the highest order of the results that it has waited for
+	// Rewound means the same of an execution before a restart, which has passed the branch's last step.
+	Rewound bool
+	Stored  int // the highest order of the results that it has waited for
 
 	Last     *runlog.Step // that it has performed
 	Selected bool         // it was given to a Select
@@ -116,6 +118,9 @@ func (b *Branch) Signal() *runlog.Signalled {
 // Follow records that b has waited for another branch.
 func (b *Branch) Follow(other *Branch) {
 	b.Unsure = b.Unsure && other.Unsure
+	if other.Stored > b.Stored && other.LostAt == 0 {
+		b.Rewound = other.Rewound
+	}
 	b.Stored = max(b.Stored, other.Stored)
 	if other.LostAt == 0 || other.Rank.Clock.Compare(b.Rank.Clock) > 0 { // a loser that ends at once delays nothing
 		b.Rank, b.Own = b.Rank.after(other.Rank), runlog.Later(b.Own, other.Own)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -49,6 +48,14 @@ var runCases = []runCase{
 	{
 		name: "retried-now", since: 7, body: backOffForDecades, leave: retryNow,
 		want: "pay", attempts: map[string]int{"pay": 3}, repeated: []string{"pay"},
+	},
+	{
+		name: "audited", since: 8, body: failTwice, leave: restartAsOperator, finish: findAndRestart, verify: verifyAudit,
+		want: "label", attempts: map[string]int{"label": 3},
+	},
+	{
+		name: "rewound", since: 8, body: chargeAndShip, leave: restartDuringAStep,
+		want: "ship", attempts: map[string]int{"charge": 2}, repeated: []string{"ship"},
 	},
 	{
 		name: "swept", body: sweepAndTwoWords, leave: sendFirstWord, finish: sendBothWords,
@@ -162,10 +169,7 @@ func backOffForDecades(w workflow.Ctx, from int) (string, error) {
 
 func retryNow(r run) {
 	await(r.ctx, "status of RetryNow", http.StatusOK, func() any {
-		w, put := httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, "/workflows/retried-now/run?id="+r.id, strings.NewReader("operation=RetryNow"))
-		put.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/x-www-form-urlencoded"}}
-		management.ServeHTTP(w, put)
-		return w.Code
+		return request(http.MethodPut, "/workflows/retried-now/run?id="+r.id, "operation=RetryNow").Code
 	})
 	r.awaitAttempts("pay", 2)
 }
