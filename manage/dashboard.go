@@ -17,9 +17,8 @@ var assets embed.FS
 var assetTypes = map[string]string{".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 
 // routeDashboard finds the dashboard's files and the routes that it shares with the CLI.
-func routeDashboard(n node, g guard, route string) target {
-	switch node, ok := n.(*troupe.Node); {
-	case !ok:
+func routeDashboard(node *troupe.Node, g guard, route string) target {
+	switch {
 	case route == "/cluster/overview":
 		return target{read: gathererOf(node).serve}
 	case route == "/journal":

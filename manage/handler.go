@@ -129,30 +129,12 @@ func (h *handler) route(path string) target {
 		return target{read: h.domainEvents}
 	case "/bootstrap/seed-nodes":
 		return target{read: h.seedNodes}
-	case "/projections":
-		return routeProjections(h.node, "")
 	case "/metrics":
 		if h.metrics != nil {
 			return target{read: h.metrics.ServeHTTP}
 		}
-	case "/replicated-data":
-		return routeReplicatedData(h.node)
-	case "/entity", "/entity/state":
-		if n, ok := h.node.(*troupe.Node); ok {
-			return repairRoutes{n, h.guard, h.repairs}.target(path)
-		}
-	case "/call", "/call/as":
-		if n, ok := h.node.(*troupe.Node); ok {
-			return callRoute{n, h.calls, h.streams, h.caller}.target()
-		}
-	case "/indexes", "/indexes/entries":
-		if n, ok := h.node.(*troupe.Node); ok {
-			return indexRoutes{n, h.guard}.target(path)
-		}
 	case "/access":
 		return target{read: h.describeAccess}
-	case "/limits":
-		return routeLimits(h.node)
 	case "/why":
 		return target{read: h.why}
 	case "/ready", "/alive", "/startup":
@@ -166,16 +148,39 @@ func (h *handler) route(path string) target {
 	if sent, ok := strings.CutPrefix(path, "/cluster/members/"); ok {
 		return h.routeMember(sent)
 	}
-	if sent, ok := strings.CutPrefix(path, "/projections/"); ok {
-		return routeProjections(h.node, unescape(sent))
-	}
 	if sent, ok := strings.CutPrefix(path, "/cluster/shards/"); ok {
 		return h.routeShards(sent)
 	}
-	if t := routeDashboard(h.node, h.guard, path); t.read != nil || t.writes != nil {
+	if n, ok := h.node.(*troupe.Node); ok {
+		return h.routeServices(n, path)
+	}
+	return target{}
+}
+
+// routeServices finds the targets that need more of a node than its membership.
+func (h *handler) routeServices(n *troupe.Node, path string) target {
+	switch path {
+	case "/projections", "/projections/":
+		return reading(projectionRoutes{node: n}.read)
+	case "/replicated-data":
+		return routeReplicatedData(n)
+	case "/entity", "/entity/state":
+		return repairRoutes{n, h.guard, h.repairs}.target(path)
+	case "/call", "/call/as":
+		return callRoute{n, h.calls, h.streams, h.caller}.target()
+	case "/indexes", "/indexes/entries":
+		return indexRoutes{n, h.guard}.target(path)
+	case "/limits":
+		return routeLimits(n)
+	}
+	if sent, ok := strings.CutPrefix(path, "/projections/"); ok {
+		p := projectionRoutes{n, unescape(sent)}
+		return reading(p.read).on(http.MethodPut, p.change)
+	}
+	if t := routeDashboard(n, h.guard, path); t.read != nil || t.writes != nil {
 		return t
 	}
-	return routeInbox(h.node, h.guard, path)
+	return routeInbox(n, h.guard, path)
 }
 
 // routeShards finds the target of a type, or of one of its shards.

@@ -39,12 +39,10 @@ type inboxRoutes struct {
 	id   int64 // of the dead letter in the path
 }
 
-func routeInbox(n node, g guard, path string) target {
-	node, ok := n.(*troupe.Node)
+func routeInbox(node *troupe.Node, g guard, path string) target {
 	id, err := strconv.ParseInt(strings.TrimPrefix(path, "/dead-letters/"), 10, 64)
 	in := inboxRoutes{node, id}
 	switch {
-	case !ok:
 	case path == "/inbox":
 		return target{read: in.backlogs}.on(http.MethodPut, in.setAside)
 	case path == "/reminders":
@@ -57,13 +55,6 @@ func routeInbox(n node, g guard, path string) target {
 		return reading(letterRoutes{node}.one(id)).behind(ifSent(g.admits)).on(http.MethodPut, in.change)
 	}
 	return target{}
-}
-
-func inboxWaits(n node) []troupe.Wait {
-	if node, ok := n.(*troupe.Node); ok {
-		return deliver.Waits(node)
-	}
-	return nil
 }
 
 func (in inboxRoutes) backlogs(w http.ResponseWriter, _ *http.Request) {

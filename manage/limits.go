@@ -85,11 +85,7 @@ func joinedLimit(n *troupe.Node, name string) work.Limit {
 	return work.EndpointOf(n.Component, name).Limit()
 }
 
-func routeLimits(of node) target {
-	n, ok := of.(*troupe.Node)
-	if !ok {
-		return target{}
-	}
+func routeLimits(n *troupe.Node) target {
 	on := func(serve func(*http.Request, work.Limit) (any, error)) endpoint {
 		return func(r *http.Request) (any, error) {
 			name := r.URL.Query().Get("name")

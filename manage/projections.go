@@ -44,25 +44,6 @@ type projectionRoutes struct {
 	name string
 }
 
-func routeProjections(n node, name string) target {
-	node, ok := n.(*troupe.Node)
-	switch p := (projectionRoutes{node, name}); {
-	case !ok:
-		return target{}
-	case name == "":
-		return reading(p.read)
-	default:
-		return reading(p.read).on(http.MethodPut, p.change)
-	}
-}
-
-func projectionWaits(n node) []troupe.Wait {
-	if node, ok := n.(*troupe.Node); ok {
-		return undeclaredProjectionsOf(node).explain(projection.Waits(node))
-	}
-	return nil
-}
-
 func (p projectionRoutes) read(r *http.Request) (any, error) {
 	all, err := projection.List(r.Context(), p.node)
 	docs := []Projection{}

@@ -17,11 +17,7 @@ type ReplicatedData struct {
 	Next    string            `json:"next,omitempty"` // the value of after for the next page
 }
 
-func routeReplicatedData(n node) target {
-	node, ok := n.(*troupe.Node)
-	if !ok {
-		return target{}
-	}
+func routeReplicatedData(node *troupe.Node) target {
 	return reading(func(r *http.Request) (any, error) {
 		limit, valid := limitOf(r.URL.Query())
 		if !valid {
@@ -34,11 +30,4 @@ func routeReplicatedData(n node) target {
 		}
 		return doc, nil
 	})
-}
-
-func replicationWaits(n node) []troupe.Wait {
-	if node, ok := n.(*troupe.Node); ok {
-		return replica.Waits(node)
-	}
-	return nil
 }

@@ -9,9 +9,12 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe"
+	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/storage/outage"
+	"github.com/troupe-go/troupe/projection"
+	"github.com/troupe-go/troupe/replica"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/singleton"
 )
@@ -81,11 +84,9 @@ func whyOf(n node, regions []shard.Region) troupe.Why {
 	why := n.Why()
 	why.Waits = append(why.Waits, troubles(regions)...)
 	if node, ok := n.(*troupe.Node); ok {
-		why.Waits = append(why.Waits, singleton.Waits(node)...)
+		projections := undeclaredProjectionsOf(node).explain(projection.Waits(node))
+		why.Waits = slices.Concat(why.Waits, singleton.Waits(node), projections, deliver.Waits(node), replica.Waits(node))
 	}
-	why.Waits = append(why.Waits, projectionWaits(n)...)
-	why.Waits = append(why.Waits, inboxWaits(n)...)
-	why.Waits = append(why.Waits, replicationWaits(n)...)
 	why.Waits = withCrowded(why.Waits, regions, "")
 	why.Waits = outage.First(why.Waits)
 	return why
