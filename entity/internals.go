@@ -27,15 +27,6 @@ func (in internals) Post(typ, id string, m any) error {
 	return err
 }
 
-func (in internals) ReminderArgument(name string) ([]byte, error) {
-	stored, err := in.call.tx.Reminder(name)
-	if err != nil || stored.Reminder == "" {
-		return nil, err
-	}
-	m, err := protocol.Decode(stored.Data, nil)
-	return m.Arg, err
-}
-
 func (internals) ReaderOf(x, in any) (*index.Reader, error) {
 	return readerOf(x.(interface{ definition() *index.Definition }).definition(), untyped(in))
 }

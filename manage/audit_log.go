@@ -74,10 +74,6 @@ func (l *auditLog) add(text, client string) {
 	a := &l.own[len(l.own)-1]
 	a.Latest, a.Times = time.Now(), a.Times+1
 	l.added++
-	l.requestSave()
-}
-
-func (l *auditLog) requestSave() {
 	wake.Signal(l.changed)
 }
 
@@ -90,7 +86,7 @@ func (l *auditLog) keepSaving() {
 		}
 		ctx, cancel := whileRunning(l.node, changeWithin)
 		if err := l.save(ctx); err != nil { // the job's metrics count the failure
-			l.requestSave()
+			wake.Signal(l.changed)
 		}
 		cancel()
 	}

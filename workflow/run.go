@@ -220,8 +220,8 @@ func describe(host *runentity.Host, id string, h *runlog.History) (Run, error) {
 		}
 	}
 	slices.SortFunc(r.Pending, StepInfo.compare)
-	if latest, ok := host.Progress.Load(h.Executions.Holder()); ok {
-		r.Progress = latest.([]byte)
+	if latest := host.Listeners.Progress(h.Executions.Holder()); latest != nil {
+		r.Progress = latest
 	}
 	return r, nil
 }

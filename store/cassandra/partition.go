@@ -13,6 +13,7 @@ import (
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/storage/lease"
 	"github.com/troupe-go/troupe/store"
@@ -195,7 +196,7 @@ type versioned[H any] struct {
 // update reads the header, lets change edit it, and writes it. It starts over after a concurrent
 // write.
 func update[H any](ctx context.Context, p partition, change func(*H) ([]statement, error)) (versioned[H], error) {
-	for backoff := 2 * time.Millisecond; ; backoff = min(2*backoff, 100*time.Millisecond) {
+	for backoff := 2 * time.Millisecond; ; backoff = timing.Double(backoff, 100*time.Millisecond) {
 		var v versioned[H]
 		var err error
 		if v.version, err = p.read(ctx, &v.header); err != nil {

@@ -11,6 +11,4 @@ func Of[T any](c Values) T { return c.Value(InternalsKey{}).(T) }
 type Mail interface {
 	// Post adds an entity.Message to the commit. Unlike entity.SendEncoded, it returns the error that has failed the commit.
 	Post(typ, id string, message any) error
-	// ReminderArgument returns the encoded argument of a reminder, or nil if there is none of that name.
-	ReminderArgument(name string) ([]byte, error)
 }

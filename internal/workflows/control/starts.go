@@ -8,6 +8,8 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/overload"
+	"github.com/troupe-go/troupe/internal/basics/timing"
+	"github.com/troupe-go/troupe/internal/basics/wake"
 	"github.com/troupe-go/troupe/internal/entities/admission"
 	"github.com/troupe-go/troupe/internal/entities/work"
 	"github.com/troupe-go/troupe/internal/workflows/runentity"
@@ -28,16 +30,14 @@ func sendStart[A, R any](ctx context.Context, host *runentity.Host, method runen
 	ctx = context.WithValue(ctx, admission.StartKey{}, true)
 	deadline, limited := ctx.Deadline()
 	patient := time.Until(deadline) > overload.Patience
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	for pause := firstPause; ; pause = timing.Double(pause, maxPause) {
 		r, err := Send(ctx, host, method, id, arg)
 		refused := errors.Is(err, entity.ErrOverloaded) && entity.OutcomeOf(err) == entity.NotHandled
 		hasTime := !limited || patient && time.Until(deadline) > 3*maxPause
 		if !refused || !hasTime {
 			return r, err
 		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause)):
-		case <-ctx.Done():
+		if elapsed := wake.Sleep(ctx, pause/2+rand.N(pause)); !elapsed {
 			return r, errors.Join(err, ctx.Err())
 		}
 	}

@@ -35,12 +35,11 @@ type Executor struct {
 	inTest     bool                // the node is a Sandbox, or has Roundtrip set
 }
 
-// NewExecutor gives a host its executor. idle is the time after which a run's entity is passivated, or 0.
+// NewExecutor returns the executor for a host. idle is the time after which a run's entity is passivated, or 0.
 func NewExecutor(host *runentity.Host, c *function.Code, idle time.Duration) *Executor {
 	e := &Executor{host: host, cache: cache{done: host.Node.Done(), touch: host.Touch, every: max(idle/3, 0), byID: map[string]*list.Element{}}}
 	e.simulation, e.inTest = observe.Of(host.Node).Simulation, statecheck.Enabled(host.Node)
 	e.Code.Store(c)
-	host.Executor = e
 	return e
 }
 
@@ -125,19 +124,14 @@ func (c *cache) keep(f *function.Function, due int64) bool {
 
 // hold waits until the function is removed, or removes it when its time is up or its entity has moved.
 func (c *cache) hold(one *cached, d time.Duration) {
-	expired := time.NewTimer(d)
-	defer expired.Stop()
-	var ticks <-chan time.Time
-	if c.every > 0 {
-		ticks = time.Tick(c.every)
-	}
+	expired, ticks := time.After(d), time.Tick(c.every) // without an interval, nothing ticks
 	for local := true; local; {
 		select {
 		case <-one.removed:
 			return
 		case <-ticks:
 			local = c.touch(one.f.ID)
-		case <-expired.C:
+		case <-expired:
 			local = false
 		case <-c.done:
 			local = false

@@ -38,9 +38,9 @@ func (w Ctx) Register(name string, always bool, run func(Ctx) error) {
 	case f.History.Compensations[name] != nil:
 		f.unreached.compensations--
 	default: // it waits for a commit that is needed anyway
-		f.Unstored = append(f.Unstored, &runlog.Registered{Compensation: name, Always: always})
+		f.unstored = append(f.unstored, &runlog.Registered{Compensation: name, Always: always})
 	}
-	f.Audit.register(name)
+	f.audit.register(name)
 	f.compensations = append(f.compensations, compensation{name, w.prefix, always, run, w.b})
 }
 

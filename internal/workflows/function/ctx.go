@@ -176,7 +176,7 @@ func (w Ctx) Perform(o *scheduler.Op) (*runlog.Step, error) {
 	if err := f.check.stall(f.Def); err != nil {
 		w.Stall(err)
 	}
-	f.Audit.reach(b, o)
+	f.audit.reach(b, o)
 	w.noteDependencies(o.Name)
 	if !s.Done() {
 		f.Block(b, o)
@@ -192,7 +192,7 @@ func (w Ctx) Perform(o *scheduler.Op) (*runlog.Step, error) {
 	dropped := f.History.Dropped[o.Name]
 	b.Rewound = dropped != nil && dropped.Unsure && !errors.Is(err, runlog.ErrCancelled)
 	f.sawCancel = f.sawCancel || errors.Is(err, runlog.ErrCancelled)
-	f.Audit.pass(b, s, err)
+	f.audit.pass(b, s, err)
 	w.noteResult(o, s, err)
 	return s, err
 }

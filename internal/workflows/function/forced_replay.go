@@ -24,10 +24,9 @@ func ReplayIfDue(f *Function) *Function {
 	if !due || f.Over() || f.Misuse.Load() != nil || passesUnstoredSteps(f) {
 		return f
 	}
-	next := New(f.Def, f.Node, f.ID, h, f.unsure && !h.Executions.WriteAhead)
+	next := New(f.Def, f.Node, f.ID, h, f.unsure && !h.Executions.WriteAhead, f.simulation, f.audit)
 	next.initial, next.passed, next.replayedAt = f.initial, max(next.passed, h.Start.Order), ended
-	next.Unstored, next.Urgent, next.assumed = f.Unstored, f.Urgent, f.assumed
-	next.Audit, next.Simulation = f.Audit, f.Simulation
+	next.unstored, next.urgent, next.assumed = f.unstored, f.urgent, f.assumed
 	next.inherited = map[string]*scheduler.Op{}
 	for _, b := range f.Active {
 		if o := b.Waiting; o != nil && o.Interrupt != nil {

@@ -11,6 +11,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/internal/basics/pace"
+	"github.com/troupe-go/troupe/internal/basics/timing"
 	"github.com/troupe-go/troupe/internal/entities/inbox"
 	"github.com/troupe-go/troupe/internal/storage/jobs"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -44,7 +45,7 @@ func serviceOf(n *troupe.Node) string {
 
 // RecordHost stores that this node's service hosts a workflow. It returns when that is done, or the node has ended.
 func RecordHost(n *troupe.Node, workflow string, customPlacement bool) {
-	for pause := 100 * time.Millisecond; pace.Sleep(n, pause, n.Done()); pause = min(2*pause, time.Minute) {
+	for pause := 100 * time.Millisecond; pace.Sleep(n, pause, n.Done()); pause = timing.Double(pause, time.Minute) {
 		if _, isMember := n.View().SelfMember(); !isMember {
 			continue
 		}

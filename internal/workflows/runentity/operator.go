@@ -8,7 +8,6 @@ import (
 
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/operations/console"
-	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
 )
 
@@ -67,10 +66,6 @@ func onRetryNow(c command, _ entity.None) (entity.None, error) {
 
 // StoredSchedule returns a workflow's next occurrence. Its Rule is empty if there is no schedule.
 func StoredSchedule(ctx context.Context, host *Host) (console.Schedule, error) {
-	stored, err := host.Inbox.Service().Reminder(ctx, host.Type.TypeName, scheduleID, scheduleReminder)
-	_, arg := console.Find(host.Node.Component, host.Type.TypeName).Message(stored.Data)
-	if o, ok := arg.(*definition.Occurrence); ok {
-		return console.Schedule{Workflow: host.Type.Name, Rule: o.Rule, Due: runlog.TimeOf(o.Due)}, nil
-	}
-	return console.Schedule{}, err
+	o, err := host.occurrenceOf(host.Inbox.Service().Reminder(ctx, host.Type.TypeName, scheduleID, scheduleReminder))
+	return console.Schedule{Workflow: host.Type.Name, Rule: o.Rule, Due: runlog.TimeOf(o.Due)}, err
 }

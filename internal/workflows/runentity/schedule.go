@@ -12,11 +12,12 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
-	"github.com/troupe-go/troupe/internal/basics/extension"
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/pace"
 	"github.com/troupe-go/troupe/internal/basics/printable"
 	"github.com/troupe-go/troupe/internal/cluster/node/callonly"
+	"github.com/troupe-go/troupe/internal/entities/engine"
+	"github.com/troupe-go/troupe/internal/operations/console"
 	"github.com/troupe-go/troupe/internal/workflows/definition"
 	"github.com/troupe-go/troupe/internal/workflows/listing"
 	"github.com/troupe-go/troupe/internal/workflows/runlog"
@@ -36,24 +37,30 @@ const (
 
 var errReservedID = fmt.Errorf("%w: the ID %s is reserved in a workflow with a schedule", store.ErrBadArgument, scheduleID)
 
-var occurrences = runlog.OwnCodec[definition.Occurrence]()
-
 // onEnsureSchedule sets the reminder if it is missing or outdated, and returns its occurrence.
 func onEnsureSchedule(c command, proposed definition.Occurrence) (definition.Occurrence, error) {
-	var stored definition.Occurrence
-	data, err := extension.Of[extension.Mail](c.ctx).ReminderArgument(scheduleReminder)
-	if data != nil {
-		_, err = occurrences.Decode(data, &stored)
-	}
+	stored, err := c.host.occurrenceOf(engine.TxOf(c.ctx).Reminder(scheduleReminder))
 	if err != nil {
 		return stored, err
 	}
-	wanted := definition.WantedOccurrence(c.host.Declared.Load().Recurrence, stored, proposed, runlog.TimeOf(c.at))
+	wanted := definition.WantedOccurrence(c.host.Declared().Recurrence, stored, proposed, runlog.TimeOf(c.at))
 	if wanted != stored {
 		wanted.Previous = cmp.Or(stored.Previous, proposed.Previous)
 		setOccurrence(c, wanted, wanted.Due)
 	}
 	return wanted, nil
+}
+
+// occurrenceOf decodes the result of reading the schedule's reminder. It returns the zero value if there is none.
+func (host *Host) occurrenceOf(reminder store.Message, err error) (definition.Occurrence, error) {
+	if err != nil || reminder.Reminder == "" {
+		return definition.Occurrence{}, err
+	}
+	_, arg := console.Find(host.Node.Component, host.Type.TypeName).Message(reminder.Data)
+	if o, ok := arg.(*definition.Occurrence); ok {
+		return *o, nil
+	}
+	return definition.Occurrence{}, errors.New("the stored schedule cannot be decoded")
 }
 
 func setOccurrence(c command, o definition.Occurrence, at int64) {
@@ -64,7 +71,7 @@ func setOccurrence(c command, o definition.Occurrence, at int64) {
 
 // onOccurrence starts a run and sets the next reminder, in one commit.
 func onOccurrence(c command, o definition.Occurrence) (entity.None, error) {
-	def, due := c.host.Declared.Load(), runlog.TimeOf(o.Due)
+	def, due := c.host.Declared(), runlog.TimeOf(o.Due)
 	if def.Recurrence == nil {
 		awaitOtherHost(c, o)
 		return none, nil
@@ -143,16 +150,16 @@ func awaitOtherHost(c command, o definition.Occurrence) {
 	full(host.Type.occur).Remind(c.ctx, scheduleReminder, deliver.After(definition.CheckScheduleEvery), o)
 }
 
-// KeepSchedule ensures the reminder at first, and whenever its entity has another host, whose
+// keepSchedule ensures the reminder at first, and whenever its entity has another host, whose
 // schedule may differ. It does so after each due time too, because an occurrence that becomes a dead
 // letter sets no next one. It ends with the node.
-func (host *Host) KeepSchedule(def *definition.Definition) {
+func (host *Host) keepSchedule(def *definition.Definition) {
 	if def.Recurrence == nil || callonly.Is(host.Node) {
 		return
 	}
 	var ensuredOn troupe.ID
 	var known, proposed definition.Occurrence
-	for running := true; running && host.Declared.Load() == def; running = pace.Sleep(host.Node, definition.CheckScheduleEvery, host.Node.Done()) {
+	for running := true; running && host.Declared() == def; running = pace.Sleep(host.Node, definition.CheckScheduleEvery, host.Node.Done()) {
 		if host.scheduleProblem.Load() == nil { // otherwise its time may have passed during the failures
 			proposed = def.Recurrence.Following(known, time.Now())
 			proposed.Previous = known.Previous
