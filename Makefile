@@ -14,6 +14,9 @@ BASE     ?= bin/bench-base.txt
 MIXED    = $(GO) test -tags acceptance -v -count 1 -parallel 3 -timeout 0 -run '^TestMixed'
 HOT      ?= . ./actor ./shard ./transport ./wire
 
+# Every target also compiles the costly tests.
+export GOFLAGS += -tags=full
+
 TSC_VERSION  = 7.1.2
 LINT_VERSION = 2.12.2
 LINT         = bin/golangci-lint-$(LINT_VERSION)
@@ -287,8 +290,8 @@ staticcheck: bin/staticcheck #other# staticcheck over all modules
 	bin/staticcheck -tags $(TAGS) $(PACKAGES)
 	cd cmd/troupevet && GOWORK=off $(CURDIR)/bin/staticcheck .
 
-test: ## the tests of the root module; needs only Go
-	$(GO) test ./...
+test: ## the tests of the root module, with the costly ones; needs only Go
+	$(GO) test -timeout 30m ./...
 
 tools: bin/benchstat bin/staticcheck $(LINT) #other# build the tools into bin
 

@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package crdt_test
 
 import (
@@ -19,12 +21,6 @@ import (
 
 var scale = flag.Int("scale", 1, "multiplies the size of the field cases; 1000 is their full size")
 
-type (
-	writer = *crdt.Writer
-	random = *rand.Rand
-	ints   = crdt.ORSet[int]
-)
-
 func newWriter(i int) writer { return crdt.NewWriter(member.ID{UID: int64(i)}) }
 
 func encoded[T crdt.Value[T]](t testing.TB, v T) []byte {
@@ -36,16 +32,6 @@ func encoded[T crdt.Value[T]](t testing.TB, v T) []byte {
 	return data
 }
 
-func changeSet(r random, w writer, s ints) ints {
-	switch n := r.IntN(10); {
-	case n == 0:
-		return s.Clear()
-	case n < 4:
-		return s.Remove(w, r.IntN(5))
-	}
-	return s.Add(w, r.IntN(5))
-}
-
 type article struct {
 	Views crdt.GCounter
 	Tags  ints
@@ -55,15 +41,7 @@ func (a article) Merge(b article) article {
 	return article{a.Views.Merge(b.Views), a.Tags.Merge(b.Tags)}
 }
 
-func TestLaws(t *testing.T) {
-	crdttest.Laws(t, changeSet)
-	crdttest.Laws(t, func(r random, w writer, c crdt.GCounter) crdt.GCounter { return c.Add(w, r.Uint64N(3)) })
-	crdttest.Laws(t, func(r random, w writer, c crdt.PNCounter) crdt.PNCounter { return c.Add(w, r.Int64N(5)-2) })
-	crdttest.Laws(t, func(r random, _ writer, s crdt.GSet[int]) crdt.GSet[int] { return s.Add(r.IntN(99)) })
-	crdttest.Laws(t, func(_ random, _ writer, f crdt.Flag) crdt.Flag { return f.SwitchOn() })
-	crdttest.Laws(t, func(r random, w writer, v crdt.LWWRegister[int]) crdt.LWWRegister[int] {
-		return v.SetAt(w, r.Int(), r.Int64N(5)-2)
-	})
+func TestLawsOfMaps(t *testing.T) {
 	crdttest.Laws(t, func(r random, w writer, m crdt.LWWMap[int, int]) crdt.LWWMap[int, int] {
 		return m.Put(w, r.IntN(3), r.Int())
 	})

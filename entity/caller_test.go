@@ -16,6 +16,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -179,6 +180,7 @@ func (d *office) expectCallers(t *testing.T) {
 }
 
 func TestCallerFollowsAllThatAMethodStarts(t *testing.T) {
+	tier.Need(t, tier.Full)
 	slowAtFirst := func(ctx context.Context) error {
 		if entity.TaskAttempt(ctx) == 1 {
 			return entity.RetryAfter(30*time.Second, errors.New("busy"))

@@ -236,6 +236,7 @@ func TestUnsetFieldsCauseNoWarning(t *testing.T) {
 }
 
 func TestUnsetFieldsDoNotCountTowardsLimits(t *testing.T) {
+	tier.Need(t, tier.Full)
 	type v1 struct{ N int }
 	type v2 struct {
 		N int
@@ -286,6 +287,7 @@ func (u unversioned) List(ctx context.Context, s store.Shard, after string, limi
 }
 
 func TestKeysSurviveAChangedArgument(t *testing.T) {
+	tier.Need(t, tier.Full)
 	type line struct{ SKU string }
 	type v1 struct {
 		Cents, Fee int
@@ -386,6 +388,7 @@ func TestSandboxReportsAFailedRecovery(t *testing.T) {
 }
 
 func TestRenamingAMethod(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onSite(t, "", func(t *testing.T, s *site) {
 		var pay entity.Op[int, int, int]
 		release := func(name string, aliases ...string) *entity.Client[int] {

@@ -1,10 +1,12 @@
-package entity
+package entity_test
 
 import (
 	"os"
 	"reflect"
 	"regexp"
 	"testing"
+
+	"github.com/troupe-go/troupe/entity"
 )
 
 // go doc shows no field of an alias, so the comment has to name them.
@@ -14,7 +16,7 @@ func TestTheCommentOfShardingNamesEveryField(t *testing.T) {
 		t.Fatal(err)
 	}
 	comment := regexp.MustCompile(`(//.*\n)+type Sharding `).Find(source)
-	for field := range reflect.TypeFor[Sharding]().Fields() {
+	for field := range reflect.TypeFor[entity.Sharding]().Fields() {
 		if field.IsExported() && !regexp.MustCompile(`\b`+field.Name+`\b`).Match(comment) {
 			t.Errorf("%s is missing", field.Name)
 		}

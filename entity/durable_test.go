@@ -13,6 +13,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -234,6 +235,7 @@ func TestUpcasting(t *testing.T) {
 
 // An outage ends the ring lease, which stops the entity while its commit is unresolved.
 func TestStopDuringAnUnresolvedCommit(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, fault := range []storetest.Fault{storetest.LoseRequest, storetest.LoseAnswer, storetest.Delay} {
 		bothKinds(t, func(t *testing.T, a *app) {
 			db := a.db.commits

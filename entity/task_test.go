@@ -16,6 +16,7 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -163,6 +164,7 @@ func TestTaskRunsBesideItsEntity(t *testing.T) {
 }
 
 func TestTaskOutlastsAnOutage(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		s, back := newShop(t), time.Now().Add(70*time.Minute)
 		s.start(1, entity.Sharding{}, func(ctx context.Context, _ *troupe.Node, _ string) (string, error) {
@@ -181,6 +183,7 @@ func TestTaskOutlastsAnOutage(t *testing.T) {
 }
 
 func TestEveryFailureGivesOneResult(t *testing.T) {
+	tier.Need(t, tier.Full)
 	var typedNil *pointerError
 	for name, c := range map[string]struct {
 		work  func(context.Context) (string, error)
@@ -232,6 +235,7 @@ type pointerError struct{ text string }
 func (e *pointerError) Error() string { return e.text }
 
 func TestRollingRestartUsesNoAttempt(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			bothAuthorities(t, func(t *testing.T, sharding entity.Sharding) {
@@ -260,6 +264,7 @@ func TestRollingRestartUsesNoAttempt(t *testing.T) {
 }
 
 func TestAddingANodeRestartsNoTask(t *testing.T) {
+	tier.Need(t, tier.Full)
 	bothAuthorities(t, func(t *testing.T, sharding entity.Sharding) {
 		s := newShop(t)
 		var runs, cancelled atomic.Int32
@@ -300,6 +305,7 @@ func TestAddingANodeRestartsNoTask(t *testing.T) {
 }
 
 func TestTaskResumesAfterAKill(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, fault := range []string{"kill", "partition", "kill all"} {
 		t.Run(fault, func(t *testing.T) {
 			bothAuthorities(t, func(t *testing.T, sharding entity.Sharding) {

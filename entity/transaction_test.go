@@ -14,6 +14,7 @@ import (
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/store"
 )
@@ -51,6 +52,7 @@ func TestTransactionTakesEffectAsAWholeOrNotAtAll(t *testing.T) {
 }
 
 func TestTransactionsInOppositeDirectionsDoNotDeadlock(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onBanks(t, func(t *testing.T, b *bank) {
 		b.start()
 		var callers sync.WaitGroup
@@ -71,6 +73,7 @@ func TestTransactionsInOppositeDirectionsDoNotDeadlock(t *testing.T) {
 }
 
 func TestTransactionsHaveNoWriteSkew(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onBanks(t, func(t *testing.T, b *bank) {
 		leave := b.transaction(func(p *pouch, c entity.Ctx, other string) (int, error) {
 			n, err := b.balance(c, b.typ.On(c), other, entity.None{})

@@ -8,6 +8,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 )
@@ -63,6 +64,7 @@ func declinePayments[S any](t *testing.T, add func(*S, int) int, inTransaction b
 }
 
 func TestAnUndoRestoresTheStateFromMemory(t *testing.T) {
+	tier.Need(t, tier.Full)
 	plain := func(n *int, cents int) int {
 		*n += cents
 		return *n

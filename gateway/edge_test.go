@@ -18,6 +18,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
@@ -397,6 +398,7 @@ func TestARunOutlivesItsRequest(t *testing.T) {
 }
 
 func TestAWaitingRouteTellsHowItsRunEnded(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onEdge(t, byToken, func(s, other *edge) {
 		s.want(422, "run-failed: "+string(errLocked), "POST /reports/a", `"locked"`)
 		s.want(423, "run-failed: "+string(errLocked), "POST /reports/a/patiently", `"locked"`)

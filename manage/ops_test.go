@@ -15,6 +15,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/singleton"
@@ -122,6 +123,7 @@ func (s *ship) load(t *testing.T, d time.Duration) (p99 time.Duration) {
 // A node that has just become ready serves as quickly as one that has run for
 // long: it knows where everything lives.
 func TestOPS01TrafficBeforeTheNodeCanRoute(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		f := &fleet{t: t, net: transport.NewMemory()}
 		var old []*ship

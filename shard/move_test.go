@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/internal/basics/member"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 )
 
@@ -288,6 +289,7 @@ func TestSHD05SameShardOnTwoNodesBecauseStoppingIsSlow(t *testing.T) {
 // SHD-10: while nodes come and go every second, no message waits long and
 // nothing lives twice.
 func TestSHD10ShardGivenToARegionThatIsGoingOrNotYetActive(t *testing.T) {
+	tier.Need(t, tier.Full)
 	both(t, func(t *testing.T, w *world) {
 		l := newLedger(t)
 		edge := w.start("edge")

@@ -12,6 +12,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/shard/internal/envelope"
 	"github.com/troupe-go/troupe/wire"
 )
@@ -228,6 +229,7 @@ func TestSHD07EntityStuckBetweenActiveAndPassive(t *testing.T) {
 
 // Tellers race with passivations on purpose: nothing is lost or overtaken.
 func TestTellersMeetEnds(t *testing.T) {
+	tier.Need(t, tier.Full)
 	in(t, func(w *world) {
 		l := newLedger(t)
 		n := w.start()

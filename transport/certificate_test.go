@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/transport/certtest"
 )
 
@@ -143,6 +144,7 @@ func TestExpiry(t *testing.T) {
 // are reported once, expiry is told beforehand, and links made later use what is
 // new.
 func TestCertificatesAreRenewedWhileRunning(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		authority, memory, start := certtest.NewAuthority(t), NewMemory(), time.Now()
 		f := [2]certtest.Files{authority.Issue(t, "10.0.0.1"), authority.Issue(t, "10.0.0.2")}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/wake"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/transport/certtest"
 )
 
@@ -162,6 +163,7 @@ func TestMEM11Garbage(t *testing.T) {
 // Of a thousand strangers at once each is turned away and counted, however the
 // machine schedules them.
 func TestREM05ThousandAtOnce(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onStages(t, "plain secret tls", func(s *stage) {
 		before := heap()
 		const n = 1000

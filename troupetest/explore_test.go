@@ -172,6 +172,7 @@ var bugs = map[string]struct {
 }
 
 func TestExploreFindsBugsAndPassesTheirFixes(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for name, bug := range bugs {
 		for _, mended := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", mended ", mended), func(t *testing.T) {
@@ -197,6 +198,7 @@ func expectReport(t *testing.T, want, report string) {
 }
 
 func TestExploreReportsWhatKeepsARunFromEnding(t *testing.T) {
+	tier.Need(t, tier.Full)
 	a := newShop(true)
 	send := func(name string, err error) func(*sim) {
 		op := entity.Method(a.tallies, name, func(*tally, entity.Ctx, int) (int, error) { return 0, err })
@@ -243,6 +245,7 @@ func TestExploreReportsWhatKeepsARunFromEnding(t *testing.T) {
 }
 
 func TestSettleWaitsForRetries(t *testing.T) {
+	tier.Need(t, tier.Full)
 	a := newShop(true)
 	flaky := func(ctx context.Context, n int) (int, error) {
 		if entity.TaskAttempt(ctx) == 1 {

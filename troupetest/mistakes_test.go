@@ -14,11 +14,13 @@ import (
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/deliver"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
 )
 
 func TestExploreFindsARefundThatIsRegisteredTooLate(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for mended, want := range map[bool]string{true: "^$", false: `FAULT: each attempt of "charge" times out after its effect.*paid: got true`} {
 		a := newShop(mended)
 		refund := func(w workflow.Ctx) error {
@@ -53,6 +55,7 @@ func statusOf(s *sim, flow *workflow.Workflow[int, int]) (run workflow.Run) {
 }
 
 func TestExploreLetsTheAttemptsOfATaskRunOut(t *testing.T) {
+	tier.Need(t, tier.Full)
 	a, task := newShop(true), entity.NewTask[int, int]("mail")
 	done := entity.Method(a.tallies, "done", func(s *tally, _ entity.Ctx, r entity.Result[int]) (int, error) { s.N = r.Value; return 0, nil })
 	mail := entity.Method(a.tallies, "mail", func(_ *tally, c entity.Ctx, _ int) (int, error) { entity.Start(c, task, 0, done); return 0, nil })
@@ -68,6 +71,7 @@ func TestExploreLetsTheAttemptsOfATaskRunOut(t *testing.T) {
 }
 
 func TestExploreCrashesBetweenACommitAndTheNextEffect(t *testing.T) {
+	tier.Need(t, tier.Full)
 	a := newShop(false)
 	orders := workflow.New("order", func(w workflow.Ctx, cents int) (int, error) {
 		if _, err := workflow.Step(w, "quote", func(context.Context) (int, error) { cents = 500; return 0, nil }); err != nil {
@@ -85,6 +89,7 @@ func TestExploreCrashesBetweenACommitAndTheNextEffect(t *testing.T) {
 }
 
 func TestFastForwardReachesMonthlyRenewals(t *testing.T) {
+	tier.Need(t, tier.Full)
 	const month = 30 * 24 * time.Hour
 	a := newShop(true)
 	plans := workflow.New("plan", func(w workflow.Ctx, _ int) (int, error) {
@@ -113,6 +118,7 @@ func TestFastForwardReachesMonthlyRenewals(t *testing.T) {
 }
 
 func TestFastForwardPassesAStalledRun(t *testing.T) {
+	tier.Need(t, tier.Full)
 	twice := workflow.New("twice", func(w workflow.Ctx, _ int) (int, error) {
 		return workflow.Now(w, "a").Compare(workflow.Now(w, "a")), nil
 	})

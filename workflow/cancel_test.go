@@ -12,6 +12,7 @@ import (
 
 	troupe "github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
 	"github.com/troupe-go/troupe/workflow"
@@ -100,6 +101,7 @@ func TestRetryRepeatsAChildThatStalledTheRun(t *testing.T) {
 }
 
 func TestLimitsHoldAfterACancellation(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, where := range []string{"function", "compensation"} {
 		t.Run(where, func(t *testing.T) {
 			inLab(t, func(t *testing.T, l *lab) {

@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package workflow_test
 
 import (
@@ -51,29 +53,6 @@ func TestAgainstModel(t *testing.T) {
 }
 
 var modelLimit = entity.NewLimit("model", entity.Total(1))
-
-// A plainStore saves its callers no request: it fills in no receipt, and reads no result with an entity.
-type plainStore struct{ *store.Memory }
-
-func (s plainStore) Commit(ctx context.Context, b store.Batch) error {
-	b.Writes = slices.Clone(b.Writes)
-	for i := range b.Writes {
-		mail := &b.Writes[i].Mail
-		mail.Outbox = slices.Clone(mail.Outbox)
-		for j := range mail.Outbox {
-			mail.Outbox[j].Receipt = nil
-		}
-	}
-	return s.Memory.Commit(ctx, b)
-}
-
-func (s plainStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
-	found, err := s.Memory.Load(ctx, r, queries)
-	for i := range found {
-		found[i].ChecksNew, found[i].Result = false, nil
-	}
-	return found, err
-}
 
 type modelNode struct {
 	root, children *workflow.Runs[modelInput, string]

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/deliver/flow"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
@@ -86,6 +87,7 @@ func (d demandCounter) Deliver(_ context.Context, _ string, m demand) error {
 }
 
 func TestDEL01(t *testing.T) {
+	tier.Need(t, tier.Full)
 	synctest.Test(t, func(t *testing.T) {
 		const jobs, stored = 10_000, 500
 		c, ctx := start(t, 3, store.NewMemory())

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/client"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/workflow"
 )
 
 func TestPlay(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	var out screen
 	err := play(&out)
@@ -23,6 +25,7 @@ func TestPlay(t *testing.T) {
 }
 
 func TestCommands(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	s := startNode(t)
 	for _, tt := range []struct{ args, typed, out, err string }{
@@ -74,6 +77,7 @@ func TestATokenReachesOnlyItsOwnChats(t *testing.T) {
 }
 
 func TestAStoppedTurnIsBilledAndItsProposalIsVoid(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	s := startNode(t)
 	chat := s.chat(ann, 1)
@@ -99,6 +103,7 @@ func TestAStoppedTurnIsBilledAndItsProposalIsVoid(t *testing.T) {
 }
 
 func TestABusyTenantDoesNotBlockAnother(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	s := startNode(t)
 	_, err := s.chat(ann, 1).settled() // the node is up

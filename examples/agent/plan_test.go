@@ -1,12 +1,17 @@
+//go:build full || acceptance
+
 package main
 
 import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func TestALargerPlanStartsTheWaitingTurns(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	s := startNode(t)
 	for chat := range 8 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func must(t *testing.T, err error) {
@@ -124,6 +125,7 @@ func TestSerialsOwnersListsAndARollout(t *testing.T) {
 }
 
 func TestPlay(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	var out strings.Builder
 	must(t, play(&out, 2))

@@ -19,6 +19,7 @@ import (
 
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/client"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func TestPlay(t *testing.T) {
@@ -242,6 +243,7 @@ func TestBadFlagsAreReportedTogether(t *testing.T) {
 }
 
 func TestACustomersOrdersAreListed(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	c := openShop(t)
 	c.want(200, "", "POST /stock/lamp/add", `{"count":1}`)

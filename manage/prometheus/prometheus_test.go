@@ -275,6 +275,7 @@ func recordSteps(t *testing.T, steps int, actions map[int]func(*testing.T, clust
 
 // Prometheus evaluates the shipped rules on the real metrics of each drill.
 func TestDrillsFireTheirAlerts(t *testing.T) {
+	tier.Need(t, tier.Full)
 	drills := map[string]func(*testing.T, cluster){
 		"":                                      func(t *testing.T, c cluster) { _, _ = start(t.Context(), c.App(0).jobs, "a", false); _ = c.Leave(2) },
 		"TroupeHandlerStuck TroupeInboxDelayed": func(t *testing.T, c cluster) { _ = run.SendDurable(t.Context(), c.App(0).jobs, "a", time.Hour) },

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store/storetest"
 )
 
@@ -51,6 +52,7 @@ func TestWorkflowValues(t *testing.T) {
 
 // The run stalls at once and is passivated. All nodes are down from minute 7 to 8, and it is retried in minute 10.
 func TestStalledRunFiresItsAlertUntilARetry(t *testing.T) {
+	tier.Need(t, tier.Full)
 	check := func(t *testing.T, err error) {
 		if err != nil {
 			t.Error(err)

@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package postgres
 
 import (
@@ -10,7 +12,7 @@ import (
 var updateSchema = flag.Bool("schema.update", false, "rewrite schema.sql")
 
 const schemaHeader = `-- The current schema, for readers. The store applies the migrations instead, whose comments explain
--- each part. To update this file, run: go test ./store/postgres -run TestSchemaFile -schema.update
+-- each part. To update this file, run: go test -tags full ./store/postgres -run TestSchemaFile -schema.update
 `
 
 // describeSchema prints the catalog as SQL. The output of pg_dump differs between its versions.

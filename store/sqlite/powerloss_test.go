@@ -17,6 +17,7 @@ import (
 	"github.com/ncruces/go-sqlite3/driver"
 	"github.com/ncruces/go-sqlite3/vfs"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -147,6 +148,7 @@ func checkImages(ctx context.Context, images map[string]int64) error {
 }
 
 func TestPER08PowerLossAndFullDisk(t *testing.T) {
+	tier.Need(t, tier.Full)
 	noError(t, checkImages(t.Context(), cutPower(t, "")))
 	if checkImages(t.Context(), cutPower(t, "&_pragma=synchronous(off)")) == nil {
 		t.Error("the simulation loses nothing even without fsync")

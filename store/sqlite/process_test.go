@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 )
 
@@ -332,6 +333,7 @@ func TestKilledProcess(t *testing.T) {
 // TestProcessesDivideShards: no shard is locked by two processes at once, each lock
 // has the next epoch, and what a process had when it crashed is free after its time.
 func TestProcessesDivideShards(t *testing.T) {
+	tier.Need(t, tier.Full)
 	path := filepath.Join(folder(t), "divided.db")
 	var all []*exec.Cmd
 	for range 3 {

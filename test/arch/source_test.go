@@ -1,6 +1,7 @@
 package arch
 
 import (
+	"sync"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -54,7 +55,8 @@ func load(t *testing.T, root, dir string) []*source {
 		if at != path.Clean(dir) && outside(p) {
 			return fs.SkipDir
 		}
-		s, err := parse(p, at)
+		once, _ := parsed.LoadOrStore(p, sync.OnceValues(func() (*source, error) { return parse(p, at) }))
+		s, err := once.(func() (*source, error))()
 		if err == nil && len(s.files) > 0 {
 			sources = append(sources, s)
 		}
@@ -65,6 +67,9 @@ func load(t *testing.T, root, dir string) []*source {
 	}
 	return sources
 }
+
+// parsed has a function for each directory that parses it once for all tests.
+var parsed sync.Map
 
 // outside tells whether a folder is no part of the module around it.
 func outside(dir string) bool {

@@ -143,6 +143,16 @@ func TestSkippedTestsMustRunWithTheirGroup(t *testing.T) {
 	}
 }
 
+func TestTestsBehindTheTagMustRun(t *testing.T) {
+	s, wanted := newResults(io.Discard).resume(step{groups: servers}, testID{"p", "TestA"}, testID{"p", "TestB"})
+	if s.run != "^(TestA|TestB)$" || s.packages != "p" {
+		t.Errorf("the command is %s", s.command())
+	}
+	if report(newResults(io.Discard), "TestA", "", "pass").check(wanted) == nil {
+		t.Error("a step passes without TestB")
+	}
+}
+
 func TestOnlyFailedAndUnfinishedTestsPrint(t *testing.T) {
 	var out strings.Builder
 	r := newResults(&out)

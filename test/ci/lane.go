@@ -40,8 +40,12 @@ func (l *lane) run(ctx context.Context, s step) error {
 		if l.plain == nil {
 			return fmt.Errorf("step %s must follow the step %s", s.name, plainTests)
 		}
-		s, wanted = l.plain.resume(s)
-		title = fmt.Sprint(len(wanted), " tests that were skipped")
+		tagged, err := fullTests(ctx)
+		if err != nil {
+			return err
+		}
+		s, wanted = l.plain.resume(s, tagged...)
+		title = fmt.Sprint(len(wanted), " tests that were left out")
 	}
 	if s.groups != "" {
 		title += ", with " + tier.Variable + "=" + s.groups
@@ -77,6 +81,9 @@ func (l *lane) execute(ctx context.Context, s step, r *results) (cpu time.Durati
 	cmd.Env = slices.DeleteFunc(append(os.Environ(), "CI=true"), func(v string) bool { return strings.HasPrefix(v, tier.Variable+"=") })
 	if s.groups != "" { // programs of the previous release refuse the variable, even if it is empty
 		cmd.Env = append(cmd.Env, tier.Variable+"="+s.groups)
+	}
+	if s.name != plainTests {
+		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -tags=full")
 	}
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = r, r, 10*time.Second
 	err = runInGroup(cmd)

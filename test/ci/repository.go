@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path"
 	"strconv"
 	"strings"
 )
@@ -66,4 +67,17 @@ func treeID(ctx context.Context) (string, error) {
 	content, err := output(ctx, "git rev-parse 'HEAD^{tree}'; git diff --binary HEAD; "+
 		"git ls-files --others --exclude-standard | git hash-object --stdin-paths")
 	return fmt.Sprintf("%.6x", sha256.Sum256([]byte(content))), err
+}
+
+// fullTests returns the tests that need the build tag full. Examples never do.
+func fullTests(ctx context.Context) (tests []testID, _ error) {
+	files := "git grep --untracked -lE " + quote(fullConstraint) + " -- '*_test.go'"
+	found, err := output(ctx, `grep -oHE '^func (Test|Fuzz)\w+' $(`+files+")")
+	for line := range strings.Lines(found) {
+		file, name, _ := strings.Cut(strings.TrimSpace(line), ":func ")
+		if name != "TestMain" {
+			tests = append(tests, testID{path.Join(module, path.Dir(file)), name})
+		}
+	}
+	return tests, err
 }

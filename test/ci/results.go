@@ -109,19 +109,28 @@ func (r *results) check(wanted []testID) error {
 	return errors.Join(errs...)
 }
 
-// resume makes a step select the tests that were skipped for one of its groups, and returns them.
-func (r *results) resume(s step) (step, []testID) {
-	var wanted []testID
-	packages, patterns := map[string]bool{}, map[string]bool{}
+// resume makes a step select the wanted tests and those that were skipped for one of its groups, and returns them all.
+func (r *results) resume(s step, wanted ...testID) (step, []testID) {
 	for id, group := range r.skipped {
 		if slices.Contains(strings.Split(s.groups, ","), string(group)) {
 			wanted = append(wanted, id)
-			packages[id.pkg] = true
-			patterns["^"+strings.ReplaceAll(regexp.QuoteMeta(id.name), "/", "$/^")+"$"] = true
 		}
 	}
-	s.packages = strings.Join(slices.Sorted(maps.Keys(packages)), " ")
+	packages := map[string]bool{}
+	var whole, patterns []string
+	for _, id := range wanted {
+		packages[id.pkg] = true
+		if strings.Contains(id.name, "/") {
+			patterns = append(patterns, "^"+strings.ReplaceAll(regexp.QuoteMeta(id.name), "/", "$/^")+"$")
+		} else {
+			whole = append(whole, id.name)
+		}
+	}
 	// go test uses the first alternative that fits, so a test must precede the subtests of a namesake.
-	s.run = strings.Join(slices.Sorted(maps.Keys(patterns)), "|")
+	slices.Sort(patterns)
+	if len(whole) > 0 {
+		patterns = slices.Insert(patterns, 0, "^("+strings.Join(whole, "|")+")$")
+	}
+	s.packages, s.run = strings.Join(slices.Sorted(maps.Keys(packages)), " "), strings.Join(patterns, "|")
 	return s, wanted
 }

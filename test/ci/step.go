@@ -34,7 +34,7 @@ type step struct {
 	runner string // replaces "go test"
 	args   string // follow the packages
 
-	// resumes selects the tests that the step "tests" has skipped for one of the groups.
+	// resumes selects the tests that the step "tests" has not compiled, or has skipped for one of the groups.
 	resumes bool
 }
 

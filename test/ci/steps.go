@@ -8,10 +8,12 @@ import (
 
 const (
 	plainTests = "tests"
-	servers    = "postgres,browser,processes"
-	acceptance = "acceptance"
-	installed  = ".ci/acceptance -json"
-	sec        = time.Second
+	servers    = "full,postgres,browser,processes"
+	// fullConstraint begins the build constraint of the files that every step but plainTests compiles.
+	fullConstraint = `^//go:build \(?full \|\| acceptance\)?`
+	acceptance     = "acceptance"
+	installed      = ".ci/acceptance -json"
+	sec            = time.Second
 
 	commitPath = "./persist/... ./internal/entities/engine ./entity ./internal/basics/batch ./internal/entities/inbox ./internal/entities/txn/... ./store ./deliver/internal/e2e ./test/swarm"
 	// smallOverloads matches the tests of overload that the race detector runs within the time of a rotated step.
@@ -24,9 +26,9 @@ const (
 var steps = slices.Concat(required, byArea(), processes, cassandra, releaseOnly)
 
 var required = []step{
-	{name: plainTests, cost: 540 * sec, script: "go test -json ./...", packages: "./..."},
+	{name: plainTests, cost: 300 * sec, script: "go test -json ./...", packages: "./..."},
 	{name: "provision", cost: 120 * sec, script: ".ci/provision"},
-	{name: "servers", cost: 300 * sec, packages: "./...", groups: servers, resumes: true},
+	{name: "servers", cost: 600 * sec, packages: "./...", groups: servers, resumes: true},
 	{name: "typecheck", cost: 10 * sec, script: "make typecheck"},
 	{name: "mypy", cost: 10 * sec, script: `"${TROUPE_SERVERS:-$HOME/.cache/troupe}/websockets-17.4/bin/mypy" --strict --cache-dir /dev/null examples/fleet/testdata/client.py`},
 	{name: "stored-data", cost: 60 * sec, runner: installed, tag: acceptance, packages: "./test/compat ./internal/testing/tier", run: "^TestAcceptance", args: "-parallel 10"},

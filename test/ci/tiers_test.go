@@ -17,6 +17,7 @@ import (
 type declaration struct {
 	name, tag, text string
 	uses            []string // identifiers
+	full            bool     // its file needs that tag
 }
 
 func declarations(t *testing.T, file string) (all []declaration) {
@@ -29,9 +30,10 @@ func declarations(t *testing.T, file string) (all []declaration) {
 		t.Fatal(err)
 	}
 	constraint := regexp.MustCompile(`(?m)^//go:build .*`).FindString(string(source[:f.Package]))
-	tag := strings.TrimSpace(regexp.MustCompile(`//go:build|&&|!\w+|\b(unix|linux)\b`).ReplaceAllString(constraint, ""))
+	full := regexp.MustCompile(fullConstraint).MatchString(constraint)
+	tag := strings.TrimSpace(regexp.MustCompile(fullConstraint+`|//go:build|&&|!\w+|\b(unix|linux)\b`).ReplaceAllString(constraint, ""))
 	add := func(name *ast.Ident, node ast.Node) {
-		d := declaration{name: name.Name, tag: tag, text: string(source[node.Pos()-1 : node.End()-1])}
+		d := declaration{name: name.Name, tag: tag, full: full, text: string(source[node.Pos()-1 : node.End()-1])}
 		for n := range ast.Preorder(node) {
 			if id, ok := n.(*ast.Ident); ok {
 				d.uses = append(d.uses, id.Name)
@@ -59,7 +61,7 @@ type test struct {
 	needs          []string
 }
 
-var need = regexp.MustCompile(`tier\.(Faults|Long|Size|Short|Postgres|Browser|Processes|Chromium|Program)\b|(pgtest)\.|Skip\("[^"]*(make [\w-]+)`)
+var need = regexp.MustCompile(`tier\.(Full|Faults|Long|Size|Short|Postgres|Browser|Processes|Chromium|Program)\b|(pgtest)\.|Skip\("[^"]*(make [\w-]+)`)
 
 func testsOf(pkg string, all []declaration) (tests []test) {
 	aliases := strings.NewReplacer("size", "long", "short", "long", "chromium", "browser", "program", "processes", "pgtest", "postgres")
@@ -79,6 +81,11 @@ func testsOf(pkg string, all []declaration) (tests []test) {
 			continue
 		}
 		found := test{pkg: pkg, name: d.name, tag: d.tag}
+		if d.full && strings.HasPrefix(d.name, "Example") {
+			found.needs = []string{"a file without a tag"}
+		} else if d.full {
+			found.needs = []string{"full"}
+		}
 		for reached, i := []string{d.name}, 0; i < len(reached); i++ {
 			found.needs = append(found.needs, needs[reached[i]]...)
 			for _, name := range uses[reached[i]] {
@@ -122,7 +129,7 @@ func (t test) lacks(inRootModule bool) []string {
 		case strings.HasPrefix(s.script, ".ci/fuzz"):
 			given = []string{"fuzzing"}
 		case s.tag == acceptance:
-			given = append(given, "postgres", "browser", "processes", "faults")
+			given = append(given, "postgres", "browser", "processes", "faults", "full")
 		}
 		needs = slices.DeleteFunc(needs, func(n string) bool { return slices.Contains(given, n) })
 	}
@@ -161,7 +168,7 @@ func TestEveryTestBelongsToATier(t *testing.T) {
 }
 
 func TestATestWithoutATierIsFound(t *testing.T) {
-	for file, want := range map[string]string{"tag": "any step", "group": "faults", "target": "make other"} {
+	for file, want := range map[string]string{"tag": "any step", "group": "faults", "target": "make other", "example": "a file without a tag"} {
 		tests := testsOf("./entity", declarations(t, "testdata/"+file+".go"))
 		if got := tests[0].lacks(true); !slices.Equal(got, []string{want}) {
 			t.Errorf("%s: it lacks %q, want %q", file, got, want)

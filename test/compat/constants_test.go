@@ -14,6 +14,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/singleton"
@@ -35,6 +36,7 @@ func TestExportedConstants(t *testing.T) {
 // Unexported constants travel too; the list also has the errors of 0.2.0 and 0.3.0. They may move
 // or be renamed, so the test searches the source.
 func TestUnexportedConstants(t *testing.T) {
+	tier.Need(t, tier.Full)
 	released, err := os.ReadFile("testdata/constants.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -48,7 +48,7 @@ func TestBugsInTheSourceOfTransactionsAreFound(t *testing.T) {
 			check(err)
 			check(os.WriteFile(overlay, replace, 0o600))
 			check(os.WriteFile(faulty, []byte(strings.Replace(string(source), bug.old, bug.new, 1)), 0o600))
-			run := exec.CommandContext(t.Context(), "go", append([]string{"test", "-overlay", overlay}, strings.Fields(bug.check)...)...)
+			run := exec.CommandContext(t.Context(), "go", append([]string{"test", "-tags=full", "-overlay", overlay}, strings.Fields(bug.check)...)...)
 			run.Dir = "../.."
 			out, err := run.CombinedOutput()
 			if err == nil || !strings.Contains(string(out), bug.symptom) {

@@ -33,6 +33,7 @@ func seedCount() int {
 // TestRandomWorkload runs random workloads through leaves, joins, link resets and crashes. The
 // seed decides the workload and the faults, but not the goroutine schedule.
 func TestRandomWorkload(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for seed := *firstSeed; seed < *firstSeed+seedCount(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

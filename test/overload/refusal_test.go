@@ -13,6 +13,7 @@ import (
 	"github.com/troupe-go/troupe/actor"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/persist"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/wire"
@@ -58,6 +59,7 @@ func (w *witness) check(t *testing.T) {
 }
 
 func TestARefusedCallNeverRunsThroughMovesAndCrashes(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for name, wallets := range map[string]int{"mailboxes": 3, "loaded entities": 600, "cold entities": everybody} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, s *service) {
@@ -113,6 +115,7 @@ type order struct {
 func (o order) WithReply(r actor.Reply[int]) order { o.Reply = r; return o }
 
 func TestAnOverloadedPersistentActorStaysUseful(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for ids, least := range map[int]int{1: 45, everybody: 250} {
 		run(t, func(t *testing.T, s *service) {
 			var w witness
@@ -176,6 +179,7 @@ func TestOnlyPlainCallsAreRefused(t *testing.T) {
 }
 
 func TestOneClientsRetriesDoNotMultiplyTheLoad(t *testing.T) {
+	tier.Need(t, tier.Full)
 	run(t, func(t *testing.T, s *service) {
 		s.start(1).open()
 		k := s.crowd(150, patient, s.post(1, "slow", 20))

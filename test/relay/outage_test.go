@@ -17,6 +17,7 @@ import (
 const second = time.Second
 
 func TestAnOutageEndsNoNode(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, size := range tier.Size([]int{1, 3}, []int{1, 2, 3, 8}) {
 		simulate(t, fmt.Sprint(size), func(p *platform) {
 			all := p.start(size)
@@ -40,6 +41,7 @@ func TestAnOutageEndsNoNode(t *testing.T) {
 }
 
 func TestNodesThatReturnAtDifferentTimesAllStay(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, delays := range [][]time.Duration{{0, 5}, {0, 0, 5}, {0, 5, 5}, {5, 2, 0}} {
 		simulate(t, fmt.Sprintf("%d", delays), func(p *platform) {
 			all := p.start(len(delays))
@@ -76,6 +78,7 @@ func (p *platform) watchForStaleViews(in *instance) (wait func()) {
 
 // With one node, its successor finds no member and bootstraps the cluster again.
 func TestANodeThatAloneLosesTheDatabaseServesNoStaleView(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, size := range []int{1, 2, 3} {
 		simulate(t, fmt.Sprint(size), func(p *platform) {
 			lost := p.start(size)[0]
@@ -100,6 +103,7 @@ func TestANodeThatAloneLosesTheDatabaseServesNoStaleView(t *testing.T) {
 }
 
 func TestNodesStopAndStartDuringAnOutage(t *testing.T) {
+	tier.Need(t, tier.Full)
 	simulate(t, "5", func(p *platform) {
 		all := p.start(5)
 		must(p.t, p.underLoad(func() {}))

@@ -32,7 +32,7 @@ func build(ctx context.Context, pkg string) (*program, error) {
 	}
 	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "test.wasm")
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-ldflags=-s -w", "-o", file, ".")
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-tags=full", "-ldflags=-s -w", "-o", file, ".")
 	cmd.Dir = where.Dir
 	// Neither a race detector nor C is to be had there, whatever this process is built with.
 	cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0")

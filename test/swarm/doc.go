@@ -2,7 +2,7 @@
 // three or four nodes on a memory store in virtual time. TestSwarm plays a busy half minute with all
 // features, and TestLifetime plays hours or days of a shop with its deployments and operators.
 //
-//	go test ./test/swarm -seeds 50 -first 100
+//	go test -tags full ./test/swarm -seeds 50 -first 100
 //
 // A failure prints its seed and a short history at once. A seed does not fix the order of goroutines, so
 // the command that repeats it makes ten attempts. Add -log to see everything, and -off or -on to
@@ -52,7 +52,7 @@
 //
 // To test the simulation itself, this command puts known faults back into the library, one at a time:
 //
-//	go test ./test/swarm -run TestMutants -mutants -v -timeout 60m
+//	go test -tags full ./test/swarm -run TestMutants -mutants -v -timeout 60m
 //
 // # What they do not check
 //

@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package swarm
 
 import (
@@ -103,7 +105,7 @@ func buildWith(t *testing.T, sources map[string]string) string {
 	}
 	overlay, _ := json.Marshal(map[string]any{"Replace": replace})
 	binary := filepath.Join(dir, "mutants.test")
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", write("overlay.json", overlay), "-o", binary).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-tags=full", "-vet=off", "-overlay", write("overlay.json", overlay), "-o", binary).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

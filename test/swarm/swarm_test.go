@@ -34,6 +34,7 @@ func TestSwarm(t *testing.T) {
 }
 
 func TestLifetime(t *testing.T) {
+	tier.Need(t, tier.Full)
 	force := forced(t, slices.Concat(shopFeatures, shopOptions, shopEvents, shopFaults))
 	runSeeds(t, func(t *testing.T, seed uint64) (*simulation, func()) {
 		l := newLifetime(t, seed, force)
@@ -74,7 +75,7 @@ func forced(t *testing.T, known []string) map[string]bool {
 // repeatCommand returns the command that runs one seed again.
 func repeatCommand(t *testing.T, seed uint64) string {
 	test, _, _ := strings.Cut(t.Name(), "/")
-	command := fmt.Sprintf("go test ./test/swarm -run %s -count 10 -failfast -seeds 1 -first %d", test, seed)
+	command := fmt.Sprintf("go test -tags full ./test/swarm -run %s -count 10 -failfast -seeds 1 -first %d", test, seed)
 	if *forceOn != "" || *forceOff != "" {
 		command += fmt.Sprintf(" -on %q -off %q", *forceOn, *forceOff)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/transport"
 	"github.com/troupe-go/troupe/transport/quic"
 )
@@ -94,6 +95,7 @@ func (r *rotation) write(content string, want int, usable bool, nodes ...rotatin
 }
 
 func TestSecretRotationUnderLoad(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for name, network := range map[string]transport.Transport{"TCP": transport.TCP{}, "QUIC": quic.Transport{}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -23,6 +23,7 @@ import (
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/storage/drivers"
 	"github.com/troupe-go/troupe/internal/testing/pgtest"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/outbox"
 	"github.com/troupe-go/troupe/projection"
 	"github.com/troupe-go/troupe/sqlstep"
@@ -429,6 +430,7 @@ func TestRenamedClusterOnSQLite(t *testing.T) {
 }
 
 func TestEmbeddedNodeIsQuietAndGuarded(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	for flag, why := range map[string]int{"-placement=ring": http.StatusUnauthorized, "-manage-require-token=false": http.StatusOK} {
 		e := embed(t, "-store", "sqlite:"+filepath.Join(t.TempDir(), "a.db"), flag)

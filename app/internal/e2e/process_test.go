@@ -26,6 +26,7 @@ import (
 	"github.com/troupe-go/troupe/app"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/gateway"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	_ "github.com/troupe-go/troupe/k8s"
 	_ "github.com/troupe-go/troupe/manage/prometheus"
 	_ "github.com/troupe-go/troupe/store/postgres"
@@ -144,6 +145,7 @@ func wantBody(t *testing.T, body io.Reader, want string) {
 }
 
 func TestAServiceSurvivesARestartInItsDefaultFile(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	dir := t.TempDir()
 	for i, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
@@ -214,6 +216,7 @@ func TestFailuresAndHelpPrintNoSecret(t *testing.T) {
 }
 
 func TestAProgramLinksOnlyWhatItImports(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	const module = "github.com/troupe-go/troupe/"
 	optional := map[string]string{

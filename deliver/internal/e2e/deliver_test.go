@@ -234,6 +234,7 @@ func TestSlowRecipientCausesNoDeadLetters(t *testing.T) {
 }
 
 func TestCycleOfFullInboxesEnds(t *testing.T) {
+	tier.Need(t, tier.Full)
 	inBubble(t, func(a *app) {
 		a.on = func(c entity.Ctx, text string) error {
 			if text == "done" {

@@ -15,6 +15,7 @@ import (
 	"github.com/troupe-go/troupe/deliver/cron"
 	"github.com/troupe-go/troupe/entity"
 	"github.com/troupe-go/troupe/internal/entities/schedule"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/store/storetest"
 	"github.com/troupe-go/troupe/troupetest"
@@ -53,6 +54,7 @@ func (a *app) newer() (*entity.Type[notes], entity.Op[notes, string, int]) {
 }
 
 func TestNewMethodWaitsForTheRollOut(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, upgradeAfter := range []time.Duration{5 * time.Minute, 17 * time.Minute} {
 		inBubble(t, func(a *app) {
 			newer, extra := a.newer()
@@ -84,6 +86,7 @@ func TestNewMethodWaitsForTheRollOut(t *testing.T) {
 }
 
 func TestFailingReminderDelaysNothingElse(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, failure := range []string{"removed", "error", "panic"} {
 		inBubble(t, func(a *app) {
 			var ticks atomic.Int64
@@ -160,6 +163,7 @@ func TestReminderOutlastsAMissingTimeZone(t *testing.T) {
 }
 
 func TestEnsureReminderKeepsItsTimeAcrossDeploys(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for name, hourly := range map[string]deliver.Schedule{"every": deliver.Every(time.Hour), "after": deliver.After(time.Hour)} {
 		inBubble(t, func(a *app) {
 			when, text := hourly, "ring"
@@ -195,6 +199,7 @@ func TestEnsureReminderKeepsItsTimeAcrossDeploys(t *testing.T) {
 }
 
 func TestMessageThatCrashesItsProcess(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for _, nodes := range []int{1, 3} {
 		inBubble(t, func(a *app) {
 			crashed := make(chan troupe.ID)

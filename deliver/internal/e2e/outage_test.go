@@ -69,6 +69,7 @@ func (a *app) sendThroughFaults() (sent []string) {
 }
 
 func TestARepeatThatWaitsBeyondItsKeyHasNoEffect(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for name, fail := range map[string]func() error{"outage": func() error { return errOutage }, "panic": func() error { panic("bug") }} {
 		t.Run(name, func(t *testing.T) {
 			bothPlacements(t, func(a *app) {
@@ -131,6 +132,7 @@ func TestAChangeWithoutADryRunRefusesOne(t *testing.T) {
 }
 
 func TestMessagesOutlastAnOutageInOrder(t *testing.T) {
+	tier.Need(t, tier.Full)
 	bothPlacements(t, func(a *app) {
 		a.failFor(10*time.Minute, func() error { return errOutage })
 		a.start(2)

@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package sockets
 
 // These tests repeat failures that were reported for other WebSocket servers. Each is named for its report.

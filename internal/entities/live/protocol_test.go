@@ -12,6 +12,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func newConn(budget *Budget) *Conn {
@@ -140,6 +141,7 @@ func (w *world) step(random *rand.Rand, crashes bool) {
 }
 
 func TestLateLostAndRepeatedRequests(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for seed := range uint64(800) {
 		w, random, crashes := &world{node: newSubscription(), admits: seed >= 400, closedAt: map[*Conn]int{}}, rand.New(rand.NewPCG(seed, 0)), seed%2 == 1
 		w.ask()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/entity"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func (m *market) reader(v view, shop string, pause time.Duration) script {
@@ -58,6 +59,7 @@ func (m *market) quickly(what string, f func()) {
 }
 
 func TestOptimisticReaderIsRepeatedOnlyIfItsResultChanges(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for name, c := range map[string]struct {
 		change func(*account, entity.Ctx)
 		want   [2]int

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/troupe-go/troupe/internal/basics/observe"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 func queryOf(key Key, ask func(context.Context) Result) Query {
@@ -31,6 +32,7 @@ func liveHeap() int {
 }
 
 func TestMemoryIsBounded(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for argument, count := range map[int]int{0: 60_000, 64 << 10: 1500} {
 		before, c, popular := liveHeap(), New(new(observe.Meter)), Key{ID: "popular"}
 		_, _ = c.Load(t.Context(), queryOf(popular, kibibyte))

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // A world has several machines, and a store with one lease. Requests and answers
@@ -237,6 +239,7 @@ var usual = Config{TTL: 10 * time.Second, Renew: 2 * time.Second, Try: 2 * time.
 // are never two holders, tokens only grow, and when the storm is over the lease
 // is to be had again.
 func TestDWN02StormsOfLostAndLateAnswers(t *testing.T) {
+	tier.Need(t, tier.Full)
 	grants, losses := 0, 0
 	for seed := range uint64(1000) {
 		w := newWorld(seed, usual)

@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 // Package browsertest drives the dashboard in Chromium.
 package browsertest
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/sbr"
 )
 
@@ -17,6 +18,7 @@ import (
 // Four nodes have 4,096 graphs; the usual run takes a share of them, each
 // other one in a run of many seeds.
 func TestEveryReachabilityGraph(t *testing.T) {
+	tier.Need(t, tier.Full)
 	if *seedFlag > 0 {
 		return
 	}

@@ -159,7 +159,7 @@ func (p planted) storm(t *testing.T) (string, error) {
 			t.Fatal(err)
 		}
 	}
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-o", binary, "./internal/testing/sim")
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-tags=full", "-overlay", overlay, "-o", binary, "./internal/testing/sim")
 	build.Dir = top
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%s does not build: %v\n%s", p.name, err, out)

@@ -132,7 +132,7 @@ func explain(test string, f failed, o options, codec Codec, script func(w *World
 			return shorterReport != ""
 		}, w.planned)
 	}
-	command := fmt.Sprintf("go test ./internal/testing/sim -run '^%s$' -seed %d -v", regexp.QuoteMeta(test), w.seed)
+	command := fmt.Sprintf("go test -tags full ./internal/testing/sim -run '^%s$' -seed %d -v", regexp.QuoteMeta(test), w.seed)
 	if len(trim) > 0 {
 		command += " -without " + strings.Join(trim, ",")
 	}

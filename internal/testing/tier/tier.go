@@ -1,5 +1,7 @@
 // Package tier keeps costly tests out of a plain `go test`. Such a test names its group, and runs
 // only if the variable TROUPE_TESTS lists that group.
+//
+// A file of costly tests has the constraint "full || acceptance", so that a plain `go test` does not even compile it.
 package tier
 
 import (
@@ -19,8 +21,9 @@ const Variable = "TROUPE_TESTS"
 // A Group is a reason why a test is costly.
 type Group string
 
-// The groups. CI always runs the first three, and the others in rotation.
+// The groups. CI always runs the first four, and the others in rotation.
 const (
+	Full      Group = "full"      // is too slow for a plain go test; the build tag of that name and any other group enable it
 	Postgres  Group = "postgres"  // starts PostgreSQL or PgBouncer
 	Browser   Group = "browser"   // starts Chromium
 	Processes Group = "processes" // builds programs, or runs them in real time
@@ -29,7 +32,7 @@ const (
 )
 
 // Groups lists all groups.
-var Groups = []Group{Postgres, Browser, Processes, Faults, Long}
+var Groups = []Group{Full, Postgres, Browser, Processes, Faults, Long}
 
 // SkipPrefix is followed by the group in the message of a skipped test.
 const SkipPrefix = "needs " + Variable + "="
@@ -41,16 +44,21 @@ func Enabled(g Group) bool {
 	if err != nil {
 		panic(err)
 	}
-	return slices.Contains(groups, g) || acceptance() && g != Long
+	if g == Full && (len(groups) > 0 || slices.Contains(tags(), string(Full))) {
+		return true
+	}
+	return slices.Contains(groups, g) || slices.Contains(tags(), "acceptance") && g != Long
 }
 
-// acceptance reports whether the test has that build tag, which asks for servers and processes. A constant
-// would make the tag compile every importing package again.
-var acceptance = sync.OnceValue(func() bool {
+// tags returns the test's build tags. With a constant, each tag would compile every importing package again.
+var tags = sync.OnceValue(func() []string {
 	info, ok := debug.ReadBuildInfo()
-	return ok && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
-		return s.Key == "-tags" && slices.Contains(strings.Split(s.Value, ","), "acceptance")
-	})
+	for i := 0; ok && i < len(info.Settings); i++ {
+		if info.Settings[i].Key == "-tags" {
+			return strings.Split(info.Settings[i].Value, ",")
+		}
+	}
+	return nil
 })
 
 // parse returns the listed groups and those that they imply.

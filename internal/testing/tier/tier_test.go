@@ -10,7 +10,7 @@ func TestParse(t *testing.T) {
 		"":              "[] true",
 		"long, browser": "[long browser processes] true",
 		"faults":        "[faults postgres browser processes] true",
-		"all":           "[postgres browser processes faults long] true",
+		"all":           "[full postgres browser processes faults long] true",
 		"long,postgre":  "[] false",
 	} {
 		groups, err := parse(list)

@@ -1,3 +1,5 @@
+//go:build full || acceptance
+
 package e2e
 
 import (
@@ -21,11 +23,6 @@ import (
 	"github.com/troupe-go/troupe/manage"
 	"github.com/troupe-go/troupe/store"
 	"github.com/troupe-go/troupe/troupetest"
-)
-
-const (
-	markup    = `<img src=x onerror="alert(1)">&amp;`
-	pageToken = "0123456789abcdef"
 )
 
 type page = browsertest.Page

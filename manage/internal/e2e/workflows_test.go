@@ -25,6 +25,11 @@ import (
 )
 
 const (
+	markup    = `<img src=x onerror="alert(1)">&amp;`
+	pageToken = "0123456789abcdef"
+)
+
+const (
 	month  = 30 * 24 * time.Hour
 	bigInt = 9007199254740993 // the first that a float64 rounds
 )

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe/internal/basics/member"
 	"github.com/troupe-go/troupe/internal/cluster/lattice"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 var seeds = flag.Uint64("seeds", 60, "number of seeded simulations")
@@ -192,6 +193,7 @@ func (n *simNode) mark(of *simNode) (m mark, ok bool) {
 }
 
 func TestRemovingANodeAtAnyStepOfPruning(t *testing.T) {
+	tier.Need(t, tier.Full)
 	interrupted := map[string]int{}
 	for seed := range *seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -337,6 +339,7 @@ func TestTrafficFollowsTheDifference(t *testing.T) {
 }
 
 func TestDeltasOnALossyNetwork(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for seed := range *seeds / 6 {
 		s := newSim(t, seed, 4)
 		s.faults = 0.3

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // A set is what uses a policy: items by name, with counters of their use.
@@ -202,6 +204,7 @@ func zipf(scans bool) func(yield func(string) bool) {
 }
 
 func TestHitRates(t *testing.T) {
+	tier.Need(t, tier.Full)
 	plain, scanned := zipf(false), zipf(true)
 	for _, tt := range []struct {
 		better, worse string

@@ -9,5 +9,5 @@
 // one does: buffers, carry, markers in the lane, and one entity for a shard. Where
 // there is a store an entity writes each message there, under the fence.
 //
-// Long runs: go test ./shard/internal/shardsim -run TestSeeds -seeds 50000 -timeout 3h
+// Long runs: go test -tags full ./shard/internal/shardsim -run TestSeeds -seeds 50000 -timeout 3h
 package shardsim

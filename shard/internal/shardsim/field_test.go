@@ -270,6 +270,7 @@ func TestSHD13RebalanceSettles(t *testing.T) {
 
 // A leave moves a thousand shards in about a second, in few messages.
 func TestLeaveMovesAThousandShardsQuickly(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	w := calm(t, byCoordinator, 3, 3000, nil)
 	leaver := w.nodes[0]

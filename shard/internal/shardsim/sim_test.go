@@ -90,6 +90,7 @@ func TestSeed(t *testing.T) {
 
 // TestMutants proves that the checks see what they are for.
 func TestMutants(t *testing.T) {
+	tier.Need(t, tier.Full)
 	t.Parallel()
 	for who, mutants := range map[authority][]mutant{
 		byCoordinator: {hostSkipsMarkers, hostSkipsCarry, obeysAnyTerm, asksNobody, skipsMargin, trustsHandOff, forgetsRecord},

@@ -218,7 +218,7 @@ func (w *world) report(lines int) string {
 	if w.deploying {
 		replay = fmt.Sprintf("-run '^TestDeployments$' -first %d -seeds 1", w.seed)
 	}
-	return fmt.Sprintf("seed %d by %s: %s\nfaults %+v\n%s\nreplay: go test ./shard/internal/shardsim %s",
+	return fmt.Sprintf("seed %d by %s: %s\nfaults %+v\n%s\nreplay: go test -tags full ./shard/internal/shardsim %s",
 		w.seed, w.who, w.failure, w.drawn, strings.Join(tail, "\n"), replay)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/troupe-go/troupe"
 	"github.com/troupe-go/troupe/actor"
+	"github.com/troupe-go/troupe/internal/testing/tier"
 	"github.com/troupe-go/troupe/placement"
 	"github.com/troupe-go/troupe/shard"
 	"github.com/troupe-go/troupe/store"
@@ -60,6 +61,7 @@ func storeUnrecorded(t *testing.T, db store.Store, typ string, shards int, ids [
 }
 
 func TestShardCountIsInferredFromExistingKeys(t *testing.T) {
+	tier.Need(t, tier.Full)
 	onEveryStore(t, func(t *testing.T, db store.Store) {
 		n := startNode(t, db)
 		ids := append(accounts(20), "a", "a/b%2F", "polygenelubricants", strings.Repeat("x", store.MaxKey-len("state//balance")))

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 type recorder struct {
@@ -33,6 +35,7 @@ func TestMissingProgramSkipsExceptInCI(t *testing.T) {
 }
 
 func TestPgBouncerReachesTheServer(t *testing.T) {
+	tier.Need(t, tier.Full)
 	conn, err := pgx.Connect(t.Context(), New(t).PgBouncer(t, "transaction"))
 	if err != nil {
 		t.Fatal(err)

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/troupe-go/troupe/internal/testing/tier"
 )
 
 // A simulated transaction calls some entities in a fixed order.
@@ -165,6 +167,7 @@ func TestABlockedEntityKeepsOnlyPatientRequests(t *testing.T) {
 }
 
 func TestTransactionsThatDisagreeAboutTheOrderAllCommit(t *testing.T) {
+	tier.Need(t, tier.Full)
 	for seed := range uint64(2000) {
 		if err := simulate(seed, false, nil, Order{"0"}, Order{"0", "1"}); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

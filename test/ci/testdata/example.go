@@ -1,0 +1,5 @@
+//go:build full || acceptance
+
+package testdata
+
+func Example() {}

@@ -1,0 +1,31 @@
+package workflow_test
+
+import (
+	"context"
+	"slices"
+
+	"github.com/troupe-go/troupe/store"
+)
+
+// A plainStore saves its callers no request: it fills in no receipt, and reads no result with an entity.
+type plainStore struct{ *store.Memory }
+
+func (s plainStore) Commit(ctx context.Context, b store.Batch) error {
+	b.Writes = slices.Clone(b.Writes)
+	for i := range b.Writes {
+		mail := &b.Writes[i].Mail
+		mail.Outbox = slices.Clone(mail.Outbox)
+		for j := range mail.Outbox {
+			mail.Outbox[j].Receipt = nil
+		}
+	}
+	return s.Memory.Commit(ctx, b)
+}
+
+func (s plainStore) Load(ctx context.Context, r store.Ring, queries []store.Query) ([]store.History, error) {
+	found, err := s.Memory.Load(ctx, r, queries)
+	for i := range found {
+		found[i].ChecksNew, found[i].Result = false, nil
+	}
+	return found, err
+}
